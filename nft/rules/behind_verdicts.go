@@ -54,7 +54,9 @@ func (t *table) addBehind(name string, priority nftables.ChainPriority, pass rul
 				continue
 			}
 			t.sets, t.chains = append(t.sets, buckets), append(t.chains, ch)
-			rules = append(rules, when(isIP(inet, a.Addr.Is6()), dest().is(a.Addr), dest().has(s), goTo(ch.name)))
+			for _, port := range dest().has(s) {
+				rules = append(rules, when(isIP(inet, a.Addr.Is6()), dest().is(a.Addr), port, goTo(ch.name)))
+			}
 		}
 	}
 	if len(rules) > 1 {

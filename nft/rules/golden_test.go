@@ -65,18 +65,23 @@ func textOf(t *testing.T, rs spec.Ruleset, q spec.QueueKind, egress bool) string
 // elementsOf writes the elements of sets and maps that a reader wants to see.
 func elementsOf(f nftables.TableFamily, s set, c contents) []string {
 	var all []string
-	for _, e := range s.fixed {
-		if s.chains {
+	for i, e := range s.fixed {
+		if s.ranges {
+			if e.endsRange {
+				continue
+			}
+			last := uint16(65535)
+			if i+1 < len(s.fixed) {
+				last = binary.BigEndian.Uint16([]byte(s.fixed[i+1].key)) - 1
+			}
+			all = append(all, fmt.Sprintf("%d-%d", binary.BigEndian.Uint16([]byte(e.key)), last))
+		} else if s.chains {
 			addr, _ := netip.AddrFromSlice([]byte(e.key))
 			all = append(all, fmt.Sprintf("%s : goto %s", addr, e.chain))
 		} else if s.key.Name == nftables.TypeInetService.Name {
 			all = append(all, fmt.Sprint(binary.BigEndian.Uint16([]byte(e.key))))
 		} else if len(e.key) == 8 {
-			ports := fmt.Sprintf("%s . %d", spec.Protocol(e.key[0]), binary.BigEndian.Uint16([]byte(e.key[4:])))
-			if e.end != "" {
-				ports += fmt.Sprintf("-%d", binary.BigEndian.Uint16([]byte(e.end[4:])))
-			}
-			all = append(all, ports)
+			all = append(all, fmt.Sprintf("%s . %d", spec.Protocol(e.key[0]), binary.BigEndian.Uint16([]byte(e.key[4:]))))
 		}
 	}
 	for _, st := range []state{0, stateOwn, stateInherit, stateTake, stateDrain, stateClosing} {

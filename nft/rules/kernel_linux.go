@@ -191,7 +191,7 @@ func (k *kernel) readSet(c *nftables.Conn, kt kernelTable, t *nftables.Table, s 
 		return nil
 	}
 	for _, e := range elements {
-		kt.fixed[s.Name] = append(kt.fixed[s.Name], element{string(e.Key), string(e.KeyEnd), chainOf(e)})
+		kt.fixed[s.Name] = append(kt.fixed[s.Name], element{string(e.Key), e.IntervalEnd, chainOf(e)})
 	}
 	return nil
 }

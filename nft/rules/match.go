@@ -1,10 +1,8 @@
 package rules
 
 import (
-	"encoding/binary"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -66,65 +64,6 @@ func headerProtocol(v6 bool) field {
 		return field{"ip6 nexthdr", false, load(expr.PayloadBaseNetworkHeader, 6, 1)}
 	}
 	return field{"ip protocol", false, load(expr.PayloadBaseNetworkHeader, 9, 1)}
-}
-
-// has matches the packets of a service, of which e is the server.
-func (e end) has(s spec.Service) clause { return e.hasWith(l4protocol(), s) }
-
-// hasWith is has with a protocol. One comparison or look-up does it, whatever the number of ports.
-func (e end) hasWith(protocol field, s spec.Service) clause {
-	number := func(to uint32) expr.Any {
-		return &expr.Payload{DestRegister: to, Base: expr.PayloadBaseTransportHeader, Offset: e.portOffset, Len: 2}
-	}
-	if len(s.Ports) == 0 {
-		return clause{protocol.text + " @" + setPorted, []expr.Any{protocol.load, &expr.Lookup{SourceRegister: reg, SetName: setPorted}}}
-	}
-	first, ports := s.Ports[0], &expr.Lookup{SourceRegister: reg, SetName: setPorts(s.Name)}
-	name := fmt.Sprintf("%s %s", first.Protocol, strings.TrimPrefix(e.port, "th "))
-	if !protocol.implied {
-		name = fmt.Sprintf("%s %s %s", protocol.text, first.Protocol, name)
-	}
-	switch {
-	case len(portSets(s)) == 0:
-		port := binary.BigEndian.AppendUint16(nil, first.Number)
-		return clause{fmt.Sprintf("%s %d", name, first.Number), []expr.Any{protocol.load, equal(uint8(first.Protocol)), number(reg), equal(port...)}}
-	case portsAlone(s):
-		return clause{name + " @" + ports.SetName, []expr.Any{protocol.load, equal(uint8(first.Protocol)), number(reg), ports}}
-	}
-	return clause{fmt.Sprintf("%s . %s @%s", protocol.text, e.port, ports.SetName), []expr.Any{protocol.load, number(word(1)), ports}}
-}
-
-// portsAlone reports whether the set of a service's ports need not name their protocol. Such a set is
-// faster.
-func portsAlone(s spec.Service) bool {
-	return !slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Last > 0 || p.Protocol != s.Ports[0].Protocol })
-}
-
-// portSets returns the set that has needs for a service, if any.
-func portSets(s spec.Service) []set {
-	ranges := slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Last > 0 })
-	if len(s.Ports) < 2 && !ranges {
-		return nil
-	}
-	ports := set{name: setPorts(s.Name), key: concatenated(nftables.TypeInetProto, nftables.TypeInetService), size: len(s.Ports), ranges: ranges}
-	if portsAlone(s) {
-		ports.key = nftables.TypeInetService
-	}
-	for _, p := range s.Ports {
-		key := func(number uint16) string {
-			port := binary.BigEndian.AppendUint16(nil, number)
-			if portsAlone(s) {
-				return string(port)
-			}
-			return string(append([]byte{byte(p.Protocol), 0, 0, 0}, append(port, 0, 0)...))
-		}
-		e := element{key: key(p.Number)}
-		if ranges {
-			e.end = key(p.End())
-		}
-		ports.fixed = append(ports.fixed, e)
-	}
-	return []set{ports}
 }
 
 // byAddress sends packets to the chains of their shared addresses. It compares a few addresses one

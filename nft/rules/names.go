@@ -78,6 +78,9 @@ func setHeard(service string) string  { return service + "_heard" }
 func setRefuse(service string) string { return service + "_refuse" }
 func setNew(service string) string    { return service + "_new" }
 
+// setPortsOf has the ports of one protocol, for a service that needs a set for each.
+func setPortsOf(service string, p spec.Protocol) string { return setPorts(service) + "_" + p.String() }
+
 // setsOf names the sets and the map of a service's buckets.
 func setsOf(service string) []string {
 	return []string{mapStates(service), setOwn(service), setHeard(service), setRefuse(service), setNew(service)}

@@ -26,7 +26,7 @@ type set struct {
 	typeof  *typeof   // of the key, if its type has no name
 	chains  bool      // a map: each element says where packets go on
 	states  bool      // a map: each element has a state
-	ranges  bool      // elements have ends
+	ranges  bool      // elements begin and end ranges
 	timeout bool      // elements expire
 	dynamic bool      // packets fill it
 	counter bool      // each element counts its look-ups
@@ -36,9 +36,9 @@ type set struct {
 }
 
 type element struct {
-	key   string
-	end   string // of a range that begins with the key
-	chain string // of a map: the packet goes on there
+	key       string
+	endsRange bool   // the key is the first one after a range
+	chain     string // of a map: the packet goes on there
 }
 
 // A chain without a hook is reached only from other chains.

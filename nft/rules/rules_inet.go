@@ -156,7 +156,9 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	}
 	var services []chain
 	for _, s := range a.Services {
-		rules = append(rules, when(dest().has(s), goTo(chainService(s.Name))))
+		for _, port := range dest().has(s) {
+			rules = append(rules, when(port, goTo(chainService(s.Name))))
+		}
 		services = append(services, chain{name: chainService(s.Name), rules: append(byState(s, by, s.Hash, source()), dropped("foreign bucket"))})
 	}
 	first := a.Services[0]
@@ -174,12 +176,14 @@ func ownRules(a spec.Address, by means, at ...clause) []rule {
 	var rules []rule
 	for _, s := range a.Services {
 		v6 := a.Addr.Is6()
-		clauses := slices.Concat([]clause{dest().has(s), isIP(inet, v6)}, at,
-			[]clause{toHost(), bucketHash(s.Hash, source(), v6), inSet(setOwn(s.Name)), protocolIn(setLease)})
-		if by.timeouts != nil {
-			clauses = append(clauses, forgetSoon())
+		for _, port := range dest().has(s) {
+			clauses := slices.Concat([]clause{port, isIP(inet, v6)}, at,
+				[]clause{toHost(), bucketHash(s.Hash, source(), v6), inSet(setOwn(s.Name)), protocolIn(setLease)})
+			if by.timeouts != nil {
+				clauses = append(clauses, forgetSoon())
+			}
+			rules = append(rules, when(append(clauses, accept())...))
 		}
-		rules = append(rules, when(append(clauses, accept())...))
 	}
 	return rules
 }
@@ -233,7 +237,9 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 	}
 	var services []chain
 	for _, s := range a.Services {
-		rules = append(rules, when(source().has(s), goTo(chainSent(s.Name))))
+		for _, port := range source().has(s) {
+			rules = append(rules, when(port, goTo(chainSent(s.Name))))
+		}
 		services = append(services, chain{name: chainSent(s.Name), rules: decide(s, s.Hash)})
 	}
 	first := a.Services[0]

@@ -90,13 +90,15 @@ func foreignRules(a spec.Address, by means, at ...clause) []rule {
 		if by.filling[s.Name] {
 			continue
 		}
-		clauses := slices.Concat([]clause{isIP(netdev, v6), dest().hasWith(headerProtocol(v6), s)}, at,
-			[]clause{bucketHash(s.Hash, source(), v6), notInSet(setHeard(s.Name))})
-		why := "foreign bucket"
-		if !v6 {
-			clauses, why = append(clauses, whole4()), why+" (@nh: no fragment)"
+		for _, port := range dest().hasWith(headerProtocol(v6), s) {
+			clauses := slices.Concat([]clause{isIP(netdev, v6), port}, at,
+				[]clause{bucketHash(s.Hash, source(), v6), notInSet(setHeard(s.Name))})
+			why := "foreign bucket"
+			if !v6 {
+				clauses, why = append(clauses, whole4()), why+" (@nh: no fragment)"
+			}
+			rules = append(rules, dropped(why, clauses...))
 		}
-		rules = append(rules, dropped(why, clauses...))
 	}
 	return rules
 }
@@ -114,7 +116,9 @@ func frameChain(a spec.Address, by means, withForeign bool) chain {
 	}
 	rules = append(rules, when(isEthernet(), etherDest(a.MAC), setHost()))
 	for _, s := range a.Services {
-		rules = append(rules, when(dest().has(s), accept()))
+		for _, port := range dest().has(s) {
+			rules = append(rules, when(port, accept()))
+		}
 	}
 	rules = append(rules, when(isIP(netdev, v6), fragment(v6), accept()), when(icmpError(v6), accept()))
 	if v6 {

@@ -157,7 +157,7 @@ func addSet(c *nftables.Conn, t *nftables.Table, s set, id uint32) error {
 	}
 	var elements []nftables.SetElement
 	for _, e := range s.fixed {
-		elements = append(elements, nftables.SetElement{Key: []byte(e.key), KeyEnd: []byte(e.end)})
+		elements = append(elements, nftables.SetElement{Key: []byte(e.key), IntervalEnd: e.endsRange})
 	}
 	if err := c.AddSet(n, nil); err != nil {
 		return err

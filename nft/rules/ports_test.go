@@ -1,0 +1,79 @@
+package rules
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/google/nftables"
+
+	"earshot/hashmode"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// checkPorts sends packets to the ports at both ends of each range, and beside them. The node owns the
+// client's bucket for the service's ports, but not its bucket for other ports.
+func checkPorts(t *testing.T, w *nfttest.World, tables *Tables, ports []spec.Port) {
+	t.Helper()
+	s := ownAll()
+	client := netip.AddrPortFrom(nfttest.Remote(false, 1), 1024)
+	for s.Hash.Bucket(client, 80) == s.Hash.SourceOnly().Bucket(client, 0) {
+		client = netip.AddrPortFrom(client.Addr(), client.Port()+1)
+	}
+	bucket := s.Hash.Bucket(client, 80)
+	s.Ports, s.Own = ports, hashmode.Range(bucket, bucket)
+	leased(t, tables, s)
+	if write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{s}}) {
+		t.Error("the kernel does not have what was written")
+	}
+	seen := w.Observer()
+	for _, p := range ports {
+		for _, number := range []uint16{p.Number - 1, p.Number, p.End(), p.End() + 1} {
+			for _, protocol := range []spec.Protocol{spec.TCP, spec.UDP} {
+				packet := nfttest.UDPTo(client, number)
+				packet.Protocol, packet.Flags = uint8(protocol), nfttest.SYN
+				want := slices.ContainsFunc(ports, spec.Port{Protocol: protocol, Number: number}.Meets)
+				if got := seen.Passed(packet) == 1; got != want {
+					t.Errorf("%s/%d is a port of the service: %v, want %v", protocol, number, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestPortRanges(t *testing.T) {
+	for name, texts := range map[string][]string{
+		"one range":     {"udp/8000-8999"},
+		"all ports":     {"tcp/1-65535"},
+		"adjacent":      {"tcp/90-99", "tcp/80-89", "tcp/100", "tcp/102", "tcp/65535"},
+		"two protocols": {"udp/8000-8999", "tcp/80", "udp/53", "tcp/443"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var ports []spec.Port
+			for _, text := range texts {
+				p, err := spec.ParsePort(text)
+				nfttest.Must(t, err)
+				ports = append(ports, p)
+			}
+			w := nfttest.NewWorld(t)
+			checkPorts(t, w, open(w), ports)
+		})
+	}
+}
+
+// Released agents keep ranges together with their protocol, in a set of the same name.
+func TestUpgradeReplacesTheSetOfRanges(t *testing.T) {
+	w := nfttest.NewWorld(t)
+	w.Node.Do(func() {
+		c, err := nftables.New()
+		nfttest.Must(t, err)
+		for _, f := range []nftables.TableFamily{netdev, inet} {
+			released := &nftables.Set{Table: c.AddTable(tableOf(f)), Name: setPorts("web"), Interval: true, Concatenation: true, Size: 1,
+				KeyType: concatenated(nftables.TypeInetProto, nftables.TypeInetService)}
+			nfttest.Must(t, c.AddSet(released, []nftables.SetElement{{Key: []byte{6, 0, 0, 0, 0, 80, 0, 0}, KeyEnd: []byte{6, 0, 0, 0, 0, 89, 0, 0}}}))
+		}
+		nfttest.Must(t, c.Flush())
+	})
+	checkPorts(t, w, open(w), []spec.Port{{Protocol: spec.TCP, Number: 80, Last: 89}})
+}
