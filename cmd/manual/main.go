@@ -67,7 +67,7 @@ func run(args []string) error {
 }
 
 var (
-	heading = regexp.MustCompile(`(?m)^([A-Z][\w ]*):$`)
+	heading = regexp.MustCompile(`(?m)^([A-Z][\w ']*):$`)
 	link    = regexp.MustCompile(`\[([^]\n]+(?:\n[^]\n]+)?)\]\([^)]+\)`)
 )
 

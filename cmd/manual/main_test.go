@@ -14,7 +14,7 @@ func TestPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string][]string{
-		"earshot.8":        {`.SH NAME`, `earshot \- Servers share one IP address`, `Look at the cluster`},
+		"earshot.8":        {`.SH NAME`, `earshot \- Servers share one IP address`, `.SH Look at the cluster`, `.SH Manage this machine's part`},
 		"earshot-status.8": {`"Earshot 1.2.3"`, `earshot\-status \- Show the nodes`, `.SH SYNOPSIS`, `.SH OPTIONS`, `\-\-watch`},
 		"earshot-import.8": {`earshot\-import \- Make a config`, `.SH DESCRIPTION`, `It changes and starts nothing`, `.SH EXAMPLES`},
 		"earshot.yaml.5":   {`restart_lease`, `How long the cluster waits for an agent that restarts`, `on_gain`},
