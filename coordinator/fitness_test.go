@@ -38,7 +38,9 @@ func (d *physician) Verdicts() map[string]health.Verdict {
 	return map[string]health.Verdict{"web": d.verdict}
 }
 
-func (d *physician) Measure() map[string]health.Measured { return nil }
+func (d *physician) Measure() map[string]health.Measured {
+	return map[string]health.Measured{"web": {}}
+}
 
 func (d *physician) say(v health.Verdict) {
 	d.mu.Lock()

@@ -41,7 +41,11 @@ func (m *meter) page(now time.Time) []byte {
 	m.aboutPackets(&t, now)
 	m.aboutServers(&t, st)
 	t.Process()
-	return t.Bytes()
+	page, err := t.Encode()
+	if err != nil {
+		m.log.Warn("some metrics are left out", "error", err)
+	}
+	return page
 }
 
 func (m *meter) aboutNode(t *metrics.Text, now time.Time) {

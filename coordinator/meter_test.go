@@ -52,7 +52,7 @@ func TestMetricsTellOfThisNode(t *testing.T) {
 		`earshot_buckets{service="web",state="own"} 3`,
 		`earshot_buckets_unanswered{service="web"} 0`,
 		`earshot_flows{service="web"} 3`,
-		`earshot_frames_dropped_total{service="web",reason="foreign"} 12`,
+		`earshot_frames_dropped_total{reason="foreign",service="web"} 12`,
 		`earshot_frames_held_total 5`,
 		`earshot_serving{service="web"} 1`,
 		`earshot_address_conflicts{service="web"} 1`,
@@ -76,10 +76,12 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	}
 	_, table, _ := strings.Cut(string(page), "### Metrics")
 	var documented, written []string
-	for _, m := range regexp.MustCompile("`((?:earshot|process)_[a-z_]+)`").FindAllStringSubmatch(table, -1) {
+	for _, m := range regexp.MustCompile("`(earshot_[a-z_]+)`").FindAllStringSubmatch(table, -1) {
 		documented = append(documented, m[1])
 	}
-	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\S+)`).FindAllStringSubmatch(measured(t, &coordtest.ModelKernel{}), -1) {
+	// A metric without a sample is not on the page.
+	text := measured(t, &coordtest.ModelKernel{Counted: map[spec.Packets]uint64{{Reason: spec.Foreign}: 1}})
+	for _, m := range regexp.MustCompile(`(?m)^# TYPE (earshot_\S+)`).FindAllStringSubmatch(text, -1) {
 		written = append(written, m[1])
 	}
 	slices.Sort(documented)

@@ -1,24 +1,28 @@
-// Package metrics keeps what a node measures, and writes it in the text format of Prometheus.
+// Package metrics keeps what a node measures and writes it in Prometheus' text format. It is a thin
+// layer over prometheus/client_golang: values are read at scrape time, so nothing is registered globally.
 package metrics
 
 import (
+	"math"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // Histogram counts values by their size. Several goroutines may use it.
 type Histogram struct {
-	limits []float64 // rising; the last bucket has no limit
-
-	mu     sync.Mutex
-	counts []uint64 // of the values up to each limit and above the one before
-	sum    float64
+	values prometheus.Histogram // Text.Histogram gives it its public name
 }
 
-// NewHistogram returns a histogram with a bucket up to each limit, and one for the rest.
+// NewHistogram returns a histogram with a bucket up to each limit, and one for the rest. The limits
+// must be in increasing order.
 func NewHistogram(limits ...float64) *Histogram {
-	return &Histogram{limits: limits, counts: make([]uint64, len(limits)+1)}
+	if !slices.Contains(limits, math.Inf(1)) { // without any limit the library would use its defaults
+		limits = append(slices.Clone(limits), math.Inf(1))
+	}
+	return &Histogram{prometheus.NewHistogram(prometheus.HistogramOpts{Name: "unnamed", Buckets: limits})}
 }
 
 // NewTimes returns a histogram for durations from a millisecond to half a minute.
@@ -27,13 +31,21 @@ func NewTimes() *Histogram {
 }
 
 // Add counts a value.
-func (h *Histogram) Add(v float64) {
-	i, _ := slices.BinarySearch(h.limits, v)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.counts[i]++
-	h.sum += v
-}
+func (h *Histogram) Add(v float64) { h.values.Observe(v) }
 
 // AddTime counts a duration, in seconds.
 func (h *Histogram) AddTime(d time.Duration) { h.Add(d.Seconds()) }
+
+// snapshot returns the current counts under a name.
+func (h *Histogram) snapshot(desc *prometheus.Desc) (prometheus.Metric, error) {
+	var m dto.Metric
+	if err := h.values.Write(&m); err != nil {
+		return nil, err
+	}
+	counts := m.GetHistogram()
+	buckets := map[float64]uint64{}
+	for _, b := range counts.GetBucket() {
+		buckets[b.GetUpperBound()] = b.GetCumulativeCount()
+	}
+	return prometheus.NewConstHistogram(desc, counts.GetSampleCount(), counts.GetSampleSum(), buckets)
+}

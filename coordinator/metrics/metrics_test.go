@@ -23,9 +23,6 @@ earshot_buckets{service="web",state="a \"quoted\" \\ one\nor two"} 12
 # HELP earshot_leader Leads.
 # TYPE earshot_leader gauge
 earshot_leader 1
-# HELP process_cpu_seconds_total Time.
-# TYPE process_cpu_seconds_total counter
-process_cpu_seconds_total 1.5
 # HELP earshot_wait_seconds How long.
 # TYPE earshot_wait_seconds histogram
 earshot_wait_seconds_bucket{le="0.1"} 2
@@ -33,6 +30,9 @@ earshot_wait_seconds_bucket{le="1"} 3
 earshot_wait_seconds_bucket{le="+Inf"} 4
 earshot_wait_seconds_sum 7.65
 earshot_wait_seconds_count 4
+# HELP process_cpu_seconds_total Time.
+# TYPE process_cpu_seconds_total counter
+process_cpu_seconds_total 1.5
 `
 	if got := string(page.Bytes()); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
@@ -52,7 +52,26 @@ func TestTheProcessKnowsItself(t *testing.T) {
 	if age := time.Since(started); age < -2*time.Second || age > time.Hour {
 		t.Errorf("started %v ago", age)
 	}
-	if len(values) != 4 || values["process_resident_memory_bytes"] < 1<<20 || values["process_open_fds"] < 3 {
+	if values["process_resident_memory_bytes"] < 1<<20 || values["process_open_fds"] < 3 || values["go_goroutines"] < 2 {
 		t.Errorf("values %v", values)
+	}
+	for _, name := range []string{"process_cpu_seconds_total", "go_gc_duration_seconds_count", "go_sched_latencies_seconds_count"} {
+		if _, found := values[name]; !found {
+			t.Errorf("%s is missing", name)
+		}
+	}
+}
+
+func TestABadSampleDoesNotSpoilThePage(t *testing.T) {
+	var page Text
+	page.Gauge("flows", "Flows.").Set(1, "service", "web")
+	page.Set(2, "service", "web")
+	page.Set(3, "", "no label name")
+	page.Set(4, "service", "latin-1 \xe4")
+	got, err := page.Encode()
+	want := "# HELP earshot_flows Flows.\n# TYPE earshot_flows gauge\n" +
+		"earshot_flows{service=\"latin-1 \uFFFD\"} 4\nearshot_flows{service=\"web\"} 1\n"
+	if err == nil || string(got) != want {
+		t.Errorf("error %v, page:\n%s", err, got)
 	}
 }

@@ -2,10 +2,12 @@ package metrics
 
 import (
 	"bytes"
-	"math"
-	"strconv"
+	"errors"
 	"strings"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/common/expfmt"
 )
 
 // ContentType is that of the text which Text makes.
@@ -17,27 +19,41 @@ const prefix = "earshot_"
 
 // Text is a page of metrics. Each Gauge or Counter begins a metric, whose values Set then writes.
 type Text struct {
-	out  bytes.Buffer
-	name string
+	name, help string // of the metric that Set adds to
+	kind       prometheus.ValueType
+
+	samples samples
+	process bool
 }
 
 // Gauge begins a metric that rises and falls.
-func (t *Text) Gauge(name, help string) *Text { return t.begin(name, "gauge", help) }
+func (t *Text) Gauge(name, help string) *Text { return t.begin(name, help, prometheus.GaugeValue) }
 
 // Counter begins a metric that only rises.
-func (t *Text) Counter(name, help string) *Text { return t.begin(name, "counter", help) }
+func (t *Text) Counter(name, help string) *Text { return t.begin(name, help, prometheus.CounterValue) }
 
-func (t *Text) begin(name, kind, help string) *Text {
-	if !strings.HasPrefix(name, "process_") {
-		name = prefix + name
-	}
-	t.name = name
-	t.out.WriteString("# HELP " + name + " " + help + "\n# TYPE " + name + " " + kind + "\n")
+func (t *Text) begin(name, help string, kind prometheus.ValueType) *Text {
+	t.name, t.help, t.kind = fullName(name), help, kind
 	return t
 }
 
+func fullName(name string) string {
+	if strings.HasPrefix(name, "process_") {
+		return name
+	}
+	return prefix + name
+}
+
 // Set writes a value with labels, which are names and values by turns.
-func (t *Text) Set(value float64, labels ...string) { t.write("", value, labels) }
+func (t *Text) Set(value float64, labels ...string) {
+	pairs := prometheus.Labels{}
+	for i := 0; i+1 < len(labels); i += 2 {
+		pairs[labels[i]] = strings.ToValidUTF8(labels[i+1], "\uFFFD")
+	}
+	desc := prometheus.NewDesc(t.name, t.help, nil, pairs)
+	m, err := prometheus.NewConstMetric(desc, t.kind, value)
+	t.add(desc, m, err)
+}
 
 // SetBool writes 1 for true.
 func (t *Text) SetBool(value bool, labels ...string) {
@@ -53,43 +69,50 @@ func (t *Text) SetTime(value time.Duration, labels ...string) { t.Set(value.Seco
 
 // Histogram writes a histogram as a metric of its own.
 func (t *Text) Histogram(name, help string, h *Histogram) {
-	t.begin(name, "histogram", help)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	total := uint64(0)
-	for i, n := range h.counts {
-		limit := math.Inf(1)
-		if i < len(h.limits) {
-			limit = h.limits[i]
-		}
-		total += n
-		t.write("_bucket", float64(total), []string{"le", number(limit)})
-	}
-	t.write("_sum", h.sum, nil)
-	t.write("_count", float64(total), nil)
+	desc := prometheus.NewDesc(fullName(name), help, nil, nil)
+	m, err := h.snapshot(desc)
+	t.add(desc, m, err)
 }
 
-func (t *Text) write(suffix string, value float64, labels []string) {
-	t.out.WriteString(t.name + suffix)
-	for i := 0; i+1 < len(labels); i += 2 {
-		t.out.WriteByte("{,"[min(i, 1)])
-		t.out.WriteString(labels[i] + `="` + escaped.Replace(labels[i+1]) + `"`)
+func (t *Text) add(desc *prometheus.Desc, m prometheus.Metric, err error) {
+	if err != nil {
+		m = prometheus.NewInvalidMetric(desc, err) // Encode reports it
 	}
-	if len(labels) > 1 {
-		t.out.WriteByte('}')
-	}
-	t.out.WriteString(" " + number(value) + "\n")
+	t.samples = append(t.samples, m)
 }
 
-// escaped is what the format asks for in the values of labels.
-var escaped = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
-
-func number(v float64) string {
-	if math.IsInf(v, 1) {
-		return "+Inf"
+// Encode returns the page, sorted by name. Invalid and duplicate samples are left out and reported:
+// Prometheus would reject the whole scrape for one of them.
+func (t *Text) Encode() ([]byte, error) {
+	own := prometheus.NewRegistry()
+	own.MustRegister(t.samples) // an unchecked collector cannot conflict
+	all := prometheus.Gatherers{own}
+	if t.process {
+		all = append(all, processRegistry())
 	}
-	return strconv.FormatFloat(v, 'g', -1, 64)
+	families, err := all.Gather()
+	var out bytes.Buffer
+	for _, family := range families {
+		_, writeErr := expfmt.MetricFamilyToText(&out, family)
+		err = errors.Join(err, writeErr)
+	}
+	return out.Bytes(), err
 }
 
-// Bytes is the page as it was written so far.
-func (t *Text) Bytes() []byte { return t.out.Bytes() }
+// Bytes is the page as it was written so far, without the samples that Encode would report.
+func (t *Text) Bytes() []byte {
+	page, _ := t.Encode()
+	return page
+}
+
+// samples is a collector of values that were already read.
+type samples []prometheus.Metric
+
+// Describe sends nothing: which metrics exist depends on the node's role and services.
+func (samples) Describe(chan<- *prometheus.Desc) {}
+
+func (s samples) Collect(to chan<- prometheus.Metric) {
+	for _, m := range s {
+		to <- m
+	}
+}
