@@ -55,7 +55,7 @@ help: ## list the targets
 	@sed -n 's/^\([a-z]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 10
 
 test: ## run all tests but the long end-to-end ones: 10 to 20 minutes
-	@unformatted=$$(gofmt -l cmd coordinator e2e hashmode nft raftstore); \
+	@unformatted=$$(gofmt -l cmd coordinator e2e hashmode internal nft raftstore); \
 	  test -z "$$unformatted" || { echo "run gofmt -w on:" $$unformatted >&2; exit 1; }
 	$(GO) vet ./...
 	@$(GO) run ./e2e/withtools $(MAKE) --no-print-directory tests

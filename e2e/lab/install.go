@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -15,24 +14,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 // installLimit is the time limit for all packages, on a busy machine.
 const installLimit = 5 * time.Minute
 
 // FindProgram looks for an installed program in PATH and in the directories for administrators.
-func FindProgram(name string) (string, error) {
-	path, err := exec.LookPath(name)
-	if err == nil {
-		return path, nil
-	}
-	for _, dir := range []string{"/usr/sbin", "/usr/local/sbin", "/sbin"} {
-		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
-			return path, nil
-		}
-	}
-	return "", err
-}
+func FindProgram(name string) (string, error) { return testenv.Find(name) }
 
 var errNotRoot = errors.New("this user is not root")
 

@@ -3,18 +3,18 @@
 //	go run ./e2e/withtools [-long] go test ./nft/...
 //
 // What is missing is installed for that command alone: the machine stays as it is. What cannot be
-// installed is named, and its tests are skipped.
+// installed is named, and its tests are skipped, or fail in CI. internal/testenv lists the tools.
 package main
 
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"syscall"
 
 	"earshot/e2e/lab"
+	"earshot/internal/testenv"
 )
 
 func main() {
@@ -24,12 +24,15 @@ func main() {
 		flag.Usage()
 		os.Exit(lab.ExitUsage)
 	}
-	packages := map[string]string{"nft": "nftables", "iptables-nft": "iptables", "ufw": "ufw", "firewalld": "firewalld"}
-	if *long {
-		maps.Copy(packages, map[string]string{"chromium": "chromium", "prometheus": "prometheus", "node": "nodejs", "flask": "python3-flask"})
+	tier := testenv.Test
+	switch {
+	case *long:
+		tier = testenv.Long
+	case testenv.InCI():
+		tier = testenv.CI
 	}
-	if err := lab.Need(os.Stderr, packages); err != nil {
-		fmt.Fprintln(os.Stderr, "some tests will be skipped:", err)
+	if err := lab.Need(os.Stderr, testenv.Packages(tier)); err != nil {
+		fmt.Fprintln(os.Stderr, "some tests will lack their tools:", err)
 	}
 	fmt.Fprintln(os.Stderr, run(flag.Args()))
 	os.Exit(1)

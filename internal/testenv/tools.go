@@ -1,0 +1,58 @@
+package testenv
+
+// Tier says which runs install a tool. Each tier includes the ones before it.
+type Tier int
+
+const (
+	// Test is `make test`. It installs on every run, so keep this tier small.
+	Test Tier = iota
+	// CI is `make test` with CI=true: large packages that short tests need.
+	CI
+	// Long is `make stories`.
+	Long
+)
+
+type tool struct {
+	debianPackage string
+	tier          Tier
+}
+
+// tools has what tests need beside Go. A key is a program, or the absolute path of a file that the
+// package brings.
+func tools() map[string]tool {
+	return map[string]tool{
+		"nft":             {"nftables", Test},
+		"ip":              {"iproute2", Test},
+		"iptables-nft":    {"iptables", Test},
+		"iptables-legacy": {"iptables", Test},
+		"ufw":             {"ufw", Test},
+		"firewalld":       {"firewalld", Test},
+
+		"systemd-analyze": {"systemd", CI},
+		"chromium":        {"chromium", CI},
+		"prometheus":      {"prometheus", CI},
+		"promtool":        {"prometheus", CI},
+
+		"node":    {"nodejs", Long},
+		"nginx":   {"nginx-light", Long},
+		"haproxy": {"haproxy", Long},
+		"dnsmasq": {"dnsmasq-base", Long},
+		"dig":     {"bind9-dnsutils", Long},
+		"curl":    {"curl", Long},
+		"wrk":     {"wrk", Long},
+		"iperf3":  {"iperf3", Long},
+
+		"/usr/lib/python3/dist-packages/flask": {"python3-flask", Long},
+	}
+}
+
+// Packages returns the Debian package of each tool that a tier needs.
+func Packages(tier Tier) map[string]string {
+	packages := map[string]string{}
+	for name, tool := range tools() {
+		if tool.tier <= tier {
+			packages[name] = tool.debianPackage
+		}
+	}
+	return packages
+}
