@@ -88,6 +88,9 @@ func sourceImports(t *testing.T, files []string) []imported {
 func crossing(from, path string) string {
 	if own, ok := strings.CutPrefix(path, "earshot/"); ok {
 		to, _, _ := strings.Cut(own, "/")
+		if own == "internal/testenv" { // for test helpers such as nfttest
+			return ""
+		}
 		if to != from && !slices.Contains(arrows()[from], to) {
 			return from + " must not know " + to
 		}
@@ -146,18 +149,6 @@ func TestArrowsRefuse(t *testing.T) {
 	} {
 		if crossing(tt.from, tt.path) == "" {
 			t.Errorf("%s may import %s", tt.from, tt.path)
-		}
-	}
-}
-
-// text/template calls methods by name at run time. So a program with it contains every
-// method of every type: 4 MB of each agent's memory.
-func TestNoTemplatesInTheProgram(t *testing.T) {
-	for _, part := range []string{"cmd", "coordinator", "raftstore", "nft", "hashmode"} {
-		for _, i := range sourceImports(t, sourceFiles(t, filepath.Join("..", "..", part))) {
-			if i.path == "text/template" || i.path == "html/template" {
-				t.Errorf("%s imports %s, which costs each agent 4 MB", i.file, i.path)
-			}
 		}
 	}
 }

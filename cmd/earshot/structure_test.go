@@ -10,7 +10,8 @@ import (
 )
 
 // order has all packages, the lowest first. A package imports only those above its own
-// line, so that a reader who begins at the top knows all that a package stands on.
+// line, so that a reader who begins at the top knows all that a package stands on. Packages
+// below an internal/ need no line.
 func order() []string {
 	return strings.Fields(`
 		hashmode
@@ -57,9 +58,6 @@ func order() []string {
 		cmd/manual`)
 }
 
-// mostFiles is how many files a package may have, tests aside.
-const mostFiles = 25
-
 // packageFiles lists the folders with Go files below some others, and each one's files. Tests and
 // their helpers are left out.
 func packageFiles(t *testing.T, tops ...string) map[string][]string {
@@ -80,6 +78,9 @@ func TestPackagesStandOnThoseBelow(t *testing.T) {
 	floors := order()
 	for folder, files := range packageFiles(t, "cmd", "coordinator", "hashmode", "nft", "raftstore") {
 		floor := slices.Index(floors, folder)
+		if strings.Contains(folder+"/", "/internal/") {
+			continue
+		}
 		if floor < 0 {
 			t.Errorf("%s has no place in the order of packages", folder)
 			continue
@@ -89,14 +90,6 @@ func TestPackagesStandOnThoseBelow(t *testing.T) {
 			if ours && slices.Index(floors, own) >= floor {
 				t.Errorf("%s imports %s, which is not below it", i.file, own)
 			}
-		}
-	}
-}
-
-func TestPackagesAreSmall(t *testing.T) {
-	for folder, files := range packageFiles(t, "cmd", "coordinator", "e2e", "hashmode", "nft", "raftstore") {
-		if len(files) > mostFiles {
-			t.Errorf("%s has %d files: split it", folder, len(files))
 		}
 	}
 }

@@ -1,0 +1,100 @@
+package release
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"earshot/internal/testenv"
+)
+
+// apidiffVersion is pinned here and not in go.mod, whose versions of other modules it would raise.
+const apidiffVersion = "v0.0.0-20261211212107-2c960c75c82f"
+
+// allowed matches the lines of `apidiff -incompatible` that break no promise.
+var allowed = regexp.MustCompile(strings.Join([]string{
+	// The end-to-end tests and the test helpers.
+	`^- (\./|package earshot/)(e2e|coordinator/sim|[\w/]+test)[./:]`,
+	// A new method of an interface. Our interfaces only join our own packages.
+	`: added( unexported method)?$`,
+	// This constant is the newest format, so it grows.
+	`^- \./raftstore/cluster\.CommandFormat: value changed`,
+}, "|"))
+
+// breaks returns the lines of a report that break the promise.
+func breaks(report string) []string {
+	return slices.DeleteFunc(strings.Split(report, "\n"), func(line string) bool {
+		return line == "" || allowed.MatchString(line)
+	})
+}
+
+// installAPIDiff builds apidiff into bin/, unless it is there.
+func installAPIDiff(t *testing.T, root string) string {
+	t.Helper()
+	dir := filepath.Join(root, "bin", "apidiff-"+apidiffVersion)
+	path := filepath.Join(dir, "apidiff")
+	if _, err := os.Stat(path); err == nil {
+		return path
+	}
+	cmd := exec.Command("go", "install", "golang.org/x/exp/cmd/apidiff@"+apidiffVersion)
+	cmd.Env = append(os.Environ(), "GOBIN="+dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		testenv.Missing(t, "cannot fetch apidiff: %v: %s", err, out)
+	}
+	return path
+}
+
+// Go programs that compile with the latest release compile with this version.
+func TestNoExportedNameIsGoneOrChanged(t *testing.T) {
+	root, err := Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	apidiff := installAPIDiff(t, root)
+	released, err := Derive(Latest, "api-"+Latest+"-"+apidiffVersion, func(output string) *exec.Cmd {
+		cmd := exec.Command(apidiff, "-m", "-w", output, "earshot")
+		cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath "+os.Getenv("GOFLAGS")) // shares the cache with Build
+		return cmd
+	})
+	if errors.Is(err, ErrNoHistory) {
+		testenv.Missing(t, "%v", err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	cmd := exec.Command(apidiff, "-m", "-incompatible", released, "earshot")
+	cmd.Dir, cmd.Stderr = root, &stderr
+	report, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("apidiff: %v\n%s", err, &stderr)
+	}
+	if lines := breaks(string(report)); len(lines) > 0 {
+		t.Errorf("exported names of release %s are gone or changed:\n%s", Latest, strings.Join(lines, "\n"))
+	}
+}
+
+func TestWhichChangesBreakThePromise(t *testing.T) {
+	for line, want := range map[string]bool{
+		"- ./hashmode.Parse: removed":                                  true,
+		"- ./nft.(*Plane).Apply: changed from func() to func() error":  true,
+		"- ./coordinator/status.Latest: removed":                       true,
+		"- ./raftstore/cluster.MaxVoters: value changed from 5 to 7":   true,
+		"- package earshot/coordinator/doctor: removed":                true,
+		"- ./coordinator/lease.Kernel.Renew: added":                    false,
+		"- ./e2e/lab.Build: removed":                                   false,
+		"- ./nft/nfttest.Main: removed":                                false,
+		"- package earshot/e2e/load: removed":                          false,
+		"- ./raftstore/cluster.CommandFormat: value changed from 5 to": false,
+	} {
+		if got := len(breaks(line)) > 0; got != want {
+			t.Errorf("%q breaks the promise: %v, want %v", line, got, want)
+		}
+	}
+}
