@@ -65,10 +65,10 @@ func roughly(ms int64) string {
 		unit = time.Minute
 	}
 	text := d.Round(unit).String()
-	if d < time.Minute {
-		return text
+	if strings.HasSuffix(text, "m0s") {
+		return strings.TrimSuffix(text, "0s")
 	}
-	return strings.TrimSuffix(text, "0s")
+	return text
 }
 
 // some joins names. It counts those beyond the first few.

@@ -81,11 +81,20 @@ func Number(text string) (int, error) {
 		return int(n), nil
 	}
 	err := fmt.Errorf("%q is no whole number", text)
-	if bare := strings.NewReplacer(",", "", ".", "", "'", "", " ", "", "\u00a0", "", "\u202f", "").Replace(plain); isDigits(bare) {
-		return 0, hint.Add(err, "write "+bare)
+	whole := zeroFraction.ReplaceAllString(plain, "")
+	if isDigits(whole) || thousands.MatchString(whole) {
+		return 0, hint.Add(err, "write "+notDigit.ReplaceAllString(whole, ""))
 	}
 	return 0, err
 }
+
+var (
+	// thousands matches 1,024 and 65 536: a separator stands only before three digits.
+	thousands = regexp.MustCompile(`^[1-9]\d{0,2}([,.' \x{a0}\x{202f}]\d{3})+$`)
+	// zeroFraction matches the end of 1024.0 and 1024,00. Three zeros may be thousands.
+	zeroFraction = regexp.MustCompile(`[.,]00?$`)
+	notDigit     = regexp.MustCompile(`\D`)
+)
 
 // checkOctal refuses a number with a leading zero if that changes its value for some programs.
 func checkOctal(digits string) error {
