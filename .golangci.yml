@@ -2,6 +2,9 @@
 # an editor shows them.
 version: "2"
 
+run:
+  build-tags: [kernels]
+
 linters:
   default: standard # errcheck govet ineffassign staticcheck unused
   enable:

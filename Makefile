@@ -8,7 +8,7 @@ TESTFLAGS ?=
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
-.PHONY: build install uninstall packages help test tests stories demo bench soak lint clean
+.PHONY: build install uninstall packages help test tests stories kernels demo bench soak lint clean
 
 build: ## make bin/earshot (the default)
 	$(GO) build -trimpath -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
@@ -57,7 +57,7 @@ help: ## list the targets
 test: ## run all tests but the long end-to-end ones: 10 to 20 minutes
 	@unformatted=$$(gofmt -l cmd coordinator e2e hashmode internal nft raftstore); \
 	  test -z "$$unformatted" || { echo "run gofmt -w on:" $$unformatted >&2; exit 1; }
-	$(GO) vet ./...
+	$(GO) vet -tags kernels ./...
 	@$(GO) run ./e2e/withtools $(MAKE) --no-print-directory tests
 
 tests: # many of the first ones wait for each other's elections and leases
@@ -72,6 +72,9 @@ demo: ## show three nodes and a client on this machine: under a minute
 
 bench: ## measure start, idle agents, frames, requests, failover and moves: most of an hour
 	@$(GO) run ./e2e/bench
+
+kernels: ## run tests on Debian's 5.10, 6.1, 6.12 and an arm64 kernel in QEMU: up to 20 minutes (KERNELFLAGS=-h)
+	@$(GO) run ./e2e/internal/kernels $(KERNELFLAGS)
 
 HOURS   ?= 100
 MINUTES ?= 60

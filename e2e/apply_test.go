@@ -53,6 +53,7 @@ func settled(t *testing.T, l *lab.Lab, wanted func(serviceStatus) bool) {
 // under load. All open connections stay with their nodes, also those to a port that the service
 // gets later.
 func TestApplyBreaksNoConnection(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	w := watch(t, l)
 	strays := openConnections(l)

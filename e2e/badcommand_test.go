@@ -38,6 +38,7 @@ func badCommands(n *lab.Node) []badCommand {
 
 // A wrong command is refused with a reason, and changes neither the map nor the kernel.
 func TestBadCommandsAreRefused(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
 	awaitFirstMoves(t, l)

@@ -23,6 +23,7 @@ const badRate = 10000 // frames per second
 // Bad frames arrive at the shared addresses, ten thousand a second, in both families. No agent
 // ends, the kernel logs no warning, and clients are answered as usual (I7).
 func TestBadFramesUnderLoad(t *testing.T) {
+	t.Parallel()
 	four, six := web("sourceip-sourceport", "tcp/80"), web("sourceip-sourceport", "tcp/80")
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"four": four, "six": six}})

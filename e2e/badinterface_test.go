@@ -14,6 +14,7 @@ import (
 // If the config has a wrong interface, only the service at that interface fails (I2, I3), even
 // after an agent restarts. When the config is corrected and read again, the service works.
 func TestAMistypedInterfaceCostsItsServiceAlone(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n1 := l.Nodes[0]
 	w := watch(t, l)

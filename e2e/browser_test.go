@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
+	"earshot/internal/testenv"
 )
 
 // browser is Chromium on a client, which the test drives by the DevTools protocol.
@@ -30,10 +31,7 @@ type browser struct {
 // startBrowser opens an empty page.
 func startBrowser(t *testing.T, c *lab.Client) *browser {
 	t.Helper()
-	program, err := lab.FindProgram("chromium")
-	if err != nil {
-		t.Skip("chromium is not installed: it comes with Debian's package of that name")
-	}
+	program := testenv.Tool(t, "chromium")
 	dir := t.TempDir()
 	args := []string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
@@ -138,6 +136,7 @@ func (b *browser) await(text string) time.Duration {
 
 // The page in a real browser, of a cluster in which things happen.
 func TestTheStatusPage(t *testing.T) {
+	t.Parallel()
 	const evil = `<script>document.title="taken"</script><img src=http://192.168.56.99/ onerror=document.title="taken">`
 	l := watchedCluster(t, 3)
 	n1, n3 := l.Nodes[0], l.Nodes[2]

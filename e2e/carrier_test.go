@@ -12,6 +12,7 @@ import (
 // A node that cannot reach the clients, but the other nodes, owns nothing until it reaches the
 // clients again (I2).
 func TestANodeWithoutCarrierGivesUpItsShare(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Services: webAndEcho("sourceip")})
 	unplugged := l.Node("n2")
 	if err := unplugged.Port.Unplug(); err != nil {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
+	"earshot/internal/testenv"
 )
 
 // snoopLimit is the time limit until a snooping bridge with a querier stops sending multicast
@@ -94,10 +94,7 @@ func snooped(t *testing.T) (l *lab.Lab, failed []finding) {
 // runAtBridge runs a command in the namespace of the bridge.
 func runAtBridge(t *testing.T, l *lab.Lab, words ...string) {
 	t.Helper()
-	path, err := exec.LookPath(words[0])
-	if err != nil {
-		t.Skip(words[0] + "(8) is not installed: the doctor's command cannot be carried out")
-	}
+	path := testenv.Tool(t, words[0])
 	r, err := l.Service.Run(context.Background(), lab.Command{Path: path, Args: words[1:]})
 	if err != nil || r.Code != 0 {
 		t.Fatalf("%s: %v, %s", words, err, r.Stderr)
@@ -145,6 +142,7 @@ func TestCheckIsContentWithAStealthMAC(t *testing.T) {
 // A node that gets no frames from the service's segment is found, and the others are not blamed.
 // The check disturbs no client.
 func TestCheckFindsTheNodeThatHearsNothing(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Services: webAndEcho(string(hashmode.SourceIP))})
 	before := checkPasses(t, l.Nodes[0])
 	if !before.says("ok", "no multicast querier") {
@@ -213,10 +211,8 @@ func TestCheckFindsAWrongARPEntry(t *testing.T) {
 // Some routers never learn a multicast MAC by ARP (RFC 1812). The check finds one, and is content with
 // any other.
 func TestCheckFindsARouterThatLearnsNoMulticastMAC(t *testing.T) {
-	nft, err := lab.FindProgram("nft")
-	if err != nil {
-		t.Skip("nft(8) is not installed")
-	}
+	t.Parallel()
+	nft := testenv.Tool(t, "nft")
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	r, err := l.AddRouter(1500)
 	if err != nil {

@@ -216,6 +216,7 @@ func runsDamaged(t *testing.T, n *lab.Node, d damage) bool {
 // A damaged log can still be read, but says something else: another node is out. Then the node has
 // another map than the others, until it has fetched their state.
 func TestANodeWithAnotherStateFetchesTheLeaders(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	leader := ask(t, l.Nodes[0]).Cluster.Leader
 	var others []*lab.Node

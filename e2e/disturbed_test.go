@@ -65,6 +65,7 @@ func owns(t *testing.T, n *lab.Node, wanted bool) {
 // The agent repairs all changes that others make in a node's kernel under load, and logs each once
 // (I6). Afterwards each client is answered.
 func TestWhatOthersDoIsRepaired(t *testing.T) {
+	t.Parallel()
 	four, six := web("sourceip-sourceport", "tcp/80"), web("sourceip-sourceport", "tcp/80")
 	six.Address = sixthAddr.String() + "/64"
 	l := newLab(t, lab.Options{Nodes: 3, Apart: true, Services: map[string]lab.Service{"four": four, "six": six}})
@@ -149,6 +150,7 @@ func loggedOnce(t *testing.T, log, message string) {
 // Rules like those of firewalld and Docker are added and removed while Earshot runs. No request
 // fails, none is answered twice, and nobody's rules change (I6).
 func TestOtherRulesetsBesideOurs(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Node("n2")
 	before, logged := lastingLines(t, n), len(n.Log())

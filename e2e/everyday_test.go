@@ -234,6 +234,7 @@ func TestANodeMovesToAnotherNetwork(t *testing.T) {
 // A service's interface is renamed while the agent runs. The rules for its old name are gone, so the
 // node must give the service up: otherwise it answers every client beside the owner.
 func TestARenamedInterface(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"echo": web("sourceip-sourceport", "udp/7000")}})
 	n := l.Nodes[1]
 	w := watch(t, l)

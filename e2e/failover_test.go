@@ -16,6 +16,7 @@ const takeOverLimit = 10 * time.Second
 // buckets over. Every new connection is answered once, late at worst, and not by the dead node
 // after its lease.
 func TestOthersTakeOverFromADeadNode(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	w := watch(t, l)
 	dead, operator := l.Nodes[0], l.Nodes[1]

@@ -18,6 +18,7 @@ var errShare = errors.New("share of n2 not as wanted")
 // IPv6 beside IPv4, with a multicast MAC and a stealth MAC: the node that the map names answers
 // each client once, also while a node is taken out and brought back.
 func TestIPv6AndStealthAreAnsweredAsTheMapSays(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"multicast", "stealth"} {
 		t.Run(mode, func(t *testing.T) {
 			four, six := web("sourceip-sourceport", "tcp/80"), web("sourceip-sourceport", "tcp/80")

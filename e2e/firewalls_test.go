@@ -9,13 +9,13 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/testenv"
 )
 
 // A firewall is another program that writes rules into a node's kernel.
 type firewall struct {
 	name    string
 	program string
-	from    string   // the package that has it
 	steps   []string // for a shell
 	repairs bool     // it removes our rules, and the agent has to write them again
 }
@@ -23,11 +23,11 @@ type firewall struct {
 // The cluster's port and the service's are open in all firewalls.
 func firewalls() []firewall {
 	list := []firewall{
-		{name: "Docker", program: "iptables-nft", from: "iptables", steps: []string{
+		{name: "Docker", program: "iptables-nft", steps: []string{
 			"iptables-nft-restore --noflush < testdata/docker.rules",
 			"iptables-nft -t nat -F; iptables-nft -F; iptables-nft -P FORWARD ACCEPT",
 		}},
-		{name: "bans in sets, as of fail2ban", program: "nft", from: "nftables", steps: []string{
+		{name: "bans in sets, as of fail2ban", program: "nft", steps: []string{
 			"nft add table inet f2b-table",
 			"nft 'add set inet f2b-table addr-set-sshd { type ipv4_addr; }'",
 			"nft 'add chain inet f2b-table f2b-chain { type filter hook input priority -1; }'",
@@ -36,22 +36,22 @@ func firewalls() []firewall {
 			"nft list set inet f2b-table addr-set-sshd | grep -q 203.0.113.20",
 			"nft delete table inet f2b-table",
 		}},
-		{name: "firewalld", program: "firewalld", from: "firewalld", steps: []string{
+		{name: "firewalld", program: "firewalld", steps: []string{
 			"mkdir -p /run/dbus; dbus-daemon --config-file=testdata/dbus.conf --fork --nopidfile",
 			"firewall-offline-cmd --add-port=80/tcp --add-port=7440/tcp",
 			"firewalld --nopid; until firewall-cmd --state; do sleep 0.1; done",
 			"firewall-cmd --reload",
 			"firewall-cmd --complete-reload",
 		}},
-		{name: "ufw", program: "ufw", from: "ufw", steps: []string{
+		{name: "ufw", program: "ufw", steps: []string{
 			"ufw allow 80/tcp; ufw allow 7440/tcp", "ufw --force enable", "ufw reload", "ufw disable",
 		}},
-		{name: "a firewall in a file", program: "nft", from: "nftables", repairs: true, steps: []string{
+		{name: "a firewall in a file", program: "nft", repairs: true, steps: []string{
 			"nft add table inet mine",
 			"(echo flush ruleset; nft list table inet mine) > /etc/nftables.conf",
 			"nft -f /etc/nftables.conf",
 		}},
-		{name: "nft flush ruleset", program: "nft", from: "nftables", repairs: true, steps: []string{"nft flush ruleset"}},
+		{name: "nft flush ruleset", program: "nft", repairs: true, steps: []string{"nft flush ruleset"}},
 	}
 	for _, kind := range []string{"nft", "legacy"} {
 		var steps []string
@@ -63,7 +63,7 @@ func firewalls() []firewall {
 				tool+"-save > /run/rules", tool+"-restore < /run/rules",
 				tool+" -F; "+tool+" -t mangle -F", tool+"-restore < /run/rules")
 		}
-		list = append(list, firewall{name: "iptables-" + kind, program: "iptables-" + kind, from: "iptables", steps: steps})
+		list = append(list, firewall{name: "iptables-" + kind, program: "iptables-" + kind, steps: steps})
 	}
 	return list
 }
@@ -71,15 +71,16 @@ func firewalls() []firewall {
 // Other programs load, reload and remove their firewalls on a node under load. No connection
 // breaks, and no request is answered twice. Who removes our rules is named in the log.
 func TestFirewallsOfOthers(t *testing.T) {
+	t.Parallel()
 	// ufw drops everything until its rules are loaded, for seconds on a busy machine.
 	l := newCluster(t, lab.Options{Nodes: 3, Lease: 5 * time.Second, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Node("n2")
-	ownFolders(t, n, "/etc", "/var/log")
+	if err := n.OwnFolders(); err != nil {
+		t.Fatal(err)
+	}
 	for _, other := range firewalls() {
 		t.Run(other.name, func(t *testing.T) {
-			if _, err := lab.FindProgram(other.program); err != nil {
-				t.Skipf("%s is not installed (package %s)", other.program, other.from)
-			}
+			testenv.Tool(t, other.program)
 			logged, w := len(n.Log()), watch(t, l)
 			news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 			for _, step := range other.steps {
@@ -118,15 +119,5 @@ func shell(t *testing.T, n *lab.Node, command string) {
 	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: "/bin/sh", Args: []string{"-c", command}, Env: env})
 	if err != nil || r.Code != 0 {
 		t.Fatalf("%s: %v, status %d\n%s%s", command, err, r.Code, r.Stdout, r.Stderr)
-	}
-}
-
-// ownFolders gives a node copies of folders of the machine, which stay as they are. The copies end with
-// the node.
-func ownFolders(t *testing.T, n *lab.Node, folders ...string) {
-	t.Helper()
-	for _, folder := range folders {
-		layers := "lowerdir=" + folder + ",upperdir=" + t.TempDir() + ",workdir=" + t.TempDir()
-		shell(t, n, "mount -t overlay overlay -o "+layers+" "+folder)
 	}
 }

@@ -15,6 +15,7 @@ import (
 // The founder of a cluster names only itself in peers. When it has lost its disk, it must not found
 // a second cluster, because both would answer the same clients.
 func TestAFounderWithoutItsDiskFoundsNoSecondCluster(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	founder := l.Nodes[0]
 	for _, n := range l.Nodes {

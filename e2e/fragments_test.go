@@ -16,6 +16,7 @@ const (
 // The bucket depends on ports, which only the first fragment has. Every fragmented datagram is
 // answered once, by the node that the map names.
 func TestFragmentedDatagramsAreAnsweredOnceAsTheMapSays(t *testing.T) {
+	t.Parallel()
 	four, six := web("sourceip-sourceport-destport", "udp/7000"), web("sourceip-sourceport-destport", "udp/7000")
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"four": four, "six": six}})

@@ -86,6 +86,7 @@ func (w *checkedCluster) awaitStatus(n *lab.Node, words string) {
 // alive.html disappears on one node and comes back. The node's buckets go to the others and return,
 // open connections stay, and no client notices.
 func TestAliveHTMLDisappearsAndComesBack(t *testing.T) {
+	t.Parallel()
 	w := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
 	n, operator := w.Nodes[0], w.Nodes[1]
 	wire := watch(t, w.Lab)
@@ -120,6 +121,7 @@ func TestAliveHTMLDisappearsAndComesBack(t *testing.T) {
 
 // A server dies under load. The others soon answer its clients, and no other client notices.
 func TestAServerDies(t *testing.T) {
+	t.Parallel()
 	for _, onFail := range []string{"cut", "drain"} {
 		t.Run(onFail, func(t *testing.T) {
 			// The source port of a refused client is unknown, so the bucket must not depend on it.
@@ -225,6 +227,7 @@ func TestAServerHangs(t *testing.T) {
 // No node passes its check. Then all answer. The first one that passes again gets all buckets until
 // others do.
 func TestAllNodesAreIll(t *testing.T) {
+	t.Parallel()
 	w := newCheckedCluster(t, 3, web("sourceip-sourceport", "tcp/80"))
 	news := generate(t, w.Lab, newConnections(w.Lab))
 	for _, n := range w.Nodes {
@@ -248,6 +251,7 @@ func TestAllNodesAreIll(t *testing.T) {
 // No node passes its check, and two have no server at all. The node that passes the fallback check
 // answers all clients.
 func TestTheLighterCheckDecidesWhileAllAreIll(t *testing.T) {
+	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.FallbackCheck = map[string]any{"tcp": "127.0.0.1:80", "interval": checkEvery.String(), "fall": 1, "rise": 1}
 	w := newCheckedCluster(t, 3, service)

@@ -100,6 +100,7 @@ func awaitLine(t *testing.T, file, line string) string {
 // killed, rules are deleted. Meanwhile the config changes, once to a wrong one. A hook that hangs
 // delays no move.
 func TestEventsHooksAndReload(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	out := func(n *lab.Node, name string) string { return n.Path("hook-" + name) }

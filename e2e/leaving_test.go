@@ -15,6 +15,7 @@ import (
 
 // A node's own connections use its own address, although the shared one is on the same interface.
 func TestOwnConnectionsLeaveWithTheNodesOwnAddress(t *testing.T) {
+	t.Parallel()
 	four, six := web("sourceip", "tcp/80"), web("sourceip", "tcp/80")
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"four": four, "six": six}})
@@ -47,6 +48,7 @@ func TestOwnConnectionsLeaveWithTheNodesOwnAddress(t *testing.T) {
 // A node's ARP requests have its own address. For the shared address it sends the cluster MAC, at
 // the start, after repairs, and when its interface gets another MAC.
 func TestWhatNodesSayByARP(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Apart: true, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	w := watch(t, l)
 	if err := l.StartAll(); err != nil {
@@ -159,6 +161,7 @@ func checkARP(t *testing.T, l *lab.Lab, w *load.Capture, cluster string) {
 // Another host uses a shared address and sends nothing by itself. The nodes find it: the status
 // names it, and the log does once.
 func TestAStrangerWithASharedAddressIsFound(t *testing.T) {
+	t.Parallel()
 	four, six := web("sourceip", "tcp/80"), web("sourceip", "tcp/80")
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 2, Clients: 2, Services: map[string]lab.Service{"four": four, "six": six}})

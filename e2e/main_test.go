@@ -1,13 +1,14 @@
 package e2e
 
 import (
-	"fmt"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/release"
 )
 
 func TestMain(m *testing.M) {
@@ -31,8 +32,11 @@ func build() error {
 	if err != nil {
 		return err
 	}
-	if _, err := lab.BuildFirstRelease(); err != nil {
-		fmt.Fprintf(os.Stderr, "%v\nthe tests of two versions are skipped\n", err)
+	for _, commit := range release.All() {
+		// Without the history, the tests that need a release say so.
+		if _, err := release.Build(commit); err != nil && !errors.Is(err, release.ErrNoHistory) {
+			return err
+		}
 	}
 	return lab.Build(bin)
 }

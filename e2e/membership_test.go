@@ -71,6 +71,7 @@ func alone(n *lab.Node) func(status) error {
 
 // A forgotten node that comes back is refused, and gets the reason. With a new disk it can join.
 func TestForgottenNodeComesBackAsANewOneOnly(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	operator, gone := l.Nodes[0], l.Nodes[2]
 	if text := refusedCommand(t, operator, "forget", gone.Name); !strings.Contains(text, "alive") || !strings.Contains(text, "hint: stop its agent") {
@@ -112,6 +113,7 @@ func TestForgottenNodeComesBackAsANewOneOnly(t *testing.T) {
 // A witness needs no privileges, no service and no rules. With it, a cluster of two nodes goes on
 // when one of them dies.
 func TestWitnessKeepsTwoNodesACluster(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n1, n2, witness := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	witness.Config.Role, witness.Config.Services = "witness", nil
@@ -167,6 +169,7 @@ func TestWitnessKeepsTwoNodesACluster(t *testing.T) {
 // Two of three nodes are lost for good. The third one goes on alone and answers all clients. The
 // lost ones cannot come back with their old disks.
 func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	survivor := l.Nodes[0]
 	command(t, survivor, "move", "web", "0-9", survivor.Name)

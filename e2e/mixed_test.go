@@ -108,6 +108,7 @@ func refusesWhatIsNew(t *testing.T, l *lab.Lab, old string) {
 
 // TestMixedClusters: agents of two versions form one cluster, with the leader on either side.
 func TestMixedClusters(t *testing.T) {
+	t.Parallel()
 	l, old, current := newReleasedCluster(t)
 	w := watch(t, l)
 	for number, upgraded := range l.Nodes[:2] { // one new node and two old ones, then two and one

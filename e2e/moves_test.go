@@ -56,6 +56,7 @@ func sharesBecome(t *testing.T, operator *lab.Node, name string, wanted func(own
 // I1, I3: each node is taken out and brought back while connections of all kinds are open and new
 // ones begin. No connection breaks, changes its node or waits.
 func TestNobodyNoticesThatNodesComeAndGo(t *testing.T) {
+	t.Parallel()
 	undisturbed(t, func(t *testing.T) *clientMix {
 		l := movingCluster(t, 3, movingServices("sourceip-sourceport"))
 		c := startClients(t, l, serviceAddr)

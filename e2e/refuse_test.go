@@ -14,6 +14,7 @@ import (
 // from one node, although the servers run. Open connections stay, and new ones work as soon as the
 // nodes can serve again.
 func TestAllNodesAreIllAndRefuse(t *testing.T) {
+	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.Fallback = "refuse"
 	w := newCheckedCluster(t, 3, service)

@@ -49,6 +49,7 @@ func ownedBy(asked *lab.Node, service string, buckets int, owner string) error {
 // I5: all agents are killed at once and started again. The map is the same, and so are the buckets
 // that were moved by hand.
 func TestKillingEverythingLosesNothing(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	command(t, l.Nodes[0], "move", "web", "0-9", "n3")
 	lab.Eventually(t, moveLimit, "move by hand", func() error { return ownedBy(l.Nodes[0], "web", 10, "n3") })
@@ -74,6 +75,7 @@ func TestKillingEverythingLosesNothing(t *testing.T) {
 // A crash ends the agent as systemd expects: not with status 2, which means a wrong
 // configuration. Its log has the stack. Started again, it soon serves as before.
 func TestACrashedAgentServesAgain(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	n := l.Nodes[0]
 	begun := time.Now()
@@ -100,6 +102,7 @@ func TestACrashedAgentServesAgain(t *testing.T) {
 // The kernel answers clients until the lease ends, and a new agent has another one before. So nobody notices a
 // crash: not with three nodes, and not with two, of which one has the only vote.
 func TestNobodyNoticesACrash(t *testing.T) {
+	t.Parallel()
 	const most = 10                      // on a busy machine, an agent may start too late
 	const again = 900 * time.Millisecond // a client's kernel tries again after a second
 	for _, nodes := range []int{2, 3} {
@@ -203,6 +206,7 @@ func TestAgentWaitsForItsKeyFile(t *testing.T) {
 
 // P9: a node with a new disk joins again under its name, as a new server.
 func TestAWipedNodeJoinsAgain(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	n := l.Nodes[2]
 	if err := n.Kill(); err != nil {
@@ -224,6 +228,7 @@ func TestAWipedNodeJoinsAgain(t *testing.T) {
 // The agents are stopped and started again one by one under load. No request fails, because the
 // kernel answers meanwhile.
 func TestRollingRestartFailsNoRequest(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	w := watch(t, l)
 	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
@@ -250,6 +255,7 @@ func TestRollingRestartFailsNoRequest(t *testing.T) {
 
 // Unattended upgrades restart the agents of all nodes in the same second. No request fails.
 func TestUpgradingAllAtOnceFailsNoRequest(t *testing.T) {
+	t.Parallel()
 	l := threeNodes(t)
 	w := watch(t, l)
 	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
@@ -296,6 +302,7 @@ func machineStops(t *testing.T, n *lab.Node) {
 // A machine shuts down without `earshot out`. No client is lost: after its agent has ended, the
 // others own its buckets.
 func TestAMachineThatShutsDownGivesItsShareAway(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Nodes[2]
 	withSystemctl(t, n)
@@ -328,6 +335,7 @@ func TestAMachineThatShutsDownGivesItsShareAway(t *testing.T) {
 // If another program deletes the rules of a node whose agent is stopped, the node does not answer
 // (I4).
 func TestRulesFlushedWithoutAnAgent(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"echo": web("sourceip-sourceport", "udp/7000")}})
 	n := l.Nodes[2]
 	command(t, l.Nodes[0], "out", n.Name, "--wait")

@@ -19,6 +19,7 @@ const (
 // cluster MAC, its ICMP error reaches the node that has the flow, and downloads arrive in both
 // families. This also works after the router has forgotten the MAC.
 func TestARouterWithASmallPathBehindIt(t *testing.T) {
+	t.Parallel()
 	four, six := web("sourceip", "tcp/80"), web("sourceip", "tcp/80")
 	six.Address = sixthAddr.String() + "/64"
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"four": four, "six": six}})

@@ -14,6 +14,7 @@ import (
 // Several services: two ports of one address, and a second address with all ports, each with its
 // own hash. Each client is answered once, as the map of the service says.
 func TestServicesSideBySide(t *testing.T) {
+	t.Parallel()
 	second := web("sourceip")
 	second.Address, second.Buckets = secondAddr.String()+"/24", 7
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{
@@ -49,6 +50,7 @@ func TestServicesSideBySide(t *testing.T) {
 // Exactly one node refuses connections to a port without a service, so the client knows at once
 // (P22).
 func TestAnUnnamedPortIsRefusedOnce(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Services: webAndEcho("sourceip-sourceport")})
 	w := watch(t, l)
 	p := oneRequestEach(l, load.HTTP, 4444)
@@ -65,6 +67,7 @@ func TestAnUnnamedPortIsRefusedOnce(t *testing.T) {
 // Fifty services with ten ports each are ready soon: the goal is 3 s. A busy machine takes longer, but
 // not a time for each service.
 func TestManyServicesAreReadySoon(t *testing.T) {
+	t.Parallel()
 	services, address := map[string]lab.Service{}, serviceAddr
 	for i := range 50 {
 		s := web("sourceip-sourceport", "tcp/80", "tcp/443", "tcp/8000", "tcp/8001", "tcp/8002", "tcp/8003", "tcp/8004", "tcp/8005", "tcp/8006", "udp/53")

@@ -255,6 +255,7 @@ func checkMoves(t *testing.T, events []eventLine, within time.Duration) {
 }
 
 func TestMostFalls(t *testing.T) {
+	t.Parallel()
 	for within, want := range map[time.Duration]int{0: 2, 4 * time.Second: 2, 6 * time.Second: 3, 16 * time.Second: 4, time.Minute: 5, 76 * time.Second: 6} {
 		if got := mostFalls(5*time.Second, within); got != want {
 			t.Errorf("within %v: %d, want %d", within, got, want)

@@ -61,6 +61,7 @@ func survives(t *testing.T, n *lab.Node) {
 // The machine of the node with the only vote loses its power. The other one answers for both, refuses
 // changes, and keeps all its connections when the first one is back.
 func TestOneOfTwoNodesSurvivesTheVoter(t *testing.T) {
+	t.Parallel()
 	l := survivors(t, lab.Options{})
 	for range l.Nodes {
 		w := watch(t, l)
@@ -129,6 +130,7 @@ func TestTwoNodesSurviveAfterAThirdHasLeft(t *testing.T) {
 
 // Both machines lose their power, and only the one without a vote comes back.
 func TestTheNodeWithoutAVoteServesAloneAfterAPowerCut(t *testing.T) {
+	t.Parallel()
 	l := survivors(t, lab.Options{})
 	voter, survivor := leaderOf(t, l)
 	for _, n := range l.Nodes {
@@ -145,6 +147,7 @@ func TestTheNodeWithoutAVoteServesAloneAfterAPowerCut(t *testing.T) {
 
 // The segment falls into halves, each with a client. Each client is answered, and by its own node.
 func TestEachHalfOfASegmentIsAnswered(t *testing.T) {
+	t.Parallel()
 	l := survivors(t, lab.Options{Clients: 2})
 	voter, survivor := leaderOf(t, l)
 	near := map[*lab.Node]*lab.Client{voter: l.Clients[0], survivor: l.Clients[1]}
@@ -184,6 +187,7 @@ func TestEachHalfOfASegmentIsAnswered(t *testing.T) {
 
 // The voter restarts while the other node is dead: its kernel goes on, and no request fails.
 func TestTheVoterRestartsAlone(t *testing.T) {
+	t.Parallel()
 	l := survivors(t, lab.Options{})
 	voter, other := leaderOf(t, l)
 	losesPower(t, l, other)

@@ -18,6 +18,7 @@ const (
 
 // In every hash mode, the node that the map names answers each client once: TCP, UDP and ICMP echo.
 func TestTheNamedNodeAnswersAndNoOther(t *testing.T) {
+	t.Parallel()
 	for _, mode := range hashmode.Modes() {
 		t.Run(string(mode), func(t *testing.T) {
 			l := newCluster(t, lab.Options{Nodes: 3, Services: webAndEcho(string(mode))})

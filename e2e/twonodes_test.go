@@ -13,6 +13,7 @@ import (
 // A small setup as for CLUSTERIP: two nodes, sourceip, TCP port 80 at one address. `earshot out`
 // and `earshot in` replace `echo -1` and `echo +1`.
 func TestTwoNodesShareOneAddress(t *testing.T) {
+	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	first, second := l.Nodes[0], l.Nodes[1]
 	w := watch(t, l)
@@ -52,6 +53,7 @@ func leaderOf(t *testing.T, l *lab.Lab) (leader, other *lab.Node) {
 // Of two nodes, each can be restarted and each machine shut down, and no request fails. The node
 // without a vote can die: the other one answers its clients.
 func TestTwoNodesStandInForEachOther(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	for _, n := range l.Nodes {
 		withSystemctl(t, n)

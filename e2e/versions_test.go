@@ -9,15 +9,41 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/release"
+	"earshot/internal/testenv"
 )
+
+// releasedProgram returns the program of a release, which TestMain has built.
+func releasedProgram(t *testing.T, commit string) string {
+	t.Helper()
+	bin, err := release.Build(commit)
+	if err != nil {
+		testenv.Missing(t, "%v", err)
+	}
+	return bin
+}
 
 // newReleasedCluster is a cluster of three agents of the first release.
 func newReleasedCluster(t *testing.T) (l *lab.Lab, old, current string) {
 	t.Helper()
-	old, err := lab.BuildFirstRelease() // TestMain has built it
-	if err != nil {
-		t.Skip(err)
+	return newClusterOf(t, release.First)
+}
+
+// forEachRelease runs a subtest on a cluster of three agents of each release.
+func forEachRelease(t *testing.T, test func(t *testing.T, l *lab.Lab, old, current string)) {
+	for _, commit := range release.All() {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			l, old, current := newClusterOf(t, commit)
+			test(t, l, old, current)
+		})
 	}
+}
+
+// newClusterOf is a cluster of three agents of a release.
+func newClusterOf(t *testing.T, commit string) (l *lab.Lab, old, current string) {
+	t.Helper()
+	old = releasedProgram(t, commit)
 	l = newLab(t, lab.Options{Nodes: 3, Services: webAndEcho("sourceip-sourceport")})
 	current = l.Nodes[0].Bin()
 	for _, n := range l.Nodes {
@@ -47,11 +73,15 @@ func install(t *testing.T, l *lab.Lab, n *lab.Node, bin string) {
 	whole(t, l, formLimit)
 }
 
-// TestRollingUpgrade: agents of the first release are replaced one by one under load, and
+// TestRollingUpgrade: agents of a release are replaced one by one under load, and
 // one of them goes back. Each kind of cluster on the way takes nodes out and in, moves
 // buckets by hand, and no connection breaks.
 func TestRollingUpgrade(t *testing.T) {
-	l, old, current := newReleasedCluster(t)
+	t.Parallel()
+	forEachRelease(t, rollingUpgrade)
+}
+
+func rollingUpgrade(t *testing.T, l *lab.Lab, old, current string) {
 	w := watch(t, l)
 	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 	steps := []struct {
@@ -79,7 +109,10 @@ func TestRollingUpgrade(t *testing.T) {
 // TestOldAndNewCommands: the commands of one version work with the agent of the other.
 func TestOldAndNewCommands(t *testing.T) {
 	t.Parallel()
-	l, old, current := newReleasedCluster(t)
+	forEachRelease(t, oldAndNewCommands)
+}
+
+func oldAndNewCommands(t *testing.T, l *lab.Lab, old, current string) {
 	install(t, l, l.Nodes[0], current)
 	for _, n := range l.Nodes[:2] {
 		other := map[string]string{old: current, current: old}[n.Bin()]
@@ -99,10 +132,8 @@ func TestOldAndNewCommands(t *testing.T) {
 // Agents of the first release wait for the node with the lowest address to create the cluster. If that
 // one may only join, it says so.
 func TestTheFirstReleaseWaitsForANodeThatMayOnlyJoin(t *testing.T) {
-	old, err := lab.BuildFirstRelease()
-	if err != nil {
-		t.Skip(err)
-	}
+	t.Parallel()
+	old := releasedProgram(t, release.First)
 	l := newLab(t, lab.Options{Nodes: 3, Services: webAndEcho("sourceip")})
 	first := l.Nodes[0]
 	for _, n := range l.Nodes[1:] {
@@ -154,11 +185,14 @@ func meaning(t *testing.T, n *lab.Node) (string, error) {
 	return text.String(), nil
 }
 
-// All agents of the first release are killed, and those of this version start with their data. The
+// All agents of a release are killed, and those of this version start with their data. The
 // state means the same, also after the way back.
 func TestDataMeansTheSameToBothVersions(t *testing.T) {
 	longTest(t)
-	l, old, current := newReleasedCluster(t)
+	forEachRelease(t, dataMeansTheSame)
+}
+
+func dataMeansTheSame(t *testing.T, l *lab.Lab, old, current string) {
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	n2.Config.Weight = "2"
 	install(t, l, n2, old)

@@ -17,6 +17,7 @@ import (
 // Whoever watches a node costs it no lease: clients that send nothing, 1000 scrapes a second, and the
 // page in 100 tabs, all at once.
 func TestWatchingCostsNoLease(t *testing.T) {
+	t.Parallel()
 	const (
 		span, scrapers, perScraper, tabs, slow = 6 * time.Second, 20, 50, 100, 40
 	)

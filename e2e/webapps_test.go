@@ -8,12 +8,12 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/testenv"
 )
 
 // flaskFarm is a server that handles one request at a time, each in five seconds.
@@ -48,19 +48,6 @@ if (cluster.isPrimary) {
   }).listen(80, '0.0.0.0')
 }
 `
-
-// runtimeFor finds a program, or skips the test and says what to install.
-func runtimeFor(t *testing.T, what, install string, candidates []string, args ...string) string {
-	t.Helper()
-	for _, name := range candidates {
-		path, err := exec.LookPath(name)
-		if err == nil && exec.Command(path, args...).Run() == nil {
-			return path
-		}
-	}
-	t.Skipf("%s is missing, so this test is skipped: %s", what, install)
-	return ""
-}
 
 // farm builds a cluster whose nodes run this program as their server.
 func farm(t *testing.T, nodes int, service lab.Service, command func(*lab.Node) lab.Command) (*lab.Lab, map[string]*lab.Process) {
@@ -119,7 +106,8 @@ func script(t *testing.T, n *lab.Node, name, text string) string {
 // others answer.
 func TestAFarmOfSlowFlaskServers(t *testing.T) {
 	longTest(t)
-	python := runtimeFor(t, "FLASK", "apt-get install python3-flask", []string{"python3", "/usr/bin/python3"}, "-c", "import flask")
+	testenv.Tool(t, "/usr/lib/python3/dist-packages/flask")
+	const python = "/usr/bin/python3" // the one that finds Debian's modules
 	service := web("sourceip", "tcp/80")
 	service.OnFail = "cut"
 	service.Check = map[string]any{"tcp": "127.0.0.1:80", "interval": "200ms"}
@@ -172,7 +160,7 @@ func TestAFarmOfSlowFlaskServers(t *testing.T) {
 // answer.
 func TestANodeJSClusterWithCrashingWorkers(t *testing.T) {
 	longTest(t)
-	node := runtimeFor(t, "NODE.JS", "apt-get install nodejs", []string{"node", "nodejs"}, "--version")
+	node := testenv.Tool(t, "node")
 	service := web("sourceip", "tcp/80")
 	service.OnFail = "cut"
 	service.Check = map[string]any{"http": "http://127.0.0.1/", "expect": "n", "interval": "500ms", "timeout": "5s"}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/features"
 	"github.com/vishvananda/netlink"
 
 	"earshot/e2e/lab"
@@ -30,17 +32,18 @@ func xdpProgram(t *testing.T, n *lab.Node) (id uint32) {
 // With `xdp: true`, nobody notices that a node goes and comes. The program outlives an agent that is
 // killed, the next one replaces it, and flush removes it.
 func TestXDP(t *testing.T) {
+	t.Parallel()
+	if err := features.HaveProgramType(ebpf.XDP); err != nil {
+		t.Skip("this machine runs no XDP programs:", err)
+	}
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}, Mature: "0s"})
 	for _, n := range l.Nodes {
 		n.Config.XDP = true
 	}
 	startAgents(t, l)
 	killed := l.Nodes[2]
-	if why := strings.Join(ask(t, killed).Warnings, "; "); strings.Contains(why, "no privilege") || strings.Contains(why, "not supported") {
-		t.Skip("this machine runs no XDP programs:", why)
-	}
 	if xdpProgram(t, killed) == 0 {
-		t.Fatal("there is no XDP program")
+		t.Fatalf("there is no XDP program: %q", ask(t, killed).Warnings)
 	}
 	opening, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 	takeOut(t, l.Nodes[0], l.Nodes[1])

@@ -42,6 +42,7 @@ type Service struct {
 	MACMode       string   `yaml:"mac_mode,omitempty"`
 	Drain         Duration `yaml:"drain,omitempty"`
 	OnFail        string   `yaml:"on_fail,omitempty"`
+	MoveWhen      string   `yaml:"move_when,omitempty"`
 	QuorumLoss    string   `yaml:"quorum_loss,omitempty"`
 	Prefer        string   `yaml:"prefer,omitempty"`
 	Balance       string   `yaml:"balance,omitempty"`

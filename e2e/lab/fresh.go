@@ -3,6 +3,7 @@ package lab
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -18,13 +19,31 @@ esac 2>/dev/null
 exit 0
 `
 
+// OwnFolders gives the node's processes a copy of /etc, and an empty /var/lib and /var/log. They are no
+// overlays: those stack only two deep, and a container and Need may have used both levels.
+func (n *Node) OwnFolders() error {
+	if out, err := exec.Command("cp", "-a", "/etc", n.Path("etc")).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy /etc: %w: %s", err, LastLine(out))
+	}
+	return n.onThread(func() error {
+		for _, path := range []string{"/etc", "/var/lib", "/var/log"} {
+			own := n.Path(strings.ReplaceAll(path[1:], "/", "-"))
+			if err := os.MkdirAll(own, 0o755); err != nil {
+				return err
+			}
+			if err := unix.Mount(own, path, "", unix.MS_BIND, ""); err != nil {
+				return fmt.Errorf("mount own %s: %w", path, err)
+			}
+		}
+		return nil
+	})
+}
+
 // Refresh makes the host a machine on which nobody has set up anything: with its own name, /etc, /run
 // and /var/lib, and with a stand-in for systemd that knows the agent. Use Type from then on.
 func (n *Node) Refresh() error {
-	for _, dir := range []string{"etc", "etc-work", "lib", "lib-work"} {
-		if err := os.MkdirAll(n.Path(dir), 0o755); err != nil {
-			return err
-		}
+	if err := n.OwnFolders(); err != nil {
+		return err
 	}
 	bin, err := filepath.Abs(n.bin)
 	if err != nil {
@@ -37,14 +56,8 @@ func (n *Node) Refresh() error {
 		if err := unix.Sethostname([]byte(n.Name)); err != nil {
 			return fmt.Errorf("set host name: %w", err)
 		}
-		for path, name := range map[string]string{"/etc": "etc", "/var/lib": "lib"} {
-			layers := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", path, n.Path(name), n.Path(name+"-work"))
-			if err := unix.Mount("overlay", path, "overlay", 0, layers); err != nil {
-				return fmt.Errorf("mount own %s: %w", path, err)
-			}
-			if err := os.RemoveAll(filepath.Join(path, "earshot")); err != nil { // this machine may be a node
-				return err
-			}
+		if err := os.RemoveAll("/etc/earshot"); err != nil { // this machine may be a node
+			return err
 		}
 		if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, "mode=0755"); err != nil {
 			return fmt.Errorf("mount own /run: %w", err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -130,22 +131,25 @@ func (p *Port) addVeth(n *Namespace) error {
 // configure sets the addresses and brings the interface up. It runs in the host's namespace. IPv6
 // addresses can be used at once, without duplicate address detection.
 func (p *Port) configure() error {
-	if err := writeSysctl("net/ipv6/conf/"+p.Device+"/accept_dad", "0"); err != nil {
-		return err
+	prefixes := []netip.Prefix{netip.PrefixFrom(p.Addr, p.segment.Prefix.Bits())}
+	_, err := os.Stat("/proc/sys/net/ipv6")
+	hasIPv6 := err == nil // not with ipv6.disable=1
+	if hasIPv6 {
+		if err := writeSysctl("net/ipv6/conf/"+p.Device+"/accept_dad", "0"); err != nil {
+			return err
+		}
+		prefixes = append(prefixes, netip.PrefixFrom(p.IPv6, p.segment.IPv6.Bits()))
 	}
 	link, err := netlink.LinkByName(p.Device)
 	if err != nil {
 		return err
 	}
-	for _, prefix := range []netip.Prefix{
-		netip.PrefixFrom(p.Addr, p.segment.Prefix.Bits()),
-		netip.PrefixFrom(p.IPv6, p.segment.IPv6.Bits()),
-	} {
+	for _, prefix := range prefixes {
 		if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet(prefix)}); err != nil {
 			return fmt.Errorf("add address %s: %w", prefix, err)
 		}
 	}
-	if err := netlink.LinkSetUp(link); err != nil {
+	if err := netlink.LinkSetUp(link); err != nil || !hasIPv6 {
 		return err
 	}
 	return p.awaitCarrier(link)
