@@ -58,9 +58,7 @@ func TestNoExportedNameIsGoneOrChanged(t *testing.T) {
 	}
 	apidiff := installAPIDiff(t, root)
 	released, err := Derive(Latest, "api-"+Latest+"-"+apidiffVersion, func(output string) *exec.Cmd {
-		cmd := exec.Command(apidiff, "-m", "-w", output, "earshot")
-		cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath "+os.Getenv("GOFLAGS")) // shares the cache with Build
-		return cmd
+		return exec.Command(apidiff, "-m", "-w", output, "earshot")
 	})
 	if errors.Is(err, ErrNoHistory) {
 		testenv.Missing(t, "%v", err)

@@ -39,8 +39,7 @@ func Root() (string, error) {
 // need the network.
 func Build(commit string) (string, error) {
 	return Derive(commit, "earshot-"+commit, func(output string) *exec.Cmd {
-		// With -trimpath the build cache works although the source is in a new directory.
-		return exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", output, "./cmd/earshot")
+		return exec.Command("go", "build", "-buildvcs=false", "-o", output, "./cmd/earshot")
 	})
 }
 
