@@ -26,6 +26,8 @@ type Command struct {
 	NodeSettings   *NodeSettings   `json:"profile,omitempty"`
 	Formed         *Formed         `json:"formed,omitempty"`
 	EndProbation   *EndProbation   `json:"credit,omitempty"`
+	HandOver       *HandOver       `json:"hand_over,omitempty"`
+	TakeBack       *TakeBack       `json:"take_back,omitempty"`
 }
 
 // NoOp changes nothing. A leader commits one when its term begins, and then knows every earlier
@@ -108,6 +110,10 @@ func (s *State) apply(index, term uint64, c Command) (bool, error) {
 		return s.formed(term, *c.Formed)
 	case c.EndProbation != nil:
 		return s.endProbation(term, *c.EndProbation)
+	case c.HandOver != nil:
+		return s.handOver(index, *c.HandOver)
+	case c.TakeBack != nil:
+		return s.takeBack(index, *c.TakeBack)
 	}
 	return false, fmt.Errorf("apply: %w: it is empty", ErrCommand)
 }

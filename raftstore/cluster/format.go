@@ -17,12 +17,13 @@ import (
 //	          kernels without a queue
 //	format 4: leases of different lengths, the end of one certain restart, a name that is taken over
 //	format 5: ranges of ports, two nodes that survive each other
+//	format 6: buckets that move when they are idle
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 5
+	CommandFormat = 6
 	// snapshotFormat is the newest format of states that this program reads.
-	snapshotFormat = 5
+	snapshotFormat = 6
 )
 
 // Format is the oldest format that has the command.
@@ -34,6 +35,8 @@ func (c Command) Format() int {
 		return c.Define.Definition.format()
 	case c.ChangeServices != nil:
 		return c.ChangeServices.format()
+	case c.HandOver != nil, c.TakeBack != nil:
+		return 6
 	case c.NodeSettings != nil && c.NodeSettings.Lease > 0,
 		c.RestartLease != nil && c.RestartLease.For == 0 && c.RestartLease.Process != 0:
 		return 4
@@ -60,6 +63,9 @@ func (c Join) format() int {
 }
 
 func (d Definition) format() int {
+	if d.MoveWhen != "" {
+		return 6
+	}
 	if slices.ContainsFunc(d.Ports, isRange) || d.QuorumLoss == QuorumLossSurvive {
 		return 5
 	}
@@ -74,6 +80,11 @@ func (c ChangeServices) format() int {
 	for _, change := range c.Changes {
 		if change.Definition != nil {
 			format = max(format, change.Definition.format())
+		}
+		// Was has the cluster's definition, so all nodes read it. But an older program that replays the
+		// log must stop at a field that it does not know, and not skip the command.
+		if change.Was != nil && change.Was.format() > 5 {
+			format = max(format, change.Was.format())
 		}
 	}
 	return format

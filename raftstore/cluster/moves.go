@@ -115,8 +115,15 @@ func (s *State) pin(index uint64, c Pin) (bool, error) {
 		return false, err
 	}
 	if c.Node != "" {
-		if err := s.move(index, []Move{{Service: c.Service, Buckets: c.Buckets, To: c.Node}}); err != nil {
+		if _, err := s.checkMove(Move{Service: c.Service, Buckets: c.Buckets, To: c.Node}); err != nil {
 			return false, err
+		}
+		// The others follow their pin when they are idle.
+		now := s.Services[c.Service].Map.Where(buckets, func(slot Slot) bool { return !s.MovesWhenIdle(c.Service, slot.Owner) })
+		if !now.Empty() {
+			if err := s.move(index, []Move{{Service: c.Service, Buckets: now.String(), To: c.Node}}); err != nil {
+				return false, err
+			}
 		}
 	}
 	s.editSlots(c.Service, buckets, func(slot Slot) Slot {

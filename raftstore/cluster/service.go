@@ -64,12 +64,23 @@ type Definition struct {
 	Balance string `json:"balance,omitempty"`
 	// Fallback is FallbackRefuse, or empty for FallbackKeep.
 	Fallback string `json:"fallback,omitempty"`
+	// MoveWhen is MoveWhenIdle, or empty for MoveWhenNow.
+	MoveWhen string `json:"move_when,omitempty"`
 }
 
 // Definition.OnFail says what happens to the flows of a node that can no longer serve.
 const (
 	OnFailDrain = "drain" // they go on until they end
 	OnFailCut   = "cut"   // they are reset
+	// OnFailMoveUDP lets connections go on, and moves UDP flows to the new owner. It needs no format
+	// of its own: an older node stores the word as it is, and treats it as OnFailDrain.
+	OnFailMoveUDP = "move_udp"
+)
+
+// Definition.MoveWhen says when a bucket leaves a node that can still serve it.
+const (
+	MoveWhenNow  = "now"  // at once; its open flows stay behind
+	MoveWhenIdle = "idle" // when it has no flows, or when the drain time is over
 )
 
 // Definition.Balance says what the nodes' shares depend on.
@@ -115,6 +126,7 @@ func (d Definition) Fields() []Field {
 		{"quorum_loss", d.QuorumLoss},
 		{"balance", cmp.Or(d.Balance, BalanceEven)},
 		{"fallback", cmp.Or(d.Fallback, FallbackKeep)},
+		{"move_when", cmp.Or(d.MoveWhen, MoveWhenNow)},
 	}
 }
 
@@ -177,6 +189,8 @@ func (d Definition) checkValues() error {
 		return fmt.Errorf("unknown balance %q", d.Balance)
 	case d.Fallback != "" && d.Fallback != FallbackRefuse:
 		return fmt.Errorf("unknown fallback %q", d.Fallback)
+	case d.MoveWhen != "" && d.MoveWhen != MoveWhenIdle:
+		return fmt.Errorf("unknown move_when %q", d.MoveWhen)
 	}
 	return nil
 }
