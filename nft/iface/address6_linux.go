@@ -32,7 +32,7 @@ func (s *Addresses) list6() ([]netlink.Addr, error) {
 	}
 	var all []netlink.Addr
 	for _, m := range answers {
-		if m.Header.Type != unix.RTM_NEWADDR || len(m.Data) < unix.SizeofIfAddrmsg {
+		if m.Header.Type != unix.RTM_NEWADDR || len(m.Data) < unix.SizeofIfAddrmsg || m.Data[0] != unix.AF_INET6 { // a kernel without IPv6 lists the IPv4 addresses
 			continue
 		}
 		a, err := parseAddress6(m.Data)
