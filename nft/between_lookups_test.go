@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/nfttest"
+	"earshot/nft/spec"
 )
 
 // With so many packets and changes, a change comes between two look-ups of a packet several times.
@@ -24,6 +25,30 @@ func TestNoPacketFallsBetweenTwoLeases(t *testing.T) {
 	leased(t, p, 1, ownAll())
 	w.during(w.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80)), func(int) {
 		nfttest.Must(t, p.Lease(time.Now().Add(time.Minute)))
+	})
+	if n := w.dropped("no lease"); n != 0 {
+		t.Errorf("%d packets were dropped under a lease", n)
+	}
+}
+
+// No packet is lost while a renewal replaces the elements of the lease, as the first one after Resync does.
+func TestNoPacketFallsIntoAReplacedLease(t *testing.T) {
+	nfttest.NeedPacketRenewal(t)
+	const lease = time.Minute // so it does not run out on a busy machine
+	w := newWorld(t)
+	p := w.planeWithLease(lease)
+	w.Serve()
+	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	nfttest.Must(t, p.Lease(time.Now().Add(lease)))
+	send := w.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80))
+	const replacements = 300 // the sets have room for so many until the kernel collects the old elements
+	pace := time.NewTicker(200 * time.Microsecond)
+	defer pace.Stop()
+	w.during(send, func(i int) {
+		if <-pace.C; i < replacements {
+			p.Resync()
+		}
+		nfttest.Must(t, p.Lease(time.Now().Add(lease)))
 	})
 	if n := w.dropped("no lease"); n != 0 {
 		t.Errorf("%d packets were dropped under a lease", n)

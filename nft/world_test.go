@@ -31,10 +31,15 @@ func newWorld(t testing.TB) *world {
 // plane opens the node's data plane.
 func (w *world) plane() *Plane {
 	w.T.Helper()
+	return w.planeWithLease(300 * time.Millisecond)
+}
+
+func (w *world) planeWithLease(lease time.Duration) *Plane {
+	w.T.Helper()
 	var p *Plane
 	w.Node.Do(func() {
 		var err error
-		p, err = Open(slog.New(slog.NewTextHandler(w.T.Output(), nil)), 300*time.Millisecond, 0)
+		p, err = Open(slog.New(slog.NewTextHandler(w.T.Output(), nil)), lease, 0)
 		nfttest.Must(w.T, err)
 	})
 	p.queue = queue.New(p.ns, p.tables, p.flows, time.Minute) // more than a test takes on a busy machine
@@ -79,6 +84,9 @@ func leased(t *testing.T, p *Plane, index uint64, services ...spec.Service) {
 func leaseLong(t testing.TB, p *Plane) {
 	t.Helper()
 	nfttest.Must(t, p.Lease(time.Now().Add(time.Hour)))
+	if !nfttest.HasPacketRenewal(t) {
+		return // no renewal would shorten the lease in that set
+	}
 	c := p.ns.NFTables()
 	defer c.Close()
 	nfttest.Must(t, c.Transact(func(c *nftables.Conn) error {

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"net"
 	"net/netip"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -129,29 +128,22 @@ func (w *World) Believe(a netip.Addr, mac net.HardwareAddr) {
 }
 
 // Loadable returns a list of rules as this kernel can load it. Some kernels have no expression
-// "queue", but a target of xtables. Where iptables is installed, nft prints that as "queue".
+// "queue", but a target of xtables. nft prints that as "queue" or "xt target", and loads neither.
 func Loadable(list string, queue spec.QueueKind) string {
 	if queue == spec.QueueExpression {
 		return list
 	}
-	return regexp.MustCompile(` queue (num|to) \d+`).ReplaceAllString(list, "")
+	return regexp.MustCompile(` (queue (num|to) \d+|xt target "NFQUEUE")`).ReplaceAllString(list, "")
 }
 
-// List is nft's listing of the node's ruleset, "" without nft.
+// List is nft's listing of the node's ruleset.
 func (w *World) List() string {
 	w.T.Helper()
-	path, err := exec.LookPath("nft")
-	if err != nil {
-		return ""
-	}
-	var out []byte
-	w.Node.Do(func() {
-		out, err = exec.Command(path, "list", "ruleset").Output()
-	})
+	out, err := w.Node.NFT("", "list", "ruleset")
 	if err != nil {
 		w.T.Fatalf("nft list ruleset: %v\n%s", err, out)
 	}
-	return string(out)
+	return out
 }
 
 // Must ends the test on an error.

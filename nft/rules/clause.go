@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"encoding/binary"
 	"fmt"
 	"net"
 	"strings"
@@ -96,12 +95,11 @@ func fragmentHeader() expr.Any {
 }
 
 // isTestFrame matches the test frames of `earshot check`. Without a rule for them, the kernel would
-// answer that it has no such protocol, and conntrack would count a flow.
+// answer that it has no such protocol, and conntrack would count a flow. The port comes first: nft 0.9.8
+// crashes when it lists a port after a protocol that it does not know.
 func isTestFrame() clause {
-	return clause{fmt.Sprintf("meta l4proto %d th dport %d", spec.TestProtocol, spec.TestPort), []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg}, equal(spec.TestProtocol),
-		load(expr.PayloadBaseTransportHeader, 2, 2), equal(binary.BigEndian.AppendUint16(nil, spec.TestPort)...),
-	}}
+	port, protocol := toPort(spec.TestPort), l4proto(spec.TestProtocol, fmt.Sprint(spec.TestProtocol))
+	return clause{port.text + " " + protocol.text, append(port.exprs, protocol.exprs...)}
 }
 
 // toAgent gives the agent a copy of the frame, if it reads the log. A socket for frames would cost time for

@@ -42,11 +42,8 @@ func flowOfPeer(v6 bool, kind spec.FlowKind, client, server end) clause {
 		field(name, expr.PayloadBaseNetworkHeader, offset, length)
 	}
 	address(client)
-	switch kind {
-	case spec.PortFlow:
+	if kind == spec.PortFlow {
 		field(client.port, transport, client.portOffset, 2)
-	case spec.ICMPFlow:
-		field(icmpName(v6)+" id", transport, 4, 2)
 	}
 	address(server)
 	switch kind {
@@ -58,6 +55,12 @@ func flowOfPeer(v6 bool, kind spec.FlowKind, client, server end) clause {
 	set := setPeerFlows(v6, kind)
 	exprs = append(exprs, &expr.Lookup{SourceRegister: word(0), SetName: set})
 	return clause{strings.Join(fields, " . ") + " @" + set, exprs}
+}
+
+// peerICMPID completes flowIn for ICMP.
+func peerICMPID(v6 bool) clause {
+	set := setPeerICMPIDs(v6)
+	return clause{icmpName(v6) + " id @" + set, []expr.Any{load(expr.PayloadBaseTransportHeader, 4, 2), &expr.Lookup{SourceRegister: reg, SetName: set}}}
 }
 
 func isICMP(v6 bool) clause {
@@ -75,7 +78,7 @@ func peerFlowKey(f spec.Flow) []byte {
 		key = []byte{byte(f.Protocol), 0, 0, 0}
 	}
 	key = append(key, f.Client.Addr().AsSlice()...)
-	if kind != spec.HostFlow {
+	if kind == spec.PortFlow {
 		key = append(binary.BigEndian.AppendUint16(key, f.Client.Port()), 0, 0)
 	}
 	key = append(key, f.Server.Addr().AsSlice()...)

@@ -36,7 +36,8 @@ type KernelLease struct {
 	unable   error          // why packets cannot renew the lease on this node
 	proven   time.Time      // when a lease that packets renewed was last found in the kernel
 	slots    slots
-	renewed  bool // packets have renewed the present lease, so it is in no slot
+	timeout  time.Duration // the elements that packets renew were created with at least this one; 0: not known
+	renewed  bool          // packets have renewed the present lease, so it is in no slot
 
 	problem atomic.Pointer[error]     // why transactions renew the lease, or nil
 	ends    atomic.Pointer[time.Time] // when the kernel's timer runs out, at the earliest
@@ -122,7 +123,7 @@ func (l *KernelLease) Extend(until time.Time) error {
 	if err != nil {
 		return fmt.Errorf("extend lease: %w", err)
 	}
-	l.renewed = false
+	l.renewed, l.timeout = false, 0
 	l.ends.Store(&ends)
 	return nil
 }
@@ -144,7 +145,11 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 		begun := time.Now()
 		// The kernel keeps expired elements for a second. With too many of one port, which all have the
 		// same place in its table, it refuses the next one now and then.
-		l.loopback.Source++
+		l.loopback.Source = (l.loopback.Source + 1) % firstReplacingPort
+		replace := l.fitting(until.Sub(begun)-renewWindow) > l.timeout // see renewChain
+		if replace {
+			l.loopback.Source += firstReplacingPort
+		}
 		if err := l.loopback.Send(portWindow); err != nil {
 			return ends, err
 		}
@@ -159,10 +164,17 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 			return ends, err
 		}
 		l.pause.at(leaseSent)
+		if !l.renewed || !l.Leased() {
+			l.timeout = min(l.timeout, length) // the elements may be new
+		}
 		if time.Since(begun) < l.surely {
+			if replace {
+				l.timeout = length
+			}
 			ends = computed.Add(length - 2*l.tick)
 			return ends, l.prove(ends)
 		}
+		l.proven = time.Time{} // the rules may have ended the lease, so the next attempt may create it
 	}
 }
 
@@ -189,7 +201,10 @@ func (l *KernelLease) prove(ends time.Time) error {
 		return nil
 	}
 	l.proven = time.Time{}
-	left, err := l.renewedLeft()
+	left, timeout, err := l.readRenewed()
+	if timeout+l.tick < l.timeout { // the kernel rounds timeouts down to ticks
+		l.timeout = 0
+	}
 	switch {
 	case err != nil:
 		return err
@@ -200,13 +215,21 @@ func (l *KernelLease) prove(ends time.Time) error {
 	return nil
 }
 
-// renewedLeft reads how long the lease that packets renew still runs.
-func (l *KernelLease) renewedLeft() (left time.Duration, err error) {
+// readRenewed reads how long the lease that packets renew still runs, and the timeout that its elements
+// were created with. The table with the shortest counts.
+func (l *KernelLease) readRenewed() (left, timeout time.Duration, err error) {
+	var lefts, timeouts [2]time.Duration
 	err = l.conn.Read(func(c *nftables.Conn) error {
-		left, err = shortest(func(f nftables.TableFamily) (time.Duration, error) { return leftIn(c, f, setLease) })
-		return err
+		for i, f := range []nftables.TableFamily{netdev, inet} {
+			elements, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: setLease})
+			if err != nil || len(elements) == 0 {
+				return err
+			}
+			lefts[i], timeouts[i] = elements[0].Expires, elements[0].Timeout
+		}
+		return nil
 	})
-	return left, err
+	return min(lefts[0], lefts[1]), min(timeouts[0], timeouts[1]), err
 }
 
 // Leased reports whether a lease of this process runs. A packet that is let in without one is not
@@ -220,7 +243,7 @@ func (l *KernelLease) Leased() bool {
 func (l *KernelLease) EndLease() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slots.known = false
+	l.slots.known, l.timeout = false, 0
 	err := l.conn.Transact(func(c *nftables.Conn) error {
 		for _, f := range []nftables.TableFamily{netdev, inet} {
 			c.FlushSet(&nftables.Set{Table: tableOf(f), Name: setLease})
@@ -240,7 +263,14 @@ func (l *KernelLease) EndLease() error {
 func (l *KernelLease) Resync() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slots.known, l.proven = false, time.Time{}
+	l.slots.known, l.proven, l.timeout = false, time.Time{}, 0
+}
+
+// rulesChanged has the next renewal replace the lease's elements: the rules of an older agent did not.
+func (l *KernelLease) rulesChanged() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.timeout = 0
 }
 
 // close closes the connections. The lease goes on.

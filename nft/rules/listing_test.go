@@ -1,44 +1,148 @@
 package rules
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
+
+	"earshot/hashmode"
 	"earshot/nft/nfttest"
+	"earshot/nft/spec"
 )
+
+// openListable is open without the features for which the installed nft has no words: before 1.0.1 it
+// does not know the egress hook.
+func openListable(t *testing.T, w *nfttest.World) *Tables {
+	t.Helper()
+	tables := open(w)
+	const egress = `table netdev t { chain c { type filter hook egress device "lo" priority 0; }; }`
+	if _, err := w.Node.NFT(egress, "-c", "-f", "-"); err != nil {
+		tables.can.egress, tables.lengths, tables.unable = false, nil, err
+	}
+	return tables
+}
+
+// mustLoad loads a listing of the node on another machine, and returns what nft lists there.
+func mustLoad(t *testing.T, tables *Tables, list string) string {
+	t.Helper()
+	other := nfttest.NewWorld(t)
+	if out, err := other.Node.NFT("flush ruleset\n"+nfttest.Loadable(list, tables.QueueKind()), "-f", "-"); err != nil {
+		t.Fatalf("nft -f: %v\n%s", err, out)
+	}
+	return other.List()
+}
 
 // People keep a firewall with `nft list ruleset > /etc/nftables.conf`. nft takes the file back, and
 // lists the same again.
 func TestListingLoads(t *testing.T) {
-	nft, err := exec.LookPath("nft")
-	if err != nil {
-		t.Skip("nft is not installed: nothing else here makes and reads listings")
-	}
 	for name, rs := range examples() {
 		t.Run(name, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
-			tables := open(w)
+			tables := openListable(t, w)
 			_, err := tables.Read()
 			nfttest.Must(t, err)
 			_, _, err = tables.Write(rs, nil, map[string]int{"eth1": 0})
 			nfttest.Must(t, err)
 			nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))
-			list := nfttest.Loadable(w.List(), tables.QueueKind())
-			file := filepath.Join(t.TempDir(), "nftables.conf")
-			nfttest.Must(t, os.WriteFile(file, []byte("flush ruleset\n"+list), 0o600))
-			w.Node.Do(func() {
-				out, err := exec.Command(nft, "-f", file).CombinedOutput()
-				if err != nil {
-					t.Fatalf("nft -f: %v\n%s", err, out)
-				}
-			})
-			if again := w.List(); strings.Count(again, "\n") != strings.Count(list, "\n") {
+			list := w.List()
+			if again := mustLoad(t, tables, list); strings.Count(again, "\n") != strings.Count(list, "\n") {
 				t.Errorf("listed\n%s\nthen\n%s", list, again)
+			}
+			if out, err := w.Node.NFT("", "-j", "list", "ruleset"); err != nil {
+				t.Errorf("nft -j list ruleset: %v\n%s", err, out)
 			}
 		})
 	}
+}
+
+// During a move, buckets are in all states, and the sets hold flows of every kind.
+func TestListingLoadsDuringAMove(t *testing.T) {
+	w := nfttest.NewWorld(t)
+	tables := openListable(t, w)
+	rs := examples()["hold"]
+	for i, s := range rs.Services {
+		rs.Services[i] = countingNew(refusing(s))
+	}
+	write(t, tables, rs)
+	rs.Index++
+	rs.Services[0].Own, rs.Services[0].Draining = hashmode.Range(0, 6), hashmode.Range(7, 7).Union(rs.Services[0].Draining)
+	nfttest.Must(t, tables.Update(rs))
+	nfttest.Must(t, tables.NotePrograms([]uint32{7}))
+	var flows []spec.Flow
+	for _, v6 := range []bool{false, true} {
+		client := netip.AddrPortFrom(nfttest.Remote(v6, 77), 4000)
+		flows = append(flows, nfttest.UDPTo(client, 80).Flow(), nfttest.ESPTo(client).Flow(), nfttest.Echo(client, nfttest.SharedIP(v6), 4242, 1).Flow())
+	}
+	var list string
+	nfttest.Eventually(t, "a listing with the flows of other nodes", func() bool {
+		nfttest.Must(t, tables.SetQueueRead(spec.VerdictTimeout))
+		nfttest.Must(t, tables.AddPeerFlows(flows))
+		list = w.List()
+		return strings.Count(list, "10.0.0.77") == 3 && strings.Count(list, "2001:db8::4d") == 3 && strings.Count(list, "4242 timeout") == 2
+	})
+	mustLoad(t, tables, list)
+}
+
+// The kernel refuses to load an element that expires later than its timeout, which a long renewal after a
+// short one must therefore not leave behind.
+func TestListingLoadsAfterAnyRenewal(t *testing.T) {
+	const lease = time.Minute // so the lease outlasts a listing on a busy machine
+	w := nfttest.NewWorld(t)
+	start := func() *Tables {
+		tables := open(w)
+		needPacketRenewal(t, tables)
+		tables.usual, tables.lengths = lease, renewalLengths(lease)
+		write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
+		return tables
+	}
+	tables := start()
+	renew := func(percents ...time.Duration) {
+		t.Helper()
+		for _, percent := range percents {
+			nfttest.Must(t, tables.Lease(time.Now().Add(lease*percent/100)))
+			nfttest.Must(t, tables.LeaseProblem())
+			checkLeaseElements(t, tables)
+		}
+	}
+	renew(30, 50, 100, 30, 100)
+	nfttest.Must(t, tables.EndLease())
+	renew(30, 100)
+	nfttest.Must(t, tables.EndLease())
+	renew(30)
+	tables = start() // the next agent does not know how the lease began
+	renew(100)
+	if listable := openListable(t, w); listable.unable == nil {
+		mustLoad(t, tables, w.List())
+	}
+}
+
+func checkLeaseElements(t *testing.T, tables *Tables) {
+	t.Helper()
+	nfttest.Must(t, tables.conn.Read(func(c *nftables.Conn) error {
+		for _, f := range []nftables.TableFamily{netdev, inet} {
+			elements, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: setLease})
+			nfttest.Must(t, err)
+			spare, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: setSpare})
+			nfttest.Must(t, err)
+			if len(elements) != len(protocols(f)) || len(spare) > 0 {
+				t.Errorf("table %s: %d elements in the lease, and %d spare ones", familyName(f), len(elements), len(spare))
+			}
+			for _, e := range elements {
+				if e.Expires > e.Timeout {
+					t.Errorf("table %s: timeout %v expires %v", familyName(f), e.Timeout, e.Expires)
+				}
+			}
+		}
+		return nil
+	}))
+}
+
+// needPacketRenewal skips a test on a kernel whose packets cannot renew the lease.
+func needPacketRenewal(t testing.TB, tables *Tables) {
+	t.Helper()
+	nfttest.NeedPacketRenewal(t)
+	nfttest.Must(t, tables.unable)
 }

@@ -77,7 +77,7 @@ func (t *table) byAddress(name string, shared end, all []spec.Address, chainOf f
 		return rules
 	}
 	for _, v6 := range []bool{false, true} {
-		m := set{name: ofFamily(name, v6), key: addressType(v6), chains: true}
+		m := set{name: mapOfFamily(name, v6), key: addressType(v6), chains: true}
 		for _, a := range all {
 			if a.Addr.Is6() == v6 {
 				m.fixed = append(m.fixed, element{key: string(a.Addr.AsSlice()), chain: chainOf(a.Addr)})

@@ -31,7 +31,8 @@ func tableOf(f nftables.TableFamily) *nftables.Table {
 	return &nftables.Table{Name: TableName, Family: f}
 }
 
-// Names in the kernel stay as they are: the tables of an older agent must be readable.
+// Names in the kernel stay as they are: the tables of an older agent must be readable. No name may
+// be a keyword of nft, such as "state" or "window": nft 0.9.8 would refuse its own listing.
 
 // Sets that do not belong to a service.
 const (
@@ -68,6 +69,14 @@ func ofFamily(name string, v6 bool) string {
 	return name
 }
 
+// mapOfFamily is ofFamily for a map from addresses to chains. "to" and "from" alone are keywords.
+func mapOfFamily(name string, v6 bool) string {
+	if !v6 && (name == mapTo || name == mapFrom) {
+		return name + "4"
+	}
+	return ofFamily(name, v6)
+}
+
 // mapStates has the state of each bucket of a service.
 func mapStates(service string) string { return service + "_states" }
 
@@ -93,7 +102,7 @@ const (
 	chainDrain   = "drain"
 	chainClosing = "closing"
 	chainAlone   = "alone"
-	chainState   = "state"
+	chainState   = "by_state"
 	chainTake    = "take"
 	chainAsk     = "ask"
 	chainOpen    = "open"
@@ -135,15 +144,19 @@ func identifier(s string) string {
 // and ICMP identifiers are plain numbers. nft notes it in the user data of the set, and the kernel
 // does not read it. With another type, nft refuses a file with its own listing of the rules.
 type typeof struct {
-	text string // as nft writes it
-	key  nftables.SetDatatype
-	data []byte // as nft notes it
+	text      string // as nft writes it
+	key       nftables.SetDatatype
+	data      []byte // as nft notes it
+	bigEndian bool   // the key is a field of a packet
 }
 
 // userData is the user data of a set with keys of this type, or of a map from them to states.
 func (t typeof) userData(states bool) []byte {
-	const hostOrder = 1 // of bytes
+	const hostOrder, networkOrder = 1, 2 // of bytes
 	data := typeNumber(userdata.NFTNL_UDATA_SET_KEYBYTEORDER, hostOrder)
+	if t.bigEndian {
+		data = typeNumber(userdata.NFTNL_UDATA_SET_KEYBYTEORDER, networkOrder)
+	}
 	if states {
 		data = append(data, typeNumber(userdata.NFTNL_UDATA_SET_DATABYTEORDER, hostOrder)...)
 	}
@@ -175,7 +188,7 @@ func ofType(t *typeof, s set) set {
 
 // typeofBucket is the type of a packet's length, because both are 32-bit numbers in host order.
 func typeofBucket() *typeof {
-	return &typeof{"meta length", nftables.TypeInteger, typeExpression(typeMeta, typeNumber(0, 0))}
+	return &typeof{text: "meta length", key: nftables.TypeInteger, data: typeExpression(typeMeta, typeNumber(0, 0))}
 }
 
 // mostInBitmap is how many buckets a service may have so that bitmaps have those of most packets. Beside many
@@ -193,7 +206,7 @@ func inBitmap(s spec.Service) bool {
 // typeofZone is the type of a zone of conntrack, because both are 16-bit numbers in host order.
 func typeofZone() *typeof {
 	const zone, noDirection = 17, 1<<32 - 1
-	return &typeof{"ct zone", shortInteger(), typeExpression(typeCt, append(typeNumber(0, zone), typeNumber(1, noDirection)...))}
+	return &typeof{text: "ct zone", key: shortInteger(), data: typeExpression(typeCt, append(typeNumber(0, zone), typeNumber(1, noDirection)...))}
 }
 
 func shortInteger() nftables.SetDatatype {
@@ -205,20 +218,15 @@ func shortInteger() nftables.SetDatatype {
 // typeofPriority is the type of what the maps of buckets say (see state).
 func typeofPriority() *typeof {
 	const priority = 2
-	return &typeof{"meta priority", nftables.TypeClassID, typeExpression(typeMeta, typeNumber(0, priority))}
+	return &typeof{text: "meta priority", key: nftables.TypeClassID, data: typeExpression(typeMeta, typeNumber(0, priority))}
 }
 
-// typeofICMPFlow is the type of an ICMP flow, with the fields of flowOfPeer.
-func typeofICMPFlow(v6 bool) *typeof {
-	addr, kind := nftables.TypeIPAddr, nftables.TypeICMPType
-	client, id, server, message := typeField("ip saddr", 12, 11), typeField("icmp id", 4, 4), typeField("ip daddr", 12, 12), typeField("icmp type", 4, 1)
+// typeofICMPID is the type of an ICMP flow's identifier.
+func typeofICMPID(v6 bool) *typeof {
 	if v6 {
-		addr, kind = nftables.TypeIP6Addr, nftables.TypeICMP6Type
-		client, id, server, message = typeField("ip6 saddr", 13, 8), typeField("icmpv6 id", 14, 6), typeField("ip6 daddr", 13, 9), typeField("icmpv6 type", 14, 1)
+		return typeField("icmpv6 id", 14, 6)
 	}
-	t := typeofAll(client, id, server, message)
-	t.key = concatenated(addr, nftables.TypeInteger, addr, kind)
-	return t
+	return typeField("icmp id", 4, 4)
 }
 
 // Numbers that nft gives to kinds of expressions.
@@ -226,22 +234,11 @@ const (
 	typePayload = 7
 	typeMeta    = 9
 	typeCt      = 12
-	typeConcat  = 13
 )
 
-// typeField is the type of a header's field. nft has a number for the header and one for the field.
-func typeField(text string, header, field uint32) typeof {
-	return typeof{text: text, data: typeExpression(typePayload, append(typeNumber(0, header), typeNumber(1, field)...))}
-}
-
-func typeofAll(fields ...typeof) *typeof {
-	var texts []string
-	var data []byte
-	for i, f := range fields {
-		texts = append(texts, f.text)
-		data = userdata.Append(data, userdata.Type(i), f.data)
-	}
-	return &typeof{text: strings.Join(texts, " . "), data: typeExpression(typeConcat, data)}
+// typeField is the type of a header's 16-bit field. nft has a number for the header and one for the field.
+func typeField(text string, header, field uint32) *typeof {
+	return &typeof{text: text, key: shortInteger(), data: typeExpression(typePayload, append(typeNumber(0, header), typeNumber(1, field)...)), bigEndian: true}
 }
 
 func typeExpression(kind uint32, data []byte) []byte {

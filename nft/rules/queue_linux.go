@@ -3,7 +3,6 @@ package rules
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/google/nftables"
@@ -53,10 +52,19 @@ func (t *Tables) AddPeerFlows(flows []spec.Flow) error {
 		return nil
 	}
 	bySet := map[string][]nftables.SetElement{}
-	slices.SortFunc(flows, spec.Flow.Compare)
-	for _, f := range slices.Compact(flows) {
-		name := setPeerFlows(f.Server.Addr().Is6(), f.Kind())
-		bySet[name] = append(bySet[name], nftables.SetElement{Key: peerFlowKey(f), Timeout: spec.PeerOwnsTime})
+	added := map[[2]string]bool{}
+	add := func(set string, key []byte) {
+		if id := [2]string{set, string(key)}; !added[id] {
+			added[id] = true
+			bySet[set] = append(bySet[set], nftables.SetElement{Key: key, Timeout: spec.PeerOwnsTime})
+		}
+	}
+	for _, f := range flows {
+		v6 := f.Server.Addr().Is6()
+		add(setPeerFlows(v6, f.Kind()), peerFlowKey(f))
+		if f.Kind() == spec.ICMPFlow {
+			add(setPeerICMPIDs(v6), []byte(portKey(f.Client.Port())))
+		}
 	}
 	err := t.marks.Transact(func(c *nftables.Conn) error {
 		for name, elements := range bySet {

@@ -26,7 +26,9 @@ import (
 const (
 	setLease = "lease"
 	// setWindow has the ports from which a renewal is accepted at the moment.
-	setWindow  = "window"
+	setWindow = "renew_window"
+	// setSpare holds the lease for the instant in which a renewal replaces the elements of setLease.
+	setSpare   = "lease_spare"
 	chainRenew = "renew"
 )
 
@@ -79,6 +81,7 @@ const (
 func renewedSets() []set {
 	return []set{
 		{name: setLease, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: mostUpdated},
+		{name: setSpare, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: mostUpdated},
 		{name: setWindow, key: nftables.TypeInetService, timeout: true, dynamic: true, size: mostRenewals, comment: "who may renew the lease now"},
 	}
 }
@@ -101,7 +104,7 @@ func withLease(t table, lengths []time.Duration) table {
 func leaseChain() chain {
 	renewed := when(protocolIn(setLease), back())
 	in := func(s slot) rule { return when(protocolIn(s.selected()), protocolIn(s.lease()), back()) }
-	return chain{name: chainLease, rules: []rule{renewed, in(slotA), in(slotB), renewed, in(slotA), dropped("no lease")}}
+	return chain{name: chainLease, rules: []rule{renewed, when(protocolIn(setSpare), back()), in(slotA), in(slotB), renewed, in(slotA), dropped("no lease")}}
 }
 
 // renewWindow is the time for which a renewal is accepted after its first packet. The lease is
@@ -144,16 +147,22 @@ func renewalChain(f nftables.TableFamily) chain {
 
 // renewChain does what a packet of the agent says, and drops it. The kernel may stop between the look
 // at the window and the renewal. So it looks again, and ends the lease if the window is over.
+//
+// An update moves the end of an element, which keeps the timeout that it was created with. The kernel
+// refuses to load an element that expires later than its timeout. So a renewal that is longer than that
+// replaces the elements, and the shortest lease in setSpare covers the gap.
 func renewChain(t table, lengths []time.Duration) chain {
 	rules := []rule{when(toPort(portWindow), openWindow(), drop())}
 	if slices.ContainsFunc(t.sets, func(s set) bool { return s.name == setReading }) {
 		rules = append(rules, when(toPort(portReading), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setReading, spec.VerdictTimeout), drop()))
 	}
-	rules = append(rules, dropped("renewal: too late", inWindow(true)))
+	rules = append(rules, dropped("renewal: too late", inWindow(true)),
+		when(replacing(), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setSpare, lengths[len(lengths)-1]), eachProtocol(t.family, dynsetDelete, setLease, 0)))
 	for _, l := range lengths {
 		rules = append(rules, when(toPort(uint16(l.Milliseconds())), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setLease, l)))
 	}
 	return chain{name: chainRenew, rules: append(rules,
+		when(replacing(), eachProtocol(t.family, dynsetDelete, setSpare, 0)),
 		when(inWindow(false), drop()),
 		when(eachProtocol(t.family, dynsetDelete, setLease, 0), counter(), drop()).because("renewal: stopped on its way"))}
 }
@@ -164,6 +173,15 @@ const dynsetDelete = 2
 func toPort(port uint16) clause {
 	return clause{fmt.Sprintf("th dport %d", port), []expr.Any{
 		load(expr.PayloadBaseTransportHeader, 2, 2), equal(binary.BigEndian.AppendUint16(nil, port)...),
+	}}
+}
+
+// firstReplacingPort divides the source ports of renewals: those from here on replace the lease's elements.
+const firstReplacingPort = 1 << 15
+
+func replacing() clause {
+	return clause{fmt.Sprintf("th sport >= %d", firstReplacingPort), []expr.Any{
+		load(expr.PayloadBaseTransportHeader, 0, 2), &expr.Cmp{Op: expr.CmpOpGte, Register: reg, Data: []byte(portKey(firstReplacingPort))},
 	}}
 }
 

@@ -34,6 +34,11 @@ func setPeerFlows(v6 bool, kind spec.FlowKind) string {
 	return name
 }
 
+// setPeerICMPIDs has the identifiers of other nodes' ICMP flows. They are no part of the flows' keys,
+// because nft 0.9.8 cannot load a plain number in a concatenation. So while two clients' flows are on other
+// nodes, a new flow of one with the identifier of the other counts as being there, too.
+func setPeerICMPIDs(v6 bool) string { return setPeerFlows(v6, spec.ICMPFlow) + "_id" }
+
 // readingSet is filled while this agent reads the queue. Another program that has bound the queue
 // would be given our packets, and might let them in.
 func readingSet() set {
@@ -44,14 +49,15 @@ func readingSet() set {
 func peerFlowSets() []set {
 	var sets []set
 	for _, v6 := range []bool{false, true} {
-		addr := nftables.TypeIPAddr
+		addr, kind := nftables.TypeIPAddr, nftables.TypeICMPType
 		if v6 {
-			addr = nftables.TypeIP6Addr
+			addr, kind = nftables.TypeIP6Addr, nftables.TypeICMP6Type
 		}
 		proto, port := nftables.TypeInetProto, nftables.TypeInetService
 		sets = append(sets,
 			set{name: setPeerFlows(v6, spec.PortFlow), key: concatenated(proto, addr, port, addr, port), timeout: true, size: mostPeerFlows, comment: "flows that a peer has"},
-			ofType(typeofICMPFlow(v6), set{name: setPeerFlows(v6, spec.ICMPFlow), timeout: true, size: mostPeerFlows, comment: "the same of ICMP"}),
+			set{name: setPeerFlows(v6, spec.ICMPFlow), key: concatenated(addr, addr, kind), timeout: true, size: mostPeerFlows, comment: "the same of ICMP"},
+			ofType(typeofICMPID(v6), set{name: setPeerICMPIDs(v6), timeout: true, size: mostPeerFlows, comment: "their identifiers"}),
 			set{name: setPeerFlows(v6, spec.HostFlow), key: concatenated(proto, addr, addr), timeout: true, size: mostPeerFlows, comment: "the same of protocols without ports"})
 	}
 	return sets
@@ -131,7 +137,7 @@ func askChain(q spec.QueueKind) chain {
 		ip := isIP(inet, v6)
 		rules = append(rules,
 			dropped("of a flow that a peer has", ip, flowIn(v6, spec.PortFlow)),
-			dropped("of a flow that a peer has", ip, isICMP(v6), flowIn(v6, spec.ICMPFlow)),
+			dropped("of a flow that a peer has", ip, isICMP(v6), flowIn(v6, spec.ICMPFlow), peerICMPID(v6)),
 			dropped("of a flow that a peer has", ip, flowIn(v6, spec.HostFlow)))
 	}
 	return chain{name: chainAsk, rules: append(rules, queueRules(q, "", "", queueRate, queueRate)...)}

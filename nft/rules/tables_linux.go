@@ -204,6 +204,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 			t.found = kernel{}
 			return false, false, fmt.Errorf("write nf_tables: %w", err)
 		}
+		t.rulesChanged()
 	}
 	t.structure = structure
 	if err := t.approach(want.over(t.have)); err != nil {
