@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"slices"
 	"strings"
+	"time"
 )
 
 // protocol is how a server of one kind greets.
@@ -21,14 +23,16 @@ type protocol struct {
 	// hear reads the greeting and returns it for expect. The error says why a healthy
 	// server would not greet so.
 	hear func(*bufio.Reader) ([]byte, error)
+	// bye ends the session. Without it the server logs a lost connection.
+	bye string
 }
 
 func protocols() map[string]protocol {
 	return map[string]protocol{
-		"smtp":     {port: "25", hear: line("220")},
-		"ftp":      {port: "21", hear: line("220")},
-		"pop3":     {port: "110", hear: line("+OK")},
-		"imap":     {port: "143", hear: line("* OK", "* PREAUTH")},
+		"smtp":     {port: "25", hear: line("220"), bye: "QUIT\r\n"},
+		"ftp":      {port: "21", hear: line("220"), bye: "QUIT\r\n"},
+		"pop3":     {port: "110", hear: line("+OK"), bye: "QUIT\r\n"},
+		"imap":     {port: "143", hear: line("* OK", "* PREAUTH"), bye: "a LOGOUT\r\n"},
 		"ssh":      {port: "22", hear: line("SSH-")},
 		"redis":    {port: "6379", say: []byte("PING\r\n"), hear: line("+PONG", "-NOAUTH")},
 		"mysql":    {port: "3306", hear: mysqlGreeting},
@@ -61,14 +65,39 @@ func bannerProbe(p protocol, address string, expect expectation) probe {
 			}
 		}
 		limited := &io.LimitedReader{R: conn, N: maxGreeting}
-		words, err := p.hear(bufio.NewReader(limited))
+		r := bufio.NewReader(limited)
+		words, err := p.hear(r)
 		if err != nil && limited.N == 0 {
 			return fmt.Errorf("the greeting %w %d KiB", errTooLong, maxGreeting>>10)
 		}
 		if err != nil {
 			return inTime(ctx, err)
 		}
+		if p.bye != "" {
+			sayBye(ctx, conn, r, words, p.bye)
+		}
 		return expect.in(words, "the greeting")
+	}
+}
+
+// byeLimit is how long a server may take to end the session.
+const byeLimit = 500 * time.Millisecond
+
+// sayBye ends a session after its greeting. The server has passed the check, whatever happens here.
+func sayBye(ctx context.Context, conn net.Conn, r *bufio.Reader, greeting []byte, bye string) {
+	ctx, cancel := context.WithTimeout(ctx, byeLimit)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
+	// "220-" begins a greeting of several lines. Mail servers take a client that interrupts it for a spammer.
+	for more := bytes.HasPrefix(greeting, []byte("220-")); more; {
+		text, err := r.ReadBytes('\n')
+		if err != nil {
+			return
+		}
+		more = !bytes.HasPrefix(text, []byte("220")) || bytes.HasPrefix(text, []byte("220-"))
+	}
+	if _, err := io.WriteString(conn, bye); err == nil {
+		_, _ = io.Copy(io.Discard, r) // until the server closes: an unread reply would reset the connection
 	}
 }
 

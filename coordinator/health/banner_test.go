@@ -1,6 +1,7 @@
 package health
 
 import (
+	"bufio"
 	"encoding/binary"
 	"io"
 	"net"
@@ -114,4 +115,26 @@ func TestABannerCanBeExpected(t *testing.T) {
 	judges(t, spec, "")
 	spec.Expect = "/^220 other/"
 	judges(t, spec, "does not match")
+}
+
+// Servers log a lost connection unless the client says goodbye.
+func TestABannerCheckEndsItsSession(t *testing.T) {
+	for _, tt := range []struct{ protocol, greeting, bye string }{
+		{"smtp", "220 mail.example\r\n", "QUIT\r\n"},
+		{"smtp", "220-mail.example\r\n220 go on\r\n", "QUIT\r\n"},
+		{"smtp", "220-wait for the rest\r\n", ""},
+		{"ftp", "220-Welcome\r\nto this server\r\n220 ready\r\n", "QUIT\r\n"},
+		{"pop3", "+OK\r\n", "QUIT\r\n"},
+		{"imap", "* OK\r\n", "a LOGOUT\r\n"},
+	} {
+		heard := make(chan string, 1)
+		judges(t, Spec{Kind: kindBanner, Target: tt.protocol, Address: listen(t, func(conn net.Conn) {
+			_, _ = io.WriteString(conn, tt.greeting)
+			text, _ := bufio.NewReader(conn).ReadString('\n')
+			heard <- text
+		})}, "")
+		if got := <-heard; got != tt.bye {
+			t.Errorf("after %q the server heard %q, want %q", tt.greeting, got, tt.bye)
+		}
+	}
 }

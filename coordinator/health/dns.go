@@ -26,8 +26,14 @@ func (b *builder) dns() probe {
 	if q.network = cmp.Or(s.Transport, "udp"); q.network != "udp" && q.network != "tcp" {
 		b.refuse("transport", "unknown value %q (use udp, tcp)", s.Transport)
 	}
+	if s.Status != "" {
+		q.codes = b.statuses("", highestCode)
+	}
 	return q.probe()
 }
+
+// highestCode is the highest response code that fits into the header.
+const highestCode = 15
 
 type dnsQuestion struct {
 	address string
@@ -35,6 +41,8 @@ type dnsQuestion struct {
 	kind    uint16
 	network string // "udp" or "tcp"
 	expect  expectation
+	// codes are the response codes of a healthy server. With them the answer needs no record.
+	codes statuses
 }
 
 // longestDatagram is the size that servers use, because larger ones may come in fragments.
@@ -74,10 +82,12 @@ func (q dnsQuestion) ask(ctx context.Context, network string, edns bool) (*dns.M
 
 func (q dnsQuestion) judge(answer *dns.Msg) error {
 	kind := dns.TypeToString[q.kind]
-	if answer.Rcode != dns.RcodeSuccess {
+	if good := q.codes.have(answer.Rcode) || q.codes == nil && answer.Rcode == dns.RcodeSuccess; !good {
 		return fmt.Errorf("the answer is error %d %s", answer.Rcode, dns.RcodeToString[answer.Rcode])
 	}
-	if !answer.Response || len(answer.Question) != 1 || !strings.EqualFold(answer.Question[0].Name, dns.Fqdn(q.name)) {
+	repeated := len(answer.Question) == 1 && strings.EqualFold(answer.Question[0].Name, dns.Fqdn(q.name))
+	bareError := len(answer.Question) == 0 && answer.Rcode != dns.RcodeSuccess // as unbound refuses a client
+	if !answer.Response || !repeated && !bareError {
 		return errors.New("the answer is for another question")
 	}
 	var records []string
@@ -86,7 +96,7 @@ func (q dnsQuestion) judge(answer *dns.Msg) error {
 			records = append(records, record.String())
 		}
 	}
-	if len(records) == 0 {
+	if len(records) == 0 && q.codes == nil {
 		return fmt.Errorf("has no %s record of %s", kind, q.name)
 	}
 	return q.expect.in([]byte(strings.Join(records, "\n")), "the answer")

@@ -137,3 +137,17 @@ func TestLongAnswersOfNameServers(t *testing.T) {
 		}
 	}
 }
+
+// With status, a server can be checked without a name that it knows.
+func TestDNSResponseCodes(t *testing.T) {
+	spec := Spec{Kind: kindDNS, Target: nameServer(t, zone), Name: "ftp.example", Status: "0,3"}
+	judges(t, spec, "")
+	spec.Name, spec.Type = "www.example", "MX"
+	judges(t, spec, "")
+	spec.Target = nameServer(t, func(w dns.ResponseWriter, q *dns.Msg) {
+		_ = w.WriteMsg(&dns.Msg{MsgHdr: dns.MsgHdr{Id: q.Id, Response: true, Rcode: dns.RcodeRefused}})
+	})
+	judges(t, spec, "REFUSED")
+	spec.Status = "5"
+	judges(t, spec, "")
+}

@@ -14,11 +14,12 @@ const (
 	kindProcess Kind = "process"
 	kindFile    Kind = "file"
 	kindBanner  Kind = "banner"
+	kindSocket  Kind = "socket"
 )
 
 // Kinds has all kinds, in the order of the documentation.
 func Kinds() []Kind {
-	return []Kind{kindHTTP, kindHTTPS, kindTCP, kindDNS, kindExec, kindProcess, kindFile, kindBanner}
+	return []Kind{kindHTTP, kindHTTPS, kindTCP, kindDNS, kindExec, kindProcess, kindFile, kindBanner, kindSocket}
 }
 
 // Takes reports whether a check of this kind can have the key.
@@ -30,7 +31,7 @@ func (k Kind) Takes(key string) bool {
 	keys := map[Kind][]string{
 		kindHTTP:   {"method", "host", "status", "expect", "redirects"},
 		kindHTTPS:  {"method", "host", "status", "expect", "redirects", "verify"},
-		kindDNS:    {"name", "type", "transport", "expect"},
+		kindDNS:    {"name", "type", "transport", "status", "expect"},
 		kindExec:   {"status", "expect"},
 		kindFile:   {"expect"},
 		kindBanner: {"address", "expect"},

@@ -2,6 +2,8 @@ package health
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -23,7 +25,7 @@ type Spec struct {
 
 	Method    string // of http: GET
 	Host      string // of http: that of the URL
-	Status    string // of http: 200-299; of exec: 0
+	Status    string // of http: 200-299; of exec: 0; of dns: response codes
 	Expect    string // a text, or a regular expression between slashes
 	Address   string // of banner: 127.0.0.1 and the protocol's port
 	Name      string // of dns: what is asked for
@@ -56,6 +58,21 @@ type Problem struct{ Key, Text, Hint string }
 func (s Spec) Problems() []Problem {
 	_, problems := newCheck(s, nil)
 	return problems
+}
+
+// Try makes one attempt and returns why it fails, or nil. It runs no programs.
+func (s Spec) Try(ctx context.Context) error {
+	if s.Kind == kindExec {
+		return errors.New("only the agent runs the programs of checks")
+	}
+	c, problems := newCheck(s, nil)
+	if len(problems) > 0 {
+		return fmt.Errorf("%s: %s", problems[0].Key, problems[0].Text)
+	}
+	if err := (&attempts{check: c}).once(ctx); err != nil {
+		return errors.New(shorten(err.Error()))
+	}
+	return nil
 }
 
 // newCheck returns the check of a Spec, or all faults of the Spec.
@@ -133,6 +150,8 @@ func (b *builder) probe() probe {
 		return fileProbe(s.Target, b.expect())
 	case kindBanner:
 		return b.banner()
+	case kindSocket:
+		return b.socket()
 	}
 	b.refuse("", "unknown kind %q", s.Kind)
 	return nil
