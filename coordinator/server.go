@@ -84,12 +84,34 @@ func (s *server) tooOld(unknown error) error {
 
 // execute has the leader commit an operator's command.
 func (s *server) execute(ctx context.Context, cmd cluster.Command) error {
-	if err := errors.Join(stillWanted(ctx), s.changeable()); err != nil {
+	if err := errors.Join(stillWanted(ctx), s.changeable(), checkNames(cmd)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	return s.client.ExecuteInOrder(ctx, cmd)
+}
+
+// longestName is longer than any name of a node or a service.
+const longestName = 255
+
+// checkNames refuses names that nothing can have. The leader would refuse them too, but only after the
+// command has gone into the log of every node.
+func checkNames(cmd cluster.Command) error {
+	var node, service string
+	if cmd.SetOut != nil {
+		node = cmd.SetOut.Node
+	}
+	if cmd.Pin != nil {
+		node, service = cmd.Pin.Node, cmd.Pin.Service
+	}
+	switch {
+	case len(node) > longestName:
+		return fmt.Errorf("%w %.20q…: the name is too long", cluster.ErrUnknownNode, node)
+	case len(service) > longestName:
+		return fmt.Errorf("%w %.20q…: the name is too long", cluster.ErrUnknownService, service)
+	}
+	return nil
 }
 
 // setOut takes a node out or brings it in.
