@@ -10,6 +10,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/setup"
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/nft/spec"
@@ -22,13 +23,14 @@ var (
 
 func (a *app) checkCommand() *cobra.Command {
 	var file, vendor string
-	var asJSON bool
+	var asJSON, verbose bool
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check the config, the kernel and the network; change nothing",
 		Long: `Check the config, and whether this machine's kernel can run it. If the agent runs, all
 nodes exchange test frames, too: the result names the nodes that do not get all frames,
-the reason, and how to fix it. This takes some seconds and changes nothing.
+the reason, and how to fix it. It also asks this machine's servers at the virtual IP.
+This takes some seconds and changes nothing.
 
 With --for VENDOR the command prints how to set up a router or switch of that kind for
 the addresses of the config. --for alone lists the kinds.`,
@@ -48,23 +50,25 @@ the addresses of the config. --for alone lists the kinds.`,
 				}
 				return a.checkFor(file, append(args, vendor)[0])
 			}
-			return a.check(cmd.Context(), file, asJSON)
+			return a.check(cmd.Context(), file, checkFormat{json: asJSON, folded: a.terminal.Interactive && !verbose})
 		}),
 	}
 	a.configFlag(cmd, &file)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md)")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "list each passed check on a terminal, too")
 	cmd.Flags().StringVar(&vendor, "for", "", "print what this `vendor`'s router or switch needs")
 	cmd.Flags().Lookup("for").NoOptDefVal = listVendors
 	fixedCompletion(cmd, "for", vendors()...)
 	return cmd
 }
 
-func (a *app) check(ctx context.Context, file string, asJSON bool) error {
+func (a *app) check(ctx context.Context, file string, format checkFormat) error {
 	cfg, err := config.Load(file)
 	if _, missing := os.Stat(file); missing != nil { // before the set-up the kernel is of interest
 		r := checkup{}
 		r.add(a.kernel.Probe(nil))
-		return errors.Join(r.print(a.stdout, asJSON), err)
+		r.noConfig = true
+		return errors.Join(r.print(a.stdout, format), err)
 	}
 	if err != nil {
 		return err
@@ -76,6 +80,7 @@ func (a *app) check(ctx context.Context, file string, asJSON bool) error {
 	r.add(checkHost(cfg))
 	if !cfg.Witness { // a witness needs nothing in the kernel
 		r.add(a.kernel.Probe(cfg.Services))
+		r.add(setup.Inspect(ctx, cfg.Services))
 	}
 	here := netcheck.Worst(r.Findings)
 	agent := api.NewClient(cfg.Socket)
@@ -87,7 +92,7 @@ func (a *app) check(ctx context.Context, file string, asJSON bool) error {
 	} else if !r.Agent {
 		r.Findings = append(r.Findings, voteFinding(cfg, nil)...)
 	}
-	if err := r.print(a.stdout, asJSON); err != nil {
+	if err := r.print(a.stdout, format); err != nil {
 		return err
 	}
 	switch {

@@ -22,7 +22,11 @@ func (a *app) initCommand() *cobra.Command {
 		Long: `Make this machine the first node of a new cluster, whose nodes share ADDRESS. The command
 finds the interface, checks that no machine has the address, writes the key and the config,
 and starts the agent. Then it prints the command for the next node. If a step fails, or you
-interrupt the command, all steps are undone. The same command again does no harm.`,
+interrupt the command, all steps are undone. The same command again does no harm.
+
+Start your servers first: each PORT that has one gets a health check. A number alone means
+TCP, but 53 means TCP and UDP. For an ADDRESS outside this machine's networks, name the
+interface with --interface.`,
 		Example: `  earshot init 192.168.56.20 80 443
   earshot init 192.168.56.20 http --dry-run`,
 		Args: cobra.ArbitraryArgs,

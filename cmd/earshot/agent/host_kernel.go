@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 
 	"earshot/cmd/earshot/hint"
 	"earshot/nft"
@@ -25,7 +26,15 @@ func (HostKernel) Probe(services []cluster.Definition) []spec.Finding {
 	if os.Geteuid() != 0 { // each look would fail for the same reason
 		return []spec.Finding{{What: "the kernel", Severity: spec.Fail, Err: fs.ErrPermission, Fix: "this needs root: run it with sudo"}}
 	}
-	return append(nft.Probe(kernelServices(services)), savedRules("/etc/nftables.conf", "/etc/sysconfig/nftables.conf")...)
+	findings := append(nft.Probe(kernelServices(services)), savedRules("/etc/nftables.conf", "/etc/sysconfig/nftables.conf")...)
+	var vips []netip.Addr
+	for _, d := range services {
+		if !slices.Contains(vips, d.Address.Addr()) {
+			vips = append(vips, d.Address.Addr())
+			findings = append(findings, nft.ProbeRoute(d.Name, d.Address, d.Interface)...)
+		}
+	}
+	return append(findings, nft.ProbeSNAT(vips)...)
 }
 
 // WhoHas asks the network of an interface at which MAC an address is. It is nil if no host answers.

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"earshot/cmd/earshot/config"
@@ -58,6 +57,5 @@ func (i inviter) Invite(r api.InviteRequest) (api.Invitation, error) {
 	code, err := i.store.Invite(transport.Invitation{
 		Until: time.Now().Add(r.For), Nodes: r.Nodes, Greeter: i, Secret: []byte(i.key.Text()),
 	})
-	host := strings.TrimSuffix(own.Listen, ":"+config.DefaultPort)
-	return api.Invitation{Host: host, Code: code.Text()}, err
+	return api.Invitation{Host: setup.WithoutPort(own.Listen), Code: code.Text()}, err
 }

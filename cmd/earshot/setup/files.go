@@ -27,7 +27,7 @@ func (c *changes) undo() {
 func (c *changes) write(path string, data []byte, mode fs.FileMode) error {
 	was, err := os.ReadFile(path)
 	if err == nil && bytes.Equal(was, data) {
-		return nil
+		return os.Chmod(path, mode)
 	}
 	if err := c.makeFolder(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -38,6 +38,15 @@ func (c *changes) write(path string, data []byte, mode fs.FileMode) error {
 		}
 		c.steps, c.kept = append(c.steps, func() { _ = os.Rename(path+".old", path) }), append(c.kept, path+".old")
 	}
+	if err := replace(path, data, mode); err != nil {
+		return err
+	}
+	c.steps = append(c.steps, func() { os.Remove(path) })
+	return nil
+}
+
+// replace writes a file in one step.
+func replace(path string, data []byte, mode fs.FileMode) error {
 	next := path + ".new"
 	f, err := os.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
 	if err != nil {
@@ -52,7 +61,6 @@ func (c *changes) write(path string, data []byte, mode fs.FileMode) error {
 		os.Remove(next)
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	c.steps = append(c.steps, func() { os.Remove(path) })
 	return nil
 }
 

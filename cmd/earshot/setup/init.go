@@ -2,19 +2,22 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/health"
+	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
 
@@ -38,8 +41,12 @@ func (m Machine) Init(ctx context.Context, first First) error {
 		return hint.Misuse(err)
 	}
 	address := prefix.Addr()
-	if m.Node == "" {
-		m.Node = hostName()
+	name := cmp.Or(typed.Word(first.Name), serviceName(ports))
+	if m.Node, err = m.nodeName(); err != nil {
+		return err
+	}
+	if err := config.CheckServiceName(name); err != nil {
+		return hint.Misuse(fmt.Errorf("--name: %w", err))
 	}
 	if !m.DryRun {
 		if done, err := m.again(ctx, address); done {
@@ -61,10 +68,29 @@ func (m Machine) Init(ctx context.Context, first First) error {
 	if err := m.checkNoCluster(at.iface, address); err != nil {
 		return err
 	}
-	text := m.firstFile(first, at, listenOn(all, at.own.Addr()), address, ports)
+	if at.own.Contains(address) {
+		prefix = netip.PrefixFrom(address, at.own.Bits())
+	}
+	return m.found(ctx, draft{name: name, address: prefix, ports: ports, at: at, listen: listenOn(all, at.own.Addr())})
+}
+
+// draft is what the config of the first node says, but for its health checks.
+type draft struct {
+	name    string // of the service
+	address netip.Prefix
+	ports   []string
+	at      place
+	listen  string
+}
+
+// found writes the config of the first node and starts its agent.
+func (m Machine) found(ctx context.Context, d draft) error {
+	choices := chooseChecks(ctx, d.address.Addr(), d.ports)
+	text := m.firstFile(d, choices)
 	if err := m.check(text); err != nil {
 		return err
 	}
+	m.sayChecks(choices)
 	if m.DryRun {
 		fmt.Fprintf(m.Out, "\n%s", text)
 		return nil
@@ -77,8 +103,35 @@ func (m Machine) Init(ctx context.Context, first First) error {
 	if err != nil || !started {
 		return err
 	}
-	m.say("started", "%s: %s answers at %s", unit, m.Node, address)
+	m.say("started", "%s: %s answers at %s", unit, m.Node, d.address.Addr())
+	m.inspect(ctx, text)
+	if err := m.addChecks(ctx, d, choices); err != nil {
+		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
+	}
 	return m.invite(ctx)
+}
+
+// addChecks is for servers that listen on the virtual IP alone. Their checks cannot be tried before the
+// agent has put that address on this machine.
+func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) error {
+	var better []choice
+	for i, c := range choices {
+		if !c.later {
+			continue
+		}
+		if again := chooseChecks(ctx, d.address.Addr(), []string{c.port})[0]; len(again.checks) > len(c.checks) {
+			choices[i], better = again, append(better, again)
+		}
+	}
+	if len(better) == 0 {
+		return nil
+	}
+	if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
+		return err
+	}
+	m.sayChecks(better)
+	_, err := m.agent().Reload(ctx)
+	return err
 }
 
 // withPortApart takes 192.168.56.20:80 for an address and a port.
@@ -111,22 +164,28 @@ func portsInOrder(typedPorts []string) ([]string, error) {
 		some, _ := typed.Ports([]string{item}) // all of them are right
 		ports = append(ports, some...)
 	}
+	// DNS needs both protocols.
+	if i := slices.Index(ports, "tcp/53"); i >= 0 && slices.Contains(items, "53") {
+		if both, _ := hashmode.Overlap([]string{"udp/53"}, ports); len(both) == 0 {
+			ports = slices.Insert(ports, i+1, "udp/53")
+		}
+	}
 	return ports, nil
 }
 
 // firstFile is the config of the first node.
-func (m Machine) firstFile(first First, at place, listen string, address netip.Addr, ports []string) []byte {
-	lines := []string{"address: " + netip.PrefixFrom(address, at.own.Bits()).String()}
-	if len(ports) > 0 {
-		lines = append(lines, "ports: ["+strings.Join(ports, ", ")+"]")
+func (m Machine) firstFile(d draft, choices []choice) []byte {
+	lines := []string{"address: " + d.address.String()}
+	if len(d.ports) > 0 {
+		lines = append(lines, "ports: ["+strings.Join(d.ports, ", ")+"]")
 	}
-	name := typed.Word(first.Name)
-	if name == "" {
-		name = serviceName(ports)
+	var checks []health.Spec
+	for _, c := range choices {
+		checks = append(checks, c.checks...)
 	}
 	return file{
-		by: "init", node: m.Node, listen: listen, peers: []string{at.own.Addr().String()}, keyFile: m.keyFile(),
-		services: []service{{name: name, iface: at.iface, lines: append(lines, checkLine(ports))}},
+		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
+		services: []service{{name: d.name, iface: d.at.iface, lines: append(lines, checkLine(checks))}},
 	}.text()
 }
 
@@ -153,9 +212,19 @@ func (m Machine) key() ([]byte, error) {
 	return []byte(key.Text() + "\n"), err
 }
 
-func hostName() string {
-	name, _ := os.Hostname() // an empty one is refused with the config
-	return typed.Word(name)
+// nodeName is the name that was typed, or else the host name.
+func (m Machine) nodeName() (string, error) {
+	if m.Node != "" {
+		if err := config.CheckNodeName(typed.Word(m.Node)); err != nil {
+			return "", hint.Misuse(fmt.Errorf("--node: %w", err))
+		}
+		return typed.Word(m.Node), nil
+	}
+	host, _ := os.Hostname() // an empty one is refused
+	if err := config.CheckNodeName(typed.Word(host)); err != nil {
+		return "", hint.Add(hint.Misusef("the host name cannot be the node's name: %v", err), "choose one with --node NAME")
+	}
+	return typed.Word(host), nil
 }
 
 // serviceName names a service by its first port.
@@ -170,19 +239,12 @@ func serviceName(ports []string) string {
 	return "service"
 }
 
-// checkLine is a health check of the server that answers on this machine now, or a proposal.
-func checkLine(ports []string) string {
-	for _, port := range ports {
-		number, isTCP := strings.CutPrefix(port, "tcp/")
-		number, _, _ = strings.Cut(number, "-")
-		at := net.JoinHostPort("127.0.0.1", number)
-		if !isTCP {
-			continue
-		}
-		if c, err := net.DialTimeout("tcp", at, time.Second); err == nil {
-			c.Close()
-			return fmt.Sprintf("check: {tcp: %q}    # if it fails, the other nodes take over", at)
+// checkLine has the health checks, or a proposal as a comment.
+func checkLine(checks []health.Spec) string {
+	for _, line := range config.Lines(cluster.Definition{Address: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}, checks, nil) {
+		if strings.HasPrefix(line, "check: ") {
+			return line
 		}
 	}
-	return `# check: http://127.0.0.1/    # judge the server, too: if it fails, the other nodes take over`
+	return `# check: http://127.0.0.1/    # without a health check, a dead server keeps its clients`
 }

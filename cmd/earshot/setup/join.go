@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
+	"earshot/coordinator/health"
 	"earshot/hashmode"
 	"earshot/raftstore/transport"
 )
@@ -28,14 +30,12 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	if err != nil {
 		return hint.Add(hint.Misuse(err), "copy the whole line that `earshot invite` prints")
 	}
-	if !strings.Contains(host, ":") || strings.Count(host, ":") > 1 && !strings.HasPrefix(host, "[") {
-		host = net.JoinHostPort(host, config.DefaultPort)
-	}
+	host = withPort(host)
 	if s, err := m.agent().Status(ctx); err == nil {
 		return m.joined(s, host)
 	}
-	if m.Node == "" {
-		m.Node = hostName()
+	if m.Node, err = m.nodeName(); err != nil {
+		return err
 	}
 	if !m.DryRun && m.hasState() {
 		return errHasState
@@ -75,7 +75,22 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	if err != nil || !started {
 		return err
 	}
-	return m.welcomed(ctx, witness)
+	m.welcomed(ctx, witness)
+	if !witness {
+		m.inspect(ctx, text)
+	}
+	return m.invite(ctx)
+}
+
+// withPort adds the default port to a host that has none. An IPv6 address may have brackets.
+func withPort(host string) string {
+	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
+		return net.JoinHostPort(ip.String(), config.DefaultPort)
+	}
+	if !strings.Contains(host, ":") {
+		return net.JoinHostPort(host, config.DefaultPort)
+	}
+	return host
 }
 
 // joined answers if this machine is a node already, as when the same command is typed a second time. Who
@@ -104,13 +119,13 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	own := netip.MustParseAddrPort(local.String()).Addr().Unmap()
-	f := file{by: "join", node: m.Node, listen: listenOn(all, own), witness: witness, keyFile: m.keyFile()}
+	own := lasting(all, netip.MustParseAddrPort(local.String()).Addr().Unmap())
+	f := file{by: "join", node: m.Node, listen: listenOn(all, own), witness: witness, keyFile: m.keyFile(), tuning: w.Tuning.Shared}
 	if w.Lease != "300ms" {
 		f.lease = w.Lease
 	}
 	for _, n := range w.Nodes {
-		f.peers = append(f.peers, withoutPort(n.Listen))
+		f.peers = append(f.peers, WithoutPort(n.Listen))
 	}
 	if !witness {
 		if f.services, err = m.servicesHere(w, all); err != nil {
@@ -118,7 +133,62 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) ([]byte, error
 		}
 	}
 	text := f.text()
-	return text, m.check(text)
+	if err := m.check(text); err != nil {
+		return nil, err
+	}
+	m.sayWhatDiffers(w, text)
+	return text, nil
+}
+
+// sayWhatDiffers names what the user may have to edit, because it belongs to the inviting node.
+func (m Machine) sayWhatDiffers(w Welcome, text []byte) {
+	if len(w.Tuning.Local) > 0 {
+		m.warn(fmt.Sprintf("%s also sets %s, which this node does not get", w.Node, strings.Join(w.Tuning.Local, ", ")),
+			"if this node needs the same, copy it into "+m.Config)
+	}
+	cfg, _ := config.Parse(m.Config, text) // it has been checked
+	for _, s := range w.Services {
+		theirs := []string{w.Node}
+		for _, ip := range s.Own {
+			theirs = append(theirs, ip.String())
+		}
+		for _, n := range w.Nodes {
+			if host, _, err := net.SplitHostPort(n.Listen); err == nil && n.Name == w.Node {
+				theirs = append(theirs, host)
+			}
+		}
+		if host := testedHost(slices.Concat(cfg.Checks[s.Name], cfg.FallbackChecks[s.Name]), theirs); host != "" {
+			m.warn(fmt.Sprintf("a health check of %s tests the server of %s (%s), not the one on this node", s.Name, w.Node, host),
+				"write 127.0.0.1 or this node's address in "+m.Config+", then run `earshot reload`")
+		}
+	}
+}
+
+// testedHost returns the first of some hosts that a check names as its target, or "".
+func testedHost(checks []health.Spec, hosts []string) string {
+	for _, c := range checks {
+		target := c.Target + " " + c.Address + " " + strings.Join(c.Command, " ")
+		for _, host := range hosts {
+			if regexp.MustCompile(`(^|[\s@=\[]|//)` + regexp.QuoteMeta(host) + `($|[\s/\]]|:\d+($|[\s/]))`).MatchString(target) {
+				return host
+			}
+		}
+	}
+	return ""
+}
+
+// placeFor finds the interface of a service: by its virtual IP, or else by the inviting node's address.
+func placeFor(all []link, s offer) (place, error) {
+	at, err := findPlace(all, s.Address, "")
+	if err == nil || !hint.IsMisuse(err) { // not misuse: this machine has the address itself
+		return at, err
+	}
+	for _, theirs := range s.Own {
+		if near, err := findPlace(all, theirs, ""); err == nil {
+			return near, nil
+		}
+	}
+	return at, err
 }
 
 // servicesHere finds the interface of each service. A service without one is left out.
@@ -126,7 +196,7 @@ func (m Machine) servicesHere(w Welcome, all []link) ([]service, error) {
 	var here []service
 	var last error
 	for _, s := range w.Services {
-		at, err := findPlace(all, s.Address, "")
+		at, err := placeFor(all, s)
 		if err != nil {
 			last = err
 			m.say("warning", "cannot serve %s: %v", s.Name, err)
@@ -144,8 +214,8 @@ func (m Machine) servicesHere(w Welcome, all []link) ([]service, error) {
 	return here, nil
 }
 
-// welcomed says what the new node has got, and what comes next.
-func (m Machine) welcomed(ctx context.Context, witness bool) error {
+// welcomed says what the new node has got.
+func (m Machine) welcomed(ctx context.Context, witness bool) {
 	share := func(s api.Status) (own, of int) {
 		for _, v := range s.Services {
 			for _, n := range v.Nodes {
@@ -169,7 +239,6 @@ func (m Machine) welcomed(ctx context.Context, witness bool) error {
 	default:
 		m.say("started", "%s: %s has its first %d of %s", unit, m.Node, own, render.Plural(of, "bucket"))
 	}
-	return m.invite(ctx)
 }
 
 // sayWhatIsMissing warns of services that the new node cannot serve, as without their server.

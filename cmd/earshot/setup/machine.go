@@ -9,11 +9,15 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
+	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
+	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
@@ -51,6 +55,9 @@ func (m Machine) keyFile() string { return filepath.Join(filepath.Dir(m.Config),
 // dataDir is the default one: the files that are written do not name another.
 const dataDir = config.DefaultDataDir
 
+// configMode keeps the config from other users: health checks and hooks may have passwords.
+const configMode = 0o600
+
 // checkNew refuses a machine that has a part of a node already.
 func (m Machine) checkNew() error {
 	if _, err := os.Stat(m.Config); err == nil {
@@ -81,7 +88,8 @@ func (m Machine) check(text []byte) error {
 	if err != nil || cfg.Witness {
 		return err
 	}
-	for _, f := range m.Kernel.Probe(cfg.Services) {
+	findings := m.Kernel.Probe(cfg.Services)
+	for _, f := range findings {
 		if f.Severity == spec.Fail {
 			return hint.Add(errors.New(f.Text()), f.Fix)
 		}
@@ -90,7 +98,56 @@ func (m Machine) check(text []byte) error {
 		m.say("address", "%s: no other machine has it", s.Address.Addr())
 	}
 	m.say("kernel", "has what it takes")
+	for _, f := range findings {
+		if f.Severity == spec.Warn {
+			m.warn(f.Text(), f.Fix)
+		}
+	}
 	return nil
+}
+
+// settleLimit is how long a server may take to listen on an address that has just appeared.
+const settleLimit = 2 * time.Second
+
+// inspect asks the servers of a node that has started, and reports what would keep clients from them.
+func (m Machine) inspect(ctx context.Context, text []byte) {
+	cfg, err := config.Parse(m.Config, text)
+	if err != nil {
+		return // it has been checked
+	}
+	for _, d := range cfg.Services {
+		awaitListeners(ctx, d)
+	}
+	for _, f := range Inspect(ctx, cfg.Services) {
+		if f.Severity == spec.OK {
+			m.say("server", "%s", f.Text())
+			continue
+		}
+		m.warn(f.Text(), f.Fix)
+	}
+}
+
+// awaitListeners gives the agent time to add the virtual IP, and servers that follow the machine's
+// addresses time to notice it.
+func awaitListeners(ctx context.Context, d cluster.Definition) {
+	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	defer cancel()
+	ports, _ := singlePorts(d.Ports)
+	behind := func(p hashmode.Ports) bool {
+		sockets, _ := health.Listeners(p.Protocol, p.First)
+		s := server{sockets: sockets}
+		return len(s.public()) > 0 && !s.takes(d.Address.Addr())
+	}
+	for ctx.Err() == nil && (!isLocal(d.Address.Addr()) || slices.ContainsFunc(ports, behind)) {
+		time.Sleep(pollPause)
+	}
+}
+
+func (m Machine) warn(what, fix string) {
+	m.say("warning", "%s", what)
+	if fix != "" {
+		m.say("", "hint: %s", fix)
+	}
 }
 
 // install writes the files, and starts the agent if systemd can. It undoes all of it if a step fails.
@@ -104,7 +161,7 @@ func (m Machine) install(ctx context.Context, key, text []byte, found bool, want
 			err = errInterrupted
 		}
 	}()
-	if err := errors.Join(c.write(m.keyFile(), key, 0o600), c.write(m.Config, text, 0o644), c.makeFolder(dataDir, 0o700)); err != nil {
+	if err := errors.Join(c.write(m.keyFile(), key, 0o600), c.write(m.Config, text, configMode), c.makeFolder(dataDir, 0o700)); err != nil {
 		return false, err
 	}
 	c.steps = append(c.steps, func() { // there was no state before

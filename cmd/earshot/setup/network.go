@@ -1,11 +1,15 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"earshot/cmd/earshot/hint"
 )
@@ -14,6 +18,10 @@ import (
 type link struct {
 	name     string
 	networks []netip.Prefix // with this machine's own addresses
+	// lone are addresses without a network, as DHCPv6 assigns them.
+	lone []netip.Prefix
+	// first is the address that `listen: NAME` would stand for.
+	first netip.Addr
 }
 
 // links lists the interfaces that have networks.
@@ -22,6 +30,7 @@ func links() ([]link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
+	temporary := temporaryAddresses()
 	var found []link
 	for _, i := range all {
 		addresses, err := i.Addrs()
@@ -30,16 +39,49 @@ func links() ([]link, error) {
 		}
 		l := link{name: i.Name}
 		for _, a := range addresses {
-			// An agent that was killed may have left a shared address, which has no network.
-			if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLinkLocalUnicast() && !p.IsSingleIP() {
+			p, err := netip.ParsePrefix(a.String())
+			if err != nil || p.Addr().IsLinkLocalUnicast() || p.Addr().IsMulticast() {
+				continue
+			}
+			l.first = cmp.Or(l.first, p.Addr())
+			switch {
+			case slices.Contains(temporary, p.Addr()):
+			case p.IsSingleIP(): // or a virtual IP that a killed agent has left
+				l.lone = append(l.lone, p)
+			default:
 				l.networks = append(l.networks, p)
 			}
 		}
-		if len(l.networks) > 0 {
+		if len(l.networks)+len(l.lone) > 0 {
 			found = append(found, l)
 		}
 	}
 	return found, nil
+}
+
+// temporaryAddresses are the IPv6 privacy addresses. They change every day, so no peer can rely on them.
+func temporaryAddresses() (all []netip.Addr) {
+	table, _ := os.ReadFile("/proc/net/if_inet6") // it is missing without IPv6
+	for line := range strings.Lines(string(table)) {
+		var raw []byte
+		var index, length, scope, flags uint
+		_, err := fmt.Sscanf(line, "%x %x %x %x %x", &raw, &index, &length, &scope, &flags)
+		if ip, ok := netip.AddrFromSlice(raw); err == nil && ok && flags&unix.IFA_F_TEMPORARY != 0 {
+			all = append(all, ip)
+		}
+	}
+	return all
+}
+
+// lasting returns an address of this machine that stays, in place of a temporary one.
+func lasting(all []link, own netip.Addr) netip.Addr {
+	if !slices.Contains(temporaryAddresses(), own) {
+		return own
+	}
+	if at, err := findPlace(all, own, ""); err == nil {
+		return at.own.Addr()
+	}
+	return own
 }
 
 // place is where a machine meets an address: an interface, with the machine's own address there.
@@ -49,7 +91,7 @@ type place struct {
 }
 
 // findPlace returns the interface whose network has the address, by the longest prefix. A name chooses
-// one of several.
+// one of several, or one that has no such network.
 func findPlace(all []link, address netip.Addr, name string) (place, error) {
 	var found []place
 	var seen []string
@@ -72,14 +114,31 @@ func findPlace(all []link, address netip.Addr, name string) (place, error) {
 	}
 	switch {
 	case len(found) == 0 && name != "":
-		return place{}, hint.Misusef("%s has no network with %s: there is %s", name, address, strings.Join(seen, ", "))
+		return placeOn(all, address, name)
 	case len(found) == 0:
-		return place{}, hint.Misusef("no interface has a network with %s: there is %s", address, strings.Join(seen, ", "))
+		err := hint.Misusef("no interface has a network with %s: there is %s", address, cmp.Or(strings.Join(seen, ", "), "none"))
+		return place{}, hint.Add(err, "if the address is right, name the interface towards its clients: --interface NAME")
 	case found[0].iface != found[len(found)-1].iface:
 		err := hint.Misusef("%s is in the network of %s and of %s", address, found[0].iface, found[len(found)-1].iface)
 		return place{}, hint.Add(err, "say which: --interface "+found[0].iface)
 	}
 	return found[0], nil
+}
+
+// placeOn is the place for an address outside the networks of an interface. The machine's own address
+// is of the same family if it has one.
+func placeOn(all []link, address netip.Addr, name string) (place, error) {
+	var own []netip.Prefix
+	for _, l := range all {
+		if l.name == name {
+			own = slices.DeleteFunc(slices.Concat(l.networks, l.lone), func(p netip.Prefix) bool { return p.Addr() == address })
+		}
+	}
+	if len(own) == 0 {
+		return place{}, hint.Add(hint.Misusef("there is no interface %q with an address", name), "`ip -br addr` lists the interfaces and their addresses")
+	}
+	same := slices.IndexFunc(own, func(p netip.Prefix) bool { return p.Addr().Is4() == address.Is4() })
+	return place{name, own[max(same, 0)]}, nil
 }
 
 // freeHint says how an address becomes free that this machine has. Without its only address in a network
@@ -96,10 +155,8 @@ func (l link) freeHint(own netip.Prefix) string {
 // listenOn is the value of listen for an own address: the interface, if its first address is that one.
 func listenOn(all []link, own netip.Addr) string {
 	for _, l := range all {
-		for _, p := range l.networks {
-			if p.Addr() == own && l.networks[0] == p {
-				return l.name
-			}
+		if l.first == own {
+			return l.name
 		}
 	}
 	return own.String()

@@ -3,9 +3,9 @@
 package setup
 
 import (
-	"fmt"
+	"net"
 	"net/netip"
-	"strings"
+	"slices"
 
 	"earshot/cmd/earshot/config"
 	"earshot/raftstore/cluster"
@@ -17,6 +17,35 @@ type Welcome struct {
 	Nodes    []member `json:"nodes"`
 	Lease    string   `json:"lease"`
 	Services []offer  `json:"services"`
+	// Tuning is empty from an older agent.
+	Tuning tuning `json:"tuning"`
+}
+
+// tuning is what the inviting node's config sets beside the lease and the services.
+type tuning struct {
+	Shared map[string]string `json:"shared,omitempty"` // the values of sharedKeys
+	Local  []string          `json:"local,omitempty"`  // keys that a new node does not get
+}
+
+// sharedKeys should be equal on all nodes.
+func sharedKeys() []string { return []string{"restart_lease", "mature", "round", "moves_per_round"} }
+
+// tuningOf reads the keys of a config that do not have their defaults.
+func tuningOf(cfg config.Config) tuning {
+	// The environment counts in both, so what it sets stays on its machine.
+	usual, _ := config.Parse("", []byte("node: n\nlisten: 127.0.0.1\npeers: [127.0.0.1]\nrole: witness\n"))
+	t := tuning{Shared: map[string]string{}}
+	for _, key := range sharedKeys() {
+		if cfg.Values[key] != usual.Values[key] {
+			t.Shared[key] = cfg.Values[key].Text
+		}
+	}
+	for _, key := range []string{"hooks", "hook_timeout", "weight", "xdp", "watch_config"} {
+		if cfg.Values[key] != usual.Values[key] {
+			t.Local = append(t.Local, key)
+		}
+	}
+	return t
 }
 
 // member is a node of the cluster.
@@ -31,11 +60,15 @@ type offer struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"`
 	Lines   []string   `json:"lines"`
+	// Own are the inviting node's own addresses on the service's interface. They lead a new node to its
+	// interface if the virtual IP is in none of its networks.
+	Own []netip.Addr `json:"own,omitempty"`
 }
 
 // NewWelcome describes the cluster. The health checks are those of the inviting node's config.
 func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
-	w := Welcome{Node: cfg.Node, Lease: cfg.Lease.String()}
+	w := Welcome{Node: cfg.Node, Lease: cfg.Lease.String(), Tuning: tuningOf(cfg)}
+	all, _ := links() // the new node can do without
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		w.Nodes = append(w.Nodes, member{Name: name, Listen: n.Listen, Failed: n.Failed})
@@ -44,66 +77,29 @@ func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
 		d := st.Services[name].Definition
 		w.Services = append(w.Services, offer{
 			Name: name, Address: d.Address.Addr(), Lines: config.Lines(d, cfg.Checks[name], cfg.FallbackChecks[name]),
+			Own: ownAddresses(all, cfg, name),
 		})
 	}
 	return w
 }
 
-// file is a config file that is written for a new node.
-type file struct {
-	by       string // the command
-	node     string
-	listen   string
-	peers    []string
-	witness  bool
-	keyFile  string
-	lease    string
-	services []service
-}
-
-// service is one service of a file.
-type service struct {
-	name  string
-	iface string
-	lines []string
-}
-
-// text is the file as YAML.
-func (f file) text() []byte {
-	var out strings.Builder
-	line := func(indent int, text, comment string) {
-		text = strings.Repeat("  ", indent) + text
-		if comment != "" {
-			text = fmt.Sprintf("%-24s # %s", text, comment)
-		}
-		out.WriteString(text + "\n")
-	}
-	line(0, "# Written by `earshot "+f.by+"`. Every key: man earshot.yaml. After a change: earshot reload.", "")
-	line(0, "node: "+f.node, "")
-	line(0, "listen: "+f.listen, "")
-	line(0, "peers: ["+strings.Join(f.peers, ", ")+"]", "")
-	line(0, "form: false", "this node joins its cluster, and never founds another")
-	line(0, "http: 127.0.0.1:7441", "status page and metrics")
-	if f.keyFile != config.DefaultKeyFile {
-		line(0, "key_file: "+f.keyFile, "")
-	}
-	if f.lease != "" {
-		line(0, "lease: "+f.lease, "")
-	}
-	if f.witness {
-		line(0, "role: witness", "it votes, and answers no clients")
-		return []byte(out.String())
-	}
-	line(0, "services:", "")
-	for _, s := range f.services {
-		line(1, s.name+":", "")
-		line(2, "interface: "+s.iface, "")
-		for _, l := range s.lines {
-			line(2, l, "")
+// ownAddresses are the addresses of this machine on the interface of a service.
+func ownAddresses(all []link, cfg config.Config, service string) (own []netip.Addr) {
+	for _, l := range all {
+		if slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return d.Name == service && d.Interface == l.name }) {
+			for _, p := range l.networks {
+				own = append(own, p.Addr())
+			}
 		}
 	}
-	return []byte(out.String())
+	return own
 }
 
-// withoutPort leaves out the usual port of an address.
-func withoutPort(listen string) string { return strings.TrimSuffix(listen, ":"+config.DefaultPort) }
+// WithoutPort writes the address of a node as people type it: without the default port, and then without
+// the brackets of IPv6.
+func WithoutPort(listen string) string {
+	if host, port, err := net.SplitHostPort(listen); err == nil && port == config.DefaultPort {
+		return host
+	}
+	return listen
+}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"earshot/coordinator/netcheck"
+	"earshot/nft/spec"
+)
+
+func TestOnATerminalPassedChecksAreFolded(t *testing.T) {
+	r := checkup{Agent: true, Findings: []netcheck.Finding{
+		{Severity: spec.Warn, Service: "web", What: "rp_filter is 1", Mend: "set it to 2"},
+		{Severity: spec.OK, What: "key file"},
+		{Severity: spec.OK, What: "nf_tables"},
+		{Severity: spec.OK, Service: "dns, web", What: "frames reach every node"},
+		{Severity: spec.OK, Service: "web", What: "interface eth1"},
+		{Severity: spec.OK, Service: "web", What: "tcp/80: nginx answers"},
+	}}
+	var out strings.Builder
+	if err := r.print(&out, checkFormat{folded: true}); err != nil {
+		t.Fatal(err)
+	}
+	want := `ok    this machine: 2 checks passed
+ok    2 services: 3 checks passed (--verbose lists them)
+warn  service web: rp_filter is 1
+      hint: set it to 2
+
+Passed with 1 warning.
+`
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
+	}
+}

@@ -1,0 +1,152 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"earshot/coordinator/health"
+	"earshot/hashmode"
+)
+
+const (
+	// tryLimit is how long a server may take to answer a trial, on a busy machine.
+	tryLimit = 3 * time.Second
+	// onlyInterval is for a check that has no socket check beside it.
+	onlyInterval = 2 * time.Second
+)
+
+// A choice is the health checks for one port. Each has passed once.
+type choice struct {
+	port   string
+	checks []health.Spec
+	// about says what is checked, or without checks why not.
+	about string
+	// later: more can be tried when this machine has the virtual IP.
+	later bool
+}
+
+// chooseChecks finds the health checks for the ports of a service.
+func chooseChecks(ctx context.Context, vip netip.Addr, ports []string) []choice {
+	if len(ports) == 0 {
+		return []choice{{port: "all ports", about: "name the ports behind the address to get health checks"}}
+	}
+	single, skipped := singlePorts(ports)
+	choices := make([]choice, len(single))
+	var trying sync.WaitGroup
+	for i, s := range findServers(single) {
+		trying.Go(func() { choices[i] = s.choose(ctx, vip) })
+	}
+	trying.Wait()
+	for _, text := range skipped {
+		about := "of a long range only the first port is checked"
+		if p, _ := hashmode.ParsePorts(text); p.Protocol != "tcp" && p.Protocol != "udp" {
+			about = "there is no built-in check for " + p.Protocol + "; add an `exec` or `process` check"
+		}
+		choices = append(choices, choice{port: text, about: about})
+	}
+	return choices
+}
+
+func (s server) choose(ctx context.Context, vip netip.Addr) choice {
+	c := choice{port: s.port.String()}
+	if len(s.public()) == 0 || s.published() {
+		return s.chooseWithoutSocket(ctx, vip)
+	}
+	socket := health.Spec{Kind: "socket", Target: c.port}
+	if err := try(ctx, socket); err != nil {
+		c.about = err.Error()
+		return c
+	}
+	c.checks, c.about = []health.Spec{socket}, s.name()+" listens and takes its clients"
+	at := s.reachedAt(vip)
+	p := protocolOf(s, at)
+	if p.name == "" || !at.IsValid() {
+		c.later = p.name != ""
+		return c
+	}
+	request, err := firstThatPasses(ctx, p.checks)
+	if err != nil {
+		c.about += fmt.Sprintf("; its %s answers are not checked: %v", p.name, err)
+		return c
+	}
+	request.Rise = 1 // a second success would take another interval
+	c.checks, c.about = append(c.checks, request), fmt.Sprintf("%s listens and answers %s", s.name(), p.name)
+	return c
+}
+
+// chooseWithoutSocket is for a port that no server of this machine has. DNAT may lead to a container.
+func (s server) chooseWithoutSocket(ctx context.Context, vip netip.Addr) choice {
+	c := choice{port: s.port.String(), about: s.whyNone()}
+	if len(s.sockets) > 0 && !s.published() {
+		return c // what answers on loopback is not what clients reach
+	}
+	at := s.reachedAt(vip)
+	if len(s.sockets) == 0 {
+		at = loopback(vip)
+	}
+	if !at.IsValid() {
+		c.later = true
+		return c
+	}
+	p := protocolOf(s, at)
+	if request, err := firstThatPasses(ctx, p.checks); err == nil && p.name != "" {
+		request.Interval, request.Timeout = onlyInterval, 0
+		c.checks, c.about = []health.Spec{request}, "the server behind the port answers "+p.name
+		return c
+	}
+	connect := health.Spec{Kind: "tcp", Target: netip.AddrPortFrom(at, s.port.First).String(), Interval: onlyInterval}
+	if s.port.Protocol == "tcp" && try(ctx, connect) == nil {
+		c.checks, c.about = []health.Spec{connect}, "the port accepts connections; to notice a hung server, add a check in its protocol"
+	}
+	return c
+}
+
+// whyNone says why a port has no server to check.
+func (s server) whyNone() string {
+	switch {
+	case s.err != nil:
+		return s.err.Error()
+	case s.published():
+		return "the container behind it answers no request that Earshot knows; add an `exec` check"
+	case len(s.sockets) > 0:
+		return "its server listens on loopback only"
+	}
+	if udp, _ := health.Listeners("udp", s.port.First); s.port.Protocol == "tcp" && len(server{sockets: udp}.public()) > 0 {
+		return fmt.Sprintf("no server listens, but one does on udp/%d; a number alone means TCP", s.port.First)
+	}
+	return fmt.Sprintf("no server listens; when one does, add the check {socket: %s}", s.port)
+}
+
+// firstThatPasses tries checks in their order. The error is that of the last one tried.
+func firstThatPasses(ctx context.Context, checks []health.Spec) (_ health.Spec, err error) {
+	ctx, cancel := context.WithTimeout(ctx, tryLimit) // a hung server would fail each of them slowly
+	defer cancel()
+	for _, c := range checks {
+		if err = try(ctx, c); err == nil {
+			return c, nil
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return health.Spec{}, err
+}
+
+func try(ctx context.Context, c health.Spec) error {
+	c.Timeout = tryLimit
+	return c.Try(ctx)
+}
+
+// sayChecks reports what is checked on each port, and what is not.
+func (m Machine) sayChecks(choices []choice) {
+	for _, c := range choices {
+		what := "check"
+		if len(c.checks) == 0 {
+			what = "unchecked"
+		}
+		m.say(what, "%s: %s", c.port, c.about)
+	}
+}

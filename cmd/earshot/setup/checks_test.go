@@ -1,0 +1,118 @@
+package setup
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"earshot/coordinator/health"
+)
+
+func TestPort53MeansBothProtocols(t *testing.T) {
+	for typed, want := range map[string]string{
+		"53": "tcp/53 udp/53", "80 53 443": "tcp/80 tcp/53 udp/53 tcp/443", "53 udp/53": "tcp/53 udp/53", "53 udp/50-60": "tcp/53 udp/50-60",
+		"tcp/53": "tcp/53", "udp/53": "udp/53", "dns": "tcp/53 udp/53", "514": "tcp/514",
+	} {
+		if got, err := portsInOrder(strings.Fields(typed)); err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%s: %v, %v, want %s", typed, got, err, want)
+		}
+	}
+}
+
+func TestEachPortGetsACheckOrAReason(t *testing.T) {
+	listen := func(network, address string) uint16 {
+		if network == "udp" {
+			c, err := net.ListenPacket(network, address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { c.Close() })
+			return netip.MustParseAddrPort(c.LocalAddr().String()).Port()
+		}
+		ln, err := net.Listen(network, address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { ln.Close() })
+		return netip.MustParseAddrPort(ln.Addr().String()).Port()
+	}
+	tcp, udp, local := listen("tcp", ":0"), listen("udp", ":0"), listen("tcp", "127.0.0.1:0")
+	for _, tt := range []struct {
+		port, about string
+		checks      int
+	}{
+		{fmt.Sprint("tcp/", tcp), "listens and takes its clients", 1},
+		{fmt.Sprint("udp/", udp), "listens and takes its clients", 1},
+		{fmt.Sprint("tcp/", local), "loopback only", 0},
+		{fmt.Sprint("udp/", tcp), "no server listens", 0},
+		{"sctp/3868", "no built-in check", 0},
+	} {
+		got := chooseChecks(t.Context(), netip.MustParseAddr("192.0.2.20"), []string{tt.port})
+		if len(got) != 1 || len(got[0].checks) != tt.checks || !strings.Contains(got[0].about, tt.about) {
+			t.Errorf("%s: %+v, want %d checks and %q", tt.port, got, tt.checks, tt.about)
+		}
+	}
+}
+
+func TestOfALongRangeTheFirstPortCounts(t *testing.T) {
+	single, skipped := singlePorts([]string{"tcp/8000-8002", "udp/10000-20000", "tcp/65535"})
+	if got := fmt.Sprint(single, skipped); got != "[tcp/8000 tcp/8001 tcp/8002 udp/10000 tcp/65535] [udp/10001-20000]" {
+		t.Error(got)
+	}
+}
+
+func TestTheStrictestHTTPCheckThatPassesIsChosen(t *testing.T) {
+	for _, tt := range []struct {
+		head, get int
+		want      string
+	}{
+		{200, 200, "HEAD 200-399"}, {301, 301, "HEAD 200-399"}, {501, 200, " 200-399"}, {401, 401, "HEAD 200-499"}, {502, 502, " "},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(map[string]int{"HEAD": tt.head, "GET": tt.get}[r.Method])
+		}))
+		got, err := firstThatPasses(t.Context(), httpProtocol("http", netip.MustParseAddrPort(server.Listener.Addr().String())).checks)
+		server.Close()
+		if got.Method+" "+got.Status != tt.want {
+			t.Errorf("HEAD %d, GET %d: %+v, %v, want %q", tt.head, tt.get, got, err, tt.want)
+		}
+	}
+}
+
+// All nodes get the same checks, so none may go to an address of one node.
+func TestChecksGoToLoopback(t *testing.T) {
+	for _, tt := range []struct {
+		vip     string
+		sockets []string
+		want    string
+	}{
+		{"192.0.2.20", []string{"0.0.0.0:80"}, "127.0.0.1"},
+		{"2001:db8::20", []string{"0.0.0.0:80", "[::]:80"}, "::1"},
+		{"192.0.2.20", []string{"192.0.2.11:53", "127.0.0.1:53"}, "127.0.0.1"},
+		{"192.0.2.20", []string{"192.0.2.11:80"}, "invalid IP"},
+		{"192.0.2.20", []string{"192.0.2.20:80", "127.0.0.1:80"}, "invalid IP"}, // a proxy and its backend
+	} {
+		var s server
+		for _, at := range tt.sockets {
+			s.sockets = append(s.sockets, health.Listener{Address: netip.MustParseAddrPort(at)})
+		}
+		if got := s.reachedAt(netip.MustParseAddr(tt.vip)); got.String() != tt.want {
+			t.Errorf("%v: %v, want %s", tt.sockets, got, tt.want)
+		}
+	}
+}
+
+func TestChecksOfTheInvitingNodeAreFound(t *testing.T) {
+	hosts := []string{"n1", "10.77.0.1", "fd00::1"}
+	named := []string{"http://mon:pw@10.77.0.1:9/", "10.77.0.1:25", "http://n1/", "http://[fd00::1]:80/", "/bin/probe --host=10.77.0.1"}
+	for _, target := range append(named, "http://10.77.0.11/", "http://127.0.0.1/n1", "[fd00::1:2]:80", "/run/n1") {
+		if got := testedHost([]health.Spec{{Target: target}}, hosts); (got != "") != slices.Contains(named, target) {
+			t.Errorf("%s: %q", target, got)
+		}
+	}
+}

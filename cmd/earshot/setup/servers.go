@@ -1,0 +1,155 @@
+package setup
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"earshot/coordinator/health"
+	"earshot/hashmode"
+)
+
+// longestRange is the longest range of ports that is taken for so many servers. The ports of a longer
+// one come and go, as those of FTP and RTP do.
+const longestRange = 16
+
+// A server is what listens on one port of a service on this machine.
+type server struct {
+	port    hashmode.Ports // a single one
+	sockets []health.Listener
+	program string // "" if it is unknown
+	err     error  // why the sockets are unknown
+}
+
+// singlePorts lists the ports one by one. Of a long range it has the first.
+func singlePorts(ports []string) (single []hashmode.Ports, skipped []string) {
+	for _, text := range ports {
+		p, _ := hashmode.ParsePorts(text) // they have been validated
+		last := int(p.Last)
+		switch {
+		case p.Protocol != "tcp" && p.Protocol != "udp":
+			skipped = append(skipped, text)
+			continue
+		case p.Last-p.First >= longestRange:
+			last = int(p.First)
+			skipped = append(skipped, hashmode.Ports{Protocol: p.Protocol, First: p.First + 1, Last: p.Last}.String())
+		}
+		for n := int(p.First); n <= last; n++ {
+			single = append(single, hashmode.Ports{Protocol: p.Protocol, First: uint16(n), Last: uint16(n)})
+		}
+	}
+	return single, skipped
+}
+
+// findServers looks at the sockets of this machine. It sends nothing.
+func findServers(ports []hashmode.Ports) []server {
+	if len(ports) == 0 {
+		return nil
+	}
+	programs := programsBySocket()
+	var all []server
+	for _, p := range ports {
+		s := server{port: p}
+		s.sockets, s.err = health.Listeners(p.Protocol, p.First)
+		for _, l := range s.public() {
+			if name := programs[l.Inode]; name != "" {
+				s.program = name
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// programsBySocket has the name of the program that holds each socket, by inode. Only root sees all.
+func programsBySocket() map[uint32]string {
+	programs := map[uint32]string{}
+	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+	for _, dir := range processes {
+		comm, _ := os.ReadFile(dir + "/comm")
+		name := strings.TrimSpace(string(comm))
+		for _, fd := range firstFiles(dir + "/fd") {
+			var inode uint32
+			target, _ := os.Readlink(dir + "/fd/" + fd)
+			// With socket activation, systemd holds the socket as well.
+			if _, err := fmt.Sscanf(target, "socket:[%d]", &inode); err == nil && (programs[inode] == "" || programs[inode] == "systemd") {
+				programs[inode] = name
+			}
+		}
+	}
+	return programs
+}
+
+// firstFiles names the first descriptors of a process. A server opens its listeners early, and a busy
+// one has a hundred thousand connections behind them.
+func firstFiles(dir string) []string {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(512)
+	return names
+}
+
+func (s server) name() string {
+	if s.program == "" || s.program == "master" { // Postfix's, which tells the user nothing
+		return "the server"
+	}
+	return s.program
+}
+
+// public are the sockets that other machines can reach.
+func (s server) public() []health.Listener {
+	return slices.DeleteFunc(slices.Clone(s.sockets), func(l health.Listener) bool { return l.Address.Addr().IsLoopback() })
+}
+
+func (s server) takes(address netip.Addr) bool {
+	return slices.ContainsFunc(s.sockets, func(l health.Listener) bool { return l.Takes(address) })
+}
+
+// published reports whether a container engine holds the port. Clients then bypass its socket by DNAT.
+func (s server) published() bool {
+	return slices.Contains([]string{"docker-proxy", "dockerd", "conmon", "rootlessport", "rootlesskit"}, s.program)
+}
+
+// reachedAt is the address at which a health check reaches the server. It must be the same on all
+// nodes, so it is loopback or the virtual IP. It is invalid if neither leads to the server.
+func (s server) reachedAt(vip netip.Addr) netip.Addr {
+	for _, l := range s.public() {
+		if l.Takes(loopback(vip)) {
+			return loopback(vip)
+		}
+	}
+	switch {
+	case s.takes(vip) && isLocal(vip):
+		return vip
+	case !s.takes(vip) && s.takes(loopback(vip)): // a socket for each address, as dnsmasq and BIND have
+		return loopback(vip)
+	}
+	return netip.Addr{}
+}
+
+func loopback(family netip.Addr) netip.Addr {
+	if family.Is6() {
+		return netip.IPv6Loopback()
+	}
+	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
+}
+
+// isLocal reports whether this machine has an address. If not, a request to it would go to the network.
+func isLocal(address netip.Addr) bool {
+	all, _ := net.InterfaceAddrs()
+	return hasIP(all, address)
+}
+
+func hasIP(all []net.Addr, address netip.Addr) bool {
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		p, err := netip.ParsePrefix(a.String())
+		return err == nil && p.Addr() == address
+	})
+}

@@ -1,0 +1,39 @@
+package nft
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// ProbeRoute warns if replies to clients in the network of a virtual IP do not leave by its interface.
+// The virtual IP brings no route of its own, so this concerns one outside the node's networks.
+func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
+	network := vip.Masked()
+	client := network.Addr().Next()
+	if client == vip.Addr() {
+		client = client.Next()
+	}
+	link, err := netlink.LinkByName(iface)
+	if err != nil || !network.Contains(client) {
+		return nil // Probe names a missing interface
+	}
+	var what string
+	switch routes, err := netlink.RouteGet(client.AsSlice()); {
+	case errors.Is(err, unix.ENETUNREACH):
+		what = fmt.Sprintf("this node has no route to %s, so clients in that network get no replies", network)
+	case err == nil && len(routes) > 0 && routes[0].Type != unix.RTN_LOCAL && routes[0].LinkIndex != link.Attrs().Index:
+		what = fmt.Sprintf("replies to clients in %s do not leave by %s", network, iface)
+	default:
+		return nil
+	}
+	return []spec.Finding{{
+		Service: service, Severity: spec.Warn, What: what,
+		Fix: fmt.Sprintf("run `ip route add %s dev %s` on every node, and add the route to its network configuration", network, iface),
+	}}
+}
