@@ -6,6 +6,7 @@ import (
 	"compress/gzip"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -15,10 +16,22 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// releasedDir unpacks the data directory of n2 that the first release wrote.
-func releasedDir(t *testing.T) string {
+// forEachRecording runs a subtest for each data directory in testdata. e2e/internal/record writes them.
+func forEachRecording(t *testing.T, test func(t *testing.T, recording string)) {
+	archives, err := filepath.Glob("testdata/*/n2.tar.gz")
+	if err != nil || len(archives) < 2 {
+		t.Fatalf("recordings: %v, %v", archives, err)
+	}
+	for _, archive := range archives {
+		recording := filepath.Dir(archive)
+		t.Run(filepath.Base(recording), func(t *testing.T) { test(t, recording) })
+	}
+}
+
+// unpackRecording returns a copy of a recorded data directory.
+func unpackRecording(t *testing.T, recording string) string {
 	t.Helper()
-	packed, err := os.Open("testdata/release-d316618/n2.tar.gz")
+	packed, err := os.Open(filepath.Join(recording, "n2.tar.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,19 +66,40 @@ func releasedDir(t *testing.T) string {
 	}
 }
 
-// This program reads the same state from the first release's directory as the release itself.
-func TestTheFirstReleasesDataDirectory(t *testing.T) {
-	r, err := OpenRecovery(releasedDir(t), "n2")
+// This program reads the same state from a recorded directory as the program that wrote it.
+func TestRecordedDataDirectories(t *testing.T) {
+	forEachRecording(t, func(t *testing.T, recording string) {
+		readsAsRecorded(t, unpackRecording(t, recording), recording)
+	})
+}
+
+// Every recorded command has the same effect as in the program that wrote it, also those that the
+// snapshot covers. Otherwise nodes of two versions would come to different states.
+func TestRecordedLogsReplay(t *testing.T) {
+	forEachRecording(t, func(t *testing.T, recording string) {
+		dir := unpackRecording(t, recording)
+		snapshots := filepath.Join(dir, "snapshots")
+		if found, err := os.ReadDir(snapshots); err != nil || len(found) == 0 {
+			t.Fatalf("the recording has no snapshot: %v", err)
+		}
+		if err := os.RemoveAll(snapshots); err != nil {
+			t.Fatal(err)
+		}
+		readsAsRecorded(t, dir, recording)
+	})
+}
+
+func readsAsRecorded(t *testing.T, dir, recording string) {
+	t.Helper()
+	r, err := OpenRecovery(dir, "n2")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if r.Index != 1799 || r.Term != 4 || len(r.Servers) != 3 {
-		t.Errorf("index %d, term %d, servers %+v", r.Index, r.Term, r.Servers)
-	}
 	// Nodes of two versions compare the sums of their states.
-	if sum := r.State.Sum(); sum != 0xd161629edf0c247d {
-		t.Errorf("the state has the sum %#x", sum)
+	summary := fmt.Sprintf("index %d\nterm %d\nservers %d\nsum %#x\n", r.Index, r.Term, len(r.Servers), r.State.Sum())
+	if want := readFile(t, filepath.Join(recording, "summary.txt")); summary != string(want) {
+		t.Errorf("the directory has\n%snot\n%s", summary, want)
 	}
 	data, err := r.State.Encode()
 	if err != nil {
@@ -76,15 +110,21 @@ func TestTheFirstReleasesDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	got.WriteByte('\n')
-	if want := readFile(t, "testdata/release-d316618/state.json"); !bytes.Equal(got.Bytes(), want) {
+	if want := readFile(t, filepath.Join(recording, "state.json")); !bytes.Equal(got.Bytes(), want) {
 		t.Errorf("the state is\n%s\nnot\n%s", got.Bytes(), want)
 	}
 }
 
-// Each log entry is written as the first release wrote it, byte for byte. So the release can read
-// the log after a way back.
-func TestLogEntriesAreWrittenAsInTheFirstRelease(t *testing.T) {
-	d := testDatabase(t, filepath.Join(releasedDir(t), "raft.db"))
+// Each log entry is written as it was recorded, byte for byte. So a release can read the log after a
+// downgrade.
+func TestLogEntriesAreWrittenAsRecorded(t *testing.T) { forEachRecording(t, writesAsRecorded) }
+
+func writesAsRecorded(t *testing.T, recording string) {
+	var entries int
+	if _, err := fmt.Sscanf(string(readFile(t, filepath.Join(recording, "summary.txt"))), "index %d", &entries); err != nil {
+		t.Fatal(err)
+	}
+	d := testDatabase(t, filepath.Join(unpackRecording(t, recording), "raft.db"))
 	checked := 0
 	err := d.bolt.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket(bucketLog).ForEach(func(_, stored []byte) error {
@@ -103,7 +143,7 @@ func TestLogEntriesAreWrittenAsInTheFirstRelease(t *testing.T) {
 			return nil
 		})
 	})
-	if err != nil || checked != 1799 {
+	if err != nil || checked != entries {
 		t.Errorf("%d entries: %v", checked, err)
 	}
 }
