@@ -247,6 +247,7 @@ func watch(t *testing.T, l *lab.Lab) *load.Capture {
 
 func generate(t *testing.T, l *lab.Lab, p load.Plan) *load.Run {
 	t.Helper()
+	p.Elastic = true
 	run, err := load.Start(l.Clients[0].Namespace, p)
 	if err != nil {
 		t.Fatal(err)

@@ -5,12 +5,23 @@ import (
 	"encoding/json"
 	"io"
 	"net/netip"
+	"runtime/metrics"
 	"sync"
 	"time"
 )
 
 // pace is the time between two checks whether new clients are due.
 const pace = 2 * time.Millisecond
+
+// maxBacklog is how many clients of an elastic generator may wait for a CPU.
+const maxBacklog = 32
+
+// runnable is how many goroutines wait for a CPU.
+func runnable() int {
+	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(sample)
+	return int(sample[0].Value.Uint64())
+}
 
 // client makes one or more requests from a source, and reports each.
 type client func(ctx context.Context, number int, source netip.Addr, report func(Record))
@@ -74,8 +85,12 @@ func (p Plan) drive(ctx context.Context, start func(number int)) {
 	tick := time.NewTicker(pace)
 	defer tick.Stop()
 	begin := time.Now()
-	for number := 0; p.Count == 0 || number < p.Count; {
-		due := 1 + int(time.Since(begin).Seconds()*float64(p.Rate))
+	for number, forgone := 0, 0; p.Count == 0 || number < p.Count; {
+		due := 1 + int(time.Since(begin).Seconds()*float64(p.Rate)) - forgone
+		if p.Elastic {
+			excess := max(0, due-number-max(0, maxBacklog-runnable()))
+			due, forgone = due-excess, forgone+excess
+		}
 		for ; number < due && (p.Count == 0 || number < p.Count); number++ {
 			own := number
 			running.Go(func() { start(own) })

@@ -46,6 +46,9 @@ type Plan struct {
 	// Rate of new connections or datagrams per second. A client that waits does not delay the
 	// others. For connections that stay open, it is the rate at the start.
 	Rate int
+	// Elastic lowers the rate while the generator lacks CPU time. Otherwise its own backlog makes
+	// requests time out on a busy machine. Clients that wait for the network do not count as backlog.
+	Elastic bool
 	// Count of connections or datagrams; 0: until the generator is stopped. For connections that
 	// stay open, the default is one per source.
 	Count int
