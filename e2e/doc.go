@@ -2,7 +2,7 @@
 // real HTTP servers and clients. A capture on the client's wire shows which node answered. A test
 // names the invariants that it checks (I1 and others, see docs/protocol.md).
 //
-// Tests that mostly wait run side by side (t.Parallel). Those that count failed requests run alone.
+// Short tests run side by side (t.Parallel). Long ones (longTest) run alone, and not with -short.
 //
 // Run the tests as root with `go test ./e2e`, and the short ones alone with `-short`. EARSHOT_BIN
 // names a program to test; by default it is built from this module. Two tests run longer with a

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"testing"
@@ -120,7 +121,16 @@ func costNoLease(t *testing.T, count, buckets int, ports ...string) {
 			t.Errorf("%d leases lost %s", lost, when)
 		}
 	}
-	noneLost("at rest", func() { time.Sleep(20 * time.Second) }) // the kernels' tables are compared with the map twice
+	atStart := leasesLostBy(l)
+	noneLost("at rest", func() {
+		// This watches for a loss while the agents compare their tables with the map twice.
+		_ = lab.Poll(t.Context(), 20*time.Second, func() error {
+			if leasesLostBy(l) == atStart {
+				return errors.New("no lease is lost")
+			}
+			return nil
+		})
+	})
 	noneLost("by another hash", func() {
 		for name, s := range services {
 			s.Hash = "sourceip-sourceport"

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"earshot/internal/testenv"
 )
 
 // unitLines are the settings of the systemd unit.
@@ -41,10 +43,7 @@ func TestUnitSuitsTheAgentAndItsPrograms(t *testing.T) {
 }
 
 func TestSystemdAcceptsTheUnit(t *testing.T) {
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("systemd-analyze is not installed")
-	}
+	analyze := testenv.Tool(t, "systemd-analyze")
 	// The program itself need not be installed here.
 	unit := strings.ReplaceAll(strings.Join(unitLines(t), "\n"), "/usr/local/bin/earshot", "/bin/true")
 	file := filepath.Join(t.TempDir(), "earshot.service")

@@ -4,8 +4,8 @@
 // while a node is taken out and brought back, and while another one loses power and returns. All
 // figures are measured from the client's answers.
 //
-// It needs no root where user namespaces work, and leaves nothing behind. The exit status is 0 if
-// no request failed but those that the power loss broke.
+// It needs root, and leaves nothing behind. The exit status is 0 if no request failed but
+// those that the power loss broke.
 package main
 
 import (

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 // startVictim starts a second program with a lab of its own, and waits until its processes run. The
@@ -86,7 +88,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}
 }
 
-// The lab needs no root: nobody runs the tests of this package again.
+// A lab without agents needs no root: nobody runs the tests of this package again.
 func TestRootless(t *testing.T) {
 	if _, err := os.ReadFile("/proc/self/uid_map"); err != nil {
 		t.Fatal(err)
@@ -115,9 +117,11 @@ func TestRootless(t *testing.T) {
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	out, err := cmd.CombinedOutput()
-	t.Logf("as nobody:\n%s", out)
+	if _, reason, skipped := strings.Cut(string(out), testenv.SkipPrefix); skipped {
+		t.Skip(strings.TrimSpace(reason))
+	}
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("as nobody: %v\n%s", err, out)
 	}
 }
 

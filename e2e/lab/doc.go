@@ -1,6 +1,6 @@
 // Package lab builds a small network on one machine: a switch, nodes that run real earshot agents,
-// and clients, each in a network namespace of its own. It needs no installed programs, and no root
-// where user namespaces work.
+// and clients, each in a network namespace of its own. It needs no installed programs. Its agents need
+// root, because newer kernels refuse Earshot's rules in a user namespace.
 //
 // Be aware:
 //   - A program that uses the lab runs inside Program.Main. That starts the program again as the

@@ -39,7 +39,7 @@ func Need(log io.Writer, packages map[string]string) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	slices.Sort(missing)
+	missing = slices.Compact(slices.Sorted(slices.Values(missing)))
 	fmt.Fprintf(log, "installing %s for this run\n", strings.Join(missing, ", "))
 	if err := aptInstall(missing); err != nil {
 		return fmt.Errorf("install %s: %w", strings.Join(missing, ", "), err)

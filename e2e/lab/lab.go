@@ -231,6 +231,11 @@ func Start(t TestingT, o Options) *Lab {
 		t.Fatalf("%v", err)
 	}
 	t.Cleanup(func() {
+		for _, n := range l.Nodes {
+			if strings.Contains(n.Log(), "WARNING: DATA RACE") { // an agent that was built with -race
+				t.Errorf("the agent of %s has a data race: see its log", n.Name)
+			}
+		}
 		if t.Failed() {
 			for _, n := range l.Nodes {
 				counters, err := n.Counters()

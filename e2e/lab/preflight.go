@@ -1,13 +1,19 @@
 package lab
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
+	"testing"
 
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 // roleTry is the role of the child process that tries whether namespaces work.
@@ -15,15 +21,30 @@ const roleTry = "try"
 
 var errNamespaces = errors.New("this user cannot create network namespaces here")
 
-// checkNamespaces returns an error with a hint if namespaces do not work here.
-func checkNamespaces() error {
+// exitNoRules is the exit status of that child if the kernel refuses a rule.
+const exitNoRules = 3
+
+// preflight returns an error with a hint if a lab cannot work here.
+func preflight(agents bool) error {
+	root := os.Geteuid() == 0
+	if agents && !root && testing.Testing() {
+		return errors.New("they need root: run sudo make test, or make unit without root")
+	}
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Args[0] = rolePrefix + roleTry
 	cmd.SysProcAttr = namespaceAttr()
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%w (%w)\n%s", errNamespaces, err, namespaceHint(os.Geteuid() == 0, readSysctl))
+	out, err := cmd.Output()
+	switch {
+	case err == nil:
+		return nil
+	case cmd.ProcessState.ExitCode() == exitNoRules:
+		if !agents {
+			return nil
+		}
+		return fmt.Errorf("the kernel refuses nf_tables rules that change packets (%s)\n"+
+			"hint: run it as root, outside a user namespace, on a kernel with nf_tables", bytes.TrimSpace(out))
 	}
-	return nil
+	return fmt.Errorf("%w (%w)\n%s", errNamespaces, err, namespaceHint(root, readSysctl))
 }
 
 // tryNamespaces is the child process. AppArmor can let a user create namespaces and still forbid to
@@ -32,7 +53,36 @@ func tryNamespaces() int {
 	if unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "") != nil {
 		return exitFailed
 	}
+	if canLoadModules() {
+		return 0
+	}
+	if err := tryRule(); err != nil {
+		fmt.Println(err)
+		return exitNoRules
+	}
 	return 0
+}
+
+// canLoadModules reports whether this is the machine's root on a kernel with modules. Trying a rule
+// would load some, and tests of a first start need them unloaded.
+func canLoadModules() bool {
+	_, err := os.Stat("/proc/modules")
+	return err == nil && testenv.Capable(unix.CAP_NET_ADMIN)
+}
+
+// tryRule adds `ip ttl set 64` to the child's own namespace. Newer kernels refuse such rules in a user
+// namespace. It uses none of Earshot's code, so a bug there cannot skip the tests.
+func tryRule() error {
+	conn, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: "try"})
+	conn.AddRule(&nftables.Rule{Table: table, Chain: conn.AddChain(&nftables.Chain{Table: table, Name: "try"}), Exprs: []expr.Any{
+		&expr.Immediate{Register: 1, Data: []byte{64}},
+		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 8, Len: 1},
+	}})
+	return conn.Flush()
 }
 
 // namespaceHint names the settings that have to change.

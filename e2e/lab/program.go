@@ -10,8 +10,11 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 const (
@@ -34,6 +37,8 @@ type Program struct {
 	Run func() int
 	// Roles are the other programs in this executable.
 	Roles map[string]Role
+	// NoAgents says that the program loads none of Earshot's rules, so a user namespace is enough.
+	NoAgents bool
 }
 
 // Main runs the program and returns its exit status. Call it first in main.
@@ -45,6 +50,11 @@ func (p Program) Main() int {
 	case role == inside:
 		if err := mountOwn(); err != nil {
 			return printError("set up namespaces", err)
+		}
+		if testing.Testing() {
+			// One process reads the captures of all parallel tests. Where the kernel divides CPU time
+			// among sessions, it needs more than the share of one generator.
+			_ = os.WriteFile("/proc/self/autogroup", []byte("-10"), 0)
 		}
 		return p.Run()
 	case role == roleTry:
@@ -58,7 +68,10 @@ func (p Program) Main() int {
 // enter starts this executable again inside new namespaces, forwards signals to it, and returns its
 // exit status.
 func (p Program) enter() int {
-	if err := checkNamespaces(); err != nil {
+	if err := preflight(!p.NoAgents); err != nil {
+		if testing.Testing() {
+			return testenv.SkipPackage(strings.ReplaceAll(err.Error(), "\n", " "))
+		}
 		return printError("start", err)
 	}
 	if p.Before != nil {
@@ -94,6 +107,9 @@ func namespaceAttr() *syscall.SysProcAttr {
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID,
 		Pdeathsig:  unix.SIGKILL,
 		Setpgid:    true,
+	}
+	if testing.Testing() {
+		attr.Setpgid, attr.Setsid = false, true // for a CPU share of its own, see Main
 	}
 	if os.Geteuid() != 0 {
 		attr.Cloneflags |= unix.CLONE_NEWUSER

@@ -45,8 +45,8 @@ func tools() map[string]tool {
 		"unbound":  {"unbound", Long},
 		"postfix":  {"postfix", Long},
 		"rsyslogd": {"rsyslog", Long},
-		"dockerd":  {"docker.io", Long},
-		"busybox":  {"busybox-static", Long},
+		"podman":   {"podman", Long},
+		"crun":     {"crun", Long},
 		"vsftpd":   {"vsftpd", Long},
 
 		"/usr/lib/python3/dist-packages/flask": {"python3-flask", Long},

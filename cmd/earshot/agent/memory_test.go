@@ -9,14 +9,22 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 func TestMemoryOfTheAgentStaysInRAM(t *testing.T) {
 	t.Cleanup(func() { _ = unix.Munlockall() })
 	var log bytes.Buffer
 	keepMemory(slog.New(slog.NewTextHandler(&log, nil)))
+	if !mayLockMemory(t) {
+		if !strings.Contains(log.String(), "LimitMEMLOCK=infinity") {
+			t.Fatalf("no warning with a hint: %q", &log)
+		}
+		t.Skip("locking memory needs CAP_IPC_LOCK, or no limit")
+	}
 	if log.Len() > 0 {
-		t.Skipf("not allowed to: %s", &log)
+		t.Fatal(&log)
 	}
 	before := locked(t)
 	later, err := unix.Mmap(-1, 0, 4<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
@@ -31,6 +39,15 @@ func TestMemoryOfTheAgentStaysInRAM(t *testing.T) {
 	if more := locked(t) - before; before == 0 || more < len(later)>>10 {
 		t.Errorf("%d KiB locked, and %d of %d that came later", before, more, len(later)>>10)
 	}
+}
+
+// mayLockMemory asks the kernel, not the code under test.
+func mayLockMemory(t *testing.T) bool {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
+		t.Fatal(err)
+	}
+	return limit.Max == unix.RLIM_INFINITY || testenv.Capable(unix.CAP_IPC_LOCK)
 }
 
 // locked is how much memory of this process is locked, in KiB.

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 func TestEveryThreadOfTheAgentHasItsPriority(t *testing.T) {
@@ -20,7 +22,10 @@ func TestEveryThreadOfTheAgentHasItsPriority(t *testing.T) {
 	var log bytes.Buffer
 	raisePriority(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	if log.Len() > 0 {
-		t.Skipf("not allowed to: %s", &log)
+		if !testenv.Capable(unix.CAP_SYS_NICE) {
+			t.Skip("raising the priority needs CAP_SYS_NICE")
+		}
+		t.Fatal(&log)
 	}
 	err := eachThread(func(id int) error {
 		a, err := unix.SchedGetAttr(id, 0)
