@@ -1,4 +1,4 @@
-# make demo and make test need Go, Linux and root, nothing else.
+# make demo and make test need Go, Linux and root, nothing else. See docs/contributing.md.
 
 # sudo may not look where Go is.
 GO      ?= $(shell command -v go || echo /usr/local/go/bin/go)
@@ -8,7 +8,7 @@ TESTFLAGS ?=
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
-.PHONY: build install uninstall packages help test tests stories kernels demo bench soak lint clean
+.PHONY: build install uninstall packages help unit test tests race stories kernels demo bench soak lint clean
 
 build: ## make bin/earshot (the default)
 	$(GO) build -trimpath -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
@@ -54,18 +54,45 @@ packages: ## build deb and rpm packages for amd64, arm64 and armhf (VERSION)
 help: ## list the targets
 	@sed -n 's/^\([a-z]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 10
 
-test: ## run all tests but the long end-to-end ones: 10 to 20 minutes
-	@unformatted=$$(gofmt -l cmd coordinator e2e hashmode internal nft raftstore); \
-	  test -z "$$unformatted" || { echo "run gofmt -w on:" $$unformatted >&2; exit 1; }
-	$(GO) vet -tags kernels ./...
-	@$(GO) run ./e2e/withtools $(MAKE) --no-print-directory tests
+# Every tier runs all its steps, also after a failure, and ends with a summary. Its log stays in LOGS.
+LOGS    ?= bin/test-logs
+TESTRUN  = $(GO) run ./internal/testrun -log $(LOGS)/$@.json
+GOTEST   = $(GO) test -json -vet=off
+# How many end-to-end tests run at a time. Each has a cluster of its own.
+E2E_PARALLEL ?= 4
+# The unit tier leaves out what needs the kernel (it imports nfttest), Git's history, or minutes of CPU time.
+UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
+             grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/release)[ /]' | cut -d' ' -f1)
+NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
+NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make unit" >&2; exit 1; }
 
-tests: # many of the first ones wait for each other's elections and leases
-	$(GO) test -count=1 -parallel 8 -timeout 20m $(TESTFLAGS) $$($(GO) list ./... | grep -v /e2e)
-	$(GO) test -count=1 -p 1 -parallel 4 -timeout 20m -short $(TESTFLAGS) ./e2e/...
+# Most tests wait for elections and leases, so more of them run at a time than there are cores.
+unit: ## run the tests that need no root and install nothing: a minute
+	@$(TESTRUN) '$(GOTEST) -p 4 -parallel 32 -timeout 10m $(TESTFLAGS) $(UNIT)'
 
-stories: ## run all end-to-end tests: half an hour, on a machine that does nothing else
-	@$(GO) run ./e2e/withtools -long $(GO) test -count=1 -p 1 -timeout 90m $(TESTFLAGS) ./e2e/...
+test: ## run all tests but the long ones, as root: 7 minutes
+	$(NEED_ROOT)
+	@$(GO) run ./e2e/withtools $(TESTRUN) \
+	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
+	  '$(GO) vet -tags kernels ./...' \
+	  '$(GOTEST) -count=1 -short -p 4 -parallel 8 -timeout 15m $(TESTFLAGS) $(NOT_E2E)' \
+	  '$(GOTEST) -count=1 -short -p 2 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
+
+tests: test
+
+# The lab fails a test if an agent reports a data race.
+race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
+	$(NEED_ROOT)
+	@$(GO) run ./e2e/withtools $(TESTRUN) \
+	  '$(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(UNIT)' \
+	  '$(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
+	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
+
+stories: ## run all tests, also the long ones: an hour, on an idle machine
+	$(NEED_ROOT)
+	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
+	  '$(GOTEST) -count=1 -timeout 30m $(TESTFLAGS) $(NOT_E2E)' \
+	  '$(GOTEST) -count=1 -p 1 -parallel $(E2E_PARALLEL) -timeout 90m $(TESTFLAGS) ./e2e/...'
 
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo

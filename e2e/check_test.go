@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sync/errgroup"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -137,6 +138,32 @@ func TestCheckIsContentWithAStealthMAC(t *testing.T) {
 	for _, n := range l.Nodes {
 		checkPasses(t, n)
 	}
+}
+
+// Several checks at once share the agent with a move. `make race` runs this with an agent that was
+// built with -race.
+func TestChecksAtOnce(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 2, Lease: 3 * time.Second, Services: webAndEcho(string(hashmode.SourceIP))})
+	n := l.Nodes[0]
+	var commands errgroup.Group
+	for range 4 {
+		commands.Go(func() error {
+			return lab.Poll(t.Context(), snoopLimit, func() error { // test frames may be late on a busy machine
+				_, err := n.Command("check", "--config", n.ConfigFile())
+				return err
+			})
+		})
+	}
+	commands.Go(func() error {
+		_, err := n.Command("move", "web", "0-9", "n2")
+		return err
+	})
+	if err := commands.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	lab.Eventually(t, moveLimit, "move by hand", func() error { return ownedBy(n, "web", 10, "n2") })
+	answersAll(t, l)
 }
 
 // A node that gets no frames from the service's segment is found, and the others are not blamed.

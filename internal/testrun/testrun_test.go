@@ -1,0 +1,82 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"earshot/internal/testenv"
+)
+
+// sample is a module with a package for each way in which tests end.
+func sample(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	for path, text := range map[string]string{
+		"go.mod": "module sample\n\ngo 1.26\n",
+		"mixed/a_test.go": `package mixed
+import "testing"
+func TestPasses(t *testing.T) { t.Log("noise of a good test") }
+func TestFails(t *testing.T) { t.Error("wrong answer\nits second line") }
+func TestSkips(t *testing.T) { t.Run("sub", func(t *testing.T) { t.Log("before"); t.Skip("no tool: install it") }) }`,
+		"dies/a_test.go": `package dies
+import ("os"; "testing")
+func TestDies(t *testing.T) { t.Log("last words"); os.Exit(3) }`,
+		"broken/a_test.go": "package broken\nvar _ = missingName",
+		"rootless/a_test.go": `package rootless
+import "testing"
+func TestMain(*testing.M) { println("` + testenv.SkipPrefix + `needs root") }`,
+	} {
+		path = filepath.Join(dir, path)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func TestTheSummaryHasEveryOutcome(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "logs", "run.json")
+	var live, later bytes.Buffer
+	run, report := newResults(&live), newResults(&later)
+	steps := []string{"echo lint complains >&2; false", "cd " + sample(t) + " && go test -json -vet=off ./...", "true"}
+	if err := run.runSteps(log, steps); err != nil {
+		t.Fatal(err)
+	}
+	if err := report.readLogs([]string{log}); err != nil {
+		t.Fatal(err)
+	}
+	if ok, reportOK := run.summarize(), report.summarize(); ok || reportOK {
+		t.Errorf("green: the run %v, its report %v", ok, reportOK)
+	}
+	for _, out := range []string{live.String(), later.String()} {
+		for _, want := range []string{
+			"SKIPPED (1): no tool: install it\n    sample/mixed TestSkips/sub\n",
+			"SKIPPED (1): needs root\n    sample/rootless\n",
+			"FAILED: sample/mixed TestFails\n    a_test.go:4: wrong answer\n", "its second line",
+			"FAILED: sample/dies TestDies\n    a_test.go:3: last words\n",
+			"FAILED: sample/broken\n", "undefined: missingName",
+			"    lint complains\n    exit status 1\n",
+		} {
+			if !strings.Contains(out, want) {
+				t.Errorf("no %q in\n%s", want, out)
+			}
+		}
+		if !strings.HasSuffix(out, "\n2 passed, 4 failed, 2 skipped\n") || strings.Contains(out, "noise") {
+			t.Errorf("wrong last line, or output of a test that passed:\n%s", out)
+		}
+	}
+}
+
+func TestSkipsAloneAreGreen(t *testing.T) {
+	r := newResults(new(bytes.Buffer))
+	r.addLine([]byte(`{"Action":"skip","Package":"p","Test":"TestA"}`))
+	if !r.summarize() {
+		t.Error("the run is red")
+	}
+}
