@@ -15,8 +15,12 @@ function become(old, now) {
   is.forEach((n, i) => i < was.length ? become(was[i], n) : old.append(document.importNode(n, true)));
   was.slice(is.length).forEach(n => n.remove());
 }
-let seen = Date.now();
+// There is one request or one timer, never more, however often the reader returns to the tab.
+let seen = Date.now(), timer, looking = false;
 async function look() {
+  if (looking) return;
+  looking = true;
+  clearTimeout(timer);
   try {
     const answer = await fetch(location.href, {signal: AbortSignal.timeout(8000)});
     if (!answer.ok) throw new Error(answer.status);
@@ -33,8 +37,9 @@ async function look() {
     document.body.className = 'old';
     document.title = '? Earshot';
   }
+  looking = false;
   wait();
 }
-function wait() { setTimeout(look, document.hidden ? 15000 : 1500); }
+function wait() { timer = setTimeout(look, document.hidden ? 15000 : 1500); }
 document.addEventListener('visibilitychange', () => { if (!document.hidden) look(); });
 wait();

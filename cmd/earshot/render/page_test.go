@@ -1,6 +1,8 @@
 package render
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +42,7 @@ func TestThePageBeginsWithTheVerdict(t *testing.T) {
 		{leaderLost(), []string{"<title>!! Earshot<", ">This node answers nobody: most voters are missing<", "<body class=\"old\">", ", as n2 last knew it<"}},
 		{majorityLost(), []string{
 			"<title>!! Earshot<", ">This node answers nobody: most voters are missing<", ">n1 (192.168.56.11:7440): connection refused<", "</strong> start them;",
-			">n3</th><td class=bad>no answer<", ">this node<",
+			`>n3</th><td class="bad">no answer<`, ">this node<",
 		}},
 		{cutOff(), []string{"<title>! Earshot<", ">The other nodes do not reach this one<"}},
 		{alone(), []string{"<title>! Earshot<", ">n2 answers alone, for both nodes<"}},
@@ -115,6 +117,19 @@ func TestThePageSaysWhoAnswersItsReader(t *testing.T) {
 	for _, want := range []string{"<strong>n2</strong> answers you (192.0.2.7)", "answers you (192.0.2.7) depends on the ports"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%q is missing", want)
+		}
+	}
+}
+
+// A browser ignores the style and the script if the template changes one byte of them.
+func TestThePolicyHasTheHashesOfStyleAndScript(t *testing.T) {
+	page := pageOf(cmdtest.ThreeNodes(), nil)
+	for open, end := range map[string]string{"<style>": "</style>", "<script type=module>": "</script>"} {
+		_, text, _ := strings.Cut(page, open)
+		text, _, _ = strings.Cut(text, end)
+		sum := sha256.Sum256([]byte(text))
+		if !strings.Contains(Page{}.Policy(), base64.StdEncoding.EncodeToString(sum[:])) {
+			t.Errorf("the policy does not allow %s%s", open, text)
 		}
 	}
 }

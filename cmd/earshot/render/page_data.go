@@ -1,0 +1,209 @@
+package render
+
+import (
+	"fmt"
+	"html/template"
+	"slices"
+	"strings"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/web"
+)
+
+// page turns a status into what page.html shows.
+type page struct {
+	*statusText
+	you map[string]web.You
+}
+
+// pageData is the input of page.html.
+type pageData struct {
+	Style               template.CSS
+	Script              template.JS
+	Mark, Verdict, Tone string
+	Cluster             api.ClusterStatus
+	NodeCount           int
+	Time                string
+	Warnings            []string
+	Next                string
+	Nodes               foldingTable
+	Services            []serviceData
+}
+
+type serviceData struct {
+	api.ServiceStatus
+	LastKnownBy string // this node, if it has no quorum and its state may be stale
+	You         web.You
+	Bars        []shareBar
+	Lost        int // buckets without an owner
+	Shares      foldingTable
+	Notes       []string
+}
+
+// shareBar is one node's part of the bar that shows all shares side by side.
+type shareBar struct {
+	Node, Color, Percent string
+	X, Width             int
+}
+
+// foldingTable hides the quiet rows of a long table behind a summary.
+type foldingTable struct {
+	Open, Folded pageTable
+	Summary      string
+}
+
+type pageTable struct {
+	Name string // for screen readers
+	Head []string
+	Rows []pageRow
+}
+
+type pageRow struct {
+	Node, Color string
+	Cells       []pageCell
+	quiet       bool
+}
+
+type pageCell struct {
+	Value any
+	Tone  string
+}
+
+func (p *page) data(now time.Time) pageData {
+	d := pageData{
+		Style: template.CSS(pageStyle), Script: template.JS(pageScript), // our own files
+		Cluster: p.Cluster, NodeCount: len(p.Nodes), Time: now.Format(time.TimeOnly), Nodes: p.members(),
+	}
+	d.Mark, d.Verdict, d.Tone = p.verdict()
+	d.Warnings, d.Next = p.warningList()
+	for _, s := range p.Services {
+		d.Services = append(d.Services, p.section(s))
+	}
+	return d
+}
+
+// verdict says whether all is well, with a mark for the title and a class.
+func (p *page) verdict() (mark, text, tone string) {
+	lost := slices.ContainsFunc(p.Services, func(s api.ServiceStatus) bool { return s.Ownerless != "" || s.Refuses })
+	warnings := len(p.findWarnings())
+	switch {
+	case p.Cluster.Survivor != "":
+		return "! ", p.Cluster.Survivor + " answers alone, for both nodes", "warn"
+	case !p.Cluster.Quorum:
+		return p.withoutQuorum()
+	case lost:
+		return "!! ", "Some clients get no answer", "bad"
+	case warnings > 0:
+		return "! ", "Clients are answered. " + Plural(warnings, "warning"), "warn"
+	}
+	return "", "All is well", "good"
+}
+
+// withoutQuorum is the verdict of a node that follows no leader. Often the others are well.
+func (p *page) withoutQuorum() (mark, text, tone string) {
+	if t := p.Cluster.Trouble; t != nil {
+		text = map[string]string{
+			api.Starting: "This node is starting",
+			api.Waiting:  "This node waits for others, to form the cluster",
+			api.Refused:  "The cluster does not let this node in",
+			api.CutOff:   "The other nodes do not reach this one",
+			api.Electing: "The nodes choose a new leader",
+		}[t.Kind]
+	}
+	if text != "" {
+		return "! ", text, "warn"
+	}
+	return "!! ", "This node answers nobody: most voters are missing", "bad"
+}
+
+// tones are the classes of the colours of a terminal.
+func tones(c color) string { return map[color]string{red: "bad", yellow: "warn", green: "good"}[c] }
+
+// warningList returns the warnings, and the next step if this node has no leader.
+func (p *page) warningList() (all []string, next string) {
+	all = p.findWarnings()
+	t := p.Cluster.Trouble
+	if t == nil {
+		return all, ""
+	}
+	all = slices.DeleteFunc(all, func(w string) bool { return w == p.Warnings[0] }) // it has all of why in one line
+	return append(slices.Clone(t.Why), all...), t.Next
+}
+
+func (p *page) members() foldingTable {
+	t := pageTable{Name: "Nodes", Head: []string{"Node", "State", "Vote", "Address"}}
+	weighted := slices.ContainsFunc(p.Nodes, func(n api.NodeStatus) bool { return n.Weight != 1 })
+	if weighted {
+		t.Head = append(t.Head, "Weight")
+	}
+	for _, n := range p.Nodes {
+		state, c := p.state(n)
+		if p.Cluster.Trouble != nil { // the states are those of before
+			state, c = p.contact(n)
+		}
+		cells := []pageCell{{state, tones(c)}, {Value: p.vote(n)}, {Value: n.Listen}}
+		if weighted {
+			cells = append(cells, pageCell{Value: n.Weight})
+		}
+		t.Rows = append(t.Rows, pageRow{Node: n.Name, Cells: cells, quiet: p.quiet(n)})
+	}
+	return t.folded("%s without news")
+}
+
+// contact says whether this node reaches another one.
+func (p *page) contact(n api.NodeStatus) (string, color) {
+	switch {
+	case n.Name == p.Cluster.Node:
+		return "this node", ""
+	case n.Contact == "answers":
+		return n.Contact, green
+	}
+	return n.Contact, red
+}
+
+// pageCrowd is the number of rows above which a table folds those without news.
+const pageCrowd = 8
+
+// folded splits a long table. The format of the summary takes the number of folded nodes.
+func (t pageTable) folded(summary string) foldingTable {
+	f := foldingTable{Open: pageTable{Name: t.Name, Head: t.Head}, Folded: pageTable{Name: t.Name, Head: t.Head}}
+	for _, row := range t.Rows {
+		if row.quiet && len(t.Rows) > pageCrowd {
+			f.Folded.Rows = append(f.Folded.Rows, row)
+		} else {
+			f.Open.Rows = append(f.Open.Rows, row)
+		}
+	}
+	f.Summary = fmt.Sprintf(summary, Plural(len(f.Folded.Rows), "node"))
+	return f
+}
+
+func (p *page) section(s api.ServiceStatus) serviceData {
+	shares := p.sharesOf(s)
+	d := serviceData{ServiceStatus: s, Lost: bucketsIn(s.Ownerless).Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}
+	if p.Cluster.Quorum {
+		d.You = p.you[s.Name]
+	} else { // nobody may answer at all
+		d.LastKnownBy = p.Cluster.Node
+	}
+	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "Notes"}}
+	x := 0
+	for i, one := range shares {
+		color := fmt.Sprintf("n%d", i%8)
+		if n := one.given.Len(); n > 0 {
+			d.Bars = append(d.Bars, shareBar{Node: one.Name, Color: color, Percent: percent(n, s.Buckets), X: x, Width: n})
+			x += n
+		}
+		notes := one.notes()
+		row := pageRow{Node: one.Name, Color: color, quiet: len(notes) == 0}
+		if one.Unfit != "" {
+			notes = append(notes, one.Unfit)
+		}
+		own := one.own.Len()
+		row.Cells = []pageCell{{Value: percent(own, s.Buckets)}, {Value: own}, {Value: one.Flows}, {Value: strings.Join(notes, ", ")}}
+		t.Rows = append(t.Rows, row)
+	}
+	d.Shares = t.folded("Shares of %s")
+	return d
+}
