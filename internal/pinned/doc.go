@@ -1,0 +1,36 @@
+// Package pinned lists where Earshot relies on undocumented behaviour of two libraries. Its test fails
+// if the build uses another version than the one named here. To update one, check each item against the
+// new source, run the tests named for it, and then change its heading.
+//
+// # github.com/hashicorp/raft v1.7.3
+//
+// Run `go test ./raftstore/... ./coordinator/sim`. raftstore/DESIGN.md has the reasons.
+//
+//   - raftstore/transport/heartbeat.go: leases ride on heartbeats. Raft must not read Leader of a
+//     request whose Addr is set, Addr of the response, or NoRetryBackoff after a success.
+//   - raftstore/transport/transport.go: heartbeats that could change term or role bypass the library's
+//     fast path, which races with its main goroutine.
+//   - raftstore/transport/pace.go: ReloadConfig with a shorter timeout makes Raft check that timeout at once.
+//   - raftstore/transport/election_backoff.go: ReloadConfig changes the timeout of the next election.
+//   - raftstore/transport/new_voter.go: Raft uses the ID in a vote request's header only to look the
+//     candidate up in its configuration.
+//   - raftstore/transport/commit_notifier.go: an AppendEntries without entries advances the commit index.
+//   - raftstore/transport/calls.go: Raft backs off exponentially after a failed call with entries.
+//   - raftstore/transport/rpc_client.go: it speaks the wire format of the library's net_transport.go.
+//   - raftstore/database.go: a vote is two writes with known keys, first the term and then the candidate.
+//   - raftstore/log.go: Raft panics if it cannot store the term.
+//   - raftstore/datadir.go: the file snapshot store leaves an unfinished snapshot behind after a crash.
+//
+// # github.com/google/nftables v0.3.0
+//
+// Run `go test ./nft/...` as root.
+//
+//   - nft/conn/user_data_linux.go: batches are captured through WithTestDial, a hook for tests, then
+//     completed and sent by us. TestTheLibraryWritesKnownBytes pins what the hook sees.
+//   - nft/conn/nftables_linux.go: WithSockOptions hands over the socket that a lasting connection keeps using.
+//   - nft/rules/ended_linux.go: every CtTimeout is encoded and decoded through one global map, and errors
+//     keep only the text of the errno.
+//   - nft/rules/kernel_linux.go: the keys of a verdict map are read back as TypeVerdict.
+//   - nft/rules/clause_queue.go: a rule that takes addresses or ports from conntrack cannot be read back.
+//   - nft/rules/match.go: a hash seed of 0 is not sent, so the kernel would choose one.
+package pinned
