@@ -29,11 +29,21 @@ type meter struct {
 // rules for it.
 const packetsEvery = 5 * time.Second
 
+// served is the state by which this node serves clients. On a survivor the log lags behind it.
+func (m *meter) served() *cluster.State { return servedStore{m.store, m.thisNode}.State() }
+
+// stopped reports whether nobody serves a service because this node is a survivor and the service
+// does not want one. The served state does not show that: it gives the survivor all buckets.
+func (m *meter) stopped(v cluster.Service) bool {
+	silent, _ := m.Survives()
+	return silent != "" && v.QuorumLoss != cluster.QuorumLossSurvive
+}
+
 // page has all metrics.
 func (m *meter) page(now time.Time) []byte {
 	var t metrics.Text
-	st := m.store.State()
-	m.aboutNode(&t, now)
+	st := m.served()
+	m.aboutNode(&t, st, now)
 	m.aboutLease(&t, now)
 	m.aboutCluster(&t, st)
 	m.aboutBuckets(&t, st)
@@ -48,7 +58,7 @@ func (m *meter) page(now time.Time) []byte {
 	return page
 }
 
-func (m *meter) aboutNode(t *metrics.Text, now time.Time) {
+func (m *meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	role := api.RoleNode
 	if m.cfg.Witness {
 		role = api.RoleWitness
@@ -61,13 +71,17 @@ func (m *meter) aboutNode(t *metrics.Text, now time.Time) {
 	silent, _ := m.Survives()
 	t.Gauge("survivor", "1 while the node answers for both of two nodes, because the other one is silent.").SetBool(silent != "")
 	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.store.Leadership().Self)
-	problems := m.problems()
+	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.cfg.Node].Out)
+	warnings := len(m.problems())
+	if silent != "" { // the status has that as a warning
+		warnings++
+	}
 	fileProblems := m.file.problems()
 	if !m.cfg.Witness {
 		fileProblems = append(fileProblems, m.file.differences(m.store.State())...)
 	}
 	t.Gauge("config_ok", "1 while the config file is right, in effect, and as the cluster's.").SetBool(len(fileProblems) == 0)
-	t.Gauge("warnings", "Warnings of the node about itself, as in the status.").Set(float64(len(problems)))
+	t.Gauge("warnings", "Warnings of the node about itself, as in the status.").Set(float64(warnings))
 	t.Counter("repairs_total", "Repairs of rules or addresses that another program had changed.").Set(float64(m.Repairs()))
 }
 
@@ -114,6 +128,9 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 	known := m.progress.All()
 	for _, name := range names {
 		share := handoff.Shares(st.Services[name].Map, known)[m.cfg.Node]
+		if m.stopped(st.Services[name]) {
+			share = handoff.Share{}
+		}
 		for _, one := range []struct {
 			state string
 			role  handoff.Role
@@ -123,7 +140,11 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 	}
 	t.Gauge("buckets_unanswered", "Buckets that no node answers for.")
 	for _, name := range names {
-		t.Set(float64(status.Ownerless(st, name).Len()), "service", name)
+		unanswered := status.Ownerless(st, name).Len()
+		if v := st.Services[name]; m.stopped(v) {
+			unanswered = v.Map.Len()
+		}
+		t.Set(float64(unanswered), "service", name)
 	}
 	counts := m.observer.Counts()
 	t.Counter("buckets_gained_total", "Buckets that the node has begun to answer for.")

@@ -3,7 +3,10 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"earshot/coordinator/api"
@@ -35,10 +38,52 @@ func (s *site) Answers() error {
 	return errors.New("this node has no lease yet")
 }
 
+// Ready returns nil if this node takes new clients of all services, else why not.
+func (s *site) Ready() error {
+	if err := s.Answers(); err != nil || s.cfg.Witness {
+		return err
+	}
+	st := s.served()
+	if st.Nodes[s.cfg.Node].Out {
+		return errors.New("this node is out: `earshot in` brings it back")
+	}
+	// The log also has a node that waits out its probation, the node's own checks are more recent.
+	reasons := map[string]string{}
+	if silent, _ := s.Survives(); silent == "" {
+		maps.Copy(reasons, st.Nodes[s.cfg.Node].NotReady)
+	}
+	own, _ := s.ready.NotReady()
+	maps.Copy(reasons, own)
+	var all []error
+	for _, name := range st.ServiceNames() {
+		if why, found := reasons[name]; found {
+			all = append(all, fmt.Errorf("cannot serve %s: %s", name, why))
+		} else if s.stopped(st.Services[name]) {
+			all = append(all, fmt.Errorf("cannot serve %s: it has quorum_loss: fence, and there is no quorum", name))
+		}
+	}
+	return errors.Join(all...)
+}
+
+// Exposed reports whether an address is a virtual IP. A port that a service lists by its number does not
+// count: the operator wants clients to reach it.
+func (s *site) Exposed(local netip.AddrPort) bool {
+	exposed := false
+	for _, v := range s.store.State().Services {
+		if v.Address.Addr() == local.Addr() {
+			if slices.Contains(v.Ports, fmt.Sprintf("tcp/%d", local.Port())) {
+				return false
+			}
+			exposed = true
+		}
+	}
+	return exposed
+}
+
 // Which says by service which node answers a client. Services that the client cannot reach are left
 // out, for example those of IPv6 if it has an IPv4 address.
 func (s *site) Which(client netip.Addr) map[string]web.You {
-	st, all := s.store.State(), map[string]web.You{}
+	st, all := s.served(), map[string]web.You{}
 	for name, v := range st.Services {
 		if v.Address.Addr().Is4() != client.Is4() {
 			continue

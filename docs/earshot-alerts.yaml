@@ -3,15 +3,25 @@
 groups:
   - name: earshot
     rules:
+      - alert: EarshotClusterDown
+        # The series of dead agents vanish, so no other rule sees this.
+        expr: max by (job) (up{job=~"earshot.*"}) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: Prometheus reaches no agent of {{ $labels.job }}.
+          next_step: "Start the nodes. If they run, see `journalctl -u earshot` and `http` in their configs."
       - alert: EarshotNoQuorum
-        expr: max by (job) (earshot_quorum) == 0
+        expr: max by (job) (earshot_quorum) == 0 unless max by (job) (earshot_survivor) == 1
         for: 30s
         labels: {severity: page}
         annotations:
           summary: No majority of the voters runs, so no node of {{ $labels.job }} answers.
           next_step: Start the failed nodes. If they are lost for good, see `earshot recover`.
       - alert: EarshotUnanswered
-        expr: max by (job, service) (earshot_buckets_unanswered) > 0
+        # The state of a node that is cut off is stale.
+        expr: >-
+          max by (job, service) (earshot_buckets_unanswered and on (job, instance) (earshot_quorum == 1 or earshot_survivor == 1)) > 0
         for: 30s
         labels: {severity: page}
         annotations:
@@ -28,14 +38,21 @@ groups:
           summary: Nodes of {{ $labels.job }} own more buckets of {{ $labels.service }} than there are, so there are two clusters.
           next_step: "`earshot status` on each node lists its cluster. Stop the agents of the wrong one, and empty their data_dir."
       - alert: EarshotNobodyServes
-        expr: max by (job, service) (earshot_serving) == 0
+        # A healthy server is of no use on a node that has no lease or is out.
+        expr: >-
+          max by (job, service) (earshot_serving unless on (job, instance) (earshot_answering == 0 or earshot_out == 1)) == 0
         for: 30s
         labels: {severity: page}
         annotations:
           summary: No node can serve {{ $labels.service }}.
           next_step: "`earshot status` has each node's reason."
       - alert: EarshotSilent
-        expr: earshot_answering == 0 and on (job, instance) earshot_node_info{role="node"}
+        # Not for a node that is cut off while the others have taken over: EarshotNodeFailed warns of that.
+        expr: >-
+          earshot_answering == 0 and on (job, instance) earshot_node_info{role="node"}
+          unless on (job, instance) (
+            earshot_quorum == 0 and on (job) (earshot_members{state="failed"} > 0 and on (job, instance) earshot_answering == 1)
+          )
         for: 1m
         labels: {severity: page}
         annotations:
@@ -55,6 +72,13 @@ groups:
         annotations:
           summary: The agent on {{ $labels.instance }} does not answer Prometheus.
           next_step: "`journalctl -u earshot` on it."
+      - alert: EarshotSurvivor
+        expr: earshot_survivor == 1
+        for: 10m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} serves the clients of both nodes. Nothing can be changed until the other node is back."
+          next_step: Start the other node. If it is lost for good, see `earshot recover`.
       - alert: EarshotNodeFailed
         expr: max by (job) (earshot_members{state="failed"}) > 0
         for: 10m

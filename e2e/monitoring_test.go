@@ -19,22 +19,13 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
+	"earshot/internal/testenv"
 )
 
 // prometheus is a real one that runs on the client and scrapes all nodes.
 type prometheus struct {
 	t    *testing.T
 	host *lab.Namespace
-}
-
-// installed returns the path of a program, or skips the test.
-func installed(t *testing.T, name string) string {
-	t.Helper()
-	path, err := lab.FindProgram(name)
-	if err != nil {
-		t.Skipf("%s is not installed: it comes with Debian's package prometheus", name)
-	}
-	return path
 }
 
 // get asks for a page from inside a namespace.
@@ -75,7 +66,7 @@ func hurried(t *testing.T) string {
 
 func startPrometheus(t *testing.T, l *lab.Lab) *prometheus {
 	t.Helper()
-	program, dir := installed(t, "prometheus"), t.TempDir()
+	program, dir := testenv.Tool(t, "prometheus"), t.TempDir()
 	var targets []string
 	for _, n := range l.Nodes {
 		targets = append(targets, n.Port.Addr.String()+":7441")
@@ -177,7 +168,7 @@ func setOK(t *testing.T, ok bool, nodes ...*lab.Node) {
 
 func TestPromtoolTakesMetricsAndAlerts(t *testing.T) {
 	t.Parallel()
-	promtool := installed(t, "promtool")
+	promtool := testenv.Tool(t, "promtool")
 	if out, err := exec.Command(promtool, "test", "rules", "testdata/alerts-test.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -196,6 +187,7 @@ func TestPromtoolTakesMetricsAndAlerts(t *testing.T) {
 
 // A move, an upgrade and a reboot raise no alert, and the dashboard shows them.
 func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
+	t.Parallel()
 	l := watchedCluster(t, 3)
 	startAgents(t, l)
 	p := startPrometheus(t, l)
@@ -233,8 +225,11 @@ func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
 	}
 	var panels struct {
 		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
+			Title, Type string
+			Targets     []struct {
+				Expr    string
+				Instant bool
+			}
 		}
 	}
 	if err := json.Unmarshal(dashboard, &panels); err != nil {
@@ -244,7 +239,10 @@ func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
 	for _, panel := range panels.Panels {
 		for _, target := range panel.Targets {
 			shown++
-			expr := strings.NewReplacer("$job", "earshot", "$service", ".*").Replace(target.Expr)
+			if panel.Type == "stat" && !target.Instant || strings.Contains(target.Expr, "[1m]") {
+				t.Errorf("panel %q shows past values, or nothing with one scrape a minute", panel.Title)
+			}
+			expr := strings.NewReplacer("$job", "earshot", "$service", ".*", "$__rate_interval", "1m").Replace(target.Expr)
 			if found, err := p.query(expr); err != nil || len(found) == 0 {
 				t.Errorf("panel %q shows nothing: %v", panel.Title, err)
 			}
@@ -255,7 +253,7 @@ func TestMonitoringIsCalmDuringMaintenance(t *testing.T) {
 	}
 }
 
-// Every alert fires in the state that it is for.
+// The alerts fire in the states that they are for. TestASurvivorOnlyWarns has that of two nodes.
 func TestEveryAlertFires(t *testing.T) {
 	longTest(t)
 	l := watchedCluster(t, 4)
@@ -322,7 +320,8 @@ func TestEveryAlertFires(t *testing.T) {
 		t.Fatal(err)
 	}
 	fires("NoQuorum", "Silent")
-	if fired := p.fired(); len(fired) != 13 {
-		t.Errorf("fired: %v", fired)
+	if err := n1.Kill(); err != nil {
+		t.Fatal(err)
 	}
+	fires("ClusterDown")
 }

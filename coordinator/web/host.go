@@ -15,6 +15,9 @@ import (
 
 // means reports whether the host of a request can mean this node.
 func means(host, node string) bool {
+	if host == "" { // HTTP/1.0, as the health checks of proxies send it. Browsers always send a host.
+		return true
+	}
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -64,4 +67,17 @@ func localAddress(r *http.Request) string {
 		return a.String()
 	}
 	return "localhost"
+}
+
+// wildcardAddress returns where a request came in, if the server listens on all addresses. Then nobody
+// has chosen that address.
+func wildcardAddress(r *http.Request) (netip.AddrPort, bool) {
+	server, _ := r.Context().Value(http.ServerContextKey).(*http.Server)
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	if server == nil || local == nil {
+		return netip.AddrPort{}, false
+	}
+	listens, err := netip.ParseAddrPort(server.Addr)
+	at := local.AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port()), err == nil && listens.Addr().IsUnspecified()
 }

@@ -20,6 +20,10 @@ type Site interface {
 	Metrics() []byte
 	// Answers returns nil if the node does its part now, else why not.
 	Answers() error
+	// Ready returns nil if the node takes new clients of all services, else why not.
+	Ready() error
+	// Exposed reports whether an address of this machine is one for the cluster's clients.
+	Exposed(local netip.AddrPort) bool
 	// Which says by service which node answers a client.
 	Which(client netip.Addr) map[string]You
 }
@@ -58,7 +62,8 @@ func Pages(node string, site Site, page Page) http.Handler {
 	mux.HandleFunc("/{$}", p.home)
 	mux.HandleFunc("/status.json", p.statusJSON)
 	mux.HandleFunc("/metrics", p.metricsText)
-	mux.HandleFunc("/healthz", p.health)
+	mux.HandleFunc("/healthz", probe(site.Answers, "answers"))
+	mux.HandleFunc("/readyz", probe(site.Ready, "ready"))
 	return p.guarded(mux)
 }
 
@@ -71,6 +76,10 @@ func (p *pages) guarded(next http.Handler) http.Handler {
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		if local, ok := wildcardAddress(r); ok && p.site.Exposed(local) {
+			http.Error(w, "not served at a virtual IP: use the node's own address", http.StatusMisdirectedRequest)
+			return
+		}
 		if !means(r.Host, p.node) {
 			http.Error(w, "this is not "+printable(r.Host)+": ask for http://"+localAddress(r)+"/", http.StatusMisdirectedRequest)
 			return
@@ -132,12 +141,15 @@ func (p *pages) metricsText(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(text)
 }
 
-func (p *pages) health(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	if err := p.site.Answers(); err != nil {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprintln(w, err)
-		return
+// probe answers 200 and a word if a check passes, else 503 and the reason.
+func probe(check func() error, word string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		if err := check(); err != nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			fmt.Fprintln(w, err)
+			return
+		}
+		fmt.Fprintln(w, word)
 	}
-	fmt.Fprintln(w, "answers")
 }

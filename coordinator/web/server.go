@@ -128,6 +128,7 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 		return serving{}, err
 	}
 	server := &http.Server{
+		Addr:    listener.Addr().String(),
 		Handler: noting(pages), ConnContext: mark, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: answerTimeout,
 		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}

@@ -44,6 +44,10 @@ func (n *node) Metrics() []byte {
 
 func (n *node) Answers() error { return n.silent }
 
+func (n *node) Ready() error { return n.Answers() }
+
+func (n *node) Exposed(netip.AddrPort) bool { return false }
+
 func (n *node) Which(client netip.Addr) map[string]You {
 	return map[string]You{"web": {Client: client.String(), Node: "n2"}}
 }
@@ -80,7 +84,7 @@ func TestOnlyThisMachineIsMeant(t *testing.T) {
 	pages := Pages("n1", &node{}, page{})
 	for host, want := range map[string]int{
 		"192.168.56.11": 200, "192.168.56.11:7441": 200, "[::1]:7441": 200, "localhost:8080": 200, "N1": 200, "n1.local": 200,
-		"example.org": 421, "localhost.example.org": 421, "n1.example.org": 421, "": 421, "127.0.0.1.example.org": 421,
+		"example.org": 421, "localhost.example.org": 421, "n1.example.org": 421, "": 200, ":7441": 421, "127.0.0.1.example.org": 421,
 	} {
 		if r := ask(pages, "GET", host, "/metrics", "192.0.2.7:99"); r.StatusCode != want {
 			t.Errorf("%q: status %d, want %d", host, r.StatusCode, want)

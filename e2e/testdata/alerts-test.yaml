@@ -66,6 +66,8 @@ tests:
     input_series:
       - {series: 'up{job="earshot",instance="n2"}', values: 0x80}
       - {series: 'up{job="node",instance="n2"}', values: 0x80}
+      - {series: 'up{job="earshot",instance="n1"}', values: 1x80}
+      - {series: 'earshot_quorum{job="earshot",instance="n1"}', values: 1x80}
       - {series: 'earshot_members{job="earshot",instance="n1",state="failed"}', values: 1x80}
       - {series: 'earshot_voters{job="earshot",instance="n1"}', values: 2x80}
       - {series: 'earshot_voters_failed{job="earshot",instance="n1"}', values: 0x80}
@@ -93,3 +95,113 @@ tests:
           - {labels: '{alertname="EarshotConfigDiffers"}', value: 1}
           - {labels: '{alertname="EarshotRepairedAgain"}', value: 1}
           - {labels: '{alertname="EarshotLeaseNarrow"}', value: 1}
+  - name: all nodes die after a minute, and their series vanish
+    interval: 15s
+    input_series:
+      - {series: 'up{job="earshot",instance="n1"}', values: 1x4 0x56}
+      - {series: 'up{job="earshot",instance="n2"}', values: 1x4 0x56}
+      - {series: 'earshot_quorum{job="earshot",instance="n1"}', values: 1x4 stale}
+      - {series: 'earshot_quorum{job="earshot",instance="n2"}', values: 1x4 stale}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m30s
+        exp_samples:
+          - {labels: '{alertname="EarshotClusterDown",severity="page"}', value: 1}
+  - name: all agents restart at the same time
+    interval: 15s
+    input_series:
+      - {series: 'up{job="earshot",instance="n1"}', values: 1x4 0 0 1x20}
+      - {series: 'up{job="earshot",instance="n2"}', values: 1x4 0 0 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 1m30s
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m30s
+        exp_samples: []
+  - name: a survivor serves all clients
+    interval: 15s
+    input_series:
+      - {series: 'up{job="earshot",instance="n1"}', values: 0x60}
+      - {series: 'up{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_quorum{job="earshot",instance="n2"}', values: 0x60}
+      - {series: 'earshot_survivor{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_answering{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_node_info{job="earshot",instance="n2",role="node"}', values: 1x60}
+      - {series: 'earshot_members{job="earshot",instance="n2",state="failed"}', values: 1x60}
+      - {series: 'earshot_voters{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_voters_failed{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_service_buckets{job="earshot",instance="n2",service="web"}', values: 1024x60}
+      - {series: 'earshot_buckets{job="earshot",instance="n2",service="web",state="own"}', values: 1024x60}
+      - {series: 'earshot_buckets_unanswered{job="earshot",instance="n2",service="web"}', values: 0x60}
+      - {series: 'earshot_serving{job="earshot",instance="n2",service="web"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="EarshotSurvivor",severity="warn"}', value: 1}
+          - {labels: '{alertname="EarshotNodeFailed",severity="warn"}', value: 1}
+          - {labels: '{alertname="EarshotDown",severity="warn"}', value: 1}
+  - name: a survivor does not serve a service with quorum_loss fence
+    interval: 15s
+    input_series:
+      - {series: 'earshot_quorum{job="earshot",instance="n2"}', values: 0x60}
+      - {series: 'earshot_survivor{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_buckets_unanswered{job="earshot",instance="n2",service="db"}', values: 1024x60}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="EarshotUnanswered",severity="page"}', value: 1}
+  - name: n3 is cut off with a stale state, and the others have taken over
+    interval: 15s
+    input_series:
+      - {series: 'earshot_quorum{job="earshot",instance="n1"}', values: 1x60}
+      - {series: 'earshot_answering{job="earshot",instance="n1"}', values: 1x60}
+      - {series: 'earshot_members{job="earshot",instance="n1",state="failed"}', values: 1x60}
+      - {series: 'earshot_buckets_unanswered{job="earshot",instance="n1",service="web"}', values: 0x60}
+      - {series: 'earshot_quorum{job="earshot",instance="n3"}', values: 0x60}
+      - {series: 'earshot_answering{job="earshot",instance="n3"}', values: 0x60}
+      - {series: 'earshot_node_info{job="earshot",instance="n3",role="node"}', values: 1x60}
+      - {series: 'earshot_buckets_unanswered{job="earshot",instance="n3",service="web"}', values: 341x60}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="EarshotNodeFailed",severity="warn"}', value: 1}
+  - name: n3 is granted leases and keeps its buckets, but its kernel has no lease
+    interval: 15s
+    input_series:
+      - {series: 'earshot_quorum{job="earshot",instance="n1"}', values: 1x60}
+      - {series: 'earshot_answering{job="earshot",instance="n1"}', values: 1x60}
+      - {series: 'earshot_members{job="earshot",instance="n1",state="failed"}', values: 1x60}
+      - {series: 'earshot_quorum{job="earshot",instance="n3"}', values: 1x60}
+      - {series: 'earshot_answering{job="earshot",instance="n3"}', values: 0x60}
+      - {series: 'earshot_node_info{job="earshot",instance="n3",role="node"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="EarshotSilent",severity="page"}', value: 1}
+  - name: the only healthy servers are on a node that is out and on one that is cut off
+    interval: 15s
+    input_series:
+      - {series: 'earshot_serving{job="earshot",instance="n1",service="web"}', values: 0x60}
+      - {series: 'earshot_serving{job="earshot",instance="n2",service="web"}', values: 1x60}
+      - {series: 'earshot_out{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_serving{job="earshot",instance="n3",service="web"}', values: 1x60}
+      - {series: 'earshot_answering{job="earshot",instance="n3"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="EarshotNobodyServes",severity="page"}', value: 1}

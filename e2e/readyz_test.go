@@ -1,0 +1,56 @@
+package e2e
+
+import (
+	"net/http"
+	"testing"
+
+	"earshot/e2e/lab"
+)
+
+func TestReadyzFollowsOutAndTheChecks(t *testing.T) {
+	t.Parallel()
+	l := watchedCluster(t, 2)
+	startAgents(t, l)
+	n := l.Nodes[1]
+	pageHas(t, l, n, "/readyz", http.StatusOK, "ready")
+	if _, err := n.Command("out"); err != nil {
+		t.Fatal(err)
+	}
+	pageHas(t, l, n, "/readyz", http.StatusServiceUnavailable, "this node is out")
+	pageHas(t, l, n, "/healthz", http.StatusOK)
+	pageHas(t, l, n, "/metrics", http.StatusOK, "earshot_out 1\n")
+	if _, err := n.Command("in"); err != nil {
+		t.Fatal(err)
+	}
+	pageHas(t, l, n, "/readyz", http.StatusOK)
+	setOK(t, false, n)
+	pageHas(t, l, n, "/readyz", http.StatusServiceUnavailable, "cannot serve web")
+	pageHas(t, l, n, "/healthz", http.StatusOK)
+}
+
+// The page has the output of health checks. A service of all ports must not show it to its clients.
+func TestThePageIsNotServedAtTheVirtualIP(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		http  string
+		ports []string
+		want  int
+	}{
+		"all ports":            {":7441", nil, http.StatusMisdirectedRequest},
+		"the port is listed":   {":7441", []string{"tcp/7441"}, http.StatusOK},
+		"the address is named": {serviceAddr.String() + ":7441", nil, http.StatusOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", tt.ports...)}})
+			l.Nodes[0].Config.HTTP = tt.http
+			startAgents(t, l)
+			lab.Eventually(t, moveLimit, "the virtual IP answers", func() error {
+				status, text, err := get(t.Context(), l.Clients[0].Namespace, "http://"+serviceAddr.String()+":7441/")
+				if err == nil && status != tt.want {
+					t.Errorf("status %d, want %d: %s", status, tt.want, text)
+				}
+				return err
+			})
+		})
+	}
+}
