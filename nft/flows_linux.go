@@ -30,3 +30,11 @@ func (p *Plane) DeleteFlows(services []spec.Service, buckets map[string]hashmode
 func (p *Plane) ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	return p.flows.Reset(services, service, buckets)
 }
+
+// UDPFlows lists the UDP flows in some buckets. See [conntrack.Table.UDPFlows].
+func (p *Plane) UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
+	return p.flows.UDPFlows(services, buckets)
+}
+
+// RemoveFlows deletes flows from conntrack. See [conntrack.Table.Remove].
+func (p *Plane) RemoveFlows(flows []spec.Flow) error { return p.flows.Remove(flows) }

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"earshot/nft/conn"
 )
 
@@ -17,6 +19,7 @@ const (
 
 	attrOriginal  = 1
 	attrReply     = 2
+	attrStatus    = 3
 	attrProtoInfo = 4
 	attrTimeout   = 7
 	attrID        = 12
@@ -51,17 +54,21 @@ const (
 	stateClose       = 8
 )
 
+// statusOffload is IPS_OFFLOAD in the status of an entry: the flow is in a flowtable.
+const statusOffload = 1 << 14
+
 // A tuple is one direction of a flow. Ports are 0 if the protocol has none.
 type tuple struct{ client, server netip.AddrPort }
 
 // An entry is a flow that conntrack lists.
 type entry struct {
-	protocol uint8
-	original tuple         // the direction of the first packet
-	reply    tuple         // the other direction; its client is the host that answers
-	state    byte          // of TCP; 0 for other protocols
-	began    time.Time     // zero if the kernel does not record it
-	left     time.Duration // until conntrack removes the entry
+	protocol  uint8
+	original  tuple         // the direction of the first packet
+	reply     tuple         // the other direction; its client is the host that answers
+	state     byte          // of TCP; 0 for other protocols
+	began     time.Time     // zero if the kernel does not record it
+	left      time.Duration // until conntrack removes the entry
+	offloaded bool          // it is in a flowtable
 }
 
 // socket returns the flow as the socket of the server has it. It differs from the original tuple if
@@ -76,6 +83,11 @@ func readEntry(body []byte) (e entry) {
 	e.protocol, e.original = readTuple(conn.Attribute(b, attrOriginal))
 	_, e.reply = readTuple(conn.Attribute(b, attrReply))
 	e.state = byte(number(conn.Attribute(b, attrProtoInfo, attrInfoTCP, attrTCPState)))
+	e.offloaded = number(conn.Attribute(b, attrStatus))&statusOffload != 0
+	if e.offloaded && e.protocol == unix.IPPROTO_TCP && e.state == 0 {
+		// The kernel gives no state for such a flow. It leaves the flowtable with its first FIN or reset.
+		e.state = stateEstablished
+	}
 	e.left = time.Duration(number(conn.Attribute(b, attrTimeout))) * time.Second
 	if start := number(conn.Attribute(b, attrTimestamp, attrStart)); start != 0 {
 		e.began = time.Unix(0, int64(start))

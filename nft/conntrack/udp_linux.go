@@ -1,0 +1,102 @@
+package conntrack
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/hashmode"
+	"earshot/nft/conn"
+	"earshot/nft/spec"
+)
+
+// UDPFlows lists the UDP flows in some buckets, which are by service name.
+func (t *Table) UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
+	shared, err := spec.ByAddress(services)
+	if err != nil {
+		return nil, err
+	}
+	var flows []spec.UDPFlow
+	var servers []netip.AddrPort // of each flow: where the server's socket is, after DNAT
+	err = t.list(func(e entry, _ []byte) {
+		if e.protocol != unix.IPPROTO_UDP && e.protocol != unix.IPPROTO_UDPLITE {
+			return
+		}
+		ends := addresses(shared).fromClient(e)
+		service, bucket, ours := addresses(shared).bucketOf(e.protocol, ends)
+		if !ours || !buckets[service].Has(bucket) {
+			return
+		}
+		server := e.socket().server
+		if ends != e.original { // the server sent the first packet
+			server = ends.server
+		}
+		flow := spec.Flow{Protocol: spec.Protocol(e.protocol), Client: ends.client, Server: ends.server}
+		flows = append(flows, spec.UDPFlow{Flow: flow, Service: service, Bucket: bucket, Offloaded: e.offloaded})
+		servers = append(servers, server)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return flows, t.markClosed(flows, servers)
+}
+
+// markClosed sets Closed in those flows whose server is on this host and has no socket.
+func (t *Table) markClosed(flows []spec.UDPFlow, servers []netip.AddrPort) error {
+	local := map[netip.Addr]bool{}
+	for i, f := range flows {
+		addr := servers[i].Addr()
+		if _, known := local[addr]; !known {
+			local[addr] = addr == f.Server.Addr() || t.isLocal(addr)
+		}
+		flows[i].Closed = local[addr] && f.Protocol == spec.UDP
+	}
+	// The kernel's list may skip a socket while others come and go. So a socket must be missing twice.
+	for range 2 {
+		if !slices.ContainsFunc(flows, func(f spec.UDPFlow) bool { return f.Closed }) {
+			break
+		}
+		bound, err := t.boundPorts()
+		if err != nil {
+			return err
+		}
+		for i := range flows {
+			flows[i].Closed = flows[i].Closed && !bound.has(servers[i])
+		}
+	}
+	return nil
+}
+
+// isLocal reports whether an address is known to be this host's.
+func (t *Table) isLocal(addr netip.Addr) bool {
+	routes, err := t.links.RouteGet(addr.AsSlice())
+	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
+}
+
+// Remove deletes the entries of some flows. Older kernels refuse that for a flow in a flowtable, which
+// then stays.
+func (t *Table) Remove(flows []spec.Flow) error {
+	for some := range slices.Chunk(flows, atOnce) {
+		var m []byte
+		for i, f := range some {
+			start := len(m)
+			m = appendTuple(conn.StartMessage(m, messageDelete, unix.NLM_F_ACK, uint32(i), familyOf(f), 0), f)
+			conn.EndMessage(m, start)
+		}
+		err := t.lists.use(func(c *conn.Netfilter) error {
+			return c.Converse(m, len(some), func(_ int, kind uint16, body []byte) error {
+				if err := conn.ErrorOf(body); kind == unix.NLMSG_ERROR && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EBUSY) {
+					return err
+				}
+				return nil
+			})
+		})
+		if err != nil {
+			return fmt.Errorf("delete conntrack entries: %w", err)
+		}
+	}
+	return nil
+}
