@@ -201,6 +201,14 @@ func (k *ModelKernel) HasFlows(flows []spec.Flow) ([]bool, error) {
 
 func (k *ModelKernel) DeleteFlows([]spec.Service, map[string]hashmode.Set) error { return nil }
 
+// UDPFlows finds none.
+func (k *ModelKernel) UDPFlows([]spec.Service, map[string]hashmode.Set) ([]spec.UDPFlow, error) {
+	return nil, nil
+}
+
+// RemoveFlows has none to remove.
+func (k *ModelKernel) RemoveFlows([]spec.Flow) error { return nil }
+
 func (k *ModelKernel) ForgetPeerFlows() error {
 	k.Mu.Lock()
 	defer k.Mu.Unlock()

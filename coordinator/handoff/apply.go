@@ -117,7 +117,7 @@ func (a *applier) bring(st *cluster.State) error {
 	a.publish(st, now)
 	a.progress.mapApplied(st.Index)
 	if changes {
-		a.progress.released(releasedBy(st, a.Node, a.opened), opened.outdated(st) || closes(opened, a.opened))
+		a.progress.releasedUnder(st.Epoch, releasedBy(st, a.Node, a.opened), opened.outdated(st) || closes(opened, a.opened))
 	}
 	a.drains.closed(ended)
 	if newAddress(before, want) {

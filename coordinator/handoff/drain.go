@@ -16,16 +16,21 @@ import (
 // that was just accepted (rule P16).
 const drainPoll = 1100 * time.Millisecond
 
+// A drain without a limit may last for weeks. Its flows are counted less often as it gets older: after
+// a tenth of its age, but at least once in slowestPoll.
+const slowestPoll = 5 * time.Second
+
 // drainer finds the end of this node's drains and tells the leader.
 type drainer struct {
 	*shared
 	progress *progress
 	ends     *drainEnds
+	limits   *drainLimits
+	udp      *udpMover
 	wake     chan struct{}
 
-	mu     sync.Mutex
-	limits map[string]time.Time // when the last drain ends at the latest, by service
-	cut    map[string]uint64    // connections that were reset, by service
+	mu  sync.Mutex
+	cut map[string]uint64 // connections that were reset, by service
 }
 
 // drain is what a drainer remembers of a bucket.
@@ -48,25 +53,29 @@ func (d *drainer) run(ctx context.Context) error {
 	due := time.NewTimer(time.Hour)
 	defer due.Stop()
 	var memory bucketsBy[drain]
-	var rested time.Time
+	var rested, relaxed time.Time
+	var counted [2]uint64 // the epoch and the released map of the last count
 	poll := ticker.C
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-			d.giveUp()
+			d.follow()
 			if poll == nil {
 				ticker.Reset(drainPoll) // a tick of long ago would look like a count that took as long
 				poll = ticker.C
 			}
 		case <-d.wake:
-			d.giveUp()
+			d.follow()
 		case <-due.C:
 		case began := <-poll:
-			d.giveUp()
-			if !began.Before(rested) {
+			d.follow()
+			now := [2]uint64{d.Store.State().Epoch, d.progress.own().Released}
+			if !began.Before(rested) && (d.limits.any() || now != counted || !began.Before(relaxed)) {
+				counted = now
 				memory = d.count(memory)
+				relaxed = began.Add(pollAfter(memory, began))
 				rested = time.Now().Add(restAfter(time.Since(began)))
 				if memory == nil {
 					poll = nil // a drain begins with a new map, and an idle agent sleeps
@@ -77,6 +86,30 @@ func (d *drainer) run(ctx context.Context) error {
 			due.Reset(time.Until(next))
 		}
 	}
+}
+
+// pollAfter is how long drains without a limit need no count.
+func pollAfter(memory bucketsBy[drain], now time.Time) time.Duration {
+	if len(memory) == 0 {
+		return 0 // no bucket is released yet
+	}
+	after := slowestPoll
+	for one := range memory {
+		if one.empty > 0 {
+			return 0
+		}
+		after = min(after, now.Sub(one.started)/10)
+	}
+	return after
+}
+
+// follow acts on a new state or release, as far as that needs no count.
+func (d *drainer) follow() {
+	if d.progress.own().Released > 0 { // the log has caught up with the kernel
+		d.limits.follow(d.Store.State(), time.Now())
+	}
+	d.giveUp()
+	d.udp.lookNow()
 }
 
 // flowsLost reports that the node's flows of a service are lost, so its drains need not wait for
@@ -130,6 +163,9 @@ func (d *drainer) count(memory bucketsBy[drain]) bucketsBy[drain] {
 			if flows != nil {
 				busy = busyIn(flows[s.Name], rs.QueuePackets)
 			}
+			if hasOtherFlows(flows[s.Name], s.Draining) {
+				d.udp.flowsFound()
+			}
 			for moved, given := range byMove(v.Map, s.Draining) {
 				if moved > released {
 					continue
@@ -143,13 +179,13 @@ func (d *drainer) count(memory bucketsBy[drain]) bucketsBy[drain] {
 		for one, sets := range next {
 			for service, buckets := range sets {
 				v := st.Services[service]
-				if one.empty >= 2 || now.Sub(one.started) >= v.Drain {
-					d.ends.add(v, buckets, drainEnd{seen: one.seen, due: due, open: one.empty < 2})
+				if one.empty < 2 {
+					buckets = buckets.Intersect(d.limits.over(v, now))
 				}
+				d.ends.add(v, buckets, drainEnd{seen: one.seen, due: due, open: one.empty < 2})
 			}
 		}
 	}
-	d.setLimits(st, next)
 	return next
 }
 
@@ -178,26 +214,12 @@ func busyIn(flows map[hashmode.Bucket]spec.FlowCount, queues bool) (busy hashmod
 	return busy
 }
 
-// setLimits notes until when drains may last.
-func (d *drainer) setLimits(st *cluster.State, memory bucketsBy[drain]) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.limits = map[string]time.Time{}
-	for one, sets := range memory {
-		for service := range sets {
-			limit := one.started.Add(st.Services[service].Drain)
-			d.limits[service] = protocol.Latest(d.limits[service], limit)
+// hasOtherFlows reports whether one of the buckets has a flow that is not TCP.
+func hasOtherFlows(flows map[hashmode.Bucket]spec.FlowCount, buckets hashmode.Set) bool {
+	for b, n := range flows {
+		if n.Other > 0 && buckets.Has(b) {
+			return true
 		}
 	}
-}
-
-// left is the time until the limit of each service's last drain.
-func (d *drainer) left(now time.Time) map[string]time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	all := map[string]time.Duration{}
-	for service, limit := range d.limits {
-		all[service] = max(limit.Sub(now), 0)
-	}
-	return all
+	return false
 }

@@ -94,7 +94,7 @@ func (c *flowCounter) answer() (protocol.FlowsAnswer, error) {
 		return protocol.FlowsAnswer{}, err
 	}
 	now := time.Now()
-	left := c.drains.left(now)
+	left := c.drains.limits.left(now)
 	answer := protocol.FlowsAnswer{Services: map[string]protocol.FlowsOf{}}
 	for service, buckets := range counts {
 		f := protocol.FlowsOf{DrainLeft: left[service]}

@@ -62,4 +62,8 @@ type conntrack interface {
 	// ResetFlows ends the TCP connections in buckets of one of the services, and tells their
 	// clients.
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
+	// UDPFlows lists the UDP flows in buckets.
+	UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error)
+	// RemoveFlows forgets single flows.
+	RemoveFlows([]spec.Flow) error
 }

@@ -12,8 +12,8 @@
 //     tells the new owner that it has released the bucket (rule P13).
 //  4. The new owner asks every former owner about each queued packet, and accepts the packet if
 //     none of them has its flow. After a lease, it accepts new TCP connections without asking.
-//  5. The drain ends when the former owner has no flow of the bucket any more, or at the
-//     service's limit (rule P16).
+//  5. The drain ends when the former owner has no flow of the bucket any more (rule P16). If an
+//     operator or a failed check started it, it ends at the service's limit, too (rule P30).
 package handoff
 
 import (
@@ -85,6 +85,8 @@ type Node struct {
 	queue    packetQueue
 	drains   drainer
 	counter  flowCounter
+	udp      udpMover
+	idle     idleMover
 }
 
 // New joins the parts. Nothing runs before Run.
@@ -99,8 +101,10 @@ func New(c Config) *Node {
 	}
 	n.drains = drainer{
 		shared: n.shared, progress: &n.progress, ends: newDrainEnds(), wake: make(chan struct{}, 1),
-		cut: map[string]uint64{},
+		limits: &drainLimits{node: c.Node}, udp: &n.udp, cut: map[string]uint64{},
 	}
+	n.udp = udpMover{shared: n.shared, progress: &n.progress, wake: make(chan struct{}, 1)}
+	n.idle = idleMover{shared: n.shared, applier: &n.applier, progress: &n.progress, limits: n.drains.limits}
 	n.applier = applier{
 		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains,
 		departing:  departing{queue: &n.queue, moment: c.Timing.Lease / 4},
@@ -124,6 +128,8 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.queue.read(ctx) })
 	g.Go(func() error { return n.queue.run(ctx) })
 	g.Go(func() error { return n.drains.run(ctx) })
+	g.Go(func() error { return n.udp.run(ctx) })
+	g.Go(func() error { return n.idle.run(ctx) })
 	g.Go(func() error { return n.shared.Kernel.Watch(ctx, n.applier.drift) })
 	return g.Wait()
 }
@@ -164,7 +170,15 @@ func (n *Node) HasFlows(flows []spec.Flow) ([]bool, error) {
 	if n.shared.Kernel == nil {
 		return make([]bool, len(flows)), nil
 	}
-	return n.shared.Kernel.HasFlows(flows)
+	return n.udp.has(flows)
+}
+
+// AskAgain answers protocol.PathAskAgain.
+func (n *Node) AskAgain(ctx context.Context, _ struct{}) (struct{}, error) {
+	if n.shared.Kernel == nil {
+		return struct{}{}, nil
+	}
+	return struct{}{}, n.queue.askAgain(ctx)
 }
 
 // Flows counts this node's flows, or tells what it counted a moment ago.

@@ -30,6 +30,15 @@ type progress struct {
 	covered  protocol.Progress // the target when it began
 	untold   bool              // a bucket was closed that is not told as released
 	lastTold time.Time         // when one was last
+	// withheld: what is released under a state after that epoch is not told yet.
+	withheld *withheld
+}
+
+// withheld are releases that wait (rule P32).
+type withheld struct {
+	epoch  uint64
+	all    protocol.Progress
+	closes bool
 }
 
 // barrierRetry is the wait after a barrier that failed.
@@ -129,6 +138,34 @@ func (p *progress) released(all protocol.Progress, closes bool) {
 	}
 }
 
+// releasedUnder is released for the map of an epoch, unless that is withheld.
+func (p *progress) releasedUnder(epoch uint64, all protocol.Progress, closes bool) {
+	p.mu.Lock()
+	if w := p.withheld; w != nil && epoch > w.epoch {
+		w.all, w.closes = w.all.Max(all), w.closes || closes
+		p.mu.Unlock()
+		return
+	}
+	p.mu.Unlock()
+	p.released(all, closes)
+}
+
+// withhold delays the releases of all states after an epoch, until its result is called. To release late
+// is always safe.
+func (p *progress) withhold(epoch uint64) (release func()) {
+	w := &withheld{epoch: epoch}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.withheld = w
+	return func() {
+		// In one step, so that no later release overtakes the barrier that these need.
+		p.mu.Lock()
+		p.withheld, p.closed = nil, p.closed || w.closes
+		p.mu.Unlock()
+		p.released(w.all, w.closes)
+	}
+}
+
 // run waits for barriers until ctx ends. A barrier takes some milliseconds, and a lease may be
 // waiting for the next map, so the applier does not wait for it.
 func (p *progress) run(ctx context.Context) error {
@@ -197,7 +234,7 @@ func (p *progress) raise(to protocol.Progress) bool {
 func (p *progress) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.closed || p.barrier || !p.told.Reaches(p.target)
+	return p.withheld != nil || p.closed || p.barrier || !p.told.Reaches(p.target)
 }
 
 // lastRelease is when a bucket that was closed was last told as released.

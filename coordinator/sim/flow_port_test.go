@@ -113,6 +113,37 @@ func (k kernelPort) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Se
 	return nil
 }
 
+// UDPFlows implements coordinator.Kernel.
+func (k kernelPort) UDPFlows(_ []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
+	v := k.node().world.traffic
+	if !k.pass() || !k.sleep(v.random.around(20*time.Millisecond)) || !k.pass() {
+		return nil, errGone
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var all []spec.UDPFlow
+	for _, f := range v.table(k.node()).flows {
+		if !f.tcp() && f.alive(time.Now()) && buckets[f.service].Has(f.bucket) {
+			all = append(all, spec.UDPFlow{Flow: f.flow, Service: f.service, Bucket: f.bucket, Closed: v.servers.of(k.node()).closed})
+		}
+	}
+	return all, nil
+}
+
+// RemoveFlows implements coordinator.Kernel.
+func (k kernelPort) RemoveFlows(flows []spec.Flow) error {
+	if !k.pass() {
+		return errGone
+	}
+	v := k.node().world.traffic
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, f := range flows {
+		delete(v.table(k.node()).flows, f)
+	}
+	return nil
+}
+
 // ForgetPeerFlows implements coordinator.Kernel.
 func (k kernelPort) ForgetPeerFlows() error {
 	v := k.node().world.traffic

@@ -141,7 +141,7 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 			w.checker.violate("I4: the kernel of %s went back from map %d to %d under a lease", k.kernel.node.name, before, rs.Index)
 		}
 	})
-	w.traffic.follow(k.kernel.node, k.store.State().Nodes[k.kernel.node.name], rs)
+	w.traffic.follow(k.kernel.node, k.store.State(), rs)
 	return nil
 }
 

@@ -26,6 +26,8 @@ type traffic struct {
 	sent   int
 	queued int // packets that were queued
 	passed int // of these, the accepted ones
+
+	servers servers
 }
 
 // packet is a SYN or a datagram.
@@ -35,6 +37,8 @@ type packet struct {
 	flow    spec.Flow
 	life    time.Duration // of a TCP connection
 	until   time.Time     // a UDP flow's last datagram
+	serial  int           // of a datagram that must be answered only once; 0 for others
+	control spec.Flow     // of a data connection: the one that it belongs to
 }
 
 func (p packet) tcp() bool { return p.flow.Protocol == spec.TCP }
@@ -47,12 +51,23 @@ type table struct {
 	waiting        map[spec.PacketID]packet
 	queue          chan spec.QueuedPacket // nil while no process reads it
 	last           spec.PacketID
-	read           spec.PacketID // the newest that its process has read
-	carrierChanged time.Time     // when the carrier came or went
+	read           spec.PacketID          // the newest that its process has read
+	carrierChanged time.Time              // when the carrier came or went
+	limited        map[bucketOf]time.Time // since when an operator or a failed check wants the bucket to leave
+	expired        map[bucketOf]time.Time // when that had last been so for the drain time
 }
 
 func newTable() *table {
-	return &table{sets: map[string]spec.Service{}, flows: map[spec.Flow]flow{}, peerOwned: map[spec.Flow]time.Time{}}
+	return &table{
+		sets: map[string]spec.Service{}, flows: map[spec.Flow]flow{}, peerOwned: map[spec.Flow]time.Time{},
+		limited: map[bucketOf]time.Time{}, expired: map[bucketOf]time.Time{},
+	}
+}
+
+// bucketOf names a bucket of a service.
+type bucketOf struct {
+	service string
+	bucket  hashmode.Bucket
 }
 
 // flow is a confirmed entry of conntrack.
@@ -63,8 +78,8 @@ type flow struct {
 	seen  time.Time
 }
 
-// udpTimeout is conntrack's.
-const udpTimeout = 30 * time.Second
+// udpTimeout is half of conntrack's. A drain without a limit waits for it, and a run for the drain.
+const udpTimeout = 15 * time.Second
 
 func (f flow) alive(now time.Time) bool {
 	if f.tcp() {
@@ -113,7 +128,7 @@ func (v *traffic) next() packet {
 	}
 	if len(v.open) < 4 && v.random.chance(0.2) {
 		p.flow.Protocol = spec.UDP
-		p.until = now.Add(v.random.upTo(40 * v.world.timing.Lease))
+		p.until = now.Add(v.random.upTo(20 * v.world.timing.Lease))
 		v.open = append(v.open, p)
 	}
 	return p
@@ -130,6 +145,9 @@ func (v *traffic) syn(service string, b hashmode.Bucket) packet {
 		Server:   netip.MustParseAddrPort("192.0.2.20:80"),
 	}
 	p.life = v.random.upTo(v.world.drain * 4 / 5)
+	if v.random.chance(0.05) {
+		p.life *= 3
+	}
 	return p
 }
 
@@ -159,9 +177,14 @@ func (v *traffic) receive(n *node, p packet) {
 	switch v.verdictOf(t, p) {
 	case accepted:
 		// The rules have accepted it. Conntrack confirms the flow a little later.
+		_, known := t.flows[p.flow]
 		time.AfterFunc(v.random.upTo(4*time.Millisecond), func() {
 			v.mu.Lock()
 			defer v.mu.Unlock()
+			if _, still := t.flows[p.flow]; known && !still && !p.tcp() {
+				v.deliver(n, p) // the packet does not bring back an entry that was deleted meanwhile
+				return
+			}
 			v.accept(n, p)
 		})
 	case queued:
@@ -232,6 +255,7 @@ func (v *traffic) accept(n *node, p packet) {
 	}
 	f.seen = now
 	t.flows[p.flow] = f
+	v.deliver(n, p)
 }
 
 func (t *table) index(n *node) uint64 { return n.world.checker.mapOf(n.i) }
@@ -244,10 +268,11 @@ func (j *checker) mapOf(i int) uint64 {
 }
 
 // follow gives the table a ruleset, and checks that it loses no connection without a reason (I3).
-func (v *traffic) follow(n *node, self cluster.Node, rs spec.Ruleset) {
+func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t, now := v.table(n), time.Now()
+	t, now, self := v.table(n), time.Now(), st.Nodes[n.name]
+	t.noteLimits(n, st)
 	v.sendLate(n, t, rs)
 	before := table{sets: t.sets}
 	t.sets = map[string]spec.Service{}
@@ -260,11 +285,36 @@ func (v *traffic) follow(n *node, self cluster.Node, rs spec.Ruleset) {
 		case !f.alive(now):
 			delete(t.flows, key)
 		case !f.tcp() || excused || self.Changed > f.index || t.carrierChanged.After(f.began) || !v.reaches(n):
+		case t.metLimit(f):
 		case before.answers(f.service, f.bucket) && !t.answers(f.service, f.bucket):
 			v.world.checker.fail("I3: %s gives up %s/%d by map %d though %v has %v to go there", n.name, f.service, f.bucket, rs.Index, f.flow, f.began.Add(f.life).Sub(now))
 		}
 	}
 }
+
+// noteLimits notes the buckets to which the drain time applies: those of a node that is out or cannot
+// serve, and those that are pinned to another node (rule P30).
+func (t *table) noteLimits(n *node, st *cluster.State) {
+	now := time.Now()
+	for name, s := range st.Services {
+		for b, slot := range s.Map.All() {
+			id := bucketOf{name, b}
+			since, was := t.limited[id]
+			if was && now.Sub(since) >= n.world.drain/2 { // the kernel may have got that map late
+				t.expired[id] = now
+			}
+			switch is := !st.Nodes[n.name].Serves(name) || slot.Pin != "" && slot.Pin != n.name; {
+			case !is:
+				delete(t.limited, id)
+			case !was:
+				t.limited[id] = now
+			}
+		}
+	}
+}
+
+// metLimit reports whether the drain time of a flow's bucket ran out while the flow was open.
+func (t *table) metLimit(f flow) bool { return t.expired[bucketOf{f.service, f.bucket}].After(f.began) }
 
 // sendLate sends a SYN at the worst moment. The node accepts it by rules that it is about to change,
 // and conntrack confirms the flow when the bucket is already another node's.

@@ -1,0 +1,111 @@
+package handoff
+
+import (
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+// drainLimits knows to which of this node's buckets the service's drain time applies, and since when
+// (rule P30). These are all its buckets while it is out or cannot serve, and those that an operator
+// moved by a pin or by a change of the service. Any other move only evens out shares, and its flows
+// stay for as long as they last.
+type drainLimits struct {
+	node string
+
+	mu     sync.Mutex
+	last   *cluster.State
+	pinned bucketSets // pinned to another node while this one had a role in them
+	since  bucketsBy[time.Time]
+}
+
+// follow takes in a state. It must be one that the kernel could have: a pin in a log that is replayed
+// would look like a new command.
+func (l *drainLimits) follow(st *cluster.State, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.last != nil && st.Index <= l.last.Index {
+		return
+	}
+	pinned, since := bucketSets{}, bucketsBy[time.Time]{}
+	for name, v := range st.Services {
+		// A node has flows to finish in buckets that it gave away, and in those that wait until they are idle.
+		keeps, leaves := st.MovesWhenIdle(name, l.node), !st.Eligible(name)[l.node]
+		held := v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
+			return hasRole(slot, l.node) && (keeps || slot.Owner != l.node)
+		})
+		if held.Empty() {
+			continue
+		}
+		pinned.add(name, l.pinnedAway(st, v, held))
+		limited := v.Map.Where(held, func(slot cluster.Slot) bool {
+			return leaves || slot.Owner != l.node && slot.MovedAt == v.Remapped
+		})
+		for began, buckets := range l.since.parts(name, limited.Union(pinned[name])) {
+			if began.IsZero() || l.last.Services[name].Remapped != v.Remapped {
+				began = now
+			}
+			since.put(began, name, buckets)
+		}
+	}
+	l.last, l.pinned, l.since = st, pinned, since
+}
+
+// pinnedAway are those of the buckets that an operator has pinned to another node. A bucket that only
+// returns to its pin, after that node was away, is not among them. A process that has just started
+// cannot tell the two apart, and takes every pin for a command.
+func (l *drainLimits) pinnedAway(st *cluster.State, v cluster.Service, held hashmode.Set) hashmode.Set {
+	eligible := st.Eligible(v.Name)
+	away := v.Map.Where(held, func(slot cluster.Slot) bool { return slot.Pin != l.node && eligible[slot.Pin] })
+	if l.last == nil {
+		return away
+	}
+	var fresh hashmode.Set
+	for run := range v.Map.Of(away) {
+		for before := range l.last.Services[v.Name].Map.Between(run.First, run.Last) {
+			if before.Pin != run.Pin {
+				fresh.AddRange(before.First, before.Last)
+			}
+		}
+	}
+	return away.Intersect(l.pinned[v.Name]).Union(fresh)
+}
+
+// over are the buckets of a service whose drain time is over.
+func (l *drainLimits) over(v cluster.Service, now time.Time) (buckets hashmode.Set) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for began, sets := range l.since {
+		if now.Sub(began) >= v.Drain {
+			buckets = buckets.Union(sets[v.Name])
+		}
+	}
+	return buckets
+}
+
+// any reports whether a drain time runs.
+func (l *drainLimits) any() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.since) > 0
+}
+
+// left is the time until the last limit of each service.
+func (l *drainLimits) left(now time.Time) map[string]time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	latest := map[string]time.Time{}
+	for began, sets := range l.since {
+		for service := range sets {
+			latest[service] = protocol.Latest(latest[service], began)
+		}
+	}
+	all := map[string]time.Duration{}
+	for service, began := range latest {
+		all[service] = max(l.last.Services[service].Drain-now.Sub(began), 0)
+	}
+	return all
+}

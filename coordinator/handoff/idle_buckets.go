@@ -1,0 +1,194 @@
+package handoff
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+// idleMover hands over this node's buckets of services with move_when: idle (rule P32). The leader
+// cannot know when a bucket has no flows. So the owner makes the same plan as the leader would, for
+// its idle buckets alone.
+type idleMover struct {
+	*shared
+	applier  *applier
+	progress *progress
+	limits   *drainLimits
+}
+
+// run hands over buckets until ctx ends. It counts flows only while this node has buckets to give.
+func (m *idleMover) run(ctx context.Context) error {
+	changed, cancel := m.Store.Changed()
+	defer cancel()
+	var again <-chan time.Time
+	var rested time.Time
+	var settled, counted uint64 // epochs: in which this node has nothing to give, and of the last count
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+			if again != nil && m.Store.State().Epoch == counted {
+				continue
+			}
+		case <-again:
+		}
+		again = nil
+		st := m.Store.State()
+		if st.Epoch == settled || len(idleMoves(st, m.Node, nil)) == 0 {
+			settled = st.Epoch
+			continue
+		}
+		if !protocol.Pause(ctx, time.Until(rested)) {
+			return nil
+		}
+		began := time.Now()
+		counted = st.Epoch
+		busy, err := m.busy(st)
+		rested = time.Now().Add(restAfter(time.Since(began)))
+		if err != nil {
+			m.Log.Warn("cannot count flows: buckets move only at their limit", "error", err)
+		}
+		m.handOver(ctx, st, busy)
+		again = time.After(drainPoll)
+	}
+}
+
+// idleMoves plans the moves of a node's buckets in all services in which it decides about them. Those in
+// busy stay.
+func idleMoves(st *cluster.State, node string, busy bucketSets) []cluster.Move {
+	view, stay := *st, bucketSets{}
+	view.Services = map[string]cluster.Service{}
+	for name, v := range st.Services {
+		if st.MovesWhenIdle(name, node) {
+			v.MoveWhen = "" // the plan would leave all buckets where they are
+			view.Services[name] = v
+			stay[name] = busy[name].Union(v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool { return slot.Owner != node }))
+		}
+	}
+	var moves []cluster.Move
+	for _, move := range plan.Plan(&view, stay, plan.MoveBudget{Even: true}) {
+		// The plan also deals out buckets without a living owner. That is the leader's job.
+		if buckets := bucketsOf(move).Minus(stay[move.Service]); move.To != node && !buckets.Empty() {
+			move.Buckets = buckets.String()
+			moves = append(moves, move)
+		}
+	}
+	return moves
+}
+
+func bucketsOf(move cluster.Move) hashmode.Set {
+	buckets, _ := hashmode.ParseSet(move.Buckets, hashmode.MaxBuckets) // the plan wrote the text
+	return buckets
+}
+
+// busy are the buckets in which this node has flows, and whose drain time is not over. If it cannot count
+// them, it has flows in all.
+func (m *idleMover) busy(st *cluster.State) (bucketSets, error) {
+	flows, err := m.Kernel.Flows(m.byMap(st).Services)
+	busy, now := bucketSets{}, time.Now()
+	for name, v := range st.Services {
+		buckets := busyIn(flows[name], true)
+		if err != nil {
+			buckets = v.Map.Buckets()
+		}
+		busy.add(name, buckets.Minus(m.limits.over(v, now)))
+	}
+	return busy, err
+}
+
+// handOver moves what the plan wants to move of the buckets that were idle in a state.
+//
+// A client may connect after the count, until the kernel has closed the bucket. So the node counts once
+// more before it releases the buckets, and takes back those with flows. The new owner queues SYNs
+// meanwhile, and has opened nothing.
+func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy bucketSets) {
+	st, opened := m.Store.State(), m.applier.openBuckets()
+	for name, v := range st.Services {
+		if v.Remapped != counted.Services[name].Remapped {
+			return
+		}
+		busy.add(name, v.Map.Buckets().Minus(opened.of(v, opened.open))) // its last move is not complete (rule P15)
+	}
+	moves := idleMoves(st, m.Node, busy)
+	if len(moves) == 0 {
+		return
+	}
+	given := bucketSets{}
+	for _, move := range moves {
+		given.add(move.Service, bucketsOf(move))
+	}
+	defer m.progress.withhold(st.Epoch)()
+	m.Log.Info("handing over idle buckets", "epoch", st.Epoch, "moves", moves)
+	if !m.commit(ctx, cluster.Command{HandOver: &cluster.HandOver{Node: m.Node, Epoch: st.Epoch, Moves: moves}}) {
+		return
+	}
+	// New owners drop what they have queued for longer. If a node or the leader is that slow, it is
+	// better to release the buckets unchecked.
+	ctx, cancel := context.WithTimeout(ctx, queueLimit+m.Timing.Lease)
+	defer cancel()
+	if m.await(ctx, func() bool { return m.closed(given) }) && m.Kernel.Barrier() == nil {
+		m.takeBack(ctx, given)
+	}
+}
+
+// closed reports whether the kernel opens no flow in any of the buckets.
+func (m *idleMover) closed(buckets bucketSets) bool {
+	opened := m.applier.openBuckets()
+	for service, some := range buckets {
+		if !some.Intersect(opened.open[service]).Empty() {
+			return false
+		}
+	}
+	return true
+}
+
+// takeBack takes back those of the closed buckets that have flows after all. It returns when their new
+// owners have given them up, because these would open them as soon as this node releases anything.
+func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
+	st := m.Store.State()
+	busy, err := m.busy(st)
+	if err != nil {
+		return
+	}
+	back := bucketSets{}
+	for _, service := range slices.Sorted(maps.Keys(given)) {
+		for since, buckets := range byMove(st.Services[service].Map, given[service].Intersect(busy[service])) {
+			if m.commit(ctx, cluster.Command{TakeBack: &cluster.TakeBack{Node: m.Node, Service: service, Buckets: buckets.String(), Since: since}}) {
+				back.add(service, buckets)
+			}
+		}
+	}
+	m.await(ctx, func() bool {
+		now, known := m.Store.State(), m.Board.All()
+		for service, buckets := range back {
+			for run := range now.Services[service].Map.Of(buckets) {
+				if run.Owner != m.Node || !known.Released(run.Slot) {
+					return false
+				}
+			}
+		}
+		return true
+	})
+}
+
+func (m *idleMover) await(ctx context.Context, done func() bool) bool {
+	return protocol.Await(ctx, departingLook, done)
+}
+
+// commit reports whether the leader has committed a command. If not, the next look tries again.
+func (m *idleMover) commit(ctx context.Context, c cluster.Command) bool {
+	ctx, cancel := context.WithTimeout(ctx, queueLimit+m.Timing.Lease)
+	defer cancel()
+	err := m.Leader.Execute(ctx, c)
+	if err != nil {
+		m.Log.Debug("move of idle buckets not committed", "error", err)
+	}
+	return err == nil
+}

@@ -1,0 +1,216 @@
+package handoff
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+const (
+	// flowtableDelay is how long a flowtable may go on forwarding a flow that conntrack has deleted. The
+	// kernel looks once a second.
+	flowtableDelay = 1100 * time.Millisecond
+	// longestWait is the longest time that a packet waits in a queue, whatever its agent does.
+	longestWait = spec.VerdictTimeout * 5 / 4
+)
+
+// udpMover gives up UDP flows in draining buckets, so that the new owner answers them (rule P31). A
+// UDP client never notices that its server is gone: it goes on sending, and its flow never ends.
+//
+// A flow is given up if no socket is bound to its port. With on_fail: move_udp, all are given up while
+// the service's check fails.
+type udpMover struct {
+	*shared
+	progress *progress
+	wake     chan struct{}
+	found    atomic.Bool // a count has found flows other than TCP in draining buckets
+
+	mu sync.Mutex
+	// leaving are flows that conntrack has forgotten, and of which this node still says that it has
+	// them: a packet that it has answered may wait in another node's queue.
+	leaving []*leavingFlows
+}
+
+// leavingFlows are flows that were given up together.
+type leavingFlows struct {
+	flows     map[spec.Flow]bool
+	others    map[string]bool // the nodes that may ask about them
+	offloaded bool            // one is in a flowtable
+}
+
+// lookNow has the mover look whether a check has failed.
+func (m *udpMover) lookNow() { protocol.Signal(m.wake) }
+
+// flowsFound has the mover look at the ports of the flows, too.
+func (m *udpMover) flowsFound() {
+	m.found.Store(true)
+	m.lookNow()
+}
+
+// run gives up flows until ctx ends.
+func (m *udpMover) run(ctx context.Context) error {
+	var announcing sync.WaitGroup
+	defer announcing.Wait()
+	var handled bucketSets // the failing buckets at the last look
+	var rested time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.wake:
+		}
+		st, began := m.Store.State(), time.Now()
+		draining, failing := m.buckets(st)
+		news := false
+		for service, buckets := range failing {
+			news = news || !buckets.Within(handled[service])
+		}
+		handled = failing
+		if routine := m.found.Swap(false) && !began.Before(rested); !news && !routine {
+			continue
+		}
+		leaving, err := m.giveUp(st, draining, failing)
+		rested = time.Now().Add(restAfter(time.Since(began)))
+		if err != nil {
+			m.Log.Warn("cannot move UDP flows: they may stay on this node", "error", err)
+		}
+		if leaving != nil {
+			announcing.Go(func() { m.announceEnd(ctx, st, leaving) })
+		}
+	}
+}
+
+// buckets are those that drain and are released, and those of them whose service fails its check here
+// while another node can do better. Without a packet queue, UDP flows do not drain (rule P19).
+func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
+	draining, failing = bucketSets{}, bucketSets{}
+	if !st.QueuesPackets() {
+		return draining, failing
+	}
+	own := protocol.ProgressOfAll{m.Node: m.progress.own()}
+	for name, v := range st.Services {
+		if !v.Map.Any(func(slot cluster.Slot) bool { return slices.Contains(slot.FormerOwners, m.Node) }) {
+			continue
+		}
+		draining.add(name, v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
+			gave := slices.Contains(slot.FormerOwners, m.Node)
+			slot.FormerOwners = []string{m.Node} // the others' releases do not matter here
+			return gave && own.Released(slot)
+		}))
+		if _, checkFails := st.Nodes[m.Node].FallbackReady[name]; checkFails && !st.Eligible(name)[m.Node] {
+			failing.add(name, draining[name])
+		}
+	}
+	return draining, failing
+}
+
+// giveUp deletes the flows that have to move from conntrack. From then on the rules drop their packets
+// in both directions. It returns nil if there are none.
+func (m *udpMover) giveUp(st *cluster.State, draining, failing map[string]hashmode.Set) (*leavingFlows, error) {
+	all, err := m.Kernel.UDPFlows(m.byMap(st).Services, draining)
+	if err != nil {
+		return nil, err
+	}
+	l := &leavingFlows{flows: map[spec.Flow]bool{}, others: map[string]bool{}}
+	for _, f := range all {
+		v := st.Services[f.Service]
+		if !f.Closed && (v.OnFail != cluster.OnFailMoveUDP || !failing[f.Service].Has(f.Bucket)) {
+			continue
+		}
+		l.flows[f.Flow], l.offloaded = true, l.offloaded || f.Offloaded
+		for _, name := range othersIn(v.Map.At(f.Bucket), m.Node) {
+			l.others[name] = true
+		}
+	}
+	if len(l.flows) == 0 {
+		return nil, nil
+	}
+	m.mu.Lock()
+	m.leaving = append(m.leaving, l)
+	m.mu.Unlock()
+	m.Log.Info("moving UDP flows to the new owners of their buckets", "flows", len(l.flows))
+	return l, m.Kernel.RemoveFlows(slices.SortedFunc(maps.Keys(l.flows), spec.Flow.Compare))
+}
+
+// announceEnd has the other nodes answer flows that this node has given up, and no packet of them twice.
+// The first message waits for their verdicts on the packets that this node may have answered. The
+// second one clears what they remember of these verdicts.
+func (m *udpMover) announceEnd(ctx context.Context, st *cluster.State, l *leavingFlows) {
+	// The last frame that this node accepted may reach the other kernels later.
+	lag := m.Timing.Lease / 2
+	if l.offloaded {
+		lag += flowtableDelay
+	}
+	err := m.Kernel.Barrier()
+	protocol.Pause(ctx, lag)
+	safe := time.Now().Add(longestWait)
+	if err = errors.Join(err, m.tell(ctx, st, l)); err != nil {
+		m.Log.Debug("UDP flows move some seconds later", "error", err)
+		protocol.Pause(ctx, time.Until(safe))
+	}
+	m.mu.Lock()
+	m.leaving = slices.DeleteFunc(m.leaving, func(other *leavingFlows) bool { return other == l })
+	m.mu.Unlock()
+	if err := m.tell(ctx, st, l); err != nil {
+		m.Log.Debug("UDP flows move when another node asks about them again", "error", err)
+	}
+}
+
+// tell sends PathAskAgain to the nodes that may ask about the flows.
+func (m *udpMover) tell(ctx context.Context, st *cluster.State, l *leavingFlows) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, longestWait)
+	defer cancel()
+	for _, r := range protocol.AskAll(ctx, slices.Sorted(maps.Keys(l.others)), func(name string) (struct{}, error) {
+		return struct{}{}, m.Peers.Call(ctx, st.Nodes[name].Listen, protocol.PathAskAgain, struct{}{}, nil)
+	}) {
+		err = errors.Join(err, r.Err)
+	}
+	return err
+}
+
+// has tells which of the flows this node has, or is just giving up.
+func (m *udpMover) has(flows []spec.Flow) ([]bool, error) {
+	// Conntrack comes first: a flow is listed as leaving before its entry is deleted.
+	has, err := m.Kernel.HasFlows(flows)
+	if err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.leaving {
+		for i, f := range flows {
+			has[i] = has[i] || l.flows[f]
+		}
+	}
+	return has, nil
+}
+
+// askAgain waits until all packets that are queued now have their verdicts. Then it has the kernel forget
+// which flows are other nodes', so that it queues their next packets.
+func (q *packetQueue) askAgain(ctx context.Context) error {
+	newest, _ := q.Kernel.Queued()
+	ctx, cancel := context.WithTimeout(ctx, longestWait)
+	defer cancel()
+	decided := protocol.Await(ctx, departingLook, func() bool {
+		u := q.undecided()
+		for _, oldest := range u.oldest {
+			if oldest <= newest {
+				return false
+			}
+		}
+		return u.read >= min(newest, u.newest) // a new reader begins with an empty queue
+	})
+	if err := q.Kernel.ForgetPeerFlows(); err != nil || decided {
+		return err
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,137 @@
+package sim
+
+import (
+	"context"
+	"time"
+
+	"earshot/coordinator"
+	"earshot/coordinator/health"
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// servers are the programs behind the services, and what they get. The lock of traffic guards them.
+type servers struct {
+	// define changes the services of all nodes, and gives them health checks. Nil: neither.
+	define func(*cluster.Definition)
+	// sessions: each connection opens data connections while it lasts, as FTP does.
+	sessions bool
+
+	all       map[*node]*server
+	datagrams map[int]delivery // by serial
+	data      int              // data connections that reached the node of their session
+}
+
+// server is one node's.
+type server struct {
+	closed  bool // no socket is bound
+	failing bool // its check fails
+	changed chan struct{}
+}
+
+// delivery says which node's kernel accepted a packet.
+type delivery struct {
+	node *node
+	at   time.Time
+}
+
+func (s *servers) of(n *node) *server {
+	if s.all == nil {
+		s.all, s.datagrams = map[*node]*server{}, map[int]delivery{}
+	}
+	if s.all[n] == nil {
+		s.all[n] = &server{changed: make(chan struct{}, 1)}
+	}
+	return s.all[n]
+}
+
+// configure completes the config of a node's agent.
+func (v *traffic) configure(n *node, cfg *coordinator.Config) {
+	if v.servers.define == nil {
+		return
+	}
+	for i := range cfg.Services {
+		v.servers.define(&cfg.Services[i])
+	}
+	cfg.Health = serverCheck{v, n}
+}
+
+// setServer changes the state of a node's server. Its check has the result at once.
+func (v *traffic) setServer(n *node, closed, failing bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	s := v.servers.of(n)
+	s.closed, s.failing = closed, failing
+	v.world.log.note(n, "server: closed %v, failing %v", closed, failing)
+	protocol.Signal(s.changed)
+}
+
+// deliver gives a packet to a node's server. It checks that no other server got the same datagram (rule
+// P31), and that a data connection reaches the server of its session (rule P32). The caller holds the lock.
+func (v *traffic) deliver(n *node, p packet) {
+	v.servers.of(n)
+	switch {
+	case p.serial > 0:
+		if first, twice := v.servers.datagrams[p.serial]; twice {
+			v.world.checker.fail("P31: %s and %s both got datagram %d of %v", first.node.name, n.name, p.serial, p.flow)
+		}
+		v.servers.datagrams[p.serial] = delivery{n, time.Now()}
+	case p.control != spec.Flow{}:
+		v.deliverData(n, p)
+	case p.tcp() && v.servers.sessions:
+		for _, after := range []time.Duration{time.Millisecond, v.random.upTo(50 * time.Millisecond), v.random.upTo(p.life)} {
+			data := v.syn(p.service, p.bucket)
+			data.control, data.life = p.flow, 20*time.Millisecond
+			time.AfterFunc(after, func() { v.send(data, nil) })
+		}
+	}
+}
+
+func (v *traffic) deliverData(n *node, p packet) {
+	id := bucketOf{p.service, p.bucket}
+	for i, t := range v.tables {
+		switch other := v.world.all()[i]; {
+		case !t.flows[p.control].alive(time.Now()):
+		case other == n:
+			v.servers.data++
+		case !t.limited[id].IsZero() && time.Since(t.limited[id]) >= v.world.drain-v.world.timing.Lease: // at the limit
+		case t.limited[id].IsZero() && t.metLimit(t.flows[p.control]):
+		default:
+			v.world.checker.fail("P32: %s gets a data connection in %s/%d, and %s has the session", n.name, p.service, p.bucket, other.name)
+		}
+	}
+}
+
+// serverCheck is the health check of a node's server.
+type serverCheck struct {
+	traffic *traffic
+	node    *node
+}
+
+func (c serverCheck) server() server {
+	c.traffic.mu.Lock()
+	defer c.traffic.mu.Unlock()
+	return *c.traffic.servers.of(c.node)
+}
+
+func (c serverCheck) Run(ctx context.Context, changed func()) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.server().changed:
+			changed()
+		}
+	}
+}
+
+func (c serverCheck) Verdicts() map[string]health.Verdict {
+	v := health.Verdict{State: health.Passing}
+	if c.server().failing {
+		v = health.Verdict{State: health.Failing, Reason: "no answer"}
+	}
+	return map[string]health.Verdict{"web": v, "dns": v}
+}
+
+func (serverCheck) Measure() map[string]health.Measured { return nil }
