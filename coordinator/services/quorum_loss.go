@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"slices"
 
 	"earshot/raftstore/cluster"
@@ -8,13 +9,14 @@ import (
 
 // filled returns the services of a file with a value for quorum_loss. If the file has none, a service
 // keeps that of the cluster. A new one gets "survive", unless a node has too old a version for it.
+// It fills in on_fail, too.
 func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 	all := slices.Clone(file)
 	for i, d := range all {
 		have, known := st.Services[d.Name]
+		d.OnFail = cmp.Or(d.OnFail, defaultOnFail(st, have.OnFail))
 		switch {
 		case d.QuorumLoss != "":
-			continue
 		case known:
 			d.QuorumLoss = have.QuorumLoss
 		default:

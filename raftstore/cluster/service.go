@@ -197,10 +197,16 @@ func (d Definition) checkValues() error {
 
 // portTwice returns a range that has a port in common with another one, or "".
 func (d Definition) portTwice() string {
-	for i, port := range d.Ports {
-		both, _ := hashmode.Overlap([]string{port}, slices.Delete(slices.Clone(d.Ports), i, i+1))
-		if isRange(port) && len(both) > 0 {
-			return port
+	// A range meets a later port in the first pass, or an earlier one in the second.
+	backward := slices.Clone(d.Ports)
+	slices.Reverse(backward)
+	for _, ports := range [][]string{backward, d.Ports} {
+		seen := hashmode.PortSet{}
+		for _, port := range ports {
+			if isRange(port) && seen.Meets(port) {
+				return port
+			}
+			seen.Add(port)
 		}
 	}
 	return ""
@@ -212,9 +218,9 @@ func (d Definition) checkBeside(e Definition) error {
 	if d.Name == e.Name {
 		return nil
 	}
-	both, all := hashmode.Overlap(d.Ports, e.Ports)
+	both := sharedPorts(d.Ports, e.Ports)
 	switch {
-	case all:
+	case len(d.Ports) == 0 || len(e.Ports) == 0:
 		both = []string{"every port"}
 	case d.MAC != e.MAC:
 		return fmt.Errorf("services %s and %s give %s two MACs, %s and %s", e.Name, d.Name, d.Address.Addr(), e.MAC, d.MAC)
@@ -222,4 +228,14 @@ func (d Definition) checkBeside(e Definition) error {
 		return nil
 	}
 	return fmt.Errorf("services %s and %s both answer %s on %s", e.Name, d.Name, strings.Join(both, ", "), d.Address.Addr())
+}
+
+// sharedPorts are those of some ports that meet one of the others.
+func sharedPorts(ports, others []string) []string {
+	set, texts := hashmode.PortSet{}, map[string]bool{}
+	for _, port := range others {
+		set.Add(port)
+		texts[port] = true
+	}
+	return slices.DeleteFunc(slices.Clone(ports), func(port string) bool { return !texts[port] && !set.Meets(port) })
 }

@@ -51,10 +51,12 @@ type Config struct {
 	XDP bool
 	// HTTP is where the status page and the metrics are, as Listen, or ":7441" for every address.
 	// Empty: nowhere.
-	HTTP    string
-	Hooks   hook.Config
-	Weight  Weight
-	Damping plan.Damping
+	HTTP string
+	// HTTPNames are further host names that requests for the status page may have.
+	HTTPNames []string
+	Hooks     hook.Config
+	Weight    Weight
+	Damping   plan.Damping
 
 	// Services are sorted by name.
 	Services []cluster.Definition
@@ -74,7 +76,7 @@ type Config struct {
 // Load reads the file and the environment. All faults are reported at once, as an
 // Error.
 func Load(file string) (Config, error) {
-	data, err := os.ReadFile(file)
+	data, err := readLimited(file)
 	if err != nil {
 		return Config{}, missing(file, err)
 	}
@@ -102,6 +104,9 @@ func missing(file string, err error) error {
 		err = path.Err
 	}
 	p := problem{where: file, text: err.Error()}
+	if errors.Is(err, errTooLarge) {
+		p.hint = "is this the right file? --config FILE names another"
+	}
 	if errors.Is(err, os.ErrNotExist) {
 		p.hint = "`earshot init` and `earshot join` write it; for another file, say --config FILE"
 	}

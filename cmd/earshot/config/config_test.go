@@ -88,7 +88,6 @@ func defaults() Config {
 		Services: []cluster.Definition{{
 			Name: "web", Address: mustPrefix("192.168.56.20/24"), Interface: "eth1", Hash: hashmode.SourceIP,
 			Buckets: 1024, MAC: "01:00:5e:28:38:14", MACMode: "multicast", Drain: 10 * time.Minute,
-			OnFail: "drain",
 		}},
 	}
 }
@@ -166,19 +165,19 @@ services:
 		Services: []cluster.Definition{
 			{
 				Name: "a.b", Address: mustPrefix("10.0.0.8/31"), Interface: "eth1", Hash: hashmode.SourceIP, Buckets: 1024,
-				MAC: "01:00:5e:40:00:08", MACMode: "multicast", Drain: 10 * time.Minute, OnFail: "drain",
+				MAC: "01:00:5e:40:00:08", MACMode: "multicast", Drain: 10 * time.Minute,
 			},
 			{
 				Name: "net", Address: mustPrefix("10.0.0.7/24"), Interface: "eth1", Hash: hashmode.SourceNet, Prefix: 24, Buckets: 1024,
-				MAC: "01:00:5e:40:00:07", MACMode: "multicast", Drain: 10 * time.Minute, OnFail: "drain",
+				MAC: "01:00:5e:40:00:07", MACMode: "multicast", Drain: 10 * time.Minute,
 			},
 			{
 				Name: "net6", Address: mustPrefix("2001:db8::7/64"), Interface: "eth1", Hash: hashmode.SourceNet, Prefix: 56, Buckets: 1024,
-				MAC: "33:33:80:00:00:07", MACMode: "multicast", Drain: 10 * time.Minute, OnFail: "drain",
+				MAC: "33:33:80:00:00:07", MACMode: "multicast", Drain: 10 * time.Minute,
 			},
 			{
 				Name: "net7", Address: mustPrefix("2001:db8::8/64"), Interface: "eth1", Hash: hashmode.SourceNet, Prefix: 128, Buckets: 1024,
-				MAC: "33:33:80:00:00:08", MACMode: "multicast", Drain: 10 * time.Minute, OnFail: "drain",
+				MAC: "33:33:80:00:00:08", MACMode: "multicast", Drain: 10 * time.Minute,
 			},
 			{
 				Name: "z-9", Address: mustPrefix("10.0.0.9/32"), Interface: "bond0.17", Hash: hashmode.SourceIPSourcePortDestPort,

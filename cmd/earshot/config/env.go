@@ -126,7 +126,7 @@ func (l *loader) checksFromEnviron(key, name, text string) {
 	specs := apart.readChecks(key, doc.Content[0])
 	for _, p := range apart.problems {
 		p.where = "environment " + name
-		l.problems = append(l.problems, p)
+		l.add(p)
 	}
 	l.viper.Set(key, specs)
 }

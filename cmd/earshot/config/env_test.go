@@ -45,7 +45,7 @@ func TestEnvironment(t *testing.T) {
 	web.Address, web.Interface, web.Hash = mustPrefix("10.0.0.9/24"), "eth7", "sourceip-sourceport"
 	web.Ports, web.Buckets, web.MAC, web.Drain = []string{"tcp/80", "udp/80"}, 16, "01:00:5e:01:01:01", 5*time.Second
 	got.Values = nil // TestValues
-	web.Balance, web.QuorumLoss = "load", "fence"
+	web.Balance, web.QuorumLoss, web.OnFail = "load", "fence", "drain"
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}

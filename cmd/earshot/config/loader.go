@@ -17,7 +17,7 @@ import (
 // A loader has what is known of a configuration while it is read.
 type loader struct {
 	file string
-	// viper has the defaults, the values of the file and those of the environment, by key, such as
+	// viper has the values of the file and those of the environment, by key, such as
 	// "services.web.hash". They are as somebody typed them: a text, a list of texts, or health checks.
 	viper *viper.Viper
 	// lines has the line of each key of the file, vars the environment variable of
@@ -27,6 +27,7 @@ type loader struct {
 	// services are the names of the services, in no order.
 	services []string
 	problems []problem
+	faulty   map[string]bool // the keys of the problems
 	warnings []string
 }
 
@@ -36,14 +37,13 @@ const noDelimiter = "\x00"
 func newLoader(file string) *loader {
 	return &loader{
 		file: file, viper: viper.NewWithOptions(viper.KeyDelimiter(noDelimiter)),
-		lines: map[string]int{}, vars: map[string]string{},
+		lines: map[string]int{}, vars: map[string]string{}, faulty: map[string]bool{},
 	}
 }
 
-// fromFile notes a value of the file. A variable goes before it.
-func (l *loader) fromFile(key string, value any) {
-	_ = l.viper.MergeConfigMap(map[string]any{key: value}) // never fails
-}
+// fromFile notes a value of the file. A variable goes before it. For viper it is a default, because
+// merging a value into its config takes time for each key that is there.
+func (l *loader) fromFile(key string, value any) { l.viper.SetDefault(key, value) }
 
 // serviceKey is the full name of a service's key.
 func serviceKey(service, name string) string { return "services." + service + "." + name }
@@ -51,10 +51,10 @@ func serviceKey(service, name string) string { return "services." + service + ".
 // valueOf asks the environment, the file and the default for a key.
 func valueOf[T any](l *loader, k key[T], prefix string) value {
 	v := value{loader: l, key: prefix + k.name}
-	if k.fallback != "" {
-		l.viper.SetDefault(v.key, k.fallback)
-	}
 	v.raw = l.viper.Get(v.key)
+	if v.raw == nil && k.fallback != "" {
+		v.raw = k.fallback
+	}
 	if v.raw != nil {
 		v.raw = v.normal(k.kind)
 	}
@@ -108,13 +108,13 @@ func (l *loader) advise(hint, key, format string, args ...any) {
 
 func (l *loader) refuseAt(where, key, hint, format string, args ...any) {
 	if !l.refused(key) {
-		l.problems = append(l.problems, problem{where, key, fmt.Sprintf(format, args...), hint})
+		l.add(problem{where, key, fmt.Sprintf(format, args...), hint})
 	}
 }
 
-func (l *loader) refused(key string) bool {
-	return slices.ContainsFunc(l.problems, func(p problem) bool { return p.key == key })
-}
+func (l *loader) add(p problem) { l.problems, l.faulty[p.key] = append(l.problems, p), true }
+
+func (l *loader) refused(key string) bool { return l.faulty[key] }
 
 // where says where a key's value comes from. A key without a value belongs to the
 // mapping that lacks it.
@@ -139,7 +139,11 @@ func (l *loader) err() error {
 	slices.SortStableFunc(l.problems, func(a, b problem) int {
 		return cmp.Compare(l.lineOf(a), l.lineOf(b))
 	})
-	return hint.Misuse(&Error{l.problems})
+	shown := l.problems
+	if len(shown) > maxProblems {
+		shown = append(shown[:maxProblems:maxProblems], problem{where: l.file, text: "has more errors"})
+	}
+	return hint.Misuse(&Error{shown})
 }
 
 // lineOf is the line of a problem. One without a line comes last.

@@ -8,6 +8,7 @@ import (
 
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/health"
+	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -20,14 +21,22 @@ func (v value) services(c *Config) {
 	}
 	c.Prefer = map[string]string{}
 	c.Checks, c.FallbackChecks = map[string][]health.Spec{}, map[string][]health.Spec{}
+	taken, owners := takenPorts{}, ownAddresses(c)
 	for _, name := range slices.Sorted(slices.Values(l.services)) {
+		if len(l.problems) > maxProblems {
+			return
+		}
 		s := service{Definition: cluster.Definition{Name: name}}
 		before := len(l.problems)
 		assign(l, &s, serviceKeys(), serviceKey(name, ""))
 		if len(l.problems) == before {
-			l.checkBeside(s.Definition, c.Services)
+			l.checkBeside(s.Definition, taken.rivals(s.Definition))
 		}
-		l.checkOwner(s.Definition, c)
+		if whose := owners[s.Address.Addr()]; whose != "" {
+			l.advise("choose an address that no machine has: all nodes will share it",
+				serviceKey(name, "address"), "%s is %s", s.Address.Addr(), whose)
+		}
+		taken.add(s.Definition)
 		c.Services = append(c.Services, s.Definition)
 		if s.prefer != "" {
 			c.Prefer[name] = s.prefer
@@ -70,24 +79,20 @@ func (l *loader) checkBeside(d cluster.Definition, before []cluster.Definition) 
 	}
 }
 
-// checkOwner refuses a service on an address that belongs to one node.
-func (l *loader) checkOwner(d cluster.Definition, c *Config) {
-	is := func(listen string) bool {
+// ownAddresses says in words whose the addresses of single nodes are. No service may have one.
+func ownAddresses(c *Config) map[netip.Addr]string {
+	all := map[netip.Addr]string{}
+	add := func(listen, whose string) {
 		host, _, _ := net.SplitHostPort(listen)
-		ip, err := netip.ParseAddr(host) // it may be a name or an interface
-		return err == nil && ip.Unmap() == d.Address.Addr()
+		if ip, err := netip.ParseAddr(host); err == nil { // it may be a name or an interface
+			all[ip.Unmap()] = whose
+		}
 	}
-	var whose string
-	switch {
-	case is(c.Listen):
-		whose = "this node's own address"
-	case slices.ContainsFunc(c.Peers, is):
-		whose = "the address of a peer"
-	default:
-		return
+	for _, peer := range c.Peers {
+		add(peer, "the address of a peer")
 	}
-	l.advise("choose an address that no machine has: all nodes will share it",
-		serviceKey(d.Name, "address"), "%s is %s", d.Address.Addr(), whose)
+	add(c.Listen, "this node's own address")
+	return all
 }
 
 // prefer reads the buckets that this node prefers.
@@ -108,4 +113,25 @@ func (v value) quorumLoss() string {
 		return ""
 	}
 	return v.oneOf(cluster.QuorumLossFence, cluster.QuorumLossSurvive)
+}
+
+// onFail is empty if the file leaves it to the cluster.
+func (v value) onFail() string {
+	if !v.given() {
+		return ""
+	}
+	return v.oneOf(cluster.OnFailDrain, cluster.OnFailCut, cluster.OnFailMoveUDP)
+}
+
+// moveWhen refuses idle where a client's connections would not stay together all the same.
+func (v value) moveWhen(d cluster.Definition) string {
+	when := v.unless(cluster.MoveWhenNow, cluster.MoveWhenIdle)
+	switch {
+	case when == "":
+	case d.Hash == hashmode.SourceIPSourcePort || d.Hash == hashmode.SourceIPSourcePortDestPort:
+		v.advise("use hash: sourceip", "idle keeps the connections of a client on one node, but hash %s spreads them", d.Hash)
+	case d.Balance == cluster.BalanceLoad:
+		v.advise("use balance: even", "idle moves only buckets without flows, but balance: load moves busy ones")
+	}
+	return when
 }

@@ -13,7 +13,7 @@ func AgentSocket() string {
 		return socket
 	}
 	l := newLoader(cmp.Or(os.Getenv(EnvFile), DefaultFile))
-	if data, err := os.ReadFile(l.file); err == nil {
+	if data, err := readLimited(l.file); err == nil {
 		l.readFile(data)
 	}
 	socket := l.viper.GetString("socket")

@@ -196,7 +196,7 @@ func TestMisspellings(t *testing.T) {
 		{"ports: [8000-8010, 8005]", "services.web.ports: tcp/8005 is given twice", ""},
 		{"ports: [http, 80]", "services.web.ports: tcp/80 is given twice", ""},
 		{"hash: sourceipport", `services.web.hash: unknown hash mode "sourceipport" (use sourcenet, sourceip, sourceip-sourceport, sourceip-sourceport-destport)`, "did you mean sourceip-sourceport?"},
-		{"on_fail: drian", `services.web.on_fail: unknown value "drian" (use drain, cut)`, "did you mean drain?"},
+		{"on_fail: drian", `services.web.on_fail: unknown value "drian" (use drain, cut, move_udp)`, "did you mean drain?"},
 		{"watch_config: perhaps", `watch_config: "perhaps" is neither true nor false`, ""},
 		{"node: web 1", "node: a name has no spaces", "write web-1"},
 		{"check: 127.0.0.1:80", `services.web.check: is the text "127.0.0.1:80", must be a mapping of keys to values`, checkForm},

@@ -3,9 +3,9 @@ package config
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -42,7 +42,7 @@ func Watch(ctx context.Context, file string, log *slog.Logger, changed func()) e
 	unsure := func(err error) {
 		log.Warn("may miss changes of the config file: run `earshot reload` after a change", "error", err)
 	}
-	last, _ := os.ReadFile(file)
+	last, _ := readLimited(file)
 	quiet := time.NewTimer(0)
 	defer quiet.Stop()
 	for {
@@ -57,8 +57,8 @@ func Watch(ctx context.Context, file string, log *slog.Logger, changed func()) e
 			if err := watched(); err != nil { // a link may lead elsewhere now
 				unsure(err)
 			}
-			now, err := os.ReadFile(file) // it may be missing for a moment
-			if err == nil && !bytes.Equal(now, last) {
+			now, err := readLimited(file) // it may be missing for a moment
+			if (err == nil || errors.Is(err, errTooLarge)) && !bytes.Equal(now, last) {
 				last = now
 				changed()
 			}

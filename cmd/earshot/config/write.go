@@ -14,7 +14,10 @@ import (
 // Lines writes a service as the config has it, one "key: value" a line. Keys with their defaults are
 // left out, and so is the interface, which each node names itself.
 func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string {
-	usual := map[string]string{"prefix": "0", "mac": spec.DefaultMAC(d.Address.Addr()).String(), "ports": "[]", "quorum_loss": cluster.QuorumLossSurvive}
+	usual := map[string]string{
+		"prefix": "0", "mac": spec.DefaultMAC(d.Address.Addr()).String(), "ports": "[]",
+		"quorum_loss": cluster.QuorumLossSurvive, "on_fail": cluster.OnFailMoveUDP,
+	}
 	if d.MACMode == macStealth {
 		usual["mac"] = spec.StealthMAC(d.Address.Addr()).String()
 	}

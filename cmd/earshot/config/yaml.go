@@ -35,6 +35,8 @@ func (l *loader) readFile(data []byte) {
 	case root.Tag == "!!null": // nothing but comments
 	case root.Kind != yaml.MappingNode:
 		l.refuseSyntax(data, describe(root)+", not keys and values as in node: n1")
+	case expandedSize(root, map[*yaml.Node]int{}) > maxExpanded:
+		l.advise("use fewer aliases", "", "with its aliases written out, the file is larger than %d MiB", maxExpanded>>20)
 	case strayKey(root):
 		l.refuseSyntax(data, "a key begins with an invisible character") // its indent, as people see it
 	default:
@@ -105,7 +107,7 @@ func (l *loader) eachPair(n *yaml.Node, prefix string, normal func(string) strin
 		name := normal(key.Value)
 		path := prefix + name
 		if first, twice := l.lines[path]; twice {
-			l.problems = append(l.problems, problem{
+			l.add(problem{
 				where: l.at(key.Line), key: path, text: fmt.Sprintf("given twice, first in line %d", first),
 			})
 			continue

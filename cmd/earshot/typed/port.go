@@ -29,15 +29,17 @@ func names() map[string]string {
 // sorted, as in "tcp/80" and "tcp/8000-8999".
 func Ports(list []string) ([]string, error) {
 	var all []string
+	given := hashmode.PortSet{}
 	for _, item := range list {
 		ports, err := portsOf(item)
 		if err != nil {
 			return nil, err
 		}
 		for _, p := range ports {
-			if both, _ := hashmode.Overlap([]string{p}, all); len(both) > 0 {
+			if given.Meets(p) {
 				return nil, fmt.Errorf("%s is given twice", p)
 			}
+			given.Add(p)
 			all = append(all, p)
 		}
 	}
