@@ -72,6 +72,9 @@ func plainly(err error) error {
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
+	if absent(err) {
+		return err
+	}
 	text := err.Error()
 	for _, part := range []string{"HTTP/1.x transport connection broken: ", "Transport failed to read from server: ", "net/http: "} {
 		text = strings.ReplaceAll(text, part, "")

@@ -2,10 +2,12 @@ package health
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"reflect"
 	"sync"
+	"syscall"
 	"time"
 
 	"earshot/coordinator/subprocess"
@@ -130,7 +132,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check) {
 	asked := attempts{check: check}
 	began := time.Now()
 	var v Verdict
-	for {
+	for early := false; ; {
 		started := time.Now()
 		answer := asked.once(ctx)
 		if ctx.Err() != nil {
@@ -140,14 +142,32 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check) {
 			m.log.Debug("check failed", "check", check.name, "error", answer)
 		}
 		m.measure(s, time.Since(started), answer != nil)
-		v = v.next(answer, time.Since(began), check.rules)
-		m.enter(s, i, v)
+		if answer == nil || !early { // early attempts do not hasten a failure
+			v = v.next(answer, time.Since(began), check.rules)
+			m.enter(s, i, v)
+		}
+		var retry <-chan time.Time
+		if v.State != Passing && check.interval > absentRetry && absent(answer) {
+			retry = time.After(absentRetry)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+			early = false
+		case <-retry:
+			early = true
 		}
 	}
+}
+
+// absentRetry is how soon a server that is not there is asked again, whatever the interval. Such an
+// attempt costs the server nothing, and a server that starts after the agent need not wait for long.
+const absentRetry = time.Second
+
+// absent reports whether an attempt has reached no server.
+func absent(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
 }
 
 // enter notes the verdict of one check.

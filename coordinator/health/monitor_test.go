@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -209,4 +210,43 @@ func TestAttemptsAreMeasured(t *testing.T) {
 			t.Errorf("measured %+v, want %+v", got, want)
 		}
 	})
+}
+
+// A server that starts after the agent does not wait for a long interval. Other failures do.
+func TestAnAbsentServerIsAskedAgainSoon(t *testing.T) {
+	for failure, want := range map[error]State{syscall.ECONNREFUSED: Passing, errors.New("status is 500"): Unknown} {
+		synctest.Test(t, func(t *testing.T) {
+			var up atomic.Bool
+			c := fake(func(context.Context) error {
+				if up.Load() {
+					return nil
+				}
+				return failure
+			})
+			c.interval = time.Minute
+			m, _, stop := watched(map[string][]*check{"mail": {c}})
+			defer stop()
+			after(10 * time.Second)
+			if got := m.Verdicts()["mail"].State; got != Unknown {
+				t.Errorf("%v: %v before the second interval", failure, got)
+			}
+			up.Store(true)
+			after(2 * time.Second)
+			if got := m.Verdicts()["mail"].State; got != want {
+				t.Errorf("%v: %v, want %v", failure, got, want)
+			}
+		})
+	}
+}
+
+func TestChecksTellAnAbsentServer(t *testing.T) {
+	at := refusing(t)
+	for _, s := range []Spec{
+		{Kind: kindHTTP, Target: "http://" + at}, {Kind: kindHTTPS, Target: "https://" + at},
+		{Kind: kindBanner, Target: "smtp", Address: at}, {Kind: kindDNS, Target: at, Name: "a", Transport: "tcp"},
+	} {
+		if err := makeCheck(t, s).probe(t.Context()); !absent(err) {
+			t.Errorf("%s: %v", s.Kind, err)
+		}
+	}
 }
