@@ -1,14 +1,17 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"earshot/e2e/lab"
 )
 
-// What `earshot import` prints is a config that runs, and its address answers.
+// What `earshot import` prints is a config that runs, and its address answers. The proxy listens on the
+// virtual IP alone, so the node has to pass its check there.
 func TestAnImportedConfigAnswers(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 1})
@@ -23,7 +26,11 @@ func TestAnImportedConfigAnswers(t *testing.T) {
 	if err := os.WriteFile(n.Path("keepalived.conf"), []byte(old), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	config, err := n.Command("import", n.Path("keepalived.conf"))
+	proxy := fmt.Sprintf("listen web\n\tmode http\n\tbind %s:80\n\tserver a 127.0.0.1:8080\n", serviceAddr)
+	if err := os.WriteFile(n.Path("haproxy.cfg"), []byte(proxy), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	config, err := n.Command("import", n.Path("keepalived.conf"), n.Path("haproxy.cfg"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,6 +45,9 @@ func TestAnImportedConfigAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	lab.Eventually(t, formLimit, "the address answers", func() error {
+		if !strings.Contains(n.Log(), "server passes its check") {
+			return errors.New("the check has not passed")
+		}
 		_, _, err := get(t.Context(), l.Clients[0].Namespace, "http://"+serviceAddr.String()+"/")
 		return err
 	})

@@ -21,11 +21,13 @@ func (a *app) importCommand() *cobra.Command {
 
 It reads CLUSTERIP rules (iptables-save), keepalived.conf, ldirectord.cf, Pacemaker's
 config (crm configure show, or pcs cluster cib), haresources, wackamole.conf and
-haproxy.cfg. A file named - is standard input. Give the files of all nodes at once.
+haproxy.cfg. A file named - is standard input. Give the files of all nodes at once,
+also of different formats, and the files that they include.
 
-Comments in the config name each line that was not taken over, with the reason.`,
+Comments in the config name everything that was not imported, with the reason.`,
 		Example: `  iptables-save | earshot import -
-  earshot import /etc/keepalived/keepalived.conf > earshot.yaml`,
+  earshot import /etc/keepalived/keepalived.conf > earshot.yaml
+  earshot import keepalived.conf haproxy.cfg > earshot.yaml`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: a.does(func(_ *cobra.Command, args []string) error {
 			var files []importer.File
@@ -47,7 +49,7 @@ Comments in the config name each line that was not taken over, with the reason.`
 				reportOne(a.stderr, one)
 			}
 			if len(refused) > 0 {
-				return errors.New("not all was taken over: see above")
+				return errors.New("not everything was imported: see above")
 			}
 			return nil
 		}),

@@ -2,61 +2,102 @@ package importer
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
 	"strings"
 
 	"earshot/hashmode"
 )
 
-// oneMachine is the note about each address that moved from machine to machine.
-const oneMachine = "one machine had this address, and now all answer: can your server run on all of them at once?"
-
-// Notes that keepalived and ldirectord have in common: both send clients from a director to real
-// servers. With Earshot the real servers are the nodes, and no director is left.
+// What keepalived, ldirectord and HAProxy have in common: a load balancer sends clients to real
+// servers. With Earshot the real servers are the nodes, and no load balancer is left.
 const (
-	onRealServers = "runs on the real servers themselves: these are the nodes now, and no director is left. They must be in the network of the address"
-	wasGateway    = "the director was the gateway of these servers: give them another one"
-	otherPort     = "the server has another port than clients: have it listen at the clients' port, or redirect that on each node"
-	fallbackNote  = "with fallback: refuse, clients get a refusal while no server passes its check"
+	onRealServers = "runs on the real servers, which become the nodes: no director is left. They must be in the subnet of the virtual IP"
+	wasGateway    = "with NAT the director was the gateway of the real servers: give them another one"
+	wasOnLoopback = "with direct routing the real servers have the virtual IP on lo: remove it there, and the ARP settings that hide it"
+	otherPort     = "the server has another port than clients use: make it listen on the clients' port and adjust the check, or redirect the port on each node"
+	fallbackNote  = "Earshot has no fallback server: with fallback: refuse, clients are refused while no node passes its check"
+	tunneled      = "the real servers are reached through tunnels, so they may be in other subnets, where they cannot hear the clients"
+	noDirector    = "not needed: there is no director, and a hash of the client's address selects the node"
 )
 
-// realServer notes a server behind a virtual service.
-func (d *draft) realServer(s *service, at *line, address, port, weight string) {
-	if address = strings.Trim(address, "[]"); !d.peer(address) {
-		s.note(at, address, "is no address: add the node's own one to peers")
-	}
-	if len(s.ports) == 1 && port != "" && port != "0" && !strings.HasSuffix(s.ports[0], "/"+port) {
-		s.note(at, address+" "+port, otherPort)
+// realServer records a server behind a virtual service.
+func (s *service) realServer(at *line, host, port, weight string) {
+	s.direct = true
+	s.node(at, host)
+	if len(s.ports) == 1 && isPort(port) && !strings.HasSuffix(s.ports[0].String(), "/"+port) {
+		s.note(at, clean(host+" "+port), otherPort)
 	}
 	if weight != "" && weight != "1" {
-		s.note(at, address, fmt.Sprintf("write weight: %s into this node's file, if the nodes' shares are to differ", clean(weight)))
+		s.note(at, clean(host), fmt.Sprintf("write weight: %s into this node's file, if the nodes' shares are to differ", weight))
 	}
 }
 
-// persistence sets the hash by how long a client stays at a server. With Earshot it stays for good.
-func (s *service) persistence(at *line, timeout, netmask string) {
+// forwarding says what the real servers must change, by the director's method: NAT or DR.
+func (s *service) forwarding(at *line, host string, nat bool) {
+	if !nat {
+		s.note(at, "", wasOnLoopback)
+		return
+	}
+	s.note(at, "", wasGateway)
+	d := s.draft
+	if ip, err := netip.ParseAddr(host); err == nil && len(d.behindNAT) < mostNodes && !slices.Contains(d.behindNAT, ip) {
+		d.behindNAT = append(d.behindNAT, ip)
+	}
+}
+
+// affinity sets the hash. A client that stayed with a server for some time stays for good.
+func (s *service) affinity(at *line, sticky bool, netmask string) {
+	length, ok := maskLength(netmask, s.address)
 	switch {
-	case timeout == "" || timeout == "0":
+	case !sticky:
 		s.set(at, "hash", string(hashmode.SourceIPSourcePort))
-	case netmask != "" && netmask != "255.255.255.255" && netmask != "32":
+	case netmask == "" || ok && length == s.address.BitLen():
+		s.set(at, "hash", string(hashmode.SourceIP))
+	case ok:
 		s.set(at, "hash", string(hashmode.SourceNet))
-		s.set(at, "prefix", prefixOf(netmask))
+		s.set(at, "prefix", strconv.Itoa(length))
+	default:
+		s.set(at, "hash", string(hashmode.SourceIP))
+		s.note(at, clean(netmask), "not a netmask for this address: single clients stay on their node, but whole networks do not")
 	}
 }
 
-// prefixOf is the length of a mask such as 255.255.255.0 or 24.
-func prefixOf(netmask string) string {
-	bits := 0
-	for _, part := range strings.Split(netmask, ".") {
-		var n int
-		if _, err := fmt.Sscan(part, &n); err != nil || n < 0 || n > 255 {
-			return "24"
-		}
-		if !strings.Contains(netmask, ".") {
-			return fmt.Sprint(min(max(n, 8), 32))
-		}
-		for ; n&0x80 != 0; n = n << 1 & 0xff {
-			bits++
+// hashesSource reports whether an IPVS scheduler keeps a client on one server.
+func hashesSource(scheduler string, withPort bool) bool {
+	return (scheduler == "sh" || scheduler == "mh") && !withPort
+}
+
+func isScheduler(text string) bool {
+	return isOneOf(strings.Fields("rr wrr lc wlc lblc lblcr dh sh mh sed nq fo ovf twos")...)(text)
+}
+
+// balancedWriter comments a service out if the load balancer sent all clients to one server.
+func (s *service) balancedWriter(scheduler string, servers int, checks []string) {
+	switch {
+	case scheduler == "fo":
+		s.suspectWriter("the scheduler fo sent all clients to one server")
+	case s.isDataStore() && servers < 2:
+		s.suspectWriter("its port is that of a database, and one server had all clients")
+	case selectsWriter.MatchString(strings.Join(checks, " ")):
+		s.suspectWriter("its check seems to select a primary")
+	}
+}
+
+// keepFTPTogether makes the data connections of an FTP client reach the node of its control
+// connection. IPVS did that by a helper module or by persistence.
+func (s *service) keepFTPTogether(alone bool) {
+	if !s.ftp && !s.hasPort("tcp/21") && !s.hasPort("tcp/20-21") && !s.hasPort("tcp/990") {
+		return
+	}
+	for i, k := range s.keys {
+		if k[0] == "hash" && k[1] != string(hashmode.SourceNet) {
+			s.keys[i][1] = string(hashmode.SourceIP)
 		}
 	}
-	return fmt.Sprint(min(max(bits, 8), 32))
+	s.note(s.from, "", "FTP opens several connections, so all connections of a client go to one node")
+	if !alone || s.value("hash") == string(hashmode.SourceNet) {
+		s.note(s.from, "", "TODO: add the server's range of passive ports to ports, and to no other service")
+	}
 }

@@ -1,54 +1,166 @@
 package importer
 
 import (
-	"cmp"
-	"strconv"
+	"fmt"
+	"net"
+	"net/netip"
+	"path"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"earshot/coordinator/subprocess"
 )
 
-// seconds reads a time of an old config, where a plain number means seconds. It is empty for what no
-// check can have.
-func seconds(text string) string {
-	d, err := time.ParseDuration(strings.TrimSpace(text))
-	if n, numberErr := strconv.ParseFloat(text, 64); numberErr == nil {
-		d, err = time.Duration(n*float64(time.Second)), nil
+// local is where a node tests its own server.
+const local = "127.0.0.1"
+
+const (
+	noCheck     = "has no health check: add one (see docs/config.md), or clients reach a node whose server has failed"
+	weakerCheck = "Earshot has no such check, so it only tests that the port accepts connections: write an exec check for more"
+	scriptCheck = "this script runs as root on every node, within the limits of Earshot's systemd unit (docs/config.md). " +
+		"Read it: it must test the node's own server, and only report the result by its exit status"
+)
+
+// timing is how often a check runs. The old programs have other defaults than Earshot, so a reader
+// fills in all fields.
+type timing struct {
+	interval, timeout time.Duration
+	fall, rise        int
+}
+
+// check writes a check in YAML, without the values that are Earshot's defaults.
+func (t timing) check(test string) string {
+	if t.interval != time.Second {
+		test += ", interval: " + t.interval.String()
 	}
-	if err != nil || d < 50*time.Millisecond || d > time.Hour {
+	if t.timeout != time.Second {
+		test += ", timeout: " + t.timeout.String()
+	}
+	if t.fall != 2 {
+		test += fmt.Sprintf(", fall: %d", t.fall)
+	}
+	if t.rise != 2 {
+		test += fmt.Sprintf(", rise: %d", t.rise)
+	}
+	return "{" + test + "}"
+}
+
+// option is a further key of a check, or nothing if the value is empty.
+func option(key, value string) string {
+	if value == "" {
 		return ""
 	}
-	return d.String()
+	return ", " + key + ": " + quoted(value)
 }
 
-// isCount reports a number of answers in a row.
-func isCount(text string) bool {
-	n, err := strconv.Atoi(text)
-	return err == nil && n >= 1 && n <= 100
-}
-
-// localHTTP is a check of a page on this machine.
-func localHTTP(scheme, port, path string) string {
-	address := "127.0.0.1"
-	if port != "" && port != map[string]string{"http": "80", "https": "443"}[scheme] {
-		address += ":" + port
+// loopback is the address at which a node reaches the server that had this address.
+func loopback(server string) string {
+	if ip, err := netip.ParseAddr(server); err == nil && ip.Is6() {
+		return "::1"
 	}
-	what := scheme + ": " + quoted(scheme+"://"+address+"/"+strings.TrimPrefix(path, "/"))
+	return local
+}
+
+func tcpTest(host, port string) string { return "tcp: " + quoted(net.JoinHostPort(host, port)) }
+
+func httpTest(scheme, host, port, page string) string {
+	usual := map[string]string{"http": ":80", "https": ":443"}[scheme]
+	address := strings.TrimSuffix(net.JoinHostPort(host, port), usual)
+	test := scheme + ": " + quoted(scheme+"://"+address+"/"+strings.TrimPrefix(page, "/"))
 	if scheme == "https" {
-		what += ", verify: false" // no certificate is for 127.0.0.1
+		test += ", verify: false" // the old check did not verify either
 	}
-	return what
+	return test
 }
 
-// noCheck is the note about a service that nothing tests.
-const noCheck = "nothing tests the server: write a check, if one of docs/config.md fits"
+func bannerTest(protocol, host, port string) string {
+	usual := map[string]string{"ftp": "21", "smtp": "25", "pop3": "110", "imap": "143", "mysql": "3306", "postgres": "5432", "redis": "6379"}
+	if host == local && port == usual[protocol] {
+		return "banner: " + protocol
+	}
+	return "banner: " + protocol + option("address", net.JoinHostPort(host, port))
+}
 
-// connection is a check of a port on this machine, where its protocol has connections.
-func connection(port, protocol string) string {
-	if protocol != "tcp" {
+func dnsTest(host, port, name string) string {
+	if port != "53" {
+		host = net.JoinHostPort(host, port)
+	}
+	return "dns: " + quoted(host) + option("name", name)
+}
+
+// execTest runs a command, through a shell if it needs one.
+func execTest(command string) string {
+	words, err := subprocess.Words(command)
+	if err != nil || len(words) > 0 && slices.Contains([]string{"exit", "if", "!"}, words[0]) {
+		return "exec: [sh, -c, " + quoted(command) + "]"
+	}
+	return "exec: " + quoted(command)
+}
+
+var (
+	devTCP      = regexp.MustCompile(`^<\s*/dev/tcp/(?:127\.0\.0\.1|localhost)/(\d+)$`)
+	processName = regexp.MustCompile(`^[\w/][\w/.-]*$`)
+	signalZero  = regexp.MustCompile(`\b(killall|pkill|kill) +-0\b`)
+)
+
+// commandTest returns the test that does what a command does. With reversed, it passes when the
+// command fails.
+func (d *draft) commandTest(at *line, command string, reversed bool) string {
+	name := processOf(command)
+	port := devTCP.FindStringSubmatch(command)
+	switch {
+	case name != "" && reversed:
+		return execTest("pidof "+name) + option("status", "1-255")
+	case name != "":
+		if strings.Contains(command, "pgrep") && !strings.Contains(command, " -x ") {
+			d.note(at, clean(command), "pgrep also matches a part of a name: check that process has the whole name")
+		}
+		return "process: " + quoted(name)
+	case port != nil && !reversed:
+		return tcpTest(local, port[1])
+	case signalZero.MatchString(command):
+		d.note(at, clean(command), "a check may not signal the processes of other users: use pidof, or a process check")
+	}
+	d.note(at, clean(command), scriptCheck)
+	if reversed {
+		return execTest(command) + option("status", "1-255")
+	}
+	return execTest(command)
+}
+
+// processOf returns the process whose existence a command tests, or "".
+func processOf(command string) string {
+	words := strings.Fields(command)
+	if len(words) < 2 || !processName.MatchString(words[len(words)-1]) {
 		return ""
 	}
-	return localTCP(port)
+	name := words[len(words)-1]
+	words[0] = path.Base(words[0])
+	switch strings.Join(words[:len(words)-1], " ") {
+	case "killall -0", "killall -q -0", "killall -0 -q", "pidof", "pidof -s", "pgrep", "pgrep -x":
+		return path.Base(name) // an absolute path would mean a pid file
+	}
+	return ""
 }
 
-// localTCP is a check of a port on this machine.
-func localTCP(port string) string { return "tcp: " + quoted("127.0.0.1:"+cmp.Or(port, "80")) }
+// replaceAddress replaces an address in a command, but not where it is part of a longer one.
+func replaceAddress(command, old, with string) string {
+	inAddress := "0123456789."
+	if strings.Contains(old, ":") {
+		inAddress += "abcdefABCDEF:"
+	}
+	var out strings.Builder
+	for command != "" {
+		n := len(command) - len(strings.TrimLeft(command, inAddress))
+		if n > 0 && command[:n] == old {
+			out.WriteString(with)
+		} else {
+			n = max(n, 1)
+			out.WriteString(command[:n])
+		}
+		command = command[n:]
+	}
+	return out.String()
+}

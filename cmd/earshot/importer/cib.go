@@ -10,127 +10,135 @@ import (
 
 // readCIB reads Pacemaker's XML: the whole of it, or its resources alone.
 func readCIB(d *draft, files []File) error {
-	root := &line{words: []string{""}}
+	root := &line{}
 	for _, f := range files {
 		if err := readXML(root, f); err != nil {
 			return err
 		}
 	}
-	c := cib{draft: d, all: map[string]*resource{}, groups: map[string][]string{}}
-	c.walk(root.body, false, "")
-	d.pacemaker(c.all, c.order, c.together())
+	p := newPacemaker(d)
+	p.walk(root.body, nil)
+	p.addresses()
+	d.sweep(root.body, pacemakerWords())
 	return nil
 }
 
-// readXML adds a file's elements to root. Their words are the name and the attributes.
+// readXML adds a file's elements to root. Their words are the name and the attributes. Text between
+// elements is a statement, too.
 func readXML(root *line, f File) error {
 	decoder := xml.NewDecoder(strings.NewReader(f.Text))
+	// Import has decoded UTF-16, and the names that count are ASCII.
+	decoder.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	open := []*line{root}
 	for {
+		no, _ := decoder.InputPos()
 		token, err := decoder.Token()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		no, _ := decoder.InputPos()
+		end, _ := decoder.InputPos()
 		if err != nil {
-			return fmt.Errorf("%s:%d: %w", f.Name, no, err)
+			return fmt.Errorf("%s:%d: %w", f.Name, end, err)
 		}
+		top := open[len(open)-1]
 		switch t := token.(type) {
 		case xml.StartElement:
 			if len(open) > deepest {
-				return fmt.Errorf("%s:%d: more than %d elements in each other", f.Name, no, deepest)
+				return fmt.Errorf("%s:%d: more than %d elements in each other", f.Name, end, deepest)
 			}
 			l := &line{file: f.Name, no: no, words: []string{t.Name.Local}}
 			for _, a := range t.Attr {
 				l.words = append(l.words, a.Name.Local+"="+a.Value)
 			}
-			top := open[len(open)-1]
-			top.body = append(top.body, l)
-			open = append(open, l)
+			top.body, open = append(top.body, l), append(open, l)
 		case xml.EndElement:
-			open = open[:len(open)-1]
+			top.end, open = end, open[:len(open)-1]
+		case xml.CharData:
+			if text := strings.TrimSpace(string(t)); text != "" {
+				top.body = append(top.body, &line{file: f.Name, no: no, end: end, words: []string{"text:", text}})
+			}
 		}
 	}
 }
 
-// attribute returns the value of an element's attribute.
+// attribute uses an attribute of an element and returns its value.
 func (l *line) attribute(name string) string {
-	for _, w := range l.words[1:] {
-		if key, value, _ := strings.Cut(w, "="); key == name {
+	for i, w := range l.words {
+		if key, value, _ := strings.Cut(w, "="); i > 0 && key == name {
+			l.use(i)
 			return value
 		}
 	}
 	return ""
 }
 
-// cib collects the resources.
-type cib struct {
-	*draft
-	all      map[string]*resource
-	order    []string
-	groups   map[string][]string // the primitives of groups and clones
-	relation [][2]string         // what runs where the other does
+// element uses the name of an element, and those of its attributes that say nothing about the cluster.
+func (l *line) element(attributes string) *line {
+	for name := range strings.FieldsSeq("id description " + attributes) {
+		l.attribute(name)
+	}
+	return l.useWords(0, 1)
 }
 
-func (c *cib) walk(lines []*line, cloned bool, group string) {
-	for _, l := range lines {
-		id := l.attribute("id")
+// walk defines the resources among some elements, as members of a group or clone if that is not nil.
+func (p *pacemaker) walk(elements []*line, parent *resource) {
+	for _, l := range elements {
 		switch l.key() {
-		case "primitive":
-			agent := l.attribute("type")
-			if l.attribute("class") == "stonith" {
-				agent = "stonith:" + agent
+		case "cib", "configuration", "resources", "constraints", "nodes":
+			p.walk(l.element("crm_feature_set validate-with epoch num_updates admin_epoch cib-last-written update-origin update-client "+
+				"update-user have-quorum dc-uuid execution-date").body, nil)
+		case "primitive", "template", "group", "clone", "master":
+			r := p.define(l, strings.Replace(l.key(), "master", "ms", 1), l.element("provider").attribute("id"))
+			if r.agent = l.attribute("type"); l.attribute("class") == "stonith" {
+				r.agent = "stonith:" + r.agent
 			}
-			params := map[string]string{}
-			for _, b := range l.body {
-				if b.key() != "instance_attributes" {
-					continue
-				}
-				for _, pair := range b.body {
-					params[pair.attribute("name")] = pair.attribute("value")
-				}
+			if template := l.attribute("template"); template != "" {
+				r.agent = "@" + template
 			}
-			c.all[id] = &resource{at: l, agent: agent, params: params, cloned: cloned}
-			c.order = append(c.order, id)
-			c.groups[group] = append(c.groups[group], id)
-		case "clone":
-			c.walk(l.body, true, id)
-		case "group":
-			before := len(c.order)
-			c.walk(l.body, cloned, id)
-			if group != "" {
-				c.groups[group] = append(c.groups[group], c.order[before:]...)
+			if parent != nil {
+				parent.members = append(parent.members, r.name)
+			}
+			p.walk(l.body, r)
+		case "instance_attributes", "meta_attributes":
+			if parent != nil {
+				readPairs(l.element(""), map[bool]map[string]*attribute{true: parent.params, false: parent.meta}[l.key() == "instance_attributes"])
+			}
+		case "operations":
+			for _, op := range l.element("").all("op") {
+				for i, w := range op.element("name").words {
+					if key, value, isPair := strings.Cut(w, "="); isOperation(key, value, isPair) {
+						op.use(i)
+					}
+				}
 			}
 		case "rsc_colocation":
-			c.relation = append(c.relation, [2]string{l.attribute("rsc"), l.attribute("with-rsc")})
-		case "rsc_location", "rsc_order":
-			c.note(l, id, pacemakerReasons()["order"])
-		case "node":
-			c.note(l, l.attribute("uname"), pacemakerReasons()["node"])
-		case "master", "bundle":
-			c.note(l, id, "Pacemaker has to keep it")
-		default:
-			c.walk(l.body, cloned, group)
+			p.colocation(l)
 		}
 	}
 }
 
-// together lists what runs on the same machine.
-func (c *cib) together() [][]string {
-	members := func(name string) []string {
-		if group := c.groups[name]; group != nil {
-			return group
-		}
-		return []string{name}
-	}
-	var all [][]string
-	for name, group := range c.groups {
-		if name != "" {
-			all = append(all, group)
+// readPairs reads the nvpair elements of a set. The first value of a name counts.
+func readPairs(set *line, attributes map[string]*attribute) {
+	for _, pair := range set.all("nvpair") {
+		if name := pair.attribute("name"); attributes[name] == nil {
+			attributes[name] = &attribute{pair.attribute("value"), func() { pair.element("") }}
 		}
 	}
-	for _, r := range c.relation {
-		all = append(all, append(append([]string{}, members(r[0])...), members(r[1])...))
+}
+
+// colocation reads an rsc_colocation, with two resources or with sets of them.
+func (p *pacemaker) colocation(l *line) {
+	l.element("rsc-role with-rsc-role")
+	var names []string
+	if first := l.attribute("rsc"); first != "" {
+		names = []string{first, l.attribute("with-rsc")}
 	}
-	return all
+	for _, set := range l.all("resource_set") {
+		for _, ref := range set.element("role sequential").all("resource_ref") {
+			names = append(names, ref.element("").attribute("id"))
+		}
+	}
+	if !strings.HasPrefix(l.attribute("score"), "-") {
+		p.colocate(names...)
+	}
 }

@@ -3,128 +3,189 @@ package importer
 import (
 	"cmp"
 	"net/netip"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"earshot/hashmode"
 )
 
+// clusterRule is a rule with the target CLUSTERIP.
+type clusterRule struct {
+	at      *line
+	options map[string]string
+	ports   []string // none: all
+}
+
+var assignment = regexp.MustCompile("^([A-Za-z_]\\w*)=([^`(]*)$")
+
 // readClusterIP reads iptables commands, or what iptables-save prints.
 func readClusterIP(d *draft, files []File) error {
-	lines := splitLines(files, "#")
+	lines := shellSyntax().lines(files...)
 	if len(lines) == 0 { // the commands of a manual stand behind a prompt
-		lines = splitLines(files, "")
+		lines = syntax{continues: true}.lines(files...)
 	}
-	lengths := map[netip.Addr]*line{}
+	var addresses []netip.Addr
+	rules, added := map[netip.Addr][]clusterRule{}, map[netip.Addr]*line{}
+	values := map[string]string{}
 	for _, l := range lines {
-		for l.key() == "#" || l.key() == "$" || l.key() == "sudo" {
+		for len(l.words) > 1 && slices.Contains([]string{"#", "$", "sudo", "export"}, l.key()) {
 			l.words = l.words[1:]
 		}
-		if i := slices.IndexFunc(l.words, func(w string) bool { return strings.HasPrefix(w, "a") && strings.HasPrefix("address", w) }); i == 1 && strings.HasSuffix(l.key(), "ip") && l.word(2) == "add" {
-			if p, err := netip.ParsePrefix(l.word(3)); err == nil {
-				lengths[p.Addr()] = l
+		d.expand(l, values)
+		target := cmp.Or(after(l, "-j"), after(l, "--jump"))
+		switch m := assignment.FindStringSubmatch(l.key()); {
+		case m != nil:
+			values[m[1]] = m[2]
+			l.use(0)
+		case target == "CLUSTERIP":
+			if ip, rule, ok := d.clusterRule(l); ok {
+				if rules[ip] = append(rules[ip], rule); len(rules[ip]) == 1 {
+					addresses = append(addresses, ip)
+				}
 			}
+		case target == "SNAT":
+			host, _ := cutPort(cmp.Or(after(l, "--to-source"), after(l, "--to")))
+			d.routes(l, host)
+		case path.Base(l.key()) != "ip":
+		case l.word(1) != "" && strings.HasPrefix("address", l.word(1)) && l.word(2) == "add":
+			if p, err := netip.ParsePrefix(l.word(3)); err == nil {
+				added[p.Addr()] = l
+			}
+		default:
+			d.routes(l, cmp.Or(after(l, "via"), after(l, "src")))
 		}
 	}
-	for _, l := range lines {
-		if i := slices.Index(l.words, "-j"); i >= 0 && l.word(i+1) == "CLUSTERIP" {
-			d.clusterIP(l)
-		}
+	for _, ip := range addresses {
+		d.clusterService(ip, rules[ip], added[ip])
 	}
-	for _, s := range d.services {
-		if l := lengths[s.address]; l != nil {
-			p, _ := netip.ParsePrefix(l.take().word(3))
-			s.place(l, "", p.Bits())
-			s.note(l, "", "the agent adds the address itself: do not add it when the machine boots")
-		}
-	}
-	d.leftOver(lines, map[string]string{"echo": "`earshot out` and `earshot in` do this"})
+	d.sweep(lines, vocabulary{}.
+		harmless("not needed: it is part of the format of iptables-save", "COMMIT|*filter|*nat|*mangle|*raw|*security").
+		explained("not imported: `earshot out` and `earshot in` move a node's share", "echo").
+		explained("not imported: it is no CLUSTERIP rule, and stays in your firewall as it is", "iptables -A -I :INPUT :OUTPUT :FORWARD :PREROUTING :POSTROUTING"))
 	return nil
 }
 
-// ruleOptions are the options of a rule, by their short names, and those that choose some clients.
-func ruleOptions(words []string) (options map[string]string, matches []string) {
+// after returns the word that follows another, or "".
+func after(l *line, word string) string {
+	if i := slices.Index(l.words, word); i >= 0 {
+		return l.word(i + 1)
+	}
+	return ""
+}
+
+var (
+	counters     = regexp.MustCompile(`^\[\d+:\d+\]$`)
+	clusterWords = vocabulary{}.harmless("not needed: the nodes agree on their shares", "--total-nodes|--local-node|--hash-init #; --new")
+)
+
+// ruleOptions uses the known options of a rule, and returns them by their short names. The other
+// options restrict the rule in some way.
+func (d *draft) ruleOptions(l *line) (options map[string]string, others []string) {
 	short := map[string]string{
-		"--destination": "-d", "--in-interface": "-i", "--protocol": "-p", "--dports": "--dport",
-		"--destination-port": "--dport", "--destination-ports": "--dport",
+		"-d": "-d", "--destination": "-d", "--dst": "-d", "-i": "-i", "--in-interface": "-i", "-p": "-p", "--protocol": "-p",
+		"--dport": "--dport", "--dports": "--dport", "--destination-port": "--dport", "--destination-ports": "--dport",
+		"-j": "-j", "--jump": "-j", "-A": "-A", "--append": "-A", "-I": "-A", "--insert": "-A", "-t": "-t", "--table": "-t",
+		"--hashmode": "--hashmode", "--clustermac": "--clustermac", "--comment": "--comment",
 	}
-	choosing := []string{"!", "-s", "--source", "--sport", "--sports", "--mac-source", "--state", "--ctstate", "--mark"}
 	options = map[string]string{}
-	option := ""
-	for _, w := range words {
-		switch {
-		case slices.Contains(choosing, w):
-			matches = append(matches, w)
-			option = w
-		case strings.HasPrefix(w, "-"):
-			option = cmp.Or(short[w], w)
-			options[option] = ""
-		default:
-			options[option] = w
-		}
-	}
-	return options, matches
-}
-
-// clusterIP reads one rule.
-func (d *draft) clusterIP(l *line) {
-	options, matches := ruleOptions(l.words)
-	ip, length, ok := d.address(l, options["-d"])
-	if !ok {
-		return
-	}
-	if len(matches) > 0 {
-		d.refuse(l, "the rule has %s: Earshot answers all clients, and a firewall rule of its own can keep the match", strings.Join(matches, " and "))
-		return
-	}
-	s := d.clusterService(l, ip, clusterPorts(d, l, options))
-	s.place(l, options["-i"], length)
-	if mode := options["--hashmode"]; mode != "" && mode != string(hashmode.SourceIP) {
-		s.set(l, "hash", quoted(mode))
-	}
-	if mac := strings.ToLower(options["--clustermac"]); strings.HasPrefix(mac, "01:00:5e:") {
-		s.set(l, "mac", quoted(mac))
-	} else if mac != "" {
-		s.note(l, mac, "is not in 01:00:5e, so Earshot takes a MAC of its own: change static ARP entries")
-	}
-	for _, o := range []string{"--total-nodes", "--local-node", "--hash-init"} {
-		if options[o] != "" {
-			s.note(l, o, "not needed: the nodes agree on it")
-		}
-	}
-}
-
-// clusterService returns the service of an address. All rules for one address have the same MAC and
-// the same hash.
-func (d *draft) clusterService(l *line, ip netip.Addr, ports []string) *service {
-	for _, s := range d.services {
-		if s.address == ip {
-			l.take()
-			if len(s.ports) > 0 && len(ports) > 0 {
-				s.ports = append(s.ports, ports...)
-				slices.Sort(s.ports)
-				s.ports = slices.Compact(s.ports)
-			} else {
-				s.ports = nil
+	l.useOptions(0, clusterWords)
+	for i := 0; i < len(l.words); i++ {
+		switch w, value := l.word(i), l.word(i+1); {
+		case l.isUsed(i):
+		case short[w] != "":
+			options[short[w]] = l.useWords(i, 2).word(i + 1)
+			if short[w] == "-A" && isNumber(l.word(i+2)) {
+				l.use(i + 2)
 			}
-			return s
+		case (w == "-m" || w == "--match") && isOneOf("tcp", "udp", "sctp", "multiport", "comment")(value):
+			l.useWords(i, 2)
+		case i == 0 && (strings.HasPrefix(path.Base(w), "iptables") || counters.MatchString(w)), w == "-w", w == "--wait":
+			l.use(i)
+		case w == "!" || strings.HasPrefix(w, "-"):
+			others = append(others, w)
 		}
 	}
-	return d.add(l, ip, ports...)
+	return options, others
 }
 
-// clusterPorts are the ports of a rule, as Earshot writes them.
-func clusterPorts(d *draft, l *line, options map[string]string) []string {
+// clusterRule reads one rule.
+func (d *draft) clusterRule(l *line) (ip netip.Addr, rule clusterRule, ok bool) {
+	options, others := d.ruleOptions(l)
+	if slices.Contains(others, "-D") || slices.Contains(others, "--delete") {
+		d.explain(l, "ignored: it deletes a rule")
+		return ip, rule, false
+	}
+	if ip, _, ok = d.address(l, options["-d"]); !ok {
+		return ip, rule, false
+	}
+	if len(others) > 0 {
+		d.refuse(l, "the rule has %s: Earshot answers all clients, and a firewall rule of its own can keep the match", clean(strings.Join(others, " and ")))
+		return ip, rule, false
+	}
+	rule = clusterRule{at: l, options: options}
 	protocol := strings.ToLower(options["-p"])
+	protocol = cmp.Or(map[string]string{"6": "tcp", "17": "udp"}[protocol], protocol)
 	if options["--dport"] == "" {
 		if protocol != "" && protocol != "all" {
-			d.note(l, "-p "+protocol, "the service has every protocol: name its ports if you want fewer")
+			d.note(l, clean("-p "+protocol), "the service has every protocol: name its ports if you want fewer")
 		}
-		return nil
+		return ip, rule, true
 	}
+	for p := range strings.SplitSeq(options["--dport"], ",") {
+		if first, last, isRange := strings.Cut(p, ":"); isRange {
+			p = cmp.Or(strings.TrimLeft(first, "0"), "1") + "-" + cmp.Or(last, "65535")
+		}
+		rule.ports = append(rule.ports, clean(protocol)+"/"+p)
+	}
+	if _, err := parsePorts(rule.ports); err != nil {
+		d.refuse(l, "%s", clean(err.Error()))
+		return ip, rule, false
+	}
+	return ip, rule, true
+}
+
+// clusterService makes one service of all rules for an address: they have the same MAC and hash.
+// added is the command that adds the address, or nil.
+func (d *draft) clusterService(ip netip.Addr, rules []clusterRule, added *line) {
 	var ports []string
-	for _, p := range strings.Split(options["--dport"], ",") {
-		ports = append(ports, protocol+"/"+strings.ReplaceAll(p, ":", "-"))
+	for _, r := range rules {
+		ports = append(ports, r.ports...)
 	}
-	return ports
+	if slices.ContainsFunc(rules, func(r clusterRule) bool { return r.ports == nil }) {
+		ports = nil
+	}
+	s := d.add(rules[0].at, ip, ports...)
+	if s == nil {
+		return
+	}
+	for _, r := range rules {
+		s.place(r.at, r.options["-i"], 0)
+		if mode := r.options["--hashmode"]; mode != "" {
+			s.set(r.at, "hash", quoted(mode))
+		}
+		for _, k := range d.clusterMAC(r.at, r.options["--clustermac"]) {
+			s.set(r.at, k[0], k[1])
+		}
+	}
+	if s.value("hash") == "" {
+		s.set(s.from, "hash", string(hashmode.SourceIP))
+	}
+	if added != nil {
+		_, length, _ := d.address(added, added.word(3))
+		s.place(added, after(added, "dev"), length)
+		d.explain(added, "the agent adds the address itself: do not add it at boot")
+	}
+}
+
+// clusterMAC returns the key that keeps the MAC of CLUSTERIP, if Earshot can have it.
+func (d *draft) clusterMAC(at *line, mac string) [][2]string {
+	if mac = strings.ToLower(mac); strings.HasPrefix(mac, "01:00:5e:") {
+		return [][2]string{{"mac", quoted(mac)}}
+	}
+	if mac != "" {
+		d.note(at, clean(mac), "not in 01:00:5e, so Earshot takes a MAC of its own: update static ARP entries")
+	}
+	return nil
 }

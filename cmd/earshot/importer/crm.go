@@ -1,110 +1,99 @@
 package importer
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// crmSections begin the attributes that follow them.
-func crmSections() []string { return []string{"params", "meta", "op", "operations", "utilization"} }
-
 // readCRM reads what `crm configure show` prints.
 func readCRM(d *draft, files []File) error {
-	lines := splitLines(files, "#")
-	all, order := map[string]*resource{}, []string(nil)
-	groups, together := map[string][]string{}, [][]string(nil)
+	p := newPacemaker(d)
+	lines := shellSyntax().lines(files...)
 	for _, l := range lines {
-		attributes := crmAttributes(l.words)
 		switch l.key() {
-		case "primitive":
-			all[l.word(1)] = &resource{at: l, agent: agentOf(l.word(2)), params: attributes["params"]}
-			order = append(order, l.word(1))
-		case "group":
-			groups[l.word(1)] = crmNames(l.from(2))
-			together = append(together, groups[l.word(1)])
-		}
-	}
-	members := func(name string) []string {
-		name, _, _ = strings.Cut(name, ":")
-		if group := groups[name]; group != nil {
-			return group
-		}
-		return []string{name}
-	}
-	clones := crmClones(lines, all, members)
-	for _, l := range lines {
-		if l.key() != "colocation" && l.key() != "collocation" {
-			continue
-		}
-		var set []string
-		for _, name := range crmNames(l.from(3)) {
-			if inner := clones[name]; inner != "" {
-				name = inner
+		case "primitive", "rsc_template":
+			r := p.define(l, l.key(), l.word(1))
+			r.agent = agentOf(l.word(2))
+			p.crmAttributes(r, 3)
+			l.useWords(0, 3)
+		case "group", "clone", "ms", "master":
+			r := p.define(l, strings.Replace(l.key(), "master", "ms", 1), l.word(1))
+			i := 2
+			for ; i < len(l.words) && !isCRMSection(l.word(i)) && !strings.Contains(l.word(i), "="); i++ {
+				r.members = append(r.members, l.word(i))
 			}
-			set = append(set, members(name)...)
+			p.crmAttributes(r, i)
+			l.useWords(0, 2)
 		}
-		together = append(together, set)
 	}
-	d.pacemaker(all, order, together)
-	d.leftOver(lines, pacemakerReasons())
+	for _, l := range lines {
+		switch l.key() {
+		case "group", "clone", "ms", "master":
+			p.crmNames(l, 2)
+		case "colocation", "collocation":
+			names := p.crmNames(l.useWords(0, 2), 3)
+			if score := l.word(2); crmScore.MatchString(score) && !strings.HasPrefix(l.use(2), "-") {
+				p.colocate(names...)
+			}
+		}
+	}
+	p.addresses()
+	d.sweep(lines, pacemakerWords())
 	return nil
 }
 
-// crmClones marks the resources that run on every node, and returns what each clone has.
-func crmClones(lines []*line, all map[string]*resource, members func(string) []string) map[string]string {
-	clones := map[string]string{}
-	for _, l := range lines {
-		if l.key() != "clone" {
-			continue
-		}
-		clones[l.word(1)] = l.word(2)
-		for _, name := range members(l.word(2)) {
-			if r := all[name]; r != nil {
-				l.take()
-				r.cloned = true
-			}
-		}
-	}
-	return clones
+var crmScore = regexp.MustCompile(`(?i)^[-+]?(inf|infinity|mandatory|advisory|\d+):$`)
+
+func isCRMSection(word string) bool {
+	return slices.Contains([]string{"params", "meta", "op", "operations", "utilization"}, word)
 }
 
-func pacemakerReasons() map[string]string {
-	const itself = "it is about Pacemaker itself"
-	const places = "not needed: every node serves, and starts its servers by itself"
-	return map[string]string{
-		"node": "each node has a config of its own: add its address to peers", "property": itself, "rsc_defaults": itself, "op_defaults": itself, "user": itself, "role": itself,
-		"colocation": places, "collocation": places, "order": places, "location": places, "group": places, "clone": places, "ms": places, "rsc_template": places,
-		"primitive": "start it on every node when the machine boots", "fencing_topology": "not needed: a node that fails falls silent by itself",
-	}
-}
-
-// crmAttributes reads "params a=1 b=2 meta c=3 …" by section.
-func crmAttributes(words []string) map[string]map[string]string {
-	all := map[string]map[string]string{}
-	section := "params"
-	for _, w := range words {
-		if slices.Contains(crmSections(), w) {
-			section = w
-			continue
-		}
-		if key, value, found := strings.Cut(w, "="); found {
-			if all[section] == nil {
-				all[section] = map[string]string{}
-			}
-			all[section][key] = value
-		}
-	}
-	return all
-}
-
-// crmNames are the words before the first attribute.
-func crmNames(words []string) []string {
+// crmNames uses the names of known resources in a statement, from the i-th word on.
+func (p *pacemaker) crmNames(l *line, i int) []string {
 	var names []string
-	for _, w := range words {
-		if slices.Contains(crmSections(), w) || strings.Contains(w, "=") {
-			break
+	for ; i < len(l.words) && !isCRMSection(l.word(i)); i++ {
+		name, _, _ := strings.Cut(strings.Trim(l.word(i), "()[]"), ":") // NAME:ROLE
+		if name == "" {
+			l.use(i)
+		} else if p.byName[name] != nil {
+			names = append(names, name)
+			l.use(i)
 		}
-		names = append(names, strings.Trim(w, "()[]"))
 	}
 	return names
+}
+
+// crmAttributes reads "params a=1 meta b=2 op monitor interval=3", from the i-th word on.
+func (p *pacemaker) crmAttributes(r *resource, first int) {
+	l, section := r.at, "params"
+	for i := first; i < len(l.words); i++ {
+		key, value, isPair := strings.Cut(l.word(i), "=")
+		attributes := map[string]map[string]*attribute{"params": r.params, "meta": r.meta}[section]
+		switch {
+		case isCRMSection(l.word(i)):
+			section = l.use(i)
+		case section == "op" && isOperation(key, value, isPair):
+			l.use(i)
+		case isPair && attributes != nil && attributes[key] == nil:
+			attributes[key] = &attribute{value, func() { l.use(i) }}
+		}
+	}
+}
+
+// isOperation reports the words of an op. They say how Pacemaker watches the address, which the
+// agent does itself.
+func isOperation(key, value string, isPair bool) bool {
+	if !isPair {
+		return isOneOf("monitor", "start", "stop", "status")(key)
+	}
+	return isOneOf("interval", "timeout", "start-delay", "depth")(key) && numeric.MatchString(value) || key == "on-fail" && value == "restart"
+}
+
+// agentOf is the last part of "ocf:heartbeat:IPaddr2".
+func agentOf(text string) string {
+	if strings.HasPrefix(text, "stonith:") {
+		return text
+	}
+	return text[strings.LastIndexByte(text, ':')+1:]
 }

@@ -3,179 +3,113 @@ package importer
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
-
-	"earshot/cmd/earshot/typed"
 )
 
-// draft is the config that a reader fills.
+// draft is the config that the readers fill.
 type draft struct {
-	kind     string
-	peers    []string // addresses of nodes, as far as the files name them
 	services []*service
-	notes    []note
+	byPorts  map[string]*service // the same, by address and ports
+	vips     []*vip              // addresses that a failover cluster moves
+	proxies  bool                // a part of HAProxy stays
+
+	notes    notes
+	harmless notes // what the vocabularies call harmless
 	refused  []error
+	missing  []string // included files that were not given
+
+	exclusive map[netip.Addr]bool    // addresses that go with a single writer
+	routing   map[netip.Addr]*remark // where an address is used as a gateway or a source
+	behindNAT []netip.Addr           // real servers whose gateway was the director
+	reported  map[string]bool        // the texts of refused
+	full      bool                   // there are more services than mostServices
+	spent     int
 }
 
-// service is a service of the draft.
-type service struct {
-	from    *line // what it comes from
-	name    string
-	address netip.Addr // invalid: the reader has to say it, and the service stands in comments
-	length  int        // of the address' network; 0: unknown
-	iface   string
-	ports   []string
-	keys    [][2]string // further keys with their values, in YAML
-	notes   []note
-	doubt   string // why it stands in comments
-}
-
-// note says why lines are not in the config, or what the reader has to do.
-type note struct {
-	at   *line
-	what string // the word that it is about; may be empty
-	why  string
-}
-
-func (d *draft) note(at *line, what, why string) { d.notes = append(d.notes, note{at, what, why}) }
-
-func (s *service) note(at *line, what, why string) { s.notes = append(s.notes, note{at, what, why}) }
-
-// refuse says why a part cannot be taken over.
-func (d *draft) refuse(at *line, format string, args ...any) {
-	at.take().body = nil // what belongs to it needs no notes of its own
-	d.refused = append(d.refused, fmt.Errorf("%s: %w", at.at(), fmt.Errorf(format, args...)))
-}
-
-// peer adds a node's address. It reports whether it is one.
-func (d *draft) peer(address string) (isAddress bool) {
-	ip, err := netip.ParseAddr(address)
-	if err == nil && !ip.IsLoopback() && !slices.Contains(d.peers, ip.String()) {
-		d.peers = append(d.peers, ip.String())
+func newDraft() *draft {
+	return &draft{
+		byPorts: map[string]*service{}, exclusive: map[netip.Addr]bool{},
+		routing: map[netip.Addr]*remark{}, reported: map[string]bool{},
 	}
-	return err == nil
 }
 
-// address reads "192.0.2.1" or "192.0.2.1/24". If it is none that machines can share, it is refused.
+// mostExpanded bounds the bytes that variables, includes and groups expand to. Without it a small
+// file could take any time.
+const mostExpanded = 8 << 20
+
+// spend counts bytes against mostExpanded. Once it returns false, the import fails.
+func (d *draft) spend(bytes int) bool {
+	d.spent += bytes
+	return d.spent <= mostExpanded
+}
+
+// remark is a note about a place in a file.
+type remark struct {
+	file, span string
+	what       string // the words that it is about; may be empty
+	why        string
+}
+
+func remarkAt(at *line, what, why string) remark {
+	return remark{at.file, fmt.Sprint(at.no), what, why}
+}
+
+// notes are remarks in the order of their arrival, each one once.
+type notes struct {
+	list []remark
+	seen map[remark]bool
+}
+
+func (n *notes) add(r remark) {
+	if n.seen[r] {
+		return
+	}
+	if n.seen == nil {
+		n.seen = map[remark]bool{}
+	}
+	n.seen[r] = true
+	n.list = append(n.list, r)
+}
+
+// note adds a note. It marks no word as used.
+func (d *draft) note(at *line, what, why string) { d.notes.add(remarkAt(at, what, why)) }
+
+// explain adds a note that covers a whole statement and its block.
+func (d *draft) explain(l *line, why string) {
+	l.settled = true
+	d.notes.add(remark{l.file, l.span(), l.String(), why})
+}
+
+// refuse says why a statement and its block cannot be imported.
+func (d *draft) refuse(at *line, format string, args ...any) {
+	at.settled = true
+	err := fmt.Errorf("%s: %w", at.at(), fmt.Errorf(format, args...))
+	if !d.reported[err.Error()] {
+		d.reported[err.Error()] = true
+		d.refused = append(d.refused, err)
+	}
+}
+
+// address reads "192.0.2.1" or "192.0.2.1/24". An address that nodes cannot share is refused.
 func (d *draft) address(at *line, text string) (ip netip.Addr, length int, ok bool) {
 	if strings.Contains(text, "$") {
-		d.refuse(at, "%s is a variable: %s", clean(text), "write its value")
+		d.refuse(at, "%s is a variable: write its value", clean(text))
 		return ip, 0, false
 	}
-	ip, err := netip.ParseAddr(strings.Trim(text, "[]"))
-	if prefix, prefixErr := netip.ParsePrefix(text); prefixErr == nil {
-		ip, length, err = prefix.Addr(), prefix.Bits(), nil
+	host, mask, hasMask := strings.Cut(text, "/")
+	ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
+	length, isMask := maskLength(mask, ip)
+	switch {
+	case err != nil || hasMask && !isMask:
+		d.refuse(at, "%q is not an IP address: write the one that clients use", clean(text))
+	case ip.IsLinkLocalUnicast():
+		d.explain(at, "not imported: Earshot cannot share a link-local address. "+noGateway)
+	case !ip.IsGlobalUnicast() || ip.Is4In6() || ip.Zone() != "":
+		d.refuse(at, "%q is not an address that nodes can share", clean(text))
+	case length == ip.BitLen():
+		return ip, 0, true // the length says nothing about the network
+	default:
+		return ip, length, true
 	}
-	if ip.IsLinkLocalUnicast() {
-		d.note(at.take(), text, "not needed: it counts on one machine alone")
-		return ip, 0, false
-	}
-	if err != nil {
-		d.refuse(at, "%q is no address: write the one that clients use", clean(text))
-		return ip, 0, false
-	}
-	if !ip.IsGlobalUnicast() || ip.Is4In6() || ip.Zone() != "" {
-		d.refuse(at, "%q is no address that machines can share", clean(text))
-		return ip, 0, false
-	}
-	if length == ip.BitLen() {
-		length = 0 // it says nothing of the network
-	}
-	return ip, length, true
-}
-
-// add adds a service. If there is one with the same address and ports, that is returned: the files
-// of several nodes have the same services.
-func (d *draft) add(at *line, ip netip.Addr, ports ...string) *service {
-	at.take()
-	ports, err := typed.Ports(slices.Compact(slices.Sorted(slices.Values(ports))))
-	if err != nil {
-		d.note(at, "", err.Error()+", so the service has every port: complete it")
-	}
-	for _, s := range d.services {
-		if s.address == ip && slices.Equal(s.ports, ports) {
-			return s
-		}
-	}
-	s := &service{from: at, address: ip, ports: ports}
-	d.services = append(d.services, s)
-	return s
-}
-
-// set gives a key a value. Where files differ, the first counts.
-func (s *service) set(at *line, key, value string) {
-	for _, k := range s.keys {
-		if k[0] == key {
-			if k[1] != value {
-				s.note(at, key, "is "+value+" here: the first counts")
-			}
-			return
-		}
-	}
-	s.keys = append(s.keys, [2]string{key, value})
-}
-
-// place says where the address is.
-func (s *service) place(at *line, iface string, length int) {
-	if s.iface != "" && iface != "" && s.iface != iface {
-		s.note(at, iface, "interface differs from node to node: write each node's own into its file")
-	}
-	if s.iface == "" {
-		s.iface = iface
-	}
-	if s.length == 0 {
-		s.length = length
-	}
-}
-
-// leftOver gives each line that is not taken a note. why has the reasons that are known, by key.
-func (d *draft) leftOver(lines []*line, why map[string]string) {
-	for _, l := range lines {
-		switch reason, known := why[l.key()]; {
-		case l.taken && len(l.body) > 0:
-			d.leftOver(l.body, why)
-		case l.taken:
-		case known:
-			d.note(l, l.key(), reason)
-		default:
-			d.note(l, strings.Join(l.words, " "), "has no equal here")
-		}
-	}
-}
-
-var notInNames = regexp.MustCompile(`[^a-z0-9_.-]+`)
-
-// nameServices gives each service a name of its own: what the old config calls it, or what its
-// ports say.
-func (d *draft) nameServices() {
-	used := map[string]bool{}
-	for _, s := range d.services {
-		name := strings.Trim(notInNames.ReplaceAllString(strings.ToLower(s.name), "-"), "-_.")
-		name = strings.TrimLeft(name, "0123456789-_.")
-		if name == "" {
-			name = nameOf(s.ports)
-		}
-		const longest, room = 24, 4 // room for a number
-		name = strings.TrimRight(name[:min(len(name), longest-room)], "-_.")
-		unique := name
-		for i := 2; used[unique]; i++ {
-			unique = name + "-" + strconv.Itoa(i)
-		}
-		used[unique] = true
-		s.name = unique
-	}
-}
-
-func nameOf(ports []string) string {
-	for _, known := range []struct{ name, ports string }{
-		{"web", "tcp/80 tcp/443"}, {"dns", "udp/53 tcp/53"}, {"mail", "tcp/25 tcp/465 tcp/587"},
-	} {
-		if len(ports) > 0 && !slices.ContainsFunc(ports, func(p string) bool { return !slices.Contains(strings.Fields(known.ports), p) }) {
-			return known.name
-		}
-	}
-	return "service"
+	return ip, 0, false
 }

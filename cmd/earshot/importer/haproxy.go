@@ -7,153 +7,238 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/typed"
-	"earshot/hashmode"
 )
 
-// haproxySections begin a part of haproxy.cfg.
-func haproxySections() []string {
-	return []string{"global", "defaults", "listen", "frontend", "backend", "peers", "resolvers", "userlist", "mailers", "program", "cache", "http-errors", "ring", "fcgi-app", "log-forward", "traces"}
+const (
+	keepHAProxy     = "HAProxy does more here than spread connections: keep it, on every node. Earshot shares its address"
+	replacesHAProxy = "replaces HAProxy: its servers become the nodes, so they must be in the subnet of the virtual IP and listen on it"
+	haproxyKeeps    = "left to HAProxy: Earshot does not do this, so it works only while HAProxy runs"
+)
+
+// haproxy reads haproxy.cfg. Where HAProxy only spreads TCP connections, Earshot replaces it.
+// Elsewhere HAProxy stays, on every node, and Earshot shares its address.
+type haproxy struct {
+	*draft
+	words    vocabulary
+	sections map[*line]*section
+	backends named
+	global   *line          // a line of global that is not known to be harmless
+	replaced map[*line]bool // sections that Earshot makes needless
+	kept     map[*line]bool // sections that HAProxy still needs
 }
 
-// readHAProxy reads haproxy.cfg. Where HAProxy only spreads TCP connections, Earshot replaces it.
-// Elsewhere HAProxy stays, on every node, and Earshot shares its address.
 func readHAProxy(d *draft, files []File) error {
-	var sections []*line
-	now := &line{}
-	for _, l := range splitLines(files, "#") {
-		if slices.Contains(haproxySections(), l.key()) {
-			now = l
-			sections = append(sections, l)
-			continue
-		}
-		now.body = append(now.body, l)
-	}
-	mode, backends := "tcp", map[string]*line{}
-	for _, l := range sections {
-		switch l.key() {
-		case "defaults":
-			mode = cmp.Or(peek(l, "mode"), mode)
-		case "backend":
-			backends[l.word(1)] = l
-		}
-	}
-	for _, l := range sections {
+	h := haproxy{draft: d, words: haproxyWords(), sections: map[*line]*section{}, backends: named{}, replaced: map[*line]bool{}, kept: map[*line]bool{}}
+	all := h.split(files)
+	for _, l := range all {
 		if l.key() == "listen" || l.key() == "frontend" {
-			d.proxy(l, mode, backends)
+			h.proxy(h.sections[l])
 		}
 	}
-	for _, l := range sections {
-		if !l.taken {
-			d.note(l, strings.Join(l.words, " "), haproxyKeeps)
+	for _, l := range all {
+		switch {
+		case l.settled:
+		case h.replaced[l] && !h.kept[l], l.key() == "global" && len(h.replaced) > 0 && !d.proxies:
+			d.sweep([]*line{l}, h.words)
+		default:
+			d.explain(l, haproxyKeeps)
 		}
 	}
 	return nil
 }
 
+// listener is an address of a frontend, with all its ports.
+type listener struct {
+	at      *line
+	address netip.Addr
+	ports   []string
+}
+
 // proxy reads a listen or frontend section.
-func (d *draft) proxy(l *line, mode string, backends map[string]*line) {
-	l.take()
-	servers := l
-	if b := backends[peek(l, "default_backend")]; b != nil {
-		servers = b
+func (h *haproxy) proxy(front *section) {
+	back := front
+	if front.backend != "" {
+		back = h.sections[h.backends.find(front.line, front.backend)]
 	}
-	if !slices.ContainsFunc(append(slices.Clone(l.body), servers.body...), func(b *line) bool {
-		return slices.Contains([]string{"server", "server-template", "use_backend", "default_backend", "dispatch"}, b.key())
-	}) {
-		d.note(l, strings.Join(l.words, " "), haproxyKeeps) // such as its page of statistics
+	if front.disabled {
+		h.explain(front.line, "not imported: it is disabled")
 		return
 	}
-	simple := cmp.Or(peek(l, "mode"), mode) == "tcp" && !slices.ContainsFunc(append(slices.Clone(l.body), servers.body...), func(b *line) bool {
-		return slices.Contains([]string{"acl", "use_backend", "use-server", "tcp-request", "tcp-response", "stick-table", "stick", "http-request", "server-template"}, b.key()) ||
-			slices.Contains(b.words, "ssl") || slices.Contains(b.words, "backup") || slices.Contains(b.words, "send-proxy")
-	})
-	binds := l.below("bind")
-	if len(l.words) > 2 { // "listen NAME ADDRESS:PORT", as old versions had it
-		binds = append(binds, &line{file: l.file, no: l.no, words: []string{"bind", l.word(2)}})
+	if front.isStatus() {
+		return
 	}
-	for _, b := range binds {
-		for _, at := range strings.Split(b.word(1), ",") {
-			d.bind(l, b, at, servers, simple)
+	listeners, unshared := h.listeners(front)
+	if len(listeners) == 0 || back != nil && !h.spend(back.size*len(listeners)) {
+		h.proxies = true
+		return
+	}
+	obstacle := cmp.Or(h.obstacle(front, back, listeners), unshared, h.global)
+	for _, l := range listeners {
+		s := h.add(l.at, l.address, l.ports...)
+		if s == nil {
+			continue
+		}
+		s.name = cmp.Or(s.name, front.line.word(1))
+		if obstacle == nil {
+			h.replace(s, front, back)
+		} else {
+			h.keep(s, obstacle, back)
+		}
+	}
+	for _, part := range []*section{front, back} {
+		marks := map[bool]map[*line]bool{true: h.replaced, false: h.kept}[obstacle == nil]
+		for ; part != nil && !marks[part.line]; part = part.defaults {
+			marks[part.line] = true
 		}
 	}
 }
 
-const haproxyKeeps = "HAProxy keeps it"
+// isStatus reports a section that only shows the state of one HAProxy. Nobody needs it shared.
+func (s *section) isStatus() bool {
+	return len(s.servers) == 0 && s.backend == "" && len(s.line.all("use_backend", "dispatch", "server-template")) == 0 &&
+		slices.ContainsFunc(s.line.body, func(l *line) bool {
+			return l.key() == "stats" || l.key() == "monitor-uri" || slices.Contains(l.words, "prometheus-exporter")
+		})
+}
 
-// families are the words before an @ for addresses that clients can reach, with their protocols.
-func families() map[string]string {
+// bindProtocols are the words before an @ for addresses that clients can reach.
+func bindProtocols() map[string]string {
 	return map[string]string{
 		"": "tcp", "ipv4": "tcp", "ipv6": "tcp", "tcp": "tcp", "tcp4": "tcp", "tcp6": "tcp", "mptcp": "tcp", "mptcp4": "tcp", "mptcp6": "tcp",
 		"udp": "udp", "udp4": "udp", "udp6": "udp", "quic4": "udp", "quic6": "udp",
 	}
 }
 
-// bind makes a service of one address of a section.
-func (d *draft) bind(l, b *line, at string, servers *line, simple bool) {
-	family, where, found := strings.Cut(at, "@")
-	if !found {
-		family, where = "", at
-	}
-	i := strings.LastIndexByte(where, ':')
-	protocol := families()[family]
-	if i < 0 || protocol == "" || strings.HasPrefix(where, "/") {
-		d.note(b, at, haproxyKeeps)
-		return
-	}
-	host, port := where[:i], typed.PortNumber(where[i+1:])
-	if strings.HasPrefix(host, "127.") || host == "localhost" || host == "::1" || host == "[::1]" {
-		d.note(b, at, haproxyKeeps)
-		return
-	}
-	var s *service
-	if slices.Contains([]string{"", "*", "0.0.0.0", "::", "[::]"}, host) {
-		s = d.add(b, netip.Addr{}, protocol+"/"+port)
-		s.doubt = "HAProxy listens at every address. Write the one that the machines are to share, and take the # away:"
-	} else {
-		ip, _, ok := d.address(b, host)
-		if !ok {
-			return
+// listeners returns the addresses of a frontend that nodes can share, and a bind that has another.
+func (h *haproxy) listeners(front *section) (all []*listener, other *line) {
+	byAddress := map[netip.Addr]*listener{}
+	protocols := bindProtocols()
+	for _, b := range front.binds {
+		for text := range strings.SplitSeq(b.word(1), ",") {
+			family, where, found := strings.Cut(text, "@")
+			if !found {
+				family, where = "", text
+			}
+			host, port := cutPort(where)
+			if protocols[family] == "" || strings.HasPrefix(where, "/") || isLocal(host) {
+				other = b
+				continue
+			}
+			ip, ok := netip.IPv4Unspecified(), true
+			if host == "::" || strings.HasSuffix(family, "6") && (host == "" || host == "*") {
+				ip = netip.IPv6Unspecified()
+			} else if !slices.Contains([]string{"", "*", "0.0.0.0", "0"}, host) {
+				ip, _, ok = h.address(b, host)
+			}
+			if _, err := typed.Ports([]string{"tcp/" + port}); ok && err != nil {
+				h.refuse(b, "%q has no port that the import can read: write its number", clean(text))
+				ok = false
+			}
+			if !ok {
+				other = b
+				continue
+			}
+			if byAddress[ip] == nil {
+				byAddress[ip] = &listener{at: b, address: ip}
+				all = append(all, byAddress[ip])
+			}
+			byAddress[ip].ports = append(byAddress[ip].ports, protocols[family]+"/"+typed.PortNumber(port))
 		}
-		s = d.add(b, ip, protocol+"/"+port)
 	}
-	s.name = l.word(1)
-	if simple {
-		for _, server := range servers.below("server") {
-			_, own, _ := strings.Cut(server.word(2), ":")
-			simple = simple && (own == "" || typed.PortNumber(own) == port)
-		}
-	}
-	if !simple {
-		s.note(l, strings.Join(l.words, " "), "HAProxy does more here than spread connections: keep it, on every node. Earshot shares its address")
-		if protocol == "tcp" {
-			s.set(l, "check", "{"+localTCP(firstOf(port))+"}")
-		}
-		return
-	}
-	d.replaceHAProxy(s, l, servers, port)
+	return all, other
 }
 
-// replaceHAProxy makes nodes of the servers behind a service.
-func (d *draft) replaceHAProxy(s *service, l, servers *line, port string) {
-	servers.take()
-	s.note(l, "", "replaces HAProxy: the servers are the nodes now, so they must be in the network of the address")
-	if balance := servers.get("balance"); !strings.HasPrefix(balance, "source") {
-		s.set(l, "hash", string(hashmode.SourceIPSourcePort))
+func isLocal(host string) bool {
+	return strings.HasPrefix(host, "127.") || host == "localhost" || host == "::1"
+}
+
+// obstacle returns a line that says why HAProxy has to stay, or nil if Earshot can replace it.
+func (h *haproxy) obstacle(front, back *section, listeners []*listener) *line {
+	if back == nil || len(back.servers) == 0 {
+		return cmp.Or(front.unknown, front.line)
 	}
-	for _, server := range servers.below("server") {
-		host, own, _ := strings.Cut(server.word(2), ":")
-		d.realServer(s, server, host, typed.PortNumber(own), setting("weight", server))
-		if slices.Contains(server.words, "check") {
-			s.set(server, "check", "{"+haproxyCheck(servers, server, firstOf(port))+"}")
+	for _, mode := range []*line{front.mode, back.mode} {
+		if mode != nil && mode.word(1) != "tcp" {
+			return mode
 		}
 	}
-	for _, left := range append(slices.Clone(l.body), servers.body...) {
-		if !left.taken {
-			why := "not needed: Earshot passes packets on as they are"
-			if slices.Contains([]string{"http-check", "tcp-check"}, left.key()) {
-				why = "complete the check: status and expect say which answers are good"
-			}
-			s.note(left.take(), strings.Join(left.words, " "), why)
+	if l := cmp.Or(front.unknown, back.unknown, back.balanceObstacle()); l != nil {
+		return l
+	}
+	var ports []string
+	bound := map[string]bool{}
+	for _, l := range listeners {
+		ports, bound[l.address.String()] = append(ports, l.ports...), true
+	}
+	ports = slices.Compact(slices.Sorted(slices.Values(ports)))
+	if slices.ContainsFunc(ports, func(p string) bool { return !strings.HasPrefix(p, "tcp/") }) {
+		return listeners[0].at
+	}
+	isData := slices.ContainsFunc(ports, isDataPort)
+	for _, server := range back.servers {
+		_, obstacle := back.test(server, "1")
+		switch {
+		case obstacle != nil:
+			return obstacle
+		case isLocal(server.host) || bound[server.host] || !hostName.MatchString(server.host),
+			server.port != "" && !slices.Equal(ports, []string{"tcp/" + server.port}):
+			return server.line
+		// A single writer: HAProxy finds it by a check, or there is no other.
+		case isData && len(back.servers) == 1:
+			return server.line
+		case server.checked && back.probe.word(1) == "httpchk" && (isData || server.checkPort == "8008" || selectsWriter.MatchString(back.request.page+" "+back.request.expect)):
+			return back.probe
 		}
 	}
+	return nil
+}
+
+// keep makes a service whose server is HAProxy itself.
+func (h *haproxy) keep(s *service, obstacle *line, back *section) {
+	h.proxies = true
+	s.note(obstacle, obstacle.String(), keepHAProxy)
+	host := s.address.String() // HAProxy listens nowhere else
+	if s.address.IsUnspecified() {
+		host = loopback(host)
+	}
+	for _, p := range s.portNames() {
+		if port, isTCP := strings.CutPrefix(p, "tcp/"); isTCP {
+			s.setChecks(s.from, "{"+tcpTest(host, firstOf(port))+"}")
+			break
+		}
+	}
+	if back == nil {
+		return
+	}
+	for _, l := range back.line.all("stick") {
+		s.note(l, l.String(), "each HAProxy has its own stick table, and all are active: synchronize them with a peers section")
+		if slices.Contains(l.words, "dst") || strings.HasPrefix(l.word(2), "int(") {
+			s.suspectWriter("a stick table sends all clients to one server, and each HAProxy may choose another")
+		}
+	}
+	if slices.ContainsFunc(back.servers, func(server haproxyServer) bool { return slices.Contains(server.line.words, "backup") }) {
+		s.note(back.line, "", "each HAProxy decides alone when to use a backup server, and all are active: for a moment they may differ")
+	}
+}
+
+// replace makes nodes of the servers behind a service.
+func (h *haproxy) replace(s *service, front, back *section) {
+	s.note(front.line, "", replacesHAProxy)
+	s.affinity(front.line, back.balance.word(1) == "source", "")
+	port := firstOf(strings.TrimPrefix(s.ports[0].String(), "tcp/"))
+	for _, server := range back.servers {
+		s.realServer(server.line, server.host, server.port, server.weight)
+		if test, _ := back.test(server, port); test != "" {
+			s.setChecks(server.line, back.timing(server).check(test))
+		}
+		if server.cut {
+			s.set(server.line, "on_fail", "cut")
+		}
+	}
+}
+
+// firstOf is the first port of a range.
+func firstOf(ports string) string {
+	first, _, _ := strings.Cut(ports, "-")
+	return first
 }

@@ -1,75 +1,88 @@
 package importer
 
 import (
-	"net/netip"
+	"slices"
 	"strings"
 )
 
 // readHaresources reads heartbeat's haresources: NODE RESOURCE…. A resource is an address, or a
-// script with arguments after "::".
+// script with arguments after "::". The resources of a line run on one machine.
 func readHaresources(d *draft, files []File) error {
-	lines := splitLines(files, "#")
+	lines := shellSyntax().lines(files...)
 	for _, l := range lines {
-		var data []string
-		for _, w := range l.words[1:] {
-			script, _, _ := strings.Cut(w, "::")
-			switch script {
-			case "drbddisk", "Filesystem", "LVM", "Raid1", "ServeRAID", "WinPopup":
-				data = append(data, script)
-			}
-		}
-		if len(data) > 0 {
-			d.refuse(l, "%s: one machine at a time can have this data, so only one can answer", strings.Join(data, ", "))
-			continue
-		}
-		var own []*service
-		for _, w := range l.words[1:] {
-			script, arguments, isScript := strings.Cut(w, "::")
-			if isScript && script != "IPaddr" && script != "IPaddr2" {
-				continue
-			}
-			if !isScript {
-				arguments = w
-			}
-			if s := d.heartbeatAddress(l, arguments); s != nil {
-				own = append(own, s)
-			}
-		}
-		for _, w := range l.words[1:] {
-			script, arguments, _ := strings.Cut(w, "::")
-			if script == "ldirectord" {
-				d.note(l, w, "import that file, too: earshot import --as ldirectord "+arguments)
-			} else if _, err := netip.ParseAddr(strings.SplitN(script, "/", 2)[0]); err != nil && !strings.HasPrefix(script, "IPaddr") {
-				d.note(l, w, "start it on every node when the machine boots")
-			}
-		}
-		for _, s := range own {
-			s.note(l, "", oneMachine)
+		// These lines of ha.cf have addresses, too.
+		if len(l.words) > 1 && !slices.Contains([]string{"ucast", "mcast", "ping", "ping_group"}, l.key()) {
+			d.resourceGroup(l)
 		}
 	}
-	d.leftOver(lines, nil)
+	d.sweep(lines, nil)
 	return nil
 }
 
-// heartbeatAddress reads ADDRESS[/LENGTH[/INTERFACE[/BROADCAST]]].
-func (d *draft) heartbeatAddress(l *line, text string) *service {
-	parts := strings.Split(text, "/")
-	if _, err := netip.ParseAddr(parts[0]); err != nil {
-		return nil // a script without arguments
+func (d *draft) resourceGroup(l *line) {
+	var addresses, scripts, data []string
+	for _, w := range l.from(1) {
+		switch script, arguments, _ := strings.Cut(w, "::"); {
+		case script == "IPaddr" || script == "IPaddr2" || script == "IPv6addr":
+			addresses = append(addresses, arguments)
+		case isAddress(strings.Split(w, "/")[0]):
+			addresses = append(addresses, w)
+		case storageAgent(script):
+			data = append(data, script)
+		default:
+			scripts = append(scripts, w)
+		}
 	}
-	address := parts[0]
-	if len(parts) > 1 {
-		address += "/" + parts[1]
+	switch {
+	case len(addresses) == 0:
+		d.explain(l, "not imported: it has no virtual IP")
+		return
+	case len(data) > 0:
+		for _, address := range addresses {
+			d.refuseWriter(l, address, strings.Join(data[:min(len(data), 4)], ", "))
+		}
+		return
+	}
+	d.note(l.useWords(0, len(l.words)), clean(l.key()), "all nodes are active, and none is preferred: add the own addresses of these and the others to peers")
+	context := strings.Join(scripts, " ")
+	for _, address := range addresses {
+		d.heartbeatAddress(l, address, context)
+	}
+	for _, w := range scripts {
+		why := "not imported: start it on every node at boot"
+		switch script, arguments, _ := strings.Cut(w, "::"); script {
+		case "ldirectord", "LVSSyncDaemonSwap":
+			why = "Earshot replaces the director: import its config in the same call, as in earshot import haresources ldirectord.cf"
+		case "MailTo", "WinPopup", "AudibleAlarm":
+			why = "not imported: a hook can send an alert (docs/config.md)"
+		case "IPsrcaddr":
+			why = "not imported. " + noGateway
+			d.routes(l, arguments)
+		}
+		d.note(l, clean(w), why)
+	}
+}
+
+// heartbeatAddress reads ADDRESS[/LENGTH][/INTERFACE][/BROADCAST].
+func (d *draft) heartbeatAddress(l *line, text, context string) {
+	parts := strings.Split(text, "/")
+	address, rest := parts[0], parts[1:]
+	if len(rest) > 0 && (isNumber(rest[0]) || strings.HasPrefix(rest[0], "255.")) {
+		address, rest = address+"/"+rest[0], rest[1:]
 	}
 	ip, length, ok := d.address(l, address)
 	if !ok {
-		return nil
+		return
 	}
-	s := d.add(l, ip)
-	if len(parts) > 2 {
-		iface, _, _ := strings.Cut(parts[2], ":")
-		s.place(l, iface, 0)
+	v := &vip{at: l, address: ip, length: length, context: context}
+	for _, part := range rest {
+		switch {
+		case isAddress(part): // the broadcast address follows from the length
+		case v.iface == "":
+			v.iface, _, _ = strings.Cut(part, ":")
+		default:
+			d.note(l, clean(part), unknownWords)
+		}
 	}
-	s.place(l, "", length)
-	return s
+	d.vips = append(d.vips, v)
 }

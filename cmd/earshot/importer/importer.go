@@ -1,8 +1,12 @@
 // Package importer makes an Earshot config of what older clusters have: CLUSTERIP rules, and the
 // files of keepalived, ldirectord, Pacemaker, heartbeat, Wackamole and HAProxy.
 //
-// A reader of one kind turns its files into lines, and marks each line that it has taken into the
-// draft. Each line without that mark gets a note, so that nothing is left out in silence.
+// The reader of a format splits its files into statements and marks each word that it translates.
+// sweep then looks every other word up in the format's vocabulary of harmless statements, and writes
+// a note for what is not there. So a word that no reader knows is never dropped in silence.
+//
+// Load balancers yield services with ports, and failover clusters yield virtual IPs. combine joins
+// the two, examine applies the agent's rules, and text writes the result.
 package importer
 
 import (
@@ -13,6 +17,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/typed"
 )
 
 // File is a file to import.
@@ -21,27 +26,34 @@ type File struct{ Name, Text string }
 // MaxSize is how many bytes all files may have together.
 const MaxSize = 1 << 20
 
-var errTooLarge = errors.New("more than 1 MiB, so this is no config")
+var (
+	errTooLarge = errors.New("more than 1 MiB, so this is no config")
+	errExpands  = fmt.Errorf("variables, includes and groups expand to more than %d MiB: import a part of the config", mostExpanded>>20)
+)
 
-// kind is one kind of config.
+// kind is one format.
 type kind struct {
 	name string
-	sign *regexp.Regexp // only this kind has it
+	sign string // a regular expression that matches a line of this format alone
 	read func(*draft, []File) error
-	stop string // the command that stops the old cluster
+	stop string // how to stop the old cluster
 }
 
-// kinds are in the order in which they are looked for.
+// kinds are in the order in which they are read: load balancers before what moves their addresses.
+// A file is of the first kind whose sign it has.
 func kinds() []kind {
+	const pacemaker = "systemctl disable --now pacemaker corosync"
 	return []kind{
-		{"cib", regexp.MustCompile(`<(cib|configuration|resources|primitive|clone)[ >]`), readCIB, "systemctl disable --now pacemaker corosync"},
-		{"clusterip", regexp.MustCompile(`(?m)-j\s+CLUSTERIP`), readClusterIP, "iptables -D …, with each CLUSTERIP rule, and ip addr del for its address"},
-		{"crm", regexp.MustCompile(`(?m)^\s*primitive\s+\S+\s+\S+`), readCRM, "systemctl disable --now pacemaker corosync"},
-		{"keepalived", regexp.MustCompile(`(?m)^\s*(vrrp_instance|virtual_server|vrrp_script|global_defs)\b`), readKeepalived, "systemctl disable --now keepalived"},
-		{"ldirectord", regexp.MustCompile(`(?m)^\s*virtual6?\s*=`), readLdirectord, "systemctl disable --now ldirectord; ipvsadm --clear"},
-		{"wackamole", regexp.MustCompile(`(?mi)^\s*(VirtualInterfaces|VIFS)\s*\{`), readWackamole, "kill the daemons wackamole and spread"},
-		{"haproxy", regexp.MustCompile(`(?m)^(listen|frontend|backend)\s+\S`), readHAProxy, "systemctl disable --now haproxy, unless a note says to keep it; and what moves its address, such as keepalived"},
-		{"haresources", regexp.MustCompile(`(?m)^[\w.-]+\s+.*?(IPaddr2?::)?\d+\.\d+\.\d+\.\d+`), readHaresources, "systemctl disable --now heartbeat"},
+		{"ldirectord", `virtual6?[ \t]*=`, readLdirectord, "systemctl disable --now ldirectord; ipvsadm --clear"},
+		{"keepalived", `(@\S+[ \t]+)?(vrrp_(instance|script|sync_group|track_process)|virtual_server(_group)?|global_defs)\b|include[rmwba]?[ \t]+\S+[ \t]*$`,
+			readKeepalived, "systemctl disable --now keepalived"},
+		{"haproxy", `(listen|frontend|backend)[ \t]+[^\s={]+([ \t]+[^\s{]+){0,2}[ \t]*(#.*)?$|(global|defaults)[ \t]*$`, readHAProxy, "systemctl disable --now haproxy"},
+		{"cib", `(<.*)?<(cib|configuration|resources|constraints|primitive|clone)[\s>]`, readCIB, pacemaker},
+		{"crm", `primitive[ \t]+\S+[ \t]+\S`, readCRM, pacemaker},
+		{"wackamole", `(?i:VirtualInterfaces?|VIFS?)\s*\{`, readWackamole, "kill the daemons wackamole and spread"},
+		{"clusterip", `.*(-j|--jump)\s+(\\\s+)?CLUSTERIP`, readClusterIP, "iptables -D …, with each CLUSTERIP rule, and ip addr del for its address"},
+		{"haresources", `\w[\w.-]*([ \t]+(\\\n[ \t]*)?[^\s#{}=]+)*?[ \t]+(\\\n[ \t]*)?((IPaddr2?::)?\d+\.\d+\.\d+\.\d+([/ \t][^{\n]*)?$|(IPaddr2?|IPv6addr)::)`,
+			readHaresources, "systemctl disable --now heartbeat"},
 	}
 }
 
@@ -56,51 +68,86 @@ func Kinds() []string {
 }
 
 // Import writes a config for what the files have, with notes as comments. Each of refused is a part
-// that the config cannot have. An empty kind is found by the contents.
+// that the config cannot have. If as is empty, the kind of each file is found by its contents.
 func Import(files []File, as string) (config string, refused []error, err error) {
-	var all strings.Builder
-	for _, f := range files {
-		if all.Len()+len(f.Text) > MaxSize {
+	files, size := slices.Clone(files), 0
+	for i, f := range files {
+		if size += len(f.Text); size > MaxSize {
 			return "", nil, hint.Misuse(fmt.Errorf("%s: %w", f.Name, errTooLarge))
 		}
-		all.WriteString(f.Text)
+		files[i].Text = string(typed.Clean([]byte(f.Text)))
 	}
-	k, err := kindOf(all.String(), as)
+	byKind, err := sortByKind(files, as)
 	if err != nil {
 		return "", nil, err
 	}
-	d := &draft{kind: k.name}
-	for i := range files {
-		files[i].Text = strings.ReplaceAll(strings.TrimPrefix(files[i].Text, "\ufeff"), "\r\n", "\n")
-	}
-	if err := k.read(d, files); err != nil {
-		return "", nil, hint.Misuse(err)
-	}
-	d.examine()
-	if len(d.services) == 0 {
-		if len(d.refused) == 0 {
-			d.refused = append(d.refused, fmt.Errorf("%s: nothing in it is for Earshot: no address that machines share", files[0].Name))
+	d := newDraft()
+	found := slices.DeleteFunc(kinds(), func(k kind) bool { return byKind[k.name] == nil })
+	for _, k := range found {
+		if err := k.read(d, byKind[k.name]); err != nil {
+			return "", nil, hint.Misuse(err)
 		}
-		return "", d.refused, nil
 	}
-	return d.text(k.stop), d.refused, nil
+	if d.combine(); !d.spend(0) {
+		return "", nil, hint.Misuse(fmt.Errorf("%s: %w", files[0].Name, errExpands))
+	}
+	d.spent = 0 // the notes of examine must not be lost
+	if d.examine(); len(d.services) > 0 {
+		return d.text(found), d.refused, nil
+	}
+	if len(d.missing) > 0 || len(d.refused) == 0 {
+		d.refused = append(d.refused, d.nothingFound(files[0].Name))
+	}
+	return "", d.refused, nil
 }
 
-func kindOf(text, as string) (kind, error) {
-	all := kinds()
+// nothingFound is the error for files without an address.
+func (d *draft) nothingFound(file string) error {
+	if len(d.missing) > 0 {
+		return hint.Add(fmt.Errorf("%s: no virtual IP found, but it includes %s", file, clean(strings.Join(d.missing, " "))),
+			"name the included files, too: earshot import FILE FILE...")
+	}
+	err := fmt.Errorf("%s: nothing in it is for Earshot: no address that nodes can share", file)
+	if len(d.notes.list) == 0 {
+		return err
+	}
+	first := d.notes.list[0]
+	return hint.Add(err, fmt.Sprintf("%s:%s (%s) is %s", clean(first.file), first.span, first.what, first.why))
+}
+
+// sortByKind returns the files of each kind. A file without the sign of any, such as one that another
+// includes, goes with the file before it.
+func sortByKind(files []File, as string) (map[string][]File, error) {
 	if as != "" {
-		i := slices.IndexFunc(all, func(k kind) bool { return k.name == as })
-		if i < 0 {
-			return kind{}, hint.Misusef("--as: unknown kind %q (use %s)", as, strings.Join(Kinds(), ", "))
+		if !slices.Contains(Kinds(), as) {
+			return nil, hint.Misusef("--as: unknown kind %q (use %s)", as, strings.Join(Kinds(), ", "))
 		}
-		return all[i], nil
+		if len(files) > 0 {
+			return map[string][]File{as: files}, nil
+		}
 	}
-	if regexp.MustCompile(`(?m)^\s*(sudo\s+)?pcs\s`).MatchString(text) {
-		return kind{}, hint.Add(hint.Misusef("these are pcs commands, and no config"), "on a node of that cluster: pcs cluster cib | earshot import -")
+	all := kinds()
+	signs := make([]*regexp.Regexp, len(all))
+	for i, k := range all {
+		signs[i] = regexp.MustCompile(`(?m)^[ \t]*(` + k.sign + `)`)
 	}
-	i := slices.IndexFunc(all, func(k kind) bool { return k.sign.MatchString(text) })
-	if i < 0 {
-		return kind{}, hint.Add(hint.Misusef("no known config is in it"), "if it is one of these, name it: --as "+strings.Join(Kinds(), ", --as "))
+	pcs := regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
+	byKind := map[string][]File{}
+	var waiting []File
+	name := ""
+	for _, f := range files {
+		if pcs.MatchString(f.Text) {
+			return nil, hint.Add(hint.Misusef("these are pcs commands, and no config"), "on a node of that cluster: pcs cluster cib | earshot import -")
+		}
+		if i := slices.IndexFunc(signs, func(sign *regexp.Regexp) bool { return sign.MatchString(f.Text) }); i >= 0 {
+			name = all[i].name
+		}
+		if waiting = append(waiting, f); name != "" {
+			byKind[name], waiting = append(byKind[name], waiting...), nil
+		}
 	}
-	return all[i], nil
+	if name == "" {
+		return nil, hint.Add(hint.Misusef("no known config is in it"), "if it is one of these, name it: --as "+strings.Join(Kinds(), ", --as "))
+	}
+	return byKind, nil
 }

@@ -39,11 +39,7 @@ func samples(t testing.TB) []File {
 // accepted reports what the program itself says of a config, once it has peers.
 func accepted(t testing.TB, text string) error {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "earshot.yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	_, err := config.Load(file)
+	_, err := config.Parse("earshot.yaml", []byte(text))
 	return err
 }
 
@@ -109,7 +105,7 @@ func TestWhatIsNoConfigIsRefused(t *testing.T) {
 	}
 }
 
-// Whatever a file has, the result is a config: what the old one has does not break out of its place.
+// FuzzImport gives any text to every reader, and to the search for its kind.
 func FuzzImport(f *testing.F) {
 	for _, s := range samples(f) {
 		f.Add(s.Text)
@@ -118,14 +114,8 @@ func FuzzImport(f *testing.F) {
 	f.Add("vrrp_script a {\n script \" \"\n}\nvrrp_instance b {\n track_script {\n a\n}\nvirtual_ipaddress {\n 10.0.0.1\n}\n}\n")
 	f.Setenv("EARSHOT_PEERS", "192.0.2.1")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, k := range kinds() {
-			made, _, err := Import([]File{{"f", text}}, k.name)
-			if err != nil || made == "" {
-				continue
-			}
-			if err := accepted(t, completed(made)); err != nil {
-				t.Errorf("%s: %v\n%s", k.name, err, made)
-			}
+		for _, kind := range append(Kinds(), "") {
+			holds(t, kind, text)
 		}
 	})
 }

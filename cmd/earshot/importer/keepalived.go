@@ -1,217 +1,189 @@
 package importer
 
 import (
-	"net/netip"
-	"regexp"
+	"cmp"
+	"slices"
 	"strings"
 )
 
-// keepalivedReasons say why keepalived's keywords are not needed.
-func keepalivedReasons() map[string]string {
-	all := map[string]string{
-		"include": "import that file, too: earshot import FILE FILE",
-		"weight":  "a node's share is weight in its own file", "use_vmac": "Earshot has a MAC for the address itself",
-		"smtp_alert": "hooks can send mail: see docs/config.md", "digest": "a check looks for a text instead: see expect in docs/config.md", "url": "a check asks for one page: write a list of checks for more",
-		"quorum": "without a majority of the nodes nobody answers", "notify": "hooks can do this: see docs/config.md",
-		"track_interface": "the agent watches the interface of each service", "inhibit_on_failure": "open connections end by themselves: see on_fail",
-		"virtual_routes": "the machines keep their own routes", "virtual_rules": "the machines keep their own rules",
-		"global_defs": "it is about keepalived itself",
-	}
-	for why, words := range map[string]string{
-		"not needed: all nodes answer at the same time, and none comes first": `state priority virtual_router_id advert_int authentication nopreempt preempt preempt_delay
-			garp_master_delay garp_master_repeat garp_master_refresh garp_master_refresh_repeat version accept dont_track_primary
-			vrrp_sync_group mcast_src_ip native_ipv6 lvs_sync_daemon_interface lvs_sync_daemon debug strict_mode track_process`,
-		"not needed: there is no director any more, and the hash says which node answers": `lb_algo lb_kind lvs_sched lvs_method ha_suspend
-			alpha omega hysteresis ops quorum_up quorum_down net_mask nat_mask lthreshold uthreshold`,
-		"these times follow from interval, timeout, fall and rise of the check": "delay_before_retry warmup nb_get_retry retry init_fail user",
-	} {
-		for _, w := range strings.Fields(words) {
-			all[w] = why
-		}
-	}
-	return all
+// keepalived reads the config as one host sees it.
+type keepalived struct {
+	*draft
+	scripts, processes, groups named
+	syncGroups                 named // by the names of their instances
+	iface, routerID            string
 }
 
-// readKeepalived reads keepalived.conf.
+// readKeepalived reads keepalived.conf, once for each host that its conditions name. The results
+// merge like the files of several nodes.
 func readKeepalived(d *draft, files []File) error {
-	lines, err := splitBlocks(files, "#!")
-	if err != nil {
-		return err
-	}
-	d.replaceVariables(lines)
-	scripts := map[string]*line{}
-	groups := map[string]*line{}
-	for _, l := range lines {
-		switch l.key() {
-		case "vrrp_script":
-			scripts[l.word(1)] = l
-		case "virtual_server_group":
-			groups[l.word(1)] = l
+	for _, host := range configIDs(files) {
+		lines, err := d.expandKeepalived(files, host)
+		if err != nil {
+			return err
 		}
-	}
-	for _, l := range lines {
-		if l.key() == "virtual_server" {
-			d.virtualServer(l, groups)
-		}
-	}
-	balanced := len(d.services)
-	for _, l := range lines {
-		if l.key() == "vrrp_instance" {
-			d.vrrpInstance(l, d.services[:balanced], scripts)
-		}
-	}
-	d.leftOver(lines, keepalivedReasons())
-	return nil
-}
-
-// replaceVariables fills in $NAME, and takes lines that are for some hosts alone (@HOST) for all.
-func (d *draft) replaceVariables(lines []*line) {
-	values := map[string]string{}
-	var walk func([]*line)
-	walk = func(lines []*line) {
+		k := keepalived{draft: d, scripts: named{}, processes: named{}, groups: named{}, syncGroups: named{}}
 		for _, l := range lines {
-			if strings.HasPrefix(l.key(), "@") && len(l.words) > 1 {
-				d.note(l, l.key(), "only some machines have this line: the first of its kind counts here")
-				l.words = l.words[1:]
-			}
-			if name, value, ok := strings.Cut(l.key(), "="); ok && strings.HasPrefix(name, "$") {
-				values[name[1:]] = strings.Join(append([]string{value}, l.words[1:]...), " ")
-				l.take()
-				continue
-			}
-			for i, w := range l.words {
-				for name, value := range values {
-					w = strings.NewReplacer("${"+name+"}", value, "$"+name, value).Replace(w)
-				}
-				l.words[i] = w
-			}
-			walk(l.body)
+			k.define(l)
 		}
-	}
-	walk(lines)
-}
-
-// vrrpInstance reads an instance. Its addresses are services, unless a virtual server has them.
-func (d *draft) vrrpInstance(l *line, balanced []*service, scripts map[string]*line) {
-	l.take()
-	iface := l.get("interface")
-	d.peer(l.get("unicast_src_ip"))
-	for _, peers := range l.below("unicast_peer") {
-		for _, p := range peers.body {
-			if !d.peer(p.take().key()) {
-				d.note(p, p.key(), "is no address: add the node's own one to peers")
+		for _, l := range lines {
+			switch l.key() {
+			case "virtual_server":
+				k.virtualServer(l)
+			case "vrrp_instance":
+				k.instance(l)
 			}
 		}
-	}
-	var own []*service
-	for _, block := range append(l.below("virtual_ipaddress"), l.below("virtual_ipaddress_excluded")...) {
-		for _, a := range block.body {
-			ip, length, ok := d.address(a, a.key())
-			if !ok {
-				continue
-			}
-			place := iface
-			for i, w := range a.words {
-				if w == "dev" {
-					place = a.word(i + 1)
-				}
-			}
-			if s := withAddress(balanced, ip); s != nil {
-				a.take()
-				for _, s := range balanced {
-					if s.address == ip {
-						s.place(a, place, length)
-					}
-				}
-				continue
-			}
-			s := d.add(a, ip)
-			s.place(a, place, length)
-			s.name = l.word(1)
-			s.note(a, "", oneMachine)
-			own = append(own, s)
-		}
-	}
-	d.trackScripts(l, own, scripts)
-	for keyword, hook := range map[string]string{"notify_master": "on_gain", "notify_backup": "on_lose", "notify_fault": "on_sick"} {
-		for _, n := range l.below(keyword) {
-			d.note(n, strings.Join(n.words, " "), "as a hook it runs on every node, and more often: see docs/config.md, "+hook)
-		}
-	}
-}
-
-func withAddress(services []*service, ip netip.Addr) *service {
-	for _, s := range services {
-		if s.address == ip {
-			return s
-		}
+		d.sweep(lines, keepalivedWords())
 	}
 	return nil
 }
 
-// trackScripts makes health checks of an instance's scripts.
-func (d *draft) trackScripts(l *line, own []*service, scripts map[string]*line) {
-	var checks []string
-	for _, block := range l.below("track_script") {
-		for _, t := range block.body {
-			script := scripts[t.take().key()]
-			if script == nil {
-				d.note(t, t.key(), "no vrrp_script has this name")
-				continue
-			}
-			command := script.get("script")
-			if command == "" || strings.Contains(command, "$") {
-				script.taken = false
-				continue
-			}
-			script.take()
-			checks = append(checks, check(checkOf(command), script))
-			if len(t.words) > 1 || script.get("weight") != "" {
-				d.note(t, strings.Join(t.words, " "), "without weight: a node that fails the check gives up all its buckets of the service")
+// define records what other blocks refer to.
+func (k *keepalived) define(l *line) {
+	switch l.key() {
+	case "vrrp_script":
+		k.scripts.define(l, l.word(1))
+	case "vrrp_track_process":
+		k.processes.define(l, l.word(1))
+	case "virtual_server_group":
+		k.groups.define(l, l.word(1))
+	case "global_defs":
+		l.use(0)
+		for _, id := range l.all("router_id") {
+			k.routerID = clean(id.word(1))
+		}
+		k.iface = cmp.Or(l.get(isText, "default_interface"), k.iface)
+	case "static_routes":
+		k.sources(l)
+	case "vrrp_sync_group":
+		k.note(l.useWords(0, 2), l.String(), "services fail over on their own: a client may reach different nodes at different addresses")
+		members := l.body // old versions had no inner block
+		if groups := l.all("group"); len(groups) > 0 {
+			members = groups[0].useWords(0, 1).body
+		}
+		for _, m := range members {
+			for _, name := range m.words {
+				k.syncGroups.define(l, name)
 			}
 		}
-	}
-	if len(checks) == 0 {
-		return
-	}
-	text := checks[0]
-	if len(checks) > 1 {
-		text = "[" + strings.Join(checks, ", ") + "]"
-	}
-	for _, s := range own {
-		s.set(l, "check", text)
 	}
 }
 
-// checkOf is the check that does what a command does. The agent may not signal foreign processes.
-func checkOf(command string) string {
-	words := strings.Fields(command)
-	switch last := words[len(words)-1]; {
-	case strings.HasSuffix(words[0], "killall") && len(words) == 3 && words[1] == "-0",
-		strings.HasSuffix(words[0], "pidof") && len(words) == 2,
-		strings.HasSuffix(words[0], "pgrep") && len(words) == 2:
-		return "process: " + quoted(last)
+// sources records the addresses that routes use as their source.
+func (k *keepalived) sources(routes *line) {
+	for _, r := range routes.body {
+		if i := slices.Index(r.words, "src"); i >= 0 {
+			k.routes(r, r.word(i+1))
+		}
 	}
-	if port := regexp.MustCompile(`^<\s*/dev/tcp/(?:127\.0\.0\.1|localhost)/(\d+)$`).FindStringSubmatch(command); port != nil {
-		return localTCP(port[1])
-	}
-	if strings.ContainsAny(command, "|&;<>`*?~") {
-		return "exec: [sh, -c, " + quoted(command) + "]"
-	}
-	return "exec: " + quoted(command)
 }
 
-// check writes a check with the times that a block names.
-func check(what string, l *line) string {
-	for _, key := range []string{"interval", "timeout"} {
-		if v := seconds(l.get(key)); v != "" {
-			what += ", " + key + ": " + v
+// instance reads a vrrp_instance.
+func (k *keepalived) instance(l *line) {
+	l.useWords(0, 2)
+	iface := l.get(isText, "interface")
+	blocks := []*line{l}
+	if group := k.syncGroups.find(l, l.word(1)); group != nil && k.spend(group.size()) {
+		blocks = append(blocks, group)
+		useMember(group, l.word(1))
+	}
+	tracked := k.tracked(blocks)
+	nodes := vrrpNodes(l)
+	routing := l.all("virtual_routes", "virtual_rules")
+	for _, r := range routing {
+		k.sources(r)
+	}
+	for _, block := range l.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
+		block.use(0)
+		for _, a := range block.body {
+			ip, length, ok := k.address(a, a.use(0))
+			if !ok || !k.spend(tracked.size) {
+				continue
+			}
+			v := &vip{at: a, name: l.word(1), address: ip, length: length, iface: cmp.Or(iface, k.iface), nodes: nodes, context: tracked.context}
+			if i := slices.Index(a.words, "dev"); i > 0 && a.word(i+1) != "" {
+				v.iface = a.useWords(i, 2).word(i + 1)
+			}
+			a.useOptions(1, addressWords)
+			v.checks = k.checksFor(tracked, v.iface)
+			k.vips = append(k.vips, v)
+			if len(routing) > 0 {
+				k.routes(routing[0], ip.String())
+			}
 		}
 	}
-	for _, key := range []string{"fall", "rise"} {
-		if v := l.get(key); isCount(v) {
-			what += ", " + key + ": " + v
+}
+
+// useMember marks the name of an instance in its sync group.
+func useMember(group *line, name string) {
+	for _, b := range group.body {
+		for _, m := range append([]*line{b}, b.body...) {
+			if i := slices.Index(m.words, name); i >= 0 && (m == b || b.key() == "group") {
+				m.use(i)
+			}
 		}
 	}
-	return "{" + what + "}"
+}
+
+// vrrpNodes returns the machines that an instance names, each as the first word of a statement.
+func vrrpNodes(l *line) []*line {
+	var nodes []*line
+	for _, own := range l.all("unicast_src_ip", "mcast_src_ip") {
+		if own.word(1) != "" {
+			nodes = append(nodes, &line{file: own.file, no: own.no, words: own.useWords(0, 2).from(1)})
+		}
+	}
+	for _, peers := range l.all("unicast_peer") {
+		for _, p := range peers.useWords(0, 1).body {
+			if isAddress(p.key()) {
+				nodes = append(nodes, p.useWords(0, 1))
+			}
+		}
+	}
+	return nodes
+}
+
+// addressWords are the options of a virtual IP.
+var addressWords = vocabulary{}.harmless("not needed: the agent adds the address itself",
+	"brd|broadcast|label _; scope global|site|link|host; preferred_lft #|forever; home|-nodad|nodad|mngtmpaddr|noprefixroute|no_track|use_vmac")
+
+// keepalivedWords are the statements of keepalived.conf(5) that are not translated.
+func keepalivedWords() vocabulary {
+	const yes = " on|off|true|false|yes|no?"
+	return vocabulary{}.
+		harmless("not needed: all nodes are active, and there is no VRRP election", strings.Join([]string{
+			"state MASTER|BACKUP|EQUAL|master|backup", "authentication", "auth_type PASS|AH", "auth_pass _", "unicast_ttl|version|vrrp_version|debug #",
+			"priority|virtual_router_id|advert_int|preempt_delay|down_timer_adverts|vrrp_down_timer_adverts|vrrp_startup_delay|kernel_rx_buf_size #",
+			"nopreempt|preempt|accept|native_ipv6|dont_track_primary|track_src_ip|check_unicast_src|vrrp_check_unicast_src|unicast_fault_no_peer",
+			"vrrp_strict|vrrp_skip_check_adv_addr|global_tracking|sync_group_tracking_weight|promote_secondaries|vmac_xmit_base|linkbeat_use_polling",
+			"strict_mode|skip_check_adv_addr|lower_prio_no_advert|higher_prio_send_advert|vrrp_lower_prio_no_advert|vrrp_higher_prio_send_advert" + yes,
+			"vrrp_mcast_group4|vrrp_mcast_group6|mcast_dst_ip _", "old_unicast_checksum never?",
+		}, ";")).
+		harmless("not needed: the agent sends gratuitous ARP itself",
+			"garp_master_delay|garp_master_repeat|garp_master_refresh|garp_master_refresh_repeat|garp_lower_prio_delay|garp_lower_prio_repeat #;"+
+				"vrrp_garp_master_delay|vrrp_garp_master_repeat|vrrp_garp_master_refresh|vrrp_garp_master_refresh_repeat #;"+
+				"vrrp_garp_lower_prio_delay|vrrp_garp_lower_prio_repeat|vrrp_garp_interval|vrrp_gna_interval #; vrrp_min_garp"+yes).
+		harmless("not needed: it configures the keepalived process", "router_id|lvs_id|snmp_name|instance _; max_auto_priority #?;"+
+			"vrrp_priority|checker_priority|vrrp_rt_priority|checker_rt_priority #; log_all_failures|checker_log_all_failures"+yes+";"+
+			"enable_script_security|vrrp_no_swap|checker_no_swap|process_names|use_pid_dir|lvs_flush|dynamic_interfaces").
+		harmless("not needed: a node gets clients only after its check has passed", "alpha|fast_recovery"+yes+"; omega|init_fail|ha_suspend; warmup #").
+		harmless("not needed: open connections drain by default, see on_fail", "inhibit_on_failure"+yes).
+		harmless(noDirector, "sh-fallback|mh-fallback|sorry_server_inhibit; ip_family inet|inet6; nat_mask|net_mask _; quorum 1; hysteresis 0").
+		explained("not imported: Earshot replicates no connection state, so the connections of a dead node break", "lvs_sync_daemon lvs_sync_daemon_interface").
+		explained("not imported: Earshot has a cluster MAC of its own, so update static ARP entries and filters", "use_vmac use_vmac_addr use_ipvlan").
+		explained("not imported: Earshot sends no mail, but a hook can (docs/config.md)", "notification_email notification_email_from smtp_server "+
+			"smtp_connect_timeout smtp_helo_name smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails").
+		explained("not imported: every node is active, so what these scripts start must run on all nodes. For alerts, see the hooks "+
+			"on_gain, on_lose, on_sick and on_well (docs/config.md)", "notify notify_master notify_backup notify_fault notify_stop notify_deleted notify_up notify_down quorum_up quorum_down").
+		explained("not imported: Earshot sets no routes, rules or other addresses. "+noGateway, "virtual_routes virtual_rules").
+		explained("not imported: keepalived set these up. Move them into the machines' network configuration before you stop it", "static_ipaddress static_routes static_rules").
+		explained("not imported: checks run as root, within the limits of Earshot's systemd unit", "user script_user").
+		explained("not imported: nothing tracks or uses it", "vrrp_script vrrp_track_process virtual_server_group").
+		explained("not imported: write a file check for it (docs/config.md)", "track_file vrrp_track_file FILE_CHECK").
+		explained("not imported: a failed check is repeated after interval, so failover may take longer", "delay_before_retry").
+		explained("not imported: the check does not compare the page. Write expect for that", "digest").
+		explained("not imported: any node that passes its check serves, however few are left", "quorum hysteresis").
+		explained("not imported: Earshot does not limit connections", "uthreshold lthreshold").
+		explained("not imported: all datagrams of a flow go to one node", "ops")
 }

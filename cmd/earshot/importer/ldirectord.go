@@ -2,7 +2,6 @@ package importer
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,54 +9,87 @@ import (
 	"earshot/cmd/earshot/typed"
 )
 
-// readLdirectord reads ldirectord.cf. Lines of the form key=value below a virtual= belong to it.
+// readLdirectord reads ldirectord.cf.
 func readLdirectord(d *draft, files []File) error {
-	global := &line{}
-	var virtual []*line
 	for _, f := range files {
-		now := global
-		for i, text := range strings.Split(f.Text, "\n") {
-			key, value, found := strings.Cut(text, "=")
-			key = strings.ToLower(strings.TrimSpace(key))
-			if key == "" || key[0] == '#' {
-				continue
-			}
-			l := &line{file: f.Name, no: i + 1, words: append([]string{strings.TrimSuffix(key, "6")}, splitWords(value, "#")...)}
-			if !found {
-				d.note(l, key, "has no value")
-				continue
-			}
-			if l.key() == "virtual" {
-				now = l
-				virtual = append(virtual, l)
-				continue
-			}
-			now.body = append(now.body, l)
+		global, virtual := splitLdirectord(f)
+		defaults := map[string]string{}
+		for key, valid := range inheritedKeys() {
+			defaults[key] = global.get(valid, key)
 		}
+		for _, l := range virtual {
+			d.ldirectord(l, defaults)
+		}
+		d.sweep(append(global.body, virtual...), ldirectordWords())
 	}
-	usual := map[string]string{}
-	for _, key := range []string{"checkinterval", "checktimeout", "negotiatetimeout", "failurecount", "fallback", "quiescent"} {
-		usual[key] = global.get(key)
-	}
-	for _, l := range virtual {
-		d.ldirectord(l, usual)
-	}
-	const itself, director = "it is about ldirectord itself", "not needed: there is no director any more, and the hash says which node answers"
-	d.leftOver(append(global.body, virtual...), map[string]string{
-		"autoreload": itself, "logfile": itself, "fork": itself, "supervised": itself, "cleanstop": itself, "comment": itself,
-		"scheduler": director, "execute": "import that file, too",
-		"emailalert": "a hook can send mail: on_sick", "emailalertfreq": "a hook can send mail: on_sick", "emailalertstatus": "a hook can send mail: on_sick",
-		"emailalertfrom": "a hook can send mail: on_sick", "smtp": "a hook can send mail: on_sick",
-		"callback": "a hook can do this: on_reload", "maintenancedir": "`earshot out NODE` takes a node out",
-		"login": "the check needs no login", "passwd": "the check needs no login", "database": "the check needs no login", "secret": "the check needs no login",
-	})
 	return nil
 }
 
+// inheritedKeys are the global keys that a virtual service may override.
+func inheritedKeys() map[string]func(string) bool {
+	return map[string]func(string) bool{
+		"checkinterval": isSeconds, "checktimeout": isSeconds, "negotiatetimeout": isSeconds, "failurecount": isCount, "checkcount": isCount,
+		"fallback": isText, "quiescent": isOneOf("yes", "no"),
+	}
+}
+
+// splitLdirectord returns the global lines as one block, and the virtual services. A service ends
+// with the first global key that is not indented.
+func splitLdirectord(f File) (global *line, virtual []*line) {
+	global = &line{}
+	section, inherited := global, inheritedKeys()
+	for i, text := range strings.Split(f.Text, "\n") {
+		key, value, _ := strings.Cut(text, "=")
+		words, commented := syntax{comments: "#", midWord: true}.words(key)
+		if len(words) == 0 {
+			continue
+		}
+		words[0] = strings.ToLower(words[0])
+		if slices.Contains([]string{"virtual6", "real6", "fallback6"}, words[0]) {
+			words[0] = strings.TrimSuffix(words[0], "6")
+		}
+		if len(words) > 1 {
+			words = []string{strings.Join(words, " ")} // no key
+		}
+		if !commented {
+			words = append(words, ldirectordValue(words[0], value)...)
+		}
+		l := &line{file: f.Name, no: i + 1, words: words}
+		switch indented := strings.TrimSpace(text[:1]) == ""; {
+		case l.key() == "virtual":
+			section, virtual = l, append(virtual, l)
+		case !indented && inherited[l.key()] != nil:
+			global.body = append(global.body, l)
+		default:
+			section.body, section.end = append(section.body, l), l.no
+		}
+	}
+	return global, virtual
+}
+
+// ldirectordValue splits what follows the "=". A quoted value reaches to the last quote, and is taken
+// as it is.
+func ldirectordValue(key, value string) []string {
+	plain := syntax{comments: "#", midWord: true}
+	value = strings.TrimSpace(value)
+	if last := strings.LastIndexByte(value, '"'); strings.HasPrefix(value, `"`) && last > 0 {
+		if before, _, found := strings.Cut(value, "#"); found && strings.Count(before, `"`) > 1 {
+			last = strings.LastIndexByte(before, '"')
+		}
+		rest, _ := plain.words(value[last+1:])
+		return append([]string{value[1:last]}, rest...)
+	}
+	words, _ := plain.words(value)
+	if len(words) > 0 && (key == "servicename" || key == "checkcommand") {
+		return []string{strings.Join(words, " ")}
+	}
+	return words
+}
+
 // ldirectord reads one virtual service.
-func (d *draft) ldirectord(l *line, usual map[string]string) {
-	host, port, err := net.SplitHostPort(l.word(1))
-	if err != nil {
+func (d *draft) ldirectord(l *line, defaults map[string]string) {
+	host, port := cutPort(l.useWords(0, 2).word(1))
+	if port == "" {
 		d.refuse(l, "virtual=%s: write which address and ports the firewall mark stands for", clean(l.word(1)))
 		return
 	}
@@ -66,113 +98,99 @@ func (d *draft) ldirectord(l *line, usual map[string]string) {
 	if !ok {
 		return
 	}
-	value := func(key string) string { return cmp.Or(l.get(key), usual[key]) }
-	protocol := cmp.Or(l.get("protocol"), map[string]string{"dns": "udp", "sip": "udp", "radius": "udp"}[peek(l, "service")], "tcp")
-	s := d.add(l, ip, protocol+"/"+port)
-	s.name = l.get("servicename")
-	s.note(l, "", onRealServers)
-	s.persistence(l, l.get("persistent"), l.get("netmask"))
-	if value("fallback") != "" {
-		s.set(l, "fallback", "refuse")
-		s.note(l, "fallback", fallbackNote)
+	protocol := strings.ToLower(cmp.Or(l.get(isOneOf("tcp", "udp"), "protocol"), map[string]string{"53": "udp"}[port], "tcp"))
+	ports := []string{protocol + "/" + port}
+	if port == "0" {
+		ports = nil
 	}
-	if value("quiescent") == "no" {
-		s.set(l, "on_fail", "cut")
-	}
-	for _, r := range l.below("real") {
-		d.ldirectordServer(s, r)
-	}
-	what := ldirectordCheck(l, port, protocol)
-	if what == "" {
-		s.note(l, "", noCheck)
+	s := d.add(l, ip, ports...)
+	if s == nil {
 		return
 	}
-	if t := seconds(value("checkinterval")); t != "" {
-		what += ", interval: " + t
+	own := map[string]string{}
+	for key, valid := range inheritedKeys() {
+		own[key] = l.get(valid, key)
 	}
-	if t := seconds(cmp.Or(value("negotiatetimeout"), value("checktimeout"))); t != "" {
-		what += ", timeout: " + t
+	s.name, s.direct = cmp.Or(s.name, l.get(isText, "servicename")), true
+	s.note(l, "", onRealServers)
+	scheduler, netmask := l.get(isScheduler, "scheduler"), ""
+	persistent := number(l.get(isNumber, "persistent"), 0) > 0
+	if persistent {
+		netmask = l.get(isText, "netmask")
 	}
-	if n := value("failurecount"); isCount(n) {
-		what += ", fall: " + n
+	s.affinity(l, persistent || hashesSource(scheduler, false), netmask)
+	if fallback := cmp.Or(own["fallback"], defaults["fallback"]); fallback != "" {
+		s.set(l, "fallback", "refuse")
+		s.note(l, clean("fallback="+fallback), fallbackNote)
 	}
-	s.set(l, "check", "{"+what+"}")
+	if cmp.Or(own["quiescent"], defaults["quiescent"]) == "no" {
+		s.set(l, "on_fail", "cut")
+	}
+	c := newLdirectordCheck(l, s, port, protocol, own, defaults)
+	active := 0
+	for _, r := range l.all("real") {
+		active += ldirectordServer(s, r, c)
+	}
+	s.ftp = s.ftp || c.service == "ftp"
+	s.balancedWriter(scheduler, active, s.checks)
+	if c.kind == "off" {
+		s.doubt = "Not shared, because checktype=off took all its servers out of service:"
+	}
 }
 
-// peek returns the value of a key and does not take it.
-func peek(l *line, key string) string {
-	i := slices.IndexFunc(l.body, func(b *line) bool { return b.key() == key })
-	if i < 0 {
-		return ""
+// ldirectordServer reads real=ADDRESS[->ADDRESS][:PORT] gate|masq|ipip [WEIGHT] ["REQUEST", "RECEIVE"].
+// It returns how many servers that is, without those of weight 0.
+func ldirectordServer(s *service, r *line, c ldirectordCheck) int {
+	hosts, port := cutPort(r.useWords(0, 2).word(1))
+	port = typed.PortNumber(port)
+	i, method, weight := 2, "gate", ""
+	if isOneOf("gate", "masq", "ipip")(r.word(i)) {
+		method, i = r.use(i), i+1
 	}
-	return l.body[i].word(1)
+	if isNumber(r.word(i)) {
+		weight, i = r.use(i), i+1
+	}
+	if request, found := strings.CutSuffix(r.word(i), ","); found && r.word(i+1) != "" {
+		c.request, c.receive = request, r.useWords(i, 2).word(i+1)
+	}
+	servers := []string{hosts}
+	if first, last, isRange := strings.Cut(hosts, "->"); isRange && isAddress(first) && isAddress(last) {
+		if all := addressRange(netip.MustParseAddr(first), netip.MustParseAddr(last), mostNodes); all != nil && s.draft.spend(64*len(all)) {
+			servers = nil
+			for _, ip := range all {
+				servers = append(servers, ip.String())
+			}
+		}
+	}
+	for _, host := range servers {
+		s.realServer(r, host, port, weight)
+		if method == "ipip" {
+			s.note(r, clean(hosts), "TODO: "+tunneled)
+		} else {
+			s.forwarding(s.from, host, method == "masq")
+		}
+	}
+	if s.draft.spend(len(c.request) + len(c.receive) + len(c.command) + len(c.virtualHost)) {
+		s.setChecks(r, c.checks(s, loopback(servers[0]), port)...)
+	}
+	if weight == "0" {
+		return 0
+	}
+	return len(servers)
 }
 
-// ldirectordServer reads real=ADDRESS[->ADDRESS][:PORT] gate|masq|ipip [WEIGHT].
-func (d *draft) ldirectordServer(s *service, r *line) {
-	address := r.word(1)
-	first, last, isRange := strings.Cut(address, "->")
-	host, port, err := net.SplitHostPort(cmp.Or(last, first))
-	if err != nil {
-		host, port = cmp.Or(last, first), ""
-	}
-	if r.word(2) == "ipip" {
-		s.note(r, address, "ipip: a node must be in the clients' network, or it cannot hear them")
-	}
-	if r.word(2) == "masq" {
-		s.note(r, address, wasGateway)
-	}
-	from, err1 := netip.ParseAddr(first)
-	to, err2 := netip.ParseAddr(host)
-	if isRange && err1 == nil && err2 == nil {
-		for n := 0; from.Less(to) && n < 64; n++ {
-			d.peer(from.String())
-			from = from.Next()
-		}
-	}
-	if isRange && err1 != nil {
-		host = address // names
-	}
-	d.realServer(s, r, host, typed.PortNumber(port), r.word(3))
-}
-
-// ldirectordCheck is what tests a node's own server as ldirectord did; empty for nothing.
-func ldirectordCheck(l *line, port, protocol string) string {
-	port = typed.PortNumber(cmp.Or(l.get("checkport"), port))
-	kind, service := cmp.Or(l.get("checktype"), "negotiate"), l.get("service")
-	request, receive, host := l.get("request"), l.get("receive"), l.get("virtualhost")
-	command, method := l.get("checkcommand"), l.get("httpmethod")
-	expect := ""
-	if receive != "" {
-		expect = ", expect: " + quoted("/"+receive+"/")
-	}
-	switch {
-	case kind == "off" || kind == "on" || kind == "ping":
-		return ""
-	case strings.HasPrefix(kind, "external"):
-		return "exec: " + quoted(command)
-	case kind == "connect" || service == "" && port != "80" && port != "443":
-		return connection(port, protocol)
-	}
-	service = cmp.Or(service, map[string]string{"80": "http", "443": "https"}[port])
-	switch service {
-	case "http", "https":
-		what := localHTTP(service, port, request) + expect
-		if host != "" {
-			what += ", host: " + quoted(host)
-		}
-		if method != "" {
-			what += ", method: " + quoted(strings.ToUpper(method))
-		}
-		return what
-	case "dns":
-		return "dns: 127.0.0.1, name: " + quoted(cmp.Or(request, "localhost")) + expect
-	case "ftp", "imap", "smtp", "mysql":
-		return "banner: " + service
-	case "pop":
-		return "banner: pop3"
-	case "pgsql":
-		return "banner: postgres"
-	}
-	return connection(port, protocol)
+// ldirectordWords are the keys of ldirectord(8) that are not translated.
+func ldirectordWords() vocabulary {
+	return vocabulary{}.
+		harmless("not needed: it configures the ldirectord process", "autoreload|fork|cleanstop|readdquiescent yes|no; supervised yes|no?; logfile _").
+		harmless(noDirector, "ops no").
+		explained("ignored: it is a comment", "comment").
+		explained("ignored: it counts only with persistent", "netmask").
+		explained("TODO: the result lacks what this file has. Name it, too: earshot import FILE FILE...", "execute").
+		explained("not imported: Earshot sends no mail, but the hook on_sick can (docs/config.md)", "emailalert emailalertfreq emailalertstatus emailalertfrom smtp").
+		explained("not imported: a hook can run a program (docs/config.md)", "callback fallbackcommand").
+		explained("not imported: `earshot out NODE` takes a node out for maintenance", "maintenancedir").
+		explained("not imported: all datagrams of a flow go to one node", "ops").
+		explained("not imported: the check does not use it, so it may pass where ldirectord's failed. An exec check can do more",
+			"login passwd database secret request receive virtualhost httpmethod checkcommand checkport")
 }

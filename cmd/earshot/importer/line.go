@@ -1,196 +1,182 @@
 package importer
 
 import (
-	"cmp"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
-	"unicode"
 )
 
-// line is a statement of a config, with the block that belongs to it.
+// line is a statement of a config, with the block that belongs to it. It records which of its words
+// a reader has used, so that sweep can report all others.
 type line struct {
-	file  string
-	no    int
-	words []string
-	body  []*line
-	taken bool // it is in the draft, or has its own note
+	file    string
+	no, end int // the first line in the file, and the last one of the statement or its block
+	words   []string
+	body    []*line
+
+	used       []bool
+	ignored    []remark // its harmless words
+	settled    bool     // a note or an error covers the whole statement and its block
+	overridden bool     // a later statement sets the same key
 }
 
-func (l *line) at() string { return fmt.Sprintf("%s:%d", l.file, l.no) }
+func (l *line) at() string { return fmt.Sprintf("%s:%d", clean(l.file), l.no) }
+
+// span is "12", or "12-20" for a block.
+func (l *line) span() string {
+	if l.end <= l.no {
+		return strconv.Itoa(l.no)
+	}
+	return fmt.Sprintf("%d-%d", l.no, l.end)
+}
 
 // key is the first word.
 func (l *line) key() string { return l.word(0) }
 
-// word returns the i-th word, or "".
+// word returns the i-th word, or "". It does not mark it as used.
 func (l *line) word(i int) string {
-	if i < len(l.words) {
+	if l != nil && i < len(l.words) {
 		return l.words[i]
 	}
 	return ""
 }
 
-// from are the words from the i-th on.
+// from returns the words from the i-th on.
 func (l *line) from(i int) []string { return l.words[min(i, len(l.words)):] }
 
-// take marks the line as taken.
-func (l *line) take() *line {
-	l.taken = true
+// use marks the i-th word as used and returns it.
+func (l *line) use(i int) string {
+	if i >= len(l.words) {
+		return ""
+	}
+	if l.used == nil {
+		l.used = make([]bool, len(l.words))
+	}
+	l.used[i] = true
+	return l.words[i]
+}
+
+// useWords marks n words as used, from the i-th on.
+func (l *line) useWords(i, n int) *line {
+	for ; n > 0; i, n = i+1, n-1 {
+		l.use(i)
+	}
 	return l
 }
 
-// get takes the lines below l that have a key, and returns the last value, or "".
-func (l *line) get(key string) string {
-	value := ""
-	for _, b := range l.body {
-		if b.key() == key {
-			b.take()
-			value = cmp.Or(strings.TrimSpace(strings.Join(b.words[1:], " ")), value)
-		}
-	}
-	return value
-}
+// ignore records a harmless word. sweep lists it, unless the statement is refused or left to the old
+// program.
+func (l *line) ignore(word, why string) { l.ignored = append(l.ignored, remarkAt(l, word, why)) }
 
-// below takes all lines below l that have a key.
-func (l *line) below(key string) []*line {
-	var all []*line
-	for _, b := range l.body {
-		if b.key() == key {
-			all = append(all, b.take())
-		}
-	}
-	return all
-}
+func (l *line) isUsed(i int) bool { return i < len(l.used) && l.used[i] }
 
-// splitWords splits a text at blanks. Quotes keep words together, and a comment ends it.
-func splitWords(text, comments string) []string {
+// unused returns the words that no reader has used.
+func (l *line) unused() []string {
 	var words []string
-	var word strings.Builder
-	var quote rune
-	begun, escaped := false, false
-	end := func() {
-		if begun {
-			words = append(words, word.String())
-		}
-		word.Reset()
-		begun = false
-	}
-	for _, r := range text {
-		switch {
-		case escaped:
-			word.WriteRune(r)
-			escaped = false
-		case quote == '"' && r == '\\':
-			escaped = true
-		case quote != 0 && r == quote:
-			quote = 0
-		case quote != 0:
-			word.WriteRune(r)
-		case r == '"' || r == '\'':
-			quote, begun = r, true
-		case unicode.IsSpace(r):
-			end()
-		case strings.ContainsRune(comments, r) && !begun:
-			end()
-			return words
-		default:
-			word.WriteRune(r)
-			begun = true
+	for i, w := range l.words {
+		if !l.isUsed(i) {
+			words = append(words, w)
 		}
 	}
-	end()
 	return words
 }
 
-// splitLines splits files into lines, joins those that a backslash continues, and leaves out empty
-// ones.
-func splitLines(files []File, comments string) []*line {
-	var all []*line
-	for _, f := range files {
-		begun, text := 0, ""
-		for i, part := range strings.Split(f.Text, "\n") {
-			if text == "" {
-				begun = i + 1
+// all returns the statements in the block that have one of the keys.
+func (l *line) all(keys ...string) []*line {
+	var found []*line
+	for _, b := range l.body {
+		for _, key := range keys {
+			if b.key() == key {
+				found = append(found, b)
 			}
-			if joined, more := strings.CutSuffix(strings.TrimRight(part, " \t"), `\`); more {
-				text += joined + " "
-				continue
-			}
-			if words := splitWords(text+part, comments); len(words) > 0 {
-				all = append(all, &line{file: f.Name, no: begun, words: words})
-			}
-			text = ""
 		}
 	}
-	return all
+	return found
 }
 
-// deepest is how deep blocks may be nested.
-const deepest = 32
-
-// splitBlocks reads blocks in braces.
-func splitBlocks(files []File, comments string) ([]*line, error) {
-	root := &line{}
-	for _, f := range files {
-		open := []*line{root}
-		var last *line // a brace on the next line belongs to it
-		for _, l := range splitLines([]File{f}, comments) {
-			rest := ownBraces(l.words)
-			for len(rest) > 0 {
-				n := 0
-				for n < len(rest) && rest[n] != "{" && rest[n] != "}" {
-					n++
-				}
-				top := open[len(open)-1]
-				if n > 0 {
-					last = &line{file: l.file, no: l.no, words: rest[:n]}
-					top.body = append(top.body, last)
-				}
-				if n == len(rest) {
-					break
-				}
-				switch {
-				case rest[n] == "}" && len(open) == 1:
-					return nil, fmt.Errorf("%s: a } without its {", l.at())
-				case rest[n] == "}":
-					open, last = open[:len(open)-1], nil
-				case len(open) > deepest:
-					return nil, fmt.Errorf("%s: more than %d blocks in each other", l.at(), deepest)
-				default:
-					if last == nil {
-						last = &line{file: l.file, no: l.no, words: []string{"{"}}
-						top.body = append(top.body, last)
-					}
-					open = append(open, last)
-					last = nil
-				}
-				rest = rest[n+1:]
-			}
-		}
-		if len(open) > 1 {
-			return nil, fmt.Errorf("%s: the { has no }", open[len(open)-1].at())
-		}
+// last returns the last statement in the block that has one of the keys, or nil. It overrides
+// the earlier ones.
+func (l *line) last(keys ...string) *line {
+	found := l.all(keys...)
+	if len(found) == 0 {
+		return nil
 	}
-	return root.body, nil
+	for _, earlier := range found[:len(found)-1] {
+		earlier.overridden = true
+	}
+	return found[len(found)-1]
 }
 
-// ownBraces makes a word of a brace at the end of another, as in "track_interface{".
-func ownBraces(words []string) []string {
-	var all []string
-	for _, w := range words {
-		if before, found := strings.CutSuffix(w, "{"); found && before != "" && !strings.ContainsAny(before, "{$ ") {
-			all = append(all, before, "{")
-			continue
-		}
-		all = append(all, w)
+// get uses "KEY VALUE" in the block and returns the value. An invalid value stays unused, and the
+// result is "".
+func (l *line) get(valid func(string) bool, keys ...string) string {
+	b := l.last(keys...)
+	if b == nil || !valid(b.word(1)) {
+		return ""
 	}
-	return all
+	return b.useWords(0, 2).word(1)
 }
 
-// separateBraces puts blanks around braces, for configs in which they touch words.
-func separateBraces(files []File) []File {
-	var all []File
-	for _, f := range files {
-		all = append(all, File{f.Name, strings.NewReplacer("{", " { ", "}", " } ").Replace(f.Text)})
+// flag uses a keyword without a value in the block, and reports whether it is there.
+func (l *line) flag(key string) bool {
+	found := l.all(key)
+	for _, b := range found {
+		b.use(0)
 	}
-	return all
+	return len(found) > 0
+}
+
+// size is the number of bytes in the statement and its block.
+func (l *line) size() int {
+	n := 1
+	for _, w := range l.words {
+		n += len(w) + 1
+	}
+	for _, b := range l.body {
+		n += b.size()
+	}
+	return n
+}
+
+var secret = regexp.MustCompile(`(?i)pass(wd|word)?$|secret|token|^auth$|authorization:?$|community$`)
+
+// String is the statement as a note shows it. It ends where a password may follow, because the
+// config is less private than the files that it comes from.
+func (l *line) String() string {
+	var shown strings.Builder
+	for _, w := range l.words {
+		if shown.Len() > longestQuote {
+			break
+		}
+		w = clean(w)
+		key, value, isPair := strings.Cut(w, "=")
+		switch {
+		case secret.MatchString(key):
+			return shown.String() + key + " …"
+		case isPair && secret.MatchString(value): // name=passwd in XML
+			return shown.String() + w + " …"
+		}
+		shown.WriteString(w + " ")
+	}
+	return clean(shown.String())
+}
+
+// named finds definitions by name. The files of several nodes use the same names, so a definition in
+// the same file comes first.
+type named map[[2]string]*line
+
+func (n named) define(l *line, name string) {
+	for _, key := range [][2]string{{l.file, name}, {"", name}} {
+		if n[key] == nil {
+			n[key] = l
+		}
+	}
+}
+
+func (n named) find(from *line, name string) *line {
+	if l := n[[2]string{from.file, name}]; l != nil {
+		return l
+	}
+	return n[[2]string{"", name}]
 }

@@ -1,94 +1,305 @@
 package importer
 
 import (
+	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
+
+	"earshot/hashmode"
 )
 
-// resource is one of Pacemaker's, from crm or from the CIB.
+// resource is a primitive, template, group or clone of Pacemaker, from crm or from the CIB.
 type resource struct {
-	at     *line
-	agent  string // "IPaddr2"
-	params map[string]string
-	cloned bool // it runs on every node
+	at           *line
+	kind, name   string // the kind "ms" is a promotable clone
+	agent        string // "IPaddr2", or "@NAME" of a template
+	params, meta map[string]*attribute
+	members      []string
+	parent       *resource
+	template     *resource
 }
 
-// pacemaker takes over the addresses of resources. together has the names of what runs on the same
-// machine.
-func (d *draft) pacemaker(all map[string]*resource, order []string, together [][]string) {
-	for _, name := range order {
-		r := all[name]
-		if r.agent != "IPaddr2" && r.agent != "IPaddr" {
-			if r.agent != "" {
-				d.otherResource(r, name)
-			}
-			continue
-		}
-		if r.params["lvs_support"] == "true" || r.params["unique_clone_address"] == "true" {
-			d.refuse(r.at, "%s: has lvs_support or unique_clone_address: each machine has an address of its own then", clean(name))
-			continue
-		}
-		address := r.params["ip"]
-		if length := r.params["cidr_netmask"]; length != "" && !strings.Contains(length, ".") {
-			address += "/" + length
-		}
-		ip, length, ok := d.address(r.at, address)
-		if !ok {
-			continue
-		}
-		s := d.add(r.at, ip)
-		s.name = name
-		s.place(r.at, r.params["nic"], length)
-		switch hash := r.params["clusterip_hash"]; {
-		case !r.cloned && hash == "":
-			s.doubt = "One machine had this address. If your server can run on all at once, take the # away:"
-		case hash != "" && hash != "sourceip":
-			s.set(r.at, "hash", quoted(hash))
-		case hash == "":
-			s.note(r.at, "", "some versions hashed by sourceip-sourceport: write hash: for that")
-		}
-		for _, set := range together {
-			if slices.Contains(set, name) {
-				d.serversWith(s, all, set)
-			}
+// attribute is a parameter or a meta attribute, and the word that has it.
+type attribute struct {
+	value string
+	use   func()
+}
+
+// pacemaker has the resources of a cluster, and knows which of them run on the same machine.
+type pacemaker struct {
+	*draft
+	resources []*resource
+	byName    map[string]*resource
+	writer    *resource         // the first with a single writer
+	together  map[string]string // each name leads to another of its set; the last stands for the set
+}
+
+func newPacemaker(d *draft) *pacemaker {
+	return &pacemaker{draft: d, byName: map[string]*resource{}, together: map[string]string{}}
+}
+
+func (p *pacemaker) define(at *line, kind, name string) *resource {
+	r := &resource{at: at, kind: kind, name: name, params: map[string]*attribute{}, meta: map[string]*attribute{}}
+	p.resources, p.byName[name] = append(p.resources, r), r
+	return r
+}
+
+// set returns the name that stands for all resources that run with this one.
+func (p *pacemaker) set(name string) string {
+	root := name
+	for p.together[root] != "" {
+		root = p.together[root]
+	}
+	for name != root { // the next search is short
+		name, p.together[name] = p.together[name], root
+	}
+	return root
+}
+
+func (p *pacemaker) colocate(names ...string) {
+	for _, name := range names {
+		if a, b := p.set(name), p.set(names[0]); a != b && a != "" && b != "" {
+			p.together[a] = b
 		}
 	}
 }
 
-// serversWith makes a check of the web server that runs with an address.
-func (d *draft) serversWith(s *service, all map[string]*resource, names []string) {
-	for _, name := range names {
-		r := all[name]
-		if r == nil || r.agent != "apache" && r.agent != "nginx" {
-			continue
+// param uses a parameter of the resource or of its template.
+func (r *resource) param(name string) string {
+	a := r.params[name]
+	if a == nil && r.template != nil {
+		a = r.template.params[name]
+	}
+	if a == nil {
+		return ""
+	}
+	a.use()
+	return a.value
+}
+
+// size is 0 for no resource.
+func (r *resource) size() int {
+	if r == nil {
+		return 0
+	}
+	return r.at.size()
+}
+
+// chain returns the resource, its group and its clone.
+func (r *resource) chain() []*resource {
+	var all []*resource
+	for ; r != nil && len(all) < 3; r = r.parent {
+		all = append(all, r)
+	}
+	return all
+}
+
+// metaValue uses meta attributes of the resource and of what contains it. The innermost counts.
+func (r *resource) metaValue(names ...string) string {
+	value := ""
+	for _, level := range r.chain() {
+		for _, name := range names {
+			if a := level.meta[name]; a != nil {
+				a.use()
+				value = cmp.Or(value, a.value)
+			}
 		}
-		url := r.params["statusurl"]
-		if !strings.HasPrefix(url, "http://") {
-			url = "http://127.0.0.1/"
+	}
+	return value
+}
+
+// several reports whether the resource is fully active on more than one machine.
+func (r *resource) several() bool {
+	chain := r.chain()
+	top := chain[len(chain)-1]
+	if top.kind == "ms" || isTrue(r.metaValue("promotable")) {
+		return number(r.metaValue("promoted-max", "master-max"), 1) > 1
+	}
+	return top.kind == "clone" && r.metaValue("clone-max") != "1"
+}
+
+func (r *resource) isAddress() bool {
+	return r.kind == "primitive" && slices.Contains([]string{"IPaddr", "IPaddr2", "IPaddr3", "IPv6addr"}, r.agent)
+}
+
+var storageAgent = isOneOf(strings.Fields("drbd drbddisk drbdlinks Filesystem LVM LVM-activate ZFS Raid1 mdraid ManageRAID ServeRAID LinuxSCSI ICP " +
+	"exportfs nfsserver iscsi iSCSITarget iSCSILogicalUnit sfex sg_persist crypt")...) //nolint:misspell // agents are called so
+
+// hasOneWriter reports data that one machine at a time has, or a server with one primary.
+func (r *resource) hasOneWriter() bool {
+	chain := r.chain()
+	promotable := chain[len(chain)-1].kind == "ms" || isTrue(r.metaValue("promotable"))
+	return r.kind == "primitive" && !r.isAddress() && !r.several() &&
+		(promotable || storageAgent(r.agent) || dataStore.MatchString(clean(r.agent)) && !strings.Contains(r.agent, "proxy"))
+}
+
+// companions is what runs on the same machine as an address.
+type companions struct {
+	writer  *resource
+	web     *resource
+	router  *resource
+	context []string
+}
+
+// addresses imports the address resources, and says what to do with the others.
+func (p *pacemaker) addresses() {
+	p.link()
+	sets := map[string]*companions{}
+	for _, r := range p.resources {
+		if sets[p.set(r.name)] == nil {
+			sets[p.set(r.name)] = &companions{}
 		}
-		s.set(r.at, "check", "{http: "+quoted(strings.Replace(url, "//localhost", "//127.0.0.1", 1))+"}")
+		if r.kind == "primitive" && !r.isAddress() {
+			p.otherResource(r, sets[p.set(r.name)])
+		}
+	}
+	balanced := p.byAddress()
+	for _, r := range p.resources {
+		if r.isAddress() && p.spend(r.template.size()) {
+			p.addressResource(r, sets[p.set(r.name)], balanced)
+		}
+	}
+	for _, r := range p.resources {
+		p.useHarmless(r.at, r.params, "not needed: the agent adds and announces the address itself", "broadcast iflabel arp_interval arp_count "+
+			"arp_count_refresh arp_bg arp_sender arp_mac send_arp_opts flush_routes run_arping nodad noprefixroute preferred_lft")
+		p.useHarmless(r.at, r.meta, notPlaced, "clone-max clone-node-max globally-unique interleave notify ordered resource-stickiness priority "+
+			"migration-threshold failure-timeout is-managed target-role master-max master-node-max promoted-max promoted-node-max promotable")
+	}
+}
+
+// link connects resources with their templates, groups and clones.
+func (p *pacemaker) link() {
+	for _, r := range p.resources {
+		if name, found := strings.CutPrefix(r.agent, "@"); found && p.byName[name] != nil {
+			r.template = p.byName[name]
+			r.agent = r.template.agent
+		}
+		for _, name := range r.members {
+			p.colocate(r.name, name)
+		}
+	}
+	parents := map[string]*resource{}
+	for _, r := range p.resources {
+		for _, name := range r.members {
+			parents[name] = r
+		}
+	}
+	for _, r := range p.resources {
+		r.parent = parents[r.name]
+	}
+}
+
+const notPlaced = "not needed: every node serves, and starts its servers itself"
+
+func (p *pacemaker) useHarmless(at *line, attributes map[string]*attribute, why, names string) {
+	if at.settled || !at.isUsed(0) {
+		return
+	}
+	for name := range strings.FieldsSeq(names) {
+		if a := attributes[name]; a != nil {
+			a.use()
+			at.ignore(name, why)
+		}
 	}
 }
 
 // otherResource says what to do with a resource that is no address.
-func (d *draft) otherResource(r *resource, name string) {
-	r.at.take()
-	switch r.agent {
-	case "drbd", "Filesystem", "LVM", "LVM-activate", "ZFS", "exportfs", "nfsserver": //nolint:misspell // agents are called so
-		d.note(r.at, name, "one machine at a time can have this data: Pacemaker has to keep it, with the addresses that need it")
-	default:
-		if !strings.HasPrefix(r.agent, "stonith") {
-			d.note(r.at, name, "start it on every node when the machine boots")
-			return
-		}
-		d.note(r.at, name, "not needed: a node that fails falls silent by itself. Pacemaker needs it for what it keeps")
+func (p *pacemaker) otherResource(r *resource, with *companions) {
+	why := "not imported: start it on every node at boot"
+	switch {
+	case strings.HasPrefix(r.agent, "stonith"):
+		why = "not imported: a node without a lease stops answering by itself. Pacemaker needs fencing for what it keeps"
+	case strings.Contains(strings.ToLower(r.agent), "ipaddr"):
+		p.refuse(r.at, "%s has the agent %s, which the import does not know: write its service by hand", clean(r.name), clean(r.agent))
+		return
+	case r.hasOneWriter():
+		p.writer = cmp.Or(p.writer, r)
+		why, with.writer = "not imported: one machine at a time has this data, so Pacemaker has to keep it", cmp.Or(with.writer, r)
+	case storageAgent(r.agent) || r.agent == "controld" || r.agent == "o2cb" || r.agent == "clvm":
+		why = "not imported: Earshot manages no storage. Keep Pacemaker for it, and check the mount with a file check"
+	case r.agent == "IPsrcaddr" || r.agent == "Route":
+		why, with.router = "not imported. "+noGateway, r
+		p.routes(r.at, cmp.Or(r.param("ipaddress"), r.param("source")))
+	case r.agent == "ldirectord":
+		why = "Earshot replaces the director: import its config in the same call, as in earshot import FILE ldirectord.cf"
+	case r.agent == "apache" || r.agent == "nginx":
+		with.web = cmp.Or(with.web, r)
 	}
+	if !strings.HasPrefix(r.agent, "stonith") && len(with.context) < mostChecks {
+		with.context = append(with.context, clean(r.agent))
+	}
+	p.explain(r.at, why)
 }
 
-// agentOf is the last part of "ocf:heartbeat:IPaddr2".
-func agentOf(text string) string {
-	if strings.HasPrefix(text, "stonith:") {
-		return text
+// addressResource imports an IPaddr2 or one of its relatives.
+func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[netip.Addr][]*service) {
+	address := cmp.Or(r.param("ip"), r.param("ipv6addr"))
+	if with.writer != nil {
+		p.refuseWriter(r.at, address, with.writer.name)
+		return
 	}
-	return text[strings.LastIndexByte(text, ':')+1:]
+	if mask := cmp.Or(r.param("cidr_netmask"), r.param("netmask")); mask != "" {
+		address += "/" + mask
+	}
+	ip, length, ok := p.address(r.at, address)
+	if !ok {
+		return
+	}
+	if isTrue(r.param("unique_clone_address")) {
+		p.refuse(r.at, "%s has unique_clone_address: each machine has an address of its own", clean(r.name))
+		return
+	}
+	if isTrue(r.param("lvs_support")) && balanced[ip] == nil {
+		p.refuse(r.at, "%s has lvs_support, so it belongs to a director: import ldirectord.cf in the same call", clean(r.name))
+		return
+	}
+	iface, _, _ := strings.Cut(r.param("nic"), ":")
+	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several()}
+	v.context = clean(r.name) + " " + strings.Join(with.context, " ")
+	if v.shared {
+		v.keys = [][2]string{{"hash", quoted(cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort)))}}
+		v.keys = append(v.keys, p.clusterMAC(r.at, r.param("mac"))...)
+	} else {
+		v.doubt = "Not shared, because one machine at a time had this address. Uncomment it if your server can run on all nodes at once:"
+	}
+	if strings.EqualFold(r.metaValue("target-role"), "Stopped") {
+		v.doubt = "Not shared, because it was stopped (target-role):"
+	}
+	if v.shared && p.writer != nil {
+		p.note(r.at, clean(r.name), "TODO: the cluster has data with a single writer. No constraint ties this address to it: check that its servers do not need it")
+	}
+	if with.web != nil {
+		v.checks = []string{p.webCheck(with.web, ip)}
+	}
+	if with.router != nil {
+		p.routes(with.router.at, ip.String())
+	}
+	p.vips = append(p.vips, v)
+}
+
+// webCheck tests the web server that runs with an address.
+func (p *pacemaker) webCheck(r *resource, ip netip.Addr) string {
+	url := r.param("statusurl")
+	scheme, _, _ := strings.Cut(url, "://")
+	if scheme != "http" && scheme != "https" || !p.spend(r.size()) {
+		p.note(r.at, clean(r.name), "it has no statusurl, so the check only connects to port 80: correct the port, or write an http check")
+		return "{" + tcpTest(loopback(ip.String()), "80") + "}"
+	}
+	test := scheme + ": " + quoted(strings.Replace(url, "//localhost", "//"+local, 1))
+	if scheme == "https" {
+		test += ", verify: false"
+	}
+	return "{" + test + expectPattern(r.param("testregex")) + "}"
+}
+
+// pacemakerWords are the statements of crm and the elements of the CIB that are not translated.
+func pacemakerWords() vocabulary {
+	return vocabulary{}.
+		explained("not imported: add the own addresses of these nodes to peers", "node").
+		explained("not imported: it configures Pacemaker itself", "property rsc_defaults op_defaults user role acl_target fencing_topology tag alert "+
+			"crm_config acls fencing-topology tags alerts status").
+		explained("not imported: every node serves, and starts its servers itself. For a preferred node, see weight in docs/config.md",
+			"order location rsc_order rsc_location").
+		explained("not imported: Pacemaker has to keep it", "bundle rsc_ticket")
 }

@@ -2,19 +2,26 @@ package importer
 
 import (
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// clean is a text of the old config that can stand in a comment: one line, and not endless.
+// longestQuote is how many characters of the old config a note shows in one piece.
+const longestQuote = 160
+
+// clean makes a text of the old config fit into a comment: one line, and not endless.
 func clean(text string) string {
-	text = printable(text)
-	if letters := []rune(text); len(letters) > 80 {
-		text = string(letters[:80]) + "…"
+	letters := 0
+	for i := range text {
+		if letters++; letters > longestQuote {
+			text = text[:i] + "…"
+			break
+		}
 	}
-	return strings.TrimSpace(text)
+	return strings.TrimSpace(printable(text))
 }
 
 // printable makes blanks of what no line of YAML may have.
@@ -27,7 +34,7 @@ func printable(text string) string {
 	}, text)
 }
 
-var plain = regexp.MustCompile(`^[a-z][a-z0-9/_-]*[a-z0-9]$|^[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+(/[0-9]+)?$`)
+var plain = regexp.MustCompile(`^[a-z][a-z0-9/_-]*[a-z0-9]$|^[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+(/[0-9]+)?$|^(GET|HEAD|OPTIONS)$`)
 
 // quoted is a text as YAML has it.
 func quoted(text string) string {
@@ -40,51 +47,111 @@ func quoted(text string) string {
 // usual are the names of interfaces that listen takes without doubt. A number would be a port.
 var usual = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]*$`)
 
-// text writes the draft. stop is the command that ends the old cluster.
-func (d *draft) text(stop string) string {
+// text writes the draft, which comes from files of these kinds.
+func (d *draft) text(kinds []kind) string {
 	var out strings.Builder
-	write := func(format string, args ...any) { fmt.Fprintf(&out, format, args...) }
-	write("# Made by `earshot import` of a config for %s. Complete what says SAY, and read the notes.\n", d.kind)
-	writeNotes(&out, "", d.notes)
+	var names []string
+	for _, k := range kinds {
+		names = append(names, k.name)
+	}
+	fmt.Fprintf(&out, "# Written by `earshot import` (%s). Complete each TODO, and read the notes.\n", strings.Join(names, ", "))
+	d.notes.write(&out, "")
+	d.writeNode(&out)
+	if slices.ContainsFunc(d.services, func(s *service) bool { return s.doubt == "" }) {
+		out.WriteString("\nservices:\n")
+	} else {
+		out.WriteString("\nservices: {}    # TODO: remove {} when you uncomment a service\n")
+	}
+	for _, s := range d.services {
+		if s.doubt == "" {
+			s.write(&out)
+			continue
+		}
+		var part strings.Builder
+		s.write(&part)
+		fmt.Fprintf(&out, "  # %s\n", s.doubt)
+		for line := range strings.Lines(part.String()) {
+			out.WriteString("  # " + line[2:])
+		}
+	}
+	if len(d.harmless.list) > 0 {
+		out.WriteString("\n")
+		d.harmless.write(&out, "")
+	}
+	d.writeStop(&out, kinds)
+	return out.String()
+}
+
+// writeNode writes listen and peers.
+func (d *draft) writeNode(out *strings.Builder) {
 	iface := "eth0"
 	if i := slices.IndexFunc(d.services, func(s *service) bool { return usual.MatchString(s.iface) }); i >= 0 {
 		iface = d.services[i].iface
 	}
-	write("\nlisten: %s    # SAY: this node's own address for the other nodes, or its interface\n", quoted(iface))
-	if len(d.peers) > 0 {
-		write("peers: [%s]    # SAY: are these all nodes?\n", strings.Join(d.peers, ", "))
-	} else {
-		write("# peers: [ADDRESS, ADDRESS, ADDRESS]    # SAY: the own addresses of all nodes\n")
+	fmt.Fprintf(out, "\nlisten: %s    # TODO: this node's own address for the other nodes, or its interface\n", quoted(iface))
+	peers, same := d.peers()
+	if len(peers) == 0 {
+		out.WriteString("# peers: [ADDRESS, ADDRESS, ADDRESS]    # TODO: the own addresses of all nodes\n")
+		return
 	}
-	if slices.ContainsFunc(d.services, func(s *service) bool { return s.doubt == "" }) {
-		write("\nservices:\n")
-	} else {
-		write("\nservices: {}    # SAY: take the # away below, and {} here\n")
+	if !same {
+		out.WriteString("# The services ran on different machines. In one cluster every node serves every service whose check it passes:\n" +
+			"# give each service a check, or make one cluster for each group of machines.\n")
 	}
-	for _, s := range d.services {
-		var part strings.Builder
-		s.write(&part)
-		if s.doubt == "" {
-			out.WriteString(part.String())
-			continue
+	fmt.Fprintf(out, "peers: [%s]    # TODO: check that these are all nodes\n", strings.Join(peers, ", "))
+}
+
+// peers returns the nodes of all services in use, and whether each service has them all. If every
+// service is commented out, their nodes count.
+func (d *draft) peers() (peers []string, same bool) {
+	services := slices.DeleteFunc(slices.Clone(d.services), func(s *service) bool { return s.doubt != "" })
+	if len(services) == 0 {
+		services = d.services
+	}
+	seen := map[netip.Addr]bool{}
+	for _, s := range services {
+		for _, ip := range s.nodes {
+			if !seen[ip] {
+				seen[ip] = true
+				peers = append(peers, quoted(ip.String()))
+			}
 		}
-		write("  # %s\n", s.doubt)
-		for line := range strings.Lines(part.String()) {
-			write("  # %s", line[2:])
-		}
 	}
-	write("\n# Before you start Earshot, stop the old cluster on every machine:\n#   %s\n", stop)
-	return out.String()
+	return peers, !slices.ContainsFunc(services, func(s *service) bool {
+		return s.direct != services[0].direct || len(s.nodes) > 0 && len(s.nodes) < len(peers)
+	})
+}
+
+// writeStop says how to end the old cluster.
+func (d *draft) writeStop(out *strings.Builder, kinds []kind) {
+	out.WriteString("\n# Before you start Earshot, stop the old cluster on every machine:\n")
+	var steps []string
+	for _, k := range kinds {
+		step := k.stop
+		if k.name == "haproxy" && d.proxies {
+			step = "keep HAProxy running on every node, without the sections that Earshot replaces"
+		}
+		steps = append(steps, step)
+	}
+	if len(d.vips) == 0 && slices.ContainsFunc(kinds, func(k kind) bool { return k.name == "haproxy" || k.name == "ldirectord" }) {
+		steps = append(steps, "stop what moves the addresses, such as keepalived, and remove them: no machine may have a virtual IP as its own")
+	}
+	for _, step := range slices.Compact(steps) {
+		fmt.Fprintf(out, "#   %s\n", step)
+	}
+	if len(d.refused) > 0 || slices.ContainsFunc(d.services, func(s *service) bool { return s.doubt != "" }) {
+		out.WriteString("# If it has to keep an address that is not shared here, only remove the shared ones from its config.\n")
+	}
 }
 
 // write writes the service at its place in the file.
 func (s *service) write(out *strings.Builder) {
 	fmt.Fprintf(out, "  %s:    # %s\n", quoted(s.name), s.from.at())
-	writeNotes(out, "    ", s.notes)
+	s.notes.write(out, "    ")
 	address := quoted(s.address.String())
 	switch {
-	case !s.address.IsValid():
-		address = "ADDRESS/24    # SAY: the address that clients use, with its network's length"
+	case s.address.IsUnspecified():
+		address = "ADDRESS/24    # TODO: the virtual IP, with the length of its subnet"
 	case s.length > 0:
 		address = quoted(s.address.String() + "/" + strconv.Itoa(s.length))
 	}
@@ -92,45 +159,45 @@ func (s *service) write(out *strings.Builder) {
 	if s.iface != "" {
 		fmt.Fprintf(out, "    interface: %s\n", quoted(s.iface))
 	} else {
-		out.WriteString("    interface: eth0    # SAY: the interface towards the clients\n")
+		out.WriteString("    interface: eth0    # TODO: the interface towards the clients\n")
 	}
 	if len(s.ports) > 0 {
-		fmt.Fprintf(out, "    ports: [%s]\n", strings.Join(s.ports, ", "))
+		fmt.Fprintf(out, "    ports: [%s]\n", strings.Join(s.portNames(), ", "))
 	}
 	for _, k := range s.keys {
 		fmt.Fprintf(out, "    %s: %s\n", k[0], k[1])
 	}
+	switch len(s.checks) {
+	case 0:
+	case 1:
+		fmt.Fprintf(out, "    check: %s\n", s.checks[0])
+	default:
+		fmt.Fprintf(out, "    check: [%s]\n", strings.Join(s.checks, ", "))
+	}
 }
 
-// writeNotes writes notes as comments. Lines with the same reason stand together. A note of a service
-// that names nothing is about the service itself.
-func writeNotes(out *strings.Builder, indent string, notes []note) {
-	type about struct{ why, file, what string }
-	var order []about
-	numbers := map[about][]string{}
-	for _, n := range notes {
-		a := about{n.why, n.at.file, clean(n.what)}
-		if numbers[a] == nil {
-			order = append(order, a)
+// write writes notes as comments: each reason, and below it the places that it is about. A note
+// that names no words is about its service as a whole.
+func (n *notes) write(out *strings.Builder, indent string) {
+	var reasons []string
+	subjects := map[string][]remark{} // by reason, without their spans
+	spans := map[remark][]string{}
+	for _, r := range n.list {
+		subject := remark{file: r.file, what: r.what, why: r.why}
+		if subjects[r.why] == nil {
+			reasons = append(reasons, r.why)
 		}
-		if no := strconv.Itoa(n.at.no); !slices.Contains(numbers[a], no) {
-			numbers[a] = append(numbers[a], no)
+		if spans[subject] == nil {
+			subjects[r.why] = append(subjects[r.why], subject)
 		}
+		spans[subject] = append(spans[subject], r.span)
 	}
-	slices.SortStableFunc(order, func(a, b about) int {
-		return slices.IndexFunc(notes, func(n note) bool { return n.why == a.why }) - slices.IndexFunc(notes, func(n note) bool { return n.why == b.why })
-	})
-	for i, a := range order {
-		if i == 0 || order[i-1].why != a.why {
-			fmt.Fprintf(out, "%s# %s\n", indent, printable(a.why))
+	for _, why := range reasons {
+		fmt.Fprintf(out, "%s# %s\n", indent, printable(why))
+		for _, s := range subjects[why] {
+			if s.what != "" {
+				fmt.Fprintf(out, "%s#   %s:%s  %s\n", indent, clean(s.file), strings.Join(spans[s], ","), printable(s.what))
+			}
 		}
-		if indent != "" && a.what == "" {
-			continue
-		}
-		fmt.Fprintf(out, "%s#   %s:%s", indent, clean(a.file), strings.Join(numbers[a], ","))
-		if a.what != "" {
-			fmt.Fprintf(out, "  %s", a.what)
-		}
-		out.WriteString("\n")
 	}
 }

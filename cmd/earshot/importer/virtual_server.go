@@ -2,142 +2,152 @@ package importer
 
 import (
 	"cmp"
+	"net/netip"
+	"slices"
 	"strings"
 )
 
-// place is where a virtual server is.
-type place struct {
-	at       *line
-	ip, port string
+// endpoint is an address and port of a virtual server.
+type endpoint struct {
+	at   *line
+	ip   netip.Addr
+	port string // empty: all
 }
 
-// places are the addresses of a virtual_server. It may name a group of them.
-func (d *draft) places(l *line, groups map[string]*line) []place {
-	switch l.word(1) {
-	case "fwmark":
-		d.refuse(l, "firewall mark %s: write which address and ports it stands for", clean(l.word(2)))
-		return nil
-	case "group":
-	default:
-		return []place{{l, l.word(1), l.word(2)}}
+// endpoints returns where a virtual_server is. It may name a group of addresses.
+func (k *keepalived) endpoints(l *line) []endpoint {
+	if l.use(0); l.word(1) != "group" {
+		return k.endpointsAt(l, 1)
 	}
-	group := groups[l.word(2)]
+	group := k.groups.find(l, l.useWords(1, 2).word(2))
 	if group == nil {
-		d.refuse(l, "no virtual_server_group is called %s", clean(l.word(2)))
+		k.refuse(l, "no virtual_server_group is called %s", clean(l.word(2)))
 		return nil
 	}
-	var all []place
-	for _, g := range group.take().body {
-		if g.take(); g.key() == "fwmark" || strings.Contains(g.key(), "-") {
-			d.refuse(g, "%s: write each address with its port", clean(strings.Join(g.words, " ")))
-			continue
+	var all []endpoint
+	for _, g := range group.useWords(0, 2).body {
+		found := k.endpointsAt(g, 0)
+		if !k.spend(g.size() * (len(found) + 1)) {
+			break
 		}
-		all = append(all, place{g, g.key(), g.word(1)})
+		all = append(all, found...)
 	}
 	return all
 }
 
-// virtualServer reads a virtual_server of keepalived.
-func (d *draft) virtualServer(l *line, groups map[string]*line) {
-	places := d.places(l, groups)
-	if len(places) == 0 {
-		return
+// endpointsAt reads "ADDRESS [PORT]" at the i-th word. In a group, the address may be a range.
+func (k *keepalived) endpointsAt(l *line, i int) []endpoint {
+	if l.word(i) == "fwmark" {
+		k.refuse(l, "firewall mark %s: write which address and ports it stands for", clean(l.word(i+1)))
+		return nil
 	}
-	l.take()
-	protocol := strings.ToLower(cmp.Or(l.get("protocol"), "tcp"))
-	method := cmp.Or(l.get("lb_kind"), l.get("lvs_method"))
-	if strings.EqualFold(method, "TUN") {
-		d.refuse(l, "lb_kind TUN: the real servers are in other networks, where they cannot hear the clients")
-		return
+	text, port := l.use(i), l.use(i+1)
+	if port == "0" {
+		port = ""
 	}
-	timeout, granularity := l.get("persistence_timeout"), l.get("persistence_granularity")
-	interval, host := seconds(l.get("delay_loop")), l.get("virtualhost")
-	for _, p := range places {
-		ip, length, ok := d.address(p.at, p.ip)
-		if !ok {
-			continue
+	first, last, isRange := strings.Cut(text, "-")
+	if !isAddress(first) {
+		first, isRange = text, false
+	}
+	ip, length, ok := k.address(l, first)
+	if !ok {
+		return nil
+	}
+	addresses := []netip.Addr{ip}
+	switch {
+	case isRange:
+		if !isAddress(last) { // 192.0.2.1-10
+			last = first[:strings.LastIndexAny(first, ".:")+1] + last
 		}
+		end, _ := netip.ParseAddr(last)
+		addresses = addressRange(ip, end, mostServices)
+	case length > 0 && i == 0:
+		addresses = nil
+	}
+	if addresses == nil {
+		k.refuse(l, "%s: write each address, or a range FIRST-LAST of at most %d", clean(text), mostServices)
+	}
+	var all []endpoint
+	for _, ip := range addresses {
+		all = append(all, endpoint{l, ip, port})
+	}
+	return all
+}
+
+// virtualServer reads a virtual_server.
+func (k *keepalived) virtualServer(l *line) {
+	endpoints := k.endpoints(l)
+	protocol := strings.ToLower(cmp.Or(l.get(isOneOf("tcp", "udp", "sctp"), "protocol"), "tcp"))
+	method := lvsMethod(l, "NAT")
+	if slices.ContainsFunc(l.all("real_server"), func(r *line) bool { return lvsMethod(r, method) == "TUN" }) {
+		k.refuse(l, "lb_kind TUN: %s", tunneled)
+		return
+	}
+	size, imported := l.size(), false
+	for _, e := range endpoints {
 		var ports []string
-		if p.port != "" && p.port != "0" {
-			ports = []string{protocol + "/" + p.port}
+		if e.port != "" {
+			ports = []string{protocol + "/" + e.port}
 		}
-		s := d.add(p.at, ip, ports...)
-		s.place(p.at, "", length)
-		s.note(p.at, "", onRealServers)
-		if strings.EqualFold(method, "NAT") {
-			s.note(l, "lb_kind NAT", wasGateway)
+		if !k.spend(size) {
+			return
 		}
-		s.persistence(l, timeout, granularity)
-		if l.get("sorry_server") != "" {
-			s.set(l, "fallback", "refuse")
-			s.note(l, "sorry_server", fallbackNote)
+		if s := k.add(e.at, e.ip, ports...); s != nil {
+			imported = true
+			k.balance(s, l, e.port, method)
 		}
-		for _, r := range l.below("real_server") {
-			d.realServer(s, r, r.word(1), r.word(2), r.get("weight"))
-			d.serverCheck(s, r, cmp.Or(r.word(2), p.port), interval, cmp.Or(r.get("virtualhost"), host))
-		}
+	}
+	if !imported && !l.settled {
+		k.explain(l, "not imported: it has no address that can be shared")
 	}
 }
 
-// serverCheck makes a check of what keepalived asks a real server. Each node asks its own server.
-func (d *draft) serverCheck(s *service, r *line, port, interval, host string) {
-	for _, l := range r.body {
-		var what string
-		switch l.key() {
-		case "HTTP_GET", "SSL_GET":
-			what = webCheck(l, port, host)
-		case "TCP_CHECK":
-			what = localTCP(cmp.Or(l.get("connect_port"), port))
-		case "SMTP_CHECK":
-			what = "banner: smtp"
-		case "DNS_CHECK":
-			what = "dns: 127.0.0.1, name: " + quoted(cmp.Or(l.get("name"), "localhost"))
-			if t := l.get("type"); t != "" {
-				what += ", type: " + quoted(t)
-			}
-		case "MISC_CHECK":
-			command := l.get("misc_path")
-			if command == "" {
-				continue
-			}
-			what = checkOf(command)
-			l.get("misc_timeout")
-		default:
-			continue
-		}
-		l.take()
-		if interval != "" {
-			what += ", interval: " + interval
-		}
-		if t := seconds(l.get("connect_timeout")); t != "" {
-			what += ", timeout: " + t
-		}
-		s.set(l, "check", "{"+what+"}")
-	}
+func lvsMethod(l *line, inherited string) string {
+	return strings.ToUpper(cmp.Or(l.get(isOneOf("NAT", "DR", "TUN"), "lb_kind", "lvs_method"), inherited))
 }
 
-// webCheck reads the first url of an HTTP_GET or SSL_GET.
-func webCheck(l *line, port, host string) string {
-	scheme := map[string]string{"HTTP_GET": "http", "SSL_GET": "https"}[l.key()]
-	port = cmp.Or(l.get("connect_port"), port)
-	var first *line
-	for _, u := range l.body {
-		if u.key() == "url" {
-			first = u.take()
-			break
+// balance gives a service what its virtual_server says.
+func (k *keepalived) balance(s *service, l *line, port, method string) {
+	s.direct = true
+	s.note(s.from, "", onRealServers)
+	if port == "" {
+		s.note(s.from, "", "the virtual server had all ports of one protocol, and the service has those of every protocol")
+	}
+	scheduler := l.get(isScheduler, "lb_algo", "lvs_sched")
+	withPort := l.flag("sh-port") || l.flag("mh-port")
+	sticky := hashesSource(scheduler, withPort)
+	netmask := ""
+	if p := l.last("persistence_timeout"); p != nil { // without a number: 6 minutes
+		if p.use(0); isNumber(p.word(1)) {
+			p.use(1)
+		}
+		if p.word(1) != "0" {
+			sticky, netmask = true, l.get(isText, "persistence_granularity")
 		}
 	}
-	path, status := "/", ""
-	if first != nil {
-		path, status = cmp.Or(first.get("path"), "/"), first.get("status_code")
-		host = cmp.Or(first.get("virtualhost"), host)
+	s.affinity(l, sticky, netmask)
+	if sorry := l.last("sorry_server"); sorry != nil {
+		sorry.settled = true
+		s.set(l, "fallback", "refuse")
+		s.note(sorry, sorry.String(), fallbackNote)
 	}
-	what := localHTTP(scheme, port, path)
-	if status != "" {
-		what += ", status: " + quoted(strings.ReplaceAll(status, " ", ","))
+	inherited, active := checker{port: port}.within(l), 0
+	for _, r := range l.all("real_server") {
+		host, own := r.useWords(0, 2).word(1), ""
+		if isBetween(r.word(2), 0, 65535) {
+			own = r.use(2)
+		}
+		weight := r.get(isNumber, "weight")
+		if weight != "0" {
+			active++
+		}
+		s.realServer(r, host, own, weight)
+		s.forwarding(s.from, host, lvsMethod(r, method) == "NAT")
+		c := inherited.within(r)
+		if c.server = host; isPort(own) {
+			c.port = own
+		}
+		s.setChecks(r, k.serverChecks(s, r, c)...)
 	}
-	if host != "" {
-		what += ", host: " + quoted(host)
-	}
-	return what
+	s.balancedWriter(scheduler, active, s.checks)
 }

@@ -1,60 +1,54 @@
 package importer
 
 import (
-	"net/netip"
+	"regexp"
 	"strings"
 )
 
 // readWackamole reads wackamole.conf.
 func readWackamole(d *draft, files []File) error {
-	lines, err := splitBlocks(separateBraces(files), "#")
-	if err != nil {
-		return err
-	}
-	for _, l := range lines {
-		if l.words[0] = strings.ToLower(l.key()); l.key() == "virtualinterfaces" || l.key() == "vifs" {
-			d.wackamole(l)
+	for _, f := range files {
+		// Braces and "=" may touch words, and keywords have any case.
+		f.Text = strings.NewReplacer("{", " { ", "}", " } ", "=", " = ").Replace(f.Text)
+		lines, err := nest(shellSyntax().lines(f))
+		if err != nil {
+			return err
 		}
+		for _, l := range lines {
+			if l.words[0] = strings.ToLower(l.key()); isOneOf("virtualinterfaces", "virtualinterface", "vifs", "vif")(l.key()) {
+				d.wackamole(l.useWords(0, 1))
+			}
+		}
+		d.sweep(lines, vocabulary{}.
+			harmless("not needed: the agents talk to each other, and `earshot` to them", "spread|group|control|log = _; spreadretryinterval = #").
+			harmless("not needed: the agent sends gratuitous ARP itself", "arp-cache = #").
+			explained("not imported: the agent sends gratuitous ARP to the whole segment", "notify").
+			explained("not imported: every node serves a share of every address", "prefer balance").
+			explained("not imported: Earshot's key mature has the same meaning, and the default 5s", "mature").
+			explained("not imported: a hook can run a program (docs/config.md)", "rundynamic moduledir perluse perluselib"))
 	}
-	const bus, count = "not needed: the agents talk to each other", "Earshot moves buckets, and no addresses: each node has its share at once"
-	d.leftOver(lines, map[string]string{
-		"spread": bus, "spreadretryinterval": bus, "group": bus, "control": "`earshot status`, `out` and `in` do this", "prefer": count, "balance": count,
-		"mature": "the key mature has the same meaning, and the same value unless you change it", "arp-cache": "the agent tells the network where the address is",
-		"notify": "the agent tells the network where the address is", "rundynamic": "a hook can run programs: see docs/config.md",
-	})
 	return nil
 }
 
-// wackamole reads the addresses, which stand alone or in groups: IF:ADDRESS/LENGTH.
+// wackamoleAddress matches INTERFACE:ADDRESS[/LENGTH][nNETWORK].
+var wackamoleAddress = regexp.MustCompile(`^([^:]+):([^n]*)(n[\d./]+)?$`)
+
+// wackamole reads the addresses in a block, which stand alone or in groups.
 func (d *draft) wackamole(l *line) {
-	l.take()
-	for _, word := range l.words[1:] {
-		d.wackamoleAddress(l, word)
+	for i, word := range l.words {
+		m := wackamoleAddress.FindStringSubmatch(word)
+		if word == "{" || m != nil {
+			l.use(i)
+		}
+		if m == nil {
+			continue
+		}
+		// A refusal covers this word alone.
+		if ip, length, ok := d.address(&line{file: l.file, no: l.no, words: []string{word}}, m[2]); ok {
+			d.vips = append(d.vips, &vip{at: l, address: ip, length: length, iface: m[1]})
+		}
 	}
 	for _, b := range l.body {
-		b.take()
-		for _, word := range b.words {
-			if word != "{" {
-				d.wackamoleAddress(b, word)
-			}
-		}
 		d.wackamole(b)
-	}
-}
-
-func (d *draft) wackamoleAddress(l *line, word string) {
-	iface, address, found := strings.Cut(word, ":")
-	if !found {
-		return
-	}
-	address, _, _ = strings.Cut(address, "n")
-	if _, err := netip.ParsePrefix(address); err != nil {
-		d.refuse(l, "%q is no address with its interface", clean(word))
-		return
-	}
-	if ip, length, ok := d.address(l, address); ok {
-		s := d.add(l, ip)
-		s.place(l, iface, length)
-		s.note(l, "", oneMachine)
 	}
 }

@@ -1,0 +1,194 @@
+package importer
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// vip is an address that a failover cluster moves from machine to machine. If a load balancer in
+// the files listens on it, it completes the services of that. Otherwise it becomes a service.
+type vip struct {
+	at      *line
+	name    string
+	address netip.Addr
+	length  int
+	iface   string
+	keys    [][2]string
+	checks  []string
+	nodes   []*line // their first words are the addresses of the machines
+	context string  // the names of what runs with the address
+	shared  bool    // all machines served it already
+	doubt   string  // why a service of its own is commented out
+}
+
+// combine joins what the readers have found, also across formats.
+func (d *draft) combine() {
+	d.bindWildcards()
+	balanced := d.byAddress()
+	for _, v := range d.vips {
+		if !d.spend(len(v.context) + 1) {
+			return
+		}
+		for _, s := range balanced[v.address] {
+			s.complete(v)
+		}
+		if balanced[v.address] == nil {
+			d.ownService(v)
+		}
+	}
+	d.findGateways(balanced)
+	d.services = slices.DeleteFunc(d.services, func(s *service) bool { return d.exclusive[s.address] })
+	neighbors := d.byAddress()
+	for _, s := range d.services {
+		s.keepFTPTogether(len(neighbors[s.address]) == 1)
+		if r := d.routing[s.address]; r != nil {
+			s.notes.add(*r)
+		}
+		s.checkSubnet()
+	}
+}
+
+func (d *draft) byAddress() map[netip.Addr][]*service {
+	all := map[netip.Addr][]*service{}
+	for _, s := range d.services {
+		all[s.address] = append(all[s.address], s)
+	}
+	return all
+}
+
+// bindWildcards gives the services that HAProxy has on every address to each virtual IP.
+func (d *draft) bindWildcards() {
+	taken := map[netip.Addr]map[string]bool{}
+	take := func(s *service) {
+		if taken[s.address] == nil {
+			taken[s.address] = map[string]bool{}
+		}
+		for _, port := range s.portNames() {
+			taken[s.address][port] = true
+		}
+	}
+	var wildcards []*service
+	for _, s := range d.services {
+		if take(s); s.address.IsUnspecified() {
+			wildcards = append(wildcards, s)
+		}
+	}
+	var addresses []netip.Addr
+	for _, v := range d.vips {
+		if len(addresses) <= mostServices && !slices.Contains(addresses, v.address) {
+			addresses = append(addresses, v.address)
+		}
+	}
+	for _, w := range wildcards {
+		// On Linux a socket on :: takes IPv4, too.
+		fitting := slices.DeleteFunc(slices.Clone(addresses), func(ip netip.Addr) bool { return ip.Is6() && w.address.Is4() })
+		if len(fitting) == 0 {
+			w.doubt = strings.TrimSpace("HAProxy listens on every address. TODO: write the virtual IP, and uncomment the service. " + w.doubt)
+			continue
+		}
+		d.services = slices.DeleteFunc(d.services, func(s *service) bool { return s == w })
+		for _, ip := range fitting {
+			if !d.spend(len(w.ports)) {
+				return
+			}
+			// A bind that names the address wins.
+			ports := slices.DeleteFunc(w.portNames(), func(port string) bool { return taken[ip][port] })
+			if len(ports) == 0 {
+				continue
+			}
+			s := d.add(w.from, ip, ports...)
+			if s == nil {
+				break
+			}
+			s.inherit(w)
+			take(s)
+		}
+	}
+}
+
+// inherit copies all but the address from another service.
+func (s *service) inherit(w *service) {
+	s.name, s.keys, s.nodes, s.direct, s.doubt = w.name, slices.Clone(w.keys), w.nodes, w.direct, w.doubt
+	s.setChecks(w.from, w.checks...)
+	for _, r := range w.notes.list {
+		if s.draft.spend(len(r.what) + 1) {
+			s.notes.add(r)
+		}
+	}
+}
+
+// complete adds to the service of a load balancer what the failover cluster says of its address.
+func (s *service) complete(v *vip) {
+	s.place(v.at, v.iface, v.length)
+	if s.direct {
+		if v.iface != "" {
+			s.note(v.at, clean(v.iface), "this is the load balancer's interface: check its name on the real servers")
+		}
+		if len(v.checks) > 0 {
+			s.note(v.at, clean(strings.Join(v.checks, ", ")), "left out: this tested the load balancer, and not the real servers")
+		}
+		if s.draft.spend(len(v.checks)) && dataStore.MatchString(v.context) && len(s.nodes) < 2 {
+			s.suspectWriter("a database runs with it")
+		}
+		return
+	}
+	s.addNodes(v)
+	for _, check := range v.checks {
+		if s.draft.spend(len(check)) && len(s.checks) <= mostChecks && !slices.Contains(s.checks, check) {
+			s.checks = append(s.checks, check)
+		}
+	}
+}
+
+func (s *service) addNodes(v *vip) {
+	for _, n := range v.nodes {
+		if !s.draft.spend(len(n.key())) {
+			return
+		}
+		s.node(n, n.key())
+	}
+}
+
+// ownService makes a service with all ports of an address.
+func (d *draft) ownService(v *vip) {
+	s := d.add(v.at, v.address)
+	if s == nil {
+		return
+	}
+	if s.name == "" {
+		s.name = v.name
+	}
+	s.place(v.at, v.iface, v.length)
+	s.setChecks(v.at, v.checks...)
+	s.addNodes(v)
+	for _, k := range v.keys {
+		s.set(v.at, k[0], k[1])
+	}
+	s.ftp = s.ftp || ftpServer.MatchString(v.context)
+	if v.doubt != "" {
+		s.doubt = v.doubt
+	}
+	if v.shared {
+		return
+	}
+	s.note(v.at, "", oneMachine)
+	if name := dataStore.FindString(v.context); name != "" {
+		s.suspectWriter("the old config names " + strings.Trim(clean(name), "_-/.: ") + " with it")
+	} else if selectsWriter.MatchString(strings.Join(v.checks, " ")) {
+		s.suspectWriter("its check seems to select a primary")
+	}
+}
+
+// checkSubnet names the real servers that cannot hear the clients.
+func (s *service) checkSubnet() {
+	if !s.direct || s.length == 0 {
+		return
+	}
+	subnet := netip.PrefixFrom(s.address, s.length).Masked()
+	for _, ip := range s.nodes {
+		if !subnet.Contains(ip) {
+			s.note(s.from, ip.String(), "TODO: this server is outside "+subnet.String()+". Connect it to that segment, or keep the load balancer")
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package importer
+
+import (
+	"fmt"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// repeat writes a text n times, with a number from 1 in place of each N.
+func repeat(n int, text string) string {
+	var all strings.Builder
+	for i := 1; i <= n; i++ {
+		all.WriteString(strings.ReplaceAll(text, "N", strconv.Itoa(i)))
+	}
+	return all.String()
+}
+
+// large makes configs of n services, or of as many other things.
+func large() map[string]func(n int) string {
+	return map[string]func(int) string{
+		"keepalived ports": func(n int) string { return repeat(n, virtual("8N", "", "TCP_CHECK {\n}")) },
+		"keepalived addresses": func(n int) string {
+			return repeat(n, "vrrp_instance vN {\n virtual_ipaddress {\n 10.77.N.50\n }\n}\n")
+		},
+		"parameters":    func(n int) string { return repeat(4*n, "$VN=N\n") + instance(repeat(4*n, "priority $VN\n")) },
+		"unknown lines": func(n int) string { return instance(repeat(200*n, "wordN\n")) },
+		"ldirectord":    func(n int) string { return repeat(n, director("8N", "service=http")) },
+		"haproxy": func(n int) string {
+			return "defaults\n" + repeat(n, " retries N\n") + repeat(n, listen("8N", "option httpchk", "check"))
+		},
+		"clusterip": func(n int) string { return repeat(n, "-A X -d 10.77.N.50 -p tcp --dport N -j CLUSTERIP\n") },
+		"crm": func(n int) string {
+			return repeat(n, "primitive aN IPaddr2 params ip=10.77.N.50\nclone cN aN\ncolocation xN inf: cN c1\n")
+		},
+	}
+}
+
+// allocated is a measure of work that does not depend on the machine's load.
+func allocated(t *testing.T, text string) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	config, refused, err := Import([]File{{"f", text}}, "")
+	runtime.ReadMemStats(&after)
+	if config == "" || len(refused) > 0 || err != nil {
+		t.Fatalf("%v, %v", refused, err)
+	}
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestWorkGrowsLinearly(t *testing.T) {
+	for name, config := range large() {
+		t.Run(name, func(t *testing.T) {
+			if few, all := allocated(t, config(mostServices/10)), allocated(t, config(mostServices)); all > 20*few {
+				t.Errorf("ten times the input allocates %d times as much", all/few)
+			}
+		})
+	}
+}
+
+func TestLimits(t *testing.T) {
+	doubling := "$V0=a\n"
+	for i := range 30 {
+		doubling += fmt.Sprintf("$V%d=${V%d}${V%[2]d}\n", i+1, i)
+	}
+	runRows(t, []row{
+		{"services", in(repeat(mostServices+9, director("8N", ""))), in("tcp/8250", "more than 250 services"), in("tcp/8251")},
+		{"parameters that double", in(doubling + instance("$V30")), in("expand to more than 8 MiB"), nil},
+		{"a long loop", in(instance("~SEQ(I, 2000000000) priority $I")), in("expand to more than 8 MiB"), nil},
+	})
+}
+
+func BenchmarkImport(b *testing.B) {
+	for name, config := range large() {
+		files := []File{{"f", config(mostServices)}}
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				if _, _, err := Import(files, ""); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,103 @@
+package importer
+
+import (
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file has what makes an address unfit for sharing: a single writer, or routing.
+
+const (
+	oneMachine   = "one machine at a time had this address, and with Earshot all nodes serve it: check that your server can run on all at once"
+	singleWriter = "only one machine at a time may write this data, so the address cannot be shared: keep the old cluster for it"
+	noGateway    = "A virtual IP of Earshot is no gateway and no SNAT source: nothing is routed through it, and outgoing connections " +
+		"from it fail. Keep the old cluster for an address that is used so"
+)
+
+var (
+	// dataStore matches the names of servers that usually have one writer.
+	dataStore = regexp.MustCompile(`(?i)mysql|mariadb|postgres|pgsql|pgpool|pg_isready|patroni|repmgr|redis|keydb|valkey|mongo|oracle|oralsnr|mssql|sybase|drbd|iscsi|` +
+		`(^|[^a-z])(nfs(d|server)?|db2?|pg|smbd?|samba)([^a-z]|$)|\b(3306|5432|6379)\b`)
+	// selectsWriter matches checks that only the primary passes.
+	selectsWriter = regexp.MustCompile(`(?i)(^|[^a-z])(master|primary|leader|read.write|writ(er|able)|read.only)([^a-z]|$)`)
+	// routerTool matches programs that run on redundant routers and firewalls.
+	routerTool = regexp.MustCompile(`(?i)conntrackd|primary-backup|iptables|\bnft\b|snat|masquerade|ipsec|openvpn|gateway|(^|[^a-z])(gw|wan|route|router)([^a-z]|$)`)
+	ftpServer  = regexp.MustCompile(`(?i)ftpd`)
+)
+
+func (s *service) isDataStore() bool {
+	return slices.ContainsFunc(s.portNames(), isDataPort)
+}
+
+// isDataPort reports the port of a database or a file server.
+func isDataPort(port string) bool {
+	return slices.Contains(strings.Fields("tcp/445 tcp/1433 tcp/1521 tcp/2049 udp/2049 tcp/3260 tcp/3306 tcp/3307 tcp/5432 tcp/5433 tcp/6379 tcp/6432 tcp/27017"), port)
+}
+
+// suspectWriter comments a service out. The files show signs of a single writer, but no proof.
+func (s *service) suspectWriter(sign string) {
+	s.doubt = "Not shared, because it may have a single writer: " + sign + ". Uncomment it only if all nodes may write at once:"
+}
+
+// refuseWriter refuses an address that is known to go with a single writer, in whatever file.
+func (d *draft) refuseWriter(at *line, address, data string) {
+	host, _, _ := strings.Cut(address, "/")
+	if ip, err := netip.ParseAddr(host); err == nil {
+		d.exclusive[ip] = true
+	}
+	d.refuse(at, "%s goes with %s: %s", clean(host), clean(data), singleWriter)
+}
+
+// routes records that a statement uses an address as a gateway or as a source.
+func (d *draft) routes(at *line, address string) {
+	host, _, _ := strings.Cut(address, "/")
+	if ip, err := netip.ParseAddr(host); err == nil && d.routing[ip] == nil {
+		r := remarkAt(at, at.String(), noGateway)
+		d.routing[ip] = &r
+	}
+}
+
+// findGateways marks the virtual IPs that the machines seem to use as routers do. No format says so
+// outright. The addresses of load balancers are not in question.
+func (d *draft) findGateways(balanced map[netip.Addr][]*service) {
+	vips := slices.DeleteFunc(slices.Clone(d.vips), func(v *vip) bool { return v.shared || balanced[v.address] != nil })
+	first := map[string]*vip{}      // by file
+	multihomed := map[string]bool{} // the file has virtual IPs on several interfaces
+	for _, v := range vips {
+		switch f := first[v.at.file]; {
+		case v.iface == "":
+		case f == nil:
+			first[v.at.file] = v
+		case f.address != v.address && f.iface != v.iface:
+			multihomed[v.at.file] = true
+		}
+	}
+	services, served := d.byAddress(), slices.Collect(maps.Keys(balanced))
+	for _, v := range vips {
+		subnet := subnetOf(v.address, v.length)
+		behind := slices.ContainsFunc(d.behindNAT, subnet.Contains)
+		if behind || multihomed[v.at.file] || routerTool.MatchString(v.context) || looksLikeGateway(v.address, v.length) {
+			d.routes(v.at, v.address.String())
+		}
+		if s := services[v.address]; behind && s != nil && s[0].doubt == "" && !slices.ContainsFunc(served, subnet.Contains) {
+			s[0].doubt = "Not shared, because it seems to be the gateway of the real servers. Uncomment it only if clients connect to it:"
+		}
+	}
+}
+
+// subnetOf takes the usual length if it is unknown.
+func subnetOf(ip netip.Addr, length int) netip.Prefix {
+	if length == 0 {
+		length = map[bool]int{true: 24, false: 64}[ip.Is4()]
+	}
+	return netip.PrefixFrom(ip, length).Masked()
+}
+
+// looksLikeGateway reports the first or last address of a subnet, which routers usually have.
+func looksLikeGateway(ip netip.Addr, length int) bool {
+	subnet := subnetOf(ip, length)
+	return ip == subnet.Addr().Next() || ip.Is4() && !subnet.Contains(ip.Next().Next())
+}
