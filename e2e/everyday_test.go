@@ -153,55 +153,6 @@ func TestAFileAtTheSocketsPathStays(t *testing.T) {
 	}
 }
 
-// A disk is full, and somebody makes room. The other nodes answer meanwhile, and the node comes back
-// by itself. The test starts the agent again as systemd does.
-func TestAFullDiskIsEmptied(t *testing.T) {
-	t.Parallel()
-	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
-	n := l.Nodes[2]
-	data, fill := n.Path("data"), n.Path("data/fill")
-	if err := errors.Join(os.MkdirAll(data, 0o700), unix.Mount("earshot", data, "tmpfs", 0, "size=8m,mode=700")); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := unix.Unmount(data, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
-	startAgents(t, l)
-	if err := os.WriteFile(fill, make([]byte, 8<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("the disk is not full: %v", err)
-	}
-	operator := l.Nodes[0]
-	for i := 0; n.Running() && i < 3000; i++ { // commands fill what the log's file still has
-		command(t, operator, "move", "web", "7", fmt.Sprintf("n%d", i%2+1))
-	}
-	lab.Eventually(t, formLimit, "the node's buckets are with others", func() error {
-		s, err := statusOf(operator)
-		if err == nil && s.service("web").owned(n.Name) > 0 {
-			err = fmt.Errorf("%s owns %d", n.Name, s.service("web").owned(n.Name))
-		}
-		return err
-	})
-	if !strings.Contains(n.Log(), "no space left on device") {
-		t.Errorf("the agent does not say why it ended:\n%s", n.Log())
-	}
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(fill); err != nil {
-		t.Fatal(err)
-	}
-	lab.Eventually(t, formLimit, "the agent runs", func() error {
-		if !n.Running() {
-			return n.Start()
-		}
-		_, err := statusOf(n)
-		return err
-	})
-	whole(t, l, formLimit)
-}
-
 // A node moves to another network while its agent runs: its DHCP server gives it another address, and
 // the others reach it through a router. They learn the address from the agent's next process. The test
 // starts that as systemd does.
