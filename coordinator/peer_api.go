@@ -25,6 +25,7 @@ func (s *server) peerAPI() http.Handler {
 		mine, err := s.handoff.HasFlows(r.Flows)
 		return protocol.FlowOwnerAnswer{Mine: mine}, err
 	}))
+	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.handoff.AskAgain))
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathPropose2, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathProposeFenced, api.ServeChange(s.tooOldToLead, s.proposeFenced))

@@ -117,7 +117,7 @@ func newServicePlan(st *cluster.State, name string, takers []string, busy hashmo
 	var moving hashmode.Set
 	for run := range p.service.Map.Runs() {
 		restarting := WaitsForRestart(st, run.Slot)
-		if restarting != "" {
+		if restarting != "" || st.MovesWhenIdle(name, run.Owner) { // then its owner moves it (rule P32)
 			p.stays.AddRange(run.First, run.Last)
 		} else if owner, known := st.Nodes[run.Owner]; known && !owner.Failed {
 			moving.AddRange(run.First, run.Last)

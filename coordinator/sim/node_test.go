@@ -95,6 +95,7 @@ func (n *node) start() {
 	cfg := coordinator.Config{Node: n.name, Version: "sim", Timing: w.timing, Witness: n.witness}
 	cfg.Services = services(w)
 	cfg.Load = idle{}
+	w.traffic.configure(n, &cfg)
 	// Short times, so that every fault meets nodes on probation, and the cluster comes to rest
 	// between two faults.
 	cfg.Damping = plan.Damping{Probation: w.timing.Lease / 4, Round: w.timing.Lease, MovesPerRound: 5}
