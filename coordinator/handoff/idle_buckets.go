@@ -160,6 +160,7 @@ func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
 	back := bucketSets{}
 	for _, service := range slices.Sorted(maps.Keys(given)) {
 		for since, buckets := range byMove(st.Services[service].Map, given[service].Intersect(busy[service])) {
+			m.Log.Info("taking back buckets in which a client has just connected", "service", service, "buckets", buckets.String())
 			if m.commit(ctx, cluster.Command{TakeBack: &cluster.TakeBack{Node: m.Node, Service: service, Buckets: buckets.String(), Since: since}}) {
 				back.add(service, buckets)
 			}

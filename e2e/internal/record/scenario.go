@@ -26,6 +26,7 @@ func scenario() []step {
 		{2, "start with weights 1, 2, 3", cluster.start},
 		{2, "pin and unpin buckets", cluster.pin},
 		{2, "n3 dies and returns", cluster.failover},
+		{3, "add a service whose buckets move when idle", cluster.addIdle},
 		{2, "fill the log until n2 takes a snapshot", cluster.snapshot},
 		{2, "add, change and remove services", cluster.changeServices},
 		{2, "restart n1 with another lease", cluster.restart},
@@ -153,6 +154,13 @@ func (c cluster) changeServices() error {
 		services["dns"] = dns
 		services["ftp"] = lab.Service{Address: "192.168.56.22/24", Interface: "eth1", Ports: []string{"tcp/21", "tcp/50000-50100"}, Buckets: 12}
 		delete(services, "mail")
+	})
+}
+
+// addIdle comes before the snapshot. The later out and in put its handovers into the log.
+func (c cluster) addIdle() error {
+	return c.apply(func(services map[string]lab.Service) {
+		services["files"] = lab.Service{Address: "192.168.56.23/24", Interface: "eth1", Ports: []string{"tcp/21"}, Buckets: 12, MoveWhen: "idle"}
 	})
 }
 

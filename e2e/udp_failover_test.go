@@ -1,0 +1,173 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"earshot/e2e/lab"
+)
+
+const (
+	logPort    = 514
+	logSenders = 24
+)
+
+// logFarm is a cluster of two log servers. Its clients send numbered lines, each from one port, and
+// expect no answer.
+type logFarm struct {
+	*lab.Lab
+	t       *testing.T
+	sockets map[string]net.PacketConn
+
+	mu     sync.Mutex
+	got    map[int]string // the node that got a line
+	twice  []string
+	latest map[string]arrival // by client
+}
+
+type arrival struct {
+	node string
+	at   time.Time
+}
+
+// newLogFarm starts one. The check, if there is one, passes while a file exists.
+func newLogFarm(t *testing.T, onFail string, checked bool) *logFarm {
+	t.Helper()
+	service := web("sourceip", "udp/514", "tcp/80")
+	service.OnFail = onFail
+	f := &logFarm{
+		Lab: newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}}),
+		t:   t, sockets: map[string]net.PacketConn{}, got: map[int]string{}, latest: map[string]arrival{},
+	}
+	for _, n := range f.Nodes {
+		if checked {
+			service.Check = map[string]any{"file": n.Path("alive"), "interval": checkEvery.String(), "fall": checkFalls}
+		}
+		n.Config.Services = map[string]lab.Service{"web": service}
+		f.must(os.WriteFile(n.Path("alive"), nil, 0o644))
+		f.listen(n)
+	}
+	startAgents(t, f.Lab)
+	awaitFirstMoves(t, f.Lab)
+	for i := range logSenders {
+		f.send(i)
+	}
+	return f
+}
+
+func (f *logFarm) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *logFarm) listen(n *lab.Node) {
+	conn, err := n.ListenPacket("udp", fmt.Sprint(":", logPort))
+	f.must(err)
+	f.sockets[n.Name] = conn
+	f.t.Cleanup(func() { conn.Close() })
+	go func() {
+		buf := make([]byte, 20)
+		for {
+			size, from, err := conn.ReadFrom(buf)
+			if err != nil {
+				return
+			}
+			line, _ := strconv.Atoi(string(buf[:size]))
+			f.mu.Lock()
+			if first := f.got[line]; first != "" {
+				f.twice = append(f.twice, fmt.Sprintf("line %d of %s at %s and %s", line, from, first, n.Name))
+			}
+			f.got[line] = n.Name
+			if f.latest[from.String()].node != n.Name {
+				f.latest[from.String()] = arrival{n.Name, time.Now()}
+			}
+			f.mu.Unlock()
+		}
+	}()
+}
+
+func (f *logFarm) send(client int) {
+	conn, err := f.Clients[0].ListenPacket("udp", netip.AddrPortFrom(f.Clients[0].Source(client), 0).String())
+	f.must(err)
+	f.t.Cleanup(func() { conn.Close() })
+	go func() {
+		tick := time.NewTicker(50 * time.Millisecond)
+		defer tick.Stop()
+		for line := client; f.t.Context().Err() == nil; line += logSenders {
+			// A line that is lost shows in what the servers get.
+			_, _ = conn.WriteTo([]byte(strconv.Itoa(line)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(serviceAddr, logPort)))
+			<-tick.C
+		}
+	}()
+}
+
+// clientsOf counts the clients whose last line reached a node, and tells when the last of them came to it.
+func (f *logFarm) clientsOf(n *lab.Node) (count int, last time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, a := range f.latest {
+		if a.node != n.Name {
+			continue
+		}
+		if count++; a.at.After(last) {
+			last = a.at
+		}
+	}
+	return count, last
+}
+
+// UDP clients leave a server that has stopped or fails its check, long before drain is over. No line
+// reaches two servers, and connections stay.
+func TestUDPClientsLeaveADeadServer(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		onFail                     string
+		checked, stops, outAtFirst bool
+	}{
+		"hangs":                        {checked: true},
+		"stops, with on_fail drain":    {onFail: "drain", checked: true, stops: true},
+		"stops after out, not checked": {stops: true, outAtFirst: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newLogFarm(t, c.onFail, c.checked)
+			good, bad := f.Nodes[0], f.Nodes[1]
+			open := generate(t, f.Lab, openConnections(f.Lab))
+			wait(t, open)
+			if c.outAtFirst {
+				command(t, good, "out", bad.Name)
+				shareBecomes(t, good, bad.Name, func(own int) bool { return own == 0 })
+				wait(t, open)
+			}
+			if count, _ := f.clientsOf(bad); count == 0 {
+				t.Fatalf("%s has no clients", bad.Name)
+			}
+			failed := time.Now()
+			f.must(os.Remove(bad.Path("alive")))
+			if c.stops {
+				f.must(f.sockets[bad.Name].Close())
+			}
+			lab.Eventually(t, moveLimit, "all clients reach the other server", func() error {
+				if count, _ := f.clientsOf(good); count < logSenders {
+					return fmt.Errorf("%d of %d do", count, logSenders)
+				}
+				return nil
+			})
+			_, last := f.clientsOf(good)
+			t.Logf("the last client moved after %v; the check takes up to %v", last.Sub(failed), checkFalls*checkEvery)
+			wait(t, open)
+			noFailure(t, "open connections", finish(t, "open connections", open))
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			listErrors(t, "lines that two servers got", f.twice)
+		})
+	}
+}
