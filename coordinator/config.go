@@ -7,6 +7,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/plan"
@@ -33,6 +34,8 @@ type Config struct {
 	// Wire is the clients' network, and BeaconKey signs what the node says there. Nil on a witness.
 	Wire      survivor.Wire
 	BeaconKey []byte
+	// Segment is the same network, for the running test of it. Nil: there is no test.
+	Segment segment.Network
 	// Health checks this node's own servers, and Fallback whether they can answer in need. Nil:
 	// there are no checks.
 	Health, Fallback readiness.Health

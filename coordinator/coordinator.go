@@ -81,6 +81,9 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.holder.Run(ctx) })
 	g.Go(func() error { return c.node.leader.Run(ctx) })
 	g.Go(func() error { return c.node.ready.Run(ctx) })
+	if c.node.segment != nil {
+		g.Go(func() error { return c.node.segment.Run(ctx) })
+	}
 	if c.node.survivor != nil {
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
 	}

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
@@ -42,17 +44,34 @@ var (
 	errWitness = errors.New("a witness takes part in no network test")
 )
 
-// listen hears the queriers of the services' networks until ctx ends.
+// interfacesEvery is the time between two looks for services on further interfaces.
+const interfacesEvery = 2 * time.Second
+
+// listen hears beacons and queriers on the services' interfaces until ctx ends.
 func (c *networkCheck) listen(ctx context.Context) error {
 	if c.cfg.NetworkTest == nil {
 		return nil
 	}
-	var interfaces []string
-	for _, d := range c.cfg.Services {
-		interfaces = append(interfaces, d.Interface)
+	g, ctx := errgroup.WithContext(ctx)
+	heard := map[string]bool{}
+	hear := func(ifname string) {
+		if !heard[ifname] {
+			heard[ifname] = true
+			g.Go(func() error { return c.cfg.NetworkTest.Run(ctx, []string{ifname}) })
+		}
 	}
-	slices.Sort(interfaces)
-	return c.cfg.NetworkTest.Run(ctx, slices.Compact(interfaces))
+	for _, d := range c.cfg.Services {
+		hear(d.Interface)
+	}
+	for seen := uint64(0); protocol.Pause(ctx, interfacesEvery); {
+		if epoch := c.store.State().Epoch; epoch != seen {
+			seen = epoch
+			for _, s := range c.handoff.Services() {
+				hear(s.Interface)
+			}
+		}
+	}
+	return g.Wait()
 }
 
 // examine has all living nodes send test frames to the cluster MACs, and listen for each other's,

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -45,6 +46,9 @@ func (s *server) peerAPI() http.Handler {
 		return s.Load()
 	}))
 	mux.Handle("POST "+protocol.PathExchange, api.Serve(s.check.takePart))
+	if s.segment != nil {
+		mux.Handle("POST "+segment.Path, api.Serve(s.segment.Answer))
+	}
 	if s.survivor == nil {
 		return mux
 	}

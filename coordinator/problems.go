@@ -33,6 +33,9 @@ func (n *thisNode) problems() []string {
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
 		return all
 	}
+	if n.segment != nil {
+		all = append(all, n.segment.Problems()...)
+	}
 	if n.survivor != nil {
 		if p := n.survivor.Problem(); p != "" {
 			all = append(all, p)

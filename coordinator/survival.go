@@ -5,10 +5,25 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/survivor"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
 // survival is what operators see of a node that answers for the other one of two, too.
+
+// sharedBeacons has the survivor's messages travel in the beacons of the segment test.
+type sharedBeacons struct {
+	survivor.Wire
+	monitor *segment.Monitor
+}
+
+func (b sharedBeacons) SendBeacon(to []spec.Address, message []byte) error {
+	return b.monitor.SendBeacon(to, message)
+}
+
+func (b sharedBeacons) Beacons() [][]byte { return b.monitor.Beacons() }
 
 // servedStore has the state as this node serves it.
 type servedStore struct {

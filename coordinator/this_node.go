@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/coordinator/handoff"
+	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/metrics"
@@ -36,6 +37,7 @@ type thisNode struct {
 	ready     *readiness.Node
 	handoff   *handoff.Node
 	survivor  *survivor.Survivor // nil on a witness
+	segment   *segment.Monitor   // nil on a witness
 	prefer    atomic.Pointer[map[string]string]
 	file      *fileState
 	resources resources
@@ -72,9 +74,17 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Work: cfg.Work, Log: log,
 	})
+	wire := cfg.Wire
+	if cfg.Segment != nil {
+		n.segment = segment.New(segment.Config{
+			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Store: store, Network: cfg.Segment,
+			Kernel: n.handoff, Ready: n.ready, Peers: peers, Log: log,
+		})
+		wire = sharedBeacons{cfg.Wire, n.segment}
+	}
 	if cfg.Wire != nil {
 		n.survivor = survivor.New(survivor.Config{
-			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Store: store, Wire: cfg.Wire, Peers: peers,
+			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Log: log,
 		})
 	}

@@ -54,5 +54,17 @@ func (t NetworkTest) KernelAnswered() bool { return t.frames.KernelAnswered() }
 
 func (t NetworkTest) News() <-chan struct{} { return t.frames.News() }
 
+// HasDefaultRoute, Watch, Unwatch and SetNodes serve the running test of the clients' segment. See
+// package frames.
+func (t NetworkTest) HasDefaultRoute(from spec.Address) (bool, error) {
+	return t.frames.HasDefaultRoute(from)
+}
+
+func (t NetworkTest) Watch(a spec.Address) (spec.Outside, error) { return t.frames.Watch(a) }
+
+func (t NetworkTest) Unwatch(a spec.Address) { t.frames.Unwatch(a) }
+
+func (t NetworkTest) SetNodes(n int) { t.frames.SetNodes(n) }
+
 // Probe checks this node's kernel and settings. See [Probe].
 func (NetworkTest) Probe(services []spec.Service) []spec.Finding { return Probe(services) }

@@ -59,7 +59,10 @@ type Node struct {
 	weight weight
 
 	mu          sync.Mutex
-	unreachable map[string]string    // why, by service; never written to
+	linkDown    map[string]string // why, by service; these four maps are never written to
+	cutOff      map[string]string // by the segment test
+	unreachable map[string]string // both together
+	noRoute     map[string]string
 	since       map[string]time.Time // the service is unreachable
 	shutdown    bool                 // this node serves nothing any more
 	flowsLost   bool

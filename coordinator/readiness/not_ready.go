@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -30,9 +31,13 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 	}
 	n.mu.Lock()
 	reasons, keeps, shutdown := maps.Clone(n.unreachable), !n.started || n.answering, n.shutdown
+	noRoute := n.noRoute
 	n.mu.Unlock()
 	if reasons == nil {
 		reasons = map[string]string{}
+	}
+	for service, why := range noRoute {
+		reasons[service] = cmp.Or(reasons[service], why)
 	}
 	st := n.cfg.Store.State()
 	if shutdown {
@@ -69,20 +74,55 @@ func (n *Node) SetAnswering(answering bool) {
 	n.started, n.answering = true, answering
 }
 
-// SetUnreachable takes in which services' clients cannot reach this node, and why.
+// SetUnreachable takes in which services this node's interfaces or rules cannot serve, and why.
 func (n *Node) SetUnreachable(reasons map[string]string) {
+	n.setNetwork(func() { n.linkDown = reasons })
+}
+
+// SetSegment takes in the verdicts of the segment test, as reasons by service. No client reaches a
+// node that is cut off. One without a default route keeps the flows of its own network.
+func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
+	n.setNetwork(func() { n.cutOff, n.noRoute = cutOff, noRoute })
+}
+
+// LinkDown reports that SetUnreachable has named the service.
+func (n *Node) LinkDown(service string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.linkDown[service] != ""
+}
+
+// cutOffFor is how long a node has been cut off at least when the segment test finds it.
+const cutOffFor = 1500 * time.Millisecond
+
+// merged has the reasons of both maps, and those of the second where both have one.
+func merged(a, b map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, a)
+	maps.Copy(all, b)
+	return all
+}
+
+// setNetwork changes the facts about the network under the lock, and tells of what is new.
+func (n *Node) setNetwork(change func()) {
 	now := time.Now()
 	n.mu.Lock()
-	before := n.unreachable
-	n.unreachable = reasons
+	before := merged(n.noRoute, n.unreachable)
+	change()
+	n.unreachable = merged(n.cutOff, n.linkDown)
 	since := map[string]time.Time{}
-	for service := range reasons {
-		since[service] = now
-		if began, known := n.since[service]; known {
+	for service := range n.unreachable {
+		switch began, known := n.since[service]; {
+		case known:
 			since[service] = began
+		case n.cutOff[service] != "":
+			since[service] = now.Add(-cutOffFor)
+		default:
+			since[service] = now
 		}
 	}
 	n.since = since
+	reasons := merged(n.noRoute, n.unreachable)
 	n.mu.Unlock()
 	if maps.Equal(before, reasons) {
 		return

@@ -55,8 +55,7 @@ func (k *kernel) setNoCarrier(missing bool) {
 	k.noCarrier = missing
 	changed := k.watcher
 	k.mu.Unlock()
-	k.node.world.checker.update(k.node.i, func(o *opening) { o.unreachable = missing })
-	k.node.world.traffic.carrierChanged(k.node)
+	k.node.world.changePort(k.node, func(p *switchPort) { p.noCarrier = missing })
 	if changed != nil {
 		changed()
 	}

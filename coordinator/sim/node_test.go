@@ -103,8 +103,9 @@ func (n *node) start() {
 	kernel := coordinator.Kernel(kernelPort{p, n.kernel})
 	cfg.Wire, cfg.BeaconKey = &wirePort{process: p, news: make(chan struct{}, 1)}, []byte("key")
 	p.wire = cfg.Wire.(*wirePort)
+	cfg.Segment = p.wire
 	if n.witness { // as cmd/earshot has it
-		cfg.Services, kernel, cfg.Wire = nil, nil, nil
+		cfg.Services, kernel, cfg.Wire, cfg.Segment = nil, nil, nil, nil
 	}
 	p.agent = coordinator.New(cfg, storePort{p, p.store}, kernel, api.NewPeers(p.store.Client()), w.log.logOf(n, w.logLevel))
 	n.proc = p

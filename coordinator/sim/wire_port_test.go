@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +14,10 @@ type air struct {
 	mu   sync.Mutex
 	cut  [mostNodes][mostNodes]int // how many faults cut one direction
 	loss float64                   // the part of the frames that is lost
+
+	ports   [mostNodes]switchPort
+	outside outside
+	survive bool // of two nodes, one may claim: then a faulty port is a partition, too
 
 	healed time.Time // when it last began to carry all frames again
 }
@@ -27,7 +33,11 @@ func (a *air) change(f func(*air)) {
 }
 
 // broken reports whether a node does not hear another one. The caller holds the lock.
-func (a *air) broken() bool { return a.cut != [mostNodes][mostNodes]int{} }
+func (a *air) broken() bool {
+	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], func(p switchPort) bool {
+		return p.wrongVLAN+p.filtered+p.mute > 0
+	})
+}
 
 // excuses reports whether two nodes may answer one client: each is answered once on its side of a
 // broken network, and for a moment after that.
@@ -40,7 +50,7 @@ func (a *air) excuses(now time.Time, moment time.Duration) bool {
 // carries reports whether a frame arrives.
 func (a *air) carries(w *world, from, to int) bool {
 	a.mu.Lock()
-	cut, loss := a.cut[from][to] > 0 || w.apart, a.loss
+	cut, loss := a.cut[from][to] > 0 || w.apart || !a.ports[from].reaches(a.ports[to]), a.loss
 	a.mu.Unlock()
 	return !cut && (loss == 0 || !w.random.chance(loss))
 }
@@ -53,6 +63,8 @@ type wirePort struct {
 	mu       sync.Mutex
 	waiting  [][]byte
 	answered bool
+	starved  time.Duration
+	watched  map[netip.Addr]time.Time // since when
 }
 
 // others are the running processes that a frame of this one reaches.
@@ -66,15 +78,13 @@ func (p *wirePort) reach(do func(to *node)) {
 }
 
 func (p *wirePort) SendBeacon(_ []spec.Address, message []byte) error {
-	if !p.pass() {
+	if !p.runs() {
 		return errGone
 	}
 	p.reach(func(to *node) {
 		if q := to.running(); q != nil && q.wire != nil {
 			q.wire.receive(func() {
-				if len(q.wire.waiting) < 64 {
-					q.wire.waiting = append(q.wire.waiting, message)
-				}
+				q.wire.waiting = append(q.wire.waiting[max(len(q.wire.waiting)-1023, 0):], message)
 			})
 		}
 	})

@@ -74,7 +74,7 @@ func newWorld(s setting) *world {
 	if s.debug {
 		w.logLevel = slog.LevelDebug
 	}
-	w.healsIn = timing.Lease
+	w.healsIn, w.air.survive = timing.Lease, s.quorumLoss == cluster.QuorumLossSurvive
 	w.checker = newChecker(w)
 	w.network = newNetwork(w)
 	w.operator = newOperator(w)
@@ -181,6 +181,7 @@ func (w *world) startCluster() bool {
 		w.after(w.faultRandom.upTo(2*time.Second), n.start)
 	}
 	w.checker.require(everything)
+	w.timers.Go(w.judgeStatus)
 	if w.sendsPackets {
 		w.timers.Go(w.traffic.run)
 	}

@@ -14,7 +14,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// Two nodes tell each other on the clients' own network that they live. A beacon is a frame like a
+// Nodes tell each other on the clients' own network that they live. A beacon is a frame like a
 // client's, so it arrives wherever those do. Its message is a matter of the sender.
 
 // beacon is the kind of test frame that carries a message. The first release ignores it.
@@ -24,8 +24,8 @@ const beacon testKind = 4
 // and the kind.
 const beaconHeader = 4 + len(magic) + 8 + 1
 
-// maxBeacons is how many wait to be read. More than one or two come only from a recording.
-const maxBeacons = 64
+// maxBeacons is how many wait to be read: what a large cluster sends in some seconds.
+const maxBeacons = 1024
 
 // beacons are those of one node.
 type beacons struct {
@@ -69,9 +69,10 @@ func (b *beacons) hear(frame []byte) {
 		return
 	}
 	b.mu.Lock()
-	if len(b.waiting) < maxBeacons {
-		b.waiting = append(b.waiting, bytes.Clone(message))
+	if len(b.waiting) == maxBeacons { // the newest ones show who is heard
+		b.waiting = b.waiting[1:]
 	}
+	b.waiting = append(b.waiting, bytes.Clone(message))
 	b.mu.Unlock()
 	b.signal()
 }
@@ -120,18 +121,13 @@ func (t *Tester) Beacons() [][]byte {
 	return all
 }
 
-// SendBeacon sends a message to the other node, once in each network of the shared addresses. It
+// SendBeacon sends a message to the other nodes, once in each network of the shared addresses. It
 // returns an error if no beacon has left.
 func (t *Tester) SendBeacon(to []spec.Address, message []byte) error {
-	tried := map[network]bool{}
+	tried := spec.OnePerNetwork(to)
 	var failed []error
-	for _, a := range to {
-		in := network{a.Interface, a.Addr.Is6()}
-		if tried[in] {
-			continue
-		}
-		tried[in] = true
-		if err := t.beacons.send(in, a, beacon, message); err != nil {
+	for _, a := range tried {
+		if err := t.beacons.send(network{a.Interface, a.Addr.Is6()}, a, beacon, message); err != nil {
 			failed = append(failed, err)
 		}
 	}

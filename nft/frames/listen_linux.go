@@ -83,13 +83,15 @@ func testFilter(addr netip.Addr) []bpf.Instruction {
 }
 
 // claimFilter accepts ARP packets whose sender claims the address, or neighbour advertisements of it.
-func claimFilter(addr netip.Addr) []bpf.Instruction {
+func claimFilter(addr netip.Addr) []bpf.Instruction { return allOf(claimFields(addr)...) }
+
+func claimFields(addr netip.Addr) []field {
 	if addr.Is6() {
 		const message = 14 + 40
-		return allOf(append(addressAt(message+8, addr),
-			field{14 + 6, 1, unix.IPPROTO_ICMPV6}, field{message, 1, uint32(ipv6.ICMPTypeNeighborAdvertisement)})...)
+		return append(addressAt(message+8, addr),
+			field{14 + 6, 1, unix.IPPROTO_ICMPV6}, field{message, 1, uint32(ipv6.ICMPTypeNeighborAdvertisement)})
 	}
-	return allOf(addressAt(14+14, addr)...)
+	return addressAt(14+14, addr)
 }
 
 // addressAt returns the fields of an address.

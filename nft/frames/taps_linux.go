@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -20,6 +21,7 @@ type Taps struct {
 	// changed has ReadLog adjust the taps. To change what a socket hears takes the kernel 10 ms or more, for
 	// which nobody else should wait.
 	changed chan struct{}
+	nodes   atomic.Int64 // in the cluster
 
 	mu     sync.Mutex // guards what follows
 	open   map[*tap]bool

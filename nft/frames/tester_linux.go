@@ -32,12 +32,20 @@ type Tester struct {
 	queriers  queriers
 	beacons   beacons
 	greetings greetings
+	watches   watches
 }
 
 // NewTester returns a tester that hears by some taps.
 func NewTester(taps *Taps) *Tester {
-	return &Tester{taps, queriers{since: map[string]time.Time{}, heard: map[querier]time.Time{}}, newBeacons(taps.ns), greetings{heard: map[spec.Greeting]bool{}}}
+	return &Tester{
+		taps: taps, queriers: queriers{since: map[string]time.Time{}, heard: map[querier]time.Time{}},
+		beacons: newBeacons(taps.ns), greetings: greetings{heard: map[spec.Greeting]bool{}},
+		watches: watches{clients: map[netip.Addr]counter{}, gateways: map[network]*gatewayProbe{}},
+	}
 }
+
+// SetNodes says how many nodes the cluster has. Each of them replies to this node's ARP probes.
+func (t *Tester) SetNodes(n int) { t.taps.nodes.Store(int64(n)) }
 
 // Run listens for beacons and queriers on the interfaces until ctx ends. Queriers ask only every two
 // minutes, so it must run long before an exchange.

@@ -71,6 +71,6 @@ func (k kernel) close(log *slog.Logger) {
 func (k kernel) networks(cfg *coordinator.Config, key transport.Key) {
 	if k.plane != nil {
 		test := k.plane.NetworkTest()
-		cfg.NetworkTest, cfg.Wire, cfg.BeaconKey = test, test, key.ForBeacons()
+		cfg.NetworkTest, cfg.Wire, cfg.Segment, cfg.BeaconKey = test, test, test, key.ForBeacons()
 	}
 }

@@ -1,0 +1,75 @@
+package segment
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"net/netip"
+)
+
+// beacon is what a node says on the clients' segment.
+type beacon struct {
+	server  string     // the sender's server id
+	address netip.Addr // the virtual IP that it is sent to
+	mark
+	route bool // the sender has a default route
+}
+
+// mark orders the beacons of a server, so that a recording proves nothing.
+type mark struct {
+	process uint64
+	number  uint32
+}
+
+func (m mark) newer(than mark) bool {
+	return m.process > than.process || m.process == than.process && m.number > than.number
+}
+
+const (
+	// survivorSize is the length of the survivor's message, with which each frame begins. One frame
+	// serves both. Released agents read that part alone, and ignore it if it is all zeros.
+	survivorSize = 42
+
+	beaconVersion = 1
+	fixedSize     = 1 + 1 + 1 + 8 + 4 + 16 // version, flags, length of the id, mark, address
+	signatureSize = 16
+)
+
+// encode returns the message of a frame. survivor may be nil.
+func (b beacon) encode(key, survivor []byte) []byte {
+	m := make([]byte, survivorSize, survivorSize+fixedSize+len(b.server)+signatureSize)
+	copy(m, survivor)
+	var flags byte
+	if b.route {
+		flags = 1
+	}
+	address := b.address.As16()
+	m = append(m, beaconVersion, flags, byte(len(b.server)))
+	m = binary.BigEndian.AppendUint64(m, b.process)
+	m = binary.BigEndian.AppendUint32(m, b.number)
+	m = append(append(m, address[:]...), b.server...)
+	return append(m, sign(m[survivorSize:], key)...)
+}
+
+// decode reads a message. What follows the signature is padding, or for a later version.
+func decode(message, key []byte) (b beacon, ok bool) {
+	if len(message) < survivorSize+fixedSize {
+		return b, false
+	}
+	m := message[survivorSize:]
+	signed := fixedSize + int(m[2])
+	if m[0] < beaconVersion || len(m) < signed+signatureSize || !hmac.Equal(sign(m[:signed], key), m[signed:signed+signatureSize]) {
+		return b, false
+	}
+	return beacon{
+		server: string(m[fixedSize:signed]), address: netip.AddrFrom16([16]byte(m[15:fixedSize])).Unmap(),
+		mark: mark{binary.BigEndian.Uint64(m[3:]), binary.BigEndian.Uint32(m[11:])}, route: m[1]&1 != 0,
+	}, true
+}
+
+func sign(m, key []byte) []byte {
+	h := hmac.New(sha256.New, key)
+	h.Write([]byte("segment")) // the survivor signs with the same key
+	h.Write(m)
+	return h.Sum(nil)[:signatureSize]
+}

@@ -1,0 +1,147 @@
+package segment
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/coordinator/netcheck"
+)
+
+// decide judges all paths, and tells the readiness.
+func (m *Monitor) decide(paths []*path, peers []peer) {
+	var cutOff, routeless map[string]string
+	var warnings []string
+	now := time.Now()
+	m.mu.Lock()
+	for _, p := range paths {
+		self, others := sideOf(m.Node, m.pathReport(now, p), now, now), sidesOf(now, p.Addr, peers)
+		v, services := m.weigh(p, self, others, peers)
+		p.settle(v)
+		switch {
+		case p.reason == "":
+			warnings = append(warnings, p.warnings(self, others)...)
+		case p.reason == noRoute(p.Addr):
+			routeless = withReason(routeless, services, p.reason)
+		default:
+			cutOff = withReason(cutOff, services, p.reason)
+		}
+	}
+	slices.Sort(warnings)
+	m.warnings = slices.Compact(warnings)
+	m.mu.Unlock()
+	m.Ready.SetSegment(cutOff, routeless)
+}
+
+// sidesOf has the peers that test the address.
+func sidesOf(now time.Time, addr netip.Addr, peers []peer) []side {
+	var all []side
+	for _, p := range peers {
+		if r, tests := p.report.Paths[addr]; tests {
+			all = append(all, sideOf(p.name, r, p.asked, now))
+		}
+	}
+	return all
+}
+
+// weigh returns the verdict on a path, and the services that a better peer is ready to take (rule
+// N4). The caller holds the lock.
+func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verdict, services []string) {
+	for _, other := range others {
+		found := judge(self, other, others)
+		if found == fine && other.Route && m.lacksRoute(p) {
+			found = routeLost
+		}
+		at := peers[slices.IndexFunc(peers, func(q peer) bool { return q.name == other.name })]
+		if found == fine || at.out {
+			continue
+		}
+		for _, s := range p.services {
+			if !slices.Contains(at.report.NotReady, s) {
+				services = append(services, s)
+				if v == fine || found < v {
+					v = found
+				}
+			}
+		}
+	}
+	return v, services
+}
+
+// lacksRoute reports whether the node has lost its default route, or is the only one without (rule
+// N5). The caller holds the lock.
+func (m *Monitor) lacksRoute(p *path) bool {
+	if p.route != routeAbsent {
+		return false
+	}
+	for name := range m.peers {
+		if h, heard := p.heard[name]; heard && !h.route {
+			return p.hadRoute
+		}
+	}
+	return true
+}
+
+// settle puts a verdict into effect when two steps in a row find a fault. The reason keeps its
+// words while the fault lasts, because each change is an entry in the log.
+func (p *path) settle(v verdict) {
+	before := p.verdict
+	p.verdict = v
+	switch {
+	case v == fine:
+		p.reason = ""
+	case before != fine && (p.reason == "" || (v == routeLost) != (p.reason == noRoute(p.Addr))):
+		p.reason = p.describe(v)
+	}
+}
+
+func (p *path) describe(v verdict) string {
+	const cure = ": check its switch port and VLAN, and run `earshot check`"
+	switch v {
+	case noClients:
+		return fmt.Sprintf("client traffic for %s reaches other nodes, but not its interface %s", p.Addr, p.Interface) + cure
+	case noGateway:
+		return fmt.Sprintf("its interface %s reaches neither the gateway nor other nodes", p.Interface) + cure
+	case deaf:
+		return fmt.Sprintf("frames to the cluster MAC %s do not reach its interface %s", p.MAC, p.Interface) + cure
+	case mute:
+		return fmt.Sprintf("no other node receives what its interface %s sends", p.Interface) + cure
+	}
+	return noRoute(p.Addr)
+}
+
+func noRoute(a netip.Addr) string {
+	if a.Is6() {
+		return "it has no IPv6 default route, but other nodes have one: see `ip -6 route`"
+	}
+	return "it has no default route, but other nodes have one: see `ip route`"
+}
+
+// warnings describe the faults of a path for which no node gives up its buckets.
+func (p *path) warnings(self side, others []side) []string {
+	var all, missed []string
+	for _, other := range others {
+		if self.misses(other) && !other.CutOff {
+			missed = append(missed, other.name)
+		}
+	}
+	if len(missed) > 0 {
+		all = append(all, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
+			netcheck.Names(missed), p.Interface))
+	}
+	if p.route == routeAbsent && p.hadRoute {
+		all = append(all, "it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
+	}
+	return all
+}
+
+func withReason(reasons map[string]string, services []string, reason string) map[string]string {
+	if reasons == nil {
+		reasons = map[string]string{}
+	}
+	for _, s := range services {
+		reasons[s] = reason
+	}
+	return reasons
+}

@@ -1,0 +1,155 @@
+// Package segment tests all the time whether clients can reach this node.
+//
+// Every node sends signed beacons to the virtual IPs, as a client would. At rest that is all. A node
+// that misses a peer's beacons asks the peer over TCP whether it sent any: a paused, restarting or
+// older agent sends none, and that says nothing about the network. While beacons are lost, both nodes
+// also watch for client traffic and ask their gateway. That tells which of them is on the wrong side.
+//
+// A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
+// and the status warns. docs/protocol.md has the rules N1 to N5.
+package segment
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Config is what a Monitor works with.
+type Config struct {
+	Node    string
+	Lease   time.Duration
+	Key     []byte // signs beacons
+	Store   Store
+	Network Network
+	Kernel  Kernel
+	Ready   Readiness
+	Peers   protocol.Peers
+	Log     *slog.Logger
+}
+
+// Store is the replicated state.
+type Store interface {
+	State() *cluster.State
+	ServerID() string
+	Process() int64
+}
+
+// Network is the clients' segment.
+type Network interface {
+	// SendBeacon sends a message as a client would. Its error means that none has left.
+	SendBeacon(to []spec.Address, message []byte) error
+	// Beacons reads all messages that have come by now. It does not block.
+	Beacons() [][]byte
+	// HasDefaultRoute reports whether replies from the address can leave for other networks.
+	HasDefaultRoute(from spec.Address) (bool, error)
+	// Watch reports what came from outside the cluster since the last call. It slows every frame
+	// down until Unwatch is called.
+	Watch(a spec.Address) (spec.Outside, error)
+	Unwatch(a spec.Address)
+	// SetNodes says how many nodes share the segment's budget of ARP packets.
+	SetNodes(n int)
+}
+
+// Kernel has the rules of this node.
+type Kernel interface {
+	// Addresses are the virtual IPs of a state, as this node has them.
+	Addresses(st *cluster.State) []spec.Address
+	// HasMap and Applied tell whether the kernel has the rules of a state. Beacons need them.
+	HasMap() bool
+	Applied() uint64
+}
+
+// Readiness knows which services this node can serve.
+type Readiness interface {
+	NotReady() (reasons map[string]string, fallback map[string]bool)
+	// LinkDown reports that the node's own interface or rules cannot serve the service.
+	LinkDown(service string) bool
+	// SetSegment takes the verdicts, as reasons by service.
+	SetSegment(cutOff, noRoute map[string]string)
+}
+
+// A Monitor is this node's part in the test.
+type Monitor struct {
+	Config
+	pace pace
+
+	mu       sync.Mutex // guards what follows; whoever has it calls nothing that blocks
+	paths    map[netip.Addr]*path
+	peers    map[string]*peer  // the other living nodes that serve clients, by name
+	names    map[string]string // of these, by server id
+	number   uint32            // of the last beacon
+	relayed  [][]byte          // messages for the survivor
+	warnings []string
+
+	// Only Run uses these.
+	state   *cluster.State
+	targets []target
+	known   map[netip.Addr]uint64 // the index of a state that has the address
+	calls   sync.WaitGroup
+}
+
+// New returns the Monitor of a node. Nothing runs before Run.
+func New(c Config) *Monitor {
+	return &Monitor{
+		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
+		known: map[netip.Addr]uint64{},
+	}
+}
+
+// Run tests the segment until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	defer m.keepPaths(nil)
+	defer m.calls.Wait()
+	for protocol.Pause(ctx, m.pace.interval) {
+		m.follow()
+		paths := m.allPaths()
+		// The reports are older than the observations that they are compared with.
+		peers := m.reports(time.Now())
+		for _, p := range paths {
+			m.lookUpRoute(p)
+			m.sendDue(p)
+		}
+		m.read()
+		for _, p := range paths {
+			m.watch(p, peers)
+		}
+		m.ask(ctx)
+		m.decide(paths, peers)
+	}
+	return nil
+}
+
+// Problems are the faults of the segment for which nothing moves.
+func (m *Monitor) Problems() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.warnings
+}
+
+// pace has the times of the test.
+type pace struct{ interval time.Duration } // between two beacons
+
+// paceOf slows the test down with a long lease, which stands for a slow site.
+func paceOf(lease time.Duration) pace { return pace{max(200*time.Millisecond, lease/5)} }
+
+// suspect is the silence after which a node asks its peer.
+func (p pace) suspect() time.Duration { return 3 * p.interval }
+
+// window is the silence that counts, if the peer has sent minSent beacons in it.
+func (p pace) window() time.Duration { return 5 * p.interval }
+
+// slow is the time between two requests to a peer in a lasting fault.
+func (p pace) slow() time.Duration { return 5 * p.interval }
+
+// stale is the age at which a report is dropped.
+func (p pace) stale() time.Duration { return 3 * p.slow() }
+
+// minSent is how many beacons in a row must be lost. At 1 % loss that happens once in 10^8 windows.
+const minSent = 4

@@ -1,0 +1,68 @@
+package segment
+
+import "time"
+
+// lookUpRoute notes whether the node has a default route. A route that is there is looked up at every
+// second step.
+func (m *Monitor) lookUpRoute(p *path) {
+	changing := p.failures > 0 && p.route != routeAbsent
+	if !changing && time.Since(p.routeAt) < 2*m.pace.interval {
+		return
+	}
+	present, err := m.Network.HasDefaultRoute(p.Address)
+	if err != nil {
+		m.Log.Debug("cannot look up the default route", "address", p.Addr, "error", err)
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p.routeAt = time.Now()
+	p.noteRoute(present)
+}
+
+// watch looks for clients and gateway as long as beacons between this node and a peer are lost.
+func (m *Monitor) watch(p *path, peers []peer) {
+	if !m.troubled(p, peers) {
+		m.unwatch(p)
+		return
+	}
+	began := time.Now()
+	got, err := m.Network.Watch(p.Address)
+	if err != nil {
+		m.Log.Debug("cannot watch for client traffic", "address", p.Addr, "error", err)
+		m.unwatch(p)
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p.outside.note(began, time.Now(), got)
+}
+
+func (m *Monitor) unwatch(p *path) {
+	if p.outside.polled.IsZero() {
+		return
+	}
+	m.Network.Unwatch(p.Address)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p.outside = outside{}
+}
+
+// troubled reports whether a peer that tests the path is not heard, or does not hear this node.
+func (m *Monitor) troubled(p *path, peers []peer) bool {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, other := range peers {
+		if r, tests := other.report.Paths[p.Addr]; tests && (!m.hears(now, p, other.name) || !r.hears(m.Node)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hears reports whether a peer's beacons come, or are not due yet. The caller holds the lock.
+func (m *Monitor) hears(now time.Time, p *path, node string) bool {
+	of := m.peers[node]
+	return of != nil && now.Sub(p.silentSince(node, of)) < m.pace.suspect()
+}

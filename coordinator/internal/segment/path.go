@@ -1,0 +1,115 @@
+package segment
+
+import (
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+// A path is what this node has seen on the way to one virtual IP. Its methods read no clock.
+type path struct {
+	spec.Address
+	services []string
+
+	listens time.Time          // since when beacons can come
+	tried   time.Time          // when the last beacon was to leave
+	sent    [minSent]time.Time // the last ones that left, the oldest first
+	heard   map[string]hearing // by node
+
+	route    routeState
+	hadRoute bool
+	routeAt  time.Time // the last look-up
+	failures int       // look-ups in a row that found no route
+
+	outside outside
+	verdict verdict // of the last step
+	reason  string  // of the verdict that is in effect
+}
+
+// hearing is the last beacon of a peer.
+type hearing struct {
+	mark
+	at     time.Time
+	route  bool
+	missed bool // the peer has sent beacons since then, and none came (rule N1)
+}
+
+type routeState int
+
+const (
+	routeUnknown routeState = iota
+	routePresent
+	routeAbsent
+)
+
+// routeLookups is how often in a row the route must be missing. A DHCP client or an admin replaces a
+// route by deleting it first.
+const routeLookups = 4
+
+// noteRoute takes in the result of a look-up.
+func (p *path) noteRoute(present bool) {
+	if present {
+		p.route, p.hadRoute, p.failures = routePresent, true, 0
+	} else if p.failures++; p.failures >= routeLookups {
+		p.route = routeAbsent
+	}
+}
+
+// noteSent counts a beacon. A burst after a pause counts once: it may still be under way.
+func (p *path) noteSent(at time.Time, left bool, pace pace) {
+	p.tried = at
+	switch {
+	case !left: // the same socket hears
+		p.listens = at
+	case at.Sub(p.sent[minSent-1]) >= pace.interval/2:
+		copy(p.sent[:], p.sent[1:])
+		p.sent[minSent-1] = at
+	}
+}
+
+// sending reports whether enough beacons left in the last window for their loss to count.
+func (p *path) sending(now time.Time, pace pace) bool { return now.Sub(p.sent[0]) < pace.window() }
+
+func (p *path) hear(now time.Time, node string, b beacon) {
+	if b.newer(p.heard[node].mark) {
+		p.heard[node] = hearing{mark: b.mark, at: now, route: b.route}
+	}
+}
+
+// silentSince is the time after which no beacon of a peer came, although it could have.
+func (p *path) silentSince(node string, of *peer) time.Time {
+	return protocol.Latest(protocol.Latest(p.listens, of.since), p.heard[node].at)
+}
+
+// confirm takes in a peer's word that it was sending at some time after asked. All beacons that
+// had come by the time of its answer are read.
+func (p *path) confirm(node string, of *peer, asked time.Time, pace pace) {
+	if asked.Sub(p.silentSince(node, of)) > pace.window() {
+		h := p.heard[node]
+		h.missed = true
+		p.heard[node] = h
+	}
+}
+
+// outside is what came from clients and gateway while beacons were lost.
+type outside struct {
+	polled  time.Time    // zero: nothing is watched
+	quiet   time.Time    // no client frame came after it
+	traffic [3]time.Time // client frames came after each of these times, the oldest first
+	gateway spec.GatewayState
+	clients bool // any frame of theirs has come
+	partial bool // XDP hides the frames of other nodes' clients
+}
+
+// note takes in a poll that ran between two times.
+func (o *outside) note(began, ended time.Time, got spec.Outside) {
+	if o.polled.IsZero() {
+		o.polled, o.quiet = began, ended
+	}
+	if got.Clients {
+		copy(o.traffic[:], o.traffic[1:])
+		o.traffic[len(o.traffic)-1], o.quiet, o.clients = o.polled, ended, true
+	}
+	o.polled, o.gateway, o.partial = began, got.Gateway, got.Partial
+}

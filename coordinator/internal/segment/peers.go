@@ -1,0 +1,185 @@
+package segment
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// Path is where an agent answers a Request. A released agent answers 404, and so takes no part.
+const Path = "/v1/segment"
+
+// A Request asks a peer for its Report.
+type Request struct {
+	Node string `json:"node"`
+	// Unheard: the asking node misses beacons of this one, which should look into it, too.
+	Unheard bool `json:"unheard,omitempty"`
+}
+
+// A Report is what a node sees of the segment. Times are ages, which need no common clock.
+type Report struct {
+	NotReady []string                  `json:"not_ready,omitempty"` // services
+	Paths    map[netip.Addr]PathReport `json:"paths,omitempty"`
+}
+
+// A PathReport is about one virtual IP.
+type PathReport struct {
+	// Sending: the node has sent enough beacons in the last window for their loss to count.
+	Sending bool `json:"sending,omitempty"`
+	// Hears are the nodes whose beacons come, and Misses those whose beacons are known to be lost.
+	Hears  []string `json:"hears,omitempty"`
+	Misses []string `json:"misses,omitempty"`
+	// CutOff: the node has found that it is on the wrong side.
+	CutOff  bool              `json:"cut_off,omitempty"`
+	Route   bool              `json:"route,omitempty"`
+	Gateway spec.GatewayState `json:"gateway,omitempty"`
+	// Clients: a client frame has come since beacons are lost.
+	Clients bool `json:"clients,omitempty"`
+	// Traffic is a time within which several client frames came, and Quiet one in which none came.
+	// Zero: not known.
+	Traffic time.Duration `json:"traffic,omitempty"`
+	Quiet   time.Duration `json:"quiet,omitempty"`
+}
+
+func (r PathReport) hears(node string) bool { return slices.Contains(r.Hears, node) }
+
+// A peer is another node that serves clients.
+type peer struct {
+	name, server, listen string
+	out                  bool
+	since                time.Time // it has been alive
+
+	unheard  time.Time // when it last said that it misses this node's beacons
+	calling  bool
+	calls    int       // since the trouble began
+	next     time.Time // no call before it
+	asked    time.Time // for the report
+	answered time.Time
+	report   Report
+}
+
+const (
+	// quickCalls is how many requests go out at the pace of the beacons. A verdict takes fewer.
+	quickCalls = 15
+	// maxCalls limits the requests under way, so that a fault of a large cluster costs no lease.
+	maxCalls = 8
+)
+
+// Answer implements Path.
+func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
+	notReady, _ := m.Ready.NotReady()
+	m.read()
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.peers[q.Node]; p != nil && q.Unheard {
+		p.unheard = now
+	}
+	r := Report{NotReady: slices.Sorted(maps.Keys(notReady)), Paths: map[netip.Addr]PathReport{}}
+	for addr, p := range m.paths {
+		r.Paths[addr] = m.pathReport(now, p)
+	}
+	return r, nil
+}
+
+// pathReport describes a path. The caller holds the lock.
+func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
+	r := PathReport{
+		Sending: p.sending(now, m.pace), CutOff: p.reason != "" && p.reason != noRoute(p.Addr),
+		Route: p.route == routePresent, Gateway: p.outside.gateway, Clients: p.outside.clients,
+	}
+	for name, h := range p.heard {
+		switch {
+		case h.missed:
+			r.Misses = append(r.Misses, name)
+		case now.Sub(h.at) < m.pace.suspect():
+			r.Hears = append(r.Hears, name)
+		}
+	}
+	if since := p.outside.traffic[0]; !since.IsZero() {
+		r.Traffic = now.Sub(since)
+	}
+	if !p.outside.polled.IsZero() && !p.outside.partial {
+		r.Quiet = now.Sub(p.outside.quiet)
+	}
+	return r
+}
+
+// ask sends the requests that are due.
+func (m *Monitor) ask(ctx context.Context) {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	open := 0
+	for _, p := range m.peers {
+		if p.calling {
+			open++
+		}
+	}
+	for name, p := range m.peers {
+		unheard, wanted := m.wantsReport(now, name, p)
+		switch {
+		case !wanted:
+			p.calls, p.next, p.answered = 0, time.Time{}, time.Time{}
+		case !p.calling && !now.Before(p.next) && open < maxCalls:
+			open++
+			p.calling = true
+			listen := p.listen
+			m.calls.Go(func() { m.call(ctx, name, p, listen, Request{Node: m.Node, Unheard: unheard}) })
+		}
+	}
+}
+
+// wantsReport reports whether a peer is not heard, and whether there is any reason to ask it. The
+// caller holds the lock.
+func (m *Monitor) wantsReport(now time.Time, name string, of *peer) (unheard, wanted bool) {
+	for _, p := range m.paths {
+		unheard = unheard || !m.hears(now, p, name)
+		wanted = wanted || p.route == routeAbsent && p.heard[name].route
+	}
+	return unheard, wanted || unheard || now.Sub(of.unheard) < 2*m.pace.slow()
+}
+
+func (m *Monitor) call(ctx context.Context, name string, of *peer, listen string, q Request) {
+	ctx, cancel := context.WithTimeout(ctx, m.pace.window())
+	defer cancel()
+	var r Report
+	asked := time.Now()
+	err := m.Peers.Call(ctx, listen, Path, q, &r)
+	m.read()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	of.calling = false
+	if of.calls++; of.calls >= quickCalls {
+		of.next = asked.Add(m.pace.slow())
+	}
+	if err != nil || m.peers[name] != of {
+		return
+	}
+	of.asked, of.answered, of.report = asked, time.Now(), r
+	for addr, p := range m.paths {
+		if r.Paths[addr].Sending {
+			p.confirm(name, of, asked, m.pace)
+		}
+	}
+}
+
+// reports returns copies of the peers that have answered lately, by name.
+func (m *Monitor) reports(now time.Time) []peer {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var all []peer
+	for name, p := range m.peers {
+		if now.Sub(p.answered) < m.pace.stale() {
+			all = append(all, *p)
+			all[len(all)-1].name = name
+		}
+	}
+	slices.SortFunc(all, func(a, b peer) int { return strings.Compare(a.name, b.name) })
+	return all
+}

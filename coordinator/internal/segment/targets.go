@@ -1,0 +1,121 @@
+package segment
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A target is a virtual IP that is tested, with the services that its verdict is for.
+type target struct {
+	spec.Address
+	services []string
+}
+
+const (
+	// maxTargets is how many addresses are tested, besides one in each network. A switch may drop
+	// one cluster MAC and deliver the others.
+	maxTargets = 8
+	// maxBeacons limits the addresses in large clusters: so many beacons come in one interval.
+	maxBeacons = 64
+)
+
+// targetsOf picks the addresses to test. The others follow the first address of their network. Every
+// node picks the same ones, because only the cluster's definitions decide.
+func targetsOf(st *cluster.State, addresses []spec.Address) []target {
+	type network struct {
+		ifname      string
+		v6, stealth bool
+	}
+	limit := min(maxTargets, maxBeacons/max(len(st.Nodes), 1))
+	first := map[network]int{}
+	var all []target
+	for _, a := range addresses {
+		in := network{st.Services[a.Services[0].Name].Interface, a.Addr.Is6(), spec.Stealth(a.MAC)}
+		i, known := first[in]
+		if !known {
+			first[in] = len(all)
+		}
+		if !known || len(all) < limit {
+			i, all = len(all), append(all, target{Address: a})
+		}
+		for _, s := range a.Services {
+			all[i].services = append(all[i].services, s.Name)
+		}
+	}
+	return all
+}
+
+// follow makes peers and paths match the newest state.
+func (m *Monitor) follow() {
+	if st := m.Store.State(); st != m.state {
+		m.state, m.targets = st, targetsOf(st, m.Kernel.Addresses(st))
+		known := map[netip.Addr]uint64{}
+		for _, t := range m.targets {
+			if known[t.Addr] = m.known[t.Addr]; known[t.Addr] == 0 {
+				known[t.Addr] = st.Index
+			}
+		}
+		m.known = known
+		m.keepPeers(st)
+		m.Network.SetNodes(len(st.Nodes))
+	}
+	// A node without the rules or the link hears nothing, and that is no fault of the segment.
+	m.keepPaths(slices.DeleteFunc(slices.Clone(m.targets), func(t target) bool {
+		return !m.Kernel.HasMap() || m.Kernel.Applied() < m.known[t.Addr] || m.Ready.LinkDown(t.Services[0].Name)
+	}))
+}
+
+// keepPeers forgets what was heard of nodes that have failed or left.
+func (m *Monitor) keepPeers(st *cluster.State) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before := m.peers
+	m.peers, m.names = map[string]*peer{}, map[string]string{}
+	for name, n := range st.Nodes {
+		if name == m.Node || n.Witness || n.Failed {
+			continue
+		}
+		p := before[name]
+		if p == nil || p.server != n.ServerID {
+			p = &peer{server: n.ServerID, since: time.Now()}
+		}
+		p.listen, p.out = n.Listen, n.Out
+		m.peers[name], m.names[n.ServerID] = p, name
+	}
+	for _, p := range m.paths {
+		maps.DeleteFunc(p.heard, func(name string, _ hearing) bool { return m.peers[name] != before[name] })
+	}
+}
+
+// keepPaths has one path for each target.
+func (m *Monitor) keepPaths(targets []target) {
+	m.mu.Lock()
+	before := m.paths
+	m.paths = make(map[netip.Addr]*path, len(targets))
+	for _, t := range targets {
+		p := before[t.Addr]
+		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) {
+			p = &path{Address: t.Address, listens: time.Now(), heard: map[string]hearing{}}
+			p.hadRoute = m.state.Nodes[m.Node].NotReady[t.services[0]] == noRoute(t.Addr) // before a restart
+		} else {
+			delete(before, t.Addr)
+		}
+		p.services, m.paths[t.Addr] = t.services, p
+	}
+	m.mu.Unlock()
+	for _, gone := range before {
+		m.unwatch(gone)
+	}
+}
+
+// allPaths lists the paths by address.
+func (m *Monitor) allPaths() []*path {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.SortedFunc(maps.Values(m.paths), func(a, b *path) int { return a.Addr.Compare(b.Addr) })
+}

@@ -1,0 +1,84 @@
+package segment
+
+import (
+	"errors"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// maxRelayed is how many messages wait for the survivor. More than a few come only from a recording.
+const maxRelayed = 64
+
+// SendBeacon sends the survivor's message in a beacon, once to each network of the addresses. It
+// returns an error if none has left.
+func (m *Monitor) SendBeacon(to []spec.Address, message []byte) error {
+	networks := spec.OnePerNetwork(to)
+	var failed []error
+	for _, a := range networks {
+		if err := m.send(a, message); err != nil {
+			failed = append(failed, err)
+		}
+	}
+	if len(failed) < len(networks) {
+		return nil
+	}
+	return errors.Join(failed...)
+}
+
+// Beacons returns the survivor's messages of all beacons that have come by now.
+func (m *Monitor) Beacons() [][]byte {
+	m.read()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := m.relayed
+	m.relayed = nil
+	return all
+}
+
+// sendDue sends a beacon, unless the survivor has just done so.
+func (m *Monitor) sendDue(p *path) {
+	m.mu.Lock()
+	due := len(m.peers) > 0 && time.Since(p.tried) >= m.pace.interval/2
+	m.mu.Unlock()
+	if !due {
+		return
+	}
+	if err := m.send(p.Address, nil); err != nil {
+		m.Log.Debug("cannot send a beacon", "address", p.Addr, "error", err)
+	}
+}
+
+func (m *Monitor) send(a spec.Address, survivor []byte) error {
+	b := beacon{server: m.Store.ServerID(), address: a.Addr, mark: mark{process: uint64(m.Store.Process())}}
+	m.mu.Lock()
+	m.number++
+	b.number = m.number
+	p := m.paths[a.Addr]
+	b.route = p != nil && p.route == routePresent
+	m.mu.Unlock()
+	began := time.Now()
+	err := m.Network.SendBeacon([]spec.Address{a}, b.encode(m.Key, survivor))
+	if p != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		p.noteSent(began, err == nil, m.pace)
+	}
+	return err
+}
+
+// read takes in all beacons that have come. It keeps the lock meanwhile: whoever calls it next must
+// find them noted.
+func (m *Monitor) read() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, message := range m.Network.Beacons() {
+		if len(message) > 0 && message[0] != 0 && len(m.relayed) < maxRelayed {
+			m.relayed = append(m.relayed, message)
+		}
+		b, ok := decode(message, m.Key)
+		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil {
+			p.hear(time.Now(), name, b)
+		}
+	}
+}

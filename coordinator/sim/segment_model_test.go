@@ -1,0 +1,195 @@
+package sim
+
+import (
+	"encoding/json"
+	"math/bits"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+// switchPort is a node's way to the clients. Each number counts the faults that last. The agent is
+// told of none of them, except of the carrier.
+type switchPort struct {
+	noCarrier bool
+	wrongVLAN int // all such ports are in the same one
+	filtered  int // the switch drops frames to the cluster MAC
+	mute      int // nothing leaves
+	noRoute   int
+}
+
+// reaches reports whether a frame to the cluster MAC gets from this port to another.
+func (p switchPort) reaches(to switchPort) bool {
+	return p.mute == 0 && to.filtered == 0 && (p.wrongVLAN > 0) == (to.wrongVLAN > 0)
+}
+
+// outside is what else the clients' network has.
+type outside struct {
+	idle      bool // no client sends anything
+	noGateway bool
+}
+
+// changePort changes a node's port, and tells the checker whether clients are served through it.
+func (w *world) changePort(n *node, change func(*switchPort)) {
+	var now switchPort
+	w.air.change(func(a *air) { change(&a.ports[n.i]); now = a.ports[n.i] })
+	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{} })
+	w.traffic.carrierChanged(n)
+}
+
+// portFault is a fault that raises one of a port's numbers.
+func portFault(field func(*switchPort) *int) func(*world, *node, time.Duration) func() {
+	return func(w *world, n *node, _ time.Duration) func() {
+		w.changePort(n, func(p *switchPort) { *field(p)++ })
+		return func() { w.changePort(n, func(p *switchPort) { *field(p)-- }) }
+	}
+}
+
+var (
+	wrongVLAN    = portFault(func(p *switchPort) *int { return &p.wrongVLAN })
+	filtered     = portFault(func(p *switchPort) *int { return &p.filtered })
+	sendsNothing = portFault(func(p *switchPort) *int { return &p.mute })
+	routeLost    = portFault(func(p *switchPort) *int { return &p.noRoute })
+)
+
+// lasting makes a fault four times as long: the segment test takes several leases to find it.
+func lasting(do func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
+	return func(w *world, n *node, length time.Duration) func() {
+		repair := do(w, n, length)
+		return func() {
+			w.active.Add(1)
+			w.after(3*length, func() {
+				repair()
+				w.active.Add(-1)
+			})
+		}
+	}
+}
+
+// beaconInterval is that of the segment test.
+func (w *world) beaconInterval() time.Duration { return max(200*time.Millisecond, w.timing.Lease/5) }
+
+// segmentBound is 3 s at the default lease.
+func segmentBound(w *world) time.Duration { return 15*w.beaconInterval() + w.timing.AskNewBuckets }
+
+func (p *wirePort) port() (switchPort, outside) {
+	a := &p.node.world.air
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ports[p.node.i], a.outside
+}
+
+func (p *wirePort) HasDefaultRoute(spec.Address) (bool, error) {
+	if !p.pass() {
+		return false, errGone
+	}
+	port, world := p.port()
+	return port.noRoute == 0 && !world.noGateway, nil
+}
+
+func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
+	if !p.pass() {
+		return spec.Outside{}, errGone
+	}
+	port, world := p.port()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	since, watched := p.watched[a.Addr]
+	if !watched {
+		if since = time.Now(); p.watched == nil {
+			p.watched = map[netip.Addr]time.Time{}
+		}
+		p.watched[a.Addr] = since
+	}
+	got := spec.Outside{Clients: watched && !world.idle && switchPort{}.reaches(port), Gateway: spec.GatewayPending}
+	switch {
+	case port.noRoute > 0 || world.noGateway:
+		got.Gateway = spec.GatewayNone
+	case watched && port.wrongVLAN == 0 && port.mute == 0:
+		got.Gateway = spec.GatewayAnswers
+	case time.Since(since) >= 3*p.node.world.beaconInterval():
+		got.Gateway = spec.GatewaySilent
+	}
+	return got, nil
+}
+
+func (p *wirePort) Unwatch(a spec.Address) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.watched, a.Addr)
+}
+
+func (p *wirePort) SetNodes(int) {}
+
+// failingFor is for how long the clients of some bucket have not been served.
+func (j *checker) failingFor() (longest time.Duration) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	now := time.Now()
+	j.noteOpen(now)
+	for m := j.all; m != 0; m &= m - 1 {
+		if last := j.covered[bits.TrailingZeros64(m)]; !last.IsZero() {
+			longest = max(longest, now.Sub(last))
+		}
+	}
+	return longest
+}
+
+// status asks a node as another one would. Only a leader answers; the others print its answer, or that
+// there is no quorum.
+func (w *world) status(n *node) (s api.Status, ok bool) {
+	ctx, cancel := timeout(w.timing.Lease + time.Second)
+	defer cancel()
+	r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: protocol.PathStatus}, Header: http.Header{}}
+	got, err := ask(n, r, []byte("{}"), ctx.Done())
+	return s, err == nil && got.status == http.StatusOK && json.Unmarshal(got.body.Bytes(), &s) == nil
+}
+
+// healthy reports whether `earshot status` prints that word.
+func healthy(s api.Status) bool {
+	for _, n := range s.Nodes {
+		if n.State == api.StateFailed || len(n.Problems) > 0 {
+			return false
+		}
+		if !n.Restarting && n.Role != api.RoleWitness && n.LeaseMS == 0 {
+			return false
+		}
+	}
+	return s.Cluster.Quorum && len(s.Warnings) == 0
+}
+
+// judgeStatus demands that the status never says "healthy" while clients have failed for 5 s. A longer
+// lease makes the limit longer.
+func (w *world) judgeStatus() {
+	limit := 25 * w.beaconInterval()
+	for wait(limit/5, w.ended) == nil {
+		leader := w.leader()
+		if leader == nil || w.checker.failingFor() < limit {
+			continue
+		}
+		if s, ok := w.status(leader); ok && healthy(s) && w.checker.failingFor() >= limit && !w.over() {
+			w.checker.fail("%s says healthy, and clients have failed for %v", leader.name, w.checker.failingFor())
+		}
+	}
+}
+
+// starve delays the next beacon of the process.
+func (p *wirePort) starve(d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.starved = d
+}
+
+// runs waits while the process is stopped or starved, and reports whether it lives.
+func (p *wirePort) runs() bool {
+	p.mu.Lock()
+	d := p.starved
+	p.starved = 0
+	p.mu.Unlock()
+	return (d == 0 || p.sleep(d)) && p.pass()
+}

@@ -1,0 +1,170 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+// onSegment runs a schedule with and without packets, on nodes that all serve clients.
+func onSegment(t *testing.T, nodes int, around outside, play func(w *world)) {
+	t.Helper()
+	s := setting{seed: uint64(nodes % 2), nodes: nodes, lease: 300 * time.Millisecond}
+	if nodes == 2 {
+		s.quorumLoss = cluster.QuorumLossSurvive
+	}
+	o := bubble(t, s, func(w *world) {
+		w.air.outside = around
+		if w.startCluster() {
+			time.Sleep(12 * w.timing.Lease)
+			play(w)
+			w.settle("script", time.Minute)
+		}
+	})
+	if o.violation != "" {
+		t.Fatalf("%d nodes, %+v: %s\n%s", nodes, around, o.violation, o.story)
+	}
+	t.Log(o.worst)
+}
+
+// notReady names the nodes that the leader's state takes for unable to serve.
+func (w *world) notReady() string {
+	st := w.leader().running().store.State()
+	var names []string
+	for _, name := range st.NodeNames() {
+		if len(st.Nodes[name].NotReady) > 0 {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+// warns demands a warning with these words.
+func (w *world) warns(words string) {
+	if s, _ := w.status(w.leader()); !strings.Contains(strings.Join(s.Warnings, "\n"), words) {
+		w.checker.fail("no warning has %q: %q", words, s.Warnings)
+	}
+}
+
+// strike gives the nodes a fault for 8 s. Exactly those in yield must give their buckets up.
+func (w *world) strike(do func(*world, *node, time.Duration) func(), victims, yield []*node, warning string) {
+	w.checker.expect("a fault of the segment", 0)
+	if len(yield) > 0 {
+		w.checker.expect(warning, segmentBound(w))
+	}
+	var repairs []func()
+	for _, n := range victims {
+		repairs = append(repairs, do(w, n, 0))
+	}
+	var names []string
+	for _, n := range yield {
+		names = append(names, n.name)
+	}
+	time.Sleep(3 * time.Second)
+	for range 25 { // and it stays so
+		if got, want := w.notReady(), strings.Join(names, " "); got != want {
+			w.checker.fail("not ready: %q, want %q", got, want)
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+	w.checker.findGaps()
+	w.warns(warning)
+	for _, repair := range repairs {
+		repair()
+	}
+	if w.settle("the repair", time.Minute) {
+		time.Sleep(3 * time.Second)
+		if s, _ := w.status(w.leader()); strings.Contains(strings.Join(s.Warnings, "\n"), warning) {
+			w.checker.fail("the warning stays after the repair: %q", s.Warnings)
+		}
+	}
+}
+
+func TestANodeThatIsCutOffYieldsN2N3(t *testing.T) {
+	idle, alone := outside{idle: true}, outside{idle: true, noGateway: true}
+	for _, c := range []struct {
+		nodes   int
+		around  outside
+		fault   func(*world, *node, time.Duration) func()
+		warning string
+	}{
+		{2, outside{noGateway: true}, wrongVLAN, "client traffic for"},
+		{2, idle, wrongVLAN, "neither the gateway nor"},
+		{2, idle, filtered, "frames to the cluster MAC"},
+		{2, outside{}, sendsNothing, "neither the gateway nor"},
+		{3, alone, wrongVLAN, "frames to the cluster MAC"},
+		{3, idle, filtered, "frames to the cluster MAC"},
+		{3, outside{noGateway: true}, sendsNothing, "no other node receives"},
+		{5, outside{}, wrongVLAN, "cannot serve"},
+	} {
+		t.Run(fmt.Sprint(c.nodes, " ", c.warning), func(t *testing.T) {
+			onSegment(t, c.nodes, c.around, func(w *world) {
+				for _, n := range []*node{w.leader(), w.followers()[0]} {
+					w.strike(c.fault, []*node{n}, []*node{n}, c.warning)
+				}
+			})
+		})
+	}
+}
+
+// Two of three nodes hear each other behind a dead uplink. The third one has the clients.
+func TestAMajorityBehindADeadUplinkYieldsN2(t *testing.T) {
+	for _, around := range []outside{{idle: true}, {noGateway: true}} {
+		onSegment(t, 3, around, func(w *world) { w.strike(wrongVLAN, w.all()[:2], w.all()[:2], "cannot serve") })
+	}
+}
+
+func TestNothingMovesWithoutABetterNodeN4(t *testing.T) {
+	const warning = "to the cluster MAC do not arrive"
+	onSegment(t, 3, outside{}, func(w *world) {
+		w.strike(filtered, w.all(), nil, warning)
+		w.strike(routeLost, w.all(), nil, "has lost its default route")
+		w.strike(func(w *world, _ *node, _ time.Duration) func() { // a switch isolates ports that work
+			w.air.change(func(a *air) { a.cut[0][1], a.cut[1][0], a.cut[0][2], a.cut[2][0] = 1, 1, 1, 1 })
+			return func() { w.air.change(func(a *air) { a.cut = [mostNodes][mostNodes]int{} }) }
+		}, w.all()[:1], nil, warning)
+	})
+	onSegment(t, 2, outside{idle: true, noGateway: true}, func(w *world) {
+		w.strike(wrongVLAN, w.all()[:1], nil, warning)
+	})
+	onSegment(t, 2, outside{}, func(w *world) { // the better node is out
+		w.operator.propose(w.leader(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}}, map[string]string{"out n2": "true"})
+		w.strike(wrongVLAN, w.all()[:1], nil, warning)
+		w.operator.restore(w.all()[1])
+	})
+}
+
+func TestANodeWithoutADefaultRouteYieldsN5(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		onSegment(t, nodes, outside{}, func(w *world) {
+			n := w.followers()[:1]
+			w.strike(routeLost, n, n, "has no default route")
+		})
+	}
+}
+
+// An agent that stands still sends no beacons, and a lossy segment drops some. Neither is a fault of
+// a node's port.
+func TestSilentAgentsAndLossMoveNothingN1(t *testing.T) {
+	onSegment(t, 3, outside{idle: true, noGateway: true}, func(w *world) {
+		w.air.change(func(a *air) { a.loss = 0.01 })
+		w.checker.expect("pauses", 0)
+		for end := time.Now().Add(time.Minute); time.Now().Before(end) && w.checker.ok(); {
+			// The test's goroutine starves on all nodes or on some, while the leases go on.
+			for _, n := range w.all() {
+				if w.faultRandom.chance(0.6) {
+					n.running().wire.starve(w.faultRandom.upTo(3 * time.Second))
+				}
+			}
+			for range 30 {
+				time.Sleep(100 * time.Millisecond)
+				if s, _ := w.status(w.leader()); !healthy(s) {
+					w.checker.fail("not healthy: %q", s.Warnings)
+				}
+			}
+		}
+	})
+}

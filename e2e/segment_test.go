@@ -1,0 +1,201 @@
+package e2e
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+)
+
+// wrongVLAN loses all frames between a node and the other hosts of the clients' segment. The node
+// keeps its carrier.
+func wrongVLAN(t *testing.T, l *lab.Lab, node *lab.Node, hosts ...*lab.Port) {
+	t.Helper()
+	cutOff(t, l, node)
+	for _, host := range append(hosts, l.Clients[0].Port) {
+		if err := l.Sever(host, node.Port); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// givesUp waits until a living node owns nothing, and the status says why.
+func givesUp(t *testing.T, l *lab.Lab, node *lab.Node, why string) {
+	t.Helper()
+	took := lab.Eventually(t, moveLimit, node.Name+" owns nothing", func() error {
+		s, err := statusOf(l.Nodes[0])
+		if err != nil {
+			return err
+		}
+		if n := s.node(node.Name); !n.Alive || !strings.Contains(strings.Join(n.Problems, "\n"), why) {
+			return fmt.Errorf("%q is not the problem: %+v", why, n)
+		}
+		for _, v := range s.Services {
+			if _, err := v.owners(); err != nil || v.owned(node.Name) > 0 {
+				return errors.Join(err, fmt.Errorf("it owns %d buckets of %s", v.owned(node.Name), v.Name))
+			}
+		}
+		return nil
+	})
+	t.Logf("%s: the share moved after %v", why, took.Round(time.Millisecond))
+}
+
+// warnsOf waits for a warning.
+func warnsOf(t *testing.T, l *lab.Lab, words string) {
+	t.Helper()
+	becomes(t, moveLimit, l.Nodes[0], "a warning: "+words, func(s status) error {
+		if !strings.Contains(strings.Join(s.Warnings, "\n"), words) {
+			return fmt.Errorf("%q", s.Warnings)
+		}
+		return nil
+	})
+}
+
+// neverGaveUp demands that no node has ever taken itself for unable to serve.
+func neverGaveUp(t *testing.T, nodes ...*lab.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		for line := range strings.Lines(n.Log()) {
+			if strings.Contains(line, `msg="cannot serve"`) {
+				t.Errorf("%s: %s", n.Name, line)
+			}
+		}
+	}
+}
+
+// setDefaultRoutes adds or deletes a node's default routes of both IP versions.
+func setDefaultRoutes(t *testing.T, n *lab.Node, r *lab.Router, change func(*netlink.Route) error) {
+	t.Helper()
+	err := n.Do(func() error {
+		link, err := netlink.LinkByName(n.Port.Device)
+		for _, via := range []netip.Addr{r.Port.Addr, r.Port.IPv6} {
+			if err == nil {
+				all := &net.IPNet{IP: make(net.IP, via.BitLen()/8), Mask: net.CIDRMask(0, via.BitLen())}
+				err = change(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: all, Gw: via.AsSlice()})
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Two nodes have no third one to ask, and this segment has no gateway. The clients' own frames tell.
+func TestANodeInTheWrongVLANGivesUpItsShare(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 2, Apart: true, Mature: "0s", Services: webAndEcho("sourceip")})
+	plan := newConnections(l)
+	plan.Rate = 50
+	traffic := generate(t, l, plan)
+	wrongVLAN(t, l, l.Node("n2"))
+	givesUp(t, l, l.Node("n2"), "client traffic for "+serviceAddr.String())
+	finish(t, "while the node was cut off", traffic)
+	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
+	if err := l.Heal(); err != nil {
+		t.Fatal(err)
+	}
+	whole(t, l, formLimit)
+	neverGaveUp(t, l.Node("n1"))
+}
+
+// The switch stops delivering the cluster MAC, first to one port and then to all.
+func TestASwitchStopsDeliveringTheClusterMAC(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 3, Mature: "0s", Services: webAndEcho("sourceip")})
+	flood := func(value string, nodes ...*lab.Node) {
+		for _, n := range nodes {
+			if err := n.Port.SetPort("multicast_flood", value); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	flood("0", l.Node("n3"))
+	givesUp(t, l, l.Node("n3"), "frames to the cluster MAC")
+	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
+	flood("0", l.Nodes...)
+	warnsOf(t, l, "n1: frames from n2 to the cluster MAC do not arrive on eth1")
+	flood("1", l.Nodes...)
+	whole(t, l, formLimit)
+	neverGaveUp(t, l.Nodes[:2]...)
+}
+
+// No client sends anything, so the gateway tells, in both IP versions.
+func TestTheGatewayTellsWhichNodeIsCutOff(t *testing.T) {
+	t.Parallel()
+	six := web("sourceip", "tcp/80")
+	six.Address = sixthAddr.String() + "/64"
+	l := newLab(t, lab.Options{Nodes: 2, Apart: true, Mature: "0s", Services: map[string]lab.Service{"four": web("sourceip", "tcp/80"), "six": six}})
+	router, err := l.AddRouter(1500)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.Nodes {
+		setDefaultRoutes(t, n, router, netlink.RouteAdd)
+	}
+	startAgents(t, l)
+	wrongVLAN(t, l, l.Node("n2"), router.Port)
+	givesUp(t, l, l.Node("n2"), "reaches neither the gateway nor other nodes")
+	if err := l.Heal(); err != nil {
+		t.Fatal(err)
+	}
+	whole(t, l, formLimit)
+	neverGaveUp(t, l.Node("n1"))
+
+	setDefaultRoutes(t, l.Node("n1"), router, netlink.RouteDel)
+	givesUp(t, l, l.Node("n1"), "has no default route")
+	setDefaultRoutes(t, l.Node("n2"), router, netlink.RouteDel)
+	warnsOf(t, l, "n2: it has lost its default route")
+	whole(t, l, formLimit)
+}
+
+var lossFor = flag.Duration("loss", 30*time.Second, "how long TestLossOnTheSegmentMovesNothing runs")
+
+// The segment test takes no node for cut off when 1 % of the frames are lost. Run it beside a compile.
+func TestLossOnTheSegmentMovesNothing(t *testing.T) {
+	longTest(t)
+	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Lease: 300 * time.Millisecond, Services: webAndEcho("sourceip")})
+	lose := []expr.Any{
+		&expr.Numgen{Register: 1, Modulus: 100, Type: 1}, // random
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: make([]byte, 4)},
+		&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop},
+	}
+	for _, n := range l.Nodes {
+		err := n.Do(func() error {
+			c := &nftables.Conn{}
+			table := c.AddTable(&nftables.Table{Family: nftables.TableFamilyNetdev, Name: "loss"})
+			chain := c.AddChain(&nftables.Chain{
+				Name: "loss", Table: table, Type: nftables.ChainTypeFilter, Device: n.Port.Device,
+				Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFirst,
+			})
+			c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: lose})
+			return c.Flush()
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	plan := newConnections(l)
+	plan.Rate, plan.Timeout = 10, time.Minute
+	plan.Count = plan.Rate * int(lossFor.Seconds())
+	records, err := generate(t, l, plan).Wait()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(records.Summary())
+	if len(records.Slower(time.Second)) == 0 && plan.Count > 2000 {
+		t.Error("no request had to be repeated: nothing was lost")
+	}
+	neverGaveUp(t, l.Nodes...)
+}

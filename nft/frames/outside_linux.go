@@ -1,0 +1,112 @@
+package frames
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/mdlayher/packet"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// watches see whether clients and gateway reach this node.
+type watches struct {
+	mu       sync.Mutex
+	clients  map[netip.Addr]counter
+	gateways map[network]*gatewayProbe
+}
+
+// A counter is a socket that is never read. The kernel counts what passes its filter, so a flood
+// costs the agent nothing.
+type counter struct {
+	conn *packet.Conn
+	in   network
+}
+
+// got reports whether a frame has come since the last call.
+func (c counter) got() (bool, error) {
+	stats, err := c.conn.Stats()
+	return err == nil && stats.Packets > 0, err
+}
+
+func newCounter(ifi *net.Interface, in network, protocol int, filter []bpf.Instruction) (counter, error) {
+	c, err := listen(ifi, protocol, filter)
+	if err != nil {
+		return counter{}, fmt.Errorf("listen on %s: %w", ifi.Name, err)
+	}
+	// The smallest buffer holds few frames. The statistics count those that it drops, too.
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 0) })
+	}
+	return counter{c, in}, nil
+}
+
+// Watch reports what has come from clients since the last call, and whether the gateway replies. The
+// first call opens a socket that sees every frame before the rules do. Unwatch closes it.
+func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
+	w, in := &t.watches, network{a.Interface, a.Addr.Is6()}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err = t.taps.ns.Do(func() error {
+		link, err := findLink(a.Interface)
+		if err != nil {
+			return err
+		}
+		c, open := w.clients[a.Addr]
+		if !open {
+			if c, err = newCounter(link.Interface, in, unix.ETH_P_ALL, clientFilter(a)); err != nil {
+				return err
+			}
+			w.clients[a.Addr] = c
+		}
+		if got.Clients, err = c.got(); err != nil {
+			return err
+		}
+		got.Partial, got.Gateway = link.xdp, w.askGateway(link.Interface, a)
+		return nil
+	})
+	return got, err
+}
+
+// Unwatch ends what Watch began.
+func (t *Tester) Unwatch(a spec.Address) {
+	w := &t.watches
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c, open := w.clients[a.Addr]
+	if !open {
+		return
+	}
+	c.conn.Close()
+	delete(w.clients, a.Addr)
+	for _, other := range w.clients {
+		if other.in == c.in {
+			return
+		}
+	}
+	w.forgetGateway(c.in)
+}
+
+// clientFilter accepts frames to the cluster MAC and the address, except those of the nodes' tests.
+func clientFilter(a spec.Address) []bpf.Instruction {
+	protocolAt, fields := uint32(14+9), append(addressAt(14+16, a.Addr), field{12, 2, unix.ETH_P_IP})
+	if a.Addr.Is6() {
+		protocolAt, fields = 14+6, append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_IPV6})
+	}
+	wanted := allOf(slices.Concat(fields, toMAC(a.MAC))...)
+	return append([]bpf.Instruction{
+		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: spec.TestProtocol, SkipTrue: uint8(len(wanted) - 1)},
+	}, wanted...)
+}
+
+// toMAC returns the fields of a frame's destination.
+func toMAC(mac net.HardwareAddr) []field {
+	return []field{{0, 4, binary.BigEndian.Uint32(mac)}, {4, 2, uint32(binary.BigEndian.Uint16(mac[4:]))}}
+}

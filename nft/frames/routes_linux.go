@@ -1,0 +1,110 @@
+package frames
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// routeTimeout is how long the kernel may take to answer a question about routes or links.
+const routeTimeout = 5 * time.Second
+
+// askRoutes runs f with a netlink socket of the present namespace.
+func askRoutes(f func(*netlink.Handle) error) error {
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return err
+	}
+	defer h.Close()
+	if err := h.SetSocketTimeout(routeTimeout); err != nil {
+		return err
+	}
+	return f(h)
+}
+
+// remoteHost stands for a client in any other network. It is only looked up, and no packet goes there.
+// Sites often block or route the ranges for documentation, so these are the last public addresses.
+func remoteHost(like netip.Addr) net.IP {
+	if like.Is6() {
+		return net.ParseIP("3ffd:ffff::1")
+	}
+	return net.IPv4(223, 255, 255, 1)
+}
+
+// replyRoute returns the route of a reply from a virtual IP to a remote client; nil if there is none.
+// A look-up follows the rules of policy routing, which a list of the main table would not.
+func replyRoute(h *netlink.Handle, from netip.Addr) (*netlink.Route, error) {
+	routes, err := h.RouteGetWithOptions(remoteHost(from), &netlink.RouteGetOptions{SrcAddr: from.AsSlice()})
+	for _, none := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL} { // also prohibit and blackhole
+		if errors.Is(err, none) {
+			return nil, nil
+		}
+	}
+	if err != nil || len(routes) == 0 {
+		return nil, err
+	}
+	return &routes[0], nil
+}
+
+// HasDefaultRoute reports whether replies from a virtual IP can leave for other networks.
+func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
+	err = t.taps.ns.Do(func() error {
+		return askRoutes(func(h *netlink.Handle) error {
+			r, err := replyRoute(h, from.Addr)
+			found = r != nil
+			return err
+		})
+	})
+	if err != nil {
+		return false, fmt.Errorf("look up the route from %s: %w", from.Addr, err)
+	}
+	return found, nil
+}
+
+// gatewayOn returns the gateway for replies from a virtual IP, and the node's own address towards
+// it. Both are zero if the route does not lead through the interface.
+func gatewayOn(ifi *net.Interface, virtual netip.Addr) (gateway, own netip.Addr) {
+	_ = askRoutes(func(h *netlink.Handle) error { // without an answer there is no gateway
+		r, err := replyRoute(h, virtual)
+		if r == nil || r.LinkIndex != ifi.Index || r.Gw == nil {
+			return err
+		}
+		to, err := h.RouteGetWithOptions(r.Gw, &netlink.RouteGetOptions{OifIndex: ifi.Index})
+		if len(to) > 0 {
+			gateway, _ = netip.AddrFromSlice(r.Gw)
+			own, _ = netip.AddrFromSlice(to[0].Src)
+		}
+		return err
+	})
+	// A request from the virtual IP would put this node's MAC into the gateway's cache.
+	if gateway, own = gateway.Unmap(), own.Unmap(); own == virtual || gateway.Is6() != virtual.Is6() {
+		return netip.Addr{}, netip.Addr{}
+	}
+	return gateway, own
+}
+
+// A link is an interface, and whether it runs an XDP program.
+type link struct {
+	*net.Interface
+	xdp bool
+}
+
+func findLink(name string) (l link, err error) {
+	err = askRoutes(func(h *netlink.Handle) error {
+		found, err := h.LinkByName(name)
+		if err != nil {
+			return fmt.Errorf("find interface %s: %w", name, err)
+		}
+		a := found.Attrs()
+		l = link{&net.Interface{Index: a.Index, Name: a.Name, MTU: a.MTU, HardwareAddr: a.HardwareAddr}, a.Xdp != nil && a.Xdp.Attached}
+		return nil
+	})
+	return l, err
+}
