@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/plan"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -236,7 +237,7 @@ func (s *Survivor) endClaim() {
 func (s *Survivor) askKernel(now time.Time) {
 	every := s.asksEvery(now)
 	s.mu.Lock()
-	due := every > 0 && now.Sub(s.ears.asked) >= every
+	due, lasting := every > 0 && now.Sub(s.ears.asked) >= every, s.ears.lasting(now, s.claiming)
 	if due {
 		s.ears.ask(now)
 	}
@@ -244,10 +245,17 @@ func (s *Survivor) askKernel(now time.Time) {
 		s.ears.rest()
 	}
 	s.mu.Unlock()
-	if due {
-		if err := s.Wire.AskKernel(s.seen.Load().addresses); err != nil {
-			s.Log.Debug("cannot ask for the shared addresses", "error", err)
-		}
+	if !due {
+		return
+	}
+	// A kernel has one lease, so one address of a network shows it. In a lasting state the networks
+	// take turns: they may share a switch port.
+	about := spec.OnePerNetwork(s.seen.Load().addresses)
+	if s.turn++; lasting && len(about) > 1 {
+		about = about[s.turn%len(about):][:1]
+	}
+	if err := s.Wire.AskKernel(about); err != nil {
+		s.Log.Debug("cannot ask for the shared addresses", "error", err)
 	}
 }
 

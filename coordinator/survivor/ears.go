@@ -204,12 +204,22 @@ func (e *ears) asksEvery(now time.Time, claims, leads bool) time.Duration {
 	switch {
 	case leads:
 		return 0
-	case claims:
-		return e.interval
-	case e.silence(now) >= e.lost():
-		return e.interval / 2
+	case !claims && e.silence(now) < e.lost():
+		return 0
+	case e.lasting(now, claims):
+		return max(e.interval, lastingQuestions)
 	}
-	return 0
+	return e.interval / 2
+}
+
+// lastingQuestions is the least time between two questions in a state that can last. Switches with
+// ARP inspection shut a port down at some 15 ARP packets a second.
+const lastingQuestions = 150 * time.Millisecond
+
+// lasting reports that no claim waits for the questions: the node claims already, has asked often
+// enough, or the other kernel goes on answering without its agent.
+func (e *ears) lasting(now time.Time, claims bool) bool {
+	return claims || !e.enough.IsZero() || e.unanswered.IsZero() && e.silence(now) >= 2*e.silent()
 }
 
 // kernelSilent reports whether the other kernel has left enough questions without an answer.

@@ -113,6 +113,7 @@ type Survivor struct {
 	// All below is used by Run alone.
 	looked    time.Time // the look at the clock from which the claim's lease counts
 	withdraws bool      // the claim is being given up
+	turn      int       // counts the questions to the other kernel
 	calling   chan struct{}
 	arming    chan struct{}
 }

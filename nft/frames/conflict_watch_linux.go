@@ -10,7 +10,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// probeEvery is the time between two probes for an address. Most conflicts are found earlier, because
+// probeEvery is the least time between two probes for an address. Most conflicts are found earlier, because
 // the other host announces itself or asks for a neighbour.
 const probeEvery = 15 * time.Second
 
@@ -20,6 +20,9 @@ type ConflictWatcher struct {
 	taps      *Taps
 	addresses Addresses
 	log       *slog.Logger
+
+	// Probes for different addresses are spaced. One that is to confirm a host does not wait for the others.
+	routine, confirming pacer
 
 	mu   sync.Mutex // guards seen
 	seen observations
@@ -79,7 +82,7 @@ func (w *ConflictWatcher) Run(ctx context.Context) {
 func (w *ConflictWatcher) forget(watched map[place]bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, c := range w.seen.forget(watched, time.Now()) {
+	for _, c := range w.seen.forget(watched, time.Now(), max(probeEvery, time.Duration(len(watched))*w.gap())) {
 		w.log.Info("address conflict has ended", "address", c.Address.String(), "interface", c.Interface, "mac", c.MAC.String())
 	}
 }
@@ -108,18 +111,45 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	defer reading.Wait()
 	defer stop()
 	reading.Go(func() { tap.run(ctx); stop() })
-	for probed := (time.Time{}); ; {
-		select {
-		case <-ctx.Done():
+	for probed := (time.Time{}); w.awaitProbe(ctx, a, probed, heard); probed = time.Now() {
+		if p.probe() != nil {
 			return
-		case <-heard: // the next probe may be due earlier
-		case <-time.After(time.Until(probed.Add(w.probeInterval(a)))):
-			if p.probe() != nil {
-				return
-			}
-			probed = time.Now()
 		}
 	}
+}
+
+// awaitProbe waits until the next probe for an address may leave. It reports whether ctx goes on.
+func (w *ConflictWatcher) awaitProbe(ctx context.Context, a spec.Address, probed time.Time, heard <-chan struct{}) bool {
+	var reserved *pacer // that has given the time
+	var at time.Time
+	for {
+		interval, pace := w.probeInterval(a), &w.routine
+		if interval == confirmAfter {
+			pace = &w.confirming
+		}
+		now := time.Now()
+		switch due := probed.Add(interval); {
+		case now.Before(due):
+			at, reserved = due, nil
+		case reserved != pace:
+			at, reserved = pace.reserve(now, w.gap()), pace
+		}
+		if reserved != nil && !now.Before(at) {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-heard: // the probe may be due earlier
+		case <-time.After(time.Until(at)):
+		}
+	}
+}
+
+// gap is the time between two probes of this node. Every other node replies to each, so the whole
+// cluster sends two a second at most.
+func (w *ConflictWatcher) gap() time.Duration {
+	return max(time.Second, time.Duration(w.taps.nodes.Load())*time.Second/2)
 }
 
 func (w *ConflictWatcher) note(a spec.Address, mac net.HardwareAddr) {

@@ -2,6 +2,7 @@ package frames
 
 import (
 	"bytes"
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -16,8 +17,10 @@ const (
 	confirmAfter = time.Second
 	// doubtFor is how long an unconfirmed host is remembered.
 	doubtFor = 5 * confirmAfter
-	// forgetAfter is how long a confirmed host is remembered.
-	forgetAfter = 3 * probeEvery
+	// forgetRounds is for how many rounds of probes a confirmed host is remembered.
+	forgetRounds = 3
+	// maxHosts limits memory when a host forges many MACs.
+	maxHosts = 16
 )
 
 // A place is where a shared address is watched.
@@ -37,49 +40,60 @@ type observation struct {
 
 func (o observation) confirmed() bool { return o.last.Sub(o.first) >= confirmAfter }
 
-type observations map[place]observation
+// observations has one for each MAC, because two hosts with the address would hide each other.
+type observations map[place][]observation
 
 // note records that a host claimed the address. It reports whether that confirms a conflict.
 func (all observations) note(at place, mac net.HardwareAddr, now time.Time) bool {
-	before, known := all[at]
-	if !known || !bytes.Equal(before.mac, mac) && !before.confirmed() {
-		before = observation{mac, now, now}
+	i := slices.IndexFunc(all[at], func(o observation) bool { return bytes.Equal(o.mac, mac) })
+	if i < 0 {
+		if len(all[at]) < maxHosts {
+			all[at] = append(all[at], observation{bytes.Clone(mac), now, now})
+		}
+		return false
 	}
-	o := before
+	o := &all[at][i]
+	before := o.confirmed()
 	o.last = now
-	all[at] = o
-	return o.confirmed() && !before.confirmed()
+	return o.confirmed() && !before
 }
 
 // unconfirmed reports whether a host was heard and must be heard again.
 func (all observations) unconfirmed(at place) bool {
-	o, known := all[at]
-	return known && !o.confirmed()
+	return slices.ContainsFunc(all[at], func(o observation) bool { return !o.confirmed() })
 }
 
-// conflicts lists the confirmed hosts by address.
+// conflicts lists the confirmed hosts by address and MAC.
 func (all observations) conflicts() []spec.Conflict {
 	var found []spec.Conflict
-	for at, o := range all {
-		if o.confirmed() {
-			found = append(found, spec.Conflict{Address: at.addr, Interface: at.ifname, MAC: o.mac})
+	for at, hosts := range all {
+		for _, o := range hosts {
+			if o.confirmed() {
+				found = append(found, spec.Conflict{Address: at.addr, Interface: at.ifname, MAC: o.mac})
+			}
 		}
 	}
-	slices.SortFunc(found, func(a, b spec.Conflict) int { return a.Address.Compare(b.Address) })
+	slices.SortFunc(found, func(a, b spec.Conflict) int { return cmp.Or(a.Address.Compare(b.Address), bytes.Compare(a.MAC, b.MAC)) })
 	return found
 }
 
-// forget removes hosts that were not heard for long, or whose place is not watched any more. It
-// returns those that were conflicts.
-func (all observations) forget(watched map[place]bool, now time.Time) []spec.Conflict {
+// forget removes hosts that were not heard for long, or whose place is not watched any more. round
+// is the time between two probes for an address. It returns the hosts that were conflicts.
+func (all observations) forget(watched map[place]bool, now time.Time, round time.Duration) []spec.Conflict {
 	gone := observations{}
-	for at, o := range all {
-		keep := doubtFor
-		if o.confirmed() {
-			keep = forgetAfter
-		}
-		if !watched[at] || now.Sub(o.last) >= keep {
-			gone[at] = o
+	for at, hosts := range all {
+		all[at] = slices.DeleteFunc(hosts, func(o observation) bool {
+			keep := doubtFor
+			if o.confirmed() {
+				keep = forgetRounds * round
+			}
+			if watched[at] && now.Sub(o.last) < keep {
+				return false
+			}
+			gone[at] = append(gone[at], o)
+			return true
+		})
+		if len(all[at]) == 0 {
 			delete(all, at)
 		}
 	}

@@ -25,21 +25,24 @@ func TestObservations(t *testing.T) {
 	}
 	hear(0, one, false)
 	hear(confirmAfter/2, one, false)
-	hear(confirmAfter, two, false) // another one: begins anew
+	hear(confirmAfter, two, false) // another one: it has a record of its own
 	hear(3*confirmAfter, two, true)
-	hear(4*confirmAfter, two, false) // told once
-	hear(5*confirmAfter, one, false)
+	hear(4*confirmAfter, one, true)
+	hear(5*confirmAfter, two, false) // told once
 	told := func() int { return len(s.conflicts()) }
-	stays := start.Add(5*confirmAfter + forgetAfter - 1)
-	if gone := s.forget(map[place]bool{at: true}, stays); len(gone) > 0 || told() != 1 {
-		t.Errorf("forgotten too early: %v", gone)
+	if told() != 2 {
+		t.Errorf("of two hosts with the address, these are told: %v", s.conflicts())
 	}
-	if gone := s.forget(map[place]bool{at: true}, stays.Add(1)); len(gone) != 1 || gone[0].MAC.String() != two.String() || told() != 0 {
+	stays := start.Add(5*confirmAfter + forgetRounds*probeEvery - 1)
+	if gone := s.forget(map[place]bool{at: true}, stays, probeEvery); len(gone) != 1 || gone[0].MAC.String() != one.String() || told() != 1 {
+		t.Errorf("only the first host is to be forgotten: %v", gone)
+	}
+	if gone := s.forget(map[place]bool{at: true}, stays.Add(1), probeEvery); len(gone) != 1 || gone[0].MAC.String() != two.String() || told() != 0 {
 		t.Errorf("not forgotten: %v", gone)
 	}
 	s.note(other, one, start)
 	s.note(other, one, start.Add(confirmAfter))
-	if gone := s.forget(map[place]bool{at: true}, start.Add(confirmAfter)); len(gone) != 1 || told() != 0 {
+	if gone := s.forget(map[place]bool{at: true}, start.Add(confirmAfter), probeEvery); len(gone) != 1 || told() != 0 {
 		t.Errorf("a service that is no more: %v", gone)
 	}
 	if interval() != probeEvery {
@@ -49,7 +52,7 @@ func TestObservations(t *testing.T) {
 	if interval() != confirmAfter {
 		t.Error("a host that was heard once is not asked for again soon")
 	}
-	if gone := s.forget(map[place]bool{at: true}, start.Add(doubtFor)); len(gone) > 0 || interval() != probeEvery {
+	if gone := s.forget(map[place]bool{at: true}, start.Add(doubtFor), probeEvery); len(gone) > 0 || interval() != probeEvery {
 		t.Errorf("doubted for too long: %v", gone)
 	}
 }
