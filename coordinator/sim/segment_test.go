@@ -168,3 +168,16 @@ func TestSilentAgentsAndLossMoveNothingN1(t *testing.T) {
 		}
 	})
 }
+
+// The machine of a restarting agent loses its power. The judge of the status must have no complaint.
+func TestARestartingNodeIsNotHealthy(t *testing.T) {
+	onSegment(t, 3, outside{}, func(w *world) {
+		n := w.followers()[0]
+		w.checker.expect("power lost in a restart", 0)
+		n.stop()
+		n.kernel.reboot()
+		time.Sleep(w.timing.RestartLease * 3 / 4)
+		w.warns(n.name + ": its agent is restarting")
+		n.start()
+	})
+}

@@ -107,7 +107,7 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	nodes := r.Leader.Report()
 	s := r.build(r.Store.State(), nodes, r.flows(ctx, nodes))
-	s.Cluster.Leader = r.Name
+	s.Cluster.Leader, s.Warnings = r.Name, append(s.Warnings, restartWarnings(s.Nodes)...)
 	ctx, cancel := context.WithTimeout(ctx, r.Timing.Lease)
 	defer cancel()
 	s.Cluster.Quorum = r.Leader.Confirm(ctx) == nil
