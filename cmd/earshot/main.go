@@ -57,5 +57,6 @@ func (a *app) rootCommand() *cobra.Command {
 	group("Change the cluster:", a.outCommand(), a.inCommand(), a.moveCommand(), a.applyCommand(), a.forgetCommand())
 	group("Manage this machine's part:", a.agentCommand(), a.reloadCommand(), a.flushCommand(), a.recoverCommand())
 	root.AddCommand(a.versionCommand(), a.completionCommand())
+	root.AddCommand(buildCommands()...)
 	return root
 }
