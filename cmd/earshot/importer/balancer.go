@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"earshot/hashmode"
+	"earshot/raftstore/cluster"
 )
 
 // What keepalived, ldirectord and HAProxy have in common: a load balancer sends clients to real
@@ -96,7 +97,8 @@ func (s *service) keepFTPTogether(alone bool) {
 			s.keys[i][1] = string(hashmode.SourceIP)
 		}
 	}
-	s.note(s.from, "", "FTP opens several connections, so all connections of a client go to one node")
+	s.set(s.from, "move_when", cluster.MoveWhenIdle)
+	s.note(s.from, "", "FTP opens several connections, so a client stays with one node while any of them is open")
 	if !alone || s.value("hash") == string(hashmode.SourceNet) {
 		s.note(s.from, "", "TODO: add the server's range of passive ports to ports, and to no other service")
 	}

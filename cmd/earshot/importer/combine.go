@@ -27,7 +27,7 @@ func (d *draft) combine() {
 	d.bindWildcards()
 	balanced := d.byAddress()
 	for _, v := range d.vips {
-		if !d.spend(len(v.context) + 1) {
+		if !d.spend(8*len(v.context) + 1) { // several patterns search it
 			return
 		}
 		for _, s := range balanced[v.address] {

@@ -103,6 +103,9 @@ func TestKeepalived(t *testing.T) {
 		{"only includes", in("global_defs {\n}\ninclude conf.d/*.vrrp\n"), in("it includes conf.d/*.vrrp"), in("nothing in it")},
 		{"an include inside a block", in("$P=81\n"+virtual("80", "include /etc/keepalived/f2.conf", ""), "real_server 10.77.0.3 80 {\n TCP_CHECK {\n connect_port $P\n}\n}\n"),
 			in("peers: [10.77.0.3, ", "127.0.0.1:81"), nil},
+		{"an included line", in(instance("include f2.conf"), "unicast_src_ip 10.77.0.1\n"), in("peers: [10.77.0.1]"), in("address: 10.77.0.1")},
+		{"a tracked FTP server", in(script(`script "pidof vsftpd"`)), in("move_when: idle"), nil},
+		{"SMTP hosts", in(virtual("25", "", "SMTP_CHECK {\n host {\n connect_port 26\n}\n host {\n connect_port 27\n}\n}")), in("127.0.0.1:26", "does not know"), in("a later line")},
 		{"passwords stay out", in(instance("authentication {\n auth_pass open sesame\n}")), in("auth_pass"), in("sesame", "open")},
 		{"SMTP on 587", in(virtual("587", "", "SMTP_CHECK {\n}")), in(`banner: smtp, address: "127.0.0.1:587", interval: 1m0s, timeout: 5s`), nil},
 		{"each tests its own server", in(virtual("80", "", "MISC_CHECK {\n misc_path \"/bin/probe SERVER 10.77.0.11\"\n misc_timeout 20\n}")),
@@ -114,7 +117,7 @@ func TestKeepalived(t *testing.T) {
 		{"source hashing", in(virtual("80", "lb_algo sh", "")), in("hash: sourceip\n"), nil},
 		{"IPv6 granularity 128", in("virtual_server fd00::50 80 {\n persistence_timeout 9\n persistence_granularity 128\n}\n"), in("hash: sourceip\n"), in("prefix")},
 		{"IPv6 granularity 64", in("virtual_server fd00::50 80 {\n persistence_timeout 9\n persistence_granularity 64\n}\n"), in("prefix: 64"), nil},
-		{"FTP", in(virtual("21", "", "")), in("hash: sourceip\n"), in("passive")},
+		{"FTP", in(virtual("21", "", "")), in("hash: sourceip\n", "move_when: idle"), in("passive")},
 		{"FTP beside another service", in(virtual("21", "", "") + virtual("80", "", "")), in("passive ports"), nil},
 		{"a range in a group", in("virtual_server_group g {\n 10.77.0.50-51 80\n}\nvirtual_server group g {\n}\n"), in(shared, "address: 10.77.0.51"), nil},
 		{"directors are no nodes", in(virtual("80", "", "") + instance("unicast_src_ip 10.77.0.9")), in("peers: [10.77.0.1, 10.77.0.2]"), nil},
@@ -129,7 +132,7 @@ func director(port, body string) string {
 
 func TestLdirectord(t *testing.T) {
 	runRows(t, []row{
-		{"FTP", in(director("21", "service=ftp")), in("hash: sourceip\n", "banner: ftp"), nil},
+		{"FTP", in(director("21", "service=ftp")), in("hash: sourceip\n", "move_when: idle", "banner: ftp"), nil},
 		{"FTP on another port", in(director("2121", "service=ftp")), in("hash: sourceip\n", `address: "127.0.0.1:2121"`), nil},
 		{"SMTP on 587", in(director("587", "")), in(`banner: smtp, address: "127.0.0.1:587"`), nil},
 		{"MySQL on 3307", in(director("3307", "service=mysql")), in(`banner: mysql, address: "127.0.0.1:3307"`), nil},
@@ -140,6 +143,7 @@ func TestLdirectord(t *testing.T) {
 		{"a global key after a service", in(director("80", "") + director("81", "checktype=connect\nchecktimeout=7") + "negotiatetimeout=4\n"), in("true, interval: 10s, timeout: 4s", `:81", interval: 10s, timeout: 7s`), nil},
 		{"the request of a server", in("virtual=10.77.0.50:80\n\treal=10.77.0.1:80 gate 2 \"own.html\", \"I am\"\n"), in("/own.html", `"/I am/"`), nil},
 		{"a pattern that Earshot refuses", in(director("80", `receive="a(?=b)"`)), in("because Earshot refuses it", "has no health check", shared), nil},
+		{"a fallback server", in(director("80", "fallback=127.0.0.1:80 gate")), in("fallback: refuse"), in("does not know")},
 		{"a weaker check", in(director("389", "login=\"cn=x\"\npasswd=\"sesame\"")), in("only tests that the port", "does not use it"), in("sesame")},
 		{"with heartbeat", in(director("80", ""), "n1 10.77.0.50/24/eth3 ldirectord::f1.conf\n"), in(shared+"/24", "interface: eth3", "tcp/80"), in("!", "one machine")},
 	})
@@ -168,6 +172,7 @@ func TestHAProxy(t *testing.T) {
 		{"Host", in(listen("80", "option httpchk\n http-check send meth GET uri /up ver HTTP/1.1 hdr Host shop.example\n timeout check 4s", "check")),
 			in(`/up", host: "shop.example", status: "200-399", interval: 2s, timeout: 4s`), nil},
 		{"Host in the version", in(listen("80", `option httpchk HEAD / HTTP/1.1\r\nHost:\ shop.example`, "check")), in(`host: "shop.example", method: HEAD`), nil},
+		{"FTP", in(listen("21", "", "")), in("hash: sourceip\n", "move_when: idle"), nil},
 		{"OPTIONS is the default", in(listen("80", "option httpchk /up", "check port 81")), in(`:81/up", method: OPTIONS`), nil},
 		{"statuses", in(listen("80", "option httpchk\n http-check expect ! rstatus ^5\n http-check expect status 200,400-599", "check")), in(`status: "200,400-499"`), nil},
 		{"variables", in("global\n setenv A 10.77.0.50\n" + strings.Replace(listen("80", "", ""), "10.77.0.50:80", `"${A}:${P-80}"`, 1)), in(shared, "tcp/80", "default of a variable"), nil},

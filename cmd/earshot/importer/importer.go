@@ -45,9 +45,9 @@ func kinds() []kind {
 	const pacemaker = "systemctl disable --now pacemaker corosync"
 	return []kind{
 		{"ldirectord", `virtual6?[ \t]*=`, readLdirectord, "systemctl disable --now ldirectord; ipvsadm --clear"},
-		{"keepalived", `(@\S+[ \t]+)?(vrrp_(instance|script|sync_group|track_process)|virtual_server(_group)?|global_defs)\b|include[rmwba]?[ \t]+\S+[ \t]*$`,
+		{"keepalived", `(@\S+[ \t]+)?(vrrp_(instance|script|sync_group|track_process)|virtual_server(_group)?|global_defs)\b|include[rmwba]?[ \t]+[^\s;]+[ \t]*$`,
 			readKeepalived, "systemctl disable --now keepalived"},
-		{"haproxy", `(listen|frontend|backend)[ \t]+[^\s={]+([ \t]+[^\s{]+){0,2}[ \t]*(#.*)?$|(global|defaults)[ \t]*$`, readHAProxy, "systemctl disable --now haproxy"},
+		{"haproxy", `(listen|frontend|backend)[ \t]+[^\s={;]+([ \t]+[^\s{;]+){0,2}[ \t]*(#.*)?$|(global|defaults)[ \t]*$`, readHAProxy, "systemctl disable --now haproxy"},
 		{"cib", `(<.*)?<(cib|configuration|resources|constraints|primitive|clone)[\s>]`, readCIB, pacemaker},
 		{"crm", `primitive[ \t]+\S+[ \t]+\S`, readCRM, pacemaker},
 		{"wackamole", `(?i:VirtualInterfaces?|VIFS?)\s*\{`, readWackamole, "kill the daemons wackamole and spread"},
@@ -132,6 +132,9 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 		signs[i] = regexp.MustCompile(`(?m)^[ \t]*(` + k.sign + `)`)
 	}
 	pcs := regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
+	if slices.ContainsFunc(files, func(f File) bool { return include.MatchString(f.Text) }) {
+		signs = signs[:len(signs)-1] // an included line with an address looks like one of haresources
+	}
 	byKind := map[string][]File{}
 	var waiting []File
 	name := ""

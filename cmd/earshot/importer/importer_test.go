@@ -84,6 +84,7 @@ func TestFilesOfSeveralNodesMerge(t *testing.T) {
 func TestWhatIsNoConfigIsRefused(t *testing.T) {
 	for _, tt := range []struct{ text, as, want, hint string }{
 		{"hello", "", "no known config", "--as"},
+		{"include mime.types;\nserver {\n\tlisten 80;\n}\n", "", "no known config", "--as"},
 		{"", "", "no known config", "--as"},
 		{"pcs resource create vip IPaddr2 ip=192.0.2.20", "", "pcs commands", "pcs cluster cib | earshot import -"},
 		{"x", "nginx", `unknown kind "nginx"`, ""},

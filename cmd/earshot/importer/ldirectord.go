@@ -20,6 +20,13 @@ func readLdirectord(d *draft, files []File) error {
 		for _, l := range virtual {
 			d.ldirectord(l, defaults)
 		}
+		for _, section := range append(virtual, global) {
+			for _, l := range section.all("fallback") {
+				if isOneOf("gate", "masq", "ipip")(l.word(2)) {
+					l.use(2)
+				}
+			}
+		}
 		d.sweep(append(global.body, virtual...), ldirectordWords())
 	}
 	return nil

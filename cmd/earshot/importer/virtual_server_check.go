@@ -70,8 +70,8 @@ func (k *keepalived) tests(l *line, c checker) []string {
 		return []string{test}
 	}
 	target := l
-	if old := l.last("host"); old != nil && l.key() == "SMTP_CHECK" { // before keepalived 2
-		target = old.useWords(0, 1)
+	if old := l.all("host"); len(old) > 0 && l.key() == "SMTP_CHECK" { // before keepalived 2; further ones get a note
+		target = old[0].useWords(0, 1)
 	}
 	// Another connect_ip is another machine. It stays unused, and gets a note.
 	target.get(isOneOf(c.server, host), "connect_ip")
