@@ -2,6 +2,7 @@ package rules
 
 import (
 	"maps"
+	"sync"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -52,6 +53,17 @@ func forgetSoon() clause {
 	return clause{`ct timeout set "` + ended + `"`, []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_CT_TIMEOUT, Name: ended}}}
 }
 
+// timeoutsCodec is held while the nftables library encodes or decodes timeouts. It does both in one map
+// of its own, which all connections of the process share.
+var timeoutsCodec sync.Mutex
+
+// addTimeouts adds the object to a table.
+func addTimeouts(c *nftables.Conn, in *nftables.Table, t timeouts) {
+	timeoutsCodec.Lock()
+	defer timeoutsCodec.Unlock()
+	c.AddObj(timeoutsObject(in, t))
+}
+
 func timeoutsObject(in *nftables.Table, t timeouts) *nftables.NamedObj {
 	return &nftables.NamedObj{
 		Table: in, Name: ended, Type: nftables.ObjTypeCtTimeout,
@@ -62,6 +74,8 @@ func timeoutsObject(in *nftables.Table, t timeouts) *nftables.NamedObj {
 // readTimeouts reads the object of a table. It is nil if there is none; the library keeps only the text
 // of the kernel's error.
 func readTimeouts(c *nftables.Conn, t *nftables.Table) timeouts {
+	timeoutsCodec.Lock()
+	defer timeoutsCodec.Unlock()
 	o, err := c.GetObject(timeoutsObject(t, nil))
 	if n, ok := o.(*nftables.NamedObj); ok && err == nil {
 		if timeout, ok := n.Obj.(*expr.CtTimeout); ok {

@@ -28,7 +28,7 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 			clear(c, k, t)
 		}
 		if t.timeouts != nil && len(kt.right) == 0 {
-			c.AddObj(timeoutsObject(tableOf(t.family), t.timeouts))
+			addTimeouts(c, tableOf(t.family), t.timeouts)
 		}
 		for _, s := range t.sets {
 			if exists && kt.keeps(s) {
