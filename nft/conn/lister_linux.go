@@ -37,14 +37,25 @@ func (l *Lister) dial() (err error) {
 
 // Generation returns a number that changes with each transaction of any process, or 0 if the kernel
 // does not tell.
-func (l *Lister) Generation() (id uint32) {
+func (l *Lister) Generation() uint32 {
+	id, _ := l.generation() // 0 after an error
+	return id
+}
+
+// Ping sends nf_tables a plain request, and returns the kernel's error.
+func (l *Lister) Ping() error {
+	_, err := l.generation()
+	return err
+}
+
+func (l *Lister) generation() (id uint32, err error) {
 	const generationID = 1 // NFTA_GEN_ID
-	if l.dial() != nil {
-		return 0
+	if err := l.dial(); err != nil {
+		return 0, err
 	}
 	m := StartMessage(nil, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETGEN, 0, 0, unix.AF_UNSPEC, 0)
 	EndMessage(m, 0)
-	err := l.open.Converse(m, 1, func(_ int, kind uint16, body []byte) error {
+	err = l.open.Converse(m, 1, func(_ int, kind uint16, body []byte) error {
 		if kind == unix.NLMSG_ERROR {
 			return ErrorOf(body)
 		}
@@ -55,9 +66,9 @@ func (l *Lister) Generation() (id uint32) {
 	})
 	if err != nil {
 		l.Close()
-		return 0
+		return 0, err
 	}
-	return id
+	return id, nil
 }
 
 // Elements reads a set or map whose keys and values have 16 or 32 bits in the machine's byte order.

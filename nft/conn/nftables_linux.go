@@ -3,6 +3,7 @@ package conn
 import (
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -17,16 +18,21 @@ const (
 	ReceiveBuffer = 8 << 20
 )
 
+// RequestTimeout is the longest wait for the kernel's answers to one query or transaction. It is long,
+// because a transaction waits while another program loads its firewall.
+const RequestTimeout = 30 * time.Second
+
 // NFTables is a lasting nf_tables connection. Several goroutines may use it, one after another.
 type NFTables struct {
-	ns     *Namespace
-	mu     sync.Mutex     // guards conn, and is held while it is used
-	conn   *nftables.Conn // nil until it is needed, and after an error
-	socket *netlink.Conn  // of conn
+	ns      *Namespace
+	timeout time.Duration
+	mu      sync.Mutex     // guards conn, and is held while it is used
+	conn    *nftables.Conn // nil until it is needed, and after an error
+	socket  *netlink.Conn  // of conn
 }
 
 // NFTables returns a connection that opens when it is first used.
-func (n *Namespace) NFTables() *NFTables { return &NFTables{ns: n} }
+func (n *Namespace) NFTables() *NFTables { return &NFTables{ns: n, timeout: RequestTimeout} }
 
 // Dial connects. Callers need it only to see an error early.
 func (t *NFTables) Dial() error {
@@ -89,7 +95,11 @@ func (t *NFTables) Read(query func(c *nftables.Conn) error) error {
 	if err := t.dial(); err != nil {
 		return err
 	}
-	err := query(t.conn)
+	// The library waits for an answer to each message of a transaction, but the kernel may give one for all.
+	err := t.socket.SetReadDeadline(time.Now().Add(t.timeout))
+	if err == nil {
+		err = query(t.conn)
+	}
 	if err != nil {
 		t.close()
 	}

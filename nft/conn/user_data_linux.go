@@ -3,6 +3,7 @@ package conn
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -28,7 +29,7 @@ func (t *NFTables) TransactWith(userData map[string][]byte, fill func(c *nftable
 		}
 	}
 	messages = slices.Concat([]netlink.Message{batchMark(unix.NFNL_MSG_BATCH_BEGIN)}, messages, []netlink.Message{batchMark(unix.NFNL_MSG_BATCH_END)})
-	return t.Read(func(*nftables.Conn) error { return exchange(t.socket, messages) })
+	return t.Read(func(*nftables.Conn) error { return exchange(t.socket, messages, t.timeout) })
 }
 
 // batchMark begins or ends a transaction.
@@ -63,7 +64,7 @@ func messagesOf(fill func(c *nftables.Conn) ([]netlink.Message, error)) ([]netli
 // exchange sends a transaction, and waits until the kernel has acknowledged it. The kernel reports
 // all errors before it acknowledges the last message, so only that one asks for it: an answer to each
 // would take longer than the transaction. After an error, more may follow: close the socket.
-func exchange(socket *netlink.Conn, messages []netlink.Message) error {
+func exchange(socket *netlink.Conn, messages []netlink.Message, timeout time.Duration) error {
 	asked := false
 	for i, m := range slices.Backward(messages) {
 		if m.Header.Flags&netlink.Acknowledge != 0 && asked {
@@ -76,6 +77,9 @@ func exchange(socket *netlink.Conn, messages []netlink.Message) error {
 	}
 	if !asked {
 		return nil
+	}
+	if err := socket.SetReadDeadline(time.Now().Add(timeout)); err != nil { // sending may have taken any time
+		return err
 	}
 	_, err := socket.Receive()
 	return err

@@ -3,6 +3,7 @@ package frames
 import (
 	"encoding/binary"
 	"errors"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -60,6 +61,9 @@ func bindLog(c *conn.Netfilter) error {
 	if err := c.Send(m); err != nil {
 		return err
 	}
+	if err := c.InterruptAt(time.Now().Add(conn.RequestTimeout)); err != nil {
+		return err
+	}
 	answer := error(unix.EBADMSG)
 	err := c.Receive(func(h unix.NlMsghdr, body []byte) bool { // the answer is there, perhaps behind frames
 		if h.Type == unix.NLMSG_ERROR {
@@ -67,7 +71,7 @@ func bindLog(c *conn.Netfilter) error {
 		}
 		return true
 	})
-	return errors.Join(err, answer)
+	return errors.Join(err, answer, c.InterruptAt(time.Time{}))
 }
 
 // loggedFrame puts a frame together. The kernel gives its header apart from the rest.

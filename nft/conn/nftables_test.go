@@ -1,0 +1,31 @@
+package conn
+
+import (
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+)
+
+// A query ends although the kernel never answers, and the next one gets a new connection.
+func TestQueriesHaveADeadline(t *testing.T) {
+	ns, err := CurrentNamespace()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ns.Close()
+	c := ns.NFTables()
+	defer c.Close()
+	c.timeout = 10 * time.Millisecond
+	for range 2 {
+		err := c.Read(func(*nftables.Conn) error {
+			_, err := c.socket.Receive() // nothing was sent
+			return err
+		})
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("got %v, want a timeout", err)
+		}
+	}
+}
