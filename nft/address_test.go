@@ -88,3 +88,24 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 		t.Errorf("Flush left %s of %s", w.traces(), before)
 	}
 }
+
+// When the node's own address is added anew, as by DHCP, the virtual IP stands before it. Watch reports
+// that, and Apply restores the order.
+func TestVirtualIPStaysBehindTheOwnAddress(t *testing.T) {
+	w := newWorld(t)
+	p := w.plane()
+	leased(t, p, 1, ownAll())
+	changes := w.watch(p)
+	w.Node.Do(func() {
+		link, err := netlink.LinkByName("eth1")
+		nfttest.Must(t, err)
+		removeAddress(t, link, nfttest.NodeAddr(false).AsSlice())
+	})
+	w.Node.Address("eth1", nfttest.NodeIP+"/24")
+	w.next(changes)
+	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
+	got := w.traces()
+	if own, virtual := strings.Index(got, nfttest.NodeIP), strings.Index(got, nfttest.SharedIP(false).String()); own < 0 || virtual < own || p.Repairs() > 0 {
+		t.Errorf("%d repairs, addresses:\n%s", p.Repairs(), got)
+	}
+}

@@ -27,6 +27,7 @@ import (
 type Plane struct {
 	*rules.KernelLease
 
+	log   *slog.Logger
 	ns    *conn.Namespace
 	links *netlink.Handle
 
@@ -50,6 +51,18 @@ type Plane struct {
 // there, and changes nothing but a lease from a file. lease is the usual length of a lease, and
 // restartLease that of the longest that the agent may leave behind.
 func Open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
+	p, err := open(log, lease, restartLease)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.endStrayLease(); err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+// open is Open without any change, so it is safe beside a running agent.
+func open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 	ns, err := conn.CurrentNamespace()
 	if err != nil {
 		return nil, err
@@ -59,6 +72,7 @@ func Open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 		ns.Close()
 		return nil, fmt.Errorf("open route connection: %w", err)
 	}
+	_ = links.SetSocketTimeout(conn.RequestTimeout) // it fails only for less than a microsecond
 	tables, err := rules.New(log, ns, lease, queue.Served(ns))
 	if err != nil {
 		links.Close()
@@ -67,15 +81,11 @@ func Open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 	}
 	addresses := iface.New(log, ns, links, restartLease)
 	flows, taps := conntrack.New(ns, links), frames.NewTaps(ns)
-	p := &Plane{
-		KernelLease: tables.KernelLease, ns: ns, links: links, stale: true,
+	return &Plane{
+		KernelLease: tables.KernelLease, log: log, ns: ns, links: links, stale: true,
 		tables: tables, addresses: addresses, gates: gate.New(log, ns, links), queue: queue.New(ns, tables, flows, spec.VerdictTimeout),
 		flows: flows, conflicts: frames.NewConflictWatcher(taps, addresses, log), taps: taps,
-	}
-	if err := p.endStrayLease(); err != nil {
-		return nil, errors.Join(err, p.Close())
-	}
-	return p, nil
+	}, nil
 }
 
 // endStrayLease ends a lease that no leader has granted:
@@ -142,6 +152,8 @@ func (p *Plane) Apply(rs spec.Ruleset) error {
 	}
 	if err == nil {
 		err = p.unserved.err()
+	} else {
+		err = errors.Join(err, p.removeUnguarded())
 	}
 	if err != nil {
 		return fmt.Errorf("apply map %d: %w", rs.Index, err)
@@ -237,6 +249,21 @@ func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 	return nil
 }
 
+// removeUnguarded removes the shared addresses that have no rules. It is for when no ruleset can be
+// written in place of rules that somebody has removed. The caller has the lock.
+func (p *Plane) removeUnguarded() error {
+	present, err := p.addresses.Present()
+	if err != nil || len(present) == 0 {
+		return err
+	}
+	unguarded, err := p.tables.Unguarded(present)
+	if err != nil || len(unguarded) == 0 {
+		return err
+	}
+	p.stale = true
+	return p.addresses.Withhold(unguarded)
+}
+
 // Withdraw removes the shared addresses for which this node no longer answers. Call it when the
 // agent ends, because nobody repairs the rules then. An ordinary lease is waited for until it ends.
 func (p *Plane) Withdraw() error {
@@ -251,5 +278,5 @@ func (p *Plane) Withdraw() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	keep := slices.DeleteFunc(slices.Clone(p.addresses.Wanted()), func(a spec.Address) bool { return left == 0 || !p.tables.Hears(a) })
-	return p.addresses.Keep(keep)
+	return errors.Join(p.addresses.Keep(keep), p.addresses.Park())
 }

@@ -46,7 +46,7 @@ func resetFinding(err error) spec.Finding {
 func (p *Plane) probeConntrack() []spec.Finding {
 	if _, err := p.Flows(nil); err != nil {
 		return []spec.Finding{{Severity: spec.Warn, What: "list of flows", Err: err,
-			Fix: "load the kernel modules nf_conntrack_netlink and tcp_diag (modprobe); without them, a drain ends only at its time limit"}}
+			Fix: sysctl.ModuleHint("a kernel with CONFIG_NF_CT_NETLINK and CONFIG_INET_TCP_DIAG", "nf_conntrack_netlink", "tcp_diag") + "; without it, a drain ends only at its time limit"}}
 	}
 	findings := []spec.Finding{{Severity: spec.OK, What: "list of flows"}, resetFinding(p.flows.CanReset())}
 	good := true
@@ -64,7 +64,7 @@ func (p *Plane) probeConntrack() []spec.Finding {
 	use, useErr := p.Conntrack()
 	if err = errors.Join(err, useErr); err != nil {
 		return append(findings, spec.Finding{Severity: spec.Warn, What: "size of conntrack", Err: err,
-			Fix: "load the kernel module nf_conntrack_netlink (modprobe); without it, nobody notices that conntrack is full"})
+			Fix: sysctl.ModuleHint("a kernel with CONFIG_NF_CT_NETLINK", "nf_conntrack_netlink") + "; without it, nobody notices that conntrack is full"})
 	}
 	f := spec.Finding{Severity: spec.OK, What: fmt.Sprintf("conntrack has %d of %d entries", use.Count, use.Max)}
 	if use.NearlyFull() {

@@ -1,9 +1,11 @@
 package nft
 
 import (
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 
@@ -12,17 +14,30 @@ import (
 	"earshot/nft/conn"
 	"earshot/nft/frames"
 	"earshot/nft/spec"
+	"earshot/nft/sysctl"
 )
 
 // Probe checks whether this kernel and this node can serve the services. It changes nothing. It
 // takes up to half a second, because it asks the network whether another host has an address.
 func Probe(services []spec.Service) []spec.Finding {
-	p, err := Open(slog.New(slog.DiscardHandler), 0, 0)
+	p, err := open(slog.New(slog.DiscardHandler), 0, 0)
 	if err != nil {
-		return append(probePrivilege(), spec.Finding{Severity: spec.Fail, What: "connection to the kernel", Fix: "run as root, or give the process CAP_NET_ADMIN and CAP_NET_RAW", Err: err})
+		return append(probePrivilege(), openFinding(err))
 	}
 	defer p.Close()
 	return p.probe(services, nil)
+}
+
+// openFinding says why the plane cannot be opened.
+func openFinding(err error) spec.Finding {
+	f := spec.Finding{Severity: spec.Fail, What: "connection to the kernel", Err: err}
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		f.What, f.Fix = "nf_tables", sysctl.ModuleHint("a kernel with CONFIG_NF_TABLES", "nf_tables")
+	case errors.Is(err, os.ErrPermission):
+		f.Fix = "run as root, or give the process CAP_NET_ADMIN and CAP_NET_RAW; in a user namespace, the network namespace must belong to it"
+	}
+	return f
 }
 
 // Probe is the function Probe for an agent that starts, perhaps after a crash, while clients wait. It asks the

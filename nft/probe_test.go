@@ -163,3 +163,15 @@ func TestProbeOfIPv6(t *testing.T) {
 		t.Errorf("finding %+v", f)
 	}
 }
+
+// A claim has no map, like a lease from a file. `earshot check` beside the agent must not end it.
+func TestProbeLeavesTheLeaseOfAClaim(t *testing.T) {
+	w := newWorld(t)
+	p := w.plane()
+	nfttest.Must(t, p.Apply(spec.Ruleset{Claim: true, Services: []spec.Service{ownAll()}}))
+	leaseLong(t, p)
+	w.probe()
+	if w.left(p) == 0 {
+		t.Error("the probe ended the lease")
+	}
+}

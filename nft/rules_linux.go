@@ -28,8 +28,8 @@ func (p *Plane) NewFlows(services []spec.Service) (map[string]map[hashmode.Bucke
 	return p.tables.NewFlows(services)
 }
 
-// LeaseProblem says why the lease depends on transactions, or nil if it does not.
-func (p *Plane) LeaseProblem() error { return p.KernelLease.LeaseProblem() }
+// LeaseProblem says why the lease depends on transactions although this kernel could do without, or nil.
+func (p *Plane) LeaseProblem() error { return p.LeaseIncident() }
 
 // Barrier waits until the kernel has handled every packet that met the rules before the call. See
 // [rules.Tables.Barrier].

@@ -61,8 +61,22 @@ func (p *Plane) Watch(ctx context.Context, changed func()) error {
 			return g.Wait()
 		case <-news:
 			p.Resync()
+			p.guardLeftovers()
 			changed()
 		}
+	}
+}
+
+// guardLeftovers is for an agent that has no ruleset yet, and so cannot repair the rules for the addresses
+// that its predecessor left.
+func (p *Plane) guardLeftovers() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.asked.Services) > 0 {
+		return
+	}
+	if err := p.removeUnguarded(); err != nil {
+		p.log.Warn("cannot check whether the virtual IPs have their rules", "error", err)
 	}
 }
 

@@ -18,7 +18,12 @@ import (
 	"earshot/nft/spec"
 )
 
-func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
+func TestMain(m *testing.M) {
+	if os.Getenv(envProbe) != "" {
+		os.Exit(printFailures())
+	}
+	os.Exit(nfttest.Main(m))
+}
 
 // world is a node with a data plane, and a client.
 type world struct{ *nfttest.World }

@@ -2,77 +2,15 @@ package iface
 
 import (
 	"errors"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
 
-	route "github.com/mdlayher/netlink"
-	"github.com/mdlayher/netlink/nlenc"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/spec"
 )
-
-// metricMark marks shared IPv6 addresses, which have no label. The kernel keeps the metric and does
-// not use it, because these addresses make no route. Package netlink cannot read or write it: this
-// is why IPv6 has messages of its own here.
-const metricMark = 7440
-
-// list6 lists all IPv6 addresses. Those with the mark get the label that shared IPv4 addresses
-// have.
-func (s *Addresses) list6() ([]netlink.Addr, error) {
-	answers, err := s.ask(route.Message{
-		Header: route.Header{Type: unix.RTM_GETADDR, Flags: route.Request | route.Dump},
-		Data:   addressHeader(0, 0),
-	})
-	if err != nil {
-		return nil, err
-	}
-	var all []netlink.Addr
-	for _, m := range answers {
-		if m.Header.Type != unix.RTM_NEWADDR || len(m.Data) < unix.SizeofIfAddrmsg || m.Data[0] != unix.AF_INET6 { // a kernel without IPv6 lists the IPv4 addresses
-			continue
-		}
-		a, err := parseAddress6(m.Data)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, a)
-	}
-	return all, nil
-}
-
-func parseAddress6(data []byte) (netlink.Addr, error) {
-	a := netlink.Addr{Scope: int(data[3]), LinkIndex: int(nlenc.Uint32(data[4:8])), IPNet: &net.IPNet{Mask: net.CIDRMask(int(data[1]), 128)}}
-	ad, err := route.NewAttributeDecoder(data[unix.SizeofIfAddrmsg:])
-	if err != nil {
-		return a, err
-	}
-	var local net.IP // only addresses of point-to-point links have it
-	metric := uint32(0)
-	for ad.Next() {
-		switch ad.Type() {
-		case unix.IFA_ADDRESS:
-			a.IP = ad.Bytes()
-		case unix.IFA_LOCAL:
-			local = ad.Bytes()
-		case unix.IFA_FLAGS:
-			a.Flags = int(ad.Uint32())
-		case unix.IFA_RT_PRIORITY:
-			metric = ad.Uint32()
-		}
-	}
-	if local != nil {
-		a.IP = local
-	}
-	const want = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
-	if metric == metricMark && a.Flags&want == want {
-		a.Label = labelSuffix[1:]
-	}
-	return a, ad.Err()
-}
 
 // put6 gives an interface a shared IPv6 address and the membership in the group of its MAC. It
 // reports whether the address was missing. here are the addresses of the interface.
@@ -93,30 +31,11 @@ func (s *Addresses) put6(link netlink.Link, a spec.Address, here []assigned) (ad
 // start, so that the kernel does not choose it for the node's own connections. The node becomes a
 // member of an address that is a multicast group.
 func (s *Addresses) assign6(index int, addr netip.Addr, seconds uint32, renew bool) error {
-	s.known = nil
-	ae := route.NewAttributeEncoder()
-	ae.Bytes(unix.IFA_LOCAL, addr.AsSlice())
-	ae.Bytes(unix.IFA_ADDRESS, addr.AsSlice())
-	flags := uint32(unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE)
+	flags := uint32(unix.IFA_F_NODAD)
 	if addr.IsMulticast() {
 		flags |= unix.IFA_F_MCAUTOJOIN
 	}
-	ae.Uint32(unix.IFA_FLAGS, flags)
-	ae.Uint32(unix.IFA_RT_PRIORITY, metricMark)
-	preferred, valid := nlenc.Uint32Bytes(0), nlenc.Uint32Bytes(seconds)
-	ae.Bytes(unix.IFA_CACHEINFO, append(append(preferred, valid...), make([]byte, 8)...))
-	attributes, err := ae.Encode()
-	if err != nil {
-		return err
-	}
-	how := route.Create | route.Excl
-	if renew {
-		how = route.Replace
-	}
-	_, err = s.ask(route.Message{
-		Header: route.Header{Type: unix.RTM_NEWADDR, Flags: route.Request | route.Acknowledge | how},
-		Data:   append(addressHeader(128, index), attributes...),
-	})
+	err := s.assign(request{index: index, local: addr, flags: flags, valid: seconds}, renew)
 	if err == nil && !renew && !addr.IsMulticast() {
 		s.awaitRoute(addr)
 	}
@@ -136,23 +55,4 @@ func (s *Addresses) awaitRoute(addr netip.Addr) {
 			return
 		}
 	}
-}
-
-// addressHeader is struct ifaddrmsg.
-func addressHeader(length byte, index int) []byte {
-	return append([]byte{unix.AF_INET6, length, 0, 0}, nlenc.Uint32Bytes(uint32(index))...)
-}
-
-// ask sends a message to the kernel's rtnetlink.
-func (s *Addresses) ask(m route.Message) (answers []route.Message, err error) {
-	err = s.ns.Do(func() error {
-		c, err := route.Dial(unix.NETLINK_ROUTE, nil)
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		answers, err = c.Execute(m)
-		return err
-	})
-	return answers, err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -31,6 +32,7 @@ type Addresses struct {
 	wanted []spec.Address            // of the last Put
 	placed map[netip.Addr]spec.Place // addresses that Put has brought there
 	former map[string]int            // arp_announce before it was raised, by interface
+	labels map[netip.Addr]string     // of addresses that came from the first release (see Park)
 	known  []assigned                // all addresses of the node, while a method works and changes none
 }
 
@@ -40,7 +42,7 @@ type Addresses struct {
 func New(log *slog.Logger, ns *conn.Namespace, links *netlink.Handle, lease time.Duration) *Addresses {
 	return &Addresses{
 		log: log, ns: ns, links: links, life: lifeAfterLease + lease,
-		placed: map[netip.Addr]spec.Place{}, former: map[string]int{},
+		placed: map[netip.Addr]spec.Place{}, former: map[string]int{}, labels: map[netip.Addr]string{},
 	}
 }
 
@@ -51,15 +53,51 @@ func (s *Addresses) Wanted() []spec.Address {
 	return s.wanted
 }
 
-// Remove removes those of the placed addresses that are not to be kept, or are to be elsewhere,
-// each with its MAC unless another address needs it. Call it before the rules change.
-func (s *Addresses) Remove(placed map[netip.Addr]spec.Place, keep []spec.Address) error {
+// Remove removes the shared addresses that are not to be kept, or are to be elsewhere, each with its MAC
+// unless another address needs it. recorded are the places that nf_tables has. Call it before the rules
+// change.
+func (s *Addresses) Remove(recorded map[netip.Addr]spec.Place, keep []spec.Address) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.wanted = slices.DeleteFunc(slices.Clone(s.wanted), func(a spec.Address) bool {
-		return !slices.ContainsFunc(keep, func(k spec.Address) bool { return k.Addr == a.Addr })
-	})
+	kept := func(addr netip.Addr) bool {
+		return slices.ContainsFunc(keep, func(k spec.Address) bool { return k.Addr == addr })
+	}
+	s.wanted = slices.DeleteFunc(slices.Clone(s.wanted), func(a spec.Address) bool { return !kept(a.Addr) })
+	placed, err := s.places(func(addr netip.Addr) bool { return !kept(addr) }) // the record goes with `nft flush ruleset`
+	if err != nil {
+		return err
+	}
+	maps.Copy(placed, recorded)
 	return s.removeBut(placed, keep)
+}
+
+// Withhold removes some shared addresses until the next Put.
+func (s *Addresses) Withhold(addrs []netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wanted = slices.DeleteFunc(slices.Clone(s.wanted), func(a spec.Address) bool { return slices.Contains(addrs, a.Addr) })
+	placed, err := s.places(func(addr netip.Addr) bool { return slices.Contains(addrs, addr) })
+	if err != nil {
+		return err
+	}
+	return s.removeBut(placed, s.wanted)
+}
+
+// places finds some shared addresses by their marks. The MAC of one that another process added is a guess.
+func (s *Addresses) places(which func(netip.Addr) bool) (map[netip.Addr]spec.Place, error) {
+	all, err := s.listKnown()
+	placed := map[netip.Addr]spec.Place{}
+	for _, a := range all {
+		if !a.shared() || a.ip.IsMulticast() || !which(a.ip) {
+			continue
+		}
+		at, known := s.placed[a.ip]
+		if !known {
+			at = spec.Place{Interface: a.ifname, MAC: spec.DefaultMAC(a.ip)}
+		}
+		placed[a.ip] = at
+	}
+	return placed, err
 }
 
 // Keep removes all addresses of the last Put but some.
@@ -92,6 +130,7 @@ func (s *Addresses) removeBut(placed map[netip.Addr]spec.Place, keep []spec.Addr
 			s.log.Info("address removed", "address", addr.String(), "interface", ifname)
 		}
 		delete(s.placed, addr)
+		delete(s.labels, addr)
 		if !macs[at.String()] {
 			if err := s.leaveGroup(at); err != nil {
 				return err

@@ -1,6 +1,7 @@
 package iface
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -27,14 +28,19 @@ import (
 
 // group returns the multicast group whose membership the address holds, or the zero Addr.
 func (a assigned) group() netip.Addr {
-	ip := a.ip
-	if a.Peer != nil {
-		ip, _ = netip.AddrFromSlice(a.Peer.IP)
-	}
+	ip := cmp.Or(a.peer(), a.ip)
 	if !a.shared() || !ip.IsMulticast() {
 		return netip.Addr{}
 	}
-	return ip.Unmap()
+	return ip
+}
+
+// peer returns the peer of the address, or the zero Addr.
+func (a assigned) peer() (peer netip.Addr) {
+	if a.Peer != nil {
+		peer, _ = netip.AddrFromSlice(a.Peer.IP)
+	}
+	return peer
 }
 
 // holds reports whether one of the addresses has the group.
@@ -45,59 +51,48 @@ func holds(all []assigned, group netip.Addr) bool {
 // put4 gives an interface a shared IPv4 address that is a member of the group, and reports whether
 // there was none. here are the addresses of the interface.
 func (s *Addresses) put4(link netlink.Link, a spec.Address, here []assigned) (added bool, err error) {
-	var same []assigned
-	for _, have := range here {
-		if have.ip == a.Addr {
-			same = append(same, have)
-		}
+	index, same, scope := link.Attrs().Index, copiesOf(a.Addr, here), scopeAmong(here)
+	if i := slices.IndexFunc(same, assigned.ofFirstRelease); i >= 0 {
+		s.labels[a.Addr] = same[i].Label
 	}
 	group := spec.GroupOf(a.MAC)
 	if !group.Is4() || holds(here, group) && !holds(same, group) {
 		group = netip.Addr{} // another address with the same MAC has it
 	}
 	if !holds(same, group) {
-		err = s.assign4(link, a.Addr, group)
+		err = s.assign4(s.request4(index, a.Addr, group, scope))
 		if err != nil && group.IsValid() {
 			s.warnNoGroup(a, err)
-			if len(same) > 0 {
-				return false, nil
+			if group, err = (netip.Addr{}), nil; !holds(same, group) {
+				err = s.assign4(s.request4(index, a.Addr, group, scope))
 			}
-			err = s.assign4(link, a.Addr, netip.Addr{})
 		}
 		if err != nil {
 			return false, err
 		}
 	}
-	// An agent of the first release has added the address without its group.
-	for _, have := range same {
-		if have.shared() && have.group() != group {
-			if err := s.remove(have); err != nil {
-				return false, err
-			}
-		}
-	}
-	return len(same) == 0, nil
+	return len(same) == 0, s.reshape(s.request4(index, a.Addr, group, scope))
 }
 
-// assign4 adds a shared IPv4 address, with a membership if a group is given.
-func (s *Addresses) assign4(link netlink.Link, addr, group netip.Addr) error {
-	s.known = nil
-	seconds := int(s.seconds())
-	a := &netlink.Addr{
-		IPNet: host(addr), Scope: unix.RT_SCOPE_HOST, Label: label(link.Attrs().Name),
-		ValidLft: seconds, PreferedLft: seconds,
+// request4 describes a shared IPv4 address. If its peer is a group, it holds the membership.
+func (s *Addresses) request4(index int, addr, peer netip.Addr, scope uint8) request {
+	r := request{index: index, local: addr, peer: peer, scope: scope, preferred: s.seconds(), valid: s.seconds()}
+	if peer.IsMulticast() {
+		r.flags = unix.IFA_F_MCAUTOJOIN
 	}
-	if group.IsValid() {
-		a.Peer, a.Flags = host(group), unix.IFA_F_MCAUTOJOIN|unix.IFA_F_NOPREFIXROUTE
-	}
-	err := s.links.AddrAdd(link, a)
+	return r
+}
+
+// assign4 adds a shared IPv4 address.
+func (s *Addresses) assign4(r request) error {
+	err := s.assign(r, false)
 	if errors.Is(err, unix.ENOBUFS) {
-		err = s.withMoreGroups(func() error { return s.links.AddrAdd(link, a) })
+		err = s.withMoreGroups(func() error { return s.assign(r, false) })
 	}
-	if group.IsValid() && errors.Is(err, unix.EADDRINUSE) {
+	if r.peer.IsMulticast() && errors.Is(err, unix.EADDRINUSE) {
 		// The membership is left from an address whose life ended. It ends with this one.
-		a.Flags &^= unix.IFA_F_MCAUTOJOIN
-		err = s.links.AddrAdd(link, a)
+		r.flags &^= unix.IFA_F_MCAUTOJOIN
+		err = s.assign(r, false)
 	}
 	if errors.Is(err, unix.EEXIST) {
 		err = nil
@@ -154,7 +149,12 @@ func (s *Addresses) leaveGroup(at spec.Place) error {
 	a := &netlink.Addr{IPNet: host(group), Scope: unix.RT_SCOPE_HOST}
 	if group.Is4() {
 		// The kernel leaves a group when an address of this name is removed.
-		if err := s.links.AddrAdd(link, a); err != nil && !errors.Is(err, unix.EEXIST) {
+		err := s.links.AddrAdd(link, a)
+		if errors.Is(err, unix.EINVAL) { // an address has the group as its peer, and the scopes must be equal
+			a.Scope = unix.RT_SCOPE_UNIVERSE
+			err = s.links.AddrAdd(link, a)
+		}
+		if err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("leave group %s on %s: %w", group, at.Interface, err)
 		}
 	}

@@ -97,7 +97,7 @@ func TestAnAddressWithoutItsGroup(t *testing.T) {
 	w.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
-		nfttest.Must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: host(addr), Scope: unix.RT_SCOPE_HOST, Label: label("eth1")}))
+		nfttest.Must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: host(addr), Scope: unix.RT_SCOPE_HOST, Label: "eth1:earshot"}))
 	})
 	all := onNode(t, addr.String())
 	if added, failed, err := s.Put(all); added != 0 || len(failed) > 0 || err != nil {

@@ -3,8 +3,6 @@ package iface
 import (
 	"context"
 	"time"
-
-	"github.com/vishvananda/netlink"
 )
 
 // lifeAfterLease is how long a shared address outlasts the longest lease of a kernel whose agent is
@@ -30,24 +28,15 @@ func (s *Addresses) Renew(ctx context.Context) {
 func (s *Addresses) renewAll() {
 	s.mu.Lock() // so that no address comes back that is just being removed
 	defer s.mu.Unlock()
-	for addr, at := range s.placed {
-		link, err := s.links.LinkByName(at.Interface)
-		if err != nil {
+	all, _ := s.list() // the next time may work
+	for _, a := range all {
+		if at, placed := s.placed[a.ip]; !placed || at.Interface != a.ifname || !a.shared() {
 			continue
 		}
-		there, err := s.links.AddrList(link, netlink.FAMILY_ALL)
-		if err != nil {
-			continue
-		}
-		for _, a := range there {
-			switch {
-			case ipOf(a) != addr:
-			case addr.Is6():
-				_ = s.assign6(a.LinkIndex, addr, s.seconds(), true)
-			default:
-				a.ValidLft, a.PreferedLft = int(s.seconds()), int(s.seconds())
-				_ = s.links.AddrReplace(link, &a)
-			}
+		if a.ip.Is6() {
+			_ = s.assign6(a.LinkIndex, a.ip, s.seconds(), true)
+		} else {
+			_ = s.assign(s.request4(a.LinkIndex, a.ip, a.peer(), uint8(a.Scope)), true)
 		}
 	}
 }

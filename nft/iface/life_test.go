@@ -51,7 +51,7 @@ func life(w *nfttest.World, v6 bool) (seconds int) {
 		all, err := netlink.AddrList(nil, unix.AF_UNSPEC)
 		nfttest.Must(w.T, err)
 		for _, a := range all {
-			if ipOf(a) == nfttest.SharedIP(v6) {
+			if a.IP.Equal(nfttest.SharedIP(v6).AsSlice()) {
 				seconds = a.ValidLft
 			}
 		}

@@ -40,7 +40,7 @@ func (s *Addresses) link(name string) (netlink.Link, error) {
 		// nf_tables matches only the first name.
 		return nil, fmt.Errorf("%w: this is another name of %s: use that one", spec.NoInterface(name), link.Attrs().Name)
 	}
-	return link, nil
+	return link, s.checkNoPort(link)
 }
 
 // Carrier reports whether an interface is up and connected. A missing interface is ErrNoInterface.

@@ -21,35 +21,33 @@ type assigned struct {
 	netlink.Addr
 	ip     netip.Addr
 	ifname string
-}
-
-// A shared IPv4 address is a /32 of scope host: the kernel never chooses such an address for
-// connections to other hosts. The label tells it from addresses that the node has of its own. An
-// IPv6 address has a metric instead (see address6_linux.go).
-const labelSuffix = ":earshot"
-
-// label is the label of shared addresses on an interface.
-func label(ifname string) string {
-	if len(ifname)+len(labelSuffix) > spec.MaxInterface {
-		return labelSuffix[1:]
-	}
-	return ifname + labelSuffix
+	marked bool // with metricMark
 }
 
 // shared reports whether Earshot put the address there.
 func (a assigned) shared() bool {
 	ones, bits := a.Mask.Size()
-	return ones == bits && (a.Scope == unix.RT_SCOPE_HOST || a.ip.Is6()) &&
-		(a.Label == labelSuffix[1:] || strings.HasSuffix(a.Label, labelSuffix) || a.lostLabel())
+	return ones == bits && (a.marked || a.ofRelease())
 }
 
-// lostLabel reports whether the address has a limited life, but no label: the kernel takes the label
-// from the first address of an interface that is renamed. Nobody else gives an address of scope host
-// a limited life.
-func (a assigned) lostLabel() bool {
+// releasedLabel is the label of released agents' IPv4 addresses, after the interface's name if there is room.
+const releasedLabel = "earshot"
+
+// ofRelease reports whether a released agent added or renewed an IPv4 address. It has scope host, and the
+// label or a limited life: the kernel takes the label from the first address of an interface that is
+// renamed. Nobody else gives an address of scope host a limited life.
+func (a assigned) ofRelease() bool {
 	life := uint32(a.ValidLft)
-	return a.ip.Is4() && a.Label == a.ifname && life > 0 && life < math.MaxUint32
+	return a.ip.Is4() && a.Scope == unix.RT_SCOPE_HOST && (a.labelled() || a.Label == a.ifname && life > 0 && life < math.MaxUint32)
 }
+
+func (a assigned) labelled() bool {
+	return a.Label == releasedLabel || strings.HasSuffix(a.Label, ":"+releasedLabel)
+}
+
+// ofFirstRelease reports whether the first release added the address, which gave it no group, or whether
+// Park left it for that release.
+func (a assigned) ofFirstRelease() bool { return a.labelled() && (a.Peer == nil || a.marked) }
 
 // listTries is how often a list is tried. The kernel interrupts a list when another program changes
 // any interface meanwhile, as each start of a container does.
@@ -57,39 +55,39 @@ const listTries = 20
 
 // list returns the addresses of all interfaces.
 func (s *Addresses) list() ([]assigned, error) {
+	_, all, err := s.listWithLinks()
+	return all, err
+}
+
+func (s *Addresses) listWithLinks() ([]netlink.Link, []assigned, error) {
 	for try := 1; ; try++ {
-		all, err := s.listOnce()
+		links, all, err := s.listOnce()
 		switch {
 		case err == nil:
-			return all, nil
+			return links, all, nil
 		case try == listTries || !errors.Is(err, netlink.ErrDumpInterrupted):
-			return nil, fmt.Errorf("%w: %w", errUnread, err)
+			return nil, nil, fmt.Errorf("%w: %w", errUnread, err)
 		}
 	}
 }
 
-func (s *Addresses) listOnce() ([]assigned, error) {
+func (s *Addresses) listOnce() ([]netlink.Link, []assigned, error) {
 	links, err := s.links.LinkList()
 	if err != nil {
-		return nil, fmt.Errorf("list interfaces: %w", err)
+		return nil, nil, fmt.Errorf("list interfaces: %w", err)
 	}
 	names := map[int]string{}
 	for _, l := range links {
 		names[l.Attrs().Index] = l.Attrs().Name
 	}
-	addrs, err := s.links.AddrList(nil, unix.AF_INET)
+	all, err := s.dump()
 	if err != nil {
-		return nil, fmt.Errorf("list addresses: %w", err)
+		return nil, nil, fmt.Errorf("list addresses: %w", err)
 	}
-	addrs6, err := s.list6()
-	if err != nil {
-		return nil, fmt.Errorf("list IPv6 addresses: %w", err)
+	for i := range all {
+		all[i].ifname = names[all[i].LinkIndex]
 	}
-	var all []assigned
-	for _, a := range append(addrs, addrs6...) {
-		all = append(all, assigned{a, ipOf(a), names[a.LinkIndex]})
-	}
-	return all, nil
+	return links, all, nil
 }
 
 // listKnown is list for callers with the lock. It reads the addresses only if any was changed since the
@@ -121,11 +119,6 @@ func (s *Addresses) Present() (present []netip.Addr, err error) {
 		}
 	}
 	return present, err
-}
-
-func ipOf(a netlink.Addr) netip.Addr {
-	ip, _ := netip.AddrFromSlice(a.IP)
-	return ip.Unmap()
 }
 
 // OwnAddresses returns ErrOwnAddress, by service, for the services whose address the node has of

@@ -24,9 +24,9 @@ func TestSharedAddressesAreKnownAfterARename(t *testing.T) {
 		{"lan1", unix.RT_SCOPE_UNIVERSE, life, false}, // by DHCP
 	} {
 		ip := netip.MustParseAddr("192.168.56.20")
-		a := assigned{netlink.Addr{
+		a := assigned{Addr: netlink.Addr{
 			IPNet: &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(32, 32)}, Label: tt.label, Scope: tt.scope, ValidLft: tt.life,
-		}, ip, "lan1"}
+		}, ip: ip, ifname: "lan1"}
 		if a.shared() != tt.shared {
 			t.Errorf("%+v: %v", tt, a.shared())
 		}

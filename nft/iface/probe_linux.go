@@ -1,6 +1,7 @@
 package iface
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -26,14 +27,18 @@ func (s *Addresses) Probe(a spec.Address) []spec.Finding {
 func (s *Addresses) probe(a spec.Address) []spec.Finding {
 	link, err := s.link(a.Interface)
 	if err != nil {
-		return []spec.Finding{{Severity: spec.Fail, What: "interface " + a.Interface, Fix: "name an interface that exists", Err: err}}
+		f := spec.Finding{Severity: spec.Fail, What: "interface " + a.Interface, Fix: "name an interface that exists", Err: err}
+		if port := (*portError)(nil); errors.As(err, &port) {
+			f.Fix = port.fix()
+		}
+		return []spec.Finding{f}
 	}
 	findings := []spec.Finding{probeLink(link)}
 	if kind := link.Attrs().EncapType; kind != "ether" {
 		findings = append(findings, spec.Finding{Severity: spec.Fail, What: "interface " + a.Interface + " is " + kind,
 			Fix: "use an Ethernet interface", Err: &spec.UnsupportedError{Feature: kind + " interfaces", Needs: "Ethernet"}})
 	}
-	all, err := s.list()
+	links, all, err := s.listWithLinks()
 	if err != nil {
 		return append(findings, spec.Finding{Severity: spec.Fail, What: "addresses of this node", Err: err})
 	}
@@ -54,7 +59,7 @@ func (s *Addresses) probe(a spec.Address) []spec.Finding {
 		}
 		return nil
 	})
-	return append(findings, s.probeBridge(a, link)...)
+	return slices.Concat(findings, probeUpper(a.Addr, link, links, all), probeBonds(a, link, links), s.probeBridge(a, link))
 }
 
 func probeLink(link netlink.Link) spec.Finding {
@@ -125,13 +130,6 @@ func settings(a spec.Address, ownNetwork bool) []sysctl.Check {
 // those.
 func (s *Addresses) probeBridge(a spec.Address, link netlink.Link) []spec.Finding {
 	bridge, ok := link.(*netlink.Bridge)
-	if over := link.Attrs().MasterIndex; !ok && over != 0 {
-		master, err := s.links.LinkByIndex(over)
-		if err != nil {
-			return nil
-		}
-		bridge, ok = master.(*netlink.Bridge)
-	}
 	if !ok {
 		return nil
 	}
@@ -141,9 +139,6 @@ func (s *Addresses) probeBridge(a spec.Address, link netlink.Link) []spec.Findin
 		f.Severity = spec.Warn
 		f.What = fmt.Sprintf("bridge %s snoops: once it hears a querier, it keeps frames to %s from some of its ports", name, a.MAC)
 		f.Fix = fmt.Sprintf("ip link set dev %s type bridge mcast_snooping 0", name)
-	}
-	if link.Attrs().Index != bridge.Attrs().Index {
-		return []spec.Finding{f}
 	}
 	return append([]spec.Finding{f}, s.probeGuests(a, name)...)
 }

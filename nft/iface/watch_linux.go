@@ -2,7 +2,6 @@ package iface
 
 import (
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -65,6 +64,7 @@ type linkState struct {
 	index     int
 	connected bool
 	mac       string
+	master    int    // index of the bond or bridge of which it is a port
 	program   uint32 // of XDP; 0 for none
 }
 
@@ -76,7 +76,7 @@ func (s *Addresses) WatchLinks() *LinkWatch {
 		return w // the first message about each link then counts as a change
 	}
 	for _, l := range links {
-		now := linkState{index: l.Attrs().Index, connected: conn.HasCarrier(l.Attrs().RawFlags), mac: string(l.Attrs().HardwareAddr)}
+		now := linkState{index: l.Attrs().Index, connected: conn.HasCarrier(l.Attrs().RawFlags), mac: string(l.Attrs().HardwareAddr), master: l.Attrs().MasterIndex}
 		if l.Attrs().Xdp != nil {
 			now.program = l.Attrs().Xdp.ProgId
 		}
@@ -86,29 +86,25 @@ func (s *Addresses) WatchLinks() *LinkWatch {
 }
 
 // Concerns reports whether a message is about a change that matters to a shared address: its
-// removal, or another state of its interface.
+// removal, another state of its interface, or a change of the node's own addresses before it.
 func (w *LinkWatch) Concerns(m route.Message) bool {
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 		return w.linkChanged(m)
-	case unix.RTM_DELADDR:
-		return w.addressRemoved(m)
+	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
+		a, ok := parseAddress(m.Data)
+		return ok && w.addressChanged(a, m.Header.Type == unix.RTM_DELADDR)
 	}
 	return false
 }
 
-func (w *LinkWatch) addressRemoved(m route.Message) bool {
-	ad, err := route.NewAttributeDecoder(tail(m.Data, unix.SizeofIfAddrmsg))
-	if err != nil {
-		return false
+func (w *LinkWatch) addressChanged(a assigned, removed bool) bool {
+	if slices.ContainsFunc(w.addresses.Wanted(), func(v spec.Address) bool { return a.ip == v.Addr || a.ip == spec.GroupOf(v.MAC) }) {
+		return removed
 	}
-	for ad.Next() {
-		// IPv6 has the address in IFA_ADDRESS, IPv4 has it in IFA_LOCAL.
-		if ad.Type() == unix.IFA_LOCAL || ad.Type() == unix.IFA_ADDRESS {
-			addr, _ := netip.AddrFromSlice(ad.Bytes())
-			if slices.ContainsFunc(w.addresses.Wanted(), func(a spec.Address) bool { return addr == a.Addr || addr == spec.GroupOf(a.MAC) }) {
-				return true
-			}
+	for name, state := range w.states {
+		if state.index == a.LinkIndex && a.ip.Is4() && !a.marked && w.needs(name) {
+			return w.addresses.outOfShape(a.LinkIndex)
 		}
 	}
 	return false
@@ -162,6 +158,8 @@ func parseLink(m route.Message) (name string, state linkState, ok bool) {
 			name = ad.String()
 		case unix.IFLA_ADDRESS:
 			state.mac = string(ad.Bytes())
+		case unix.IFLA_MASTER:
+			state.master = int(ad.Uint32())
 		case unix.IFLA_XDP:
 			ad.Nested(func(xdp *route.AttributeDecoder) error {
 				for xdp.Next() {

@@ -26,6 +26,19 @@ type features struct {
 	log    bool // frames for the agent
 }
 
+// findNFTables sends a plain request before the first transaction. A kernel without nf_tables answers a
+// transaction only once, and the library would wait for more.
+func (t *Tables) findNFTables() error {
+	err := t.lists.Ping()
+	switch {
+	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EPROTONOSUPPORT):
+		return &spec.UnsupportedError{Feature: "nf_tables", Needs: "the kernel module nf_tables: modprobe nf_tables"}
+	case err != nil:
+		return fmt.Errorf("ask nf_tables: %w", err)
+	}
+	return t.conn.Dial()
+}
+
 // findFeatures first tries all together. Most kernels have them, and a kernel waits for its processors
 // whenever it takes a transaction back: clients may wait for this agent, which has crashed before.
 func (t *Tables) findFeatures(served bool) features {
@@ -58,22 +71,17 @@ func (f features) supported(rs spec.Ruleset) spec.Ruleset {
 
 // A feature is a part of the kernel, with a table that uses it.
 type feature struct {
-	name   string
-	needs  string // such as "Linux 4.9 with CONFIG_NFT_HASH"
-	module string // that may only have to be loaded, or ""
-	uses   table
+	name    string
+	needs   string   // such as "Linux 4.9 with CONFIG_NFT_HASH"
+	modules []string // that may only have to be loaded
+	uses    table
 	// since is the first release with the feature, if an older kernel accepts the table and ignores
 	// a part of it, or refuses it only at the end of a transaction.
 	since [2]int
 }
 
 // fix says what brings the feature.
-func (f feature) fix() string {
-	if f.module == "" {
-		return "use " + f.needs
-	}
-	return fmt.Sprintf("load its module (modprobe %s), or use %s", f.module, f.needs)
-}
+func (f feature) fix() string { return sysctl.ModuleHint(f.needs, f.modules...) }
 
 // try returns an error if the kernel lacks a feature.
 func (t *Tables) try(f feature) error {
@@ -97,7 +105,7 @@ func (t *Tables) tryTogether(all ...feature) error {
 			probe := &nftables.Table{Name: fmt.Sprint(name, i), Family: f.uses.family}
 			c.AddTable(probe)
 			if f.uses.timeouts != nil {
-				c.AddObj(timeoutsObject(probe, f.uses.timeouts))
+				addTimeouts(c, probe, f.uses.timeouts)
 			}
 			for _, s := range f.uses.sets {
 				sets++
@@ -120,7 +128,11 @@ func (t *Tables) tryTogether(all ...feature) error {
 		return err
 	}
 	refused := joined.Unwrap()
-	return errors.Join(refused[:len(refused)-1]...)
+	err = errors.Join(refused[:len(refused)-1]...)
+	if cause := unix.Errno(0); errors.As(err, &cause) {
+		return cause // the first one: the others follow from it
+	}
+	return err
 }
 
 // withRules is a table with a chain that nothing calls.
@@ -135,16 +147,17 @@ func withHook(f nftables.TableFamily, num nftables.ChainHook, device string) tab
 
 // queueFeature is one kind of queue.
 func queueFeature(q spec.QueueKind) feature {
-	f := feature{name: q.String(), needs: "a kernel with CONFIG_NFT_QUEUE and CONFIG_NETFILTER_NETLINK_QUEUE", module: "nft_queue"}
+	f := feature{name: q.String(), needs: "a kernel with CONFIG_NFT_QUEUE, CONFIG_NFT_LIMIT and CONFIG_NETFILTER_NETLINK_QUEUE",
+		modules: []string{"nfnetlink_queue", "nft_limit", "nft_queue"}}
 	if q == spec.QueueTarget {
-		f.needs, f.module = "a kernel with CONFIG_NFT_COMPAT and CONFIG_NETFILTER_XT_TARGET_NFQUEUE", "xt_NFQUEUE"
+		f.needs, f.modules = "a kernel with CONFIG_NFT_COMPAT and CONFIG_NETFILTER_XT_TARGET_NFQUEUE", []string{"nfnetlink_queue", "nft_limit", "nft_compat", "xt_NFQUEUE"}
 	}
 	f.uses = withRules(inet, nil, when(more(queueRate, queueRate), drop()), when(toQueue(q)))
 	return f
 }
 
 func rejectFeature() feature {
-	return feature{name: "nf_tables reject in prerouting", needs: "Linux 5.9 with CONFIG_NFT_REJECT_INET", module: "nft_reject_inet", since: [2]int{5, 9},
+	return feature{name: "nf_tables reject in prerouting", needs: "Linux 5.9 with CONFIG_NFT_REJECT_INET", modules: []string{"nft_reject_inet"}, since: [2]int{5, 9},
 		uses: withRules(inet, nil, when(isTCP(), rejectReset()), when(rejectUnreachable()))}
 }
 
@@ -161,13 +174,17 @@ func egressFeature() feature {
 }
 
 func forgetFeature() feature {
-	f := feature{name: "nf_tables timeouts for conntrack", needs: "Linux 4.19 with CONFIG_NF_CONNTRACK_TIMEOUT", uses: withRules(inet, nil, when(forgetSoon()))}
+	f := feature{name: "nf_tables timeouts for conntrack", needs: "a kernel with CONFIG_NF_CONNTRACK_TIMEOUT and, before Linux 6.2, CONFIG_NFT_OBJREF",
+		modules: []string{"nft_ct"}, uses: withRules(inet, nil, when(forgetSoon()))}
+	if !release(6, 2) { // later it is a part of nf_tables
+		f.modules = append(f.modules, "nft_objref")
+	}
 	f.uses.timeouts = timeouts{expr.CtStateTCPTIMEWAIT: 1}
 	return f
 }
 
 func logFeature() feature {
-	return feature{name: "nf_tables log for programs", needs: "a kernel with CONFIG_NFT_LOG and CONFIG_NETFILTER_NETLINK_LOG", module: "nft_log",
+	return feature{name: "nf_tables log for programs", needs: "a kernel with CONFIG_NFT_LOG and CONFIG_NETFILTER_NETLINK_LOG", modules: []string{"nft_log", "nfnetlink_log"},
 		uses: withRules(netdev, nil, when(toAgent()))}
 }
 

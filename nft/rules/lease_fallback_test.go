@@ -62,6 +62,7 @@ func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
 			tables := open(w)
+			needPacketRenewal(t, tables)
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 			renew := func() string {
 				t.Helper()
@@ -70,7 +71,7 @@ func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 				if left(t, tables) == 0 {
 					t.Error("no lease")
 				}
-				if err := tables.LeaseProblem(); err != nil {
+				if err := tables.LeaseIncident(); err != nil {
 					return err.Error()
 				}
 				return ""
@@ -102,7 +103,28 @@ func TestLeaseOnAKernelWithLongTicks(t *testing.T) {
 	if left(t, tables) == 0 || tables.LeaseProblem() == nil || strings.Contains(w.List(), "renewal") {
 		t.Errorf("%v left, problem %v, rules\n%s", left(t, tables), tables.LeaseProblem(), w.List())
 	}
+	if err := tables.LeaseIncident(); err != nil {
+		t.Errorf("the status would warn for ever: %v", err)
+	}
 	if f := tables.probeRenewal(); f.Severity != spec.Warn || f.Fix == "" || errors.Is(f.Err, errors.ErrUnsupported) {
+		t.Errorf("finding %+v", f)
+	}
+}
+
+// Before Linux 5.16, check says once and in plain words what the kernel lacks. The status does not warn.
+func TestLeaseOnAnOldKernel(t *testing.T) {
+	w := nfttest.NewWorld(t)
+	tables := open(w)
+	lacking := renewalFeature()
+	lacking.name, lacking.uses.chains[len(lacking.uses.chains)-1].hook.num = "a hook that no kernel has", 99
+	tables.KernelLease.begin(w.Node.Conn(), tables.tick, tables.missing(lacking))
+	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
+	tables.usual = time.Minute // a longer lease would be no problem on any kernel
+	nfttest.Must(t, tables.Lease(time.Now().Add(tables.usual)))
+	if left(t, tables) == 0 || tables.LeaseProblem() == nil || tables.LeaseIncident() != nil || strings.Contains(tables.unable.Error(), "\n") {
+		t.Errorf("%v left, incident %v, cause %q", left(t, tables), tables.LeaseIncident(), tables.unable)
+	}
+	if f := tables.probeRenewal(); f.Severity != spec.Warn || !strings.Contains(f.Fix, "Linux 5.16") || strings.Contains(f.Text(), "netlink") {
 		t.Errorf("finding %+v", f)
 	}
 }

@@ -26,10 +26,11 @@ type KernelLease struct {
 	log  *slog.Logger
 	conn *conn.NFTables
 
-	usual   time.Duration   // longer leases are left to transactions
-	lengths []time.Duration // to which packets can renew the lease, or none
-	surely  time.Duration   // the window is open for that long at least
-	tick    time.Duration   // of the kernel's timers
+	usual       time.Duration   // longer leases are left to transactions
+	lengths     []time.Duration // to which packets can renew the lease, or none
+	surely      time.Duration   // the window is open for that long at least
+	tick        time.Duration   // of the kernel's timers
+	kernelLacks bool            // this kernel can never renew the lease by packets
 
 	mu       sync.Mutex     // held during a renewal; guards what follows
 	loopback *conn.Loopback // nil: see unable
@@ -59,7 +60,7 @@ func (l *KernelLease) begin(ns *conn.Namespace, tick time.Duration, missing erro
 	if l.unable == nil && l.surely <= 0 {
 		l.unable = fmt.Errorf("the kernel's timers tick only every %v", tick)
 	}
-	if l.unable == nil {
+	if l.kernelLacks = l.unable != nil; !l.kernelLacks {
 		l.loopback, l.unable = ns.DialLoopback(spec.TestProtocol, uint16(rand.Uint32()))
 	}
 	if l.unable != nil {
@@ -306,4 +307,13 @@ func (l *KernelLease) LeaseProblem() error {
 		return *p
 	}
 	return nil
+}
+
+// LeaseIncident is LeaseProblem if packets could renew the lease on this kernel, and nil otherwise. An old
+// kernel is no incident: Probe names it.
+func (l *KernelLease) LeaseIncident() error {
+	if l.kernelLacks {
+		return nil
+	}
+	return l.LeaseProblem()
 }

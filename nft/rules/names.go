@@ -97,17 +97,18 @@ func setsOf(service string) []string {
 
 // Chains that do not belong to a service or address.
 const (
-	chainLease   = "lease"
-	chainInherit = "inherit"
-	chainDrain   = "drain"
-	chainClosing = "closing"
-	chainAlone   = "alone"
-	chainState   = "by_state"
-	chainTake    = "take"
-	chainAsk     = "ask"
-	chainOpen    = "open"
-	chainBegin   = "begin"
-	chainError   = "icmp_errors"
+	chainPrerouting = "prerouting"
+	chainLease      = "lease"
+	chainInherit    = "inherit"
+	chainDrain      = "drain"
+	chainClosing    = "closing"
+	chainAlone      = "alone"
+	chainState      = "by_state"
+	chainTake       = "take"
+	chainAsk        = "ask"
+	chainOpen       = "open"
+	chainBegin      = "begin"
+	chainError      = "icmp_errors"
 )
 
 // Chains of a service.

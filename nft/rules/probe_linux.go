@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
@@ -21,7 +22,8 @@ func (t *Tables) Probe(services []spec.Service) []spec.Finding {
 	}
 	findings = append(findings, t.probeQueue(), t.probeRenewal(), t.probeOptional(egressFeature(),
 		"a node without a lease may still answer for servers in containers, if a flowtable or IPVS sends their packets past the firewall"),
-		t.probeOptional(logFeature(), "the agent's sockets cost time for every frame that the node answers"))
+		t.probeOptional(logFeature(), "the agent's sockets cost time for every frame that the node answers"),
+		t.probeOptional(forgetFeature(), "conntrack is full at about 2,000 new connections a second, unless you raise nf_conntrack_max"))
 	for _, s := range services {
 		var wanted []spec.Finding
 		if s.MayRefuse {
@@ -46,17 +48,23 @@ func (t *Tables) probe(f feature) spec.Finding {
 	case err == nil:
 		return spec.Finding{Severity: spec.OK, What: f.name}
 	case errors.Is(err, unix.EPERM):
-		return spec.Finding{Severity: spec.Fail, What: f.name, Fix: "run as root, or give the process CAP_NET_ADMIN", Err: err}
+		return spec.Finding{Severity: spec.Fail, What: f.name, Err: err,
+			Fix: "run Earshot outside of user namespaces: on the host, or in a container that is neither rootless nor unprivileged"}
 	}
 	return spec.Finding{Severity: spec.Fail, What: f.name, Fix: f.fix(), Err: err}
 }
 
-// missing returns an UnsupportedError if the kernel lacks a feature.
+// missing returns an UnsupportedError if the kernel lacks a feature. The process has CAP_NET_ADMIN, or the
+// tables would not be open. So EPERM means that the kernel keeps the feature for the initial user namespace.
 func (t *Tables) missing(f feature) error {
-	if err := t.try(f); err != nil {
-		return &spec.UnsupportedError{Feature: f.name, Needs: f.needs, Err: err}
+	err := t.try(f)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, unix.EPERM):
+		return fmt.Errorf("%s: this kernel does not allow it in a user namespace: %w", f.name, unix.EPERM)
 	}
-	return nil
+	return &spec.UnsupportedError{Feature: f.name, Needs: f.needs, Err: err}
 }
 
 // probeOptional warns of what happens without a feature.
@@ -72,17 +80,29 @@ func (t *Tables) probeRenewal() spec.Finding {
 	if t.unable == nil {
 		return spec.Finding{Severity: spec.OK, What: "lease without transactions"}
 	}
-	return spec.Finding{Severity: spec.Warn, What: "lease by transactions", Err: t.unable,
+	f := spec.Finding{Severity: spec.Warn, What: "lease by transactions", Err: t.unable,
 		Fix: "use " + renewalFeature().needs + " and ticks of 4 ms or less; without it, a program that loads a large firewall may silence this node"}
+	switch {
+	case errors.Is(t.unable, errors.ErrUnsupported):
+		f.What, f.Err = f.What+": this kernel cannot renew it by packets", nil
+	case !t.kernelLacks:
+		f.Fix = "set lo up and give the agent CAP_NET_RAW; until then, a program that loads a large firewall may silence this node"
+	}
+	return f
 }
 
 func (t *Tables) probeQueue() spec.Finding {
 	if t.can.queue != spec.QueueNone {
 		return spec.Finding{Severity: spec.OK, What: fmt.Sprintf("queue for packets: %s (number %d)", t.can.queue, spec.QueueNumber)}
 	}
+	native := queueFeature(spec.QueueExpression)
+	_ = t.try(native) // the kernel loads those of its modules that exist, so the hint names only the others
+	fix := native.fix()
+	if strings.Contains(fix, "nft_queue") {
+		fix += "; " + queueFeature(spec.QueueTarget).name + " does as well: " + queueFeature(spec.QueueTarget).fix()
+	}
 	return spec.Finding{Severity: spec.Warn, What: "no queue for packets",
-		Fix: "load a module for it (modprobe nft_queue; if there is none, modprobe xt_NFQUEUE), or use " + queueFeature(spec.QueueExpression).needs +
-			"; without a queue, moves delay new connections by a second and break UDP flows"}
+		Fix: fix + "; without a queue, moves delay new connections by a second and break UDP flows"}
 }
 
 // requiredFeatures are those without which no service works.
@@ -104,11 +124,13 @@ func requiredFeatures() []feature {
 			uses: withRules(inet, []set{lease}, when(protocolIn(lease.name)))},
 		{name: "nf_tables sets with keys of two values", needs: "Linux 5.6",
 			uses: withRules(inet, append(aloneSets(), index), when(isIP(inet, false), isTCP(), noteAlone(false)))},
-		{name: "nf_tables hash", needs: "Linux 4.9 with CONFIG_NFT_HASH", module: "nft_hash",
+		{name: "nf_tables hash", needs: "Linux 4.9 with CONFIG_NFT_HASH", modules: []string{"nft_hash"},
 			uses: withRules(netdev, []set{buckets}, when(bucketHash(hash, source(), false), inSet(buckets.name), drop()))},
+		{name: "nf_tables counters", needs: "Linux 5.17, or CONFIG_NFT_COUNTER", modules: []string{"nft_counter"},
+			uses: withRules(inet, nil, when(counter()))},
 		{name: "nf_tables packet type change", needs: "Linux 4.10",
 			uses: withRules(netdev, nil, when(setHost()))},
-		{name: "nf_tables conntrack", needs: "Linux 3.13 with CONFIG_NFT_CT and CONFIG_NF_CONNTRACK", module: "nft_ct",
+		{name: "nf_tables conntrack", needs: "Linux 3.13 with CONFIG_NFT_CT and CONFIG_NF_CONNTRACK", modules: []string{"nf_conntrack", "nft_ct"},
 			uses: withRules(inet, nil, when(ctStatusConfirmed(), accept()))},
 		{name: "nf_tables IPv6 extension headers", needs: "Linux 4.11",
 			uses: withRules(netdev, nil, when(isIP(netdev, true), fragment(true), accept()))},

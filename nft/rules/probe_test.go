@@ -2,7 +2,9 @@ package rules
 
 import (
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,7 +26,7 @@ func TestProbeNamesAMissingFeature(t *testing.T) {
 			t.Errorf("finding %+v", f)
 		}
 	}
-	bad := tables.probe(feature{name: "mind reading", needs: "Linux 99", module: "mind", uses: withRules(inet, nil, when(none))})
+	bad := tables.probe(feature{name: "mind reading", needs: "Linux 99", modules: []string{"mind"}, uses: withRules(inet, nil, when(none))})
 	var unsupported *spec.UnsupportedError
 	if bad.Severity != spec.Fail || !errors.As(bad.Err, &unsupported) || !errors.Is(bad.Err, errors.ErrUnsupported) {
 		t.Fatalf("finding %+v has no UnsupportedError", bad)
@@ -72,4 +74,37 @@ func TestProbeFindsAMissingFeature(t *testing.T) {
 			t.Errorf("%s: %v", f.name, err)
 		}
 	}
+}
+
+// Probe says whether conntrack's timeouts can be set: without them, it is full ten times as soon.
+func TestProbeCoversTimeouts(t *testing.T) {
+	tables := open(nfttest.NewWorld(t))
+	if all := tables.Probe(nil); !slices.ContainsFunc(all, func(f spec.Finding) bool { return f.What == forgetFeature().name }) {
+		t.Errorf("no finding about timeouts in %+v", all)
+	}
+}
+
+// The agent probes for `earshot check` while it reads and writes its own tables. With -race, this finds
+// any state that the nftables library shares between connections.
+func TestProbesBesideTheAgent(t *testing.T) {
+	w := nfttest.NewWorld(t)
+	var probes sync.WaitGroup
+	for range 3 {
+		tables := open(w)
+		probes.Go(func() {
+			for range 3 {
+				if err := tables.tryTogether(forgetFeature()); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	tables := open(w)
+	for range 3 {
+		tables.seen = 0 // so that all is read again
+		if write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}) {
+			t.Error("the timeouts of a probe got into the agent's rules")
+		}
+	}
+	probes.Wait()
 }

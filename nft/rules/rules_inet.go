@@ -35,7 +35,7 @@ func inetTable(all []spec.Address, by means) table {
 	}
 	in = slices.Concat(in, []rule{when(fromLoopback(), accept())}, t.byAddress(mapTo, dest(), all, chainAddress), peerAdverts(all))
 	out = slices.Concat(out, []rule{when(toLoopback(), accept())}, t.byAddress(mapFrom, source(), all, chainFrom))
-	t.hook("prerouting", hook{"prerouting", *nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle, ""}, in)
+	t.hook(chainPrerouting, hook{"prerouting", *nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle, ""}, in)
 	for _, a := range all {
 		t.chains = append(t.chains, packetChains(a, by, !straight)...)
 	}

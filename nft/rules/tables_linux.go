@@ -62,9 +62,10 @@ func New(log *slog.Logger, ns *conn.Namespace, lease time.Duration, served bool)
 	}
 	tick, err := conn.Jiffy()
 	if err == nil {
-		err = t.conn.Dial()
+		err = t.findNFTables()
 	}
 	if err != nil {
+		t.Close()
 		return nil, err
 	}
 	t.can = t.findFeatures(served)

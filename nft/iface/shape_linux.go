@@ -1,0 +1,118 @@
+package iface
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// To other programs, a shared IPv4 address looks like any second address. It has no label, because servers
+// that listen on an interface skip labelled addresses. It has global scope and follows an address of the
+// node's own, because programs take the first one for the machine's, and so does the kernel when it chooses
+// a source address.
+//
+// Without an address of the node's own before it, it has scope host. The kernel never chooses such an
+// address for connections to other hosts, but lists it first.
+
+// precedesShared reports whether the kernel prefers the address as a source to shared ones behind it.
+func (a assigned) precedesShared() bool {
+	return a.ip.Is4() && !a.shared() && a.Scope == unix.RT_SCOPE_UNIVERSE && a.Flags&unix.IFA_F_SECONDARY == 0
+}
+
+// scopeAmong is the scope for a shared address that is added to those of an interface.
+func scopeAmong(here []assigned) uint8 {
+	if slices.ContainsFunc(here, assigned.precedesShared) {
+		return unix.RT_SCOPE_UNIVERSE
+	}
+	return unix.RT_SCOPE_HOST
+}
+
+// copiesOf returns the entries that Earshot has made for an address.
+func copiesOf(addr netip.Addr, here []assigned) []assigned {
+	return slices.DeleteFunc(slices.Clone(here), func(a assigned) bool { return a.ip != addr || !a.shared() })
+}
+
+// inShape reports whether an interface has the address once, as the request describes it.
+func inShape(r request, here []assigned) bool {
+	i := slices.IndexFunc(here, func(a assigned) bool { return a.ip == r.local && a.shared() })
+	if len(copiesOf(r.local, here)) != 1 {
+		return false
+	}
+	a := here[i]
+	return a.marked && a.Label == cmp.Or(r.label, a.ifname) && a.peer() == r.peer && a.Scope == int(r.scope) &&
+		(r.scope == unix.RT_SCOPE_HOST || scopeAmong(here[:i]) == unix.RT_SCOPE_UNIVERSE)
+}
+
+// standInPeer tells the stand-in of reshape from the address itself. It is the dummy address of RFC 7600.
+func standInPeer() netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 0, 8}) }
+
+// reshape makes a shared IPv4 address what the request describes. The kernel can change neither label nor
+// scope nor order, so the address is added anew. Meanwhile a stand-in keeps it local, and a socket keeps the
+// node in its group: no packet is lost.
+func (s *Addresses) reshape(r request) error {
+	here, err := s.listOn(r.index)
+	if err != nil || inShape(r, here) {
+		return err
+	}
+	standIn := s.request4(r.index, r.local, standInPeer(), unix.RT_SCOPE_HOST)
+	isStandIn := func(a assigned) bool { return a.peer() == standIn.peer }
+	return s.ns.WithSocket(func(fd int) error {
+		if r.peer.IsMulticast() { // without it, the node is out of the group for an instant
+			_ = unix.SetsockoptIPMreqn(fd, unix.IPPROTO_IP, unix.IP_ADD_MEMBERSHIP, &unix.IPMreqn{Multiaddr: r.peer.As4(), Ifindex: int32(r.index)})
+		}
+		if err := s.assign4(standIn); err != nil {
+			return err
+		}
+		if err := s.removeCopies(r, func(a assigned) bool { return !isStandIn(a) }); err != nil {
+			return err
+		}
+		if err := s.assign4(r); err != nil {
+			return err
+		}
+		return s.removeCopies(r, isStandIn)
+	})
+}
+
+func (s *Addresses) removeCopies(r request, which func(assigned) bool) error {
+	here, err := s.listOn(r.index)
+	for _, a := range copiesOf(r.local, here) {
+		if which(a) {
+			err = errors.Join(err, s.remove(a))
+		}
+	}
+	return err
+}
+
+// outOfShape reports whether a shared IPv4 address needs another scope or place, because the node's own
+// addresses on an interface have changed.
+func (s *Addresses) outOfShape(index int) bool {
+	all, err := s.list()
+	here := slices.DeleteFunc(all, func(a assigned) bool { return a.LinkIndex != index })
+	return err != nil || slices.ContainsFunc(here, func(a assigned) bool {
+		return a.ip.Is4() && a.shared() && !inShape(s.request4(index, a.ip, a.peer(), scopeAmong(here)), here)
+	})
+}
+
+// Park gives the shared IPv4 addresses scope host, for a time without an agent. So they cannot become the
+// node's source address while nobody keeps the order, and the previous release knows them for its own. The
+// first release also needs the label, so an address that came from it gets that back.
+func (s *Addresses) Park() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer func() { s.known = nil }()
+	all, err := s.listKnown()
+	for _, a := range all {
+		if _, placed := s.placed[a.ip]; placed && a.ip.Is4() && a.shared() && a.peer() != standInPeer() {
+			parked := s.request4(a.LinkIndex, a.ip, a.peer(), unix.RT_SCOPE_HOST)
+			parked.label = s.labels[a.ip]
+			if failed := s.reshape(parked); failed != nil {
+				err = errors.Join(err, fmt.Errorf("give %s scope host: %w", a.ip, failed))
+			}
+		}
+	}
+	return err
+}

@@ -1,0 +1,183 @@
+package iface
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+const (
+	ownFirst  = "192.168.56.11 eth1 universe, 192.168.56.20 eth1 universe, "
+	hostScope = "192.168.56.20 eth1 host, "
+)
+
+func eth1(w *nfttest.World) (link netlink.Link) {
+	w.Node.Do(func() {
+		var err error
+		link, err = netlink.LinkByName("eth1")
+		nfttest.Must(w.T, err)
+	})
+	return link
+}
+
+// mustList compares the IPv4 addresses of eth1, as other programs see them: with label and scope, in order.
+func mustList(t *testing.T, w *nfttest.World, want string) {
+	t.Helper()
+	link, got := eth1(w), ""
+	w.Node.Do(func() {
+		all, err := netlink.AddrList(link, netlink.FAMILY_V4)
+		nfttest.Must(t, err)
+		for _, a := range all {
+			got += fmt.Sprintf("%s %s %s, ", a.IP, a.Label, netlink.Scope(a.Scope))
+		}
+	})
+	if got != want {
+		t.Errorf("eth1 has %q, want %q", got, want)
+	}
+}
+
+// mustNotBeSource asks which address the node would use on a route without gateway or preferred source.
+func mustNotBeSource(t *testing.T, w *nfttest.World) {
+	t.Helper()
+	link := eth1(w)
+	w.Node.Do(func() {
+		to := &net.IPNet{IP: net.IP{203, 0, 113, 9}, Mask: net.CIDRMask(32, 32)}
+		nfttest.Must(t, netlink.RouteReplace(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: to, Scope: netlink.SCOPE_LINK}))
+		routes, err := netlink.RouteGet(to.IP)
+		nfttest.Must(t, err)
+		if routes[0].Src.Equal(nfttest.SharedIP(false).AsSlice()) {
+			t.Errorf("the node's own connections come from the virtual IP")
+		}
+	})
+}
+
+func eachMAC(t *testing.T, test func(t *testing.T, w *nfttest.World, all []spec.Address)) {
+	ip := nfttest.SharedIP(false)
+	for name, mac := range map[string]net.HardwareAddr{"multicast": spec.DefaultMAC(ip), "stealth": spec.StealthMAC(ip)} {
+		t.Run(name, func(t *testing.T) {
+			all := onNode(t, ip.String())
+			all[0].MAC = mac
+			test(t, nfttest.NewWorld(t), all)
+		})
+	}
+}
+
+// The virtual IP follows the node's own address, also when that one goes and comes back.
+func TestVirtualIPIsASecondAddress(t *testing.T) {
+	t.Parallel()
+	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+		s, link := open(w, 0), eth1(w)
+		own, err := netlink.ParseAddr(nfttest.NodeIP + "/24")
+		nfttest.Must(t, err)
+		for _, step := range []struct {
+			changes []func(netlink.Link, *netlink.Addr) error
+			want    string
+		}{
+			{nil, ownFirst},
+			{[]func(netlink.Link, *netlink.Addr) error{s.links.AddrDel, s.links.AddrAdd}, ownFirst},
+			{[]func(netlink.Link, *netlink.Addr) error{s.links.AddrDel}, hostScope},
+			{[]func(netlink.Link, *netlink.Addr) error{s.links.AddrAdd}, ownFirst},
+		} {
+			for _, change := range step.changes {
+				nfttest.Must(t, change(link, own))
+			}
+			if got := s.outOfShape(link.Attrs().Index); got != (step.changes != nil) {
+				t.Errorf("out of shape: %v", got)
+			}
+			put(t, s, all)
+			s.renewAll()
+			mustList(t, w, step.want)
+			mustNotBeSource(t, w)
+			if s.outOfShape(link.Attrs().Index) {
+				t.Error("still out of shape")
+			}
+		}
+		_, err = open(w, 0).Flush(nil, nil) // without any record
+		nfttest.Must(t, err)
+		mustList(t, w, "192.168.56.11 eth1 universe, ")
+		if routes, _ := s.links.RouteGet(all[0].Addr.AsSlice()); len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
+			t.Errorf("left behind: %v", routes)
+		}
+	})
+}
+
+// An upgrade converts the address of a released agent, and a stop converts it back as far as that agent
+// needs. All the time the address is local, and the node is in its group.
+func TestConversionLeavesNoGap(t *testing.T) {
+	t.Parallel()
+	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+		s, link, ip := open(w, 0), eth1(w), all[0].Addr
+		released := &netlink.Addr{IPNet: host(ip), Scope: unix.RT_SCOPE_HOST, Label: "eth1:earshot", ValidLft: 600, PreferedLft: 600}
+		group, parked := spec.GroupOf(all[0].MAC), "192.168.56.20 eth1:earshot host, " // as the first release has it
+		if group.IsValid() {
+			parked = hostScope
+			released.Peer, released.Flags = host(group), unix.IFA_F_MCAUTOJOIN|unix.IFA_F_NOPREFIXROUTE
+		}
+		nfttest.Must(t, s.links.AddrAdd(link, released))
+		lost := watchLocalRoute(t, w)
+		for range 3 {
+			s = open(w, 0)
+			if added, failed, err := s.Put(all); added != 0 || len(failed) > 0 || err != nil {
+				t.Fatalf("%d added, %v, %v", added, failed, err)
+			}
+			mustList(t, w, ownFirst)
+			nfttest.Must(t, s.Park())
+			mustList(t, w, parked+"192.168.56.11 eth1 universe, ")
+			here, err := s.list()
+			nfttest.Must(t, err)
+			if !slices.ContainsFunc(here, assigned.ofRelease) || group.IsValid() && !w.IsMember(all[0].MAC) {
+				t.Errorf("the previous release would not know the address, or its group is lost: %+v", here)
+			}
+		}
+		if lost() {
+			t.Error("the address was not local for a moment")
+		}
+	})
+}
+
+// watchLocalRoute returns a function that reports whether the kernel has removed the route that makes the
+// virtual IP local.
+func watchLocalRoute(t *testing.T, w *nfttest.World) (lost func() bool) {
+	t.Helper()
+	updates, done := make(chan netlink.RouteUpdate, 1000), make(chan struct{})
+	nfttest.Must(t, netlink.RouteSubscribeAt(w.Node.Handle, updates, done))
+	stop := sync.OnceFunc(func() { close(done) })
+	t.Cleanup(stop)
+	return func() bool {
+		defer stop()
+		w.Node.Address("lo", "198.51.100.1/32") // its route marks the end
+		for u := range updates {
+			switch {
+			case u.Dst == nil:
+			case u.Type == unix.RTM_DELROUTE && u.Dst.IP.Equal(nfttest.SharedIP(false).AsSlice()):
+				return true
+			case u.Dst.IP.Equal(net.IP{198, 51, 100, 1}):
+				return false
+			}
+		}
+		return true
+	}
+}
+
+// An agent was killed in the middle of a conversion.
+func TestAStandInThatIsLeft(t *testing.T) {
+	t.Parallel()
+	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+		s := open(w, 0)
+		nfttest.Must(t, s.assign4(s.request4(eth1(w).Attrs().Index, all[0].Addr, standInPeer(), unix.RT_SCOPE_HOST)))
+		lost := watchLocalRoute(t, w)
+		put(t, s, all)
+		mustList(t, w, ownFirst)
+		if lost() {
+			t.Error("the address was not local for a moment")
+		}
+	})
+}

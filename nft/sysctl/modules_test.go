@@ -1,0 +1,20 @@
+package sysctl
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestModuleHintNamesOnlyWhatIsNotLoaded(t *testing.T) {
+	loaded := fstest.MapFS{"nft_queue/refcnt": {}}
+	for modules, want := range map[string]string{
+		"nft_queue":                           "use Linux 9",
+		"nft_queue nft_limit":                 "load its module (modprobe nft_limit), or use Linux 9",
+		"nfnetlink_queue nft_queue nft_limit": "load its modules (modprobe -a nfnetlink_queue nft_limit), or use Linux 9",
+	} {
+		if got := moduleHint(loaded, "Linux 9", strings.Fields(modules)); got != want {
+			t.Errorf("%s: got %q, want %q", modules, got, want)
+		}
+	}
+}

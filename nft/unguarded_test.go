@@ -1,0 +1,66 @@
+package nft
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/nftables"
+
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// After `nft flush ruleset`, a node with the virtual IP answers every client. So the address goes whenever
+// its rules do not come back.
+func TestAddressNeverStaysWithoutRules(t *testing.T) {
+	for name, next := range map[string]func(t *testing.T, w *world, p *Plane){
+		"the service is removed": func(t *testing.T, _ *world, p *Plane) {
+			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{other()}}))
+		},
+		"the node has the address of its own, too": func(t *testing.T, w *world, p *Plane) {
+			w.Node.Address("lo", nfttest.SharedIP(false).String()+"/8")
+			mustFail(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll()}}))
+		},
+		"the map is too old": func(t *testing.T, _ *world, p *Plane) {
+			mustFail(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
+		},
+		"the ruleset is invalid": func(t *testing.T, _ *world, p *Plane) {
+			mustFail(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{ownAll(), ownAll()}}))
+		},
+		"the next agent has no map yet": func(_ *testing.T, w *world, _ *Plane) { w.watch(w.plane()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.plane()
+			leased(t, p, 5, ownAll())
+			w.flushRuleset()
+			p.Resync()
+			next(t, w, p)
+			if got := w.traces(); strings.Contains(got, nfttest.SharedIP(false).String()+"/32") || w.IsMember(ownAll().MAC) {
+				t.Errorf("left behind: %s", got)
+			}
+		})
+	}
+}
+
+// An agent without a map keeps the address that its predecessor left, until the rules stop working.
+func TestLeftoverAddressStaysWithItsRules(t *testing.T) {
+	w := newWorld(t)
+	leased(t, w.plane(), 5, ownAll())
+	there := func() bool { return strings.Contains(w.traces(), nfttest.SharedIP(false).String()+"/32") }
+	p := w.plane()
+	w.watch(p)
+	mustFail(t, p.Apply(spec.Ruleset{Index: 4, Services: []spec.Service{ownAll()}}))
+	if !there() {
+		t.Fatal("the address is gone although it has its rules")
+	}
+	w.change(func(c *nftables.Conn) { c.FlushTable(inet()) })
+	nfttest.Eventually(t, "the address is gone", func() bool { return !there() })
+}
+
+func mustFail(t *testing.T, err error) {
+	t.Helper()
+	if err == nil {
+		t.Fatal("no error")
+	}
+}
