@@ -30,6 +30,7 @@ type kernelTable struct {
 	timeouts timeouts // of ended
 	sets     map[string]*nftables.Set
 	fixed    map[string][]element // elements of sets that stay as long as the services do
+	spoilt   map[string]bool      // sets of buckets with elements that are no buckets
 	chains   map[string]kernelChain
 	right    map[string]bool // chains that stay with their rules in the next transaction
 	renewed  map[string]bool // sets that the next transaction makes anew, although they are right
@@ -141,7 +142,7 @@ func presentFamilies(c *nftables.Conn) ([]nftables.TableFamily, error) {
 
 // readTable reads a table without its chains, and what its sets note.
 func (k *kernel) readTable(c *nftables.Conn, t *nftables.Table) (kernelTable, error) {
-	kt := kernelTable{dormant: t.Flags != 0, timeouts: readTimeouts(c, t), sets: map[string]*nftables.Set{}, fixed: map[string][]element{}}
+	kt := kernelTable{dormant: t.Flags != 0, timeouts: readTimeouts(c, t), sets: map[string]*nftables.Set{}, fixed: map[string][]element{}, spoilt: map[string]bool{}}
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return kt, fmt.Errorf("read sets: %w", err)
@@ -237,7 +238,7 @@ func (kt kernelTable) hasSet(s set) bool {
 	if s.chains {
 		key = nftables.TypeVerdict // so the library reads the keys of a map to chains
 	}
-	if !ok || got.KeyType.GetNFTMagic() != key.GetNFTMagic() || got.HasTimeout != s.timeout ||
+	if !ok || kt.spoilt[s.name] || got.KeyType.GetNFTMagic() != key.GetNFTMagic() || got.HasTimeout != s.timeout ||
 		got.IsMap != (s.chains || s.states) || got.Interval != s.ranges || got.Dynamic != s.dynamic || int(got.Size) != s.size {
 		return false
 	}
@@ -335,6 +336,7 @@ func (t *Tables) readBuckets(k kernel) error {
 			buckets := map[state]*hashmode.Set{}
 			if err := t.lists.Elements(family, TableName, name, func(bucket, st uint32) {
 				if bucket >= hashmode.MaxBuckets {
+					kt.spoilt[name] = true // nft 0.9.8 swaps the bytes of a map's keys when it loads a listing
 					return
 				}
 				if buckets[state(st)] == nil {

@@ -38,6 +38,7 @@ func mustLoad(t *testing.T, tables *Tables, list string) string {
 // People keep a firewall with `nft list ruleset > /etc/nftables.conf`. nft takes the file back, and
 // lists the same again.
 func TestListingLoads(t *testing.T) {
+	t.Parallel()
 	for name, rs := range examples() {
 		t.Run(name, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
@@ -60,6 +61,7 @@ func TestListingLoads(t *testing.T) {
 
 // During a move, buckets are in all states, and the sets hold flows of every kind.
 func TestListingLoadsDuringAMove(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := openListable(t, w)
 	rs := examples()["hold"]
@@ -89,6 +91,7 @@ func TestListingLoadsDuringAMove(t *testing.T) {
 // The kernel refuses to load an element that expires later than its timeout, which a long renewal after a
 // short one must therefore not leave behind.
 func TestListingLoadsAfterAnyRenewal(t *testing.T) {
+	t.Parallel()
 	const lease = time.Minute // so the lease outlasts a listing on a busy machine
 	w := nfttest.NewWorld(t)
 	start := func() *Tables {
@@ -145,4 +148,25 @@ func needPacketRenewal(t testing.TB, tables *Tables) {
 	t.Helper()
 	nfttest.NeedPacketRenewal(t)
 	nfttest.Must(t, tables.unable)
+}
+
+// nft 0.9.8 loads the keys of the states' map with their bytes swapped. Such elements would leave no room
+// for the right ones.
+func TestMapWithSwappedKeysIsReplaced(t *testing.T) {
+	t.Parallel()
+	w := nfttest.NewWorld(t)
+	tables, rs := open(w), spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}
+	write(t, tables, rs)
+	nfttest.Must(t, tables.marks.Transact(func(c *nftables.Conn) error {
+		states := &nftables.Set{Table: tableOf(inet), Name: mapStates("web")}
+		c.FlushSet(states)
+		var swapped []nftables.SetElement
+		for b := range uint32(16) {
+			swapped = append(swapped, nftables.SetElement{Key: host32(b << 24), Val: host32(uint32(stateOwn))})
+		}
+		return c.SetAddElements(states, swapped)
+	}))
+	if !write(t, tables, rs) || write(t, tables, rs) {
+		t.Error("the first write is to repair the map, and the second to find it right")
+	}
 }
