@@ -38,6 +38,7 @@ func removeAddress(t testing.TB, link netlink.Link, ip net.IP) {
 
 // Watch reports that a shared address is lost, and Apply puts it back.
 func TestAddressComesBack(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for name, harm := range harms() {
 			t.Run(name, func(t *testing.T) {
@@ -67,6 +68,7 @@ func TestAddressComesBack(t *testing.T) {
 
 // An address that another program has put there lacks our mark. It counts as the node's own.
 func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.Node.Do(func() {
 		link, err := netlink.LinkByName("eth1")
@@ -92,6 +94,7 @@ func TestIPv6AddressOfOthersIsRefused(t *testing.T) {
 // When the node's own address is added anew, as by DHCP, the virtual IP stands before it. Watch reports
 // that, and Apply restores the order.
 func TestVirtualIPStaysBehindTheOwnAddress(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	leased(t, p, 1, ownAll())

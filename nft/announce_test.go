@@ -16,6 +16,7 @@ import (
 
 // Announcements have the cluster MAC only in the payload. They replace a client's old entry.
 func TestAnnounce(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -50,6 +51,7 @@ func TestAnnounce(t *testing.T) {
 // Announcements of the kernel itself have the cluster MAC, too. It sends them here because the
 // interface gets a new MAC and arp_notify is on.
 func TestKernelAnnounces(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
@@ -69,6 +71,7 @@ func TestKernelAnnounces(t *testing.T) {
 // The kernel does not see the announcement of another node: it would warn of a duplicate address.
 // It sees that of any other host.
 func TestAnnouncementOfANodeIsNoDuplicate(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	service := nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{})
 	leased(t, w.plane(), 1, service)

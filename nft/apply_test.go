@@ -19,12 +19,14 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
+	"earshot/internal/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
 
 // A restarted agent keeps the rules that it finds, and the lease goes on.
 func TestAdoption(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	leased(t, w.plane(), 7, ownAll(), other())
 	before := w.handles()
@@ -54,6 +56,7 @@ func other() spec.Service {
 
 // A map that moves buckets of one service leaves the others as they are.
 func TestBucketsOfOneServiceMove(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	a, b := ownAll(), other()
@@ -74,6 +77,7 @@ func TestBucketsOfOneServiceMove(t *testing.T) {
 // Whatever maps follow each other, small and large, the kernel has the last one. Other programs remove
 // the rules meanwhile.
 func TestAnyMapsInARow(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	told := make(chan struct{}, 1)
@@ -138,6 +142,7 @@ func TestAnyMapsInARow(t *testing.T) {
 
 // The kernel never gets an older map (rule P11), even if it has lost its tables.
 func TestOlderMapIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	leased(t, w.plane(), 7, ownAll())
 	p := w.plane()
@@ -197,6 +202,7 @@ func damage() map[string]func(t testing.TB, c *nftables.Conn) {
 
 // Watch reports each damage to our tables, and Apply repairs it. Tables of others stay as they are.
 func TestRepair(t *testing.T) {
+	t.Parallel()
 	for name, harm := range damage() {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -236,6 +242,7 @@ func TestRepair(t *testing.T) {
 
 // A service that is removed leaves nothing behind. Neither does Flush.
 func TestRemoval(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	empty := w.traces()
 	p := w.plane()
@@ -268,6 +275,7 @@ func TestRemoval(t *testing.T) {
 
 // Without our tables, Flush finds the addresses by their labels.
 func TestFlushWithoutTables(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	empty := w.traces()
 	leased(t, w.plane(), 1, ownAll())
@@ -302,6 +310,7 @@ func (w *world) traces() string {
 
 // A service with an address of the node's own is not served. The others are.
 func TestOwnAddressIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	mine := ownAll()
@@ -318,6 +327,7 @@ func TestOwnAddressIsRefused(t *testing.T) {
 
 // A service is served as soon as its interface exists.
 func TestInterfaceComesLater(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	late := other()
@@ -342,6 +352,7 @@ func TestInterfaceComesLater(t *testing.T) {
 
 // An interface that was removed and made again gets its hook, address and MAC back.
 func TestInterfaceIsMadeAnew(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}
@@ -375,10 +386,8 @@ func sameLines(a, b string) bool { return strings.Count(a, "\n") == strings.Coun
 
 // A dormant table lets everything pass. Apply wakes it.
 func TestDormantTableIsWoken(t *testing.T) {
-	path, err := exec.LookPath("nft")
-	if err != nil {
-		t.Skip("nft is not installed: nothing else here can put a table to sleep")
-	}
+	t.Parallel()
+	path := testenv.Tool(t, "nft")
 	w := newWorld(t)
 	p := w.plane()
 	rs := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/testenv"
 	"earshot/nft/nfttest"
 )
 
@@ -19,6 +21,10 @@ import (
 // nodes on the other. Frames of the guest must reach the other nodes. Where they do not, Probe says
 // so and names the fix.
 func TestGuestsOnABridge(t *testing.T) {
+	// Nothing loads this module on demand. It may be built in or missing, so the setting below decides.
+	if modprobe, err := testenv.Find("modprobe"); err == nil {
+		_ = exec.Command(modprobe, "br_netfilter").Run()
+	}
 	for name, tc := range map[string]struct {
 		stealth bool
 		filters string // bridge-nf-call-iptables

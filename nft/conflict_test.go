@@ -33,6 +33,7 @@ func (w *world) take(v6 bool) {
 // Another host with the shared address is found because it answers a probe, or because it
 // announces itself.
 func TestAddressConflictIsFound(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for name, speaks := range map[string]bool{"silent": false, "announces": true} {
 			t.Run(name, func(t *testing.T) {
@@ -69,6 +70,7 @@ func (w *world) claimAs(s spec.Service, mac net.HardwareAddr) {
 
 // A conflict is found, too, after the interface was down.
 func TestAddressConflictIsFoundAfterTheInterfaceWasDown(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	leased(t, p, 1, ownAll())

@@ -262,6 +262,7 @@ func (w *world) publish(to netip.AddrPort) {
 
 // An interface may have several names. The rules know only the first.
 func TestAnotherNameOfAnInterface(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	w.Node.Do(func() {

@@ -47,6 +47,7 @@ func bucketOf(s spec.Service, c net.Conn) hashmode.Bucket {
 
 // Each connection counts once, however short it is. Datagrams count by flow.
 func TestNewFlowsAreCounted(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -81,6 +82,7 @@ func TestNewFlowsAreCounted(t *testing.T) {
 
 // Only flows that the verdicts let in are counted.
 func TestOnlyFlowsHereAreCounted(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -110,6 +112,7 @@ func TestOnlyFlowsHereAreCounted(t *testing.T) {
 
 // A queued packet counts when it passes, and not before.
 func TestQueuedPacketsAreCountedWhenPassed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	k := w.Keep(p)
@@ -129,6 +132,7 @@ func TestQueuedPacketsAreCountedWhenPassed(t *testing.T) {
 // Changes of the map, of other services and repairs leave the counters alone, and the counters
 // never look like somebody else's change. A bucket that comes back starts from zero.
 func TestCountersStand(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
@@ -172,6 +176,7 @@ func TestCountersStand(t *testing.T) {
 
 // The next process reads the same counters.
 func TestCountersOutliveTheProcess(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
 	leased(t, w.plane(), 1, service)
@@ -185,6 +190,7 @@ func TestCountersOutliveTheProcess(t *testing.T) {
 // Without our tables there is nothing to read, which is no error. After the repair, the counters
 // start from zero.
 func TestCountersAfterFlush(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
@@ -202,15 +208,13 @@ func TestCountersAfterFlush(t *testing.T) {
 
 // nft lists the number of flows of each bucket.
 func TestCountersListWell(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	service := countingNew(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{}))
 	leased(t, p, 1, service)
 	w.Observer().Passed(nfttest.UDPTo(nfttest.ClientOf(false, service.Hash, 3, 0), 80))
 	list := w.List()
-	if list == "" {
-		t.Skip("nft is not installed")
-	}
 	for _, want := range []string{
 		" 3 counter packets 1 ", " 4 counter packets 0 ",
 		fmt.Sprintf("ct state new jhash ip saddr . th sport mod 16 seed 0x%x @web_new accept comment \"counted in the set\"", service.Hash.Seed),

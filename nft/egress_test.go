@@ -25,7 +25,7 @@ func TestNothingLeavesPastTheLease(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
-		needEgress(t, p)
+		nfttest.NeedLinux(t, 5, 16, "the egress hook")
 		w.forward(v6, true)
 		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		heard := w.offloaded(v6)
@@ -45,10 +45,11 @@ func TestNothingLeavesPastTheLease(t *testing.T) {
 // Only nodes that forward packets have the egress rules. A node that begins to forward gets them
 // when everything is compared.
 func TestEgressOnlyWhereTheNodeForwards(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
-		needEgress(t, p)
+		nfttest.NeedLinux(t, 5, 16, "the egress hook")
 		rs := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})}}
 		for _, on := range []bool{false, true, false} {
 			w.forward(v6, on)
@@ -63,14 +64,6 @@ func TestEgressOnlyWhereTheNodeForwards(t *testing.T) {
 			t.Errorf("%d repairs", n)
 		}
 	})
-}
-
-func needEgress(t *testing.T, p *Plane) {
-	for _, f := range p.tables.Probe(nil) {
-		if strings.Contains(f.What, "egress") && f.Severity != spec.OK {
-			t.Skip("this kernel has no rules where frames leave")
-		}
-	}
 }
 
 // forward turns forwarding on or off.

@@ -77,6 +77,7 @@ func TestExchange(t *testing.T) {
 
 // If the network drops frames to the cluster MAC, only broadcasts are counted.
 func TestExchangeWithoutClusterMAC(t *testing.T) {
+	nfttest.NeedLinux(t, 5, 16, "the egress hook, with which the test drops frames")
 	w := newWorld(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	p := w.plane()

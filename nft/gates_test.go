@@ -1,7 +1,6 @@
 package nft
 
 import (
-	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
@@ -32,17 +31,6 @@ func (w *world) program() (id uint32) {
 	return id
 }
 
-// needXDP skips a test where the kernel loads no programs, as in a user namespace.
-func needXDP(t *testing.T) {
-	t.Helper()
-	p, err := ebpf.NewProgram(passAll())
-	if errors.Is(err, unix.EPERM) {
-		t.Skip("no privilege to load XDP programs:", err)
-	}
-	nfttest.Must(t, err)
-	p.Close()
-}
-
 func passAll() *ebpf.ProgramSpec {
 	return &ebpf.ProgramSpec{Type: ebpf.XDP, License: "GPL", Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 2), asm.Return()}}
 }
@@ -58,7 +46,8 @@ func (w *world) gated() *Plane {
 // Two nodes with the same services hear the same packets. Whatever passes one of them passes the other
 // one with XDP, too, and both count the same.
 func TestXDPChangesNoVerdict(t *testing.T) {
-	needXDP(t)
+	t.Parallel()
+	nfttest.NeedXDP(t)
 	const packets = 1500
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Web(v6, hashmode.Range(0, 4), hashmode.Range(5, 6), hashmode.Range(7, 8))
@@ -105,7 +94,8 @@ func TestXDPChangesNoVerdict(t *testing.T) {
 
 // The program outlives its agent. The next one replaces it, and without `xdp` removes it.
 func TestXDPProgramOutlivesItsAgent(t *testing.T) {
-	needXDP(t)
+	t.Parallel()
+	nfttest.NeedXDP(t)
 	w := newWorld(t)
 	service := nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{})
 	var last uint32
@@ -134,7 +124,8 @@ func TestXDPProgramOutlivesItsAgent(t *testing.T) {
 }
 
 func TestFlushRemovesXDPProgram(t *testing.T) {
-	needXDP(t)
+	t.Parallel()
+	nfttest.NeedXDP(t)
 	w := newWorld(t)
 	leased(t, w.gated(), 1, nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{}))
 	removed := w.flush()
@@ -145,7 +136,8 @@ func TestFlushRemovesXDPProgram(t *testing.T) {
 
 // Somebody else's XDP program stays, and the rules do all the work.
 func TestOthersXDPProgramStays(t *testing.T) {
-	needXDP(t)
+	t.Parallel()
+	nfttest.NeedXDP(t)
 	w := newWorld(t)
 	theirs, err := ebpf.NewProgram(passAll())
 	nfttest.Must(t, err)
@@ -180,7 +172,8 @@ func (w *world) flush() (removed []string) {
 
 // A program that somebody has removed is put back.
 func TestRemovedXDPProgramComesBack(t *testing.T) {
-	needXDP(t)
+	t.Parallel()
+	nfttest.NeedXDP(t)
 	w := newWorld(t)
 	p := w.gated()
 	ruleset := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(false, hashmode.NewSet(5), hashmode.Set{}, hashmode.Set{})}}

@@ -15,6 +15,7 @@ import (
 // The membership follows the service, also to an interface that was made again. It outlasts the
 // process, and ends with Flush.
 func TestMembership(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		var p *Plane

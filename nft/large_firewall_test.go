@@ -17,6 +17,7 @@ import (
 
 // A renewal changes no ruleset. Each change would make `nft list` of any program begin again.
 func TestRenewalsChangeNoRuleset(t *testing.T) {
+	nfttest.NeedPacketRenewal(t)
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(nfttest.WithQueue(1, ownAll())))
@@ -50,6 +51,7 @@ func intervals(n uint32) (all []nftables.SetElement) {
 // While another program loads a firewall with a country list, no transaction gets through. The lease
 // is renewed all the same.
 func TestLeaseWhileALargeFirewallLoads(t *testing.T) {
+	nfttest.NeedPacketRenewal(t)
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))

@@ -36,6 +36,7 @@ func TestLeaseIsReplacedByAShorterOne(t *testing.T) {
 }
 
 func TestLateLeaseIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	if err := p.Lease(time.Now().Add(time.Second)); !errors.Is(err, spec.ErrNoTable) {
@@ -229,6 +230,7 @@ func TestLeaseBesideApply(t *testing.T) {
 
 // The agent of a new cluster may write an older map, but not while a lease runs.
 func TestForgetMapIndex(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.ForgetMapIndex())

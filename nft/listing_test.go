@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -18,10 +17,7 @@ import (
 // A machine loads at boot what `nft list ruleset` printed under a lease. It is silent for the shared
 // address until the agent has a lease, and its other traffic passes. The agent takes the rules over.
 func TestBootWithListedRules(t *testing.T) {
-	nft, err := exec.LookPath("nft")
-	if err != nil {
-		t.Skip("nft is not installed: nothing else here makes and reads listings")
-	}
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		file := filepath.Join(t.TempDir(), "nftables.conf")
 		before := newWorld(t)
@@ -34,11 +30,9 @@ func TestBootWithListedRules(t *testing.T) {
 
 		w := newWorld(t)
 		w.forward(v6, true)
-		w.Node.Do(func() {
-			if out, err := exec.Command(nft, "-f", file).CombinedOutput(); err != nil {
-				t.Fatalf("nft -f: %v\n%s", err, out)
-			}
-		})
+		if out, err := w.Node.NFT("", "-f", file); err != nil {
+			t.Fatalf("nft -f: %v\n%s", err, out)
+		}
 		w.serveEcho()
 		nfttest.Eventually(t, "answer for the node's own address", func() bool { return w.connects(nfttest.NodeAddr(v6)) })
 		if w.connects(nfttest.SharedIP(v6)) {

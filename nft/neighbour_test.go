@@ -17,6 +17,7 @@ import (
 // When the carrier comes back, neighbours that did not answer are asked for again at once. Here the
 // kernel itself would wait for an hour.
 func TestNeighboursAreAskedForAnew(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -69,10 +70,10 @@ func TestNeighboursAreAskedForAnew(t *testing.T) {
 			nfttest.Must(t, err)
 			return !heard
 		})
-		call()
-		if got := state(); got != unix.NUD_INCOMPLETE {
-			t.Fatalf("asked for with the cable out: state %#x", got)
-		}
+		nfttest.Eventually(t, "the peer is asked for with the cable out", func() bool {
+			call() // again if the kernel has just flushed its neighbours, as it does after the carrier is lost
+			return state() == unix.NUD_INCOMPLETE
+		})
 		plugged(true)
 		nfttest.Eventually(t, "the peer is to be asked for anew", func() bool { return state() == 0 })
 	})

@@ -25,6 +25,7 @@ func printFailures() int {
 // In a user namespace a process has all capabilities, and still the kernel may refuse. Probe then names the
 // user namespace, and neither a kernel version nor a module.
 func TestProbeInAUserNamespace(t *testing.T) {
+	t.Parallel()
 	for name, flags := range map[string]uintptr{"its own network": syscall.CLONE_NEWNET, "the network of others": 0} {
 		t.Run(name, func(t *testing.T) {
 			root := []syscall.SysProcIDMap{{ContainerID: 0, HostID: 0, Size: 1}}

@@ -15,6 +15,7 @@ import (
 
 // What conntrack's settings would break is named, with what mends it.
 func TestProbeConntrack(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})) // conntrack works from now on
@@ -48,6 +49,7 @@ func TestProbeConntrack(t *testing.T) {
 
 // Some kernels cannot reset connections, such as that of Raspberry Pi OS.
 func TestProbeOfResets(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	w.Node.Do(func() {

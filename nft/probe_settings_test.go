@@ -8,6 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
+	"earshot/internal/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 	"earshot/nft/sysctl"
@@ -74,6 +75,7 @@ func TestSettingsAreFixedByTheirCommands(t *testing.T) {
 // With arp_ignore 2 the kernel answers ARP only if the interface has an address in the network of
 // the shared one and of the host that asks.
 func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/conf/eth1/arp_ignore", 2)) })
@@ -96,9 +98,8 @@ func TestARPIgnoreWithoutOwnAddress(t *testing.T) {
 
 // Probe finds a bridge of this machine that snoops, and the command that it names ends that.
 func TestBridgeOfThisMachine(t *testing.T) {
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip("ip(8) is not installed: the command cannot be run as it is")
-	}
+	t.Parallel()
+	ip := testenv.Tool(t, "ip")
 	w := newWorld(t)
 	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	s.Interface = "br0"
@@ -118,7 +119,7 @@ func TestBridgeOfThisMachine(t *testing.T) {
 	}
 	w.Node.Do(func() {
 		words := strings.Fields(found[0].Fix)
-		if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
+		if out, err := exec.Command(ip, words[1:]...).CombinedOutput(); err != nil || words[0] != "ip" {
 			t.Fatalf("%s: %v: %s", found[0].Fix, err, out)
 		}
 	})

@@ -33,6 +33,7 @@ func worst(findings []spec.Finding) (bad []spec.Finding) {
 
 // Probe finds no failure on a sound node, and leaves no trace.
 func TestProbeOfASoundNode(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	before := w.traces()
 	findings := w.probe(ownAll(), other(), nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{}))
@@ -76,6 +77,7 @@ func TestProbeAsksForAllAddressesAtOnce(t *testing.T) {
 // An agent that starts again asks the network for no address that the node still has. That takes longer than
 // a lease.
 func TestAnAgentAsksForNewAddressesAlone(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p, had := w.plane(), nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
 	added := had
@@ -137,6 +139,7 @@ func probeFindings(t *testing.T, v6 bool) {
 
 // Probe finds what keeps IPv6 from working.
 func TestProbeOfIPv6(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	service := nfttest.Web(true, all16(), hashmode.Set{}, hashmode.Set{})
 	find := func(text string) (found spec.Finding) {
@@ -166,6 +169,7 @@ func TestProbeOfIPv6(t *testing.T) {
 
 // A claim has no map, like a lease from a file. `earshot check` beside the agent must not end it.
 func TestProbeLeavesTheLeaseOfAClaim(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Claim: true, Services: []spec.Service{ownAll()}}))

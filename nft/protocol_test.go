@@ -18,6 +18,7 @@ import (
 // A service without ports hashes by the ports of every protocol that has some, and other protocols
 // by the source address.
 func TestEveryProtocol(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -46,6 +47,7 @@ func TestEveryProtocol(t *testing.T) {
 
 // Flows of all protocols count in the bucket that decides about them.
 func TestFlowsOfOtherProtocols(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -80,6 +82,7 @@ func TestFlowsOfOtherProtocols(t *testing.T) {
 // The setting that drops unicast packets in multicast frames does no harm, because the rules make
 // the frame one to this host before.
 func TestUnicastInMulticastFrames(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		w.Serve()
@@ -120,6 +123,7 @@ func TestBothFamilies(t *testing.T) {
 // the memory for reassembly. This must hold with few ports, where the chain of the interface drops
 // foreign frames, and with many.
 func TestForeignFragmentsStayTogether(t *testing.T) {
+	t.Parallel()
 	for _, ports := range []uint16{1, 9} {
 		nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 			w := newWorld(t)

@@ -10,6 +10,7 @@ import (
 // Without a program that reads the queue, packets are dropped, those in the queue too. The next
 // program starts with an empty queue.
 func TestQueueProgramDead(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		w.Serve()
@@ -51,6 +52,7 @@ func TestQueueProgramDead(t *testing.T) {
 
 // Queued tells which packets are still to be read. With a new program it starts anew.
 func TestQueued(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.Serve()
 	p := w.plane()

@@ -72,6 +72,7 @@ func (w *world) serviceName(v6 bool) string {
 
 // The rules change between the two forms in place.
 func TestRulesWithAndWithoutQueue(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	s := holding(nfttest.Web(false, hashmode.Range(0, 7), hashmode.Range(8, 9), hashmode.Range(10, 11)))

@@ -48,6 +48,7 @@ func otherHost(v6 bool, bucket hashmode.Bucket) netip.AddrPort {
 
 // What each verdict does to the packet, to the next packet of its flow, and to another flow.
 func TestVerdicts(t *testing.T) {
+	t.Parallel()
 	for _, mac := range []string{"multicast", "stealth"} {
 		t.Run(mac, func(t *testing.T) {
 			nfttest.EachIP(t, func(t *testing.T, v6 bool) {
@@ -127,6 +128,7 @@ func (w *world) remembered(v6 bool) (n int) {
 
 // A verdict may come after the bucket was given away, or after the lease. It opens no flow then.
 func TestLatePass(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(*testing.T, *Plane){
 		"drain": func(t *testing.T, p *Plane) {
 			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, nfttest.InState(false, "drain", 5))))
@@ -178,6 +180,7 @@ func TestLatePass(t *testing.T) {
 // Two datagrams of a new flow wait. The bucket closes after the first has passed. Only this node
 // answers the second one, because it has the flow.
 func TestALatePacketOfAKnownFlow(t *testing.T) {
+	t.Parallel()
 	for _, verdict := range []spec.Verdict{spec.Pass, spec.IfKnown} {
 		w := newWorld(t)
 		w.Serve()
@@ -213,6 +216,7 @@ func TestALatePacketOfAKnownFlow(t *testing.T) {
 
 // Packets stay in the queue while their bucket is taken over.
 func TestPassAfterTake(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.Serve()
 	p := w.plane()

@@ -14,6 +14,7 @@ import (
 
 // Another hash, number of buckets or list of ports takes one transaction. The lease goes on.
 func TestServiceIsRedefined(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	s := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{})
@@ -48,6 +49,7 @@ func TestServiceIsRedefined(t *testing.T) {
 
 // Two large services that get another hash at once change in many steps. The log tells of one change.
 func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	var log bytes.Buffer
 	var p *Plane

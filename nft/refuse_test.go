@@ -24,6 +24,7 @@ func refusing(s spec.Service) spec.Service {
 // While no node can serve the service, new clients get an error at once. Present connections go on.
 // Later everybody is served again.
 func TestRefusal(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for name, share := range map[string]spec.Service{
 			"own":     nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}),
@@ -75,6 +76,7 @@ func refusal16(t *testing.T, share spec.Service) {
 
 // Only the owner of a bucket refuses its clients.
 func TestForeignBucketsAreNotRefused(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		p := w.plane()
@@ -100,6 +102,7 @@ func TestForeignBucketsAreNotRefused(t *testing.T) {
 
 // A queued packet is refused when it passes.
 func TestAQueuedPacketIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	k := w.Keep(p)

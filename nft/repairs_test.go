@@ -14,6 +14,7 @@ import (
 
 // Changes of others count once. Our own changes do not count.
 func TestRepairsAreCounted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	want := uint64(0)

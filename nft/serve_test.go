@@ -25,6 +25,7 @@ import (
 // A client learns the cluster MAC and is served over TCP. The node's own connections do not use the
 // shared address.
 func TestServing(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
 		t.Run("multicast", func(t *testing.T) { serving(t, service) })
@@ -128,6 +129,7 @@ func (w *world) checkReachability(s spec.Service) {
 // A node that does not know the MAC of a client asks for it before it answers. The client must not
 // learn the node's own MAC from that question: it would send all its frames only to this node.
 func TestQuestionsTellNoMAC(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		w.Serve()
@@ -242,6 +244,7 @@ func servicesOfOneAddress(t *testing.T, v6 bool) {
 
 // A frame to the MAC of another host stays that host's.
 func TestFramesToOtherHosts(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	leased(t, p, 1, ownAll())
@@ -271,6 +274,7 @@ func (w *world) sendTo(mac net.HardwareAddr, p nfttest.Packet) {
 
 // SYN-ACKs do not leave from buckets that were given away, during the drain or after it (rule P17).
 func TestSYNACKsLeaveOnlyFromOwnBuckets(t *testing.T) {
+	t.Parallel()
 	none, three := hashmode.Set{}, hashmode.NewSet(3)
 	for name, tc := range map[string]struct {
 		service spec.Service

@@ -35,6 +35,7 @@ func (w *world) announce(v int) {
 
 // In a container, /proc/sys is read-only.
 func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	const settings = "/proc/sys"
 	nfttest.Must(t, unix.Mount(settings, settings, "", unix.MS_BIND|unix.MS_REC, ""))
@@ -55,6 +56,7 @@ func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
 // ARP requests must carry the node's own address. Later the setting gets its former value back,
 // whichever process removes the service, and even if the record was lost.
 func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
+	t.Parallel()
 	served, none := spec.Ruleset{Index: 1, Services: []spec.Service{ownAll(), other()}}, spec.Ruleset{Index: 2}
 	ends := map[string]func(*world, *Plane){
 		"service removed": func(w *world, p *Plane) { nfttest.Must(w.T, p.Apply(none)) },
@@ -100,6 +102,7 @@ func TestARPAnnounceIsRaisedAndRestored(t *testing.T) {
 
 // A value that somebody else has set since stays.
 func TestARPAnnounceOfOthersStays(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
@@ -112,6 +115,7 @@ func TestARPAnnounceOfOthersStays(t *testing.T) {
 
 // Watch looks for changes that the kernel does not report, and Apply repairs them.
 func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		service spec.Service
 		harm    func(*world, spec.Service)
@@ -146,6 +150,7 @@ func TestChangesThatTheKernelDoesNotReport(t *testing.T) {
 
 // However many addresses an interface has, its setting is read once.
 func TestWhatIsMissingIsNamedOnce(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	leased(t, p, 1, ownAll(), other())
@@ -163,6 +168,7 @@ func TestWhatIsMissingIsNamedOnce(t *testing.T) {
 
 // What is just being added or removed is not missing: to look at all addresses again takes time.
 func TestWhatChangesIsNotMissing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	done := make(chan struct{})
@@ -190,6 +196,7 @@ func TestWhatChangesIsNotMissing(t *testing.T) {
 
 // Watch reports that an interface has another MAC, because the address must be announced again.
 func TestAnotherMACIsTold(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	leased(t, p, 1, ownAll())

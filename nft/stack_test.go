@@ -46,6 +46,7 @@ func (w *world) stack(upper netlink.Link, master bool) {
 // A service names the card, but its packets arrive on the interface above. Probe names that one. A port of a
 // bond or bridge can never work, so a running agent gives the service up, too.
 func TestInterfaceBelowAnother(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		upper  netlink.Link
 		master bool
@@ -78,6 +79,7 @@ func TestInterfaceBelowAnother(t *testing.T) {
 
 // The agent notices when its interface becomes a port.
 func TestBecomingAPortIsTold(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	leased(t, p, 1, ownAll())
@@ -92,6 +94,7 @@ func TestBecomingAPortIsTold(t *testing.T) {
 }
 
 func TestStealthMACOnABond(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	bond := netlink.NewLinkBond(named("bond7"))
 	bond.Mode = netlink.BOND_MODE_BALANCE_ALB

@@ -32,6 +32,7 @@ func (w *world) taken(mac net.HardwareAddr) (found bool) {
 
 // Frames to the stealth MAC come in. Frames to other unicast MACs do not.
 func TestStealth(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		w.Serve()
@@ -57,6 +58,7 @@ func TestStealth(t *testing.T) {
 // When a service changes its kind of MAC, the old MAC goes. Flush finds both kinds, with our tables
 // and without.
 func TestStealthComesAndGoes(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
 		empty := w.traces()
@@ -82,6 +84,7 @@ func TestStealthComesAndGoes(t *testing.T) {
 
 // An interface that takes only one MAC is named in the error. The other services are served.
 func TestStealthNeedsTheInterface(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	w.Node.Do(func() {
 		parent, err := netlink.LinkByName("eth1")

@@ -13,6 +13,7 @@ import (
 // After `nft flush ruleset`, a node with the virtual IP answers every client. So the address goes whenever
 // its rules do not come back.
 func TestAddressNeverStaysWithoutRules(t *testing.T) {
+	t.Parallel()
 	for name, next := range map[string]func(t *testing.T, w *world, p *Plane){
 		"the service is removed": func(t *testing.T, _ *world, p *Plane) {
 			nfttest.Must(t, p.Apply(spec.Ruleset{Index: 6, Services: []spec.Service{other()}}))
@@ -45,6 +46,7 @@ func TestAddressNeverStaysWithoutRules(t *testing.T) {
 
 // An agent without a map keeps the address that its predecessor left, until the rules stop working.
 func TestLeftoverAddressStaysWithItsRules(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	leased(t, w.plane(), 5, ownAll())
 	there := func() bool { return strings.Contains(w.traces(), nfttest.SharedIP(false).String()+"/32") }

@@ -25,6 +25,7 @@ func (w *world) setDisabled(value string) {
 // If the node cannot serve a service, it serves the others, and they follow later maps. As soon as
 // it can, it serves that one, too.
 func TestAServiceThatCannotBeServedLeavesTheOthers(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		spoil, mend func(*world, *spec.Service)
 		why         error // nil: whatever the kernel says
@@ -117,6 +118,7 @@ func (w *world) mustServe(a netip.Addr) {
 // An address leaves its old interface even if the new one does not exist, and even if the record of
 // its place is lost.
 func TestAnAddressLeavesForAnInterfaceThatIsNotThere(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	s := ownAll()

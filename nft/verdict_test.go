@@ -13,6 +13,7 @@ import (
 
 // What happens to each kind of packet in each state of its bucket (rules P17, P19 and P20).
 func TestVerdictTable(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) { verdictTable(t, v6) })
 }
 
@@ -118,6 +119,7 @@ func portIn(addr netip.Addr, b hashmode.Bucket) netip.AddrPort {
 // next SYN. The client's ACK to that node must not come in, because our kernel would reset the
 // connection. Its ACK to this node must.
 func TestHalfOpenHereAndOpenThere(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, state := range []string{"inherit", "take", "drain"} {
 			t.Run(state, func(t *testing.T) {

@@ -48,6 +48,7 @@ func (w *world) next(changes <-chan struct{}) {
 
 // Watch does not report our own transactions.
 func TestOwnChangesAreNotTold(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))

@@ -23,10 +23,8 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 // openGate loads the gate for some services. Within a user namespace, the kernel loads no programs.
 func openGate(t testing.TB, services ...spec.Service) *gate {
 	t.Helper()
+	nfttest.NeedXDP(t)
 	g, err := newGate(services)
-	if errors.Is(err, unix.EPERM) {
-		t.Skip("no privilege to load XDP programs:", err)
-	}
 	nfttest.Must(t, err)
 	t.Cleanup(g.close)
 	return g

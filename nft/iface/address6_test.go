@@ -11,6 +11,7 @@ import (
 // The kernel avoids the IPv6 address for the node's own connections. Another node may have it, too,
 // and packets may go to it as soon as it is there.
 func TestIPv6Address(t *testing.T) {
+	t.Parallel()
 	for range 20 { // the kernel's worker is quick at times
 		w := nfttest.NewWorld(t)
 		s := open(w, 0)

@@ -37,6 +37,7 @@ func put(t *testing.T, s *Addresses, all []spec.Address) {
 // The node is in the group of each address: of more groups than the kernel takes by default, and of
 // two addresses with the same MAC until both are gone.
 func TestEachAddressHasItsGroup(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	s := open(w, 0)
 	many := []string{"10.40.56.20", "192.168.56.20", "2001:db8::1:20", "fd56::1:20"}
@@ -61,6 +62,7 @@ func TestEachAddressHasItsGroup(t *testing.T) {
 // The life of an address ended, and the kernel stayed in its group. The next agent can use both,
 // and Flush ends both, also if no agent came.
 func TestAMembershipThatIsLeft(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for _, again := range []bool{true, false} {
 			w := nfttest.NewWorld(t)
@@ -91,6 +93,7 @@ func TestAMembershipThatIsLeft(t *testing.T) {
 
 // An agent of the first release has added the address without its group.
 func TestAnAddressWithoutItsGroup(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	s := open(w, 0)
 	addr := nfttest.SharedIP(false)

@@ -62,6 +62,7 @@ func life(w *nfttest.World, v6 bool) (seconds int) {
 // Where no agent renews the shared address, it goes by itself. Otherwise the node would answer
 // every client once somebody has flushed the rules.
 func TestAnAddressThatNobodyRenewsGoes(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
 		s := open(w, 0)
@@ -76,6 +77,7 @@ func TestAnAddressThatNobodyRenewsGoes(t *testing.T) {
 
 // An address that is there already, perhaps from an agent of another version, is renewed.
 func TestWatchRenewsAddresses(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
 		s := open(w, time.Minute)

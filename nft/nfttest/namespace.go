@@ -1,9 +1,10 @@
 // Package nfttest gives tests network namespaces of their own, and the means to send any frame into
-// them. It needs no installed program, and no root if the kernel allows user namespaces.
+// them. It needs root, unless the kernel takes Earshot's rules in a user namespace.
 package nfttest
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,10 +12,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/testenv"
 	"earshot/nft/conn"
 )
 
@@ -23,14 +27,10 @@ const inside = "NFTTEST_INSIDE"
 
 // Main runs the tests of a package in network and mount namespaces of their own, so that no setting
 // and no mount of a test reaches the machine, or the tests of another package. Without root, they get
-// a user namespace, too. Call it from TestMain: os.Exit(nfttest.Main(m)).
+// a user namespace, too, and are skipped if that is not enough. Call it from TestMain: os.Exit(nfttest.Main(m)).
 func Main(m *testing.M) int {
 	if os.Getenv(inside) != "" {
-		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-			fmt.Fprintln(os.Stderr, "make the mounts of tests private:", err)
-			return 1
-		}
-		return m.Run()
+		return runInside(m)
 	}
 	runtime.LockOSThread() // the kernel kills the tests when this thread ends
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
@@ -51,10 +51,50 @@ func Main(m *testing.M) int {
 	case errors.As(err, &exit):
 		return exit.ExitCode()
 	case err != nil:
-		fmt.Fprintln(os.Stderr, "start tests in namespaces of their own:", err)
-		return 1
+		return testenv.SkipPackage(fmt.Sprintf("they need root: cannot make network namespaces: %v", err))
 	}
 	return 0
+}
+
+// defaultParallel is how many tests run at once, unless -parallel says otherwise. They mostly wait for the
+// kernel, so that is more than the CPUs of a small machine.
+const defaultParallel = "6"
+
+func runInside(m *testing.M) int {
+	err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	if err == nil {
+		err = tryPayloadWrite()
+	}
+	switch {
+	case errors.Is(err, os.ErrPermission):
+		return testenv.SkipPackage("they need root outside of a user namespace: this kernel refuses Earshot's rules inside one")
+	case err != nil:
+		fmt.Fprintln(os.Stderr, "prepare the namespaces of the tests:", err)
+		return 1
+	}
+	if err := flag.Set("test.parallel", defaultParallel); err != nil { // m.Run parses the command line later
+		panic(err)
+	}
+	return m.Run()
+}
+
+// tryPayloadWrite loads a rule that writes into a packet, which is what recent kernels refuse in a user
+// namespace. It does not use the code under test.
+func tryPayloadWrite() error {
+	c, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	if _, err := c.ListTables(); err != nil { // without nf_tables, Flush would never return
+		return fmt.Errorf("ask nf_tables: %w", err)
+	}
+	table := c.AddTable(&nftables.Table{Name: "nfttest", Family: nftables.TableFamilyINet})
+	c.AddRule(&nftables.Rule{Table: table, Chain: c.AddChain(&nftables.Chain{Name: "test", Table: table}), Exprs: []expr.Any{
+		&expr.Immediate{Register: 1, Data: []byte{0, 0}},
+		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 26, Len: 2},
+	}})
+	c.DelTable(table)
+	return c.Flush()
 }
 
 // A Namespace is a network namespace that lives as long as the test.

@@ -1,12 +1,15 @@
 package nfttest
 
 import (
+	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/testenv"
@@ -60,4 +63,18 @@ func NeedPacketRenewal(t testing.TB) {
 	if !HasPacketRenewal(t) {
 		t.Skip("needs Linux 5.16 with timer ticks of 4 ms or less, where packets renew the lease")
 	}
+}
+
+// NeedXDP skips the test where Earshot's XDP program cannot be loaded: before Linux 5.11, and where the
+// kernel refuses even an empty program, as in a user namespace.
+func NeedXDP(t testing.TB) {
+	t.Helper()
+	NeedLinux(t, 5, 11, "XDP without a limit on locked memory")
+	const pass = 2 // XDP_PASS
+	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.XDP, Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, pass), asm.Return()}})
+	if errors.Is(err, unix.EPERM) {
+		t.Skip("no privilege to load XDP programs:", err)
+	}
+	Must(t, err)
+	Must(t, p.Close())
 }

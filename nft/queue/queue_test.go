@@ -77,6 +77,7 @@ func clientOf(v6 bool, bucket hashmode.Bucket, skip int) nfttest.Packet {
 
 // Another program on our queue is an error that names it. One process reads the queue only once.
 func TestQueueTaken(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	first, second := open(w), open(w)
 	k := w.Keep(first)
@@ -95,6 +96,7 @@ func TestQueueTaken(t *testing.T) {
 
 // Another program that has our queue gets no packets, because it might accept them.
 func TestQueueOfAnotherProgram(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
 		r, other := open(w), open(w)
@@ -187,6 +189,7 @@ func TestQueueFull(t *testing.T) {
 
 // A bucket is closed for verdicts before the kernel gives it away.
 func TestPassBesideRelease(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	r := open(w)
 	k := w.Keep(r)
@@ -230,6 +233,7 @@ func TestQueuedPacketsExpire(t *testing.T) {
 // Bucket and flow of a queued packet are those that the kernel sees. When the packet has passed,
 // conntrack knows the flow.
 func TestQueuedPacketsAreAsTheKernelSeesThem(t *testing.T) {
+	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
 		w.Share()

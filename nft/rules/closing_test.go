@@ -9,6 +9,7 @@ import (
 
 // A bucket is closing from the beginning of its drain until the next barrier.
 func TestClosing(t *testing.T) {
+	t.Parallel()
 	none := hashmode.Set{}
 	tables := open(nfttest.NewWorld(t))
 	index, anew := uint64(0), true

@@ -35,6 +35,7 @@ func TestEveryCountHasAReason(t *testing.T) {
 
 // Rules that are written anew begin to count at zero. The sums go on.
 func TestPacketsAreCountedAcrossRewrites(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	web := nfttest.Web(false, hashmode.Range(0, 4), hashmode.Set{}, hashmode.Set{})
@@ -59,6 +60,7 @@ func TestPacketsAreCountedAcrossRewrites(t *testing.T) {
 // The counters are read in one request for each table. The nftables library, which asks for each chain
 // alone, finds the same.
 func TestCountersAreThoseOfAllRules(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	foreign := nfttest.TCPTo80(nfttest.ClientOf(false, nfttest.Web(false, hashmode.Set{}, hashmode.Set{}, hashmode.Set{}).Hash, 5, 0), nfttest.SYN)

@@ -14,6 +14,7 @@ import (
 // A kernel that cannot count gets no rules for it, and lets clients in. The probe says what it
 // lacks.
 func TestKernelThatCannotCount(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	service := countingNew(ownAll())
@@ -42,10 +43,11 @@ func TestKernelThatCannotCount(t *testing.T) {
 // Features are tried together, because the kernel takes long to take a transaction back. One that is missing
 // hides no other.
 func TestFeaturesAreTriedTogether(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	for _, f := range requiredFeatures() {
-		if !slices.ContainsFunc(tables.seenFeatures, func(seen feature) bool { return seen.name == f.name }) {
+		if nfttest.HasLinux(t, 5, 16) && !slices.ContainsFunc(tables.seenFeatures, func(seen feature) bool { return seen.name == f.name }) {
 			t.Errorf("%s was not tried when the tables were opened, or this kernel lacks a feature", f.name)
 		}
 	}
@@ -60,6 +62,7 @@ func TestFeaturesAreTriedTogether(t *testing.T) {
 
 // A kernel that cannot refuse gets no rules for it, and lets clients in.
 func TestKernelThatCannotRefuse(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	tables.can.reject = false
@@ -71,6 +74,7 @@ func TestKernelThatCannotRefuse(t *testing.T) {
 
 // Without a queue the rules are those of a ruleset that queues nothing.
 func TestKernelWithoutQueue(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	tables.can.queue = spec.QueueNone
@@ -96,6 +100,7 @@ func TestKernelWithoutQueue(t *testing.T) {
 }
 
 func TestProbeQueue(t *testing.T) {
+	t.Parallel()
 	tables := open(nfttest.NewWorld(t))
 	all := tables.Probe(nil)
 	if !slices.ContainsFunc(all, func(f spec.Finding) bool {
@@ -107,6 +112,7 @@ func TestProbeQueue(t *testing.T) {
 
 // More flows of other nodes than the set has room for are no error: their packets are queued again.
 func TestMoreFlowsOfOtherNodesThanFit(t *testing.T) {
+	t.Parallel()
 	tables := open(nfttest.NewWorld(t))
 	write(t, tables, nfttest.WithQueue(1, ownAll()))
 	const atOnce = 10_000

@@ -185,6 +185,7 @@ func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
 
 // The kernel takes every example, and nft lists it in words.
 func TestExamplesListWell(t *testing.T) {
+	t.Parallel()
 	for name, rs := range examples() {
 		t.Run(name, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
@@ -194,9 +195,6 @@ func TestExamplesListWell(t *testing.T) {
 				t.Error("the kernel does not have what was written")
 			}
 			list := w.List()
-			if list == "" {
-				t.Log("nft is not installed: listing not looked at")
-			}
 			// nft 1.0.6 has no words for what neighbour discovery says.
 			list = regexp.MustCompile(`icmpv6 type nd-neighbor-(advert @th,64,128 0x[0-9a-f]+|solicit) @th,192,16 0x[0-9a-f]+ @th,208,48 (set )?0x[0-9a-f]+`).ReplaceAllString(list, "")
 			list = strings.ReplaceAll(list, " @nh,32,32 & 0x3fff == 0x0 ", " ") // no fragment, see docs/rules.md

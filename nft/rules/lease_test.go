@@ -26,7 +26,9 @@ func eachWay(t *testing.T, test func(t *testing.T, tables *Tables)) {
 		t.Run(map[bool]string{true: "packets", false: "transactions"}[packets], func(t *testing.T) {
 			tables := open(nfttest.NewWorld(t))
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
-			if !packets {
+			if packets {
+				needPacketRenewal(t, tables)
+			} else {
 				tables.unable = errors.New("a test wants transactions")
 			}
 			nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
@@ -91,6 +93,7 @@ func (t *Tables) stopOnce(point leasePoint, stop time.Duration) {
 func TestWindowIsForOneProcess(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	tables, other := open(w), open(w)
+	needPacketRenewal(t, tables)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	length := uint16(tables.lengths[0].Milliseconds())
 	renew := func(opens, renews *Tables) time.Duration {

@@ -32,6 +32,7 @@ func olderTables(t *testing.T, w *nfttest.World, left time.Duration) {
 
 // An upgrade writes other rules, while the lease that the older agent has left goes on.
 func TestUpgradeKeepsTheLease(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	olderTables(t, w, time.Minute)
@@ -49,6 +50,7 @@ func TestUpgradeKeepsTheLease(t *testing.T) {
 
 // An older agent reads these sets before it writes its own rules, and finds the lease for its start.
 func TestOlderAgentFindsTheLease(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	leased(t, tables, ownAll())

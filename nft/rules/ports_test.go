@@ -43,6 +43,7 @@ func checkPorts(t *testing.T, w *nfttest.World, tables *Tables, ports []spec.Por
 }
 
 func TestPortRanges(t *testing.T) {
+	t.Parallel()
 	for name, texts := range map[string][]string{
 		"one range":     {"udp/8000-8999"},
 		"all ports":     {"tcp/1-65535"},
@@ -64,6 +65,7 @@ func TestPortRanges(t *testing.T) {
 
 // Released agents keep ranges together with their protocol, in a set of the same name.
 func TestUpgradeReplacesTheSetOfRanges(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	w.Node.Do(func() {
 		c, err := nftables.New()

@@ -18,6 +18,7 @@ import (
 // Probe names a missing feature and what would bring it, and leaves no trace. No kernel has an
 // xtables target of this name.
 func TestProbeNamesAMissingFeature(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	none := clause{text: "EARSHOT-NONE", exprs: []expr.Any{&expr.Target{Name: "EARSHOT-NONE", Info: &xt.Unknown{}}}}
@@ -65,6 +66,7 @@ func TestProbeTriesEachKindOfSet(t *testing.T) {
 
 // A table that no kernel takes is a missing feature. This kernel has all that are required.
 func TestProbeFindsAMissingFeature(t *testing.T) {
+	t.Parallel()
 	tables := open(nfttest.NewWorld(t))
 	if err := tables.try(feature{name: "set", uses: withRules(inet, nil, when(inSet("no-such-set")))}); err == nil {
 		t.Error("a rule with a missing set passed")
@@ -78,6 +80,7 @@ func TestProbeFindsAMissingFeature(t *testing.T) {
 
 // Probe says whether conntrack's timeouts can be set: without them, it is full ten times as soon.
 func TestProbeCoversTimeouts(t *testing.T) {
+	t.Parallel()
 	tables := open(nfttest.NewWorld(t))
 	if all := tables.Probe(nil); !slices.ContainsFunc(all, func(f spec.Finding) bool { return f.What == forgetFeature().name }) {
 		t.Errorf("no finding about timeouts in %+v", all)
@@ -87,6 +90,7 @@ func TestProbeCoversTimeouts(t *testing.T) {
 // The agent probes for `earshot check` while it reads and writes its own tables. With -race, this finds
 // any state that the nftables library shares between connections.
 func TestProbesBesideTheAgent(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	var probes sync.WaitGroup
 	for range 3 {

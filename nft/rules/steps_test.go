@@ -49,6 +49,7 @@ func TestLargeChangesComeInSteps(t *testing.T) {
 // The kernel has what is wanted after large changes of buckets, and of the hash with them. They come in
 // several transactions, each of which raises the generation.
 func TestALargeServiceChangesItsHash(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
@@ -97,6 +98,7 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 // Rules that somebody has removed come back without their buckets if these are many, so that the node soon
 // answers nobody else's clients.
 func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
@@ -124,6 +126,7 @@ func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
 // A large service gets another hash, and perhaps more buckets. While its sets are filled, the node goes on with
 // the flows that it knows, whatever their bucket is now, and opens none.
 func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
+	t.Parallel()
 	for _, buckets := range []int{4096, 8192} {
 		w := nfttest.NewWorld(t)
 		w.Serve()
@@ -171,6 +174,7 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 // A service that changes leaves the rules of the others as they are. A transaction with the rules of fifty
 // services takes a third of a lease.
 func TestTheRulesOfOthersStay(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	rs := spec.Ruleset{Index: 1, QueuePackets: true, Services: []spec.Service{ownAll(), other()}}

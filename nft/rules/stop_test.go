@@ -112,7 +112,10 @@ func TestNoLeaseOutOfAPause(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
 			tables := open(w)
-			tables.lengths = renewalLengths(shortLease)
+			if way == "packets" {
+				needPacketRenewal(t, tables)
+				tables.lengths = renewalLengths(shortLease)
+			}
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 			r, process := startRenewer(t, w, way)
 			margin := 2*tables.tick + time.Millisecond

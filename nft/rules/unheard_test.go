@@ -15,6 +15,7 @@ import (
 // The agent does not listen to its own large transactions. It learns all the same if another program
 // has written meanwhile.
 func TestLargeChangesGoUnheard(t *testing.T) {
+	t.Parallel()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
