@@ -64,6 +64,7 @@ func TestXDPChangesNoVerdict(t *testing.T) {
 		}
 		a, b := plain.Observer(), gated.Observer()
 		for range packets {
+			planes[1].gates.Renew() // as Watch does: on a busy machine, the program would stop by itself
 			p := nfttest.Packet{
 				From: netip.AddrPortFrom(nfttest.Remote(v6, rand.Uint32N(1<<20)), uint16(1+rand.IntN(65535))),
 				To:   netip.AddrPortFrom(nfttest.SharedIP(v6), []uint16{22, 80, 80, 80, 8000, 8500, 8999, 9000}[rand.IntN(8)]), Payload: make([]byte, 24),

@@ -33,9 +33,8 @@ func (w *world) announce(v int) {
 	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write(arpAnnounce, v)) })
 }
 
-// In a container, /proc/sys is read-only.
+// In a container, /proc/sys is read-only. All tests share the mount, so this one runs alone.
 func TestARPAnnounceIsRaisedWithoutProc(t *testing.T) {
-	t.Parallel()
 	w := newWorld(t)
 	const settings = "/proc/sys"
 	nfttest.Must(t, unix.Mount(settings, settings, "", unix.MS_BIND|unix.MS_REC, ""))
