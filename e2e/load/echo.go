@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
+	"syscall"
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
@@ -70,20 +71,25 @@ func (e udpSocket6) write(b []byte, at net.IP, to net.Addr) error {
 	return err
 }
 
-// listenEcho opens a socket for IPv4 and one for IPv6.
+// listenEcho opens a socket for IPv4 and one for IPv6 if the kernel has that.
 func listenEcho(address string) ([]udpSocket, error) {
 	conn, err := net.ListenPacket("udp4", address)
 	if err != nil {
 		return nil, err
 	}
+	four := ipv4.NewPacketConn(conn)
+	if err := errors.Join(four.SetControlMessage(ipv4.FlagDst, true), enlarge(conn.(*net.UDPConn))); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
 	conn6, err := net.ListenPacket("udp6", address)
+	if errors.Is(err, syscall.EAFNOSUPPORT) {
+		return []udpSocket{udpSocket4{four}}, nil
+	}
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	four, six := ipv4.NewPacketConn(conn), ipv6.NewPacketConn(conn6)
-	err = errors.Join(four.SetControlMessage(ipv4.FlagDst, true), six.SetControlMessage(ipv6.FlagDst, true),
-		enlarge(conn.(*net.UDPConn)), enlarge(conn6.(*net.UDPConn)))
-	if err != nil {
+	six := ipv6.NewPacketConn(conn6)
+	if err := errors.Join(six.SetControlMessage(ipv6.FlagDst, true), enlarge(conn6.(*net.UDPConn))); err != nil {
 		return nil, errors.Join(err, conn.Close(), conn6.Close())
 	}
 	return []udpSocket{udpSocket4{four}, udpSocket6{six}}, nil
