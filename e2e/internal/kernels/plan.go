@@ -1,0 +1,127 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// kernel is the kernel of a Debian release, with that release's programs.
+type kernel struct{ name, suite, arch string }
+
+// kernels has the slowest first, so that no CPU is idle for long at the end. docs/limits.md names them.
+func kernels() []kernel {
+	return []kernel{
+		{"5.10", "bullseye", "amd64"},
+		{"6.12", "trixie", "amd64"},
+		{"6.1", "bookworm", "amd64"},
+		{"6.12-arm64", "trixie", "arm64"},
+	}
+}
+
+// shortKernel is the kernel of a short run.
+const shortKernel = "6.1"
+
+// test is a Go test of this module.
+type test struct {
+	pkg, name string
+	// short: it is part of a short run.
+	short bool
+	// options is what it needs on the kernel's command line. That costs another boot.
+	options string
+	// except names the kernels on which it does not run.
+	except []string
+	// skips has, by kernel, words of the reason for which it may be skipped there.
+	skips map[string]string
+}
+
+func (t test) String() string { return t.pkg + "." + t.name }
+
+// tests are in the order in which they run. Emulation is slow, so only those are here whose result
+// depends on the kernel or on nft.
+func tests() []test {
+	// What does not depend on the CPU runs on 6.12 for amd64 only.
+	arm := []string{"6.12-arm64"}
+	needs516 := map[string]string{"5.10": "needs Linux 5.16"}
+	return []test{
+		// Only the first test of a boot finds no module loaded.
+		{pkg: "e2e", name: "TestFirstStartLoadsItsModules", short: true},
+		{pkg: "e2e", name: "TestMovesGoThroughTheNativeQueue", short: true},
+		{pkg: "e2e", name: "TestLeaseExpiresAndOthersTakeOver", short: true},
+		{pkg: "e2e", name: "TestOneOfTwoNodesLosesPower"},
+		{pkg: "e2e", name: "TestBondVLANAndBridge"},
+		{pkg: "e2e", name: "TestCardBelowAnotherInterfaceIsNamed", except: arm},
+		{pkg: "nft", name: "TestInterfaceBelowAnother", except: arm},
+		{pkg: "nft", name: "TestBecomingAPortIsTold", except: arm},
+		{pkg: "nft", name: "TestStealthMACOnABond", except: arm},
+		{pkg: "nft", name: "TestAddressNeverStaysWithoutRules"},
+		{pkg: "nft", name: "TestExpiryIsSilence"},
+		{pkg: "nft", name: "TestRefusal"},
+		{pkg: "nft", name: "TestResetFlowsReachesClientsThatWait"},
+		{pkg: "nft", name: "TestEndedConnectionsAreForgottenSoon"},
+		{pkg: "nft", name: "TestConnectionsInAFlowtableAreOpen"},
+		{pkg: "nft", name: "TestNothingLeavesPastTheLease", skips: needs516},
+		{pkg: "nft", name: "TestXDPProgramOutlivesItsAgent", except: []string{"5.10"}}, // XDP needs 5.11
+		{pkg: "nft", name: "TestBootWithListedRules"},
+		{pkg: "nft/rules", name: "TestPortRanges"},
+		{pkg: "nft/rules", name: "TestListingLoadsAfterAnyRenewal", skips: needs516},
+		{pkg: "nft/rules", name: "TestListingLoadsDuringAMove"},
+		{pkg: "e2e", name: "TestListingsOfRunningNodesLoad"},
+		// It unloads modules, which the connections of earlier tests would keep in use for minutes. So it
+		// comes first in the second boot.
+		{pkg: "e2e", name: "TestMissingModulesAreNamed", options: "ipv6.disable=1", except: arm},
+		{pkg: "e2e", name: "TestKernelWithoutIPv6", options: "ipv6.disable=1", except: arm},
+	}
+}
+
+// boot is one start of a kernel, with the tests that run in it.
+type boot struct {
+	kernel
+	options string
+	tests   []test
+}
+
+func (b boot) String() string { return strings.TrimSpace(b.name + " " + b.options) }
+
+// plan returns the boots that the command line selects, the long ones first.
+func plan(o options) ([]boot, error) {
+	selected := kernels()
+	if o.short && o.kernel == "" {
+		o.kernel = shortKernel
+	}
+	if o.kernel != "" {
+		selected = slices.DeleteFunc(selected, func(k kernel) bool { return k.name != o.kernel })
+	}
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("no kernel %q: there are %s", o.kernel, kernelNames())
+	}
+	var boots []boot
+	for _, t := range tests() {
+		if o.short && !t.short || o.run != nil && !o.run.MatchString(t.String()) {
+			continue
+		}
+		for _, k := range selected {
+			if slices.Contains(t.except, k.name) {
+				continue
+			}
+			i := slices.IndexFunc(boots, func(b boot) bool { return b.kernel == k && b.options == t.options })
+			if i < 0 {
+				i, boots = len(boots), append(boots, boot{kernel: k, options: t.options})
+			}
+			boots[i].tests = append(boots[i].tests, t)
+		}
+	}
+	if len(boots) == 0 {
+		return nil, errors.New("the flags select none of the tests in e2e/internal/kernels/plan.go")
+	}
+	return boots, nil
+}
+
+func kernelNames() string {
+	var names []string
+	for _, k := range kernels() {
+		names = append(names, k.name)
+	}
+	return strings.Join(names, ", ")
+}
