@@ -14,7 +14,11 @@ import (
 // sends packets.
 func withServers(t *testing.T, define func(*cluster.Definition), play func(w *world)) {
 	t.Helper()
-	for _, seed := range []uint64{1, 5, 9} { // the seeds of runs with clients
+	seeds := []uint64{1, 5, 9} // those of runs with clients
+	if testing.Short() {
+		seeds = seeds[:1]
+	}
+	for _, seed := range seeds {
 		o := bubble(t, setting{seed: seed, nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
 			w.traffic.servers.define, w.sendsPackets, w.drain = define, false, 4*time.Second
 			if w.startCluster() {
@@ -235,14 +239,16 @@ func TestUDPFlowsLeaveADrainThatIsUnderWayP31(t *testing.T) {
 // drainLook is how often a node looks at the flows of a drain.
 const drainLook = 1100 * time.Millisecond
 
-// The new owner's agent is stopped with datagrams in its queue, which the former owner has answered.
+// The new owner's questions are slow. They are about datagrams that the former owner has answered, and
+// arrive after it has given up their flows.
 func TestDatagramsThatWaitAreNotAnsweredTwiceP31(t *testing.T) {
 	withServers(t, func(d *cluster.Definition) { d.OnFail = cluster.OnFailMoveUDP }, func(w *world) {
 		n, next := w.followers()[0], w.followers()[1]
+		w.connect(w.owned(n), 3*time.Second) // so the drains go on
 		left := w.stream(w.owned(n))
-		w.network.change(next.i, n.i, func(l *link) { l.slow = w.timing.Lease })
+		w.network.change(next.i, n.i, func(l *link) { l.slow = 230 * time.Millisecond })
 		w.traffic.setServer(n, false, true)
-		w.within(3*time.Second, "the flows move", func() bool { return left(n) })
+		w.within(2*time.Second, "the flows move", func() bool { return left(n) })
 		time.Sleep(time.Second)
 	})
 }
