@@ -6,11 +6,13 @@ import (
 	"net/netip"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"earshot/e2e/lab"
+	"earshot/internal/release"
 )
 
 const (
@@ -36,8 +38,9 @@ type arrival struct {
 	at   time.Time
 }
 
-// newLogFarm starts one. The check, if there is one, passes while a file exists.
-func newLogFarm(t *testing.T, onFail string, checked bool) *logFarm {
+// newLogFarm starts one. The check, if there is one, passes while a file exists. The first node
+// runs a release, if one is named.
+func newLogFarm(t *testing.T, onFail string, checked bool, commit string) *logFarm {
 	t.Helper()
 	service := web("sourceip", "udp/514", "tcp/80")
 	service.OnFail = onFail
@@ -52,6 +55,9 @@ func newLogFarm(t *testing.T, onFail string, checked bool) *logFarm {
 		n.Config.Services = map[string]lab.Service{"web": service}
 		f.must(os.WriteFile(n.Path("alive"), nil, 0o644))
 		f.listen(n)
+	}
+	if commit != "" {
+		f.Nodes[0].SetBin(releasedProgram(t, commit))
 	}
 	startAgents(t, f.Lab)
 	awaitFirstMoves(t, f.Lab)
@@ -129,16 +135,20 @@ func (f *logFarm) clientsOf(n *lab.Node) (count int, last time.Time) {
 func TestUDPClientsLeaveADeadServer(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		onFail                     string
+		onFail, release            string
 		checked, stops, outAtFirst bool
 	}{
 		"hangs":                        {checked: true},
 		"stops, with on_fail drain":    {onFail: "drain", checked: true, stops: true},
 		"stops after out, not checked": {stops: true, outAtFirst: true},
+		"stops, beside a release":      {checked: true, stops: true, release: release.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.release != "" {
+				longTest(t) // the release asks again only after 10 s
+			}
 			t.Parallel()
-			f := newLogFarm(t, c.onFail, c.checked)
+			f := newLogFarm(t, c.onFail, c.checked, c.release)
 			good, bad := f.Nodes[0], f.Nodes[1]
 			open := generate(t, f.Lab, openConnections(f.Lab))
 			wait(t, open)
@@ -149,6 +159,9 @@ func TestUDPClientsLeaveADeadServer(t *testing.T) {
 			}
 			if count, _ := f.clientsOf(bad); count == 0 {
 				t.Fatalf("%s has no clients", bad.Name)
+			}
+			if text := command(t, bad, "status"); strings.Contains(text, "on_fail") {
+				t.Errorf("the nodes have the same file, but status is\n%s", text)
 			}
 			failed := time.Now()
 			f.must(os.Remove(bad.Path("alive")))
