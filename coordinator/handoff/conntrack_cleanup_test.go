@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,9 +18,16 @@ import (
 // rememberingKernel says when it was told to forget flows.
 type rememberingKernel struct {
 	coordtest.ModelKernel
-	takes  time.Duration
-	fails  int
-	forgot []hashmode.Set
+	takes   time.Duration
+	fails   int
+	mu      sync.Mutex
+	deleted []hashmode.Set
+}
+
+func (k *rememberingKernel) forgot() []hashmode.Set {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Clone(k.deleted)
 }
 
 func (k *rememberingKernel) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Set) error {
@@ -27,7 +36,9 @@ func (k *rememberingKernel) DeleteFlows(_ []spec.Service, buckets map[string]has
 		k.fails--
 		return errors.New("no conntrack")
 	}
-	k.forgot = append(k.forgot, buckets["web"])
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.deleted = append(k.deleted, buckets["web"])
 	return nil
 }
 
@@ -66,13 +77,13 @@ func TestCleanupOfBucketsThatGo(t *testing.T) {
 		d.applied(before)
 		d.applied(after)
 		time.Sleep(time.Second)
-		if len(k.forgot) != 1 || k.forgot[0].String() != "3-4" {
-			t.Fatalf("cleaned up %v; 3 and 4 are given up", k.forgot)
+		if len(k.forgot()) != 1 || k.forgot()[0].String() != "3-4" {
+			t.Fatalf("cleaned up %v; 3 and 4 are given up", k.forgot())
 		}
 		d.applied(after)
 		time.Sleep(time.Second)
-		if len(k.forgot) != 1 {
-			t.Fatalf("cleaned up %v, though nothing more is given up", k.forgot)
+		if len(k.forgot()) != 1 {
+			t.Fatalf("cleaned up %v, though nothing more is given up", k.forgot())
 		}
 	})
 }
@@ -89,8 +100,8 @@ func TestCleanupOnceMoreOfBucketsThatStayAway(t *testing.T) {
 		time.Sleep(time.Second)
 		d.applied(back)
 		time.Sleep(time.Minute)
-		if len(k.forgot) != 2 || k.forgot[0].String() != "0-2" || k.forgot[1].String() != "0,2" {
-			t.Fatalf("cleaned up %v; 1 came back", k.forgot)
+		if len(k.forgot()) != 2 || k.forgot()[0].String() != "0-2" || k.forgot()[1].String() != "0,2" {
+			t.Fatalf("cleaned up %v; 1 came back", k.forgot())
 		}
 	})
 }
@@ -108,13 +119,13 @@ func TestCleanupOnceMoreWhileMoreBucketsGo(t *testing.T) {
 			time.Sleep(cleanupAgain / 4)
 		}
 		times := map[hashmode.Bucket]int{}
-		for _, set := range k.forgot {
+		for _, set := range k.forgot() {
 			for b := range set.All() {
 				times[b]++
 			}
 		}
 		if times[0] != 2 || times[2] != 2 || times[6] != 1 {
-			t.Errorf("told %v; the first buckets were given up longer than %v ago, the last one was not", k.forgot, cleanupAgain)
+			t.Errorf("told %v; the first buckets were given up longer than %v ago, the last one was not", k.forgot(), cleanupAgain)
 		}
 	})
 }
@@ -128,8 +139,8 @@ func TestCleanupAtTheStartOfBucketsThatWereNotOpen(t *testing.T) {
 		now := part(9, hashmode.NewSet(0), hashmode.NewSet(1), hashmode.NewSet(2), hashmode.NewSet(3, 4))
 		d.begin(now, map[string]hashmode.Set{"web": hashmode.NewSet(0, 3, 5)})
 		time.Sleep(time.Second)
-		if len(k.forgot) != 1 || k.forgot[0].String() != "4-7" {
-			t.Fatalf("cleaned up %v; 0 to 2 are this node's, and 3 was taken before", k.forgot)
+		if len(k.forgot()) != 1 || k.forgot()[0].String() != "4-7" {
+			t.Fatalf("cleaned up %v; 0 to 2 are this node's, and 3 was taken before", k.forgot())
 		}
 	})
 }
@@ -165,12 +176,12 @@ func TestCleanupIsTriedAgainAndNotWaitedForWithoutEnd(t *testing.T) {
 		d.applied(part(2, none, none, none, none))
 		began := time.Now()
 		d.await(part(3, none, none, none, all), 75*time.Millisecond)
-		if waited := time.Since(began); waited != 75*time.Millisecond || len(k.forgot) != 0 {
-			t.Fatalf("waited for %v, cleaned up %v", waited, k.forgot)
+		if waited := time.Since(began); waited != 75*time.Millisecond || len(k.forgot()) != 0 {
+			t.Fatalf("waited for %v, cleaned up %v", waited, k.forgot())
 		}
 		time.Sleep(3 * cleanupRetry)
-		if len(k.forgot) != 1 || k.forgot[0].Len() != 8 {
-			t.Fatalf("cleaned up after two tries that failed: %v", k.forgot)
+		if len(k.forgot()) != 1 || k.forgot()[0].Len() != 8 {
+			t.Fatalf("cleaned up after two tries that failed: %v", k.forgot())
 		}
 	})
 }

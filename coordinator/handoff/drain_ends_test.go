@@ -110,19 +110,21 @@ func TestABucketThatComesBackIsCleanedUpFirst(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		apply()
-		k.forgot = nil
+		k.mu.Lock()
+		k.deleted = nil
+		k.mu.Unlock()
 		n.drains.ends.add(h.State.Services["web"], hashmode.NewSet(0), drainEnd{seen: h.State.Index})
 		apply()
-		if len(k.forgot) > 0 {
-			t.Fatalf("cleaned up %v before the end of the drain", k.forgot)
+		if len(k.forgot()) > 0 {
+			t.Fatalf("cleaned up %v before the end of the drain", k.forgot())
 		}
 		h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: h.State.Index}})
 		h.Pin("0", "a")
 		if err := n.applier.apply(); err != nil {
 			t.Fatal(err)
 		}
-		if len(k.forgot) != 1 || !k.forgot[0].Has(0) || k.Service("web").TakingOver.String() != "0" {
-			t.Errorf("cleaned up %v when the kernel has %+v", k.forgot, k.Service("web"))
+		if len(k.forgot()) != 1 || !k.forgot()[0].Has(0) || k.Service("web").TakingOver.String() != "0" {
+			t.Errorf("cleaned up %v when the kernel has %+v", k.forgot(), k.Service("web"))
 		}
 	})
 }

@@ -170,13 +170,19 @@ func TestAQuestionWithoutAnAnswerCostsThePacketAndNoMore(t *testing.T) {
 		q.Board.Learn(coordtest.Released("a", 1000))
 		q.err = errors.New("nobody there")
 		q.packet(1, "192.0.2.1:1")
-		if v := q.after(queueLimit/2, 1); v != -1 || q.asked < 5 {
-			t.Fatalf("verdict %d after %d questions without an answer", v, q.asked)
+		v := q.after(queueLimit/2, 1)
+		q.mu.Lock()
+		asked := q.asked
+		q.mu.Unlock()
+		if v != -1 || asked < 5 {
+			t.Fatalf("verdict %d after %d questions without an answer", v, asked)
 		}
 		if v := q.after(queueLimit, 1); v != spec.Drop {
 			t.Fatalf("verdict %d at last", v)
 		}
+		q.mu.Lock()
 		q.err = nil
+		q.mu.Unlock()
 		q.packet(2, "192.0.2.1:1")
 		if v := q.after(queueRetry, 2); v != spec.Pass {
 			t.Fatalf("verdict %d when answers come again", v)
