@@ -61,10 +61,15 @@ func (s server) choose(ctx context.Context, vip netip.Addr) choice {
 		return c
 	}
 	c.checks, c.about = []health.Spec{socket}, s.name()+" listens and takes its clients"
+	var elsewhere string
+	if !s.takes(vip) {
+		elsewhere = fmt.Sprintf(", but not yet on %s", vip)
+	}
+	c.about, c.later = c.about+elsewhere, !s.takes(vip)
 	at := s.reachedAt(vip)
 	p := protocolOf(s, at)
 	if p.name == "" || !at.IsValid() {
-		c.later = p.name != ""
+		c.later = c.later || p.name != ""
 		return c
 	}
 	request, err := firstThatPasses(ctx, p.checks)
@@ -73,13 +78,13 @@ func (s server) choose(ctx context.Context, vip netip.Addr) choice {
 		return c
 	}
 	request.Rise = 1 // a second success would take another interval
-	c.checks, c.about = append(c.checks, request), fmt.Sprintf("%s listens and answers %s", s.name(), p.name)
+	c.checks, c.about = append(c.checks, request), fmt.Sprintf("%s listens and answers %s%s", s.name(), p.name, elsewhere)
 	return c
 }
 
 // chooseWithoutSocket is for a port that no server of this machine has. DNAT may lead to a container.
 func (s server) chooseWithoutSocket(ctx context.Context, vip netip.Addr) choice {
-	c := choice{port: s.port.String(), about: s.whyNone()}
+	c := choice{port: s.port.String(), about: s.whyNone(), later: true} // a server may wait for the virtual IP
 	if len(s.sockets) > 0 && !s.published() {
 		return c // what answers on loopback is not what clients reach
 	}
@@ -88,7 +93,6 @@ func (s server) chooseWithoutSocket(ctx context.Context, vip netip.Addr) choice 
 		at = loopback(vip)
 	}
 	if !at.IsValid() {
-		c.later = true
 		return c
 	}
 	p := protocolOf(s, at)

@@ -3,6 +3,7 @@ package setup
 import (
 	"encoding/json"
 	"io"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/health"
+	"earshot/raftstore/cluster"
 )
 
 func TestAConfigReadsBackAsItWasMeant(t *testing.T) {
@@ -72,6 +74,18 @@ func TestKeysOfTheInvitingNodeAreCopiedOrNamed(t *testing.T) {
 		}
 		if got, _ := json.Marshal(tuningOf(cfg)); string(got) != want {
 			t.Errorf("%q: %s, want %s", more, got, want)
+		}
+	}
+}
+
+func TestFTPClientsStayOnTheirNode(t *testing.T) {
+	cmdtest.ClearEnv(t)
+	own := netip.MustParsePrefix("192.0.2.11/24")
+	for ports, want := range map[string]bool{"tcp/21": true, "tcp/80 tcp/20-21": true, "tcp/80 udp/21": false} {
+		d := draft{name: "s", address: netip.MustParsePrefix("192.0.2.20/24"), ports: strings.Fields(ports), at: place{"eth0", own}, listen: "eth0"}
+		cfg, err := config.Parse("earshot.yaml", Machine{Node: "n1", Config: config.DefaultFile}.firstFile(d, nil))
+		if err != nil || (cfg.Services[0].MoveWhen == cluster.MoveWhenIdle) != want {
+			t.Errorf("%s: %+v, %v", ports, cfg.Services, err)
 		}
 	}
 }

@@ -90,8 +90,8 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	if err := m.check(text); err != nil {
 		return err
 	}
-	m.sayChecks(choices)
 	if m.DryRun {
+		m.sayChecks(choices)
 		fmt.Fprintf(m.Out, "\n%s", text)
 		return nil
 	}
@@ -100,38 +100,45 @@ func (m Machine) found(ctx context.Context, d draft) error {
 		return err
 	}
 	started, err := m.install(ctx, key, text, true, answers(m.Node))
-	if err != nil || !started {
+	if err != nil {
 		return err
+	}
+	if !started {
+		m.sayChecks(choices)
+		return nil
 	}
 	m.say("started", "%s: %s answers at %s", unit, m.Node, d.address.Addr())
 	m.inspect(ctx, text)
-	if err := m.addChecks(ctx, d, choices); err != nil {
+	if more, err := m.addChecks(ctx, d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
+	} else {
+		choices = more
 	}
+	m.sayChecks(choices)
 	return m.invite(ctx)
 }
 
-// addChecks is for servers that listen on the virtual IP alone. Their checks cannot be tried before the
+// addChecks is for servers that listen on the virtual IP itself. Their checks cannot be tried before the
 // agent has put that address on this machine.
-func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) error {
-	var better []choice
+func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) ([]choice, error) {
+	if !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
+		return choices, nil
+	}
+	again := chooseChecks(ctx, d.address.Addr(), d.ports)
 	for i, c := range choices {
-		if !c.later {
-			continue
-		}
-		if again := chooseChecks(ctx, d.address.Addr(), []string{c.port})[0]; len(again.checks) > len(c.checks) {
-			choices[i], better = again, append(better, again)
+		if len(again[i].checks) < len(c.checks) {
+			again[i] = c
 		}
 	}
-	if len(better) == 0 {
-		return nil
+	text := m.firstFile(d, again)
+	if bytes.Equal(text, m.firstFile(d, choices)) {
+		return again, nil
 	}
-	if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
-		return err
+	if err := replace(m.Config, text, configMode); err != nil {
+		return nil, err
 	}
-	m.sayChecks(better)
 	_, err := m.agent().Reload(ctx)
-	return err
+	return again, err
 }
 
 // withPortApart takes 192.168.56.20:80 for an address and a port.
@@ -178,6 +185,9 @@ func (m Machine) firstFile(d draft, choices []choice) []byte {
 	lines := []string{"address: " + d.address.String()}
 	if len(d.ports) > 0 {
 		lines = append(lines, "ports: ["+strings.Join(d.ports, ", ")+"]")
+	}
+	if ftp, _ := hashmode.Overlap([]string{"tcp/21"}, d.ports); len(ftp) > 0 {
+		lines = append(lines, "move_when: "+cluster.MoveWhenIdle+"    # FTP: a client's data connections must reach the node of its login")
 	}
 	var checks []health.Spec
 	for _, c := range choices {

@@ -128,7 +128,7 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) ([]byte, error
 		f.peers = append(f.peers, WithoutPort(n.Listen))
 	}
 	if !witness {
-		if f.services, err = m.servicesHere(w, all); err != nil {
+		if f.services, err = m.servicesHere(w, all, own); err != nil {
 			return nil, err
 		}
 	}
@@ -148,14 +148,9 @@ func (m Machine) sayWhatDiffers(w Welcome, text []byte) {
 	}
 	cfg, _ := config.Parse(m.Config, text) // it has been checked
 	for _, s := range w.Services {
-		theirs := []string{w.Node}
+		theirs := []string{w.Node, w.host()}
 		for _, ip := range s.Own {
 			theirs = append(theirs, ip.String())
-		}
-		for _, n := range w.Nodes {
-			if host, _, err := net.SplitHostPort(n.Listen); err == nil && n.Name == w.Node {
-				theirs = append(theirs, host)
-			}
 		}
 		if host := testedHost(slices.Concat(cfg.Checks[s.Name], cfg.FallbackChecks[s.Name]), theirs); host != "" {
 			m.warn(fmt.Sprintf("a health check of %s tests the server of %s (%s), not the one on this node", s.Name, w.Node, host),
@@ -177,8 +172,9 @@ func testedHost(checks []health.Spec, hosts []string) string {
 	return ""
 }
 
-// placeFor finds the interface of a service: by its virtual IP, or else by the inviting node's address.
-func placeFor(all []link, s offer) (place, error) {
+// placeFor finds the interface of a service: by its virtual IP, or else by the inviting node's addresses.
+// That node listens at inviter, and this machine reaches it from own.
+func placeFor(all []link, s offer, inviter string, own netip.Addr) (place, error) {
 	at, err := findPlace(all, s.Address, "")
 	if err == nil || !hint.IsMisuse(err) { // not misuse: this machine has the address itself
 		return at, err
@@ -187,16 +183,21 @@ func placeFor(all []link, s offer) (place, error) {
 		if near, err := findPlace(all, theirs, ""); err == nil {
 			return near, nil
 		}
+		for _, l := range all { // an address from DHCPv6 has no network
+			if theirs.String() == inviter && slices.Contains(l.lone, netip.PrefixFrom(own, own.BitLen())) {
+				return placeOn(all, s.Address, l.name)
+			}
+		}
 	}
 	return at, err
 }
 
 // servicesHere finds the interface of each service. A service without one is left out.
-func (m Machine) servicesHere(w Welcome, all []link) ([]service, error) {
+func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service, error) {
 	var here []service
 	var last error
 	for _, s := range w.Services {
-		at, err := placeFor(all, s)
+		at, err := placeFor(all, s, w.host(), own)
 		if err != nil {
 			last = err
 			m.say("warning", "cannot serve %s: %v", s.Name, err)

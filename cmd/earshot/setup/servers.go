@@ -97,6 +97,9 @@ func firstFiles(dir string) []string {
 }
 
 func (s server) name() string {
+	if s.published() {
+		return "the container"
+	}
 	if s.program == "" || s.program == "master" { // Postfix's, which tells the user nothing
 		return "the server"
 	}

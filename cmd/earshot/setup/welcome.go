@@ -40,7 +40,7 @@ func tuningOf(cfg config.Config) tuning {
 			t.Shared[key] = cfg.Values[key].Text
 		}
 	}
-	for _, key := range []string{"hooks", "hook_timeout", "weight", "xdp", "watch_config"} {
+	for _, key := range []string{"hooks", "hook_timeout", "weight", "xdp", "watch_config", "http_names"} {
 		if cfg.Values[key] != usual.Values[key] {
 			t.Local = append(t.Local, key)
 		}
@@ -87,12 +87,24 @@ func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
 func ownAddresses(all []link, cfg config.Config, service string) (own []netip.Addr) {
 	for _, l := range all {
 		if slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return d.Name == service && d.Interface == l.name }) {
-			for _, p := range l.networks {
+			for _, p := range slices.Concat(l.networks, l.lone) {
 				own = append(own, p.Addr())
 			}
 		}
 	}
-	return own
+	return slices.DeleteFunc(own, func(ip netip.Addr) bool {
+		return slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return d.Address.Addr() == ip })
+	})
+}
+
+// host is the address at which the inviting node listens, or else its name.
+func (w Welcome) host() string {
+	for _, n := range w.Nodes {
+		if host, _, err := net.SplitHostPort(n.Listen); err == nil && n.Name == w.Node {
+			return host
+		}
+	}
+	return w.Node
 }
 
 // WithoutPort writes the address of a node as people type it: without the default port, and then without
