@@ -118,6 +118,7 @@ func TestThreeCommandsMakeACluster(t *testing.T) {
 // A set-up that fails half way is undone, and so is one that somebody interrupts. Here another program has
 // the agents' port.
 func TestASetUpThatFailsIsUndone(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 1})
 	n := l.Nodes[0]
 	if err := n.Refresh(); err != nil {
