@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"earshot/internal/release"
 )
 
@@ -18,6 +20,19 @@ const DefaultBin = "bin/earshot"
 // Build builds earshot from this module. Call it in Program.Before, because it needs the user's own
 // file system.
 func Build(path string) error {
+	// The tests of several packages build the same file. The second one must find it up to date, and
+	// not replace it while the first one runs it.
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", dir.Name(), err)
+	}
 	cmd := exec.Command("go", "build", "-o", path, "earshot/cmd/earshot")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build earshot (run this within its module): %w\n%s", err, out)
