@@ -63,6 +63,8 @@ E2E_PARALLEL ?= 4
 # The unit tier leaves out what needs the kernel (it imports nfttest), Git's history, or minutes of CPU time.
 UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
              grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/release)[ /]' | cut -d' ' -f1)
+# These start no goroutine, and their long computations are ten times slower under the race detector.
+PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/cmd/earshot/importer
 NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make unit" >&2; exit 1; }
 
@@ -84,7 +86,7 @@ tests: test
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
-	  '$(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(UNIT)' \
+	  '$(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
 	  '$(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
 

@@ -1,7 +1,9 @@
 package lab
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -43,7 +45,16 @@ func family(f nftables.TableFamily) string {
 	return fmt.Sprintf("family%d", f)
 }
 
-func tableLines() ([]string, error) {
+// tableLines retries, because an agent may replace a table between two of the requests.
+func tableLines() (lines []string, err error) {
+	err = Poll(context.Background(), 10*time.Second, func() (err error) {
+		lines, err = readTables()
+		return err
+	})
+	return lines, err
+}
+
+func readTables() ([]string, error) {
 	conn, err := nftables.New(nftables.AsLasting())
 	if err != nil {
 		return nil, err
