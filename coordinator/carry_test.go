@@ -86,9 +86,11 @@ func TestAServiceThatANodeCannotCarryCostsThatServiceAlone(t *testing.T) {
 		s.kernel.Mu.Unlock()
 		s.kernel.SetUnsupported("mail", nil)
 		time.Sleep(2 * time.Second)
+		s.kernel.Mu.Lock()
 		if !slices.Contains(s.kernel.Announced, "mail") {
 			t.Errorf("announced again: %q", s.kernel.Announced)
 		}
+		s.kernel.Mu.Unlock()
 		shares("when it can be again", 2, 2)
 		if problems := strings.Join(s.problems(), "\n"); strings.Contains(problems, "eht1") {
 			t.Errorf("the status says %q", problems)

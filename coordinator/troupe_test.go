@@ -84,7 +84,7 @@ func performWith(t *testing.T, h *coordtest.History, d plan.Damping, rate func(h
 		p.mu.Unlock()
 		p.playing.Go(func() { p.play(ctx, name) })
 	}
-	for _, name := range h.State.NodeNames() {
+	for _, name := range p.Store.State().NodeNames() {
 		if name != "a" {
 			p.enter(name)
 		}

@@ -313,10 +313,15 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 		if got := u.kernelLeft(); got < 200*time.Millisecond {
 			t.Errorf("%v are left at the end of the restart lease", got)
 		}
+		u.Holder.mu.Lock() // HasMap is called with this lock
 		u.noMap = false
+		u.Holder.mu.Unlock()
 		time.Sleep(time.Second)
-		if got := u.kernelLeft(); got < 200*time.Millisecond || u.restarting {
-			t.Errorf("%v are left with a map, resting: %v", got, u.restarting)
+		u.Holder.mu.Lock()
+		restarting := u.restarting
+		u.Holder.mu.Unlock()
+		if got := u.kernelLeft(); got < 200*time.Millisecond || restarting {
+			t.Errorf("%v are left with a map, resting: %v", got, restarting)
 		}
 		cancel()
 		if err := <-done; err != nil {
@@ -397,15 +402,19 @@ func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 			u.RenewNow()
 			time.Sleep(time.Millisecond)
 		}
+		mu.Lock()
 		if most != renewalsAtOnce+1 {
 			t.Errorf("%d requests under way, want %d and one with news", most, renewalsAtOnce)
 		}
 		most = 0
+		mu.Unlock()
 		protocol.Signal(u.newLeader)
 		synctest.Wait()
+		mu.Lock()
 		if most != renewalsAtOnce+2 {
 			t.Errorf("%d requests under way when there is a new leader", most)
 		}
+		mu.Unlock()
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,9 +22,9 @@ func TestAnIdleAgentUsesOneProcessor(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		var used time.Duration
+		var used atomic.Int64
 		done, work := make(chan error, 1), make(chan struct{})
-		go func() { done <- fitProcessors(ctx, func() time.Duration { return used }, work) }()
+		go func() { done <- fitProcessors(ctx, func() time.Duration { return time.Duration(used.Load()) }, work) }()
 		time.Sleep(loadInterval / 2)
 		for i, second := range []struct {
 			takes time.Duration
@@ -36,7 +37,7 @@ func TestAnIdleAgentUsesOneProcessor(t *testing.T) {
 			{200 * time.Millisecond, all},
 			{0, 1},
 		} {
-			used += second.takes
+			used.Add(int64(second.takes))
 			time.Sleep(loadInterval)
 			if is := runtime.GOMAXPROCS(0); is != second.want {
 				t.Errorf("%d processors after second %d, want %d", is, i, second.want)
