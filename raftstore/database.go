@@ -25,8 +25,11 @@ var (
 	bucketSettings = []byte("conf") // term, vote and the node's record
 )
 
-// keyVoteTerm is a key of hashicorp/raft, as is keyCurrentTerm.
-const keyVoteTerm = "LastVoteTerm"
+// Keys of hashicorp/raft, as is keyCurrentTerm.
+const (
+	keyVoteTerm      = "LastVoteTerm"
+	keyVoteCandidate = "LastVoteCand"
+)
 
 // database is the file raft.db. Each write is on the disk when the method returns, except the term
 // of a vote.
@@ -35,6 +38,8 @@ type database struct {
 	format codec.MsgpackHandle
 	// voteTerm waits for the candidate, or is 0.
 	voteTerm atomic.Uint64
+	// unsynced: the last write failed, so a value that can be read may not be on the disk.
+	unsynced atomic.Bool
 }
 
 func newDatabase(db *bbolt.DB) *database {
@@ -182,13 +187,17 @@ func (d *database) Get(key []byte) (value []byte, err error) {
 	return value, err
 }
 
-// Set implements raft.StableStore. It writes the term of a vote too, if one waits.
+// Set implements raft.StableStore. With the candidate of a vote it writes the term that waits. No other
+// key takes that term along, because Raft would then answer before the vote is on the disk.
 func (d *database) Set(key, value []byte) error {
-	term := d.voteTerm.Swap(0)
-	if old, err := d.Get(key); term == 0 && err == nil && bytes.Equal(old, value) {
+	var term uint64
+	if string(key) == keyVoteCandidate {
+		term = d.voteTerm.Load()
+	}
+	if old, err := d.Get(key); term == 0 && err == nil && bytes.Equal(old, value) && !d.unsynced.Load() {
 		return nil
 	}
-	return d.bolt.Update(func(tx *bbolt.Tx) error {
+	err := d.bolt.Update(func(tx *bbolt.Tx) error {
 		settings := tx.Bucket(bucketSettings)
 		if term != 0 {
 			if err := settings.Put([]byte(keyVoteTerm), encodeNumber(term)); err != nil {
@@ -197,6 +206,11 @@ func (d *database) Set(key, value []byte) error {
 		}
 		return settings.Put(key, value)
 	})
+	d.unsynced.Store(err != nil)
+	if err == nil {
+		d.voteTerm.CompareAndSwap(term, 0)
+	}
+	return err
 }
 
 // GetUint64 implements raft.StableStore.

@@ -179,6 +179,24 @@ func TestDatabaseWritesNothingTwice(t *testing.T) {
 	}
 }
 
+// The agent writes keys of its own at any time, also between the two halves of a vote.
+func TestAnotherKeyDoesNotTakeTheTermOfAVote(t *testing.T) {
+	d := testDatabase(t, filepath.Join(t.TempDir(), "raft.db"))
+	term, candidate := []byte(keyVoteTerm), []byte(keyVoteCandidate)
+	if err := errors.Join(d.SetUint64(term, 4), d.Set(candidate, []byte("n1")), d.SetUint64(term, 5), d.Set(keyArmed, []byte("true"))); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := d.GetUint64(term); got != 5 || err != nil {
+		t.Errorf("the term of the vote reads %d: %v", got, err)
+	}
+	if got := writes(t, d, func() error { return d.Set(candidate, []byte("n1")) }); got != 1 {
+		t.Errorf("the vote returns after %d transactions of its own", got)
+	}
+	if stored, err := d.Get(term); err != nil || !bytes.Equal(stored, encodeNumber(5)) {
+		t.Errorf("the file has the term %v: %v", stored, err)
+	}
+}
+
 // A leader has voted for itself. database relies on the order in which Raft writes a vote.
 func TestTheVoteOfALeaderIsOnItsDisk(t *testing.T) {
 	t.Parallel()
