@@ -28,11 +28,7 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	words := LastWords{cfg.Socket}
 	words.forget()
 	return supervise(ctx, signals, log, func(ctx context.Context) error {
-		starts := startsIn(cfg.DataDir)
-		starts.begin(ctx, words, log)
-		err := serve(ctx, cfg, words, log, starts.end)
-		starts.end() // not deferred: a panic must not get here
-		return err
+		return startsIn(cfg.DataDir).run(ctx, words, log, func(ready func()) error { return serve(ctx, cfg, words, log, ready) })
 	})
 }
 

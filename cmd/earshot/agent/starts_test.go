@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"testing"
@@ -37,6 +38,40 @@ func TestStartsThatCrashSlowDown(t *testing.T) {
 		begun := time.Now()
 		if s.begin(t.Context(), words, slog.New(slog.DiscardHandler)); time.Since(begun) > 0 {
 			t.Error("an agent that is started by hand pauses")
+		}
+	})
+}
+
+// An error counts as a crash does, also after the agent was ready, unless it has run for a while.
+func TestEveryEarlyEndSlowsDown(t *testing.T) {
+	t.Setenv(envNotify, "/run/notify")
+	dir := t.TempDir()
+	words, log := LastWords{dir + "/sock"}, slog.New(slog.DiscardHandler)
+	synctest.Test(t, func(t *testing.T) {
+		broken := errors.New("write log: input/output error")
+		var pauses []time.Duration
+		for _, run := range []struct {
+			lasts time.Duration
+			err   error
+		}{{0, broken}, {time.Second, broken}, {0, broken}, {2 * steadyRun, broken}, {0, broken}, {0, broken}, {0, nil}, {0, broken}} {
+			begun := time.Now()
+			err := startsIn(dir).run(t.Context(), words, log, func(ready func()) error {
+				pauses = append(pauses, time.Since(begun)/time.Second)
+				ready()
+				time.Sleep(run.lasts)
+				return run.err
+			})
+			if !errors.Is(err, run.err) {
+				t.Errorf("ends with %v, want %v", err, run.err)
+			}
+		}
+		if want := []time.Duration{0, 0, 1, 2, 0, 0, 1, 0}; !slices.Equal(pauses, want) {
+			t.Errorf("paused for %d s, want %d", pauses, want)
+		}
+		begun := time.Now()
+		_ = startsIn(dir+"/missing").run(t.Context(), words, log, func(func()) error { return broken })
+		if time.Since(begun) == 0 {
+			t.Error("no pause where the count cannot be written")
 		}
 	})
 }
