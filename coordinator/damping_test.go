@@ -22,7 +22,8 @@ func someDamping() plan.Damping {
 // and two nodes die meanwhile: no node is lost to the service more than five
 // times (the sixth could come 75 s after the first at the earliest), no bucket
 // moves more often for evenness than the damping allows, and a death takes no
-// longer than without all that.
+// longer than without all that. In the last run the fifth node flaps, too. Then
+// there is no probation, and only one change per node and lease is committed.
 func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -33,9 +34,13 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 				time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
 				began := len(p.logged())
 				die := map[int]string{2000: "b", 4000: "c"}
+				steady, mostLosses, mostChanges := "e", 5, 60
+				if seed == 3 {
+					steady, mostLosses, mostChanges = "", int(time.Minute/p.timing.Lease)/2, 5*int(time.Minute/p.timing.Lease)
+				}
 				for i := range 6000 {
 					for _, name := range p.names() {
-						p.setIll(name, "web", dice.IntN(2) == 0)
+						p.setIll(name, "web", name != steady && dice.IntN(2) == 0)
 					}
 					if name := die[i]; name != "" {
 						p.kill(name)
@@ -46,7 +51,7 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 				p.checkPace()
 				p.checkCalm()
 				for name, n := range losses(p.logged()[began:]) {
-					if n > 5 {
+					if n > mostLosses {
 						t.Errorf("%s was lost to the service %d times in a minute", name, n)
 					}
 				}
@@ -56,7 +61,7 @@ func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
 						changes++
 					}
 				}
-				if changes == 0 || changes > 60 {
+				if changes == 0 || changes > mostChanges {
 					t.Errorf("%d changes of health were committed", changes)
 				}
 				t.Logf("%d changes of health committed, losses %v", changes, losses(p.logged()[began:]))
@@ -290,19 +295,21 @@ func TestNoBucketWaitsForProbation(t *testing.T) {
 		p.setIll("c", "web", false)
 		time.Sleep(200 * time.Millisecond)
 		p.owns("c", 30)
-		// Both have flapped now: they wait, while c has its buckets still.
+		// Both have flapped now. That costs nothing while no other node is ready.
 		p.setIll("c", "web", true)
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(400 * time.Millisecond)
 		p.setIll("b", "web", false)
+		time.Sleep(400 * time.Millisecond)
+		p.owns("b", 30)
 		p.setIll("c", "web", false)
 		time.Sleep(2 * time.Second)
-		if st := p.Store.State(); st.Nodes["b"].Serves("web") || st.Nodes["c"].Serves("web") {
-			t.Error("nodes that flap serve again before their time")
+		if p.Store.State().Nodes["c"].Serves("web") {
+			t.Error("a node that flaps serves again before its time")
 		}
-		// The death of c gives them to b, held or not.
-		p.kill("c")
+		// The death of b gives them to c, held or not.
+		p.kill("b")
 		time.Sleep(p.timing.DeadAfter(p.timing.Lease) + 4*p.timing.Renew)
-		p.owns("b", 30)
+		p.owns("c", 30)
 	})
 }
 

@@ -48,24 +48,17 @@ func (p *probation) end(n cluster.Node, d plan.Damping) time.Time {
 
 // serviceEnd is when the node may serve a service again that it could not serve.
 func (p *probation) serviceEnd(st *cluster.State, n cluster.Node, service string, d plan.Damping) time.Time {
-	served, lacksOwner := coverage(st, service)
-	if lacksOwner {
-		return time.Time{}
-	}
-	return p.reliableSince(service).Add(d.ServiceProbationAfter(n.Failures[service], !served))
+	return p.reliableSince(service).Add(d.ServiceProbationAfter(n.Failures[service], !served(st, service)))
 }
 
-// coverage says whether any node serves the service and, if none does, whether a bucket has no
-// living owner: then there is nothing to wait for. An owner that cannot serve answers after all
-// while no other node can.
-func coverage(st *cluster.State, service string) (served, lacksOwner bool) {
+// served reports whether any node can take buckets of the service.
+func served(st *cluster.State, service string) bool {
 	for _, n := range st.Nodes {
-		served = served || n.Serves(service) && !n.Restarting()
+		if n.Serves(service) && !n.Restarting() {
+			return true
+		}
 	}
-	return served, !served && st.Services[service].Map.Any(func(slot cluster.Slot) bool {
-		owner, known := st.Nodes[slot.Owner]
-		return !known || !owner.In()
-	})
+	return false
 }
 
 // readiness is what the state is to have of the node: the services that it cannot serve now, and

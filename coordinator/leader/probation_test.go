@@ -51,3 +51,30 @@ func TestHoldOutlivesTheLeader(t *testing.T) {
 		t.Error("another process counts as no break")
 	}
 }
+
+// A node that failed often waits only while another one serves.
+func TestTheOnlyReadyNodeIsNotOnProbation(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Join("b", 1)
+	h.Define("web", 4)
+	h.Replan()
+	now, failing := time.Now(), map[string]string{"web": "the check fails"}
+	a := h.State.Nodes["a"]
+	a.NotReady, a.Failures = failing, map[string]int{"web": 6}
+	h.State.Nodes["a"] = a
+	waits := func() bool {
+		heard := probation{since: now}
+		notReady, _ := heard.readiness(now, h.State, a, nil, nil, plan.Damping{Probation: 5 * time.Second})
+		return len(notReady) > 0
+	}
+	if !waits() {
+		t.Error("a does not wait although b serves")
+	}
+	b := h.State.Nodes["b"]
+	b.NotReady = failing
+	h.State.Nodes["b"] = b
+	if waits() {
+		t.Error("a waits although b cannot serve")
+	}
+}

@@ -30,12 +30,9 @@ func (d Damping) ProbationAfter(failures int) time.Duration {
 }
 
 // ServiceProbationAfter is the time in which a node gets no buckets of a service, after it failed
-// to serve it so many times. If the node is alone, the first failure does not count.
+// to serve it so many times. If no other node serves it, the node is alone and does not wait.
 func (d Damping) ServiceProbationAfter(failures int, alone bool) time.Duration {
-	if alone {
-		failures--
-	}
-	if failures <= 0 {
+	if alone || failures <= 0 {
 		return 0
 	}
 	return d.ProbationAfter(failures)

@@ -119,7 +119,7 @@ func TestProbationsDoubleUpToALimit(t *testing.T) {
 			t.Errorf("%d failures: %v, not %v", failures, got, want*time.Second)
 		}
 	}
-	if d.ServiceProbationAfter(1, true) != 0 || d.ServiceProbationAfter(1, false) != 5*time.Second || d.ServiceProbationAfter(2, true) != 5*time.Second {
+	if d.ServiceProbationAfter(1, true) != 0 || d.ServiceProbationAfter(1, false) != 5*time.Second || d.ServiceProbationAfter(7, true) != 0 {
 		t.Error("a service without another node waits")
 	}
 	if (plan.Damping{}).ProbationAfter(8) != 0 {
