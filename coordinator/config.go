@@ -80,6 +80,8 @@ type Settings struct {
 	Prefer map[string]string
 	// HTTP is where the status page and the metrics are; nil: nowhere.
 	HTTP web.Address
+	// HTTPNames are further host names that requests for the status page may have.
+	HTTPNames []string
 }
 
 // Inviter gives out codes for machines that may join.
@@ -106,6 +108,9 @@ type Store interface {
 	Reach(ctx context.Context, address string) error
 	// Outlook asks the other nodes why this one has no leader.
 	Outlook(ctx context.Context) raftstore.Outlook
+	// Disk says how the disk of the data directory is doing, and TestDisk writes to it.
+	Disk() raftstore.DiskState
+	TestDisk(ctx context.Context) error
 	// Process is the number of this process, which is greater than those of the node's earlier ones.
 	Process() int64
 }

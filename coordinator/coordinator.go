@@ -88,6 +88,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
 	}
 	g.Go(func() error { return c.node.resources.watch(ctx, c.node.cfg.DataDir, c.node.kernel, c.node.listen) })
+	g.Go(func() error { return c.node.watchDisk(ctx) })
 	g.Go(func() error { return c.node.foreign.watch(ctx, c.node.kernel) })
 	g.Go(func() error { return c.proposer.Run(ctx) })
 	g.Go(func() error { return c.observer.Run(ctx) })

@@ -57,7 +57,7 @@ func TestMendedIsAnnounced(t *testing.T) {
 		if told := s.drifts(func(k *coordtest.ModelKernel) { k.NoCarrier = false }); told != 1 {
 			t.Errorf("announced %d times with carrier again", told)
 		}
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term} })
+		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		time.Sleep(time.Second)
 		if told := s.drifts(func(*coordtest.ModelKernel) {}); told != 0 {
 			t.Errorf("announced %d times without a lease", told)

@@ -74,7 +74,7 @@ func TestEventsOfALifetime(t *testing.T) {
 		if got := heard(t, l); !slices.Contains(got, "sick a web") {
 			t.Fatalf("without a carrier: %q", got)
 		}
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term} })
+		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		time.Sleep(time.Second)
 		if got := heard(t, l); !slices.Contains(got, "no_quorum a") || !slices.Contains(got, "no_lease a") {
 			t.Fatalf("without a leader: %q", got)
@@ -97,7 +97,7 @@ func TestHistoryIsNoEvent(t *testing.T) {
 		l := listen(t, s.Coordinator)
 		defer l.Close()
 		lead := s.store.Lead
-		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term} })
+		s.store.Change(func() { s.store.Lead = cluster.Leadership{Term: coordtest.Term + 1} })
 		for range 3 {
 			s.store.Mu.Lock()
 			h.Join("b", 1)

@@ -18,6 +18,9 @@ func (s *server) peerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathProbe, api.Serve(func(_ context.Context, p protocol.Probe) (protocol.ProbeAnswer, error) {
 		return s.voter.Answer(p)
 	}))
+	mux.Handle("POST "+protocol.PathDisk, api.Serve(func(ctx context.Context, _ struct{}) (struct{}, error) {
+		return struct{}{}, s.store.TestDisk(ctx)
+	}))
 	mux.Handle("POST "+protocol.PathApplied, api.Serve(func(_ context.Context, news protocol.AppliedNews) (struct{}, error) {
 		s.progress.Learn(protocol.ProgressOfAll{news.Node: news.Progress})
 		return struct{}{}, nil

@@ -17,7 +17,10 @@ import (
 // resources watches what the agent needs of its machine: room on the log's disk and in the kernel's table of
 // flows, and its own address. A renewal must not wait for a disk or for a long table, so it reads what was
 // found last.
-type resources struct{ found atomic.Pointer[[]string] }
+type resources struct {
+	found atomic.Pointer[[]string]
+	disk  func() []string // how fast the disk is, which is known without waiting
+}
 
 // flowTable tells how full the kernel's table of flows is.
 type flowTable interface {
@@ -32,7 +35,7 @@ func (r *resources) watch(ctx context.Context, dataDir string, table flowTable, 
 	for {
 		found := lostAddress(listen())
 		if free, size, err := raftstore.DiskSpace(dataDir); err == nil && free < min(enoughSpace, size/10) {
-			found = append(found, fmt.Sprintf("the file system of %s has only %d MiB left: make room, because the agent ends when it is full", dataDir, free>>20))
+			found = append(found, fmt.Sprintf("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", dataDir, free>>20))
 		}
 		if table != nil {
 			if use, err := table.Conntrack(); err == nil && use.NearlyFull() {
@@ -76,7 +79,7 @@ const enoughSpace = 64 << 20
 
 func (r *resources) problems() []string {
 	if found := r.found.Load(); found != nil {
-		return *found
+		return slices.Concat(r.disk(), *found)
 	}
-	return nil
+	return r.disk()
 }

@@ -56,6 +56,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log),
 	}
 	n.prefer.Store(&cfg.Prefer)
+	n.resources.disk = func() []string { return diskProblems(store.Disk(), cfg.DataDir, cfg.Timing.Lease) }
 	if n.cfg.Load == nil {
 		n.cfg.Load = readiness.NewMachineLoad(kernel)
 	}
@@ -119,7 +120,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Foreign:  n.foreign.report(n.kernel),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
-		Claims:   claims, Writing: writing,
+		Claims:   claims, Writing: writing, Disk: n.slowDisk(),
 	}
 }
 

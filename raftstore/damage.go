@@ -82,6 +82,10 @@ func checkBuckets(tx *bbolt.Tx) error {
 				return fmt.Errorf("key %x comes after %x", key, last)
 			}
 			last = key
+			// A damaged branch page hides keys from a search. bbolt's own check may crash on it.
+			if found, _ := bucket.Cursor().Seek(key); !bytes.Equal(found, key) {
+				return fmt.Errorf("key %x cannot be found", key)
+			}
 			if !bytes.Equal(name, bucketLog) {
 				return nil
 			}

@@ -40,6 +40,7 @@ type database struct {
 	voteTerm atomic.Uint64
 	// unsynced: the last write failed, so a value that can be read may not be on the disk.
 	unsynced atomic.Bool
+	reserve  reserve // used within write transactions alone
 }
 
 func newDatabase(db *bbolt.DB) *database {
@@ -55,7 +56,12 @@ func openDatabase(path string) (*database, error) {
 	if err != nil && !isNew {
 		return nil, err
 	}
+	var file *os.File
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{
+		OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+			file, err = os.OpenFile(name, flag, mode)
+			return file, err
+		},
 		Timeout:      lockTimeout,
 		FreelistType: bbolt.FreelistMapType,
 		// Open finds the free pages. Otherwise each write would store their list again.
@@ -68,6 +74,7 @@ func openDatabase(path string) (*database, error) {
 		return nil, err
 	}
 	d := newDatabase(db)
+	d.reserve.file = file
 	if err := d.createBuckets(); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -83,13 +90,21 @@ func (d *database) createBuckets() error {
 	if err != nil || exist {
 		return err
 	}
-	return d.bolt.Update(func(tx *bbolt.Tx) error {
+	return d.update(func(tx *bbolt.Tx) error {
 		_, err := tx.CreateBucketIfNotExists(bucketLog)
 		if err != nil {
 			return err
 		}
 		_, err = tx.CreateBucketIfNotExists(bucketSettings)
 		return err
+	})
+}
+
+// update writes a transaction.
+func (d *database) update(change func(*bbolt.Tx) error) error {
+	return d.bolt.Update(func(tx *bbolt.Tx) error {
+		d.reserve.keep(tx.Size())
+		return change(tx)
 	})
 }
 
@@ -141,7 +156,7 @@ func (d *database) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*raft.
 
 // StoreLogs implements raft.LogStore.
 func (d *database) StoreLogs(entries []*raft.Log) error {
-	return d.bolt.Update(func(tx *bbolt.Tx) error {
+	return d.update(func(tx *bbolt.Tx) error {
 		log := tx.Bucket(bucketLog)
 		log.FillPercent = 1 // entries come in order, so no page needs room for later ones
 		for _, entry := range entries {
@@ -159,7 +174,7 @@ func (d *database) StoreLogs(entries []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (d *database) DeleteRange(first, last uint64) error {
-	return d.bolt.Update(func(tx *bbolt.Tx) error {
+	return d.update(func(tx *bbolt.Tx) error {
 		log := tx.Bucket(bucketLog).Cursor()
 		begin, end := encodeNumber(first), encodeNumber(last)
 		for { // a cursor must seek again after each change
@@ -197,7 +212,7 @@ func (d *database) Set(key, value []byte) error {
 	if old, err := d.Get(key); term == 0 && err == nil && bytes.Equal(old, value) && !d.unsynced.Load() {
 		return nil
 	}
-	err := d.bolt.Update(func(tx *bbolt.Tx) error {
+	err := d.update(func(tx *bbolt.Tx) error {
 		settings := tx.Bucket(bucketSettings)
 		if term != 0 {
 			if err := settings.Put([]byte(keyVoteTerm), encodeNumber(term)); err != nil {

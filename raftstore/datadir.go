@@ -67,8 +67,9 @@ type disk struct {
 	db        Disk
 	snapshots raft.SnapshotStore
 
-	mu  sync.Mutex
-	rec record
+	writing sync.Mutex // held while the record is written
+	mu      sync.Mutex // guards rec, and is never held during a write: renewals read it
+	rec     record
 }
 
 // openDisk opens and locks the data directory of a node. It creates a missing one.
@@ -186,9 +187,9 @@ func (d *disk) record() record {
 
 // update changes the record, on the disk first.
 func (d *disk) update(change func(*record)) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	rec := d.rec
+	d.writing.Lock()
+	defer d.writing.Unlock()
+	rec := d.record()
 	change(&rec)
 	data, err := json.Marshal(rec)
 	if err != nil {
@@ -197,6 +198,8 @@ func (d *disk) update(change func(*record)) error {
 	if err := d.db.Set(keyRecord, data); err != nil {
 		return fmt.Errorf("write node record to %s: %w", d.path, err)
 	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.rec = rec
 	return nil
 }

@@ -50,7 +50,7 @@ type brokenDisk struct {
 	broken chan struct{}
 }
 
-var errDisk = errors.New("no space left on device")
+var errDisk = errors.New("input/output error")
 
 func (b *brokenDisk) SetUint64(key []byte, value uint64) error {
 	select {
@@ -62,7 +62,7 @@ func (b *brokenDisk) SetUint64(key []byte, value uint64) error {
 }
 
 // Raft panics when it cannot write its term. The agent must not.
-func TestAFullDiskEndsTheStoreInOrder(t *testing.T) {
+func TestABrokenDiskEndsTheStoreInOrder(t *testing.T) {
 	t.Parallel()
 	nodes, leader := newCluster(t, 3)
 	full := follower(nodes, leader)

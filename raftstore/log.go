@@ -22,7 +22,8 @@ func (f diskFailures) report(err error) {
 }
 
 // logStore is Raft's log. It knows the index of its newest command: Raft's own last index also
-// counts entries that the state never sees (rule P3). It stops the agent when the disk fails.
+// counts entries that the state never sees (rule P3). It stops the agent when the disk fails in
+// another way than by being full.
 type logStore struct {
 	raft.LogStore
 	failures diskFailures

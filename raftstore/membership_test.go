@@ -40,7 +40,7 @@ func TestNobodyFormsBeforeAllAreThere(t *testing.T) {
 	nodes := testCluster(t, 3)
 	for _, i := range []int{2, 0} {
 		nodes[i].start()
-		time.Sleep(3 * retryPause)
+		until(t, "a node that waits", func() bool { return strings.Contains(nodes[i].Outlook(t.Context()).Waits, nodes[1].options.Listen) })
 	}
 	for _, i := range []int{2, 0} {
 		if self := nodes[i].ownInfo(); self.Member || self.Promise != (promise{}) {
@@ -59,7 +59,7 @@ func TestFormingThroughCrashes(t *testing.T) {
 		n.start()
 	}
 	for round := range 6 {
-		time.Sleep(time.Duration(round*60) * time.Millisecond)
+		time.Sleep(time.Duration(round*60) * time.Millisecond) // the schedule of the crashes
 		n := nodes[round%3]
 		n.stop()
 		n.start()
@@ -151,6 +151,13 @@ func TestAllNodesGetOtherAddresses(t *testing.T) {
 		n.options.Listen = freeAddress(t)
 		addresses = append(addresses, n.options.Listen)
 	}
+	known := nodes[0].options.Peers[0]
+	nodes[0].start() // with the old addresses in its config
+	until(t, "the old address", func() bool { return nodes[0].Outlook(t.Context()).Former == known })
+	if o := nodes[0].Outlook(t.Context()); o.Listen != addresses[0] || slices.ContainsFunc(o.Contacts, func(c Contact) bool { return c.Address == known }) {
+		t.Errorf("it misses itself: %+v", o)
+	}
+	nodes[0].stop()
 	for _, n := range nodes {
 		n.options.Peers = addresses
 		n.start()

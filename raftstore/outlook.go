@@ -27,6 +27,8 @@ type Outlook struct {
 	// Refusal is why the cluster has not let this node in; nil if it has not said so.
 	Refusal error
 	Final   bool // waiting does not help against the refusal
+	// Listen is this node's address. Former is another one by which the cluster knows it; empty for none.
+	Listen, Former string
 	// Contacts are the other nodes that its config and its state lead to, by address.
 	Contacts []Contact
 	// Waits is what a node without a cluster waits for, though all others answer. Next is what somebody
@@ -47,7 +49,7 @@ type Contact struct {
 
 // Outlook asks the other nodes how they are.
 func (s *Store) Outlook(ctx context.Context) Outlook {
-	o := Outlook{Member: s.logs.used.Load(), Since: s.began}
+	o := Outlook{Member: s.logs.used.Load(), Since: s.began, Listen: s.addr()}
 	if r := s.raft(); r != nil && r.LastContact().After(o.Since) {
 		o.Since = r.LastContact()
 	}
@@ -56,6 +58,9 @@ func (s *Store) Outlook(ctx context.Context) Outlook {
 	}
 	var servers []string
 	for _, server := range s.Servers() {
+		if server.ID == s.ServerID() && server.Addr != s.addr() {
+			o.Former = server.Addr
+		}
 		servers = append(servers, server.Addr)
 	}
 	v := s.askAll(ctx, servers...)
@@ -77,6 +82,9 @@ func (s *Store) Outlook(ctx context.Context) Outlook {
 	}
 	group.Wait()
 	for _, address := range slices.Sorted(maps.Keys(v.silent)) {
+		if address == o.Former {
+			continue
+		}
 		o.Contacts = append(o.Contacts, Contact{Address: address, Err: plain(v.silent[address])})
 	}
 	slices.SortFunc(o.Contacts, func(a, b Contact) int { return compareAddresses(a.Address, b.Address) })

@@ -167,9 +167,8 @@ func (s *Store) Transfer(ctx context.Context) error {
 	return nil
 }
 
-// Resign stops everything that Raft sends. A leader whose disk hangs goes on with its heartbeats,
-// even while it stops, and nobody else is elected meanwhile (rule P10). Only the end of Run may
-// follow.
+// Resign stops everything that Raft sends, until it no longer leads. A leader whose disk hangs cannot
+// hand over and goes on with its heartbeats, so nobody else would be elected (rule P10).
 func (s *Store) Resign() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -76,10 +76,13 @@ func TestP3LastCommandIsReached(t *testing.T) {
 	t.Parallel()
 	nodes, leader := newCluster(t, 3)
 	for round := range 4 {
-		index, err := leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		var index uint64
+		until(t, "a committed command", func() bool { // a busy machine may cause another election
+			var err error
+			leader = settle(t, nodes)
+			index, err = leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
+			return err == nil
+		})
 		if round == 2 {
 			if err := leader.raft().Snapshot().Error(); err != nil {
 				t.Fatal(err)

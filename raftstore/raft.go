@@ -66,6 +66,7 @@ func (s *Store) startRaft() error {
 	}
 	s.state.Store(cluster.NewState()) // Raft repeats all commands on the disk
 	r := &runningRaft{transport: s.network.NewTransport(newRaftLog(s.log))}
+	r.transport.SetWriteTime(func() time.Duration { return s.Disk().WriteTime() })
 	r.transport.Start(s.agent)
 	if err := s.newRaft(r); err != nil {
 		r.transport.Stop(nil)

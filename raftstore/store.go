@@ -90,6 +90,7 @@ type Store struct {
 	log      *slog.Logger
 	limit    *transport.LogLimit
 	disk     *disk
+	watched  *watchedDisk
 	logs     *logStore
 	stable   *stableStore
 	network  Network
@@ -171,6 +172,7 @@ func newStore(o Options, d *disk) (*Store, error) {
 		_, err := os.Stat(filepath.Join(o.DataDir, LeaveToForm))
 		s.joinOnly = err != nil
 	}
+	s.watch()
 	s.state.Store(cluster.NewState())
 	s.weight.Store(int64(o.Weight))
 	if err := errors.Join(d.checkRole(o.Witness), s.readArmed()); err != nil {
@@ -208,11 +210,15 @@ func (s *Store) Run(ctx context.Context, agent Coordinator) error {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 	group, ctx := errgroup.WithContext(ctx)
+	s.watched.patient.Store(new(ctx.Done()))
 	group.Go(func() error { return s.network.Run(serving, s.handler()) })
 	group.Go(func() error { return s.runMembership(ctx) })
 	group.Go(func() error {
 		select {
 		case err := <-s.failures:
+			if ctx.Err() != nil { // a write has given up waiting for free space
+				return nil
+			}
 			return fmt.Errorf("data directory %s: %w", s.options.DataDir, err)
 		case <-ctx.Done():
 			return nil

@@ -34,6 +34,8 @@ func HintFor(err error) string {
 		return "stop its agent first; it can be forgotten once `earshot status` shows it as failed"
 	case errors.Is(err, transport.ErrInvitations):
 		return "use one of their codes, or run `earshot invite` on another node; for many machines, --nodes gives one code to all"
+	case errors.Is(err, protocol.ErrWaitsForDisk):
+		return "it may still take effect when the disk responds: `earshot status` shows the disks and the result"
 	case errors.Is(err, protocol.ErrMayLive):
 		return "try again in a moment"
 	case errors.Is(err, protocol.ErrOldVersion):

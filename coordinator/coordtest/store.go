@@ -114,6 +114,8 @@ func (s *Store) Armed() bool                                      { return false
 func (s *Store) SetArmed(bool) error                              { return nil }
 func (s *Store) Copied(uint64) bool                               { return true }
 func (s *Store) Transfer(context.Context) error                   { return nil }
+func (s *Store) Disk() raftstore.DiskState                        { return raftstore.DiskState{} }
+func (s *Store) TestDisk(context.Context) error                   { return nil }
 func (s *Store) Resign()                                          {}
 func (s *Store) Outlook(context.Context) raftstore.Outlook        { return raftstore.Outlook{Member: true} }
 func (s *Store) Reach(context.Context, string) error              { return nil }

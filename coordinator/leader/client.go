@@ -57,6 +57,9 @@ func (c *Client) nameOf(lead cluster.Leadership) string {
 // Renew asks for a lease.
 func (c *Client) Renew(ctx context.Context, r protocol.Renewal) (g protocol.Grant, err error) {
 	if lead := c.self.store.Leadership(); !lead.Self && lead.Addr == "" {
+		if c.self.leases.readyIn(lead.Term) {
+			return c.self.Grant(ctx, r) // this node is the last leader
+		}
 		return c.renewFormer(ctx, r)
 	}
 	err = c.Ask(ctx, protocol.PathRenew, r, &g, func() (err error) {
@@ -117,8 +120,25 @@ func (c *Client) execute(ctx context.Context, cmd cluster.Command) error {
 // askBriefly is Ask, but gives another leader up that hangs: it must not take all the time that there is
 // for a command.
 func (c *Client) askBriefly(ctx context.Context, path string, request, answer any, here func() error) error {
-	asking, cancel := context.WithTimeout(ctx, max(4*c.self.timing.Lease, time.Second))
+	asking, cancel := context.WithTimeout(ctx, c.briefly())
 	defer cancel()
+	return c.Ask(asking, path, request, answer, here)
+}
+
+func (c *Client) briefly() time.Duration { return max(4*c.self.timing.Lease, time.Second) }
+
+// askPatiently is askBriefly, but waits for a slow commit while that node still leads.
+func (c *Client) askPatiently(ctx context.Context, path string, request, answer any, here func() error) error {
+	asked := c.self.store.Leadership()
+	ctx, giveUp := context.WithTimeout(ctx, max(c.briefly(), commandWait+commandWait/8))
+	defer giveUp()
+	asking, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		protocol.Pause(asking, c.briefly())
+		protocol.Await(asking, c.self.timing.Renew, func() bool { return c.self.store.Leadership() != asked })
+		cancel(context.DeadlineExceeded)
+	}()
 	return c.Ask(asking, path, request, answer, here)
 }
 

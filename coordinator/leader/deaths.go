@@ -31,6 +31,7 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 			l.log.Warn("death not committed", "node", d.node, "error", err)
 		}
 		l.leases.endDeath(l.term, d, st.Epoch, err)
+		protocol.Signal(l.voters.wake) // the vote of a node that is out moves at once
 	}
 }
 

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,29 @@ func (f *fence) valid(t protocol.FencingToken, term uint64) bool {
 // ProposeFenced commits a command of an operator's. If its token is not valid, it does nothing and
 // answers with one that is.
 func (l *Leader) ProposeFenced(ctx context.Context, c protocol.FencedCommand) (answer protocol.FencedAnswer, err error) {
+	err = l.inTime(ctx, func(ctx context.Context) (err error) {
+		answer, err = l.proposeFenced(ctx, c)
+		return err
+	})
+	return answer, err
+}
+
+// commandWait is how long an operator's command waits for its commit. The agent that sent it waits a little
+// longer, so that the operator learns the reason.
+const commandWait = 4 * time.Second
+
+// inTime carries out an operator's command. If that takes too long, it names the slow disks.
+func (l *Leader) inTime(ctx context.Context, command func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, commandWait)
+	defer cancel()
+	err := command(ctx)
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	return cmp.Or(l.leases.slowDisks(l.store.State()), err)
+}
+
+func (l *Leader) proposeFenced(ctx context.Context, c protocol.FencedCommand) (answer protocol.FencedAnswer, err error) {
 	select {
 	case l.fence.busy <- struct{}{}:
 		defer func() { <-l.fence.busy }()
@@ -67,7 +91,11 @@ func (c *Client) ExecuteInOrder(ctx context.Context, cmd cluster.Command) error 
 	return c.insist(ctx, func() error {
 		for {
 			var answer protocol.FencedAnswer
-			err := c.askBriefly(ctx, protocol.PathProposeFenced, fenced, &answer, func() (err error) {
+			ask := c.askBriefly
+			if fenced.Token != (protocol.FencingToken{}) { // the leader has just answered, and now needs its disks
+				ask = c.askPatiently
+			}
+			err := ask(ctx, protocol.PathProposeFenced, fenced, &answer, func() (err error) {
 				answer, err = c.self.ProposeFenced(ctx, fenced)
 				return err
 			})

@@ -15,7 +15,7 @@ import (
 // lease, as long as ctx lets it.
 func (l *Leader) Forget(ctx context.Context, node string) error {
 	for {
-		err := l.forgetOnce(ctx, node)
+		err := l.inTime(ctx, func(ctx context.Context) error { return l.forgetOnce(ctx, node) })
 		later := errors.Is(err, protocol.ErrMayLive) || errors.Is(err, protocol.ErrNotReady) || errors.Is(err, cluster.ErrMapChanged)
 		if !later || !protocol.Pause(ctx, l.timing.Renew) {
 			return err
@@ -39,7 +39,7 @@ func (l *Leader) forgetOnce(ctx context.Context, node string) error {
 	if err != nil {
 		return fmt.Errorf("forget %s: %w", node, err)
 	}
-	err = l.commit(ctx, cluster.Command{Forget: &cluster.Forget{
+	_, err = l.submit(ctx, cluster.Command{Forget: &cluster.Forget{
 		Node: node, Term: lead.Term, Epoch: st.Epoch, Moves: plan.AfterDeath(st, node),
 	}})
 	l.leases.endDeath(lead.Term, death{node, again}, st.Epoch, err)

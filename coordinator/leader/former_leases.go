@@ -13,7 +13,7 @@ import (
 func (t *leaseTable) begin(term uint64, now, starting time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.term, t.ready, t.seenAll, t.stuck = term, false, false, false
+	t.term, t.ready, t.seenAll = term, false, false
 	t.nodes = map[string]*nodeLease{}
 	t.elected, t.noDeathBefore, t.starting = now, now.Add(t.timing.FormerLeaderWait), starting
 	t.former, t.formerAnswered = "", t.elected

@@ -12,7 +12,7 @@ import (
 func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
 	came := time.Now()
 	lead := l.store.Leadership()
-	if !lead.Self {
+	if !lead.Self && !l.leases.readyIn(lead.Term) { // see endBefore
 		return protocol.Grant{}, protocol.ErrNotLeader
 	}
 	if r.RestartLease > 0 {

@@ -266,16 +266,6 @@ func TestOnlyStartersAreWaitedFor(t *testing.T) {
 	o.wantDead("ten leases are over", "c")
 }
 
-func TestStuckLeaderGrantsNothingP10(t *testing.T) {
-	o := newOffice(t)
-	o.table.setStuck(true)
-	if err := o.ask(o.renewal("a")); !errors.Is(err, errCannotCommit) {
-		t.Fatalf("a leader that cannot commit: %v", err)
-	}
-	o.table.setStuck(false)
-	o.renewAll("a")
-}
-
 func TestNodeThatDoesNotFollowIsRefusedP5(t *testing.T) {
 	o := newOffice(t)
 	o.renewAll("a", "b", "c")

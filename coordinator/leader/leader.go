@@ -58,7 +58,7 @@ type raft interface {
 	Copied(index uint64) bool
 	// Transfer has another server lead.
 	Transfer(ctx context.Context) error
-	// Resign ends the heartbeats to the other servers. After it the agent must end.
+	// Resign ends the heartbeats of this term, so that the others elect a leader. It needs no disk.
 	Resign()
 }
 
@@ -109,17 +109,16 @@ type Leader struct {
 	loads   loadSurvey
 	damping atomic.Pointer[plan.Damping]
 	// outvoted: this node's state is wrong. The next leader will see that, too.
-	outvoted atomic.Bool
-	wake     chan struct{}
-	beats    chan struct{} // nodes have answered heartbeats
-	doubted  atomic.Bool   // a command was not committed in time: see proveCommit
+	outvoted   atomic.Bool
+	wake       chan struct{}
+	beats      chan struct{} // nodes have answered heartbeats
+	committing chan struct{} // the loop has begun to wait for a commit
+	doubted    atomic.Bool   // a command was not committed in time: see proveCommit
 	// installing is the index of a full plan until all nodes have it; 0 for none.
 	installing atomic.Uint64
 
 	// All below is used by the loop alone.
 	term      uint64 // in which this node leads; 0: it does not
-	failed    uint64 // the last term in which it could not commit its first entry
-	provedAt  time.Time
 	ranAt     time.Time
 	asking    sync.WaitGroup // askFormerVoters
 	disturbed time.Time      // the last election or death
@@ -132,8 +131,9 @@ func New(c Config) *Leader {
 	l := &Leader{
 		timing: c.Timing, store: c.Store, node: c.Node, voter: c.Voter, progress: c.Progress, log: c.Log,
 		started: time.Now(), fence: newFence(), wake: make(chan struct{}, 1), beats: make(chan struct{}, 1),
-		quorum: quorum{node: c.Name, timing: c.Timing, store: c.Store, peers: c.Peers, voter: c.Voter},
-		loads:  loadSurvey{node: c.Name, store: c.Store, peers: c.Peers, own: c.Node, log: c.Log},
+		committing: make(chan struct{}, 1),
+		quorum:     quorum{node: c.Name, timing: c.Timing, store: c.Store, peers: c.Peers, voter: c.Voter},
+		loads:      loadSurvey{node: c.Name, store: c.Store, peers: c.Peers, own: c.Node, log: c.Log},
 	}
 	l.SetDamping(c.Damping)
 	l.leases.timing = c.Timing
@@ -152,6 +152,10 @@ func (l *Leader) Run(ctx context.Context) error {
 	// These wait for commits and for other nodes. A death must not wait for them.
 	g.Go(func() error { return l.voters.run(ctx) })
 	g.Go(func() error { return l.loads.run(ctx) })
+	g.Go(func() error {
+		l.watchCommits(ctx)
+		return nil
+	})
 	return g.Wait()
 }
 
@@ -212,24 +216,21 @@ func (l *Leader) step(ctx context.Context) error {
 		if l.term != 0 {
 			l.log.Info("no longer the leader", "term", l.term)
 			l.term = 0
-			l.leases.end()
 		}
+		l.leases.endBefore(lead.Term)
 		return nil
 	}
 	if lead.Term != l.term {
 		return l.beginTerm(ctx, lead, now)
 	}
-	// A process that was stopped has heard no node meanwhile, so their silence says nothing.
-	if stopped := now.Sub(l.ranAt); stopped > l.timing.ShortestLease(l.store.State())/3 {
-		l.leases.delayDeaths(now.Add(min(l.timing.FormerLeaderWait, stopped*3/2)))
-	}
+	l.noteStop(now, now.Sub(l.ranAt))
 	l.ranAt = now
 	if l.outvoted.Swap(false) {
 		l.handOver(ctx, "this node's state is wrong", errOutvoted)
 		return nil
 	}
-	if err := l.proveCommit(ctx, now); err != nil {
-		return err
+	if !l.proveCommit(ctx, now) {
+		return nil
 	}
 	l.moves.setDamping(*l.damping.Load())
 	if l.enterClaim(ctx) {
@@ -251,18 +252,32 @@ func (l *Leader) step(ctx context.Context) error {
 	return nil
 }
 
-// commit proposes a command and waits for it as long as a leader may wait.
+// noteStop takes in the time between two looks at the clock. A process that was stopped has heard no node
+// meanwhile, so their silence says nothing.
+func (l *Leader) noteStop(now time.Time, pause time.Duration) {
+	if pause > l.timing.ShortestLease(l.store.State())/3 {
+		l.leases.delayDeaths(now.Add(min(l.timing.FormerLeaderWait, pause*3/2)))
+	}
+}
+
+// commit proposes a command of the loop's, and waits as long as the disks take. Leases go on meanwhile, and
+// nothing else is decided. watchCommits ends the wait if that helps (rule P10).
 func (l *Leader) commit(ctx context.Context, c cluster.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*l.timing.Lease)
-	defer cancel()
+	l.leases.awaitCommit(time.Now())
+	defer l.leases.awaitCommit(time.Time{})
+	protocol.Signal(l.committing)
 	_, err := l.submit(ctx, c)
 	return err
 }
 
-// submit proposes a command, and notes if the leader may be unable to commit.
+// submit proposes a command, and notes how long that took, or that the leader may be unable to commit.
 func (l *Leader) submit(ctx context.Context, c cluster.Command) (index uint64, err error) {
+	began := time.Now()
 	index, err = l.store.Propose(ctx, c)
-	if errors.Is(err, cluster.ErrOutcomeUnknown) {
+	switch {
+	case err == nil:
+		l.leases.committed(began, time.Now())
+	case errors.Is(err, cluster.ErrOutcomeUnknown):
 		l.doubted.Store(true)
 		protocol.Signal(l.wake)
 	}

@@ -16,7 +16,6 @@ import (
 var (
 	errBehind       = errors.New("the node does not follow the cluster's state")
 	errNoLease      = errors.New("the node reports no lease although it was granted some: check the path from the leader to the node")
-	errCannotCommit = errors.New("the leader cannot commit")
 	errOvertaken    = errors.New("a later process of the node has asked already")
 	errLeaseUnknown = errors.New("the length of the node's lease is not in the cluster's state yet")
 )
@@ -30,7 +29,7 @@ type leaseTable struct {
 	term    uint64 // 0: this node does not lead
 	ready   bool   // an entry of the term is applied (rule P3)
 	seenAll bool   // declareDead has seen all nodes: one without an entry has just joined
-	stuck   bool   // the leader cannot commit (rule P10)
+	commits commitTimes
 	nodes   map[string]*nodeLease
 
 	elected        time.Time // leases of earlier terms were asked for before this
@@ -51,8 +50,10 @@ type nodeLease struct {
 	uncertainSince uint64 // the epoch from which its death was planned, if that may still come through
 
 	// The node must have the map of index due by one lease after dueSince (rule P5).
-	applied, due uint64
-	dueSince     time.Time
+	applied, due  uint64
+	dueSince      time.Time
+	had, dueState *cluster.State // the newest state that the node is known to have applied, and that of due
+	awaited       bool           // its disk keeps it behind, and clients wait for it
 
 	noLeaseSince time.Time // the node has reported without a break since then that it has no lease
 	hadLease     bool      // the node has reported in this term that it has one
@@ -72,6 +73,7 @@ type nodeLease struct {
 	runQueue   float64
 	foreign    protocol.ForeignFrames
 	writing    int
+	disk       time.Duration
 
 	readinessAt time.Time // when its readiness was last handed on to be committed
 }
@@ -83,18 +85,21 @@ func (t *leaseTable) end() {
 	t.term, t.ready = 0, false
 }
 
+// endBefore closes the table of an earlier term. That of the present term stays open when Raft steps down:
+// slow disks may keep the voters from electing anybody, and each grant has their confirmation (rule P2).
+func (t *leaseTable) endBefore(term uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.term != term {
+		t.term, t.ready = 0, false
+	}
+}
+
 // setReady says that an entry of the term has been applied.
 func (t *leaseTable) setReady(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.ready = t.ready || t.term == term
-}
-
-// setStuck says whether the leader fails to commit.
-func (t *leaseTable) setStuck(stuck bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stuck = stuck
 }
 
 // readyIn reports whether this node leads in the term and may grant leases.
@@ -151,8 +156,6 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 		return 0, protocol.ErrNotLeader
 	case !t.ready:
 		return 0, protocol.ErrNotReady
-	case t.stuck:
-		return 0, errCannotCommit
 	}
 	st := log.State()
 	n, known := st.Nodes[r.Node]
@@ -167,11 +170,11 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 		return 0, errOvertaken
 	}
 	lease := t.leaseOf(n)
-	e.hear(now, r, st.Index, lease)
+	e.hear(now, r, st, lease)
 	switch {
 	case r.Lease > lease: // the next leader would not wait for it
 		return 0, fmt.Errorf("%w: of %v, and the cluster knows of %v", errLeaseUnknown, r.Lease, lease)
-	case now.Sub(e.dueSince) > lease+protocol.WriteTime(e.writing) && !r.Claims: // a claimant follows the map when it has a grant
+	case !r.Claims && t.tooFarBehind(now, st, n.Name, e, lease): // a claimant follows the map when it has a grant
 		return 0, fmt.Errorf("%w: it has map %d, %d is due", errBehind, e.applied, e.due)
 	}
 	// A request may overtake an earlier one, which then extends nothing. A slow leader keeps all
@@ -225,8 +228,8 @@ func (t *leaseTable) entries(st *cluster.State) iter.Seq2[cluster.Node, *nodeLea
 	}
 }
 
-// hear takes in what the node says of itself. applied is the newest index that is applied here.
-func (e *nodeLease) hear(now time.Time, r protocol.Renewal, applied uint64, lease time.Duration) {
+// hear takes in what the node says of itself. st is the newest state here.
+func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, lease time.Duration) {
 	switch {
 	case !r.NoLease:
 		e.noLeaseSince, e.hadLease = time.Time{}, true
@@ -245,11 +248,15 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, applied uint64, leas
 	if r.Process != e.process || r.Number >= e.number {
 		e.version, e.problems, e.notReady, e.fallback = r.Version, r.Problems, r.NotReady, r.FallbackReady
 		e.settings, e.runQueue, e.foreign, e.writing = r.Settings, r.Queue, r.Foreign, r.Writing
-		e.number = r.Number
+		e.number, e.disk = r.Number, r.Disk
 	}
 	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease
 	if e.applied >= e.due || e.dueSince.IsZero() {
-		e.due, e.dueSince = applied, now
+		e.had = e.dueState
+		e.due, e.dueSince, e.dueState = st.Index, now, st
+	}
+	if e.applied >= st.Index {
+		e.had = st
 	}
 }
 

@@ -30,6 +30,9 @@ func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 	}
 	index, err := l.submit(ctx, c)
 	if err == nil {
+		if c.SetOut != nil {
+			protocol.Signal(l.voters.wake) // the node may have the only vote
+		}
 		l.awaitCopy(ctx, index)
 	}
 	return err

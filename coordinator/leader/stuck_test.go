@@ -3,100 +3,115 @@ package leader
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
 
-// stuckStore has a disk that hangs.
+// stuckStore leads a, b and c, and has a disk that hangs.
 type stuckStore struct {
 	*coordtest.Store
-	resigned  bool
-	meanwhile func() // while an entry waits
-	err       error  // at once, instead of none
-}
-
-func newStuckStore(t *testing.T) *stuckStore {
-	return &stuckStore{Store: coordtest.NewLeader(coordtest.NewHistory(t))}
+	resigned  atomic.Bool
+	othersAre func(ctx context.Context) error // the answer of b and c to a test of their disks
 }
 
 func (s *stuckStore) Propose(ctx context.Context, _ cluster.Command) (uint64, error) {
-	if s.meanwhile != nil {
-		s.meanwhile()
-	}
-	if s.err != nil {
-		return 0, s.err
-	}
 	<-ctx.Done()
 	return 0, cluster.ErrOutcomeUnknown
 }
 
-func (s *stuckStore) Transfer(context.Context) error { return errors.New("it still leads") }
-
-func (s *stuckStore) Resign() { s.resigned = true }
-
-// clerk is a leader over the store, with nobody to lead.
-func (s *stuckStore) clerk(t *testing.T) *Leader {
-	return newLeader(t, 300*time.Millisecond, s)
+func (s *stuckStore) Servers() []cluster.Server {
+	return []cluster.Server{{ID: "id-a", Voter: true}, {ID: "id-b", Voter: true}, {ID: "id-c", Voter: true}}
 }
 
-// Its Raft goes on with heartbeats for as long as the agent takes to end, and
-// nobody else is elected before they cease.
-func TestLeaderThatCannotCommitResignsP10(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := newStuckStore(t)
-		l := store.clerk(t)
-		l.term, l.provedAt, l.ranAt = coordtest.Term, time.Now(), time.Now()
-		l.leases.begin(coordtest.Term, time.Now(), time.Time{})
-		if err := l.step(t.Context()); err != nil || store.resigned {
-			t.Fatalf("before the proof is due: %v, resigned: %v", err, store.resigned)
-		}
-		time.Sleep(proofAtRest)
-		if err := l.step(t.Context()); !errors.Is(err, errStuck) || !store.resigned {
-			t.Fatalf("cannot commit: %v, resigned: %v", err, store.resigned)
-		}
-	})
+func (s *stuckStore) Resign() { s.resigned.Store(true) }
+
+func (s *stuckStore) Call(ctx context.Context, _, path string, _, _ any) error {
+	if path != protocol.PathDisk {
+		return errors.New("nobody there")
+	}
+	return s.othersAre(ctx)
 }
 
-// One whose disk hangs from its election on would lead for ever, and grant
-// nothing to anybody.
-func TestLeaderThatCannotCommitItsFirstEntryResignsP10(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := newStuckStore(t)
-		l := store.clerk(t)
-		if err := l.step(t.Context()); err != nil || store.resigned {
-			t.Fatalf("slow: %v, resigned: %v", err, store.resigned)
-		}
-		if err := l.step(t.Context()); !errors.Is(err, errStuck) || !store.resigned {
-			t.Fatalf("cannot commit: %v, resigned: %v", err, store.resigned)
-		}
-	})
+func disksTake(d time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		protocol.Pause(ctx, d)
+		return ctx.Err()
+	}
 }
 
-// A first entry that is late, or that another leader's election overtakes, is
-// no reason to end.
-func TestASlowElectionEndsNoAgentP10(t *testing.T) {
-	for name, change := range map[string]func(*stuckStore){
-		"it reads its log first": func(s *stuckStore) {
-			s.meanwhile = func() { s.History.Must(cluster.Command{NoOp: &cluster.NoOp{}}) }
-		},
-		"another is elected":      func(s *stuckStore) { s.meanwhile = func() { s.Lead = cluster.Leadership{Term: coordtest.Term + 1} } },
-		"it leads anew":           func(s *stuckStore) { s.meanwhile = func() { s.Lead.Term++ } },
-		"it is not in office yet": func(s *stuckStore) { s.err = cluster.ErrNotLeader },
+func TestALeaderGivesWayOnlyIfThatHelpsP10(t *testing.T) {
+	older := func(context.Context) error { return fmt.Errorf("it %w", protocol.ErrOldVersion) }
+	for name, c := range map[string]struct {
+		others   func(context.Context) error
+		notReady string // a node that cannot serve
+		silent   string
+		first    bool // the first entry of the term waits
+		want     bool
+	}{
+		"nobody waits":                   {others: disksTake(0)},
+		"a node is silent":               {others: disksTake(0), silent: "c", want: true},
+		"a node cannot serve":            {others: disksTake(0), notReady: "a", want: true},
+		"no node gets a lease":           {others: disksTake(0), first: true, want: true},
+		"the others are older":           {others: older, silent: "c", want: true},
+		"the others are slow, too":       {others: disksTake(time.Second), silent: "c"},
+		"only the leader could take all": {others: disksTake(0), notReady: "b", silent: "c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				store := newStuckStore(t)
-				change(store)
-				l := store.clerk(t)
-				l.failed = coordtest.Term
-				if err := l.step(t.Context()); err != nil || store.resigned || l.term != 0 {
-					t.Errorf("%v, resigned: %v, leads in term %d", err, store.resigned, l.term)
+				o := newOffice(t)
+				store := &stuckStore{Store: coordtest.NewLeader(o.history), othersAre: c.others}
+				l := newLeaderAmong(t, o.table.timing.Lease, store, store)
+				if o.of(l); c.first {
+					l.leases.begin(coordtest.Term, o.now, time.Time{})
+				}
+				go l.watchCommits(t.Context())
+				go l.try(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
+				for range 60 {
+					for _, node := range []string{"a", "b", "c"} {
+						r := o.renewal(node)
+						if node == c.notReady {
+							r.NotReady = map[string]string{"web": "the check fails"}
+						}
+						if node == c.silent || c.first {
+							continue
+						}
+						if err := o.ask(r); err != nil {
+							t.Fatalf("%s is refused while a commit waits: %v", node, err)
+						}
+					}
+					time.Sleep(l.timing.Renew)
+					o.now = time.Now()
+				}
+				if got := store.resigned.Load(); got != c.want {
+					t.Errorf("gave way: %v", got)
 				}
 			})
 		})
 	}
+}
+
+func TestACommandNamesTheDiskThatItWaitsFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOffice(t)
+		l := newLeader(t, o.table.timing.Lease, &stuckStore{Store: coordtest.NewLeader(o.history)})
+		o.of(l)
+		o.renewAll("a", "c")
+		slow := o.renewal("b")
+		slow.Disk = 2 * time.Second
+		if err := o.ask(slow); err != nil {
+			t.Fatal(err)
+		}
+		err := NewClient(l, nil).ExecuteInOrder(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
+		if !errors.Is(err, protocol.ErrWaitsForDisk) || !strings.HasSuffix(err.Error(), "the disk of b (a write takes 2s or more)") {
+			t.Errorf("the command ends with %v", err)
+		}
+	})
 }

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -12,8 +11,10 @@ import (
 
 // What a leader logs. Test tools search the logs for these texts.
 const (
-	LogLeading      = "leading"
-	LogDead         = "node has no lease any more: giving its buckets away"
+	LogLeading  = "leading"
+	LogDead     = "node has no lease any more: giving its buckets away"
+	LogGivesWay = "cannot commit, and the other voters can: giving up the lead"
+	// LogCannotCommit is what older versions log instead.
 	LogCannotCommit = "cannot commit, so no node gets a lease"
 )
 
@@ -22,13 +23,7 @@ const (
 // and its map is to stay as it was.
 const StartGrace = 10
 
-// errStuck ends the agent. Raft's heartbeats go on over a disk that hangs, so the others elect
-// another leader only when they end (rule P10).
-var errStuck = errors.New("this leader cannot commit and cannot hand over: ending, so that another is elected")
-
-// beginTerm commits a first entry, before which nothing is granted (rule P3). A leader that cannot
-// do that in two tries, while it reads nothing new from its log either, gives up the lead
-// (rule P10). The first try may have to wait for the election to be written to a slow disk.
+// beginTerm commits a first entry, before which nothing is granted (rule P3).
 func (l *Leader) beginTerm(ctx context.Context, lead cluster.Leadership, now time.Time) error {
 	if err := l.store.Halted(); err != nil {
 		l.handOver(ctx, "elected, but this program cannot read the log", err)
@@ -40,19 +35,12 @@ func (l *Leader) beginTerm(ctx context.Context, lead cluster.Leadership, now tim
 	}
 	l.leases.begin(lead.Term, now, starting)
 	l.states.begin()
-	l.term, l.ranAt, l.provedAt = lead.Term, now, now
+	l.term, l.ranAt = lead.Term, now
 	l.log.Info(LogLeading, "term", lead.Term)
-	before := l.store.State().Index
 	if err := l.commit(ctx, cluster.Command{NoOp: &cluster.NoOp{}}); err != nil {
+		l.log.Debug("first entry not committed", "error", err)
 		l.term = 0 // the next step begins again
-		if errors.Is(err, cluster.ErrNotLeader) || l.store.Halted() != nil || l.store.State().Index != before {
-			return nil
-		}
-		if l.failed != lead.Term {
-			l.failed = lead.Term
-			return nil
-		}
-		return l.standDown(ctx, lead.Term, err)
+		return nil
 	}
 	if err := l.store.ConfirmVote(ctx); err != nil {
 		return fmt.Errorf("lead the cluster: %w", err)
@@ -105,37 +93,21 @@ func (l *Leader) handOver(ctx context.Context, why string, reason error) {
 const proofAtRest = time.Minute
 
 // proveCommit commits an entry to prove that this leader can: soon after a command was not committed
-// in time or a node fell silent, because its death will have to be committed, and rarely at rest. A
-// leader that cannot grants no lease, hands over, and if that fails, too, ends (rule P10).
-func (l *Leader) proveCommit(ctx context.Context, now time.Time) error {
-	pause := proofAtRest
-	if l.leases.misses(now, l.store.State()) {
+// in time or a node fell silent or behind, and rarely at rest (rule P10). A node that is declared dead gets
+// no lease until its death is committed, so the proof comes first. It reports whether the step may go on.
+func (l *Leader) proveCommit(ctx context.Context, now time.Time) bool {
+	st, pause := l.store.State(), proofAtRest
+	if l.leases.misses(now, st) {
 		pause = l.timing.Tick
 	}
-	if doubted := l.doubted.Swap(false); !doubted && now.Sub(l.provedAt) < pause {
-		return nil
+	if !l.doubted.Swap(false) && now.Sub(l.leases.commitTimes().ended) < pause && !l.leases.needsProof(now, st) {
+		return true
 	}
 	err := l.commit(ctx, cluster.Command{NoOp: &cluster.NoOp{}})
-	l.provedAt = time.Now()
-	stuck := err != nil && ctx.Err() == nil && l.leadsIn(l.term)
-	l.leases.setStuck(stuck)
-	if !stuck {
-		return nil
+	if err != nil {
+		l.log.Debug("proof not committed", "error", err)
 	}
-	return l.standDown(ctx, l.term, err)
-}
-
-// standDown has another node lead, because this one cannot commit. Its error ends the agent.
-func (l *Leader) standDown(ctx context.Context, term uint64, reason error) error {
-	if ctx.Err() != nil || !l.leadsIn(term) {
-		return nil
-	}
-	l.handOver(ctx, LogCannotCommit, reason)
-	if l.leadsIn(term) && ctx.Err() == nil {
-		l.store.Resign()
-		return errStuck
-	}
-	return nil
+	return err == nil
 }
 
 func (l *Leader) leadsIn(term uint64) bool {

@@ -18,7 +18,7 @@ type voterManager struct {
 	timing protocol.Timing
 	leases *leaseTable
 	log    *slog.Logger
-	wake   chan struct{} // this node has been elected
+	wake   chan struct{} // a change may be due
 
 	mu      sync.Mutex // held during a change
 	leaving bool       // this node stops, and changes no votes any more
@@ -86,6 +86,8 @@ func (v *voterManager) commit(ctx context.Context, change plan.VoterChange, id s
 	switch change {
 	case plan.Remove:
 		return v.store.Expel(ctx, id)
+	case plan.HandOver:
+		return v.store.Transfer(ctx)
 	case plan.Promote, plan.Demote:
 		if i := slices.IndexFunc(servers, func(s cluster.Server) bool { return s.ID == id }); i >= 0 {
 			return v.store.Vote(ctx, servers[i], change == plan.Promote)
@@ -107,8 +109,16 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 	for _, s := range servers {
 		n, known := nodes[s.ID]
 		p := plan.Server{ID: s.ID, Node: n.Name, Voter: s.Voter}
-		p.Alive = known && (!n.Failed || s.ID == v.store.ServerID()) // the leader keeps its vote
+		// A node that was taken out and has then stopped is not expected back soon. The next one may follow it
+		// at once, so its vote does not wait. With two nodes there is only one vote anyway.
+		p.Out = n.Out && len(st.Nodes) > 2
+		stopped := n.Failed || p.Out && n.Restarting()
+		self := s.ID == v.store.ServerID()
+		p.Alive = known && (!stopped || self) // the leader keeps its vote
 		p.Ready = p.Alive && follows[n.Name]
+		if self && v.leases.disksSlow(now, st) {
+			p.Out = false // an election would outlast the leases
+		}
 		if !p.Alive {
 			since, before := v.absent[s.ID]
 			if !before {
@@ -116,7 +126,7 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 			}
 			absent[s.ID] = since
 			// By then a join of the server, which may be under way, is over, too.
-			p.Gone = now.Sub(since) >= v.timing.VoterGone()
+			p.Gone = p.Out || now.Sub(since) >= v.timing.VoterGone()
 		}
 		all = append(all, p)
 	}

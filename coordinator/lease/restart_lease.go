@@ -61,11 +61,11 @@ func (h *Holder) claims() bool {
 // leader fails after its commit, the next one waits for this node, which must therefore get the
 // lease from it.
 func (h *Holder) askForRestartLease(ctx context.Context) (protocol.Grant, time.Time, error) {
-	for {
+	for wait := h.timing.Tick; ; wait = min(2*wait, h.timing.RestartLease) { // slow disks need longer
 		sent := time.Now()
 		r := h.node.Renewal()
 		r.RestartLease = h.timing.RestartLease
-		asking, cancel := context.WithTimeout(ctx, h.timing.Tick) // as long as a leader may take to commit
+		asking, cancel := context.WithTimeout(ctx, max(wait, h.timing.Tick))
 		grant, err := h.leader.Renew(asking, r)
 		cancel()
 		if err == nil || !protocol.Pause(ctx, h.timing.Renew) {

@@ -18,6 +18,8 @@ type Server struct {
 	Ready bool
 	// Gone: the server has been dead, or without a node, for so long that nothing waits for it.
 	Gone bool
+	// Out: its node was taken out, so it may be switched off next.
+	Out bool
 }
 
 // VoterChange is what to do with one server.
@@ -29,6 +31,8 @@ const (
 	Remove   VoterChange = "remove" // it belongs to no node
 	Promote  VoterChange = "promote"
 	Demote   VoterChange = "demote"
+	// HandOver: the server, which is the only other voter, is to lead.
+	HandOver VoterChange = "hand over"
 )
 
 // NextVoterChange returns the next change that is due, if any. leader is the id of the server that
@@ -50,6 +54,10 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	others := all(func(s Server) bool { return s.Voter && s.Alive && s.ID != leader })
 	voters := len(all(func(s Server) bool { return s.Voter }))
 	even, living := voters%2 == 0, voters-len(dead)
+	// Nodes that are in get a vote first, and lose it last.
+	slices.SortStableFunc(spares, inFirst)
+	slices.SortStableFunc(others, inFirst)
+	leaderOut := slices.ContainsFunc(servers, func(s Server) bool { return s.ID == leader && s.Out })
 	switch {
 	case len(strays) > 0:
 		return Remove, strays[0]
@@ -63,8 +71,22 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 		return Promote, spares[0] // the next one follows at once
 	case even && len(dead) > 0:
 		return Demote, dead[0]
+	case leaderOut && voters == 1 && len(spares) > 0 && !spares[0].Out: // the only vote leaves a node that is out
+		return Promote, spares[0]
+	case leaderOut && voters == 2 && len(others) == 1 && others[0].Ready && !others[0].Out:
+		return HandOver, others[0]
 	case even && len(others) > 0 && len(behind) == 0:
 		return Demote, others[len(others)-1]
 	}
 	return NoChange, Server{}
+}
+
+func inFirst(a, b Server) int {
+	switch {
+	case a.Out == b.Out:
+		return 0
+	case a.Out:
+		return 1
+	}
+	return -1
 }

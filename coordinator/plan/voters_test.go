@@ -12,7 +12,7 @@ import (
 
 // servers reads a table of servers: V votes, n does not. Alone it is ready, with ~ alive but
 // behind, with ! dead since a moment, with x dead for long. With ? it has no node yet, with @ it
-// has had none for long.
+// has had none for long. With - it is ready and taken out.
 func servers(text string) []Server {
 	var all []Server
 	for i, word := range strings.Fields(text) {
@@ -20,6 +20,8 @@ func servers(text string) []Server {
 		switch word[1:] {
 		case "~":
 			e.Ready = false
+		case "-":
+			e.Out = true
 		case "!":
 			e.Alive, e.Ready = false, false
 		case "x":
@@ -67,6 +69,12 @@ func TestVotes(t *testing.T) {
 		{"three of them vote", "V V V V nx", Demote, 3},
 		{"three of five: one after the other", "V V V Vx Vx", Demote, 3},
 		{"and the other", "V V V nx Vx", Demote, 4},
+		{"a node that is out keeps its vote", "V- V- V", NoChange, 0},
+		{"but loses it first", "V V- V V", Demote, 1},
+		{"and gets one last", "V V nx n- n", Promote, 4},
+		{"the only vote leaves a node that is out: given", "V- n nx", Promote, 1},
+		{"then the other node leads", "V- V nx", HandOver, 1},
+		{"unless that is out, too", "V- n- nx", NoChange, 0},
 		{"a join under way", "V V?", NoChange, 0},
 		{"and one without a vote", "V V n?", NoChange, 0},
 		{"a join that broke off", "V V V@", Remove, 2},

@@ -24,6 +24,8 @@ var (
 	ErrMayLive = errors.New("the node may be alive: it has been heard again, or the leader is new")
 	// ErrMayStillAnswer: a node may not know yet that a service was removed.
 	ErrMayStillAnswer = errors.New("a node may still answer for a service that was removed")
+	// ErrWaitsForDisk: a command is not committed yet, because of slow disks. The nodes follow this text.
+	ErrWaitsForDisk = errors.New("the change waits for the disk")
 	// ErrWitnessApplies: a witness need not have the services in its config.
 	ErrWitnessApplies = errors.New("a witness answers for no service")
 )

@@ -23,6 +23,7 @@ const (
 	PathExchange  = "/v1/hear"
 	PathLoad      = "/v1/heat"
 	PathBeacon    = "/v1/beacon"
+	PathDisk      = "/v1/disk"
 )
 
 const (
@@ -80,6 +81,8 @@ type Renewal struct {
 	GoesOn bool `json:"goes_on,omitempty"`
 	// Writing is how many buckets the node is changing in its kernel now (rule P5).
 	Writing int `json:"writing,omitempty"`
+	// Disk is how long a write to the node's disk takes, if that is more than SlowWrite (rule P5).
+	Disk time.Duration `json:"disk,omitempty"`
 }
 
 // ForeignFrames are what a node hears of other nodes' clients.

@@ -40,8 +40,8 @@ type Timing struct {
 	// Gather is how long the leader collects requests at most, before it asks the voters for all of
 	// them at once (rule P2).
 	Gather time.Duration
-	// Tick is how long a commit may take. While a node is silent, the leader proves that often that
-	// it can commit (rule P10).
+	// Tick is how long a commit may take before the leader thinks of giving way. While a node is
+	// silent, the leader proves that often that it can commit (rule P10).
 	Tick time.Duration
 	// AskNewBuckets is how long a new owner asks the former ones about each flow of a bucket.
 	AskNewBuckets time.Duration
@@ -105,6 +105,9 @@ const bucketsInASecond = 10_000
 func WriteTime(buckets int) time.Duration {
 	return time.Duration(buckets) * time.Second / bucketsInASecond
 }
+
+// SlowWrite is the time from which a write to a disk may keep a node behind the map (rule P5).
+func SlowWrite(lease time.Duration) time.Duration { return lease / 8 }
 
 // ShortestLease is the shortest lease of a living node. The leader must be in time for that one.
 func (t Timing) ShortestLease(st *cluster.State) time.Duration {

@@ -148,9 +148,6 @@ func (j *checker) measure(b int, gap time.Duration) {
 		return
 	}
 	j.worst[j.fault] = max(j.worst[j.fault], gap)
-	if j.world.noClients {
-		return // it is only counted
-	}
 	if gap > j.bound {
 		j.violate("I2: bucket %d had no opener for %v after %s; the bound is %v", b, gap, j.fault, j.bound)
 	}

@@ -2,11 +2,12 @@ package sim
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -83,6 +84,8 @@ type diskPort struct {
 	*process
 	disk *disk
 	own  *content // the copy of a killed process; guarded by disk.mu
+	// voteTerm is written with the candidate, as in raft.db.
+	voteTerm atomic.Uint64
 }
 
 // crash parts the process from the disk. Some of the writes under way get there.
@@ -98,8 +101,6 @@ func (d *diskPort) crash() {
 	clear(d.disk.pending)
 }
 
-var errNoSpace = errors.New("no space left on device")
-
 // write carries out a synchronous write.
 func (d *diskPort) write(change func(*content)) error {
 	d.pass()
@@ -114,7 +115,7 @@ func (d *diskPort) write(change func(*content)) error {
 		if stalled == nil {
 			if full {
 				d.disk.mu.Unlock()
-				return errNoSpace
+				return syscall.ENOSPC // the reserve of raft.db is spent
 			}
 			d.disk.writes++
 			id := d.disk.writes
@@ -210,7 +211,13 @@ func (d *diskPort) DeleteRange(first, last uint64) error {
 
 // Set writes. Earshot's own record is written under a lock, and so at once.
 func (d *diskPort) Set(key, value []byte) error {
-	change := func(c *content) { c.keys[string(key)] = bytes.Clone(value) }
+	term := d.voteTerm.Load()
+	change := func(c *content) {
+		c.keys[string(key)] = bytes.Clone(value)
+		if string(key) == "LastVoteCand" {
+			c.numbers["LastVoteTerm"] = term
+		}
+	}
 	if string(key) != "Earshot" {
 		return d.write(change)
 	}
@@ -227,6 +234,14 @@ func (d *diskPort) Get(key []byte) (value []byte, err error) {
 }
 
 func (d *diskPort) SetUint64(key []byte, value uint64) error {
+	if string(key) == "LastVoteTerm" {
+		d.voteTerm.Store(value)
+		return nil
+	}
+	if old, err := d.GetUint64(key); err == nil && old == value {
+		d.pass()
+		return nil
+	}
 	return d.write(func(c *content) { c.numbers[string(key)] = value })
 }
 

@@ -24,8 +24,9 @@
 // has ended, as much again for the wait after an election whose beginning nobody knows (P6), and an
 // election (0.45 L until it begins; two rounds with split votes are counted in). 250 ms are for what
 // does not depend on the lease. A disk or a kernel that hangs is found by its effect first (P5, P10:
-// 2 L each), so its bound is 7 L and 250 ms. For a node that does not come back from its restart, a
-// part of the restart lease comes on top: it ends earlier than it is waited for.
+// 2 L each), so its bound is 7 L and 250 ms. So is that of a node that is cut off in part. While links lose or
+// delay messages there is no bound: it counts from their repair. For a node that does not come back from
+// its restart, a part of the restart lease comes on top: it ends earlier than it is waited for.
 //
 // One cluster of four has a witness. In one of four, clients send packets. There, a bucket whose
 // flows are still asked about (P24) does not count as open, and the bounds of I2 are a lease longer.

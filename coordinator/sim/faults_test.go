@@ -33,7 +33,7 @@ func faults() []fault {
 	// Single lost messages may cost an election first. Then a node may be heard and have no lease: it
 	// takes two leases until that shows, and its death comes on top.
 	partly := bounded(7)
-	return []fault{
+	return append([]fault{
 		{"kill", one, kill},
 		{"reboot", one, reboot},
 		{"stop", one, stop},
@@ -62,7 +62,16 @@ func faults() []fault {
 		{"kernel slow", hung, kernelSlow},
 		{"kernel refuses", hung, kernelRefuses},
 		{"leader hands over", one, handOver},
+	}, sharedDiskFaults()...)
+}
+
+// boundFor is the bound of a fault that lasts so long. Links that lose or delay messages can spoil any
+// number of elections and renewals in a row, so their bound counts from their repair.
+func (f fault) boundFor(w *world, length time.Duration) time.Duration {
+	if f.name == "lossy links" || f.name == "slow links" {
+		return length + bounded(4)(w)
 	}
+	return f.bound(w)
 }
 
 func kill(w *world, n *node, _ time.Duration) func() {
@@ -208,14 +217,10 @@ func doubled(w *world, _ *node, _ time.Duration) func() {
 func diskStall(w *world, n *node, _ time.Duration) func() { return n.disk.stall() }
 
 func diskSlow(w *world, n *node, _ time.Duration) func() {
-	n.disk.set(func(d *disk) { d.latency = w.faultRandom.upTo(w.timing.Lease / 4) })
-	return func() { n.disk.set(func(d *disk) { d.latency = time.Millisecond }) }
+	return slowDisk(w.faultRandom.upTo(w.timing.Lease))(n.disk)
 }
 
-func diskFull(w *world, n *node, _ time.Duration) func() {
-	n.disk.set(func(d *disk) { d.full = true })
-	return func() { n.disk.set(func(d *disk) { d.full = false }) }
-}
+func diskFull(_ *world, n *node, _ time.Duration) func() { return fullDisk(n.disk) }
 
 // restart is systemctl restart, or an upgrade.
 func restart(w *world, n *node, length time.Duration) func() {
@@ -235,9 +240,28 @@ func restartFails(w *world, n *node, length time.Duration) func() {
 	return func() {}
 }
 
+// mayShrink reports whether one disk may have the only vote, because a node was taken out and has failed.
+func (w *world) mayShrink() bool {
+	for _, n := range w.all() {
+		p := n.running()
+		if p == nil {
+			continue
+		}
+		for _, m := range p.store.Newest().Nodes {
+			if m.Out && (m.Failed || m.Restarting()) {
+				return true
+			}
+		}
+		if voters(p.store.Servers()) < 3 {
+			return true
+		}
+	}
+	return false
+}
+
 // wipe empties one disk. No cluster survives the loss of a majority of them.
 func wipe(w *world, n *node, length time.Duration) func() {
-	if w.wiped {
+	if w.wiped || w.mayShrink() {
 		return kill(w, n, length)
 	}
 	w.wiped = true
@@ -252,7 +276,7 @@ func wipe(w *world, n *node, length time.Duration) func() {
 // forget has the operator remove a node that may still be alive, but cut off. Later the node comes
 // back with its old disk for a while, and then joins with a new one.
 func forget(w *world, n *node, length time.Duration) func() {
-	if w.wiped {
+	if w.wiped || w.mayShrink() {
 		return kill(w, n, length)
 	}
 	w.wiped = true

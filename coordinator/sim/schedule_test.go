@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"math"
+	"slices"
+	"strings"
 	"testing/synctest"
 	"time"
 
@@ -27,10 +29,15 @@ func (w *world) pickNode() *node {
 	return w.all()[w.faultRandom.below(len(w.all()))]
 }
 
+// chosenFaults are the faults of the run, as far as -sim.only allows them.
+func (w *world) chosenFaults() []fault {
+	return slices.DeleteFunc(w.faultKinds(), func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
+}
+
 // oneFault makes one fault, besides the operator's commands, and waits until the cluster is at rest
 // again. No bucket may be without an opener for longer than the fault's bound (I2).
 func (w *world) oneFault() bool {
-	all := w.faultKinds()
+	all := w.chosenFaults()
 	f := all[w.faultRandom.below(len(all))]
 	w.checker.expect("rest", 0)
 	for _, n := range w.all() {
@@ -50,7 +57,7 @@ func (w *world) oneFault() bool {
 		return false
 	}
 	victim, length := w.pickNode(), w.length()
-	w.checker.expect(f.name, f.bound(w))
+	w.checker.expect(f.name, f.boundFor(w, length))
 	w.begin(f, victim, length)
 	for range w.faultRandom.below(3) {
 		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
@@ -63,7 +70,7 @@ func (w *world) oneFault() bool {
 // severalFaults makes several faults at once. The cluster only has to recover from them.
 func (w *world) severalFaults() bool {
 	w.checker.expect("several faults", 0)
-	all := w.faultKinds()
+	all := w.chosenFaults()
 	for range 3 + w.faultRandom.below(12) {
 		w.begin(all[w.faultRandom.below(len(all))], w.pickNode(), w.length())
 		if w.faultRandom.chance(0.3) {

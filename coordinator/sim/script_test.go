@@ -100,12 +100,12 @@ func TestHeardWhileItsDeathWaitsForTheDiskP4(t *testing.T) {
 }
 
 // TestFollowerWhoseDiskHangsP5: the node renews its lease, which needs no disk. It cannot take over
-// the buckets that it gets.
+// the buckets that it gets, so their former owners go on.
 func TestFollowerWhoseDiskHangsP5(t *testing.T) {
 	script(t, 3, func(w *world) {
 		stuck := w.followers()[0]
 		release := stuck.disk.stall()
-		w.checker.expect("a disk that hangs", bounded(7)(w))
+		w.checker.expect("a disk that hangs", w.timing.Lease/5+w.timing.AskNewBuckets)
 		w.operator.pinAll(stuck)
 		time.Sleep(20 * w.timing.Lease)
 		w.checker.findGaps()
@@ -137,9 +137,9 @@ func TestLeaderWhoseDiskHangsP10(t *testing.T) {
 		release := w.leader().disk.stall()
 		dead := w.followers()[0]
 		dead.kill()
-		// One lease until the node is missed, two for its death, two for the proof that nothing can
-		// be committed, one to hand over; then an election, and the next leader's wait.
-		w.checker.expect("a leader that cannot commit a death", bounded(9)(w))
+		// One lease until the node is missed, two for the proof that nothing can be committed; then an
+		// election, and the next leader's wait.
+		w.checker.expect("a leader that cannot commit a death", bounded(7)(w))
 		time.Sleep(20 * w.timing.Lease)
 		w.checker.findGaps()
 		release()
@@ -212,15 +212,17 @@ func TestLeaderHandsOverAndDiesP6(t *testing.T) {
 	})
 }
 
-// TestALeaderThatIsStuckLeavesNobodyWaiting: a leader offers the leadership to another node, but its
-// own Raft waits for the disk, and the agent ends (rule P10). synctest panics if a goroutine still
-// waits for Raft's answer then.
+// TestALeaderThatIsStuckLeavesNobodyWaiting: a leader stops and offers the leadership to another node,
+// but its own Raft waits for the disk. synctest panics if a goroutine still waits for Raft's answer at
+// the end.
 func TestALeaderThatIsStuckLeavesNobodyWaiting(t *testing.T) {
 	script(t, 3, func(w *world) {
 		for range 3 {
-			release := w.leader().disk.stall()
-			time.Sleep(10 * w.timing.Lease)
+			stuck := w.leader()
+			release := stuck.disk.stall()
+			stuck.stop()
 			release()
+			stuck.start()
 			w.settle("a disk that hangs", time.Minute)
 		}
 	})

@@ -24,6 +24,7 @@ func TestMain(m *testing.M) {
 	flag.Uint64("sim.seed", 0, "the seed of a single run")
 	flag.Int("sim.nodes", 3, "nodes of a single run")
 	flag.Duration("sim.lease", 300*time.Millisecond, "lease of a single run")
+	flag.String("sim.only", "", "make only faults whose names have this text")
 	flag.Bool("sim.debug", false, "keep debug logs in the history")
 	flag.Int("sim.events", 150, "events to print of a run that fails")
 	flag.Duration("sim.still", 2*time.Minute, "real time for which a run's own time may stand still")
@@ -132,14 +133,14 @@ func shares() []share {
 	}
 }
 
-// TestCampaign simulates 10 hours. make soak simulates more.
+// TestCampaign simulates 10 hours, or half an hour with -short. make soak simulates more.
 func TestCampaign(t *testing.T) {
+	hours := 10.0
 	if testing.Short() {
-		t.Skip("simulates 10 hours")
+		hours = 0.5
 	}
-	// Without clients, and a gap beyond the bound is counted but is no failure: after
-	// links that lose or delay packets, one run of several may have one. TestSoak is strict.
-	campaign(t, 10, max(option[uint64]("seed"), 1), true)
+	// Without clients, whose packets cost most of the time. TestSoak has them.
+	campaign(t, hours, max(option[uint64]("seed"), 1), true)
 }
 
 // TestSoak simulates as long as -sim.hours says, with other seeds each time.

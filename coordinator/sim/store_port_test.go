@@ -103,6 +103,13 @@ func (s storePort) SetArmed(armed bool) error {
 
 func (s storePort) Copied(index uint64) bool { return s.store.Copied(index) }
 
+func (s storePort) Disk() raftstore.DiskState { return s.store.Disk() }
+
+func (s storePort) TestDisk(ctx context.Context) error {
+	s.pass()
+	return s.store.TestDisk(ctx)
+}
+
 func (s storePort) Resign() {
 	s.pass()
 	s.store.Resign()

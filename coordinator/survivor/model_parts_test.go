@@ -112,6 +112,8 @@ func (s store) ServerID() string                          { return "id-" + s.nam
 func (s store) Process() int64                            { return s.number }
 func (s store) ConfirmVote(context.Context) error         { return nil }
 func (s store) Copied(uint64) bool                        { return true }
+func (s store) Disk() raftstore.DiskState                 { return raftstore.DiskState{} }
+func (s store) TestDisk(context.Context) error            { return nil }
 func (s store) Resign()                                   {}
 func (s store) Halted() error                             { return nil }
 func (s store) Outlook(context.Context) raftstore.Outlook { return raftstore.Outlook{} }

@@ -17,9 +17,16 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *r
 	if t.muted.Load() {
 		return raft.ErrTransportShutdown
 	}
+	if !t.slow.ask(q) {
+		*a = raft.RequestPreVoteResponse{Term: q.Term}
+		return nil
+	}
 	asked := t.preVotes.ask(id, q)
 	err := t.Network.RequestPreVote(id, t.target(id, at), q, a)
 	t.preVotes.answered(id, asked, err == nil && a.Granted)
+	if err == nil && a.Granted {
+		t.slow.won(q, len(slices.DeleteFunc(slices.Clone(t.servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter })))
+	}
 	return err
 }
 
@@ -29,7 +36,17 @@ func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft
 		return raft.ErrTransportShutdown
 	}
 	t.elections.begin(q)
-	return t.Network.RequestVote(id, t.target(id, at), q, a)
+	t.slow.stand(q)
+	// A voter with a slow disk may need longer than a call may take. It answers a second one the same way.
+	var began time.Time
+	again := func() bool {
+		r := t.raft.Load()
+		return time.Since(began) >= t.queueLimit && r != nil && r.State() == raft.Candidate && r.CurrentTerm() == q.Term
+	}
+	return t.insist(again, func() error {
+		began = time.Now()
+		return t.Network.RequestVote(id, t.target(id, at), q, a)
+	})
 }
 
 // TimeoutNow implements raft.Transport.

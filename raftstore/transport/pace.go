@@ -16,14 +16,16 @@ import (
 //
 // Raft cannot be told to look at a timeout. But it does so whenever one becomes shorter.
 type pace struct {
-	lease time.Duration
+	lease     time.Duration
+	writeTime func() time.Duration // of this node's disk; nil: it is fast
 
 	mu       sync.Mutex
 	raft     timeouts // nil until Attach
 	role     raft.RaftState
 	followed bool // a follower's leader lives
 	election time.Duration
-	next     *time.Timer // the next heartbeats of a leader; the end of a follower's patience
+	forDisks time.Duration // added to the election of a candidate
+	next     *time.Timer   // the next heartbeats of a leader; the end of a follower's patience
 }
 
 // timeouts are those of a running Raft.
@@ -61,7 +63,7 @@ func (p *pace) changeRole(role raft.RaftState) {
 
 // enter begins a role. The caller has the lock.
 func (p *pace) enter(role raft.RaftState) {
-	p.role, p.followed = role, false
+	p.role, p.followed, p.forDisks = role, false, 0
 	p.set(0)
 	if role == raft.Leader {
 		p.wait(p.beat())
@@ -131,6 +133,8 @@ func (p *pace) elect() {
 func (p *pace) set(more time.Duration) {
 	c := p.raft.ReloadableConfig()
 	switch {
+	case p.role == raft.Leader && p.writeTime != nil && p.writeTime() > p.beat()/2:
+		c.HeartbeatTimeout = 5 * p.beat() // Raft does not look while it writes, so its own timers must do
 	case p.role == raft.Leader:
 		c.HeartbeatTimeout = 10 * p.beat() // Raft sends a heartbeat in a tenth of it to a fifth
 	case p.followed:
@@ -139,8 +143,8 @@ func (p *pace) set(more time.Duration) {
 		c.HeartbeatTimeout = HeartbeatTimeout(p.lease)
 	}
 	c.HeartbeatTimeout += more
-	c.ElectionTimeout = max(p.election, c.HeartbeatTimeout) // Raft asks for that
-	_ = p.raft.ReloadConfig(c)                              // never fails: no timeout is below the configured one
+	c.ElectionTimeout = max(p.election+p.forDisks, c.HeartbeatTimeout) // Raft asks for that
+	_ = p.raft.ReloadConfig(c)                                         // never fails: no timeout is below the configured one
 }
 
 // setElectionTimeout implements electionTimer, for elections that begin from now on.
@@ -151,6 +155,16 @@ func (t *Transport) setElectionTimeout(d time.Duration) {
 	p.election = d
 	if p.raft != nil {
 		p.set(0)
+	}
+}
+
+// allow implements electionAllowance. A candidate's timer starts again.
+func (p *pace) allow(more time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.raft != nil && p.role == raft.Candidate && p.forDisks != more {
+		p.forDisks = more
+		p.look()
 	}
 }
 

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,9 +47,11 @@ type Network interface {
 //   - Followers learn at once what is committed: see commitNotifier.
 //   - A node votes for a candidate whose vote is news to it: see withKnownVoter.
 //   - Two nodes do not disturb each other's election: see preVoteGuard and electionBackoff.
+//   - An election has the time that slow disks need: see slowElection.
 type Transport struct {
 	Network
 	retryPause time.Duration // before new entries are sent again
+	queueLimit time.Duration // how long a call waits for Raft
 	queue      chan raft.RPC // to Raft's main goroutine
 	closed     chan struct{}
 	forwarding sync.WaitGroup
@@ -61,6 +64,7 @@ type Transport struct {
 	commits   commitNotifier
 	preVotes  preVoteGuard
 	elections electionBackoff
+	slow      slowElection
 
 	// gate is held while a heartbeat skips the queue. It is no mutex, because a heartbeat in the
 	// middle of a change of role writes the term to the disk, and testing/synctest lets time pass
@@ -89,6 +93,7 @@ func NewTransport(network Network, lease time.Duration) *Transport {
 	t := &Transport{
 		Network:    network,
 		retryPause: lease / 12,
+		queueLimit: CallTimeout(lease) / 2,
 		queue:      make(chan raft.RPC),
 		closed:     make(chan struct{}),
 		preVotes:   newPreVoteGuard(lease),
@@ -96,6 +101,8 @@ func NewTransport(network Network, lease time.Duration) *Transport {
 		pace:       pace{lease: lease, election: ElectionTimeout(lease)},
 	}
 	t.commits.sender = t
+	t.slow.lease, t.slow.timer = lease, &t.pace
+	t.SetWriteTime(func() time.Duration { return 0 })
 	t.elections.first, t.elections.timer = ElectionTimeout(lease), t
 	return t
 }
@@ -131,8 +138,13 @@ func (t *Transport) Stop(r *raft.Raft) {
 	t.forwarding.Wait()
 }
 
-// Mute ends all calls to other nodes for good.
-func (t *Transport) Mute() { t.muted.Store(true) }
+// Mute ends all calls to other nodes, until a leader has given up its role.
+func (t *Transport) Mute() {
+	t.muted.Store(true)
+	if r := t.raft.Load(); r != nil && r.State() != raft.Leader {
+		t.muted.Store(false)
+	}
+}
 
 // Committed tells the followers that an entry is committed which this node proposed in the term.
 func (t *Transport) Committed(term, index uint64) { t.commits.committed(term, index) }
@@ -142,7 +154,10 @@ func (t *Transport) Committed(term, index uint64) { t.commits.committed(term, in
 func (t *Transport) Copied(index uint64) bool { return t.commits.copied(index) }
 
 // LeaderElected must be called when Raft has found a leader.
-func (t *Transport) LeaderElected() { t.elections.end() }
+func (t *Transport) LeaderElected() {
+	t.elections.end()
+	t.slow.end()
+}
 
 // RoleChanged must be called by Raft's main goroutine within each change of role. It returns when
 // no heartbeat is under way that arrived under the old role.
@@ -151,6 +166,7 @@ func (t *Transport) RoleChanged(role raft.RaftState) {
 	if role != raft.Follower {
 		t.enterGate()()
 	}
+	t.muted.Store(false)
 	t.pace.changeRole(role)
 }
 
@@ -170,19 +186,32 @@ func (t *Transport) forward() {
 				continue
 			case *raft.RequestVoteRequest:
 				t.elections.begin(q)
+				t.slow.support(q.ID, true)
+			case *raft.RequestPreVoteRequest:
+				if !t.elections.refuse(call) && !t.slow.refuse(call) && !t.preVotes.refuse(call) {
+					t.answerPreVote(t.withKnownVoter(call), q.ID)
+				}
+				continue
 			}
-			if !t.elections.refuse(call) && !t.preVotes.refuse(call) {
-				t.enqueue(t.withKnownVoter(call))
-			}
+			t.enqueue(t.withKnownVoter(call))
 		case <-t.closed:
 			return
 		}
 	}
 }
 
+// errBusy answers a call that Raft does not take in time.
+var errBusy = errors.New("the node waits for its disk")
+
+// enqueue gives a call to Raft's main goroutine. If that waits for the disk, the call fails before its sender
+// gives up. Otherwise each retry would leave a connection and a goroutine here.
 func (t *Transport) enqueue(call raft.RPC) {
+	limit := time.NewTimer(t.queueLimit)
+	defer limit.Stop()
 	select {
 	case t.queue <- call:
+	case <-limit.C:
+		call.Respond(nil, errBusy)
 	case <-t.closed:
 		call.Respond(nil, raft.ErrTransportShutdown)
 	}

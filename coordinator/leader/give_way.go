@@ -1,0 +1,83 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// Heartbeats and grants need no disk, so a leader that cannot commit keeps all nodes answering. To give up
+// the lead would cost an election, which needs the disks of a majority, and this node its lease. So the
+// leader does that only if clients wait for a change and the other voters can write (rule P10).
+
+// watchCommits looks after each commit of the leader's loop that takes long, until ctx ends.
+func (l *Leader) watchCommits(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.committing:
+			l.watchCommit(ctx)
+		}
+	}
+}
+
+// watchCommit returns when the loop waits for no commit, or this node has given way.
+func (l *Leader) watchCommit(ctx context.Context) {
+	var progressed time.Time // a new leader may still be reading its log
+	index := l.store.State().Index
+	for {
+		paused, pause := time.Now(), l.timing.ShortestLease(l.store.State())/stepsInALease
+		if !protocol.Pause(ctx, pause) {
+			return
+		}
+		now, st, since := time.Now(), l.store.State(), l.leases.commitTimes().waiting
+		if since.IsZero() {
+			return
+		}
+		l.noteStop(now, now.Sub(paused))
+		if st.Index != index {
+			index, progressed = st.Index, now
+		}
+		waited := now.Sub(protocol.Latest(since, progressed))
+		if waited < l.timing.Tick || !l.leases.clientsWait(now, st, l.quorum.node) {
+			continue
+		}
+		term := l.store.Leadership().Term
+		if l.othersCanWrite(ctx, max(l.timing.Lease/2, waited/8)) && l.leadsIn(term) && l.leases.commitTimes().waiting.Equal(since) {
+			l.log.Error(LogGivesWay, "waited", waited)
+			l.store.Resign()
+			return
+		}
+	}
+}
+
+// othersCanWrite reports whether a majority of the voters, without this node, writes to its disks within the
+// limit. An election and the first commit take about eight writes in a row.
+func (l *Leader) othersCanWrite(ctx context.Context, limit time.Duration) bool {
+	voters := cluster.Voters(l.store.Servers())
+	needed := cluster.Majority(len(voters))
+	voters = slices.DeleteFunc(voters, func(s cluster.Server) bool { return s.ID == l.store.ServerID() })
+	ctx, cancel := context.WithTimeout(ctx, min(limit, longestDiskTest))
+	defer cancel()
+	answers := make(chan error, len(voters))
+	for _, s := range voters {
+		go func() { answers <- l.quorum.peers.Call(ctx, s.Addr, protocol.PathDisk, struct{}{}, nil) }()
+	}
+	for range voters {
+		// An older version cannot tell. It ends its agent if it is elected and cannot commit either.
+		if err := <-answers; err == nil || errors.Is(err, protocol.ErrOldVersion) {
+			if needed--; needed == 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// longestDiskTest is how long another voter's write may take at most, so that it counts as better.
+const longestDiskTest = 5 * time.Second

@@ -1,0 +1,55 @@
+package plan
+
+import (
+	"slices"
+
+	"earshot/raftstore/cluster"
+)
+
+// Awaited reports whether clients may be waiting for a node to apply a newer map (rule P5). The node has
+// applied the index, and with it the state had, which may be nil.
+//
+// Nobody waits in a plain handoff from one working node to another: the former owner goes on answering
+// until both have the map. All other changes of the node's buckets count as awaited.
+func Awaited(st, had *cluster.State, node string, applied uint64) bool {
+	members := false // a node has died, joined or come back
+	for _, n := range st.Nodes {
+		members = members || n.Changed > applied
+	}
+	for name, v := range st.Services {
+		for run := range v.Map.Runs() {
+			if run.Owner != node && !slices.Contains(run.FormerOwners, node) {
+				continue
+			}
+			if members || v.Remapped > applied || run.MovedAt > applied && !plainHandoff(st, had, name, run, node) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// plainHandoff reports whether the only former owner of a run still answers for it, although the node lacks
+// the map that moved it.
+func plainHandoff(st, had *cluster.State, service string, run cluster.Run, node string) bool {
+	if len(run.FormerOwners) != 1 {
+		return false
+	}
+	former := st.Nodes[run.FormerOwners[0]]
+	if _, notReady := former.NotReady[service]; notReady || former.Restarting() {
+		return false
+	}
+	if former.Name != node {
+		return true
+	}
+	if had == nil {
+		return false
+	}
+	owned := 0 // it may have missed the map that gave it the buckets, too
+	for before := range had.Services[service].Map.Between(run.First, run.Last) {
+		if before.Owner == node {
+			owned += before.Len()
+		}
+	}
+	return owned == run.Len()
+}

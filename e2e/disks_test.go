@@ -1,0 +1,226 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/internal/faultydisk"
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/testenv"
+)
+
+// diskRate is the number of requests a second, of TCP and of UDP each.
+const diskRate = 50
+
+// diskCluster is a cluster under client load whose disks the test can spoil.
+type diskCluster struct {
+	*lab.Lab
+	t       *testing.T
+	disks   map[*lab.Node]*faultydisk.Disk
+	clients map[string]*load.Run
+}
+
+func newDiskCluster(t *testing.T, nodes int) *diskCluster {
+	t.Helper()
+	if _, err := os.Stat(faultydisk.Device); err != nil {
+		testenv.Missing(t, "no FUSE: %v", err)
+	}
+	c := &diskCluster{
+		Lab: newLab(t, lab.Options{Nodes: nodes, Services: webAndEcho("sourceip-sourceport"), Mature: "0s"}),
+		t:   t, disks: map[*lab.Node]*faultydisk.Disk{},
+	}
+	for _, n := range c.Nodes {
+		d, err := faultydisk.Mount(n.Path("data"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.disks[n] = d
+		t.Cleanup(func() {
+			if err := d.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	startAgents(t, c.Lab)
+	start := func(kind load.Kind, port uint16) *load.Run {
+		return generate(t, c.Lab, load.Plan{
+			Kind: kind, Target: netip.AddrPortFrom(serviceAddr, port), Sources: c.Clients[0].SourceList(200),
+			Rate: diskRate, Timeout: 5 * time.Second,
+		})
+	}
+	c.clients = map[string]*load.Run{"TCP": start(load.HTTP, webPort), "UDP": start(load.UDP, echoPort)}
+	return c
+}
+
+// spoil does something to the disks of the nodes.
+func (c *diskCluster) spoil(nodes []*lab.Node, fault func(*faultydisk.Disk) error) {
+	c.t.Helper()
+	for _, n := range nodes {
+		if err := fault(c.disks[n]); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+func hang(d *faultydisk.Disk) error { d.Hang(); return nil }
+
+func slowSyncs(d *faultydisk.Disk) error { d.Slow(500 * time.Millisecond); return nil }
+
+// serve waits until the clients have made the requests of so many seconds.
+func (c *diskCluster) serve(seconds int) {
+	c.t.Helper()
+	if err := c.clients["TCP"].AwaitMore(seconds*diskRate, time.Duration(seconds)*time.Second+moveLimit); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// warns waits until the status has a warning about the node's disk, or none about any disk for nil.
+func (c *diskCluster) warns(n *lab.Node) {
+	c.t.Helper()
+	becomes(c.t, formLimit, c.Nodes[0], "the status of the disks", func(s status) error {
+		all := strings.Join(s.Warnings, "\n")
+		if n == nil && strings.Contains(all, "the disk of") || n != nil && !strings.Contains(all, n.Name+": the disk of "+n.Path("data")) {
+			return fmt.Errorf("warnings %q", s.Warnings)
+		}
+		return nil
+	})
+}
+
+// roles returns the leader and another node.
+func (c *diskCluster) roles() (leader, follower *lab.Node) {
+	c.t.Helper()
+	leader = c.Node(ask(c.t, c.Nodes[0]).Cluster.Leader)
+	return leader, c.Nodes[slices.IndexFunc(c.Nodes, func(n *lab.Node) bool { return n != leader })]
+}
+
+// waitsForDisk runs a command that cannot be committed, and must say for which disk it waits.
+func (c *diskCluster) waitsForDisk(on, slow *lab.Node, args ...string) {
+	c.t.Helper()
+	if said := refusedCommand(c.t, on, args...); !strings.Contains(said, "waits for the disk of "+slow.Name) {
+		c.t.Errorf("earshot %q says: %s", args, said)
+	}
+}
+
+// outAndIn takes a node out and brings it back.
+func (c *diskCluster) outAndIn(n *lab.Node) {
+	c.t.Helper()
+	command(c.t, n, "out", n.Name)
+	sharesBecome(c.t, n, n.Name, func(own int) bool { return own == 0 })
+	command(c.t, n, "in", n.Name)
+	sharesBecome(c.t, n, n.Name, func(own int) bool { return own > 0 })
+}
+
+// unharmed repairs the disks, and demands that no request has failed and no agent has ended.
+func (c *diskCluster) unharmed() {
+	c.t.Helper()
+	c.spoil(c.Nodes, (*faultydisk.Disk).Repair)
+	for _, n := range c.Nodes {
+		command(c.t, n, "in", n.Name)
+	}
+	whole(c.t, c.Lab, formLimit)
+	c.warns(nil)
+	for what, run := range c.clients {
+		noFailure(c.t, what, finish(c.t, what, run))
+	}
+	if lost := leasesLostBy(c.Lab); lost > 0 {
+		c.t.Errorf("nodes lost their leases %d times", lost)
+	}
+}
+
+// All disks are full, and the reserve takes a change. Then they hang: the next change waits, and says so.
+func TestClientsAreServedWithoutDisks(t *testing.T) {
+	t.Parallel()
+	c := newDiskCluster(t, 3)
+	leader, follower := c.roles()
+	c.spoil(c.Nodes, (*faultydisk.Disk).Fill)
+	c.outAndIn(follower)
+	c.spoil(c.Nodes, hang)
+	c.waitsForDisk(follower, leader, "out", follower.Name)
+	c.warns(leader)
+	c.unharmed()
+}
+
+func TestServingDoesNotDependOnDisks(t *testing.T) {
+	longTest(t)
+	stories := map[string]func(c *diskCluster, leader, follower *lab.Node){
+		"all slow": func(c *diskCluster, leader, follower *lab.Node) {
+			c.spoil(c.Nodes, slowSyncs)
+			c.outAndIn(follower)
+			c.warns(leader)
+			c.outAndIn(leader)
+		},
+		"all hang for a minute": func(c *diskCluster, leader, follower *lab.Node) {
+			c.spoil(c.Nodes, hang)
+			c.waitsForDisk(follower, leader, "out", follower.Name)
+			c.waitsForDisk(leader, leader, "in", follower.Name)
+			c.serve(55)
+		},
+		"all full": func(c *diskCluster, leader, follower *lab.Node) {
+			c.spoil(c.Nodes, (*faultydisk.Disk).Fill)
+			c.outAndIn(follower)
+			c.outAndIn(leader)
+		},
+		"a follower's hangs": func(c *diskCluster, leader, follower *lab.Node) {
+			c.spoil([]*lab.Node{follower}, hang)
+			command(c.t, leader, "out", follower.Name)
+			c.warns(follower)
+			c.serve(10)
+		},
+	}
+	for name, story := range stories {
+		for _, nodes := range []int{2, 3} {
+			t.Run(fmt.Sprintf("%s/%d nodes", name, nodes), func(t *testing.T) {
+				c := newDiskCluster(t, nodes)
+				leader, follower := c.roles()
+				story(c, leader, follower)
+				c.unharmed()
+			})
+		}
+	}
+}
+
+// Two of three nodes are taken out and switched off, the leader first. The last one serves, and the cluster
+// grows again.
+func TestThreeNodesShrinkToOne(t *testing.T) {
+	longTest(t)
+	l := newCluster(t, lab.Options{Nodes: 3, Services: webAndEcho("sourceip"), Mature: "0s"})
+	on := slices.Clone(l.Nodes)
+	var off []*lab.Node
+	for len(on) > 1 {
+		n := l.Node(ask(t, on[0]).Cluster.Leader)
+		on = slices.DeleteFunc(on, func(m *lab.Node) bool { return m == n })
+		command(t, on[0], "out", n.Name, "--wait")
+		if err := errors.Join(n.Kill(), n.Flush()); err != nil {
+			t.Fatal(err)
+		}
+		off = append(off, n)
+		becomes(t, moveLimit, on[0], "a single vote", func(s status) error {
+			if !s.Cluster.Quorum || s.node(n.Name).State != "failed" || !strings.Contains(strings.Join(s.Warnings, "\n"), "has the only vote") {
+				return fmt.Errorf("%+v %q", s.Nodes, s.Warnings)
+			}
+			return nil
+		})
+	}
+	becomes(t, moveLimit, on[0], "everything with "+on[0].Name, alone(on[0]))
+	answersAll(t, l)
+	for _, n := range off {
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+		command(t, on[0], "in", n.Name)
+	}
+	whole(t, l, formLimit)
+	becomes(t, moveLimit, on[0], "three votes", func(s status) error {
+		if len(s.Warnings) > 0 {
+			return fmt.Errorf("warnings %q", s.Warnings)
+		}
+		return nil
+	})
+}
