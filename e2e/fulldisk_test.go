@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 )
 
-// A log that fills the disk ends the agent, possibly on all nodes at the same time. So the status
-// warns earlier.
+// A full disk holds changes up, possibly on all nodes at the same time. So the status warns earlier.
 func TestANearlyFullDiskIsToldOf(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
@@ -45,4 +45,46 @@ func TestANearlyFullDiskIsToldOf(t *testing.T) {
 		t.Fatal(err)
 	}
 	warns(false)
+}
+
+// A disk is full and the reserve of raft.db is spent. The node goes on answering and says what is wrong. When
+// somebody makes room, it catches up by itself.
+func TestAFullDiskEndsNoAgent(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
+	n, operator := l.Nodes[2], l.Nodes[0]
+	data, fill := n.Path("data"), n.Path("data/fill")
+	// The file system is too small for a reserve.
+	if err := errors.Join(os.MkdirAll(data, 0o700), unix.Mount("earshot", data, "tmpfs", 0, "size=2m,mode=700")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(data, unix.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	startAgents(t, l)
+	if err := os.WriteFile(fill, make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+		t.Fatalf("the disk is not full: %v", err)
+	}
+	becomes(t, formLimit, operator, "a warning", func(s status) error {
+		if strings.Contains(strings.Join(s.Warnings, "\n"), n.Name+": the disk of "+data+" is full") {
+			return nil
+		}
+		for range 20 { // commands fill what the log's file still has
+			if _, err := operator.API.Wish(t.Context(), api.WishRequest{Node: n.Name}); err != nil {
+				return err
+			}
+		}
+		return fmt.Errorf("warnings %q", s.Warnings)
+	})
+	answersAll(t, l)
+	if err := os.Remove(fill); err != nil {
+		t.Fatal(err)
+	}
+	command(t, operator, "out", n.Name)
+	sharesBecome(t, operator, n.Name, func(own int) bool { return own == 0 })
+	if !n.Running() || leasesLost(n) > 0 {
+		t.Errorf("the agent has ended, or lost its lease:\n%s", n.Log())
+	}
 }

@@ -29,10 +29,15 @@ type earshotSite struct {
 // earshotSite builds and starts a cluster of so many nodes and hosts of clients. Close it with closeWith.
 func (r *environment) earshotSite(count, clients int, lease time.Duration) (*earshotSite, error) {
 	c, err := r.clusterOf(count, lease, hashmode.SourceIP, clients)
-	s := &earshotSite{cluster: c, lease: lease, servers: webServers(), started: map[string]time.Time{}}
 	if err != nil {
-		return s, err
+		return &earshotSite{cluster: c}, err
 	}
+	return startSite(c, lease)
+}
+
+// startSite starts the servers and the agents of a cluster.
+func startSite(c *cluster, lease time.Duration) (*earshotSite, error) {
+	s := &earshotSite{cluster: c, lease: lease, servers: webServers(), started: map[string]time.Time{}}
 	for _, n := range c.Nodes {
 		// An echo request counts as a flow for 30 s, and a drain would wait for its end.
 		if err := errors.Join(n.Sysctl("net/netfilter/nf_conntrack_icmp_timeout", "1"), s.start(n)); err != nil {

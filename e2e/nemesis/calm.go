@@ -24,7 +24,7 @@ const (
 
 // logsOfFailures are what agents log when a node loses its lease or its buckets.
 func logsOfFailures() []string {
-	return []string{leader.LogDead, lease.LogLost, leader.LogCannotCommit}
+	return []string{leader.LogDead, lease.LogLost, leader.LogGivesWay}
 }
 
 // logsOfElections are what an agent logs when it begins to lead. An election is

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/e2e/internal/faultydisk"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
@@ -46,6 +47,7 @@ func services() map[string]lab.Service {
 type testCluster struct {
 	*lab.Lab
 	servers  *load.Servers
+	disks    map[string]*faultydisk.Disk
 	takenOut map[string]bool // nodes that the tool took out
 }
 
@@ -63,19 +65,21 @@ func newTestCluster(o options) (*testCluster, error) {
 		return nil, err
 	}
 	servers := load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}})
-	f := &testCluster{Lab: l, servers: servers, takenOut: map[string]bool{}}
+	f := &testCluster{Lab: l, servers: servers, disks: map[string]*faultydisk.Disk{}, takenOut: map[string]bool{}}
 	for _, n := range l.Nodes {
-		if err := smallDisk(n); err != nil {
+		d, err := faultydisk.Mount(n.Path("data"))
+		if err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
+		f.disks[n.Name] = d
 	}
 	return f, nil
 }
 
 func (f *testCluster) Close() error {
 	var errs []error
-	for _, n := range f.Nodes {
-		errs = append(errs, detachDisk(n))
+	for _, d := range f.disks {
+		errs = append(errs, d.Close())
 	}
 	return errors.Join(append(errs, f.Lab.Close())...)
 }

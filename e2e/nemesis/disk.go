@@ -4,57 +4,56 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"earshot/coordinator/api"
+	"earshot/e2e/internal/faultydisk"
 	"earshot/e2e/lab"
 )
 
-// diskSize is the size of a node's disk in bytes.
-const diskSize = 32 << 20
-
-// smallDisk gives a node a small file system in memory for its data, so that it can be filled.
-func smallDisk(n *lab.Node) error {
-	if err := os.MkdirAll(n.Path("data"), 0o700); err != nil {
-		return err
+// diskFaults spoil the disk of one node, or those of all.
+func diskFaults() []fault {
+	var all []fault
+	for _, kind := range []struct {
+		name  string
+		spoil func(*injection, *faultydisk.Disk) error
+	}{
+		{"full", func(_ *injection, d *faultydisk.Disk) error { return d.Fill() }},
+		{"hung", func(_ *injection, d *faultydisk.Disk) error { d.Hang(); return nil }},
+		{"slow", func(a *injection, d *faultydisk.Disk) error {
+			sync := a.randomTime(a.o.lease/20, a.o.lease/2)
+			a.note("%v a sync", sync)
+			d.Slow(sync)
+			return nil
+		}},
+	} {
+		all = append(all,
+			fault{name: kind.name + " disk", weight: 2, inject: onNode(func(a *injection, n *lab.Node) error {
+				return a.spoilDisks([]*lab.Node{n}, kind.spoil)
+			})},
+			fault{name: "all disks " + kind.name, weight: 2, inject: func(a *injection) error { return a.spoilDisks(a.Nodes, kind.spoil) }},
+		)
 	}
-	if err := unix.Mount("earshot", n.Path("data"), "tmpfs", 0, fmt.Sprintf("size=%d,mode=700", diskSize)); err != nil {
-		return fmt.Errorf("mount a small disk for %s: %w", n.Name, err)
-	}
-	return nil
+	return all
 }
 
-// detachDisk unmounts the file system, if there is one, so that its directory can be removed.
-func detachDisk(n *lab.Node) error {
-	err := unix.Unmount(n.Path("data"), unix.MNT_DETACH)
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
-		return nil
+// spoilDisks spoils the disks of nodes while commands are committed, which they have to write. No agent may
+// end because of it.
+func (a *injection) spoilDisks(nodes []*lab.Node, spoil func(*injection, *faultydisk.Disk) error) (err error) {
+	for _, n := range nodes {
+		err = errors.Join(err, spoil(a, a.disks[n.Name]))
 	}
-	return err
-}
-
-// fullDisk fills a node's disk while commands are committed, which the node has to write.
-func (a *injection) fullDisk(n *lab.Node) (err error) {
-	fill := n.Path(filepath.Join("data", "fill"))
-	if err := fillUp(fill); err != nil {
-		return err
-	}
-	d := a.randomTime(200*time.Millisecond, 4*time.Second)
+	d := a.randomTime(200*time.Millisecond, 8*time.Second)
 	a.note("for %v", d)
 	a.write(d)
-	if err := os.Remove(fill); err != nil {
-		return err
+	for _, n := range nodes {
+		err = errors.Join(err, a.disks[n.Name].Repair())
+		if !n.Running() {
+			a.broken = append(a.broken, fmt.Errorf("%w: the agent of %s has ended", errViolation, n.Name))
+			err = errors.Join(err, n.Start())
+		}
 	}
-	if a.survives(n) {
-		return nil
-	}
-	a.note("and its agent ended")
-	return n.Start() // as systemd does
+	return err
 }
 
 // write commits commands for some time, so that every log grows.
@@ -65,49 +64,4 @@ func (a *injection) write(d time.Duration) {
 		n := a.Nodes[i%len(a.Nodes)]
 		_, _ = n.API.Wish(ctx, api.WishRequest{Node: n.Name}) // it is in already: nothing changes
 	}
-}
-
-// survives reports whether an agent still runs after its disk was full. An agent that fails needs a
-// moment to end, so the cluster has to stay complete for some time.
-func (a *injection) survives(n *lab.Node) bool {
-	const steady = time.Second
-	var since time.Time
-	err := lab.Poll(a.ctx, wholeLimit, func() error {
-		switch err := a.checkWhole(a.ctx); {
-		case !n.Running():
-			return nil
-		case err != nil:
-			since = time.Time{}
-			return err
-		case since.IsZero():
-			since = time.Now()
-		}
-		if time.Since(since) < steady {
-			return errors.New("not for long")
-		}
-		return nil
-	})
-	return err == nil && n.Running()
-}
-
-// fillUp writes a file until the disk is full.
-func fillUp(name string) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	_, err = io.Copy(f, zeros{})
-	if !errors.Is(err, unix.ENOSPC) {
-		return fmt.Errorf("fill the disk: %w", err)
-	}
-	return nil
-}
-
-// zeros is an endless reader.
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) {
-	clear(p)
-	return len(p), nil
 }

@@ -5,7 +5,7 @@
 //   - no bucket is without a node for longer than a bound (I2)
 //   - no command is lost that succeeded meanwhile (I5)
 //
-// Run it as root, or as a user who can create user namespaces:
+// Run it as root:
 //
 //	go run ./e2e/nemesis -faults 300 -seed 7
 //	go run ./e2e/nemesis -minutes 60

@@ -35,7 +35,6 @@ func faults(nodes int) []fault {
 		{name: "link down", weight: 4, inject: onNode((*injection).linkDown)},
 		{name: "service link down", weight: 2, inject: onNode((*injection).serviceLinkDown)},
 		{name: "power loss", weight: 3, inject: onNode((*injection).powerLoss)},
-		{name: "full disk", weight: 3, inject: onNode((*injection).fullDisk)},
 		{name: "clean restart", weight: 3, inject: onNode((*injection).cleanRestart)},
 		{name: "out and in", weight: 3, byHand: true, inject: onNode((*injection).outAndIn)},
 		{name: "move", weight: 2, byHand: true, inject: (*injection).moveByHand},
@@ -44,6 +43,7 @@ func faults(nodes int) []fault {
 		{name: "starve", weight: 2, losesQuorum: true, inject: (*injection).starve},
 		{name: "pause leader, kill another", weight: 2, losesQuorum: true, inject: (*injection).pauseAndKill},
 	}
+	all = append(all, diskFaults()...)
 	if nodes == 2 {
 		return append(all, pairFaults()...)
 	}
