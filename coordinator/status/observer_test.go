@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,7 +66,14 @@ func TestTheLogTellsWhatHappened(t *testing.T) {
 // slowNode has a lease, and takes long to be looked at.
 type slowNode struct {
 	takes time.Duration
+	mu    sync.Mutex
 	looks []time.Time // when they began
+}
+
+func (n *slowNode) looked() []time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.looks)
 }
 
 func (*slowNode) LeaseStatus(time.Time) (granted, answers bool, reason error) { return true, true, nil }
@@ -77,9 +85,11 @@ func (*slowNode) Flows() (protocol.FlowsAnswer, error) { return protocol.FlowsAn
 func (*slowNode) Survives() (silent string, since time.Time) { return "", since }
 
 func (n *slowNode) Repairs() uint64 {
+	n.mu.Lock()
 	n.looks = append(n.looks, time.Now())
+	n.mu.Unlock()
 	time.Sleep(n.takes)
-	return uint64(len(n.looks))
+	return uint64(len(n.looked()))
 }
 
 // still is a store in which nothing happens.
@@ -140,7 +150,7 @@ func TestAnObserverRestsForALeaseAtMost(t *testing.T) {
 	node := &slowNode{takes: 200 * time.Millisecond}
 	observed(t, node, func(time.Duration, chan struct{}) { time.Sleep(10 * time.Second) })
 	// A look, a lease of rest, and up to a renewal's time until the next.
-	if looks := len(node.looks); looks < 15 {
+	if looks := len(node.looked()); looks < 15 {
 		t.Errorf("%d looks in 10 s", looks)
 	}
 }
@@ -156,7 +166,7 @@ func TestAnObserverLooksWhenTheLeaseIsRenewed(t *testing.T) {
 			protocol.Signal(renewed)
 		}
 		synctest.Wait()
-		looks := node.looks
+		looks := node.looked()
 		for _, look := range looks {
 			if !slices.Contains(renewals, look) {
 				t.Errorf("a look %v after a renewal", look.Sub(renewals[0])%(lease/7))
@@ -166,7 +176,7 @@ func TestAnObserverLooksWhenTheLeaseIsRenewed(t *testing.T) {
 			t.Errorf("%d looks in %v", len(looks), time.Since(renewals[0]))
 		}
 		time.Sleep(lease)
-		if len(node.looks) == len(looks) {
+		if len(node.looked()) == len(looks) {
 			t.Error("no look when the renewals had ended: the lease may have run out")
 		}
 	})

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 // looking is a Raft that notes when it looks at its timeouts: whenever one becomes shorter.
 type looking struct {
+	mu      sync.Mutex
 	role    raft.RaftState
 	config  raft.ReloadableConfig
 	contact time.Time
@@ -19,11 +21,33 @@ type looking struct {
 
 func (l *looking) State() raft.RaftState { return l.role }
 
-func (l *looking) LastContact() time.Time { return l.contact }
+func (l *looking) LastContact() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.contact
+}
 
-func (l *looking) ReloadableConfig() raft.ReloadableConfig { return l.config }
+func (l *looking) hear() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.contact = time.Now()
+}
+
+func (l *looking) looked() []time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.looks)
+}
+
+func (l *looking) ReloadableConfig() raft.ReloadableConfig {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.config
+}
 
 func (l *looking) ReloadConfig(c raft.ReloadableConfig) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if c.HeartbeatTimeout < l.config.HeartbeatTimeout {
 		l.looks = append(l.looks, time.Now())
 	}
@@ -51,7 +75,7 @@ func TestALeaderSendsAllHeartbeatsAtOnce(t *testing.T) {
 		p.changeRole(raft.Leader)
 		time.Sleep(1100 * time.Millisecond)
 		var at []time.Duration
-		for _, look := range r.looks {
+		for _, look := range r.looked() {
 			at = append(at, look.Sub(began).Round(time.Millisecond))
 		}
 		const beat = 200 * time.Millisecond
@@ -65,20 +89,20 @@ func TestALeaderSendsAllHeartbeatsAtOnce(t *testing.T) {
 func TestAFollowerMissesItsLeaderAtOnce(t *testing.T) {
 	paced(t, func(t *testing.T, p *pace, r *looking) {
 		for range 20 {
-			r.contact = time.Now()
+			r.hear()
 			p.heard()
 			time.Sleep(p.beat())
 		}
-		r.contact = time.Now() // by news: a heartbeat would have come later
-		if len(r.looks) > 0 {
-			t.Fatalf("Raft looked %d times while its leader lived", len(r.looks))
+		r.hear() // by news: a heartbeat would have come later
+		if len(r.looked()) > 0 {
+			t.Fatalf("Raft looked %d times while its leader lived", len(r.looked()))
 		}
 		time.Sleep(p.patience() + time.Millisecond)
-		if len(r.looks) != 1 || r.looks[0].Sub(r.contact) != p.patience() {
-			t.Fatalf("Raft looked at %v, and heard its leader last at %v", r.looks, r.contact)
+		if len(r.looked()) != 1 || r.looked()[0].Sub(r.contact) != p.patience() {
+			t.Fatalf("Raft looked at %v, and heard its leader last at %v", r.looked(), r.contact)
 		}
-		if r.config.HeartbeatTimeout > p.patience() {
-			t.Errorf("Raft waits for %v, longer than %v", r.config.HeartbeatTimeout, p.patience())
+		if timeout := r.ReloadableConfig().HeartbeatTimeout; timeout > p.patience() {
+			t.Errorf("Raft waits for %v, longer than %v", timeout, p.patience())
 		}
 	})
 }
