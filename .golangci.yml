@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  build-tags: [kernels]
+  build-tags: [kernels, manual]
 
 linters:
   default: standard # errcheck govet ineffassign staticcheck unused

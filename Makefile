@@ -31,13 +31,14 @@ install: ## install the program, its unit, manual pages and completion (PREFIX, 
 	mkdir -p $(UNITDIR) $(ZSHDIR) $(SHARE)/man/man5 $(SHARE)/man/man8 $(SHARE)/doc/earshot \
 	  $(SHARE)/bash-completion/completions $(SHARE)/fish/vendor_completions.d
 	sed 's,/usr/local/bin/,$(PREFIX)/bin/,' docs/earshot.service >$(UNITDIR)/earshot.service
-	$(HERE) $(GO) run -trimpath ./cmd/manual bin/man $(VERSION)
+	$(HERE) $(GO) build -trimpath -buildvcs=false -tags manual -ldflags='-s -w -buildid=' -o bin/here/earshot ./cmd/earshot
+	bin/here/earshot manual bin/man docs/config.md $(VERSION)
 	for page in bin/man/*.[58]; do gzip -9nc $$page >$(SHARE)/man/man$${page##*.}/$${page##*/}.gz || exit 1; done
-	$(HERE) $(GO) build -trimpath -ldflags='-s -w -buildid=' -o bin/here/earshot ./cmd/earshot
 	bin/here/earshot completion bash >$(SHARE)/bash-completion/completions/earshot
 	bin/here/earshot completion zsh >$(ZSHDIR)/_earshot
 	bin/here/earshot completion fish >$(SHARE)/fish/vendor_completions.d/earshot.fish
-	cp docs/*.md docs/*.yaml docs/*.json cmd/earshot/package/copyright $(SHARE)/doc/earshot/
+	cp docs/*.md docs/*.yaml docs/*.json $(SHARE)/doc/earshot/
+	GO=$(GO) cmd/earshot/package/notices >$(SHARE)/doc/earshot/copyright
 	gzip -9nc CHANGELOG.md >$(SHARE)/doc/earshot/CHANGELOG.md.gz
 	$(if $(SYSTEMD),systemctl daemon-reload)
 
@@ -76,7 +77,7 @@ test: ## run all tests but the long ones, as root: 7 minutes
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
-	  '$(GO) vet -tags kernels ./...' \
+	  '$(GO) vet -tags kernels,manual ./...' \
 	  '$(GOTEST) -count=1 -short -p 4 -parallel 8 -timeout 15m $(TESTFLAGS) $(NOT_E2E)' \
 	  '$(GOTEST) -count=1 -short -p 2 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
 
