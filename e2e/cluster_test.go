@@ -198,7 +198,7 @@ func awaitFirstMoves(t *testing.T, l *lab.Lab) {
 
 func ask(t *testing.T, n *lab.Node) status {
 	t.Helper()
-	s, err := statusOf(n)
+	s, err := printedStatus(n)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -99,20 +99,29 @@ func TestACrashedAgentServesAgain(t *testing.T) {
 	answersAll(t, l)
 }
 
+// failovers counts how often the agents have logged a failed node.
+func failovers(l *lab.Lab) (count int) {
+	for _, n := range l.Nodes {
+		count += strings.Count(n.Log(), "event=fail ")
+	}
+	return count
+}
+
 // The kernel answers clients until the lease ends, and a new agent has another one before. So nobody notices a
-// crash: not with three nodes, and not with two, of which one has the only vote.
+// crash: not with three nodes, and not with two, of which one has the only vote. The new agent must start
+// within 300 ms, so this test runs alone.
 func TestNobodyNoticesACrash(t *testing.T) {
-	t.Parallel()
 	const most = 10                      // on a busy machine, an agent may start too late
 	const again = 900 * time.Millisecond // a client's kernel tries again after a second
 	for _, nodes := range []int{2, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			l := newCluster(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}, Lease: 300 * time.Millisecond})
+			l := newCluster(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}, Lease: 300 * time.Millisecond, Mature: "0s"})
 			if nodes == 2 {
 				singleVote(t, l)
 			}
 			for try := 1; ; try++ {
 				leader, _ := leaderOf(t, l)
+				before := failovers(l)
 				news := generate(t, l, newConnections(l))
 				wait(t, news)
 				if err := errors.Join(leader.Kill(), leader.Start()); err != nil {
@@ -121,9 +130,11 @@ func TestNobodyNoticesACrash(t *testing.T) {
 				whole(t, l, formLimit)
 				wait(t, news)
 				records := finish(t, "new connections", news)
-				noFailure(t, "new connections", records)
-				if !slices.ContainsFunc(records, func(r load.Record) bool { return r.Latency > again }) {
-					return
+				if failovers(l) == before { // otherwise it was too late, and a failover resets connections
+					noFailure(t, "new connections", records)
+					if !slices.ContainsFunc(records, func(r load.Record) bool { return r.Latency > again }) {
+						return
+					}
 				}
 				if try == most {
 					t.Fatalf("clients had to try again in each of %d crashes", most)

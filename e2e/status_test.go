@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"earshot/e2e/lab"
 	"earshot/hashmode"
@@ -62,7 +64,24 @@ type share struct {
 	HeldUntil string `json:"held_until"`
 }
 
-func statusOf(n *lab.Node) (status, error) {
+// statusOf asks the agent's socket. Tests poll it, and a process for each poll would take the CPU time
+// that the agents need. ask runs the command.
+func statusOf(n *lab.Node) (s status, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	answer, err := n.API.Status(ctx)
+	if err != nil {
+		return s, fmt.Errorf("status of %s: %w", n.Name, err)
+	}
+	text, err := json.Marshal(answer.WithoutNulls())
+	if err == nil {
+		err = json.Unmarshal(text, &s)
+	}
+	return s, err
+}
+
+// printedStatus runs `earshot status --json`.
+func printedStatus(n *lab.Node) (status, error) {
 	var s status
 	r, err := n.Run("status", "--json")
 	if err != nil {
