@@ -118,14 +118,15 @@ func TestConnectionsInAFlowtableAreOpen(t *testing.T) {
 	w.route()
 	s := ownAll()
 	leased(t, p, 1, s)
-	if err := w.firewall("table ip fast {\nflowtable t { hook ingress priority 0; devices = { eth1, guests }; }\n" +
-		"chain forwarded { type filter hook forward priority 0; flow add @t; }\n}"); err != nil {
+	err := w.firewall("table ip fast {\nflowtable t { hook ingress priority 0; devices = { eth1, guests }; }\n" +
+		"chain forwarded { type filter hook forward priority 0; flow add @t; }\n}")
+	if err != nil && strings.Contains(err.Error(), "Could not process rule") { // the kernel refused, not nft
 		t.Skipf("this kernel has no flowtables (CONFIG_NFT_FLOW_OFFLOAD): %v", err)
 	}
+	nfttest.Must(t, err)
 	nfttest.Must(t, w.firewall("table ip others { chain published { type nat hook prerouting priority -100; tcp dport 80 dnat to 172.17.0.2; }; }"))
 	var listener net.Listener
 	var client net.Conn
-	var err error
 	container.Do(func() { listener, err = net.Listen("tcp", ":80") })
 	nfttest.Must(t, err)
 	defer listener.Close()
