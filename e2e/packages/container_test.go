@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
+	"earshot/internal/testenv"
 )
 
 // engineConfig has podman do without what this machine may lack: control groups, a journal, and the right to
@@ -58,7 +59,7 @@ type engine struct {
 func newEngine(m *machine) engine {
 	m.t.Helper()
 	if !m.has("/usr/bin/podman") {
-		m.t.Skip("this Debian has no podman")
+		testenv.Missing(m.t, "this Debian has no podman")
 	}
 	m.bind("/sys", "/sys")
 	m.bind(m.t.TempDir(), "/var/lib/containers") // layers cannot lie on layers
@@ -113,6 +114,8 @@ func TestTheContainer(t *testing.T) {
 	first := all[0]
 	first.shell(goImage)
 	first.shell("cd /src && " + strings.Replace(documented(t, "podman build"), "build", "build --isolation chroot "+mounts, 1))
+	first.shell("podman create --name files earshot && podman cp files:/earshot /tmp/ && podman cp files:" + copyright + " /tmp/")
+	hasLicences(t, first.path("/tmp/earshot"), first.path("/tmp/copyright"), fullMPL)
 	first.shell("podman save -o /tmp/earshot.tar earshot")
 	for _, m := range all[1:] {
 		m.shell("podman load -i " + m.put(first.path("/tmp/earshot.tar")))

@@ -17,6 +17,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/testenv"
 )
 
 const (
@@ -25,21 +26,31 @@ const (
 	settled   = time.Minute     // for a cluster
 )
 
-// standIn is a systemctl that knows one unit. Nobody reaps the agent in the end.
+// standIn is a systemctl that knows one unit. Nobody reaps the agent in the end. While
+// /run/activating exists, the agent counts as one that has not reported that it is ready.
 const standIn = `#!/bin/sh
 unit=$(ls /usr/lib/systemd/system/earshot.service /usr/local/lib/systemd/system/earshot.service 2>/dev/null | head -n 1)
 pid=$(cat /run/agent.pid 2>/dev/null)
 runs() { [ -n "$pid" ] && grep -q '^State:.[^Z]' "/proc/$pid/status" 2>/dev/null; }
 stop() { if runs; then kill "$pid"; while runs; do sleep 0.02; done; fi; }
 start() { setsid $(sed -n 's/^ExecStart=//p' "$unit") >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid; }
-case "$*" in
-*is-active*) runs; exit ;;
-start*) runs || start ;;
+link=` + enabledLink + `
+verb=$(printf '%s\n' "$@" | grep -m 1 -v '^-')
+case "$verb $*" in
+is-active*) runs && [ ! -e /run/activating ]; exit ;;
+is-enabled*) [ -e $link ] && echo enabled; exit ;;
+enable*) mkdir -p "${link%/*}"; ln -sf "$unit" $link ;;
+disable*) rm -f $link ;;
+esac
+case "$verb $*" in
+start* | enable*--now*) runs || start ;;
+stop* | disable*--now*) stop ;;
 try-restart*) if runs; then stop; start; fi ;;
-disable*--now*) stop ;;
 esac
 exit 0
 `
+
+const enabledLink = "/etc/systemd/system/multi-user.target.wants/earshot.service"
 
 // machine is a node of a lab with a fresh Debian of its own.
 type machine struct {
@@ -48,12 +59,21 @@ type machine struct {
 	root string
 }
 
+// needPackages ends a test if TestMain has not made the packages and a fresh Debian.
+func needPackages(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a long test: run it with make stories")
+	}
+	if os.Getenv(envRoot) == "" || os.Getenv(envBuild) == "" {
+		testenv.Missing(t, "no fresh Debian: debootstrap or another tool has failed")
+	}
+}
+
 // newMachines are fresh machines with web servers, and a client.
 func newMachines(t *testing.T, count int) (*lab.Lab, []*machine) {
 	t.Helper()
-	if os.Getenv(envRoot) == "" || os.Getenv(envBuild) == "" {
-		t.Skip("a long test, which needs a fresh Debian: run it with make stories")
-	}
+	needPackages(t)
 	l := lab.Start(t, lab.Options{Nodes: count, Clients: 1})
 	if err := load.NewServers(load.Service{HTTP: []string{":80"}}).Start(l.Nodes...); err != nil {
 		t.Fatal(err)

@@ -48,6 +48,7 @@ func TestTheDebianPackage(t *testing.T) {
 		t.Log(m.does(append(append([]string{"earshot"}, command...), "--node", m.Name)...))
 	}
 	answer(t, all...)
+	hasLicences(t, all[0].path("/usr/bin/earshot"), all[0].path(copyright), "/usr/share/common-licenses/MPL-2.0")
 
 	finish := requests(t, l)
 	before := all[0].does("cat", "/run/agent.pid")
@@ -72,7 +73,6 @@ func TestTheDebianPackage(t *testing.T) {
 	if err := install(upgrade)(last); err != nil {
 		t.Fatal(err)
 	}
-	last.does("systemctl", "start", "earshot")
 	lab.Eventually(t, settled, "the node comes back", func() error {
 		_, err := last.try("earshot", "in")
 		return err
@@ -84,7 +84,7 @@ func TestTheDebianPackage(t *testing.T) {
 	answer(t, all[:2]...)
 	finish()
 	empty(t, last)
-	for _, left := range []string{"/etc/earshot", "/var/lib/earshot", "/usr/share/doc/earshot"} {
+	for _, left := range []string{"/etc/earshot", "/var/lib/earshot", "/usr/share/doc/earshot", enabledLink} {
 		if last.has(left) {
 			t.Errorf("the purge left %s", left)
 		}
@@ -118,6 +118,7 @@ func TestTheFilesOfTheRPM(t *testing.T) {
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	hasLicences(t, m.path("/usr/bin/earshot"), m.path("/usr/share/licenses/earshot/copyright"), fullMPL)
 	serves(t, l, m)
 }
 
@@ -140,6 +141,10 @@ func TestMakeInstallOfAClone(t *testing.T) {
 	}
 	make := append(settings, "make", "-C", "/root/earshot")
 	m.does(append(make, "install")...)
+	hasLicences(t, m.path("/usr/local/bin/earshot"), m.path("/usr/local/share/doc/earshot/copyright"), fullMPL)
+	if page := m.does("zcat", "/usr/local/share/man/man8/earshot.8.gz"); !strings.Contains(page, "Manage this machine's part") {
+		t.Errorf("man earshot:\n%s", page)
+	}
 	serves(t, l, m)
 	m.does(append(make, "uninstall")...)
 	empty(t, m)

@@ -57,8 +57,12 @@ func prepare() (dir string, err error) {
 	return dir, nil
 }
 
-// build makes a repository of the working tree as it is, and packages of two releases.
+// build makes a repository of the working tree as it is, and packages of two releases, unless
+// there is one.
 func build(dir string) error {
+	if os.Getenv(envBuild) != "" {
+		return nil
+	}
 	if err := os.Setenv(envBuild, dir); err != nil {
 		return err
 	}
@@ -79,7 +83,7 @@ done`
 // debian makes a fresh Debian of this machine's release, unless there is one.
 func debian(dir string) error {
 	if err := lab.Need(os.Stderr, map[string]string{
-		"debootstrap": "debootstrap", "git": "git", "make": "make", "rpmbuild": "rpm", "rpm2cpio": "rpm2cpio", "cpio": "cpio",
+		"debootstrap": "debootstrap", "git": "git", "make": "make", "lintian": "lintian", "rpm2cpio": "rpm2cpio", "cpio": "cpio",
 	}); err != nil || os.Getenv(envRoot) != "" {
 		return err
 	}
