@@ -45,6 +45,7 @@ func (m *meter) page(now time.Time) []byte {
 	st := m.served()
 	m.aboutNode(&t, st, now)
 	m.aboutLease(&t, now)
+	m.aboutMachine(&t)
 	m.aboutCluster(&t, st)
 	m.aboutBuckets(&t, st)
 	m.aboutFlows(&t)
@@ -91,6 +92,17 @@ func (m *meter) aboutLease(t *metrics.Text, now time.Time) {
 	t.Histogram("lease_remaining_ratio", "The part of the lease that was left at each renewal.", margins.Left)
 	t.Counter("lease_losses_total", "How often the lease ran out.").Set(float64(margins.Losses))
 	t.Counter("silent_seconds_total", "How long the node was without a lease after it had one.").SetTime(margins.Silent)
+}
+
+func (m *meter) aboutMachine(t *metrics.Text) {
+	disk := m.store.Disk()
+	t.Gauge("disk_write_seconds", "How long a write to the data directory takes: the last one, or the one that is still waiting.").SetTime(disk.WriteTime())
+	t.Gauge("disk_full", "1 while a write to the data directory waits for free space.").SetBool(disk.Full)
+	faults := 0
+	if m.segment != nil {
+		faults = len(m.segment.Problems())
+	}
+	t.Gauge("segment_faults", "Faults of the clients' segment for which no buckets move.").Set(float64(faults))
 }
 
 func (m *meter) aboutCluster(t *metrics.Text, st *cluster.State) {

@@ -65,6 +65,13 @@ func (s *site) Ready() error {
 	return errors.Join(all...)
 }
 
+// Names are those of the config file, as it was last read.
+func (s *site) Names() []string {
+	s.file.mu.Lock()
+	defer s.file.mu.Unlock()
+	return s.file.now.HTTPNames
+}
+
 // Exposed reports whether an address is a virtual IP. A port that a service lists by its number does not
 // count: the operator wants clients to reach it.
 func (s *site) Exposed(local netip.AddrPort) bool {

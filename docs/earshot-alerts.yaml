@@ -103,6 +103,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot serve {{ $labels.service }}."
           next_step: "`earshot status` says why. The other nodes have its share."
+      - alert: EarshotSegmentFault
+        expr: earshot_segment_faults > 0
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: The test of the clients' segment fails on {{ $labels.instance }}, and moving buckets would not help.
+          next_step: "`earshot status` says what fails. Check the switch ports, VLANs and the default route."
+      - alert: EarshotSlowDisk
+        expr: earshot_disk_write_seconds > 0.5 or earshot_disk_full == 1
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: The disk of data_dir on {{ $labels.instance }} is slow or full. Clients are served, but failovers and changes may wait.
+          next_step: "`earshot status` says which. Free some space, or move data_dir to a quieter disk."
       - alert: EarshotLeaseNarrow
         expr: increase(earshot_lease_remaining_ratio_bucket{le="0.1"}[10m]) > 3
         for: 5m

@@ -1,7 +1,10 @@
 package e2e
 
 import (
+	"context"
+	"net"
 	"net/http"
+	"os"
 	"testing"
 
 	"earshot/e2e/lab"
@@ -52,5 +55,42 @@ func TestThePageIsNotServedAtTheVirtualIP(t *testing.T) {
 				return err
 			})
 		})
+	}
+}
+
+func TestAReloadAddsANameOfThePage(t *testing.T) {
+	t.Parallel()
+	const name = "n1.mgmt.example.org"
+	l := watchedCluster(t, 1)
+	startAgents(t, l)
+	n := l.Nodes[0]
+	ask := func() int {
+		t.Helper()
+		transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return l.Clients[0].Dial(ctx, network, n.Port.Addr.String()+":7441")
+		}}
+		r, err := (&http.Client{Transport: transport, Timeout: moveLimit}).Get("http://" + name + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Body.Close()
+		return r.StatusCode
+	}
+	pageHas(t, l, n, "/healthz", http.StatusOK)
+	if status := ask(); status != http.StatusMisdirectedRequest {
+		t.Errorf("an unknown name: status %d", status)
+	}
+	config, err := os.ReadFile(n.ConfigFile())
+	if err == nil {
+		err = os.WriteFile(n.ConfigFile(), append(config, "http_names: ["+name+"]\n"...), 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.Command("reload"); err != nil {
+		t.Fatal(err)
+	}
+	if status := ask(); status != http.StatusOK {
+		t.Errorf("a configured name: status %d", status)
 	}
 }

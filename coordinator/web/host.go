@@ -13,8 +13,8 @@ import (
 // read (DNS rebinding). But the browser sends that name. So a request has to name an address, or
 // this machine by a name that no stranger can have.
 
-// means reports whether the host of a request can mean this node.
-func means(host, node string) bool {
+// means reports whether the host of a request can mean this node. names are configured for it.
+func means(host, node string, names []string) bool {
 	if host == "" { // HTTP/1.0, as the health checks of proxies send it. Browsers always send a host.
 		return true
 	}
@@ -22,7 +22,7 @@ func means(host, node string) bool {
 		host = name
 	}
 	host = strings.ToLower(strings.Trim(host, "[]"))
-	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" {
+	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" || slices.Contains(names, strings.TrimSuffix(host, ".")) {
 		return true
 	}
 	machine, _ := os.Hostname()

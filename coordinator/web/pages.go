@@ -22,6 +22,8 @@ type Site interface {
 	Answers() error
 	// Ready returns nil if the node takes new clients of all services, else why not.
 	Ready() error
+	// Names are further host names by which this node may be asked, in lower case.
+	Names() []string
 	// Exposed reports whether an address of this machine is one for the cluster's clients.
 	Exposed(local netip.AddrPort) bool
 	// Which says by service which node answers a client.
@@ -80,8 +82,8 @@ func (p *pages) guarded(next http.Handler) http.Handler {
 			http.Error(w, "not served at a virtual IP: use the node's own address", http.StatusMisdirectedRequest)
 			return
 		}
-		if !means(r.Host, p.node) {
-			http.Error(w, "this is not "+printable(r.Host)+": ask for http://"+localAddress(r)+"/", http.StatusMisdirectedRequest)
+		if !means(r.Host, p.node, p.site.Names()) {
+			http.Error(w, "this is not "+printable(r.Host)+": ask for http://"+localAddress(r)+"/, or add the name to http_names", http.StatusMisdirectedRequest)
 			return
 		}
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {

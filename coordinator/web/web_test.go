@@ -44,6 +44,8 @@ func (n *node) Metrics() []byte {
 
 func (n *node) Answers() error { return n.silent }
 
+func (n *node) Names() []string { return []string{"n1.mgmt.example.org"} }
+
 func (n *node) Ready() error { return n.Answers() }
 
 func (n *node) Exposed(netip.AddrPort) bool { return false }
@@ -84,6 +86,7 @@ func TestOnlyThisMachineIsMeant(t *testing.T) {
 	pages := Pages("n1", &node{}, page{})
 	for host, want := range map[string]int{
 		"192.168.56.11": 200, "192.168.56.11:7441": 200, "[::1]:7441": 200, "localhost:8080": 200, "N1": 200, "n1.local": 200,
+		"N1.mgmt.example.org:7441": 200, "n1.mgmt.example.org.": 200, "n1.mgmt.example.org.example.com": 421,
 		"example.org": 421, "localhost.example.org": 421, "n1.example.org": 421, "": 200, ":7441": 421, "127.0.0.1.example.org": 421,
 	} {
 		if r := ask(pages, "GET", host, "/metrics", "192.0.2.7:99"); r.StatusCode != want {

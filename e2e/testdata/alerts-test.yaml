@@ -205,3 +205,17 @@ tests:
         eval_time: 2m
         exp_samples:
           - {labels: '{alertname="EarshotNobodyServes",severity="page"}', value: 1}
+  - name: the disk of n1 is slow, that of n2 full, that of n3 slow for a minute, and the segment has a fault
+    interval: 15s
+    input_series:
+      - {series: 'earshot_disk_write_seconds{job="earshot",instance="n1"}', values: 2x40}
+      - {series: 'earshot_disk_write_seconds{job="earshot",instance="n2"}', values: 0x40}
+      - {series: 'earshot_disk_full{job="earshot",instance="n2"}', values: 1x40}
+      - {series: 'earshot_disk_write_seconds{job="earshot",instance="n3"}', values: 0x20 2x4 0x14}
+      - {series: 'earshot_segment_faults{job="earshot",instance="n1"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="EarshotSlowDisk",severity="warn"}', value: 2}
+          - {labels: '{alertname="EarshotSegmentFault",severity="warn"}', value: 1}

@@ -47,7 +47,7 @@ func (f *configFile) setChecks() error {
 func settingsOf(cfg config.Config) coordinator.Settings {
 	settings := coordinator.Settings{
 		Values: cfg.Values, Services: cfg.Services, Hooks: cfg.Hooks,
-		Damping: cfg.Damping, Weight: cfg.Weight.Read, Prefer: cfg.Prefer,
+		Damping: cfg.Damping, Weight: cfg.Weight.Read, Prefer: cfg.Prefer, HTTPNames: cfg.HTTPNames,
 	}
 	if cfg.HTTP != "" {
 		settings.HTTP = cfg.ResolveHTTP
