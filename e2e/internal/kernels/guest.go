@@ -18,8 +18,9 @@ import (
 const (
 	// testLimit is the time limit of one test by the guest's clock.
 	testLimit = 2 * time.Minute
-	// stallLimit ends a guest that finishes no test for so long by the host's clock.
-	stallLimit = 15 * time.Minute
+	// stallLimit ends a guest that finishes no test for so long by the host's clock. The longest
+	// test needs five minutes of CPU time, and a busy host gives a guest only a part of a CPU.
+	stallLimit = 45 * time.Minute
 )
 
 // machine is how QEMU emulates an architecture.

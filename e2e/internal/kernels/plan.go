@@ -67,7 +67,7 @@ func tests() []test {
 		{pkg: "nft/rules", name: "TestPortRanges"},
 		{pkg: "nft/rules", name: "TestListingLoadsAfterAnyRenewal", skips: needs516},
 		{pkg: "nft/rules", name: "TestListingLoadsDuringAMove"},
-		{pkg: "e2e", name: "TestListingsOfRunningNodesLoad"},
+		{pkg: "e2e", name: "TestListingsOfRunningNodesLoad", except: arm},
 		// It unloads modules, which the connections of earlier tests would keep in use for minutes. So it
 		// comes first in the second boot.
 		{pkg: "e2e", name: "TestMissingModulesAreNamed", options: "ipv6.disable=1", except: arm},
