@@ -18,15 +18,10 @@ import (
 	"earshot/e2e/load"
 )
 
-// wrongVLAN loses all frames between a node and the other hosts of the clients' segment. The node
-// keeps its carrier.
-func wrongVLAN(t *testing.T, l *lab.Lab, node *lab.Node, hosts ...*lab.Port) {
+func wrongVLAN(t *testing.T, l *lab.Lab, node *lab.Node) {
 	t.Helper()
-	cutOff(t, l, node)
-	for _, host := range append(hosts, l.Clients[0].Port) {
-		if err := l.Sever(host, node.Port); err != nil {
-			t.Fatal(err)
-		}
+	if err := l.CutOffClients(node); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -145,7 +140,7 @@ func TestTheGatewayTellsWhichNodeIsCutOff(t *testing.T) {
 		setDefaultRoutes(t, n, router, netlink.RouteAdd)
 	}
 	startAgents(t, l)
-	wrongVLAN(t, l, l.Node("n2"), router.Port)
+	wrongVLAN(t, l, l.Node("n2"))
 	givesUp(t, l, l.Node("n2"), "reaches neither the gateway nor other nodes")
 	if err := l.Heal(); err != nil {
 		t.Fatal(err)

@@ -40,6 +40,7 @@ type campaign struct {
 	captures []*load.Capture // one for each client
 	clients  []*load.Run
 	operator *operator
+	claims   []healthClaim // since the clients started
 
 	whole       kernelwatch.Moment     // when the cluster was first complete
 	checked     kernelwatch.Moment     // everything that ended before is checked
@@ -130,9 +131,10 @@ func (c *campaign) startClient(client *lab.Client) error {
 func (c *campaign) stopClients() error {
 	var errs []error
 	for _, run := range c.clients {
-		_, err := run.Stop()
-		errs = append(errs, err)
+		records, err := run.Stop()
+		errs = append(errs, err, judgeClaims(c.claims, records))
 	}
+	c.claims = nil
 	var twice []string
 	var first time.Time
 	for _, w := range c.captures {
@@ -226,13 +228,16 @@ func (c *campaign) inject(f fault) error {
 	if !f.byHand {
 		stopCommands = c.operator.commandMeanwhile()
 	}
+	stopAsking := c.watchStatus()
 	err := f.inject(a)
 	stopCommands()
 	if err != nil {
+		stopAsking()
 		return fmt.Errorf("%s: %w", f.name, err)
 	}
 	mended := c.monitor.Now()
 	err = c.awaitWhole(ctx)
+	stopAsking()
 	if f.restartsAll {
 		err = errors.Join(err, c.awaitStartGrace(ctx))
 	}

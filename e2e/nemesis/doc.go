@@ -1,9 +1,10 @@
-// Command nemesis injects faults into a cluster on the real kernel, under load, and checks two
+// Command nemesis injects faults into a cluster on the real kernel, under load, and checks these
 // rules after each fault:
 //
 //   - no two nodes accept new flows of one bucket at the same time (I1)
 //   - no bucket is without a node for longer than a bound (I2)
 //   - no command is lost that succeeded meanwhile (I5)
+//   - the status never says "healthy" while clients have failed for 5 s
 //
 // Run it as root:
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,7 +44,7 @@ func faults(nodes int) []fault {
 		{name: "starve", weight: 2, losesQuorum: true, inject: (*injection).starve},
 		{name: "pause leader, kill another", weight: 2, losesQuorum: true, inject: (*injection).pauseAndKill},
 	}
-	all = append(all, diskFaults()...)
+	all = slices.Concat(all, diskFaults(), segmentFaults())
 	if nodes == 2 {
 		return append(all, pairFaults()...)
 	}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"earshot/e2e/lab"
+)
+
+// noticeLimit is how long a node may keep its buckets when no client reaches it.
+const noticeLimit = 5 * time.Second
+
+// segmentFaults cut a node off from the clients while it keeps its carrier and its peers.
+func segmentFaults() []fault {
+	return []fault{
+		{name: "wrong VLAN", weight: 2, byHand: true, inject: onNode((*injection).wrongVLAN)},
+		{name: "cluster MAC filtered", weight: 2, byHand: true, inject: onNode((*injection).filterClusterMAC)},
+	}
+}
+
+func (a *injection) wrongVLAN(n *lab.Node) error {
+	return errors.Join(a.CutOffClients(n), a.staysCutOff(n), a.Heal())
+}
+
+func (a *injection) filterClusterMAC(n *lab.Node) error {
+	return errors.Join(n.Port.SetPort("multicast_flood", "0"), a.staysCutOff(n), n.Port.SetPort("multicast_flood", "1"))
+}
+
+// staysCutOff lets the fault last. After a long one the node must have given up its buckets.
+func (a *injection) staysCutOff(n *lab.Node) error {
+	length := a.randomTime(700*time.Millisecond, 8*time.Second)
+	a.note("for %v", length)
+	if err := a.wait(length); err != nil || length < noticeLimit || a.o.lease > time.Second {
+		return err
+	}
+	s, err := a.status(a.ctx, n)
+	if err != nil {
+		return err
+	}
+	for _, v := range s.Services {
+		shares, err := lab.Shares(v)
+		if err == nil && shares[n.Name] > 0 {
+			a.broken = append(a.broken, fmt.Errorf("%w: %s is cut off and keeps %d buckets of %s", errViolation, n.Name, shares[n.Name], v.Name))
+		}
+	}
+	return nil
+}
