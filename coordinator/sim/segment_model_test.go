@@ -164,18 +164,31 @@ func healthy(s api.Status) bool {
 }
 
 // judgeStatus demands that the status never says "healthy" while clients have failed for 5 s. A longer
-// lease makes the limit longer.
+// lease makes the limit longer. Of several faults, a new one can follow right on an outage, so there the
+// status gets the 3 s that the segment test takes.
 func (w *world) judgeStatus() {
-	limit := 25 * w.beaconInterval()
-	for wait(limit/5, w.ended) == nil {
+	step := 5 * w.beaconInterval()
+	for times := 0; wait(step, w.ended) == nil; {
 		leader := w.leader()
-		if leader == nil || w.checker.failingFor() < limit {
+		if leader == nil || w.checker.failingFor() < step {
+			times = 0
 			continue
 		}
-		if s, ok := w.status(leader); ok && healthy(s) && w.checker.failingFor() >= limit && !w.over() {
+		if s, ok := w.status(leader); !ok || !healthy(s) {
+			times = 0
+			continue
+		}
+		if times++; w.checker.failingFor() >= 5*step && (times > 3 || w.checker.oneFault()) && !w.over() {
 			w.checker.fail("%s says healthy, and clients have failed for %v", leader.name, w.checker.failingFor())
 		}
 	}
+}
+
+// oneFault reports whether the gaps come from a single fault.
+func (j *checker) oneFault() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.bound > 0
 }
 
 // starve delays the next beacon of the process.
