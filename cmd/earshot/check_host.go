@@ -62,13 +62,17 @@ func unchecked(cfg config.Config) []spec.Finding {
 		if cfg.Witness || len(cfg.Checks[s.Name]) > 0 {
 			continue
 		}
-		port := "80"
+		check := "tcp://127.0.0.1:80"
 		if len(s.Ports) > 0 && !slices.Contains(s.Ports, "tcp/80") {
-			_, port, _ = strings.Cut(s.Ports[0], "/")
+			protocol, ports, _ := strings.Cut(s.Ports[0], "/")
+			port, _, _ := strings.Cut(ports, "-")
+			if check = "tcp://127.0.0.1:" + port; protocol == "udp" {
+				check = "{socket: udp/" + port + "}"
+			}
 		}
 		findings = append(findings, spec.Finding{
 			Service: s.Name, What: "no health check: a node whose server is dead goes on refusing its clients", Severity: spec.Warn,
-			Fix: "add `check: tcp://127.0.0.1:" + port + "` to the service, and run `earshot reload`",
+			Fix: "add `check: " + check + "` to the service, and run `earshot reload`",
 		})
 	}
 	return findings

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
 )
 
 // A founder that names only itself is warned when it is not alone any more.
@@ -26,6 +28,15 @@ func TestAFounderIsWarned(t *testing.T) {
 	} {
 		if got := founderFinding(tt.cfg, tt.status); len(got) != tt.want {
 			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestTheProposedCheckFitsThePort(t *testing.T) {
+	for port, want := range map[string]string{"tcp/25": "tcp://127.0.0.1:25`", "udp/514": "{socket: udp/514}`", "tcp/8000-8999": "tcp://127.0.0.1:8000`"} {
+		cfg := config.Config{Services: []cluster.Definition{{Name: "s", Ports: []string{port}}}}
+		if got := unchecked(cfg); len(got) != 1 || !strings.Contains(got[0].Fix, want) {
+			t.Errorf("%s: %+v, want %s", port, got, want)
 		}
 	}
 }
