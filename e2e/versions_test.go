@@ -119,10 +119,18 @@ func oldAndNewCommands(t *testing.T, l *lab.Lab, old, current string) {
 		agent := n.Bin()
 		n.SetBin(other)
 		for _, args := range [][]string{
-			{"status"}, {"status", "--json"}, {"which", "web", "192.168.56.101:4000"}, {"check", "--config", n.ConfigFile()},
+			{"status"}, {"status", "--json"}, {"which", "web", "192.168.56.101:4000"},
 			{"reload"}, {"apply", "--dry-run"}, {"out", "n3"}, {"in", "n3"}, {"move", "web", "7", "n3"},
 		} {
 			command(t, n, args...)
+		}
+		// A released `check` knows the virtual IP by its label, which today's agent leaves out. That is
+		// its only complaint.
+		report, _ := runCheck(t, n)
+		for _, f := range report.failures() {
+			if other == current || !strings.Contains(f.What, "the address belongs to this node itself") {
+				t.Errorf("check on %s: %+v", n.Name, f)
+			}
 		}
 		n.SetBin(agent)
 	}
