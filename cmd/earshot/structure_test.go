@@ -54,8 +54,7 @@ func order() []string {
 		cmd/earshot/render
 		cmd/earshot/setup
 		cmd/earshot/agent
-		cmd/earshot
-		cmd/manual`)
+		cmd/earshot`)
 }
 
 // packageFiles lists the folders with Go files below some others, and each one's files. Tests and

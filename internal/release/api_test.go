@@ -21,6 +21,8 @@ const apidiffVersion = "v0.0.0-20261211212107-2c960c75c82f"
 var allowed = regexp.MustCompile(strings.Join([]string{
 	// The end-to-end tests and the test helpers.
 	`^- (\./|package earshot/)(e2e|coordinator/sim|[\w/]+test)[./:]`,
+	// A program of the build, which nobody could import.
+	`^- package earshot/cmd/manual: removed$`,
 	// A new method of an interface. Our interfaces only join our own packages.
 	`: added( unexported method)?$`,
 	// This constant is the newest format, so it grows.
