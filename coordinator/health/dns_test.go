@@ -1,10 +1,12 @@
 package health
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -19,8 +21,12 @@ func nameServer(t *testing.T, handler dns.HandlerFunc) string {
 	}
 	address := packets.LocalAddr().String()
 	stream, err := net.Listen("tcp", address)
+	if errors.Is(err, syscall.EADDRINUSE) { // the port was free for UDP only
+		defer packets.Close()
+		return nameServer(t, handler)
+	}
 	if err != nil {
-		t.Skipf("the port is another's for tcp: %v", err)
+		t.Fatal(err)
 	}
 	for _, s := range []*dns.Server{{PacketConn: packets, Handler: handler}, {Listener: stream, Handler: handler}} {
 		go func() { _ = s.ActivateAndServe() }()
