@@ -67,7 +67,7 @@ linters:
             - {pkg: github.com/spf13, desc: "cmd alone reads flags and files"}
   exclusions:
     rules:
-      - path: ^(cmd|e2e)/
+      - path: ^(cmd|e2e|internal/testrun)/
         text: only cmd ends the process
       # TestMain ends the process; inside testing/synctest, sleeping takes no time.
       - path: _test\.go$

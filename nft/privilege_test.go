@@ -2,6 +2,7 @@ package nft
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -17,7 +18,7 @@ const envProbe = "EARSHOT_TEST_PROBE"
 
 func printFailures() int {
 	for _, f := range worst(Probe(nil)) {
-		os.Stdout.WriteString(f.Text() + " -> " + f.Fix + "\n")
+		fmt.Fprintln(os.Stdout, f.Text(), "->", f.Fix)
 	}
 	return 0
 }

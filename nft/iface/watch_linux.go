@@ -1,12 +1,12 @@
 package iface
 
 import (
+	"encoding/binary"
 	"maps"
 	"slices"
 	"strings"
 
 	route "github.com/mdlayher/netlink"
-	"github.com/mdlayher/netlink/nlenc"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -145,8 +145,8 @@ func parseLink(m route.Message) (name string, state linkState, ok bool) {
 		return "", state, false
 	}
 	state = linkState{
-		index:     int(nlenc.Int32(m.Data[4:8])),
-		connected: m.Header.Type == unix.RTM_NEWLINK && conn.HasCarrier(nlenc.Uint32(m.Data[8:12])),
+		index:     int(int32(binary.NativeEndian.Uint32(m.Data[4:8]))),
+		connected: m.Header.Type == unix.RTM_NEWLINK && conn.HasCarrier(binary.NativeEndian.Uint32(m.Data[8:12])),
 	}
 	ad, err := route.NewAttributeDecoder(tail(m.Data, unix.SizeofIfInfomsg))
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
+	wait "earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore"
@@ -138,9 +139,7 @@ func awaitListeners(ctx context.Context, d cluster.Definition) {
 		s := server{sockets: sockets}
 		return len(s.public()) > 0 && !s.takes(d.Address.Addr())
 	}
-	for ctx.Err() == nil && (!isLocal(d.Address.Addr()) || slices.ContainsFunc(ports, behind)) {
-		time.Sleep(pollPause)
-	}
+	wait.Await(ctx, pollPause, func() bool { return isLocal(d.Address.Addr()) && !slices.ContainsFunc(ports, behind) })
 }
 
 func (m Machine) warn(what, fix string) {
