@@ -54,6 +54,9 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	others := all(func(s Server) bool { return s.Voter && s.Alive && s.ID != leader })
 	voters := len(all(func(s Server) bool { return s.Voter }))
 	even, living := voters%2 == 0, voters-len(dead)
+	// A node that is out counts as gone while it may still vote. The others must be a majority without it.
+	ready := len(all(func(s Server) bool { return s.Voter && (s.Ready || s.ID == leader) }))
+	slices.SortStableFunc(gone, inFirst)
 	// Nodes that are in get a vote first, and lose it last.
 	slices.SortStableFunc(spares, inFirst)
 	slices.SortStableFunc(others, inFirst)
@@ -61,7 +64,7 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	switch {
 	case len(strays) > 0:
 		return Remove, strays[0]
-	case len(gone) > 0: // before another gets its vote: then nothing depends on the new voter
+	case len(gone) > 0 && (!gone[0].Out || ready >= cluster.Majority(voters-1)): // before another gets its vote: then nothing depends on the new voter
 		return Demote, gone[0]
 	case len(joining) > 0:
 		return NoChange, Server{}

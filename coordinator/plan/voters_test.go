@@ -12,7 +12,7 @@ import (
 
 // servers reads a table of servers: V votes, n does not. Alone it is ready, with ~ alive but
 // behind, with ! dead since a moment, with x dead for long. With ? it has no node yet, with @ it
-// has had none for long. With - it is ready and taken out.
+// has had none for long. With - it is ready and taken out, with = taken out and stopped.
 func servers(text string) []Server {
 	var all []Server
 	for i, word := range strings.Fields(text) {
@@ -22,6 +22,8 @@ func servers(text string) []Server {
 			e.Ready = false
 		case "-":
 			e.Out = true
+		case "=":
+			e.Out, e.Alive, e.Ready, e.Gone = true, false, false, true
 		case "!":
 			e.Alive, e.Ready = false, false
 		case "x":
@@ -70,6 +72,9 @@ func TestVotes(t *testing.T) {
 		{"three of five: one after the other", "V V V Vx Vx", Demote, 3},
 		{"and the other", "V V V nx Vx", Demote, 4},
 		{"a node that is out keeps its vote", "V- V- V", NoChange, 0},
+		{"until it stops", "V V V=", Demote, 2},
+		{"but not if the others are no majority", "V V! V=", NoChange, 0},
+		{"nor while one of them is behind", "V V~ V=", NoChange, 0},
 		{"but loses it first", "V V- V V", Demote, 1},
 		{"and gets one last", "V V nx n- n", Promote, 4},
 		{"the only vote leaves a node that is out: given", "V- n nx", Promote, 1},
