@@ -42,6 +42,7 @@ type disk struct {
 	mu      sync.Mutex
 	on      *content
 	latency time.Duration
+	steady  bool // each write takes just that long; otherwise one in a hundred takes ten times as long
 	full    bool
 	stalled chan struct{}          // closed when it goes on
 	pending map[int]func(*content) // writes under way
@@ -107,6 +108,9 @@ func (d *diskPort) write(change func(*content)) error {
 	for {
 		d.disk.mu.Lock()
 		stalled, full, latency, dead := d.disk.stalled, d.disk.full, d.disk.latency, d.own != nil
+		if !d.disk.steady {
+			latency = d.disk.world.random.around(latency)
+		}
 		if dead {
 			change(d.own)
 			d.disk.mu.Unlock()
@@ -133,7 +137,7 @@ func (d *diskPort) write(change func(*content)) error {
 
 // sync finishes a write.
 func (d *diskPort) sync(id int, change func(*content), latency time.Duration) error {
-	d.sleep(d.disk.world.random.around(latency))
+	d.sleep(latency)
 	d.disk.mu.Lock()
 	defer d.disk.mu.Unlock()
 	if d.own != nil {

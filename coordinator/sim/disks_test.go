@@ -212,6 +212,9 @@ func TestElectionsAllowForSlowDisks(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.nodes, "/", c.write), func(t *testing.T) {
 			once(t, c.nodes, func(w *world) {
+				for _, n := range w.all() { // the limits are multiples of the time of a write
+					n.disk.set(func(d *disk) { d.steady = true })
+				}
 				defer spoil(w.all(), slowDisk(c.write))()
 				old := w.leader()
 				w.checker.expect("the leader dies", c.limit)
