@@ -24,10 +24,16 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *r
 	asked := t.preVotes.ask(id, q)
 	err := t.Network.RequestPreVote(id, t.target(id, at), q, a)
 	t.preVotes.answered(id, asked, err == nil && a.Granted)
-	if err == nil && a.Granted {
-		t.slow.won(q, len(slices.DeleteFunc(slices.Clone(t.servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter })))
+	if err != nil || !a.Granted {
+		return err
 	}
-	return err
+	if t.slow.won(q, len(slices.DeleteFunc(slices.Clone(t.servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter }))) {
+		select {
+		case <-time.After(timeoutNoticed):
+		case <-t.closed:
+		}
+	}
+	return nil
 }
 
 // RequestVote implements raft.Transport.

@@ -60,17 +60,25 @@ func (e *slowElection) ask(q *raft.RequestPreVoteRequest) bool {
 
 // won notes a pre-vote for this node. With a majority Raft starts its timer and then writes the term.
 // Nobody knows yet how long that takes, so the timer gets the most until the votes are asked for.
-func (e *slowElection) won(q *raft.RequestPreVoteRequest, voters int) {
+// It reports whether that has happened.
+func (e *slowElection) won(q *raft.RequestPreVoteRequest, voters int) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.round != q {
-		return
+		return false
 	}
-	if e.granted++; e.granted == voters/2 {
-		e.by, e.at = raft.ServerID(q.ID), time.Now()
-		e.timer.allow(2 * slowestWrite)
+	if e.granted++; e.granted != voters/2 {
+		return false
 	}
+	e.by, e.at = raft.ServerID(q.ID), time.Now()
+	e.timer.allow(2 * slowestWrite)
+	return true
 }
+
+// timeoutNoticed is how long Raft gets to take a new timeout in. If the deciding pre-vote reaches it at the
+// same time, it may start the election with the old one. Nothing tells when it has, and a miss costs
+// only a second election.
+const timeoutNoticed = time.Millisecond
 
 // stand notes that this node asks for votes.
 func (e *slowElection) stand(q *raft.RequestVoteRequest) {
