@@ -120,7 +120,7 @@ func TestNobodyNoticesACrash(t *testing.T) {
 				singleVote(t, l)
 			}
 			for try := 1; ; try++ {
-				leader, _ := leaderOf(t, l)
+				leader := l.Node(ask(t, l.Nodes[0]).Cluster.Leader)
 				before := failovers(l)
 				news := generate(t, l, newConnections(l))
 				wait(t, news)
