@@ -109,12 +109,12 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 	for _, s := range servers {
 		n, known := nodes[s.ID]
 		p := plan.Server{ID: s.ID, Node: n.Name, Voter: s.Voter}
-		// A node that was taken out and has then stopped is not expected back soon. The next one may follow it
-		// at once, so its vote does not wait. With two nodes there is only one vote anyway.
+		// A node that was taken out and is then dead is not expected back soon. The next one may follow it
+		// at once, so its vote does not wait. One that restarts keeps it: the cluster must not get weaker
+		// by an upgrade. With two nodes there is only one vote anyway.
 		p.Out = n.Out && len(st.Nodes) > 2
-		stopped := n.Failed || p.Out && n.Restarting()
 		self := s.ID == v.store.ServerID()
-		p.Alive = known && (!stopped || self) // the leader keeps its vote
+		p.Alive = known && (!n.Failed || self) // the leader keeps its vote
 		p.Ready = p.Alive && follows[n.Name]
 		if self && v.leases.disksSlow(now, st) {
 			p.Out = false // an election would outlast the leases

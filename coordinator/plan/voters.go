@@ -54,7 +54,7 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	others := all(func(s Server) bool { return s.Voter && s.Alive && s.ID != leader })
 	voters := len(all(func(s Server) bool { return s.Voter }))
 	even, living := voters%2 == 0, voters-len(dead)
-	// A node that is out counts as gone while it may still vote. The others must be a majority without it.
+	// A node that is out counts as gone as soon as it is dead, and may be back at once. The others must be a majority without it.
 	ready := len(all(func(s Server) bool { return s.Voter && (s.Ready || s.ID == leader) }))
 	slices.SortStableFunc(gone, inFirst)
 	// Nodes that are in get a vote first, and lose it last.

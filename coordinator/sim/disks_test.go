@@ -258,10 +258,14 @@ func TestTheOnlyVoterCannotServeAndItsDiskHangs(t *testing.T) {
 // Nodes are taken out and switched off one after another, the leader first. The last one serves, and the
 // cluster grows again.
 func TestAClusterShrinksToOneNode(t *testing.T) {
+	stop := func(n *node) { // the vote stays while the agent may be restarting
+		n.stop()
+		time.Sleep(n.world.timing.RestartLease * 11 / 10)
+	}
 	for _, c := range []struct {
 		nodes int
 		off   func(*node)
-	}{{3, (*node).kill}, {3, (*node).stop}, {5, (*node).kill}} {
+	}{{3, (*node).kill}, {3, stop}, {5, (*node).kill}} {
 		once(t, c.nodes, func(w *world) {
 			w.checker.expect("out and off", bounded(4)(w))
 			var off []*node
@@ -288,6 +292,23 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 			}
 		})
 	}
+}
+
+// To restart the agent of a node that is out must not leave the cluster with a single vote.
+func TestANodeThatIsOutKeepsItsVoteInARestart(t *testing.T) {
+	once(t, 3, func(w *world) {
+		n := w.followers()[0]
+		if w.setOut(n, true); !w.drained(n) {
+			return
+		}
+		n.stop()
+		time.Sleep(w.timing.RestartLease / 2)
+		if votes := voters(w.leader().running().store.Servers()); votes != 3 {
+			w.checker.fail("%d voters are left while %s restarts", votes, n.name)
+		}
+		n.start()
+		w.setOut(n, false)
+	})
 }
 
 // drained waits until a node that is out has no flows, as `out --wait` does.
