@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -149,6 +150,23 @@ func (m *machine) stopServer() {
 	if _, err := m.server.Wait(ctx); err != nil {
 		m.t.Fatal(err)
 	}
+	// The children of dnsmasq outlive it, and keep its port.
+	_ = syscall.Kill(-m.server.Pid(), syscall.SIGKILL)
+	lab.Eventually(m.t, formLimit, "the server's children end", func() error { return groupEnded(m.server.Pid()) })
+}
+
+// groupEnded returns an error while a process of the group runs. A zombie has closed its sockets.
+func groupEnded(group int) error {
+	all, err := filepath.Glob("/proc/[0-9]*/stat")
+	for _, file := range all {
+		text, _ := os.ReadFile(file) // the process may have ended
+		stat := string(text)
+		fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // state, parent, group
+		if len(fields) > 2 && fields[0] != "Z" && fields[2] == strconv.Itoa(group) {
+			return fmt.Errorf("still there: %s", stat)
+		}
+	}
+	return err
 }
 
 // killAll kills the agent and the server.
