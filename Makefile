@@ -73,7 +73,7 @@ NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sud
 unit: ## run the tests that need no root and install nothing: a minute
 	@$(TESTRUN) '$(GOTEST) -p 4 -parallel 32 -timeout 10m $(TESTFLAGS) $(UNIT)'
 
-test: ## run all tests but the long ones, as root: 7 minutes
+test: ## run all tests but the long ones, as root: about 9 minutes
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
