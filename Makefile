@@ -79,7 +79,7 @@ test: ## run all tests but the long ones, as root: about 9 minutes
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
 	  '$(GO) vet -tags kernels,manual ./...' \
 	  '$(GOTEST) -count=1 -short -p 4 -parallel 8 -timeout 15m $(TESTFLAGS) $(NOT_E2E)' \
-	  '$(GOTEST) -count=1 -short -p 2 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
+	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
 
 tests: test
 
