@@ -14,7 +14,7 @@ type Define struct {
 	Seed uint32 `json:"seed"`
 }
 
-func (s *State) define(c Define) (bool, error) {
+func (s *State) define(index uint64, c Define) (bool, error) {
 	d := c.Definition
 	if have, ok := s.Services[d.Name]; ok {
 		if diffs := have.Differences(d); len(diffs) > 0 {
@@ -32,6 +32,7 @@ func (s *State) define(c Define) (bool, error) {
 		return false, fmt.Errorf("%w: service %s has no seed", ErrDefinition, d.Name)
 	}
 	s.Services[d.Name] = Service{Definition: d, Seed: c.Seed, Map: withoutOwner(d.Buckets)}
+	s.admit(index, d.Name, nil)
 	return true, nil
 }
 
@@ -91,6 +92,7 @@ func (s *State) changeServices(index uint64, c ChangeServices) (bool, error) {
 		if err := change.Definition.Check(s.Services); err != nil {
 			return false, err
 		}
+		s.admit(index, change.Service, change.Was)
 	}
 	for _, name := range s.ServiceNames() {
 		after := s.Services[name]

@@ -28,6 +28,7 @@ type Command struct {
 	EndProbation   *EndProbation   `json:"credit,omitempty"`
 	HandOver       *HandOver       `json:"hand_over,omitempty"`
 	TakeBack       *TakeBack       `json:"take_back,omitempty"`
+	SetMACs        *SetMACs        `json:"macs,omitempty"`
 }
 
 // NoOp changes nothing. A leader commits one when its term begins, and then knows every earlier
@@ -71,6 +72,7 @@ func (s *State) Apply(index, term uint64, c Command) (*State, error) {
 	next.Index = index
 	if changed {
 		next.Epoch++
+		next.settleRelays(index)
 	}
 	return next, err
 }
@@ -83,7 +85,7 @@ func (s *State) apply(index, term uint64, c Command) (bool, error) {
 	case c.Join != nil:
 		return s.join(index, term, *c.Join)
 	case c.Define != nil:
-		return s.define(*c.Define)
+		return s.define(index, *c.Define)
 	case c.SetOut != nil:
 		return s.setOut(*c.SetOut)
 	case c.Assign != nil:
@@ -114,6 +116,8 @@ func (s *State) apply(index, term uint64, c Command) (bool, error) {
 		return s.handOver(index, *c.HandOver)
 	case c.TakeBack != nil:
 		return s.takeBack(index, *c.TakeBack)
+	case c.SetMACs != nil:
+		return s.setMACs(*c.SetMACs)
 	}
 	return false, fmt.Errorf("apply: %w: it is empty", ErrCommand)
 }

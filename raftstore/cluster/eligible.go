@@ -43,9 +43,12 @@ const (
 // eligible returns the nodes of the best rank that any node has, and that rank.
 func (s *State) eligible(service string) (map[string]bool, int) {
 	for rank := serves; rank < cannotAnswer; rank++ {
+		if rank == answers && s.awaitsCheck(service) {
+			break // the first node to fail must not get the clients of one that is about to pass
+		}
 		nodes := map[string]bool{}
 		for name, n := range s.Nodes {
-			if n.rank(service) == rank {
+			if n.rank(service) == rank && !s.Services[service].LacksMAC(n) {
 				nodes[name] = true
 			}
 		}

@@ -26,6 +26,8 @@ func TestEachFormatKeepsItsFields(t *testing.T) {
 	}
 	ranges := Definition{Ports: []string{"tcp/8000-8999"}}
 	fields[ranges.format()] = append(fields[ranges.format()], "ports "+ranges.Ports[0])
+	unicast := Definition{MACMode: MACModeUnicast}
+	fields[unicast.format()] = append(fields[unicast.format()], "mac_mode "+unicast.MACMode)
 	for n, lines := range fields[1:] {
 		formattest.CheckReleased(t, fmt.Sprintf("format-%d.txt", n+1), "give what is new the next number, in format.go", lines)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"earshot/hashmode"
 )
@@ -18,12 +19,14 @@ import (
 //	format 4: leases of different lengths, the end of one certain restart, a name that is taken over
 //	format 5: ranges of ports, two nodes that survive each other
 //	format 6: buckets that move when they are idle
+//	format 7: health checks in a definition, a service's nodes, local clients, closed ports,
+//	          mac_mode unicast
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 6
+	CommandFormat = 7
 	// snapshotFormat is the newest format of states that this program reads.
-	snapshotFormat = 6
+	snapshotFormat = 7
 )
 
 // Format is the oldest format that has the command.
@@ -35,6 +38,8 @@ func (c Command) Format() int {
 		return c.Define.Definition.format()
 	case c.ChangeServices != nil:
 		return c.ChangeServices.format()
+	case c.SetMACs != nil:
+		return 7
 	case c.HandOver != nil, c.TakeBack != nil:
 		return 6
 	case c.NodeSettings != nil && c.NodeSettings.Lease > 0,
@@ -63,6 +68,12 @@ func (c Join) format() int {
 }
 
 func (d Definition) format() int {
+	if d.Checked() || len(d.FallbackChecks) > 0 || len(d.Nodes) > 0 || d.LocalClients != "" || d.OtherPorts != "" || d.Managed {
+		return 7
+	}
+	if d.MACMode == MACModeUnicast {
+		return 7
+	}
 	if d.MoveWhen != "" {
 		return 6
 	}
@@ -92,6 +103,8 @@ func (c ChangeServices) format() int {
 
 func (n Node) format() int {
 	switch {
+	case len(n.MACs) > 0:
+		return 7
 	case n.Lease > 0:
 		return 4
 	case n.NoQueue || len(n.FallbackReady) > 0 || len(n.Prefer) > 0 || n.OnProbation || len(n.Failures) > 0:
@@ -110,6 +123,9 @@ func (s *State) Format() int {
 	}
 	for _, v := range s.Services {
 		format = max(format, v.Definition.format())
+		if v.ChecksSince > 0 || v.Relay != (Relay{}) {
+			format = max(format, 7)
+		}
 		if v.Remapped > 0 || len(v.Shares) > 0 {
 			format = max(format, 3)
 		}
@@ -120,17 +136,21 @@ func (s *State) Format() int {
 	return format
 }
 
-// CheckReadable reports a node that could not read the command. heard has, by server id, the
+// CheckReadable names the nodes that could not read the command. heard has, by server id, the
 // formats that nodes said they read and that are not in the state yet.
 func (s *State) CheckReadable(c Command, heard map[string]int) error {
 	need := c.Format()
+	var old []string
 	for _, name := range s.NodeNames() {
 		n := s.Nodes[name]
 		// The node that a command adds anew or removes need not read it.
 		subject := c.Join != nil && c.Join.Name == name || c.Forget != nil && c.Forget.Node == name
 		if reads := max(n.Reads, heard[n.ServerID], 1); reads < need && !subject {
-			return fmt.Errorf("%w: %s reads commands up to format %d, this one needs %d", ErrOldNode, name, reads, need)
+			old = append(old, fmt.Sprintf("%s reads commands up to format %d", name, reads))
 		}
+	}
+	if len(old) > 0 {
+		return fmt.Errorf("%w: %s, this one needs %d", ErrOldNode, strings.Join(old, ", "), need)
 	}
 	return nil
 }

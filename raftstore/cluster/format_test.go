@@ -140,10 +140,10 @@ func TestFallbackReadinessNeedsFormat3(t *testing.T) {
 }
 
 func TestNewerFormatsAreRefused(t *testing.T) {
-	if _, err := DecodeCommand([]byte(`{"v":7,"sing":{}}`)); !errors.Is(err, ErrVersion) {
+	if _, err := DecodeCommand([]byte(`{"v":99,"sing":{}}`)); !errors.Is(err, ErrVersion) {
 		t.Errorf("newer command: %v", err)
 	}
-	if _, err := DecodeState([]byte(`{"version":7,"state":[]}`)); !errors.Is(err, ErrVersion) {
+	if _, err := DecodeState([]byte(`{"version":99,"state":[]}`)); !errors.Is(err, ErrVersion) {
 		t.Errorf("newer snapshot: %v", err)
 	}
 	for _, state := range []string{

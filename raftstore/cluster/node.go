@@ -50,6 +50,8 @@ type Node struct {
 	Failures map[string]int `json:"losses,omitempty"`
 	// Prefer has, by service, the buckets that the node prefers, as hashmode.Set writes them.
 	Prefer map[string]string `json:"prefer,omitempty"`
+	// MACs has, by relayed address, the MAC of the node's interface there.
+	MACs map[string]string `json:"macs,omitempty"`
 }
 
 // In reports whether the node takes part: it is no witness, not out and not failed.
@@ -77,6 +79,8 @@ func (n Node) whyNotServing(service string) string {
 		return "it is out"
 	case n.Restarting():
 		return "it is restarting"
+	case n.NotReady[service] == "":
+		return "its MAC is not known yet"
 	}
 	return n.NotReady[service]
 }

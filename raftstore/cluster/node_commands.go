@@ -49,6 +49,9 @@ func (s *State) join(index, term uint64, c Join) (bool, error) {
 	if old.ServerID != c.ServerID {
 		n.Changed, n.Failed, n.RestartLease, n.RestartProcess, n.NotReady, n.FallbackReady = index, false, 0, 0, nil, nil
 		n = s.onProbation(n)
+		for _, v := range s.Services {
+			n = n.admitted(v.Definition, true)
+		}
 	}
 	return s.setNode(c.Name, n), nil
 }
@@ -142,6 +145,9 @@ func (s *State) setReadiness(c SetReadiness) (bool, error) {
 		}
 	}
 	n.NotReady, n.FallbackReady = maps.Clone(c.NotReady), maps.Clone(c.FallbackReady)
+	for _, v := range s.Services { // the definition may have changed since the leader looked
+		n = n.admitted(v.Definition, false)
+	}
 	s.Nodes[c.Node] = n
 	return true, nil
 }

@@ -21,11 +21,16 @@ type Service struct {
 	// Remapped is the index at which packets last changed their buckets; 0 for never. What an older
 	// map says about a bucket is then about other clients.
 	Remapped uint64 `json:"remapped,omitempty"`
+	// ChecksSince is the index at which nodes were last told to pass the service's health check before
+	// they get buckets; 0 for never. What a node says of an older state does not count for it.
+	ChecksSince uint64 `json:"checks_since,omitempty"`
 	// Map has one slot for each bucket.
 	Map Map `json:"map"`
 	// Shares are the nodes' shares when a bucket was last moved because of the load. The plan does
 	// not make them even again.
 	Shares map[string]Share `json:"shares,omitempty"`
+	// Relay is zero unless the address is or was unicast.
+	Relay Relay `json:"relay,omitzero"`
 }
 
 // Share is a node's part of a service.
@@ -66,6 +71,20 @@ type Definition struct {
 	Fallback string `json:"fallback,omitempty"`
 	// MoveWhen is MoveWhenIdle, or empty for MoveWhenNow.
 	MoveWhen string `json:"move_when,omitempty"`
+	// Nodes are the only ones that serve the service, sorted; none means all.
+	Nodes []string `json:"nodes,omitempty"`
+	// LocalClients is LocalClientsRedirect, or empty for LocalClientsLocal.
+	LocalClients string `json:"local_clients,omitempty"`
+	// OtherPorts is OtherPortsClosed, or empty for OtherPortsOpen.
+	OtherPorts string `json:"other_ports,omitempty"`
+	// Checks and FallbackChecks are the health checks of nodes whose config file lacks the service.
+	Checks         []Check `json:"check,omitempty"`
+	FallbackChecks []Check `json:"fallback_check,omitempty"`
+	// LocalCheck: the service has a health check that the cluster does not store, such as a program.
+	// Only nodes whose config file has the service can serve it.
+	LocalCheck bool `json:"local_check,omitempty"`
+	// Managed: a command has made the service, so no config file is expected to have it.
+	Managed bool `json:"managed,omitempty"`
 }
 
 // Definition.OnFail says what happens to the flows of a node that can no longer serve.
@@ -93,6 +112,18 @@ const (
 const (
 	FallbackKeep   = "keep"   // nodes answer them all the same
 	FallbackRefuse = "refuse" // nodes reject them at once
+)
+
+// Definition.LocalClients says where a node's own programs and containers go while its server fails.
+const (
+	LocalClientsLocal    = "local"    // to this node all the same
+	LocalClientsRedirect = "redirect" // to the own address of a node that is ready
+)
+
+// Definition.OtherPorts says what happens at ports of the virtual IP that no service names.
+const (
+	OtherPortsOpen   = "open"   // whatever listens there answers (rule P22)
+	OtherPortsClosed = "closed" // packets are dropped
 )
 
 // HardwareAddr is the cluster MAC, or nil if the text is none.
@@ -127,6 +158,11 @@ func (d Definition) Fields() []Field {
 		{"balance", cmp.Or(d.Balance, BalanceEven)},
 		{"fallback", cmp.Or(d.Fallback, FallbackKeep)},
 		{"move_when", cmp.Or(d.MoveWhen, MoveWhenNow)},
+		{"nodes", d.Nodes},
+		{"local_clients", cmp.Or(d.LocalClients, LocalClientsLocal)},
+		{"other_ports", cmp.Or(d.OtherPorts, OtherPortsOpen)},
+		{"check", d.checkText()},
+		{"fallback_check", checksText(d.FallbackChecks)},
 	}
 }
 
@@ -149,6 +185,9 @@ func (d Definition) Differences(e Definition) []string {
 // Fixed reports a change that a service cannot go through. Clients and routers know the address and
 // the MAC, and would go on sending to the old ones.
 func (d Definition) Fixed(e Definition) error {
+	if d.MACMode == MACModeUnicast || e.MACMode == MACModeUnicast { // nodes accept both kinds of MAC (rule U9)
+		e.MACMode = d.MACMode
+	}
 	for _, f := range [][3]any{{"address", d.Address.Addr(), e.Address.Addr()}, {"mac", d.MAC, e.MAC}, {"mac_mode", d.MACMode, e.MACMode}} {
 		if f[1] != f[2] {
 			return fmt.Errorf("%w: service %s: %s %v to %v", ErrFixed, d.Name, f[0], f[1], f[2])
@@ -191,6 +230,12 @@ func (d Definition) checkValues() error {
 		return fmt.Errorf("unknown fallback %q", d.Fallback)
 	case d.MoveWhen != "" && d.MoveWhen != MoveWhenIdle:
 		return fmt.Errorf("unknown move_when %q", d.MoveWhen)
+	case d.LocalClients != "" && d.LocalClients != LocalClientsRedirect:
+		return fmt.Errorf("unknown local_clients %q", d.LocalClients)
+	case d.OtherPorts != "" && d.OtherPorts != OtherPortsClosed:
+		return fmt.Errorf("unknown other_ports %q", d.OtherPorts)
+	case len(d.Checks) > MaxChecks || len(d.FallbackChecks) > MaxChecks:
+		return fmt.Errorf("it has more than %d health checks", MaxChecks)
 	}
 	return nil
 }

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"testing"
+)
+
+func checked(nodes ...string) Definition {
+	d := web(8)
+	d.Name, d.Address = "api", netip.MustParsePrefix("192.0.2.99/24")
+	d.Checks, d.Nodes = []Check{{Kind: "tcp", Target: "127.0.0.1:80"}}, nodes
+	return d
+}
+
+func eligible(s *State, service string) []string {
+	return slices.Sorted(maps.Keys(s.Eligible(service)))
+}
+
+func report(t *testing.T, s *State, index uint64, r SetReadiness) *State {
+	t.Helper()
+	r = s.Readiness(r, index)
+	return must(t, s, Command{SetReadiness: &r})
+}
+
+func TestANewServiceWaitsForItsChecks(t *testing.T) {
+	before := three(t)
+	s := must(t, before, Command{Define: &Define{Definition: checked(), Seed: 1}})
+	if s = report(t, s, before.Index, SetReadiness{Node: "a"}); len(eligible(s, "api")) > 0 {
+		t.Fatalf("%v are eligible by a report from before the service", eligible(s, "api"))
+	}
+	failing := SetReadiness{Node: "c", NotReady: map[string]string{"api": "refused"}, FallbackReady: map[string]bool{"api": false}}
+	if s = report(t, s, s.Index, failing); len(eligible(s, "api")) > 0 {
+		t.Fatalf("%v are eligible while the others wait for their checks", eligible(s, "api"))
+	}
+	if s = report(t, s, s.Index, SetReadiness{Node: "a"}); !slices.Equal(eligible(s, "api"), []string{"a"}) {
+		t.Errorf("%v are eligible, want a", eligible(s, "api"))
+	}
+	s = must(t, s, Command{Join: &Join{Name: "d", ServerID: "4", Listen: "d", Weight: 1}})
+	if s = report(t, s, s.Index-1, SetReadiness{Node: "d"}); s.Nodes["d"].Serves("api") {
+		t.Error("a node that joins serves before its check")
+	}
+}
+
+func TestAServiceNamesItsNodes(t *testing.T) {
+	was, is := checked("a"), checked("b")
+	s := must(t, three(t), Command{Define: &Define{Definition: was, Seed: 1}})
+	for _, node := range s.NodeNames() {
+		s = must(t, s, Command{SetReadiness: &SetReadiness{Node: node}})
+	}
+	if got := eligible(s, "api"); !slices.Equal(got, []string{"a"}) || s.HoldsAddress("b", was.Address.Addr()) {
+		t.Fatalf("%v are eligible, want a", got)
+	}
+	s = must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "api", Was: &was, Definition: &is}}}})
+	if a, b := s.Nodes["a"].NotReady["api"], s.Nodes["b"].NotReady["api"]; a != NotInNodes || b != AwaitsCheck {
+		t.Errorf("a: %q, b: %q", a, b)
+	}
+}
+
+func TestLocalClientsGoToAReadyNode(t *testing.T) {
+	d := checked()
+	d.LocalClients = LocalClientsRedirect
+	s := must(t, three(t), Command{Define: &Define{Definition: d, Seed: 1}})
+	for name, listen := range map[string]string{"a": "192.0.2.1:7440", "b": "192.0.2.2:7440", "c": "[2001:db8::3]:7440"} {
+		n := s.Nodes[name]
+		n.Listen, n.NotReady = listen, nil
+		s.Nodes[name] = n
+	}
+	if to := s.RedirectTarget("b", "api"); to != "" {
+		t.Errorf("a ready node redirects to %s", to)
+	}
+	s = report(t, s, s.Index, SetReadiness{Node: "b", NotReady: map[string]string{"api": "refused"}, FallbackReady: map[string]bool{"api": false}})
+	if to := s.RedirectTarget("b", "api"); to != "a" {
+		t.Errorf("b redirects to %q, want a: c has no IPv4 address", to)
+	}
+}
