@@ -162,7 +162,7 @@ func (s *Store) join(ctx context.Context, members []string) error {
 	var err error
 	for _, address := range members {
 		err = s.sendJoin(ctx, address, r, false)
-		s.refusal.Store(&err)
+		s.refusal.Store(new(err)) // a copy: the next attempt writes err while others read this
 		if err == nil || isRefusal(err) {
 			return err
 		}

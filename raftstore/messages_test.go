@@ -17,6 +17,9 @@ func TestGoldenMessages(t *testing.T) {
 		formattest.Line(t, "refusal", refusal{}),
 		formattest.Line(t, pathReach, reachRequest{}),
 		formattest.Line(t, pathReach+" answer", reachAnswer{}),
+		formattest.Line(t, pathKeys, keyReport{}),
+		formattest.Line(t, pathStageKey, keyOffer{}),
+		formattest.Line(t, keysFile, storedKeys{}),
 	)
 }
 

@@ -36,6 +36,9 @@ const (
 // errNoLeader means that nobody can decide about a join at the moment.
 var errNoLeader = errors.New("the cluster has no leader at the moment")
 
+// errNoSuchPath is the answer of a release that does not know a request.
+var errNoSuchPath = errors.New("404 Not Found")
+
 // refusalKinds are the errors that keep their meaning when they are sent to another node.
 func refusalKinds() map[string]error {
 	return map[string]error{
@@ -74,6 +77,10 @@ func (s *Store) handler() http.Handler {
 	mux.HandleFunc("POST "+pathJoin2, s.serveJoin)
 	mux.HandleFunc("POST "+pathReach, s.serveReach)
 	mux.HandleFunc("GET "+pathState, s.serveState)
+	if s.keys != nil {
+		mux.HandleFunc("GET "+pathKeys, s.keys.serveReport)
+		mux.HandleFunc("POST "+pathStageKey, s.keys.serveOffer)
+	}
 	mux.HandleFunc("/form/", http.NotFound)
 	if s.agent != nil {
 		mux.Handle("/", s.agent.PeerAPI())
@@ -202,6 +209,9 @@ func (s *Store) send(q *http.Request, into any) error {
 	}
 	if a.StatusCode == http.StatusNotFound && q.URL.Path == pathJoin2 {
 		return fmt.Errorf("join as a witness: %w: the one at %s does not know witnesses", cluster.ErrOldNode, q.URL.Host)
+	}
+	if a.StatusCode == http.StatusNotFound {
+		return fmt.Errorf("the node at %s answers %w", q.URL.Host, errNoSuchPath)
 	}
 	var r refusal
 	if err := body.Decode(&r); err != nil || r.Text == "" {

@@ -148,6 +148,9 @@ func (r *Recovery) Commit(backup, address string) error {
 	if err := os.CopyFS(backup, os.DirFS(r.dir)); err != nil {
 		return fmt.Errorf("copy data directory to %s: %w", backup, err)
 	}
+	if err := os.Chmod(filepath.Join(backup, keysFile), 0o600); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("copy data directory to %s: %w", backup, err)
+	}
 	id := newServerID()
 	state := r.State.Recovered(r.disk.record().Name, id, address)
 	state.Index = r.Index + recoveryGap

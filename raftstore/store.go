@@ -44,7 +44,7 @@ type Options struct {
 	// second cluster. A member knows the others' addresses from its data directory.
 	MissingPeers error
 	DataDir      string        // created if it does not exist
-	Key          transport.Key // the cluster key
+	Key          transport.Key // the cluster key, unless a rotation has replaced it
 	Weight       int           // the node's share; below zero if it is not known yet
 	Witness      bool          // the node only votes
 	NoQueue      bool          // the node's kernel cannot queue packets
@@ -95,6 +95,7 @@ type Store struct {
 	stable   *stableStore
 	network  Network
 	client   *http.Client
+	keys     *Keys       // nil in a simulation
 	agent    Coordinator // nil for a store alone
 	process  int64
 	joinOnly bool // the node may not create a cluster
@@ -151,6 +152,9 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(err, disk.db.Close())
 	}
 	s.network, s.client = port, port.Client()
+	if s.keys, err = openKeys(s, port); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
 	return s, nil
 }
 
@@ -213,6 +217,9 @@ func (s *Store) Run(ctx context.Context, agent Coordinator) error {
 	s.watched.patient.Store(new(ctx.Done()))
 	group.Go(func() error { return s.network.Run(serving, s.handler()) })
 	group.Go(func() error { return s.runMembership(ctx) })
+	if s.keys != nil {
+		group.Go(func() error { return s.keys.run(ctx) })
+	}
 	group.Go(func() error {
 		select {
 		case err := <-s.failures:

@@ -32,21 +32,24 @@ func keepAlive() net.KeepAliveConfig {
 // limit the time of a request.
 func (p *Port) Client() *http.Client {
 	return &http.Client{
-		Transport: &http.Transport{
-			DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-				c, err := p.dial(ctx, protocolHTTP, address, anyServer)
-				if err != nil {
-					return nil, err
-				}
-				// After Close the kernel drops what it has not delivered yet. A request that was
-				// given up must not arrive after a newer one: an old `out` would undo an `in`.
-				return c, c.NetConn().(*net.TCPConn).SetLinger(0)
-			},
-			MaxIdleConnsPerHost: 4,
-			IdleConnTimeout:     15 * time.Second, // after a burst, both ends pay for idle connections
-			DisableCompression:  true,
-		},
+		Transport:     &keyedTransport{port: p},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// newPool returns an empty pool of connections to the API of other nodes.
+func (p *Port) newPool() *http.Transport {
+	return &http.Transport{
+		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			c, err := p.dial(ctx, protocolHTTP, address, anyServer)
+			if err != nil {
+				return nil, err
+			}
+			return c, nil
+		},
+		MaxIdleConnsPerHost: 4,
+		IdleConnTimeout:     15 * time.Second, // after a burst, both ends pay for idle connections
+		DisableCompression:  true,
 	}
 }
 
@@ -60,11 +63,19 @@ func (p *Port) dial(ctx context.Context, protocol, address, serverID string) (*t
 	if err != nil {
 		return nil, err
 	}
-	c := tls.Client(raw, p.identity.clientConfig(protocol, serverID))
-	if err := c.HandshakeContext(ctx); err != nil {
+	keyed := &keyedConn{Conn: raw}
+	c := tls.Client(keyed, p.keys.Load().clientConfig(keyed, protocol, serverID))
+	err = c.HandshakeContext(ctx)
+	if err == nil && protocol == protocolHTTP {
+		// After Close the kernel drops what it has not delivered yet. A request that was
+		// given up must not arrive after a newer one: an old `out` would undo an `in`.
+		err = raw.(*net.TCPConn).SetLinger(0)
+	}
+	if err != nil {
 		raw.Close()
 		return nil, explain(address, err)
 	}
+	keyed.authenticated()
 	return c, nil
 }
 

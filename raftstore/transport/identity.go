@@ -35,9 +35,9 @@ var errOtherServer = errors.New("the connection is meant for another data direct
 // identity proves to other nodes that this one has the cluster key. Certificates come from an
 // authority whose key is derived from the cluster key, so a program with the key can be any node.
 type identity struct {
-	cert     tls.Certificate
-	pool     *x509.CertPool
-	serverID string
+	cert tls.Certificate
+	root *x509.Certificate
+	pool *x509.CertPool
 }
 
 // newIdentity issues a certificate for the node with the given name and server id.
@@ -87,9 +87,9 @@ func issueIdentity(seed []byte, name, serverID string) (*identity, error) {
 	pool := x509.NewCertPool()
 	pool.AddCert(root)
 	return &identity{
-		cert:     tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: private, Leaf: leaf},
-		pool:     pool,
-		serverID: serverID,
+		cert: tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: private, Leaf: leaf},
+		root: root,
+		pool: pool,
 	}, nil
 }
 

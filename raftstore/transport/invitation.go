@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -36,10 +37,13 @@ type Greeter interface{ Greeting() ([]byte, error) }
 
 // Invitation is what a node offers to machines with a code.
 type Invitation struct {
-	Until    time.Time
-	Nodes    int     // how many machines can use it
-	Greeter  Greeter // is heard before a machine decides
-	Secret   []byte  // a single line
+	Until   time.Time
+	Nodes   int     // how many machines can use it
+	Greeter Greeter // is heard before a machine decides
+	Secret  []byte  // a single line; nil for the cluster key
+	// Shared: if another shared invitation is open, it gets the new end, and its code is used again.
+	Shared   bool
+	code     Code
 	identity *identity
 }
 
@@ -49,7 +53,8 @@ type invitations struct {
 	all map[string]*Invitation
 }
 
-// Invite opens an invitation. It is in memory alone, and ends with the process at the latest.
+// Invite opens an invitation. It is in memory alone, and ends with the process or a change of the keys at
+// the latest.
 func (p *Port) Invite(i Invitation) (Code, error) {
 	code := newCode()
 	var err error
@@ -62,6 +67,15 @@ func (p *Port) Invite(i Invitation) (Code, error) {
 		if time.Now().After(other.Until) {
 			delete(p.invited.all, id)
 		}
+	}
+	for _, other := range p.invited.all {
+		if i.Shared && other.Shared {
+			other.Until = i.Until
+			return other.code, nil
+		}
+	}
+	if i.code = code; i.Secret == nil {
+		i.Secret = []byte(p.keys.Load().held[0].key.Text())
 	}
 	if len(p.invited.all) >= maxInvitations {
 		return Code{}, ErrInvitations
@@ -113,7 +127,8 @@ func (p *Port) welcome(c *tls.Conn) error {
 	if _, err := p.invited.find(id, true); err != nil { // another machine was faster
 		return err
 	}
-	_, err = c.Write(append(i.Secret, '\n'))
+	p.options.Log.Info("giving the cluster key to an invited machine", "address", remoteAddr(c))
+	_, err = c.Write(slices.Concat(i.Secret, []byte{'\n'}))
 	return err
 }
 

@@ -85,7 +85,8 @@ func TestACodeOpensNothingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &Port{options: p.options, identity: guest}
+	other := &Port{options: p.options}
+	other.keys.Store(&keyring{held: []*heldKey{{identity: guest, name: protocolKey}}})
 	for _, serverID := range []string{anyServer, code.id()} {
 		c, err := other.dial(t.Context(), protocolHTTP, p.Addr(), serverID)
 		if err == nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -39,8 +40,8 @@ func GenerateKey() Key {
 	return Key{text: base64.StdEncoding.EncodeToString(secret)}
 }
 
-// parseKey reads a key as Text returns it, or any other secret that is long and varied enough.
-func parseKey(text string) (Key, error) {
+// ParseKey reads a key as Text returns it, or any other secret that is long and varied enough.
+func ParseKey(text string) (Key, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
 		return Key{}, fmt.Errorf("%w: it is empty", ErrKey)
@@ -75,7 +76,7 @@ func ReadKeyFile(path string) (Key, error) {
 	if err != nil {
 		return Key{}, fmt.Errorf("read key file: %w", err)
 	}
-	key, err := parseKey(string(text))
+	key, err := ParseKey(string(text))
 	if err != nil {
 		return Key{}, fmt.Errorf("read key file %s: %w", path, err)
 	}
@@ -86,8 +87,13 @@ func ReadKeyFile(path string) (Key, error) {
 func (k Key) Text() string { return k.text }
 
 // ForBeacons is the key that signs what nodes say on the clients' network.
-func (k Key) ForBeacons() []byte {
-	key, err := hkdf.Key(sha256.New, []byte(k.text), []byte("earshot"), "beacon 1", sha256.Size)
+func (k Key) ForBeacons() []byte { return k.derive("beacon 1", sha256.Size) }
+
+// ID names the key in logs and handshakes. It is no secret.
+func (k Key) ID() string { return hex.EncodeToString(k.derive("key id 1", 8)) }
+
+func (k Key) derive(label string, size int) []byte {
+	key, err := hkdf.Key(sha256.New, []byte(k.text), []byte("earshot"), label, size)
 	if err != nil {
 		panic(err) // it only fails for a longer key
 	}

@@ -11,14 +11,14 @@ import (
 
 func TestKeys(t *testing.T) {
 	key := GenerateKey()
-	if again, err := parseKey(key.Text() + "\n"); err != nil || again != key {
+	if again, err := ParseKey(key.Text() + "\n"); err != nil || again != key {
 		t.Errorf("a generated key is read back as %v, %v", again, err)
 	}
 	if shown := fmt.Sprintf("%v %+v %#v %s", key, Options{Key: key}, key, key); strings.Contains(shown, key.Text()) {
 		t.Errorf("a key shows itself: %s", shown)
 	}
 	for _, text := range []string{"", " \n", "short", strings.Repeat("a", 64), strings.Repeat("ab", 32), key.Text() + "\n" + key.Text()} {
-		if _, err := parseKey(text); !errors.Is(err, ErrKey) {
+		if _, err := ParseKey(text); !errors.Is(err, ErrKey) {
 			t.Errorf("key %q: %v", text, err)
 		}
 	}

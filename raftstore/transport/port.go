@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -44,7 +45,7 @@ type Options struct {
 type Port struct {
 	options  Options
 	listener net.Listener
-	identity *identity
+	keys     atomic.Pointer[keyring]
 	tls      *tls.Config
 	limit    *LogLimit
 	nodes    Nodes
@@ -66,7 +67,7 @@ type Nodes interface {
 
 // Listen opens the port. It accepts nothing before Run.
 func Listen(o Options, nodes Nodes) (*Port, error) {
-	id, err := newIdentity(o.Key, o.Name, o.ServerID)
+	keys, err := newKeyring(o, &keyring{}, o.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +79,13 @@ func Listen(o Options, nodes Nodes) (*Port, error) {
 	p := &Port{
 		options:    o,
 		listener:   l,
-		identity:   id,
-		tls:        id.serverConfig(protocolRaft, protocolHTTP),
 		limit:      NewLogLimit(o.Log),
 		nodes:      nodes,
 		http:       newProtocolListener(l.Addr()),
 		handshakes: map[netip.Addr]int{},
 	}
-	p.tls.GetConfigForClient = p.configFor
+	p.keys.Store(keys)
+	p.tls = &tls.Config{GetConfigForClient: p.configFor, MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true}
 	return p, nil
 }
 
@@ -98,10 +98,14 @@ func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		}
 		return i.identity.serverConfig(protocolJoin), nil
 	}
-	if hello.ServerName != anyServer && hello.ServerName != p.identity.serverID {
+	if hello.ServerName != anyServer && hello.ServerName != p.options.ServerID {
 		return nil, fmt.Errorf("%w: %q", errOtherServer, hello.ServerName)
 	}
-	return nil, nil
+	key := p.keys.Load().choose(hello.SupportedProtos)
+	if c, ok := hello.Conn.(*keyedConn); ok {
+		c.key = key
+	}
+	return key.server, nil
 }
 
 // Addr is the address that the port listens on.
@@ -200,7 +204,8 @@ func remoteAddr(c net.Conn) netip.Addr {
 // handshake lets a connection prove the key, and hands it to Raft or to the HTTP server.
 func (p *Port) handshake(ctx context.Context, raw net.Conn) {
 	from := remoteAddr(raw)
-	c := tls.Server(raw, p.tls)
+	keyed := &keyedConn{Conn: raw}
+	c := tls.Server(keyed, p.tls)
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	err := c.HandshakeContext(ctx)
@@ -210,6 +215,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn) {
 		p.logRefused(ctx, from, err)
 		return
 	}
+	keyed.authenticated()
 	switch c.ConnectionState().NegotiatedProtocol {
 	case protocolHTTP:
 		// net/http refuses a *tls.Conn whose ALPN protocol it does not know.

@@ -110,7 +110,7 @@ func TestWhatWasGivenUpDoesNotArrive(t *testing.T) {
 		}
 		accepted <- c
 	}()
-	asks, err := p.Client().Transport.(*http.Transport).DialTLSContext(t.Context(), "tcp", p.Addr())
+	asks, err := p.newPool().DialTLSContext(t.Context(), "tcp", p.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestWhatWasGivenUpDoesNotArrive(t *testing.T) {
 
 // Certificates are valid whatever the clocks say, so their verification uses no clock.
 func TestCertificatesDoNotKnowTheTime(t *testing.T) {
-	i := testPort(t, GenerateKey(), io.Discard).identity
+	i := testPort(t, GenerateKey(), io.Discard).keys.Load().held[0].identity
 	for _, config := range []*tls.Config{i.serverConfig(), i.clientConfig(protocolHTTP, anyServer)} {
 		if now := config.Time(); now.Before(i.cert.Leaf.NotBefore) || now.After(i.cert.Leaf.NotAfter) {
 			t.Errorf("verified at %s: %s – %s", now, i.cert.Leaf.NotBefore, i.cert.Leaf.NotAfter)

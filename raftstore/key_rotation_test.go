@@ -1,0 +1,145 @@
+package raftstore
+
+import (
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"earshot/raftstore/transport"
+)
+
+// Nodes begin rotations at once, offers are late or lost, and reports are old. Any two nodes must accept each
+// other's key all the time, and all must end with one new key.
+func TestRotationRulesInAnyOrder(t *testing.T) {
+	old := transport.GenerateKey()
+	made := []transport.Key{transport.GenerateKey(), transport.GenerateKey(), transport.GenerateKey()}
+	for seed := range uint64(50) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		nodes := []keyState{{key: old}, {key: old}, {key: old}}
+		var heard [3][3]keyAnswer
+		var offers []transport.Key
+		nodes[0], _ = nodes[0].stage(old.ID(), made[0])
+		done := func() bool {
+			return !slices.ContainsFunc(nodes, func(k keyState) bool { return k.rotating() || k.key != nodes[0].key })
+		}
+		for steps := 0; !done(); steps++ {
+			i, j := r.IntN(3), r.IntN(3)
+			switch k := nodes[i]; r.IntN(5) {
+			case 0:
+				if !k.rotating() {
+					nodes[i], _ = k.stage(old.ID(), made[i])
+				}
+			case 1:
+				if k.rotating() {
+					offers = append(offers, k.next)
+				}
+			case 2:
+				if len(offers) > 0 {
+					nodes[i], _ = k.stage(old.ID(), offers[r.IntN(len(offers))])
+				}
+			case 3:
+				heard[i][j].Keys = nodes[j].ids()
+			case 4:
+				if k.rotating() && k.blockers(nil, heard[i][:]) == nil {
+					nodes[i] = k.advance("")
+				}
+			}
+			for _, a := range nodes {
+				if slices.ContainsFunc(nodes, func(b keyState) bool { return !slices.Contains(b.accepted(), a.inUse()) }) {
+					t.Fatalf("seed %d: a node refuses the key of another", seed)
+				}
+			}
+			if steps > 10000 {
+				t.Fatalf("seed %d: the rotation does not end", seed)
+			}
+		}
+		if nodes[0].key == old {
+			t.Fatalf("seed %d: the key is the old one", seed)
+		}
+	}
+}
+
+func TestNoStepWhileNodesKnowDifferentMembers(t *testing.T) {
+	k := keyState{key: transport.GenerateKey()}
+	answers := []keyAnswer{{keyReport: keyReport{Keys: k.ids(), Members: []string{"a", "b", "c"}}}}
+	if err := k.blockers([]string{"a", "b"}, answers); !errors.Is(err, ErrMembersChange) {
+		t.Error(err)
+	}
+}
+
+func TestWhichKeyCountsAtTheStart(t *testing.T) {
+	first, byHand := transport.GenerateKey(), transport.GenerateKey()
+	k := keyState{key: first}
+	var previous transport.Key
+	for range 2 * formerKeysKept {
+		previous = k.key
+		k, _ = k.stage(k.key.ID(), transport.GenerateKey())
+		k = k.advance(first.ID()).advance(first.ID())
+	}
+	if len(k.former) != formerKeysKept {
+		t.Errorf("%d former keys are kept", len(k.former))
+	}
+	o := Options{DataDir: t.TempDir(), Log: logger("keys")}
+	if err := saveKeys(o.DataDir, k); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct{ file, want transport.Key }{
+		"never updated": {first, k.key}, "behind": {previous, k.key}, "updated": {k.key, k.key}, "replaced by hand": {byHand, byHand},
+	} {
+		o.Key = c.file
+		if got, err := loadKeys(o); err != nil || got.inUse() != c.want {
+			t.Errorf("a key file that is %s: the wrong key, or %v", name, err)
+		}
+	}
+	for _, text := range []string{"", "{", `{"version":1,"key":"short"}`} {
+		if err := os.WriteFile(filepath.Join(o.DataDir, keysFile), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := loadKeys(o); !errors.Is(err, ErrKeysDamaged) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+// A rotation waits for a member that cannot write the key, and for one that lost its disk and joins with the
+// old key meanwhile. Then it finishes by itself.
+func TestARotationWaitsForEveryMember(t *testing.T) {
+	nodes := testCluster(t, 3)
+	for _, n := range nodes {
+		n.start()
+	}
+	leader := settle(t, nodes)
+	last := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n != leader })]
+	old := leader.Keys().Current()
+	if err := os.Mkdir(filepath.Join(last.options.DataDir, keysFile+".new"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the rotation to begin", func() bool { _, err := leader.Keys().Rotate(t.Context()); return err == nil })
+	until(t, "the reason", func() bool {
+		_, err := leader.Keys().Settled(t.Context())
+		return errors.Is(err, ErrRotating) && strings.Contains(err.Error(), last.options.Name+" has not taken the new key: save the key")
+	})
+	for _, n := range nodes {
+		if n.Keys().Current() != old {
+			t.Errorf("%s uses a key that %s lacks", n.options.Name, last.options.Name)
+		}
+	}
+	last.stop()
+	if err := os.RemoveAll(last.options.DataDir); err != nil {
+		t.Fatal(err)
+	}
+	last.start()
+	until(t, "the rotation to end", func() bool {
+		id, err := last.Keys().Settled(t.Context())
+		return err == nil && id != old.ID()
+	})
+
+	stranger := keyOffer{From: "unknown", To: last.ServerID(), Replaces: last.Keys().Current().ID(), Key: transport.GenerateKey().Text()}
+	if err := leader.post(t.Context(), last.addr(), pathStageKey, stranger, &keyReport{}); err == nil || last.Keys().state.Load().rotating() {
+		t.Errorf("a key from a node that is no member: %v", err)
+	}
+}

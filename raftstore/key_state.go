@@ -1,0 +1,154 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"earshot/raftstore/transport"
+)
+
+// This file has the rules of a key rotation. Each node goes through three steps, and writes each to its
+// disk before it acts on it or reports it:
+//
+//  1. Stage: it has the new key and accepts both. It still uses the old one.
+//  2. Switch, when all members accept the new key: it uses the new key, and accepts both.
+//  3. Retire, when all members use the new key: it drops the old one.
+//
+// So any two members accept each other's key at all times. No node is in charge: each one that has two
+// keys gives the new one to members that lack it, and takes its next step by what they report. A rotation
+// is never undone, so it goes on after any crash.
+//
+// If two rotations begin at once, the key with the greater id wins. Nobody switches to the other one,
+// because the node that made the winner never stages it.
+
+// keyState is the keys of a node.
+type keyState struct {
+	key      transport.Key
+	next     transport.Key // zero outside a rotation
+	switched bool          // next is in use
+	former   []string      // ids of the keys that rotations have replaced, the oldest first
+}
+
+func (k keyState) rotating() bool { return k.next != transport.Key{} }
+
+// accepted lists the keys, the one in use first.
+func (k keyState) accepted() []transport.Key {
+	switch {
+	case !k.rotating():
+		return []transport.Key{k.key}
+	case k.switched:
+		return []transport.Key{k.next, k.key}
+	}
+	return []transport.Key{k.key, k.next}
+}
+
+func (k keyState) inUse() transport.Key { return k.accepted()[0] }
+
+func (k keyState) ids() []string {
+	var ids []string
+	for _, key := range k.accepted() {
+		ids = append(ids, key.ID())
+	}
+	return ids
+}
+
+// stage returns the state with a key that is to replace the one with the id.
+func (k keyState) stage(replaces string, next transport.Key) (_ keyState, ok bool) {
+	if k.key.ID() != replaces || next == k.key || k.switched || k.rotating() && next.ID() <= k.next.ID() {
+		return k, false
+	}
+	k.next = next
+	return k, true
+}
+
+// advance returns the state after the next step. The id of the configured key is never forgotten.
+func (k keyState) advance(configured string) keyState {
+	if !k.switched {
+		k.switched = true
+		return k
+	}
+	former := append(slices.Clone(k.former), k.key.ID())
+	if len(former) > formerKeysKept {
+		oldest := slices.IndexFunc(former, func(id string) bool { return id != configured })
+		former = slices.Delete(former, oldest, oldest+1)
+	}
+	return keyState{key: k.next, former: former}
+}
+
+// keyReport is what a node tells the others about its keys. It has no secret.
+type keyReport struct {
+	ServerID string   `json:"server_id"`
+	Keys     []string `json:"keys"`    // ids, the one in use first
+	Members  []string `json:"members"` // the server ids that it knows, sorted
+}
+
+// keyAnswer is the report of a member, or why there is none.
+type keyAnswer struct {
+	keyReport
+	node string
+	err  error
+}
+
+// The reasons why a rotation cannot begin or go on.
+var (
+	// ErrMemberMissing: a member would be locked out by a new key.
+	ErrMemberMissing = errors.New("does not answer")
+	// ErrCannotRotate: a member has no code for rotations.
+	ErrCannotRotate = errors.New("runs an older release, which cannot rotate the key")
+	// ErrRotating: another rotation has not ended.
+	ErrRotating = errors.New("is in the middle of a key rotation")
+	// ErrMembersChange: a node may be unknown to some others.
+	ErrMembersChange = errors.New("a node is joining or leaving")
+)
+
+// nodeErrors has the errors of several nodes in one line.
+type nodeErrors []error
+
+func (e nodeErrors) Error() string {
+	var texts []string
+	for _, err := range e {
+		texts = append(texts, err.Error())
+	}
+	return strings.Join(texts, "; ")
+}
+
+func (e nodeErrors) Unwrap() []error { return e }
+
+// blockers returns why a node with these keys and members cannot take its next step, or nil. Outside a
+// rotation, that step is to begin one.
+func (k keyState) blockers(members []string, answers []keyAnswer) error {
+	var all nodeErrors
+	for _, a := range answers {
+		err := a.err
+		if err == nil {
+			err = k.blockedBy(a.keyReport)
+		}
+		if err != nil {
+			all = append(all, fmt.Errorf("%s %w", a.node, err))
+		}
+	}
+	if len(all) > 0 {
+		return all
+	}
+	// A node whose log is behind may not know all members.
+	if slices.ContainsFunc(answers, func(a keyAnswer) bool { return !slices.Equal(a.Members, members) }) {
+		return ErrMembersChange
+	}
+	return nil
+}
+
+func (k keyState) blockedBy(r keyReport) error {
+	switch {
+	case !k.rotating() && !slices.Equal(r.Keys, k.ids()):
+		return ErrRotating
+	case !k.rotating():
+		return nil
+	case !slices.Contains(r.Keys, k.next.ID()):
+		return errors.New("does not have the new key yet")
+	case k.switched && r.Keys[0] != k.next.ID():
+		return errors.New("does not use the new key yet")
+	}
+	return nil
+}
