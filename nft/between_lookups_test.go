@@ -34,6 +34,21 @@ func TestNoPacketFallsBetweenTwoLeases(t *testing.T) {
 // No packet is lost while a renewal replaces the elements of the lease, as the first one after Resync does.
 func TestNoPacketFallsIntoAReplacedLease(t *testing.T) {
 	nfttest.NeedPacketRenewal(t)
+	// The rules end a lease on purpose if the kernel is held up in the middle of a renewal (rule P8).
+	// Such an attempt shows nothing.
+	const attempts = 10
+	for range attempts {
+		if dropped, heldUp := replaceLeases(t); dropped == 0 {
+			return
+		} else if !heldUp {
+			t.Fatalf("%d packets were dropped under a lease", dropped)
+		}
+	}
+	t.Errorf("packets were dropped in each of %d attempts", attempts)
+}
+
+// replaceLeases returns how many packets found no lease, and whether a renewal missed its window.
+func replaceLeases(t *testing.T) (dropped uint64, heldUp bool) {
 	const lease = time.Minute // so it does not run out on a busy machine
 	w := newWorld(t)
 	p := w.planeWithLease(lease)
@@ -41,7 +56,7 @@ func TestNoPacketFallsIntoAReplacedLease(t *testing.T) {
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
 	nfttest.Must(t, p.Lease(time.Now().Add(lease)))
 	send := w.flood(nfttest.UDPTo(nfttest.ClientOf(false, ownAll().Hash, 5, 0), 80))
-	const replacements = 300 // the sets have room for so many until the kernel collects the old elements
+	const replacements = 200 // with their retries, the sets have room for them until the kernel collects the old elements
 	pace := time.NewTicker(200 * time.Microsecond)
 	defer pace.Stop()
 	w.during(send, func(i int) {
@@ -50,9 +65,7 @@ func TestNoPacketFallsIntoAReplacedLease(t *testing.T) {
 		}
 		nfttest.Must(t, p.Lease(time.Now().Add(lease)))
 	})
-	if n := w.dropped("no lease"); n != 0 {
-		t.Errorf("%d packets were dropped under a lease", n)
-	}
+	return w.dropped("no lease"), w.dropped("renewal: stopped on its way") > 0
 }
 
 // A packet of a known flow, a SYN-ACK and a datagram of the server are not lost while their bucket

@@ -77,7 +77,7 @@ func (w *world) container(v6 bool) *nfttest.Namespace {
 }
 
 // Only this node hears its own containers and virtual machines, so it answers them whatever their
-// bucket is. Without a lease it answers nobody.
+// bucket is. It needs no lease for them.
 func TestClientsBehindThisNode(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)
@@ -102,9 +102,15 @@ func TestClientsBehindThisNode(t *testing.T) {
 				}
 			}
 		}
+		leased(t, p, 3, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
 		endLease(t, p)
-		if answers(t, container, "tcp", server) {
-			t.Error("answered without a lease")
+		for _, network := range []string{"tcp", "udp"} {
+			if !answers(t, container, network, server) {
+				t.Errorf("%s: a client behind this node needs a lease", network)
+			}
+			if answers(t, w.Client, network, server) {
+				t.Errorf("%s: a client of the network is answered without a lease", network)
+			}
 		}
 	})
 }

@@ -54,6 +54,13 @@ func (t NetworkTest) KernelAnswered() bool { return t.frames.KernelAnswered() }
 
 func (t NetworkTest) News() <-chan struct{} { return t.frames.News() }
 
+// SendRelayTest and RelayTests test the path of relayed frames (rule U10). See package frames.
+func (t NetworkTest) SendRelayTest(to spec.Address, message []byte) error {
+	return t.frames.SendRelayTest(to, message)
+}
+
+func (t NetworkTest) RelayTests() [][]byte { return t.frames.RelayTests() }
+
 // HasDefaultRoute, Watch, Unwatch and SetNodes serve the running test of the clients' segment. See
 // package frames.
 func (t NetworkTest) HasDefaultRoute(from spec.Address) (bool, error) {

@@ -43,6 +43,7 @@ type Plane struct {
 	asked    spec.Ruleset // that Apply was given last
 	unserved unserved     // of its services
 	stale    bool         // the kernel may have changed: compare everything
+	relayed  string       // the relayState of the rules
 
 	repairs atomic.Uint64
 }
@@ -221,6 +222,10 @@ func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 	if err != nil {
 		return err
 	}
+	refused, err := p.prepareRelay(all)
+	if err != nil {
+		return err
+	}
 	var again, repaired bool
 	err = p.followGates(rs, record.Programs, func() error {
 		return p.queue.Follow(rs, func() error {
@@ -237,6 +242,7 @@ func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 	for _, a := range all {
 		u.add(a, missing[a.Interface])
 		u.add(a, failed[a.Addr])
+		u.add(a, refused[a.Addr])
 	}
 	p.asked, p.unserved = asked, u
 	if err := errors.Join(err, queueErr); err != nil {

@@ -48,6 +48,7 @@ func (p *Plane) Probe(services []spec.Service) []spec.Finding {
 }
 
 func (p *Plane) probe(services []spec.Service, asked []netip.Addr) []spec.Finding {
+	services = p.withOwnMACs(services)
 	all, err := spec.Addresses(services)
 	found := make([][]spec.Finding, len(all))
 	var asking sync.WaitGroup // the network takes longest to answer, so it is asked first

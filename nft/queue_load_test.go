@@ -88,11 +88,12 @@ func TestQueueRate(t *testing.T) {
 	const mostHeld = 20_000 // in a second
 	// More come in a time than may be held in it: the burst, and the rate.
 	tooMany := fmt.Sprintf("held: more than %d in a second", mostHeld)
-	for sent := 0; w.dropped(tooMany) == 0; sent += mostHeld / 2 {
+	// Each burst is too large by itself: the limit recovers while a busy machine reads the counter.
+	for sent := 0; w.dropped(tooMany) == 0; sent += 2 * mostHeld {
 		if sent > 100*mostHeld {
 			t.Fatalf("%d packets were sent, none was too many", sent)
 		}
-		send(mostHeld/2, datagram)
+		send(2*mostHeld, datagram)
 	}
 	const syns = 1000
 	for range syns {

@@ -35,12 +35,7 @@ func (p *Plane) Watch(ctx context.Context, changed func()) error {
 	}
 	defer links.Close()
 	news := make(chan struct{}, 1)
-	tell := func() {
-		select {
-		case news <- struct{}{}:
-		default: // one is waiting already
-		}
-	}
+	tell := func() { signal(news) }
 	stop, err := p.tables.Listen(rules, tell)
 	if err != nil {
 		return fmt.Errorf("watch nf_tables: %w", err)
@@ -50,7 +45,11 @@ func (p *Plane) Watch(ctx context.Context, changed func()) error {
 	tell()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return receive(ctx, rules, p.tables.Watch().Concerns, tell) })
-	g.Go(func() error { return receive(ctx, links, linkWatch.Concerns, tell) })
+	linkNews := make(chan struct{}, 1)
+	g.Go(func() error {
+		return receive(ctx, links, func(m netlink.Message) bool { signal(linkNews); return linkWatch.Concerns(m) }, tell)
+	})
+	g.Go(func() error { p.watchRelay(ctx, linkNews, tell); return nil })
 	g.Go(func() error { p.taps.ReadLog(ctx); return nil })
 	g.Go(func() error { p.conflicts.Run(ctx); return nil })
 	g.Go(func() error { p.addresses.Renew(ctx); return nil })
@@ -64,6 +63,13 @@ func (p *Plane) Watch(ctx context.Context, changed func()) error {
 			p.guardLeftovers()
 			changed()
 		}
+	}
+}
+
+func signal(news chan<- struct{}) {
+	select {
+	case news <- struct{}{}:
+	default: // one is waiting already
 	}
 }
 

@@ -74,20 +74,32 @@ func (l *Lister) generation() (id uint32, err error) {
 // Elements reads a set or map whose keys and values have 16 or 32 bits in the machine's byte order.
 // Without a value, it is 0.
 func (l *Lister) Elements(family nftables.TableFamily, table, set string, take func(key, value uint32)) error {
+	return l.Values(family, table, set, func(key uint32, value []byte) {
+		var number uint32
+		if len(value) == 4 {
+			number = binary.NativeEndian.Uint32(value)
+		}
+		take(key, number)
+	})
+}
+
+// Values is Elements for values of any length. They are valid only during the call of take.
+func (l *Lister) Values(family nftables.TableFamily, table, set string, take func(key uint32, value []byte)) error {
 	return l.dump(unix.NFT_MSG_GETSETELEM, family, func(m []byte) []byte {
 		m = appendText(m, unix.NFTA_SET_ELEM_LIST_TABLE, table)
 		return appendText(m, unix.NFTA_SET_ELEM_LIST_SET, set)
 	}, func(body []byte) {
 		EachAttribute(Attribute(body, unix.NFTA_SET_ELEM_LIST_ELEMENTS), func(_ uint16, element []byte) {
-			var key, value uint32
+			var key uint32
+			var value []byte
 			EachAttribute(element, func(kind uint16, data []byte) {
 				switch number := Attribute(data, unix.NFTA_DATA_VALUE); {
 				case len(number) == 2 && kind == unix.NFTA_SET_ELEM_KEY:
 					key = uint32(binary.NativeEndian.Uint16(number))
 				case len(number) == 4 && kind == unix.NFTA_SET_ELEM_KEY:
 					key = binary.NativeEndian.Uint32(number)
-				case len(number) == 4 && kind == unix.NFTA_SET_ELEM_DATA:
-					value = binary.NativeEndian.Uint32(number)
+				case kind == unix.NFTA_SET_ELEM_DATA:
+					value = number
 				}
 			})
 			take(key, value)

@@ -55,7 +55,8 @@ func (l *Loopback) Send(port uint16) error {
 	if err := l.SendIP(port); err != nil {
 		return err
 	}
-	return taken(unix.Sendto(l.frame, l.packet[:], 0, &lo))
+	to := lo // Sendto writes into its address
+	return taken(unix.Sendto(l.frame, l.packet[:], 0, &to))
 }
 
 // SendIP sends an IP packet to a port, and no frame.

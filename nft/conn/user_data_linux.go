@@ -20,6 +20,9 @@ func (t *NFTables) TransactWith(userData map[string][]byte, fill func(c *nftable
 		return err
 	}
 	for i, m := range messages {
+		if m.Header.Type == unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWRULE {
+			correctExpressions(m.Data[NetfilterHeader:])
+		}
 		if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWSET {
 			continue
 		}

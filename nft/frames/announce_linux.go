@@ -13,6 +13,7 @@ import (
 // Announce tells the networks of the services that their addresses are at the cluster MACs: by
 // gratuitous ARP, or by an unsolicited neighbour advertisement. The cluster MAC is only in the
 // payload. The frames come from the MAC of the interface, so that no switch learns the cluster MAC.
+// A unicast address is announced by its entry node alone, with that node's MAC (rule U5).
 // Raw frames bypass the rules, so the caller needs a lease.
 func Announce(ns *conn.Namespace, services []spec.Service) error {
 	all, err := spec.Addresses(services)
@@ -29,11 +30,18 @@ func Announce(ns *conn.Namespace, services []spec.Service) error {
 }
 
 func announce(ns *conn.Namespace, a spec.Address) error {
+	if r := a.Relay(); r.Unicast {
+		if !r.Entry {
+			return nil
+		}
+		a.MAC = r.Self[:]
+	}
 	p, err := newProber(ns, a)
 	if err != nil {
 		return err
 	}
 	defer p.conn.Close()
+	p.marked = a.Relay().Unicast // all know the cluster MAC
 	if a.Addr.Is6() {
 		return p.advertise()
 	}

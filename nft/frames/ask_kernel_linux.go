@@ -1,11 +1,13 @@
 package frames
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"net/netip"
+	"sync/atomic"
 	"time"
 
+	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
 
@@ -17,7 +19,8 @@ type question struct {
 	prober
 	tap  *tap
 	stop context.CancelFunc
-	last time.Time // that it was asked
+	last time.Time                    // that it was asked
+	now  atomic.Pointer[spec.Address] // with the nodes of the last question
 }
 
 // questionOpen is how long the socket stays open after the last question.
@@ -29,11 +32,31 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 	for _, a := range about {
 		q, err := t.beacons.question(a)
 		if err == nil {
-			err = q.probe()
+			err = q.ask(t.taps.ns, a)
 		}
 		failed = append(failed, err)
 	}
 	return errors.Join(failed...)
+}
+
+// ask sends the question. The answer to an IPv6 probe goes to all hosts, and only the entry may tell those its
+// MAC (rule U7). So for a unicast address, the node asks from an address of its own.
+func (q *question) ask(ns *conn.Namespace, a spec.Address) error {
+	q.now.Store(&a)
+	p, relay := q.prober, a.Relay()
+	if !relay.Unicast {
+		return p.probe()
+	}
+	ifi := *p.ifi
+	ifi.HardwareAddr, p.ifi = relay.Self[:], &ifi
+	if a.Addr.Is4() {
+		return p.probe()
+	}
+	var from netip.Addr
+	if err := ns.Do(func() error { from = linkLocal(p.ifi, a.Addr); return nil }); err != nil {
+		return err
+	}
+	return p.solicitFrom(from)
 }
 
 // question returns the socket for an address.
@@ -68,7 +91,11 @@ func (b *beacons) question(a spec.Address) (*question, error) {
 
 // hearKernel takes in a frame about the address. Another MAC than the cluster's is a stranger's.
 func (b *beacons) hearKernel(q *question, data []byte) {
-	if !bytes.Equal(q.claim(data), q.MAC) {
+	now := q.now.Load()
+	if now == nil {
+		return
+	}
+	if p := (prober{Address: *now}); !p.ours(p.claim(data)) {
 		return
 	}
 	b.mu.Lock()

@@ -35,6 +35,7 @@ type beacons struct {
 	mu      sync.Mutex
 	taps    map[network]*tap
 	waiting [][]byte
+	tests   [][]byte // messages of relay tests
 	own     map[network]ownAddr
 	asked   map[netip.Addr]*question
 	answer  bool // of another kernel
@@ -64,6 +65,7 @@ func newBeacons(ns *conn.Namespace) beacons {
 
 // hear keeps the message of a frame, if it has one.
 func (b *beacons) hear(frame []byte) {
+	b.hearRelayTest(frame)
 	message, ok := parseMessage(frame, beacon)
 	if !ok {
 		return
@@ -121,8 +123,8 @@ func (t *Tester) Beacons() [][]byte {
 	return all
 }
 
-// SendBeacon sends a message to the other nodes, once in each network of the shared addresses. It
-// returns an error if no beacon has left.
+// SendBeacon sends a message to the other nodes, once in each network of the shared addresses. For a
+// unicast address it goes to the MAC of each peer. It returns an error if no beacon has left.
 func (t *Tester) SendBeacon(to []spec.Address, message []byte) error {
 	tried := spec.OnePerNetwork(to)
 	var failed []error
@@ -162,6 +164,19 @@ func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte
 	if in.v6 {
 		frame.EtherType = ethernet.EtherTypeIPv6
 	}
+	relay := a.Relay()
+	if kind == relayTest {
+		from.Addr, body = foreignAddress(a.Addr), out.padToMTU(body, in.v6)
+	}
 	frame.Payload = ipPacket(spec.TestProtocol, from.Addr, a.Addr, body)
+	if relay.On() {
+		frame.Source = relay.Self[:] // the tap has the MAC of the time when it was opened
+	}
+	switch {
+	case kind == greeting && relay.Unicast:
+		frame.Destination = ethernet.Broadcast // it is for nodes of another cluster, whose MACs are unknown
+	case kind == relayTest || relay.Unicast:
+		return sendToPeers(out.conn, frame, relay.Peers)
+	}
 	return send(out.conn, frame)
 }

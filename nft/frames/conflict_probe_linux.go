@@ -1,7 +1,6 @@
 package frames
 
 import (
-	"errors"
 	"fmt"
 
 	"earshot/nft/conn"
@@ -9,7 +8,7 @@ import (
 )
 
 // ProbeConflict asks whether another host has a shared address. Nodes of the cluster answer with
-// the cluster MAC, and so are not taken for one.
+// the cluster MAC, or not at all for a unicast address, and so are not taken for one.
 func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 	f := spec.Finding{Service: a.Services[0].Name, Severity: spec.OK, What: fmt.Sprintf("no other host has %s", a.Addr)}
 	switch other, err := FindMAC(ns, a); {
@@ -18,7 +17,7 @@ func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 	case other != nil:
 		f.Severity, f.What = spec.Fail, fmt.Sprintf("the host with MAC %s has %s", other, a.Addr)
 		f.Fix = "take the address from that host, or choose another"
-		f.Err = errors.New("address in use")
+		f.Err = spec.ErrAddressInUse
 	}
 	return f
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -91,9 +92,9 @@ func (w *ConflictWatcher) forget(watched map[place]bool) {
 // returns when ctx is done or the interface is away.
 func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	heard := make(chan struct{}, 1)
-	p := prober{Address: a}
+	p := prober{Address: a, marked: true}
 	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), claimFilter(a.Addr), func(frame []byte) {
-		if mac := (prober{Address: a}).otherMAC(frame); mac != nil {
+		if mac := (prober{Address: a}).otherMAC(frame); mac != nil && !w.isNode(a, mac) {
 			w.note(a, mac)
 			select {
 			case heard <- struct{}{}:
@@ -116,6 +117,11 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 			return
 		}
 	}
+}
+
+// isNode goes by the nodes of now: they change while a listener runs.
+func (w *ConflictWatcher) isNode(a spec.Address, mac net.HardwareAddr) bool {
+	return slices.ContainsFunc(w.addresses.Wanted(), func(now spec.Address) bool { return now.Addr == a.Addr && now.Relay().IsNode(mac) })
 }
 
 // awaitProbe waits until the next probe for an address may leave. It reports whether ctx goes on.

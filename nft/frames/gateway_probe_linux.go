@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mdlayher/arp"
-	"github.com/mdlayher/ndp"
 
 	"earshot/nft/spec"
 )
@@ -46,7 +45,7 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 		if err != nil {
 			return spec.GatewayNone
 		}
-		g = &gatewayProbe{counter: c, prober: prober{spec.Address{Addr: gateway}, c.conn, ifi}, from: from, state: spec.GatewayPending}
+		g = &gatewayProbe{counter: c, prober: prober{Address: spec.Address{Addr: gateway}, conn: c.conn, ifi: ifi}, from: from, state: spec.GatewayPending}
 		w.gateways[in] = g
 	}
 	switch replied, _ := g.got(); {
@@ -80,11 +79,5 @@ func (g *gatewayProbe) request() error {
 	if p.Addr.Is4() {
 		return p.sendARP(arp.OperationRequest, p.ifi.HardwareAddr, g.from)
 	}
-	group, err := ndp.SolicitedNodeMulticast(p.Addr)
-	if err != nil {
-		return err
-	}
-	return p.sendNeighbour(g.from, group, &ndp.NeighborSolicitation{
-		TargetAddress: p.Addr, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: p.ifi.HardwareAddr}},
-	})
+	return p.solicitFrom(g.from)
 }

@@ -93,13 +93,17 @@ func (t *Tester) Unwatch(a spec.Address) {
 	w.forgetGateway(c.in)
 }
 
-// clientFilter accepts frames to the cluster MAC and the address, except those of the nodes' tests.
+// clientFilter accepts frames to the cluster MAC and the address, except those of the nodes' tests. For a
+// unicast address, the node's own MAC counts, too.
 func clientFilter(a spec.Address) []bpf.Instruction {
 	protocolAt, fields := uint32(14+9), append(addressAt(14+16, a.Addr), field{12, 2, unix.ETH_P_IP})
 	if a.Addr.Is6() {
 		protocolAt, fields = 14+6, append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_IPV6})
 	}
 	wanted := allOf(slices.Concat(fields, toMAC(a.MAC))...)
+	if r := a.Relay(); r.Unicast { // the other fields take the place of the instruction that refuses
+		wanted = append(wanted[:len(wanted)-1], allOf(slices.Concat(fields, toMAC(r.Self[:]))...)...)
+	}
 	return append([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: spec.TestProtocol, SkipTrue: uint8(len(wanted) - 1)},

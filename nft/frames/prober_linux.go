@@ -22,10 +22,12 @@ type prober struct {
 	spec.Address
 	conn *packet.Conn // hears only frames about the address
 	ifi  *net.Interface
+	// marked gives its frames spec.AgentMark. Nodes do not answer such a probe for a unicast address.
+	marked bool
 }
 
 func newProber(ns *conn.Namespace, a spec.Address) (prober, error) {
-	p := prober{Address: a}
+	p := prober{Address: a, marked: a.MAC != nil} // without a cluster MAC, the caller asks for anybody
 	err := ns.Do(func() (err error) {
 		if p.ifi, err = net.InterfaceByName(a.Interface); err != nil {
 			return err
@@ -56,12 +58,17 @@ func (p prober) claim(data []byte) net.HardwareAddr {
 	return p.arpClaim(frame)
 }
 
-// otherMAC returns the MAC that a frame gives for the address, if it is not the cluster's.
+// otherMAC returns the MAC that a frame gives for the address, if it is not the cluster's or a node's.
 func (p prober) otherMAC(data []byte) net.HardwareAddr {
-	if mac := p.claim(data); mac != nil && !bytes.Equal(mac, p.MAC) {
+	if mac := p.claim(data); mac != nil && !p.ours(mac) && (p.MAC == nil || !hasMark(data)) {
 		return mac
 	}
 	return nil
+}
+
+// ours reports whether nodes of the cluster give this MAC for the address.
+func (p prober) ours(mac net.HardwareAddr) bool {
+	return mac != nil && bytes.Equal(mac, p.MAC) || p.Relay().IsNode(mac)
 }
 
 // hear reads frames until one gives another MAC than the cluster's for the address.
@@ -117,7 +124,32 @@ func FindMAC(ns *conn.Namespace, a spec.Address) (net.HardwareAddr, error) {
 
 // send sends a payload from the MAC of the interface.
 func (p prober) send(to net.HardwareAddr, kind ethernet.EtherType, payload []byte) error {
+	if p.marked {
+		payload = withMark(kind, payload)
+	}
 	return send(p.conn, ethernet.Frame{Destination: to, Source: p.ifi.HardwareAddr, EtherType: kind, Payload: payload})
+}
+
+func markAt(kind ethernet.EtherType) int {
+	if kind == ethernet.EtherTypeARP {
+		return spec.AgentMarkARP
+	}
+	return spec.AgentMarkIPv6
+}
+
+func withMark(kind ethernet.EtherType, payload []byte) []byte {
+	at := markAt(kind)
+	payload = append(payload, make([]byte, max(0, at+len(spec.AgentMark)-len(payload)))...)
+	copy(payload[at:], spec.AgentMark)
+	return payload
+}
+
+func hasMark(data []byte) bool {
+	var frame ethernet.Frame
+	if frame.UnmarshalBinary(data) != nil {
+		return false
+	}
+	return bytes.HasPrefix(frame.Payload[min(markAt(frame.EtherType), len(frame.Payload)):], []byte(spec.AgentMark))
 }
 
 func send(out *packet.Conn, f ethernet.Frame) error {

@@ -28,6 +28,17 @@ func (p prober) solicit() error {
 	return p.sendNeighbour(netip.IPv6Unspecified(), group, &ndp.NeighborSolicitation{TargetAddress: p.Addr})
 }
 
+// solicitFrom asks as the kernel would.
+func (p prober) solicitFrom(from netip.Addr) error {
+	group, err := ndp.SolicitedNodeMulticast(p.Addr)
+	if err != nil {
+		return err
+	}
+	return p.sendNeighbour(from, group, &ndp.NeighborSolicitation{
+		TargetAddress: p.Addr, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: p.ifi.HardwareAddr}},
+	})
+}
+
 func (p prober) sendNeighbour(from, group netip.Addr, m ndp.Message) error {
 	message, err := ndp.MarshalMessageChecksum(m, from, group)
 	if err != nil {

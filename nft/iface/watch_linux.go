@@ -23,7 +23,8 @@ func (s *Addresses) Missing() string {
 	for {
 		wanted := s.Wanted()
 		missing := s.missing(wanted)
-		if missing == "" || slices.EqualFunc(wanted, s.Wanted(), func(a, b spec.Address) bool { return a.Addr == b.Addr }) {
+		// Each change makes a new slice. Equal contents would miss an address that went and came back.
+		if now := s.Wanted(); missing == "" || len(now) == len(wanted) && &now[0] == &wanted[0] {
 			return missing
 		}
 		// Put or Remove has been at work meanwhile.

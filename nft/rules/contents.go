@@ -26,8 +26,9 @@ type contents struct {
 type setID struct {
 	family nftables.TableFamily
 	name   string
-	state  state // 0 for a set
-	bitmap bool  // a set with keys of two bytes
+	state  state        // 0 for a set
+	bitmap bool         // a set with keys of two bytes
+	mac    spec.NodeMAC // in place of a state, in a map of the relay
 }
 
 func inState(service string, st state) setID {
@@ -71,6 +72,7 @@ func changesOf(rs spec.Ruleset) contents {
 // fill enters the buckets of a ruleset's services.
 func (c contents) fill(rs spec.Ruleset) {
 	for _, s := range rs.Services {
+		c.fillRelay(s)
 		drained := s.Draining
 		if rs.QueuePackets {
 			c.buckets[inState(s.Name, stateTake)] = s.TakingOver

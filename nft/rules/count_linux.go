@@ -93,6 +93,10 @@ func reasonOf(comment string) spec.Reason {
 		{"not held: ", spec.Overload},
 		{"held: ", spec.Queued},
 		{"nobody can serve it", spec.Refused},
+		{whyClosed, spec.Closed},
+		{whyRelayed, spec.Relayed},
+		{whyCopied, spec.Copied},
+		{whyNotCopied, spec.CopyLimit},
 	} {
 		if strings.HasPrefix(comment, known.begin) {
 			return known.reason
@@ -107,6 +111,8 @@ type packetCounts struct {
 	rules *conn.Lister
 	last  map[ruleID]count
 	sums  map[spec.Packets]uint64
+
+	traffic trafficCounts
 }
 
 // ruleID names a rule in our tables.

@@ -58,6 +58,23 @@ func (t *Tables) findFeatures(served bool) features {
 	return can
 }
 
+// withoutMissingNAT is the ruleset without redirects if the kernel has no NAT. The kernel is asked only
+// when a service wants them, because the question loads modules.
+func (t *Tables) withoutMissingNAT(rs spec.Ruleset) spec.Ruleset {
+	if slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.MayRedirect }) && !t.hasNAT() {
+		for i := range rs.Services {
+			rs.Services[i].MayRedirect = false
+		}
+	}
+	return rs
+}
+
+func redirectFeature() feature {
+	own, source := []rule{when(isIP(inet, false), dnatTo(netip.IPv4Unspecified()))}, []rule{when(masquerade())}
+	return feature{name: "nf_tables NAT", needs: "a kernel with CONFIG_NFT_NAT and CONFIG_NFT_MASQ", modules: []string{"nft_chain_nat", "nft_nat", "nft_masq"},
+		uses: table{family: inet, chains: natChains(own, own, source)}}
+}
+
 // supported is the ruleset without what this kernel lacks.
 func (f features) supported(rs spec.Ruleset) spec.Ruleset {
 	rs.QueuePackets = rs.QueuePackets && f.queue != spec.QueueNone
@@ -87,6 +104,9 @@ func (f feature) fix() string { return sysctl.ModuleHint(f.needs, f.modules...) 
 func (t *Tables) try(f feature) error {
 	if slices.ContainsFunc(t.seenFeatures, func(seen feature) bool { return seen.name == f.name }) {
 		return nil
+	}
+	if f.name == relayFeature().name {
+		return t.tryRelay()
 	}
 	return t.tryTogether(f)
 }

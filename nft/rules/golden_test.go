@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "write the golden files")
 // textOf writes the tables for a ruleset as nft would read them.
 func textOf(t *testing.T, rs spec.Ruleset, q spec.QueueKind, egress bool) string {
 	t.Helper()
-	tables, err := render(rs, means{queue: q, egress: egress, log: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}})
+	tables, err := render(rs, means{queue: q, egress: egress, log: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}, links: exampleLinks()})
 	nfttest.Must(t, err)
 	rs.QueuePackets = rs.QueuePackets && q != spec.QueueNone
 	contents := contentsOf(rs, nil)
@@ -50,7 +50,8 @@ func textOf(t *testing.T, rs spec.Ruleset, q spec.QueueKind, egress bool) string
 		for _, c := range t.chains {
 			fmt.Fprintf(&out, "\tchain %s {\n", c.name)
 			if c.hook != nil {
-				fmt.Fprintf(&out, "\t\ttype filter hook %s device %q priority %d; policy accept;\n", c.hook.name, c.hook.device, c.hook.priority)
+				kind := map[bool]string{false: "filter", true: "nat"}[c.nat]
+				fmt.Fprintf(&out, "\t\ttype %s hook %s device %q priority %d; policy accept;\n", kind, c.hook.name, c.hook.device, c.hook.priority)
 			}
 			for _, r := range c.rules {
 				fmt.Fprintf(&out, "\t\t%s\n", r.text())
@@ -85,13 +86,20 @@ func elementsOf(f nftables.TableFamily, s set, c contents) []string {
 		}
 	}
 	for _, st := range []state{0, stateOwn, stateInherit, stateTake, stateDrain, stateClosing} {
-		if b := c.buckets[setID{f, s.name, st, s.key.Bytes == 2}]; !b.Empty() && st == 0 {
+		if b := c.buckets[setID{family: f, name: s.name, state: st, bitmap: s.key.Bytes == 2}]; !b.Empty() && st == 0 {
 			all = append(all, b.String())
 		} else if !b.Empty() {
 			all = append(all, fmt.Sprintf("%s : %s", b, st))
 		}
 	}
-	return all
+	var owners []string
+	for id, b := range c.filled() {
+		if s.macs && id.name == s.name {
+			owners = append(owners, fmt.Sprintf("%s : %s", b, id.mac))
+		}
+	}
+	slices.Sort(owners)
+	return append(all, owners...)
 }
 
 func comment(s string) string {
@@ -108,10 +116,14 @@ func setType(s set) string {
 	}
 	if s.chains {
 		text += " : verdict"
-	} else if s.states {
-		text += " : " + typeofPriority().text
+	} else if s.isMap() {
+		text += " : " + s.values().text
 	}
 	return text
+}
+
+func exampleLinks() map[string]spec.RelayLink {
+	return map[string]spec.RelayLink{"eth1": {Own6: netip.MustParseAddr("fe80::11")}}
 }
 
 // examples are the rulesets of the golden files.
@@ -126,7 +138,12 @@ func examples() map[string]spec.Ruleset {
 	ranges6.Ports = []spec.Port{{Protocol: spec.TCP, Number: 1, Last: 65535}}
 	ports := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Set{})
 	ports.Ports = []spec.Port{{Protocol: spec.TCP, Number: 80}, {Protocol: spec.TCP, Number: 443}}
+	local, local6 := ranges, ranges6
+	local.MayRedirect, local.RedirectTo, local.ClosesOthers = true, netip.MustParseAddr("192.168.56.12"), true
+	local6.MayRedirect, local6.RedirectTo = true, netip.MustParseAddr("fd00:38::12")
 	return map[string]spec.Ruleset{
+		"unicast":  {Index: 18, Services: []spec.Service{nfttest.Unicast(false), nfttest.Unicast(true)}},
+		"local":    {Index: 19, Services: []spec.Service{local, local6}},
 		"ports":    {Index: 16, Services: []spec.Service{ports}},
 		"ranges":   {Index: 15, Services: []spec.Service{ranges, ranges6}},
 		"network":  {Index: 11, Services: []spec.Service{byNet, byNet6}},
@@ -197,7 +214,8 @@ func TestExamplesListWell(t *testing.T) {
 			list := w.List()
 			// nft 1.0.6 has no words for what neighbour discovery says.
 			list = regexp.MustCompile(`icmpv6 type nd-neighbor-(advert @th,64,128 0x[0-9a-f]+|solicit) @th,192,16 0x[0-9a-f]+ @th,208,48 (set )?0x[0-9a-f]+`).ReplaceAllString(list, "")
-			list = strings.ReplaceAll(list, " @nh,32,32 & 0x3fff == 0x0 ", " ") // no fragment, see docs/rules.md
+			list = strings.ReplaceAll(list, " @nh,32,32 & 0x3fff == 0x0 ", " ")                                   // no fragment, see docs/rules.md
+			list = regexp.MustCompile(`@th,64,128 0x[0-9a-f]+|@nh,(16|224),16 0x7440`).ReplaceAllString(list, "") // a target; spec.AgentMark
 			for _, raw := range []string{"@nh,", "@th,", "@ll,", "unknown"} {
 				if strings.Contains(list, raw) {
 					t.Errorf("the listing has raw %s:\n%s", raw, list)

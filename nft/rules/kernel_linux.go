@@ -239,7 +239,7 @@ func (kt kernelTable) hasSet(s set) bool {
 		key = nftables.TypeVerdict // so the library reads the keys of a map to chains
 	}
 	if !ok || kt.spoilt[s.name] || got.KeyType.GetNFTMagic() != key.GetNFTMagic() || got.HasTimeout != s.timeout ||
-		got.IsMap != (s.chains || s.states) || got.Interval != s.ranges || got.Dynamic != s.dynamic || int(got.Size) != s.size {
+		got.IsMap != s.isMap() || got.Interval != s.ranges || got.Dynamic != s.dynamic || int(got.Size) != s.size {
 		return false
 	}
 	byKey := func(a, b element) int { return cmp.Compare(a.key, b.key) }
@@ -295,6 +295,12 @@ func canonical(f nftables.TableFamily, exprs []expr.Any) ([]byte, error) {
 	var all []byte
 	for _, e := range exprs {
 		switch v := e.(type) {
+		case *expr.Dup: // the library reads back neither this nor "fwd"
+			continue
+		case *expr.Payload:
+			if plain := *v; v.CsumType == conn.TransportChecksumOnly {
+				plain.CsumType, e = expr.CsumTypeNone, &plain
+			}
 		case *expr.Counter:
 			e = &expr.Counter{}
 		case *expr.Lookup:
@@ -333,21 +339,22 @@ func (t *Tables) readBuckets(k kernel) error {
 			if !hasBuckets(s) || s.HasTimeout {
 				continue
 			}
-			buckets := map[state]*hashmode.Set{}
-			if err := t.lists.Elements(family, TableName, name, func(bucket, st uint32) {
+			buckets := map[setID]*hashmode.Set{}
+			if err := t.lists.Values(family, TableName, name, func(bucket uint32, value []byte) {
 				if bucket >= hashmode.MaxBuckets {
 					kt.spoilt[name] = true // nft 0.9.8 swaps the bytes of a map's keys when it loads a listing
 					return
 				}
-				if buckets[state(st)] == nil {
-					buckets[state(st)] = &hashmode.Set{}
+				id := setID{family: family, name: name, bitmap: s.KeyType.Bytes == 2}.withValue(value)
+				if buckets[id] == nil {
+					buckets[id] = &hashmode.Set{}
 				}
-				buckets[state(st)].Add(hashmode.Bucket(bucket))
+				buckets[id].Add(hashmode.Bucket(bucket))
 			}); err != nil {
 				return fmt.Errorf("read set %s: %w", name, err)
 			}
-			for st, b := range buckets {
-				k.contents.buckets[setID{family, name, st, s.KeyType.Bytes == 2}] = *b
+			for id, b := range buckets {
+				k.contents.buckets[id] = *b
 			}
 		}
 	}

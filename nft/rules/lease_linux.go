@@ -50,7 +50,7 @@ type KernelLease struct {
 // packets renew.
 func newKernelLease(log *slog.Logger, ns *conn.Namespace, usual time.Duration) *KernelLease {
 	l := &KernelLease{log: log, conn: ns.NFTables(), usual: usual, lengths: renewalLengths(usual)}
-	l.slots.conn = l.conn
+	l.slots.conn, l.slots.usual = l.conn, usual
 	return l
 }
 
@@ -106,6 +106,9 @@ func (l *KernelLease) Lease(until time.Time) error {
 		problem := err
 		if ends, err = l.slots.lease(until); err == nil {
 			l.note(problem)
+		}
+		if err == nil && errors.Is(problem, errLong) {
+			l.distrustMap()
 		}
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package rules
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/nftables"
@@ -19,6 +20,11 @@ type slots struct {
 	active slot
 	ends   time.Time // of the lease in them, at the latest
 	known  bool      // active and ends are what the kernel has
+
+	// A relaying node goes by its map only under an ordinary lease (rule U3). So one that is no longer than
+	// usual gets one more element, with the key 0.
+	usual        time.Duration
+	markOrdinary atomic.Bool
 
 	pause pause
 }
@@ -117,7 +123,11 @@ func (s *slots) stage(spare slot, length time.Duration) error {
 		for _, f := range families() {
 			set := &nftables.Set{Table: tableOf(f), Name: spare.lease(), HasTimeout: true}
 			c.FlushSet(set)
-			if err := c.SetAddElements(set, protocolElements(f, length)); err != nil {
+			elements := protocolElements(f, length)
+			if f == netdev && length <= s.usual && s.markOrdinary.Load() {
+				elements = append(elements, nftables.SetElement{Key: []byte{0, 0}, Timeout: length})
+			}
+			if err := c.SetAddElements(set, elements); err != nil {
 				return err
 			}
 		}

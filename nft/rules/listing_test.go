@@ -45,6 +45,7 @@ func TestListingLoads(t *testing.T) {
 			tables := openListable(t, w)
 			_, err := tables.Read()
 			nfttest.Must(t, err)
+			nfttest.Must(t, tables.UseRelay(exampleLinks()))
 			_, _, err = tables.Write(rs, nil, map[string]int{"eth1": 0})
 			nfttest.Must(t, err)
 			nfttest.Must(t, tables.Lease(time.Now().Add(time.Hour)))

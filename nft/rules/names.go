@@ -87,12 +87,20 @@ func setHeard(service string) string  { return service + "_heard" }
 func setRefuse(service string) string { return service + "_refuse" }
 func setNew(service string) string    { return service + "_new" }
 
+// Sets of a service with a relay.
+func mapRelay(service string) string { return service + "_relay" }
+func setLocal(service string) string { return service + "_local" }
+func setEntry(service string) string { return service + "_entry" }
+
+// setNodes has the MACs of all nodes. No name of a service's set begins with an underscore.
+func setNodes(ifname string) string { return "_nodes_" + identifier(ifname) }
+
 // setPortsOf has the ports of one protocol, for a service that needs a set for each.
 func setPortsOf(service string, p spec.Protocol) string { return setPorts(service) + "_" + p.String() }
 
 // setsOf names the sets and the map of a service's buckets.
 func setsOf(service string) []string {
-	return []string{mapStates(service), setOwn(service), setHeard(service), setRefuse(service), setNew(service)}
+	return []string{mapStates(service), setOwn(service), setHeard(service), setRefuse(service), setNew(service), mapRelay(service), setLocal(service)}
 }
 
 // Chains that do not belong to a service or address.
@@ -120,12 +128,19 @@ func chainCount(service string) string   { return "count_" + service }
 // Chains of an address.
 func chainAddress(a netip.Addr) string { return "to_" + addressName(a) }
 func chainFrom(a netip.Addr) string    { return "from_" + addressName(a) }
+func chainRelay(a netip.Addr) string   { return "relay_" + addressName(a) }
+func chainOwner(a netip.Addr) string   { return "owner_" + addressName(a) }
+func chainEntry(a netip.Addr) string   { return "entry_" + addressName(a) }
 
 func addressName(a netip.Addr) string { return strings.ReplaceAll(a.String(), ":", "_") }
 
 // Chains of an interface.
-func chainInterface(ifname string) string { return "ingress_" + identifier(ifname) }
-func chainEgress(ifname string) string    { return "egress_" + identifier(ifname) }
+func chainInterface(ifname string) string    { return "ingress_" + identifier(ifname) }
+func chainEgress(ifname string) string       { return "egress_" + identifier(ifname) }
+func chainBridged(ifname string) string      { return "bridged_" + identifier(ifname) }
+func chainCopy(ifname string) string         { return "copy_" + identifier(ifname) }
+func chainCopyFragment(ifname string) string { return "fragments_" + identifier(ifname) }
+func chainCopyError(ifname string) string    { return "errors_" + identifier(ifname) }
 
 // identifier replaces bytes that nft does not allow in a name.
 func identifier(s string) string {
@@ -151,21 +166,25 @@ type typeof struct {
 	bigEndian bool   // the key is a field of a packet
 }
 
-// userData is the user data of a set with keys of this type, or of a map from them to states.
-func (t typeof) userData(states bool) []byte {
-	const hostOrder, networkOrder = 1, 2 // of bytes
-	data := typeNumber(userdata.NFTNL_UDATA_SET_KEYBYTEORDER, hostOrder)
-	if t.bigEndian {
-		data = typeNumber(userdata.NFTNL_UDATA_SET_KEYBYTEORDER, networkOrder)
-	}
-	if states {
-		data = append(data, typeNumber(userdata.NFTNL_UDATA_SET_DATABYTEORDER, hostOrder)...)
+// userData is the user data of a set with keys of this type, or of a map from them to values.
+func (t typeof) userData(values *typeof) []byte {
+	data := typeNumber(userdata.NFTNL_UDATA_SET_KEYBYTEORDER, t.byteOrder())
+	if values != nil {
+		data = append(data, typeNumber(userdata.NFTNL_UDATA_SET_DATABYTEORDER, values.byteOrder())...)
 	}
 	data = userdata.Append(data, userdata.NFTNL_UDATA_SET_KEY_TYPEOF, t.data)
-	if states {
-		data = userdata.Append(data, userdata.NFTNL_UDATA_SET_DATA_TYPEOF, typeofPriority().data)
+	if values != nil {
+		data = userdata.Append(data, userdata.NFTNL_UDATA_SET_DATA_TYPEOF, values.data)
 	}
 	return data
+}
+
+func (t typeof) byteOrder() uint32 {
+	const hostOrder, networkOrder = 1, 2
+	if t.bigEndian {
+		return networkOrder
+	}
+	return hostOrder
 }
 
 // userData returns the user data of the sets of some tables, by set.
@@ -174,7 +193,7 @@ func userData(tables []table) map[string][]byte {
 	for _, t := range tables {
 		for _, s := range t.sets {
 			if s.typeof != nil {
-				all[s.name] = s.typeof.userData(s.states)
+				all[s.name] = s.typeof.userData(s.values())
 			}
 		}
 	}
@@ -220,6 +239,13 @@ func shortInteger() nftables.SetDatatype {
 func typeofPriority() *typeof {
 	const priority = 2
 	return &typeof{text: "meta priority", key: nftables.TypeClassID, data: typeExpression(typeMeta, typeNumber(0, priority))}
+}
+
+// typeofMAC is the type of what the maps of a relay say.
+func typeofMAC() *typeof {
+	t := typeField("ether daddr", 17, 1)
+	t.key = nftables.TypeEtherAddr
+	return t
 }
 
 // typeofICMPID is the type of an ICMP flow's identifier.

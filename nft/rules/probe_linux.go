@@ -34,12 +34,16 @@ func (t *Tables) Probe(services []spec.Service) []spec.Finding {
 			wanted = append(wanted, t.probeOptional(countFeature(),
 				"short connections do not count as load (balance: load)"))
 		}
+		if s.MayRedirect {
+			wanted = append(wanted, t.probeOptional(redirectFeature(),
+				"this node's own programs get no answer while its server fails (local_clients: redirect)"))
+		}
 		for _, f := range wanted {
 			f.Service = s.Name
 			findings = append(findings, f)
 		}
 	}
-	return findings
+	return append(findings, t.probeRelay(services)...)
 }
 
 func (t *Tables) probe(f feature) spec.Finding {

@@ -26,6 +26,7 @@ type set struct {
 	typeof  *typeof   // of the key, if its type has no name
 	chains  bool      // a map: each element says where packets go on
 	states  bool      // a map: each element has a state
+	macs    bool      // a map: each element has the MAC of a node
 	ranges  bool      // elements begin and end ranges
 	timeout bool      // elements expire
 	dynamic bool      // packets fill it
@@ -34,6 +35,19 @@ type set struct {
 	fixed   []element // those that stay as long as the services do
 	comment string    // for the golden files; the kernel does not get it
 }
+
+// values is the type of what a map of buckets says, or nil.
+func (s set) values() *typeof {
+	switch {
+	case s.states:
+		return typeofPriority()
+	case s.macs:
+		return typeofMAC()
+	}
+	return nil
+}
+
+func (s set) isMap() bool { return s.chains || s.states || s.macs }
 
 type element struct {
 	key       string
@@ -46,6 +60,7 @@ type chain struct {
 	name  string
 	hook  *hook
 	rules []rule
+	nat   bool // its hook sees only the first packet of a flow, and may translate it
 }
 
 type hook struct {
@@ -102,6 +117,9 @@ type means struct {
 	renewals []time.Duration // lengths to which packets can renew the lease
 	timeouts timeouts        // of connections in conntrack, or nil
 	filling  map[string]bool // services whose sets do not have all buckets yet
+
+	links       map[string]spec.RelayLink // of the interfaces that relay
+	cannotRelay bool                      // the kernel lacks what sends frames on
 }
 
 // render makes the tables for a ruleset.
@@ -121,7 +139,7 @@ func render(rs spec.Ruleset, by means) ([]table, error) {
 
 // hook adds a chain at a hook.
 func (t *table) hook(name string, at hook, rules []rule) {
-	t.chains = append(t.chains, chain{name, &at, rules})
+	t.chains = append(t.chains, chain{name: name, hook: &at, rules: rules})
 }
 
 // leaveOut removes the hooks on interfaces that do not exist.

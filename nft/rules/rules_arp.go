@@ -24,10 +24,11 @@ func arpTable(all []spec.Address) table {
 		if !a.Addr.Is4() {
 			continue
 		}
-		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: []rule{
-			dropped("other interface", outNot(a.Interface)),
-			when(setARPSource(a.MAC), accept()),
-		}})
+		last := when(setARPSource(a.MAC), accept())
+		if a.Relay().Unicast { // the kernel announces all its addresses after a bond's failover or a migration (rule U7)
+			last = dropped("only the entry's agent announces", isARPRequest())
+		}
+		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: []rule{dropped("other interface", outNot(a.Interface)), last}})
 		out = append(out, when(arpSource(a.Addr), goTo(chainFrom(a.Addr))))
 	}
 	t.chains = append(t.chains, chain{name: "output", hook: &hook{name: "output", num: arpOut, priority: *nftables.ChainPriorityFilter}, rules: out})
@@ -47,6 +48,9 @@ func questionChain(ifname string, all []spec.Address) chain {
 			continue
 		}
 		rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), jump(chainLease)))
+		if a.Relay().Unicast {
+			rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), jump(chainEntry(a.Addr))))
+		}
 		if spec.Stealth(a.MAC) {
 			rules = append(rules, when(isEthernet(), etherDest(a.MAC), setHost(), accept()))
 		}

@@ -16,7 +16,7 @@ import (
 // Its chains stand in the order in which packets meet them.
 func inetTable(all []spec.Address, by means) table {
 	queues := by.queue != spec.QueueNone
-	t := table{family: inet, timeouts: by.timeouts, sets: slices.Concat(fixedSets(), noteSets(), aloneSets())}
+	t := table{family: inet, timeouts: by.timeouts, sets: slices.Concat(fixedSets(), noteSets(), aloneSets(), guestSets())}
 	if queues {
 		t.sets = append(append(t.sets, readingSet()), peerFlowSets()...)
 	}
@@ -24,6 +24,9 @@ func inetTable(all []spec.Address, by means) table {
 		for _, s := range a.Services {
 			t.sets = append(t.sets, stateMap(s), ownSet(s))
 			t.sets = append(t.sets, portSets(s)...)
+			if s.Relay.On() && a.Addr.Is6() {
+				t.sets = append(t.sets, entrySet(s))
+			}
 		}
 	}
 	var in, out []rule
@@ -51,10 +54,12 @@ func inetTable(all []spec.Address, by means) table {
 	}
 	t.addBehind("counting", countPriority, when(ctStatusConfirmed(), accept()), all, counting)
 	t.addBehind("refusal", rejectPriority, when(fromLoopback(), accept()), all, rejecting)
+	t.addRedirects(all)
 	t.hook("postrouting", hook{"postrouting", *nftables.ChainHookPostrouting, afterNAT, ""}, out)
 	for _, a := range all {
 		t.chains = append(t.chains, answerChains(a, by, !straight)...)
 	}
+	t.addTraffic(all)
 	return t
 }
 
@@ -67,10 +72,14 @@ const afterNAT nftables.ChainPriority = 150
 func peerAdverts(all []spec.Address) []rule {
 	var rules []rule
 	for _, a := range all {
-		if a.Addr.Is6() {
-			rules = append(rules, dropped("a peer announces "+a.Addr.String(),
-				isIP(inet, true), neighbourMessage(advertisement, targetMAC, a.Addr), hasNeighbourMAC(a.MAC)))
+		if !a.Addr.Is6() {
+			continue
 		}
+		match := []clause{isIP(inet, true), neighbourMessage(advertisement, targetMAC, a.Addr), hasNeighbourMAC(a.MAC)}
+		if a.Relay().On() { // a peer may give its own MAC
+			match = []clause{isIP(inet, true), withTarget(isAdvertisement(), a.Addr)}
+		}
+		rules = append(rules, dropped("a peer announces "+a.Addr.String(), match...))
 	}
 	return rules
 }
@@ -146,15 +155,20 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	if withOwn {
 		rules = ownRules(a, by)
 	}
-	rules = append(rules, when(jump(chainLease)))
+	if len(by.links[a.Interface].Ports) > 0 { // with br_netfilter, this table comes before the rule that gives them to the agent
+		rules = append(rules, when(isTestFrame(), inBy(a.Interface), accept()).because("for the agent alone"))
+	}
+	var services []chain
+	if closed, wanted := closedChain(a); wanted {
+		rules, services = append(rules, when(jump(closed.name))), append(services, closed)
+	}
 	if by.timeouts != nil {
 		rules = append(rules, when(forgetSoon()))
 	}
-	rules = append(rules, when(icmpError(a.Addr.Is6()), goTo(chainError)), when(inNot(a.Interface), goTo(chainAlone)))
+	rules = append(rules, when(inNot(a.Interface), goTo(chainAlone)), when(jump(chainLease)), when(icmpError(a.Addr.Is6()), goTo(chainError)))
 	if a.Addr.Is6() {
 		rules = append(rules, when(neighbour(), accept()))
 	}
-	var services []chain
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {
 			rules = append(rules, when(port, goTo(chainService(s.Name))))
@@ -199,6 +213,10 @@ func knownRule(at ...clause) rule {
 func aloneChain() chain {
 	return chain{name: chainAlone, rules: []rule{
 		dropped("heard by the service's interface, too", notToHost()),
+		when(icmpError(false), goTo(chainError)),
+		when(icmpError(true), goTo(chainError)),
+		when(isIP(inet, false), noteGuest(false)),
+		when(isIP(inet, true), noteGuest(true)),
 		when(isIP(inet, false), isTCP(), bareSYN(), noteAlone(false)),
 		when(isIP(inet, true), isTCP(), bareSYN(), noteAlone(true)),
 		when(accept()).because("heard by this node alone"),
@@ -222,8 +240,11 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 	if withKnown {
 		rules = append(rules, knownRule())
 	}
-	rules = append(rules, when(forwarded(), ctStatusNoDNAT(), accept()).because("another node's answer"), when(jump(chainLease)))
-	if a.Addr.Is6() {
+	rules = append(rules, when(forwarded(), ctStatusNoDNAT(), accept()).because("another node's answer"))
+	rules = append(append(rules, guestRules(a)...), when(jump(chainLease)))
+	if a.Addr.Is6() && a.Relay().Unicast {
+		rules = append(rules, ownNeighbourRules(a, by)...)
+	} else if a.Addr.Is6() {
 		rules = append(rules, neighbourRules(a)...)
 	}
 	rules = append(rules, when(isTCP(), notSYNACK(), accept()))

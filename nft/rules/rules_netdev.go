@@ -52,16 +52,22 @@ func (t *table) addIngress(ifname string, all []spec.Address, by means) {
 	straight := few(all)
 	if straight {
 		for _, a := range all {
-			rules = append(rules, foreignRules(a, by, dest().is(a.Addr))...)
+			switch r := a.Relay(); {
+			case !r.On():
+				rules = append(rules, foreignRules(a, by, dest().is(a.Addr))...)
+			case !r.Unicast: // a frame to this node's own MAC is relayed first
+				rules = append(rules, foreignRules(a, by, dest().is(a.Addr), notToHost())...)
+			}
 		}
 	}
 	rules = slices.Concat(rules, t.byAddress(mapTo+"_"+identifier(ifname), dest(), all, chainAddress),
-		[]rule{when(isARP(), goTo(chainQuestion(ifname)))}, hearRules(all, by))
+		[]rule{when(isARP(), goTo(chainQuestion(ifname)))}, solicitationRules(all...), hearRules(all, by))
 	t.hook(chainInterface(ifname), hook{"ingress", *nftables.ChainHookIngress, -500, ifname}, rules)
 	for _, a := range all {
-		t.chains = append(t.chains, frameChain(a, by, !straight))
+		t.chains = append(t.chains, frameChain(a, by, !straight || a.Relay().On()))
 	}
 	t.chains = append(t.chains, questionChain(ifname, all))
+	t.addRelay(relayOn(ifname, all, by), by)
 }
 
 // hearRules give the agent what it wants to hear of other hosts: who asks for members of multicast groups,
@@ -110,9 +116,9 @@ func foreignRules(a spec.Address, by means, at ...clause) []rule {
 // (rule P20), ICMP errors and neighbour discovery.
 func frameChain(a spec.Address, by means, withForeign bool) chain {
 	v6 := a.Addr.Is6()
-	var rules []rule
+	rules := relayRules(a, by)
 	if withForeign {
-		rules = foreignRules(a, by)
+		rules = append(rules, foreignRules(a, by)...)
 	}
 	rules = append(rules, when(isEthernet(), etherDest(a.MAC), setHost()))
 	for _, s := range a.Services {
@@ -122,7 +128,7 @@ func frameChain(a spec.Address, by means, withForeign bool) chain {
 	}
 	rules = append(rules, when(isIP(netdev, v6), fragment(v6), accept()), when(icmpError(v6), accept()))
 	if v6 {
-		rules = append(rules, when(neighbour(), accept()))
+		rules = append(append(rules, solicitationRules(a)...), when(neighbour(), accept()))
 	}
 	forAgent := []clause{isTestFrame()}
 	if by.log {

@@ -34,6 +34,7 @@ type Tables struct {
 	can features
 	// seenFeatures were there when the tables were opened. What is missing may come later, by a module.
 	seenFeatures []feature
+	hasNAT       func() bool
 
 	conn     *conn.NFTables // for maps
 	counters *conn.NFTables // for counters, whose lists are long
@@ -50,6 +51,9 @@ type Tables struct {
 	structure string     // of the rules that this process wrote last
 	newest    uint64     // index of the newest map ever read or written (rule P11)
 	urgent    bool       // the ruleset that is being written is a claim: until it is there, nobody answers
+
+	links       map[string]spec.RelayLink // see UseRelay
+	cannotRelay bool
 }
 
 // New returns the tables as an earlier process left them. lease is the usual length of a lease.
@@ -69,6 +73,7 @@ func New(log *slog.Logger, ns *conn.Namespace, lease time.Duration, served bool)
 		return nil, err
 	}
 	t.can = t.findFeatures(served)
+	t.hasNAT = sync.OnceValue(func() bool { return t.try(redirectFeature()) == nil })
 	t.KernelLease.begin(ns, tick, t.missing(renewalFeature()))
 	return t, nil
 }
@@ -162,7 +167,7 @@ func (t *Tables) Update(rs spec.Ruleset) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.urgent = rs.Claim
-	rs = t.can.supported(rs)
+	rs = t.withoutMissingNAT(t.can.supported(rs))
 	want := changesOf(rs)
 	want.closeAfter(t.have, rs.Services)
 	if err := t.approach(want); err != nil {
@@ -182,7 +187,8 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	defer t.mu.Unlock()
 	t.urgent = rs.Claim
 	rs = t.can.supported(rs)
-	by := means{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow()}
+	by := means{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow(),
+		links: t.links, cannotRelay: t.cannotRelay}
 	tables, err := render(rs, by)
 	if err != nil {
 		return false, false, err
@@ -191,7 +197,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	undo := arpAnnounceNotes(arpAnnounce)
 	maps.Copy(undo, t.have.notes[setUndoByFlush].aboutPrograms())
 	want := contentsOf(rs, undo)
-	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), by.egress, by.timeouts)
+	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), by.egress, by.timeouts, by.links, by.cannotRelay)
 	again = structure == t.structure
 	stands := t.found.has(tables)
 	switch {

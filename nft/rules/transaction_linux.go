@@ -14,6 +14,7 @@ import (
 	"github.com/mdlayher/netlink"
 
 	"earshot/nft/conn"
+	"earshot/nft/spec"
 )
 
 // build writes sets, chains and rules. Sets that are right keep their elements, and so the lease.
@@ -145,15 +146,15 @@ func addSet(c *nftables.Conn, t *nftables.Table, s set, id uint32) error {
 		order = binaryutil.NativeEndian
 	}
 	n := &nftables.Set{
-		Table: t, ID: id, Name: s.name, KeyType: s.key, HasTimeout: s.timeout, Dynamic: s.dynamic, IsMap: s.chains || s.states, Interval: s.ranges,
+		Table: t, ID: id, Name: s.name, KeyType: s.key, HasTimeout: s.timeout, Dynamic: s.dynamic, IsMap: s.isMap(), Interval: s.ranges,
 		Concatenation: strings.Contains(s.key.Name, " . "), Size: uint32(s.size), KeyByteOrder: order, Counter: s.counter,
 	}
 	if s.chains {
 		n.DataType = nftables.TypeVerdict
 		return c.AddSet(n, nil)
 	}
-	if s.states {
-		n.DataType = typeofPriority().key
+	if values := s.values(); values != nil {
+		n.DataType = values.key
 	}
 	var elements []nftables.SetElement
 	for _, e := range s.fixed {
@@ -179,6 +180,9 @@ func addChain(c *nftables.Conn, t *nftables.Table, ch chain) {
 	if ch.hook != nil {
 		policy := nftables.ChainPolicyAccept
 		n.Type, n.Hooknum, n.Priority, n.Policy, n.Device = nftables.ChainTypeFilter, &ch.hook.num, &ch.hook.priority, &policy, ch.hook.device
+	}
+	if ch.nat {
+		n.Type = nftables.ChainTypeNAT
 	}
 	c.AddChain(n)
 }
@@ -224,10 +228,24 @@ func setOf(id setID) *nftables.Set {
 
 // value is what the elements have in a map.
 func (id setID) value() []byte {
-	if id.state == 0 {
+	switch {
+	case id.mac != spec.NodeMAC{}:
+		return id.mac[:]
+	case id.state == 0:
 		return nil
 	}
 	return host32(uint32(id.state))
+}
+
+// withValue is the opposite of value.
+func (id setID) withValue(value []byte) setID {
+	switch len(value) {
+	case 4:
+		id.state = state(binaryutil.NativeEndian.Uint32(value))
+	case len(id.mac):
+		id.mac = spec.NodeMAC(value)
+	}
+	return id
 }
 
 // without returns the notes that others do not have.

@@ -18,6 +18,7 @@ func TestChangedComparesEveryField(t *testing.T) {
 		reflect.TypeFor[hashmode.Spec]():    hashmode.Spec{Buckets: 7},
 		reflect.TypeFor[[]Port]():           []Port{{Protocol: TCP, Number: 80}},
 		reflect.TypeFor[hashmode.Set]():     hashmode.NewSet(7),
+		reflect.TypeFor[Relay]():            Relay{Self: NodeMAC{2}},
 		reflect.TypeFor[bool]():             true,
 	}
 	before := Ruleset{Index: 1, Services: []Service{{Name: "a"}, {Name: "b"}}}

@@ -65,6 +65,9 @@ func (s Service) Check() error {
 			return fmt.Errorf("%w: %s is named twice", errInvalid, p)
 		}
 	}
+	if err := s.Relay.check(s.Hash.Buckets); err != nil {
+		return err
+	}
 	return s.checkBuckets()
 }
 

@@ -21,7 +21,12 @@ const (
 	OldFlow  Reason = "old_flow" // its flow is another node's, or nobody's
 	Overload Reason = "overload" // more packets than the queue takes
 	Refused  Reason = "refused"  // no node can serve the service
+	Closed   Reason = "closed"   // no service names its port
 	Queued   Reason = "queued"   // it waits for the agent's decision, and is not dropped
+	Relayed  Reason = "relayed"  // it was sent on to the one node that it concerns
+	Copied   Reason = "copied"   // it was copied to all nodes
+	// CopyLimit: a fragment or ICMP error was not copied, because there were too many.
+	CopyLimit Reason = "copy_limit"
 )
 
 // Compare sorts by service, then by reason.

@@ -20,6 +20,8 @@ var (
 	ErrNoTable = errors.New("no ruleset in the kernel")
 	// ErrOwnAddress: the shared address is an address of this node.
 	ErrOwnAddress = errors.New("the address belongs to this node itself")
+	// ErrAddressInUse: another host answers for the shared address.
+	ErrAddressInUse = errors.New("address in use")
 	// ErrNoInterface: the interface of the service does not exist.
 	ErrNoInterface = errors.New("no such interface")
 )

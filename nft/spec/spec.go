@@ -62,6 +62,8 @@ type Service struct {
 	Hash hashmode.Spec
 	// Ports are those that the service answers. None means all ports.
 	Ports []Port
+	// Relay is for a service that has, or had, mac_mode: unicast.
+	Relay Relay
 
 	// Own has the buckets in which this node answers every packet.
 	Own hashmode.Set
@@ -83,6 +85,15 @@ type Service struct {
 	MayRefuse bool
 	// CountNew makes the kernel count new flows. A kernel that cannot count ignores it.
 	CountNew bool
+
+	// RedirectTo is the own address of another node. If it is valid, new flows of this node's programs and
+	// containers go there by NAT.
+	RedirectTo netip.Addr
+	// MayRedirect keeps the NAT hooks in place, because redirected flows break without them. A kernel that
+	// has no NAT ignores both.
+	MayRedirect bool
+	// ClosesOthers drops new flows to those ports of the address that no service names.
+	ClosesOthers bool
 }
 
 // Opening returns the buckets in which flows may begin on this node.
@@ -113,9 +124,11 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 		b := before.Services[i]
 		switch {
 		case s.Name != b.Name, s.Address != b.Address, s.Interface != b.Interface, !bytes.Equal(s.MAC, b.MAC), s.Hash != b.Hash,
-			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew:
+			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew,
+			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, !s.Relay.sameRules(b.Relay):
 			return nil, false
-		case s.Refuse != b.Refuse, !s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
+		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay),
+			!s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
 			changed = append(changed, s)
 		}
 	}
@@ -128,6 +141,10 @@ func (rs Ruleset) Structure() string {
 	fmt.Fprintf(&out, "hold %v\n", rs.QueuePackets)
 	for _, s := range rs.Services {
 		fmt.Fprintf(&out, "%s %s %s %s %v %v %v %v\n", s.Name, s.Address, s.Interface, s.MAC, s.Hash, s.Ports, s.MayRefuse, s.CountNew)
+		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers)
+		if r := s.Relay; r.On() {
+			fmt.Fprintln(&out, "relay", r.Self, r.Peers, r.Unicast)
+		}
 	}
 	return out.String()
 }

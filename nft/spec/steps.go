@@ -41,4 +41,10 @@ func (rs Ruleset) Steps(before Ruleset) (steps []Ruleset) {
 }
 
 // elements is about how many elements the sets of the service have.
-func (s Service) elements() int { return s.Own.Len() + 2*s.Heard().Len() }
+func (s Service) elements() int {
+	n := s.Own.Len() + 2*s.Heard().Len()
+	for _, sole := range s.Relay.Sole {
+		n += sole.Len()
+	}
+	return n
+}

@@ -1,0 +1,104 @@
+package iface
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"unsafe"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// RelayLinks returns what relay rules need to know of the interfaces of those addresses that have any. refused
+// has the unicast addresses for which this node cannot relay, with the cause and its cure.
+func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayLink, refused map[netip.Addr]error, err error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return !a.Relay().On() })
+	if len(all) == 0 {
+		return nil, nil, nil
+	}
+	links, assigned, err := s.listWithLinks()
+	if err != nil {
+		return nil, nil, err
+	}
+	found, refused = map[string]spec.RelayLink{}, map[netip.Addr]error{}
+	obstacles := map[string][]spec.Finding{}
+	for _, a := range all {
+		i := slices.IndexFunc(links, func(l netlink.Link) bool { return l.Attrs().Name == a.Interface })
+		if i < 0 {
+			found[a.Interface] = spec.RelayLink{} // MissingInterfaces tells
+			continue
+		}
+		if _, known := found[a.Interface]; !known {
+			found[a.Interface], obstacles[a.Interface] = relayLink(links[i], links, assigned), relayObstacles(links[i], links, s.hasLRO)
+		}
+		switch in := obstacles[a.Interface]; {
+		case !a.Relay().Unicast:
+		case len(in) > 0:
+			refused[a.Addr] = fmt.Errorf("%w: %s", in[0].Err, in[0].Fix)
+		case a.Addr.Is6() && !found[a.Interface].Own6.IsValid():
+			refused[a.Addr] = &spec.UnsupportedError{Feature: "mac_mode unicast on " + a.Interface, Needs: "an IPv6 address of the node's own on it, such as a link-local one"}
+		}
+	}
+	return found, refused, nil
+}
+
+func relayLink(link netlink.Link, links []netlink.Link, all []assigned) (r spec.RelayLink) {
+	index := link.Attrs().Index
+	for _, l := range links {
+		if l.Attrs().MasterIndex == index && link.Type() == "bridge" {
+			r.Index, r.Ports = index, append(r.Ports, l.Attrs().Name)
+		}
+	}
+	slices.Sort(r.Ports)
+	for _, have := range all {
+		usable := have.LinkIndex == index && have.ip.Is6() && !have.ip.IsMulticast() && !have.shared() && have.Flags&unix.IFA_F_DADFAILED == 0
+		if usable && (!r.Own6.IsValid() || have.ip.IsLinkLocalUnicast()) { // a link-local address lasts longest
+			r.Own6 = have.ip
+		}
+	}
+	return r
+}
+
+// relayObstacles finds the settings of an interface, and of those below it, with which relayed frames get lost.
+func relayObstacles(link netlink.Link, links []netlink.Link, hasLRO func(ifname string) bool) (findings []spec.Finding) {
+	refuse := func(what, fix string) {
+		findings = append(findings, spec.Finding{Severity: spec.Fail, What: what, Fix: fix, Err: errors.New(what)})
+	}
+	isLink := func(l netlink.Link) bool { return l.Attrs().Index == link.Attrs().Index }
+	for _, l := range links {
+		if !isLink(l) && !slices.ContainsFunc(stackedOn(l, links), isLink) {
+			continue
+		}
+		name := l.Attrs().Name
+		if hasLRO(name) {
+			refuse(name+" has large receive offload (LRO) on, and mac_mode unicast cannot relay the packets that it merges",
+				"run `ethtool -K "+name+" lro off`, and make that permanent")
+		}
+		if bond, ok := l.(*netlink.Bond); ok && (bond.Mode == netlink.BOND_MODE_BALANCE_ALB || bond.Mode == netlink.BOND_MODE_BALANCE_TLB) {
+			refuse(fmt.Sprintf("bond %s has mode %s, which sends from several MACs, and mac_mode unicast knows a node by one", name, bond.Mode),
+				"use the bond mode active-backup or 802.3ad")
+		}
+	}
+	return findings
+}
+
+// hasLRO asks the driver. One that does not answer has no LRO.
+func (s *Addresses) hasLRO(ifname string) bool {
+	const flagLRO = 1 << 15 // ETH_FLAG_LRO
+	value := struct{ command, flags uint32 }{command: unix.ETHTOOL_GFLAGS}
+	request := struct {
+		name [unix.IFNAMSIZ]byte
+		data unsafe.Pointer
+		_    [24]byte
+	}{data: unsafe.Pointer(&value)}
+	copy(request.name[:unix.IFNAMSIZ-1], ifname)
+	_ = s.ns.WithSocket(func(fd int) error {
+		_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
+		return nil
+	})
+	return value.flags&flagLRO != 0
+}

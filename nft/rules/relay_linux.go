@@ -1,0 +1,95 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+func relayFeature() feature {
+	return feature{name: "nf_tables fwd and dup for mac_mode unicast",
+		needs:   "a kernel with CONFIG_NFT_FWD_NETDEV, CONFIG_NFT_DUP_NETDEV and CONFIG_NFT_LIMIT",
+		modules: []string{"nft_fwd_netdev", "nft_dup_netdev", "nft_limit"},
+		uses:    withRules(netdev, nil, when(more(1, 1), wayBack().duplicate()), when(wayBack().forward()))}
+}
+
+// tryRelay is try for the relay, whose expressions only TransactWith can write. That reports the first error
+// alone. So the last request is wrong in a way of its own: it creates the table again.
+func (t *Tables) tryRelay() error {
+	c := t.ns.NFTables() // an error closes it
+	defer c.Close()
+	err := c.TransactWith(nil, func(c *nftables.Conn) ([]netlink.Message, error) {
+		probe, ch := &nftables.Table{Name: "earshot_probe", Family: netdev}, relayFeature().uses.chains[0]
+		c.AddTable(probe)
+		addChain(c, probe, ch)
+		for _, r := range ch.rules {
+			addRule(c, probe, ch, r)
+		}
+		c.CreateTable(probe)
+		return nil, nil
+	})
+	cause := unix.Errno(0)
+	switch {
+	case errors.Is(err, unix.EEXIST):
+		return nil
+	case errors.As(err, &cause):
+		return cause
+	}
+	return err
+}
+
+// UseRelay says what the next Write has to know about the interfaces of services with a relay. Call it after
+// Read. If the kernel cannot relay, it returns an UnsupportedError, and Write leaves those rules out.
+func (t *Tables) UseRelay(links map[string]spec.RelayLink) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.links, t.cannotRelay = links, false
+	t.slots.markOrdinary.Store(len(links) > 0)
+	if len(links) == 0 {
+		return nil
+	}
+	for name, ch := range t.found.tables[netdev].chains {
+		if strings.HasPrefix(name, chainCopy("")) && len(ch.rules) > 0 {
+			return nil // to try takes the kernel long, and clients may wait for this agent
+		}
+	}
+	if err := t.missing(relayFeature()); err != nil {
+		t.cannotRelay = true
+		return fmt.Errorf("%w: %s", err, relayFeature().fix())
+	}
+	return nil
+}
+
+// probeRelay has a finding for each unicast service.
+func (t *Tables) probeRelay(services []spec.Service) (findings []spec.Finding) {
+	services = slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return !s.Relay.Unicast })
+	if len(services) == 0 {
+		return nil
+	}
+	f := t.probe(relayFeature())
+	for _, s := range services {
+		f.Service = s.Name
+		findings = append(findings, f)
+	}
+	return findings
+}
+
+// distrustMap ends the ordinary lease of a relaying node that has got one for a restart. Other nodes no longer
+// wait for its map (rule U3). If this fails, the ordinary lease runs out soon.
+func (l *KernelLease) distrustMap() {
+	if !l.slots.markOrdinary.Load() {
+		return
+	}
+	l.timeout = 0
+	_ = l.conn.Transact(func(c *nftables.Conn) error {
+		c.FlushSet(&nftables.Set{Table: tableOf(netdev), Name: setLease})
+		return nil
+	})
+}

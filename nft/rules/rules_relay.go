@@ -1,0 +1,269 @@
+package rules
+
+// With mac_mode: unicast, a client's frame arrives at one node's own MAC. That node does what the switch
+// does with a cluster MAC, or less: it sends the frame to the only node that its bucket concerns, and
+// otherwise to all. The receivers judge as ever, so a wrong map loses frames but lets no two nodes answer.
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+
+	"earshot/hashmode"
+	"earshot/nft/spec"
+)
+
+// A relay is what the addresses of one interface have in common.
+type relay struct {
+	spec.Relay
+	spec.RelayLink
+	ifname    string
+	addresses []spec.Address // that have relay rules
+}
+
+// relayOn returns the relay of an interface with its addresses.
+func relayOn(ifname string, all []spec.Address, by means) relay {
+	r := relay{RelayLink: by.links[ifname], ifname: ifname}
+	var together spec.Address
+	for _, a := range all {
+		if a.Relay().On() {
+			r.addresses, together.Services = append(r.addresses, a), append(together.Services, a.Services...)
+		}
+	}
+	r.Relay = together.Relay()
+	return r
+}
+
+// way is where frames leave. One that came by a port of a bridge may have to leave by another.
+func (r relay) way() way {
+	if len(r.Ports) > 0 {
+		return wayBy(r.ifname, r.Index)
+	}
+	return wayBack()
+}
+
+// fromClient matches frames that no node has relayed (rule U2).
+func fromClient(ifname string) []clause {
+	return []clause{isEthernet(), etherSource(), notInSet(setNodes(ifname))}
+}
+
+// relayRules are the first rules for frames to an address. Frames to the cluster MAC are never relayed: all
+// nodes have them (rule U1).
+func relayRules(a spec.Address, by means) []rule {
+	if !a.Relay().On() || by.cannotRelay {
+		return nil
+	}
+	return []rule{when(slices.Concat([]clause{toHost()}, fromClient(a.Interface), []clause{jump(chainRelay(a.Addr))})...)}
+}
+
+// addRelay adds the sets and chains that relayRules and entryRules need.
+func (t *table) addRelay(r relay, by means) {
+	if !r.On() {
+		return
+	}
+	nodes := set{name: setNodes(r.ifname), key: nftables.TypeEtherAddr, size: len(r.Peers) + 1, comment: "their frames are not relayed again"}
+	for _, mac := range append([]spec.NodeMAC{r.Self}, r.Peers...) {
+		nodes.fixed = append(nodes.fixed, element{key: string(mac[:])})
+	}
+	t.sets = append(t.sets, nodes)
+	for _, a := range r.addresses {
+		for _, s := range relayed(a) {
+			t.sets = append(t.sets, relayMap(s), quickSet(setLocal(s.Name), s, "concern this node alone"), entrySet(s))
+		}
+		if a.Relay().Unicast {
+			t.chains = append(t.chains, entryChain(a))
+		}
+	}
+	if by.cannotRelay {
+		return
+	}
+	for _, a := range r.addresses {
+		t.chains = append(t.chains, r.relayChain(a), r.ownerChain(a))
+	}
+	t.chains = append(t.chains, r.limitChain(chainCopyFragment(r.ifname), mostFragments), r.limitChain(chainCopyError(r.ifname), mostErrors), r.copyChain())
+	t.addPorts(r)
+}
+
+// relayed returns the services of an address that have relay sets.
+func relayed(a spec.Address) []spec.Service {
+	return slices.DeleteFunc(slices.Clone(a.Services), func(s spec.Service) bool { return !s.Relay.On() })
+}
+
+// addPorts relays frames where they enter a bridge. With br_netfilter, which Docker loads, they meet the
+// inet table before they reach the bridge's own interface, and it drops those of other nodes' buckets. The
+// rules of that interface stay for a port that is new.
+func (t *table) addPorts(r relay) {
+	if len(r.Ports) == 0 {
+		return
+	}
+	bridged := chainBridged(r.ifname)
+	t.chains = append(t.chains, chain{name: bridged, rules: t.byAddress(bridged, dest(), r.addresses, chainRelay)})
+	for _, port := range r.Ports {
+		t.hook(chainInterface(port), hook{"ingress", *nftables.ChainHookIngress, -500, port},
+			[]rule{when(isEthernet(), etherDest(r.Self[:]), etherSource(), notInSet(setNodes(r.ifname)), goTo(bridged))})
+	}
+}
+
+// relayChain lets only a node with an ordinary lease go by its map. Any other may have an old one, and copies
+// to all (rule U3). Nearly all frames match the first rule.
+func (r relay) relayChain(a spec.Address) chain {
+	v6, byMap := a.Addr.Is6(), goTo(chainOwner(a.Addr))
+	ip := isIP(netdev, v6)
+	rules := []rule{
+		when(ip, noCopy(v6), whole(v6), protocolIn(setLease), byMap),
+		when(ip, isCopy(v6), back()).because("a copy whose source MAC was changed"),
+		when(ip, fragment(v6), goTo(chainCopyFragment(r.ifname))),
+		when(append(ordinaryIn(slotA), byMap)...),
+		when(append(ordinaryIn(slotB), byMap)...),
+	}
+	return chain{name: chainRelay(a.Addr), rules: slices.Concat(rules, r.bucketless(v6), []rule{when(goTo(chainCopy(r.ifname))).because("the map may be old")})}
+}
+
+// bucketless has the rules for packets whose source says nothing about the node that they are for.
+func (r relay) bucketless(v6 bool) []rule {
+	rules := []rule{when(icmpError(v6), goTo(chainCopyError(r.ifname))), when(isTestFrame(), back())}
+	if v6 {
+		rules = append(rules, when(neighbour(), back()))
+	}
+	return rules
+}
+
+// ownerChain sends a frame to the one node that its bucket concerns, or keeps it if that is this node. A bucket
+// that moves between the two look-ups is found by neither, and its frame goes to all, which is always right.
+func (r relay) ownerChain(a spec.Address) chain {
+	v6, toAll := a.Addr.Is6(), goTo(chainCopy(r.ifname))
+	protocol := l4protocol()
+	if !v6 {
+		protocol = headerProtocol(false)
+	}
+	var rules []rule
+	decide := func(s spec.Service, hash hashmode.Spec, match ...clause) {
+		match = slices.Clip(append([]clause{isIP(netdev, v6)}, match...))
+		if s.Relay.On() {
+			rules = append(rules,
+				when(append(match, isEthernet(), toOwner(s, hash), setEtherSource(r.Self), counter(), r.way().forward())...).because(whyRelayed),
+				when(append(match, bucketHash(hash, source(), v6), inSet(setLocal(s.Name)), accept())...))
+		}
+		rules = append(rules, when(append(match, toAll)...))
+	}
+	for _, s := range a.Services {
+		for _, port := range dest().hasWith(protocol, s) {
+			decide(s, s.Hash, port)
+		}
+	}
+	rules = append(rules, r.bucketless(v6)...)
+	decide(a.Services[0], a.Services[0].Hash.SourceOnly())
+	return chain{name: chainOwner(a.Addr), rules: rules}
+}
+
+// Anybody can send fragments and ICMP errors, and each becomes a frame for every node. So a node copies at most
+// so many in a second. Each kind has its own limit, so that fragments cannot stop path MTU discovery.
+const (
+	mostFragments = 20_000
+	mostErrors    = 1000
+)
+
+// limitChain leaves what is over the limit to this node alone.
+func (r relay) limitChain(name string, perSecond uint32) chain {
+	return chain{name: name, rules: []rule{
+		when(more(uint64(perSecond), perSecond/10), counter(), back()).because(whyNotCopied),
+		when(goTo(chainCopy(r.ifname))),
+	}}
+}
+
+// Comments of the rules that count.
+const (
+	whyRelayed   = "relayed"
+	whyCopied    = "copied to all nodes"
+	whyNotCopied = "not copied: too many"
+)
+
+// copyChain sends a copy to every peer. The frame itself goes on, and this node judges it as the others do.
+// Copies have a mark beside their source MAC, because they would multiply where that is unknown (rule U2).
+func (r relay) copyChain() chain {
+	rules := []rule{
+		when(isIP(netdev, false), markCopy(false)),
+		when(isIP(netdev, true), markCopy(true)),
+		when(isEthernet(), setEtherSource(r.Self), counter()).because(whyCopied),
+	}
+	for _, peer := range r.Peers {
+		rules = append(rules, when(isEthernet(), setEtherDest(peer), r.way().duplicate()))
+	}
+	rules = append(rules, when(isEthernet(), setEtherDest(r.Self)))
+	if len(r.Ports) > 0 {
+		// The client's MAC is lost. A bridge logs each frame from its own, and would learn a peer's on this port.
+		nobody := spec.NodeMAC{0x02, 0, 0, 0, 0x74, 0x40}
+		rules = append(rules, when(isEthernet(), setEtherSource(nobody)))
+	}
+	return chain{name: chainCopy(r.ifname), rules: rules}
+}
+
+// entryChain drops questions for an address unless this node is its entry (rule U5). Nodes get an answer from
+// every kernel with a lease (rule U8). A probe for conflicts gets none: an agent that starts does not know the
+// MACs of the nodes, and would take the entry for a stranger.
+func entryChain(a spec.Address) chain {
+	rules := []rule{dropped("an agent looks for strangers", isConflictProbe(a.Addr.Is6()))}
+	for _, s := range relayed(a) {
+		rules = append(rules, when(append(isEntry(s), back())...))
+	}
+	return chain{name: chainEntry(a.Addr), rules: append(rules, dropped("another node is the entry", fromClient(a.Interface)...))}
+}
+
+// solicitationRules send the neighbour solicitations for unicast addresses to their entryChain.
+func solicitationRules(all ...spec.Address) (rules []rule) {
+	for _, a := range all {
+		if a.Addr.Is6() && a.Relay().Unicast {
+			rules = append(rules, when(solicits(a.Addr), jump(chainEntry(a.Addr))))
+		}
+	}
+	return rules
+}
+
+// ownNeighbourRules keep a node that is not the entry from telling clients its MAC for an IPv6 address (rule U7).
+// The kernel asks for a client's MAC from the address that it answers with, and the client believes that. It also
+// advertises all its addresses after a bond's failover or a migration.
+func ownNeighbourRules(a spec.Address, by means) []rule {
+	ip := isIP(inet, true)
+	ask := dropped("no address to ask from", ip, solicits(netip.Addr{}))
+	if own := by.links[a.Interface].Own6; own.IsValid() {
+		ask = when(ip, solicits(netip.Addr{}), setSource6(own), accept()).because("ask as this node")
+	}
+	rules := []rule{ask}
+	for _, s := range relayed(a) {
+		rules = append(rules, when(slices.Concat([]clause{isAdvertisement()}, isEntry(s), []clause{accept()})...))
+	}
+	return append(rules, dropped("another node is the entry", ip, dest().is(netip.IPv6LinkLocalAllNodes()), isAdvertisement()))
+}
+
+func relayMap(s spec.Service) set {
+	m := bucketSet(mapRelay(s.Name), s, "the one peer that a bucket concerns")
+	m.macs = true
+	return m
+}
+
+func entrySet(s spec.Service) set {
+	return ofType(typeofBucket(), set{name: setEntry(s.Name), size: 1, comment: "filled on the entry node"})
+}
+
+// fillRelay enters the relay's buckets of a service. Each peer gets a set, so that one can become empty.
+func (c contents) fillRelay(s spec.Service) {
+	r := s.Relay
+	if !r.On() {
+		return
+	}
+	for _, peer := range r.Peers {
+		if peer != r.Self {
+			c.buckets[setID{family: netdev, name: mapRelay(s.Name), mac: peer}] = r.Sole[peer]
+		}
+	}
+	c.buckets[setID{family: netdev, name: setLocal(s.Name), bitmap: inBitmap(s)}] = r.Sole[r.Self]
+	var entry hashmode.Set
+	if r.Entry {
+		entry.Add(0)
+	}
+	c.buckets[setID{family: netdev, name: setEntry(s.Name)}] = entry
+	if s.Address.Is6() {
+		c.buckets[setID{family: inet, name: setEntry(s.Name)}] = entry
+	}
+}

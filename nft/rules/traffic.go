@@ -1,0 +1,99 @@
+package rules
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"earshot/nft/spec"
+)
+
+// trafficPriority is behind the verdicts and the refusal, so only what this node serves is counted.
+const trafficPriority nftables.ChainPriority = -135
+
+// The comments of the rules that count traffic. The name of the service follows.
+const (
+	countedIn     = "traffic to "
+	countedOut    = "traffic from "
+	countedOpened = "connections to "
+)
+
+// Names that only the counting has.
+const (
+	chainTraffic = "traffic"
+	mapTraffic   = "traffic"
+)
+
+func chainTrafficTo(a netip.Addr) string { return "traffic_" + addressName(a) }
+func chainOpened(service string) string  { return "opened_" + service }
+
+// addTraffic counts the connections, packets and bytes of each service. Packets that come in have a chain
+// of their own. Those that leave are counted at the head of chains that the table must have by now: a second
+// hook would cost more than the counters.
+func (t *table) addTraffic(all []spec.Address) {
+	if len(all) == 0 {
+		return
+	}
+	var in []rule
+	straight := few(all)
+	if !straight {
+		in = append(in, t.byAddress(mapTraffic, dest(), all, chainTrafficTo)...)
+	}
+	var chains []chain
+	for _, a := range all {
+		if ip := isIP(inet, a.Addr.Is6()); straight {
+			in = append(in, receivedRules(a, ip, dest().is(a.Addr))...)
+			t.prepend("postrouting", sentRules(a, ip, source().is(a.Addr)))
+		} else {
+			chains = append(chains, chain{name: chainTrafficTo(a.Addr), rules: receivedRules(a)})
+			t.prepend(chainFrom(a.Addr), sentRules(a))
+		}
+		for _, s := range a.Services {
+			chains = append(chains, openedChain(s))
+		}
+	}
+	t.hook(chainTraffic, hook{"prerouting", *nftables.ChainHookPrerouting, trafficPriority, ""}, in)
+	t.chains = append(t.chains, chains...)
+}
+
+func (t *table) prepend(name string, rules []rule) {
+	ch := &t.chains[slices.IndexFunc(t.chains, func(ch chain) bool { return ch.name == name })]
+	ch.rules = append(rules, ch.rules...)
+}
+
+// receivedRules count packets to the services of an address. The first packet of a flow goes on to be
+// counted as a connection. at compares the address where the chain has not.
+func receivedRules(a spec.Address, at ...clause) (rules []rule) {
+	for _, s := range a.Services {
+		for _, port := range dest().has(s) {
+			clauses := slices.Concat([]clause{port}, at, []clause{counter(), ctStatusUnconfirmed(), goTo(chainOpened(s.Name))})
+			rules = append(rules, when(clauses...).because(countedIn+s.Name))
+		}
+	}
+	return rules
+}
+
+func sentRules(a spec.Address, at ...clause) (rules []rule) {
+	for _, s := range a.Services {
+		for _, port := range source().has(s) {
+			rules = append(rules, when(slices.Concat([]clause{port}, at, []clause{counter()})...).because(countedOut+s.Name))
+		}
+	}
+	return rules
+}
+
+// openedChain counts connections. conntrack also begins a flow with a stray ACK, such as the clients of a
+// failed node send. That is no connection.
+func openedChain(s spec.Service) chain {
+	return chain{name: chainOpened(s.Name), rules: []rule{
+		when(isTCP(), bareSYN(), counter(), accept()).because(countedOpened + s.Name),
+		when(notTCP(), counter()).because(countedOpened + s.Name),
+	}}
+}
+
+// ctStatusUnconfirmed matches the first packet of a flow. It does not match packets that are not tracked.
+func ctStatusUnconfirmed() clause {
+	return clause{"ct status ! confirmed", []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}, masked(host32(1 << 3)...), equal(host32(0)...)}}
+}
