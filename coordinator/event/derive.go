@@ -112,6 +112,7 @@ func (d *derivation) readiness(node string, was, is map[string]string) {
 	for _, service := range allKeys(was, is) {
 		before, wasNotReady := was[service]
 		reason, notReady := is[service]
+		wasNotReady, notReady = wasNotReady && isFault(before), notReady && isFault(reason)
 		switch {
 		case notReady && (!wasNotReady || reason != before):
 			d.add(Event{Type: Sick, Node: node, Service: service, Reason: reason})
@@ -119,6 +120,11 @@ func (d *derivation) readiness(node string, was, is map[string]string) {
 			d.add(Event{Type: Well, Node: node, Service: service})
 		}
 	}
+}
+
+// isFault is false for the reasons that follow from a service's definition. They must start no hook.
+func isFault(reason string) bool {
+	return reason != cluster.NotInNodes && reason != cluster.AwaitsCheck
 }
 
 // shares lists all losses before all gains, in the order in which they happen.

@@ -2,7 +2,7 @@
 // and the hooks get these reports.
 //
 // Derive compares two Views of the cluster and returns the Events between them; it is a pure
-// function. A Hub brings events to its Listeners.
+// function. A Hub brings events to its Listeners, and to a History that keeps them.
 //
 // Be aware:
 //   - The names of types and fields are a promise to programs. Add to them, and never change their
@@ -56,6 +56,8 @@ const (
 	Reload Type = "reload"
 	// Missed stands for events that a slow listener did not get.
 	Missed Type = "missed"
+	// Start: the agent has started. Only a History has it: no listener or hook is there yet.
+	Start Type = "start"
 )
 
 // Events about services and their buckets.
@@ -73,7 +75,7 @@ const (
 	Drained Type = "drained"
 )
 
-// Types lists all types, in the order of the documentation.
+// Types lists all types that listeners get, in the order of the documentation.
 func Types() []Type {
 	return []Type{
 		Join, Leave, Fail, Back, Out, In, Sick, Well, Leader,

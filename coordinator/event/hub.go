@@ -21,6 +21,14 @@ type Hub struct {
 	mu        sync.Mutex
 	seq       uint64
 	listeners map[*Listener]struct{}
+	history   *History
+}
+
+// Record has a history get all events from now on. It has each one before any listener does.
+func (h *Hub) Record(history *History) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.history = history
 }
 
 // Listener gets the events of a Hub.
@@ -37,7 +45,7 @@ func (h *Hub) Listen() (*Listener, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.listeners) >= maxListeners {
-		return nil, fmt.Errorf("%w: the most are %d", errListeners, maxListeners)
+		return nil, fmt.Errorf("%w: the maximum is %d", errListeners, maxListeners)
 	}
 	if h.listeners == nil {
 		h.listeners = map[*Listener]struct{}{}
@@ -57,6 +65,9 @@ func (h *Hub) Publish(now time.Time, events []Event) {
 	for _, e := range events {
 		h.seq++
 		e.Seq, e.Time = h.seq, now
+		if h.history != nil {
+			h.history.Add(e)
+		}
 		for l := range h.listeners {
 			l.put(e)
 		}
