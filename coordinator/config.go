@@ -34,6 +34,12 @@ type Config struct {
 	// Wire is the clients' network, and BeaconKey signs what the node says there. Nil on a witness.
 	Wire      survivor.Wire
 	BeaconKey []byte
+	// BeaconKeys overrides BeaconKey with keys that can change.
+	BeaconKeys protocol.BeaconKeys
+	// Keys has the cluster key. Nil: it cannot be shown or rotated.
+	Keys Keys
+	// Removed ends the agent after its node has left the cluster. Nil: it cannot leave.
+	Removed func() error
 	// Segment is the same network, for the running test of it. Nil: there is no test.
 	Segment segment.Network
 	// Health checks this node's own servers, and Fallback whether they can answer in need. Nil:
@@ -71,7 +77,9 @@ type Settings struct {
 	// Values has every key of the config, such as "services.web.hash".
 	Values   map[string]api.Setting
 	Services []cluster.Definition
-	Hooks    hook.Config
+	// Initial are the services with `initial: true`: they only create one that the cluster has never had.
+	Initial []cluster.Definition
+	Hooks   hook.Config
 	// Damping is how patient the plan is while this node leads.
 	Damping plan.Damping
 	// Weight reads this node's weight. Nil: it stays as the cluster knows it.
@@ -132,6 +140,8 @@ type Kernel interface {
 	Repairs() uint64
 	// Packets are those that the rules have dropped or queued.
 	Packets() (map[spec.Packets]uint64, error)
+	// Traffic is what the node has served since the first call, by service.
+	Traffic() (map[string]spec.Traffic, error)
 }
 
 // A NetworkTest examines this node and the networks of its services.

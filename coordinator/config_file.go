@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -26,18 +27,18 @@ type fileState struct {
 func newFileState(s Settings) *fileState { return &fileState{now: s, active: s.Values} }
 
 // services are those of the file, as it was last read.
-func (f *fileState) services() []cluster.Definition {
+func (f *fileState) services() services.File {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.now.Services
+	return f.now.file()
 }
 
 // differences says where the services differ from the cluster's. Each renewal of a lease asks for it.
-func (f *fileState) differences(st *cluster.State) []string {
+func (f *fileState) differences(node string, st *cluster.State) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.compared != st {
-		f.compared, f.differs = st, services.Problems(st, f.now.Services)
+		f.compared, f.differs = st, services.ProblemsOf(node, st, f.now.file())
 	}
 	return f.differs
 }
@@ -81,4 +82,21 @@ func (f *fileState) accept(next Settings) api.Reloaded {
 	}
 	f.now, f.active, f.restart, f.err, f.compared = next, active, changes.Restart, nil, nil
 	return changes
+}
+
+// withoutInitial sets apart the changed keys of initial services that have no effect.
+func withoutInitial(r api.Reloaded, initial []cluster.Definition) api.Reloaded {
+	ignored := func(key string) bool {
+		dot := strings.LastIndexByte(key, '.')
+		return dot > 0 && !slices.Contains([]string{"interface", "prefer", "initial"}, key[dot+1:]) &&
+			slices.ContainsFunc(initial, func(d cluster.Definition) bool { return "services."+d.Name == key[:dot] })
+	}
+	for _, key := range slices.Concat(r.Changed, r.Apply) {
+		if ignored(key) {
+			r.Ignored = append(r.Ignored, key)
+		}
+	}
+	slices.Sort(r.Ignored)
+	r.Changed = slices.DeleteFunc(r.Changed, ignored)
+	return r
 }

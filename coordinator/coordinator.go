@@ -45,6 +45,7 @@ type Coordinator struct {
 func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog.Logger) *Coordinator {
 	node := newThisNode(cfg, store, kernel, peers, log)
 	c := &Coordinator{node: node, check: &networkCheck{thisNode: node}}
+	c.events.Record(node.history)
 	c.hooks = hook.New(cfg.Node, cfg.Socket, cfg.Children, log)
 	c.hooks.Set(cfg.Hooks)
 	reports := status.Config{
@@ -55,7 +56,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	c.server = &server{
 		thisNode: node, reporter: status.Reporter{Config: reports}, reloader: c, check: c.check, events: &c.events,
 	}
-	c.proposer = services.NewProposer(cfg.Node, cfg.Services, store, node.client, log)
+	c.proposer = services.NewProposer(cfg.Node, cfg.all(), store, node.client, log)
 	c.pages = web.Pages(cfg.Node, &site{meter: meter{thisNode: node, observer: c.observer}, reporter: c.server.reporter}, cfg.Page)
 	return c
 }
@@ -90,6 +91,8 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.resources.watch(ctx, c.node.cfg.DataDir, c.node.kernel, c.node.listen) })
 	g.Go(func() error { return c.node.watchDisk(ctx) })
 	g.Go(func() error { return c.node.foreign.watch(ctx, c.node.kernel) })
+	g.Go(func() error { return c.node.watchTraffic(ctx) })
+	g.Go(func() error { return c.node.history.Run(ctx) })
 	g.Go(func() error { return c.proposer.Run(ctx) })
 	g.Go(func() error { return c.observer.Run(ctx) })
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
@@ -142,8 +145,8 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 		n.file.reject(err)
 		return api.Reloaded{}, err
 	}
-	changes := n.file.accept(next)
-	changes.Apply, changes.Left = services.Unapplied(n.store.State(), next.Services)
+	changes := withoutInitial(n.file.accept(next), next.Initial)
+	changes.Apply, changes.Left = next.file().Unapplied(n.store.State())
 	changes.Changed = slices.DeleteFunc(changes.Changed, func(key string) bool { // these are named as a whole
 		service := key[:max(strings.LastIndexByte(key, '.'), 0)]
 		return slices.Contains(changes.Apply, service) || slices.Contains(changes.Left, strings.TrimPrefix(service, "services."))
@@ -152,9 +155,10 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 	if n.holder.Left(time.Now()) > 0 {
 		n.ready.SetAnswering(true)
 	}
-	n.cfg.File.StartChecks()
+	n.ready.SetFile(next.Services, n.cfg.File.StartChecks)
 	c.hooks.Set(next.Hooks)
 	n.ready.FollowWeight(next.Weight)
+	n.handoff.SetInitial(next.Initial)
 	n.handoff.SetInterfaces(next.Services)
 	n.setPrefer(next.Prefer)
 	n.leader.SetDamping(next.Damping)

@@ -77,7 +77,7 @@ func (n *thisNode) blocksOtherNode() bool {
 		return false
 	}
 	st := n.store.Newest()
-	if other := st.Other(n.cfg.Node); !st.Survives() || !other.In() || len(other.NotReady) > 0 {
+	if other := st.Other(n.cfg.Node); !st.Survives() || !other.In() || failsAny(other) {
 		return false
 	}
 	notReady, _ := n.ready.NotReady()
@@ -87,4 +87,14 @@ func (n *thisNode) blocksOtherNode() bool {
 		}
 	}
 	return !n.Answers()
+}
+
+// failsAny reports whether a node cannot serve a service that it is meant to serve.
+func failsAny(n cluster.Node) bool {
+	for _, why := range n.NotReady {
+		if why != cluster.NotInNodes {
+			return true
+		}
+	}
+	return false
 }

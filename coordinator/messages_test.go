@@ -24,6 +24,7 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathExchange, testRequest{}),
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
 		formattest.Line(t, protocol.PathLoad+" answer", protocol.LoadAnswer{}),
+		formattest.Line(t, protocol.PathTraffic, protocol.TrafficNews{}),
 		formattest.Line(t, protocol.PathBeacon, protocol.Beacon{}),
 		formattest.Line(t, protocol.PathProposeFenced+" answer", protocol.FencedAnswer{}),
 		formattest.Line(t, "refusal", api.RemoteError{}),
@@ -40,6 +41,10 @@ func TestMessagesOnTheSocket(t *testing.T) {
 		formattest.Line(t, "POST /v1/examine answer", api.Examination{}),
 		formattest.Line(t, "POST /v1/invite", api.InviteRequest{}),
 		formattest.Line(t, "POST /v1/invite answer", api.Invitation{}),
+		formattest.Line(t, "POST /v1/leave/plan answer", api.LeavePlan{}),
+		formattest.Line(t, "GET /v1/key answer", api.ClusterKey{}),
+		formattest.Line(t, "GET /v1/key/state answer", api.KeyState{}),
+		formattest.Line(t, "POST /v1/key/rotate answer", api.Rotation{}),
 	)
 }
 

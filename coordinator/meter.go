@@ -50,6 +50,7 @@ func (m *meter) page(now time.Time) []byte {
 	m.aboutBuckets(&t, st)
 	m.aboutFlows(&t)
 	m.aboutPackets(&t, now)
+	m.aboutTraffic(&t, st)
 	m.aboutServers(&t, st)
 	t.Process()
 	page, err := t.Encode()
@@ -79,7 +80,7 @@ func (m *meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	}
 	fileProblems := m.file.problems()
 	if !m.cfg.Witness {
-		fileProblems = append(fileProblems, m.file.differences(m.store.State())...)
+		fileProblems = append(fileProblems, m.file.differences(m.cfg.Node, m.store.State())...)
 	}
 	t.Gauge("config_ok", "1 while the config file is right, in effect, and as the cluster's.").SetBool(len(fileProblems) == 0)
 	t.Gauge("warnings", "Warnings of the node about itself, as in the status.").Set(float64(warnings))
@@ -211,9 +212,11 @@ func (m *meter) aboutPackets(t *metrics.Text, now time.Time) {
 	kinds := make([]spec.Packets, 0, len(packets))
 	queued := uint64(0)
 	for kind, n := range packets {
-		if kind.Reason == spec.Queued {
+		switch kind.Reason {
+		case spec.Queued:
 			queued += n
-		} else {
+		case spec.Relayed, spec.Copied:
+		default:
 			kinds = append(kinds, kind)
 		}
 	}
@@ -222,7 +225,36 @@ func (m *meter) aboutPackets(t *metrics.Text, now time.Time) {
 	for _, kind := range kinds {
 		t.Set(float64(packets[kind]), "service", kind.Service, "reason", string(kind.Reason))
 	}
+	t.Counter("frames_relayed_total", "Frames of unicast services that this node has sent on: to their owner, or to all nodes.")
+	t.Set(float64(packets[spec.Packets{Reason: spec.Relayed}]), "to", "owner")
+	t.Set(float64(packets[spec.Packets{Reason: spec.Copied}]), "to", "all")
 	t.Counter("frames_held_total", "Packets that have waited for the agent's decision.").Set(float64(queued))
+}
+
+func (m *meter) aboutTraffic(t *metrics.Text, st *cluster.State) {
+	if m.kernel == nil {
+		return
+	}
+	sums, _, err := m.traffic.read(m.kernel)
+	if err != nil {
+		m.log.Debug("traffic not counted", "error", err)
+		return
+	}
+	names := st.ServiceNames()
+	t.Counter("connections_total", "New TCP connections, and new flows of other protocols, that the node has served.")
+	for _, name := range names {
+		t.Set(float64(sums[name].Connections), "service", name)
+	}
+	t.Counter("packets_total", "Packets from clients (in) and to clients (out).")
+	for _, name := range names {
+		t.Set(float64(sums[name].PacketsIn), "service", name, "direction", "in")
+		t.Set(float64(sums[name].PacketsOut), "service", name, "direction", "out")
+	}
+	t.Counter("bytes_total", "Bytes from clients (in) and to clients (out), including IP headers.")
+	for _, name := range names {
+		t.Set(float64(sums[name].BytesIn), "service", name, "direction", "in")
+		t.Set(float64(sums[name].BytesOut), "service", name, "direction", "out")
+	}
 }
 
 func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
@@ -233,7 +265,9 @@ func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
 	notReady, _ := m.ready.NotReady()
 	t.Gauge("serving", "1 while the node can serve the service.")
 	for _, name := range names {
-		t.SetBool(notReady[name] == "", "service", name)
+		if notReady[name] != cluster.NotInNodes { // an alert would take that for a fault
+			t.SetBool(notReady[name] == "", "service", name)
+		}
 	}
 	conflicts, others := m.kernel.AddressConflicts(), m.others.at(st)
 	t.Gauge("address_conflicts", "Hosts outside the cluster that have the address of the service.")
@@ -250,7 +284,7 @@ func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
 	if m.cfg.Health == nil {
 		return
 	}
-	checks := m.cfg.Health.Measure()
+	checks := m.ready.Measure()
 	names = slices.DeleteFunc(names, func(name string) bool { _, has := checks[name]; return !has })
 	t.Gauge("check_seconds", "How long the last attempt of a health check took.")
 	for _, name := range names {

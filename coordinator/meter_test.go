@@ -40,7 +40,7 @@ func TestMetricsTellOfThisNode(t *testing.T) {
 		FlowCounts: map[string]map[hashmode.Bucket]spec.FlowCount{"web": {0: {Active: 3}}},
 		Conflicts:  []spec.Conflict{{Address: netip.MustParseAddr("192.0.2.20")}},
 		Counted: map[spec.Packets]uint64{
-			{Service: "web", Reason: spec.Foreign}: 12, {Reason: spec.Queued}: 5,
+			{Service: "web", Reason: spec.Foreign}: 12, {Reason: spec.Queued}: 5, {Reason: spec.Relayed}: 7,
 		},
 	})
 	for _, want := range []string{
@@ -54,6 +54,7 @@ func TestMetricsTellOfThisNode(t *testing.T) {
 		`earshot_flows{service="web"} 3`,
 		`earshot_frames_dropped_total{reason="foreign",service="web"} 12`,
 		`earshot_frames_held_total 5`,
+		`earshot_frames_relayed_total{to="owner"} 7`,
 		`earshot_serving{service="web"} 1`,
 		`earshot_address_conflicts{service="web"} 1`,
 		`earshot_lease_seconds 0.3`,

@@ -55,7 +55,7 @@ func (c *networkCheck) listen(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	heard := map[string]bool{}
 	hear := func(ifname string) {
-		if !heard[ifname] {
+		if ifname != "" && !heard[ifname] {
 			heard[ifname] = true
 			g.Go(func() error { return c.cfg.NetworkTest.Run(ctx, []string{ifname}) })
 		}
@@ -118,6 +118,7 @@ func (c *networkCheck) takePart(ctx context.Context, r testRequest) (netcheck.Re
 	services := c.handoff.Services()
 	report.Problems = c.problems()
 	report.Heard = c.cfg.NetworkTest.Exchange(ctx, spec.TestRequest{Node: c.cfg.Node, Nonce: r.Nonce, Window: r.Window, Services: services})
+	report.Relayed = c.relayResults(services)
 	links.Wait()
 	for _, f := range c.cfg.NetworkTest.Probe(services) {
 		if f.Severity != spec.OK {

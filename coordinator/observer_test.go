@@ -52,7 +52,7 @@ func TestEventsOfALifetime(t *testing.T) {
 		defer l.Close()
 		time.Sleep(time.Second)
 		// What the log had of the past is told as the state of things, not as news.
-		if got, want := heard(t, l), []string{"leader a", "quorum a", "lease a", "warning", "warning"}; !slices.Equal(got, want) {
+		if got, want := heard(t, l), []string{"leader a", "quorum a", "lease a", "warning"}; !slices.Equal(got, want) {
 			t.Fatalf("at its start: %q, want %q", got, want)
 		}
 		time.Sleep(startGrace * 300 * time.Millisecond)

@@ -27,7 +27,7 @@ func (s *server) peerAPI() http.Handler {
 	}))
 	mux.Handle("POST "+protocol.PathFlowOwner, api.Serve(func(_ context.Context, r protocol.FlowOwnerRequest) (protocol.FlowOwnerAnswer, error) {
 		mine, err := s.handoff.HasFlows(r.Flows)
-		return protocol.FlowOwnerAnswer{Mine: mine}, err
+		return protocol.FlowOwnerAnswer{Mine: mine, Uncut: s.handoff.Uncut()}, err
 	}))
 	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.handoff.AskAgain))
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
@@ -45,10 +45,12 @@ func (s *server) peerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathFlows, api.Serve(func(context.Context, struct{}) (protocol.FlowsAnswer, error) {
 		return s.Flows()
 	}))
+	mux.Handle("POST "+protocol.PathTraffic, api.Serve(s.exchangeTraffic))
 	mux.Handle("POST "+protocol.PathLoad, api.Serve(func(context.Context, struct{}) (protocol.LoadAnswer, error) {
 		return s.Load()
 	}))
 	mux.Handle("POST "+protocol.PathExchange, api.Serve(s.check.takePart))
+	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.store.State, s.peers)))
 	if s.segment != nil {
 		mux.Handle("POST "+segment.Path, api.Serve(s.segment.Answer))
 	}

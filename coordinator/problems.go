@@ -16,7 +16,9 @@ func (n *thisNode) problems() []string {
 	all := n.handoff.Problems()
 	notReady, _ := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		all = append(all, fmt.Sprintf("cannot serve %s: %s", service, notReady[service]))
+		if why := notReady[service]; why != cluster.NotInNodes {
+			all = append(all, fmt.Sprintf("cannot serve %s: %s", service, why))
+		}
 	}
 	if n.kernel != nil {
 		all = append(all, kernelProblems(n.kernel)...)
@@ -24,6 +26,9 @@ func (n *thisNode) problems() []string {
 	all = append(all, n.ready.Problems()...)
 	if err := n.store.Halted(); err != nil {
 		all = append(all, err.Error())
+	}
+	if n.cfg.Keys != nil {
+		all = append(all, n.cfg.Keys.Problems()...)
 	}
 	all = append(all, n.resources.problems()...)
 	all = append(all, n.file.problems()...)
@@ -41,9 +46,22 @@ func (n *thisNode) problems() []string {
 			all = append(all, p)
 		}
 	}
+	all = append(all, redirectProblems(st, n.cfg.Node)...)
 	all = append(all, n.others.problems(st)...)
 	all = append(all, services.PreferProblems(st, *n.prefer.Load())...)
-	return append(all, n.file.differences(st)...)
+	return append(all, n.file.differences(n.cfg.Node, st)...)
+}
+
+// redirectProblems names services whose local clients other nodes could not send to this one.
+func redirectProblems(st *cluster.State, node string) []string {
+	var all []string
+	for name, v := range st.Services {
+		if v.LocalClients == cluster.LocalClientsRedirect && v.Allows(node) && st.Nodes[node].Address().Is4() != v.Address.Addr().Is4() {
+			all = append(all, fmt.Sprintf("service %s: local_clients: redirect needs a `listen` address of the same IP version as %s", name, v.Address.Addr()))
+		}
+	}
+	slices.Sort(all)
+	return all
 }
 
 // kernelProblems are those that the kernel tells of.

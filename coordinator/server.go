@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 
 	"earshot/coordinator/api"
@@ -26,6 +27,7 @@ type server struct {
 	reloader reloader
 	check    *networkCheck
 	events   *event.Hub
+	leaving  sync.Mutex // held while this node removes itself
 }
 
 // reloader puts the config file into effect.
@@ -49,13 +51,21 @@ func (s *server) controlAPI() http.Handler {
 		})(w, r)
 	})
 	mux.HandleFunc("GET /v1/events", s.streamEvents)
+	mux.HandleFunc("GET /v1/history", s.streamHistory)
 	mux.Handle("POST /v1/reload", api.ServeChange(s.tooOld, s.reload))
 	mux.Handle("POST /v1/apply/plan", api.ServeChange(s.tooOld, s.planApply))
 	mux.Handle("POST /v1/apply", api.ServeChange(s.tooOld, s.apply))
+	mux.Handle("GET /v1/services", api.Serve(s.listServices))
+	mux.Handle("POST /v1/services/plan", api.ServeChange(s.tooOld, s.planChange))
 	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.setOut))
 	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.move))
 	mux.Handle("POST /v1/forget", api.ServeChange(s.tooOld, s.forget))
 	mux.Handle("POST /v1/invite", api.ServeChange(s.tooOld, s.invite))
+	mux.Handle("POST /v1/leave/plan", api.ServeChange(s.tooOld, s.planLeave))
+	mux.Handle("POST /v1/leave", api.ServeChange(s.tooOld, s.leave))
+	mux.Handle("GET /v1/key", api.Serve(s.showKey))
+	mux.Handle("GET /v1/key/state", api.Serve(s.keyState))
+	mux.Handle("POST /v1/key/rotate", api.ServeChange(s.tooOld, s.rotateKey))
 	mux.Handle("POST /v1/examine", api.Serve(s.check.examine))
 	return mux
 }
@@ -163,7 +173,7 @@ func (s *server) planApply(ctx context.Context, r api.ApplyRequest) (api.ApplyPl
 	if _, err := s.reload(ctx, struct{}{}); err != nil {
 		return api.ApplyPlan{}, err
 	}
-	return services.PlanApply(s.store.State(), s.file.services(), r.Prune, s.kernel), nil
+	return services.PlanFile(s.store.State(), s.file.services(), r.Prune, s.kernel), nil
 }
 
 // apply changes the cluster's services.
@@ -173,6 +183,7 @@ func (s *server) apply(ctx context.Context, r cluster.ChangeServices) (struct{},
 		return struct{}{}, err
 	}
 	s.log.Info("services changed", "changes", r.String())
+	s.awaitApplied(ctx, r)
 	return struct{}{}, nil
 }
 

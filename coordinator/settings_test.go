@@ -123,7 +123,7 @@ func TestBadConfigChangesNothing(t *testing.T) {
 	if got := r.problems(); len(got) != 1 || got[0] != want {
 		t.Fatalf("the status says %q", got)
 	}
-	if got := r.file.services(); len(got) != 1 {
+	if got := r.file.services().Services; len(got) != 1 {
 		t.Fatalf("services are now %+v", got)
 	}
 	var refusal *api.RemoteError
@@ -148,7 +148,7 @@ func TestDifferencesFollowFileAndCluster(t *testing.T) {
 	r := newReader(t)
 	want := func(when string, n int) {
 		t.Helper()
-		if got := r.file.differences(r.store.State()); len(got) != n {
+		if got := r.file.differences(r.cfg.Node, r.store.State()); len(got) != n {
 			t.Errorf("%s: %q", when, got)
 		}
 	}
@@ -161,8 +161,8 @@ func TestDifferencesFollowFileAndCluster(t *testing.T) {
 	r.Define("mail", 4)
 	want("the cluster has it, too", 0)
 	st := r.store.State()
-	first := r.file.differences(st)
-	if n := testing.AllocsPerRun(10, func() { r.file.differences(st) }); n > 0 || len(first) != 0 {
+	first := r.file.differences(r.cfg.Node, st)
+	if n := testing.AllocsPerRun(10, func() { r.file.differences(r.cfg.Node, st) }); n > 0 || len(first) != 0 {
 		t.Errorf("compared again without a change: %v allocations", n)
 	}
 }

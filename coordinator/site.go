@@ -56,6 +56,9 @@ func (s *site) Ready() error {
 	maps.Copy(reasons, own)
 	var all []error
 	for _, name := range st.ServiceNames() {
+		if !st.Services[name].Allows(s.cfg.Node) {
+			continue
+		}
 		if why, found := reasons[name]; found {
 			all = append(all, fmt.Errorf("cannot serve %s: %s", name, why))
 		} else if s.stopped(st.Services[name]) {

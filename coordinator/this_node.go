@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/leader"
@@ -42,6 +43,9 @@ type thisNode struct {
 	file      *fileState
 	resources resources
 	foreign   foreignFrames
+	traffic   trafficRates
+	chart     trafficChart
+	history   *event.History
 	others    otherClusters
 	web       *web.Server
 	commits   *metrics.Histogram // how long they take while this node leads
@@ -53,7 +57,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n := &thisNode{
 		cfg: cfg, store: store, kernel: kernel, peers: peers, log: log,
 		process: store.Process(), progress: protocol.NewProgressBoard(), file: newFileState(cfg.Settings),
-		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log),
+		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log), history: newHistory(cfg, log),
 	}
 	n.prefer.Store(&cfg.Prefer)
 	n.resources.disk = func() []string { return diskProblems(store.Disk(), cfg.DataDir, cfg.Timing.Lease) }
@@ -69,23 +73,24 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.holder = lease.NewHolder(cfg.Timing, kernel, n.client, n, n.progress, log)
 	n.ready = readiness.New(readiness.Config{
 		Node: cfg.Node, Store: store, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
-		Pace: cfg.Timing.Renew, Log: log,
+		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Log: log,
 	})
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Work: cfg.Work, Log: log,
 	})
+	n.handoff.SetInitial(cfg.Initial)
 	wire := cfg.Wire
 	if cfg.Segment != nil {
 		n.segment = segment.New(segment.Config{
-			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Store: store, Network: cfg.Segment,
+			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Network: cfg.Segment,
 			Kernel: n.handoff, Ready: n.ready, Peers: peers, Log: log,
 		})
 		wire = sharedBeacons{cfg.Wire, n.segment}
 	}
 	if cfg.Wire != nil {
 		n.survivor = survivor.New(survivor.Config{
-			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Store: store, Wire: wire, Peers: peers,
+			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Log: log,
 		})
 	}
@@ -112,6 +117,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 	claims := n.survivor != nil && n.survivor.BeforeRenewal()
 	number := n.renewals.Add(1)    // before the facts are read: a higher number has newer ones
 	writing := n.handoff.Writing() // before the progress: otherwise a map that is done meanwhile is in neither
+	knows := n.store.State().Index // before the readiness, which then has all services of that state
 	notReady, fallback := n.ready.NotReady()
 	return protocol.Renewal{
 		Node: n.cfg.Node, ServerID: n.store.ServerID(), Process: n.process, Number: number,
@@ -120,7 +126,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Foreign:  n.foreign.report(n.kernel),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
-		Claims:   claims, Writing: writing, Disk: n.slowDisk(),
+		Claims:   claims, Writing: writing, Disk: n.slowDisk(), MACs: n.handoff.NewMACs(), Knows: knows,
 	}
 }
 
@@ -200,8 +206,8 @@ func (n *thisNode) Report() leader.NodeReport {
 	return leader.NodeReport{LeaseLeft: n.holder.Left(time.Now()), Version: n.cfg.Version, Problems: n.problems(), Foreign: n.foreign.report(n.kernel)}
 }
 
-// Flows counts this node's flows.
-func (n *thisNode) Flows() (protocol.FlowsAnswer, error) { return n.handoff.Flows() }
+// Flows counts this node's flows, and measures its traffic.
+func (n *thisNode) Flows() (protocol.FlowsAnswer, error) { return n.withRates(n.handoff.Flows()) }
 
 // Repairs is how often this node's kernel was repaired.
 func (n *thisNode) Repairs() uint64 {

@@ -20,6 +20,8 @@ type ApplyPlan struct {
 	Services []ServiceChange `json:"services"`
 	// Left names the services that the file does not have and that stay.
 	Left []string `json:"left"`
+	// Initial names the services that the file has with `initial: true`, which apply does not change.
+	Initial []string `json:"initial,omitempty"`
 	// Unserved says, by service, why this node could not serve a new one.
 	Unserved map[string]string `json:"unserved,omitempty"`
 	// Refused is why the changes cannot be made; empty if they can.

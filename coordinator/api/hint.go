@@ -13,7 +13,7 @@ import (
 func HintFor(err error) string {
 	switch {
 	case errors.Is(err, raftstore.ErrForgotten), errors.Is(err, raftstore.ErrReplaced):
-		return "its data directory is useless now: empty data_dir and start the agent, and it joins as a new node"
+		return "its data directory is useless now: empty data_dir and start the agent, and it joins as a new node; or run `earshot leave` to clean up"
 	case errors.Is(err, raftstore.ErrCopied):
 		return "make one of the two a new node: stop its agent, run `earshot flush`, empty data_dir, set `node` to a new name, and start the agent"
 	case errors.Is(err, raftstore.ErrNameTaken):
@@ -31,7 +31,7 @@ func HintFor(err error) string {
 	case errors.Is(err, cluster.ErrWitness):
 		return "to make it a node that answers: stop its agent, `earshot forget` it, empty its data_dir, take role: witness out of its config, start it"
 	case errors.Is(err, cluster.ErrAlive):
-		return "stop its agent first; it can be forgotten once `earshot status` shows it as failed"
+		return "stop its agent first; it can be forgotten once `earshot status` shows it as failed. Or run `earshot leave` on that node"
 	case errors.Is(err, transport.ErrInvitations):
 		return "use one of their codes, or run `earshot invite` on another node; for many machines, --nodes gives one code to all"
 	case errors.Is(err, protocol.ErrWaitsForDisk):

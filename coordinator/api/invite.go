@@ -12,6 +12,8 @@ type InviteRequest struct {
 	For time.Duration `json:"for,omitempty"`
 	// Nodes is how many machines can use it; 0 is one.
 	Nodes int `json:"nodes,omitempty"`
+	// Reuse: the code of an earlier such request is returned again while it is valid.
+	Reuse bool `json:"reuse,omitempty"`
 }
 
 // Invitation is what `earshot join` needs.

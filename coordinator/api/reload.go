@@ -30,6 +30,8 @@ type Reloaded struct {
 	Apply []string `json:"apply"`
 	// Left has the services of the cluster that the file does not have.
 	Left []string `json:"left"`
+	// Ignored has what changed in services with `initial: true`, for which the cluster's definition counts.
+	Ignored []string `json:"ignored,omitempty"`
 }
 
 // String says it in words, for logs and events.
@@ -44,6 +46,7 @@ func (r Reloaded) String() string {
 	add(r.Apply, "differ from the cluster: see `earshot apply`")
 	add(r.Restart, "need a restart")
 	add(r.Left, "only in the cluster")
+	add(r.Ignored, "ignored because of `initial: true`")
 	if len(parts) == 0 {
 		return "nothing has changed"
 	}

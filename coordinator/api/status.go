@@ -1,5 +1,7 @@
 package api
 
+import "earshot/coordinator/protocol"
+
 // Status is what `earshot status --json` prints. Programs read it: names are added, and none
 // changes its meaning or goes.
 type Status struct {
@@ -121,6 +123,10 @@ type ServiceStatus struct {
 	Nodes []ShareStatus `json:"nodes"`
 	// Ownerless are the buckets that no node answers for.
 	Ownerless string `json:"ownerless,omitempty"`
+	// MACMode is "multicast", "stealth" or "unicast".
+	MACMode string `json:"mac_mode,omitempty"`
+	// Entry is the node to whose MAC the clients of a unicast address send.
+	Entry string `json:"entry,omitempty"`
 }
 
 // ShareStatus is a node's part of a service. Buckets are written as sorted ranges.
@@ -141,6 +147,8 @@ type ShareStatus struct {
 	Flows int `json:"flows"`
 	// Closing counts TCP connections of which one side has sent its FIN.
 	Closing int `json:"closing"`
+	// Traffic is the node's traffic of this service over the last seconds. It is nil if the node does not tell.
+	Traffic *protocol.Rates `json:"traffic,omitempty"`
 	// OldestMS is the age of the oldest flow, if the kernel keeps it (nf_conntrack_timestamp).
 	OldestMS int64 `json:"oldest_ms,omitempty"`
 	// DrainLeftMS is the time until the last of the node's drains ends, at the latest.

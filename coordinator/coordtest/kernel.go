@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -20,9 +21,10 @@ type ModelKernel struct {
 	Rules    spec.Ruleset
 	LeaseEnd time.Time
 
-	ApplyError       error  // Apply fails with it
-	MissingInterface string // the name of an interface that does not exist
-	NoCarrier        bool   // no interface has a carrier
+	ApplyError       error        // Apply fails with it
+	MissingInterface string       // the name of an interface that does not exist
+	NoCarrier        bool         // no interface has a carrier
+	MAC              spec.NodeMAC // of each interface
 	Conflicts        []spec.Conflict
 	LeaseTrouble     error // why transactions renew the lease
 	XDPWorks         bool
@@ -126,6 +128,13 @@ func (k *ModelKernel) LeaseLeft() (time.Duration, error) {
 	k.Mu.Lock()
 	defer k.Mu.Unlock()
 	return max(time.Until(k.LeaseEnd), 0), nil
+}
+
+// NodeMAC returns the field MAC.
+func (k *ModelKernel) NodeMAC(string) (spec.NodeMAC, error) {
+	k.Mu.Lock()
+	defer k.Mu.Unlock()
+	return k.MAC, nil
 }
 
 func (k *ModelKernel) Announce(services []spec.Service) error {
@@ -313,3 +322,6 @@ func (k *ModelKernel) SetUnsupported(service string, why error) {
 		k.unsupported[service] = why
 	}
 }
+
+// InterfaceFor finds no other interface than the usual one.
+func (k *ModelKernel) InterfaceFor(_ netip.Addr, usual string) string { return usual }

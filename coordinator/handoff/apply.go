@@ -22,6 +22,8 @@ type applier struct {
 	drains     *drainer
 	newBuckets newBuckets
 	departing  departing
+	entries    entries
+	announcer  *announcer
 
 	drifted chan struct{} // another program changed our tables
 	moved   chan struct{} // a service has another interface
@@ -85,8 +87,12 @@ func (a *applier) apply() error {
 // bring has the kernel follow a state.
 func (a *applier) bring(st *cluster.State) error {
 	known, now := a.Board.All(), time.Now()
+	if !a.told || st.Epoch != a.epoch {
+		a.findPlaces(st)
+	}
 	drained := desired(st, a.Node, knowledge{
-		progress: known, opened: a.opened, interfaces: a.ownInterfaces(),
+		progress: known, opened: a.opened, interfaces: a.ownInterfaces(), places: a.places.known(),
+		macs: a.readMACs(st), entry: a.entries.look(st, a.Node, known),
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
 		busy:  a.departing.look(st, a.Node, known, a.opened, now),
 	})
@@ -115,6 +121,7 @@ func (a *applier) bring(st *cluster.State) error {
 	}
 	a.opened.decidable = decidable // the news of a release alone changes no set
 	a.publish(st, now)
+	a.announcer.note(st, want) // before a lease may come, with which the node announces
 	a.progress.mapApplied(st.Index)
 	if changes {
 		a.progress.releasedUnder(st.Epoch, releasedBy(st, a.Node, a.opened), opened.outdated(st) || closes(opened, a.opened))

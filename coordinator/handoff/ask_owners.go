@@ -27,6 +27,8 @@ type question struct {
 	queuedPacket
 	nodes []string
 	asOf  *cluster.State
+	// late: the nodes' drains are over. One that has cut its drain short has forgotten what it answered.
+	late bool
 }
 
 // outdatedBy reports whether the answer says nothing any more: the bucket has moved, or a node that was
@@ -38,7 +40,10 @@ func (q question) outdatedBy(st *cluster.State) bool {
 }
 
 // answer is what one node said of flows. A flow is missing if it did not answer.
-type answer map[spec.Flow]bool
+type answer struct {
+	has map[spec.Flow]bool
+	cut bool // see protocol.FlowOwnerAnswer.Uncut
+}
 
 // byNodes sorts questions by the nodes to ask, so that a node that does not answer delays only the
 // packets that need its answer.
@@ -114,8 +119,8 @@ func (q question) drainEnded(st *cluster.State) bool {
 func (q question) verdict(answers map[string]answer) (v spec.Verdict, complete bool) {
 	complete = true
 	for _, name := range q.nodes {
-		yes, said := answers[name][q.Flow]
-		if yes {
+		yes, said := answers[name].has[q.Flow]
+		if yes || said && q.late && answers[name].cut {
 			return spec.PeerOwns, true
 		}
 		complete = complete && said
@@ -145,18 +150,19 @@ func (q *packetQueue) askAll(ctx context.Context, questions []question) map[stri
 
 // askNode asks one node. If a request fails, the answers to those before it count.
 func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flow) (answer, error) {
-	said := answer{}
+	said := answer{has: map[spec.Flow]bool{}}
 	flows = slices.Compact(slices.SortedFunc(slices.Values(flows), spec.Flow.Compare))
 	for some := range slices.Chunk(flows, askAtOnce) {
-		mine, err := q.request(ctx, name, some)
+		a, err := q.request(ctx, name, some)
 		if err != nil {
 			return said, err
 		}
-		if len(mine) != len(some) {
+		if len(a.Mine) != len(some) {
 			return said, errShortAnswer
 		}
+		said.cut = said.cut || !a.Uncut
 		for i, f := range some {
-			said[f] = mine[i]
+			said.has[f] = a.Mine[i]
 		}
 	}
 	return said, nil
@@ -165,14 +171,13 @@ func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flo
 var errShortAnswer = errors.New("the answer does not have as many flows as the question")
 
 // request asks a node which of the flows it has.
-func (q *packetQueue) request(ctx context.Context, name string, flows []spec.Flow) ([]bool, error) {
+func (q *packetQueue) request(ctx context.Context, name string, flows []spec.Flow) (a protocol.FlowOwnerAnswer, err error) {
 	n, known := q.Store.State().Nodes[name]
 	if !known {
-		return nil, fmt.Errorf("%w %q", cluster.ErrUnknownNode, name)
+		return a, fmt.Errorf("%w %q", cluster.ErrUnknownNode, name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(q.Timing.Lease/2, queueLimit/4))
 	defer cancel()
-	var a protocol.FlowOwnerAnswer
-	err := q.Peers.Call(ctx, n.Listen, protocol.PathFlowOwner, protocol.FlowOwnerRequest{Flows: flows}, &a)
-	return a.Mine, err
+	err = q.Peers.Call(ctx, n.Listen, protocol.PathFlowOwner, protocol.FlowOwnerRequest{Flows: flows}, &a)
+	return a, err
 }

@@ -2,6 +2,7 @@ package handoff
 
 import (
 	"context"
+	"net/netip"
 	"reflect"
 
 	"earshot/hashmode"
@@ -30,12 +31,17 @@ func (n *Node) AnswerAll(ctx context.Context, st *cluster.State) error {
 // answerAll is apply while the node answers for all. It is no map: no index is told, and a later
 // process does not take it for one.
 func (a *applier) answerAll() error {
+	a.readMACs(a.claimed)
 	want := a.byMap(a.claimed)
 	want.Claim = true
 	for i, s := range want.Services {
 		s.Draining, s.TakenOver, s.TakingOver, s.Own = hashmode.Set{}, hashmode.Set{}, hashmode.Set{}, hashmode.Set{}
-		if a.claimed.Services[s.Name].QuorumLoss == cluster.QuorumLossSurvive {
+		s.RedirectTo = netip.Addr{} // that node is silent
+		if v := a.claimed.Services[s.Name]; v.QuorumLoss == cluster.QuorumLossSurvive && v.Allows(a.Node) {
 			s.Own = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
+		}
+		if s.Relay.Unicast { // rule U8
+			s.Relay.Entry, s.Relay.Sole = !s.Own.Empty(), map[spec.NodeMAC]hashmode.Set{s.Relay.Self: s.Own}
 		}
 		want.Services[i] = s
 	}
@@ -50,13 +56,15 @@ func (a *applier) answerAll() error {
 		a.progress.applied.Store(0)
 	}
 	a.cleaner.applied(want)
+	a.announcer.note(a.claimed, want)
 	a.last, a.told = want, true
 	return nil
 }
 
-// Addresses are the shared addresses of a state, as this node has them.
+// Addresses are the shared addresses of a state, also those that only other nodes have.
 func (n *Node) Addresses(st *cluster.State) []spec.Address {
-	all, err := spec.Addresses(n.shared.byMap(st).Services)
+	k := knowledge{interfaces: n.shared.ownInterfaces(), places: n.shared.places.known(), macs: n.shared.ownMACs(), everyAddress: true}
+	all, err := spec.Addresses(desired(st, n.shared.Node, k).Services)
 	if err != nil { // the cluster does not accept such services
 		return nil
 	}

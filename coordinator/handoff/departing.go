@@ -58,7 +58,8 @@ func (d *departing) look(st *cluster.State, node string, known protocol.Progress
 	var packets undecided
 	for name, v := range st.Services {
 		// Those that went to nodes that have the map.
-		given := v.Map.Where(o.openOrQueued(v), func(slot cluster.Slot) bool { return slot.Owner != node && known.Ready(slot) })
+		ready := arrives(st, v, node, known)
+		given := v.Map.Where(o.openOrQueued(v), func(slot cluster.Slot) bool { return slot.Owner != node && ready(slot) })
 		if given.Empty() {
 			continue
 		}

@@ -1,6 +1,9 @@
 package handoff
 
 import (
+	"net/netip"
+	"slices"
+
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -18,13 +21,20 @@ type knowledge struct {
 	busy bucketSets
 	// interfaces are those that this node's own config names, by service.
 	interfaces map[string]string
+	// macs are those of this node, and entry the addresses whose entry it is.
+	macs  nodeMACs
+	entry map[netip.Addr]bool
+	// places are the interfaces that the node has found for the other virtual IPs.
+	places map[netip.Addr]string
+	// everyAddress also lists the virtual IPs that only other nodes have.
+	everyAddress bool
 }
 
 // desired is what the node's kernel must have under the state. It is a pure function, so a repair
 // is the same as a change.
 func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 	rs := spec.Ruleset{Index: st.Index, QueuePackets: st.QueuesPackets()}
-	self, interfaces := st.Nodes[node], interfacesOf(st, k.interfaces)
+	self, interfaces := st.Nodes[node], interfacesOf(st, k.interfaces, k.places)
 	shares := map[string]Share{}
 	for name, v := range st.Services {
 		shares[name] = shareOf(v.Map, node, k.progress)
@@ -49,10 +59,32 @@ func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 		s.Own, s.Draining = share[Own], share[Draining]
 		s.TakenOver = share[TakenOver].Minus(fresh)
 		s.TakingOver = hashmode.UnionOf(share[TakingOver], fresh)
+		s.Relay = relayOf(st, v, node, k.macs[s.Address])
+		s.Relay.Entry = s.Relay.Unicast && k.entry[s.Address]
 		s.Refuse = st.RejectsFlows(name)
+		if to := st.RedirectTarget(node, name); to != "" {
+			s.RedirectTo = st.Nodes[to].Address()
+		}
 		rs.Services = append(rs.Services, s)
 	}
+	if !k.everyAddress {
+		rs.Services = onlyHeld(st, node, rs.Services)
+	}
 	return rs
+}
+
+// onlyHeld leaves out the virtual IPs that no service gives to the node, once their buckets have drained.
+// An address has all its services or none: without one, its ports would be hashed as other ports are
+// (rule P22), and two nodes could answer them.
+func onlyHeld(st *cluster.State, node string, services []spec.Service) []spec.Service {
+	if !slices.ContainsFunc(services, func(s spec.Service) bool { return !st.Services[s.Name].Allows(node) }) {
+		return services
+	}
+	held := map[netip.Addr]bool{}
+	for _, s := range services {
+		held[s.Address] = held[s.Address] || st.Services[s.Name].Allows(node) || !s.Heard().Empty()
+	}
+	return slices.DeleteFunc(services, func(s spec.Service) bool { return !held[s.Address] })
 }
 
 // KernelService is a service as the kernel is asked about it, without any bucket.
@@ -60,6 +92,8 @@ func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 	s := spec.Service{
 		Name: d.Name, Address: d.Address.Addr(), Interface: d.Interface, MAC: d.HardwareAddr(), Hash: hash,
 		MayRefuse: d.Fallback == cluster.FallbackRefuse, CountNew: d.Balance == cluster.BalanceLoad,
+		Relay:       spec.Relay{Unicast: d.MACMode == cluster.MACModeUnicast},
+		MayRedirect: d.LocalClients == cluster.LocalClientsRedirect, ClosesOthers: d.OtherPorts == cluster.OtherPortsClosed,
 	}
 	for _, text := range d.Ports {
 		if p, err := spec.ParsePort(text); err == nil { // they were checked before they got here
@@ -88,8 +122,9 @@ func (k knowledge) tooEarly(st *cluster.State, self cluster.Node, shares map[str
 		if given.Empty() {
 			continue
 		}
+		arrived := arrives(st, v, self.Name, k.progress)
 		for run := range v.Map.Of(given.Intersect(k.opened.openOrQueued(v))) {
-			if !k.progress.Ready(run.Slot) || k.busy.hasAny(name, run) {
+			if !arrived(run.Slot) || k.busy.hasAny(name, run) {
 				all[protocol.HandoffOf(run.Slot)] = true
 			}
 		}

@@ -117,8 +117,8 @@ func (d *drainer) follow() {
 // flows reaches this node.
 func (d *drainer) flowsLost(st *cluster.State, service string) bool {
 	self := st.Nodes[d.Node]
-	_, notReady := self.NotReady[service]
-	return self.DropFlows || notReady && st.Services[service].OnFail == cluster.OnFailCut || d.Readiness.FlowsLost(service)
+	why, notReady := self.NotReady[service]
+	return self.DropFlows || notReady && why != cluster.NotInNodes && st.Services[service].OnFail == cluster.OnFailCut || d.Readiness.FlowsLost(service)
 }
 
 // giveUp ends the drains whose flows are lost, without counting these.

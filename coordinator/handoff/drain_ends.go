@@ -21,6 +21,7 @@ type drainEnds struct {
 
 	mu  sync.Mutex
 	all bucketsBy[drainEnd]
+	cut time.Time // when the last end with flows was known here
 }
 
 // drainEnd is the end of a bucket's drain.
@@ -43,7 +44,7 @@ const (
 )
 
 func newDrainEnds() *drainEnds {
-	return &drainEnds{added: make(chan struct{}, 1), all: bucketsBy[drainEnd]{}}
+	return &drainEnds{added: make(chan struct{}, 1), all: bucketsBy[drainEnd]{}, cut: time.Now()} // an earlier process may have cut one
 }
 
 // add decides that the drains of some buckets end. Those that end already stay as they are.
@@ -65,6 +66,23 @@ func (e *drainEnds) add(v cluster.Service, buckets hashmode.Set, end drainEnd) {
 	}
 }
 
+// uncut reports that no drain with flows has ended while a packet that is still queued somewhere came.
+func (e *drainEnds) uncut() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.noteCut()
+	return time.Since(e.cut) > 2*queueLimit
+}
+
+// noteCut notes the time while an end with flows is under way. The caller holds the lock.
+func (e *drainEnds) noteCut() {
+	for end := range e.all {
+		if end.open {
+			e.cut = time.Now()
+		}
+	}
+}
+
 // of returns the buckets whose drain is to end, and forgets those that do not drain any more, or
 // have moved since.
 //
@@ -73,6 +91,7 @@ func (e *drainEnds) add(v cluster.Service, buckets hashmode.Set, end drainEnd) {
 func (e *drainEnds) of(st *cluster.State, node string) (ending, lost bucketSets) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.noteCut()
 	ending, lost = bucketSets{}, bucketSets{}
 	left := bucketsBy[drainEnd]{}
 	for end, sets := range e.all {

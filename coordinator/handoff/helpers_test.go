@@ -19,6 +19,7 @@ type surroundings struct {
 	told    []string // the ends of drains that the leader was told, by buckets
 	// hasFlows answers for the other nodes; nil: they have none.
 	hasFlows func(node string, flows []spec.Flow) ([]bool, error)
+	uncut    bool // they say that they have cut no drain short
 }
 
 func (s *surroundings) MapApplied(uint64)            {}
@@ -42,7 +43,7 @@ func (s *surroundings) Call(_ context.Context, addr, path string, request, answe
 		return nil
 	}
 	mine, err := s.hasFlows(strings.TrimSuffix(addr, ":7440"), flows)
-	answer.(*protocol.FlowOwnerAnswer).Mine = mine
+	*answer.(*protocol.FlowOwnerAnswer) = protocol.FlowOwnerAnswer{Mine: mine, Uncut: s.uncut}
 	return err
 }
 

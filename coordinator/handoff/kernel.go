@@ -2,6 +2,7 @@ package handoff
 
 import (
 	"context"
+	"net/netip"
 	"time"
 
 	"earshot/hashmode"
@@ -17,6 +18,10 @@ type Kernel interface {
 	Barrier() error
 	// Carrier reports whether the interface is there, up and connected.
 	Carrier(iface string) (bool, error)
+	// NodeMAC returns the MAC that an interface has now.
+	NodeMAC(iface string) (spec.NodeMAC, error)
+	// InterfaceFor returns the interface towards the clients of a virtual IP. usual is its name on another node.
+	InterfaceFor(vip netip.Addr, usual string) string
 	// Announce tells the network that the services' addresses are here.
 	Announce([]spec.Service) error
 }

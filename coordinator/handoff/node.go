@@ -78,15 +78,16 @@ type Leader interface {
 
 // Node is one node's part in all handoffs.
 type Node struct {
-	shared   *shared
-	applier  applier
-	progress progress
-	cleaner  conntrackCleaner
-	queue    packetQueue
-	drains   drainer
-	counter  flowCounter
-	udp      udpMover
-	idle     idleMover
+	shared    *shared
+	applier   applier
+	progress  progress
+	cleaner   conntrackCleaner
+	queue     packetQueue
+	drains    drainer
+	counter   flowCounter
+	udp       udpMover
+	idle      idleMover
+	announcer announcer
 }
 
 // New joins the parts. Nothing runs before Run.
@@ -105,8 +106,9 @@ func New(c Config) *Node {
 	}
 	n.udp = udpMover{shared: n.shared, progress: &n.progress, wake: make(chan struct{}, 1)}
 	n.idle = idleMover{shared: n.shared, applier: &n.applier, progress: &n.progress, limits: n.drains.limits}
+	n.announcer = announcer{shared: n.shared, wake: make(chan struct{}, 1)}
 	n.applier = applier{
-		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains,
+		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains, announcer: &n.announcer,
 		departing:  departing{queue: &n.queue, moment: c.Timing.Lease / 4},
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
@@ -130,6 +132,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.drains.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
+	g.Go(func() error { return n.announcer.run(ctx) })
 	g.Go(func() error { return n.shared.Kernel.Watch(ctx, n.applier.drift) })
 	return g.Wait()
 }
@@ -172,6 +175,9 @@ func (n *Node) HasFlows(flows []spec.Flow) ([]bool, error) {
 	}
 	return n.udp.has(flows)
 }
+
+// Uncut is protocol.FlowOwnerAnswer.Uncut. Call it after HasFlows.
+func (n *Node) Uncut() bool { return n.drains.ends.uncut() }
 
 // AskAgain answers protocol.PathAskAgain.
 func (n *Node) AskAgain(ctx context.Context, _ struct{}) (struct{}, error) {

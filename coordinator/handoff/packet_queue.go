@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -40,8 +41,18 @@ type packetQueue struct {
 type queuedPacket struct {
 	spec.QueuedPacket
 	came time.Time
-	// shared: while the packet waited, another node had a role in its bucket. It may have answered.
-	shared bool
+	// others had a role in the bucket while the packet waited, as of a state. They may have answered.
+	others []string
+	since  *cluster.State
+}
+
+// noteOthers adds the other nodes that have a role in the packet's bucket.
+func (p *queuedPacket) noteOthers(st *cluster.State, node string) {
+	for _, name := range othersIn(st.Services[p.Service].Map.At(p.Bucket), node) {
+		if !slices.Contains(p.others, name) {
+			p.others, p.since = append(slices.Clip(p.others), name), cmp.Or(p.since, st)
+		}
+	}
 }
 
 // read reads packets from the kernel's queue until ctx ends.
@@ -116,19 +127,24 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	var questions []question
 	for _, p := range packets {
 		next, nodes := stepFor(st, q.Node, known, o, p.QueuedPacket)
-		p.shared = p.shared || next == stepAsk || next == stepWait && len(othersIn(st.Services[p.Service].Map.At(p.Bucket), q.Node)) > 0
+		if next == stepAsk || next == stepWait {
+			p.noteOthers(st, q.Node)
+		}
+		late := next == stepPass && len(p.others) > 0 // their drains have ended meanwhile
 		switch {
 		case next == stepKnown:
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.IfKnown})
-		case next == stepDrop || q.afterDeath.mayHaveAnswered(st, p, next, now) || next != stepPass && now.Sub(p.came) > queueLimit,
-			next == stepPass && p.shared: // there is nobody to ask any more
+		case next == stepDrop || q.afterDeath.mayHaveAnswered(st, p, next, now) || (next != stepPass || late) && now.Sub(p.came) > queueLimit,
+			late && slices.ContainsFunc(p.others, func(name string) bool { return hasDied(p.since, st.Nodes[name]) }):
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Drop})
+		case late:
+			questions = append(questions, question{queuedPacket: p, nodes: p.others, asOf: st, late: true})
 		case next == stepPass:
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Pass})
 		case next == stepWait:
 			left = append(left, p)
 		default:
-			questions = append(questions, question{p, nodes, st})
+			questions = append(questions, question{queuedPacket: p, nodes: nodes, asOf: st})
 		}
 	}
 	q.decide(decisions)

@@ -253,6 +253,26 @@ func TestADeadNodesFlowsAreAskedAboutAgain(t *testing.T) {
 	})
 }
 
+// A datagram that still waits when the drain ends is lost only if the former owner may have answered it.
+func TestAPacketThatOutlastsTheDrainIsAskedAboutLate(t *testing.T) {
+	for uncut, want := range map[bool]spec.Verdict{true: spec.Pass, false: spec.Drop} {
+		synctest.Test(t, func(t *testing.T) {
+			q := newQueueTest(t)
+			q.around.uncut = uncut
+			q.packet(1, "192.0.2.1:1")
+			if v := q.after(queueRetry, 1); v != -1 {
+				t.Fatalf("verdict %d before the release", v)
+			}
+			q.seen(func() {
+				q.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
+			})
+			if v := q.after(queueRetry, 1); v != want {
+				t.Errorf("uncut %v: verdict %d, want %d", uncut, v, want)
+			}
+		})
+	}
+}
+
 // A packet that was queued while the former owner lived may be a SYN that it has answered. A second
 // answer would break the connection (I1). Later packets are new.
 func TestAPacketThatADeadNodeMayHaveAnsweredIsDropped(t *testing.T) {

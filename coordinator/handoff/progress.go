@@ -67,12 +67,13 @@ func (p *progress) own() protocol.Progress {
 // mapApplied says that the kernel has a map. The buckets' former owners go on answering until they
 // know it.
 func (p *progress) mapApplied(index uint64) {
-	if p.applied.Swap(index) == index {
+	before := p.applied.Swap(index)
+	if before == index {
 		return
 	}
 	p.Lease.MapApplied(index)
-	p.tell(func(slot cluster.Slot) []string {
-		if slot.Owner == p.Node {
+	p.tell(func(v cluster.Service, slot cluster.Slot) []string {
+		if slot.Owner == p.Node || v.Relay.Unicast && slot.MovedAt > before { // rule U4
 			return slot.FormerOwners
 		}
 		return nil
@@ -82,7 +83,7 @@ func (p *progress) mapApplied(index uint64) {
 // tellReleased tells the new owners, which wait for it, that more is released.
 func (p *progress) tellReleased() {
 	p.drains.lookNow()
-	p.tell(func(slot cluster.Slot) []string {
+	p.tell(func(_ cluster.Service, slot cluster.Slot) []string {
 		if slices.Contains(slot.FormerOwners, p.Node) {
 			return []string{slot.Owner}
 		}
@@ -92,7 +93,7 @@ func (p *progress) tellReleased() {
 
 // tell tells this node's progress to the leader, and to the nodes that concerned names for some
 // slot. The leader tells it to a node that this one does not reach.
-func (p *progress) tell(concerned func(cluster.Slot) []string) {
+func (p *progress) tell(concerned func(cluster.Service, cluster.Slot) []string) {
 	mine := p.own()
 	p.Board.Learn(protocol.ProgressOfAll{p.Node: mine})
 	p.Lease.RenewNow()
@@ -100,7 +101,7 @@ func (p *progress) tell(concerned func(cluster.Slot) []string) {
 	names := map[string]bool{}
 	for _, v := range st.Services {
 		for run := range v.Map.Runs() {
-			for _, name := range concerned(run.Slot) {
+			for _, name := range concerned(v, run.Slot) {
 				names[name] = true
 			}
 		}

@@ -16,6 +16,9 @@ import (
 type shared struct {
 	Config
 	interfaces atomic.Pointer[map[string]string] // see ownInterfaces
+	macs       atomic.Pointer[nodeMACs]
+	entry      atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
+	places     places
 }
 
 // ownInterfaces are this node's own interfaces by service, as its config file names them. The map
@@ -42,14 +45,18 @@ func (s *shared) setInterfaces(services []cluster.Definition) {
 
 // byMap is what the map alone makes of this node's part, whatever its kernel does.
 func (s *shared) byMap(st *cluster.State) spec.Ruleset {
-	return desired(st, s.Node, knowledge{interfaces: s.ownInterfaces()})
+	k := knowledge{interfaces: s.ownInterfaces(), places: s.places.known(), macs: s.ownMACs()}
+	if entry := s.entry.Load(); entry != nil {
+		k.entry = *entry
+	}
+	return desired(st, s.Node, k)
 }
 
 // interfacesOf says on which interface this node has each address. Several services may share an
 // address, which can be in one place only. An interface that the node's own config names comes
-// first, then that of a definition; among several services, the first by name decides. Nodes may
+// first, then one that the node has found, then that of a definition; among several services, the first by name decides. Nodes may
 // differ in it, because no bucket depends on it.
-func interfacesOf(st *cluster.State, own map[string]string) map[netip.Addr]string {
+func interfacesOf(st *cluster.State, own map[string]string, found map[netip.Addr]string) map[netip.Addr]string {
 	named, defined := map[netip.Addr]string{}, map[netip.Addr]string{}
 	first := func(all map[netip.Addr]string, a netip.Addr, ifname string) {
 		if all[a] == "" && ifname != "" {
@@ -61,6 +68,7 @@ func interfacesOf(st *cluster.State, own map[string]string) map[netip.Addr]strin
 		first(named, d.Address.Addr(), own[name])
 		first(defined, d.Address.Addr(), d.Interface)
 	}
+	maps.Copy(defined, found)
 	maps.Copy(defined, named)
 	return defined
 }
@@ -80,14 +88,19 @@ func (s *shared) announce() {
 	if s.Kernel == nil {
 		return
 	}
-	go func() {
-		services := slices.DeleteFunc(s.byMap(s.Store.State()).Services, func(v spec.Service) bool {
-			return s.Readiness.Unreachable(v.Name)
-		})
-		if err := s.Kernel.Announce(services); err != nil {
-			s.Log.Warn("cannot announce the shared addresses", "error", err)
-		}
-	}()
+	go s.announceSome(func(spec.Service) bool { return true })
+}
+
+func (s *shared) announceSome(wanted func(spec.Service) bool) {
+	services := slices.DeleteFunc(s.byMap(s.Store.State()).Services, func(v spec.Service) bool {
+		return !wanted(v) || s.Readiness.Unreachable(v.Name)
+	})
+	if len(services) == 0 {
+		return
+	}
+	if err := s.Kernel.Announce(services); err != nil {
+		s.Log.Warn("cannot announce the shared addresses", "error", err)
+	}
 }
 
 // announceAgain does so if this node has a lease. Its link may have been down, its interface may

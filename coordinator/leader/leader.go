@@ -138,7 +138,7 @@ func New(c Config) *Leader {
 	l.SetDamping(c.Damping)
 	l.leases.timing = c.Timing
 	l.states.begin()
-	l.voters = voterManager{store: c.Store, timing: c.Timing, leases: &l.leases, log: c.Log, wake: make(chan struct{}, 1)}
+	l.voters = voterManager{store: c.Store, timing: c.Timing, leases: &l.leases, log: c.Log, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	return l
 }
 
@@ -245,6 +245,7 @@ func (l *Leader) step(ctx context.Context) error {
 	}
 	l.commitNews(ctx, now)
 	l.commitSettings(ctx, now)
+	l.commitMACs(ctx, now)
 	l.endProbations(ctx, now)
 	l.planMoves(ctx, now)
 	l.balanceLoad(ctx, now)

@@ -69,7 +69,9 @@ type nodeLease struct {
 	problems   []string
 	notReady   map[string]string
 	fallback   map[string]bool
+	knows      uint64 // the index of the state that these two are about
 	settings   *protocol.NodeSettings
+	macs       map[string]string
 	runQueue   float64
 	foreign    protocol.ForeignFrames
 	writing    int
@@ -134,7 +136,7 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if err != nil {
 		return protocol.Grant{}, err
 	}
-	if n := l.store.State().Nodes[r.Node]; !maps.Equal(n.NotReady, r.NotReady) || !maps.Equal(n.FallbackReady, r.FallbackReady) {
+	if n := l.store.State().Nodes[r.Node]; !maps.Equal(n.NotReady, r.NotReady) || !maps.Equal(n.FallbackReady, r.FallbackReady) || len(r.MACs) > 0 {
 		protocol.Signal(l.wake)
 	}
 	l.progress.Learn(protocol.ProgressOfAll{r.Node: r.Progress})
@@ -248,7 +250,7 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 	if r.Process != e.process || r.Number >= e.number {
 		e.version, e.problems, e.notReady, e.fallback = r.Version, r.Problems, r.NotReady, r.FallbackReady
 		e.settings, e.runQueue, e.foreign, e.writing = r.Settings, r.Queue, r.Foreign, r.Writing
-		e.number, e.disk = r.Number, r.Disk
+		e.number, e.disk, e.macs, e.knows = r.Number, r.Disk, r.MACs, r.Knows
 	}
 	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease
 	if e.applied >= e.due || e.dueSince.IsZero() {

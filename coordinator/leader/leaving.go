@@ -22,7 +22,11 @@ func (l *Leader) GiveUpLead(ctx context.Context) error {
 	if !l.store.Leadership().Self || len(servers) < 2 {
 		return nil
 	}
+	if !l.voters.takeTurn(ctx) {
+		return fmt.Errorf("wait for a change of the voters: %w", context.Cause(ctx))
+	}
 	other, alone := l.voters.leave(time.Now(), servers)
+	l.voters.endTurn()
 	if !alone {
 		return l.store.Transfer(ctx)
 	}
@@ -48,11 +52,9 @@ func hasVote(servers []cluster.Server, id string) bool {
 }
 
 // leave ends the changes of votes, because this node stops. It reports whether this node has the
-// only vote, and finds a server that can take it.
+// only vote, and finds a server that can take it. The caller has the turn.
 func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other cluster.Server, alone bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.leaving = true
+	v.leaving.Store(true)
 	own := v.store.ServerID()
 	if slices.ContainsFunc(servers, func(s cluster.Server) bool { return s.Voter && s.ID != own }) {
 		return other, false

@@ -26,6 +26,7 @@ type moves struct {
 	// one. Otherwise they would fall behind, and lose their leases. The leader waits no longer than
 	// this.
 	installedUntil time.Time
+	macsDue        time.Time // see awaitsMACs
 }
 
 func newMoves(d plan.Damping) moves {
@@ -43,6 +44,9 @@ func (m *moves) setDamping(d plan.Damping) {
 func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 	m, st := &l.moves, l.store.State()
 	if st == m.settled && (m.settledUntil.IsZero() || now.Before(m.settledUntil)) || l.formation.gathers(now, st) {
+		return
+	}
+	if m.awaitsMACs(now, st, l.timing.Lease) {
 		return
 	}
 	known := l.progress.All()

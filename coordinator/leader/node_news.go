@@ -76,7 +76,8 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 		if !now.Before(e.until) || e.process == 0 {
 			continue
 		}
-		notReady, fallback := e.probation.readiness(now, st, n, e.notReady, e.fallback, d)
+		said := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: e.fallback}, e.knows)
+		notReady, fallback := e.probation.readiness(now, st, n, said.NotReady, said.FallbackReady, d)
 		if maps.Equal(n.NotReady, notReady) && maps.Equal(n.FallbackReady, fallback) {
 			continue
 		}

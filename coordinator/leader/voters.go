@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/plan"
@@ -20,8 +20,9 @@ type voterManager struct {
 	log    *slog.Logger
 	wake   chan struct{} // a change may be due
 
-	mu      sync.Mutex // held during a change
-	leaving bool       // this node stops, and changes no votes any more
+	// turn is taken during a change. It is no mutex, because a node that stops cannot wait long for it.
+	turn    chan struct{}
+	leaving atomic.Bool // this node stops, and changes no votes any more
 	// absent says since when a server, by its id, has been dead or without a node. It is kept while
 	// others lead, too, so that an election does not begin the wait anew.
 	absent map[string]time.Time
@@ -45,6 +46,18 @@ func (v *voterManager) run(ctx context.Context) error {
 	}
 }
 
+// takeTurn waits until no change is under way. It reports false if ctx ends first.
+func (v *voterManager) takeTurn(ctx context.Context) bool {
+	select {
+	case v.turn <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (v *voterManager) endTurn() { <-v.turn }
+
 // interval is the time until the next look at the votes. Nodes that have just joined wait for theirs:
 // until then the cluster does not outlive the failure of the voters.
 func (v *voterManager) interval() time.Duration {
@@ -60,12 +73,14 @@ func (v *voterManager) interval() time.Duration {
 // step makes one change, if one is due, and waits for its commit: Raft begins no other before that.
 // It reports whether there was one.
 func (v *voterManager) step(ctx context.Context, now time.Time) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	if !v.takeTurn(ctx) {
+		return false
+	}
+	defer v.endTurn()
 	servers := v.store.Servers()
 	all := v.assess(now, servers)
 	// A leader that is not ready may not know which nodes have come back.
-	if lead := v.store.Leadership(); !lead.Self || !v.leases.readyIn(lead.Term) || v.leaving {
+	if lead := v.store.Leadership(); !lead.Self || !v.leases.readyIn(lead.Term) || v.leaving.Load() {
 		return false
 	}
 	change, server := plan.NextVoterChange(all, v.store.ServerID())

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/metrics"
@@ -69,6 +70,8 @@ type Holder struct {
 
 	exchange  exchange
 	postponed chan struct{} // a heartbeat has brought a lease, so the next request can wait
+
+	suspended atomic.Bool // see Suspend
 
 	trouble protocol.Trouble // why the last request had no success
 
@@ -181,9 +184,15 @@ func (h *Holder) tellNews(ctx context.Context) {
 // RenewNow sends a request before its time, because there is news for the leader.
 func (h *Holder) RenewNow() { protocol.Signal(h.news) }
 
+// Suspend stops or resumes the renewals. A node that leaves the cluster lets its lease expire.
+func (h *Holder) Suspend(suspend bool) { h.suspended.Store(suspend) }
+
 // renew sends one request. It waits for the answer as long as the lease would then last until the
 // next answer.
 func (h *Holder) renew(ctx context.Context) {
+	if h.suspended.Load() {
+		return
+	}
 	lasts := h.timing.HoldFor(h.timing.Lease)
 	ctx, cancel := context.WithTimeout(ctx, lasts-h.timing.Renew)
 	defer cancel()
@@ -210,7 +219,7 @@ const LogLost = "lease lost: this node stops answering"
 func (h *Holder) logLoss(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.until.IsZero() || now.Before(h.until) || h.lost || h.stopping {
+	if h.until.IsZero() || now.Before(h.until) || h.lost || h.stopping || h.suspended.Load() {
 		return
 	}
 	h.lost = true
@@ -300,5 +309,6 @@ func (h *Holder) Left(now time.Time) time.Duration {
 func (h *Holder) Status(now time.Time) (granted, answers bool, reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return now.Before(h.newest.until), now.Before(h.until), h.trouble.Err()
+	// A node that asks for no lease has not lost the quorum.
+	return now.Before(h.newest.until) || h.suspended.Load(), now.Before(h.until), h.trouble.Err()
 }

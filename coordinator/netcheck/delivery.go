@@ -78,6 +78,7 @@ func (n *network) checkReceiver(r node, senders []string) {
 	}
 	if broadcasts > 0 {
 		f = n.explainFilter(r)
+		f.Note += ". Or run `" + UnicastCommand(n.firstService()) + "`, which needs nothing of the switch"
 		f.What = fmt.Sprintf("receives broadcasts, but no frames to %s from %s: %s", r.MAC, from, f.What)
 	}
 	f.Severity, f.Node = spec.Fail, r.name
@@ -88,7 +89,6 @@ func (n *network) checkReceiver(r node, senders []string) {
 // but not broadcasts.
 func (n *network) explainFilter(r node) Finding {
 	const noSnooping = "ip link set dev BRIDGE type bridge mcast_snooping 0"
-	const orStealth = ", or set mac_mode: stealth"
 	querier := n.querier()
 	switch {
 	case n.stealth():
@@ -101,18 +101,18 @@ func (n *network) explainFilter(r node) Finding {
 		return Finding{
 			What: "a Linux bridge between the nodes has multicast snooping on, and filters by IP address" + describe(querier),
 			Mend: noSnooping,
-			Note: "on the machine with the bridge; BRIDGE is its name. Or run `ip link set dev PORT type bridge_slave mcast_router 2` for the port of each node" + orStealth,
+			Note: "on the machine with the bridge; BRIDGE is its name. Or run `ip link set dev PORT type bridge_slave mcast_router 2` for the port of each node",
 		}
 	case querier != nil:
 		return Finding{
 			What: "a switch has multicast snooping on" + describe(querier),
-			Mend: noSnooping, Note: "if the switch is a Linux bridge; BRIDGE is its name. " + otherDevices + orStealth,
+			Mend: noSnooping, Note: "if the switch is a Linux bridge; BRIDGE is its name. " + otherDevices,
 		}
 	}
 	return Finding{
 		What: "a switch or the network card filters multicast frames",
 		Mend: "ip maddress show dev " + r.Interface,
-		Note: "it must list " + r.MAC + ". If it does, the switch filters: see `earshot check --for VENDOR`" + orStealth,
+		Note: "it must list " + r.MAC + ". If it does, the switch filters: see `earshot check --for VENDOR`",
 	}
 }
 

@@ -16,6 +16,8 @@ type Report struct {
 	Node string `json:"node"`
 	// Heard has the result of the test exchange for each shared address.
 	Heard []spec.TestResult `json:"heard"`
+	// Relayed has a result for each unicast address.
+	Relayed []RelayResult `json:"relayed,omitempty"`
 	// Findings are faults of the node's own kernel and settings.
 	Findings []Finding `json:"findings"`
 	// Links are the node's connections to the other nodes.

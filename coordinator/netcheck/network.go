@@ -20,10 +20,11 @@ type network struct {
 type node struct {
 	name string
 	spec.TestResult
+	relay *RelayResult // nil unless the address is unicast
 }
 
-func checkNetwork(service string, reports []Report) []Finding {
-	n := network{service: service}
+func networkOf(service string, reports []Report) *network {
+	n := &network{service: service}
 	for _, r := range reports {
 		for _, h := range r.Heard {
 			switch {
@@ -34,11 +35,20 @@ func checkNetwork(service string, reports []Report) []Finding {
 					Mend: "ip link show dev " + h.Interface, Note: "on " + r.Node + ": the interface must exist and be up",
 				})
 			default:
-				n.nodes = append(n.nodes, node{r.Node, h})
+				n.nodes = append(n.nodes, node{r.Node, h, r.relayOf(h.Address)})
 			}
 		}
 	}
-	if len(n.nodes) > 0 {
+	return n
+}
+
+func checkNetwork(service string, reports []Report) []Finding {
+	n := networkOf(service, reports)
+	switch {
+	case n.unicast():
+		n.checkRelay()
+		n.checkGateways()
+	case len(n.nodes) > 0:
 		n.checkDelivery()
 		n.checkQuerier()
 		n.checkSenders()
@@ -185,13 +195,21 @@ func (n *network) checkGateways() {
 			})
 			continue
 		}
-		if n.pings(g) && !n.sends(g.MAC) {
+		switch {
+		case !n.pings(g) || n.sends(g.MAC):
+		case n.unicast():
+			n.add(Finding{
+				Severity: spec.Warn, // it may also filter pings
+				What:     fmt.Sprintf("the default gateway %s answers the nodes, but not the shared address, so clients behind it may get no answers", g.Address),
+				Mend:     fmt.Sprintf("remove a static ARP entry for %s on the gateway, and allow that address on the nodes' switch ports", n.nodes[0].Address),
+			})
+		default:
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings
 				What: fmt.Sprintf("the default gateway %s answers the nodes, but not the shared address: it probably does not learn the cluster MAC by ARP, and then clients behind it get no answers",
 					g.Address),
 				Mend: fmt.Sprintf("earshot check --for VENDOR, for an ARP entry of %s at %s", n.nodes[0].Address, n.mac()),
-				Note: "or set mac_mode: stealth for a new service: routers learn such a MAC",
+				Note: "or run `" + UnicastCommand(n.firstService()) + "`, which needs no cluster MAC",
 			})
 		}
 	}

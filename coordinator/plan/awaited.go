@@ -18,7 +18,8 @@ func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 	}
 	for name, v := range st.Services {
 		for run := range v.Map.Runs() {
-			if run.Owner != node && !slices.Contains(run.FormerOwners, node) {
+			// Any node may relay the frames of any bucket (rule U4).
+			if run.Owner != node && !slices.Contains(run.FormerOwners, node) && !v.RelaysByMap(applied) {
 				continue
 			}
 			if members || v.Remapped > applied || run.MovedAt > applied && !plainHandoff(st, had, name, run, node) {

@@ -62,6 +62,8 @@ type Renewal struct {
 	// FallbackReady has the services among these that the node checks for a fallback. True: it can
 	// answer in need, if no node can serve the service.
 	FallbackReady map[string]bool `json:"spare,omitempty"`
+	// Knows is the index of a state whose services NotReady covers; 0 from an older version.
+	Knows uint64 `json:"knows,omitempty"`
 	// Settings is nil from an older version.
 	Settings *NodeSettings `json:"profile,omitempty"`
 	// Queue is the length of the node's run queue per processor.
@@ -83,6 +85,8 @@ type Renewal struct {
 	Writing int `json:"writing,omitempty"`
 	// Disk is how long a write to the node's disk takes, if that is more than SlowWrite (rule P5).
 	Disk time.Duration `json:"disk,omitempty"`
+	// MACs are those of the node that its state lacks, by relayed address.
+	MACs map[string]string `json:"macs,omitempty"`
 }
 
 // ForeignFrames are what a node hears of other nodes' clients.
@@ -149,6 +153,9 @@ type FlowOwnerRequest struct {
 // FlowOwnerAnswer says for each flow, in the same order, whether the node has it.
 type FlowOwnerAnswer struct {
 	Mine []bool `json:"mine"`
+	// Uncut: the node has lately ended no drain in which flows were left. So it has not answered a flow
+	// that it does not have, even if its drain is over.
+	Uncut bool `json:"uncut,omitempty"`
 }
 
 // FlowsAnswer has a node's flows, by service.
@@ -166,6 +173,8 @@ type FlowsOf struct {
 	Oldest time.Duration `json:"oldest,omitempty"`
 	// DrainLeft is the time until the last drain of the service ends, at the latest.
 	DrainLeft time.Duration `json:"drain_left,omitempty"`
+	// Traffic is nil from an older version, and in the first second of an agent.
+	Traffic *Rates `json:"traffic,omitempty"`
 }
 
 // Beacon is what one of two nodes says on the clients' network, too. The message is signed.

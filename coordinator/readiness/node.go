@@ -9,6 +9,7 @@ package readiness
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -26,6 +27,10 @@ type Config struct {
 	// Health checks the node's servers, and Fallback checks whether they can answer at least when
 	// no node serves. Nil: nothing is checked.
 	Health, Fallback Health
+	// File has the services of the node's config file. All others get the checks that the cluster stores.
+	File []cluster.Definition
+	// Witness: the node has no servers.
+	Witness bool
 	// Weight reads a weight that may change. Nil: it is fixed.
 	Weight func() (int, error)
 	// Pace is the least time between two renewals that are asked for because of a change.
@@ -57,6 +62,7 @@ type Health interface {
 type Node struct {
 	cfg    Config
 	weight weight
+	stored *clusterChecks
 
 	mu          sync.Mutex
 	linkDown    map[string]string // why, by service; these four maps are never written to
@@ -74,7 +80,7 @@ type Node struct {
 
 // New returns the readiness of this node. Nothing runs before Run.
 func New(c Config) *Node {
-	n := &Node{cfg: c}
+	n := &Node{cfg: c, stored: newClusterChecks(c.Node, c.File, c.Log)}
 	n.weight = weight{store: c.Store, lease: c.Lease, log: c.Log, wake: make(chan struct{}, 1)}
 	n.weight.follow(c.Weight)
 	return n
@@ -83,13 +89,31 @@ func New(c Config) *Node {
 // Run checks this node's servers and follows its weight until ctx ends.
 func (n *Node) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for _, h := range []Health{n.cfg.Health, n.cfg.Fallback} {
+	for _, h := range []Health{n.cfg.Health, n.cfg.Fallback, n.stored.checks, n.stored.fallbacks} {
 		if h != nil {
 			g.Go(func() error { return h.Run(ctx, func() { n.changed(time.Now()) }) })
 		}
 	}
 	g.Go(func() error { return n.weight.run(ctx) })
 	return g.Wait()
+}
+
+// SetFile says which services the config file has after a reload. start replaces the file's health checks.
+// No verdict is read in between, when a service could have neither the file's check nor the cluster's.
+func (n *Node) SetFile(file []cluster.Definition, start func()) {
+	n.stored.mu.Lock()
+	defer n.stored.mu.Unlock()
+	n.stored.setFile(file)
+	start()
+}
+
+// Measure tells how the attempts of all health checks went, by service.
+func (n *Node) Measure() map[string]health.Measured {
+	all := n.stored.checks.Measure()
+	if n.cfg.Health != nil {
+		maps.Copy(all, n.cfg.Health.Measure())
+	}
+	return all
 }
 
 // FollowWeight has the weight read in another way from now on. A nil changes nothing.

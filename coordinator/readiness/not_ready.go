@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
 // flowsLostAfter is how long a service must be unreachable before its flows are lost. A link goes
@@ -24,11 +25,8 @@ const unchecked = "its check has not passed yet"
 // A check that has no result yet changes nothing if the kernel is answering clients: a node whose
 // agent restarts keeps its buckets. Otherwise the check has to pass first.
 func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) {
-	var verdicts, fallbacks map[string]health.Verdict
-	if n.cfg.Health != nil {
-		// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
-		verdicts = n.cfg.Health.Verdicts()
-	}
+	// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
+	st, verdicts, fallbacks, barred := n.verdicts()
 	n.mu.Lock()
 	reasons, keeps, shutdown := maps.Clone(n.unreachable), !n.started || n.answering, n.shutdown
 	noRoute := n.noRoute
@@ -39,23 +37,22 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 	for service, why := range noRoute {
 		reasons[service] = cmp.Or(reasons[service], why)
 	}
-	st := n.cfg.Store.State()
 	if shutdown {
 		for service := range st.Services {
 			reasons[service] = protocol.Shutdown
 		}
 	}
-	if n.cfg.Health == nil {
+	maps.Copy(reasons, barred)
+	if n.cfg.Health == nil && len(verdicts) == 0 {
 		return reasons, nil
-	}
-	if n.cfg.Fallback != nil {
-		fallbacks = n.cfg.Fallback.Verdicts()
 	}
 	fallback = map[string]bool{}
 	for service, v := range verdicts {
 		why, fails := v.Reason, v.State == health.Failing
 		if v.State == health.Unknown {
-			if why, fails = st.Nodes[n.cfg.Node].NotReady[service]; !keeps {
+			if why, fails = st.Nodes[n.cfg.Node].NotReady[service]; why == cluster.AwaitsCheck {
+				reasons[service] = cmp.Or(reasons[service], why)
+			} else if !keeps {
 				why, fails = unchecked, true
 			}
 		}
@@ -64,6 +61,24 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 		}
 	}
 	return reasons, fallback
+}
+
+// verdicts are those of the file's checks and of the cluster's, under one state. barred says why the node
+// cannot serve services whatever a check says.
+func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, barred map[string]string) {
+	n.stored.mu.Lock()
+	defer n.stored.mu.Unlock()
+	if st = n.cfg.Store.State(); !n.cfg.Witness {
+		n.stored.follow(st)
+	}
+	verdicts, fallbacks = n.stored.verdicts(st), n.stored.fallbacks.Verdicts()
+	if n.cfg.Health != nil {
+		maps.Copy(verdicts, n.cfg.Health.Verdicts())
+	}
+	if n.cfg.Fallback != nil {
+		maps.Copy(fallbacks, n.cfg.Fallback.Verdicts())
+	}
+	return st, verdicts, fallbacks, n.stored.barred
 }
 
 // SetAnswering says whether the kernel was answering clients when this process, or its newest
@@ -80,7 +95,7 @@ func (n *Node) SetUnreachable(reasons map[string]string) {
 }
 
 // SetSegment takes in the verdicts of the segment test, as reasons by service. No client reaches a
-// node that is cut off. One without a default route keeps the flows of its own network.
+// node that is cut off. One without a default route, or that only some nodes cannot relay to, keeps its flows.
 func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
 	n.setNetwork(func() { n.cutOff, n.noRoute = cutOff, noRoute })
 }

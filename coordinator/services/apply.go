@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,9 +20,30 @@ type Kernel interface {
 // PlanApply says what `earshot apply` would change: the cluster then has the services of the file.
 // With prune it loses those that the file does not have.
 func PlanApply(st *cluster.State, file []cluster.Definition, prune bool, kernel Kernel) api.ApplyPlan {
-	p := planChanges(st, file, prune, newSeed)
+	return PlanFile(st, File{Services: file}, prune, kernel)
+}
+
+// PlanFile is PlanApply for a file that may have initial services. These, and the services that a
+// command has made, are neither changed nor pruned.
+func PlanFile(st *cluster.State, file File, prune bool, kernel Kernel) api.ApplyPlan {
+	p := planChanges(st, filled(st, file.Services), newSeed)
+	p = planRest(st, p, file, prune)
+	for _, d := range file.Initial {
+		p.Initial = append(p.Initial, d.Name)
+	}
+	return judged(st, p, kernel)
+}
+
+// judged is a plan with what the cluster and this node would make of it.
+func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 	if len(p.Changes) == 0 {
 		return p
+	}
+	for _, c := range p.Changes {
+		if c.Definition != nil && c.Definition.Interface == "" {
+			p.Refused = fmt.Sprintf("service %s: %s", c.Service, noInterface(*c.Definition))
+			return p
+		}
 	}
 	change := cluster.ChangeServices{Changes: p.Changes}
 	moving, err := st.Rehashed(change)
@@ -43,7 +65,7 @@ func PlanApply(st *cluster.State, file []cluster.Definition, prune bool, kernel 
 func unserved(changes []cluster.ServiceChange, kernel Kernel) map[string]string {
 	why := map[string]string{}
 	for _, c := range changes {
-		if c.Was != nil || c.Definition == nil {
+		if c.Was != nil || c.Definition == nil || kernel == nil {
 			continue
 		}
 		if _, err := kernel.Carrier(c.Definition.Interface); errors.Is(err, spec.ErrNoInterface) {
@@ -56,8 +78,13 @@ func unserved(changes []cluster.ServiceChange, kernel Kernel) map[string]string 
 // Unapplied lists what `earshot apply` would change, as keys of the config: "services.web.ports", or
 // "services.dns" for a new service. left are the services that the file does not have.
 func Unapplied(st *cluster.State, file []cluster.Definition) (keys, left []string) {
+	return File{Services: file}.Unapplied(st)
+}
+
+// Unapplied is the function of that name for a file that may have initial services.
+func (f File) Unapplied(st *cluster.State) (keys, left []string) {
 	keys = []string{}
-	plan := planChanges(st, file, false, func() uint32 { return 0 })
+	plan := planRest(st, planChanges(st, asCompared(st, f.Services), func() uint32 { return 0 }), f, false)
 	for _, s := range plan.Services {
 		if s.Change == api.ChangeNew {
 			keys = append(keys, "services."+s.Name)
@@ -70,35 +97,48 @@ func Unapplied(st *cluster.State, file []cluster.Definition) (keys, left []strin
 	return keys, plan.Left
 }
 
-// planChanges compares the services of a file with the cluster's.
-func planChanges(st *cluster.State, file []cluster.Definition, prune bool, seed func() uint32) api.ApplyPlan {
+// planChanges compares definitions with the cluster's.
+func planChanges(st *cluster.State, wanted []cluster.Definition, seed func() uint32) api.ApplyPlan {
 	p := api.ApplyPlan{Services: []api.ServiceChange{}, Left: []string{}, Changes: []cluster.ServiceChange{}}
-	add := func(kind string, was, is []cluster.Field, c cluster.ServiceChange) {
-		p.Services = append(p.Services, api.ServiceChange{Name: c.Service, Change: kind, Keys: changedKeys(was, is)})
-		p.Changes = append(p.Changes, c)
-	}
-	inFile := map[string]bool{}
-	for _, d := range filled(st, file) {
-		inFile[d.Name] = true
+	for _, d := range wanted {
 		have, known := st.Services[d.Name]
+		d.Interface = cmp.Or(d.Interface, have.Interface)
 		switch {
 		case !known:
-			add(api.ChangeNew, nil, d.Fields(), cluster.ServiceChange{Service: d.Name, Definition: &d, Seed: seed()})
+			p = with(p, api.ChangeNew, nil, d.Fields(), cluster.ServiceChange{Service: d.Name, Definition: &d, Seed: seed()})
 		case len(have.Differences(d)) > 0:
 			was := have.Definition
-			add(api.ChangeChanged, was.Fields(), d.Fields(), cluster.ServiceChange{Service: d.Name, Was: &was, Definition: &d})
+			p = with(p, api.ChangeChanged, was.Fields(), d.Fields(), cluster.ServiceChange{Service: d.Name, Was: &was, Definition: &d})
 		}
+	}
+	return p
+}
+
+// planRest adds the services of the cluster that a file lacks.
+func planRest(st *cluster.State, p api.ApplyPlan, file File, prune bool) api.ApplyPlan {
+	inFile := map[string]bool{}
+	for _, d := range file.Services {
+		inFile[d.Name] = true
 	}
 	for _, name := range st.ServiceNames() {
-		was := st.Services[name].Definition
-		switch {
-		case inFile[name]:
-		case !prune:
-			p.Left = append(p.Left, name)
+		switch was := st.Services[name].Definition; {
+		case inFile[name] || !file.expects(was):
+		case prune:
+			p = withRemoval(p, was)
 		default:
-			add(api.ChangeRemoved, was.Fields(), nil, cluster.ServiceChange{Service: name, Was: &was})
+			p.Left = append(p.Left, name)
 		}
 	}
+	return p
+}
+
+func withRemoval(p api.ApplyPlan, was cluster.Definition) api.ApplyPlan {
+	return with(p, api.ChangeRemoved, was.Fields(), nil, cluster.ServiceChange{Service: was.Name, Was: &was})
+}
+
+func with(p api.ApplyPlan, kind string, was, is []cluster.Field, c cluster.ServiceChange) api.ApplyPlan {
+	p.Services = append(p.Services, api.ServiceChange{Name: c.Service, Change: kind, Keys: changedKeys(was, is)})
+	p.Changes = append(p.Changes, c)
 	return p
 }
 

@@ -2,6 +2,7 @@ package services
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"earshot/hashmode"
@@ -11,15 +12,36 @@ import (
 // Problems says where the services of a node's config file differ from the cluster's. Nodes serve
 // those of the cluster.
 func Problems(st *cluster.State, file []cluster.Definition) []string {
+	return ProblemsOf("", st, File{Services: file})
+}
+
+// File is what a node's config file says of services.
+type File struct {
+	// Services are kept by hand. The node goes by their health checks, and compares the rest.
+	Services []cluster.Definition
+	// Initial ones only create a service that the cluster has never had.
+	Initial []cluster.Definition
+}
+
+// expects reports whether the file should have a service of the cluster. A file without services
+// leaves all of them to the cluster.
+func (f File) expects(d cluster.Definition) bool {
+	return len(f.Services) > 0 && !d.Managed && !slices.ContainsFunc(f.Initial, func(i cluster.Definition) bool { return i.Name == d.Name })
+}
+
+// ProblemsOf is Problems for a node, whose file need not have the services of other nodes.
+func ProblemsOf(node string, st *cluster.State, file File) []string {
 	var all []string
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	inFile := map[string]bool{}
-	for _, d := range filled(st, file) {
+	for _, d := range asCompared(st, file.Services) {
 		inFile[d.Name] = true
 		v, known := st.Services[d.Name]
 		switch diffs := v.Differences(d); {
 		case st.Removed[d.Name]:
 			add("service %s of this node's config was removed from the cluster; take it out, or bring it back with `earshot apply`", d.Name)
+		case !known && d.Interface == "":
+			add("service %s of this node's config: %s", d.Name, noInterface(d))
 		case !known:
 			add("service %s of this node's config is not defined in the cluster; `earshot apply` defines it", d.Name)
 		case len(diffs) > 0:
@@ -28,11 +50,15 @@ func Problems(st *cluster.State, file []cluster.Definition) []string {
 		}
 	}
 	for _, name := range st.ServiceNames() {
-		if !inFile[name] {
+		if d := st.Services[name].Definition; !inFile[name] && file.expects(d) && d.Allows(node) {
 			add("service %s is not in this node's config; add it, or remove it from the cluster with `earshot apply --prune`", name)
 		}
 	}
 	return all
+}
+
+func noInterface(d cluster.Definition) string {
+	return fmt.Sprintf("no interface has a network with %s; name one with `interface`", d.Address.Addr())
 }
 
 // PreferProblems says which of the buckets that a node prefers the services do not have.

@@ -53,7 +53,7 @@ func (p *Proposer) Run(ctx context.Context) error {
 		st := p.store.State()
 		if _, member := st.Nodes[p.node]; member {
 			p.propose(ctx, slices.DeleteFunc(filled(st, p.file), func(d cluster.Definition) bool {
-				return st.Removed[d.Name] || !p.tries.due(d.Name, time.Now())
+				return st.Removed[d.Name] || d.Interface == "" || !p.tries.due(d.Name, time.Now())
 			}))
 		}
 		select {

@@ -9,19 +9,28 @@ import (
 
 // filled returns the services of a file with a value for quorum_loss. If the file has none, a service
 // keeps that of the cluster. A new one gets "survive", unless a node has too old a version for it.
-// It fills in on_fail, too.
+// It fills in on_fail, too, and leaves out the health checks while a node is too old for them.
 func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 	all := slices.Clone(file)
+	checks := storesChecks(st)
 	for i, d := range all {
 		have, known := st.Services[d.Name]
+		if !checks {
+			d = withChecksOf(d, cluster.Definition{})
+			d.Managed = false
+		}
+		if known {
+			d.Managed = have.Managed
+		}
 		d.OnFail = cmp.Or(d.OnFail, defaultOnFail(st, have.OnFail))
+		d.MAC = keptMAC(d, have.MAC)
 		switch {
 		case d.QuorumLoss != "":
 		case known:
 			d.QuorumLoss = have.QuorumLoss
 		default:
 			d.QuorumLoss = cluster.QuorumLossSurvive
-			if st.CheckReadable(cluster.Command{Define: &cluster.Define{Definition: d}}, nil) != nil {
+			if st.CheckReadable(cluster.Command{Define: &cluster.Define{Definition: cluster.Definition{QuorumLoss: d.QuorumLoss}}}, nil) != nil {
 				d.QuorumLoss = cluster.QuorumLossFence
 			}
 		}

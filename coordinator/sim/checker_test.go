@@ -15,7 +15,8 @@ type opening struct {
 	mask        uint64
 	until       time.Time
 	index       uint64
-	unreachable bool // no client can reach it
+	unreachable bool   // no client can reach it
+	hidden      uint64 // the buckets whose frames are not relayed to it
 }
 
 // checker knows what all kernels open at every moment, and notes the first violation of I1 to I5.
@@ -112,9 +113,9 @@ func (j *checker) noteOpen(now time.Time) {
 		switch {
 		case o.mask == 0 || o.unreachable:
 		case now.Before(o.until):
-			open |= o.mask
+			open |= o.mask &^ o.hidden
 		default:
-			for m := o.mask; m != 0; m &= m - 1 {
+			for m := o.mask &^ o.hidden; m != 0; m &= m - 1 {
 				b := bits.TrailingZeros64(m)
 				if o.until.After(j.covered[b]) {
 					j.covered[b] = o.until
@@ -133,7 +134,7 @@ func (j *checker) closeGaps(now time.Time, o *opening) {
 	if o.unreachable {
 		return
 	}
-	for m := o.mask; m != 0; m &= m - 1 {
+	for m := o.mask &^ o.hidden; m != 0; m &= m - 1 {
 		b := bits.TrailingZeros64(m)
 		if j.all&(1<<b) != 0 {
 			j.measure(b, now.Sub(j.covered[b]))
@@ -156,6 +157,7 @@ func (j *checker) measure(b int, gap time.Duration) {
 // findGaps measures the gaps that are open, and returns the buckets that nobody
 // opens.
 func (j *checker) findGaps() (ownerless uint64) {
+	j.world.fabric.refresh() // a lease may have run out
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	now := time.Now()

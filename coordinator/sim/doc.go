@@ -31,6 +31,9 @@
 // One cluster of four has a witness. In one of four, clients send packets. There, a bucket whose
 // flows are still asked about (P24) does not count as open, and the bounds of I2 are a lease longer.
 //
+// With -sim.unicast, clients send to one node's MAC, and kernels relay. A bucket then counts as open only
+// where its frames arrive. There are more faults: isolated ports, a new MAC, and a change of the mode.
+//
 // docs/protocol.md has the rules, and the test that fails without each.
 //
 // Be aware:

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -19,6 +20,7 @@ type kernel struct {
 	index       uint64
 	ok          bool
 	claims      bool // it answers for all without a leader
+	restarts    bool // its lease is a restart lease
 	noCarrier   bool
 	slow        time.Duration // an Apply takes so long
 	broken      bool          // an Apply fails
@@ -40,6 +42,7 @@ func (k *kernel) reboot() {
 	k.index, k.ok, k.watcher, k.claims = 0, false, nil, false
 	k.node.world.traffic.restart(k.node)
 	k.node.world.checker.update(k.node.i, func(o *opening) { o.mask, o.until = 0, time.Time{} })
+	k.node.world.fabric.follow(k.node, spec.Ruleset{})
 }
 
 // answersAll reports whether the rules are those of a claim.
@@ -140,6 +143,7 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 			w.checker.violate("I4: the kernel of %s went back from map %d to %d under a lease", k.kernel.node.name, before, rs.Index)
 		}
 	})
+	w.fabric.follow(k.kernel.node, rs)
 	w.traffic.follow(k.kernel.node, k.store.State(), rs)
 	return nil
 }
@@ -191,7 +195,7 @@ func (k kernelPort) lease(until time.Time, extends bool) error {
 	if extends && k.kernel.node.world.checker.leaseLeft(k.kernel.node.i) == 0 {
 		return spec.ErrLate
 	}
-	k.install(ends)
+	k.install(ends, extends)
 	return nil
 }
 
@@ -208,7 +212,7 @@ func (k kernelPort) leaseAfter(hold, length time.Duration, ends time.Time, exten
 	n.world.after(hold, func() {
 		k.kernel.mu.Lock()
 		if k.alive() && k.ok && !late && !(extends && n.world.checker.leaseLeft(n.i) == 0) {
-			k.install(ends)
+			k.install(ends, extends)
 		}
 		k.kernel.mu.Unlock()
 		thaw()
@@ -220,8 +224,12 @@ func (k kernelPort) leaseAfter(hold, length time.Duration, ends time.Time, exten
 }
 
 // install replaces the lease.
-func (k kernelPort) install(ends time.Time) {
+func (k kernelPort) install(ends time.Time, restarts bool) {
 	n := k.kernel.node
+	if changes := n.world.checker.leaseLeft(n.i) == 0 || restarts != k.restarts; changes {
+		defer n.world.fabric.change(func() { n.world.fabric.kernels[n.i].restarts = restarts })
+	}
+	k.restarts = restarts
 	n.world.checker.update(n.i, func(o *opening) {
 		if !time.Now().Before(o.until) {
 			n.world.log.note(n, "lease for %v after none, map %d", time.Until(ends), k.index)
@@ -241,6 +249,7 @@ func (k kernelPort) EndLease() error {
 
 func (k *kernel) endLease() {
 	k.node.world.checker.update(k.node.i, func(o *opening) { o.until = time.Time{} })
+	k.node.world.fabric.refresh()
 }
 
 // adopt is what nft.Open does for a new process: an earlier one's claim ends (rule S11).
@@ -257,7 +266,7 @@ func (k kernelPort) LeaseLeft() (time.Duration, error) {
 	return k.node().world.checker.leaseLeft(k.node().i), nil
 }
 
-func (k kernelPort) Announce([]spec.Service) error { return nil }
+func (k kernelPort) InterfaceFor(_ netip.Addr, usual string) string { return usual }
 
 func (k kernelPort) Carrier(string) (bool, error) {
 	if !k.pass() {

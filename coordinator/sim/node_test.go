@@ -58,10 +58,14 @@ func (n *node) running() *process {
 
 // services are those of every node's config.
 func services(w *world) []cluster.Definition {
+	mode := "multicast"
+	if w.unicast {
+		mode = cluster.MACModeUnicast
+	}
 	one := func(name, address string, buckets int) cluster.Definition {
 		return cluster.Definition{
 			Name: name, Address: netip.MustParsePrefix(address), Interface: "eth1", Hash: hashmode.SourceIP,
-			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: "multicast", Drain: w.drain,
+			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: mode, Drain: w.drain,
 			OnFail: "drain", QuorumLoss: w.quorumLoss,
 		}
 	}

@@ -31,7 +31,11 @@ func (w *world) pickNode() *node {
 
 // chosenFaults are the faults of the run, as far as -sim.only allows them.
 func (w *world) chosenFaults() []fault {
-	return slices.DeleteFunc(w.faultKinds(), func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
+	all := w.faultKinds()
+	if w.unicast {
+		all = unicastFaults(all)
+	}
+	return slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
 }
 
 // oneFault makes one fault, besides the operator's commands, and waits until the cluster is at rest

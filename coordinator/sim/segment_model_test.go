@@ -40,6 +40,7 @@ func (w *world) changePort(n *node, change func(*switchPort)) {
 	w.air.change(func(a *air) { change(&a.ports[n.i]); now = a.ports[n.i] })
 	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{} })
 	w.traffic.carrierChanged(n)
+	w.fabric.refresh()
 }
 
 // portFault is a fault that raises one of a port's numbers.
@@ -97,6 +98,7 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 		return spec.Outside{}, errGone
 	}
 	port, world := p.port()
+	world.idle = world.idle || !p.node.world.fabric.getsFrames(p.node)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	since, watched := p.watched[a.Addr]

@@ -181,3 +181,27 @@ func TestARestartingNodeIsNotHealthy(t *testing.T) {
 		n.start()
 	})
 }
+
+// All machines start, and their disks hang right after the election. The leader knows no node yet.
+func TestALeaderThatHasNotReadItsLogIsNotHealthy(t *testing.T) {
+	onSegment(t, 3, outside{}, func(w *world) {
+		w.checker.expect("power cut", 0)
+		for _, n := range w.all() {
+			reboot(w, n, 0)
+		}
+		for _, n := range w.all() {
+			n.start()
+		}
+		for w.leader() == nil {
+			time.Sleep(10 * time.Microsecond)
+		}
+		leader := w.leader()
+		for _, n := range w.all() {
+			defer n.disk.stall()()
+		}
+		time.Sleep(w.timing.Lease / 2)
+		if s, ok := w.status(leader); ok && healthy(s) {
+			w.checker.fail("healthy, and no client is served: %+v", s)
+		}
+	})
+}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"earshot/raftstore/cluster"
 )
 
 // The flags of this package's tests:
@@ -25,10 +27,15 @@ func TestMain(m *testing.M) {
 	flag.Int("sim.nodes", 3, "nodes of a single run")
 	flag.Duration("sim.lease", 300*time.Millisecond, "lease of a single run")
 	flag.String("sim.only", "", "make only faults whose names have this text")
+	flag.Bool("sim.unicast", false, "give the services of a soak or a single run mac_mode unicast")
 	flag.Bool("sim.debug", false, "keep debug logs in the history")
 	flag.Int("sim.events", 150, "events to print of a run that fails")
 	flag.Duration("sim.still", 2*time.Minute, "real time for which a run's own time may stand still")
 	debug.SetGCPercent(3000) // there is little to keep, and much that comes and goes
+	// A bubble runs one goroutine at a time, and a second thread only spins. The other CPUs have other packages.
+	if flag.Parse(); testing.Short() {
+		runtime.GOMAXPROCS(1)
+	}
 	os.Exit(m.Run())
 }
 
@@ -85,13 +92,17 @@ func (o outcome) report(t *testing.T) {
 
 // again is how to run a seed once more, for so long.
 func (s setting) again(simulated time.Duration) string {
-	return fmt.Sprintf("again: go test ./coordinator/sim -run Seed -sim.seed=%d -sim.nodes=%d -sim.lease=%v -sim.hours=%.2f",
-		s.seed, s.nodes, s.lease, simulated.Hours()+0.01)
+	return fmt.Sprintf("again: go test ./coordinator/sim -run Seed -sim.seed=%d -sim.nodes=%d -sim.lease=%v -sim.unicast=%v -sim.hours=%.2f",
+		s.seed, s.nodes, s.lease, s.unicast, simulated.Hours()+0.01)
 }
 
 // TestSeed runs one seed, if one is named.
 func TestSeed(t *testing.T) {
 	s := setting{seed: option[uint64]("seed"), nodes: option[int]("nodes"), lease: option[time.Duration]("lease"), debug: option[bool]("debug")}
+	s.unicast = option[bool]("unicast")
+	if s.nodes == 2 && s.unicast {
+		s.quorumLoss, s.noClients = cluster.QuorumLossSurvive, true // the model of packets has no halves
+	}
 	if s.seed == 0 {
 		t.Skip("say which: -sim.seed=7")
 	}
@@ -181,7 +192,7 @@ func campaign(t *testing.T, hours float64, seed uint64, quiet bool) {
 		for n := 0; left > 0; n++ {
 			until := min(left, 2000*sh.lease+3*time.Minute)
 			left -= until
-			jobs <- setting{seed: seed + uint64(i)<<8 + uint64(n), nodes: sh.nodes, lease: sh.lease, until: until, noClients: quiet}
+			jobs <- setting{seed: seed + uint64(i)<<8 + uint64(n), nodes: sh.nodes, lease: sh.lease, until: until, noClients: quiet, unicast: option[bool]("unicast")}
 		}
 	}
 	close(jobs)

@@ -97,8 +97,9 @@ func (v *traffic) run() {
 
 // send brings a packet to all kernels but one.
 func (v *traffic) send(p packet, but *node) {
+	gets := v.world.fabric.receivers(p)
 	for _, n := range v.world.all() {
-		if n.witness || n == but {
+		if n.witness || n == but || !gets(n) {
 			continue
 		}
 		delay := v.random.around(200 * time.Microsecond)
@@ -279,7 +280,7 @@ func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	for _, s := range rs.Services {
 		t.sets[s.Name] = s
 	}
-	excused := self.DropFlows || self.Failed || v.world.operator.mayDropFlows(n)
+	excused := v.world.air.isolates(n) || self.DropFlows || self.Failed || v.world.operator.mayDropFlows(n)
 	for key, f := range t.flows {
 		switch {
 		case !f.alive(now):

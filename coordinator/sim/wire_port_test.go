@@ -15,6 +15,10 @@ type air struct {
 	cut  [mostNodes][mostNodes]int // how many faults cut one direction
 	loss float64                   // the part of the frames that is lost
 
+	isolated [mostNodes][mostNodes]int // the same by the switch: both nodes have all clients
+	strict   bool                      // the switch carries no cluster MAC
+	newMACs  int                       // that the other one of two nodes does not know
+
 	ports   [mostNodes]switchPort
 	outside outside
 	survive bool // of two nodes, one may claim: then a faulty port is a partition, too
@@ -34,6 +38,9 @@ func (a *air) change(f func(*air)) {
 
 // broken reports whether a node does not hear another one. The caller holds the lock.
 func (a *air) broken() bool {
+	if a.survive && (a.isolated != [mostNodes][mostNodes]int{} || a.newMACs > 0) {
+		return true
+	}
 	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], func(p switchPort) bool {
 		return p.wrongVLAN+p.filtered+p.mute > 0
 	})
@@ -50,7 +57,7 @@ func (a *air) excuses(now time.Time, moment time.Duration) bool {
 // carries reports whether a frame arrives.
 func (a *air) carries(w *world, from, to int) bool {
 	a.mu.Lock()
-	cut, loss := a.cut[from][to] > 0 || w.apart || !a.ports[from].reaches(a.ports[to]), a.loss
+	cut, loss := a.cut[from][to]+a.isolated[from][to] > 0 || w.apart || !a.ports[from].reaches(a.ports[to]), a.loss
 	a.mu.Unlock()
 	return !cut && (loss == 0 || !w.random.chance(loss))
 }
@@ -62,6 +69,7 @@ type wirePort struct {
 
 	mu       sync.Mutex
 	waiting  [][]byte
+	tests    [][]byte // of the relay path
 	answered bool
 	starved  time.Duration
 	watched  map[netip.Addr]time.Time // since when
@@ -77,12 +85,12 @@ func (p *wirePort) reach(do func(to *node)) {
 	}
 }
 
-func (p *wirePort) SendBeacon(_ []spec.Address, message []byte) error {
+func (p *wirePort) SendBeacon(addresses []spec.Address, message []byte) error {
 	if !p.runs() {
 		return errGone
 	}
 	p.reach(func(to *node) {
-		if q := to.running(); q != nil && q.wire != nil {
+		if q := to.running(); q != nil && q.wire != nil && p.node.world.fabric.addressed(addresses[0], to) {
 			q.wire.receive(func() {
 				q.wire.waiting = append(q.wire.waiting[max(len(q.wire.waiting)-1023, 0):], message)
 			})

@@ -24,6 +24,7 @@ type world struct {
 	log          *eventLog
 	network      *network
 	air          air
+	fabric       fabric
 	apart        bool          // the nodes do not hear each other on the air, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after the air has healed
 	operator     *operator
@@ -53,6 +54,7 @@ type setting struct {
 	debug     bool
 	until     time.Duration
 	noClients bool // no client sends anything
+	unicast   bool // the mac_mode of all services
 	// quorumLoss is that of all services; empty: fence.
 	quorumLoss string
 }
@@ -77,6 +79,7 @@ func newWorld(s setting) *world {
 	w.healsIn, w.air.survive = timing.Lease, s.quorumLoss == cluster.QuorumLossSurvive
 	w.checker = newChecker(w)
 	w.network = newNetwork(w)
+	w.fabric = fabric{world: w, neighbor: map[string]destination{}}
 	w.operator = newOperator(w)
 	w.traffic, w.sendsPackets, w.drain = &traffic{world: w, random: newRandom(s.seed, 3)}, clients, 5*time.Second
 	if clients { // UDP flows last as long as the drain
@@ -182,6 +185,7 @@ func (w *world) startCluster() bool {
 	}
 	w.checker.require(everything)
 	w.timers.Go(w.judgeStatus)
+	w.timers.Go(w.fabric.run)
 	if w.sendsPackets {
 		w.timers.Go(w.traffic.run)
 	}

@@ -86,7 +86,7 @@ func (o *Observer) look(now time.Time) {
 	events := event.Derive(o.last, next)
 	o.last = next
 	for _, e := range events {
-		o.Log.Log(context.Background(), o.levelOf(e), "event", attributes(e)...)
+		o.Log.Log(context.Background(), o.levelOf(e), e.Summary(), attributes(e)...)
 	}
 	o.counter.add(o.Name, events)
 	o.Events.Publish(now, events)

@@ -53,7 +53,7 @@ func explainFirstStart(o raftstore.Outlook) api.Trouble {
 	for _, c := range o.Contacts {
 		switch {
 		case errors.Is(c.Err, transport.ErrWrongKey):
-			return trouble(api.Waiting, "copy /etc/earshot/key from one node to all others", "%s has another cluster key", c.Address)
+			return trouble(api.Waiting, "copy /etc/earshot/key from one node to all others; after a key rotation, take it from `earshot key show`", "%s has another cluster key", c.Address)
 		case c.Err != nil:
 			return trouble(api.Waiting, "start its agent and open TCP port 7440 there, or take it out of `peers` here",
 				"waits for %s to form the first cluster: %v", c.Address, c.Err)

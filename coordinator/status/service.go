@@ -16,6 +16,7 @@ func (f facts) service(name string) api.ServiceStatus {
 		Buckets: v.Map.Len(), Seed: v.Seed, Ports: append([]string{}, v.Ports...), Nodes: []api.ShareStatus{},
 		Balance: cluster.BalanceEven, Refuses: f.state.RejectsFlows(name), Ownerless: Ownerless(f.state, name).String(),
 	}
+	s.MACMode, s.Entry = v.MACMode, f.entries[v.Address.Addr()]
 	if v.Balance != "" {
 		s.Balance = v.Balance
 	}
@@ -40,6 +41,10 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Name: node, Own: own.String(), Inherit: share[handoff.TakenOver].String(), Waiting: share[handoff.TakingOver].String(),
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
+		Traffic: flows.Traffic,
+	}
+	if s.Unfit == cluster.NotInNodes { // that is no fault; Why tells it
+		s.Unfit = ""
 	}
 	service := "" // the node as a whole is on probation, or only with this service
 	if _, notReady := n.NotReady[v.Name]; notReady {
@@ -73,6 +78,8 @@ func whyNone(n cluster.Node, service string, onProbation bool) string {
 		return "it has failed"
 	case n.Out:
 		return "it is out"
+	case why == cluster.NotInNodes:
+		return why
 	case notReady && onProbation:
 		return fmt.Sprintf("it can serve again after %s of this service (%s)", recentFailures(n.Failures[service]), why)
 	case notReady:

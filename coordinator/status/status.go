@@ -3,6 +3,7 @@ package status
 
 import (
 	"math"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -20,10 +21,12 @@ type facts struct {
 	// nodes has what the leader knows. If no leader can be reached, it has this node alone.
 	nodes map[string]leader.NodeReport
 	// flows are by node and service.
-	flows map[string]map[string]protocol.FlowsOf
+	flows   map[string]map[string]protocol.FlowsOf
+	entries map[netip.Addr]string // of the state
 }
 
 func (f facts) status() api.Status {
+	f.entries = f.state.Entries()
 	s := api.Status{
 		Cluster:  api.ClusterStatus{Epoch: f.state.Epoch, Survives: f.state.Survives()},
 		Nodes:    []api.NodeStatus{},

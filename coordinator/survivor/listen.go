@@ -34,8 +34,13 @@ func (s *Survivor) listen() {
 
 // fromOther reads a beacon of the other node. Those of a third one, which has just left or has not
 // heard yet that it is one of three, would make this node deaf to it.
-func (s *Survivor) fromOther(message []byte) (beacon, error) {
-	return decode(message, s.Key, s.seen.Load().state.Other(s.Node).Name)
+func (s *Survivor) fromOther(message []byte) (b beacon, err error) {
+	for _, key := range s.Keys.Or(s.Key) {
+		if b, err = decode(message, key, s.seen.Load().state.Other(s.Node).Name); err == nil {
+			break
+		}
+	}
+	return b, err
 }
 
 // speak sends a beacon to the clients' network.
@@ -60,7 +65,7 @@ func (s *Survivor) beacon() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := flags{answers: left > 0 && !s.claiming, claims: s.claiming, leads: lead}
-	return s.ears.next(time.Now(), f).encode(s.Key, s.Node)
+	return s.ears.next(time.Now(), f).encode(s.Keys.Or(s.Key)[0], s.Node)
 }
 
 // BeforeRenewal sends a beacon, unless one was sent just before: the lease that the node asks for

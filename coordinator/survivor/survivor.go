@@ -26,7 +26,8 @@ import (
 type Config struct {
 	Node   string
 	Timing protocol.Timing
-	Key    []byte // signs beacons
+	Keys   protocol.BeaconKeys
+	Key    []byte // signs beacons if Keys is nil
 	Store  Store
 	Wire   Wire
 	Peers  protocol.Peers

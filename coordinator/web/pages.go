@@ -28,11 +28,15 @@ type Site interface {
 	Exposed(local netip.AddrPort) bool
 	// Which says by service which node answers a client.
 	Which(client netip.Addr) map[string]You
+	// History has the latest events, and the traffic of the last minutes.
+	History() History
 }
 
 // Page writes the status for people.
 type Page interface {
 	HTML(s api.Status, you map[string]You, now time.Time) []byte
+	// HTMLWithHistory is HTML with events and charts.
+	HTMLWithHistory(s api.Status, you map[string]You, past History, now time.Time) []byte
 	// Policy is what the browser may load and run for it.
 	Policy() string
 }
@@ -119,7 +123,7 @@ func (p *pages) home(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write(p.page.HTML(s, you, time.Now())) // it fails if the client is gone
+	_, _ = w.Write(p.page.HTMLWithHistory(s, you, p.site.History(), time.Now())) // it fails if the client is gone
 }
 
 func (p *pages) statusJSON(w http.ResponseWriter, r *http.Request) {

@@ -54,11 +54,17 @@ func (n *node) Which(client netip.Addr) map[string]You {
 	return map[string]You{"web": {Client: client.String(), Node: "n2"}}
 }
 
+func (n *node) History() History { return History{} }
+
 // page is one that shows only whose it is.
 type page struct{}
 
 func (page) HTML(s api.Status, you map[string]You, _ time.Time) []byte {
 	return fmt.Appendf(nil, "%s sees %s", s.Cluster.Node, you["web"].Client)
+}
+
+func (p page) HTMLWithHistory(s api.Status, you map[string]You, _ History, now time.Time) []byte {
+	return p.HTML(s, you, now)
 }
 
 func (page) Policy() string { return "default-src 'none'" }

@@ -11,27 +11,30 @@ import (
 
 // decide judges all paths, and tells the readiness.
 func (m *Monitor) decide(paths []*path, peers []peer) {
-	var cutOff, routeless map[string]string
+	cutOff, draining := map[string]string{}, map[string]string{}
 	var warnings []string
 	now := time.Now()
 	m.mu.Lock()
 	for _, p := range paths {
 		self, others := sideOf(m.Node, m.pathReport(now, p), now, now), sidesOf(now, p.Addr, peers)
 		v, services := m.weigh(p, self, others, peers)
-		p.settle(v)
-		switch {
-		case p.reason == "":
+		lost := lostWith(self, others)
+		if p.settle(v, lost); p.reason == "" {
 			warnings = append(warnings, p.warnings(self, others)...)
-		case p.reason == noRoute(p.Addr):
-			routeless = withReason(routeless, services, p.reason)
-		default:
-			cutOff = withReason(cutOff, services, p.reason)
+			continue
+		}
+		for _, s := range services {
+			if m.keepsFlows(p, s, lost) {
+				draining[s] = p.reason
+			} else {
+				cutOff[s] = p.reason
+			}
 		}
 	}
 	slices.Sort(warnings)
 	m.warnings = slices.Compact(warnings)
 	m.mu.Unlock()
-	m.Ready.SetSegment(cutOff, routeless)
+	m.Ready.SetSegment(cutOff, draining)
 }
 
 // sidesOf has the peers that test the address.
@@ -49,7 +52,12 @@ func sidesOf(now time.Time, addr netip.Addr, peers []peer) []side {
 // N4). The caller holds the lock.
 func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verdict, services []string) {
 	for _, other := range others {
-		found := judge(self, other, others)
+		var found verdict
+		if p.unicast {
+			found = judgeRelay(self, other, m.entries[p.Addr])
+		} else {
+			found = judge(self, other, others)
+		}
 		if found == fine && other.Route && m.lacksRoute(p) {
 			found = routeLost
 		}
@@ -85,18 +93,28 @@ func (m *Monitor) lacksRoute(p *path) bool {
 
 // settle puts a verdict into effect when two steps in a row find a fault. The reason keeps its
 // words while the fault lasts, because each change is an entry in the log.
-func (p *path) settle(v verdict) {
+func (p *path) settle(v verdict, lost []string) {
 	before := p.verdict
 	p.verdict = v
 	switch {
 	case v == fine:
 		p.reason = ""
 	case before != fine && (p.reason == "" || (v == routeLost) != (p.reason == noRoute(p.Addr))):
-		p.reason = p.describe(v)
+		p.reason = p.describe(v, lost)
 	}
 }
 
-func (p *path) describe(v verdict) string {
+// lostWith names the peers from or to which beacons are lost.
+func lostWith(self side, others []side) (names []string) {
+	for _, other := range others {
+		if self.misses(other) || other.misses(self) {
+			names = append(names, other.name)
+		}
+	}
+	return names
+}
+
+func (p *path) describe(v verdict, lost []string) string {
 	const cure = ": check its switch port and VLAN, and run `earshot check`"
 	switch v {
 	case noClients:
@@ -105,6 +123,8 @@ func (p *path) describe(v verdict) string {
 		return fmt.Sprintf("its interface %s reaches neither the gateway nor other nodes", p.Interface) + cure
 	case deaf:
 		return fmt.Sprintf("frames to the cluster MAC %s do not reach its interface %s", p.MAC, p.Interface) + cure
+	case noRelay:
+		return relayFault(p.Interface, netcheck.Names(lost))
 	case mute:
 		return fmt.Sprintf("no other node receives what its interface %s sends", p.Interface) + cure
 	}
@@ -126,22 +146,16 @@ func (p *path) warnings(self side, others []side) []string {
 			missed = append(missed, other.name)
 		}
 	}
-	if len(missed) > 0 {
+	if len(missed) > 0 && p.unicast {
+		all = append(all, relayFault(p.Interface, netcheck.Names(missed)))
+	} else if len(missed) > 0 {
 		all = append(all, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
 			netcheck.Names(missed), p.Interface))
 	}
-	if p.route == routeAbsent && p.hadRoute {
+	// A peer with a route that takes no buckets is out or not ready.
+	expected := p.hadRoute || p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.Route })
+	if p.route == routeAbsent && expected {
 		all = append(all, "it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
 	}
 	return all
-}
-
-func withReason(reasons map[string]string, services []string, reason string) map[string]string {
-	if reasons == nil {
-		reasons = map[string]string{}
-	}
-	for _, s := range services {
-		reasons[s] = reason
-	}
-	return reasons
 }

@@ -50,6 +50,7 @@ const (
 	noGateway
 	deaf
 	mute
+	noRelay
 	routeLost
 )
 

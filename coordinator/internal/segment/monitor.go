@@ -6,7 +6,7 @@
 // also watch for client traffic and ask their gateway. That tells which of them is on the wrong side.
 //
 // A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
-// and the status warns. docs/protocol.md has the rules N1 to N5.
+// and the status warns. docs/protocol.md has the rules N1 to N5, and U10.
 package segment
 
 import (
@@ -25,7 +25,8 @@ import (
 type Config struct {
 	Node    string
 	Lease   time.Duration
-	Key     []byte // signs beacons
+	Keys    protocol.BeaconKeys
+	Key     []byte // signs beacons if Keys is nil
 	Store   Store
 	Network Network
 	Kernel  Kernel
@@ -47,6 +48,9 @@ type Network interface {
 	SendBeacon(to []spec.Address, message []byte) error
 	// Beacons reads all messages that have come by now. It does not block.
 	Beacons() [][]byte
+	// SendRelayTest and RelayTests are the same for messages that travel as relayed frames do.
+	SendRelayTest(to spec.Address, message []byte) error
+	RelayTests() [][]byte
 	// HasDefaultRoute reports whether replies from the address can leave for other networks.
 	HasDefaultRoute(from spec.Address) (bool, error)
 	// Watch reports what came from outside the cluster since the last call. It slows every frame
@@ -64,6 +68,8 @@ type Kernel interface {
 	// HasMap and Applied tell whether the kernel has the rules of a state. Beacons need them.
 	HasMap() bool
 	Applied() uint64
+	// NewMACs are the MACs of this node that the state lacks, by address.
+	NewMACs() map[string]string
 }
 
 // Readiness knows which services this node can serve.
@@ -91,6 +97,7 @@ type Monitor struct {
 	// Only Run uses these.
 	state   *cluster.State
 	targets []target
+	entries map[netip.Addr]string
 	known   map[netip.Addr]uint64 // the index of a state that has the address
 	calls   sync.WaitGroup
 }

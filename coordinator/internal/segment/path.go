@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"net/netip"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -10,7 +11,9 @@ import (
 // A path is what this node has seen on the way to one virtual IP. Its methods read no clock.
 type path struct {
 	spec.Address
-	services []string
+	services  []string
+	addresses []netip.Addr // that the verdict is for
+	unicast   bool
 
 	listens time.Time          // since when beacons can come
 	tried   time.Time          // when the last beacon was to leave

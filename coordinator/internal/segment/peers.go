@@ -44,6 +44,8 @@ type PathReport struct {
 	// Zero: not known.
 	Traffic time.Duration `json:"traffic,omitempty"`
 	Quiet   time.Duration `json:"quiet,omitempty"`
+	// Reaches is the number of peers with which relayed frames pass in both directions.
+	Reaches int `json:"reaches,omitempty"`
 }
 
 func (r PathReport) hears(node string) bool { return slices.Contains(r.Hears, node) }
@@ -101,6 +103,9 @@ func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
 			r.Hears = append(r.Hears, name)
 		}
 	}
+	if p.unicast {
+		r.Reaches = m.reaches(now, p, r.Hears)
+	}
 	if since := p.outside.traffic[0]; !since.IsZero() {
 		r.Traffic = now.Sub(since)
 	}
@@ -129,8 +134,8 @@ func (m *Monitor) ask(ctx context.Context) {
 		case !p.calling && !now.Before(p.next) && open < maxCalls:
 			open++
 			p.calling = true
-			listen := p.listen
-			m.calls.Go(func() { m.call(ctx, name, p, listen, Request{Node: m.Node, Unheard: unheard}) })
+			listen, via := p.listen, m.third(name, p.calls)
+			m.calls.Go(func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) })
 		}
 	}
 }
@@ -145,12 +150,11 @@ func (m *Monitor) wantsReport(now time.Time, name string, of *peer) (unheard, wa
 	return unheard, wanted || unheard || now.Sub(of.unheard) < 2*m.pace.slow()
 }
 
-func (m *Monitor) call(ctx context.Context, name string, of *peer, listen string, q Request) {
+func (m *Monitor) call(ctx context.Context, name string, of *peer, listen, via string, q Request) {
 	ctx, cancel := context.WithTimeout(ctx, m.pace.window())
 	defer cancel()
-	var r Report
 	asked := time.Now()
-	err := m.Peers.Call(ctx, listen, Path, q, &r)
+	r, err := m.fetch(ctx, name, listen, via, q)
 	m.read()
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -13,7 +14,9 @@ import (
 // A target is a virtual IP that is tested, with the services that its verdict is for.
 type target struct {
 	spec.Address
-	services []string
+	services  []string
+	addresses []netip.Addr // of these services
+	unicast   bool
 }
 
 const (
@@ -28,21 +31,29 @@ const (
 // node picks the same ones, because only the cluster's definitions decide.
 func targetsOf(st *cluster.State, addresses []spec.Address) []target {
 	type network struct {
-		ifname      string
-		v6, stealth bool
+		ifname               string
+		v6, stealth, unicast bool
+		nodes                string // that may serve a unicast address
 	}
 	limit := min(maxTargets, maxBeacons/max(len(st.Nodes), 1))
 	first := map[network]int{}
 	var all []target
 	for _, a := range addresses {
-		in := network{st.Services[a.Services[0].Name].Interface, a.Addr.Is6(), spec.Stealth(a.MAC)}
+		unicast := a.Relay().Unicast
+		in := network{st.Services[a.Services[0].Name].Interface, a.Addr.Is6(), spec.Stealth(a.MAC) && !unicast, unicast, ""}
+		for _, s := range a.Services {
+			if nodes := st.Services[s.Name].Nodes; unicast && len(nodes) > 0 {
+				in.nodes += fmt.Sprint(nodes)
+			}
+		}
 		i, known := first[in]
 		if !known {
 			first[in] = len(all)
 		}
-		if !known || len(all) < limit {
-			i, all = len(all), append(all, target{Address: a})
+		if !known || len(all) < limit && !unicast { // all unicast addresses of a network have the same way
+			i, all = len(all), append(all, target{Address: a, unicast: unicast})
 		}
+		all[i].addresses = append(all[i].addresses, a.Addr)
 		for _, s := range a.Services {
 			all[i].services = append(all[i].services, s.Name)
 		}
@@ -60,13 +71,14 @@ func (m *Monitor) follow() {
 				known[t.Addr] = st.Index
 			}
 		}
-		m.known = known
+		m.known, m.entries = known, st.Entries()
 		m.keepPeers(st)
 		m.Network.SetNodes(len(st.Nodes))
 	}
 	// A node without the rules or the link hears nothing, and that is no fault of the segment.
 	m.keepPaths(slices.DeleteFunc(slices.Clone(m.targets), func(t target) bool {
-		return !m.Kernel.HasMap() || m.Kernel.Applied() < m.known[t.Addr] || m.Ready.LinkDown(t.Services[0].Name)
+		return !m.Kernel.HasMap() || m.Kernel.Applied() < m.known[t.Addr] || m.Ready.LinkDown(t.Services[0].Name) ||
+			!slices.ContainsFunc(t.Services, func(s spec.Service) bool { return m.state.Services[s.Name].Allows(m.Node) })
 	}))
 }
 
@@ -94,18 +106,24 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 
 // keepPaths has one path for each target.
 func (m *Monitor) keepPaths(targets []target) {
+	unknown := m.Kernel.NewMACs()
 	m.mu.Lock()
 	before := m.paths
 	m.paths = make(map[netip.Addr]*path, len(targets))
 	for _, t := range targets {
 		p := before[t.Addr]
-		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) {
-			p = &path{Address: t.Address, listens: time.Now(), heard: map[string]hearing{}}
+		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast {
+			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]hearing{}}
 			p.hadRoute = m.state.Nodes[m.Node].NotReady[t.services[0]] == noRoute(t.Addr) // before a restart
 		} else {
 			delete(before, t.Addr)
 		}
-		p.services, m.paths[t.Addr] = t.services, p
+		if t.unicast && unknown[t.Addr.String()] != "" {
+			// The others do not know its MAC yet. A leader that could move its buckets commits that first.
+			p.listens = time.Now()
+			clear(p.heard)
+		}
+		p.Address, p.services, p.addresses, m.paths[t.Addr] = t.Address, t.services, t.addresses, p
 	}
 	m.mu.Unlock()
 	for _, gone := range before {

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"errors"
+	"syscall"
 	"time"
 
 	"earshot/nft/spec"
@@ -57,8 +58,20 @@ func (m *Monitor) send(a spec.Address, survivor []byte) error {
 	p := m.paths[a.Addr]
 	b.route = p != nil && p.route == routePresent
 	m.mu.Unlock()
-	began := time.Now()
-	err := m.Network.SendBeacon([]spec.Address{a}, b.encode(m.Key, survivor))
+	began, unicast := time.Now(), p != nil && p.unicast
+	message := b.encode(m.Keys.Or(m.Key)[0], survivor)
+	var err error
+	switch {
+	case unicast && survivor != nil: // it must pass where full frames do not, so it tests nothing
+		return m.Network.SendBeacon([]spec.Address{a}, message)
+	case unicast:
+		// A veth pair tells the sender of a frame that a real switch would drop in silence.
+		if err = m.Network.SendRelayTest(a, message); errors.Is(err, syscall.ENOBUFS) {
+			err = nil
+		}
+	default:
+		err = m.Network.SendBeacon([]spec.Address{a}, message)
+	}
 	if p != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -76,8 +89,18 @@ func (m *Monitor) read() {
 		if len(message) > 0 && message[0] != 0 && len(m.relayed) < maxRelayed {
 			m.relayed = append(m.relayed, message)
 		}
-		b, ok := decode(message, m.Key)
-		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil {
+		m.hear(message, false)
+	}
+	for _, message := range m.Network.RelayTests() {
+		m.hear(message, true)
+	}
+}
+
+// hear notes a beacon that came the way of its path. The caller holds the lock.
+func (m *Monitor) hear(message []byte, relayed bool) {
+	for _, key := range m.Keys.Or(m.Key) {
+		b, ok := decode(message, key)
+		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && p.unicast == relayed {
 			p.hear(time.Now(), name, b)
 		}
 	}

@@ -1,0 +1,27 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"earshot/raftstore/cluster"
+)
+
+// Services are the definitions of the cluster's services, by name.
+type Services struct {
+	Services []cluster.Definition `json:"services"`
+	// InFile names those that the agent's config file keeps by hand.
+	InFile []string `json:"in_file"`
+	// Interfaces has the interface of each service that this node serves.
+	Interfaces map[string]string `json:"interfaces"`
+}
+
+// Services asks for the definitions of the cluster's services.
+func (c *Client) Services(ctx context.Context) (Services, error) {
+	return ask[Services](ctx, c, http.MethodGet, "/v1/services", nil)
+}
+
+// PlanChange asks what the change of one service would do. Apply carries the plan out.
+func (c *Client) PlanChange(ctx context.Context, change cluster.ServiceChange) (ApplyPlan, error) {
+	return ask[ApplyPlan](ctx, c, http.MethodPost, "/v1/services/plan", change)
+}

@@ -1,0 +1,102 @@
+package handoff
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// entries knows the addresses for which this node answers ARP and neighbour solicitations (rule U5).
+type entries struct {
+	held map[netip.Addr]succession
+}
+
+// succession is the node that is to be the entry, and the index of the state in which this node first saw that.
+type succession struct {
+	node  string
+	index uint64
+}
+
+// look returns those addresses. A node goes on answering until its successor has the map: that may take
+// long with a slow disk, and two entries do no harm.
+func (e *entries) look(st *cluster.State, node string, known protocol.ProgressOfAll) map[netip.Addr]bool {
+	held, answers := map[netip.Addr]succession{}, map[netip.Addr]bool{}
+	for address, entry := range st.Entries() {
+		next, was := e.held[address]
+		if next.node != entry {
+			next = succession{entry, st.Index}
+		}
+		if entry == node || was && !st.Nodes[node].Failed && known[entry].Applied < next.index {
+			held[address], answers[address] = next, true
+		}
+	}
+	e.held = held
+	return answers
+}
+
+// announceEvery is the time between two announcements at rest. A client that missed the last ones, or that
+// has learned the MAC of a former entry, is right again after it.
+const announceEvery = 10 * time.Second
+
+// announcer tells clients the MAC of relayed addresses (rule U6).
+type announcer struct {
+	*shared
+	wake chan struct{}
+	told string // what was last announced, in words; only the applier uses it
+}
+
+// note takes in the ruleset that the kernel has under a state. Whenever a node comes or goes, clients may
+// have heard another MAC.
+func (a *announcer) note(st *cluster.State, rs spec.Ruleset) {
+	var facts strings.Builder
+	entry, entries := map[netip.Addr]bool{}, st.Entries()
+	for _, s := range rs.Services {
+		if !s.Relay.On() {
+			continue
+		}
+		// A former entry that waits for its successor does not draw clients to itself.
+		entry[s.Address] = s.Relay.Entry && (rs.Claim || entries[s.Address] == a.Node)
+		fmt.Fprintln(&facts, s.Address, s.Relay.Self, s.Relay.Peers, s.Relay.Unicast, entry[s.Address])
+	}
+	if len(entry) > 0 {
+		fmt.Fprintln(&facts, rs.Claim)
+		for _, name := range st.NodeNames() {
+			n := st.Nodes[name]
+			fmt.Fprintln(&facts, name, n.Changed, n.Out, n.Restarting(), len(n.NotReady))
+		}
+	}
+	a.entry.Store(&entry)
+	if now := facts.String(); now != a.told {
+		a.told = now
+		protocol.Signal(a.wake)
+	}
+}
+
+// run announces until ctx ends: at once after a change, then twice more, because a frame may be lost and
+// because a former entry may answer last.
+func (a *announcer) run(ctx context.Context) error {
+	var due <-chan time.Time
+	var repeats []time.Duration
+	for {
+		changed := len(repeats) > 0
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.wake:
+			changed, repeats = true, []time.Duration{100 * time.Millisecond, 900 * time.Millisecond}
+		case <-due:
+			repeats = repeats[min(1, len(repeats)):]
+		}
+		if a.Lease.Left(time.Now()) > 0 {
+			a.announceSome(func(s spec.Service) bool { return s.Relay.Entry || changed && s.Relay.On() && !s.Relay.Unicast })
+		}
+		due = time.After(slices.Concat(repeats, []time.Duration{announceEvery})[0])
+	}
+}

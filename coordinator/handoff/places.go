@@ -1,0 +1,58 @@
+package handoff
+
+import (
+	"maps"
+	"net/netip"
+	"sync"
+
+	"earshot/raftstore/cluster"
+)
+
+// places has this node's interface for each virtual IP whose services its config file does not have.
+type places struct {
+	mu      sync.Mutex
+	initial map[netip.Addr]string // of the file's initial services
+	found   map[netip.Addr]string // never written to
+	sought  map[netip.Addr]string // the interface of the definition for which each was found
+}
+
+func (p *places) known() map[netip.Addr]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.found
+}
+
+// SetInitial takes in the interfaces of the config file's initial services.
+func (n *Node) SetInitial(services []cluster.Definition) {
+	p := &n.shared.places
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.initial, p.sought = map[netip.Addr]string{}, nil
+	for _, d := range services {
+		p.initial[d.Address.Addr()] = d.Interface
+	}
+}
+
+// findPlaces looks for the interfaces of new virtual IPs, and of those that the node cannot serve. All
+// others stay: a virtual IP must not move because the node loses its own address for a moment.
+func (a *applier) findPlaces(st *cluster.State) {
+	p, own := &a.places, a.ownInterfaces()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	found, sought := map[netip.Addr]string{}, map[netip.Addr]string{}
+	for _, name := range st.ServiceNames() {
+		d := st.Services[name]
+		switch vip := d.Address.Addr(); {
+		case own[name] != "" || found[vip] != "":
+		case p.initial[vip] != "":
+			found[vip] = p.initial[vip]
+		case p.sought[vip] == d.Interface && a.unsupported[name] == "":
+			found[vip], sought[vip] = p.found[vip], d.Interface
+		default:
+			found[vip], sought[vip] = a.Kernel.InterfaceFor(vip, d.Interface), d.Interface
+		}
+	}
+	if p.sought = sought; !maps.Equal(found, p.found) {
+		p.found = found
+	}
+}

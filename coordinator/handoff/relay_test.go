@@ -1,0 +1,32 @@
+package handoff
+
+import (
+	"slices"
+	"testing"
+
+	"earshot/coordinator/coordtest"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A node that a service no longer allows gets its frames until it has drained, and none after that.
+func TestCopiesGoToTheNodesThatHaveTheAddress(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	for _, name := range []string{"a", "b", "c"} {
+		h.Join(name, 1)
+	}
+	h.Define("web", 6)
+	h.Replan()
+	st := h.State
+	v := st.Services["web"]
+	v.Relay, v.Nodes = cluster.Relay{Unicast: true, Since: 1}, []string{"a", "b"}
+	st.Nodes["d"] = cluster.Node{Name: "d"}
+	for name, n := range st.Nodes {
+		n.MACs = map[string]string{v.Address.Addr().String(): "02:00:00:00:00:0" + name}
+		st.Nodes[name] = n
+	}
+	want := []spec.NodeMAC{{2, 0, 0, 0, 0, 0xb}, {2, 0, 0, 0, 0, 0xc}}
+	if r := relayOf(st, v, "a", spec.NodeMAC{}); !slices.Equal(r.Peers, want) || r.Sole[want[1]].Len() != 2 {
+		t.Errorf("got %+v, want the peers %v", r, want)
+	}
+}

@@ -1,0 +1,103 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore"
+	"earshot/raftstore/transport"
+)
+
+// Keys has the cluster key and rotates it. See raftstore.Keys.
+type Keys interface {
+	Current() transport.Key
+	Settled(ctx context.Context) (id string, err error)
+	Rotate(ctx context.Context) (replaces string, err error)
+	Problems() []string
+}
+
+var errNoKeys = errors.New("this agent has no cluster key")
+
+// showKey gives the key to a program on this machine.
+func (s *server) showKey(ctx context.Context, _ struct{}) (api.ClusterKey, error) {
+	if s.cfg.Keys == nil {
+		return api.ClusterKey{}, errNoKeys
+	}
+	key := s.cfg.Keys.Current()
+	s.log.Info("giving the cluster key to a local program", append(caller(ctx), "key_id", key.ID())...)
+	return api.ClusterKey{ID: key.ID(), Key: key.Text()}, nil
+}
+
+// keyState asks all members for their keys.
+func (s *server) keyState(ctx context.Context, _ struct{}) (api.KeyState, error) {
+	if s.cfg.Keys == nil {
+		return api.KeyState{}, errNoKeys
+	}
+	id, err := s.cfg.Keys.Settled(ctx)
+	if err != nil {
+		return api.KeyState{Waits: err.Error(), Rotating: errors.Is(err, raftstore.ErrRotating)}, nil
+	}
+	return api.KeyState{ID: id}, nil
+}
+
+// rotateKey begins a rotation.
+func (s *server) rotateKey(ctx context.Context, _ struct{}) (api.Rotation, error) {
+	if s.cfg.Keys == nil {
+		return api.Rotation{}, errNoKeys
+	}
+	if err := errors.Join(stillWanted(ctx), s.changeable()); err != nil {
+		return api.Rotation{}, err
+	}
+	began := time.Now()
+	replaces, err := s.cfg.Keys.Rotate(ctx)
+	for err != nil && time.Since(began) < rotationPatience(err) && protocol.Pause(ctx, s.cfg.Timing.Renew) {
+		replaces, err = s.cfg.Keys.Rotate(ctx)
+	}
+	if err == nil {
+		return api.Rotation{Replaces: replaces}, nil
+	}
+	refusal := &api.RemoteError{Message: "cannot rotate the key: " + err.Error(), Hint: "try again when `earshot status` shows no warning"}
+	switch {
+	case errors.Is(err, raftstore.ErrMemberMissing):
+		refusal.Hint = "a new key would lock it out: start its agent, or run `earshot forget NODE` if it is gone for good"
+	case errors.Is(err, raftstore.ErrCannotRotate):
+		refusal.Hint = "upgrade it first: `earshot status` shows the nodes' versions"
+	}
+	return api.Rotation{}, refusal
+}
+
+// rotationPatience is how long a reason against a rotation must last before the command is refused. An
+// election or a join ends by itself, and a member may be restarting.
+func rotationPatience(err error) time.Duration {
+	switch {
+	case errors.Is(err, raftstore.ErrCannotRotate):
+		return 0
+	case errors.Is(err, raftstore.ErrMemberMissing):
+		return 2 * time.Second
+	}
+	return commandTimeout
+}
+
+// caller returns log fields for the process at the other end of the control socket, if it is known.
+func caller(ctx context.Context) (fields []any) {
+	conn, ok := ctx.Value(connKey{}).(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil
+	}
+	_ = raw.Control(func(fd uintptr) { // it fails if the caller is gone
+		if who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+			fields = []any{"uid", who.Uid, "pid", who.Pid}
+		}
+	})
+	return fields
+}

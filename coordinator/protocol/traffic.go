@@ -1,0 +1,26 @@
+package protocol
+
+import "time"
+
+// PathTraffic is where a node tells the leader its rates of new connections, and learns those of all nodes.
+const PathTraffic = "/v1/traffic"
+
+// Rates are a node's traffic of one service, per second. "In" comes from clients.
+type Rates struct {
+	Connections float64 `json:"connections_per_second"`
+	PacketsIn   float64 `json:"packets_in_per_second"`
+	PacketsOut  float64 `json:"packets_out_per_second"`
+	BytesIn     float64 `json:"bytes_in_per_second"`
+	BytesOut    float64 `json:"bytes_out_per_second"`
+}
+
+// TrafficNews is what some nodes have reported last, by node.
+type TrafficNews map[string]NodeTraffic
+
+// NodeTraffic is a node's report of its new connections.
+type NodeTraffic struct {
+	// Connections per second, by service. Services without any are left out.
+	Connections map[string]float64 `json:"connections,omitempty"`
+	// Age is the time since the node measured them. An age needs no common clock.
+	Age time.Duration `json:"age,omitempty"`
+}

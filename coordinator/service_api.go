@@ -1,0 +1,61 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/services"
+	"earshot/raftstore/cluster"
+)
+
+// listServices returns the definitions that this node has of the cluster.
+func (s *server) listServices(context.Context, struct{}) (api.Services, error) {
+	st := s.store.State()
+	if _, member := st.Nodes[s.cfg.Node]; !member {
+		return api.Services{}, &api.RemoteError{Message: "this node is in no cluster yet", Hint: "`earshot status` says what it waits for"}
+	}
+	all := api.Services{Services: []cluster.Definition{}, InFile: []string{}, Interfaces: map[string]string{}}
+	for _, name := range st.ServiceNames() {
+		all.Services = append(all.Services, st.Services[name].Definition)
+	}
+	for _, d := range s.file.services().Services {
+		all.InFile = append(all.InFile, d.Name)
+	}
+	for _, v := range s.handoff.Services() {
+		if !s.cfg.Witness && st.Services[v.Name].Allows(s.cfg.Node) {
+			all.Interfaces[v.Name] = v.Interface
+		}
+	}
+	return all, nil
+}
+
+// planChange says what the change of one service would do.
+func (s *server) planChange(_ context.Context, c cluster.ServiceChange) (api.ApplyPlan, error) {
+	var kernel services.Kernel
+	if !s.cfg.Witness && c.Definition != nil && c.Definition.Allows(s.cfg.Node) {
+		kernel = s.kernel
+	}
+	p, err := services.PlanChange(s.store.State(), c, kernel)
+	if errors.Is(err, cluster.ErrCommand) {
+		err = &api.RemoteError{Message: err.Error(), Misuse: true}
+	}
+	return p, err
+}
+
+// awaitApplied waits until this node's own state has a change, so that the operator's next command
+// sees it. A node whose disk is slow answers all the same.
+func (s *server) awaitApplied(ctx context.Context, r cluster.ChangeServices) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	protocol.Await(ctx, s.cfg.Timing.Gather, func() bool { return services.Applied(s.store.State(), r) })
+}
+
+// all are the services that the file can define in the cluster.
+func (s Settings) all() []cluster.Definition { return slices.Concat(s.Services, s.Initial) }
+
+func (s Settings) file() services.File {
+	return services.File{Services: s.Services, Initial: s.Initial}
+}

@@ -1,0 +1,26 @@
+package services
+
+import "earshot/raftstore/cluster"
+
+// withChecksOf is a definition with the health checks of another one.
+func withChecksOf(d, other cluster.Definition) cluster.Definition {
+	d.Checks, d.FallbackChecks, d.LocalCheck = other.Checks, other.FallbackChecks, other.LocalCheck
+	return d
+}
+
+// storesChecks reports whether all nodes can read a definition with health checks.
+func storesChecks(st *cluster.State) bool {
+	return st.CheckReadable(cluster.Command{Define: &cluster.Define{Definition: cluster.Definition{LocalCheck: true}}}, nil) == nil
+}
+
+// asCompared are the services of a file for a comparison with the cluster's. A node goes by the health
+// checks of its own file, so these may differ.
+func asCompared(st *cluster.State, file []cluster.Definition) []cluster.Definition {
+	all := filled(st, file)
+	for i, d := range all {
+		if have, known := st.Services[d.Name]; known {
+			all[i] = withChecksOf(d, have.Definition)
+		}
+	}
+	return all
+}

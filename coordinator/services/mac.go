@@ -1,0 +1,16 @@
+package services
+
+import (
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// keptMAC is the cluster MAC of a service in a file; have is that of the cluster. A stealth service that
+// becomes unicast keeps its MAC, although the file derives the multicast one: clients still use it.
+func keptMAC(d cluster.Definition, have string) string {
+	address := d.Address.Addr()
+	if d.MACMode == cluster.MACModeUnicast && d.MAC == spec.DefaultMAC(address).String() && have == spec.StealthMAC(address).String() {
+		return have
+	}
+	return d.MAC
+}
