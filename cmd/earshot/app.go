@@ -84,7 +84,8 @@ var elsewhere = map[string]string{
 	"start": "systemctl start earshot", "stop": "systemctl stop earshot", "restart": "systemctl restart earshot",
 	"log": "journalctl -u earshot", "logs": "journalctl -u earshot", "man": "man earshot",
 	"list": "earshot status", "ls": "earshot status", "show": "earshot status", "nodes": "earshot status", "members": "earshot status",
-	"leave": "earshot out", "drain": "earshot out", "disable": "earshot out", "down": "earshot out",
+	"drain": "earshot out", "disable": "earshot out", "down": "earshot out",
+	"rotate": "earshot key rotate", "rekey": "earshot key rotate",
 	"enable": "earshot in", "up": "earshot in",
 	"add": "earshot invite", "remove": "earshot forget", "delete": "earshot forget", "rm": "earshot forget",
 }

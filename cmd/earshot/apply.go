@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -34,23 +35,29 @@ the change. The address and the MAC of a service cannot change.`,
 			return err
 		}
 		describeApply(a.stdout, plan)
-		switch {
-		case plan.Refused != "":
-			return hint.Add(fmt.Errorf("cannot apply: %s", plan.Refused), plan.Hint)
-		case len(plan.Services) == 0 || dryRun:
-			return nil
+		applied, err := a.carryOut(cmd.Context(), c, plan, changeFlags{dryRun: dryRun, yes: yes})
+		if applied {
+			fmt.Fprintln(a.stdout, "applied; `earshot status` names the nodes whose file differs")
 		}
-		if !yes {
-			if err := a.confirm("Change the cluster?"); err != nil {
-				return err
-			}
-		}
-		if err := c.Apply(cmd.Context(), plan.Changes); err != nil {
-			return err
-		}
-		fmt.Fprintln(a.stdout, "applied; `earshot status` names the nodes whose file differs")
-		return nil
+		return err
 	})
+}
+
+// carryOut asks, and applies a plan. It reports whether the cluster has changed.
+func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, flags changeFlags) (bool, error) {
+	switch {
+	case plan.Refused != "":
+		return false, hint.Add(fmt.Errorf("cannot apply: %s", plan.Refused), plan.Hint)
+	case len(plan.Services) == 0 || flags.dryRun:
+		return false, nil
+	}
+	if !flags.yes {
+		if err := a.confirm("Change the cluster?"); err != nil {
+			return false, err
+		}
+	}
+	err := c.Apply(ctx, plan.Changes)
+	return err == nil, err
 }
 
 func describeApply(w io.Writer, p api.ApplyPlan) {
@@ -59,9 +66,9 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 		for _, k := range s.Keys {
 			switch s.Change {
 			case coordinator.ChangeChanged:
-				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, orNone(k.From), orNone(k.To))
+				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, valueOf(k.Key, k.From), valueOf(k.Key, k.To))
 			case api.ChangeNew:
-				if k.Key != "prefix" || k.To != "0" { // only one hash mode has it
+				if !unremarkable[k.Key+": "+k.To] {
 					fmt.Fprintf(w, "  %s: %s\n", k.Key, orNone(k.To))
 				}
 			}
@@ -79,18 +86,35 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 	for _, name := range p.Left {
 		fmt.Fprintf(w, "%s: not in the file; it stays in the cluster (--prune removes it)\n", name)
 	}
+	for _, name := range p.Initial {
+		fmt.Fprintf(w, "%s: has `initial: true`, so the file does not change it; use `earshot service set`, or remove that line\n", name)
+	}
 	switch {
 	case len(p.Services) > 0:
-	case len(p.Left) > 0:
+	case len(p.Left)+len(p.Initial) > 0:
 		fmt.Fprintln(w, "nothing else to change")
 	default:
 		fmt.Fprintln(w, "nothing to change: the cluster's services match the file")
 	}
 }
 
+// valueOf shows a value. An empty list of nodes means all of them.
+func valueOf(key, value string) string {
+	if key == "nodes" && value == "[]" {
+		return "all"
+	}
+	return orNone(value)
+}
+
 func orNone(value string) string {
 	if value == "" || value == "[]" {
 		return "none"
 	}
-	return strings.Trim(value, "[]")
+	if list, is := strings.CutPrefix(value, "["); is {
+		return strings.TrimSuffix(list, "]")
+	}
+	return value
 }
+
+// unremarkable are the defaults of keys that few services need. A new service is shown without them.
+var unremarkable = map[string]bool{"prefix: 0": true, "nodes: []": true, "local_clients: local": true, "other_ports: open": true}

@@ -48,7 +48,7 @@ the addresses of the config. --for alone lists the kinds.`,
 				if asJSON {
 					return hint.Misusef("--for prints text, and does not work with --json")
 				}
-				return a.checkFor(file, append(args, vendor)[0])
+				return a.checkFor(cmd.Context(), file, append(args, vendor)[0])
 			}
 			return a.check(cmd.Context(), file, checkFormat{json: asJSON, folded: a.terminal.Interactive && !verbose})
 		}),
@@ -73,11 +73,13 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	if err != nil {
 		return err
 	}
+	cfg, stored := withClusterServices(ctx, cfg)
 	r := checkup{Findings: []netcheck.Finding{checkedConfig(cfg)}}
 	for _, warning := range cfg.Warnings {
 		r.Findings = append(r.Findings, netcheck.Finding{Severity: spec.Warn, What: warning})
 	}
 	r.add(checkHost(cfg))
+	r.add(unchecked(cfg, stored))
 	if !cfg.Witness { // a witness needs nothing in the kernel
 		r.add(a.kernel.Probe(cfg.Services))
 		r.add(setup.Inspect(ctx, cfg.Services))

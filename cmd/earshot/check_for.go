@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"embed"
 	"fmt"
 	"io"
@@ -51,7 +52,7 @@ func readRecipe(vendor string) (recipe, error) {
 }
 
 // checkFor prints what a kind of router or switch needs for the services of a config.
-func (a *app) checkFor(file, vendor string) error {
+func (a *app) checkFor(ctx context.Context, file, vendor string) error {
 	if vendor == listVendors {
 		for _, name := range vendors() {
 			r, err := readRecipe(name)
@@ -70,14 +71,24 @@ func (a *app) checkFor(file, vendor string) error {
 	if err != nil {
 		return err
 	}
+	cfg, _ = withClusterServices(ctx, cfg)
 	r.write(a.stdout, sharedAddresses(cfg.Services))
 	return nil
 }
+
+// unicastNeeds is the same for all vendors.
+const unicastNeeds = `# mac_mode: unicast needs no static entry: remove any for this address. The nodes' ports
+# must reach each other, and may not filter source IP addresses.
+`
 
 // write prints the recipe for each shared address.
 func (r recipe) write(w io.Writer, all []sharedAddress) {
 	fmt.Fprintf(w, "# %s\n", r.about)
 	for _, s := range all {
+		if s.unicast {
+			fmt.Fprintf(w, "\n# %s (service %s)\n%s", s.ip, s.services, unicastNeeds)
+			continue
+		}
 		fmt.Fprintf(w, "\n# %s at %s (service %s)\n%s", s.ip, s.mac, s.services, r.fill(s))
 	}
 }
@@ -129,6 +140,7 @@ type sharedAddress struct {
 	services string // their names
 	ip       netip.Addr
 	mac      net.HardwareAddr
+	unicast  bool
 }
 
 // stealth reports a unicast MAC.
@@ -139,11 +151,13 @@ func sharedAddresses(services []cluster.Definition) []sharedAddress {
 	var all []sharedAddress
 	for _, d := range services {
 		i := slices.IndexFunc(all, func(s sharedAddress) bool { return s.ip == d.Address.Addr() })
+		unicast := d.MACMode == cluster.MACModeUnicast
 		if i >= 0 {
+			all[i].unicast = all[i].unicast || unicast
 			all[i].services += ", " + d.Name
 			continue
 		}
-		all = append(all, sharedAddress{services: d.Name, ip: d.Address.Addr(), mac: d.HardwareAddr()})
+		all = append(all, sharedAddress{services: d.Name, ip: d.Address.Addr(), mac: d.HardwareAddr(), unicast: unicast})
 	}
 	return all
 }

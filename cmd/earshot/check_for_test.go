@@ -123,3 +123,17 @@ func TestNetworkPageShowsTheRecipes(t *testing.T) {
 		}
 	}
 }
+
+// A static entry for the cluster MAC would keep a router from the entry node.
+func TestAUnicastAddressNeedsNoRecipe(t *testing.T) {
+	r, err := readRecipe("cisco-ios")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, second := definition("mail", "192.168.56.20/24", false), definition("web", "192.168.56.20/24", false)
+	second.MACMode = cluster.MACModeUnicast
+	var out bytes.Buffer
+	if r.write(&out, sharedAddresses([]cluster.Definition{first, second})); !strings.HasSuffix(out.String(), unicastNeeds) || strings.Contains(out.String(), first.MAC) {
+		t.Errorf("the recipe is\n%s", &out)
+	}
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -52,14 +53,33 @@ func checkHost(cfg config.Config) []spec.Finding {
 			Fix: "write a number into the file; until then the node keeps its last weight, or 1",
 		})
 	}
-	return append(findings, unchecked(cfg)...)
+	return findings
+}
+
+// withClusterServices is a config with the services that this node serves: those of its file, and those that
+// its agent has from the cluster. stored names the ones that go by the cluster's definition.
+func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Config, stored map[string]bool) {
+	stored = cfg.Initial
+	if have, err := api.NewClient(cfg.Socket).Services(ctx); err == nil {
+		cfg, _ = cfg.ByHand()
+		stored = map[string]bool{}
+		for _, d := range have.Services {
+			inFile := slices.ContainsFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == d.Name })
+			if d.Interface = have.Interfaces[d.Name]; !inFile && d.Interface != "" {
+				cfg.Services, stored[d.Name] = append(cfg.Services, d), true
+			}
+		}
+	}
+	// The config has a warning for a service without an interface.
+	cfg.Services = slices.DeleteFunc(cfg.Services, func(d cluster.Definition) bool { return d.Interface == "" || !d.Allows(cfg.Node) })
+	return cfg, stored
 }
 
 // unchecked finds services whose servers nobody checks.
-func unchecked(cfg config.Config) []spec.Finding {
+func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
 	var findings []spec.Finding
 	for _, s := range cfg.Services {
-		if cfg.Witness || len(cfg.Checks[s.Name]) > 0 {
+		if cfg.Witness || s.Checked() {
 			continue
 		}
 		check := "tcp://127.0.0.1:80"
@@ -70,9 +90,13 @@ func unchecked(cfg config.Config) []spec.Finding {
 				check = "{socket: udp/" + port + "}"
 			}
 		}
+		fix := "add `check: " + check + "` to the service, and run `earshot reload`"
+		if stored[s.Name] {
+			fix = fmt.Sprintf("earshot service set %s check='%s'", s.Name, check)
+		}
 		findings = append(findings, spec.Finding{
 			Service: s.Name, What: "no health check: a node whose server is dead goes on refusing its clients", Severity: spec.Warn,
-			Fix: "add `check: " + check + "` to the service, and run `earshot reload`",
+			Fix: fix,
 		})
 	}
 	return findings

@@ -110,8 +110,12 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 					t.Errorf("%s: %q: no such command", file, line)
 					continue
 				}
+				cmd := root.Commands()[i]
+				if sub, _, err := cmd.Find(strings.Fields(m[2])); err == nil {
+					cmd = sub
+				}
 				for _, f := range flag.FindAllStringSubmatch(m[2], -1) {
-					if root.Commands()[i].Flags().Lookup(f[1]) == nil {
+					if cmd.Flags().Lookup(f[1]) == nil {
 						t.Errorf("%s: %q: no such flag", file, line)
 					}
 				}
@@ -148,7 +152,7 @@ var (
 	method   = regexp.MustCompile(`(?m)^func \(\w* ?\*?(\w+)\) (\w+)\(`)
 	// goName is like leader.Client, applier.apply, netdevTable or Timing.
 	goName   = regexp.MustCompile(`^(\w+\.\w+|[a-z]+[A-Z]\w*|[A-Z]+[a-z]\w*)$`)
-	fileName = regexp.MustCompile(`\.(db|go|md|yaml)$`)
+	fileName = regexp.MustCompile(`\.(db|go|json|jsonl|md|yaml)$`)
 )
 
 // The pages about the inside name tests as proofs, and functions as places to look.

@@ -1,17 +1,73 @@
 package main
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"earshot/cmd/earshot/hint"
+	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 )
 
-func TestEveryEventHasAText(t *testing.T) {
-	for _, kind := range event.Types() {
-		text := describeEvent(event.Event{Type: kind, Node: "n1", Service: "web", Reason: "why"})
-		if eventTexts()[kind] == "" || strings.Contains(text, "{") || !strings.Contains(text, "why") {
-			t.Errorf("%s: %s", kind, text)
+func TestParseSince(t *testing.T) {
+	now := time.Date(2026, 11, 21, 10, 0, 0, 0, time.FixedZone("", 3600))
+	for text, want := range map[string]time.Duration{
+		"12h": 12 * time.Hour, "-12h": 12 * time.Hour, "2d": 48 * time.Hour, "10 min": 10 * time.Minute,
+		"2026-11-21": 10 * time.Hour, "2026-11-21 03:00": 7 * time.Hour, "2026-11-21T03:00:00Z": 6 * time.Hour,
+	} {
+		if got, err := parseSince(text, now); err != nil || now.Sub(got) != want {
+			t.Errorf("%q: %v ago, %v; want %v", text, now.Sub(got), err, want)
 		}
+	}
+	for _, text := range []string{"", "12", "yesterday", "2026-11-22", "2026-13-01", "99999999999h"} {
+		if _, err := parseSince(text, now); err == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}
+
+// historyOf prints the history of an agent that answers with a handler.
+func historyOf(t *testing.T, agent http.HandlerFunc, r api.HistoryRequest) (stdout, stderr string, err error) {
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: agent}
+	go func() { _ = server.Serve(l) }()
+	defer server.Close()
+	var out, errs bytes.Buffer
+	err = (&app{stdout: &out, stderr: &errs}).printHistory(context.Background(), api.NewClient(socket), r, false)
+	return out.String(), errs.String(), err
+}
+
+func TestHistoryIsPrinted(t *testing.T) {
+	at := time.Date(2026, 11, 21, 3, 4, 5, 0, time.Local)
+	agent := func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Add(api.NoteHeader, "the disk is full")
+		_ = json.NewEncoder(w).Encode(event.Event{Time: at, Type: event.Sick, Node: "n1", Service: "web", Reason: "status 500"})
+	}
+	out, errs, err := historyOf(t, agent, api.HistoryRequest{Since: at})
+	if err != nil || out != "2026-11-21 03:04:05.000  n1 cannot serve web: status 500\n" || errs != "note: the disk is full\n" {
+		t.Errorf("got %q, %q, %v", out, errs, err)
+	}
+	if _, _, err := historyOf(t, agent, api.HistoryRequest{Since: at, Follow: true}); !errors.Is(err, api.ErrStreamEnded) {
+		t.Errorf("the end of a stream that is followed: %v", err)
+	}
+	out, errs, err = historyOf(t, func(http.ResponseWriter, *http.Request) {}, api.HistoryRequest{Since: at})
+	if err != nil || out != "" || errs != "no events since 2026-11-21 03:04:05\n" {
+		t.Errorf("without events: %q, %q, %v", out, errs, err)
+	}
+	_, _, err = historyOf(t, http.NotFound, api.HistoryRequest{Since: at})
+	if err == nil || !strings.Contains(err.Error(), "older version") || !strings.Contains(hint.For(err), "restart") {
+		t.Errorf("an older agent: %v", err)
 	}
 }

@@ -14,10 +14,11 @@ func (a *app) forgetCommand() *cobra.Command {
 		Use:   "forget NODE",
 		Short: "Remove a failed node from the cluster for good",
 		Long: `Remove a node from the cluster for good, with its vote. The node must have failed: stop
-its agent first if it still runs.
+its agent first if it still runs. A node that works can remove itself: "earshot leave".
 
 If the machine comes back, its agent says that it was forgotten, and ends. Empty its
-data_dir and start the agent: the node joins as a new one.`,
+data_dir and start the agent: the node joins as a new one. To prevent that, run
+"earshot key rotate": the machine still knows the cluster key.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
@@ -25,7 +26,7 @@ data_dir and start the agent: the node joins as a new one.`,
 		if err := c.Forget(cmd.Context(), api.ForgetRequest{Node: typed.Word(args[0])}); err != nil {
 			return err
 		}
-		fmt.Fprintf(a.stdout, "%s is forgotten\n", args[0])
+		fmt.Fprintf(a.stdout, "%s is forgotten\nThat machine %s.\n", args[0], rotateAdvice)
 		return nil
 	})
 }

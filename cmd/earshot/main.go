@@ -54,8 +54,8 @@ func (a *app) rootCommand() *cobra.Command {
 	cobra.EnableCommandSorting = false // they stand in the order in which one needs them
 	group("Set up a cluster:", a.initCommand(), a.joinCommand(), a.inviteCommand(), a.checkCommand(), a.importCommand(), a.keygenCommand())
 	group("Look at the cluster:", a.statusCommand(), a.whichCommand(), a.eventsCommand())
-	group("Change the cluster:", a.outCommand(), a.inCommand(), a.moveCommand(), a.applyCommand(), a.forgetCommand())
-	group("Manage this machine's part:", a.agentCommand(), a.reloadCommand(), a.flushCommand(), a.recoverCommand())
+	group("Change the cluster:", a.outCommand(), a.inCommand(), a.moveCommand(), a.serviceCommand(), a.applyCommand(), a.forgetCommand(), a.keyCommand())
+	group("Manage this machine's part:", a.agentCommand(), a.reloadCommand(), a.leaveCommand(), a.flushCommand(), a.recoverCommand())
 	root.AddCommand(a.versionCommand(), a.completionCommand())
 	root.AddCommand(buildCommands()...)
 	return root

@@ -147,7 +147,8 @@ Before you go on:
   - %s must not run now, and never again with their old data_dir: they would
     go on as the old cluster, and two nodes would answer the same clients.
   - Do this on one node only. On each other node that is left: stop the agent, empty
-    data_dir, and start the agent. It joins the new cluster.
+    data_dir, and start the agent. It joins the new cluster. If the key was ever
+    rotated, first write this node's "earshot key show" into its key file.
   - For each node that never comes back: earshot forget NODE.
 
 `, cfg.Node, r.Index, r.Term, strings.Join(nodes, ", "), voters, describeServices(st),

@@ -31,7 +31,7 @@ If the config has an error, nothing changes.`,
 
 // describeReload says which keys have changed, and what they need.
 func describeReload(w io.Writer, r api.Reloaded) {
-	if len(r.Changed)+len(r.Apply)+len(r.Restart)+len(r.Left) == 0 {
+	if len(r.Changed)+len(r.Apply)+len(r.Restart)+len(r.Left)+len(r.Ignored) == 0 {
 		fmt.Fprintln(w, "no changes")
 		return
 	}
@@ -44,4 +44,5 @@ func describeReload(w io.Writer, r api.Reloaded) {
 	line(r.Apply, "run `earshot apply` to change the cluster")
 	line(r.Restart, "restart the agent to change")
 	line(r.Left, "only in the cluster (`earshot apply --prune` removes it)")
+	line(r.Ignored, "ignored because of `initial: true` (use `earshot service set`, or remove that line)")
 }

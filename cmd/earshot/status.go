@@ -32,7 +32,8 @@ answers it. What needs attention stands at the top, beside a "!". The columns:
   LEASE    how much longer the node answers if it hears nothing more of the leader
   VOTE     who votes on changes; - follows the others' votes
   SHARE    the part of the clients that it answers
-  FLOWS    its open connections`,
+  FLOWS    its open connections
+  CONN/S   its new connections per second`,
 		Args: byUse,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md); with --watch one line each time")

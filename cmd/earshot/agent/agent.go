@@ -28,7 +28,9 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	words := LastWords{cfg.Socket}
 	words.forget()
 	return supervise(ctx, signals, log, func(ctx context.Context) error {
-		return startsIn(cfg.DataDir).run(ctx, words, log, func(ready func()) error { return serve(ctx, cfg, words, log, ready) })
+		return Removal{cfg.DataDir}.guard(func() error {
+			return startsIn(cfg.DataDir).run(ctx, words, log, func(ready func()) error { return serve(ctx, cfg, words, log, ready) })
+		})
 	})
 }
 

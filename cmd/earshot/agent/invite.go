@@ -22,7 +22,6 @@ const (
 // inviter lets other machines join the cluster of a node.
 type inviter struct {
 	cfg   config.Config
-	key   transport.Key
 	store *raftstore.Store
 }
 
@@ -55,7 +54,7 @@ func (i inviter) Invite(r api.InviteRequest) (api.Invitation, error) {
 		return api.Invitation{}, errors.New("this node is in no cluster yet")
 	}
 	code, err := i.store.Invite(transport.Invitation{
-		Until: time.Now().Add(r.For), Nodes: r.Nodes, Greeter: i, Secret: []byte(i.key.Text()),
+		Until: time.Now().Add(r.For), Nodes: r.Nodes, Greeter: i, Shared: r.Reuse,
 	})
 	return api.Invitation{Host: setup.WithoutPort(own.Listen), Code: code.Text()}, err
 }

@@ -11,7 +11,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator"
 	"earshot/nft"
-	"earshot/raftstore/transport"
+	"earshot/raftstore"
 )
 
 // kernel is this machine's kernel, as far as the node's role needs it.
@@ -43,7 +43,8 @@ func openKernel(cfg config.Config, log *slog.Logger) (kernel, error) {
 	if cfg.XDP {
 		plane.UseXDP()
 	}
-	later, err := startFailure(plane.Probe(kernelServices(cfg.Services)), cfg.Services)
+	services := servedAtStart(cfg)
+	later, err := startFailure(plane.Probe(kernelServices(services)), services)
 	if err != nil {
 		plane.Close()
 		lock.Close()
@@ -68,9 +69,9 @@ func (k kernel) close(log *slog.Logger) {
 }
 
 // networks gives the coordinator the networks of the clients. None talks to a witness.
-func (k kernel) networks(cfg *coordinator.Config, key transport.Key) {
+func (k kernel) networks(cfg *coordinator.Config, keys *raftstore.Keys) {
 	if k.plane != nil {
 		test := k.plane.NetworkTest()
-		cfg.NetworkTest, cfg.Wire, cfg.Segment, cfg.BeaconKey = test, test, test, key.ForBeacons()
+		cfg.NetworkTest, cfg.Wire, cfg.Segment, cfg.BeaconKeys = test, test, test, keys.ForBeacons
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"earshot/nft/conn"
 	"earshot/nft/spec"
 	"earshot/raftstore"
-	"earshot/raftstore/transport"
+	"earshot/raftstore/cluster"
 )
 
 const (
@@ -41,7 +41,8 @@ type node struct {
 	store       *raftstore.Store
 	programs    *subprocess.Runner
 	coordinator *coordinator.Coordinator
-	work        chan struct{} // signals that much work begins
+	work        chan struct{}           // signals that much work begins
+	left        context.CancelCauseFunc // ends the parts with an error; set by run
 }
 
 // open makes the parts and joins them. Only run starts them. It calls prepare before the steps
@@ -87,17 +88,17 @@ func open(ctx context.Context, cfg config.Config, prepare func(), log *slog.Logg
 	if err != nil {
 		return nil, err
 	}
-	if err := n.join(timing, key); err != nil {
+	if err := n.join(timing); err != nil {
 		return nil, errors.Join(err, n.store.Close())
 	}
 	return n, nil
 }
 
 // join makes the coordinator, which connects the other parts.
-func (n *node) join(timing protocol.Timing, key transport.Key) error {
+func (n *node) join(timing protocol.Timing) error {
 	file := &configFile{
 		checks: health.NewMonitor(n.programs, n.log), fallbacks: health.NewMonitor(n.programs, n.log),
-		last: n.cfg, log: n.log,
+		last: n.cfg, own: cluster.Node{Listen: n.listen}.Address(), log: n.log,
 	}
 	if err := file.setChecks(); err != nil {
 		return err
@@ -108,11 +109,11 @@ func (n *node) join(timing protocol.Timing, key transport.Key) error {
 	own := coordinator.Config{
 		Node: n.cfg.Node, Version: version, Timing: timing, Witness: n.cfg.Witness,
 		Health: file.checks, Fallback: file.fallbacks,
-		Inviter:  inviter{cfg: n.cfg, key: key, store: n.store},
+		Inviter: inviter{cfg: n.cfg, store: n.store}, Keys: n.store.Keys(), Removed: n.removed,
 		Settings: settings, File: file, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
 		Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
 	}
-	n.kernel.networks(&own, key)
+	n.kernel.networks(&own, n.store.Keys())
 	n.coordinator = coordinator.New(own, n.store, n.kernel.Kernel, api.NewPeers(n.store.Client()), n.log)
 	return nil
 }
@@ -127,9 +128,11 @@ func (n *node) close() {
 // run runs the parts until one fails or ctx ends. Then the node leaves the cluster, for
 // which the parts still have to run.
 func (n *node) run(ctx context.Context, whenReady func()) error {
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	member, left := context.WithCancelCause(context.WithoutCancel(ctx))
+	n.left = left
+	stop := func() { left(nil) }
 	defer stop()
-	g, running := errgroup.WithContext(running)
+	g, running := errgroup.WithContext(member)
 	g.Go(func() error { return n.store.Run(running, n.coordinator) })
 	ready := sync.OnceFunc(func() {
 		n.log.Info("ready")
@@ -154,6 +157,9 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 	done := make(chan error, 1)
 	go func() { done <- g.Wait() }()
 	err := awaitEnd(running, done)
+	if errors.Is(context.Cause(member), errLeft) {
+		return errLeft
+	}
 	if errors.Is(err, context.Canceled) {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"syscall"
 
+	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/handoff"
 	"earshot/hashmode"
@@ -22,6 +23,13 @@ func kernelServices(definitions []cluster.Definition) []spec.Service {
 		services = append(services, handoff.KernelService(d, hash))
 	}
 	return services
+}
+
+// servedAtStart are the services that the agent probes before it starts. An initial one may have left the
+// cluster long ago, and its address may be another host's.
+func servedAtStart(cfg config.Config) []cluster.Definition {
+	cfg, _ = cfg.ByHand()
+	return slices.DeleteFunc(cfg.Services, func(d cluster.Definition) bool { return d.Interface == "" || !d.Allows(cfg.Node) })
 }
 
 // startFailure returns the first finding with which an agent cannot start. The agent can

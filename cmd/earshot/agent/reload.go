@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/signal"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 type configFile struct {
 	checks, fallbacks *health.Monitor
 	last              config.Config // as it was read last
+	own               netip.Addr    // for which health.ThisNode stands
 	log               *slog.Logger
 }
 
@@ -40,13 +42,26 @@ func (f *configFile) StartChecks() {
 }
 
 func (f *configFile) setChecks() error {
-	return errors.Join(f.checks.Set(f.last.Checks), f.fallbacks.Set(f.last.FallbackChecks))
+	cfg, _ := f.last.ByHand()
+	return errors.Join(f.checks.Set(f.here(cfg.Checks)), f.fallbacks.Set(f.here(cfg.FallbackChecks)))
+}
+
+// here are health checks as this node runs them.
+func (f *configFile) here(checks map[string][]health.Spec) map[string][]health.Spec {
+	all := map[string][]health.Spec{}
+	for service, specs := range checks {
+		for _, s := range specs {
+			all[service] = append(all[service], s.On(f.own))
+		}
+	}
+	return all
 }
 
 // settingsOf has what can change while the agent runs.
 func settingsOf(cfg config.Config) coordinator.Settings {
+	cfg, initial := cfg.ByHand()
 	settings := coordinator.Settings{
-		Values: cfg.Values, Services: cfg.Services, Hooks: cfg.Hooks,
+		Values: cfg.Values, Services: cfg.Services, Initial: initial, Hooks: cfg.Hooks,
 		Damping: cfg.Damping, Weight: cfg.Weight.Read, Prefer: cfg.Prefer, HTTPNames: cfg.HTTPNames,
 	}
 	if cfg.HTTP != "" {

@@ -60,6 +60,8 @@ type Config struct {
 
 	// Services are sorted by name.
 	Services []cluster.Definition
+	// Initial names the services with `initial: true`. Their entries only create them in the cluster.
+	Initial map[string]bool
 	// Prefer has the buckets that this node prefers, by service.
 	Prefer map[string]string
 	// Checks has the health checks of this node's own servers, by service.

@@ -87,6 +87,7 @@ func hookKeys() []key[hook.Config] {
 type service struct {
 	cluster.Definition
 	prefer               string
+	initial              bool
 	check, fallbackCheck []health.Spec
 }
 
@@ -96,7 +97,7 @@ func serviceKeys() []key[service] {
 		{name: "address", kind: address, effect: api.AfterApply,
 			set: func(s *service, v value) { s.Address = v.address() }},
 		{name: "interface", kind: text, effect: api.AfterReload,
-			set: func(s *service, v value) { s.Interface = v.interfaceName() }},
+			set: func(s *service, v value) { s.Interface = v.interfaceName(s.Address.Addr()) }},
 		{name: "hash", kind: word, fallback: string(hashmode.SourceIP), effect: api.AfterApply,
 			set: func(s *service, v value) { s.Hash = v.hash() }},
 		{name: "prefix", kind: number, effect: api.AfterApply,
@@ -106,7 +107,7 @@ func serviceKeys() []key[service] {
 		{name: "buckets", kind: number, fallback: "1024", effect: api.AfterApply,
 			set: func(s *service, v value) { s.Buckets = v.number(1, hashmode.MaxBuckets) }},
 		{name: "mac_mode", kind: word, fallback: macMulticast, effect: api.AfterApply,
-			set: func(s *service, v value) { s.MACMode = v.oneOf(macMulticast, macStealth) }},
+			set: func(s *service, v value) { s.MACMode = v.oneOf(macMulticast, macStealth, cluster.MACModeUnicast) }},
 		{name: "mac", kind: text, effect: api.AfterApply,
 			set: func(s *service, v value) { s.MAC = v.mac(s.Address, s.MACMode) }},
 		{name: "drain", kind: duration, fallback: "10m", effect: api.AfterApply,
@@ -121,6 +122,16 @@ func serviceKeys() []key[service] {
 			set: func(s *service, v value) { s.Fallback = v.unless(cluster.FallbackKeep, cluster.FallbackRefuse) }},
 		{name: "move_when", kind: word, fallback: cluster.MoveWhenNow, effect: api.AfterApply,
 			set: func(s *service, v value) { s.MoveWhen = v.moveWhen(s.Definition) }},
+		{name: "nodes", kind: list, effect: api.AfterApply,
+			set: func(s *service, v value) { s.Nodes = v.nodes() }},
+		{name: "local_clients", kind: word, fallback: cluster.LocalClientsLocal, effect: api.AfterApply,
+			set: func(s *service, v value) {
+				s.LocalClients = v.unless(cluster.LocalClientsLocal, cluster.LocalClientsRedirect)
+			}},
+		{name: "other_ports", kind: word, fallback: cluster.OtherPortsOpen, effect: api.AfterApply,
+			set: func(s *service, v value) { s.OtherPorts = v.otherPorts(s.Ports) }},
+		{name: "initial", kind: truth, fallback: "false", effect: api.AfterReload,
+			set: func(s *service, v value) { s.initial = v.truth() }},
 		{name: "prefer", kind: list, effect: api.AfterReload,
 			set: func(s *service, v value) { s.prefer = v.prefer(s.Buckets) }},
 		{name: "check", kind: checks, effect: api.AfterReload,

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/spf13/viper"
 
@@ -29,6 +30,8 @@ type loader struct {
 	problems []problem
 	faulty   map[string]bool // the keys of the problems
 	warnings []string
+	// networks are this machine's, read when they are first needed.
+	networks func() ownNetworks
 }
 
 // noDelimiter is in no key. Names of services can have dots, so viper must not part keys by them.
@@ -38,6 +41,7 @@ func newLoader(file string) *loader {
 	return &loader{
 		file: file, viper: viper.NewWithOptions(viper.KeyDelimiter(noDelimiter)),
 		lines: map[string]int{}, vars: map[string]string{}, faulty: map[string]bool{},
+		networks: sync.OnceValue(findNetworks),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // The values of mac_mode.
@@ -30,7 +31,8 @@ func (v value) mac(address netip.Prefix, mode string) string {
 		v.refuse("%q is not a MAC address (write it as in 01:00:5e:28:38:14)", v.text())
 		return ""
 	}
-	if mode == macStealth {
+	// A unicast service keeps the cluster MAC that it had before, of either kind.
+	if mode == macStealth || mode == cluster.MACModeUnicast && spec.Stealth(mac) {
 		v.checkStealth(mac)
 	} else {
 		v.checkMulticast(mac, address.Addr().Is6())

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"regexp"
 	"strings"
@@ -61,10 +62,17 @@ func checkName(name, pattern, first string, most int) error {
 	return nil
 }
 
-func (v value) interfaceName() string {
+// interfaceName is the one that is given, or else the one whose network has the virtual IP. It is empty if
+// there is none yet: the network may come later, and the other services must not wait for it.
+func (v value) interfaceName(vip netip.Addr) string {
 	if v.text() == "" {
-		v.advise("name the interface that clients reach, as in eth1", "missing")
-	} else if err := checkInterface(v.text()); err != nil {
+		name := v.loader.networks().interfaceOf(vip)
+		if name == "" && vip.IsValid() {
+			v.warn("is missing, and no single interface has a network with %s; name the one that clients reach, as in eth1", vip)
+		}
+		return name
+	}
+	if err := checkInterface(v.text()); err != nil {
 		v.refuse("%v", err)
 	}
 	return v.text()

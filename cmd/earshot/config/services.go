@@ -12,13 +12,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// services reads all services, by name. A witness needs none.
+// services reads all services, by name. A file needs none: the cluster has them.
 func (v value) services(c *Config) {
 	l := v.loader
-	faulty := func(p problem) bool { return strings.HasPrefix(p.key, "services") }
-	if len(l.services) == 0 && !c.Witness && !slices.ContainsFunc(l.problems, faulty) {
-		v.advise("define at least one service; docs/earshot.example.yaml has an example", "missing")
-	}
 	c.Prefer = map[string]string{}
 	c.Checks, c.FallbackChecks = map[string][]health.Spec{}, map[string][]health.Spec{}
 	taken, owners := takenPorts{}, ownAddresses(c)
@@ -37,7 +33,13 @@ func (v value) services(c *Config) {
 				serviceKey(name, "address"), "%s is %s", s.Address.Addr(), whose)
 		}
 		taken.add(s.Definition)
-		c.Services = append(c.Services, s.Definition)
+		c.Services = append(c.Services, l.stored(s))
+		if s.initial {
+			if c.Initial == nil {
+				c.Initial = map[string]bool{}
+			}
+			c.Initial[name] = true
+		}
 		if s.prefer != "" {
 			c.Prefer[name] = s.prefer
 		}
@@ -58,7 +60,7 @@ func (l *loader) checkBeside(d cluster.Definition, before []cluster.Definition) 
 		if d.Address.Addr() != e.Address.Addr() {
 			continue
 		}
-		if d.Interface != e.Interface {
+		if d.Interface != e.Interface && d.Interface != "" && e.Interface != "" {
 			l.refuse(serviceKey(d.Name, "interface"), "is %s, but service %s has the same address on %s",
 				d.Interface, e.Name, e.Interface)
 			return
@@ -105,6 +107,30 @@ func (v value) prefer(buckets int) string {
 		v.loader.reject(v.key, err)
 	}
 	return set.String()
+}
+
+// nodes reads the names of the nodes that serve a service.
+func (v value) nodes() []string {
+	var names []string
+	for _, name := range v.list() {
+		if err := checkNodeName(typed.Word(name)); err != nil {
+			v.loader.reject(v.key, err)
+		}
+		names = append(names, typed.Word(name))
+	}
+	if v.given() && len(names) == 0 {
+		v.refuse("is empty; leave the key out to use every node")
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (v value) otherPorts(named []string) string {
+	policy := v.unless(cluster.OtherPortsOpen, cluster.OtherPortsClosed)
+	if policy != "" && len(named) == 0 {
+		v.advise("name the service's ports", "closes nothing: a service without ports has all of them")
+	}
+	return policy
 }
 
 // quorumLoss is empty if the file leaves it to the cluster.

@@ -15,7 +15,8 @@ import (
 // left out, and so is the interface, which each node names itself.
 func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string {
 	usual := map[string]string{
-		"prefix": "0", "mac": spec.DefaultMAC(d.Address.Addr()).String(), "ports": "[]",
+		"prefix": "0", "mac": spec.DefaultMAC(d.Address.Addr()).String(), "ports": "[]", "nodes": "[]",
+		"local_clients": cluster.LocalClientsLocal, "other_ports": cluster.OtherPortsOpen,
 		"quorum_loss": cluster.QuorumLossSurvive, "on_fail": cluster.OnFailMoveUDP,
 	}
 	if d.MACMode == macStealth {
@@ -29,7 +30,7 @@ func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string 
 	}
 	lines := []string{"address: " + d.Address.String()}
 	for _, f := range d.Fields() {
-		if text := fmt.Sprint(f.Value); f.Key != "address" && text != "" && text != usual[f.Key] {
+		if text := fmt.Sprint(f.Value); f.Key != "address" && !strings.HasSuffix(f.Key, "check") && text != "" && text != usual[f.Key] {
 			lines = append(lines, f.Key+": "+inOneLine(f.Value))
 		}
 	}

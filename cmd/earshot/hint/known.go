@@ -35,7 +35,9 @@ func For(err error) string {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return "another program uses the port, and `ss -ltnp` names it: stop that, or set `listen` to another port"
 	case errors.Is(err, transport.ErrWrongKey):
-		return "copy the key file of one node to all others; run `earshot keygen` only once for a cluster"
+		return "copy the key file of one node to all others; after a key rotation, write the output of `earshot key show` on a member into this node's key file, or use `earshot join`"
+	case errors.Is(err, raftstore.ErrKeysDamaged):
+		return "delete that file, and write the output of `earshot key show` on a member into this node's key file"
 	case errors.Is(err, raftstore.ErrOtherRole):
 		return "a node keeps its role. To change it: stop the agent, run `earshot forget` on another node and `earshot flush` here, empty data_dir, and start the agent"
 	case errors.Is(err, api.ErrNoAgent):

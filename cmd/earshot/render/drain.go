@@ -29,6 +29,7 @@ type DrainWatch struct {
 	W       io.Writer
 	Redraw  bool // on a terminal, a line replaces the one before
 	Dropped bool // flows are dropped, not waited for
+	Leaves  bool // the node goes on to leave the cluster, and must stay on for that
 
 	shown string // the last line; without the times if lines stay
 	most  int    // the highest number of flows
@@ -56,7 +57,11 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 			d.endLine()
 			return err
 		case err == nil && len(left.services) == 0:
-			d.show(fmt.Sprintf("%s has drained: %s. You can switch it off.", d.Node, d.fate()), "")
+			next := ". You can switch it off."
+			if d.Leaves {
+				next = ""
+			}
+			d.show(fmt.Sprintf("%s has drained: %s%s", d.Node, d.fate(), next), "")
 			d.endLine()
 			return nil
 		case err == nil:
@@ -80,7 +85,7 @@ func (d *DrainWatch) fate() string {
 		return Plural(d.most, "flow") + " dropped"
 	case d.left.flows > 0 && d.left.limit > 0 && d.left.limit < 2*drainInterval:
 		finished := Plural(d.most-d.left.flows, "flow")
-		return fmt.Sprintf("%s finished, %d dropped at the limit", finished, d.left.flows)
+		return fmt.Sprintf("%s finished, %d dropped at the drain timeout", finished, d.left.flows)
 	}
 	return Plural(d.most, "flow") + " finished, none dropped"
 }
@@ -152,7 +157,7 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 		r.times = append(r.times, "the oldest is "+roughly(oldest)+" old")
 	}
 	if r.limit > 0 {
-		r.times = append(r.times, roughly(r.limit.Milliseconds())+" until the limit")
+		r.times = append(r.times, roughly(r.limit.Milliseconds())+" until the drain timeout")
 	}
 	return r, nil
 }

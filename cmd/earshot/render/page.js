@@ -29,10 +29,10 @@ async function look() {
     document.title = now.title;
     seen = Date.now();
   } catch (e) {
-    const verdict = document.querySelector('h1'), lost = 'This node does not answer';
+    const verdict = document.querySelector('h1'), lost = 'This node is unreachable';
     if (verdict.textContent !== lost) verdict.textContent = lost; // a screen reader says it once
     verdict.className = 'bad';
-    const text = `No answer for ${Math.round((Date.now() - seen) / 1000)} s. What you see is old.`;
+    const text = `No response for ${Math.round((Date.now() - seen) / 1000)} s: this page is stale.`;
     become(document.getElementById('fresh'), Object.assign(document.createElement('p'), {id: 'fresh', className: 'bad', textContent: text}));
     document.body.className = 'old';
     document.title = '? Earshot';

@@ -14,7 +14,8 @@ import (
 // page turns a status into what page.html shows.
 type page struct {
 	*statusText
-	you map[string]web.You
+	you  map[string]web.You
+	past web.History
 }
 
 // pageData is the input of page.html.
@@ -29,6 +30,7 @@ type pageData struct {
 	Next                string
 	Nodes               foldingTable
 	Services            []serviceData
+	Events, OlderEvents []eventRow
 }
 
 type serviceData struct {
@@ -37,6 +39,7 @@ type serviceData struct {
 	You         web.You
 	Bars        []shareBar
 	Lost        int // buckets without an owner
+	Chart       *chartData
 	Shares      foldingTable
 	Notes       []string
 }
@@ -54,9 +57,10 @@ type foldingTable struct {
 }
 
 type pageTable struct {
-	Name string // for screen readers
-	Head []string
-	Rows []pageRow
+	Name  string // for screen readers
+	Class string
+	Head  []string
+	Rows  []pageRow
 }
 
 type pageRow struct {
@@ -77,6 +81,7 @@ func (p *page) data(now time.Time) pageData {
 	}
 	d.Mark, d.Verdict, d.Tone = p.verdict()
 	d.Warnings, d.Next = p.warningList()
+	d.Events, d.OlderEvents = eventRows(p.past.Events, now)
 	for _, s := range p.Services {
 		d.Services = append(d.Services, p.section(s))
 	}
@@ -89,15 +94,15 @@ func (p *page) verdict() (mark, text, tone string) {
 	warnings := len(p.findWarnings())
 	switch {
 	case p.Cluster.Survivor != "":
-		return "! ", p.Cluster.Survivor + " answers alone, for both nodes", "warn"
+		return "! ", p.Cluster.Survivor + " serves alone: its peer is unreachable", "warn"
 	case !p.Cluster.Quorum:
 		return p.withoutQuorum()
 	case lost:
-		return "!! ", "Some clients get no answer", "bad"
+		return "!! ", "Some clients are not served", "bad"
 	case warnings > 0:
-		return "! ", "Clients are answered. " + Plural(warnings, "warning"), "warn"
+		return "! ", "All clients are served. " + Plural(warnings, "warning"), "warn"
 	}
-	return "", "All is well", "good"
+	return "", "Healthy", "good"
 }
 
 // withoutQuorum is the verdict of a node that follows no leader. Often the others are well.
@@ -105,16 +110,16 @@ func (p *page) withoutQuorum() (mark, text, tone string) {
 	if t := p.Cluster.Trouble; t != nil {
 		text = map[string]string{
 			api.Starting: "This node is starting",
-			api.Waiting:  "This node waits for others, to form the cluster",
-			api.Refused:  "The cluster does not let this node in",
-			api.CutOff:   "The other nodes do not reach this one",
-			api.Electing: "The nodes choose a new leader",
+			api.Waiting:  "Waiting for peers to form the cluster",
+			api.Refused:  "The cluster refuses this node",
+			api.CutOff:   "This node is cut off from the cluster",
+			api.Electing: "Leader election in progress",
 		}[t.Kind]
 	}
 	if text != "" {
 		return "! ", text, "warn"
 	}
-	return "!! ", "This node answers nobody: most voters are missing", "bad"
+	return "!! ", "No quorum: this node serves no clients", "bad"
 }
 
 // tones are the classes of the colours of a terminal.
@@ -148,7 +153,7 @@ func (p *page) members() foldingTable {
 		}
 		t.Rows = append(t.Rows, pageRow{Node: n.Name, Cells: cells, quiet: p.quiet(n)})
 	}
-	return t.folded("%s without news")
+	return t.folded("%s in normal state")
 }
 
 // contact says whether this node reaches another one.
@@ -187,10 +192,12 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 	} else { // nobody may answer at all
 		d.LastKnownBy = p.Cluster.Node
 	}
-	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "Notes"}}
+	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "New conn/s", "In", "Out", "Notes"}}
+	colors := map[string]string{}
 	x := 0
 	for i, one := range shares {
 		color := fmt.Sprintf("n%d", i%8)
+		colors[one.Name] = color
 		if n := one.given.Len(); n > 0 {
 			d.Bars = append(d.Bars, shareBar{Node: one.Name, Color: color, Percent: percent(n, s.Buckets), X: x, Width: n})
 			x += n
@@ -201,9 +208,13 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 			notes = append(notes, one.Unfit)
 		}
 		own := one.own.Len()
-		row.Cells = []pageCell{{Value: percent(own, s.Buckets)}, {Value: own}, {Value: one.Flows}, {Value: strings.Join(notes, ", ")}}
+		connections, in, out := traffic(one.Traffic)
+		for _, value := range []any{percent(own, s.Buckets), own, one.Flows, connections, in, out, strings.Join(notes, ", ")} {
+			row.Cells = append(row.Cells, pageCell{Value: value})
+		}
 		t.Rows = append(t.Rows, row)
 	}
-	d.Shares = t.folded("Shares of %s")
+	d.Shares, d.Chart = t.folded("Shares of %s"), chartOf(p.past.Charts[s.Name], colors)
+	d.Shares.Open.Class, d.Shares.Folded.Class = "shares", "shares"
 	return d
 }

@@ -35,17 +35,17 @@ func TestThePageBeginsWithTheVerdict(t *testing.T) {
 		status api.Status
 		want   []string
 	}{
-		{cmdtest.ThreeNodes(), []string{"<title>Earshot<", ">All is well<", "3 nodes, n1 leads"}},
+		{cmdtest.ThreeNodes(), []string{"<title>Earshot<", ">Healthy<", "3 nodes, leader n1"}},
 		{nodeOut(), []string{"<title>Earshot<", "taking over 24, 10 pinned", "n3 hands over to n1 (171), n2 (171)"}},
-		{nodeIll(), []string{"<title>! Earshot<", ">Clients are answered. 1 warning<", "status is 404"}},
-		{nodeFailed(), []string{"<title>!! Earshot<", ">Some clients get no answer<", ">failed: n3<", "No node answers 342 buckets of 1024"}},
-		{leaderLost(), []string{"<title>!! Earshot<", ">This node answers nobody: most voters are missing<", "<body class=\"old\">", ", as n2 last knew it<"}},
+		{nodeIll(), []string{"<title>! Earshot<", ">All clients are served. 1 warning<", "status is 404"}},
+		{nodeFailed(), []string{"<title>!! Earshot<", ">Some clients are not served<", ">failed: n3<", "No node serves 342 buckets of 1024"}},
+		{leaderLost(), []string{"<title>!! Earshot<", ">No quorum: this node serves no clients<", "<body class=\"old\">", ", last known state on n2<"}},
 		{majorityLost(), []string{
-			"<title>!! Earshot<", ">This node answers nobody: most voters are missing<", ">n1 (192.168.56.11:7440): connection refused<", "</strong> start them;",
+			"<title>!! Earshot<", ">No quorum: this node serves no clients<", ">n1 (192.168.56.11:7440): connection refused<", "</strong> start them;",
 			`>n3</th><td class="bad">no answer<`, ">this node<",
 		}},
-		{cutOff(), []string{"<title>! Earshot<", ">The other nodes do not reach this one<"}},
-		{alone(), []string{"<title>! Earshot<", ">n2 answers alone, for both nodes<"}},
+		{cutOff(), []string{"<title>! Earshot<", ">This node is cut off from the cluster<"}},
+		{alone(), []string{"<title>! Earshot<", ">n2 serves alone: its peer is unreachable<"}},
 	} {
 		page := pageOf(tt.status, nil)
 		for _, want := range tt.want {
@@ -103,7 +103,7 @@ func TestManyNodesAreFolded(t *testing.T) {
 	}
 	s.Nodes[7].State = api.StateOut
 	page := pageOf(s, nil)
-	before, after, folded := strings.Cut(page, "<summary>22 nodes without news</summary>")
+	before, after, folded := strings.Cut(page, "<summary>22 nodes in normal state</summary>")
 	if !folded || !strings.Contains(before, ">out<") || strings.Contains(after, ">out<") {
 		t.Errorf("the page is\n%s", page[strings.Index(page, "<body"):])
 	}
@@ -114,7 +114,7 @@ func TestThePageSaysWhoAnswersItsReader(t *testing.T) {
 	page := pageOf(cmdtest.ThreeNodes(), map[string]web.You{
 		"web": {Client: "192.0.2.7", Node: "n2", Bucket: &bucket}, "dns": {Client: "192.0.2.7"},
 	})
-	for _, want := range []string{"<strong>n2</strong> answers you (192.0.2.7)", "answers you (192.0.2.7) depends on the ports"} {
+	for _, want := range []string{"<strong>n2</strong> serves you (192.0.2.7)", "serves you (192.0.2.7) depends on the ports"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%q is missing", want)
 		}

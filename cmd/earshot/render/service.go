@@ -54,6 +54,9 @@ func (r *statusText) service(s api.ServiceStatus) {
 	if s.Prefix > 0 {
 		hash += fmt.Sprintf(" /%d", s.Prefix)
 	}
+	if s.Entry != "" {
+		hash += ", entry " + s.Entry
+	}
 	r.line("")
 	r.line("%s  %s  %s  %s, hash %s", r.paint(bold, s.Name), s.Address, ports, Plural(s.Buckets, "bucket"), hash)
 	r.shares(shares, s.Buckets)
@@ -75,7 +78,11 @@ func (r *statusText) service(s api.ServiceStatus) {
 func (r *statusText) shares(all []share, buckets int) {
 	width := r.nameWidth()
 	bar := min(18, max(10, 26-width))
-	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-*s  %7s  %5s", width, "NODE", bar+7, "SHARE", "BUCKETS", "FLOWS")))
+	rate := func(string) string { return "" }
+	if slices.ContainsFunc(all, func(s share) bool { return s.Traffic != nil }) { // older agents do not measure it
+		rate = func(text string) string { return fmt.Sprintf("  %6s", text) }
+	}
+	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-*s  %7s  %5s%s", width, "NODE", bar+7, "SHARE", "BUCKETS", "FLOWS", rate("CONN/S"))))
 	var rest []share
 	for _, s := range all {
 		n := r.find(s.Name)
@@ -85,21 +92,29 @@ func (r *statusText) shares(all []share, buckets int) {
 			continue
 		}
 		own := s.own.Len()
-		r.line("%-*s  %s %6s  %7d  %5d  %s", width, s.Name, r.bar(own, buckets, bar), percent(own, buckets),
-			own, s.Flows, strings.Join(s.notes(), ", "))
+		connections, _, _ := traffic(s.Traffic)
+		r.line("%-*s  %s %6s  %7d  %5d%s  %s", width, s.Name, r.bar(own, buckets, bar), percent(own, buckets),
+			own, s.Flows, rate(connections), strings.Join(s.notes(), ", "))
 	}
 	if len(rest) == 0 {
 		return
 	}
-	least, most, flows := buckets, 0, 0
+	least, most, flows, connections := buckets, 0, 0, 0.0
 	for _, s := range rest {
+		if s.Traffic != nil {
+			connections += s.Traffic.Connections
+		}
 		least, most, flows = min(least, s.own.Len()), max(most, s.own.Len()), flows+s.Flows
 	}
 	each, part := fmt.Sprint(least), percent(least, buckets)
 	if most > least {
 		each, part = fmt.Sprintf("%d to %d", least, most), part+" to "+percent(most, buckets)
 	}
-	r.line("%s: %s buckets each (%s), %s together", Plural(len(rest), "node"), each, part, Plural(flows, "flow"))
+	total := Plural(flows, "flow")
+	if connections > 0 {
+		total += " and " + short(connections) + " conn/s"
+	}
+	r.line("%s: %s buckets each (%s), %s together", Plural(len(rest), "node"), each, part, total)
 }
 
 // notes says what is special about a share.

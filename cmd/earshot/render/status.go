@@ -86,7 +86,7 @@ func (r *statusText) findWarnings() []string {
 	all = append(all, r.Warnings...)
 	for _, n := range r.Nodes {
 		if r.lacksLease(n) {
-			all = append(all, n.Name+" has no lease, so it answers no clients")
+			all = append(all, n.Name+" has no lease, so it serves no clients")
 		}
 		for _, p := range n.Problems {
 			all = append(all, n.Name+": "+p)

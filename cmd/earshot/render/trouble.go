@@ -33,7 +33,7 @@ func (r *statusText) trouble(t api.Trouble) {
 	if len(r.Nodes) == 0 {
 		return
 	}
-	r.line("\nThe nodes, as %s last knew them:", r.Cluster.Node)
+	r.line("\nLast known members on %s:", r.Cluster.Node)
 	row := func(name, vote, contact, address string) string {
 		return fmt.Sprintf("%-*s  %-5s  %-*s  %s", r.nameWidth(), name, vote, r.contactWidth(), contact, address)
 	}

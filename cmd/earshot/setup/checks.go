@@ -121,7 +121,7 @@ func (s server) whyNone() string {
 	if udp, _ := health.Listeners("udp", s.port.First); s.port.Protocol == "tcp" && len(server{sockets: udp}.public()) > 0 {
 		return fmt.Sprintf("no server listens, but one does on udp/%d; a number alone means TCP", s.port.First)
 	}
-	return fmt.Sprintf("no server listens; when one does, add the check {socket: %s}", s.port)
+	return fmt.Sprintf("no server listens; when one does, add the check {socket: %s} with `earshot service set`", s.port)
 }
 
 // firstThatPasses tries checks in their order. The error is that of the last one tried.

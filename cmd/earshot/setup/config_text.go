@@ -30,6 +30,9 @@ type service struct {
 	name  string
 	iface string
 	lines []string
+	// stored: the node needs no entry, because the cluster has the service and its interface follows
+	// from its address.
+	stored bool
 }
 
 // text is the file as YAML.
@@ -65,6 +68,10 @@ func (f file) text() []byte {
 	}
 	if f.witness {
 		line(0, "role: witness", "it votes, and answers no clients")
+		return []byte(out.String())
+	}
+	if len(f.services) == 0 {
+		line(0, "# The cluster has the services: `earshot service list`.", "")
 		return []byte(out.String())
 	}
 	line(0, "services:", "")

@@ -31,47 +31,63 @@ type First struct {
 
 // Init makes this machine the first node of a new cluster.
 func (m Machine) Init(ctx context.Context, first First) error {
-	first = first.withPortApart()
-	prefix, err := typed.Prefix(first.Address)
+	d, err := first.draft()
 	if err != nil {
-		return hint.Misuse(err)
+		return err
 	}
-	ports, err := portsInOrder(first.Ports)
-	if err != nil {
-		return hint.Misuse(err)
-	}
-	address := prefix.Addr()
-	name := cmp.Or(typed.Word(first.Name), serviceName(ports))
 	if m.Node, err = m.nodeName(); err != nil {
 		return err
 	}
-	if err := config.CheckServiceName(name); err != nil {
-		return hint.Misuse(fmt.Errorf("--name: %w", err))
-	}
 	if !m.DryRun {
-		if done, err := m.again(ctx, address); done {
+		if done, err := m.again(ctx, d.address.Addr()); done {
 			return err
 		}
 		if err := m.checkNew(); err != nil {
 			return err
 		}
 	}
+	if d, err = m.placed(d, first.Interface); err != nil {
+		return err
+	}
+	if err := m.checkNoCluster(d.at.iface, d.address.Addr()); err != nil {
+		return err
+	}
+	return m.found(ctx, d)
+}
+
+// draft reads what was typed.
+func (f First) draft() (draft, error) {
+	f = f.withPortApart()
+	prefix, err := typed.Prefix(f.Address)
+	if err != nil {
+		return draft{}, hint.Misuse(err)
+	}
+	ports, err := portsInOrder(f.Ports)
+	if err != nil {
+		return draft{}, hint.Misuse(err)
+	}
+	name := cmp.Or(typed.Word(f.Name), serviceName(ports))
+	if err := config.CheckServiceName(name); err != nil {
+		return draft{}, hint.Misuse(fmt.Errorf("--name: %w", err))
+	}
+	return draft{name: name, address: prefix, ports: ports}, nil
+}
+
+// placed is a draft with the interface of its address; iface names it, or is empty.
+func (m Machine) placed(d draft, iface string) (draft, error) {
 	all, err := links()
 	if err != nil {
-		return err
+		return d, err
 	}
-	at, err := findPlace(all, address, first.Interface)
-	if err != nil {
-		return err
+	if d.at, err = findPlace(all, d.address.Addr(), iface); err != nil {
+		return d, err
 	}
-	m.say("interface", "%s, on which this machine is %s", at.iface, at.own.Addr())
-	if err := m.checkNoCluster(at.iface, address); err != nil {
-		return err
+	m.say("interface", "%s, on which this machine is %s", d.at.iface, d.at.own.Addr())
+	if d.at.own.Contains(d.address.Addr()) {
+		d.address = netip.PrefixFrom(d.address.Addr(), d.at.own.Bits())
 	}
-	if at.own.Contains(address) {
-		prefix = netip.PrefixFrom(address, at.own.Bits())
-	}
-	return m.found(ctx, draft{name: name, address: prefix, ports: ports, at: at, listen: listenOn(all, at.own.Addr())})
+	d.listen, d.own = listenOn(all, d.at.own.Addr()), d.at.own.Addr()
+	return d, nil
 }
 
 // draft is what the config of the first node says, but for its health checks.
@@ -81,6 +97,8 @@ type draft struct {
 	ports   []string
 	at      place
 	listen  string
+	own     netip.Addr // at which the node listens for the others
+	unicast bool
 }
 
 // found writes the config of the first node and starts its agent.
@@ -109,6 +127,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	}
 	m.say("started", "%s: %s answers at %s", unit, m.Node, d.address.Addr())
 	m.inspect(ctx, text)
+	d.unicast = m.chooseMACMode(ctx, d, choices)
 	if more, err := m.addChecks(ctx, d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
 	} else {
@@ -121,15 +140,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 // addChecks is for servers that listen on the virtual IP itself. Their checks cannot be tried before the
 // agent has put that address on this machine.
 func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) ([]choice, error) {
-	if !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
-		return choices, nil
-	}
-	again := chooseChecks(ctx, d.address.Addr(), d.ports)
-	for i, c := range choices {
-		if len(again[i].checks) < len(c.checks) {
-			again[i] = c
-		}
-	}
+	again := chooseAgain(ctx, d, choices)
 	text := m.firstFile(d, again)
 	if bytes.Equal(text, m.firstFile(d, choices)) {
 		return again, nil
@@ -137,8 +148,24 @@ func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) ([]ch
 	if err := replace(m.Config, text, configMode); err != nil {
 		return nil, err
 	}
-	_, err := m.agent().Reload(ctx)
-	return again, err
+	if _, err := m.agent().Reload(ctx); err != nil {
+		return nil, err
+	}
+	return again, setChecks(ctx, m.agent(), d, again)
+}
+
+// chooseAgain tries the checks again that needed the virtual IP. A port keeps the checks that it has.
+func chooseAgain(ctx context.Context, d draft, choices []choice) []choice {
+	if !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
+		return choices
+	}
+	again := chooseChecks(ctx, d.address.Addr(), d.ports)
+	for i, c := range choices {
+		if len(again[i].checks) < len(c.checks) {
+			again[i] = c
+		}
+	}
+	return again
 }
 
 // withPortApart takes 192.168.56.20:80 for an address and a port.
@@ -182,21 +209,55 @@ func portsInOrder(typedPorts []string) ([]string, error) {
 
 // firstFile is the config of the first node.
 func (m Machine) firstFile(d draft, choices []choice) []byte {
+	lines := slices.Concat([]string{initialLine}, d.lines(choices), []string{checkLine(checksOf(choices))})
+	return file{
+		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
+		services: []service{{name: d.name, iface: d.at.iface, lines: lines}},
+	}.text()
+}
+
+// initialLine leaves a service to the cluster, so that no file must be edited when it changes.
+const initialLine = "initial: true    # the cluster's definition counts: `earshot service list`, `earshot service set`"
+
+// lines are the keys of the service, without its interface and its health checks.
+func (d draft) lines(choices []choice) []string {
 	lines := []string{"address: " + d.address.String()}
 	if len(d.ports) > 0 {
 		lines = append(lines, "ports: ["+strings.Join(d.ports, ", ")+"]")
 	}
+	if d.unicast {
+		lines = append(lines, unicastLine)
+	}
 	if ftp, _ := hashmode.Overlap([]string{"tcp/21"}, d.ports); len(ftp) > 0 {
 		lines = append(lines, "move_when: "+cluster.MoveWhenIdle+"    # FTP: a client's data connections must reach the node of its login")
 	}
-	var checks []health.Spec
+	if len(checksOf(choices)) > 0 && listensAt(d.own, d.address.Addr(), d.ports) {
+		lines = append(lines, "local_clients: "+cluster.LocalClientsRedirect+"    # a node whose server fails sends its own programs to a ready node")
+	}
+	return lines
+}
+
+func checksOf(choices []choice) (checks []health.Spec) {
 	for _, c := range choices {
 		checks = append(checks, c.checks...)
 	}
-	return file{
-		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
-		services: []service{{name: d.name, iface: d.at.iface, lines: append(lines, checkLine(checks))}},
-	}.text()
+	return checks
+}
+
+// listensAt reports whether each server of some ports also listens on the node's own address. Only then
+// can another node redirect its local clients there.
+func listensAt(own, vip netip.Addr, ports []string) bool {
+	single, _ := singlePorts(ports)
+	found := false
+	for _, p := range single {
+		sockets, _ := health.Listeners(p.Protocol, p.First)
+		if s := (server{sockets: sockets}); len(s.public()) > 0 {
+			if found = true; !s.takes(own) {
+				return false
+			}
+		}
+	}
+	return found && own.Is4() == vip.Is4()
 }
 
 // again answers if this machine is a node already, as when the same command is typed a second time.
@@ -207,7 +268,7 @@ func (m Machine) again(ctx context.Context, address netip.Addr) (done bool, err 
 		return false, nil
 	case !hasAddress(s, address):
 		return true, hint.Add(fmt.Errorf("%s is a node already, and its cluster does not have %s", s.Cluster.Node, address),
-			"to add the address, add a service to "+m.Config+", then run `earshot reload` and `earshot apply`")
+			fmt.Sprintf("`earshot service add %s PORT...` adds the address", address))
 	}
 	fmt.Fprintf(m.Out, "%s is set up already, %s\n", s.Cluster.Node, others(s, s.Cluster.Node))
 	return true, m.invite(ctx)
@@ -256,5 +317,5 @@ func checkLine(checks []health.Spec) string {
 			return line
 		}
 	}
-	return `# check: http://127.0.0.1/    # without a health check, a dead server keeps its clients`
+	return "# Without a health check, a dead server keeps its clients: earshot service set NAME check=http://127.0.0.1/"
 }

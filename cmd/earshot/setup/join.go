@@ -17,7 +17,9 @@ import (
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
+	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
+	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
 
@@ -56,7 +58,7 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	if err := json.Unmarshal(visit.Greeting, &w); err != nil {
 		return fmt.Errorf("read the answer of %s: %w", host, err)
 	}
-	text, err := m.textFor(w, visit.Local(), witness)
+	text, whole, err := m.textFor(w, visit.Local(), witness)
 	if err != nil {
 		return err
 	}
@@ -77,7 +79,8 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	}
 	m.welcomed(ctx, witness)
 	if !witness {
-		m.inspect(ctx, text)
+		m.inspect(ctx, whole)
+		m.testDelivery(ctx)
 	}
 	return m.invite(ctx)
 }
@@ -105,10 +108,11 @@ func (m Machine) joined(s api.Status, host string) error {
 	return nil
 }
 
-// textFor is the config of this machine in the cluster.
-func (m Machine) textFor(w Welcome, local net.Addr, witness bool) ([]byte, error) {
+// textFor is the config of this machine in the cluster. whole also has the services that it leaves to the
+// cluster.
+func (m Machine) textFor(w Welcome, local net.Addr, witness bool) (text, whole []byte, _ error) {
 	if slices.ContainsFunc(w.Nodes, func(n member) bool { return n.Name == m.Node && !n.Failed }) {
-		return nil, hint.Add(fmt.Errorf("the cluster has a node %s already", m.Node), "--node NAME gives this one another name")
+		return nil, nil, hint.Add(fmt.Errorf("the cluster has a node %s already", m.Node), "--node NAME gives this one another name")
 	}
 	var at []string
 	for _, s := range w.Services {
@@ -117,7 +121,7 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) ([]byte, error
 	m.say("cluster", "of %s; services: %s", w.Node, strings.Join(at, ", "))
 	all, err := links()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	own := lasting(all, netip.MustParseAddrPort(local.String()).Addr().Unmap())
 	f := file{by: "join", node: m.Node, listen: listenOn(all, own), witness: witness, keyFile: m.keyFile(), tuning: w.Tuning.Shared}
@@ -129,15 +133,16 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) ([]byte, error
 	}
 	if !witness {
 		if f.services, err = m.servicesHere(w, all, own); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	text := f.text()
-	if err := m.check(text); err != nil {
-		return nil, err
+	whole = f.text()
+	if err := m.check(whole); err != nil {
+		return nil, nil, err
 	}
-	m.sayWhatDiffers(w, text)
-	return text, nil
+	m.sayWhatDiffers(w, whole)
+	f.services = slices.DeleteFunc(f.services, func(s service) bool { return s.stored })
+	return f.text(), whole, nil
 }
 
 // sayWhatDiffers names what the user may have to edit, because it belongs to the inviting node.
@@ -197,6 +202,10 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 	var here []service
 	var last error
 	for _, s := range w.Services {
+		if !(cluster.Definition{Nodes: s.Nodes}).Allows(m.Node) {
+			m.say("service", "%s is for %s only; `earshot service set %s nodes=...` changes that", s.Name, netcheck.Names(s.Nodes), s.Name)
+			continue
+		}
 		at, err := placeFor(all, s, w.host(), own)
 		if err != nil {
 			last = err
@@ -207,9 +216,13 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 			return nil, fmt.Errorf("service %s: a line of its config has a line end", s.Name)
 		}
 		m.say("interface", "%s, on which this machine is %s", at.iface, at.own.Addr())
-		here = append(here, service{name: s.Name, iface: at.iface, lines: s.Lines})
+		entry := service{name: s.Name, iface: at.iface, lines: s.Lines}
+		if s.Stored {
+			entry.lines, entry.stored = append([]string{initialLine}, s.Lines...), at.own.Contains(s.Address)
+		}
+		here = append(here, entry)
 	}
-	if len(here) == 0 {
+	if len(here) == 0 && last != nil {
 		return nil, hint.Add(fmt.Errorf("this machine can serve nothing: %w", last), "as a node that only votes: earshot join --witness")
 	}
 	return here, nil
@@ -229,7 +242,7 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 		}
 		return own, of
 	}
-	s, _ := m.await(ctx, shareLimit, func(s api.Status) bool { own, _ := share(s); return witness || own > 0 })
+	s, _ := m.await(ctx, shareLimit, func(s api.Status) bool { own, of := share(s); return witness || own > 0 || of == 0 })
 	own, of := share(s)
 	switch {
 	case witness:

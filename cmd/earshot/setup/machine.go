@@ -119,7 +119,12 @@ func (m Machine) inspect(ctx context.Context, text []byte) {
 	for _, d := range cfg.Services {
 		awaitListeners(ctx, d)
 	}
-	for _, f := range Inspect(ctx, cfg.Services) {
+	m.report(Inspect(ctx, cfg.Services))
+}
+
+// report says what Inspect has found.
+func (m Machine) report(findings []spec.Finding) {
+	for _, f := range findings {
 		if f.Severity == spec.OK {
 			m.say("server", "%s", f.Text())
 			continue
@@ -164,10 +169,13 @@ func (m Machine) install(ctx context.Context, key, text []byte, found bool, want
 		return false, err
 	}
 	c.steps = append(c.steps, func() { // there was no state before
-		for _, name := range []string{"raft.db", "snapshots", "starts"} {
+		for _, name := range []string{"raft.db", "snapshots", "starts", "events.jsonl"} {
 			_ = os.RemoveAll(filepath.Join(dataDir, name))
 		}
 	})
+	if left := filepath.Join(dataDir, LeftMark); os.Remove(left) == nil {
+		c.steps = append(c.steps, func() { _ = os.WriteFile(left, nil, 0o600) })
+	}
 	if found {
 		if err := c.write(filepath.Join(dataDir, raftstore.LeaveToForm), nil, 0o600); err != nil {
 			return false, err
@@ -210,7 +218,10 @@ func answers(node string) func(api.Status) bool {
 
 // invite prints the line for the next node.
 func (m Machine) invite(ctx context.Context) error {
-	i, err := m.agent().Invite(ctx, api.InviteRequest{})
+	i, err := m.agent().Invite(ctx, api.InviteRequest{Reuse: true})
+	if err != nil { // an older agent refuses the field
+		i, err = m.agent().Invite(ctx, api.InviteRequest{})
+	}
 	if ctx.Err() != nil {
 		return hint.Add(errors.New("interrupted: this machine is a node all the same"), "`earshot invite` prints the command for the next one")
 	}

@@ -3,6 +3,7 @@
 package setup
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -60,12 +61,17 @@ type offer struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"`
 	Lines   []string   `json:"lines"`
+	// Stored: the cluster's definition is complete, so the new node's config need not have the service.
+	Stored bool `json:"stored,omitempty"`
+	// Nodes are the only ones that serve it; none means all.
+	Nodes []string `json:"nodes,omitempty"`
 	// Own are the inviting node's own addresses on the service's interface. They lead a new node to its
 	// interface if the virtual IP is in none of its networks.
 	Own []netip.Addr `json:"own,omitempty"`
 }
 
-// NewWelcome describes the cluster. The health checks are those of the inviting node's config.
+// NewWelcome describes the cluster. A service that the inviting node's config keeps by hand has
+// the health checks of that file.
 func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
 	w := Welcome{Node: cfg.Node, Lease: cfg.Lease.String(), Tuning: tuningOf(cfg)}
 	all, _ := links() // the new node can do without
@@ -75,26 +81,31 @@ func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
 	}
 	for _, name := range st.ServiceNames() {
 		d := st.Services[name].Definition
-		w.Services = append(w.Services, offer{
-			Name: name, Address: d.Address.Addr(), Lines: config.Lines(d, cfg.Checks[name], cfg.FallbackChecks[name]),
-			Own: ownAddresses(all, cfg, name),
-		})
+		o := offer{Name: name, Address: d.Address.Addr(), Lines: config.StoredLines(d), Stored: true, Nodes: d.Nodes}
+		if i := slices.IndexFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == name }); i >= 0 {
+			if d.Interface = cmp.Or(cfg.Services[i].Interface, d.Interface); !cfg.Initial[name] {
+				o.Lines, o.Stored = config.Lines(d, cfg.Checks[name], cfg.FallbackChecks[name]), false
+			}
+		}
+		o.Own = ownAddresses(all, st, d.Interface)
+		w.Services = append(w.Services, o)
 	}
 	return w
 }
 
-// ownAddresses are the addresses of this machine on the interface of a service.
-func ownAddresses(all []link, cfg config.Config, service string) (own []netip.Addr) {
+// ownAddresses are the addresses of this machine on an interface.
+func ownAddresses(all []link, st *cluster.State, iface string) (own []netip.Addr) {
 	for _, l := range all {
-		if slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return d.Name == service && d.Interface == l.name }) {
+		if l.name == iface {
 			for _, p := range slices.Concat(l.networks, l.lone) {
 				own = append(own, p.Addr())
 			}
 		}
 	}
-	return slices.DeleteFunc(own, func(ip netip.Addr) bool {
-		return slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return d.Address.Addr() == ip })
-	})
+	for _, v := range st.Services {
+		own = slices.DeleteFunc(own, func(ip netip.Addr) bool { return v.Address.Addr() == ip })
+	}
+	return own
 }
 
 // host is the address at which the inviting node listens, or else its name.

@@ -1,0 +1,122 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/readiness"
+	"earshot/raftstore/cluster"
+)
+
+// maxValue is the maximum length of a value on the command line, in bytes.
+const maxValue = 64 << 10
+
+// ParseService reads a service that a command defines for the whole cluster, as it would be read in a
+// file. Each line is "key: value". A later one replaces an earlier one, and an empty value is the default.
+func ParseService(name string, lines []string) (_ cluster.Definition, warnings []string, _ error) {
+	keys, err := mappingOf(lines)
+	if err != nil {
+		return cluster.Definition{}, nil, err
+	}
+	l := newLoader("")
+	s, prefix := service{Definition: cluster.Definition{Name: name}}, serviceKey(name, "")
+	if readMapping(l, keys, serviceKeys(), prefix); len(l.problems) == 0 {
+		assign(l, &s, serviceKeys(), prefix)
+	}
+	if why := l.whyLocal(s); why != "" && len(l.problems) == 0 {
+		l.advise("use a network check, or add the service to each node's config file", prefix+"check", "the cluster cannot store it: %s", why)
+	}
+	for i, p := range l.problems { // there is no file
+		l.problems[i].where, l.problems[i].key = "service "+name, strings.TrimPrefix(p.key, prefix)
+	}
+	for _, w := range l.warnings {
+		_, text, _ := strings.Cut(w, prefix)
+		warnings = append(warnings, text)
+	}
+	return l.stored(s), warnings, l.err()
+}
+
+// mappingOf reads each line by itself, so no value can add a key.
+func mappingOf(lines []string) (*yaml.Node, error) {
+	var order []string
+	values := map[string]*yaml.Node{}
+	for _, line := range lines {
+		key, text, _ := strings.Cut(line, ":")
+		if len(text) > maxValue {
+			return nil, hint.Misusef("%s: the value is longer than %d KiB", key, maxValue>>10)
+		}
+		var doc yaml.Node
+		if err := yaml.Unmarshal(typed.Clean([]byte(text)), &doc); err != nil {
+			return nil, hint.Add(hint.Misusef("%s: cannot read %.80q", key, strings.TrimSpace(text)), "write the value as in the config file; quote it for the shell")
+		}
+		if order, values[key] = append(slices.DeleteFunc(order, func(k string) bool { return k == key }), key), nil; len(doc.Content) > 0 {
+			values[key] = doc.Content[0]
+		}
+	}
+	keys := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
+	for _, key := range order {
+		if values[key] != nil {
+			keys.Content = append(keys.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: key, Line: 1}, values[key])
+		}
+	}
+	if expandedSize(keys, map[*yaml.Node]int{}) > maxExpanded {
+		return nil, hint.Misusef("with their aliases written out, the values are larger than %d MiB", maxExpanded>>20)
+	}
+	return keys, nil
+}
+
+// StoredLines is Lines for a definition with the health checks that the cluster stores.
+func StoredLines(d cluster.Definition) []string {
+	return Lines(d, readiness.CheckSpecs(d.Checks), readiness.CheckSpecs(d.FallbackChecks))
+}
+
+// Change returns a definition of the cluster with other values. Each setting is "KEY=VALUE".
+func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warnings []string, _ error) {
+	lines := append(StoredLines(d), "interface: "+inOneLine(d.Interface), "on_fail: "+d.OnFail, "quorum_loss: "+d.QuorumLoss)
+	set := map[string]bool{}
+	for _, setting := range settings {
+		key, value, found := strings.Cut(setting, "=")
+		key = strings.ReplaceAll(typed.Word(key), "-", "_")
+		if err := settable(key, found, set); err != nil {
+			return d, nil, err
+		}
+		if set[key] = true; typed.Trim(value) == "" || typed.Word(value) == resetWords[key] {
+			value = map[string]string{"on_fail": cluster.OnFailMoveUDP, "quorum_loss": cluster.QuorumLossSurvive}[key]
+		}
+		lines = append(lines, key+": "+value)
+	}
+	if set["hash"] && !set["prefix"] && !slices.Contains(lines[len(lines)-len(settings):], "hash: "+string(d.Hash)) {
+		lines = append(lines, "prefix:") // it belongs to the former hash mode
+	}
+	next, warnings, err := ParseService(d.Name, lines)
+	next.LocalCheck = d.LocalCheck && !set["check"]
+	return next, warnings, err
+}
+
+// resetWords are how `earshot service list` shows some defaults.
+var resetWords = map[string]string{"nodes": "all", "ports": "all", "check": "none", "fallback_check": "none"}
+
+// settable refuses keys that a command cannot give to the cluster.
+func settable(key string, hasValue bool, set map[string]bool) error {
+	var known []string
+	for _, k := range serviceKeys() {
+		known = append(known, k.name)
+	}
+	switch {
+	case !hasValue:
+		return hint.Add(hint.Misusef("%.40q is not KEY=VALUE", key), "as in hash=sourceip-sourceport; KEY= sets the default")
+	case !slices.Contains(known, key):
+		return hint.Add(hint.Misusef("unknown key %.40q", key), cmp.Or(didYouMean(key, known), "the keys are "+strings.Join(known, ", ")))
+	case key == "interface" || key == "prefer" || key == "initial":
+		return hint.Add(hint.Misuse(fmt.Errorf("%s is a key of one node, not of the cluster", key)), "set it in that node's config file")
+	case set[key]:
+		return hint.Misusef("%s is given twice", key)
+	}
+	return nil
+}

@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"earshot/cmd/earshot/agent"
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/render"
+	"earshot/cmd/earshot/setup"
+	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
+	"earshot/coordinator/protocol"
+)
+
+const (
+	// agentEndLimit is how long the agent of a removed node may take to end.
+	agentEndLimit = 15 * time.Second
+	// pollInterval is the time between two questions to an agent that is busy with a command.
+	pollInterval = 100 * time.Millisecond
+	// rotateAdvice follows the removal of a node.
+	rotateAdvice = "still knows the cluster key. To lock it out, run `earshot key rotate`"
+)
+
+func (a *app) leaveCommand() *cobra.Command {
+	var file string
+	var yes, now bool
+	cmd := &cobra.Command{
+		Use:   "leave",
+		Short: "Remove this node from the cluster, without an outage",
+		Long: `Remove this node from the cluster. The command drains it, hands over its vote, removes
+it, stops and disables the agent, cleans the kernel and erases the state in data_dir.
+The config and the key file stay. "earshot join" makes the machine a node again.
+
+It refuses if a service or the quorum depends on this node. If it is interrupted, run it
+again. For maintenance, use "earshot out". For a node that is dead, run "earshot forget"
+on another one.`,
+		Args: byUse,
+	}
+	a.configFlag(cmd, &file)
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open connections: reset them")
+	cmd.RunE = a.does(func(cmd *cobra.Command, _ []string) error {
+		cfg, err := config.Load(file)
+		if err != nil {
+			return err
+		}
+		if _, err := os.ReadDir(cfg.DataDir); errors.Is(err, os.ErrPermission) {
+			return err
+		}
+		l := leaving{app: a, cfg: cfg, agent: api.NewClient(cfg.Socket), removal: agent.Removal{DataDir: cfg.DataDir}, yes: yes, now: now}
+		return agent.LastWords{Socket: cfg.Socket}.Add(l.run(cmd.Context()))
+	})
+	return cmd
+}
+
+// leaving is one run of `earshot leave`. Each step finds out whether an earlier run has done it.
+type leaving struct {
+	*app
+	cfg      config.Config
+	agent    *api.Client
+	removal  agent.Removal
+	yes, now bool
+}
+
+func (l leaving) run(ctx context.Context) error {
+	plan, err := l.plan(ctx)
+	if err != nil {
+		return err
+	}
+	if !l.yes {
+		if err := l.confirm("Go on?"); err != nil {
+			return err
+		}
+	}
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	if !l.removal.Done() {
+		err = l.remove(ctx, plan)
+	}
+	if err == nil {
+		err = l.cleanUp(ctx)
+	}
+	if err != nil && ctx.Err() != nil {
+		return hint.Add(errors.New("interrupted"), "run `earshot leave` again; while the node is still a member, `earshot in` brings it back")
+	}
+	if err == nil {
+		fmt.Fprintf(l.stdout, "%s has left the cluster.\nThis machine %s on another node.\n", l.cfg.Node, rotateAdvice)
+	}
+	return err
+}
+
+// plan says what is left to do, or why the node cannot leave.
+func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
+	if !l.removal.Done() {
+		plan, err = l.agent.PlanLeave(ctx)
+	}
+	switch {
+	case l.removal.Done():
+		fmt.Fprintf(l.stdout, "%s is not a member any more. What is left of the cluster on this machine will be removed.\n", l.cfg.Node)
+		return plan, nil
+	case errors.Is(err, api.ErrNoAgent):
+		return plan, hint.Add(err, "the node needs its agent to leave: systemctl start earshot. If that cannot run, use `earshot forget` on another node")
+	case err != nil:
+		return plan, err
+	case plan.Node != l.cfg.Node:
+		return plan, hint.Add(fmt.Errorf("%s is the config of %s, but the agent at %s is %s", l.cfg.File, l.cfg.Node, l.cfg.Socket, plan.Node),
+			"name the agent's own config with --config")
+	}
+	fmt.Fprintf(l.stdout, "%s will leave the cluster, which goes on with %s. Its agent will be stopped, and its state in %s erased.\n",
+		plan.Node, netcheck.Names(plan.Others), l.cfg.DataDir)
+	return plan, nil
+}
+
+// remove drains the node, and has the agent remove it from the cluster.
+func (l leaving) remove(ctx context.Context, plan api.LeavePlan) error {
+	err := l.drain(ctx, plan)
+	if err == nil {
+		fmt.Fprintf(l.stdout, "removing %s and its vote from the cluster\n", plan.Node)
+		err = l.agent.Leave(ctx)
+	}
+	var refused *api.RemoteError
+	if err != nil && !errors.As(err, &refused) { // the agent may end before it answers, or notes why
+		waiting, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		protocol.Await(waiting, pollInterval, l.removal.Done)
+	}
+	switch {
+	case l.removal.Done():
+		return nil
+	case err == nil:
+		return fmt.Errorf("%s has left, but its agent does not use %s: nothing is cleaned up", plan.Node, l.cfg.DataDir)
+	case refused != nil:
+		return err
+	}
+	return hint.Add(err, "run `earshot leave` again when the agent runs")
+}
+
+func (l leaving) drain(ctx context.Context, plan api.LeavePlan) error {
+	if plan.Drained {
+		return nil
+	}
+	if _, err := l.agent.Wish(ctx, api.WishRequest{Out: true, Cut: l.now}); err != nil {
+		return err
+	}
+	fmt.Fprintf(l.stdout, "%s is out: new connections go to the other nodes\n", plan.Node)
+	watch := render.DrainWatch{Node: plan.Node, Ask: l.agent.Status, W: l.stdout, Redraw: l.terminal.Interactive, Dropped: l.now, Leaves: true}
+	err := watch.Run(ctx)
+	if err != nil {
+		if again, _ := l.agent.PlanLeave(ctx); again.Drained { // it lost its lease, and so its connections
+			return nil
+		}
+	}
+	return err
+}
+
+// cleanUp removes a node from its machine, after the cluster has removed it.
+func (l leaving) cleanUp(ctx context.Context) error {
+	if err := l.removal.Seal(); err != nil {
+		return err
+	}
+	// With another config, the unit is for another agent, such as a node beside this witness.
+	if file, _ := filepath.Abs(l.cfg.File); file == config.DefaultFile {
+		found, err := setup.Disable(ctx)
+		if err != nil {
+			return err
+		}
+		if found {
+			fmt.Fprintln(l.stdout, "stopped and disabled earshot.service")
+		}
+	}
+	ending, cancel := context.WithTimeout(ctx, agentEndLimit)
+	defer cancel()
+	var err error
+	protocol.Await(ending, pollInterval, func() bool {
+		if agentRuns(ctx, l.agent) {
+			err = hint.Add(errors.New("the agent still runs"), "stop it, and run `earshot leave` again")
+		} else if err = nil; !l.cfg.Witness {
+			_, err = l.kernel.Flush() // it refuses until the agent has let go of the kernel
+		}
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	if !l.cfg.Witness {
+		fmt.Fprintln(l.stdout, "removed the rules and the virtual IPs from the kernel")
+	}
+	if err := l.removal.Erase(); err != nil {
+		return err
+	}
+	fmt.Fprintf(l.stdout, "erased the state in %s\n", l.cfg.DataDir)
+	return nil
+}

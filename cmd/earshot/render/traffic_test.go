@@ -1,0 +1,72 @@
+package render
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/cmd/earshot/cmdtest"
+	"earshot/coordinator/api"
+	"earshot/coordinator/event"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/web"
+)
+
+// busy is a cluster with traffic, in which n3 does not tell its own.
+func busy() api.Status {
+	s := cmdtest.ThreeNodes()
+	s.Services = s.Services[1:]
+	s.Services[0].Nodes[0].Traffic = &protocol.Rates{Connections: 12_345, BytesIn: 125_000, BytesOut: 11_000_000}
+	s.Services[0].Nodes[1].Traffic = &protocol.Rates{Connections: 0.4}
+	return s
+}
+
+func wantAll(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, want := range parts {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing in\n%s", want, text[max(strings.Index(text, "<body"), 0):])
+		}
+	}
+}
+
+func TestRatesAreShort(t *testing.T) {
+	for rate, want := range map[float64]string{0: "0", 0.2: "0.2", 9.96: "10", 42.4: "42", 999.4: "999", 999.6: "1k", 12_345: "12.3k", 999_999: "1M"} {
+		if got := short(rate); got != want {
+			t.Errorf("%v is written %s, want %s", rate, got, want)
+		}
+	}
+}
+
+func TestStatusAndPageShowTraffic(t *testing.T) {
+	wantAll(t, Status(busy(), View{}), "FLOWS  CONN/S\n", "    0   12.3k\n", "   17     0.4\n", "   34       -\n")
+	past := web.History{Charts: map[string]web.Chart{"web": {Step: time.Minute, Points: 10, Nodes: map[string][]float64{
+		"n1": {10, 20, 40}, "n3": {10, 20, 0},
+	}}}}
+	wantAll(t, string(Page{}.HTMLWithHistory(busy(), nil, past, time.Now())),
+		"<td>12.3k</td><td>1 Mbit/s</td><td>88 Mbit/s</td>", "<span>40</span><span>20</span>", "4 min ago", "40 now",
+		`<polygon class="n2" points="4,200 1,200 1,100 2,100 3,0 4,0"><title>n3</title></polygon>`+
+			`<polygon class="n0" points="4,200 1,200 1,150 2,150 3,100 4,0">`)
+	if strings.Contains(pageOf(busy(), nil), "<figure") {
+		t.Error("a chart without traffic")
+	}
+}
+
+func TestThePageShowsTheLatestEvents(t *testing.T) {
+	at := time.Date(2026, 11, 21, 3, 4, 5, 0, time.UTC)
+	var past web.History
+	for range 100 {
+		past.Events = append(past.Events, event.Event{Time: at.Add(-time.Hour), Type: event.Sick, Node: "n1", Service: "web", Reason: "<script>"})
+	}
+	past.Events = append(past.Events, event.Event{Time: at, Type: event.Fail, Node: "n3"})
+	for _, service := range strings.Fields("a b c d e f g h i j") {
+		past.Events = append(past.Events, event.Event{Time: at, Type: event.Gain, Node: "n1", Service: service, Buckets: "0-4", Count: 5})
+	}
+	page := string(Page{}.HTMLWithHistory(busy(), nil, past, at))
+	open, _, _ := strings.Cut(page, "Earlier events")
+	wantAll(t, open, "<span>n1 took over 50 buckets of 10 services</span></li>\n"+
+		`<li><time class=soft>Nov 21 03:04:05</time> <span class="bad">n3 failed: `, "n1 cannot serve web: &lt;script&gt;")
+	if shown, all := strings.Count(open, "<time"), strings.Count(page, "<time"); shown != openEvents || all != openEvents+foldedEvents {
+		t.Errorf("%d of %d events are open", shown, all)
+	}
+}

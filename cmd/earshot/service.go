@@ -1,0 +1,210 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/setup"
+	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
+)
+
+func (a *app) serviceCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "service",
+		Short: "Add, change, remove or list the cluster's services",
+		Long: `Add, change, remove or list the services of the whole cluster, on any node. The cluster
+stores each service with its health check, so no config file needs an edit.`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return errors.New("say what to do: earshot service add, set, remove or list")
+			}
+			return fmt.Errorf("unknown command %q: earshot service has add, set, remove and list", args[0])
+		},
+	}
+	cmd.AddCommand(a.serviceAddCommand(), a.serviceSetCommand(), a.serviceRemoveCommand(), a.serviceListCommand())
+	return cmd
+}
+
+// changeFlags are those of the commands that change a service.
+type changeFlags struct{ dryRun, yes, json bool }
+
+func (f *changeFlags) addTo(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the change and make none")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON (docs/cli-json.md); needs --yes or --dry-run")
+}
+
+// words is where a command reports to people. Beside JSON that is standard error.
+func (a *app) words(f changeFlags) io.Writer {
+	if f.json {
+		return a.stderr
+	}
+	return a.stdout
+}
+
+// needs is the check of a command's arguments: it names the first one that is missing.
+func needs(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < len(names) {
+			return fmt.Errorf("%s is missing: earshot service %s", names[len(args)], cmd.Use)
+		}
+		return nil
+	}
+}
+
+func (a *app) serviceAddCommand() *cobra.Command {
+	var flags changeFlags
+	var first setup.First
+	var checks []string
+	cmd := &cobra.Command{
+		Use:   "add ADDRESS [PORT...] [KEY=VALUE...]",
+		Short: "Add a service to the cluster",
+		Long: `Add a service at the virtual IP ADDRESS to the whole cluster. As "earshot init" does, the
+command finds the interface, checks that no machine has the address, and chooses a health
+check for each PORT that has a server on this node. A node gets clients only after it has
+passed the check. KEY=VALUE sets any other key of a service (man earshot.yaml).
+
+In a check, the host name this-node stands for the own address of each node. Checks that run
+a program, look at a file or a process, or have a password belong in each node's config file.`,
+		Example: `  earshot service add 192.168.56.21 53
+  earshot service add 192.168.56.22 443 --name api --check http://this-node:8080/ready nodes=n1,n2`,
+		Args: needs("ADDRESS"),
+	}
+	flags.addTo(cmd)
+	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail or service")
+	cmd.Flags().StringVar(&first.Interface, "interface", "", "the interface towards the clients; by default the one whose network has ADDRESS")
+	cmd.Flags().StringArrayVar(&checks, "check", nil, "a health `check` as in the config file, or none; can be repeated")
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		var settings []string
+		first.Address = args[0]
+		for _, arg := range args[1:] {
+			if strings.Contains(arg, "=") {
+				settings = append(settings, arg)
+			} else {
+				first.Ports = append(first.Ports, arg)
+			}
+		}
+		s, err := setup.Machine{Out: a.words(flags), Kernel: a.kernel}.Draft(cmd.Context(), c, first, checks, settings)
+		if err != nil {
+			return err
+		}
+		applied, err := a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: s.Definition.Name, Was: s.Was, Definition: &s.Definition})
+		if applied {
+			s.Finish(cmd.Context(), c)
+		}
+		return err
+	})
+}
+
+func (a *app) serviceSetCommand() *cobra.Command {
+	var flags changeFlags
+	cmd := &cobra.Command{
+		Use:   "set NAME KEY=VALUE...",
+		Short: "Change keys of a service in the cluster",
+		Long: `Change keys of a service in the whole cluster. Keys and values are those of the config file
+(man earshot.yaml); KEY= sets the default. Open connections stay on their nodes.`,
+		Example: `  earshot service set web hash=sourceip-sourceport ports=80,443
+  earshot service set web check='{http: "http://127.0.0.1/alive", interval: 2s}'`,
+		Args: needs("NAME", "KEY=VALUE"),
+	}
+	flags.addTo(cmd)
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		was, err := a.findService(cmd.Context(), c, flags, args[0])
+		if err != nil {
+			return err
+		}
+		is, warnings, err := config.Change(was, args[1:])
+		if err != nil {
+			return err
+		}
+		for _, w := range warnings {
+			fmt.Fprintln(a.stderr, "warning:", w)
+		}
+		_, err = a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is})
+		return err
+	})
+}
+
+func (a *app) serviceRemoveCommand() *cobra.Command {
+	var flags changeFlags
+	cmd := &cobra.Command{
+		Use:     "remove NAME",
+		Aliases: []string{"rm", "delete"},
+		Short:   "Remove a service from the cluster",
+		Long:    `Remove a service from the whole cluster. Its open connections break.`,
+		Args:    cobra.MatchAll(needs("NAME"), cobra.MaximumNArgs(1)),
+	}
+	flags.addTo(cmd)
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		was, err := a.findService(cmd.Context(), c, flags, args[0])
+		if err == nil {
+			_, err = a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was})
+		}
+		return err
+	})
+}
+
+// findService returns the cluster's definition of a service.
+func (a *app) findService(ctx context.Context, c *api.Client, flags changeFlags, name string) (cluster.Definition, error) {
+	have, err := c.Services(ctx)
+	if err != nil {
+		return cluster.Definition{}, err
+	}
+	var names []string
+	for _, d := range have.Services {
+		if names = append(names, d.Name); d.Name != typed.Word(name) {
+			continue
+		}
+		if slices.Contains(have.InFile, d.Name) {
+			fmt.Fprintf(a.words(flags), "note: this node's config file has %s, too; change it there as well, or `earshot status` warns\n", d.Name)
+		}
+		return d, nil
+	}
+	next := "`earshot service list` shows the services"
+	if meant := typed.Near(typed.Word(name), names); meant != "" {
+		next = "did you mean " + meant + "?"
+	}
+	return cluster.Definition{}, hint.Add(fmt.Errorf("%w %.40q", cluster.ErrUnknownService, name), next)
+}
+
+// serviceChanged is the JSON of a command that changes a service.
+type serviceChanged struct {
+	Services []api.ServiceChange `json:"services"`
+	Applied  bool                `json:"applied"`
+}
+
+// changeService shows a change, asks, and applies it. It reports whether the cluster has changed.
+func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlags, change cluster.ServiceChange) (bool, error) {
+	if flags.json && !flags.yes && !flags.dryRun {
+		return false, hint.Misusef("--json needs --yes or --dry-run")
+	}
+	plan, err := c.PlanChange(ctx, change)
+	if err != nil {
+		return false, err
+	}
+	if !flags.json && len(plan.Services) > 0 {
+		describeApply(a.stdout, plan)
+	}
+	applied, err := a.carryOut(ctx, c, plan, flags)
+	switch {
+	case err != nil:
+	case flags.json:
+		err = json.NewEncoder(a.stdout).Encode(serviceChanged{plan.Services, applied})
+	case applied:
+		fmt.Fprintln(a.stdout, "applied")
+	case len(plan.Services) == 0:
+		fmt.Fprintf(a.stdout, "nothing to change: the cluster has %s like that\n", change.Service)
+	}
+	return applied, err
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"earshot/cmd/earshot/config"
+	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
+)
+
+func (a *app) serviceListCommand() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List the definitions of the cluster's services",
+		Long: `List the cluster's services as a config file would have them. Keys with their defaults are
+left out. "earshot status" shows which nodes serve them.`,
+		Args: byUse,
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md)")
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
+		have, err := c.Services(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return writeServicesJSON(a.stdout, have.Services)
+		}
+		writeServices(a.stdout, have)
+		return nil
+	})
+}
+
+func writeServices(w io.Writer, have api.Services) {
+	if len(have.Services) == 0 {
+		fmt.Fprintln(w, "# no services: `earshot service add ADDRESS PORT...` adds one")
+	}
+	for _, d := range have.Services {
+		fmt.Fprintf(w, "%s:\n", d.Name)
+		for _, line := range config.StoredLines(d) {
+			fmt.Fprintln(w, " ", line)
+		}
+		fmt.Fprintln(w, "  interface:", cmp.Or(have.Interfaces[d.Name], d.Interface))
+		switch {
+		case d.LocalCheck:
+			fmt.Fprintln(w, "  # the health check is in each node's config file")
+		case !d.Checked():
+			fmt.Fprintln(w, "  # the cluster has no health check for it")
+		}
+	}
+}
+
+// writeServicesJSON writes every key of each service, with the names and values of the config file.
+func writeServicesJSON(w io.Writer, services []cluster.Definition) error {
+	all := []map[string]any{}
+	for _, d := range services {
+		keys := map[string]any{}
+		for _, f := range d.Fields() {
+			switch v := f.Value.(type) {
+			case int:
+				keys[f.Key] = v
+			case []string:
+				keys[f.Key] = append([]string{}, v...)
+			default:
+				keys[f.Key] = fmt.Sprint(v)
+			}
+		}
+		keys["name"], keys["local_check"], keys["check"], keys["fallback_check"] = d.Name, d.LocalCheck, []any{}, []any{}
+		for _, line := range config.StoredLines(d) {
+			if key, _, _ := strings.Cut(line, ":"); strings.HasSuffix(key, "check") {
+				if err := yaml.Unmarshal([]byte(line), &keys); err != nil {
+					return fmt.Errorf("service %s: %w", d.Name, err)
+				}
+			}
+		}
+		all = append(all, keys)
+	}
+	return json.NewEncoder(w).Encode(map[string]any{"services": all})
+}

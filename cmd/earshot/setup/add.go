@@ -1,0 +1,182 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/api"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// NewService is a service that is about to be added to a running cluster.
+type NewService struct {
+	Definition cluster.Definition
+	// Was is the cluster's definition if it has the service already: the same command was typed before.
+	Was *cluster.Definition
+
+	m       Machine
+	draft   draft
+	choices []choice // nil if the operator has given the health checks
+}
+
+// Draft prepares a further service as Init does the first one. checks replace those that it would
+// choose, and "none" leaves the service without. settings are other keys, as "KEY=VALUE".
+func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, checks, settings []string) (NewService, error) {
+	d, err := first.draft()
+	if err != nil {
+		return NewService{}, err
+	}
+	have, err := agent.Services(ctx)
+	if err != nil {
+		return NewService{}, err
+	}
+	vip, ports := d.address.Addr(), slices.Sorted(slices.Values(d.ports))
+	var beside *cluster.Definition // another service of the address
+	for _, other := range have.Services {
+		same := other.Address.Addr() == vip
+		switch {
+		case other.Name == d.name && same && slices.Equal(slices.Sorted(slices.Values(other.Ports)), ports):
+			return m.drafted(other, checks, settings)
+		case other.Name == d.name:
+			return NewService{}, hint.Add(fmt.Errorf("the cluster has a service %s already, at %s", d.name, other.Address.Addr()),
+				"--name NAME gives the new one another name; `earshot service set "+d.name+"` changes that one")
+		case same:
+			beside, first.Interface = &other, cmp.Or(first.Interface, have.Interfaces[other.Name])
+		}
+	}
+	if d, err = m.placed(d, first.Interface); err != nil {
+		return NewService{}, err
+	}
+	d.own = cmp.Or(ownAddress(ctx, agent), d.own)
+	s := NewService{m: m, draft: d}
+	if len(checks) == 0 {
+		s.choices = chooseChecks(ctx, vip, d.ports)
+	}
+	lines := append(d.lines(s.choices), "interface: "+scalar(d.at.iface))
+	if chosen := checksOf(s.choices); len(chosen) > 0 {
+		lines = append(lines, checkLine(chosen))
+	}
+	if beside != nil { // an address has one MAC
+		lines = append(lines, "mac_mode: "+beside.MACMode, "mac: "+scalar(beside.MAC))
+	}
+	if s.Definition, _, err = config.ParseService(d.name, lines); err != nil {
+		return NewService{}, err
+	}
+	if s.Definition, err = m.withSettings(s.Definition, checks, settings); err != nil {
+		return NewService{}, err
+	}
+	if beside == nil {
+		err = m.checkFree(s.Definition)
+	}
+	if err == nil {
+		m.sayChecks(s.choices)
+	}
+	return s, err
+}
+
+// drafted answers when the cluster has the service. Other values must be asked for with `service set`.
+func (m Machine) drafted(have cluster.Definition, checks, settings []string) (NewService, error) {
+	wanted, err := m.withSettings(have, checks, settings)
+	if diffs := have.Differences(wanted); err == nil && len(diffs) > 0 {
+		err = hint.Add(fmt.Errorf("the cluster has the service %s already, with %s", have.Name, strings.Join(diffs, "; ")),
+			"`earshot service set "+have.Name+" KEY=VALUE` changes it")
+	}
+	return NewService{Definition: have, Was: &have}, err
+}
+
+func (m Machine) withSettings(d cluster.Definition, checks, settings []string) (cluster.Definition, error) {
+	if len(checks) == 1 {
+		settings = append(slices.Clone(settings), "check="+checks[0])
+	} else if len(checks) > 1 {
+		var list strings.Builder
+		for _, c := range checks {
+			if !strings.HasPrefix(typed.Trim(c), "{") {
+				c = scalar(typed.Trim(c))
+			}
+			list.WriteString(c + ", ")
+		}
+		settings = append(slices.Clone(settings), "check=["+list.String()+"]")
+	}
+	d, warnings, err := config.Change(d, settings)
+	for _, w := range warnings {
+		m.warn(w, "")
+	}
+	return d, err
+}
+
+// ownAddress is the address at which the agent listens for the other nodes, if it is known.
+func ownAddress(ctx context.Context, agent *api.Client) netip.Addr {
+	s, _ := agent.Status(ctx)
+	for _, n := range s.Nodes {
+		if n.Name == s.Cluster.Node {
+			return cluster.Node{Listen: n.Listen}.Address()
+		}
+	}
+	return netip.Addr{}
+}
+
+// checkFree refuses a new virtual IP that another host has, or that this kernel cannot serve.
+func (m Machine) checkFree(d cluster.Definition) error {
+	if mac, err := m.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac != nil {
+		return hint.Add(fmt.Errorf("the host with MAC %s has %s already", mac, d.Address.Addr()), "choose an address that no machine has: all nodes share it")
+	}
+	for _, f := range m.Kernel.Probe([]cluster.Definition{d}) {
+		switch {
+		case f.Severity == spec.Fail:
+			return hint.Add(errors.New(f.Text()), f.Fix)
+		case f.Severity == spec.Warn && f.Service != "":
+			m.warn(f.Text(), f.Fix)
+		}
+	}
+	m.say("address", "%s: no other machine has it", d.Address.Addr())
+	return nil
+}
+
+// Finish asks this node's servers at the virtual IP once the cluster has the service, and adds the health
+// checks that could not be tried without that address.
+func (s NewService) Finish(ctx context.Context, agent *api.Client) {
+	if s.Was != nil {
+		return
+	}
+	awaitListeners(ctx, s.Definition)
+	s.m.report(Inspect(ctx, []cluster.Definition{s.Definition}))
+	again := chooseAgain(ctx, s.draft, s.choices)
+	if len(checksOf(again)) == len(checksOf(s.choices)) {
+		return
+	}
+	if err := setChecks(ctx, agent, s.draft, again); err != nil {
+		s.m.say("warning", "cannot add health checks at %s: %v", s.draft.address.Addr(), err)
+		return
+	}
+	s.m.sayChecks(again)
+}
+
+// setChecks gives a service of the cluster other health checks.
+func setChecks(ctx context.Context, agent *api.Client, d draft, choices []choice) error {
+	have, err := agent.Services(ctx)
+	i := slices.IndexFunc(have.Services, func(s cluster.Definition) bool { return s.Name == d.name })
+	if err != nil || i < 0 {
+		return cmp.Or(err, cluster.ErrUnknownService)
+	}
+	is, _, err := config.Change(have.Services[i], []string{strings.Replace(checkLine(checksOf(choices)), ": ", "=", 1)})
+	if err != nil {
+		return err
+	}
+	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: d.name, Was: &have.Services[i], Definition: &is})
+	switch {
+	case err != nil || len(plan.Changes) == 0:
+		return err
+	case plan.Refused != "":
+		return errors.New(plan.Refused)
+	}
+	return agent.Apply(ctx, plan.Changes)
+}

@@ -1,0 +1,84 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
+	"earshot/raftstore/cluster"
+)
+
+const unicastLine = "mac_mode: " + cluster.MACModeUnicast + "    # this network does not carry the cluster MAC"
+
+// chooseMACMode makes the first service unicast if the gateway answers this machine, but not the virtual
+// IP. The gateway may just filter pings, so the mode stays only if it helps.
+func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (unicast bool) {
+	e, err := m.agent().Examine(ctx)
+	if err != nil || len(netcheck.NeedUnicast(e.Reports)) == 0 {
+		return false
+	}
+	if err := m.setMACMode(ctx, d.name, cluster.MACModeUnicast); err != nil {
+		m.warn(fmt.Sprintf("the gateway does not reach %s at the cluster MAC, and the mode cannot be changed: %v", d.address.Addr(), err), netcheck.UnicastCommand(d.name))
+		return false
+	}
+	for range 2 { // the gateway may get the announcement after the first pings
+		if e, err = m.agent().Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
+			m.say("network", "does not carry the cluster MAC, so %s has mac_mode: unicast", d.name)
+			d.unicast = true
+			if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
+				m.say("warning", "cannot write that into the file, but the cluster's definition counts: %v", err)
+			}
+			return true
+		}
+	}
+	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()), "if clients behind it get no answers, run `earshot check`")
+	if err := m.setMACMode(ctx, d.name, "multicast"); err != nil {
+		m.say("warning", "%s keeps mac_mode: unicast: %v", d.name, err)
+	}
+	return false
+}
+
+// setMACMode changes the mode of a service, and waits until it is in effect.
+func (m Machine) setMACMode(ctx context.Context, service, mode string) error {
+	agent := m.agent()
+	have, err := agent.Services(ctx)
+	i := slices.IndexFunc(have.Services, func(d cluster.Definition) bool { return d.Name == service })
+	if err != nil || i < 0 {
+		return cmp.Or(err, cluster.ErrUnknownService)
+	}
+	is := have.Services[i]
+	is.MACMode = mode
+	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: service, Was: &have.Services[i], Definition: &is})
+	if err == nil && plan.Refused != "" {
+		err = errors.New(plan.Refused)
+	}
+	if err == nil {
+		err = agent.Apply(ctx, plan.Changes)
+	}
+	if err != nil {
+		return err
+	}
+	_, _ = m.await(ctx, settleLimit, func(s api.Status) bool { // a node that is not ready has no entry yet
+		return slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool {
+			return v.Name == service && (v.Entry != "") == (mode == cluster.MACModeUnicast)
+		})
+	})
+	return nil
+}
+
+// testDelivery has a new node exchange test frames with the others. It changes nothing: the cluster may
+// serve clients, and the cure may lie in one switch port.
+func (m Machine) testDelivery(ctx context.Context) {
+	e, err := m.agent().Examine(ctx)
+	if err != nil {
+		return // `earshot check` tells why
+	}
+	for _, service := range netcheck.NeedUnicast(e.Reports) {
+		m.warn("the network does not carry the cluster MAC of "+service+", so clients get no answers; `earshot check` has the details",
+			"sudo "+netcheck.UnicastCommand(service))
+	}
+}
