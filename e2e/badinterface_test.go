@@ -35,7 +35,8 @@ func TestAMistypedInterfaceCostsItsServiceAlone(t *testing.T) {
 	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "this node could not serve it: interface eht1: no such interface") {
 		t.Errorf("apply says:\n%s", out)
 	}
-	inStatus(t, n1, "n1, n2, n3: cannot serve mail: interface eht1: no such interface", true)
+	inStatus(t, n1, "n1: cannot serve mail: interface eht1: no such interface", true)
+	awaitStatus(t, n1, "the others find the interface by the address", owners("mail", "n2", "n3"))
 	wait(t, news)
 	if err := n1.Stop(); err != nil {
 		t.Fatal(err)

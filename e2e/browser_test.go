@@ -40,7 +40,9 @@ func startBrowser(t *testing.T, c *lab.Client) *browser {
 	if os.Geteuid() == 0 {
 		args = append([]string{"--no-sandbox"}, args...) // it refuses to run as root otherwise
 	}
-	p, err := c.Start(lab.Command{Path: program, Args: args, Log: filepath.Join(dir, "log")})
+	// It would connect to any bus that it finds, and aborts when that goes away.
+	noBus := []string{"DBUS_SYSTEM_BUS_ADDRESS=disabled:", "DBUS_SESSION_BUS_ADDRESS=disabled:"}
+	p, err := c.Start(lab.Command{Path: program, Args: args, Env: noBus, Log: filepath.Join(dir, "log")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,8 +149,8 @@ func TestTheStatusPage(t *testing.T) {
 	startAgents(t, l)
 	home := n1.Port.Addr.String() + ":7441"
 	b.call("Page.navigate", map[string]any{"url": "http://" + home + "/"})
-	b.await("All is well")
-	b.await("answers you (" + l.Clients[0].Port.Addr.String() + ")")
+	b.await("Healthy")
+	b.await("serves you (" + l.Clients[0].Port.Addr.String() + ")")
 
 	setOK(t, false, n1)
 	b.await(evil)
@@ -156,7 +158,7 @@ func TestTheStatusPage(t *testing.T) {
 		t.Errorf("title %q", title)
 	}
 	setOK(t, true, n1)
-	b.await("All is well")
+	b.await("Healthy")
 
 	b.eval("window.kept = document.querySelector('td')") // a reader's place
 	if err := n3.Kill(); err != nil {
@@ -171,8 +173,8 @@ func TestTheStatusPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.await("? Earshot")
-	b.await("What you see is old")
-	b.await("This node does not answer")
+	b.await("this page is stale")
+	b.await("This node is unreachable")
 	if err := n1.Start(); err != nil {
 		t.Fatal(err)
 	}

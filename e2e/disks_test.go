@@ -108,12 +108,24 @@ func (c *diskCluster) waitsForDisk(on, slow *lab.Node, args ...string) {
 	}
 }
 
+// commit repeats a command while it says that it waits for a disk. Any other error fails the test.
+func (c *diskCluster) commit(n *lab.Node, args ...string) {
+	c.t.Helper()
+	lab.Eventually(c.t, time.Minute, fmt.Sprintf("earshot %q", args), func() error {
+		_, err := n.Command(args...)
+		if err != nil && !strings.Contains(err.Error(), "waits for the disk of") {
+			c.t.Fatal(err)
+		}
+		return err
+	})
+}
+
 // outAndIn takes a node out and brings it back.
 func (c *diskCluster) outAndIn(n *lab.Node) {
 	c.t.Helper()
-	command(c.t, n, "out", n.Name)
+	c.commit(n, "out", n.Name)
 	sharesBecome(c.t, n, n.Name, func(own int) bool { return own == 0 })
-	command(c.t, n, "in", n.Name)
+	c.commit(n, "in", n.Name)
 	sharesBecome(c.t, n, n.Name, func(own int) bool { return own > 0 })
 }
 
@@ -209,7 +221,7 @@ func TestThreeNodesShrinkToOne(t *testing.T) {
 		})
 	}
 	becomes(t, moveLimit, on[0], "everything with "+on[0].Name, alone(on[0]))
-	answersAll(t, l)
+	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 	for _, n := range off {
 		if err := n.Start(); err != nil {
 			t.Fatal(err)

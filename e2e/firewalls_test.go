@@ -37,7 +37,8 @@ func firewalls() []firewall {
 			"nft delete table inet f2b-table",
 		}},
 		{name: "firewalld", program: "firewalld", steps: []string{
-			"mkdir -p /run/dbus; dbus-daemon --config-file=testdata/dbus.conf --fork --nopidfile",
+			// All namespaces share /run. Programs of other tests would find this bus, and lose it when this test ends.
+			"mkdir -p /run/dbus && mount -t tmpfs bus /run/dbus && dbus-daemon --config-file=testdata/dbus.conf --fork --nopidfile",
 			"firewall-offline-cmd --add-port=80/tcp --add-port=7440/tcp",
 			"firewalld --nopid; until firewall-cmd --state; do sleep 0.1; done",
 			"firewall-cmd --reload",

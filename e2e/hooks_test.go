@@ -36,11 +36,11 @@ func (e eventLine) String() string {
 
 // listen runs `earshot events --json` on a node. The function that it returns gives all events so
 // far.
-func listen(t *testing.T, n *lab.Node) func() []eventLine {
+func listen(t *testing.T, n *lab.Node, flags ...string) func() []eventLine {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "events")
 	p, err := n.Namespace.Start(lab.Command{
-		Path: n.Bin(), Args: []string{"events", "--json"}, Env: []string{"EARSHOT_SOCKET=" + n.Path("sock")}, Log: file,
+		Path: n.Bin(), Args: append([]string{"events", "--json"}, flags...), Env: []string{"EARSHOT_SOCKET=" + n.Path("sock")}, Log: file,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -89,7 +89,7 @@ func withUnitCapabilities(t *testing.T, bin string) string {
 func TestMissingModulesAreNamed(t *testing.T) {
 	inGuest(t)
 	for _, module := range []string{
-		"nft_hash", "nft_ct", "nft_limit", "nft_queue", "nfnetlink_log", "nft_objref", "nf_conntrack_netlink", "tcp_diag", "nf_tables",
+		"nft_fwd_netdev", "nft_dup_netdev", "nft_hash", "nft_ct", "nft_limit", "nft_queue", "nfnetlink_log", "nft_objref", "nf_conntrack_netlink", "tcp_diag", "nf_tables",
 	} {
 		file, err := exec.Command("modinfo", "-n", module).Output()
 		if module == "nft_objref" && err != nil {
@@ -100,7 +100,11 @@ func TestMissingModulesAreNamed(t *testing.T) {
 				t.Fatalf("modinfo %s: %v", module, err)
 			}
 			hideModule(t, module, strings.TrimSpace(string(file)))
-			l := newEmptyLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": guestService(serviceAddr)}})
+			service := guestService(serviceAddr)
+			if strings.HasSuffix(module, "_netdev") {
+				service.MACMode = "unicast"
+			}
+			l := newEmptyLab(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": service}})
 			n := l.Nodes[0]
 			if err := n.WriteConfig(); err != nil {
 				t.Fatal(err)

@@ -109,13 +109,23 @@ func failovers(l *lab.Lab) (count int) {
 
 // The kernel answers clients until the lease ends, and a new agent has another one before. So nobody notices a
 // crash: not with three nodes, and not with two, of which one has the only vote. The new agent must start
-// within 300 ms, so this test runs alone.
+// within the lease, so this test runs alone.
 func TestNobodyNoticesACrash(t *testing.T) {
+	nobodyNoticesACrash(t, testLease)
+}
+
+// An agent starts within the default lease only if the machine has CPU time for it.
+func TestNobodyNoticesACrashAtTheDefaultLease(t *testing.T) {
+	longTest(t)
+	nobodyNoticesACrash(t, 300*time.Millisecond)
+}
+
+func nobodyNoticesACrash(t *testing.T, lease time.Duration) {
 	const most = 10                      // on a busy machine, an agent may start too late
 	const again = 900 * time.Millisecond // a client's kernel tries again after a second
 	for _, nodes := range []int{2, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			l := newCluster(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}, Lease: 300 * time.Millisecond, Mature: "0s"})
+			l := newCluster(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}, Lease: lease, Mature: "0s"})
 			if nodes == 2 {
 				singleVote(t, l)
 			}

@@ -16,6 +16,9 @@ func survivors(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
 	s := web("sourceip-sourceport", "tcp/80")
 	s.QuorumLoss = "survive"
+	if o.Strict {
+		s.MACMode = "unicast"
+	}
 	o.Nodes, o.Services = 2, map[string]lab.Service{"web": s}
 	l := newCluster(t, o)
 	singleVote(t, l)

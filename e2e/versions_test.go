@@ -228,6 +228,9 @@ func dataMeansTheSame(t *testing.T, l *lab.Lab, old, current string) {
 			t.Fatal(err)
 		}
 		for _, n := range l.Nodes {
+			if bin == old { // the documented step before a release follows a crash
+				mustDo(t, n.Flush())
+			}
 			n.SetBin(bin)
 		}
 		if err := l.StartAll(); err != nil {

@@ -27,6 +27,7 @@ type askTask struct {
 	Target    netip.AddrPort
 	Sources   []netip.Addr  // one connection at a time from each
 	Keepalive bool          // otherwise each request gets a new connection
+	Upload    bool          // a request is uploadSize bytes for a sink
 	Warmup    time.Duration // not counted
 	Span      time.Duration // counted
 }
@@ -42,6 +43,9 @@ type answers struct {
 	Span     time.Duration
 	P50, P99 time.Duration
 	Nodes    map[string]int
+	// CPU is the time that the load client took for all Answered requests, counted or not.
+	CPU      time.Duration
+	Answered int
 }
 
 func playAsk([]string) int {
@@ -59,6 +63,7 @@ func playAsk([]string) int {
 
 // run sends requests from all sources at once.
 func (o askTask) run() answers {
+	request, before := o.request(), ownCPU()
 	begin := time.Now().Add(o.Warmup)
 	end := begin.Add(o.Span)
 	askers := make([]*asker, len(o.Sources))
@@ -66,10 +71,27 @@ func (o askTask) run() answers {
 	for i, source := range o.Sources {
 		a := &asker{askTask: o, source: source, begin: begin, nodes: map[string]int{}, in: bufio.NewReaderSize(nil, 4096)}
 		askers[i] = a
-		running.Go(func() { a.run(end) })
+		running.Go(func() { a.run(request, end) })
 	}
 	running.Wait()
-	return o.sum(askers)
+	took := ownCPU() - before
+	all := o.sum(askers)
+	all.CPU = took
+	return all
+}
+
+func (o askTask) request() []byte {
+	if o.Upload {
+		return bytes.Repeat([]byte{'x'}, uploadSize)
+	}
+	return fmt.Appendf(nil, "GET / HTTP/1.1\r\nHost: %s\r\nConnection: %s\r\n\r\n",
+		o.Target.Addr(), map[bool]string{true: "keep-alive", false: "close"}[o.Keepalive])
+}
+
+func ownCPU() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t) // every Linux has this clock
+	return time.Duration(t.Nano())
 }
 
 // sum adds the results of all askers.
@@ -78,7 +100,7 @@ func (o askTask) sum(askers []*asker) answers {
 	var all []time.Duration
 	for _, a := range askers {
 		all = append(all, a.latencies...)
-		s.Failed += a.failed
+		s.Failed, s.Answered = s.Failed+a.failed, s.Answered+a.answered
 		if a.err != nil {
 			s.Error = a.err.Error()
 		}
@@ -102,13 +124,12 @@ type asker struct {
 	in        *bufio.Reader
 	latencies []time.Duration
 	failed    int
+	answered  int
 	err       error
 	nodes     map[string]int
 }
 
-func (a *asker) run(end time.Time) {
-	request := fmt.Appendf(nil, "GET / HTTP/1.1\r\nHost: %s\r\nConnection: %s\r\n\r\n",
-		a.Target.Addr(), map[bool]string{true: "keep-alive", false: "close"}[a.Keepalive])
+func (a *asker) run(request []byte, end time.Time) {
 	for {
 		start := time.Now()
 		if start.After(end) {
@@ -117,6 +138,9 @@ func (a *asker) run(end time.Time) {
 		node, err := a.once(request, start)
 		if err != nil || !a.Keepalive {
 			a.hangUp()
+		}
+		if err == nil {
+			a.answered++
 		}
 		now := time.Now()
 		switch {

@@ -113,7 +113,11 @@ func measureDisks(ctx context.Context, r *environment) (table, error) {
 
 // onDisks runs a measurement in a new cluster. With faulty, its disks can be spoiled.
 func (r *environment) onDisks(ctx context.Context, count int, faulty bool, measure func(*earshotSite, disks) error) (err error) {
-	c, err := r.clusterOf(count, lease, hashmode.SourceIP, 1)
+	at := *r
+	if faulty {
+		at.dir = "" // the lab's own, where the agents see the faulty file systems
+	}
+	c, err := at.clusterOf(count, lease, hashmode.SourceIP, 1)
 	if err != nil {
 		return err
 	}

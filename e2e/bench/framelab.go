@@ -35,7 +35,7 @@ func (f *frameLab) way(name string) *frameWay {
 }
 
 // newFrameLab builds the nodes. Ways that this machine does not support are left out, with a note.
-func newFrameLab(ctx context.Context) (f *frameLab, notes []string, err error) {
+func newFrameLab(ctx context.Context, ways []*frameWay) (f *frameLab, notes []string, err error) {
 	f = &frameLab{}
 	defer func() {
 		if err != nil {
@@ -45,7 +45,7 @@ func newFrameLab(ctx context.Context) (f *frameLab, notes []string, err error) {
 	if f.senders, err = lab.NewNamespace("sender"); err != nil {
 		return f, nil, err
 	}
-	for i, w := range frameWays() {
+	for i, w := range ways {
 		err := f.add(ctx, w, fmt.Sprintf("c%d", i))
 		switch {
 		case errors.Is(err, errNoRules):
@@ -89,8 +89,8 @@ func (f *frameLab) add(ctx context.Context, w *frameWay, cable string) (err erro
 	if w.node, err = lab.NewNamespace(w.name); err != nil {
 		return err
 	}
-	nodeMAC := net.HardwareAddr{2, 0xea, 9, 0, 0, 1}
-	if err = f.senders.Do(func() error { return frameCable(cable, w.node, nodeMAC) }); err == nil {
+	nodeMAC := frameMAC(1)
+	if err = f.senders.Do(func() error { return frameCable(cable, w.node, nodeMAC[:]) }); err == nil {
 		err = w.node.Do(func() error { return errors.Join(frameAddresses(), countAtInput()) })
 	}
 	if err == nil {
@@ -120,7 +120,7 @@ func (f *frameLab) add(ctx context.Context, w *frameWay, cable string) (err erro
 // plug opens the socket for one kind of frames.
 func (f *frameLab) plug(w *frameWay, kind frameKind, cable string) error {
 	packets := packetsFor(w, kind)
-	if kind == knownFrames {
+	if kind == knownFrames && w.sendsOn == 0 {
 		if err := w.node.Do(func() error { return track(packets) }); err != nil {
 			return err
 		}
@@ -128,6 +128,9 @@ func (f *frameLab) plug(w *frameWay, kind frameKind, cable string) error {
 	mac, err := net.ParseMAC(clusterMAC)
 	if err != nil {
 		return err
+	}
+	if own := frameMAC(1); w.sendsOn > 0 {
+		mac = own[:]
 	}
 	var frames [][]byte
 	for _, p := range packets {
@@ -144,12 +147,16 @@ func (f *frameLab) plug(w *frameWay, kind frameKind, cable string) error {
 }
 
 // check sends each frame of a kind once. All own ones and no foreign one must reach the node's input
-// hook.
+// hook, unless the node sends them on.
 func (f *frameLab) check(w *frameWay, kind frameKind) error {
 	if err := w.renewLease(); err != nil {
 		return err
 	}
-	before, err := w.counted()
+	counted, each := w.counted, uint64(1)
+	if w.sendsOn > 0 {
+		counted, each = w.sent, w.sendsOn
+	}
+	before, err := counted()
 	if err != nil {
 		return err
 	}
@@ -158,13 +165,13 @@ func (f *frameLab) check(w *frameWay, kind frameKind) error {
 	}
 	want := uint64(0)
 	if kind != foreignFrames {
-		want = uint64(kind.clients())
+		want = each * uint64(kind.clients())
 	}
 	// The last frames may arrive after send has returned.
 	return lab.Poll(context.Background(), formLimit, func() error {
-		after, err := w.counted()
-		if err == nil && after-before != want {
-			err = fmt.Errorf("%s: %d of %d %s frames reached the input hook, want %d", w.name, after-before, kind.clients(), kind, want)
+		after, err := counted()
+		if got := after - before; err == nil && (got < want || got > want && w.sendsOn == 0) { // a node also sends frames of its own
+			err = fmt.Errorf("%s: %d of %d %s frames came through, want %d", w.name, after-before, kind.clients(), kind, want)
 		}
 		return err
 	})

@@ -35,7 +35,7 @@ func framesPart() part {
 
 // measureFrames sends the same frames to nodes with different rules.
 func measureFrames(ctx context.Context, r *environment) (t table, err error) {
-	f, notes, err := newFrameLab(ctx)
+	f, notes, err := newFrameLab(ctx, frameWays())
 	if err != nil {
 		return table{}, err
 	}

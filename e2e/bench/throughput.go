@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -113,27 +111,7 @@ func compare(ctx context.Context, ways []way) (results, error) {
 
 // askBy runs the load client once.
 func askBy(ctx context.Context, w way, keepalive bool) (answers, error) {
-	var a answers
-	text, err := json.Marshal(askTask{
-		Target: w.target, Sources: w.client.SourceList(connections), Keepalive: keepalive, Warmup: warmup, Span: span,
-	})
-	if err != nil {
-		return a, err
-	}
-	r, err := w.client.Run(ctx, lab.Command{Role: roleAsk, Stdin: bytes.NewReader(text)})
-	if err != nil {
-		return a, err
-	}
-	if r.Code != 0 {
-		return a, fmt.Errorf("load client: exit status %d: %s", r.Code, r.Stderr)
-	}
-	if err := json.Unmarshal([]byte(r.Stdout), &a); err != nil {
-		return a, err
-	}
-	if a.Requests == 0 {
-		return a, fmt.Errorf("no request was answered: %s", a.Error)
-	}
-	return a, nil
+	return askTask{Target: w.target, Sources: w.client.SourceList(connections), Keepalive: keepalive, Warmup: warmup, Span: span}.playOn(ctx, w.client)
 }
 
 // perSecond returns the requests per second of each round.

@@ -2,6 +2,7 @@ package lab
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -105,4 +106,23 @@ func (c *Client) RouteFrom(n *Namespace) error {
 
 func (c *Client) routeTo() error {
 	return netlink.RouteAdd(&netlink.Route{Dst: ipNet(c.Sources), Gw: c.Port.Addr.AsSlice()})
+}
+
+// OwnIPv6 gives the client a whole IPv6 network, and returns its first addresses. Call it once, when all
+// nodes are there.
+func (c *Client) OwnIPv6(l *Lab, count int) ([]netip.Addr, error) {
+	network := netip.PrefixFrom(netip.AddrFrom16([16]byte{0: 0xfd, 3: c.Sources.Addr().As4()[1]}), 64)
+	err := c.Do(func() error {
+		lo, err := netlink.LinkByName("lo")
+		if err != nil {
+			return err
+		}
+		return errors.Join(writeSysctl("net/ipv6/ip_nonlocal_bind", "1"),
+			netlink.RouteAdd(&netlink.Route{LinkIndex: lo.Attrs().Index, Dst: ipNet(network), Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}))
+	})
+	var list []netip.Addr
+	for a := network.Addr().Next(); len(list) < count; a = a.Next() {
+		list = append(list, a)
+	}
+	return list, errors.Join(err, c.RouteHere(l, network))
 }

@@ -47,6 +47,8 @@ type Service struct {
 	Prefer        string   `yaml:"prefer,omitempty"`
 	Balance       string   `yaml:"balance,omitempty"`
 	Fallback      string   `yaml:"fallback,omitempty"`
+	LocalClients  string   `yaml:"local_clients,omitempty"`
+	OtherPorts    string   `yaml:"other_ports,omitempty"`
 	Check         any      `yaml:"check,omitempty"` // a mapping or a list of mappings
 	FallbackCheck any      `yaml:"fallback_check,omitempty"`
 }

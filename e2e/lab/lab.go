@@ -17,6 +17,8 @@ type Options struct {
 	Apart bool
 	// Snooping makes the switches watch IGMP and MLD, and gives them a querier.
 	Snooping bool
+	// Strict gives the clients' segment a switch on which no cluster MAC works. See Segment.SetStrict.
+	Strict bool
 	// Services of every node's config.
 	Services map[string]Service
 	// Lease of every node's config; default 300 ms.
@@ -70,6 +72,7 @@ func (l *Lab) build() error {
 	if l.Service, err = l.segment("service", "eth1", 56); err != nil {
 		return err
 	}
+	l.Service.strict = l.options.Strict
 	if l.options.Apart {
 		if l.Cluster, err = l.segment("cluster", "eth2", 57); err != nil {
 			return err

@@ -21,6 +21,8 @@ type Segment struct {
 	device   string // name of the hosts' interfaces in this segment
 	number   byte   // in MAC addresses
 	switches *Namespace
+	ports    []*Port
+	strict   bool // see SetStrict
 }
 
 // Port is a host's connection to a segment.
@@ -102,6 +104,11 @@ func (s *Segment) connect(n *Namespace, host byte) (*Port, error) {
 	}
 	if err := s.switches.Do(func() error { return p.addVeth(n) }); err != nil {
 		return nil, fmt.Errorf("plug %s into %s: %w", n.Name, s.Name, err)
+	}
+	if s.ports = append(s.ports, p); s.strict {
+		if err := s.SetStrict(true); err != nil {
+			return nil, err
+		}
 	}
 	if err := n.Do(p.configure); err != nil {
 		return nil, fmt.Errorf("configure %s of %s: %w", p.Device, n.Name, err)

@@ -1,11 +1,13 @@
 package lab
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -19,6 +21,10 @@ var sysctls = [...]string{"arp_announce", "arp_ignore", "arp_notify", "rp_filter
 // lost. Counters, timeouts and use counts are left out, because they change by themselves.
 func (n *Namespace) Snapshot() (string, error) {
 	var lines []string
+	// An IPv6 address is tentative for a moment after its link comes up, and has no local route yet.
+	if err := Poll(context.Background(), time.Minute, func() error { return n.Do(noTentativeAddress) }); err != nil {
+		return "", fmt.Errorf("take snapshot of %s: %w", n.Name, err)
+	}
 	err := n.Do(func() error {
 		for _, part := range []func() ([]string, error){
 			addressLines, routeLines, multicastLines, groupLines, fdbLines, sysctlLines, tableLines,
@@ -36,6 +42,19 @@ func (n *Namespace) Snapshot() (string, error) {
 	}
 	slices.Sort(lines)
 	return strings.Join(slices.Compact(lines), "\n") + "\n", nil
+}
+
+func noTentativeAddress() error {
+	links, err := netlink.LinkList()
+	for _, link := range links {
+		addresses, _ := netlink.AddrList(link, netlink.FAMILY_V6) // the snapshot reports that error
+		for _, a := range addresses {
+			if a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == unix.IFA_F_TENTATIVE && link.Attrs().OperState == netlink.OperUp {
+				return fmt.Errorf("%s is tentative", a.IP)
+			}
+		}
+	}
+	return err
 }
 
 // addressLines lists links with their addresses.

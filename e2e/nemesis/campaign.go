@@ -164,7 +164,11 @@ func (c *campaign) stopClients() error {
 // run injects random faults until there were enough or ctx ends. Its error says what is wrong and
 // how to repeat the run.
 func (c *campaign) run(ctx context.Context, count int) (err error) {
-	all, err := choose(faults(len(c.Nodes)), c.o.only)
+	all := faults(len(c.Nodes))
+	if c.o.unicast {
+		all = unicastFaults(all)
+	}
+	all, err = choose(all, c.o.only)
 	if err != nil {
 		return err
 	}

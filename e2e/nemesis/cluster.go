@@ -57,8 +57,15 @@ func newTestCluster(o options) (*testCluster, error) {
 	if o.nodes == 2 {
 		clients = 2 // one for each half of a segment that falls apart
 	}
+	all := services()
+	if o.unicast {
+		for name, s := range all {
+			s.MACMode = "unicast"
+			all[name] = s
+		}
+	}
 	l, err := lab.New(lab.Options{
-		Nodes: o.nodes, Clients: clients, Apart: true, Bin: o.bin, Dir: o.dir, Lease: o.lease, Services: services(),
+		Nodes: o.nodes, Clients: clients, Apart: true, Bin: o.bin, Dir: o.dir, Lease: o.lease, Services: all, Strict: o.unicast,
 		Mature: "0s", // a node that came back gets buckets at once, so that the next fault meets some
 	})
 	if err != nil {

@@ -26,6 +26,7 @@ type options struct {
 	busy    int
 	only    string
 	keep    bool
+	unicast bool
 	nodes   int
 	lease   time.Duration
 	leases  float64 // the bound on gaps, in leases
@@ -68,6 +69,7 @@ func parseOptions(args []string, w io.Writer) (options, error) {
 	flags.IntVar(&o.busy, "busy", 0, "with -calm: run this `number` of busy processes")
 	flags.StringVar(&o.only, "only", "", "inject only faults with this `text` in their names")
 	flags.BoolVar(&o.keep, "keep-going", false, "go on when a rule was broken, and list all cases at the end")
+	flags.BoolVar(&o.unicast, "unicast", false, "use mac_mode unicast, on a switch that carries no cluster MAC")
 	flags.IntVar(&o.nodes, "nodes", 3, "`number` of nodes; of two, each survives the other")
 	flags.DurationVar(&o.lease, "lease", 300*time.Millisecond, "the cluster's lease")
 	flags.Float64Var(&o.leases, "bound", 3, "how long, in leases, a bucket may be without a node after one fault")

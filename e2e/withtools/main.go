@@ -31,6 +31,11 @@ func main() {
 	case testenv.InCI():
 		tier = testenv.CI
 	}
+	if *long {
+		if err := testenv.InstallKubernetes(os.Stderr); err != nil {
+			fmt.Fprintln(os.Stderr, "a test will lack its tools:", err)
+		}
+	}
 	if err := lab.Need(os.Stderr, testenv.Packages(tier)); err != nil {
 		fmt.Fprintln(os.Stderr, "some tests will lack their tools:", err)
 	}

@@ -48,6 +48,7 @@ func tools() map[string]tool {
 		"podman":   {"podman", Long},
 		"crun":     {"crun", Long},
 		"vsftpd":   {"vsftpd", Long},
+		"bird":     {"bird2", Long},
 
 		"/usr/lib/python3/dist-packages/flask": {"python3-flask", Long},
 	}

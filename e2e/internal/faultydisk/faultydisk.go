@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,10 @@ type Disk struct {
 
 // Mount mounts a new, empty file system at a directory, which it creates. Close must follow.
 func Mount(dir string) (*Disk, error) {
+	// Only there do the lab's namespaces see a later mount. Anywhere else a fault would hit no agent.
+	if !strings.HasPrefix(dir, "/run/") {
+		return nil, fmt.Errorf("disk faults need a directory below /run, not %s: leave out -dir", dir)
+	}
 	d := &Disk{dir: dir, backing: dir + ".disk"}
 	d.resumed = sync.NewCond(&d.mu)
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.MkdirAll(d.backing, 0o700)); err != nil {

@@ -64,6 +64,12 @@ func tests() []test {
 		{pkg: "nft", name: "TestNothingLeavesPastTheLease", skips: needs516},
 		{pkg: "nft", name: "TestXDPProgramOutlivesItsAgent", except: []string{"5.10"}}, // XDP needs 5.11
 		{pkg: "nft", name: "TestBootWithListedRules"},
+		{pkg: "e2e", name: "TestUnicastServesWhereNoClusterMACWorks"},
+		{pkg: "nft", name: "TestRelayGoesByTheMap"},
+		{pkg: "nft", name: "TestRelayTrustsItsMapOnlyUnderAnOrdinaryLease", except: arm},
+		{pkg: "nft", name: "TestNodeAsksFromItsOwnAddress", except: arm},
+		{pkg: "nft", name: "TestRelayOnABridge", except: arm},
+		{pkg: "nft", name: "TestSavedRelayRulesLoad"},
 		{pkg: "nft/rules", name: "TestPortRanges"},
 		{pkg: "nft/rules", name: "TestListingLoadsAfterAnyRenewal", skips: needs516},
 		{pkg: "nft/rules", name: "TestListingLoadsDuringAMove"},

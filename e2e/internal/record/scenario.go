@@ -27,8 +27,10 @@ func scenario() []step {
 		{2, "pin and unpin buckets", cluster.pin},
 		{2, "n3 dies and returns", cluster.failover},
 		{3, "add a service whose buckets move when idle", cluster.addIdle},
+		{4, "add a unicast service with a health check", cluster.addChecked},
 		{2, "fill the log until n2 takes a snapshot", cluster.snapshot},
 		{2, "add, change and remove services", cluster.changeServices},
+		{4, "change its check, nodes and ports", cluster.changeChecked},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
 		{2, "n1 goes out and in", cluster.outAndIn},
@@ -162,6 +164,16 @@ func (c cluster) addIdle() error {
 	return c.apply(func(services map[string]lab.Service) {
 		services["files"] = lab.Service{Address: "192.168.56.23/24", Interface: "eth1", Ports: []string{"tcp/21"}, Buckets: 12, MoveWhen: "idle"}
 	})
+}
+
+// addChecked checks the agent's own port, which every node has.
+func (c cluster) addChecked() error {
+	return c.command("service", "add", "192.168.56.24", "443", "--name", "api", "--check", "tcp://this-node:7440",
+		"buckets=12", "mac_mode=unicast", "local_clients=redirect", "--yes")
+}
+
+func (c cluster) changeChecked() error {
+	return c.command("service", "set", "api", "check={socket: tcp/7440, fall: 3}", "nodes=n1,n2,n3", "other_ports=closed", "--yes")
 }
 
 func (c cluster) restart() error {
