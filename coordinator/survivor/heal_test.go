@@ -41,6 +41,41 @@ func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {
 	})
 }
 
+// A partition heals, but the first beacons are lost. The first one that arrives ends the split brain.
+func TestLostBeaconsDelayTheEndOfASplitBrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(1)
+		voter, other := m.nodes[0], m.nodes[1]
+		voter.start()
+		other.start()
+		m.settle(20 * time.Second)
+		setLoss := func(loss float64) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.loss = loss
+		}
+		m.cut(true, true)
+		time.Sleep(4 * m.timing.Lease)
+		setLoss(1)
+		m.cut(true, false)
+		time.Sleep(3 * m.timing.Renew)
+		if open := other.opens(time.Now()); open.Len() != 4 {
+			t.Errorf("the other node has heard nothing, and answers only %s", open)
+		}
+		setLoss(0)
+		time.Sleep(m.timing.Renew + time.Millisecond)
+		if open := other.opens(time.Now()); !open.Empty() {
+			t.Errorf("one beacon later, the other node answers %s", open)
+		}
+		m.cut(false, false)
+		m.settle(20 * time.Second)
+		m.finish()
+		if m.fault != "" || t.Failed() {
+			t.Errorf("%s\n%s", m.fault, strings.Join(m.history, "\n"))
+		}
+	})
+}
+
 // The voter's cables are out, so no client reaches it, and the other node answers for all. The voter falls
 // silent, too. So it finds the claim when its cables are in again, and no client is answered by both.
 func TestANodeWithoutCablesFallsSilentS16(t *testing.T) {

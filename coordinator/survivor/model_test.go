@@ -151,6 +151,20 @@ func (m *model) judge() {
 	}
 }
 
+// loseFrame notes a frame that a whole network drops. While both nodes still answer after a partition,
+// it may be the beacon that would have ended that. A split brain that begins later has no such excuse.
+func (m *model) loseFrame() {
+	m.judge()
+	now := time.Now()
+	both := m.nodes[0].opens(now).Intersect(m.nodes[1].opens(now))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !both.Empty() && m.fault == "" {
+		m.healed = now
+		m.note("a frame is lost while both answer")
+	}
+}
+
 // unanswered are the buckets that nobody answers.
 func (m *model) unanswered() hashmode.Set {
 	now := time.Now()
@@ -370,9 +384,13 @@ func (p *process) Call(ctx context.Context, addr, path string, request, answer a
 // across carries a frame to the other machine, if it arrives.
 func (p *process) across(do func(*machine)) {
 	p.mu.Lock()
-	lost := p.noAir || p.alone >= 0 || p.random.Float64() < p.loss
+	cut := p.noAir || p.alone >= 0
+	lost := !cut && p.random.Float64() < p.loss
 	p.mu.Unlock()
 	if lost {
+		p.loseFrame()
+	}
+	if cut || lost {
 		return
 	}
 	p.working.Go(func() {

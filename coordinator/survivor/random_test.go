@@ -97,6 +97,7 @@ func (m *model) disorder() {
 	case 8:
 		m.mu.Lock()
 		m.loss = m.random.Float64() * 0.3
+		m.note("%.0f %% of the frames are lost", 100*m.loss)
 		m.mu.Unlock()
 	case 9:
 		m.unplug(n.i)
