@@ -180,6 +180,13 @@ func (j *checker) expect(fault string, bound time.Duration) {
 	j.fault, j.bound = fault, bound
 }
 
+// allow makes the bound longer.
+func (j *checker) allow(more time.Duration) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.bound += more
+}
+
 // require says which buckets a node has to open.
 func (j *checker) require(all uint64) {
 	j.mu.Lock()

@@ -29,7 +29,8 @@
 // its restart, a part of the restart lease comes on top: it ends earlier than it is waited for.
 //
 // One cluster of four has a witness. In one of four, clients send packets. There, a bucket whose
-// flows are still asked about (P24) does not count as open, and the bounds of I2 are a lease longer.
+// flows are still asked about (P24) does not count as open, and the bounds of I2 are a lease longer
+// for the fault, and for each command that may move the bucket again.
 //
 // With -sim.unicast, clients send to one node's MAC, and kernels relay. A bucket then counts as open only
 // where its frames arrive. There are more faults: isolated ports, a new MAC, and a change of the mode.

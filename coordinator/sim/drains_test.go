@@ -318,3 +318,35 @@ func TestRandomFaultsWithServersThatFail(t *testing.T) {
 		}
 	})
 }
+
+// Each move makes the new owner ask about flows for another lease (rule P24). The checker takes all that
+// time for one gap, although the clients are served.
+func TestABucketThatKeepsMovingIsServed(t *testing.T) {
+	o := bubble(t, setting{seed: 1, nodes: 3, lease: time.Second}, func(w *world) {
+		if !w.startCluster() {
+			return
+		}
+		w.checker.expect("moves", time.Minute)
+		for move := range 5 {
+			to := w.all()[move%3]
+			w.operator.propose(w.leader(), cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0", Node: to.name}}, map[string]string{"pin 0": to.name})
+			time.Sleep(slack)
+			w.traffic.mu.Lock()
+			syn := w.traffic.syn("web", 0)
+			w.traffic.mu.Unlock()
+			w.traffic.send(syn, nil)
+			time.Sleep(w.timing.Lease/2 + 50*time.Millisecond) // the longest way of a packet
+			w.traffic.mu.Lock()
+			_, served := w.traffic.table(to).flows[syn.flow]
+			w.traffic.mu.Unlock()
+			if !served {
+				w.checker.fail("%s does not serve a connection after move %d", to.name, move)
+			}
+		}
+		w.settle("the moves", time.Minute)
+	})
+	o.report(t)
+	if gap := o.worst["moves"]; gap < 3*o.lease {
+		t.Errorf("the checker saw a gap of only %v: oneFault needs no allowance for commands", gap)
+	}
+}

@@ -65,6 +65,7 @@ func (w *world) oneFault() bool {
 	w.begin(f, victim, length)
 	for range w.faultRandom.below(3) {
 		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
+		w.checker.allow(w.timing.AskNewBuckets) // a bucket that moves again is asked about anew
 		w.operator.command(true)
 	}
 	time.Sleep(w.faultRandom.upTo(w.timing.Lease / 4))
