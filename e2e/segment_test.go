@@ -155,6 +155,41 @@ func TestTheGatewayTellsWhichNodeIsCutOff(t *testing.T) {
 	whole(t, l, formLimit)
 }
 
+// The nodes' switch loses its uplink. They hear each other as before, so only the gateway tells.
+func TestADeadUplinkIsNotHealthy(t *testing.T) {
+	t.Parallel()
+	six := web("sourceip", "tcp/80")
+	six.Address = sixthAddr.String() + "/64"
+	l := newLab(t, lab.Options{Nodes: 2, Mature: "0s", Services: map[string]lab.Service{"four": web("sourceip", "tcp/80"), "six": six}})
+	router, err := l.AddRouter(1500)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.Nodes {
+		setDefaultRoutes(t, n, router, netlink.RouteAdd)
+	}
+	startAgents(t, l)
+	noWarning := func(s status) error {
+		if len(s.Warnings) > 0 {
+			return fmt.Errorf("%q", s.Warnings)
+		}
+		return nil
+	}
+	becomes(t, moveLimit, l.Nodes[0], "no warning", noWarning)
+	if err := router.Port.Unplug(); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	warnsOf(t, l, "n1: the default gateway on eth1 does not reply to ARP")
+	warnsOf(t, l, "n1: the default gateway on eth1 does not reply to neighbour solicitations")
+	t.Logf("both warnings after %v", time.Since(began).Round(time.Millisecond))
+	if err := router.Port.Replug(); err != nil {
+		t.Fatal(err)
+	}
+	becomes(t, moveLimit, l.Nodes[0], "no warning after the repair", noWarning)
+	neverGaveUp(t, l.Nodes...)
+}
+
 var lossFor = flag.Duration("loss", 30*time.Second, "how long TestLossOnTheSegmentMovesNothing runs")
 
 // The segment test takes no node for cut off when 1 % of the frames are lost. Run it beside a compile.

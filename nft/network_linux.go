@@ -61,11 +61,13 @@ func (t NetworkTest) SendRelayTest(to spec.Address, message []byte) error {
 
 func (t NetworkTest) RelayTests() [][]byte { return t.frames.RelayTests() }
 
-// HasDefaultRoute, Watch, Unwatch and SetNodes serve the running test of the clients' segment. See
-// package frames.
+// HasDefaultRoute, Gateway, Watch, Unwatch and SetNodes serve the running test of the clients' segment.
+// See package frames.
 func (t NetworkTest) HasDefaultRoute(from spec.Address) (bool, error) {
 	return t.frames.HasDefaultRoute(from)
 }
+
+func (t NetworkTest) Gateway(a spec.Address) (spec.GatewayState, error) { return t.frames.Gateway(a) }
 
 func (t NetworkTest) Watch(a spec.Address) (spec.Outside, error) { return t.frames.Watch(a) }
 

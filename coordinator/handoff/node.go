@@ -168,6 +168,9 @@ func (n *Node) GiveUpFlows() {
 // Announce tells the network where the shared addresses are. The node has just got its lease.
 func (n *Node) Announce() { n.applier.announce() }
 
+// AnnounceAgain does so if the node has a lease. The network may have missed the last announcement.
+func (n *Node) AnnounceAgain() { n.applier.announceAgain() }
+
 // HasFlows tells which of the flows this node has.
 func (n *Node) HasFlows(flows []spec.Flow) ([]bool, error) {
 	if n.shared.Kernel == nil {

@@ -59,6 +59,7 @@ func faults() []fault {
 		{"cluster MAC filtered", segmentBound, lasting(filtered)},
 		{"port sends nothing", segmentBound, lasting(sendsNothing)},
 		{"default route lost", segmentBound, lasting(routeLost)},
+		{"dead uplink", segmentBound, lasting(deadUplink)},
 		{"kernel slow", hung, kernelSlow},
 		{"kernel refuses", hung, kernelRefuses},
 		{"leader hands over", one, handOver},
@@ -70,6 +71,9 @@ func faults() []fault {
 func (f fault) boundFor(w *world, length time.Duration) time.Duration {
 	if f.name == "lossy links" || f.name == "slow links" {
 		return length + bounded(4)(w)
+	}
+	if f.name == "dead uplink" { // no node can serve before its repair
+		return 4*length + f.bound(w)
 	}
 	return f.bound(w)
 }

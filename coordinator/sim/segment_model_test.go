@@ -58,6 +58,19 @@ var (
 	routeLost    = portFault(func(p *switchPort) *int { return &p.noRoute })
 )
 
+// deadUplink cuts all nodes off from the clients. They still reach each other.
+func deadUplink(w *world, _ *node, length time.Duration) func() {
+	var repairs []func()
+	for _, n := range w.all() {
+		repairs = append(repairs, wrongVLAN(w, n, length))
+	}
+	return func() {
+		for _, repair := range repairs {
+			repair()
+		}
+	}
+}
+
 // lasting makes a fault four times as long: the segment test takes several leases to find it.
 func lasting(do func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
 	return func(w *world, n *node, length time.Duration) func() {
@@ -120,10 +133,40 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 	return got, nil
 }
 
+// Gateway is as slow as the real probe at its worst: a second to the next request, and three without a reply.
+func (p *wirePort) Gateway(spec.Address) (spec.GatewayState, error) {
+	if !p.pass() {
+		return spec.GatewayNone, errGone
+	}
+	port, world := p.port()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, interval := time.Now(), p.node.world.beaconInterval()
+	if p.probe.until.IsZero() {
+		p.probe = gatewayProbe{spec.GatewayPending, now.Add(3 * interval)}
+	}
+	switch {
+	case port.noRoute > 0 || world.noGateway:
+		return spec.GatewayNone, nil
+	case port.wrongVLAN == 0 && port.mute == 0:
+		p.probe = gatewayProbe{spec.GatewayAnswers, now.Add(time.Second + 3*interval)}
+	case !now.Before(p.probe.until):
+		p.probe.state = spec.GatewaySilent
+	}
+	return p.probe.state, nil
+}
+
+// gatewayProbe is what Gateway says, and until when it does so without a reply.
+type gatewayProbe struct {
+	state spec.GatewayState
+	until time.Time
+}
+
 func (p *wirePort) Unwatch(a spec.Address) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.watched, a.Addr)
+	p.probe = gatewayProbe{}
 }
 
 func (p *wirePort) SetNodes(int) {}

@@ -146,6 +146,24 @@ func TestANodeWithoutADefaultRouteYieldsN5(t *testing.T) {
 	}
 }
 
+// All nodes lose the clients, and hear each other as before. Nothing can move, but the status must tell.
+func TestADeadUplinkIsNotHealthyN6(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		onSegment(t, nodes, outside{}, func(w *world) {
+			w.strike(deadUplink, w.all()[:1], nil, "the default gateway on")
+			w.checker.expect("the node that asks is dead", 0)
+			start := reboot(w, w.all()[0], 0)
+			time.Sleep(3 * time.Second)
+			repair := deadUplink(w, nil, 0)
+			if time.Sleep(3 * time.Second); nodes > 2 { // of two, the leader may be the dead one
+				w.warns("n2: the default gateway on")
+			}
+			repair()
+			start()
+		})
+	}
+}
+
 // An agent that stands still sends no beacons, and a lossy segment drops some. Neither is a fault of
 // a node's port.
 func TestSilentAgentsAndLossMoveNothingN1(t *testing.T) {

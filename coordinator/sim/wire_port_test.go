@@ -73,6 +73,7 @@ type wirePort struct {
 	answered bool
 	starved  time.Duration
 	watched  map[netip.Addr]time.Time // since when
+	probe    gatewayProbe
 }
 
 // others are the running processes that a frame of this one reaches.

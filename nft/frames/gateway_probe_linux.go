@@ -1,6 +1,7 @@
 package frames
 
 import (
+	"bytes"
 	"net"
 	"net/netip"
 	"time"
@@ -13,7 +14,9 @@ import (
 const (
 	// gatewayTries is how many requests in a row a gateway must leave without a reply.
 	gatewayTries = 3
-	// gatewayQuick is the least time between the first requests, and gatewaySlow between the later ones.
+	// gatewayRetries is how many requests in a row go out quickly while there is no reply.
+	gatewayRetries = 5
+	// gatewayQuick is the least time between those requests, and gatewaySlow between all others.
 	gatewayQuick, gatewaySlow = 150 * time.Millisecond, time.Second
 )
 
@@ -22,10 +25,31 @@ type gatewayProbe struct {
 	counter
 	prober     prober
 	from       netip.Addr // this node's own address
-	sent       int
 	unanswered int
 	last       time.Time
 	state      spec.GatewayState
+}
+
+// Gateway reports whether the default gateway replies, and asks it again if that is due. Unlike Watch,
+// it may go on for ever. Unwatch ends it.
+func (t *Tester) Gateway(a spec.Address) (state spec.GatewayState, err error) {
+	w := &t.watches
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	// Most calls only read the reply. The look-ups of link and route cost many times more.
+	if g := w.gateways[network{a.Interface, a.Addr.Is6()}]; g != nil {
+		if g.read(time.Now()); !g.due(time.Now(), len(w.gateways)) {
+			return g.state, nil
+		}
+	}
+	err = t.taps.ns.Do(func() error {
+		link, err := findLink(a.Interface)
+		if err == nil {
+			state = w.askGateway(link.Interface, a)
+		}
+		return err
+	})
+	return state, err
 }
 
 // askGateway reads the reply to the last request and sends the next one, if that is due. The caller
@@ -33,7 +57,7 @@ type gatewayProbe struct {
 func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewayState {
 	in, now := network{a.Interface, a.Addr.Is6()}, time.Now()
 	gateway, from := gatewayOn(ifi, a.Addr)
-	if g := w.gateways[in]; g != nil && g.prober.Addr != gateway {
+	if g := w.gateways[in]; g != nil && !g.fits(ifi, gateway, from) {
 		w.forgetGateway(in)
 	}
 	g := w.gateways[in]
@@ -48,21 +72,36 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 		g = &gatewayProbe{counter: c, prober: prober{Address: spec.Address{Addr: gateway}, conn: c.conn, ifi: ifi}, from: from, state: spec.GatewayPending}
 		w.gateways[in] = g
 	}
+	if g.read(now); g.due(now, len(w.gateways)) {
+		g.last = now
+		g.unanswered++
+		_ = g.request() // one that cannot leave gets no reply
+	}
+	return g.state
+}
+
+// fits reports whether interface, gateway and own address are still those that the probe was made for.
+func (g *gatewayProbe) fits(ifi *net.Interface, gateway, from netip.Addr) bool {
+	p := g.prober
+	return p.Addr == gateway && g.from == from && p.ifi.Index == ifi.Index && bytes.Equal(p.ifi.HardwareAddr, ifi.HardwareAddr)
+}
+
+// read takes in the reply to the last request, or its absence.
+func (g *gatewayProbe) read(now time.Time) {
 	switch replied, _ := g.got(); {
 	case replied:
 		g.state, g.unanswered = spec.GatewayAnswers, 0
 	case g.unanswered >= gatewayTries && now.Sub(g.last) >= gatewayQuick:
 		g.state = spec.GatewaySilent
 	}
-	// In a lasting fault all networks share one slow pace, and take turns.
-	quick := g.sent < gatewayTries && now.Sub(g.last) >= gatewayQuick
-	if quick || now.Sub(g.last) >= gatewaySlow*time.Duration(len(w.gateways)) {
-		g.last = now
-		g.sent++
-		g.unanswered++
-		_ = g.request() // one that cannot leave gets no reply
+}
+
+// due reports whether it is time for a request. In a lasting state all networks share one slow pace.
+func (g *gatewayProbe) due(now time.Time, networks int) bool {
+	if g.unanswered > 0 && g.unanswered < gatewayRetries {
+		return now.Sub(g.last) >= gatewayQuick
 	}
-	return g.state
+	return now.Sub(g.last) >= gatewaySlow*time.Duration(networks)
 }
 
 func (w *watches) forgetGateway(in network) {

@@ -60,6 +60,9 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 		}
 		c, open := w.clients[a.Addr]
 		if !open {
+			if !w.watchesClients(in) {
+				w.forgetGateway(in) // a reply from before the fault would put this node on the right side
+			}
 			if c, err = newCounter(link.Interface, in, unix.ETH_P_ALL, clientFilter(a)); err != nil {
 				return err
 			}
@@ -74,23 +77,28 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 	return got, err
 }
 
-// Unwatch ends what Watch began.
+// Unwatch ends what Watch or Gateway began.
 func (t *Tester) Unwatch(a spec.Address) {
-	w := &t.watches
+	w, in := &t.watches, network{a.Interface, a.Addr.Is6()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c, open := w.clients[a.Addr]
-	if !open {
-		return
+	if c, open := w.clients[a.Addr]; open {
+		c.conn.Close()
+		delete(w.clients, a.Addr)
 	}
-	c.conn.Close()
-	delete(w.clients, a.Addr)
-	for _, other := range w.clients {
-		if other.in == c.in {
-			return
+	if !w.watchesClients(in) {
+		w.forgetGateway(in)
+	}
+}
+
+// watchesClients reports whether any address of a network is watched. The caller holds the lock.
+func (w *watches) watchesClients(in network) bool {
+	for _, c := range w.clients {
+		if c.in == in {
+			return true
 		}
 	}
-	w.forgetGateway(c.in)
+	return false
 }
 
 // clientFilter accepts frames to the cluster MAC and the address, except those of the nodes' tests. For a

@@ -21,6 +21,9 @@ func (m *Monitor) decide(paths []*path, peers []peer) {
 		lost := lostWith(self, others)
 		if p.settle(v, lost); p.reason == "" {
 			warnings = append(warnings, p.warnings(self, others)...)
+			if p.gateway.lost(now, m.pace) {
+				warnings = append(warnings, gatewayFault(p))
+			}
 			continue
 		}
 		for _, s := range services {

@@ -1,12 +1,13 @@
 // Package segment tests all the time whether clients can reach this node.
 //
-// Every node sends signed beacons to the virtual IPs, as a client would. At rest that is all. A node
-// that misses a peer's beacons asks the peer over TCP whether it sent any: a paused, restarting or
-// older agent sends none, and that says nothing about the network. While beacons are lost, both nodes
-// also watch for client traffic and ask their gateway. That tells which of them is on the wrong side.
+// Every node sends signed beacons to the virtual IPs, as a client would. A node that misses a peer's
+// beacons asks the peer over TCP whether it sent any: a paused, restarting or older agent sends none,
+// and that says nothing about the network. While beacons are lost, both nodes also watch for client
+// traffic and ask their gateway. That tells which of them is on the wrong side. While beacons pass,
+// one node asks the gateway for all, because they may be cut off together.
 //
 // A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
-// and the status warns. docs/protocol.md has the rules N1 to N5, and U10.
+// and the status warns. docs/protocol.md has the rules N1 to N6, and U10.
 package segment
 
 import (
@@ -53,6 +54,8 @@ type Network interface {
 	RelayTests() [][]byte
 	// HasDefaultRoute reports whether replies from the address can leave for other networks.
 	HasDefaultRoute(from spec.Address) (bool, error)
+	// Gateway reports whether the default gateway replies. It sends a request a second until Unwatch is called.
+	Gateway(a spec.Address) (spec.GatewayState, error)
 	// Watch reports what came from outside the cluster since the last call. It slows every frame
 	// down until Unwatch is called.
 	Watch(a spec.Address) (spec.Outside, error)
@@ -70,6 +73,8 @@ type Kernel interface {
 	Applied() uint64
 	// NewMACs are the MACs of this node that the state lacks, by address.
 	NewMACs() map[string]string
+	// AnnounceAgain sends gratuitous ARP and unsolicited neighbour advertisements, if the node has a lease.
+	AnnounceAgain()
 }
 
 // Readiness knows which services this node can serve.
@@ -127,6 +132,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		for _, p := range paths {
 			m.watch(p, peers)
 		}
+		m.askGateways(paths)
 		m.ask(ctx)
 		m.decide(paths, peers)
 	}

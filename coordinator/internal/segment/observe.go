@@ -23,7 +23,9 @@ func (m *Monitor) lookUpRoute(p *path) {
 // watch looks for clients and gateway as long as beacons between this node and a peer are lost.
 func (m *Monitor) watch(p *path, peers []peer) {
 	if !m.troubled(p, peers) {
-		m.unwatch(p)
+		if !p.outside.polled.IsZero() {
+			m.unwatch(p)
+		}
 		return
 	}
 	began := time.Now()
@@ -39,10 +41,11 @@ func (m *Monitor) watch(p *path, peers []peer) {
 }
 
 func (m *Monitor) unwatch(p *path) {
-	if p.outside.polled.IsZero() {
+	if p.outside.polled.IsZero() && !p.gateway.asking {
 		return
 	}
 	m.Network.Unwatch(p.Address)
+	p.gateway.asking = false
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.outside = outside{}

@@ -26,6 +26,7 @@ type path struct {
 	failures int       // look-ups in a row that found no route
 
 	outside outside
+	gateway gateway
 	verdict verdict // of the last step
 	reason  string  // of the verdict that is in effect
 }

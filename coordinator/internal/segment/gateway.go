@@ -1,0 +1,103 @@
+package segment
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// Nodes that lose the clients together still hear each other, so beacons do not show it. The default
+// gateway stands for all that is beyond their switch (rule N6).
+
+// gateway is what a path knows of the default gateway.
+type gateway struct {
+	asking bool      // the network probes it, although no beacon is lost
+	next   time.Time // no probe before it
+	silent time.Time // since when it does not reply; zero: it does, or nothing is known
+}
+
+// note takes in the state of the probe, and reports whether the gateway is back.
+func (g *gateway) note(now time.Time, state spec.GatewayState) (back bool) {
+	switch {
+	case state == spec.GatewayPending: // a new probe knows no better than the last one
+	case state != spec.GatewaySilent:
+		back, g.silent = !g.silent.IsZero() && state == spec.GatewayAnswers, time.Time{}
+	case g.silent.IsZero():
+		g.silent = now
+	}
+	return back
+}
+
+// lost reports whether the silence has outlasted the probe's quick retries. A lossy link passes one.
+func (g *gateway) lost(now time.Time, pace pace) bool {
+	return !g.silent.IsZero() && now.Sub(g.silent) >= pace.suspect()
+}
+
+// askGateways follows the gateway of each network that this node answers for. When one is back, it may
+// have missed the MAC of a new entry node (rule U6).
+func (m *Monitor) askGateways(paths []*path) {
+	var asked []spec.Address
+	announce := false
+	for _, p := range paths {
+		first := len(spec.OnePerNetwork(append(slices.Clip(asked), p.Address))) > len(asked)
+		state := spec.GatewayNone
+		switch {
+		case !p.outside.polled.IsZero():
+			state = p.outside.gateway
+		case first && m.asksGateway(p):
+			asked = append(asked, p.Address)
+			state = m.askGateway(p)
+		case p.gateway.asking:
+			m.unwatch(p)
+		}
+		announce = p.gateway.note(time.Now(), state) && p.unicast || announce
+	}
+	if announce {
+		m.Kernel.AnnounceAgain()
+	}
+}
+
+// asksGateway reports whether this node asks for all that it hears: the first by name with a default
+// route. Requests are broadcasts, so their number must not grow with the cluster. An entry node asks, too.
+func (m *Monitor) asksGateway(p *path) bool {
+	if p.route != routePresent {
+		return false
+	}
+	if p.unicast && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {
+		return true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, h := range p.heard {
+		if name < m.Node && h.route && time.Since(h.at) < m.pace.suspect() {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *Monitor) askGateway(p *path) spec.GatewayState {
+	if time.Now().Before(p.gateway.next) {
+		return spec.GatewayNone
+	}
+	state, err := m.Network.Gateway(p.Address)
+	if p.gateway.asking = true; err != nil {
+		m.Log.Debug("cannot probe the gateway", "address", p.Addr, "error", err)
+	}
+	if state == spec.GatewayNone { // the default route uses another interface, which seldom changes
+		p.gateway.next = time.Now().Add(m.pace.stale())
+	}
+	return state
+}
+
+func gatewayFault(p *path) string {
+	protocol := "ARP"
+	if p.Addr.Is6() {
+		protocol = "neighbour solicitations"
+	}
+	return fmt.Sprintf("the default gateway on %s does not reply to %s, so clients may not reach the cluster: check the router, and the uplink and VLAN of the nodes' switch",
+		p.Interface, protocol)
+}
