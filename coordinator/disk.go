@@ -45,7 +45,7 @@ func diskProblems(d raftstore.DiskState, dir string, lease time.Duration) []stri
 }
 
 // errDiskBlocks ends the agent of one of two nodes, so that the other one answers for both.
-var errDiskBlocks = errors.New("this node has the only vote, cannot serve, and cannot write to its disk: ending, so that the other node answers for all")
+var errDiskBlocks = errors.New("this node has the only vote, cannot serve, and cannot write to its disk: exiting, so that the other node takes over")
 
 // watchDisk measures a slow disk again and again, until ctx ends. At rest there is only one write a minute,
 // and the warning would stay for that long.

@@ -65,7 +65,7 @@ func (s *server) rotateKey(ctx context.Context, _ struct{}) (api.Rotation, error
 	refusal := &api.RemoteError{Message: "cannot rotate the key: " + err.Error(), Hint: "try again when `earshot status` shows no warning"}
 	switch {
 	case errors.Is(err, raftstore.ErrMemberMissing):
-		refusal.Hint = "a new key would lock it out: start its agent, or run `earshot forget NODE` if it is gone for good"
+		refusal.Hint = "a new key would lock it out: start its agent, or run `earshot forget NODE` if it is permanently lost"
 	case errors.Is(err, raftstore.ErrCannotRotate):
 		refusal.Hint = "upgrade it first: `earshot status` shows the nodes' versions"
 	}

@@ -15,9 +15,9 @@ func (c *Coordinator) Leave(ctx context.Context) {
 	c.awaitReleases(ctx)
 	if c.node.cfg.Timing.RestartLease > 0 {
 		if err := c.node.holder.TakeRestartLease(ctx); err != nil {
-			c.node.log.Warn("stopping without a restart lease: this node stops answering", "error", err)
+			c.node.log.Warn("stopping without a restart lease: this node stops serving", "error", err)
 		} else {
-			c.node.log.Info("stopping: the kernel goes on answering", "for", c.node.cfg.Timing.RestartLease)
+			c.node.log.Info("stopping: the kernel keeps serving", "for", c.node.cfg.Timing.RestartLease)
 		}
 	}
 	c.handOverLead(ctx)
@@ -36,7 +36,7 @@ const lastFlows = time.Second
 // buckets over before it ends. If they waited for it as after a restart, no node would answer its
 // clients meanwhile. Run must be running.
 func (c *Coordinator) Retire(ctx context.Context) {
-	c.node.log.Info("stopping for good: giving this node's buckets to the others", "reason", protocol.Shutdown)
+	c.node.log.Info("shutting down: moving this node's buckets to the other nodes", "reason", protocol.Shutdown)
 	c.node.ready.Retire()
 	c.await(ctx, func() bool {
 		return c.allBuckets(func(s cluster.Slot) bool { return s.Owner != c.node.cfg.Node })
@@ -72,7 +72,7 @@ func (c *Coordinator) allBuckets(condition func(cluster.Slot) bool) bool {
 // handOverLead has another node lead, if this one does.
 func (c *Coordinator) handOverLead(ctx context.Context) {
 	if err := c.node.leader.GiveUpLead(ctx); err != nil {
-		c.node.log.Warn("cannot hand over the lead", "error", err)
+		c.node.log.Warn("cannot transfer leadership", "error", err)
 	}
 }
 

@@ -68,10 +68,10 @@ func (m *meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	granted, answers, _ := m.LeaseStatus(now)
 	t.Gauge("build_info", "The version of the agent.").Set(1, "version", m.cfg.Version, "goversion", runtime.Version())
 	t.Gauge("node_info", "The name and the role of the node.").Set(1, "node", m.cfg.Node, "role", role)
-	t.Gauge("answering", "1 while the node has a lease: it answers for its buckets.").SetBool(answers && !m.cfg.Witness)
-	t.Gauge("quorum", "1 while a leader with a majority grants leases to the node.").SetBool(granted)
+	t.Gauge("answering", "1 while the node has a lease and serves its buckets.").SetBool(answers && !m.cfg.Witness)
+	t.Gauge("quorum", "1 while a leader with quorum grants leases to the node.").SetBool(granted)
 	silent, _ := m.Survives()
-	t.Gauge("survivor", "1 while the node answers for both of two nodes, because the other one is silent.").SetBool(silent != "")
+	t.Gauge("survivor", "1 while one of two nodes serves all buckets, because its peer is unreachable.").SetBool(silent != "")
 	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.store.Leadership().Self)
 	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.cfg.Node].Out)
 	warnings := len(m.problems())
@@ -82,7 +82,7 @@ func (m *meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	if !m.cfg.Witness {
 		fileProblems = append(fileProblems, m.file.differences(m.cfg.Node, m.store.State())...)
 	}
-	t.Gauge("config_ok", "1 while the config file is right, in effect, and as the cluster's.").SetBool(len(fileProblems) == 0)
+	t.Gauge("config_ok", "1 while the config file is valid, loaded, and matches the cluster.").SetBool(len(fileProblems) == 0)
 	t.Gauge("warnings", "Warnings of the node about itself, as in the status.").Set(float64(warnings))
 	t.Counter("repairs_total", "Repairs of rules or addresses that another program had changed.").Set(float64(m.Repairs()))
 }
@@ -151,7 +151,7 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 			t.Set(float64(share[one.role].Len()), "service", name, "state", one.state)
 		}
 	}
-	t.Gauge("buckets_unanswered", "Buckets that no node answers for.")
+	t.Gauge("buckets_unanswered", "Buckets that no node serves.")
 	for _, name := range names {
 		unanswered := status.Ownerless(st, name).Len()
 		if v := st.Services[name]; m.stopped(v) {
@@ -160,16 +160,16 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 		t.Set(float64(unanswered), "service", name)
 	}
 	counts := m.observer.Counts()
-	t.Counter("buckets_gained_total", "Buckets that the node has begun to answer for.")
+	t.Counter("buckets_gained_total", "Buckets that the node has started to serve.")
 	for _, name := range names {
 		t.Set(float64(counts.Gained[name]), "service", name)
 	}
-	t.Counter("buckets_lost_total", "Buckets that the node has ceased to answer for.")
+	t.Counter("buckets_lost_total", "Buckets that the node has stopped serving.")
 	for _, name := range names {
 		t.Set(float64(counts.Lost[name]), "service", name)
 	}
 	t.Histogram("map_install_seconds", "How long the node took to bring a new map into its kernel.", m.handoff.InstallTimes())
-	t.Histogram("handoff_seconds", "How long new clients of a moved bucket waited until the node answered.", m.handoff.TakeoverTimes())
+	t.Histogram("handoff_seconds", "How long new clients of a moved bucket waited until the node served them.", m.handoff.TakeoverTimes())
 }
 
 func (m *meter) aboutFlows(t *metrics.Text) {

@@ -40,7 +40,7 @@ type testRequest struct {
 }
 
 var (
-	errBusy    = errors.New("this node takes part in several examinations already")
+	errBusy    = errors.New("too many network checks are running on this node")
 	errWitness = errors.New("a witness takes part in no network test")
 )
 
@@ -111,7 +111,7 @@ func (c *networkCheck) takePart(ctx context.Context, r testRequest) (netcheck.Re
 	}
 	report := netcheck.Report{Node: c.cfg.Node}
 	if r.Window <= 0 {
-		return report, &api.RemoteError{Message: fmt.Sprintf("window %v: must be longer than nothing", r.Window), Misuse: true}
+		return report, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}
 	}
 	var links sync.WaitGroup
 	links.Go(func() { report.Links = c.tryLinks(ctx) })

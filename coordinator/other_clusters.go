@@ -114,7 +114,7 @@ func (s *otherClusters) problems(st *cluster.State) []string {
 		for _, g := range some {
 			names = append(names, fmt.Sprintf("%s (MAC %s on %s)", g.Node, g.MAC, g.Interface))
 		}
-		all = append(all, fmt.Sprintf("another cluster answers for %s, too: %s; stop the agents of one cluster, and run `earshot flush` there",
+		all = append(all, fmt.Sprintf("another cluster serves %s, too: %s; stop the agents of one cluster, and run `earshot flush` there",
 			address, strings.Join(names, ", ")))
 	}
 	slices.Sort(all)

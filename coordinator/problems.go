@@ -68,7 +68,7 @@ func redirectProblems(st *cluster.State, node string) []string {
 func kernelProblems(kernel Kernel) []string {
 	var all []string
 	if err := kernel.LeaseProblem(); err != nil {
-		all = append(all, fmt.Sprintf("a program that loads a large firewall on this node may silence it for as long: %v", err))
+		all = append(all, fmt.Sprintf("a program that loads a large firewall on this node may stall its lease for as long: %v", err))
 	}
 	if _, err := kernel.XDP(); err != nil {
 		all = append(all, fmt.Sprintf("xdp does not work, so the rules drop all frames of other nodes' clients: %v", err))

@@ -161,7 +161,7 @@ func checkRemoval(st *cluster.State, servers []cluster.Server, node string) erro
 		}
 	}
 	if votes(self) && len(down) > 0 && len(voters)-1-len(down) < cluster.Majority(len(voters)) {
-		return refuse("start the missing nodes, or run `earshot forget NODE` for those that are gone for good",
+		return refuse("start the missing nodes, or run `earshot forget NODE` for those that are permanently lost",
 			"the cluster would lose its quorum without %s", netcheck.Names(down))
 	}
 	return nil

@@ -39,7 +39,7 @@ func (r *resources) watch(ctx context.Context, dataDir string, table flowTable, 
 		}
 		if table != nil {
 			if use, err := table.Conntrack(); err == nil && use.NearlyFull() {
-				found = append(found, fmt.Sprintf("conntrack knows %d flows of %d at most: soon new ones are dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
+				found = append(found, fmt.Sprintf("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
 			}
 		}
 		r.found.Store(&found)

@@ -62,7 +62,7 @@ func (n *thisNode) changeable() error {
 		return nil
 	}
 	return &api.RemoteError{
-		Message: fmt.Sprintf("%s has the only vote and is silent: %s answers for all, and nothing can be changed until %s is back", silent, n.cfg.Node, silent),
+		Message: fmt.Sprintf("%s has the only vote and is unreachable: %s serves all clients, and nothing can be changed until %s is back", silent, n.cfg.Node, silent),
 		Hint:    fmt.Sprintf("start %s again; if it never comes back, see `earshot recover`", silent),
 	}
 }

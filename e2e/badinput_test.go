@@ -39,7 +39,7 @@ func badStarts() []badStart {
 		{name: "unknown key of a service", edit: replace("hash:", "hush:"), status: misuse, says: []string{"earshot.yaml", "services.web.hush", "unknown"}},
 		{name: "wrong type", edit: replace("buckets: 1024", "buckets: many"), status: misuse, says: []string{"services.web.buckets", "many"}},
 		{name: "no yaml", edit: func(string) string { return "node: [n1\n" }, status: misuse, says: []string{"earshot.yaml"}},
-		{name: "no netmask", edit: replace("192.168.56.20/24", "192.168.56.20/255.0.255.0"), status: misuse, says: []string{"services.web.address", "255.0.255.0 is no netmask"}},
+		{name: "no netmask", edit: replace("192.168.56.20/24", "192.168.56.20/255.0.255.0"), status: misuse, says: []string{"services.web.address", "255.0.255.0 is not a netmask"}},
 		{name: "own address", edit: replace("192.168.56.20/24", "192.168.56.11/24"), status: misuse, says: []string{"services.web.address", "own"}},
 		{name: "own second address", edit: replace("192.168.56.20/24", "192.168.56.77/24"), prepare: secondAddress, status: failed, says: []string{"192.168.56.77", "eth1"}},
 		{name: "stranger's address", edit: replace("192.168.56.20/24", "192.168.56.101/24"), status: failed, says: []string{"192.168.56.101", "02:ea:38:00:00:65"}},

@@ -59,7 +59,7 @@ func TestTwoClustersOnOneAddress(t *testing.T) {
 	}
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	words := func(other *lab.Node) string {
-		return fmt.Sprintf("another cluster answers for %s, too: %s (MAC %s on eth1)", serviceAddr, other.Name, other.Port.MAC)
+		return fmt.Sprintf("another cluster serves %s, too: %s (MAC %s on eth1)", serviceAddr, other.Name, other.Port.MAC)
 	}
 	warns := func(n, other *lab.Node, wanted bool) {
 		t.Helper()

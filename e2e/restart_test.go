@@ -166,7 +166,7 @@ func TestCrashesAtEachStartSlowDown(t *testing.T) {
 	if err := os.MkdirAll(n.Path("data"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	const slower = "the last starts crashed"
+	const slower = "crash loop: delaying the start"
 	for range 3 {
 		if strings.Contains(n.Log(), slower) {
 			t.Fatalf("a start is late after fewer than two crashes:\n%s", n.Log())

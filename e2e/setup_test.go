@@ -78,7 +78,7 @@ func TestThreeCommandsMakeACluster(t *testing.T) {
 	}
 	lab.Eventually(t, formLimit, "the second machine finds the cluster", func() error { // which may be silent for a moment
 		r, err := n2.Type(append(start, "--dry-run")...)
-		if err == nil && !strings.Contains(r.Stderr, "a cluster answers at "+start[1]+" already") {
+		if err == nil && !strings.Contains(r.Stderr, "another cluster serves "+start[1]+" already") {
 			err = fmt.Errorf("the first command on the second machine: %s%s", r.Stdout, r.Stderr)
 		}
 		return err

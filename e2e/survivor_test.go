@@ -78,7 +78,7 @@ func TestOneOfTwoNodesSurvivesTheVoter(t *testing.T) {
 		since := time.Now()
 		wait(t, news)
 		open := generate(t, l, openConnections(l))
-		if text := refusedCommand(t, survivor, "out"); !strings.Contains(text, voter.Name+" has the only vote and is silent") {
+		if text := refusedCommand(t, survivor, "out"); !strings.Contains(text, voter.Name+" has the only vote and is unreachable") {
 			t.Errorf("out: %s", text)
 		}
 		hasPower(t, l, voter)
@@ -87,7 +87,7 @@ func TestOneOfTwoNodesSurvivesTheVoter(t *testing.T) {
 		noFailure(t, "connections to the survivor", finish(t, "connections to the survivor", open))
 		records := finish(t, "new connections", news)
 		noFailure(t, "new connections since then", records.Since(since))
-		if strings.Contains(survivor.Log(), "the claim ran out") {
+		if strings.Contains(survivor.Log(), "the claim expired") {
 			t.Log("the machine was so busy that the claim ran out")
 		}
 		for _, r := range records {

@@ -63,7 +63,7 @@ func (o *Options) check() error {
 		return errors.New("the node has no name")
 	}
 	if o.Lease < minLease {
-		return fmt.Errorf("a lease of %s is too short, the least is %s", o.Lease, minLease)
+		return fmt.Errorf("a lease of %s is too short, the minimum is %s", o.Lease, minLease)
 	}
 	for _, address := range append([]string{o.Listen}, o.Peers...) {
 		if _, err := netip.ParseAddrPort(address); err != nil {

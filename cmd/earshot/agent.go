@@ -22,7 +22,7 @@ func (a *app) agentCommand() *cobra.Command {
 		Short: "Run this machine as a node of the cluster",
 		Long: `Run this machine as a node of the cluster.
 
-SIGTERM or SIGINT stops the agent in order; a second signal stops it at once. The
+SIGTERM or SIGINT stops the agent gracefully; a second signal stops it at once. The
 other nodes wait for it as long as restart_lease says. To stop a node for longer, run
 "earshot out --wait" first.`,
 		Args: byUse,

@@ -108,7 +108,7 @@ func founderFinding(cfg config.Config, s api.Status) []netcheck.Finding {
 		return nil
 	}
 	return []netcheck.Finding{{
-		Severity: spec.Warn, What: "peers names this node alone: if its disk is lost, it founds a second cluster, and both answer the same clients",
+		Severity: spec.Warn, What: "peers names this node alone: if its disk is lost, it creates a second cluster (split brain)",
 		Mend: "set `form: false`, or list other nodes in peers, too",
 	}}
 }

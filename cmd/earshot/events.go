@@ -33,7 +33,7 @@ latest 1 MiB (about 6,000 events), also across restarts.`,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON for each event (docs/cli-json.md)")
 	cmd.Flags().Var(&since, "since", "print the events since this `time`: 30m, 2d, or a date")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --since: go on with new events")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --since: keep printing new events")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 		defer stop()

@@ -16,7 +16,7 @@ func (a *app) flushCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "flush",
 		Short: "Remove everything of Earshot from this machine's kernel",
-		Long: `Remove everything of Earshot from this machine's kernel: rules, shared addresses and
+		Long: `Remove everything of Earshot from this machine's kernel: rules, virtual IPs and
 MAC memberships. arp_announce gets back its former value. Rules of other programs and
 the data directory stay. Stop the agent first: it would put everything back.`,
 		Args: byUse,

@@ -12,8 +12,8 @@ import (
 func (a *app) forgetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget NODE",
-		Short: "Remove a failed node from the cluster for good",
-		Long: `Remove a node from the cluster for good, with its vote. The node must have failed: stop
+		Short: "Remove a failed node from the cluster permanently",
+		Long: `Remove a node from the cluster permanently, with its vote. The node must have failed: stop
 its agent first if it still runs. A node that works can remove itself: "earshot leave".
 
 If the machine comes back, its agent says that it was forgotten, and ends. Empty its

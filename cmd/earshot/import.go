@@ -16,7 +16,7 @@ func (a *app) importCommand() *cobra.Command {
 	var as string
 	cmd := &cobra.Command{
 		Use:   "import FILE...",
-		Short: "Make a config of what CLUSTERIP, keepalived or another cluster has",
+		Short: "Convert the config of keepalived, HAProxy, CLUSTERIP and others",
 		Long: `Print a config that does what an older cluster does. It changes and starts nothing.
 
 It reads CLUSTERIP rules (iptables-save), keepalived.conf, ldirectord.cf, Pacemaker's
@@ -54,7 +54,7 @@ Comments in the config name everything that was not imported, with the reason.`,
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&as, "as", "", "what the files are, if that is not found out: clusterip, keepalived and others")
+	cmd.Flags().StringVar(&as, "as", "", "the format of the files, if it is not detected: clusterip, keepalived and others")
 	fixedCompletion(cmd, "as", importer.Kinds()...)
 	return cmd
 }

@@ -33,7 +33,7 @@ in no shell's history.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	a.machineFlags(cmd, &m)
-	cmd.Flags().BoolVar(&witness, "witness", false, "the node votes, and answers no clients")
+	cmd.Flags().BoolVar(&witness, "witness", false, "the node votes, and serves no clients")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 && args[0] == "-" {
 			line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')

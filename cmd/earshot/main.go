@@ -35,7 +35,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.socket = config.AgentSocket()
 	root := &cobra.Command{
 		Use:                "earshot",
-		Short:              "Servers share one IP address without a load balancer: one of them answers each client",
+		Short:              "Active-active high availability: servers share a virtual IP without a load balancer",
 		SilenceErrors:      true,
 		SilenceUsage:       true,
 		DisableSuggestions: true, // usageHint has them

@@ -27,8 +27,8 @@ func (a *app) recoverCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on with this node alone after most voters are lost for good",
-		Long: `Go on with this node alone after most voters are lost for good. Without a majority the
+		Short: "Recover from permanent loss of quorum",
+		Long: `Recover from permanent loss of quorum, with this node as the only voter. Without quorum the
 cluster can decide nothing. If the lost nodes can still start, start them instead.
 
 Stop the agent on one node that is left, and run the command there. It explains what it
@@ -62,7 +62,7 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time) (err error) {
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	if up := a.running(r.State, cfg.Node); len(up) > 0 {
-		err := fmt.Errorf("nothing done: the old cluster would go on, too, because agents run on %s", netcheck.Names(up))
+		err := fmt.Errorf("nothing done: the old cluster would keep running, too, because agents run on %s", netcheck.Names(up))
 		return hint.Add(err, "start the agent of this node; if most voters are lost all the same, stop the other agents first")
 	}
 	backup := cfg.DataDir + ".before-recover-" + now.UTC().Format("20060102T150405Z")
@@ -137,15 +137,15 @@ func describeRecovery(w io.Writer, cfg config.Config, r *raftstore.Recovery, bac
 The recovery will
   copy      %s to %s
   change    %s becomes the only voter of a new cluster with the same services and map.
-            When its agent runs and %s are declared dead, it answers all clients.
+            When its agent runs and %s are declared dead, it serves all clients.
 
 You lose changes that the other nodes made and %s does not know yet, and all open
 connections on the other nodes.
 
-Before you go on:
+Before you continue:
   - If %d of the %d voters can still start, start them instead.
   - %s must not run now, and never again with their old data_dir: they would
-    go on as the old cluster, and two nodes would answer the same clients.
+    continue as the old cluster (split brain).
   - Do this on one node only. On each other node that is left: stop the agent, empty
     data_dir, and start the agent. It joins the new cluster. If the key was ever
     rotated, first write this node's "earshot key show" into its key file.

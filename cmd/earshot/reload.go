@@ -13,9 +13,9 @@ import (
 func (a *app) reloadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reload",
-		Short: "Make the agent read its config again",
-		Long: `Make the agent read its config again, as SIGHUP does. Some changes take effect at once.
-For the others the answer says what to do: restart the agent, or run "earshot apply".
+		Short: "Reload the agent's config",
+		Long: `Reload the agent's config, as SIGHUP does. Some changes take effect at once.
+For the others the output says what to do: restart the agent, or run "earshot apply".
 If the config has an error, nothing changes.`,
 		Args: byUse,
 	}

@@ -22,16 +22,16 @@ func (a *app) statusCommand() *cobra.Command {
 	var asJSON, watch, all bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the nodes, and which share of the clients each one answers",
-		Long: `Show the nodes, and which share of the clients each one answers.
+		Short: "Show the nodes, and which share of the clients each one serves",
+		Long: `Show the nodes, and which share of the clients each one serves.
 
 A hash divides the clients of a service into buckets, and each bucket has one node that
-answers it. What needs attention stands at the top, beside a "!". The columns:
+serves it. Warnings are at the top, marked with a "!". The columns:
 
-  STATE    in: the node answers; draining, out: it was taken out; failed: others answer for it
-  LEASE    how much longer the node answers if it hears nothing more of the leader
+  STATE    in: the node serves; draining, out: it was taken out; failed: others have taken over
+  LEASE    how much longer the node serves if it loses contact with the leader
   VOTE     who votes on changes; - follows the others' votes
-  SHARE    the part of the clients that it answers
+  SHARE    the part of the clients that it serves
   FLOWS    its open connections
   CONN/S   its new connections per second`,
 		Args: byUse,

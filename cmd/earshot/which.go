@@ -21,8 +21,8 @@ func (a *app) whichCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "which [SERVICE] CLIENT[:PORT]",
-		Short: "Show which node answers a client",
-		Long: `Show which node answers a client. Without SERVICE, tell it of every service that the
+		Short: "Show which node serves a client",
+		Long: `Show which node serves a client. Without SERVICE, show it for every service that the
 client can reach.`,
 		Example: `  earshot which 192.0.2.7
   earshot which web 192.0.2.7
@@ -109,12 +109,12 @@ func printWhich(w io.Writer, which api.Which, asJSON bool) error {
 		}
 	}
 	if which.Node == "" {
-		return hint.Add(fmt.Errorf("no node answers %s for %s (bucket %d)", which.Client, which.Service, which.Bucket), "`earshot status` says why")
+		return hint.Add(fmt.Errorf("no node serves %s for %s (bucket %d)", which.Client, which.Service, which.Bucket), "`earshot status` says why")
 	}
 	if asJSON {
 		return nil
 	}
-	fmt.Fprintf(w, "%s answers %s for %s (bucket %d)\n", which.Node, which.Client, which.Service, which.Bucket)
+	fmt.Fprintf(w, "%s serves %s for %s (bucket %d)\n", which.Node, which.Client, which.Service, which.Bucket)
 	if len(which.From) > 0 {
 		fmt.Fprintf(w, "%s may still have connections that the client opened before the bucket moved\n",
 			strings.Join(which.From, ", "))

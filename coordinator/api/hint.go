@@ -19,7 +19,7 @@ func HintFor(err error) string {
 	case errors.Is(err, raftstore.ErrNameTaken):
 		return "give one of the two another name with `node`"
 	case errors.Is(err, raftstore.ErrAddressTaken):
-		return "if that node is gone for good, as after a new name, run `earshot forget NODE` on another node; otherwise set `listen` to another address"
+		return "if that node is permanently lost, as after a new name, run `earshot forget NODE` on another node; otherwise set `listen` to another address"
 	case errors.Is(err, raftstore.ErrOtherNode):
 		return "set `node` to the old name; if this machine is a copy of that node, run `earshot flush` and empty data_dir"
 	case errors.Is(err, cluster.ErrTooOld), errors.Is(err, cluster.ErrVersion):
@@ -29,7 +29,7 @@ func HintFor(err error) string {
 	case errors.Is(err, cluster.ErrUnknownNode), errors.Is(err, cluster.ErrUnknownService):
 		return "earshot status lists nodes and services"
 	case errors.Is(err, cluster.ErrWitness):
-		return "to make it a node that answers: stop its agent, `earshot forget` it, empty its data_dir, take role: witness out of its config, start it"
+		return "to make it a node that serves clients: stop its agent, `earshot forget` it, empty its data_dir, take role: witness out of its config, start it"
 	case errors.Is(err, cluster.ErrAlive):
 		return "stop its agent first; it can be forgotten once `earshot status` shows it as failed. Or run `earshot leave` on that node"
 	case errors.Is(err, transport.ErrInvitations):

@@ -156,7 +156,7 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	if news := c.trouble.Note(err); err != nil {
 		c.due.merge(buckets)
 		if news {
-			c.log.Warn("cannot delete conntrack entries of buckets that moved away: if one returns, two nodes may answer the same flow", "error", err)
+			c.log.Warn("cannot delete conntrack entries of buckets that moved away: if one returns, two nodes may serve the same flow", "error", err)
 		}
 		return time.Now().Add(cleanupRetry)
 	}

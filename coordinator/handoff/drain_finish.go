@@ -20,7 +20,7 @@ func (d *drainer) closed(buckets bucketSets) {
 func (d *drainer) finish(ctx context.Context) (next time.Time) {
 	if closed, open := d.ends.closed(); len(closed) > 0 {
 		if err := d.Kernel.Barrier(); err != nil {
-			d.Log.Error("cannot end drains: tried again", "error", err)
+			d.Log.Error("cannot end drains: retrying", "error", err)
 			return time.Time{}
 		}
 		for service, buckets := range open {

@@ -197,7 +197,7 @@ func (q *packetQueue) decide(decisions []spec.Decision) {
 		return
 	}
 	if err := q.Kernel.Decide(decisions); err != nil {
-		q.Log.Warn("verdicts about queued packets were lost", "error", err)
+		q.Log.Warn("verdicts for queued packets were lost", "error", err)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -114,7 +114,7 @@ func (p *progress) tell(concerned func(cluster.Service, cluster.Slot) []string) 
 			defer cancel()
 			news := protocol.AppliedNews{Node: p.Node, Progress: mine}
 			if err := p.Peers.Call(ctx, addr, protocol.PathApplied, news, nil); err != nil {
-				p.Log.Debug("cannot tell a node how far this one is: the leader tells it", "to", name, "error", err)
+				p.Log.Debug("cannot send progress to a node: the leader will forward it", "to", name, "error", err)
 			}
 		}()
 	}

@@ -99,7 +99,7 @@ func (s *shared) announceSome(wanted func(spec.Service) bool) {
 		return
 	}
 	if err := s.Kernel.Announce(services); err != nil {
-		s.Log.Warn("cannot announce the shared addresses", "error", err)
+		s.Log.Warn("cannot send gratuitous ARP or unsolicited NA", "error", err)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // errClaims refuses a lease to a node that answers for all until the log gives it all buckets.
-var errClaims = errors.New("the node answers for all without a leader: its claim is being entered")
+var errClaims = errors.New("the node has taken over all buckets without a leader: its claim is being committed")
 
 // enterClaim has the log follow the one of two nodes that answers for all without a leader. Its
 // buckets then return by ordinary moves (rule S12). It reports whether there is such a node: nothing
@@ -25,7 +25,7 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			return true
 		}
 		l.disturbed = time.Now()
-		l.log.Warn("entering the claim of a node that answers for all", "node", claimant)
+		l.log.Warn("committing the claim of a node that has taken over all buckets", "node", claimant)
 		if err := l.commit(ctx, c); err != nil {
 			l.log.Debug("claim not entered", "error", err)
 			return true

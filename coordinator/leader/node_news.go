@@ -18,7 +18,7 @@ func (l *Leader) commitNews(ctx context.Context, now time.Time) {
 		l.endRestart(ctx, n)
 	}
 	if r, found := l.leases.changedReadiness(now, st, *l.damping.Load()); found {
-		l.log.Warn("node can serve other services than before", "node", r.Node, "not_ready", r.NotReady)
+		l.log.Warn("node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
 		if err := l.commit(ctx, cluster.Command{SetReadiness: &r}); errors.Is(err, cluster.ErrOldNode) {
 			r.FallbackReady = nil // until all nodes can read it
 			l.try(ctx, cluster.Command{SetReadiness: &r})

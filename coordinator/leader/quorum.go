@@ -16,7 +16,7 @@ import (
 
 var (
 	// errNoQuorum: too few voters confirm that this node leads.
-	errNoQuorum = errors.New("no majority of voters confirms the leader")
+	errNoQuorum = errors.New("no quorum confirms the leader")
 	// errNotTold: the voter has not reached the term yet, or runs an older version.
 	errNotTold = errors.New("the voter does not say when it last answered another leader")
 )

@@ -151,7 +151,7 @@ func TestAnalyse(t *testing.T) {
 			all(fine(), func(h *spec.TestResult) {
 				h.Gateway, h.GatewayPings = &spec.Gateway{Address: netip.MustParseAddr("192.168.56.1"), MAC: routerMAC}, true
 			}),
-			[]string{"warn |the default gateway 192.168.56.1 answers the nodes, but not the shared address|earshot check --for VENDOR"},
+			[]string{"warn |the default gateway 192.168.56.1 replies to the nodes, but not to the virtual IP|earshot check --for VENDOR"},
 		},
 		"a node's own port is closed": {
 			append(fine(), Report{Node: "n4", Links: []Link{{To: "n1", Address: "192.168.56.11:7440"}, {To: "n3", Address: "192.168.56.13:7440", Error: "no answer"}}},

@@ -189,7 +189,7 @@ func (n *network) checkGateways() {
 		if g.MAC == "" {
 			n.add(Finding{
 				Severity: spec.Warn,
-				What:     fmt.Sprintf("the default gateway %s does not answer %s, so clients behind it get no answers", g.Address, strings.Join(nodes, ", ")),
+				What:     fmt.Sprintf("the default gateway %s does not answer %s, so clients behind it are not served", g.Address, strings.Join(nodes, ", ")),
 				Mend:     "ip route show default; ping -c 3 " + g.Address.String(),
 				Note:     "on " + nodes[0] + ": check the address of the gateway, and whether it is up",
 			})
@@ -200,13 +200,13 @@ func (n *network) checkGateways() {
 		case n.unicast():
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings
-				What:     fmt.Sprintf("the default gateway %s answers the nodes, but not the shared address, so clients behind it may get no answers", g.Address),
+				What:     fmt.Sprintf("the default gateway %s replies to the nodes, but not to the virtual IP, so clients behind it may not be served", g.Address),
 				Mend:     fmt.Sprintf("remove a static ARP entry for %s on the gateway, and allow that address on the nodes' switch ports", n.nodes[0].Address),
 			})
 		default:
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings
-				What: fmt.Sprintf("the default gateway %s answers the nodes, but not the shared address: it probably does not learn the cluster MAC by ARP, and then clients behind it get no answers",
+				What: fmt.Sprintf("the default gateway %s replies to the nodes, but not to the virtual IP: it probably does not learn the cluster MAC by ARP, and then clients behind it are not served",
 					g.Address),
 				Mend: fmt.Sprintf("earshot check --for VENDOR, for an ARP entry of %s at %s", n.nodes[0].Address, n.mac()),
 				Note: "or run `" + UnicastCommand(n.firstService()) + "`, which needs no cluster MAC",

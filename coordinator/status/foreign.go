@@ -29,5 +29,5 @@ func XDPAdvice(n api.NodeStatus) string {
 	if saves >= 0.01 {
 		percent = fmt.Sprintf("about %.0f %%", 100*saves)
 	}
-	return fmt.Sprintf("%d frames a second are of other nodes' clients: `xdp: true` would save %s of a processor", n.Foreign, percent)
+	return fmt.Sprintf("%d frames a second are of other nodes' clients: `xdp: true` would save %s of a CPU", n.Foreign, percent)
 }

@@ -115,7 +115,7 @@ func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	defer cancel()
 	s.Cluster.Quorum = r.Leader.Confirm(ctx) == nil
 	if !s.Cluster.Quorum {
-		s.Warnings = append([]string{"no quorum: no majority of the voters answers, so nothing can be changed"}, s.Warnings...)
+		s.Warnings = append([]string{"no quorum: most voters are unreachable, so nothing can be changed"}, s.Warnings...)
 	}
 	return s
 }

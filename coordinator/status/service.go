@@ -73,7 +73,7 @@ func whyNone(n cluster.Node, service string, onProbation bool) string {
 	why, notReady := n.NotReady[service]
 	switch {
 	case n.Witness:
-		return "a witness answers no clients"
+		return "a witness serves no clients"
 	case n.Failed:
 		return "it has failed"
 	case n.Out:

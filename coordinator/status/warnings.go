@@ -23,7 +23,7 @@ func warnings(s api.Status) []string {
 	}
 	for _, v := range s.Services {
 		if v.Ownerless != "" {
-			all = append(all, fmt.Sprintf("service %s: no node answers for buckets %s", v.Name, v.Ownerless))
+			all = append(all, fmt.Sprintf("service %s: no node serves buckets %s", v.Name, v.Ownerless))
 		}
 		if v.Refuses {
 			all = append(all, fmt.Sprintf("service %s: no node can serve it: new flows are refused", v.Name))
@@ -34,7 +34,7 @@ func warnings(s api.Status) []string {
 
 // survives says what it means that one of two nodes answers for both.
 func survives(silent, survivor string, since time.Time) string {
-	return fmt.Sprintf("%s has been silent since %s: %s answers for all, and nothing can be changed until %s is back",
+	return fmt.Sprintf("%s has been unreachable since %s: %s serves all clients, and nothing can be changed until %s is back",
 		silent, since.Format(time.TimeOnly), survivor, silent)
 }
 
@@ -60,14 +60,14 @@ func VoteWarning(s api.Status) string {
 	case len(voters) == 0, len(s.Nodes) == 1, s.Cluster.Survives:
 		return ""
 	case len(voters) == 1 && len(s.Nodes) > 2 && len(dead) > 0:
-		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop answering, too; start %s again, or `earshot forget` one that never comes back",
+		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop serving, too; start %s again, or `earshot forget` one that never comes back",
 			voters[0], strings.Join(dead, ", "))
 	case len(voters) == 1 && len(s.Nodes) > 2:
-		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop answering, too; another node gets a vote when it has been reliable for a while", voters[0])
+		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop serving, too; another node gets a vote when it has been reliable for a while", voters[0])
 	case len(voters) == 1:
 		return fmt.Sprintf("%s has the only vote: %s", voters[0], onlyVote)
 	case living < cluster.Majority(len(voters)):
-		return fmt.Sprintf("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again, or, if they are lost for good, see `earshot recover`",
+		return fmt.Sprintf("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again, or, if they are permanently lost, see `earshot recover`",
 			len(failed), len(voters), strings.Join(failed, ", "))
 	case len(failed) > 0 && cluster.ToleratedFailures(len(voters), living) == 0:
 		names, have := strings.Join(failed, ", "), "have"
@@ -80,7 +80,7 @@ func VoteWarning(s api.Status) string {
 	return ""
 }
 
-const onlyVote = "if that node fails, the others stop answering, too; quorum_loss: survive prevents that, and so does a third node or a small machine with role: witness"
+const onlyVote = "if that node fails, the others stop serving, too; quorum_loss: survive prevents that, and so does a third node or a small machine with role: witness"
 
 // SizeWarning says what is wrong with a number of nodes, all of them alive. fenced: one of two does not
 // answer for the other one.

@@ -13,8 +13,8 @@ func TestVoteWarnings(t *testing.T) {
 	for _, c := range []struct{ nodes, want string }{
 		{"V", ""},
 		{"V n", "n0 has the only vote"},
-		{"n V n!", "n1 has the only vote: if that node fails, the others stop answering, too; start n2 again"},
-		{"V n n", "n0 has the only vote: if that node fails, the others stop answering, too; another node gets a vote"},
+		{"n V n!", "n1 has the only vote: if that node fails, the others stop serving, too; start n2 again"},
+		{"V n n", "n0 has the only vote: if that node fails, the others stop serving, too; another node gets a vote"},
 		{"V V", ""}, // for a moment, until one of them loses its vote
 		{"V V V", ""},
 		{"V V V n", ""},

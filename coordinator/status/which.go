@@ -27,7 +27,7 @@ func Which(st *cluster.State, service, client, port string) (api.Which, error) {
 	}
 	if strings.Contains(port, "/") {
 		if both, all := hashmode.Overlap([]string{port}, v.Ports); !all && len(both) == 0 {
-			return api.Which{}, misuse("`earshot status` shows its ports", "service %s has no port %s, so nobody answers", v.Name, port)
+			return api.Which{}, misuse("`earshot status` shows its ports", "service %s has no port %s, so no node serves it", v.Name, port)
 		}
 	}
 	b := v.Spec().Bucket(src, dport)
@@ -49,7 +49,7 @@ func parseClient(v cluster.Service, client string) (netip.AddrPort, error) {
 	if err != nil {
 		addr, err := netip.ParseAddr(strings.Trim(client, "[]"))
 		if err != nil {
-			return netip.AddrPort{}, misuse("write 192.0.2.7 or 192.0.2.7:4711", "%q is no client address", client)
+			return netip.AddrPort{}, misuse("write 192.0.2.7 or 192.0.2.7:4711", "%q is not a client address", client)
 		}
 		if v.Hash.SourcePort() {
 			return netip.AddrPort{}, misuse(fmt.Sprintf("write %s:PORT", client),
@@ -80,7 +80,7 @@ func parsePort(v cluster.Service, port string) (uint16, error) {
 	}
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil || n == 0 {
-		return 0, misuse("write tcp/443", "%q is no port", port)
+		return 0, misuse("write tcp/443", "%q is not a port", port)
 	}
 	return uint16(n), nil
 }

@@ -55,10 +55,10 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	case left == 0 && !sure:
 		s.call(ctx)
 	case left > 0 && twoLead: // after `earshot recover`, the old cluster may still have a node
-		s.Log.Warn("another node leads, too: this one stops answering")
+		s.Log.Warn("split brain: another node is leader, too; this node stops serving")
 		s.note("cannot end the lease", s.Lease.Revoke())
 	case left > 0 && cutOff:
-		s.Log.Warn("this node reaches neither clients nor the other node: it stops answering, and the other one may answer for all")
+		s.Log.Warn("this node reaches neither clients nor its peer: it stops serving, so that the peer can take over")
 		s.note("cannot end the lease", s.Lease.Revoke())
 	case left > 0:
 		s.arm(hears)
@@ -71,16 +71,16 @@ func (s *Survivor) arm(hears bool) {
 		return
 	}
 	other := s.seen.Load().state.Other(s.Node).Name
-	told := other + " is heard on the clients' network: this node answers for it if it falls silent"
+	told := other + " is reachable on the clients' network: this node takes over if it fails"
 	if !hears {
-		told = other + " is not heard on the clients' network: this node does not answer for it"
+		told = other + " is unreachable on the clients' network: this node will not take over from it"
 	}
 	select {
 	case s.arming <- struct{}{}:
 		go func() {
 			defer func() { <-s.arming }()
 			err := s.Store.SetArmed(hears)
-			if s.note("cannot write whether the other node is heard", err); err == nil {
+			if s.note("cannot save whether the peer is reachable", err); err == nil {
 				s.Log.Info(told)
 			}
 		}()
@@ -133,7 +133,7 @@ func (s *Survivor) claim(ctx context.Context, now time.Time) {
 	s.setClaiming(true)
 	s.speak()
 	if err := s.Kernel.AnswerAll(ctx, s.seen.Load().state); err != nil {
-		s.note("cannot answer for the other node", err)
+		s.note("cannot take over from the peer", err)
 		s.withdraw(ctx)
 	}
 }
@@ -168,7 +168,7 @@ func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 	st := s.Store.State()
 	switch {
 	case answers && s.Lease.Left(now) == 0:
-		s.Log.Warn("the claim ran out: this node listens again before it makes another")
+		s.Log.Warn("the claim expired: this node probes its peer again before it takes over")
 		s.begin()
 		s.withdraw(ctx)
 	case yields, !answers && !s.mayClaim(now):
@@ -189,7 +189,7 @@ func (s *Survivor) renew(now time.Time, begins bool) {
 	s.looked = now
 	if begins {
 		st := s.seen.Load().state
-		s.Log.Warn("the other node is silent: this one answers for all", "silent", st.Other(s.Node).Name)
+		s.Log.Warn("peer unreachable: taking over all buckets", "silent", st.Other(s.Node).Name)
 		served := entered(st, s.Node)
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -205,7 +205,7 @@ func (s *Survivor) enter(ctx context.Context) {
 		return
 	}
 	s.endClaim()
-	s.Log.Info("the leader is back, and has entered this node's claim")
+	s.Log.Info("the leader is back, and has committed this node's claim")
 }
 
 // withdraw ends the lease first, then the rules of the claim, and only then tells the other node. If
@@ -221,7 +221,7 @@ func (s *Survivor) withdraw(ctx context.Context) {
 		return
 	}
 	if served, _ := s.Serves(); served != nil {
-		s.Log.Warn("the other node answers again: this one gives its claim up")
+		s.Log.Warn("the peer serves again: this node withdraws its claim")
 	}
 	s.endClaim()
 }
@@ -255,7 +255,7 @@ func (s *Survivor) askKernel(now time.Time) {
 		about = about[s.turn%len(about):][:1]
 	}
 	if err := s.Wire.AskKernel(about); err != nil {
-		s.Log.Debug("cannot ask for the shared addresses", "error", err)
+		s.Log.Debug("cannot probe the virtual IPs", "error", err)
 	}
 }
 

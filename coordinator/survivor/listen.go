@@ -181,7 +181,7 @@ func (s *Survivor) Problem() string {
 	if s.ears.hears(now) || !s.ears.within(now, s.ears.word) || now.Sub(s.ears.listens) < settles*s.Timing.Lease {
 		return ""
 	}
-	return "it does not hear the other node on the clients' network, so neither answers for the other one: `earshot check` names the reason"
+	return "it does not reach its peer on the clients' network, so neither takes over from the other: `earshot check` names the reason"
 }
 
 // settles is how many leases the nodes may take to hear each other.

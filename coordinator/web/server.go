@@ -69,7 +69,7 @@ func (s *Server) Run(ctx context.Context, pages http.Handler) error {
 		var err error
 		now, err = s.follow(now, pages)
 		if s.trouble.Note(err) && err != nil {
-			s.log.Warn("no status page and no metrics: tried again", "error", err)
+			s.log.Warn("no status page and no metrics: retrying", "error", err)
 		}
 		var retry <-chan time.Time
 		if err != nil {

@@ -259,7 +259,7 @@ func (n *Node) Log() string {
 
 // Armed waits until each of two nodes would answer for the other one, too. Its log says so.
 func Armed(ctx context.Context, pair []*Node) error {
-	said := regexp.MustCompile(`is (not )?heard on the clients' network`)
+	said := regexp.MustCompile(`is (not |un)?(?:heard|reachable) on the clients' network`) // releases say "heard"
 	return Poll(ctx, time.Minute, func() error {
 		for _, n := range pair {
 			if all := said.FindAllStringSubmatch(n.Log(), -1); len(all) == 0 || all[len(all)-1][1] != "" {

@@ -162,7 +162,7 @@ func (w *ConflictWatcher) note(a spec.Address, mac net.HardwareAddr) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.seen.note(placeOf(a), mac, time.Now()) {
-		w.log.Warn("another host has a shared address: take the address from it, or choose another",
+		w.log.Warn("address conflict: another host has a virtual IP; remove it there, or choose another",
 			"address", a.Addr.String(), "interface", a.Interface, "mac", mac.String())
 	}
 }

@@ -88,7 +88,7 @@ func probeSource(link netlink.Link, all []assigned) spec.Finding {
 		}
 	}
 	return spec.Finding{Severity: spec.Warn, What: "no IPv6 address of the node's own on " + name,
-		Fix: "add one, or the node's own connections leave with the shared address"}
+		Fix: "add one, or the node's own connections leave from the virtual IP"}
 }
 
 // hasNetwork reports whether the node has an address of its own on the interface, in the network of
@@ -108,7 +108,7 @@ func settings(a spec.Address, ownNetwork bool) []sysctl.Check {
 			{Path: "net/ipv6/conf/" + a.Interface + "/disable_ipv6", Good: zero, Severity: spec.Fail, Fix: 0,
 				Harm: "the interface has no IPv6"},
 			{Path: "net/ipv6/icmp/echo_ignore_all", Good: zero, Severity: spec.Warn, Fix: 0,
-				Harm: "the shared address does not answer ping"},
+				Harm: "the virtual IP does not reply to ping"},
 		}
 	}
 	conf := "net/ipv4/conf/" + a.Interface
@@ -118,13 +118,13 @@ func settings(a spec.Address, ownNetwork bool) []sysctl.Check {
 	}
 	return []sysctl.Check{
 		{Path: conf + "/arp_ignore", Good: func(v int) bool { return v <= mostARPIgnore }, Severity: spec.Warn, Fix: 1,
-			Harm: "the node does not answer ARP for the shared address"},
+			Harm: "the node does not reply to ARP for the virtual IP"},
 		{Path: conf + "/arp_filter", Good: zero, Severity: spec.Warn, Fix: 0,
 			Harm: "the node does not answer ARP of hosts that it reaches by another interface"},
 		{Path: conf + "/rp_filter", Good: func(v int) bool { return v != 1 }, Severity: spec.Warn, Fix: 2,
 			Harm: "the node drops packets of clients that come by another router than its own"},
 		{Path: "net/ipv4/icmp_echo_ignore_all", Good: zero, Severity: spec.Warn, Fix: 0,
-			Harm: "the shared address does not answer ping"},
+			Harm: "the virtual IP does not reply to ping"},
 	}
 }
 

@@ -299,7 +299,7 @@ func (l *KernelLease) note(problem error) {
 	default:
 		l.problem.Store(&problem)
 		if before == nil {
-			l.log.Warn("the lease depends on transactions: a program that loads a large firewall may silence this node", "error", problem)
+			l.log.Warn("the lease depends on transactions: a program that loads a large firewall may cost this node its lease", "error", problem)
 		}
 	}
 }

@@ -21,14 +21,14 @@ func (t *Tables) Probe(services []spec.Service) []spec.Finding {
 		findings = append(findings, t.probe(f))
 	}
 	findings = append(findings, t.probeQueue(), t.probeRenewal(), t.probeOptional(egressFeature(),
-		"a node without a lease may still answer for servers in containers, if a flowtable or IPVS sends their packets past the firewall"),
-		t.probeOptional(logFeature(), "the agent's sockets cost time for every frame that the node answers"),
+		"a node without a lease may still reply for servers in containers, if a flowtable or IPVS sends their packets past the firewall"),
+		t.probeOptional(logFeature(), "the agent's sockets cost time for every frame that the node accepts"),
 		t.probeOptional(forgetFeature(), "conntrack is full at about 2,000 new connections a second, unless you raise nf_conntrack_max"))
 	for _, s := range services {
 		var wanted []spec.Finding
 		if s.MayRefuse {
 			wanted = append(wanted, t.probeOptional(rejectFeature(),
-				"nodes answer for the service even while none can serve it (fallback: keep)"))
+				"nodes accept connections even while none can serve the service (fallback: keep)"))
 		}
 		if s.CountNew {
 			wanted = append(wanted, t.probeOptional(countFeature(),
@@ -85,12 +85,12 @@ func (t *Tables) probeRenewal() spec.Finding {
 		return spec.Finding{Severity: spec.OK, What: "lease without transactions"}
 	}
 	f := spec.Finding{Severity: spec.Warn, What: "lease by transactions", Err: t.unable,
-		Fix: "use " + renewalFeature().needs + " and ticks of 4 ms or less; without it, a program that loads a large firewall may silence this node"}
+		Fix: "use " + renewalFeature().needs + " and ticks of 4 ms or less; without it, a program that loads a large firewall may cost this node its lease"}
 	switch {
 	case errors.Is(t.unable, errors.ErrUnsupported):
 		f.What, f.Err = f.What+": this kernel cannot renew it by packets", nil
 	case !t.kernelLacks:
-		f.Fix = "set lo up and give the agent CAP_NET_RAW; until then, a program that loads a large firewall may silence this node"
+		f.Fix = "set lo up and give the agent CAP_NET_RAW; until then, a program that loads a large firewall may cost this node its lease"
 	}
 	return f
 }

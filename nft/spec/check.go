@@ -42,7 +42,7 @@ func (s Service) Check() error {
 		return fmt.Errorf("%w: interface %q", errInvalid, s.Interface)
 	}
 	if len(s.MAC) != 6 {
-		return fmt.Errorf("%w: cluster MAC %q is no Ethernet address", errInvalid, s.MAC)
+		return fmt.Errorf("%w: cluster MAC %q is not an Ethernet address", errInvalid, s.MAC)
 	}
 	if Stealth(s.MAC) && s.MAC[0]&2 == 0 {
 		return fmt.Errorf("%w: stealth MAC %s may be that of a device; take a locally administered one, as in 02:…", errInvalid, s.MAC)

@@ -41,7 +41,7 @@ func ParseCode(text string) (Code, error) {
 	secret, err := letters.DecodeString(plain)
 	var c Code
 	if err != nil || copy(c.secret[:], secret) != len(secret) || len(secret) != len(c.secret) {
-		return Code{}, fmt.Errorf("%w: it has 26 letters, and %q has %d", ErrCode, text, utf8.RuneCountInString(plain))
+		return Code{}, fmt.Errorf("%w: it has 26 characters, and %q has %d", ErrCode, text, utf8.RuneCountInString(plain))
 	}
 	return c, nil
 }

@@ -16,7 +16,7 @@ import (
 
 var (
 	errRunning = errors.New("an agent is already running")
-	errForced  = errors.New("stopped by a second signal, without an orderly stop")
+	errForced  = errors.New("stopped by a second signal, without a graceful shutdown")
 )
 
 // Run runs the node until it fails or a signal stops it.

@@ -17,7 +17,7 @@ func listenControl(path string) (net.Listener, error) {
 	conn, err := net.Dial("unix", path)
 	if err == nil {
 		conn.Close()
-		return nil, hint.Add(fmt.Errorf("%w: it answers at socket %s", errRunning, path),
+		return nil, hint.Add(fmt.Errorf("%w: it listens at socket %s", errRunning, path),
 			"stop it first (systemctl stop earshot), or give this one a socket and data_dir of its own")
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {

@@ -49,7 +49,7 @@ func savedRules(files ...string) []spec.Finding {
 		rules, err := os.ReadFile(file)
 		if err == nil && regexp.MustCompile(`(?m)^\s*table \w+ earshot\b`).Match(rules) {
 			findings = append(findings, spec.Finding{
-				What:     file + " has Earshot's rules: after a boot this machine does not answer for the shared addresses until its agent runs",
+				What:     file + " has Earshot's rules: after a boot this machine does not serve the virtual IPs until its agent runs",
 				Severity: spec.Warn, Fix: "delete the tables named earshot from that file; the agent makes them",
 			})
 		}

@@ -62,7 +62,7 @@ func (k kernel) close(log *slog.Logger) {
 		return
 	}
 	if err := k.plane.Withdraw(); err != nil {
-		log.Warn("the shared addresses stay on this node for now", "error", err)
+		log.Warn("cannot remove the virtual IPs from this node yet", "error", err)
 	}
 	k.plane.Close()
 	k.lock.Close()

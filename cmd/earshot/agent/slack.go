@@ -21,6 +21,6 @@ func relaxTimers(lease time.Duration, log *slog.Logger) {
 		return os.WriteFile(fmt.Sprintf("/proc/%d/timerslack_ns", id), []byte(slack), 0)
 	})
 	if err != nil {
-		log.Info("the agent takes more processor time than it needs, because it cannot relax its timers", "error", err)
+		log.Info("cannot set the timer slack: the agent uses more CPU at idle", "error", err)
 	}
 }

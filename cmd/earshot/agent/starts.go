@@ -59,7 +59,7 @@ func (s starts) begin(ctx context.Context, words LastWords, log *slog.Logger) (c
 		return crashed + 1
 	}
 	pause := min(time.Second<<min(crashed-2, 6), longestPause)
-	log.Warn("the last starts crashed, so this one waits", "crashed", crashed, "pause", pause)
+	log.Warn("crash loop: delaying the start", "crashed", crashed, "pause", pause)
 	words.crashed(crashed, time.Now().Add(pause))
 	defer words.forget()
 	protocol.Pause(ctx, pause)

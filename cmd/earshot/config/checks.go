@@ -111,7 +111,7 @@ func (v value) target() (string, []string) {
 func (v value) someTime() time.Duration {
 	d := v.duration()
 	if d == 0 {
-		v.refuse("must be more than zero")
+		v.refuse("must be positive")
 	}
 	return d
 }

@@ -75,7 +75,7 @@ func TestBadEnvironment(t *testing.T) {
 		{"EARSHOT_HOOKS_ON_GANE", "/bin/true", "environment: EARSHOT_HOOKS_ON_GANE: names no hook"},
 		{"EARSHOT_HOOKS_ON_GAIN", "a | b", "environment EARSHOT_HOOKS_ON_GAIN: hooks.on_gain: '|' needs a shell"},
 		{"EARSHOT_SERVICES_WEB_COLOUR", "blue", "environment: EARSHOT_SERVICES_WEB_COLOUR: names no key of a service"},
-		{"EARSHOT_SERVICES_WEB_BUCKETS", "many", "environment EARSHOT_SERVICES_WEB_BUCKETS: services.web.buckets: \"many\" is no whole number"},
+		{"EARSHOT_SERVICES_WEB_BUCKETS", "many", "environment EARSHOT_SERVICES_WEB_BUCKETS: services.web.buckets: \"many\" is not an integer"},
 		{"EARSHOT_SERVICES_WEB_CHECK_HTTP", "http://x", "environment: EARSHOT_SERVICES_WEB_CHECK_HTTP: names no key of a service"},
 		{"EARSHOT_SERVICES_WEB_CHECK", "{http: 127.0.0.1}", `environment EARSHOT_SERVICES_WEB_CHECK: services.web.check.http: "127.0.0.1" is not a URL`},
 		{"EARSHOT_SERVICES_WEB_CHECK", "{http:", "environment EARSHOT_SERVICES_WEB_CHECK: services.web.check: is not YAML"},

@@ -31,7 +31,7 @@ func (v value) http() string {
 	ip, err := netip.ParseAddr(host)
 	switch {
 	case err == nil && ip.IsMulticast():
-		v.advise(forms, "%s is a group, and no address of this machine", host)
+		v.advise(forms, "%s is a multicast address, not an address of this machine", host)
 	case err != nil && !everywhere && checkInterface(host) != nil:
 		v.advise(forms, "%q is neither an address nor an interface", host)
 	}

@@ -22,7 +22,7 @@ func TestWhereThePagesAre(t *testing.T) {
 		{"http://127.0.0.1/", "! "},
 		{"7441", "! 7441 is a port, and the address is missing"},
 		{"a:b:c", "! is not host:port"},
-		{"224.0.0.1", "! is a group"},
+		{"224.0.0.1", "! is a multicast address"},
 		{"a-name.example.org", "! neither an address nor an interface"},
 	} {
 		file := filepath.Join(t.TempDir(), "earshot.yaml")

@@ -31,7 +31,7 @@ func (v value) nodeName() string {
 		err = checkNodeName(name)
 	}
 	if err != nil {
-		v.refuse("missing, and the host name cannot stand in: %v", err)
+		v.refuse("missing, and the host name is not a valid node name: %v", err)
 	}
 	return name
 }
@@ -51,13 +51,13 @@ func checkServiceName(name string) error {
 
 func checkName(name, pattern, first string, most int) error {
 	if len(name) > most {
-		return fmt.Errorf("name %q is longer than %d letters", name, most)
+		return fmt.Errorf("name %q is longer than %d characters", name, most)
 	}
 	if bare := strings.Join(strings.Fields(name), "-"); bare != name && bare != "" {
 		return hint.Add(errors.New("a name has no spaces"), "write "+bare)
 	}
 	if !regexp.MustCompile(pattern).MatchString(name) {
-		return fmt.Errorf("name %q must begin with %s and go on with a-z, 0-9, _, . or -", name, first)
+		return fmt.Errorf("name %q must begin with %s and continue with a-z, 0-9, _, . or -", name, first)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (v value) interfaceName(vip netip.Addr) string {
 func checkInterface(name string) error {
 	switch {
 	case len(name) > maxInterface:
-		return errors.New("interface names have at most 15 letters")
+		return errors.New("interface names have at most 15 characters")
 	case name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/: \t\n"):
 		return fmt.Errorf("%q is not the name of an interface", name)
 	}

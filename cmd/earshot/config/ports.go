@@ -11,7 +11,7 @@ func (v value) ports() []string {
 	case !v.given():
 		return nil
 	case len(ports) == 0:
-		v.refuse("is empty; leave the key out to answer every port")
+		v.refuse("is empty; leave the key out to serve every port")
 	case slices.Equal(ports, []string{"tcp/53"}):
 		v.warn("name servers need udp/53, too")
 	}

@@ -72,7 +72,7 @@ func (l *loader) checkBeside(d cluster.Definition, before []cluster.Definition) 
 			if d.Ports != nil {
 				all, some = some, all
 			}
-			l.advise("name its ports", serviceKey(all, "ports"), "missing: so %s answers every port, those of service %s, too", all, some)
+			l.advise("name its ports", serviceKey(all, "ports"), "missing: so %s serves every port, those of service %s, too", all, some)
 			return
 		}
 	}

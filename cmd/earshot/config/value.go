@@ -118,7 +118,7 @@ const maxSocketPath = 107
 
 func (v value) socketPath() string {
 	if len(v.text()) > maxSocketPath {
-		v.refuse("path is longer than %d bytes, more than Unix sockets have", maxSocketPath)
+		v.refuse("path is longer than %d bytes, the maximum for a Unix socket", maxSocketPath)
 	}
 	return v.path()
 }
@@ -142,7 +142,7 @@ func (v value) lease() time.Duration {
 func (v value) drain() time.Duration {
 	d := v.duration()
 	if d < 0 {
-		v.refuse("%v is less than zero", d)
+		v.refuse("%v is negative", d)
 	}
 	return d
 }

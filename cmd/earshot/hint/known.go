@@ -23,9 +23,9 @@ func For(err error) string {
 	case errors.Is(err, raftstore.ErrDamaged):
 		return "move data_dir away and start the agent: the node joins again and gets the state from the others (a cluster of one begins anew with its config)"
 	case errors.Is(err, syscall.EROFS):
-		return "make the file system writable. After an error the kernel takes writes from a disk: `dmesg` says so, and then the disk has to be replaced"
+		return "make the file system writable. After an I/O error the kernel remounts it read-only: `dmesg` says so, and then the disk has to be replaced"
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return "make room on the disk of data_dir: `df -h` shows how full it is"
+		return "free some space on the disk of data_dir: `df -h` shows how full it is"
 	case errors.Is(err, syscall.EIO):
 		return "the disk fails: `dmesg` says more. With an empty data_dir on another disk the node joins again"
 	case errors.Is(err, raftstore.ErrNobodyToJoin):

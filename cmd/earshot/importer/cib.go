@@ -44,7 +44,7 @@ func readXML(root *line, f File) error {
 		switch t := token.(type) {
 		case xml.StartElement:
 			if len(open) > deepest {
-				return fmt.Errorf("%s:%d: more than %d elements in each other", f.Name, end, deepest)
+				return fmt.Errorf("%s:%d: more than %d nested elements", f.Name, end, deepest)
 			}
 			l := &line{file: f.Name, no: no, words: []string{t.Name.Local}}
 			for _, a := range t.Attr {

@@ -121,7 +121,7 @@ func (d *draft) clusterRule(l *line) (ip netip.Addr, rule clusterRule, ok bool) 
 		return ip, rule, false
 	}
 	if len(others) > 0 {
-		d.refuse(l, "the rule has %s: Earshot answers all clients, and a firewall rule of its own can keep the match", clean(strings.Join(others, " and ")))
+		d.refuse(l, "the rule has %s: Earshot serves all clients, and a firewall rule of its own can keep the match", clean(strings.Join(others, " and ")))
 		return ip, rule, false
 	}
 	rule = clusterRule{at: l, options: options}

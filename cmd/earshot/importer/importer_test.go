@@ -91,8 +91,8 @@ func TestWhatIsNoConfigIsRefused(t *testing.T) {
 		{strings.Repeat("#", MaxSize+1), "", "more than 1 MiB", ""},
 		{"vrrp_instance a {\n", "", "f:1: the { has no }", ""},
 		{"vrrp_instance a {\n}\n}\n", "", "f:3: a } without its {", ""},
-		{"global_defs " + strings.Repeat("{\n", 100), "", "blocks in each other", ""},
-		{"<cib>" + strings.Repeat("<a>", 100), "", "elements in each other", ""},
+		{"global_defs " + strings.Repeat("{\n", 100), "", "nested blocks", ""},
+		{"<cib>" + strings.Repeat("<a>", 100), "", "nested elements", ""},
 		{"<cib>\n<resources></cib>", "", "f:2: ", ""},
 	} {
 		_, _, err := Import([]File{{"f", tt.text}}, tt.as)

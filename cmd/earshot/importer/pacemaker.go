@@ -209,7 +209,7 @@ func (p *pacemaker) otherResource(r *resource, with *companions) {
 	why := "not imported: start it on every node at boot"
 	switch {
 	case strings.HasPrefix(r.agent, "stonith"):
-		why = "not imported: a node without a lease stops answering by itself. Pacemaker needs fencing for what it keeps"
+		why = "not imported: a node without a lease fences itself. Pacemaker needs fencing for what it keeps"
 	case strings.Contains(strings.ToLower(r.agent), "ipaddr"):
 		p.refuse(r.at, "%s has the agent %s, which the import does not know: write its service by hand", clean(r.name), clean(r.agent))
 		return

@@ -135,7 +135,7 @@ func nest(lines []*line) ([]*line, error) {
 				}
 				open, last = open[:len(open)-1], nil
 			case len(open) > deepest:
-				return nil, fmt.Errorf("%s: more than %d blocks in each other", l.at(), deepest)
+				return nil, fmt.Errorf("%s: more than %d nested blocks", l.at(), deepest)
 			default:
 				open, last = append(open, last), nil
 			}

@@ -61,7 +61,7 @@ func (r *statusText) service(s api.ServiceStatus) {
 	r.line("%s  %s  %s  %s, hash %s", r.paint(bold, s.Name), s.Address, ports, Plural(s.Buckets, "bucket"), hash)
 	r.shares(shares, s.Buckets)
 	if lost := bucketsIn(s.Ownerless); !lost.Empty() {
-		r.line("  %s", r.paint(red, "no node answers "+Plural(lost.Len(), "bucket")))
+		r.line("  %s", r.paint(red, "no node serves "+Plural(lost.Len(), "bucket")))
 	}
 	if s.Refuses {
 		r.line("  %s", r.paint(red, "no node can serve it: new flows are refused"))

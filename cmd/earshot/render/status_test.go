@@ -38,7 +38,7 @@ func leaderLost() api.Status {
 func majorityLost() api.Status {
 	s := leaderLost()
 	s.Cluster.Trouble = &api.Trouble{
-		Kind: api.NoQuorum, Since: "2026-11-21T02:20:41Z", Next: "start them; if they are lost for good: earshot recover",
+		Kind: api.NoQuorum, Since: "2026-11-21T02:20:41Z", Next: "start them; if they are permanently lost: earshot recover",
 		Why: []string{"2 of 3 voters are missing", "n1 (192.168.56.11:7440): connection refused", "n3 (192.168.56.13:7440): no answer"},
 	}
 	s.Warnings = []string{"2 of 3 voters are missing; …", "n2: the file system of /var/lib/earshot has only 3 MiB left"}
@@ -57,7 +57,7 @@ func nodeFailed() api.Status {
 	s.Services[1].Nodes[2].Own = ""
 	s.Services[1].Ownerless = "682-1023"
 	// The agent repeats the nodes' problems among its warnings.
-	s.Warnings = []string{"n1: " + s.Nodes[0].Problems[0], "service web: no node answers for buckets 682-1023"}
+	s.Warnings = []string{"n1: " + s.Nodes[0].Problems[0], "service web: no node serves buckets 682-1023"}
 	return s
 }
 

@@ -53,7 +53,7 @@ func (f file) text() []byte {
 	line(0, "node: "+scalar(f.node), "")
 	line(0, "listen: "+scalar(f.listen), "")
 	line(0, "peers: ["+strings.Join(peers, ", ")+"]", "")
-	line(0, "form: false", "this node joins its cluster, and never founds another")
+	line(0, "form: false", "this node joins its cluster, and never creates another")
 	line(0, "http: 127.0.0.1:7441", "status page and metrics")
 	if f.keyFile != config.DefaultKeyFile {
 		line(0, "key_file: "+scalar(f.keyFile), "")
@@ -67,7 +67,7 @@ func (f file) text() []byte {
 		}
 	}
 	if f.witness {
-		line(0, "role: witness", "it votes, and answers no clients")
+		line(0, "role: witness", "it votes, and serves no clients")
 		return []byte(out.String())
 	}
 	if len(f.services) == 0 {

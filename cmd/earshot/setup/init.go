@@ -183,7 +183,7 @@ func (m Machine) checkNoCluster(iface string, address netip.Addr) error {
 	if err != nil || !bytes.Equal(mac, spec.DefaultMAC(address)) { // any other host is found by the probe
 		return nil
 	}
-	return hint.Add(fmt.Errorf("a cluster answers at %s already", address),
+	return hint.Add(fmt.Errorf("another cluster serves %s already", address),
 		"to join it, run `earshot invite` on one of its nodes, and type here what that prints")
 }
 

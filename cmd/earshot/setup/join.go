@@ -51,7 +51,7 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	case errors.Is(err, transport.ErrCode):
 		return hint.Add(fmt.Errorf("%s does not take this code", host), "codes work once, for 30 minutes: run `earshot invite` there")
 	case err != nil:
-		return hint.Add(fmt.Errorf("%s does not answer: %w", host, err), "is its agent running, TCP port 7440 open, and this its own address, not the shared one?")
+		return hint.Add(fmt.Errorf("%s does not answer: %w", host, err), "is its agent running, TCP port 7440 open, and this its own address, not the virtual IP?")
 	}
 	defer visit.Close()
 	var w Welcome

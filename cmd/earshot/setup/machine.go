@@ -98,7 +98,7 @@ func (m Machine) check(text []byte) error {
 	for _, s := range cfg.Services {
 		m.say("address", "%s: no other machine has it", s.Address.Addr())
 	}
-	m.say("kernel", "has what it takes")
+	m.say("kernel", "is suitable")
 	for _, f := range findings {
 		if f.Severity == spec.Warn {
 			m.warn(f.Text(), f.Fix)

@@ -35,7 +35,7 @@ func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (
 			return true
 		}
 	}
-	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()), "if clients behind it get no answers, run `earshot check`")
+	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()), "if clients behind it are not served, run `earshot check`")
 	if err := m.setMACMode(ctx, d.name, "multicast"); err != nil {
 		m.say("warning", "%s keeps mac_mode: unicast: %v", d.name, err)
 	}
@@ -78,7 +78,7 @@ func (m Machine) testDelivery(ctx context.Context) {
 		return // `earshot check` tells why
 	}
 	for _, service := range netcheck.NeedUnicast(e.Reports) {
-		m.warn("the network does not carry the cluster MAC of "+service+", so clients get no answers; `earshot check` has the details",
+		m.warn("the network does not carry the cluster MAC of "+service+", so clients are not served; `earshot check` has the details",
 			"sudo "+netcheck.UnicastCommand(service))
 	}
 }

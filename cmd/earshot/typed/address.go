@@ -35,7 +35,7 @@ func Prefix(text string) (netip.Prefix, error) {
 	if mask, err := netip.ParseAddr(length); err == nil && mask.Is4() && ip.Is4() {
 		ones, bits := net.IPMask(mask.AsSlice()).Size()
 		if bits == 0 {
-			return netip.Prefix{}, fmt.Errorf("%s is no netmask", mask)
+			return netip.Prefix{}, fmt.Errorf("%s is not a netmask", mask)
 		}
 		return netip.PrefixFrom(ip, ones), nil
 	}

@@ -121,5 +121,5 @@ func portNumber(item, text string) (uint16, error) {
 	case isDigits(text):
 		return 0, fmt.Errorf("%s is not a port (1 to 65535)", text)
 	}
-	return 0, hint.Add(fmt.Errorf("%q is no port that has a name here", item), "write it as in tcp/80, udp/53 or sctp/3868")
+	return 0, hint.Add(fmt.Errorf("%q is not a known port name", item), "write it as in tcp/80, udp/53 or sctp/3868")
 }

@@ -80,7 +80,7 @@ func Number(text string) (int, error) {
 	if n, err := strconv.ParseInt(plain, 0, 32); err == nil { // such as 0x400
 		return int(n), nil
 	}
-	err := fmt.Errorf("%q is no whole number", text)
+	err := fmt.Errorf("%q is not an integer", text)
 	whole := zeroFraction.ReplaceAllString(plain, "")
 	if isDigits(whole) || thousands.MatchString(whole) {
 		return 0, hint.Add(err, "write "+notDigit.ReplaceAllString(whole, ""))

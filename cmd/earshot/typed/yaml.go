@@ -142,7 +142,7 @@ func explainLine(file, line string) *Fault {
 	}
 	if m := equalsSign.FindStringSubmatch(line); m != nil {
 		return &Fault{
-			Text: fmt.Sprintf("%q: keys and values are parted by a colon", strings.TrimSpace(line)),
+			Text: fmt.Sprintf("%q: a colon separates key and value", strings.TrimSpace(line)),
 			Hint: fmt.Sprintf("write %s: %s", m[1], m[2]),
 		}
 	}
