@@ -20,12 +20,19 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/idle"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
 	"earshot/coordinator/web"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
+)
+
+const (
+	// maxIdle is how many connections to the control socket may be without a request, and idleTime for how long.
+	maxIdle  = 64
+	idleTime = 5 * time.Second
 )
 
 // Coordinator is one node's part in the cluster.
@@ -72,10 +79,9 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 		return err
 	}
 	defer hooked.Close()
-	var idle idleConns
 	server := &http.Server{
 		Handler: c.server.controlAPI(), ReadHeaderTimeout: idleTime, IdleTimeout: idleTime,
-		ConnState: idle.note, ConnContext: withConn,
+		ConnState: idle.New(maxIdle, 0).Note, ConnContext: withConn,
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.node.handoff.Run(ctx, ready) })

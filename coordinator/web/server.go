@@ -14,14 +14,20 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/net/netutil"
+
+	"earshot/coordinator/internal/idle"
 	"earshot/coordinator/protocol"
 )
 
 const (
-	maxConnections = 32
-	maxHeader      = 4 << 10 // package http adds as much
-	headerTimeout  = 5 * time.Second
-	answerTimeout  = 10 * time.Second
+	maxConnections = 64
+	// maxIdle of them may be without a request. The oldest one makes room, once it has had idleGrace.
+	maxIdle, idleGrace = 32, 500 * time.Millisecond
+
+	maxHeader     = 4 << 10 // package http adds as much
+	headerTimeout = 5 * time.Second
+	answerTimeout = 10 * time.Second
 	// listenRetry is the time between two tries to listen at an address that is taken, or not there
 	// yet.
 	listenRetry = time.Second
@@ -129,7 +135,8 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 	}
 	server := &http.Server{
 		Addr:    listener.Addr().String(),
-		Handler: noting(pages), ConnContext: mark, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: answerTimeout,
+		Handler: pages, ConnState: idle.New(maxIdle, idleGrace).Note,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: answerTimeout,
 		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
 	// Browsers keep connections open. A hundred tabs would take those of all others.
@@ -138,7 +145,7 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 	now := serving{address: address, server: server, ended: make(chan struct{})}
 	go func() {
 		defer close(now.ended)
-		if err := server.Serve(newLimiter(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
+		if err := server.Serve(netutil.LimitListener(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Warn("status page and metrics ended", "error", err)
 		}
 	}()

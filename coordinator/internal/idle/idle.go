@@ -1,0 +1,69 @@
+// Package idle limits the connections of an HTTP server that send no request. Browsers open some in
+// advance, and programs forget to close theirs. They must not use up the agent's file descriptors.
+package idle
+
+import (
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Conns closes the oldest idle connection when there are too many.
+type Conns struct {
+	max   int
+	grace time.Duration
+	left  chan struct{} // a connection is not idle any more
+
+	mu    sync.Mutex
+	conns []conn // the oldest first
+}
+
+type conn struct {
+	net.Conn
+	since time.Time
+}
+
+// New allows max idle connections. None is closed before it has been idle for grace: until then the server
+// accepts no others, so a burst of good clients loses none.
+func New(max int, grace time.Duration) *Conns {
+	return &Conns{max: max, grace: grace, left: make(chan struct{}, 1)}
+}
+
+// Note is the server's ConnState.
+func (s *Conns) Note(c net.Conn, state http.ConnState) {
+	s.mu.Lock()
+	s.conns = slices.DeleteFunc(s.conns, func(other conn) bool { return other.Conn == c })
+	if state == http.StateNew || state == http.StateIdle {
+		s.conns = append(s.conns, conn{c, time.Now()})
+	}
+	s.mu.Unlock()
+	if state != http.StateNew {
+		select {
+		case s.left <- struct{}{}:
+		default:
+		}
+		return
+	}
+	// The server reports a new connection from its accept loop, so this wait holds back further ones.
+	for wait := s.evict(); wait > 0; wait = s.evict() {
+		select {
+		case <-s.left:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// evict closes what is too many. It returns how long the oldest of those has to be spared, or 0.
+func (s *Conns) evict() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for ; len(s.conns) > s.max; s.conns = s.conns[1:] {
+		if wait := s.grace - time.Since(s.conns[0].since); wait > 0 {
+			return wait
+		}
+		s.conns[0].Close()
+	}
+	return 0
+}
