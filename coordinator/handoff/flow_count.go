@@ -25,66 +25,34 @@ type flowCounter struct {
 	turn   chan struct{} // has room for one caller, which may use the fields below
 	until  time.Time     // until when the last count is good
 	counts map[string]map[hashmode.Bucket]spec.FlowCount
-	at     moment // of the last count
+	at     time.Time // of the last count
+	epoch  uint64    // of the map at that time
 }
 
-// moment is when flows were counted, and what was known of them without counting.
-type moment struct {
-	time   time.Time
-	epoch  uint64
-	totals spec.FlowTotals
-}
-
-// tolerance is how much may change before flows are counted again. A count takes some 20 ms however few flows
-// there are, which is more than all else that an idle agent does in a second.
-type tolerance struct {
-	age time.Duration // of the last count
-	// tracked is by how much conntrack may grow or shrink. It keeps ended connections, such as those of health
-	// checks and of whoever asks, and removes them in batches.
-	tracked uint32
-}
-
-var (
-	forPeople  = tolerance{5 * time.Second, 4}
-	forMetrics = tolerance{time.Minute, 64} // they are read all day
+// How old a count may be while the map stays the same. One takes some 20 ms however few flows there are, which
+// is more than all else that an idle agent does in a second.
+const (
+	forPeople  = time.Second
+	forMetrics = 10 * time.Second
 )
 
-// allows reports whether a count of one moment is good enough at another one.
-func (t tolerance) allows(then, now moment) bool {
-	a, b := then.totals, now.totals
-	return !then.time.IsZero() && now.time.Sub(then.time) < t.age && then.epoch == now.epoch &&
-		a.Connections == b.Connections && max(a.Tracked, b.Tracked)-min(a.Tracked, b.Tracked) <= t.tracked
-}
-
 // count counts, unless the last count is still good. Callers at the same time get the same.
-func (c *flowCounter) count(t tolerance) (map[string]map[hashmode.Bucket]spec.FlowCount, error) {
+func (c *flowCounter) count(maxAge time.Duration) (map[string]map[hashmode.Bucket]spec.FlowCount, error) {
 	if c.Kernel == nil {
 		return nil, nil
 	}
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
-	if time.Now().Before(c.until) {
+	now, st := time.Now(), c.Store.State()
+	if now.Before(c.until) || now.Sub(c.at) < maxAge && st.Epoch == c.epoch {
 		return c.counts, nil
 	}
-	now := c.now()
-	if t.allows(c.at, now) {
-		return c.counts, nil
-	}
-	counts, err := c.Kernel.Flows(c.byMap(c.Store.State()).Services)
+	counts, err := c.Kernel.Flows(c.byMap(st).Services)
 	if err != nil {
 		return nil, fmt.Errorf("count flows: %w", err)
 	}
-	c.counts, c.at, c.until = counts, now, time.Now().Add(restAfter(time.Since(now.time)))
+	c.counts, c.at, c.epoch, c.until = counts, now, st.Epoch, time.Now().Add(restAfter(time.Since(now)))
 	return counts, nil
-}
-
-// now is this moment. Without totals, which hardly ever fails, counts may have any tolerated age.
-func (c *flowCounter) now() moment {
-	totals, err := c.Kernel.FlowTotals()
-	if err != nil {
-		c.Log.Debug("no totals of flows", "error", err)
-	}
-	return moment{time.Now(), c.Store.State().Epoch, totals}
 }
 
 // answer is what another node is told.

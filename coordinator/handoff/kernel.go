@@ -58,7 +58,7 @@ type queueingKernel interface {
 // conntrack is the kernel's table of flows.
 type conntrack interface {
 	Flows([]spec.Service) (map[string]map[hashmode.Bucket]spec.FlowCount, error)
-	// FlowTotals costs next to nothing.
+	// FlowTotals is part of the released API. The node does not call it.
 	FlowTotals() (spec.FlowTotals, error)
 	// HasFlows tells which of the flows this node has.
 	HasFlows([]spec.Flow) ([]bool, error)

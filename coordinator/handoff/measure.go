@@ -61,7 +61,7 @@ type Measured struct {
 	Cut      uint64 // connections that it has reset at the end of a drain
 }
 
-// Measure counts this node's flows by service. At rest, the numbers may be a minute old.
+// Measure counts this node's flows by service. The numbers may be ten seconds old.
 func (n *Node) Measure() (map[string]Measured, error) {
 	counts, err := n.counter.count(forMetrics)
 	if err != nil {

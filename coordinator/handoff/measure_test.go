@@ -59,68 +59,37 @@ func TestFlowsInBucketsThatWereGivenAwayAreCounted(t *testing.T) {
 	}
 }
 
-// Metrics are read all day. On a node at rest, hardly any of that has the kernel list its flows.
-func TestFlowsAreCountedAgainWhenSomethingHappens(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := coordtest.NewHistory(t)
-		h.Join("a", 1)
-		h.Define("web", 4)
-		kernel := &coordtest.ModelKernel{CountTime: 20 * time.Millisecond, Totals: spec.FlowTotals{Tracked: 100, Connections: 3}}
-		n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
-		for _, step := range []struct {
-			what   string
-			after  time.Duration
-			change func()
-			counts int
-		}{
-			{"the first time", 0, func() {}, 1},
-			{"a few connections ended and left conntrack", 15 * time.Second, func() { kernel.Totals.Tracked -= 50 }, 1},
-			{"a client connects", 15 * time.Second, func() { kernel.Totals.Connections++ }, 2},
-			{"many clients use UDP", 15 * time.Second, func() { kernel.Totals.Tracked += 100 }, 3},
-			{"the map changes", 15 * time.Second, func() { h.Define("other", 4) }, 4},
-			{"nothing happens for a while", 50 * time.Second, func() {}, 4},
-			{"nothing happens for a minute", 10 * time.Second, func() {}, 5},
-		} {
-			time.Sleep(step.after)
-			step.change()
-			if _, err := n.Measure(); err != nil {
-				t.Fatal(err)
-			}
-			if kernel.Counts != step.counts {
-				t.Errorf("%s: %d counts, want %d", step.what, kernel.Counts, step.counts)
-			}
-		}
-	})
-}
-
-// An open status page asks every 1.5 s. On a node at rest, a count in five seconds is enough for it, and a new
-// connection is seen at once.
-func TestAnOpenPageSeldomHasFlowsCounted(t *testing.T) {
+// Metrics are read all day, and programs may ask for the status all the time. Few of them have the kernel list
+// its flows.
+func TestACountOfFlowsLastsForItsAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := coordtest.NewHistory(t)
 		h.Join("a", 1)
 		h.Define("web", 4)
 		kernel := &coordtest.ModelKernel{CountTime: 20 * time.Millisecond}
 		n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
-		ask := func(times int) {
-			for range times {
-				time.Sleep(1500 * time.Millisecond)
-				if _, err := n.Flows(); err != nil {
-					t.Fatal(err)
-				}
+		metrics := func() error { _, err := n.Measure(); return err }
+		status := func() error { _, err := n.Flows(); return err }
+		for _, step := range []struct {
+			what   string
+			after  time.Duration
+			ask    func() error
+			counts int
+		}{
+			{"the first metrics", 0, metrics, 1},
+			{"metrics again", 9 * time.Second, metrics, 1},
+			{"later metrics", time.Second, metrics, 2},
+			{"the status", 900 * time.Millisecond, status, 2},
+			{"a later status", 100 * time.Millisecond, status, 3},
+			{"the status of another map", 500 * time.Millisecond, func() error { h.Define("other", 4); return status() }, 4},
+		} {
+			time.Sleep(step.after)
+			if err := step.ask(); err != nil {
+				t.Fatal(err)
 			}
-		}
-		ask(40)
-		if kernel.Counts > 15 {
-			t.Errorf("%d counts in a minute", kernel.Counts)
-		}
-		before := kernel.Counts
-		for range 5 {
-			kernel.Totals.Connections++
-			ask(1)
-		}
-		if kernel.Counts != before+5 {
-			t.Errorf("%d counts for 5 new connections", kernel.Counts-before)
+			if kernel.Counts != step.counts {
+				t.Errorf("%s: %d counts, want %d", step.what, kernel.Counts, step.counts)
+			}
 		}
 	})
 }
