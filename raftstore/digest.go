@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
 )
 
@@ -89,13 +90,13 @@ func (s *Store) adopt(state *cluster.State) error {
 // serveState answers with this node's state, if it leads.
 func (s *Store) serveState(w http.ResponseWriter, _ *http.Request) {
 	if !s.Leadership().Self {
-		answer(w, http.StatusConflict, toRefusal(errNoLeader))
+		jsonhttp.Respond(w, http.StatusConflict, toRefusal(errNoLeader))
 		return
 	}
 	data, err := s.State().Encode()
 	if err != nil {
-		answer(w, http.StatusConflict, toRefusal(err))
+		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	answer(w, http.StatusOK, json.RawMessage(data))
+	jsonhttp.Respond(w, http.StatusOK, json.RawMessage(data))
 }

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -274,18 +274,18 @@ func (k *Keys) ask(ctx context.Context, n cluster.Node, state *keyState) (r keyR
 }
 
 func (k *Keys) serveReport(w http.ResponseWriter, _ *http.Request) {
-	answer(w, http.StatusOK, keyReport{ServerID: k.store.ServerID(), Keys: k.state.Load().ids(), Members: k.members()})
+	jsonhttp.Respond(w, http.StatusOK, keyReport{ServerID: k.store.ServerID(), Keys: k.state.Load().ids(), Members: k.members()})
 }
 
 // serveOffer stages the key of a member, and answers with the report.
 func (k *Keys) serveOffer(w http.ResponseWriter, r *http.Request) {
 	var offer keyOffer
-	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&offer) != nil {
-		answer(w, http.StatusBadRequest, refusal{Text: "the offer of a key is not valid JSON"})
+	if jsonhttp.ReadRequest(w, r, &offer) != nil {
+		jsonhttp.Respond(w, http.StatusBadRequest, refusal{Text: "the offer of a key is not valid JSON"})
 		return
 	}
 	if err := k.take(r.Context(), offer); err != nil {
-		answer(w, http.StatusConflict, toRefusal(err))
+		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
 		return
 	}
 	k.serveReport(w, r)

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"earshot/internal/jsonhttp"
 	"earshot/raftstore/transport"
 )
 
@@ -117,21 +117,21 @@ func (s *Store) askReach(ctx context.Context, address string) error {
 // serveReach tries to reach the node that asks. It calls no other address.
 func (s *Store) serveReach(w http.ResponseWriter, r *http.Request) {
 	var q reachRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&q); err != nil {
-		answer(w, http.StatusBadRequest, refusal{Text: fmt.Sprintf("read request: %v", err)})
+	if err := jsonhttp.ReadRequest(w, r, &q); err != nil {
+		jsonhttp.Respond(w, http.StatusBadRequest, refusal{Text: fmt.Sprintf("read request: %v", err)})
 		return
 	}
 	from, err1 := netip.ParseAddrPort(r.RemoteAddr)
 	at, err2 := netip.ParseAddrPort(q.Listen)
 	if err := errors.Join(err1, err2); err != nil || from.Addr().Unmap() != at.Addr().Unmap() {
-		answer(w, http.StatusOK, reachAnswer{}) // behind a translated address nothing can be said
+		jsonhttp.Respond(w, http.StatusOK, reachAnswer{}) // behind a translated address nothing can be said
 		return
 	}
 	var a reachAnswer
 	if err := s.Reach(r.Context(), q.Listen); err != nil {
 		a.Error = err.Error()
 	}
-	answer(w, http.StatusOK, a)
+	jsonhttp.Respond(w, http.StatusOK, a)
 }
 
 // Reach returns why this node cannot open a new connection to the one at an address. A firewall may

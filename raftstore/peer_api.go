@@ -1,16 +1,14 @@
 package raftstore
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"time"
 
+	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -23,9 +21,7 @@ const (
 	pathJoin2 = "/form/2/join"
 	// pathState has the leader's state.
 	pathState = "/form/state"
-	// maxBody limits the bytes of a request below /form/, and maxAnswer those of an answer: a state
-	// with 65,536 buckets fits in.
-	maxBody   = 1 << 20
+	// maxAnswer limits the bytes of a response below /form/: a state with 65,536 buckets fits in.
 	maxAnswer = 64 << 20
 	// joinTimeout is how long the leader may take to admit a node.
 	joinTimeout = 10 * time.Second
@@ -72,7 +68,7 @@ func (e *remoteError) Unwrap() error { return e.kind }
 // handler answers HTTP requests of other nodes.
 func (s *Store) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, s.ownInfo()) })
+	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { jsonhttp.Respond(w, http.StatusOK, s.ownInfo()) })
 	mux.HandleFunc("POST "+pathJoin, s.serveJoin)
 	mux.HandleFunc("POST "+pathJoin2, s.serveJoin)
 	mux.HandleFunc("POST "+pathReach, s.serveReach)
@@ -108,8 +104,8 @@ func (s *Store) ownInfo() nodeInfo {
 // serveJoin admits a node, or passes its request on to the leader.
 func (s *Store) serveJoin(w http.ResponseWriter, r *http.Request) {
 	var join joinRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&join); err != nil {
-		answer(w, http.StatusBadRequest, refusal{Text: fmt.Sprintf("read join request: %v", err)})
+	if err := jsonhttp.ReadRequest(w, r, &join); err != nil {
+		jsonhttp.Respond(w, http.StatusBadRequest, refusal{Text: fmt.Sprintf("read join request: %v", err)})
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
@@ -125,10 +121,10 @@ func (s *Store) serveJoin(w http.ResponseWriter, r *http.Request) {
 		err = s.sendJoin(ctx, leader.Addr, join, true)
 	}
 	if err != nil {
-		answer(w, http.StatusConflict, toRefusal(err))
+		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
 		return
 	}
-	answer(w, http.StatusOK, struct{}{})
+	jsonhttp.Respond(w, http.StatusOK, struct{}{})
 }
 
 func toRefusal(err error) refusal {
@@ -141,12 +137,6 @@ func toRefusal(err error) refusal {
 		}
 	}
 	return refusal{Text: err.Error()}
-}
-
-func answer(w http.ResponseWriter, status int, value any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(value) // an error means that the other node is gone
 }
 
 // askNode asks the node at an address what it is.
@@ -177,13 +167,9 @@ func (s *Store) sendJoin(ctx context.Context, address string, r joinRequest, pas
 
 // post sends a request to the node at an address. Marks are headers.
 func (s *Store) post(ctx context.Context, address, path string, request, into any, marks ...string) error {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return fmt.Errorf("write request: %w", err)
-	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+path, bytes.NewReader(body))
+	q, err := jsonhttp.NewRequest(ctx, http.MethodPost, "https://"+address+path, request)
 	if err != nil {
 		return err
 	}
@@ -202,8 +188,8 @@ func (s *Store) send(q *http.Request, into any) error {
 	if err != nil {
 		return err
 	}
-	defer a.Body.Close()
-	body := json.NewDecoder(io.LimitReader(a.Body, maxAnswer))
+	body, done := jsonhttp.ReadResponse(a, maxAnswer)
+	defer done()
 	if a.StatusCode == http.StatusOK {
 		return body.Decode(into)
 	}

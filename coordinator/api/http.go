@@ -1,14 +1,12 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/jsonhttp"
 )
 
 // httpPeers sends requests to other nodes' agents.
@@ -29,13 +27,9 @@ func (p httpPeers) Call(ctx context.Context, addr, path string, request, answer 
 
 // send makes a request with a JSON body.
 func send(ctx context.Context, client *http.Client, method, url string, body any) (*http.Response, error) {
-	data, err := json.Marshal(body)
+	r, err := jsonhttp.NewRequest(ctx, method, url, body)
 	if err != nil {
-		return nil, fmt.Errorf("encode request: %w", err)
-	}
-	r, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(data))
-	if err != nil {
-		return nil, fmt.Errorf("make request: %w", err)
+		return nil, err
 	}
 	return client.Do(r)
 }
@@ -45,12 +39,8 @@ const maxAnswer = 16 << 20
 
 // decodeAnswer reads the JSON answer, or the error in its place, and closes the body.
 func decodeAnswer(resp *http.Response, answer any) error {
-	body := io.LimitReader(resp.Body, maxAnswer)
-	defer func() {
-		_, _ = io.Copy(io.Discard, body) // a connection can be used again only if the body was read to its end
-		resp.Body.Close()
-	}()
-	dec := json.NewDecoder(body)
+	dec, done := jsonhttp.ReadResponse(resp, maxAnswer)
+	defer done()
 	if resp.StatusCode == http.StatusNotFound && resp.Request != nil {
 		return fmt.Errorf("the agent that was asked %w (it does not know %s)", protocol.ErrOldVersion, resp.Request.URL.Path)
 	}

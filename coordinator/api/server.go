@@ -7,18 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/jsonhttp"
 	"earshot/raftstore/cluster"
-)
-
-const (
-	// maxRequest is the longest body of a request, in bytes.
-	maxRequest = 1 << 20
-	// bodyTime is how long a client may take to send it.
-	bodyTime = 5 * time.Second
 )
 
 // Serve answers a JSON request with what f makes of it.
@@ -26,11 +19,7 @@ func Serve[Request, Answer any](f func(context.Context, Request) (Answer, error)
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request Request
 		if r.Method == http.MethodPost {
-			conn := http.NewResponseController(w) // a test's may have no deadlines
-			_ = conn.SetReadDeadline(time.Now().Add(bodyTime))
-			err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&request)
-			_ = conn.SetReadDeadline(time.Time{}) // the answer may take longer
-			if err != nil {
+			if err := jsonhttp.ReadRequest(w, r, &request); err != nil {
 				WriteError(w, unreadable(err))
 				return
 			}
@@ -40,8 +29,7 @@ func Serve[Request, Answer any](f func(context.Context, Request) (Answer, error)
 			WriteError(w, err)
 			return
 		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(answer) // it fails if the client is gone
+		jsonhttp.Respond(w, http.StatusOK, answer)
 	}
 }
 
@@ -76,7 +64,5 @@ func WriteError(w http.ResponseWriter, err error) {
 			StateDiffers: errors.Is(err, protocol.ErrStateDiffers),
 		}
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusConflict)
-	_ = json.NewEncoder(w).Encode(remote)
+	jsonhttp.Respond(w, http.StatusConflict, remote)
 }
