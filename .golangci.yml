@@ -1,5 +1,4 @@
-# golangci-lint 2. The fences are also a test (cmd/earshot/arrows_test.go); here
-# an editor shows them.
+# golangci-lint 2. depguard has the import rules between the packages.
 version: "2"
 
 run:
@@ -65,6 +64,23 @@ linters:
             - {pkg: github.com/vishvananda, desc: "nft alone talks to the kernel"}
             - {pkg: github.com/mdlayher, desc: "nft alone talks to the kernel"}
             - {pkg: github.com/spf13, desc: "cmd alone reads flags and files"}
+            - {pkg: go.etcd.io/bbolt, desc: "raftstore alone has the database"}
+            - {pkg: earshot/e2e, desc: "the product does not know its tests"}
+        health:
+          files: ["**/coordinator/health/**", "!$test"]
+          list-mode: lax
+          allow: [earshot/coordinator/subprocess]
+          deny:
+            - {pkg: earshot/, desc: "health checks know no cluster"}
+        cmd:
+          files: ["**/cmd/earshot/**", "!$test"]
+          deny:
+            - {pkg: earshot/e2e, desc: "the product does not know its tests"}
+            - {pkg: github.com/hashicorp, desc: "raftstore alone has Raft"}
+            - {pkg: go.etcd.io/bbolt, desc: "raftstore alone has the database"}
+            - {pkg: github.com/google/nftables, desc: "nft alone talks to the kernel"}
+            - {pkg: github.com/vishvananda, desc: "nft alone talks to the kernel"}
+            - {pkg: github.com/mdlayher, desc: "nft alone talks to the kernel"}
   exclusions:
     rules:
       - path: ^(cmd|e2e|internal/testrun)/
