@@ -59,7 +59,7 @@ func (l *Lister) generation() (id uint32, err error) {
 		if kind == unix.NLMSG_ERROR {
 			return ErrorOf(body)
 		}
-		if value := Attribute(body[NetfilterHeader:], generationID); len(value) == 4 {
+		if value := Attribute(attributesOf(body), generationID); len(value) == 4 {
 			id = binary.BigEndian.Uint32(value)
 		}
 		return nil
@@ -88,22 +88,25 @@ func (l *Lister) Values(family nftables.TableFamily, table, set string, take fun
 	return l.dump(unix.NFT_MSG_GETSETELEM, family, func(m []byte) []byte {
 		m = appendText(m, unix.NFTA_SET_ELEM_LIST_TABLE, table)
 		return appendText(m, unix.NFTA_SET_ELEM_LIST_SET, set)
-	}, func(body []byte) {
-		EachAttribute(Attribute(body, unix.NFTA_SET_ELEM_LIST_ELEMENTS), func(_ uint16, element []byte) {
-			var key uint32
-			var value []byte
-			EachAttribute(element, func(kind uint16, data []byte) {
-				switch number := Attribute(data, unix.NFTA_DATA_VALUE); {
-				case len(number) == 2 && kind == unix.NFTA_SET_ELEM_KEY:
-					key = uint32(binary.NativeEndian.Uint16(number))
-				case len(number) == 4 && kind == unix.NFTA_SET_ELEM_KEY:
-					key = binary.NativeEndian.Uint32(number)
-				case kind == unix.NFTA_SET_ELEM_DATA:
-					value = number
-				}
-			})
-			take(key, value)
+	}, func(body []byte) { readElements(body, take) })
+}
+
+// readElements reads one message of a set's listing.
+func readElements(body []byte, take func(key uint32, value []byte)) {
+	EachAttribute(Attribute(body, unix.NFTA_SET_ELEM_LIST_ELEMENTS), func(_ uint16, element []byte) {
+		var key uint32
+		var value []byte
+		EachAttribute(element, func(kind uint16, data []byte) {
+			switch number := Attribute(data, unix.NFTA_DATA_VALUE); {
+			case len(number) == 2 && kind == unix.NFTA_SET_ELEM_KEY:
+				key = uint32(binary.NativeEndian.Uint16(number))
+			case len(number) == 4 && kind == unix.NFTA_SET_ELEM_KEY:
+				key = binary.NativeEndian.Uint32(number)
+			case kind == unix.NFTA_SET_ELEM_DATA:
+				value = number
+			}
 		})
+		take(key, value)
 	})
 }
 
@@ -127,22 +130,39 @@ func (r ListedRule) EachExpression(take func(name string, attributes []byte)) {
 func (l *Lister) Rules(family nftables.TableFamily, table string, take func(ListedRule)) error {
 	return l.dump(unix.NFT_MSG_GETRULE, family, func(m []byte) []byte {
 		return appendText(m, unix.NFTA_RULE_TABLE, table)
-	}, func(body []byte) {
-		var r ListedRule
-		EachAttribute(body, func(kind uint16, data []byte) {
-			switch kind {
-			case unix.NFTA_RULE_CHAIN:
-				r.Chain = Text(data)
-			case unix.NFTA_RULE_HANDLE:
+	}, func(body []byte) { take(readRule(body)) })
+}
+
+// readRule reads one message of a table's listing.
+func readRule(body []byte) (r ListedRule) {
+	EachAttribute(body, func(kind uint16, data []byte) {
+		switch kind {
+		case unix.NFTA_RULE_CHAIN:
+			r.Chain = Text(data)
+		case unix.NFTA_RULE_HANDLE:
+			if len(data) == 8 {
 				r.Handle = binary.BigEndian.Uint64(data)
-			case unix.NFTA_RULE_EXPRESSIONS:
-				r.expressions = data
-			case unix.NFTA_RULE_USERDATA:
-				r.Comment, _ = userdata.GetString(data, userdata.TypeComment)
 			}
-		})
-		take(r)
+		case unix.NFTA_RULE_EXPRESSIONS:
+			r.expressions = data
+		case unix.NFTA_RULE_USERDATA:
+			r.Comment = CommentIn(data)
+		}
 	})
+	return r
+}
+
+// CommentIn finds the comment in a rule's user data: records of type, length and value. The kernel keeps whatever
+// a program gives it, and the library's reader panics on a record that is cut off.
+func CommentIn(data []byte) string {
+	for len(data) >= 2 && len(data) >= 2+int(data[1]) {
+		end := 2 + int(data[1])
+		if userdata.Type(data[0]) == userdata.TypeComment {
+			return Text(data[2:end])
+		}
+		data = data[end:]
+	}
+	return ""
 }
 
 // dump asks for a list. name appends to the request what is to be listed. take gets the attributes of
@@ -153,7 +173,7 @@ func (l *Lister) dump(kind uint16, family nftables.TableFamily, name func([]byte
 	}
 	m := name(StartMessage(nil, unix.NFNL_SUBSYS_NFTABLES<<8|kind, unix.NLM_F_DUMP, 0, uint8(family), 0))
 	EndMessage(m, 0)
-	err := l.open.Dump(m, func(body []byte) { take(body[NetfilterHeader:]) })
+	err := l.open.Dump(m, func(body []byte) { take(attributesOf(body)) })
 	if err != nil {
 		l.Close()
 	}

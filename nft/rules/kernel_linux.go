@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/google/nftables/userdata"
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
@@ -286,7 +285,7 @@ func (kt kernelTable) hasRules(f nftables.TableFamily, ch chain) bool {
 func sameRule(f nftables.TableFamily, r rule, got *nftables.Rule) bool {
 	want, err1 := canonical(f, r.exprs())
 	have, err2 := canonical(f, got.Exprs)
-	comment, _ := userdata.GetString(got.UserData, userdata.TypeComment)
+	comment := conn.CommentIn(got.UserData)
 	return errors.Join(err1, err2) == nil && bytes.Equal(want, have) && comment == r.comment
 }
 
