@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -75,7 +76,7 @@ func TestABrokenDiskEndsTheStoreInOrder(t *testing.T) {
 	s.stable.StableStore = broken
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context(), nil) }()
-	until(t, "the follower", func() bool { return s.Leadership().Addr == leader.addr() })
+	testenv.Eventually(t, "the follower", func() bool { return s.Leadership().Addr == leader.addr() })
 	close(broken.broken)
 	leader.stop() // an election needs a new term
 	select {

@@ -3,13 +3,14 @@ package raftstore
 import (
 	"testing"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
 // rested waits until the node has summed up its state.
 func (n *node) rested(t *testing.T) cluster.Digest {
 	t.Helper()
-	until(t, "the digest of "+n.options.Name, func() bool { return n.Digest().Index > 0 })
+	testenv.Eventually(t, "the digest of "+n.options.Name, func() bool { return n.Digest().Index > 0 })
 	return n.Digest()
 }
 
@@ -39,11 +40,11 @@ func TestAWrongStateIsReplaced(t *testing.T) {
 	if _, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the state of the leader", func() bool { return wrong.FetchState(t.Context()) == nil })
+	testenv.Eventually(t, "the state of the leader", func() bool { return wrong.FetchState(t.Context()) == nil })
 	right = leader.rested(t)
 	same := func() bool { return wrong.rested(t) == right }
-	until(t, "the same digest", same)
+	testenv.Eventually(t, "the same digest", same)
 	wrong.stop()
 	wrong.start()
-	until(t, "the same digest after a restart", same)
+	testenv.Eventually(t, "the same digest after a restart", same)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -41,7 +42,7 @@ func TestAWriteWaitsForFreeSpace(t *testing.T) {
 	defer stop()
 	ended, proposed := make(chan error, 1), make(chan error, 2)
 	go func() { ended <- s.Run(ctx, nil) }()
-	until(t, "the cluster", func() bool { return s.Leadership().Self && s.disk.record().Joined })
+	testenv.Eventually(t, "the cluster", func() bool { return s.Leadership().Self && s.disk.record().Joined })
 	term := s.Term()
 	proposeOnFullDisk := func() {
 		disk.full.Store(true)
@@ -49,7 +50,7 @@ func TestAWriteWaitsForFreeSpace(t *testing.T) {
 			_, err := s.Propose(ctx, cluster.Command{NoOp: &cluster.NoOp{}})
 			proposed <- err
 		}()
-		until(t, "a write that waits", func() bool { return s.Disk().Full && s.Disk().Waiting > fullRetry })
+		testenv.Eventually(t, "a write that waits", func() bool { return s.Disk().Full && s.Disk().Waiting > fullRetry })
 	}
 	proposeOnFullDisk()
 	disk.full.Store(false)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/transport"
 )
 
@@ -118,8 +119,8 @@ func TestARotationWaitsForEveryMember(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(last.options.DataDir, keysFile+".new"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the rotation to begin", func() bool { _, err := leader.Keys().Rotate(t.Context()); return err == nil })
-	until(t, "the reason", func() bool {
+	testenv.Eventually(t, "the rotation to begin", func() bool { _, err := leader.Keys().Rotate(t.Context()); return err == nil })
+	testenv.Eventually(t, "the reason", func() bool {
 		_, err := leader.Keys().Settled(t.Context())
 		return errors.Is(err, ErrRotating) && strings.Contains(err.Error(), last.options.Name+" has not taken the new key: save the key")
 	})
@@ -133,7 +134,7 @@ func TestARotationWaitsForEveryMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	last.start()
-	until(t, "the rotation to end", func() bool {
+	testenv.Eventually(t, "the rotation to end", func() bool {
 		id, err := last.Keys().Settled(t.Context())
 		return err == nil && id != old.ID()
 	})

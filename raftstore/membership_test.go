@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -40,7 +41,7 @@ func TestNobodyFormsBeforeAllAreThere(t *testing.T) {
 	nodes := testCluster(t, 3)
 	for _, i := range []int{2, 0} {
 		nodes[i].start()
-		until(t, "a node that waits", func() bool { return strings.Contains(nodes[i].Outlook(t.Context()).Waits, nodes[1].options.Listen) })
+		testenv.Eventually(t, "a node that waits", func() bool { return strings.Contains(nodes[i].Outlook(t.Context()).Waits, nodes[1].options.Listen) })
 	}
 	for _, i := range []int{2, 0} {
 		if self := nodes[i].ownInfo(); self.Member || self.Promise != (promise{}) {
@@ -120,14 +121,14 @@ func TestAMemberComesBackAsItIs(t *testing.T) {
 		n.start()
 	}
 	for _, n := range nodes {
-		until(t, "n2's weight", func() bool { return n.State().Nodes["n2"].Weight == 7 })
-		until(t, "n1 as it is now", func() bool {
+		testenv.Eventually(t, "n2's weight", func() bool { return n.State().Nodes["n2"].Weight == 7 })
+		testenv.Eventually(t, "n1 as it is now", func() bool {
 			got := n.State().Nodes["n1"]
 			return got.Listen == moved.addr() && got.Weight == 5 && got.Out
 		})
 	}
 	leader = settle(t, nodes)
-	until(t, "the new address among the servers", func() bool {
+	testenv.Eventually(t, "the new address among the servers", func() bool {
 		for _, s := range leader.Servers() {
 			if s.ID == moved.ServerID() {
 				return s.Addr == moved.addr()
@@ -156,7 +157,7 @@ func TestAllNodesGetOtherAddresses(t *testing.T) {
 	}
 	known := nodes[0].options.Peers[0]
 	nodes[0].start() // with the old addresses in its config
-	until(t, "the old address", func() bool { return nodes[0].Outlook(t.Context()).Former == known })
+	testenv.Eventually(t, "the old address", func() bool { return nodes[0].Outlook(t.Context()).Former == known })
 	if o := nodes[0].Outlook(t.Context()); o.Listen != addresses[0] || slices.ContainsFunc(o.Contacts, func(c Contact) bool { return c.Address == known }) {
 		t.Errorf("it misses itself: %+v", o)
 	}
@@ -167,7 +168,7 @@ func TestAllNodesGetOtherAddresses(t *testing.T) {
 	}
 	leader := settle(t, nodes)
 	for _, n := range nodes {
-		until(t, "the new address of "+n.options.Name, func() bool {
+		testenv.Eventually(t, "the new address of "+n.options.Name, func() bool {
 			return leader.State().Nodes[n.options.Name].Listen == n.options.Listen && slices.ContainsFunc(leader.Servers(),
 				func(s cluster.Server) bool { return s.ID == n.ServerID() && s.Addr == n.options.Listen })
 		})
@@ -184,7 +185,7 @@ func TestAWipedDiskReplacesAndItsFormerIsReplaced(t *testing.T) {
 	former, id := wiped.options.DataDir, wiped.ServerID()
 	wiped.options.DataDir = filepath.Join(t.TempDir(), "new")
 	wiped.start()
-	until(t, "the new disk in the state", func() bool {
+	testenv.Eventually(t, "the new disk in the state", func() bool {
 		return leader.State().Nodes[wiped.options.Name].ServerID == wiped.ServerID()
 	})
 	settle(t, nodes)
@@ -276,5 +277,5 @@ func TestRunLeavesNoGoroutines(t *testing.T) {
 	for _, n := range nodes {
 		n.stop()
 	}
-	until(t, "the end of all goroutines", func() bool { return runtime.NumGoroutine() <= before })
+	testenv.Eventually(t, "the end of all goroutines", func() bool { return runtime.NumGoroutine() <= before })
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -25,7 +26,7 @@ func recoveredWithoutVoter(t *testing.T, dead bool) (voter, survivor *node) {
 			}
 		}
 	}
-	until(t, "the last command at the survivor", func() bool { return survivor.State().Index == voter.State().Index })
+	testenv.Eventually(t, "the last command at the survivor", func() bool { return survivor.State().Index == voter.State().Index })
 	voter.stop()
 	survivor.stop()
 	recoverNode(t, survivor)
@@ -37,11 +38,11 @@ func TestTheOnlyVoterAsksWhetherItIsKnown(t *testing.T) {
 	t.Parallel()
 	voter, survivor := recoveredWithoutVoter(t, false)
 	survivor.start()
-	until(t, "the recovered cluster", func() bool { return survivor.Leadership().Self })
+	testenv.Eventually(t, "the recovered cluster", func() bool { return survivor.Leadership().Self })
 	voter.start()
-	until(t, "the old cluster", func() bool { return voter.Leadership().Self })
+	testenv.Eventually(t, "the old cluster", func() bool { return voter.Leadership().Self })
 	everyone := func(cluster.Node) bool { return true }
-	until(t, "the survivor's word at the old voter", func() bool {
+	testenv.Eventually(t, "the survivor's word at the old voter", func() bool {
 		return errors.Is(voter.askForgotten(t.Context(), everyone), ErrForgotten)
 	})
 	if err := survivor.askForgotten(t.Context(), everyone); err != nil {
@@ -54,7 +55,7 @@ func TestTheOnlyVoterHearsOfARecoveryLater(t *testing.T) {
 	t.Parallel()
 	voter, survivor := recoveredWithoutVoter(t, true)
 	voter.start()
-	until(t, "the old cluster", func() bool { return voter.Leadership().Self })
+	testenv.Eventually(t, "the old cluster", func() bool { return voter.Leadership().Self })
 	if err := voter.ConfirmVote(t.Context()); err != nil {
 		t.Errorf("alone, it is told: %v", err)
 	}
@@ -74,7 +75,7 @@ func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
 	n.options.Lease = time.Hour
 	for range 2 { // a new cluster, and one that is on the disk
 		n.start()
-		until(t, "a leader", func() bool { return n.Leadership().Self })
+		testenv.Eventually(t, "a leader", func() bool { return n.Leadership().Self })
 		n.stop()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -23,7 +24,7 @@ func TestAnotherKeyIsNamedOnBothSides(t *testing.T) {
 	if err := second.start().wait(); !errors.Is(err, transport.ErrWrongKey) || !strings.Contains(err.Error(), "the node at "+first.addr()+" has another cluster key") {
 		t.Errorf("a node with another key ends with %v", err)
 	}
-	until(t, "the line on the other side", func() bool {
+	testenv.Eventually(t, "the line on the other side", func() bool {
 		return strings.Contains(theirs.String(), "the node at 127.0.0.1 has another cluster key")
 	})
 	if n := strings.Count(theirs.String(), "another cluster key"); n != 1 {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -51,7 +52,7 @@ func TestTransferHandsOver(t *testing.T) {
 	if err := leader.Transfer(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "another leader", func() bool {
+	testenv.Eventually(t, "another leader", func() bool {
 		for _, n := range nodes {
 			if n != leader && n.Leadership().Self {
 				return true
@@ -77,7 +78,7 @@ func TestP3LastCommandIsReached(t *testing.T) {
 	nodes, leader := newCluster(t, 3)
 	for round := range 4 {
 		var index uint64
-		until(t, "a committed command", func() bool { // a busy machine may cause another election
+		testenv.Eventually(t, "a committed command", func() bool { // a busy machine may cause another election
 			var err error
 			leader = settle(t, nodes)
 			index, err = leader.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
@@ -92,9 +93,9 @@ func TestP3LastCommandIsReached(t *testing.T) {
 		old.stop()
 		old.start() // its successor's log ends with an entry that begins a term
 		leader = settle(t, nodes)
-		until(t, "an entry of Raft's at the end of the log", func() bool { return leader.raft().LastIndex() > index })
+		testenv.Eventually(t, "an entry of Raft's at the end of the log", func() bool { return leader.raft().LastIndex() > index })
 		for _, n := range nodes {
-			until(t, "the state of the last command", func() bool { return n.State().Index == index })
+			testenv.Eventually(t, "the state of the last command", func() bool { return n.State().Index == index })
 			if got := n.LastCommand(); got != index {
 				t.Errorf("round %d: LastCommand of %s is %d, the newest is %d", round, n.options.Name, got, index)
 			}
@@ -125,7 +126,7 @@ func TestANodeFarBehindGetsASnapshot(t *testing.T) {
 		t.Fatalf("the log begins at %d, %v", first, err)
 	}
 	behind.start()
-	until(t, "the snapshot", func() bool { return behind.State().Index == index })
+	testenv.Eventually(t, "the snapshot", func() bool { return behind.State().Index == index })
 	if behind.State().Nodes["n1"].RestartLease != time.Second || behind.LastCommand() != index {
 		t.Errorf("state %+v, last command %d, want %d", behind.State(), behind.LastCommand(), index)
 	}
@@ -186,7 +187,7 @@ func TestASpoiltSnapshotLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	until(t, "the state", func() bool { return n.State().Index >= index && n.State().Nodes["n1"].RestartLease == time.Second })
+	testenv.Eventually(t, "the state", func() bool { return n.State().Index >= index && n.State().Nodes["n1"].RestartLease == time.Second })
 }
 
 func TestANewerCommandHaltsTheState(t *testing.T) {
@@ -211,7 +212,7 @@ func TestANewerCommandHaltsTheState(t *testing.T) {
 	}
 	nodes[0].stop()
 	nodes[0].start()
-	until(t, "the halt after a restart", func() bool { return errors.Is(nodes[0].Halted(), cluster.ErrVersion) })
+	testenv.Eventually(t, "the halt after a restart", func() bool { return errors.Is(nodes[0].Halted(), cluster.ErrVersion) })
 }
 
 // Each entry is a write to every disk, so a command must be one entry.
@@ -226,7 +227,7 @@ func TestACommandIsOneEntry(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range nodes {
-			until(t, "the command everywhere", func() bool { return n.State().Index >= index })
+			testenv.Eventually(t, "the command everywhere", func() bool { return n.State().Index >= index })
 		}
 	}
 	if wrote := leader.raft().LastIndex() - before; wrote > commands*3/2 { // others may come in between

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -33,7 +34,7 @@ func TestRecoverGoesOnWithOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	survivor := follower(nodes, leader)
-	until(t, "the last command at the survivor", func() bool { return survivor.State().Index == index })
+	testenv.Eventually(t, "the last command at the survivor", func() bool { return survivor.State().Index == index })
 	id := survivor.ServerID()
 	for _, n := range nodes {
 		n.stop()
@@ -43,7 +44,7 @@ func TestRecoverGoesOnWithOneNode(t *testing.T) {
 		t.Errorf("the survivor knows %+v up to %d, not %d", r.State.Nodes, r.Index, index)
 	}
 	survivor.start()
-	until(t, "a leader", func() bool { return survivor.Leadership().Self })
+	testenv.Eventually(t, "a leader", func() bool { return survivor.Leadership().Self })
 	now, err := survivor.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
 	if err != nil || now <= index+recoveryGap/2 {
 		t.Errorf("command %d after %d: %v", now, index, err)
@@ -82,7 +83,7 @@ func TestRecoverCanBeRepeated(t *testing.T) {
 		t.Errorf("recovered twice: index %d after %d, nodes %+v", second.Index, first.Index, second.State.Nodes)
 	}
 	leader.start()
-	until(t, "a leader", func() bool { return leader.Leadership().Self })
+	testenv.Eventually(t, "a leader", func() bool { return leader.Leadership().Self })
 }
 
 func TestRecoverReadsSnapshotAndLog(t *testing.T) {
@@ -123,7 +124,7 @@ func TestRecoverANodeThatHasJustJoined(t *testing.T) {
 	}
 	recoverNode(t, n)
 	n.start()
-	until(t, "a leader", func() bool { return n.Leadership().Self })
+	testenv.Eventually(t, "a leader", func() bool { return n.Leadership().Self })
 }
 
 func TestRecoverRefuses(t *testing.T) {

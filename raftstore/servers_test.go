@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -59,13 +60,13 @@ func TestANodeThatMissedAVoteElectsItsOwner(t *testing.T) {
 	if err := leader.Vote(t.Context(), server, false); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the lost vote at the other node", knowsVote(away, false))
+	testenv.Eventually(t, "the lost vote at the other node", knowsVote(away, false))
 	away.stop()
 	if err := leader.Vote(t.Context(), server, true); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the vote at its owner", knowsVote(voter, true))
+	testenv.Eventually(t, "the vote at its owner", knowsVote(voter, true))
 	leader.stop()
 	away.start()
-	until(t, "a leader", func() bool { return voter.Leadership().Self })
+	testenv.Eventually(t, "a leader", func() bool { return voter.Leadership().Self })
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/transport"
 )
 
@@ -47,7 +48,7 @@ func TestALeaderThatVanishesWithinASnapshot(t *testing.T) {
 	}()
 	<-rest.read
 	leader.stop()
-	until(t, "another leader", func() bool {
+	testenv.Eventually(t, "another leader", func() bool {
 		for _, n := range nodes {
 			if n != leader && n.Leadership().Self {
 				return true

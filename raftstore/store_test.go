@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -22,18 +23,6 @@ const patient = 5 * time.Minute
 
 // testLease lets a leader keep its lead on a busy machine: Raft's timeouts are a quarter of it.
 const testLease = 3 * time.Second
-
-// until polls for a condition.
-func until(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(patient)
-	for !f() {
-		if time.Now().After(deadline) {
-			t.Fatalf("gave up waiting for %s", what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
 
 // logger writes the log of a test to standard error, if RAFTSTORE_LOG names a level.
 func logger(name string) *slog.Logger {
@@ -198,7 +187,7 @@ func giveVotes(leader *node) {
 func settle(t testing.TB, nodes []*node) *node {
 	t.Helper()
 	var leader *node
-	until(t, "a settled cluster", func() bool {
+	testenv.Eventually(t, "a settled cluster", func() bool {
 		leader = nil
 		for _, n := range nodes {
 			if len(n.State().Nodes) != len(nodes) || len(n.Servers()) != len(nodes) {
@@ -237,7 +226,7 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 		t.Errorf("LastCommand = %d after command %d", got, index)
 	}
 	for _, n := range nodes {
-		until(t, "the command on "+n.options.Name, func() bool { return n.State().Nodes["n2"].Out })
+		testenv.Eventually(t, "the command on "+n.options.Name, func() bool { return n.State().Nodes["n2"].Out })
 		if got := n.State().Index; got != index {
 			t.Errorf("%s has state %d, not %d", n.options.Name, got, index)
 		}

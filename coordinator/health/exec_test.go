@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/coordinator/subprocess"
+	"earshot/internal/testenv"
 )
 
 // The test binary becomes the programs that it starts, as the agent does.
@@ -90,7 +91,7 @@ func TestExecLeavesNoProcess(t *testing.T) {
 				}
 			}
 			for _, pid := range pids {
-				eventually(t, fmt.Sprintf("process %d is gone", pid), func() bool { return gone(pid) })
+				testenv.Eventually(t, fmt.Sprintf("process %d is gone", pid), func() bool { return gone(pid) })
 			}
 		})
 	}
@@ -117,21 +118,6 @@ func readPids(t *testing.T, file string) []int {
 func gone(pid int) bool {
 	_, err := processName(pid)
 	return err != nil
-}
-
-// eventually waits for a condition.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	limit := time.After(time.Minute)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-limit:
-			t.Fatalf("not within a minute: %s", what)
-		case <-tick.C:
-		}
-	}
 }
 
 // Programs do not inherit the agent's priority.
@@ -185,7 +171,7 @@ func TestExecEndsWithTheAgent(t *testing.T) {
 	a := attempts{check: makeCheck(t, spec)}
 	done := make(chan error)
 	go func() { done <- a.once(ctx) }()
-	eventually(t, "the program runs", func() bool {
+	testenv.Eventually(t, "the program runs", func() bool {
 		text, err := os.ReadFile(list)
 		return err == nil && strings.HasSuffix(string(text), "\n")
 	})
@@ -194,7 +180,7 @@ func TestExecEndsWithTheAgent(t *testing.T) {
 		t.Error("it is well")
 	}
 	pid := readPids(t, list)[0]
-	eventually(t, "the program is gone", func() bool { return gone(pid) })
+	testenv.Eventually(t, "the program is gone", func() bool { return gone(pid) })
 }
 
 // Hundreds of checks leave no threads, files or memory behind.

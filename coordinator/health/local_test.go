@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 func TestFile(t *testing.T) {
@@ -85,7 +87,7 @@ func TestProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 			// Also while it is a zombie.
-			eventually(t, "the process is no more", func() bool { return a.once(t.Context()) != nil })
+			testenv.Eventually(t, "the process is no more", func() bool { return a.once(t.Context()) != nil })
 			judges(t, byFile, "does not run")
 			_ = cmd.Wait() // says that it was killed
 			judges(t, byName, name+" does not run")

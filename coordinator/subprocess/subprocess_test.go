@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 // The test binary is its own helper, as the agent is. It becomes the program on another
@@ -112,25 +114,12 @@ func TestProgramsThatCannotStart(t *testing.T) {
 func pidIn(t *testing.T, file string) int {
 	t.Helper()
 	var pid int
-	eventually(t, file+" names a process", func() bool {
+	testenv.Eventually(t, file+" names a process", func() bool {
 		data, _ := os.ReadFile(file)
 		pid, _ = strconv.Atoi(strings.TrimSpace(string(data)))
 		return pid > 0
 	})
 	return pid
-}
-
-func eventually(t *testing.T, what string, met func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	for !met() {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("not within %v: %s", patience, what)
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
 }
 
 // gone reports that the process has ended, reaped or not.
@@ -155,7 +144,7 @@ func TestProgramOutOfTimeIsKilledWithItsChildren(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 			child := pidIn(t, file)
-			eventually(t, "the child's child is gone", func() bool { return gone(child) })
+			testenv.Eventually(t, "the child's child is gone", func() bool { return gone(child) })
 		})
 	}
 }
@@ -172,7 +161,7 @@ func TestNothingIsLeftInTheBackground(t *testing.T) {
 				t.Fatalf("got %q, %v", got.Output, err)
 			}
 			child := pidIn(t, file)
-			eventually(t, "what it left is gone", func() bool { return gone(child) })
+			testenv.Eventually(t, "what it left is gone", func() bool { return gone(child) })
 		})
 	}
 }
@@ -218,7 +207,7 @@ func TestCancelledProgramIsKilled(t *testing.T) {
 	if err := <-done; !errors.Is(err, why) {
 		t.Errorf("got %v", err)
 	}
-	eventually(t, "it is gone", func() bool { return gone(pid) })
+	testenv.Eventually(t, "it is gone", func() bool { return gone(pid) })
 }
 
 func TestTooManyStuckProgramsLetNoOtherStart(t *testing.T) {
@@ -351,5 +340,5 @@ func TestProgramDiesWithTheAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = agent.Wait()
-	eventually(t, "the program is gone", func() bool { return gone(pid) })
+	testenv.Eventually(t, "the program is gone", func() bool { return gone(pid) })
 }

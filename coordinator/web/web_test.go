@@ -20,6 +20,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/internal/testenv"
 )
 
 // node is the node n1 that the pages are about.
@@ -191,16 +192,6 @@ func serve(t *testing.T, address string, pages http.Handler) *Server {
 	return s
 }
 
-// eventually waits for a condition. The machine may be busy.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !cond(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -227,33 +218,33 @@ func TestATakenPortIsTriedAgain(t *testing.T) {
 	}
 	address := taken.Addr().String()
 	s := serve(t, address, Pages("n1", &node{}, page{}))
-	eventually(t, "a problem", func() bool { return len(s.Problems()) > 0 })
+	testenv.Eventually(t, "a problem", func() bool { return len(s.Problems()) > 0 })
 	if p := s.Problems()[0]; !strings.Contains(p, address) || !strings.Contains(p, "ss -ltnp") {
 		t.Errorf("problem %q", p)
 	}
 	taken.Close()
-	eventually(t, "the pages answer", func() bool { return answers(address) })
-	eventually(t, "no problem is left", func() bool { return len(s.Problems()) == 0 })
+	testenv.Eventually(t, "the pages answer", func() bool { return answers(address) })
+	testenv.Eventually(t, "no problem is left", func() bool { return len(s.Problems()) == 0 })
 }
 
 func TestTheServerMovesAndEnds(t *testing.T) {
 	first, second := freeAddress(t), freeAddress(t)
 	s := serve(t, first, Pages("n1", &node{}, page{}))
-	eventually(t, "the first address answers", func() bool { return answers(first) })
+	testenv.Eventually(t, "the first address answers", func() bool { return answers(first) })
 	s.Follow(func() (string, error) { return second, nil })
-	eventually(t, "the second address answers", func() bool { return answers(second) })
+	testenv.Eventually(t, "the second address answers", func() bool { return answers(second) })
 	if answers(first) {
 		t.Error("the first address still answers")
 	}
 	s.Follow(nil)
-	eventually(t, "the pages are off", func() bool { return !answers(second) })
+	testenv.Eventually(t, "the pages are off", func() bool { return !answers(second) })
 }
 
 // Clients that never send a whole request keep nobody waiting, and too long a header is refused.
 func TestSlowAndHugeRequestsEnd(t *testing.T) {
 	address := freeAddress(t)
 	serve(t, address, Pages("n1", &node{}, page{}))
-	eventually(t, "the pages answer", func() bool { return answers(address) })
+	testenv.Eventually(t, "the pages answer", func() bool { return answers(address) })
 	for range 2 * maxConnections {
 		slow, err := net.Dial("tcp", address)
 		if err != nil {
@@ -262,7 +253,7 @@ func TestSlowAndHugeRequestsEnd(t *testing.T) {
 		defer slow.Close()
 		fmt.Fprint(slow, "GET / HTTP/1.1\r\n")
 	}
-	eventually(t, "the pages answer beside slow clients", func() bool { return answers(address) })
+	testenv.Eventually(t, "the pages answer beside slow clients", func() bool { return answers(address) })
 	huge, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)

@@ -14,16 +14,6 @@ import (
 // patient is how long a test waits for what should take far less.
 const patient = 5 * time.Minute
 
-// until polls for a condition.
-func until(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patient); !f(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("gave up waiting for %s", what)
-		}
-	}
-}
-
 // logText is a log that can be read.
 type logText struct {
 	mu   sync.Mutex

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"earshot/internal/testenv"
 )
 
 func portWith(t *testing.T, keys ...Key) *Port {
@@ -109,7 +111,7 @@ func TestRequestsMoveToThePreferredKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	held := p.keys.Load().held
-	until(t, "the old connection to close", func() bool { return held[0].conns.len() == 1 && held[1].conns.len() == 0 })
+	testenv.Eventually(t, "the old connection to close", func() bool { return held[0].conns.len() == 1 && held[1].conns.len() == 0 })
 }
 
 func TestAChangeOfKeysEndsInvitations(t *testing.T) {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"earshot/internal/testenv"
 )
 
 // I7: bad bytes and half-open connections cost no more than a log line.
@@ -40,7 +42,7 @@ func TestI7StrangersAtThePort(t *testing.T) {
 	if n := p.handshaking(); n > maxHandshakesEach {
 		t.Errorf("%d connections without a key, limit %d", n, maxHandshakesEach)
 	}
-	until(t, "an end of the silent ones", func() bool {
+	testenv.Eventually(t, "an end of the silent ones", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.pending == 0 && len(p.handshakes) == 0
@@ -65,7 +67,7 @@ func TestStrangersShutNoNodeOut(t *testing.T) {
 			defer c.Close()
 		}
 	}
-	until(t, "as many as may be", func() bool { return p.handshaking() == maxHandshakes })
+	testenv.Eventually(t, "as many as may be", func() bool { return p.handshaking() == maxHandshakes })
 	p.ask(t)
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"earshot/internal/testenv"
 )
 
 // newRaft starts a Raft of one server that belongs to no cluster, and so stays a follower.
@@ -35,7 +37,7 @@ func TestHeartbeatsThatChangeTheTermDoNotPassBy(t *testing.T) {
 	if err := r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a leader", func() bool { return r.State() == raft.Leader })
+	testenv.Eventually(t, "a leader", func() bool { return r.State() == raft.Leader })
 	passed := false
 	tr := NewTransport(nil, time.Second)
 	tr.queue, tr.heartbeat = make(chan raft.RPC, 1), func(raft.RPC) { passed = true }
@@ -56,8 +58,8 @@ func TestHeartbeatsThatChangeTheTermDoNotPassBy(t *testing.T) {
 	}
 	// Without its quorum it cannot lead again.
 	r.AddVoter("ghost", "ghost", 0, 0)
-	until(t, "a follower or candidate", func() bool { return r.State() != raft.Leader })
-	until(t, "a heartbeat that passes by a follower", func() bool { return r.State() == raft.Follower && beat(r.CurrentTerm()) })
+	testenv.Eventually(t, "a follower or candidate", func() bool { return r.State() != raft.Leader })
+	testenv.Eventually(t, "a heartbeat that passes by a follower", func() bool { return r.State() == raft.Follower && beat(r.CurrentTerm()) })
 	if beat(r.CurrentTerm() + 1) {
 		t.Error("a newer term passed by")
 	}
@@ -137,7 +139,7 @@ func TestP9AWipedVoterGetsNoCallsOfItsFormer(t *testing.T) {
 	if err := call("another"); err == nil || errors.Is(err, ErrWrongKey) {
 		t.Errorf("a call for another server: %v", err)
 	}
-	until(t, "the end of the handshakes", func() bool { return p.handshaking() == 0 })
+	testenv.Eventually(t, "the end of the handshakes", func() bool { return p.handshaking() == 0 })
 	p.ask(t)
 	if strings.Contains(log.String(), "refused") {
 		t.Errorf("such a call is no trouble: %s", log.String())
