@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/hashmode"
+	"earshot/internal/release"
 )
 
 const (
@@ -37,10 +38,13 @@ type environment struct {
 	runs int
 }
 
-// firstRelease is the same with the program of the first release. It is nil if that one cannot be
+// released is the name of the latest release in tables.
+const released = "release " + release.Latest
+
+// latestRelease is the same with the program of the latest release. It is nil if that one cannot be
 // built.
-func (r *environment) firstRelease() *environment {
-	bin, err := lab.BuildFirstRelease() // needFirstRelease has built it
+func (r *environment) latestRelease() *environment {
+	bin, err := release.Build(release.Latest) // needLatestRelease has built it
 	if err != nil {
 		return nil
 	}
@@ -49,10 +53,10 @@ func (r *environment) firstRelease() *environment {
 	return &old
 }
 
-// needFirstRelease builds the program of the first release, if it can.
-func needFirstRelease(log io.Writer) {
-	if _, err := lab.BuildFirstRelease(); err != nil {
-		fmt.Fprintf(log, "bench: WARNING: no comparison with the first release: %v\n", err)
+// needLatestRelease builds the program of the latest release, if it can.
+func needLatestRelease(log io.Writer) {
+	if _, err := release.Build(release.Latest); err != nil {
+		fmt.Fprintf(log, "bench: WARNING: no comparison with %s: %v\n", released, err)
 	}
 }
 

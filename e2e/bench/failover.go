@@ -35,7 +35,7 @@ func failoverPart() part {
 	return part{
 		name:    "failover",
 		doc:     "from a power loss until the clients are answered again",
-		prepare: func(log io.Writer) { needFirstRelease(log); needKeepalived(log) },
+		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log) },
 		run:     measureFailover,
 		limit:   func(o options) time.Duration { return time.Duration(o.runs+1) * failoverLimit },
 	}
@@ -142,10 +142,10 @@ func noticed(records load.Records, since time.Time) float64 {
 
 func measureFailover(ctx context.Context, r *environment) (table, error) {
 	var all []outageSeries
-	if old := r.firstRelease(); old != nil {
-		list, err := old.failEarshot(ctx, "first release", lease)
+	if old := r.latestRelease(); old != nil {
+		list, err := old.failEarshot(ctx, released, lease)
 		if err != nil {
-			return table{}, fmt.Errorf("first release: %w", err)
+			return table{}, fmt.Errorf("%s: %w", released, err)
 		}
 		all = append(all, list...)
 	}

@@ -33,8 +33,8 @@ const (
 func firewallPart() part {
 	return part{
 		name:    "firewall",
-		doc:     fmt.Sprintf("a node and a firewall with %d networks, beside the first release", networks),
-		prepare: needFirstRelease,
+		doc:     fmt.Sprintf("a node and a firewall with %d networks, beside the latest release", networks),
+		prepare: needLatestRelease,
 		run:     measureFirewall,
 		limit:   func(options) time.Duration { return 2 * time.Minute },
 	}
@@ -56,7 +56,7 @@ func measureFirewall(ctx context.Context, r *environment) (table, error) {
 	for _, v := range []struct {
 		name string
 		r    *environment
-	}{{"first release", r.firstRelease()}, {"this program", r}} {
+	}{{released, r.latestRelease()}, {"this program", r}} {
 		if v.r == nil {
 			continue
 		}

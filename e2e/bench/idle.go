@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ const (
 	// idleRounds times. A round in which another node began to lead does not count: that happens on a busy
 	// machine.
 	idleSpan   = 15 * time.Second
-	idleRounds = 6
+	idleRounds = 4
 	// restFor is the time between the forming of a cluster and the measurement. Idle ones need more:
 	// leaders still commit for some seconds that nodes are reliable.
 	restFor     = 3 * time.Second
@@ -29,8 +30,8 @@ const (
 func idlePart() part {
 	return part{
 		name:    "idle",
-		doc:     "what an agent without traffic takes, beside the first release",
-		prepare: needFirstRelease,
+		doc:     "what an agent without traffic takes, beside the latest release",
+		prepare: needLatestRelease,
 		run:     measureIdle,
 		limit:   func(options) time.Duration { return idleLimit },
 	}
@@ -39,7 +40,8 @@ func idlePart() part {
 // idleState is a state in which agents without traffic are measured.
 type idleState struct {
 	name            string
-	scraped         bool // metrics are read once in each span
+	env             []string // of the agents
+	scraped         bool     // metrics are read once in each span
 	leader, follows spent
 }
 
@@ -58,47 +60,50 @@ func (s *spent) add(before, after process.Usage) {
 }
 
 // measureIdle measures one cluster after the other, because an agent takes more while another cluster
-// runs on the same processors. States that differ in little share a cluster.
+// runs on the same processors.
 func measureIdle(ctx context.Context, r *environment) (t table, err error) {
 	var all []*idleState
-	measure := func(r *environment, http string, states ...*idleState) (err error) {
+	measure := func(r *environment, http string, state *idleState) (err error) {
 		c, err := r.cluster(hashmode.SourceIP, 0)
 		if err != nil {
 			return err
 		}
 		for _, n := range c.Nodes {
-			n.Config.HTTP = http
+			n.Config.HTTP, n.Env = http, state.env
 		}
-		all = append(all, states...)
+		all = append(all, state)
 		defer c.closeWith(&err)
-		return c.measureIdle(ctx, states)
+		return c.measureIdle(ctx, state)
 	}
-	if old := r.firstRelease(); old != nil {
-		if err := measure(old, "", &idleState{name: "first release"}); err != nil {
+	if old := r.latestRelease(); old != nil {
+		if err := measure(old, "", &idleState{name: released}); err != nil {
 			return t, err
 		}
 	}
 	if err := measure(r, "", &idleState{name: "this program"}); err != nil {
 		return t, err
 	}
-	if err := measure(r, pages, &idleState{name: "with page and metrics"}, &idleState{name: "with metrics that are read", scraped: true}); err != nil {
+	// With GOMAXPROCS set, the agent does not fall back to one CPU at rest.
+	allCPUs := &idleState{name: "with GOMAXPROCS", env: []string{fmt.Sprint("GOMAXPROCS=", runtime.NumCPU())}}
+	if err := measure(r, "", allCPUs); err != nil {
+		return t, err
+	}
+	if err := measure(r, pages, &idleState{name: "with metrics that are read", scraped: true}); err != nil {
 		return t, err
 	}
 	return idleTable(all)
 }
 
-func (c *cluster) measureIdle(ctx context.Context, states []*idleState) error {
+func (c *cluster) measureIdle(ctx context.Context, s *idleState) error {
 	if _, err := c.form(ctx); err != nil {
 		return err
 	}
 	if err := lab.Wait(ctx, idleRestFor); err != nil {
 		return err
 	}
-	for _, s := range states {
-		for range idleRounds {
-			if err := c.measureRound(ctx, s); err != nil {
-				return err
-			}
+	for range idleRounds {
+		if err := c.measureRound(ctx, s); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -176,7 +181,7 @@ func idleTable(all []*idleState) (table, error) {
 		},
 		Notes: []string{
 			fmt.Sprintf("%d nodes, one service of %d buckets, lease %v; each row is over %v.", nodes, buckets, lease, idleRounds*idleSpan),
-			fmt.Sprintf("Metrics are read every %v. Both rows with metrics are of one cluster.", idleSpan),
+			fmt.Sprintf("Metrics are read every %v.", idleSpan),
 			"PSS divides the pages that the agents share on this machine. On a machine of its own, an agent needs the RSS.",
 		},
 	}

@@ -115,6 +115,3 @@ func init() {
 // FirstRelease is the commit of the first release. Its agents work in one cluster with those of
 // every later version.
 const FirstRelease = release.First
-
-// BuildFirstRelease builds the program of the first release, see release.Build.
-func BuildFirstRelease() (bin string, err error) { return release.Build(FirstRelease) }
