@@ -161,7 +161,7 @@ func wholeStatus(l *lab.Lab, s status) (map[string][]string, error) {
 		return nil, errors.New("no services")
 	}
 	for _, n := range l.Nodes {
-		if got := s.node(n.Name); !got.Alive || got.State != "in" || got.LeaseMS <= 0 {
+		if got := s.node(n.Name); !got.Alive || got.State != "in" || got.LeaseMS <= 0 || got.Restarting {
 			return nil, fmt.Errorf("node %s: %+v", n.Name, got)
 		}
 		for _, v := range s.Services {

@@ -163,6 +163,9 @@ func TestKubernetes(t *testing.T) {
 	for _, line := range ingress {
 		n1.sh(line)
 	}
+	for _, n := range []kubeNode{n1, n2} { // kube-proxy's health port may be ready before its rules are
+		n.eventually("nft list table ip kube-proxy | grep -q " + secondAddr.String())
+	}
 	visits := func(nodes ...string) {
 		t.Helper()
 		served("ingress", nodes...)

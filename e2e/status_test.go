@@ -27,17 +27,18 @@ type status struct {
 }
 
 type nodeStatus struct {
-	Name      string   `json:"name"`
-	Listen    string   `json:"listen"`
-	State     string   `json:"state"`
-	Alive     bool     `json:"alive"`
-	Weight    int      `json:"weight"`
-	LeaseMS   int64    `json:"lease_ms"`
-	Voter     bool     `json:"voter"`
-	Problems  []string `json:"problems"`
-	Losses    int      `json:"losses"`
-	HeldUntil string   `json:"held_until"`
-	HeldMS    int64    `json:"held_ms"`
+	Name       string   `json:"name"`
+	Listen     string   `json:"listen"`
+	State      string   `json:"state"`
+	Alive      bool     `json:"alive"`
+	Weight     int      `json:"weight"`
+	LeaseMS    int64    `json:"lease_ms"`
+	Voter      bool     `json:"voter"`
+	Problems   []string `json:"problems"`
+	Losses     int      `json:"losses"`
+	HeldUntil  string   `json:"held_until"`
+	HeldMS     int64    `json:"held_ms"`
+	Restarting bool     `json:"restarting"`
 }
 
 type serviceStatus struct {

@@ -18,7 +18,7 @@ import (
 
 // The storm: many services with a check each 50 ms, whose result changes as often.
 const (
-	stormServices = 10
+	stormServices = 16
 	stormEvery    = 50 * time.Millisecond
 	stormTime     = time.Minute
 	stormMature   = 5 * time.Second
@@ -27,6 +27,10 @@ const (
 )
 
 func stormName(i int) string { return fmt.Sprintf("s%d", i) }
+
+// anchored reports whether one node keeps passing the check of a service. Only then do the others get
+// probation: the last good node must serve.
+func anchored(i int) bool { return i%2 == 0 }
 
 // newStorm builds a cluster with one quiet service and those of the storm.
 func newStorm(t *testing.T) *lab.Lab {
@@ -54,7 +58,7 @@ func newStorm(t *testing.T) *lab.Lab {
 }
 
 // changeFiles creates and removes the files until ctx ends, so that each check finds another state.
-func changeFiles(ctx context.Context, l *lab.Lab) error {
+func changeFiles(ctx context.Context, l *lab.Lab, anchor *lab.Node) error {
 	tick := time.NewTicker(stormEvery / stormServices)
 	defer tick.Stop()
 	for i := 0; ; i = (i + 1) % stormServices {
@@ -64,6 +68,9 @@ func changeFiles(ctx context.Context, l *lab.Lab) error {
 		case <-tick.C:
 		}
 		for _, n := range l.Nodes {
+			if n == anchor && anchored(i) {
+				continue
+			}
 			file := n.Path(stormName(i))
 			err := os.Remove(file)
 			if errors.Is(err, os.ErrNotExist) {
@@ -83,7 +90,7 @@ func changesSeen(n *lab.Node) int {
 }
 
 // mostFalls is how often a node can lose its buckets of a service in a time. After each loss the
-// probation is longer; it is half as long while no other node can serve.
+// probation is twice as long.
 func mostFalls(mature, within time.Duration) int {
 	falls, at, hold := 1, time.Duration(0), mature/2
 	for {
@@ -133,7 +140,7 @@ func TestAStormOfHealth(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), stormTime)
 	defer cancel()
 	began, raging := time.Now(), make(chan error, 1)
-	go func() { raging <- changeFiles(ctx, l) }()
+	go func() { raging <- changeFiles(ctx, l, operator) }()
 	if err := news.AwaitMore(int(stormTime.Seconds()/2)*p.Rate, stormTime); err != nil {
 		t.Fatal(err)
 	}
@@ -206,8 +213,13 @@ func killAndWait(t *testing.T, operator, dead *lab.Node, news *load.Run) time.Du
 // moves at most once each time when a node cannot serve, can serve again, or dies.
 func checkMoves(t *testing.T, events []eventLine, within time.Duration) {
 	t.Helper()
-	falls := mostFalls(stormMature, within)
-	most := 3*2*falls + 1 // three nodes lose and get their buckets, and one dies
+	falls := map[string]int{}
+	for i := range stormServices {
+		falls[stormName(i)] = int(within/testLease)/2 + 1 // the leader commits one change of a node in a lease
+		if anchored(i) {
+			falls[stormName(i)] = mostFalls(stormMature, within)
+		}
+	}
 	type what struct{ node, service string }
 	fell, turns, moves := map[what]int{}, map[string]int{}, map[string]map[hashmode.Bucket]int{}
 	for _, e := range events {
@@ -238,12 +250,13 @@ func checkMoves(t *testing.T, events []eventLine, within time.Duration) {
 		}
 	}
 	for w, n := range fell {
-		if n > falls {
-			t.Errorf("%s lost its buckets of %s %d times in %v; %d times are possible", w.node, w.service, n, within, falls)
+		if n > falls[w.service] {
+			t.Errorf("%s lost its buckets of %s %d times in %v; %d times are possible", w.node, w.service, n, within, falls[w.service])
 		}
 	}
 	for _, service := range slices.Sorted(maps.Keys(moves)) {
 		worst := slices.Max(slices.Collect(maps.Values(moves[service])))
+		most := 3*2*max(falls[service], 1) + 1 // three nodes lose and get their buckets, and one dies
 		t.Logf("%s: no bucket moved more than %d times; %d changes and deaths allow %d, the config %d", service, worst, turns[service], turns[service], most)
 		if worst > min(turns[service], most) {
 			t.Errorf("%s: a bucket moved %d times", service, worst)

@@ -53,7 +53,7 @@ func HintFor(err error) string {
 	case errors.Is(err, protocol.ErrWitnessApplies):
 		return "run it on a node"
 	case errors.Is(err, cluster.ErrNotServing):
-		return "bring the node in first: earshot in NODE"
+		return "`earshot status` shows its state; if it is out, bring it in first: earshot in NODE"
 	case errors.Is(err, protocol.ErrNoLeader):
 		return "`earshot status` says why, and what to do"
 	}
