@@ -86,7 +86,7 @@ func newWorld(s setting) *world {
 		w.drain = min(w.drain, 7*w.timing.Lease)
 	}
 	for i := range s.nodes {
-		w.add(s.seed%4 == 3 && i == s.nodes-1)
+		w.add(s.seed%4 == 3 && i == s.nodes-1 && s.nodes > 2) // I2 needs a second node that serves
 	}
 	return w
 }
