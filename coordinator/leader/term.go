@@ -12,7 +12,7 @@ import (
 // What a leader logs. Test tools search the logs for these texts.
 const (
 	LogLeading  = "leading"
-	LogDead     = "node's lease expired: failing over its buckets"
+	LogDead     = "node has no lease any more: giving its buckets away"
 	LogGivesWay = "cannot commit, and the other voters can: stepping down as leader"
 	// LogCannotCommit is what older versions log instead.
 	LogCannotCommit = "cannot commit, so no node gets a lease"
