@@ -191,6 +191,19 @@ func TestARenamedInterface(t *testing.T) {
 	w := watch(t, l)
 	inNode(t, n, "ip", "link", "set", "eth1", "name", "lan1")
 	inStatus(t, l.Nodes[0], "cannot serve echo: interface eth1: no such interface", true)
+	// The node cuts its drain short. A datagram that is queued at that moment is dropped, so that none is
+	// answered twice (rule P24). Only after the drain must all be answered.
+	if _, err := generate(t, l, oneRequestEach(l, load.UDP, echoPort)).Wait(); err != nil {
+		t.Fatal(err)
+	}
+	becomes(t, moveLimit, l.Nodes[0], "the drain is over", func(s status) error {
+		for _, share := range s.service("echo").Nodes {
+			if share.Waiting+share.Inherit+share.Drain != "" {
+				return fmt.Errorf("%+v", share)
+			}
+		}
+		return nil
+	})
 	allAnswered(t, l, oneRequestEach(l, load.UDP, echoPort))
 	inNode(t, n, "ip", "link", "set", "lan1", "name", "eth1")
 	whole(t, l, moveLimit)
