@@ -259,7 +259,11 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 func (m Machine) sayWhatIsMissing(s api.Status) {
 	for _, v := range s.Services {
 		for _, n := range v.Nodes {
-			if n.Name == m.Node && n.Unfit != "" {
+			switch {
+			case n.Name != m.Node || n.Unfit == "":
+			case n.Unfit == cluster.AwaitsCheck: // nothing is wrong, so there is nothing to warn of
+				m.say("service", "%s: %s", v.Name, n.Unfit)
+			default:
 				m.say("warning", "it cannot serve %s: %s", v.Name, n.Unfit)
 			}
 		}
