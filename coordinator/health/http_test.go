@@ -88,7 +88,7 @@ func TestHTTPServersThatMisbehave(t *testing.T) {
 		"hangs in the body":     {short(Spec{Target: listen(t, stops(head+"foobar3000"))}), "no complete answer in time"},
 		"takes no connection":   {short(Spec{Target: deaf(t)}), "no complete answer in time"},
 		"closes at once":        {Spec{Target: listen(t, heeds)}, "closed the connection"},
-		"resets":                {Spec{Target: listen(t, resets)}, "connection reset"},
+		"resets":                {Spec{Target: listen(t, resetsARequest)}, "connection reset"},
 		"dies in the body":      {Spec{Target: listen(t, says(head+"foobar3000"))}, "closed the connection"},
 		"garbage":               {Spec{Target: listen(t, says("\x00\x01\x02\x03\xff foobar3000\r\n\r\n"))}, "malformed HTTP"},
 		"another protocol":      {Spec{Target: listen(t, says("220 mail.example ESMTP\r\n"))}, "malformed HTTP"},
@@ -106,6 +106,12 @@ func TestHTTPServersThatMisbehave(t *testing.T) {
 
 // heeds takes one request and closes.
 func heeds(conn net.Conn) { _, _ = conn.Read(make([]byte, 1024)) }
+
+// resetsARequest waits for the request. An earlier reset may go to the client's write, and its read sees EOF.
+func resetsARequest(conn net.Conn) {
+	heeds(conn)
+	resets(conn)
+}
 
 // An endless answer needs no more memory than the bound.
 func TestHTTPMemoryIsBounded(t *testing.T) {
