@@ -307,6 +307,39 @@ func TestANodeThatWritesALargeMapIsNotBehindP5(t *testing.T) {
 	}
 }
 
+// If all kernels are slow, a refusal would only stop the whole cluster. A node's time begins when another
+// one has the map. A witness has every map at once, and serves nobody.
+func TestNodesThatAllWriteSlowlyAreNotBehindP5(t *testing.T) {
+	o := newOffice(t)
+	o.history.Must(cluster.Command{Join: &cluster.Join{Name: "w", ServerID: "id-w", Listen: "w:7440", Witness: true}})
+	writers := map[string]protocol.Renewal{}
+	for _, node := range []string{"a", "b", "c"} {
+		r := o.renewal(node)
+		r.Writing = 6000 // 0.6 s, or two leases
+		writers[node] = r
+	}
+	o.history.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
+	write := func(rounds int, done ...string) {
+		t.Helper()
+		for range rounds {
+			o.pass(10)
+			o.renewAll(done...)
+			for node, r := range writers {
+				if err := o.ask(r); err != nil {
+					t.Fatalf("%s, while %v have the map: %v", node, done, err)
+				}
+			}
+		}
+	}
+	write(100, "w")
+	delete(writers, "a")
+	write(28, "w", "a")
+	o.pass(50)
+	if err := o.ask(writers["c"]); !errors.Is(err, errBehind) {
+		t.Fatalf("a kernel that is much slower than another: %v", err)
+	}
+}
+
 // It begins with the next map when it has written the large one.
 func TestTheMapAfterALargeOneIsNotLateP5(t *testing.T) {
 	o := newOffice(t)

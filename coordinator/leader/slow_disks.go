@@ -52,6 +52,9 @@ func (t *leaseTable) commitTimes() commitTimes {
 func (t *leaseTable) tooFarBehind(now time.Time, st *cluster.State, node string, e *nodeLease, lease time.Duration) bool {
 	limit := lease + protocol.WriteTime(e.writing)
 	e.awaited = false
+	if e.writing > 0 && !t.anyNodeHas(st, e.due) {
+		e.dueSince = now // no kernel is faster, so no node could take over
+	}
 	if e.applied >= e.due || e.disk == 0 && !t.commits.slow(now, lease) {
 		return now.Sub(e.dueSince) > limit
 	}
@@ -60,6 +63,16 @@ func (t *leaseTable) tooFarBehind(now time.Time, st *cluster.State, node string,
 		return false
 	}
 	return t.commits.began.After(e.dueSince) && now.Sub(e.dueSince) > limit+2*t.commits.took()
+}
+
+// anyNodeHas reports whether a living node has a map in its kernel. The caller has the lock.
+func (t *leaseTable) anyNodeHas(st *cluster.State, index uint64) bool {
+	for n, e := range t.entries(st) {
+		if e.applied >= index && !n.Failed && !n.Witness {
+			return true
+		}
+	}
+	return false
 }
 
 // needsProof reports whether clients wait for a node with a slow disk, and no commit has shown yet that the
