@@ -88,12 +88,14 @@ func (a *attempts) once(ctx context.Context) error {
 // endGrace is the time that a probe has to end after its context.
 const endGrace = 200 * time.Millisecond
 
+var errNoAnswer = errors.New("no complete answer in time")
+
 // inTime words the usual ends of a connection for people.
 func inTime(ctx context.Context, err error) error {
 	var network net.Error
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.As(err, &network) && network.Timeout():
-		return errors.New("no complete answer in time")
+		return errNoAnswer
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("closed the connection before its answer was complete")
 	}

@@ -147,7 +147,9 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check) {
 			m.enter(s, i, v)
 		}
 		var retry <-chan time.Time
-		if v.State != Passing && check.interval > absentRetry && absent(answer) {
+		// A first request may be lost, as when the virtual IP is not on the interface yet.
+		lost := v.State == Unknown && errors.Is(answer, errNoAnswer)
+		if v.State != Passing && check.interval > absentRetry && (absent(answer) || lost) {
 			retry = time.After(absentRetry)
 		}
 		select {

@@ -212,9 +212,10 @@ func TestAttemptsAreMeasured(t *testing.T) {
 	})
 }
 
-// A server that starts after the agent does not wait for a long interval. Other failures do.
+// A server that starts after the agent does not wait for a long interval. Nor does one whose first
+// request was lost, as when the virtual IP was not there yet. Other failures do.
 func TestAnAbsentServerIsAskedAgainSoon(t *testing.T) {
-	for failure, want := range map[error]State{syscall.ECONNREFUSED: Passing, errors.New("status is 500"): Unknown} {
+	for failure, want := range map[error]State{syscall.ECONNREFUSED: Passing, errNoAnswer: Passing, errors.New("status is 500"): Unknown} {
 		synctest.Test(t, func(t *testing.T) {
 			var up atomic.Bool
 			c := fake(func(context.Context) error {
@@ -237,6 +238,21 @@ func TestAnAbsentServerIsAskedAgainSoon(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A server that hangs gets no more requests than its interval says, once that is the verdict.
+func TestAFailingServerThatHangsIsLeftAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int64
+		c := fake(func(context.Context) error { asked.Add(1); return errNoAnswer })
+		c.interval, c.rules.fall = time.Minute, 1
+		m, _, stop := watched(map[string][]*check{"mail": {c}})
+		defer stop()
+		after(30 * time.Second)
+		if got := m.Verdicts()["mail"].State; got != Failing || asked.Load() != 1 {
+			t.Errorf("%v after %d attempts", got, asked.Load())
+		}
+	})
 }
 
 func TestChecksTellAnAbsentServer(t *testing.T) {
