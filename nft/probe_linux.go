@@ -25,7 +25,7 @@ func Probe(services []spec.Service) []spec.Finding {
 		return append(probePrivilege(), openFinding(err))
 	}
 	defer p.Close()
-	return p.probe(services, nil)
+	return p.probe(services, nil, p.probeConntrack)
 }
 
 // openFinding says why the plane cannot be opened.
@@ -41,13 +41,14 @@ func openFinding(err error) spec.Finding {
 }
 
 // Probe is the function Probe for an agent that starts, perhaps after a crash, while clients wait. It asks the
-// network for no address that the node still has: an earlier agent did, and this one will watch it.
+// network for no address that the node still has: an earlier agent did, and this one will watch it. It leaves
+// out conntrack, which takes long to list and cannot keep an agent from starting.
 func (p *Plane) Probe(services []spec.Service) []spec.Finding {
 	present, _ := p.addresses.Present() // an error is a finding, too
-	return p.probe(services, present)
+	return p.probe(services, present, func() []spec.Finding { return nil })
 }
 
-func (p *Plane) probe(services []spec.Service, asked []netip.Addr) []spec.Finding {
+func (p *Plane) probe(services []spec.Service, asked []netip.Addr, conntrack func() []spec.Finding) []spec.Finding {
 	services = p.withOwnMACs(services)
 	all, err := spec.Addresses(services)
 	found := make([][]spec.Finding, len(all))
@@ -59,7 +60,7 @@ func (p *Plane) probe(services []spec.Service, asked []netip.Addr) []spec.Findin
 			asking.Go(func() { found[i] = append(found[i], frames.ProbeConflict(p.ns, a)) })
 		}
 	}
-	findings := slices.Concat(probePrivilege(), p.tables.Probe(services), p.probeConntrack())
+	findings := slices.Concat(probePrivilege(), p.tables.Probe(services), conntrack())
 	if err != nil {
 		findings = append(findings, spec.Finding{Severity: spec.Fail, What: "services", Fix: "give each address one interface and MAC, and each port one service", Err: err})
 	}

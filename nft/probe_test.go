@@ -98,6 +98,10 @@ func TestAnAgentAsksForNewAddressesAlone(t *testing.T) {
 	if got := asked(w.probe(had, added)); len(got) != 2 {
 		t.Errorf("asked for %q", got)
 	}
+	listsFlows := func(f spec.Finding) bool { return f.What == "list of flows" }
+	if slices.ContainsFunc(p.Probe([]spec.Service{had}), listsFlows) || !slices.ContainsFunc(w.probe(had), listsFlows) {
+		t.Error("conntrack is for `earshot check` to list, and not for an agent that clients wait for")
+	}
 }
 
 func TestProbeFindings(t *testing.T) { nfttest.EachIP(t, probeFindings) }

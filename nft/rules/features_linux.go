@@ -43,19 +43,38 @@ func (t *Tables) findNFTables() error {
 // whenever it takes a transaction back: clients may wait for this agent, which has crashed before.
 func (t *Tables) findFeatures(served bool) features {
 	all := append(requiredFeatures(), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), renewalFeature())
-	if t.tryTogether(all...) == nil {
-		t.seenFeatures = all
+	queue := spec.QueueNone
+	if served && release(5, 16) { // an older kernel lacks some of the others
+		queue = firstQueue(func(q feature) bool { return t.seeTogether(append(all, q)) })
 	}
 	has := func(f feature) bool { return t.try(f) == nil }
-	can := features{reject: has(rejectFeature()), count: has(countFeature()), egress: has(egressFeature()), forget: has(forgetFeature()), log: has(logFeature())}
-	switch { // nf_tables' own queue comes first, because nft lists it in full
-	case !served:
-	case has(queueFeature(spec.QueueExpression)):
-		can.queue = spec.QueueExpression
-	case has(queueFeature(spec.QueueTarget)):
-		can.queue = spec.QueueTarget
+	if queue == spec.QueueNone {
+		t.seeTogether(all)
+		if served {
+			queue = firstQueue(has)
+		}
 	}
-	return can
+	return features{queue: queue, reject: has(rejectFeature()), count: has(countFeature()), egress: has(egressFeature()),
+		forget: has(forgetFeature()), log: has(logFeature())}
+}
+
+// seeTogether reports whether the kernel has all of the features, and then remembers them.
+func (t *Tables) seeTogether(all []feature) bool {
+	if t.tryTogether(all...) != nil {
+		return false
+	}
+	t.seenFeatures = all
+	return true
+}
+
+// firstQueue returns the first kind of queue that works. nf_tables' own comes first, because nft lists it in full.
+func firstQueue(works func(feature) bool) spec.QueueKind {
+	for _, kind := range []spec.QueueKind{spec.QueueExpression, spec.QueueTarget} {
+		if works(queueFeature(kind)) {
+			return kind
+		}
+	}
+	return spec.QueueNone
 }
 
 // withoutMissingNAT is the ruleset without redirects if the kernel has no NAT. The kernel is asked only

@@ -51,6 +51,11 @@ func TestFeaturesAreTriedTogether(t *testing.T) {
 			t.Errorf("%s was not tried when the tables were opened, or this kernel lacks a feature", f.name)
 		}
 	}
+	queue := queueFeature(tables.can.queue)
+	if nfttest.HasLinux(t, 5, 16) && tables.can.queue != spec.QueueNone &&
+		!slices.ContainsFunc(tables.seenFeatures, func(seen feature) bool { return seen.name == queue.name }) {
+		t.Error("the queue took a transaction of its own")
+	}
 	missing := feature{uses: withRules(inet, nil, when(inSet("no-such-set")))}
 	if err := tables.tryTogether(append(requiredFeatures(), missing)...); err == nil {
 		t.Error("a missing feature was found")
