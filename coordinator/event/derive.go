@@ -206,8 +206,12 @@ func (d *derivation) self() {
 
 // warnings adds an event for each warning whose subject no other has.
 func (d *derivation) warnings(t Type, warnings, others []string) {
+	known := map[string]bool{}
+	for _, o := range others {
+		known[subject(o)] = true
+	}
 	for _, w := range warnings {
-		if !slices.ContainsFunc(others, func(o string) bool { return subject(o) == subject(w) }) {
+		if !known[subject(w)] {
 			d.add(Event{Type: t, Reason: w})
 		}
 	}
