@@ -29,7 +29,7 @@ func FuzzMessages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		EachMessage(b, func(_ unix.NlMsghdr, body []byte) bool {
 			_ = ErrorOf(body)
-			attributes := attributesOf(body)
+			attributes := AttributesOf(body)
 			readRule(attributes).EachExpression(func(string, []byte) {})
 			readElements(attributes, func(uint32, []byte) {})
 			EachAttribute(attributes, func(kind uint16, data []byte) {

@@ -59,7 +59,7 @@ func (l *Lister) generation() (id uint32, err error) {
 		if kind == unix.NLMSG_ERROR {
 			return ErrorOf(body)
 		}
-		if value := Attribute(attributesOf(body), generationID); len(value) == 4 {
+		if value := Attribute(AttributesOf(body), generationID); len(value) == 4 {
 			id = binary.BigEndian.Uint32(value)
 		}
 		return nil
@@ -173,7 +173,7 @@ func (l *Lister) dump(kind uint16, family nftables.TableFamily, name func([]byte
 	}
 	m := name(StartMessage(nil, unix.NFNL_SUBSYS_NFTABLES<<8|kind, unix.NLM_F_DUMP, 0, uint8(family), 0))
 	EndMessage(m, 0)
-	err := l.open.Dump(m, func(body []byte) { take(attributesOf(body)) })
+	err := l.open.Dump(m, func(body []byte) { take(AttributesOf(body)) })
 	if err != nil {
 		l.Close()
 	}

@@ -25,8 +25,8 @@ func EachMessage(b []byte, take func(unix.NlMsghdr, []byte) bool) bool {
 	return more
 }
 
-// attributesOf returns what follows the netfilter header of a message's body, which may be cut off.
-func attributesOf(body []byte) []byte { return body[min(NetfilterHeader, len(body)):] }
+// AttributesOf returns what follows the netfilter header of a message's body, which may be cut off.
+func AttributesOf(body []byte) []byte { return body[min(NetfilterHeader, len(body)):] }
 
 // EachAttribute gives the attributes of a message, or of another attribute, to take. Their types
 // come without flags.

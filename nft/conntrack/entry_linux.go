@@ -75,11 +75,8 @@ type entry struct {
 // a firewall changes addresses or ports.
 func (e entry) socket() tuple { return tuple{client: e.reply.server, server: e.reply.client} }
 
-// attributesOf returns the part of a message that has the attributes.
-func attributesOf(body []byte) []byte { return body[min(conn.NetfilterHeader, len(body)):] }
-
 func readEntry(body []byte) (e entry) {
-	b := attributesOf(body)
+	b := conn.AttributesOf(body)
 	e.protocol, e.original = readTuple(conn.Attribute(b, attrOriginal))
 	_, e.reply = readTuple(conn.Attribute(b, attrReply))
 	e.state = byte(number(conn.Attribute(b, attrProtoInfo, attrInfoTCP, attrTCPState)))

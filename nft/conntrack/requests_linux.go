@@ -75,7 +75,7 @@ func remove(c *conn.Netfilter, bodies [][]byte) error {
 func appendDelete(m []byte, seq uint32, body []byte) []byte {
 	start := len(m)
 	m = conn.StartMessage(m, messageDelete, unix.NLM_F_ACK, seq, body[0], 0)
-	conn.EachAttribute(attributesOf(body), func(kind uint16, data []byte) {
+	conn.EachAttribute(conn.AttributesOf(body), func(kind uint16, data []byte) {
 		switch kind {
 		case attrOriginal:
 			kind |= unix.NLA_F_NESTED

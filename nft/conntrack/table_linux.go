@@ -43,8 +43,8 @@ func (t *Table) Use() (use spec.ConntrackUse, err error) {
 			if kind == unix.NLMSG_ERROR {
 				return conn.ErrorOf(body)
 			}
-			use.Count = uint32(number(conn.Attribute(attributesOf(body), attrStatsCount)))
-			use.Max = uint32(number(conn.Attribute(attributesOf(body), attrStatsMax)))
+			use.Count = uint32(number(conn.Attribute(conn.AttributesOf(body), attrStatsCount)))
+			use.Max = uint32(number(conn.Attribute(conn.AttributesOf(body), attrStatsMax)))
 			return nil
 		})
 	})
