@@ -20,16 +20,6 @@ func (d Definition) Allows(node string) bool {
 	return len(d.Nodes) == 0 || slices.Contains(d.Nodes, node)
 }
 
-// HoldsAddress reports whether any service of a virtual IP allows the node.
-func (s *State) HoldsAddress(node string, address netip.Addr) bool {
-	for _, v := range s.Services {
-		if v.Address.Addr() == address && v.Allows(node) {
-			return true
-		}
-	}
-	return false
-}
-
 // admit enters what a new or changed definition means for each node. before is nil for a new service.
 func (s *State) admit(index uint64, service string, before *Definition) {
 	v := s.Services[service]

@@ -49,7 +49,7 @@ func TestAServiceNamesItsNodes(t *testing.T) {
 	for _, node := range s.NodeNames() {
 		s = must(t, s, Command{SetReadiness: &SetReadiness{Node: node}})
 	}
-	if got := eligible(s, "api"); !slices.Equal(got, []string{"a"}) || s.HoldsAddress("b", was.Address.Addr()) {
+	if got := eligible(s, "api"); !slices.Equal(got, []string{"a"}) {
 		t.Fatalf("%v are eligible, want a", got)
 	}
 	s = must(t, s, Command{ChangeServices: &ChangeServices{Changes: []ServiceChange{{Service: "api", Was: &was, Definition: &is}}}})
