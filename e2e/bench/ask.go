@@ -85,7 +85,7 @@ func (o askTask) request() []byte {
 		return bytes.Repeat([]byte{'x'}, uploadSize)
 	}
 	return fmt.Appendf(nil, "GET / HTTP/1.1\r\nHost: %s\r\nConnection: %s\r\n\r\n",
-		o.Target.Addr(), map[bool]string{true: "keep-alive", false: "close"}[o.Keepalive])
+		o.Target, map[bool]string{true: "keep-alive", false: "close"}[o.Keepalive])
 }
 
 func ownCPU() time.Duration {

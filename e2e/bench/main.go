@@ -163,8 +163,8 @@ type part struct {
 // parts are all parts in the order in which they run. To add one, write a function that returns it
 // and add it here.
 func parts() []part {
-	return []part{startPart(), idlePart(), firewallPart(), framesPart(), relayPart(), throughputPart(), unicastPart(), failoverPart(), entryPart(),
-		pairPart(), disksPart(), cutOffPart(), movesPart(), scalePart(), sizesPart()}
+	return []part{startPart(), idlePart(), firewallPart(), framesPart(), relayPart(), throughputPart(), nflogPart(), unicastPart(),
+		failoverPart(), entryPart(), pairPart(), disksPart(), cutOffPart(), movesPart(), scalePart(), sizesPart()}
 }
 
 // choose returns the parts with these names, or all parts if there are no names.

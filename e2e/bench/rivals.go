@@ -32,7 +32,7 @@ func (r *environment) rival(ctx context.Context, name, note string, clients int,
 		c.closeWith(&err)
 		return nil, err
 	}
-	return &rival{c, way{name, c.Clients[0], at}, note}, nil
+	return &rival{c, way{name, c.Clients[0], at, c.Clients[0].SourceList(connections)}, note}, nil
 }
 
 // balanced has HAProxy in front of the nodes.

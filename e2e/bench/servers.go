@@ -65,6 +65,7 @@ http {
   scgi_temp_path %[1]s/nginx.scgi;
   server {
     listen 80 backlog=4096;
+    listen [::]:80 backlog=4096;
     location / {
       add_header X-Earshot-Node %[2]s;
       return 200 "%[2]s\n";

@@ -24,7 +24,7 @@ const (
 func throughputPart() part {
 	return part{
 		name:    "throughput",
-		doc:     "requests/s through the shared address, to one node and through HAProxy",
+		doc:     "requests/s through the virtual IP, to one node and through HAProxy",
 		prepare: needServers,
 		run:     measureThroughput,
 	}
@@ -35,11 +35,12 @@ type way struct {
 	name   string
 	client *lab.Client
 	target netip.AddrPort
+	from   []netip.Addr // one connection from each
 }
 
 // The names of the ways. The table compares all of them with wayDirect and wayHAProxy.
 const (
-	wayShared  = "shared address"
+	wayShared  = "virtual IP"
 	wayDirect  = "direct to a node"
 	wayHAProxy = "through HAProxy"
 	wayLeast   = "least rules, no Earshot"
@@ -60,8 +61,8 @@ func measureThroughput(ctx context.Context, r *environment) (t table, err error)
 	}
 	client := c.Clients[0]
 	ways := []way{
-		{wayDirect, client, netip.AddrPortFrom(c.Nodes[0].Port.Addr, 80)},
-		{wayShared, client, netip.AddrPortFrom(shared, 80)},
+		{wayDirect, client, netip.AddrPortFrom(c.Nodes[0].Port.Addr, 80), client.SourceList(connections)},
+		{wayShared, client, netip.AddrPortFrom(shared, 80), client.SourceList(connections)},
 	}
 	notes := []string{
 		fmt.Sprintf("Median of %d rounds of %v with %d connections. Ratios are calculated for each round.", rounds, span, connections),
@@ -111,7 +112,7 @@ func compare(ctx context.Context, ways []way) (results, error) {
 
 // askBy runs the load client once.
 func askBy(ctx context.Context, w way, keepalive bool) (answers, error) {
-	return askTask{Target: w.target, Sources: w.client.SourceList(connections), Keepalive: keepalive, Warmup: warmup, Span: span}.playOn(ctx, w.client)
+	return askTask{Target: w.target, Sources: w.from, Keepalive: keepalive, Warmup: warmup, Span: span}.playOn(ctx, w.client)
 }
 
 // perSecond returns the requests per second of each round.
@@ -135,6 +136,13 @@ func ratio(a, b []float64) figure {
 	return figure(median(ratios))
 }
 
+func kindOf(keepalive bool) string {
+	if keepalive {
+		return "keepalive"
+	}
+	return "closing"
+}
+
 func throughputTable(ways []way, all results) table {
 	t := table{Columns: []column{
 		{Name: "÷ direct", digits: 2}, {Name: "÷ HAProxy", digits: 2},
@@ -142,7 +150,7 @@ func throughputTable(ways []way, all results) table {
 		{Name: "p50", Unit: "ms", digits: 2}, {Name: "p99", Unit: "ms", digits: 2}, {Name: "failed"},
 	}}
 	for _, keepalive := range []bool{true, false} {
-		kind := map[bool]string{true: "keepalive", false: "closing"}[keepalive]
+		kind := kindOf(keepalive)
 		direct, haproxy := perSecond(all[keepalive][wayDirect]), perSecond(all[keepalive][wayHAProxy])
 		for _, w := range ways {
 			list := all[keepalive][w.name]

@@ -18,7 +18,7 @@ const (
 
 // fitProcessors lets the agent run on one processor while it has little to do, until ctx ends. On
 // several, the Go runtime wakes a second thread for each event, to see whether there is more to do.
-// At rest there never is, and that was a third of what an agent takes. taken is the processor time that
+// At rest there never is (`bench idle` shows the cost). taken is the processor time that
 // the agent has taken so far. work signals that it begins to work: it gets all processors at once, or its leases
 // would wait for the work.
 func fitProcessors(ctx context.Context, taken func() time.Duration, work <-chan struct{}) error {
