@@ -106,6 +106,24 @@ func (v survey) unasked() []string {
 	return slices.Sorted(maps.Keys(todo))
 }
 
+// vacated reports whether an address is known only from promises to a candidate that answers elsewhere.
+func (v survey) vacated(address string) (promised bool) {
+	all := append(v.others(), v.self)
+	for _, n := range all {
+		if slices.Contains(n.Peers, address) {
+			return false
+		}
+		if n.Promise.Listen != address {
+			continue
+		}
+		if !slices.ContainsFunc(all, func(candidate nodeInfo) bool { return candidate.ServerID == n.Promise.ServerID }) {
+			return false
+		}
+		promised = true
+	}
+	return promised
+}
+
 // compareAddresses orders addresses by number, in the same way on every node.
 func compareAddresses(a, b string) int {
 	x, errX := netip.ParseAddrPort(a)
@@ -123,7 +141,7 @@ const (
 	doWait      action = iota // for the nodes in step.nodes
 	doJoin                    // the cluster of the nodes in step.nodes
 	doStand                   // become the candidate: draw a ballot and write it down
-	doPromise                 // write down step.promise
+	doPromise                 // write down step.promise; an empty one withdraws the own ballot
 	doBootstrap               // create the cluster
 	doQuit                    // the node in step.nodes has a copy of this node's disk
 	doGiveUp                  // the node may only join, and knows nobody else
@@ -150,8 +168,7 @@ func decide(v survey) step {
 	if v.self.JoinOnly && len(others) == 0 && len(v.silent) == 0 {
 		return step{do: doGiveUp}
 	}
-	if len(v.silent) > 0 {
-		nodes := slices.Sorted(maps.Keys(v.silent))
+	if nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(v.silent)), v.vacated); len(nodes) > 0 {
 		return step{do: doWait, nodes: nodes, why: "no answer: " + v.silent[nodes[0]].Error()}
 	}
 	candidate, found := v.candidate(others)
@@ -239,6 +256,10 @@ func decideCopies(self nodeInfo, copies []nodeInfo) step {
 // decideFollower is for a node that is not the candidate and may promise to it.
 func decideFollower(self, candidate nodeInfo) step {
 	p := promise{ServerID: candidate.ServerID, Listen: candidate.Listen, Ballot: candidate.ballot()}
+	if self.ballot() != "" && candidate.Promise.Ballot == self.ballot() {
+		// The addresses have changed their order. The candidate is bound until this ballot is withdrawn.
+		return step{do: doPromise}
+	}
 	if p.Ballot == "" || self.Promise == p {
 		return step{do: doWait, nodes: []string{candidate.Listen}, why: "it is creating the cluster"}
 	}

@@ -31,6 +31,11 @@ func copyOfFirst(number int, change func(*nodeInfo)) nodeInfo {
 
 func at(number int) string { return fmt.Sprintf("10.0.0.%d:7440", number) }
 
+// movedTo gives a node another address after a change.
+func movedTo(number int, change func(*nodeInfo)) func(*nodeInfo) {
+	return func(h *nodeInfo) { change(h); h.Listen = at(number) }
+}
+
 func promisedTo(number int, ballot string) func(*nodeInfo) {
 	return func(h *nodeInfo) {
 		h.Promise = promise{ServerID: fmt.Sprint("id", number), Listen: at(number), Ballot: ballot}
@@ -72,6 +77,12 @@ func TestDecide(t *testing.T) {
 		{name: "of two copies the lower waits", self: info(1, promisedTo(1, "a")), others: []nodeInfo{copyOfFirst(2, nil), info(3, member)}, want: doWait, nodes: []string{at(2)}},
 		{name: "of two copies the higher yields", self: copyOfFirst(2, nil), others: []nodeInfo{info(1, nil)}, want: doQuit, nodes: []string{at(1)}},
 		{name: "a copy of a member yields", self: info(1, nil), others: []nodeInfo{copyOfFirst(2, member)}, want: doQuit, nodes: []string{at(2)}},
+		{name: "its own former address is not awaited", self: info(1, movedTo(5, promisedTo(1, "a"))), silent: []int{1}, want: doBootstrap},
+		{name: "nor is that of a candidate that answers", self: info(6, promisedTo(1, "a")), others: []nodeInfo{info(1, movedTo(5, promisedTo(1, "a")))}, silent: []int{1}, want: doPromise},
+		{name: "unless a config names it", self: info(6, func(h *nodeInfo) { promisedTo(1, "a")(h); h.Peers = []string{at(1)} }), others: []nodeInfo{info(1, movedTo(5, promisedTo(1, "a")))}, silent: []int{1}, want: doWait, nodes: []string{at(1)}},
+		{name: "a silent candidate is awaited", self: info(6, promisedTo(1, "a")), others: []nodeInfo{info(7, nil)}, silent: []int{1}, want: doWait, nodes: []string{at(1)}},
+		{name: "a candidate that has moved above its follower withdraws", self: info(1, movedTo(5, promisedTo(1, "a"))), others: []nodeInfo{info(2, promisedTo(1, "a"))}, want: doPromise},
+		{name: "then the follower stands", self: info(2, promisedTo(1, "a")), others: []nodeInfo{info(1, movedTo(5, func(*nodeInfo) {}))}, silent: []int{1}, want: doStand},
 		{name: "with nobody to join it gives up", self: info(1, joinOnly), want: doGiveUp},
 		{name: "what may only join waits for a silent node", self: info(1, joinOnly), silent: []int{2}, want: doWait, nodes: []string{at(2)}},
 		{name: "what may only join joins a member", self: info(1, joinOnly), others: []nodeInfo{info(2, member)}, want: doJoin, nodes: []string{at(2)}},
