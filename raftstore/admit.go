@@ -22,6 +22,9 @@ var (
 	ErrNobodyToJoin = errors.New("this node may only join a cluster, and peers names no other node")
 )
 
+// errAwaitsRestart is no refusal: the node asks again.
+var errAwaitsRestart = errors.New("a node whose kernel has no packet queue cannot join while another agent restarts")
+
 // joinRequest asks the cluster to let a node in, or to correct what it knows of the node.
 type joinRequest struct {
 	cluster.Join
@@ -60,6 +63,7 @@ func decideAdmission(state *cluster.State, servers []cluster.Server, r joinReque
 			a.remove = append(a.remove, old.ServerID)
 		}
 	}
+	endsQueueing := old.ServerID != r.ServerID && r.NoQueue && !r.Witness && state.QueuesPackets()
 	owner := map[string]string{} // names by server id
 	for _, name := range slices.Sorted(maps.Keys(state.Nodes)) {
 		n := state.Nodes[name]
@@ -70,6 +74,8 @@ func decideAdmission(state *cluster.State, servers []cluster.Server, r joinReque
 			return a, fmt.Errorf("%w: %s, not %s", ErrOtherNode, name, r.Name)
 		case n.Listen == r.Listen:
 			return a, fmt.Errorf("%w: %s has %s", ErrAddressTaken, name, r.Listen)
+		case endsQueueing && n.Restarting(): // its kernel would go on with the rules for a queue (rule P24)
+			return a, fmt.Errorf("%w: %s", errAwaitsRestart, name)
 		}
 	}
 	a.add, a.vote = true, getsVote(state, servers, a.remove)

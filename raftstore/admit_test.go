@@ -57,6 +57,28 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
+// The kernel of a restarting node keeps its rules, which expect that the others ask about its flows (rule P24).
+func TestANodeWithoutAQueueWaitsForARestartP24(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		join    cluster.Join
+		restart time.Duration
+		want    error
+	}{
+		{"without a queue", cluster.Join{NoQueue: true}, time.Second, errAwaitsRestart},
+		{"with one", cluster.Join{}, time.Second, nil},
+		{"a witness", cluster.Join{NoQueue: true, Witness: true}, time.Second, nil},
+		{"after the restart", cluster.Join{NoQueue: true}, 0, nil},
+	} {
+		state := cluster.NewState()
+		state.Nodes["n1"] = cluster.Node{Name: "n1", ServerID: "id1", Listen: at(1), RestartLease: c.restart}
+		c.join.Name, c.join.ServerID, c.join.Listen = "n2", "id2", at(2)
+		if _, err := decideAdmission(state, nil, joinRequest{Join: c.join}); !errors.Is(err, c.want) || isRefusal(err) {
+			t.Errorf("%s: %v, want %v", c.name, err, c.want)
+		}
+	}
+}
+
 func TestTwoNodesOfOneName(t *testing.T) {
 	t.Parallel()
 	nodes, leader := newCluster(t, 3)
