@@ -334,6 +334,7 @@ func TestABucketThatKeepsMovingIsServed(t *testing.T) {
 			w.traffic.mu.Lock()
 			syn := w.traffic.syn("web", 0)
 			w.traffic.mu.Unlock()
+			syn.life = 5 * w.timing.Lease // a random one might end before the test looks
 			w.traffic.send(syn, nil)
 			time.Sleep(w.timing.Lease/2 + 50*time.Millisecond) // the longest way of a packet
 			w.traffic.mu.Lock()
