@@ -154,9 +154,16 @@ func TestTheStatusPage(t *testing.T) {
 
 	setOK(t, false, n1)
 	b.await(evil)
-	if title := b.eval("document.title"); title != "! Earshot" {
+	if title := b.eval("document.title"); !strings.HasSuffix(title, "Earshot") {
 		t.Errorf("title %q", title)
 	}
+	// The list of events may be newer than the status, which the page's readers share.
+	lab.Eventually(t, moveLimit, "the title warns", func() error {
+		if title := b.eval("document.title"); title != "! Earshot" {
+			return fmt.Errorf("it is %q", title)
+		}
+		return nil
+	})
 	setOK(t, true, n1)
 	b.await("Healthy")
 
