@@ -71,6 +71,22 @@ func noWarning(s api.Status) error {
 	return nil
 }
 
+// startWithoutServices starts the agents, and waits until each knows all nodes and has no warning.
+func startWithoutServices(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	if err := l.StartAll(); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.Nodes {
+		awaitStatus(t, n, "a cluster without services", func(s api.Status) error {
+			if len(s.Nodes) < len(l.Nodes) {
+				return fmt.Errorf("%d nodes", len(s.Nodes))
+			}
+			return noWarning(s)
+		})
+	}
+}
+
 func warns(text string) func(api.Status) error {
 	return func(s api.Status) error {
 		if !strings.Contains(strings.Join(s.Warnings, "\n"), text) {
@@ -113,23 +129,33 @@ func hasVIP(t *testing.T, n *lab.Node, vip netip.Addr, want bool) {
 	})
 }
 
+// A restarting agent finds the virtual IP first on its interface, and its file does not name the service.
+// `listen: eth1`, as `earshot join` writes it, still stands for the node's own address.
+func TestARestartedAgentDoesNotListenOnAVirtualIP(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, lab.Options{Nodes: 3})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	n2.Config.Listen = "eth1"
+	serveAPI(t, l.Nodes...)
+	startWithoutServices(t, l)
+	command(t, n1, "service", "add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "api", "--yes")
+	awaitStatus(t, n1, "all nodes serve", settledOn("api", "n1", "n2", "n3"))
+	if err := errors.Join(n2.Stop(), n2.Start(), n2.AwaitReady(formLimit)); err != nil {
+		t.Fatal(err)
+	}
+	awaitStatus(t, n2, "all nodes serve again", settledOn("api", "n1", "n2", "n3"))
+	if got := ask(t, n2).node(n2.Name).Listen; got != n2.Address() || !n2.Running() {
+		t.Errorf("n2 listens on %s, want %s; it runs: %t", got, n2.Address(), n2.Running())
+	}
+}
+
 // A cluster whose files have no services gets them by command.
 func TestServiceCommands(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3})
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 	serveAPI(t, n1, n2)
-	if err := l.StartAll(); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range l.Nodes {
-		awaitStatus(t, n, "three nodes without services", func(s api.Status) error {
-			if len(s.Nodes) < 3 {
-				return fmt.Errorf("%d nodes", len(s.Nodes))
-			}
-			return noWarning(s)
-		})
-	}
+	startWithoutServices(t, l)
 	add := []string{"service", "add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "api", "--check", "http://this-node:8443/", "--yes"}
 	mustSay(t, command(t, n2, append(add, "--dry-run")...), "api: new", "check: http http://this-node:8443/")
 	mustSay(t, command(t, n2, "service", "list"), "no services")

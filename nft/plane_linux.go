@@ -64,16 +64,10 @@ func Open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 
 // open is Open without any change, so it is safe beside a running agent.
 func open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
-	ns, err := conn.CurrentNamespace()
+	ns, links, err := openLinks()
 	if err != nil {
 		return nil, err
 	}
-	links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		ns.Close()
-		return nil, fmt.Errorf("open route connection: %w", err)
-	}
-	_ = links.SetSocketTimeout(conn.RequestTimeout) // it fails only for less than a microsecond
 	tables, err := rules.New(log, ns, lease, queue.Served(ns))
 	if err != nil {
 		links.Close()
@@ -87,6 +81,21 @@ func open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 		tables: tables, addresses: addresses, gates: gate.New(log, ns, links), queue: queue.New(ns, tables, flows, spec.VerdictTimeout),
 		flows: flows, conflicts: frames.NewConflictWatcher(taps, addresses, log), taps: taps,
 	}, nil
+}
+
+// openLinks opens the current network namespace and a connection to its interfaces. The caller closes both.
+func openLinks() (*conn.Namespace, *netlink.Handle, error) {
+	ns, err := conn.CurrentNamespace()
+	if err != nil {
+		return nil, nil, err
+	}
+	links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		ns.Close()
+		return nil, nil, fmt.Errorf("open route connection: %w", err)
+	}
+	_ = links.SetSocketTimeout(conn.RequestTimeout) // it fails only for less than a microsecond
+	return ns, links, nil
 }
 
 // endStrayLease ends a lease that no leader has granted:

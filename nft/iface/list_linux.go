@@ -121,6 +121,17 @@ func (s *Addresses) Present() (present []netip.Addr, err error) {
 	return present, err
 }
 
+// OwnOn returns the addresses of an interface that Earshot did not put there, in the kernel's order.
+func (s *Addresses) OwnOn(index int) (own []netip.Addr, err error) {
+	all, err := s.list()
+	for _, a := range all {
+		if a.LinkIndex == index && !a.shared() && !a.ip.IsMulticast() {
+			own = append(own, a.ip)
+		}
+	}
+	return own, err
+}
+
 // OwnAddresses returns ErrOwnAddress, by service, for the services whose address the node has of
 // its own. Rules for such an address would cut the node off.
 func (s *Addresses) OwnAddresses(services []spec.Service) (map[string]error, error) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/nft"
 	"earshot/raftstore/cluster"
 )
 
@@ -78,7 +79,8 @@ func (c Config) resolve(key, listen string) (string, error) {
 		return "", hint.Add(fmt.Errorf("%s: no interface named %s", key, host),
 			"`ip -br addr` lists the interfaces and their addresses")
 	}
-	addrs, err := ifi.Addrs()
+	// The file does not name the services that the cluster stores, so the kernel says which are virtual IPs.
+	addrs, err := nft.OwnAddresses(ifi.Index)
 	if err != nil {
 		return "", fmt.Errorf("%s: list addresses of %s: %w", key, host, err)
 	}
@@ -89,16 +91,11 @@ func (c Config) resolve(key, listen string) (string, error) {
 	return net.JoinHostPort(ip.String(), port), nil
 }
 
-// firstAddress returns an interface's first address that is its own. An agent that ran
-// before may have left a shared one.
-func firstAddress(addrs []net.Addr, services []cluster.Definition) netip.Addr {
+// firstAddress returns an interface's first address that no service has. Another program, such as
+// keepalived before a migration, may have added a virtual IP.
+func firstAddress(addrs []netip.Addr, services []cluster.Definition) netip.Addr {
 	var v6 netip.Addr
-	for _, a := range addrs {
-		prefix, err := netip.ParsePrefix(a.String())
-		if err != nil {
-			continue
-		}
-		ip := prefix.Addr().Unmap()
+	for _, ip := range addrs {
 		shared := slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.Address.Addr() == ip })
 		switch {
 		case shared || ip.IsLinkLocalUnicast():

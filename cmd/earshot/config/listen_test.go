@@ -1,7 +1,7 @@
 package config
 
 import (
-	"net"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -17,20 +17,16 @@ func TestFirstAddress(t *testing.T) {
 		want  string
 	}{
 		{"the first", []string{"192.168.56.11/24", "192.168.56.12/24"}, "192.168.56.11"},
-		{"not a shared address that an earlier agent left", []string{"192.168.56.20/32", "192.168.56.11/24"}, "192.168.56.11"},
+		{"not the virtual IP of a service", []string{"192.168.56.20/32", "192.168.56.11/24"}, "192.168.56.11"},
 		{"IPv4 before IPv6", []string{"2001:db8::1/64", "192.168.56.11/24"}, "192.168.56.11"},
 		{"no link-local address", []string{"fe80::1/64", "2001:db8::1/64"}, "2001:db8::1"},
 		{"none", []string{"fe80::1/64", "192.168.56.20/32"}, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			var addrs []net.Addr
+			var addrs []netip.Addr
 			for _, s := range tt.addrs {
-				ip, network, err := net.ParseCIDR(s)
-				if err != nil {
-					t.Fatal(err)
-				}
-				addrs = append(addrs, &net.IPNet{IP: ip, Mask: network.Mask})
+				addrs = append(addrs, netip.MustParsePrefix(s).Addr())
 			}
 			got := firstAddress(addrs, shared)
 			if got.IsValid() != (tt.want != "") || got.IsValid() && got.String() != tt.want {
