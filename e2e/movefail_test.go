@@ -3,8 +3,10 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"earshot/e2e/lab"
 )
@@ -215,11 +217,29 @@ func TestFlowsThatWereCutAreAnsweredOnce(t *testing.T) {
 	for _, n := range l.Nodes[:2] {
 		command(t, n, "out", "--now")
 		sharesBecome(t, n, n.Name, func(own int) bool { return own == 0 })
-		c.wait()
+		c.awaitFlowsLeave(n)
 		bringBack(t, n, n)
 		c.wait()
 	}
 	if moved := c.stop().records["quick flows"].Moved(); len(moved) == 0 {
 		t.Error("no flow was cut")
 	}
+}
+
+// awaitFlowsLeave waits until other nodes answer all quick flows. A flow that loses a datagram in the cut
+// sends the next one only after its timeout.
+func (c *clientMix) awaitFlowsLeave(n *lab.Node) {
+	c.t.Helper()
+	lab.Eventually(c.t, time.Minute, "the flows go on with other nodes", func() error {
+		last := map[netip.AddrPort]string{}
+		for _, r := range c.open["quick flows"].Records() {
+			last[r.Client] = r.Node
+		}
+		for client, node := range last {
+			if node == "" || node == n.Name {
+				return fmt.Errorf("the last answer to %s is from %q", client, node)
+			}
+		}
+		return nil
+	})
 }
