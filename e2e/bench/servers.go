@@ -46,8 +46,8 @@ func (c *cluster) serve(ctx context.Context) (string, error) {
 	return "Go net/http (nginx is not installed)", nil
 }
 
-// nginxConfig is the config of one node; %[1]s is its directory, %[2]s its name. nginx runs as one
-// process, because all nodes share the processors, and so that none is left behind.
+// nginxConfig is the config of one node; %[1]s is its directory, %[2]s its name, %[3]s its IPv6 listener.
+// nginx runs as one process, because all nodes share the processors, and so that none is left behind.
 const nginxConfig = `daemon off;
 master_process off;
 user root;
@@ -65,7 +65,7 @@ http {
   scgi_temp_path %[1]s/nginx.scgi;
   server {
     listen 80 backlog=4096;
-    listen [::]:80 backlog=4096;
+    %[3]s
     location / {
       add_header X-Earshot-Node %[2]s;
       return 200 "%[2]s\n";
@@ -76,7 +76,11 @@ http {
 
 func startNginx(n *lab.Node, program string) error {
 	file := n.Path("nginx.conf")
-	if err := os.WriteFile(file, fmt.Appendf(nil, nginxConfig, n.Path("."), n.Name), 0o644); err != nil {
+	ipv6 := ""
+	if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil { // with ipv6.disable=1 nginx would not start
+		ipv6 = "listen [::]:80 backlog=4096;"
+	}
+	if err := os.WriteFile(file, fmt.Appendf(nil, nginxConfig, n.Path("."), n.Name, ipv6), 0o644); err != nil {
 		return err
 	}
 	_, err := n.Namespace.Start(lab.Command{
