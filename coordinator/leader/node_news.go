@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"time"
 
@@ -18,7 +19,11 @@ func (l *Leader) commitNews(ctx context.Context, now time.Time) {
 		l.endRestart(ctx, n)
 	}
 	if r, found := l.leases.changedReadiness(now, st, *l.damping.Load()); found {
-		l.log.Warn("node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
+		level := slog.LevelWarn
+		if len(r.NotReady) == 0 {
+			level = slog.LevelInfo
+		}
+		l.log.Log(ctx, level, "node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
 		if err := l.commit(ctx, cluster.Command{SetReadiness: &r}); errors.Is(err, cluster.ErrOldNode) {
 			r.FallbackReady = nil // until all nodes can read it
 			l.try(ctx, cluster.Command{SetReadiness: &r})
