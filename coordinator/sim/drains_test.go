@@ -207,11 +207,14 @@ func TestUDPFlowsLeaveAFailedServerP31(t *testing.T) {
 				w.connect(own, 3*time.Second)
 				left := w.stream(own)
 				w.traffic.setServer(n, c.closed, true)
-				time.Sleep(time.Second)
-				if left(n) != c.moves {
-					w.checker.fail("P31: the flows have moved: %v", !c.moves)
+				end := time.Now().Add(2 * time.Second)
+				if c.moves { // a single look may find the latest datagrams of a flow still under way
+					w.within(time.Second, "the flows move", func() bool { return left(n) })
 				}
-				time.Sleep(time.Second)
+				time.Sleep(time.Until(end))
+				if !c.moves && left(n) {
+					w.checker.fail("P31: the flows have moved")
+				}
 			})
 		})
 	}
