@@ -136,8 +136,7 @@ func (s *Store) rejoin(ctx context.Context) error {
 		others = append(others, n.Listen)
 	}
 	slices.Sort(others)
-	members := slices.Compact(slices.Concat([]string{l.Addr}, others, s.options.Peers))
-	members = slices.DeleteFunc(members, func(a string) bool { return a == "" || a == s.addr() })
+	members := distinctOthers(s.addr(), slices.Concat([]string{l.Addr}, others, s.options.Peers))
 	if len(members) == 0 {
 		return errNoLeader
 	}
@@ -173,4 +172,15 @@ func (s *Store) findMoved(ctx context.Context) {
 			s.limit.Log(slog.LevelInfo, "moved "+server.ID, "a node has another address than the cluster knows", "known", server.Addr, "now", address)
 		}
 	}
+}
+
+// distinctOthers lists the addresses of other nodes in their order, each once. A join request to a node that
+// is down may take joinTimeout.
+func distinctOthers(own string, addresses []string) (others []string) {
+	for _, a := range addresses {
+		if a != "" && a != own && !slices.Contains(others, a) {
+			others = append(others, a)
+		}
+	}
+	return others
 }
