@@ -23,6 +23,13 @@ func (h *Holder) runs(now time.Time) bool {
 	return now.Before(h.until) || h.restarting && now.Before(h.restartEnd)
 }
 
+// Answers reports whether the kernel has a lease, also one that the process before has left.
+func (h *Holder) Answers(now time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return now.Before(h.until) || now.Before(h.inherited)
+}
+
 // errClaimEnds: the agent ends, or the claim has not begun.
 var errClaimEnds = errors.New("this node may not answer without a leader now")
 
@@ -61,7 +68,7 @@ func (h *Holder) Revoke() error {
 	if err := h.kernel.EndLease(); err != nil {
 		return err
 	}
-	h.until, h.restarting, h.waiting = time.Time{}, false, nil
+	h.until, h.inherited, h.restarting, h.waiting = time.Time{}, time.Time{}, false, nil
 	return nil
 }
 

@@ -81,6 +81,7 @@ type Holder struct {
 	until      time.Time // the end of the lease in the kernel
 	restarting bool      // the kernel may have a restart lease from the process before
 	restartEnd time.Time // the end of that one
+	inherited  time.Time // the end of any lease from the process before, until this one replaces or ends it
 	stopping   bool      // the agent ends: it takes no ordinary lease any more
 	lost       bool      // the lease ran out, and the log says so
 	claiming   bool      // the node answers without a leader, or is about to
@@ -131,8 +132,9 @@ func (h *Holder) Run(ctx context.Context) error {
 		return fmt.Errorf("read the kernel's lease: %w", err)
 	}
 	h.mu.Lock()
+	h.inherited = time.Now().Add(left)
 	if h.restarting = left > h.timing.HoldFor(h.timing.Lease); h.restarting {
-		h.restartEnd = time.Now().Add(left)
+		h.restartEnd = h.inherited
 	}
 	h.mu.Unlock()
 	open := make(chan struct{}, renewalsAtOnce)
@@ -281,7 +283,7 @@ func (h *Holder) install(applied uint64) {
 		return
 	}
 	h.margins.renewed(before, time.Now(), h.timing.HoldFor(h.timing.Lease))
-	h.until, h.restarting, h.lost, h.goesOn = longest.until, false, false, true
+	h.until, h.inherited, h.restarting, h.lost, h.goesOn = longest.until, time.Time{}, false, false, true
 	h.waiting = slices.DeleteFunc(h.waiting, func(l lease) bool { return !l.until.After(h.until) })
 	if !time.Now().Before(before) {
 		h.log.Info("lease gained: this node answers for its buckets", "map", applied)

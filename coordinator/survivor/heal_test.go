@@ -41,6 +41,45 @@ func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {
 	})
 }
 
+// The voter's agent has just restarted when the network heals. It has no lease of its own yet, but its kernel
+// answers by that of the process before. Its first beacon says so, and the other node yields (rule S13).
+func TestHalvesHealAfterTheVoterRestartedS13(t *testing.T) {
+	for how, end := range map[string]func(*machine){"stopped": (*machine).stop, "killed": func(n *machine) { n.end("is killed") }} {
+		// The other node also probes the kernel, but only once in these 150 ms.
+		for phase := time.Duration(0); phase < 150*time.Millisecond; phase += 30 * time.Millisecond {
+			t.Run(how+"/"+phase.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { healAfterRestart(t, end, phase) })
+			})
+		}
+	}
+}
+
+func healAfterRestart(t *testing.T, end func(*machine), phase time.Duration) {
+	m := newModel(1)
+	voter, other := m.nodes[0], m.nodes[1]
+	voter.start()
+	other.start()
+	m.settle(20 * time.Second)
+	m.cut(true, true)
+	time.Sleep(4*m.timing.Lease + phase)
+	end(voter)
+	voter.start()
+	time.Sleep(10 * time.Millisecond)
+	if voter.opens(time.Now()).Intersect(other.opens(time.Now())).Empty() {
+		t.Error("the partition has no split brain")
+	}
+	m.cut(false, false)
+	time.Sleep(m.timing.Renew + time.Millisecond)
+	if both := voter.opens(time.Now()).Intersect(other.opens(time.Now())); !both.Empty() {
+		t.Errorf("one beacon later, both answer %s", both)
+	}
+	m.settle(20 * time.Second)
+	m.finish()
+	if m.fault != "" || t.Failed() {
+		t.Errorf("%s\n%s", m.fault, strings.Join(m.history, "\n"))
+	}
+}
+
 // A partition heals, but the first beacons are lost. The first one that arrives ends the split brain.
 func TestLostBeaconsDelayTheEndOfASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -61,10 +61,10 @@ func (s *Survivor) speak() {
 
 // beacon is the next one, signed.
 func (s *Survivor) beacon() []byte {
-	lead, left := s.Store.Leadership().Self, s.Lease.Left(time.Now())
+	lead, answers := s.Store.Leadership().Self, s.Lease.Answers(time.Now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := flags{answers: left > 0 && !s.claiming, claims: s.claiming, leads: lead}
+	f := flags{answers: answers && !s.claiming, claims: s.claiming, leads: lead}
 	return s.ears.next(time.Now(), f).encode(s.Keys.Or(s.Key)[0], s.Node)
 }
 

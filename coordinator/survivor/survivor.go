@@ -72,6 +72,8 @@ type Wire interface {
 // Lease is this node's lease.
 type Lease interface {
 	Left(now time.Time) time.Duration
+	// Answers reports whether the kernel has a lease, also one that the process before has left.
+	Answers(now time.Time) bool
 	// BeginClaim keeps grants of a leader out of the kernel. It does nothing, and returns false, if
 	// the node has a lease or its agent ends.
 	BeginClaim() bool
