@@ -176,18 +176,24 @@ func (m *model) survive() {
 	}
 	m.say("answered again after %v", time.Since(began))
 	time.Sleep(m.upTo(6 * m.timing.Lease))
-	m.comesBack(n)
+	if slow := m.comesBack(n); 2*slow > m.timing.Lease {
+		// Two maps in a row take longer than a lease, so rule P5 may refuse the node as long as that lasts.
+		defer time.AfterFunc(20*m.timing.Lease, func() { n.takeTime(0) }).Stop()
+	}
 	m.settle(40 * time.Second)
 	n.takeTime(0)
 }
 
 // comesBack starts a node while the other one answers for both. Faults at that moment do the most harm.
-func (m *model) comesBack(n *machine) {
+// It returns how long the node takes for a map.
+func (m *model) comesBack(n *machine) (slow time.Duration) {
 	switch m.upTo(2) {
 	case 0:
 		m.nodes[1-n.i].freeze(12*m.timing.Lease, true)
 	case 1:
-		n.takeTime(m.upTo(m.timing.Lease))
+		slow = m.upTo(m.timing.Lease)
+		n.takeTime(slow)
 	}
 	n.start()
+	return slow
 }
