@@ -183,7 +183,8 @@ func giveVotes(leader *node) {
 	}
 }
 
-// settle waits until all nodes know each other and agree about the leader.
+// settle waits until all nodes know each other and agree about the leader. Each has also written down that
+// it has joined: a disk without that counts as new, and is not refused as replaced or forgotten.
 func settle(t testing.TB, nodes []*node) *node {
 	t.Helper()
 	var leader *node
@@ -202,7 +203,7 @@ func settle(t testing.TB, nodes []*node) *node {
 			return false
 		}
 		for _, n := range nodes {
-			if n.Leadership().ServerID != leader.ServerID() {
+			if n.Leadership().ServerID != leader.ServerID() || !n.disk.record().Joined {
 				return false
 			}
 		}
