@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [kernels, manual]
+  build-tags: [kernels, machines, manual]
 
 linters:
   default: standard # errcheck govet ineffassign staticcheck unused

@@ -97,13 +97,9 @@ func (s *Segment) QuickQuerier() error {
 
 // connect connects a host. The last byte of its addresses is host.
 func (s *Segment) connect(n *Namespace, host byte) (*Port, error) {
-	p := &Port{
-		Device: s.device, segment: s, switchPort: n.Name + "." + s.Name,
-		MAC:  net.HardwareAddr{0x02, 0xea, s.number, 0, 0, host},
-		Addr: withHost(s.Prefix, host), IPv6: withHost(s.IPv6, host),
-	}
-	if err := s.switches.Do(func() error { return p.addVeth(n) }); err != nil {
-		return nil, fmt.Errorf("plug %s into %s: %w", n.Name, s.Name, err)
+	p := s.BarePort(n.Name, host)
+	if err := p.Attach(n); err != nil {
+		return nil, err
 	}
 	if s.ports = append(s.ports, p); s.strict {
 		if err := s.SetStrict(true); err != nil {

@@ -3,12 +3,15 @@ package load
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // request makes one request on a new connection. A request that has begun is finished even if the
@@ -36,7 +39,26 @@ func (p Plan) connect(r *Record) (net.Conn, error) {
 		return nil, err
 	}
 	r.Client = conn.LocalAddr().(*net.TCPAddr).AddrPort()
+	if r.Resent, err = retransmissions(conn.(*net.TCPConn)); err != nil {
+		conn.Close()
+		return nil, err
+	}
 	return conn, nil
+}
+
+// retransmissions is the kernel's count for a connection. Unlike a timer, it ignores a busy machine.
+func retransmissions(conn *net.TCPConn) (int, error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var info *unix.TCPInfo
+	var infoErr error
+	err = raw.Control(func(fd uintptr) { info, infoErr = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	if err := errors.Join(err, infoErr); err != nil {
+		return 0, err
+	}
+	return int(info.Total_retrans), nil
 }
 
 // exchange sends one request and reads the whole answer.

@@ -115,6 +115,7 @@ type Record struct {
 	Failure Failure `json:",omitempty"`
 	Detail  string  `json:",omitempty"` // the error, for people
 	Answers int     // UDP and ICMP: how many answers came
+	Resent  int     `json:",omitempty"` // TCP: how often the SYN was sent again
 }
 
 func (r *Record) fail(err error) {

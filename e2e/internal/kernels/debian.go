@@ -18,27 +18,6 @@ func guestPackages() []string {
 	return []string{"busybox", "dash", "iproute2", "kmod", "libcap2-bin", "netbase", "nftables"}
 }
 
-// debianSource returns the address from which this machine gets Debian's packages.
-func debianSource(ctx context.Context) (string, error) {
-	release, _ := os.ReadFile("/etc/os-release") // without it, only the first query can match
-	queries := [][]string{{"Label: Debian"}}
-	if m := regexp.MustCompile(`(?m)^VERSION_CODENAME=(\w+)`).FindSubmatch(release); m != nil {
-		// Labels are unknown until the first apt-get update.
-		queries = append(queries, []string{"--no-release-info", "Release: " + string(m[1]), "Component: main"})
-	}
-	for _, query := range queries {
-		args := append([]string{"indextargets", "--format", "$(REPO_URI)", "Identifier: Packages"}, query...)
-		out, err := output(exec.CommandContext(ctx, "apt-get", args...))
-		if err != nil {
-			return "", err
-		}
-		if found := strings.Fields(out); len(found) > 0 {
-			return found[0], nil
-		}
-	}
-	return "", errors.New("apt knows no Debian source on this machine: name one with -source")
-}
-
 // download fetches the kernel, and the guest's programs with their libraries, into dir. It returns
 // the package files. apt checks the signatures, and keeps all its state in dir.
 func download(ctx context.Context, k kernel, source, dir string) ([]string, error) {

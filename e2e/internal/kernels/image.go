@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"earshot/internal/testenv"
 )
 
 // The files of an image.
@@ -39,8 +41,8 @@ func image(ctx context.Context, k kernel, o options) (dir string, err error) {
 	}
 	source := o.source
 	if source == "" {
-		if source, err = debianSource(ctx); err != nil {
-			return "", err
+		if source, err = testenv.DebianSource(ctx); err != nil {
+			return "", fmt.Errorf("%w: name a mirror with -source", err)
 		}
 	}
 	fmt.Printf("%s: downloading Debian %s for %s into %s\n", k.name, k.suite, k.arch, dir)

@@ -1,0 +1,10 @@
+//go:build machines
+
+package machines
+
+import (
+	"os"
+	"testing"
+)
+
+func TestMain(m *testing.M) { os.Exit(Main(m)) }

@@ -1,0 +1,168 @@
+package machines
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/release"
+)
+
+const (
+	envDeb   = "EARSHOT_DEB"    // the package to test; default: one of the working tree
+	envSuite = "EARSHOT_DEBIAN" // the release of all machines, whatever their tests ask for
+
+	// What the process outside the namespaces tells the one inside.
+	envGroup = "MACHINES_CGROUP"
+	envWork  = "MACHINES_WORK"
+
+	// groups is where the run's control group is mounted inside the namespaces.
+	groups = "/run/groups"
+
+	// Version is the version of the working tree's packages.
+	Version = "1.0.0"
+)
+
+// Main is TestMain. It builds the roots and the package, and runs the tests in namespaces.
+func Main(m *testing.M) int {
+	sweep := func() {}
+	defer func() { sweep() }()
+	return lab.Program{
+		Roles: load.Roles(),
+		Before: func() error {
+			group, err := ownGroup()
+			if err != nil {
+				return err
+			}
+			work, err := os.MkdirTemp("", "earshot-machines")
+			if err != nil {
+				return err
+			}
+			group = filepath.Join(group, filepath.Base(work))
+			if sweep, err = startSweeper(work, group); err != nil {
+				return err
+			}
+			return errors.Join(os.Mkdir(group, 0o755), os.Setenv(envGroup, group), os.Setenv(envWork, work), prepare(work))
+		},
+		Run: func() int {
+			if err := mountGroups(); err != nil {
+				fmt.Fprintln(os.Stderr, "mount the control group:", err)
+				return 1
+			}
+			return m.Run()
+		},
+	}.Main()
+}
+
+// ownGroup returns the directory of this process's control group. It uses the host's mount, because a new one
+// would change the options of all.
+func ownGroup() (string, error) {
+	member, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return "", err
+	}
+	_, path, _ := strings.Cut("\n"+string(member), "\n0::")
+	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
+		var fs unix.Statfs_t
+		if unix.Statfs(mount, &fs) == nil && fs.Type == unix.CGROUP2_SUPER_MAGIC {
+			return filepath.Join(mount, strings.TrimSpace(path)), nil
+		}
+	}
+	return "", errors.New("systemd needs cgroup2, and /sys/fs/cgroup has none")
+}
+
+// startSweeper starts a process that removes the only two things that namespaces do not take with them. It
+// does so when this process calls sweep, or is killed.
+func startSweeper(work, group string) (sweep func(), err error) {
+	const script = `read -r _
+for try in $(seq 600); do
+	[ -d "$1" ] || break
+	find "$1" -depth -type d -exec rmdir {} + || sleep 0.1
+done
+rm -rf --one-file-system "$0"`
+	cmd := exec.Command("sh", "-c", script, work, group)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	alive, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	return func() {
+		if err == nil {
+			alive.Close()
+			_ = cmd.Wait() // nobody could do better
+		}
+	}, err
+}
+
+// mountGroups shows the run's control group to the machines. The lab's own /sys hides it.
+func mountGroups() error {
+	if _, err := os.Stat(os.Getenv(envGroup)); err != nil {
+		if err := unix.Unmount("/sys", unix.MNT_DETACH); err != nil {
+			return err
+		}
+	}
+	return errors.Join(os.Mkdir(groups, 0o755), unix.Mount(os.Getenv(envGroup), groups, "", unix.MS_BIND, ""))
+}
+
+// prepare builds what is missing. It needs the user's own network.
+func prepare(work string) error {
+	suites := []Suite{Debian12, Debian13}
+	if only := Suite(os.Getenv(envSuite)); only == Debian12 || only == Debian13 {
+		suites = []Suite{only}
+	} else if only != "" {
+		return fmt.Errorf("%s is %q: use %s or %s", envSuite, only, Debian12, Debian13)
+	}
+	var builds errgroup.Group
+	builds.Go(func() error { return buildPackages(work) })
+	// Only this goroutine sees what lab.Need installs.
+	return errors.Join(buildRoots(suites), builds.Wait())
+}
+
+// buildPackages builds the deb and the rpm in a copy of the working tree, so bin/ keeps the user's packages.
+func buildPackages(work string) error {
+	root, err := release.Root()
+	if err != nil {
+		return err
+	}
+	if deb := os.Getenv(envDeb); deb != "" {
+		if !filepath.IsAbs(deb) {
+			deb = filepath.Join(root, deb)
+		}
+		_, err := os.Stat(deb)
+		return errors.Join(err, os.Setenv(envDeb, deb))
+	}
+	const script = `set -e
+tar -C "$0" -c --exclude=./bin --exclude=./.git . | tar -C "$1" -x
+cd "$1"
+git init -q
+git add .
+git -c user.name=test -c user.email=test@localhost commit -q -m release
+git tag "v$2"
+TMPDIR="$1/.git" cmd/earshot/package/build "$2" "$3"`
+	if out, err := exec.Command("sh", "-c", script, root, work, Version, architecture()).CombinedOutput(); err != nil {
+		return fmt.Errorf("build the packages: %w\n%s", err, out)
+	}
+	return os.Setenv(envDeb, filepath.Join(work, "bin", "earshot_"+Version+"_"+architecture()+".deb"))
+}
+
+// architecture is Debian's name for this machine's.
+func architecture() string {
+	if runtime.GOARCH == "arm" {
+		return "armhf"
+	}
+	return runtime.GOARCH
+}
+
+// Deb returns the path of the package under test.
+func Deb() string { return os.Getenv(envDeb) }

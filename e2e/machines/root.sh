@@ -1,0 +1,21 @@
+# Builds the root of the machines: sh root.sh SUITE DIRECTORY [MIRROR]. A change of this file gives a new root.
+set -eu
+packages='systemd systemd-sysv dbus iproute2 iputils-ping procps psmisc sudo make curl rpm
+  ifupdown isc-dhcp-client dhcpcd network-manager nftables iptables ufw firewalld avahi-daemon
+  nginx haproxy dnsmasq unbound postfix bird2 charon-systemd strongswan-swanctl libstrongswan-standard-plugins'
+# Only nginx runs at first. A test starts what else it needs.
+optional='networking NetworkManager NetworkManager-wait-online NetworkManager-dispatcher dhcpcd systemd-networkd
+  nftables ufw firewalld avahi-daemon haproxy dnsmasq unbound unbound-resolvconf postfix bird strongswan'
+# These would reach for the host's kernel or devices, or only cost time.
+masked='systemd-udevd.service systemd-udevd-control.socket systemd-udevd-kernel.socket systemd-udev-trigger.service
+  systemd-modules-load.service modprobe@.service systemd-sysctl.service systemd-binfmt.service
+  proc-sys-fs-binfmt_misc.automount proc-sys-fs-binfmt_misc.mount sys-kernel-config.mount sys-kernel-debug.mount
+  sys-kernel-tracing.mount sys-fs-fuse-connections.mount dev-hugepages.mount systemd-journald-audit.socket
+  systemd-pstore.service systemd-random-seed.service systemd-remount-fs.service ifupdown-pre.service
+  getty.target console-getty.service timers.target e2scrub_reap.service'
+
+mmdebstrap --mode=root --variant=apt --aptopt='Acquire::Check-Valid-Until false' --dpkgopt=force-unsafe-io \
+  --include="$(echo $packages)" "$@"
+chroot "$2" systemctl disable $optional
+chroot "$2" systemctl mask $masked
+echo 'nameserver 127.0.0.1' >"$2/etc/resolv.conf"
