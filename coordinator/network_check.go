@@ -47,7 +47,8 @@ var (
 // interfacesEvery is the time between two looks for services on further interfaces.
 const interfacesEvery = 2 * time.Second
 
-// listen hears beacons and queriers on the services' interfaces until ctx ends.
+// listen hears beacons and queriers on the services' interfaces until ctx ends. One of two nodes needs
+// them before it has applied any state: it may have to start alone.
 func (c *networkCheck) listen(ctx context.Context) error {
 	if c.cfg.NetworkTest == nil {
 		return nil
@@ -63,7 +64,17 @@ func (c *networkCheck) listen(ctx context.Context) error {
 	for _, d := range c.cfg.Services {
 		hear(d.Interface)
 	}
-	for seen := uint64(0); protocol.Pause(ctx, interfacesEvery); {
+	for seen := uint64(0); ; {
+		select {
+		case <-ctx.Done():
+			return g.Wait()
+		case <-c.learned:
+			_, addresses := c.survivor.Known()
+			for _, a := range addresses {
+				hear(a.Interface)
+			}
+		case <-time.After(interfacesEvery):
+		}
 		if epoch := c.store.State().Epoch; epoch != seen {
 			seen = epoch
 			for _, s := range c.handoff.Services() {
@@ -71,7 +82,6 @@ func (c *networkCheck) listen(ctx context.Context) error {
 			}
 		}
 	}
-	return g.Wait()
 }
 
 // examine has all living nodes send test frames to the cluster MACs, and listen for each other's,

@@ -41,6 +41,24 @@ func (s servedStore) State() *cluster.State {
 	return s.Store.State()
 }
 
+// knownStore has the state by which this node runs its health checks.
+type knownStore struct {
+	Store
+	node *thisNode
+}
+
+// State is the newest state. One of two nodes that starts alone has applied none, and must not take over
+// without the checks that the cluster stores.
+func (s knownStore) State() *cluster.State {
+	st := s.Store.State()
+	if s.node.survivor != nil {
+		if known, _ := s.node.survivor.Known(); known != nil && known.Index > st.Index {
+			return known
+		}
+	}
+	return st
+}
+
 // Survives names the node that is silent while this one answers for both, and says since when. The
 // name is empty while this node does not.
 func (n *thisNode) Survives() (silent string, since time.Time) {

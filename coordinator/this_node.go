@@ -39,6 +39,7 @@ type thisNode struct {
 	handoff   *handoff.Node
 	survivor  *survivor.Survivor // nil on a witness
 	segment   *segment.Monitor   // nil on a witness
+	learned   chan struct{}      // the survivor may know of other virtual IPs
 	prefer    atomic.Pointer[map[string]string]
 	file      *fileState
 	resources resources
@@ -58,6 +59,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		cfg: cfg, store: store, kernel: kernel, peers: peers, log: log,
 		process: store.Process(), progress: protocol.NewProgressBoard(), file: newFileState(cfg.Settings),
 		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log), history: newHistory(cfg, log),
+		learned: make(chan struct{}, 1),
 	}
 	n.prefer.Store(&cfg.Prefer)
 	n.resources.disk = func() []string { return diskProblems(store.Disk(), cfg.DataDir, cfg.Timing.Lease) }
@@ -72,7 +74,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.client = leader.NewClient(n.leader, peers)
 	n.holder = lease.NewHolder(cfg.Timing, kernel, n.client, n, n.progress, log)
 	n.ready = readiness.New(readiness.Config{
-		Node: cfg.Node, Store: store, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
+		Node: cfg.Node, Store: knownStore{store, n}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Log: log,
 	})
 	n.handoff = handoff.New(handoff.Config{
@@ -91,7 +93,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	if cfg.Wire != nil {
 		n.survivor = survivor.New(survivor.Config{
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
-			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Log: log,
+			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
 		})
 	}
 	return n

@@ -31,6 +31,9 @@ func (n *Node) AnswerAll(ctx context.Context, st *cluster.State) error {
 // answerAll is apply while the node answers for all. It is no map: no index is told, and a later
 // process does not take it for one.
 func (a *applier) answerAll() error {
+	if !a.told { // a node that starts alone has applied no state with the services
+		a.findPlaces(a.claimed)
+	}
 	a.readMACs(a.claimed)
 	want := a.byMap(a.claimed)
 	want.Claim = true
@@ -63,7 +66,7 @@ func (a *applier) answerAll() error {
 
 // Addresses are the shared addresses of a state, also those that only other nodes have.
 func (n *Node) Addresses(st *cluster.State) []spec.Address {
-	k := knowledge{interfaces: n.shared.ownInterfaces(), places: n.shared.places.known(), macs: n.shared.ownMACs(), everyAddress: true}
+	k := knowledge{interfaces: n.shared.ownInterfaces(), places: n.shared.placesIn(st), macs: n.shared.ownMACs(), everyAddress: true}
 	all, err := spec.Addresses(desired(st, n.shared.Node, k).Services)
 	if err != nil { // the cluster does not accept such services
 		return nil

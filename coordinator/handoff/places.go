@@ -36,23 +36,38 @@ func (n *Node) SetInitial(services []cluster.Definition) {
 // findPlaces looks for the interfaces of new virtual IPs, and of those that the node cannot serve. All
 // others stay: a virtual IP must not move because the node loses its own address for a moment.
 func (a *applier) findPlaces(st *cluster.State) {
-	p, own := &a.places, a.ownInterfaces()
+	p := &a.places
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	found, sought := map[netip.Addr]string{}, map[netip.Addr]string{}
+	found, sought := a.seekPlaces(st, a.unsupported)
+	if p.sought = sought; !maps.Equal(found, p.found) {
+		p.found = found
+	}
+}
+
+// placesIn are the interfaces under a state that the kernel may not have yet.
+func (s *shared) placesIn(st *cluster.State) map[netip.Addr]string {
+	s.places.mu.Lock()
+	defer s.places.mu.Unlock()
+	found, _ := s.seekPlaces(st, nil)
+	return found
+}
+
+// seekPlaces returns the next places.found and places.sought. The caller holds the lock.
+func (s *shared) seekPlaces(st *cluster.State, unsupported map[string]string) (found, sought map[netip.Addr]string) {
+	p, own := &s.places, s.ownInterfaces()
+	found, sought = map[netip.Addr]string{}, map[netip.Addr]string{}
 	for _, name := range st.ServiceNames() {
 		d := st.Services[name]
 		switch vip := d.Address.Addr(); {
 		case own[name] != "" || found[vip] != "":
 		case p.initial[vip] != "":
 			found[vip] = p.initial[vip]
-		case p.sought[vip] == d.Interface && a.unsupported[name] == "":
+		case p.sought[vip] == d.Interface && unsupported[name] == "":
 			found[vip], sought[vip] = p.found[vip], d.Interface
 		default:
-			found[vip], sought[vip] = a.Kernel.InterfaceFor(vip, d.Interface), d.Interface
+			found[vip], sought[vip] = s.Kernel.InterfaceFor(vip, d.Interface), d.Interface
 		}
 	}
-	if p.sought = sought; !maps.Equal(found, p.found) {
-		p.found = found
-	}
+	return found, sought
 }

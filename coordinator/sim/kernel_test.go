@@ -266,7 +266,7 @@ func (k kernelPort) LeaseLeft() (time.Duration, error) {
 	return k.node().world.checker.leaseLeft(k.node().i), nil
 }
 
-func (k kernelPort) InterfaceFor(_ netip.Addr, usual string) string { return usual }
+func (k kernelPort) InterfaceFor(netip.Addr, string) string { return k.node().ifname() }
 
 func (k kernelPort) Carrier(string) (bool, error) {
 	if !k.pass() {

@@ -8,11 +8,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// twoSurvive runs a schedule on two nodes that survive each other.
+// twoSurvive runs a schedule on two nodes that survive each other, in both kinds of cluster.
 func twoSurvive(t *testing.T, play func(w *world)) {
 	t.Helper()
+	bothKinds(t, func(t *testing.T, joined bool) { twoOfAKind(t, joined, play) })
+}
+
+func twoOfAKind(t *testing.T, joined bool, play func(w *world)) {
+	t.Helper()
 	for _, seed := range []uint64{4, 5, 6, 8} {
-		s := setting{seed: seed, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
+		s := setting{seed: seed, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, joined: joined, debug: option[bool]("debug")}
 		o := bubble(t, s, func(w *world) {
 			if w.startCluster() {
 				time.Sleep(12 * w.timing.Lease)
@@ -144,6 +149,22 @@ func TestTheNodeWithoutAVoteServesAlone(t *testing.T) {
 		if other.running().store.State().Nodes[voter.name].Changed == changed {
 			w.checker.fail("the claim of %s was not entered, so connections to it broke", other.name)
 		}
+	})
+}
+
+// The voter is dead, and the agent of the node that serves for both restarts.
+func TestTheClaimantRestarts(t *testing.T) {
+	twoSurvive(t, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		w.checker.expect("the node with the vote loses power", w.survived()+w.timing.AskNewBuckets)
+		repair := reboot(w, voter, 0)
+		time.Sleep(10 * w.timing.Lease)
+		w.checker.expect("the claimant restarts", 5*w.timing.Lease/2)
+		other.stop()
+		other.start()
+		time.Sleep(10 * w.timing.Lease)
+		w.checker.findGaps()
+		repair()
 	})
 }
 

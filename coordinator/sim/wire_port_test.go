@@ -74,6 +74,7 @@ type wirePort struct {
 	starved  time.Duration
 	watched  map[netip.Addr]time.Time // since when
 	probe    gatewayProbe
+	listens  bool // on the node's interface
 }
 
 // others are the running processes that a frame of this one reaches.
@@ -90,8 +91,11 @@ func (p *wirePort) SendBeacon(addresses []spec.Address, message []byte) error {
 	if !p.runs() {
 		return errGone
 	}
+	if !p.open() || addresses[0].Interface != p.node.ifname() {
+		return spec.NoInterface(addresses[0].Interface)
+	}
 	p.reach(func(to *node) {
-		if q := to.running(); q != nil && q.wire != nil && p.node.world.fabric.addressed(addresses[0], to) {
+		if q := to.running(); q != nil && q.wire != nil && q.wire.open() && p.node.world.fabric.addressed(addresses[0], to) {
 			q.wire.receive(func() {
 				q.wire.waiting = append(q.wire.waiting[max(len(q.wire.waiting)-1023, 0):], message)
 			})

@@ -55,6 +55,8 @@ type setting struct {
 	until     time.Duration
 	noClients bool // no client sends anything
 	unicast   bool // the mac_mode of all services
+	// joined: the cluster is made by init and join, so no config has a service of its own.
+	joined bool
 	// quorumLoss is that of all services; empty: fence.
 	quorumLoss string
 }

@@ -34,7 +34,9 @@ type Config struct {
 	Lease  Lease
 	Kernel Kernel
 	Ready  Readiness
-	Log    *slog.Logger
+	// Learned is called when Known may have other addresses. It may be nil.
+	Learned func()
+	Log     *slog.Logger
 }
 
 // Store is the replicated state, and what the node remembers of the other one.
@@ -114,6 +116,7 @@ type Survivor struct {
 	since    time.Time
 
 	// All below is used by Run alone.
+	sought    time.Time // when the addresses were last looked up
 	looked    time.Time // the look at the clock from which the claim's lease counts
 	withdraws bool      // the claim is being given up
 	turn      int       // counts the questions to the other kernel
@@ -180,17 +183,42 @@ func (s *Survivor) follow() (was, is bool) {
 	if lead := s.Store.Leadership(); s.claims() || !lead.Self && lead.Addr == "" {
 		st = s.Store.Newest()
 	}
-	if st == before.state {
+	lost := before.active && s.lostAddresses()
+	if st == before.state && !lost {
 		return before.active, before.active
 	}
 	now := &view{state: st, addresses: before.addresses}
 	_, member := st.Nodes[s.Node] // a node that joins reads of times before it came
-	if now.active = member && st.Survives(); now.active && (st.Epoch != before.state.Epoch || !before.active) {
-		now.addresses = s.Kernel.Addresses(st)
+	now.active = member && st.Survives()
+	seeks := now.active && (st.Epoch != before.state.Epoch || !before.active || lost)
+	if seeks {
+		now.addresses, s.sought = s.Kernel.Addresses(st), time.Now()
 	}
-	s.seen.Store(now)
+	if s.seen.Store(now); seeks && s.Learned != nil {
+		s.Learned()
+	}
 	same := before.state.Other(s.Node).ServerID == st.Other(s.Node).ServerID
 	return before.active && same, now.active
+}
+
+// seekEvery is the time between two looks for an interface by which beacons can leave.
+const seekEvery = time.Second
+
+// lostAddresses reports whether the addresses are to be looked up again. At boot, the interface towards the
+// clients may come after the agent.
+func (s *Survivor) lostAddresses() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.ears.mute.IsZero() && time.Since(s.sought) >= seekEvery
+}
+
+// Known is the state by which this node would take over, and its virtual IPs. Without a leader it is newer
+// than the applied one. It is nil unless one of two nodes is to survive the other.
+func (s *Survivor) Known() (*cluster.State, []spec.Address) {
+	if v := s.seen.Load(); v.active {
+		return v.state, v.addresses
+	}
+	return nil, nil
 }
 
 // meet has the ears know nothing of the other node. The clock of the one before may have been ahead, and

@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A cluster from init and join has its services only in the log. A node that starts without a leader
+// has applied nothing, so it knows of no service and no interface until it looks there.
+
+// bothKinds runs a test on a cluster from files and on one from init and join.
+func bothKinds(t *testing.T, test func(t *testing.T, joined bool)) {
+	t.Helper()
+	t.Run("files", func(t *testing.T) { test(t, false) })
+	t.Run("joined", func(t *testing.T) { test(t, true) })
+}
+
+// file is what the node's config says of the services. Only the node of init has them, as initial ones.
+func (n *node) file() (plain, initial []cluster.Definition) {
+	switch {
+	case !n.world.joined:
+		return services(n.world), nil
+	case n.i == 0:
+		return nil, services(n.world)
+	}
+	return nil, nil
+}
+
+// ifname is the node's interface towards the clients. A node that has joined has another name for it
+// than the definitions.
+func (n *node) ifname() string {
+	if n.world.joined {
+		return fmt.Sprint("eth", n.i+1)
+	}
+	return "eth1"
+}
+
+// Run implements coordinator.NetworkTest. Beacons come and go only on interfaces that it was given.
+func (p *wirePort) Run(ctx context.Context, interfaces []string) error {
+	p.mu.Lock()
+	p.listens = p.listens || slices.Contains(interfaces, p.node.ifname())
+	p.mu.Unlock()
+	<-ctx.Done()
+	return nil
+}
+
+// open reports whether the process has a socket on the node's interface.
+func (p *wirePort) open() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.listens
+}
+
+// No run has `earshot check` or a second cluster.
+
+func (p *wirePort) Exchange(context.Context, spec.TestRequest) []spec.TestResult { return nil }
+
+func (p *wirePort) Probe([]spec.Service) []spec.Finding { return nil }
+
+func (p *wirePort) Greet([]spec.Service, string, string) error { return nil }
+
+func (p *wirePort) Greetings() []spec.Greeting { return nil }
