@@ -13,6 +13,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/release"
 )
 
 // rotationLimit is the time limit for a key rotation, also after a crash.
@@ -239,21 +240,33 @@ func recovered(l *lab.Lab) error {
 	return nil
 }
 
-// An older node is named, and can still let a newer one leave.
+// refusesToRotate upgrades n1 among agents that cannot rotate a key. They must be named.
+func refusesToRotate(t *testing.T, l *lab.Lab, current string) {
+	n1 := l.Nodes[0]
+	if r, err := n1.Namespace.Run(t.Context(), lab.Command{Path: current, Args: []string{"key", "rotate", "--yes", "--socket", n1.Path("sock")}}); err != nil || !strings.Contains(r.Stderr, "runs an older version") {
+		t.Errorf("the new command with the old agent: %+v, %v", r, err)
+	}
+	install(t, l, n1, current)
+	text := refusedCommand(t, n1, "key", "rotate", "--yes")
+	if !strings.Contains(text, "n2 runs an older release") || !strings.Contains(text, "n3 runs an older release") {
+		t.Errorf("beside older nodes:\n%s", text)
+	}
+	if _, err := os.Stat(n1.Path("data/keys.json")); err == nil {
+		t.Error("a refused rotation has written a key")
+	}
+}
+
+// An older node takes part in a rotation or is named, and can let a newer one leave.
 func TestKeyRotationAndLeaveBesideReleases(t *testing.T) {
 	longTest(t)
-	forEachRelease(t, func(t *testing.T, l *lab.Lab, _, current string) {
+	forEachRelease(t, func(t *testing.T, l *lab.Lab, old, current string) {
 		n1 := l.Nodes[0]
-		if r, err := n1.Namespace.Run(t.Context(), lab.Command{Path: current, Args: []string{"key", "rotate", "--yes", "--socket", n1.Path("sock")}}); err != nil || !strings.Contains(r.Stderr, "runs an older version") {
-			t.Errorf("the new command with the old agent: %+v, %v", r, err)
-		}
-		install(t, l, n1, current)
-		text := refusedCommand(t, n1, "key", "rotate", "--yes")
-		if !strings.Contains(text, "n2 runs an older release") || !strings.Contains(text, "n3 runs an older release") {
-			t.Errorf("beside older nodes:\n%s", text)
-		}
-		if _, err := os.Stat(n1.Path("data/keys.json")); err == nil {
-			t.Error("a refused rotation has written a key")
+		if old == releasedProgram(t, release.First) || old == releasedProgram(t, release.Second) {
+			refusesToRotate(t, l, current)
+		} else {
+			install(t, l, n1, current)
+			rotateKey(t, n1)
+			rotateKey(t, l.Nodes[1])
 		}
 		news := generate(t, l, newConnections(l))
 		leave(t, n1)

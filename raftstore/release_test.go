@@ -56,7 +56,7 @@ func unpackRecording(t *testing.T, recording string) string {
 		}
 		path := filepath.Join(dir, file.Name)
 		if file.FileInfo().IsDir() {
-			err = os.Mkdir(path, 0o700)
+			err = os.MkdirAll(path, 0o700)
 		} else {
 			err = os.WriteFile(path, data, 0o600)
 		}

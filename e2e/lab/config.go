@@ -32,6 +32,7 @@ type Config struct {
 
 // Service is one service of a Config.
 type Service struct {
+	Initial       bool     `yaml:"initial,omitempty"`
 	Address       string   `yaml:"address,omitempty"`
 	Interface     string   `yaml:"interface,omitempty"`
 	Hash          string   `yaml:"hash,omitempty"`

@@ -14,14 +14,15 @@ import (
 const (
 	First  = "d316618"
 	Second = "07c8e8b"
+	Third  = "12bdaf1"
 
 	// Latest is the release whose exported Go names must stay.
-	Latest = Second
+	Latest = Third
 )
 
 // All lists the releases, the oldest first. Their agents work in one cluster with those of every
 // later version.
-func All() []string { return []string{First, Second} }
+func All() []string { return []string{First, Second, Third} }
 
 // ErrNoHistory is the error for a shallow clone, or an archive of the source.
 var ErrNoHistory = errors.New("not in this checkout's Git history")

@@ -2,8 +2,8 @@
 // agents through a scenario, kills them, and packs the data directory of n2. Run it as root from the
 // module's root:
 //
-//	go run ./e2e/internal/record -format 2 -release 07c8e8b   # raftstore/testdata/release-07c8e8b
-//	go run ./e2e/internal/record -format 3                    # this tree: raftstore/testdata/format-3
+//	go run ./e2e/internal/record -format 4 -release 12bdaf1   # raftstore/testdata/release-12bdaf1-format-4
+//	go run ./e2e/internal/record -format 5                    # this tree: raftstore/testdata/format-5
 //
 // For a new format, add a step to scenario.go that uses what the format brings.
 package main
@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"earshot/e2e/lab"
@@ -49,7 +50,7 @@ func (r recording) name() string {
 	if r.commit == "" {
 		return fmt.Sprint("format-", r.format)
 	}
-	return "release-" + r.commit
+	return fmt.Sprint("release-", r.commit, "-format-", r.format)
 }
 
 func (r recording) output() string { return filepath.Join("raftstore", "testdata", r.name()) }
@@ -97,16 +98,19 @@ func (r recording) run(ctx context.Context, bin string) (err error) {
 	if err := l.KillAll(); err != nil {
 		return err
 	}
-	return r.save(l.Node("n2").Path("data"))
+	return r.save(l.Node("n2").Path("data"), l.Key)
 }
 
 // save packs the directory before the reader opens it, so the archive has only what the agent wrote.
-func (r recording) save(data string) error {
+func (r recording) save(data, keyFile string) error {
 	if err := os.Mkdir(r.output(), 0o755); err != nil {
 		return err
 	}
+	if err := os.WriteFile(filepath.Join(r.output(), "key_file.txt"), []byte(strings.TrimSpace(keyFile)+"\n"), 0o644); err != nil {
+		return err
+	}
 	archive := filepath.Join(r.output(), "n2.tar.gz")
-	if err := execute(exec.Command("tar", "-czf", archive, "--sort=name", "-C", data, "raft.db", "snapshots")); err != nil {
+	if err := execute(exec.Command("tar", "-czf", archive, "--sort=name", "-C", data, ".")); err != nil {
 		return err
 	}
 	fmt.Println("wrote", r.output())

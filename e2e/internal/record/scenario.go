@@ -23,6 +23,7 @@ type step struct {
 // content.
 func scenario() []step {
 	return []step{
+		{4, "give n1 a service as `earshot init` writes it", cluster.addInitial},
 		{2, "start with weights 1, 2, 3", cluster.start},
 		{2, "pin and unpin buckets", cluster.pin},
 		{2, "n3 dies and returns", cluster.failover},
@@ -34,6 +35,7 @@ func scenario() []step {
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
 		{2, "n1 goes out and in", cluster.outAndIn},
+		{4, "rotate the key", cluster.rotateKey},
 		{2, "n3 dies", cluster.kill},
 	}
 }
@@ -100,6 +102,16 @@ func (c cluster) does(args ...string) func() error {
 func (c cluster) becomes(name, state string) func() error {
 	return func() error { return c.await(name, state) }
 }
+
+func (c cluster) addInitial() error {
+	c.Node("n1").Config.Services["first"] = lab.Service{
+		Initial: true, Address: "192.168.56.25/24", Interface: "eth1", Ports: []string{"tcp/7440"}, Buckets: 12,
+		Check: map[string]string{"socket": "tcp/7440"},
+	}
+	return nil
+}
+
+func (c cluster) rotateKey() error { return c.command("key", "rotate", "--yes") }
 
 func (c cluster) start() error {
 	for i, n := range c.Nodes {

@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"earshot/e2e/lab"
+	"earshot/internal/release"
+)
+
+// upgrade restarts a machine's agent with another program.
+func (m *machine) upgrade(bin string) {
+	m.t.Helper()
+	m.sh("systemctl disable --now earshot")
+	m.SetBin(bin)
+	m.sh(`setsid "$BIN" agent >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid`)
+}
+
+// allServe waits until each machine has a share, and reports a healthy cluster of all of them.
+func allServe(t *testing.T, machines ...*machine) {
+	t.Helper()
+	for _, m := range machines {
+		lab.Eventually(t, formLimit, m.Name+" is healthy", func() error {
+			if text, _ := m.try("earshot status"); !strings.HasPrefix(text, fmt.Sprintf("healthy: %d nodes", len(machines))) {
+				return errors.New(text)
+			}
+			return nil
+		})
+	}
+	awaitShares(t, "all nodes serve", machines...)
+}
+
+// A cluster that `init` and `join` of a release have made has its service only in the log. Under load
+// it is upgraded node by node, and one node goes back. On the way, each version invites the other.
+func TestRollingUpgradeAfterInitAndJoin(t *testing.T) {
+	t.Parallel()
+	for _, commit := range release.All()[1:] { // the first release has no `init`
+		for _, size := range []int{2, 4} {
+			t.Run(fmt.Sprintf("%s/%d nodes", commit, size), func(t *testing.T) {
+				if commit == release.Latest {
+					t.Parallel()
+				} else {
+					longTest(t)
+				}
+				upgradeAfterInitAndJoin(t, releasedProgram(t, commit), size)
+			})
+		}
+	}
+}
+
+func upgradeAfterInitAndJoin(t *testing.T, old string, size int) {
+	l := newLab(t, lab.Options{Nodes: size})
+	current := l.Nodes[0].Bin()
+	var members []*machine
+	next := func(bin string) *machine {
+		n := l.Nodes[len(members)]
+		n.SetBin(bin)
+		members = append(members, newMachine(t, n))
+		return members[len(members)-1]
+	}
+	upgrade := func(m *machine, bin string) {
+		m.upgrade(bin)
+		allServe(t, members...)
+	}
+	n1, n2 := next(old), next(old)
+	invitation := n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
+	allServe(t, members...)
+	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
+	upgrade(n1, current)
+	if size > 2 {
+		next(current).join(invitation)
+		allServe(t, members...)
+		next(old).sh("earshot join " + n1.sh("earshot invite -q"))
+		allServe(t, members...)
+		upgrade(members[3], current)
+	}
+	upgrade(n2, current)
+	upgrade(n1, old)
+	noFailure(t, "new connections", finish(t, "new connections", news))
+	noFailure(t, "open connections", finish(t, "open connections", open))
+}
