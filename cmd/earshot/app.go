@@ -17,6 +17,7 @@ import (
 	"earshot/cmd/earshot/render"
 	"earshot/cmd/earshot/setup"
 	"earshot/coordinator/api"
+	"earshot/nft/spec"
 )
 
 // app is what the commands share. Tests replace the outside world.
@@ -25,6 +26,8 @@ type app struct {
 	terminal       render.Terminal
 	kernel         setup.Kernel
 	runAgent       func(ctx context.Context, cfg config.Config, logger *slog.Logger) error
+	// checkBoot finds what the machine's systemd and firewall would do to a node.
+	checkBoot func(ctx context.Context, cfg config.Config) []spec.Finding
 	// question asks at the terminal. Without a terminal nothing is asked.
 	question func(text string) (answer string, asked bool)
 	// reaches reports whether something listens at an address.

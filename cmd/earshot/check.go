@@ -84,6 +84,7 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 		r.add(a.kernel.Probe(cfg.Services))
 		r.add(setup.Inspect(ctx, cfg.Services))
 	}
+	r.add(a.checkBoot(ctx, cfg))
 	here := netcheck.Worst(r.Findings)
 	agent := api.NewClient(cfg.Socket)
 	r.examine(ctx, agent)

@@ -175,7 +175,7 @@ func (l leaving) cleanUp(ctx context.Context) error {
 			return err
 		}
 		if found {
-			fmt.Fprintln(l.stdout, "stopped and disabled earshot.service")
+			fmt.Fprintln(l.stdout, "stopped and disabled earshot.service, and removed its order with the servers")
 		}
 	}
 	ending, cancel := context.WithTimeout(ctx, agentEndLimit)

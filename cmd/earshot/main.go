@@ -10,6 +10,7 @@ import (
 
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/internal/boot"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/subprocess"
 )
@@ -19,13 +20,14 @@ func main() {
 		os.Exit(subprocess.ExecHelper(os.Args))
 	}
 	a := app{
-		stdout:   os.Stdout,
-		stderr:   os.Stderr,
-		terminal: render.TerminalOf(os.Stdout),
-		kernel:   agent.HostKernel{},
-		runAgent: agent.Run,
-		question: func(text string) (string, bool) { return render.Ask(os.Stdin, os.Stdout, text) },
-		reaches:  reaches,
+		stdout:    os.Stdout,
+		stderr:    os.Stderr,
+		terminal:  render.TerminalOf(os.Stdout),
+		kernel:    agent.HostKernel{},
+		runAgent:  agent.Run,
+		checkBoot: boot.Check,
+		question:  func(text string) (string, bool) { return render.Ask(os.Stdin, os.Stdout, text) },
+		reaches:   reaches,
 	}
 	os.Exit(a.run(context.Background(), os.Args[1:]))
 }

@@ -28,11 +28,20 @@ func TestMain(m *testing.M) {
 				answer, asked := os.LookupEnv("ANSWER")
 				return answer, asked
 			},
-			runAgent: func(context.Context, config.Config, *slog.Logger) error { return errors.New("the agent ran") },
-			reaches:  func(address string) bool { return address == os.Getenv("REACHED") },
+			runAgent:  func(context.Context, config.Config, *slog.Logger) error { return errors.New("the agent ran") },
+			checkBoot: scriptBoot,
+			reaches:   func(address string) bool { return address == os.Getenv("REACHED") },
 		}
 		os.Exit(a.run(context.Background(), os.Args[1:]))
 	}})
+}
+
+// scriptBoot keeps the scripts from this machine's systemd and firewall. With BOOT it finds that fault.
+func scriptBoot(context.Context, config.Config) []spec.Finding {
+	if fault := os.Getenv("BOOT"); fault != "" {
+		return []spec.Finding{{Severity: spec.Warn, What: fault, Fix: "a command"}}
+	}
+	return nil
 }
 
 // scriptKernel is a fake kernel. A script chooses it: "empty", "used" or "poor".

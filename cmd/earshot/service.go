@@ -95,7 +95,7 @@ a program, look at a file or a process, or have a password belong in each node's
 				first.Ports = append(first.Ports, arg)
 			}
 		}
-		s, err := setup.Machine{Out: a.words(flags), Kernel: a.kernel}.Draft(cmd.Context(), c, first, checks, settings)
+		s, err := setup.Machine{Out: a.words(flags), Config: usualConfig(), Kernel: a.kernel}.Draft(cmd.Context(), c, first, checks, settings)
 		if err != nil {
 			return err
 		}

@@ -141,6 +141,7 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 	})
 	g.Go(func() error { return n.coordinator.Run(running, n.control, ready) })
 	g.Go(func() error { return n.reloadOnSignal(running) })
+	g.Go(func() error { return n.stopBeforeServers(running) })
 	g.Go(func() error { return fitProcessors(running, processorTime, n.work) })
 	if n.listen != n.cfg.Listen { // that names an interface
 		g.Go(func() error { return awaitMove(running, n.listen, n.cfg.ResolveListen) })

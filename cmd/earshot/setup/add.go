@@ -11,6 +11,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/boot"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 	"earshot/nft/spec"
@@ -148,7 +149,12 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 		return
 	}
 	awaitListeners(ctx, s.Definition)
-	s.m.report(Inspect(ctx, []cluster.Definition{s.Definition}))
+	added := []cluster.Definition{s.Definition}
+	s.m.report("server", Inspect(ctx, added))
+	if cfg, err := config.Load(s.m.Config); err == nil && !cfg.Witness && s.Definition.Allows(cfg.Node) {
+		cfg.Services = added
+		s.m.report("systemd", boot.Check(ctx, cfg))
+	}
 	again := chooseAgain(ctx, s.draft, s.choices)
 	if len(checksOf(again)) == len(checksOf(s.choices)) {
 		return

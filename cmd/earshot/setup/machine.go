@@ -14,6 +14,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/boot"
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
@@ -119,14 +120,15 @@ func (m Machine) inspect(ctx context.Context, text []byte) {
 	for _, d := range cfg.Services {
 		awaitListeners(ctx, d)
 	}
-	m.report(Inspect(ctx, cfg.Services))
+	m.report("server", Inspect(ctx, cfg.Services))
+	m.report("systemd", boot.Check(ctx, cfg))
 }
 
-// report says what Inspect has found.
-func (m Machine) report(findings []spec.Finding) {
+// report says what was found. label is for what is in order.
+func (m Machine) report(label string, findings []spec.Finding) {
 	for _, f := range findings {
 		if f.Severity == spec.OK {
-			m.say("server", "%s", f.Text())
+			m.say(label, "%s", f.Text())
 			continue
 		}
 		m.warn(f.Text(), f.Fix)

@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/api"
 )
 
 const (
-	unit = "earshot.service"
+	unit = units.Agent
 	// startLimit is how long a new node may take until it can answer.
 	startLimit = 15 * time.Second
 	// shareLimit is how long a node that joins may take to get its share.
@@ -33,17 +34,14 @@ func hasUnit(ctx context.Context) bool {
 }
 
 func systemctl(ctx context.Context, args ...string) error {
-	out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
-	}
-	return nil
+	_, err := units.Ctl(ctx, args...)
+	return err
 }
 
 // start starts the agent, now and at each boot, and waits until the status is as it should be.
 func (m Machine) start(ctx context.Context, c *changes, wanted func(api.Status) bool) error {
 	c.steps = append(c.steps, func() {
-		_ = systemctl(context.WithoutCancel(ctx), "disable", "--now", unit)
+		_ = disable(context.WithoutCancel(ctx))
 		_, _ = m.Kernel.Flush()
 	})
 	if err := systemctl(ctx, "enable", unit); err != nil {

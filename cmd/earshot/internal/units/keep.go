@@ -1,0 +1,119 @@
+package units
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// lookPause is the time between two looks at the sockets.
+	lookPause = time.Second
+	// askPause is the time after which systemd is asked again although the sockets are the same: somebody may
+	// have edited a unit.
+	askPause = time.Minute
+	// retryPause is the same after an error.
+	retryPause = 10 * time.Second
+)
+
+// Keep orders this process's unit after the units of some sockets, until ctx ends. It returns at once if
+// the process is not the main one of a system service.
+func (s Systemd) Keep(ctx context.Context, sockets func() ([]Socket, error), log *slog.Logger) {
+	k := keeper{Systemd: s, log: log, agent: unitIn(strings.TrimPrefix(s.cgroupOf("self"), s.top()))}
+	if !s.Runs() || !strings.HasSuffix(k.agent, ".service") {
+		return
+	}
+	var seen map[source]bool
+	var due time.Time
+	var said string
+	for tick := time.Tick(lookPause); ; {
+		all, unlisted := sockets()
+		if now := sources(all); !maps.Equal(now, seen) || time.Now().After(due) {
+			err := k.update(ctx, all)
+			if ctx.Err() != nil || errors.Is(err, errNotMain) {
+				return
+			}
+			if seen, due = now, time.Now().Add(askPause); err != nil {
+				due = time.Now().Add(retryPause)
+			}
+			if err = errors.Join(err, unlisted); err != nil && err.Error() != said {
+				said = err.Error()
+				log.Warn("cannot make the agent stop before its servers: a reboot may fail clients", "error", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+	}
+}
+
+// A source stands for the sockets that have the same units.
+type source struct {
+	cgroup uint64
+	port   uint16 // of TCP; UDP clients look like servers, and their ports come and go
+}
+
+func sources(sockets []Socket) map[source]bool {
+	all := map[source]bool{}
+	for _, s := range sockets {
+		key := source{cgroup: s.cgroup}
+		if s.Protocol == "tcp" {
+			key.port = s.Address.Port()
+		}
+		all[key] = true
+	}
+	return all
+}
+
+var errNotMain = errors.New("the unit is another program's")
+
+type keeper struct {
+	Systemd
+	log    *slog.Logger
+	agent  string
+	isMain bool
+	loaded []string // what systemd was given last
+}
+
+// update writes the drop-in if a unit is missing, or one in it makes a cycle. A server that is gone is no
+// reason: it may be restarting, and each change costs a reload of systemd.
+func (k *keeper) update(ctx context.Context, sockets []Socket) error {
+	if !k.isMain {
+		own, err := k.ShowOne(ctx, "MainPID", k.agent)
+		if err != nil {
+			return err
+		}
+		if k.isMain = own["MainPID"] == strconv.Itoa(os.Getpid()); !k.isMain {
+			return errNotMain
+		}
+	}
+	servers, err := k.Servers(ctx, sockets)
+	if err != nil {
+		return err
+	}
+	o, err := k.Order(ctx, k.agent, servers)
+	if err != nil {
+		return err
+	}
+	have, want := k.ordered(k.agent), slices.Sorted(slices.Values(slices.Concat(o.Done, o.Missing)))
+	if len(o.Missing) == 0 && !slices.ContainsFunc(have, func(name string) bool { return o.later[name] }) {
+		return nil
+	}
+	if slices.Equal(have, want) && slices.Equal(k.loaded, want) { // the operator has masked the drop-in
+		return nil
+	}
+	if err := k.put(ctx, k.agent, want); err != nil {
+		return err
+	}
+	k.loaded = want
+	k.log.Info("at shutdown the agent stops before its servers", "units", strings.Join(want, " "))
+	return nil
+}
