@@ -14,7 +14,7 @@ import (
 const (
 	addresses = 48 // of each client
 	rate      = 50 // new connections a second
-	// timeout lets a client send its SYN twice, but not a third time.
+	// timeout is when a request has failed. A lost SYN is sent again after a second.
 	timeout = 2500 * time.Millisecond
 )
 
@@ -81,7 +81,15 @@ func (c *Clients) Stop() Seen {
 	}
 	seen.add(stop(c.short), &seen.Failed)
 	seen.add(stop(c.downloads), &seen.Cut)
-	seen.Broken = stop(c.open).Failed()
+	servers := map[netip.AddrPort]string{}
+	for _, r := range stop(c.open) {
+		if r.Failure == "" {
+			servers[r.Client] = r.Node
+		} else {
+			r.Node = servers[r.Client]
+			seen.Broken = append(seen.Broken, r)
+		}
+	}
 	l.Logf("clients: %v", seen)
 	return seen
 }
@@ -93,7 +101,7 @@ type Seen struct {
 	Failed load.Records   // refused, reset, or no answer in 2.5 s
 	Late   load.Records   // answered, but only after a second SYN
 	Cut    load.Records   // downloads that began and did not end
-	Broken load.Records   // open connections; Node is empty
+	Broken load.Records   // open connections, with the machine that had them
 }
 
 // add counts new connections. Those that fail after the answer has begun go to midway.
@@ -130,7 +138,7 @@ func describe(what string, records load.Records) string {
 	}
 	seconds := map[string]int{}
 	for _, r := range records {
-		seconds[strings.TrimSpace(r.Start.UTC().Format("15:04:05 ")+string(r.Failure))]++
+		seconds[strings.TrimSpace(r.Start.UTC().Format("15:04:05 ")+strings.TrimSpace(r.Node+" "+string(r.Failure)))]++
 	}
 	var list []string
 	for _, second := range slices.Sorted(maps.Keys(seconds)) {

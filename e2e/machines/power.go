@@ -46,10 +46,13 @@ func (m *Machine) running() *boot {
 	return nil
 }
 
+// On reports whether the machine has power.
+func (m *Machine) On() bool { return m.running() != nil }
+
 // PowerOn starts the machine, and returns as soon as it takes commands.
 func (m *Machine) PowerOn() {
 	m.t().Helper()
-	if m.running() != nil {
+	if m.On() {
 		m.t().Fatalf("%s is on already", m.Name)
 	}
 	m.awaitOff()

@@ -2,11 +2,11 @@ package machines
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,7 +16,6 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
 )
 
 const (
@@ -24,14 +23,11 @@ const (
 	envSuite = "EARSHOT_DEBIAN" // the release of all machines, whatever their tests ask for
 
 	// What the process outside the namespaces tells the one inside.
-	envGroup = "MACHINES_CGROUP"
-	envWork  = "MACHINES_WORK"
+	envGroup    = "MACHINES_CGROUP"
+	envReleased = "MACHINES_RELEASED_DEB"
 
 	// groups is where the run's control group is mounted inside the namespaces.
 	groups = "/run/groups"
-
-	// Version is the version of the working tree's packages.
-	Version = "1.0.0"
 )
 
 // Main is TestMain. It builds the roots and the package, and runs the tests in namespaces.
@@ -41,6 +37,7 @@ func Main(m *testing.M) int {
 	return lab.Program{
 		Roles: load.Roles(),
 		Before: func() error {
+			flag.Parse()
 			group, err := ownGroup()
 			if err != nil {
 				return err
@@ -53,7 +50,7 @@ func Main(m *testing.M) int {
 			if sweep, err = startSweeper(work, group); err != nil {
 				return err
 			}
-			return errors.Join(os.Mkdir(group, 0o755), os.Setenv(envGroup, group), os.Setenv(envWork, work), prepare(work))
+			return errors.Join(os.Mkdir(group, 0o755), os.Setenv(envGroup, group), prepare(work))
 		},
 		Run: func() int {
 			if err := mountGroups(); err != nil {
@@ -125,44 +122,7 @@ func prepare(work string) error {
 	}
 	var builds errgroup.Group
 	builds.Go(func() error { return buildPackages(work) })
+	builds.Go(buildReleasedDeb)
 	// Only this goroutine sees what lab.Need installs.
 	return errors.Join(buildRoots(suites), builds.Wait())
 }
-
-// buildPackages builds the deb and the rpm in a copy of the working tree, so bin/ keeps the user's packages.
-func buildPackages(work string) error {
-	root, err := release.Root()
-	if err != nil {
-		return err
-	}
-	if deb := os.Getenv(envDeb); deb != "" {
-		if !filepath.IsAbs(deb) {
-			deb = filepath.Join(root, deb)
-		}
-		_, err := os.Stat(deb)
-		return errors.Join(err, os.Setenv(envDeb, deb))
-	}
-	const script = `set -e
-tar -C "$0" -c --exclude=./bin --exclude=./.git . | tar -C "$1" -x
-cd "$1"
-git init -q
-git add .
-git -c user.name=test -c user.email=test@localhost commit -q -m release
-git tag "v$2"
-TMPDIR="$1/.git" cmd/earshot/package/build "$2" "$3"`
-	if out, err := exec.Command("sh", "-c", script, root, work, Version, architecture()).CombinedOutput(); err != nil {
-		return fmt.Errorf("build the packages: %w\n%s", err, out)
-	}
-	return os.Setenv(envDeb, filepath.Join(work, "bin", "earshot_"+Version+"_"+architecture()+".deb"))
-}
-
-// architecture is Debian's name for this machine's.
-func architecture() string {
-	if runtime.GOARCH == "arm" {
-		return "armhf"
-	}
-	return runtime.GOARCH
-}
-
-// Deb returns the path of the package under test.
-func Deb() string { return os.Getenv(envDeb) }

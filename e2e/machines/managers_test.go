@@ -1,0 +1,102 @@
+//go:build machines
+
+package machines
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// reapply has what administrators, netplan and package upgrades make a manager do.
+func reapply(manager Manager) []string {
+	return map[Manager][]string{
+		Networkd:       {"networkctl reload", "networkctl renew " + Device, "networkctl reconfigure " + Device, "systemctl restart systemd-networkd"},
+		NetworkManager: {"nmcli device reapply " + Device, "nmcli connection up lan", "systemctl restart NetworkManager"},
+		Ifupdown:       {"systemctl restart networking"},
+		Dhcpcd:         {"dhcpcd --rebind " + Device, "systemctl restart dhcpcd"},
+	}[manager]
+}
+
+// Each manager runs on both releases, with a static address and with DHCP.
+func TestBesideANetworkManager(t *testing.T) {
+	t.Parallel()
+	for i, o := range []Options{
+		{Nodes: 2, Manager: NetworkManager, Suite: Debian12},
+		{Nodes: 3, Manager: NetworkManager, Suite: Debian12, DHCP: true},
+		{Nodes: 3, Manager: NetworkManager, Suite: Debian13},
+		{Nodes: 2, Manager: NetworkManager, Suite: Debian13, DHCP: true},
+		{Nodes: 3, Manager: Networkd, Suite: Debian12},
+		{Nodes: 2, Manager: Networkd, Suite: Debian13, DHCP: true},
+		{Nodes: 2, Manager: Ifupdown, Suite: Debian12, DHCP: true},
+		{Nodes: 3, Manager: Ifupdown, Suite: Debian13},
+		{Nodes: 2, Manager: Dhcpcd, Suite: Debian13, DHCP: true},
+	} {
+		t.Run(fmt.Sprintf("%s %s %s", o.Manager, map[bool]string{false: "static", true: "DHCP"}[o.DHCP], o.Suite), func(t *testing.T) {
+			t.Parallel()
+			l := Start(t, o)
+			l.Form(Kinds()[i%2])
+			recovers := func() {
+				l.Each(func(m *Machine) { l.Eventually("its own address and route", m.Online) })
+				l.AwaitServed()
+			}
+			l.Step("the switch is off for 10 s", func(*testing.T) {
+				l.SwitchOff()
+				l.Lasts(10 * time.Second)
+				l.SwitchOn()
+				recovers()
+			})
+			l.Step("the manager applies its settings again", func(t *testing.T) {
+				for _, command := range reapply(o.Manager) {
+					l.restore()
+					clients := l.Load(Traffic{Open: true})
+					l.RunAll(command)
+					l.Lasts(time.Second) // some commands return before the manager acts
+					l.restore()
+					recovers()
+					if seen := clients.Stop(); len(seen.Failed)+len(seen.Broken) > 0 {
+						t.Errorf("%s: %v", command, seen)
+					}
+				}
+				l.RunAll("! grep -rsF " + VIP + " /etc/NetworkManager /run/NetworkManager/system-connections /etc/network /etc/systemd/network")
+			})
+		})
+	}
+}
+
+// A firewall that has the two ports open changes nothing.
+func TestBehindAFirewall(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, enable, reload string
+		suite                Suite
+	}{
+		{"ufw", "ufw allow 7440/tcp && ufw allow 80/tcp && ufw --force enable && systemctl enable ufw", "ufw reload", Debian12},
+		{"firewalld", "firewall-offline-cmd --add-port=7440/tcp --add-service=http && systemctl enable --now firewalld", "firewall-cmd --reload", Debian13},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			l := Start(t, Options{Nodes: 2, Suite: c.suite})
+			l.RunAll(c.enable)
+			l.Form(Joined)
+			p := pair{Lab: l}
+			p.step("check passes", func(_ *testing.T, voter, _ *Machine) {
+				l.AwaitServed()
+				voter.Run("earshot check")
+			})
+			p.step("it reloads on one node at a time", func(*testing.T, *Machine, *Machine) {
+				for _, m := range l.Nodes {
+					m.Run(c.reload)
+					l.restore()
+					l.AwaitServed()
+				}
+			})
+			p.step("the voter crashes and boots", func(t *testing.T, voter, other *Machine) {
+				p.failsOver(t, voter.CutPower, other)
+				l.restore()
+				voter.Run("systemctl is-active " + c.name)
+				l.AwaitServed()
+			})
+		})
+	}
+}

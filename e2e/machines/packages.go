@@ -1,0 +1,82 @@
+package machines
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"earshot/internal/release"
+	"earshot/internal/testenv"
+)
+
+// Version is the version of the working tree's packages.
+const Version = "1.0.0"
+
+// buildPackages builds the deb and the rpm in a copy of the working tree, so bin/ keeps the user's packages.
+func buildPackages(work string) error {
+	root, err := release.Root()
+	if err != nil {
+		return err
+	}
+	if deb := os.Getenv(envDeb); deb != "" {
+		if !filepath.IsAbs(deb) {
+			deb = filepath.Join(root, deb)
+		}
+		_, err := os.Stat(deb)
+		return errors.Join(err, os.Setenv(envDeb, deb))
+	}
+	const script = `set -e
+tar -C "$0" -c --exclude=./bin --exclude=./.git . | tar -C "$1" -x
+cd "$1"
+git init -q
+git add .
+git -c user.name=test -c user.email=test@localhost commit -q -m release
+git tag "v$2"
+TMPDIR="$1/.git" cmd/earshot/package/build "$2" "$3"`
+	if out, err := exec.Command("sh", "-c", script, root, work, Version, architecture()).CombinedOutput(); err != nil {
+		return fmt.Errorf("build the packages: %w\n%s", err, out)
+	}
+	return os.Setenv(envDeb, filepath.Join(work, "bin", "earshot_"+Version+"_"+architecture()+".deb"))
+}
+
+// architecture is Debian's name for this machine's.
+func architecture() string {
+	if runtime.GOARCH == "arm" {
+		return "armhf"
+	}
+	return runtime.GOARCH
+}
+
+// Deb returns the path of the package under test.
+func Deb() string { return os.Getenv(envDeb) }
+
+// buildReleasedDeb builds the package of the latest release, unless bin/ has it or its test will not run.
+func buildReleasedDeb() error {
+	tests, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	if runs, err := regexp.MatchString(tests, "TestUpgradeFromTheRelease"); err == nil && !runs {
+		return nil
+	}
+	deb, err := release.Derive(release.Latest, "earshot-"+release.Latest+".deb", func(output string) *exec.Cmd {
+		return exec.Command("sh", "-c", `cmd/earshot/package/build 0.0.0 "$1" && mv bin/*.deb "$0"`, output, architecture())
+	})
+	if errors.Is(err, release.ErrNoHistory) {
+		return nil
+	}
+	return errors.Join(err, os.Setenv(envReleased, deb))
+}
+
+// ReleasedDeb returns the path of the latest release's package.
+func ReleasedDeb(t *testing.T) string {
+	t.Helper()
+	if os.Getenv(envReleased) == "" {
+		testenv.Missing(t, "release %s is %v", release.Latest, release.ErrNoHistory)
+	}
+	return os.Getenv(envReleased)
+}

@@ -1,0 +1,89 @@
+//go:build machines
+
+package machines
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// All agents restart, 0 to 3 s apart, as Ansible and unattended upgrades have them do.
+func TestRestartsOnAllNodes(t *testing.T) {
+	onAllClusters(t, func(l *Lab, kind Kind) {
+		l.Form(kind)
+		l.Step("the deb is upgraded", func(t *testing.T) {
+			l.Each(func(m *Machine) { m.Run("cp " + m.Put(Deb()) + " /root/earshot.deb") })
+			l.restartSkewed(t, "dpkg --install /root/earshot.deb")
+		})
+		l.Step("stop and start", func(t *testing.T) {
+			l.restartSkewed(t, "systemctl stop earshot && sleep 3 && systemctl start earshot")
+		})
+		l.Step("a start takes 3 s", func(t *testing.T) {
+			l.Each(func(m *Machine) {
+				m.Write("/run/systemd/system/earshot.service.d/slow.conf", "[Service]\nExecStartPre=/bin/sleep 3\n")
+				m.Run("systemctl daemon-reload")
+			})
+			l.restartSkewed(t, "systemctl restart earshot")
+		})
+	})
+}
+
+// restartSkewed runs a command on all machines, with several skews. No client may notice.
+func (l *Lab) restartSkewed(t *testing.T, command string) {
+	l.restore()
+	clients := l.Load(Traffic{Open: true})
+	l.planned(t, func() {
+		// In milliseconds, the leader's first. Two nodes take the first two.
+		for _, delays := range [][]time.Duration{{0, 0, 0}, {0, 300, 600}, {2000, 0, 0}, {0, 3000, 1500}, {1000, 0, 3000}} {
+			leader, others := l.Leader()
+			order := append([]*Machine{leader}, others...)
+			l.Each(func(m *Machine) {
+				before := m.agentPID()
+				l.Lasts(delays[slices.Index(order, m)] * time.Millisecond)
+				m.Run(command)
+				m.awaitOtherAgent(before)
+			})
+		}
+		l.AwaitShares()
+	})
+	if seen := clients.Stop(); !seen.Unnoticed() {
+		t.Error(seen)
+	}
+}
+
+// A cluster of the latest release is upgraded node by node.
+func TestUpgradeFromTheRelease(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name  string
+		nodes int
+		kind  Kind
+		suite Suite
+	}{{"3 nodes from files", 3, FromFiles, Debian13}, {"2 nodes joined", 2, Joined, Debian12}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			deb := ReleasedDeb(t)
+			l := Start(t, Options{Nodes: c.nodes, Suite: c.suite, Bare: true})
+			l.Each(func(m *Machine) { m.Install(deb) })
+			l.Form(c.kind)
+			clients := l.Load(Traffic{Open: true})
+			for _, m := range l.Nodes {
+				before, version := m.agentPID(), m.Run("earshot version")
+				m.Run("apt-get install --yes " + m.Put(Deb()))
+				m.awaitOtherAgent(before)
+				if m.Run("earshot version") == version {
+					t.Errorf("%s still has %s", m.Name, version)
+				}
+				l.AwaitShares()
+			}
+			if seen := clients.Stop(); !seen.Unnoticed() {
+				t.Error(seen)
+			}
+			// What the release has written is enough for a boot.
+			l.Each((*Machine).CutPower)
+			l.Each((*Machine).Boot)
+			l.AwaitServed()
+		})
+	}
+}
