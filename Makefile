@@ -8,7 +8,7 @@ TESTFLAGS ?=
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
-.PHONY: build install uninstall packages help unit test tests race stories kernels demo bench soak lint clean
+.PHONY: build install uninstall packages help unit test tests sweep race stories kernels demo bench soak lint clean
 
 build: ## make bin/earshot (the default)
 	$(GO) build -trimpath -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
@@ -67,21 +67,34 @@ UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImpor
 # These start no goroutine, and their long computations are ten times slower under the race detector.
 PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/cmd/earshot/importer
 NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
+# These have tests in bubbles, which SEED decides. The program's own package is left out: its tests run it.
+BUBBLES  = $(shell $(GO) list -f '{{.ImportPath}} {{.Name}} {{.TestImports}} {{.XTestImports}}' ./... | \
+             grep testing/synctest | grep -Ev '^[^ ]* main |^earshot/e2e' | cut -d' ' -f1)
+SEED    ?= 1
+SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make unit" >&2; exit 1; }
 
 # Most tests wait for elections and leases, so more of them run at a time than there are cores.
 unit: ## run the tests that need no root and install nothing: a minute
-	@$(TESTRUN) '$(GOTEST) -p 4 -parallel 32 -timeout 10m $(TESTFLAGS) $(UNIT)'
+	@$(TESTRUN) \
+	  '$(SEEDED) $(filter $(BUBBLES),$(UNIT)) -json -vet=off -p=2 -parallel=32 -timeout=10m $(TESTFLAGS) &' \
+	  '$(GOTEST) -p 3 -parallel 32 -timeout 10m $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT))'
 
 test: ## run all tests but the long ones, as root: about 9 minutes
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
 	  '$(GO) vet -tags kernels,manual ./...' \
-	  '$(GOTEST) -count=1 -short -p 4 -parallel 8 -timeout 15m $(TESTFLAGS) $(NOT_E2E)' \
+	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -short -p=2 -parallel=8 -timeout=15m $(TESTFLAGS) &' \
+	  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(BUBBLES),$(NOT_E2E))' \
 	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
 
 tests: test
+
+SEEDS    ?= 200
+PACKAGES ?= $(BUBBLES)
+sweep: ## run the simulated tests under many seeds: SEEDS=200 or SEEDS=41-60, PACKAGES, TESTFLAGS
+	@$(GO) run ./internal/seeded -sweep $(SEEDS) $(PACKAGES) -short $(TESTFLAGS)
 
 # The lab fails a test if an agent reports a data race.
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
@@ -94,7 +107,8 @@ race: ## run the unit tier and a cluster of agents under the race detector, as r
 stories: ## run all tests, also the long ones: an hour, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
-	  '$(GOTEST) -count=1 -timeout 30m $(TESTFLAGS) $(NOT_E2E)' \
+	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -timeout=30m $(TESTFLAGS)' \
+	  '$(GOTEST) -count=1 -timeout 30m $(TESTFLAGS) $(filter-out $(BUBBLES),$(NOT_E2E))' \
 	  '$(GOTEST) -count=1 -p 1 -parallel $(E2E_PARALLEL) -timeout 90m $(TESTFLAGS) ./e2e/...'
 
 demo: ## show three nodes and a client on this machine: under a minute
@@ -109,7 +123,7 @@ kernels: ## run tests on Debian's 5.10, 6.1, 6.12 and an arm64 kernel in QEMU: u
 HOURS   ?= 100
 MINUTES ?= 60
 soak: ## random faults: HOURS=100 simulated hours, then MINUTES=60 on the real kernel
-	$(GO) test -count=1 -timeout 0 -v ./coordinator/sim -run Soak -sim.hours=$(HOURS)
+	$(SEEDED) ./coordinator/sim -count=1 -timeout=0 -v -run Soak -sim.hours=$(HOURS)
 	$(GO) run ./e2e/nemesis -minutes $(MINUTES)
 
 lint: ## run the linter

@@ -38,9 +38,8 @@
 // docs/protocol.md has the rules, and the test that fails without each.
 //
 // Be aware:
-//   - A seed repeats the faults and the random choices of the models. It does not repeat the order
-//     of goroutines, nor Raft's own random times. A failing run prints what happened; run its seed
-//     several times to see it again.
+//   - A seed repeats a run only under internal/seeded: see docs/simulation.md. With plain go test,
+//     the order of goroutines and Raft's random times differ each time.
 //   - A process that is stopped gets no further than its next call outwards. Its timers still run
 //     until then. Raft's next step is a line in its log, so a stopped leader still leads when it
 //     goes on.

@@ -3,13 +3,14 @@
 //	testrun -log FILE STEP...
 //	testrun -report FILE...
 //
-// A step is a shell command, usually `go test -json`. Every step runs, also after a failure. The log
-// has all events in the format of `go test -json`. With -report, testrun prints the failures and the
-// summary of earlier logs.
+// A step is a shell command, usually `go test -json`. Every step runs, also after a failure. One that
+// ends in & runs beside the next, and its output follows that one's. The log has all events in the
+// format of `go test -json`. With -report, testrun prints the failures and the summary of earlier logs.
 package main
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -67,38 +69,79 @@ func (r *results) runSteps(path string, steps []string) error {
 	}
 	defer log.Close()
 	r.log = log
-	for _, step := range steps {
-		if err := r.runStep(step); err != nil {
-			return err
-		}
+	if err := r.runAll(steps); err != nil {
+		return err
 	}
 	fmt.Fprintf(r.out, "\nFull output: %s\n", path)
 	return nil
 }
 
-// runStep returns an error only if the step cannot be run or read.
-func (r *results) runStep(step string) error {
-	name := shorten(step, 100)
-	fmt.Fprintln(r.out, "==", name)
-	cmd := exec.Command("sh", "-c", step)
-	output, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
+// runAll returns an error only if a step cannot be run or read.
+func (r *results) runAll(steps []string) error {
+	var beside []*step
+	for i, command := range steps {
+		command, background := strings.CutSuffix(command, "&")
+		s, err := start(command, background)
+		if err != nil {
+			return err
+		}
+		if beside = append(beside, s); background && i < len(steps)-1 {
+			continue
+		}
+		for ; len(beside) > 0; beside = beside[:len(beside)-1] {
+			if err := r.finish(beside[len(beside)-1]); err != nil {
+				return err
+			}
+		}
 	}
-	cmd.Stderr = cmd.Stdout
-	began, failures := time.Now(), len(r.failed)
+	return nil
+}
+
+// A step is a command that has been started.
+type step struct {
+	name   string
+	cmd    *exec.Cmd
+	output io.Reader
+	took   time.Duration
+	err    error
+}
+
+func start(command string, background bool) (*step, error) {
+	from, to := io.Pipe()
+	s := &step{name: shorten(command, 100), cmd: exec.Command("sh", "-c", command), output: from}
+	s.cmd.Stdout = to
+	if background { // nobody reads yet, so the output is kept until the command has ended
+		kept := new(bytes.Buffer)
+		s.cmd.Stdout, s.output = kept, io.MultiReader(from, kept)
+	}
+	s.cmd.Stderr = s.cmd.Stdout
+	began := time.Now()
+	if err := s.cmd.Start(); err != nil {
+		return nil, err
+	}
+	go func() {
+		s.err = s.cmd.Wait()
+		s.took = time.Since(began)
+		to.Close()
+	}()
+	return s, nil
+}
+
+// finish reads a step's output, which ends when its command has.
+func (r *results) finish(s *step) error {
+	fmt.Fprintln(r.out, "==", s.name)
+	failures := len(r.failed)
 	r.plain = nil
-	if err := cmd.Start(); err != nil {
+	if err := r.read(s.output); err != nil {
 		return err
 	}
-	readErr := r.read(output)
 	// A step can fail without a failed test: a linter, or go test with a wrong flag.
-	if err := cmd.Wait(); err != nil && len(r.failed) == failures {
-		r.failStep(name, string(r.plain)+err.Error())
+	if s.err != nil && len(r.failed) == failures {
+		r.failStep(s.name, string(r.plain)+s.err.Error())
 	}
-	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-	fmt.Fprintf(r.out, "== took %v, CPU time %v\n", time.Since(began).Round(time.Second), cpu.Round(time.Second))
-	return readErr
+	cpu := s.cmd.ProcessState.UserTime() + s.cmd.ProcessState.SystemTime()
+	fmt.Fprintf(r.out, "== took %v, CPU time %v\n", s.took.Round(time.Second), cpu.Round(time.Second))
+	return nil
 }
 
 func (r *results) read(from io.Reader) error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -48,6 +49,7 @@ type results struct {
 	passed  int
 	failed  []failure
 	skipped map[string][]id // by reason
+	replays []string        // the commands that repeat failures, from internal/seeded
 }
 
 func newResults(out io.Writer) *results {
@@ -57,6 +59,11 @@ func newResults(out io.Writer) *results {
 func (r *results) addLine(line []byte) {
 	var e event
 	if json.Unmarshal(line, &e) != nil || e.Action == "" {
+		if bytes.HasPrefix(line, []byte("replay: ")) {
+			r.replays = append(r.replays, string(line))
+			fmt.Fprintf(r.log, "%s", line)
+			return
+		}
 		r.plain = append(r.plain, line...)
 		fmt.Fprintf(r.out, "%s", line)
 		return
@@ -168,6 +175,9 @@ func (r *results) summarize() bool {
 		for _, line := range lines[max(0, len(lines)-maxLines):] {
 			fmt.Fprintln(r.out, "   ", shorten(line, 240))
 		}
+	}
+	if len(r.replays) > 0 {
+		fmt.Fprintf(r.out, "\n%s", strings.Join(r.replays, ""))
 	}
 	fmt.Fprintf(r.out, "\n%d passed, %d failed, %d skipped\n", r.passed, len(r.failed), skipped)
 	return len(r.failed) == 0

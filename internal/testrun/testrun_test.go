@@ -44,7 +44,7 @@ func TestTheSummaryHasEveryOutcome(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "logs", "run.json")
 	var live, later bytes.Buffer
 	run, report := newResults(&live), newResults(&later)
-	steps := []string{"echo lint complains >&2; false", "cd " + sample(t) + " && go test -json -vet=off ./...", "true"}
+	steps := []string{"echo lint complains >&2; false", "cd " + sample(t) + " && go test -json -vet=off ./...", "echo replay: this way"}
 	if err := run.runSteps(log, steps); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestTheSummaryHasEveryOutcome(t *testing.T) {
 			"FAILED: sample/mixed TestFails\n    a_test.go:4: wrong answer\n", "its second line",
 			"FAILED: sample/dies TestDies\n    a_test.go:3: last words\n",
 			"FAILED: sample/broken\n", "undefined: missingName",
-			"    lint complains\n    exit status 1\n",
+			"    lint complains\n    exit status 1\n", "\nreplay: this way\n\n2 passed",
 		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("no %q in\n%s", want, out)
@@ -78,5 +78,19 @@ func TestSkipsAloneAreGreen(t *testing.T) {
 	r.addLine([]byte(`{"Action":"skip","Package":"p","Test":"TestA"}`))
 	if !r.summarize() {
 		t.Error("the run is red")
+	}
+}
+
+// Each of the two steps waits for the other one, and the first has more output than a pipe holds.
+func TestAStepRunsBesideTheNext(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var out bytes.Buffer
+	r := newResults(&out)
+	first := "seq 100000; touch a; until test -e b; do sleep 0.01; done; false &"
+	if err := r.runSteps("log", []string{first, "until test -e a; do sleep 0.01; done; touch b"}); err != nil {
+		t.Fatal(err)
+	}
+	if len(r.failed) != 1 || !strings.HasSuffix(r.failed[0].output, "100000\nexit status 1\n") {
+		t.Errorf("%d steps failed, or the output of the first is lost", len(r.failed))
 	}
 }
