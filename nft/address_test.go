@@ -112,3 +112,37 @@ func TestVirtualIPStaysBehindTheOwnAddress(t *testing.T) {
 		t.Errorf("%d repairs, addresses:\n%s", p.Repairs(), got)
 	}
 }
+
+// Watch reports when the node loses its own address and its routes, and when it gets the address back.
+func TestVirtualIPComesAndGoesWithTheOwnAddress(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		rs := spec.Ruleset{Index: 1, Services: []spec.Service{nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})}}
+		leased(t, p, 1, rs.Services...)
+		changes := w.watch(p)
+		follow := func(until func(there bool, err error) bool) {
+			for {
+				w.next(changes)
+				err := p.Apply(rs)
+				if until(strings.Contains(w.traces(), nfttest.SharedIP(v6).String()), err) {
+					return
+				}
+			}
+		}
+		w.Node.Do(func() {
+			link, err := netlink.LinkByName("eth1")
+			nfttest.Must(t, err)
+			for _, v6 := range []bool{false, true} {
+				nfttest.Must(t, netlink.RouteDel(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: nfttest.ClientAddr(v6).AsSlice()}))
+				removeAddress(t, link, nfttest.NodeAddr(v6).AsSlice())
+			}
+		})
+		follow(func(there bool, err error) bool {
+			return !there && err != nil && strings.Contains(err.Error(), "interface eth1 has lost its own address")
+		})
+		w.Node.Address("eth1", nfttest.NodeAddr(v6).String()+"/24")
+		follow(func(there bool, err error) bool { return there && err == nil })
+	})
+}

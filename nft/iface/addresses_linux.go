@@ -28,12 +28,18 @@ type Addresses struct {
 	links *netlink.Handle
 	life  time.Duration // of an address that no agent renews
 
+	managerDevices string // networkManagerDevices
+
 	mu     sync.Mutex                // guards what follows, and all changes of addresses
 	wanted []spec.Address            // of the last Put
 	placed map[netip.Addr]spec.Place // addresses that Put has brought there
 	former map[string]int            // arp_announce before it was raised, by interface
 	labels map[netip.Addr]string     // of addresses that came from the first release (see Park)
 	known  []assigned                // all addresses of the node, while a method works and changes none
+
+	had       map[side]bool       // an address of the node's own
+	waits     map[netip.Addr]wait // of the last Put
+	lookAgain time.Time           // when one of them needs a Put; zero for none
 }
 
 // New returns the shared addresses of a namespace, as an earlier process left them. They outlast
@@ -41,8 +47,8 @@ type Addresses struct {
 // after them.
 func New(log *slog.Logger, ns *conn.Namespace, links *netlink.Handle, lease time.Duration) *Addresses {
 	return &Addresses{
-		log: log, ns: ns, links: links, life: lifeAfterLease + lease,
-		placed: map[netip.Addr]spec.Place{}, former: map[string]int{}, labels: map[netip.Addr]string{},
+		log: log, ns: ns, links: links, life: lifeAfterLease + lease, managerDevices: networkManagerDevices,
+		placed: map[netip.Addr]spec.Place{}, former: map[string]int{}, labels: map[netip.Addr]string{}, had: map[side]bool{},
 	}
 }
 
@@ -162,12 +168,18 @@ func (s *Addresses) removeElsewhere(addr netip.Addr, but string) (from []string,
 }
 
 func (s *Addresses) remove(a assigned) error {
-	s.known = nil
 	link := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: a.LinkIndex, Name: a.ifname}}
-	if err := s.links.AddrDel(link, &a.Addr); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
-		return fmt.Errorf("remove address %s from %s: %w", a.IPNet, a.ifname, err)
+	remove := func() error {
+		s.known = nil
+		if err := s.links.AddrDel(link, &a.Addr); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+			return fmt.Errorf("remove address %s from %s: %w", a.IPNet, a.ifname, err)
+		}
+		return nil
 	}
-	return nil
+	if a.ip.Is6() {
+		return remove()
+	}
+	return s.keepingRoutes(link.Attrs(), remove)
 }
 
 // Put gives the interfaces the shared addresses with what these need. The rules must be there
@@ -176,24 +188,24 @@ func (s *Addresses) remove(a assigned) error {
 func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]error, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before := s.placed
-	s.wanted, s.placed, failed = all, map[netip.Addr]spec.Place{}, map[netip.Addr]error{}
-	defer func() { s.known = nil }()
+	placed, waits := map[netip.Addr]spec.Place{}, s.waits
+	s.wanted, s.waits, s.lookAgain, failed = all, map[netip.Addr]wait{}, time.Time{}, map[netip.Addr]error{}
+	defer func() { s.known, s.placed = nil, placed }()
 	var unread []error
 	for _, a := range all {
-		missing, err := s.putTwice(a)
+		missing, err := s.putTwice(a, waits)
 		if slices.Contains(missing, missingAddress) {
 			added++
 		}
-		was, known := before[a.Addr]
+		was, known := s.placed[a.Addr]
 		if known && was.String() == placeOf(a).String() && len(missing) > 0 {
 			s.log.Warn("changed by others: repaired", "address", a.Addr.String(), "interface", a.Interface, "what", strings.Join(missing, ", "))
 		}
 		switch {
-		case err == nil:
-			s.placed[a.Addr] = placeOf(a)
+		case err == nil && s.waits[a.Addr].why == nil:
+			placed[a.Addr] = placeOf(a)
 		case known:
-			s.placed[a.Addr] = was // so that its return is logged
+			placed[a.Addr] = was // so that its return is logged
 		}
 		switch {
 		case errors.Is(err, errUnread):
@@ -209,19 +221,19 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 const missingAddress = "address"
 
 // putTwice tries once more after an error: a service is not given up for a passing one.
-func (s *Addresses) putTwice(a spec.Address) (missing []string, err error) {
-	missing, err = s.put(a)
-	if err == nil || errors.Is(err, spec.ErrNoInterface) {
+func (s *Addresses) putTwice(a spec.Address, waits map[netip.Addr]wait) (missing []string, err error) {
+	missing, err = s.put(a, waits)
+	if err == nil || errors.Is(err, spec.ErrNoInterface) || s.waits[a.Addr].why != nil {
 		return missing, err
 	}
 	s.known = nil
-	more, err := s.put(a)
+	more, err := s.put(a, waits)
 	return append(missing, more...), err
 }
 
 // put gives an interface the shared address, its MAC and its settings. It returns, in words, what
-// was missing.
-func (s *Addresses) put(a spec.Address) (missing []string, err error) {
+// was missing. waits are those of the last Put.
+func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []string, err error) {
 	// This comes first: an interface that no longer has the service must not answer ARP for it.
 	if _, err := s.removeElsewhere(a.Addr, a.Interface); err != nil {
 		return nil, err
@@ -242,6 +254,9 @@ func (s *Addresses) put(a spec.Address) (missing []string, err error) {
 	}
 	here, err := s.listOn(link.Attrs().Index)
 	if err != nil {
+		return missing, err
+	}
+	if held, err := s.hold(link, a, here, waits); held || err != nil {
 		return missing, err
 	}
 	put := s.put4

@@ -2,12 +2,16 @@ package iface
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -147,19 +151,46 @@ func (s *Addresses) leaveGroup(at spec.Place) error {
 		return nil // an interface that is gone took its memberships with it
 	}
 	a := &netlink.Addr{IPNet: host(group), Scope: unix.RT_SCOPE_HOST}
-	if group.Is4() {
-		// The kernel leaves a group when an address of this name is removed.
-		err := s.links.AddrAdd(link, a)
-		if errors.Is(err, unix.EINVAL) { // an address has the group as its peer, and the scopes must be equal
-			a.Scope = unix.RT_SCOPE_UNIVERSE
-			err = s.links.AddrAdd(link, a)
-		}
-		if err != nil && !errors.Is(err, unix.EEXIST) {
-			return fmt.Errorf("leave group %s on %s: %w", group, at.Interface, err)
-		}
+	switch {
+	case group.Is6():
+		err = s.links.AddrDel(link, a)
+	case s.inGroup4(link.Attrs().Index, group): // NetworkManager must not see an address without need
+		err = s.keepingRoutes(link.Attrs(), func() error { return s.leaveGroup4(link, a) })
 	}
-	if err := s.links.AddrDel(link, a); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+	if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 		return fmt.Errorf("leave group %s on %s: %w", group, at.Interface, err)
 	}
 	return nil
+}
+
+// leaveGroup4 adds and removes an address with the name of a group, upon which the kernel leaves that.
+func (s *Addresses) leaveGroup4(link netlink.Link, a *netlink.Addr) error {
+	err := s.links.AddrAdd(link, a)
+	if errors.Is(err, unix.EINVAL) { // an address has the group as its peer, and the scopes must be equal
+		a.Scope = unix.RT_SCOPE_UNIVERSE
+		err = s.links.AddrAdd(link, a)
+	}
+	if err != nil && !errors.Is(err, unix.EEXIST) {
+		return err
+	}
+	return s.links.AddrDel(link, a)
+}
+
+// inGroup4 reports whether an interface is, or may be, a member of an IPv4 group.
+func (s *Addresses) inGroup4(index int, group netip.Addr) bool {
+	var text []byte
+	err := s.ns.Do(func() (err error) {
+		text, err = os.ReadFile("/proc/thread-self/net/igmp")
+		return err
+	})
+	// A line that begins with an index is followed by one for each group, in the machine's byte order.
+	name, here := fmt.Sprintf("\t%08X ", binary.NativeEndian.Uint32(group.AsSlice())), false
+	for line := range strings.Lines(string(text)) {
+		if first, _, _ := strings.Cut(line, "\t"); first != "" {
+			here = first == strconv.Itoa(index)
+		} else if here && strings.Contains(line, name) {
+			return true
+		}
+	}
+	return err != nil
 }

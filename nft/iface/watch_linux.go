@@ -16,9 +16,9 @@ import (
 )
 
 // Missing returns, in words, what others have taken away and the kernel does not report: cluster
-// MACs and arp_announce. It returns "" if nothing is missing. What it cannot read, it leaves to the
-// next Put. The kernel may take a second to answer while interfaces come and go, so no lock is held
-// meanwhile.
+// MACs and arp_announce. It also tells when an address has waited long enough for its interface. It
+// returns "" if nothing is missing. What it cannot read, it leaves to the next Put. The kernel may take
+// a second to answer while interfaces come and go, so no lock is held meanwhile.
 func (s *Addresses) Missing() string {
 	for {
 		wanted := s.Wanted()
@@ -34,6 +34,9 @@ func (s *Addresses) Missing() string {
 func (s *Addresses) missing(wanted []spec.Address) string {
 	multicast, multicastErr := s.multicastMACs()
 	var missing []string
+	if due := s.due(); due != "" && len(wanted) > 0 {
+		missing = append(missing, due)
+	}
 	looked := map[string]bool{}
 	for _, a := range wanted {
 		there, err := multicast[placeOf(a).String()], multicastErr
@@ -87,7 +90,7 @@ func (s *Addresses) WatchLinks() *LinkWatch {
 }
 
 // Concerns reports whether a message is about a change that matters to a shared address: its
-// removal, another state of its interface, or a change of the node's own addresses before it.
+// removal, another state of its interface, or a change of the node's own addresses there.
 func (w *LinkWatch) Concerns(m route.Message) bool {
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
@@ -104,8 +107,8 @@ func (w *LinkWatch) addressChanged(a assigned, removed bool) bool {
 		return removed
 	}
 	for name, state := range w.states {
-		if state.index == a.LinkIndex && a.ip.Is4() && !a.marked && w.needs(name) {
-			return w.addresses.outOfShape(a.LinkIndex)
+		if state.index == a.LinkIndex && !a.marked && w.needs(name) {
+			return w.addresses.dependsOn(a, removed) || a.ip.Is4() && w.addresses.outOfShape(a.LinkIndex)
 		}
 	}
 	return false
