@@ -80,7 +80,7 @@ func (s *Addresses) put4(link netlink.Link, a spec.Address, here []assigned) (ad
 
 // request4 describes a shared IPv4 address. If its peer is a group, it holds the membership.
 func (s *Addresses) request4(index int, addr, peer netip.Addr, scope uint8) request {
-	r := request{index: index, local: addr, peer: peer, scope: scope, preferred: s.seconds(), valid: s.seconds()}
+	r := request{index: index, local: addr, peer: peer, scope: scope, valid: s.seconds()}
 	if peer.IsMulticast() {
 		r.flags = unix.IFA_F_MCAUTOJOIN
 	}

@@ -74,14 +74,15 @@ func parseAddress(data []byte) (a assigned, ok bool) {
 	return a, a.ip.IsValid()
 }
 
-// A request describes a single address with the mark.
+// A request describes a single address with the mark. It is deprecated from the start, so that programs do not
+// take it for the machine's. avahi would publish it on every node, and all but one would lose their names.
 type request struct {
-	index            int // of the interface
-	local, peer      netip.Addr
-	scope            uint8
-	label            string // "": the name of the interface
-	flags            uint32
-	preferred, valid uint32 // seconds
+	index       int // of the interface
+	local, peer netip.Addr
+	scope       uint8
+	label       string // "": the name of the interface
+	flags       uint32
+	valid       uint32 // seconds
 }
 
 // assign adds an address, or renews its life.
@@ -96,7 +97,6 @@ func (s *Addresses) assign(r request, renew bool) error {
 		ae.String(unix.IFA_LABEL, r.label)
 	}
 	life := make([]byte, unix.SizeofIfaCacheinfo)
-	binary.NativeEndian.PutUint32(life, r.preferred)
 	binary.NativeEndian.PutUint32(life[4:], r.valid)
 	ae.Bytes(unix.IFA_CACHEINFO, life)
 	attributes, err := ae.Encode()

@@ -55,8 +55,14 @@ func standInPeer() netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 0, 8}) }
 // node in its group: no packet is lost.
 func (s *Addresses) reshape(r request) error {
 	here, err := s.listOn(r.index)
-	if err != nil || inShape(r, here) {
+	switch {
+	case err != nil:
 		return err
+	case !inShape(r, here):
+	case copiesOf(r.local, here)[0].Flags&unix.IFA_F_DEPRECATED == 0: // by a released agent
+		return s.assign(r, true)
+	default:
+		return nil
 	}
 	standIn := s.request4(r.index, r.local, standInPeer(), unix.RT_SCOPE_HOST)
 	isStandIn := func(a assigned) bool { return a.peer() == standIn.peer }

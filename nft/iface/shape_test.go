@@ -1,8 +1,10 @@
 package iface
 
 import (
+	"cmp"
 	"fmt"
 	"net"
+	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -179,5 +182,37 @@ func TestAStandInThatIsLeft(t *testing.T) {
 		if lost() {
 			t.Error("the address was not local for a moment")
 		}
+	})
+}
+
+// avahi publishes every global address that is not deprecated.
+func TestVirtualIPIsDeprecated(t *testing.T) {
+	t.Parallel()
+	eachMAC(t, func(t *testing.T, w *nfttest.World, all []spec.Address) {
+		s, link := open(w, 0), eth1(w)
+		shared := func() assigned {
+			here, err := s.list()
+			nfttest.Must(t, err)
+			return copiesOf(all[0].Addr, here)[0]
+		}
+		expect := func(when string, deprecated bool) {
+			t.Helper()
+			if a := shared(); a.Flags&unix.IFA_F_DEPRECATED != 0 != deprecated {
+				t.Errorf("%s: flags %x", when, a.Flags)
+			}
+		}
+		put(t, s, all)
+		expect("added", true)
+		s.renewAll()
+		expect("renewed", true)
+
+		// A released agent has renewed it, and was killed. The library cannot write the mark.
+		ip := exec.Command(testenv.Tool(t, "ip"), "address", "change", all[0].Addr.String(), "peer", cmp.Or(shared().peer(), all[0].Addr).String(),
+			"dev", link.Attrs().Name, "metric", "7440", "valid_lft", "60", "preferred_lft", "60")
+		w.Node.Do(func() { nfttest.Must(t, ip.Run()) })
+		expect("left by a release", false)
+		put(t, open(w, 0), all)
+		expect("taken over", true)
+		mustList(t, w, ownFirst)
 	})
 }
