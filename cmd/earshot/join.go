@@ -24,7 +24,7 @@ func (a *app) joinCommand() *cobra.Command {
 		Long: `Make this machine a node of the cluster of HOST. CODE is from "earshot init" or "earshot
 invite" on that machine, and works once. The command gets the key and the services from
 there, writes the files and starts the agent. If a step fails, or you interrupt the
-command, all steps are undone.
+command, all steps are undone, and this machine can use the code again.
 
 With - in place of the arguments, it reads them from standard input. So the code appears
 in no shell's history.`,

@@ -16,7 +16,9 @@ import (
 // A machine that is invited knows no cluster key. It proves that it has the code of the invitation,
 // and the inviting node does the same: both make their certificates from the code. So a wrong, used or
 // old code fails in the handshake. Then the machine reads the greeting. It gets the secret when it
-// asks for it, and that uses up the code.
+// asks for it, and that uses up the code. If it asks with a ticket, a random number of its own, it can ask
+// again with that ticket until it reports that it has joined. No other machine can take its place,
+// because it has seen the secret.
 
 const (
 	// protocolJoin is the ALPN name for machines that are invited.
@@ -27,7 +29,12 @@ const (
 	visitTime = time.Minute
 	// maxGreeting limits what an invited machine reads, in bytes.
 	maxGreeting = 4 << 20
+	// withTicket begins a request that has a ticket. An older node reads one byte, and takes any for a request.
+	withTicket = 't'
 )
+
+// A Ticket tells an invited machine from others that have the same code. It must be random.
+type Ticket [16]byte
 
 // ErrInvitations: this node has invited too many.
 var ErrInvitations = fmt.Errorf("%d invitations are open, and a node can have no more", maxInvitations)
@@ -45,6 +52,7 @@ type Invitation struct {
 	Shared   bool
 	code     Code
 	identity *identity
+	joining  []Ticket // of the machines that have the secret and have not joined yet
 }
 
 // invitations are the open ones, by the id of their code.
@@ -68,16 +76,21 @@ func (p *Port) Invite(i Invitation) (Code, error) {
 			delete(p.invited.all, id)
 		}
 	}
+	open := 0
 	for _, other := range p.invited.all {
-		if i.Shared && other.Shared {
+		if other.Nodes <= 0 { // it only waits for machines that are joining
+			continue
+		}
+		if open++; i.Shared && other.Shared {
 			other.Until = i.Until
 			return other.code, nil
 		}
 	}
+	i.Nodes = max(i.Nodes, 1)
 	if i.code = code; i.Secret == nil {
 		i.Secret = []byte(p.keys.Load().held[0].key.Text())
 	}
-	if len(p.invited.all) >= maxInvitations {
+	if open >= maxInvitations {
 		return Code{}, ErrInvitations
 	}
 	if p.invited.all == nil {
@@ -87,18 +100,46 @@ func (p *Port) Invite(i Invitation) (Code, error) {
 	return code, nil
 }
 
-// find returns an open invitation. With use, one machine less can use it.
-func (v *invitations) find(id string, use bool) (Invitation, error) {
+// find returns an open invitation.
+func (v *invitations) find(id string) (Invitation, error) {
+	return v.change(id, func(*Invitation) bool { return true })
+}
+
+// take gives a machine its place in an invitation. Without a ticket it cannot come again.
+func (v *invitations) take(id string, ticket *Ticket) error {
+	_, err := v.change(id, func(i *Invitation) bool {
+		if ticket != nil && slices.Contains(i.joining, *ticket) {
+			return true
+		}
+		if i.Nodes <= 0 {
+			return false
+		}
+		if i.Nodes--; ticket != nil {
+			i.joining = append(i.joining, *ticket)
+		}
+		return true
+	})
+	return err
+}
+
+// joined makes a ticket void.
+func (v *invitations) joined(id string, ticket Ticket) {
+	_, _ = v.change(id, func(i *Invitation) bool { // it may have ended
+		i.joining = slices.DeleteFunc(i.joining, func(t Ticket) bool { return t == ticket })
+		return true
+	})
+}
+
+// change calls f with an open invitation, and ends one that nobody can use any more.
+func (v *invitations) change(id string, f func(*Invitation) (allowed bool)) (Invitation, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	i := v.all[id]
-	if i == nil || time.Now().After(i.Until) {
+	if i == nil || time.Now().After(i.Until) || !f(i) {
 		return Invitation{}, ErrCode
 	}
-	if use {
-		if i.Nodes--; i.Nodes <= 0 {
-			delete(v.all, id)
-		}
+	if i.Nodes <= 0 && len(i.joining) == 0 {
+		delete(v.all, id)
 	}
 	return *i, nil
 }
@@ -107,7 +148,7 @@ func (v *invitations) find(id string, use bool) (Invitation, error) {
 func (p *Port) welcome(c *tls.Conn) error {
 	defer c.Close()
 	id := c.ConnectionState().ServerName
-	i, err := p.invited.find(id, false)
+	i, err := p.invited.find(id)
 	if err != nil {
 		return err
 	}
@@ -121,15 +162,32 @@ func (p *Port) welcome(c *tls.Conn) error {
 	if _, err := c.Write(append(greeting, '\n')); err != nil {
 		return err
 	}
-	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
+	request := make([]byte, 1)
+	if _, err := io.ReadFull(c, request); err != nil {
 		return nil // it has only looked
 	}
-	if _, err := p.invited.find(id, true); err != nil { // another machine was faster
+	var ticket *Ticket
+	if request[0] == withTicket {
+		ticket = new(Ticket)
+		if _, err := io.ReadFull(c, ticket[:]); err != nil {
+			return err
+		}
+	}
+	if err := p.invited.take(id, ticket); err != nil { // another machine was faster
 		return err
 	}
 	p.options.Log.Info("giving the cluster key to an invited machine", "address", remoteAddr(c))
-	_, err = c.Write(slices.Concat(i.Secret, []byte{'\n'}))
-	return err
+	if _, err := c.Write(slices.Concat(i.Secret, []byte{'\n'})); err != nil || ticket == nil {
+		return err
+	}
+	if err := c.SetDeadline(i.Until); err != nil {
+		return err
+	}
+	if _, err := io.ReadFull(c, request); err != nil {
+		return fmt.Errorf("it has the key, and may try again: %w", err)
+	}
+	p.invited.joined(id, *ticket)
+	return nil
 }
 
 // Visit is the connection of an invited machine to the node that invited it.
@@ -170,13 +228,29 @@ func (c Code) Call(ctx context.Context, address string) (*Visit, error) {
 }
 
 // Take uses the code up, and returns the secret.
-func (v *Visit) Take() ([]byte, error) {
-	if _, err := v.conn.Write([]byte{'\n'}); err != nil {
+func (v *Visit) Take() ([]byte, error) { return v.ask([]byte{'\n'}) }
+
+// Borrow returns the secret. Until Joined, the code works again with this ticket, and with no other. An
+// older node uses the code up at once.
+func (v *Visit) Borrow(ticket Ticket) ([]byte, error) {
+	return v.ask(append([]byte{withTicket}, ticket[:]...))
+}
+
+// Joined uses the code up after Borrow. If the node does not hear it, the ticket works until the code ends.
+func (v *Visit) Joined() {
+	_ = v.conn.SetDeadline(time.Now().Add(handshakeTimeout))
+	if _, err := v.conn.Write([]byte{'\n'}); err == nil {
+		_, _ = v.read.ReadByte() // the node hangs up when it has done it
+	}
+}
+
+func (v *Visit) ask(request []byte) ([]byte, error) {
+	if _, err := v.conn.Write(request); err != nil {
 		return nil, err
 	}
 	secret, err := v.read.ReadBytes('\n')
 	if err != nil {
-		return nil, fmt.Errorf("%w: another machine has just used it", ErrCode)
+		return nil, fmt.Errorf("%w: another machine has used it", ErrCode)
 	}
 	return secret[:len(secret)-1], nil
 }

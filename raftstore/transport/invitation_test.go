@@ -58,6 +58,64 @@ func TestACodeWorksOnce(t *testing.T) {
 	}
 }
 
+// borrow asks for the secret with a ticket, as a join does.
+func borrow(t *testing.T, code Code, p *Port, ticket byte, succeeds bool) error {
+	t.Helper()
+	v, err := code.Call(t.Context(), p.Addr())
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	secret, err := v.Borrow(Ticket{ticket})
+	if err == nil && string(secret) != "secret" {
+		t.Errorf("the secret is %q", secret)
+	}
+	if err == nil && succeeds {
+		v.Joined()
+	}
+	return err
+}
+
+// A machine whose join has failed can come again, and no other in its place.
+func TestACodeIsUsedUpWhenItsMachineHasJoined(t *testing.T) {
+	p := testPort(t, GenerateKey(), io.Discard).run(t)
+	code := invite(t, p, time.Hour, 2)
+	for i, step := range []struct {
+		ticket            byte
+		succeeds, refused bool
+	}{
+		{ticket: 1}, {ticket: 1}, {ticket: 2}, {ticket: 3, refused: true},
+		{ticket: 1, succeeds: true}, {ticket: 1, refused: true}, {ticket: 3, refused: true}, {ticket: 2},
+	} {
+		if err := borrow(t, code, p, step.ticket, step.succeeds); errors.Is(err, ErrCode) != step.refused {
+			t.Fatalf("step %d, %+v: %v", i, step, err)
+		}
+	}
+	if got, err := call(t, code, p, true); !errors.Is(err, ErrCode) {
+		t.Errorf("without a ticket: %q, %v", got, err)
+	}
+	if err := borrow(t, code, p, 2, true); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := call(t, code, p, false); !errors.Is(err, ErrCode) {
+		t.Errorf("a look after all have joined: %q, %v", got, err)
+	}
+}
+
+// A code that waits for one machine is not given to the next, and does not count for the limit.
+func TestFailedJoinsBlockNoInvitation(t *testing.T) {
+	p := testPort(t, GenerateKey(), io.Discard).run(t)
+	for ticket := range byte(2 * maxInvitations) {
+		code, err := p.Invite(Invitation{Until: time.Now().Add(time.Hour), Nodes: 1, Greeter: hello{}, Secret: []byte("secret"), Shared: true})
+		if err == nil {
+			err = borrow(t, code, p, ticket, false)
+		}
+		if err != nil {
+			t.Fatalf("machine %d: %v", ticket, err)
+		}
+	}
+}
+
 // Of many machines that come at once, as many get the secret as are invited.
 func TestManyUseACodeAtOnce(t *testing.T) {
 	p := testPort(t, GenerateKey(), io.Discard).run(t)

@@ -92,7 +92,7 @@ func Listen(o Options, nodes Nodes) (*Port, error) {
 // configFor chooses the certificate for a connection: that of the cluster, or of an invitation.
 func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if slices.Contains(hello.SupportedProtos, protocolJoin) {
-		i, err := p.invited.find(hello.ServerName, false)
+		i, err := p.invited.find(hello.ServerName)
 		if err != nil {
 			return nil, err
 		}

@@ -2,11 +2,13 @@ package setup
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -69,13 +71,18 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	if ctx.Err() != nil {
 		return errInterrupted // the code can be used again
 	}
-	key, err := visit.Take()
+	key, err := visit.Borrow(ticket(ticketFile))
 	if err != nil {
 		return hint.Add(err, "run `earshot invite` there for another one")
 	}
 	started, err := m.install(ctx, append(key, '\n'), text, false, answers(m.Node))
-	if err != nil || !started {
+	if err != nil {
 		return err
+	}
+	visit.Joined()
+	os.Remove(ticketFile)
+	if !started {
+		return nil
 	}
 	m.welcomed(ctx, witness)
 	if !witness {
@@ -83,6 +90,19 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 		m.testDelivery(ctx)
 	}
 	return m.invite(ctx)
+}
+
+// ticketFile lets this machine use its code again after a join that has failed.
+const ticketFile = "/run/earshot.ticket"
+
+// ticket is the one in a file, or else a new one.
+func ticket(file string) (t transport.Ticket) {
+	if old, err := os.ReadFile(file); err == nil && len(old) == len(t) {
+		return transport.Ticket(old)
+	}
+	rand.Read(t[:])
+	_ = replace(file, t[:], 0o600) // without it, only a second attempt needs a new code
+	return t
 }
 
 // withPort adds the default port to a host that has none. An IPv6 address may have brackets.
