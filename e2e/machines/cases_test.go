@@ -64,6 +64,7 @@ func (l *Lab) restore() {
 		}
 		return nil
 	})
+	l.Logf("the cluster is whole")
 }
 
 func (m *Machine) agentPID() string {
@@ -97,7 +98,8 @@ func (l *Lab) planned(t *testing.T, maintenance func()) {
 	t.Helper()
 	began := time.Now()
 	stop, seen := make(chan struct{}), make(chan map[string]string, 1)
-	go func() { seen <- l.watchForFailures(stop) }()
+	before := l.AwaitShares()
+	go func() { seen <- l.watchForFailures(before, stop) }()
 	func() {
 		defer close(stop)
 		maintenance()
@@ -108,7 +110,7 @@ func (l *Lab) planned(t *testing.T, maintenance func()) {
 	for _, m := range l.Nodes {
 		l.must(m.API().History(t.Context(), api.HistoryRequest{Since: began}, nil, func(e event.Event) error {
 			if e.Type == event.Fail {
-				t.Errorf("%s %s has the event: %s failed: %s", clock(e.Time), m.Name, e.Node, e.Reason)
+				t.Errorf("%s %s has the event that %s failed", clock(e.Time), m.Name, e.Node)
 			}
 			return nil
 		}))
@@ -116,7 +118,11 @@ func (l *Lab) planned(t *testing.T, maintenance func()) {
 }
 
 // watchForFailures returns the signs of a failure in any node's status, each with the time when it was first seen.
-func (l *Lab) watchForFailures(stop <-chan struct{}) map[string]string {
+func (l *Lab) watchForFailures(before api.Status, stop <-chan struct{}) map[string]string {
+	losses := map[string]int{}
+	for _, n := range before.Nodes {
+		losses[n.Name] = n.Losses
+	}
 	first := map[string]string{}
 	note := func(seen bool, what string) {
 		if seen && first[what] == "" {
@@ -128,7 +134,7 @@ func (l *Lab) watchForFailures(stop <-chan struct{}) map[string]string {
 			s, _ := m.Status() // empty while the node is away
 			for _, n := range s.Nodes {
 				note(n.State == api.StateFailed, n.Name+" failed")
-				note(n.Losses > 0, "recent failures of "+n.Name)
+				note(n.Losses > losses[n.Name], "one more failure of "+n.Name)
 				note(n.HeldUntil != "", n.Name+" on probation")
 			}
 			for _, service := range s.Services {

@@ -72,7 +72,7 @@ func TestBehindAFirewall(t *testing.T) {
 		suite                Suite
 	}{
 		{"ufw", "ufw allow 7440/tcp && ufw allow 80/tcp && ufw --force enable && systemctl enable ufw", "ufw reload", Debian12},
-		{"firewalld", "firewall-offline-cmd --add-port=7440/tcp --add-service=http && systemctl enable --now firewalld", "firewall-cmd --reload", Debian13},
+		{"firewalld", "firewall-offline-cmd --add-port=7440/tcp --add-port=80/tcp && systemctl enable --now firewalld", "firewall-cmd --reload", Debian13},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -258,13 +258,12 @@ func TestTheNetworkOfTwoNodesFails(t *testing.T) {
 	})
 }
 
-// losesClients demands that a node which reaches no client gives up its buckets.
+// losesClients demands that a node gives up its buckets while the switch does not deliver the cluster MAC to it.
 func (p pair) losesClients(m, peer *Machine) {
 	clients := p.Load(Traffic{}) // their frames show which node is cut off
-	for _, c := range p.Wire.Clients {
-		p.must(p.Wire.Sever(m.Port, c.Port))
-	}
+	p.must(m.Port.SetPort("multicast_flood", "0"))
 	p.AwaitServed(peer)
+	p.must(m.Port.SetPort("multicast_flood", "1"))
 	clients.Stop()
 }
 
@@ -285,6 +284,7 @@ func TestTwoNodesThatFence(t *testing.T) {
 		})
 		p.step("an agent crashes", func(t *testing.T, voter, _ *Machine) { p.agentsCrash(t, voter) })
 		p.step("the non-voter loses its link", func(t *testing.T, voter, other *Machine) { p.failsOver(t, other.Unplug, voter) })
+		p.step("the voter reaches only its peer", func(_ *testing.T, voter, other *Machine) { p.losesClients(voter, other) })
 		p.step("the voter crashes", func(t *testing.T, voter, other *Machine) {
 			voter.CutPower()
 			p.staysSilent(t, other, 0)
