@@ -8,13 +8,28 @@ import (
 	"time"
 )
 
-// reapply has what administrators, netplan and package upgrades make a manager do.
-func reapply(manager Manager) []string {
-	return map[Manager][]string{
-		Networkd:       {"networkctl reload", "networkctl renew " + Device, "networkctl reconfigure " + Device, "systemctl restart systemd-networkd"},
-		NetworkManager: {"nmcli device reapply " + Device, "nmcli connection up lan", "systemctl restart NetworkManager"},
-		Ifupdown:       {"systemctl restart networking"},
-		Dhcpcd:         {"dhcpcd --rebind " + Device, "systemctl restart dhcpcd"},
+// reapplication is what an administrator, netplan or a package upgrade makes a manager do.
+type reapplication struct {
+	command string
+	// drops says that the manager takes the node's own address away for a moment. If that lasts for a lease, the
+	// node has failed, and its connections are reset.
+	drops bool
+}
+
+func reapplications(manager Manager) []reapplication {
+	return map[Manager][]reapplication{
+		Networkd: {
+			{"networkctl reload && networkctl renew " + Device, false},
+			{"networkctl reconfigure " + Device, true},
+			{"systemctl restart systemd-networkd", true},
+		},
+		NetworkManager: {
+			{"nmcli device reapply " + Device, false},
+			{"systemctl restart NetworkManager", false},
+			{"nmcli connection up lan", true},
+		},
+		Ifupdown: {{"systemctl restart networking", true}},
+		Dhcpcd:   {{"dhcpcd --rebind " + Device, false}, {"systemctl restart dhcpcd", true}},
 	}[manager]
 }
 
@@ -47,15 +62,15 @@ func TestBesideANetworkManager(t *testing.T) {
 				recovers()
 			})
 			l.Step("the manager applies its settings again", func(t *testing.T) {
-				for _, command := range reapply(o.Manager) {
+				for _, r := range reapplications(o.Manager) {
 					l.restore()
 					clients := l.Load(Traffic{Open: true})
-					l.RunAll(command)
+					l.RunAll(r.command)
 					l.Lasts(time.Second) // some commands return before the manager acts
 					l.restore()
 					recovers()
-					if seen := clients.Stop(); len(seen.Failed)+len(seen.Broken) > 0 {
-						t.Errorf("%s: %v", command, seen)
+					if seen := clients.Stop(); len(seen.Failed) > 0 || len(seen.Broken) > 0 && !r.drops {
+						t.Errorf("%s: %v", r.command, seen)
 					}
 				}
 				l.RunAll("! grep -rsF " + VIP + " /etc/NetworkManager /run/NetworkManager/system-connections /etc/network /etc/systemd/network")
