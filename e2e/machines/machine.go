@@ -44,17 +44,11 @@ func (l *Lab) newMachine(number int) *Machine {
 	m := &Machine{Name: fmt.Sprintf("n%d", number), lab: l, dir: l.t.TempDir()}
 	m.Port = l.Wire.Service.BarePort(m.Name, byte(10+number))
 	m.Addr, m.root = m.Port.Addr.String(), filepath.Join(m.dir, "root")
-	// The options of an overlay cannot have every name that a test can.
-	layers, err := os.MkdirTemp("", "disk")
-	m.must(err)
-	m.must(errors.Join(os.Mkdir(m.root, 0o755), os.Mkdir(layers+"/upper", 0o755), os.Mkdir(layers+"/work", 0o755)))
-	m.must(unix.Mount("overlay", m.root, "overlay", 0, fmt.Sprintf("lowerdir=%s,upperdir=%[2]s/upper,workdir=%[2]s/work", l.Suite.root(), layers)))
+	m.mountCopy(l.Suite.root(), m.root)
 	l.t.Cleanup(func() {
-		m.CutPower()
 		if l.t.Failed() {
 			l.t.Logf("journal of %s:\n%s", m.Name, m.Journal("--lines=400", "--output=short-precise", "--no-hostname"))
 		}
-		m.must(errors.Join(unix.Unmount(m.root, unix.MNT_DETACH), os.RemoveAll(layers)))
 	})
 	id := make([]byte, 16)
 	rand.Read(id)
@@ -66,6 +60,25 @@ func (l *Lab) newMachine(number int) *Machine {
 	m.Write("/var/www/html/download", strings.Repeat("x", 3*100<<10))
 	m.configureNetwork()
 	return m
+}
+
+// mountCopy shows a directory at another place until the test ends. What changes there is in memory.
+func (m *Machine) mountCopy(dir, at string) {
+	m.t().Helper()
+	changes, err := os.MkdirTemp("", "changes") // the options cannot have every name that t.TempDir can
+	m.must(err)
+	m.must(errors.Join(os.MkdirAll(at, 0o755), os.Mkdir(changes+"/upper", 0o755), os.Mkdir(changes+"/work", 0o755)))
+	m.must(unix.Mount("overlay", at, "overlay", 0, fmt.Sprintf("lowerdir=%s,upperdir=%[2]s/upper,workdir=%[2]s/work", dir, changes)))
+	m.t().Cleanup(func() {
+		m.CutPower()
+		m.must(errors.Join(unix.Unmount(at, unix.MNT_DETACH), os.RemoveAll(changes)))
+	})
+}
+
+// Borrow gives the machine a copy of a directory of the host, from its next boot on.
+func (m *Machine) Borrow(dir, at string) {
+	m.t().Helper()
+	m.mountCopy(dir, filepath.Join(m.root, at))
 }
 
 func (m *Machine) t() *testing.T { return m.lab.t }

@@ -142,7 +142,9 @@ func (m *Machine) shutDown(verb string) {
 func (m *Machine) CutPower() {
 	m.t().Helper()
 	if b := m.running(); b != nil {
-		m.lab.Logf("%s: power cut", m.Name)
+		if m.t().Context().Err() == nil { // not the end of the test
+			m.lab.Logf("%s: power cut", m.Name)
+		}
 		_ = m.Port.Unplug() // first, so that no dying process says goodbye; the cable may be gone
 		m.must(b.keeper.Kill())
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"earshot/e2e/lab"
 	"earshot/internal/testenv"
 )
+
+var joinLine = regexp.MustCompile(`(?m)^  sudo earshot (join \S+ \S+)$`)
 
 // engineConfig has podman do without what this machine may lack: control groups, a journal, and the right to
 // raise limits.

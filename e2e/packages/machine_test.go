@@ -26,33 +26,7 @@ const (
 	settled   = time.Minute     // for a cluster
 )
 
-// standIn is a systemctl that knows one unit. Nobody reaps the agent in the end. While
-// /run/activating exists, the agent counts as one that has not reported that it is ready.
-const standIn = `#!/bin/sh
-unit=$(ls /usr/lib/systemd/system/earshot.service /usr/local/lib/systemd/system/earshot.service 2>/dev/null | head -n 1)
-pid=$(cat /run/agent.pid 2>/dev/null)
-runs() { [ -n "$pid" ] && grep -q '^State:.[^Z]' "/proc/$pid/status" 2>/dev/null; }
-stop() { if runs; then kill "$pid"; while runs; do sleep 0.02; done; fi; }
-start() { setsid $(sed -n 's/^ExecStart=//p' "$unit") >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid; }
-link=` + enabledLink + `
-verb=$(printf '%s\n' "$@" | grep -m 1 -v '^-')
-case "$verb $*" in
-is-active*) runs && [ ! -e /run/activating ]; exit ;;
-is-enabled*) [ -e $link ] && echo enabled; exit ;;
-enable*) mkdir -p "${link%/*}"; ln -sf "$unit" $link ;;
-disable*) rm -f $link ;;
-esac
-case "$verb $*" in
-start* | enable*--now*) runs || start ;;
-stop* | disable*--now*) stop ;;
-try-restart*) if runs; then stop; start; fi ;;
-esac
-exit 0
-`
-
-const enabledLink = "/etc/systemd/system/multi-user.target.wants/earshot.service"
-
-// machine is a node of a lab with a fresh Debian of its own.
+// machine is a node of a lab with a fresh Debian of its own. It does not boot: it only runs commands.
 type machine struct {
 	*lab.Node
 	t    *testing.T
@@ -100,23 +74,12 @@ func newMachine(t *testing.T, n *lab.Node) *machine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		m.does("systemctl", "disable", "--now", "earshot")
-		if t.Failed() {
-			log, _ := os.ReadFile(m.path("/run/agent.log")) // there may be none
-			t.Logf("log of %s:\n%s", n.Name, log)
-		}
 		if err := unix.Unmount(m.root, unix.MNT_DETACH); err != nil {
 			t.Error(err)
 		}
 	})
 	m.bind("/proc", "/proc")
 	m.bind("/dev", "/dev")
-	if err := errors.Join(
-		os.MkdirAll(m.path("/run/systemd/system"), 0o755),
-		os.WriteFile(m.path("/usr/bin/systemctl"), []byte(standIn), 0o755),
-	); err != nil {
-		t.Fatal(err)
-	}
 	return m
 }
 
@@ -160,17 +123,6 @@ func (m *machine) try(command ...string) (string, error) {
 		err = fmt.Errorf("%s# %s\nexit status %d\n%s", m.Name, strings.Join(command, " "), r.Code, out)
 	}
 	return out, err
-}
-
-// apt installs or removes a package. apt must have nothing to complain about.
-func (m *machine) apt(command ...string) error {
-	out, err := m.try(append([]string{"apt-get", "-y"}, command...)...)
-	for line := range strings.Lines(out) {
-		if strings.HasPrefix(line, "E: ") || strings.HasPrefix(line, "W: ") || strings.HasPrefix(line, "dpkg: ") {
-			err = errors.Join(err, fmt.Errorf("%s: apt says %s", m.Name, line))
-		}
-	}
-	return err
 }
 
 // put copies a file to /tmp of the machine, and returns its path there.

@@ -4,6 +4,7 @@ import (
 	"debug/buildinfo"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -39,53 +40,29 @@ func hasLicences(t *testing.T, program, file, text string) {
 
 func TestLintianReportsNoError(t *testing.T) {
 	needPackages(t)
-	out, err := exec.Command("lintian", "--fail-on", "error", built(release, "deb")).CombinedOutput()
+	out, err := exec.Command("lintian", "--fail-on", "error", built("deb")).CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
 		t.Error(err)
 	}
 }
 
-// The scripts start and stop the agent as the administrator has chosen, whatever state it is in.
-func TestTheScriptsFollowDebianPolicy(t *testing.T) {
-	_, all := newMachines(t, 1)
-	m := all[0]
-	deb := m.put(built(release, "deb"))
-	install := func() { m.does("dpkg", "--install", deb) } // over the same version it is an upgrade
-	expect := func(when string, want bool) {
-		t.Helper()
-		if _, err := m.try("sh", "-c", `grep -q '^State:.[^Z]' /proc/$(cat /run/agent.pid)/status`); (err == nil) != want {
-			t.Fatalf("%s: the agent runs: %t, want %t", when, err == nil, want)
+func TestEachWayOfInstallingBringsTheLicences(t *testing.T) {
+	needPackages(t)
+	for _, c := range []struct{ unpack, from, file, text string }{
+		{`dpkg-deb --extract "$0" "$1"`, built("deb"), copyright, "/usr/share/common-licenses/MPL-2.0"},
+		{`rpm2cpio "$0" | cpio -idm --quiet -D "$1"`, built("rpm"), "/usr/share/licenses/earshot/copyright", fullMPL},
+		{`make -C "$0" install PREFIX=/usr DESTDIR="$1"`, filepath.Join(os.Getenv(envBuild), "source"), copyright, fullMPL},
+	} {
+		root := t.TempDir()
+		if out, err := exec.Command("sh", "-c", c.unpack, c.from, root).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", c.unpack, err, out)
+		}
+		hasLicences(t, root+"/usr/bin/earshot", root+c.file, c.text)
+		if out, err := exec.Command(root+"/usr/bin/earshot", "version").Output(); !strings.HasPrefix(string(out), "earshot v"+release+" ") {
+			t.Errorf("%s: the version is %s, %v", c.from, out, err)
 		}
 	}
-	install()
-	m.does("earshot", "init", address, "80", "--node", m.Name)
-	answer(t, m)
-
-	m.does("sh", "-c", `printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d`)
-	before := m.does("cat", "/run/agent.pid")
-	install()
-	if m.does("cat", "/run/agent.pid") != before {
-		t.Error("an upgrade restarts the agent although policy-rc.d forbids it")
-	}
-	m.does("rm", "/usr/sbin/policy-rc.d")
-
-	m.does("touch", "/run/activating")
-	m.does("dpkg", "--remove", "earshot")
-	expect("after the removal of an agent that is activating", false)
-	empty(t, m)
-	install()
-	expect("after a reinstallation", true)
-	answer(t, m)
-
-	m.does("systemctl", "stop", "earshot")
-	install()
-	expect("after the upgrade of a stopped agent", false)
-
-	m.does("systemctl", "disable", "earshot")
-	m.does("dpkg", "--remove", "earshot")
-	install()
-	expect("after the reinstallation of a disabled agent", false)
 }
 
 func TestVersionsSortInTheOrderOfTheirCommits(t *testing.T) {

@@ -19,11 +19,8 @@ const (
 	envBuild = "DEBIAN_BUILD" // has the source as a git repository, and its packages
 )
 
-// Two releases of the same source.
-const (
-	release = "1.0.0"
-	upgrade = "1.0.1"
-)
+// release is the version of the packages.
+const release = "1.0.0"
 
 func TestMain(m *testing.M) {
 	var made string
@@ -57,8 +54,7 @@ func prepare() (dir string, err error) {
 	return dir, nil
 }
 
-// build makes a repository of the working tree as it is, and packages of two releases, unless
-// there is one.
+// build makes a repository of the working tree as it is, and its packages, unless there is one.
 func build(dir string) error {
 	if os.Getenv(envBuild) != "" {
 		return nil
@@ -71,13 +67,10 @@ git -C ../.. ls-files -coz --exclude-standard | tar -C ../.. -c --null --ignore-
 cd "$1/source"
 git init -q
 git add .
-shift
-for version; do
-	git -c user.name=test -c user.email=test@localhost commit -q --allow-empty -m "release $version"
-	git tag "v$version"
-	cmd/earshot/package/build "$version" "$(dpkg --print-architecture)"
-done`
-	return run("sh", "-c", script, "sh", dir, release, upgrade)
+git -c user.name=test -c user.email=test@localhost commit -q -m release
+git tag "v$2"
+cmd/earshot/package/build "$2" "$(dpkg --print-architecture)"`
+	return run("sh", "-c", script, "sh", dir, release)
 }
 
 // debian makes a fresh Debian of this machine's release, unless there is one.
@@ -88,8 +81,8 @@ func debian(dir string) error {
 		return err
 	}
 	root := filepath.Join(dir, "root")
-	// Only one test needs podman, which not every distribution has in this place.
-	const script = `. /etc/os-release && debootstrap --variant=minbase --include=make "$VERSION_CODENAME" "$0" || exit 1
+	// Not every distribution has podman in this place.
+	const script = `. /etc/os-release && debootstrap --variant=minbase "$VERSION_CODENAME" "$0" || exit 1
 chroot "$0" apt-get -y install --no-install-recommends podman crun containernetworking-plugins ca-certificates || true`
 	if err := run("sh", "-c", script, root); err != nil {
 		return err
@@ -109,8 +102,8 @@ func run(name string, args ...string) error {
 }
 
 // built is the path of a package.
-func built(version, kind string) string {
-	name := map[string]string{"deb": "earshot_" + version + "_*.deb", "rpm": "earshot-" + version + "-*.rpm"}[kind]
+func built(kind string) string {
+	name := map[string]string{"deb": "earshot_" + release + "_*.deb", "rpm": "earshot-" + release + "-*.rpm"}[kind]
 	found, err := filepath.Glob(filepath.Join(os.Getenv(envBuild), "source/bin", name))
 	if err != nil || len(found) != 1 {
 		panic(fmt.Sprintf("%d packages %s for %s: %v", len(found), name, runtime.GOARCH, err))
