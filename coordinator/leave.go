@@ -17,7 +17,7 @@ func (c *Coordinator) Leave(ctx context.Context) {
 		if err := c.node.holder.TakeRestartLease(ctx); err != nil {
 			c.node.log.Warn("stopping without a restart lease: this node stops serving", "error", err)
 		} else {
-			c.node.log.Info("stopping: the kernel keeps serving", "for", c.node.cfg.Timing.RestartLease)
+			c.node.log.Info("stopping: the kernel keeps serving", "for", c.node.holder.Left(time.Now()).Round(100*time.Millisecond))
 		}
 	}
 	c.handOverLead(ctx)
@@ -26,6 +26,7 @@ func (c *Coordinator) Leave(ctx context.Context) {
 	}
 	c.awaitReleases(ctx) // of buckets that were given away meanwhile
 	c.awaitQuestions(ctx)
+	c.node.holder.Depart(ctx)
 }
 
 // lastFlows is how long the flows of a machine that shuts down may take to end. Its servers are
@@ -53,6 +54,7 @@ func (c *Coordinator) Retire(ctx context.Context) {
 	c.node.handoff.GiveUpFlows()
 	c.await(ctx, released)
 	c.awaitQuestions(ctx)
+	c.node.holder.Depart(ctx)
 }
 
 // allBuckets reports whether the condition holds for all buckets that another node could serve.

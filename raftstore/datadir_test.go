@@ -133,7 +133,7 @@ func TestProcessesAreNumberedInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want := now.AddDate(10, 0, 0).UnixNano() + 2; last != want {
+	if want := now.AddDate(10, 0, 0).UnixNano() + 2*processGap; last != want {
 		t.Errorf("the last is %d, want %d", last, want)
 	}
 }

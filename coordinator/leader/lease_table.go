@@ -64,6 +64,8 @@ type nodeLease struct {
 	process    int64
 	number     uint64
 	restarting bool
+	leaving    bool
+	covered    bool
 	lease      time.Duration
 	version    string
 	problems   []string
@@ -143,7 +145,9 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if index := l.installing.Load(); index > 0 && r.Applied >= index {
 		protocol.Signal(l.wake) // the next step may begin
 	}
-	return protocol.Grant{Term: term, Bound: bound, Progress: l.progress.All()}, nil
+	g := protocol.Grant{Term: term, Bound: bound, Progress: l.progress.All()}
+	g.QuorumEnds, g.Uncovered = l.restarts(time.Now())
+	return g, nil
 }
 
 // grant enters a lease for a request that came in at the given time, and returns the index of the
@@ -250,6 +254,7 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 	if r.Process != e.process || r.Number >= e.number {
 		e.version, e.problems, e.notReady, e.fallback = r.Version, r.Problems, r.NotReady, r.FallbackReady
 		e.settings, e.runQueue, e.foreign, e.writing = r.Settings, r.Queue, r.Foreign, r.Writing
+		e.leaving, e.covered = r.Leaving, r.Covered
 		e.number, e.disk, e.macs, e.knows = r.Number, r.Disk, r.MACs, r.Knows
 	}
 	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease

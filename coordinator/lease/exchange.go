@@ -29,17 +29,16 @@ func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bo
 	if g.Number > 0 && g.Number == e.last.Number && g.Process == e.last.Process {
 		h.progress.Learn(g.Progress)
 		select {
-		case e.granted <- lease{until: e.sent.Add(h.timing.HoldFor(h.timing.Lease)), bound: g.Bound}:
+		case e.granted <- h.leaseOf(e.sent, g.Grant):
 		default: // the kernel is slow; the next grant is newer
 		}
 	}
 	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.suspended.Load() || !h.mu.TryLock() {
 		return r, false
 	}
-	restarting, noLease, goesOn := h.restarting, !now.Before(h.until), h.goesOn
+	standing := h.standing(now)
 	h.mu.Unlock()
-	r = h.node.Renewal()
-	r.Restarting, r.NoLease, r.GoesOn = restarting, noLease, goesOn
+	r = standing.in(h.node.Renewal())
 	e.last, e.sent = r, now
 	return r, true
 }

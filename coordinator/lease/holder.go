@@ -73,14 +73,21 @@ type Holder struct {
 
 	suspended atomic.Bool // see Suspend
 
+	uncovered chan struct{} // the leader wants this node to take a restart lease
+	turn      chan struct{} // is taken while the node asks for a restart lease
+
 	trouble protocol.Trouble // why the last request had no success
 
 	mu         sync.Mutex
 	newest     lease     // the newest that was granted
 	waiting    []lease   // granted, for maps that the kernel does not have yet
 	until      time.Time // the end of the lease in the kernel
-	restarting bool      // the kernel may have a restart lease from the process before
+	restarting bool      // the kernel may have a restart lease: from the process before, or by rule P33
 	restartEnd time.Time // the end of that one
+	asking     bool      // the node asks for a restart lease
+	covers     int64     // how often this process has asked for one and gone on
+	coveredAt  time.Time // when it last got one
+	leaving    bool      // the agent ends in a moment
 	inherited  time.Time // the end of any lease from the process before, until this one replaces or ends it
 	stopping   bool      // the agent ends: it takes no ordinary lease any more
 	lost       bool      // the lease ran out, and the log says so
@@ -93,6 +100,46 @@ type Holder struct {
 type lease struct {
 	until time.Time
 	bound uint64 // the index of the map that it needs (rule P3)
+	sent  time.Time
+	// quorumEnds and uncovered: see protocol.Grant.
+	quorumEnds, uncovered bool
+}
+
+// leaseOf is the lease of a grant whose request was sent then.
+func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
+	return lease{
+		until: sent.Add(h.timing.HoldFor(h.timing.Lease)), bound: g.Bound, sent: sent,
+		quorumEnds: g.QuorumEnds, uncovered: g.Uncovered,
+	}
+}
+
+// standing is the holder's part of a request. It is read as one: a later process number without Restarting
+// ends a restart lease.
+type standing struct {
+	covers                                        int64
+	restarting, noLease, goesOn, leaving, covered bool
+}
+
+// standing is that of a request which is sent now. The caller has the lock.
+func (h *Holder) standing(now time.Time) standing {
+	return standing{
+		covers: h.covers, restarting: h.restarting || h.asking || h.stopping, noLease: !now.Before(h.until),
+		goesOn: h.goesOn, leaving: h.leaving, covered: h.covered(now),
+	}
+}
+
+func (s standing) in(r protocol.Renewal) protocol.Renewal {
+	r.Process += s.covers
+	r.Restarting, r.NoLease, r.GoesOn, r.Leaving, r.Covered = s.restarting, s.noLease, s.goesOn, s.leaving, s.covered
+	return r
+}
+
+// request is what the node tells the leader now.
+func (h *Holder) request(now time.Time) protocol.Renewal {
+	r := h.node.Renewal()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.standing(now).in(r)
 }
 
 // NewHolder returns the holder of the node's lease. A witness has no kernel to keep it in: there
@@ -105,7 +152,7 @@ func NewHolder(timing protocol.Timing, kernel Kernel, leader Leader, node Node, 
 		timing: timing, kernel: kernel, leader: leader, node: node, progress: progress, log: log,
 		news: make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
 		exchange: exchange{granted: make(chan lease, 1)}, postponed: make(chan struct{}, 1),
-		Renewed: make(chan struct{}, 1),
+		Renewed: make(chan struct{}, 1), uncovered: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		margins: margins{left: metrics.NewHistogram(0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9)},
 	}
 }
@@ -142,6 +189,7 @@ func (h *Holder) Run(ctx context.Context) error {
 	defer asking.Wait()
 	asking.Go(func() { h.tellNews(ctx) })
 	asking.Go(func() { h.takeGrants(ctx) })
+	asking.Go(func() { h.takeCovers(ctx) })
 	wait := h.timing.Renew
 	for {
 		select {
@@ -199,11 +247,7 @@ func (h *Holder) renew(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lasts-h.timing.Renew)
 	defer cancel()
 	sent := time.Now() // the lease counts from here (rule P1)
-	r := h.node.Renewal()
-	h.mu.Lock()
-	r.Restarting, r.NoLease, r.GoesOn = h.restarting, !sent.Before(h.until), h.goesOn
-	h.mu.Unlock()
-	grant, err := h.leader.Renew(ctx, r)
+	grant, err := h.leader.Renew(ctx, h.request(sent))
 	if err != nil {
 		if h.trouble.Note(err) {
 			h.log.Debug("lease not renewed", "error", err)
@@ -211,7 +255,7 @@ func (h *Holder) renew(ctx context.Context) {
 		return
 	}
 	h.progress.Learn(grant.Progress)
-	h.take(lease{until: sent.Add(lasts), bound: grant.Bound})
+	h.take(h.leaseOf(sent, grant))
 }
 
 // LogLost is what an agent logs when its node's lease ran out. Test tools search the logs for it.
@@ -244,6 +288,9 @@ func (h *Holder) take(l lease) {
 		h.newest = l
 	}
 	now := time.Now()
+	if l.uncovered && !h.covered(now) {
+		protocol.Signal(h.uncovered)
+	}
 	h.waiting = slices.DeleteFunc(append(h.waiting, l), func(l lease) bool { return !l.until.After(now) })
 	if may && !h.claiming {
 		h.install(h.node.Applied())
@@ -261,19 +308,17 @@ func (h *Holder) MapApplied(index uint64) {
 }
 
 // install puts into the kernel the longest lease whose map is there (rule P3). The newest grant may
-// need a map that is still to come: then an older one has to do. A restart lease stays until this
-// process has brought its first map into the kernel, because that may take long and the next lease
-// may need the map. The caller has the lock.
+// need a map that is still to come: then an older one has to do. The caller has the lock.
 func (h *Holder) install(applied uint64) {
 	var longest lease
 	// A grant may be older than the death of this node, which has given its buckets away.
 	changed := h.node.Changed()
 	for _, l := range h.waiting {
-		if max(l.bound, changed) <= applied && l.until.After(longest.until) {
+		if max(l.bound, changed) <= applied && l.until.After(longest.until) && h.replaces(l) {
 			longest = l
 		}
 	}
-	if !longest.until.After(h.until) || longest.until.Before(h.restartEnd) && !h.node.HasMap() {
+	if longest.until.IsZero() {
 		return
 	}
 	before := h.until
@@ -290,6 +335,16 @@ func (h *Holder) install(applied uint64) {
 		h.node.Announce()
 		h.RenewNow() // the leader waits to hear that this node has a lease
 	}
+}
+
+// replaces reports whether a lease is to take the place of the one in the kernel. A restart lease stays until
+// this process has brought its first map into the kernel, because that may take long and the next lease
+// may need the map. It also stays while the quorum is about to end (rule P33). The caller has the lock.
+func (h *Holder) replaces(l lease) bool {
+	if h.restarting && l.until.Before(h.restartEnd) {
+		return h.node.HasMap() && !l.quorumEnds && !l.sent.Before(h.coveredAt)
+	}
+	return l.until.After(h.until)
 }
 
 // Granted reports whether this process has put a lease into the kernel.

@@ -13,25 +13,75 @@ import (
 // agent runs. Ordinary leases go on until it is there, because the leader has to commit it first,
 // which a busy disk may delay. Later ones would shorten it, so none is taken any more.
 func (h *Holder) TakeRestartLease(ctx context.Context) error {
-	if h.claims() {
-		return errClaims
+	h.mu.Lock()
+	has := h.restarting && time.Now().Before(h.restartEnd)
+	h.mu.Unlock()
+	if has { // the quorum may be gone, and a new one is not worth a long wait
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, h.timing.Tick)
+		defer cancel()
 	}
-	grant, sent, err := h.askForRestartLease(ctx)
-	if err != nil {
-		return fmt.Errorf("ask for a restart lease: %w", err)
-	}
-	if !protocol.Await(ctx, h.timing.Gather, func() bool { return h.node.Applied() >= grant.Bound }) {
-		return fmt.Errorf("wait for map %d: %w", grant.Bound, ctx.Err())
-	}
-	if !h.mayHave() {
-		return errClaims
-	}
-	if !h.node.Restarting() {
-		return errRestartOver
-	}
+	err := h.restartLease(ctx, true)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	until, install := sent.Add(h.timing.HoldFor(h.timing.RestartLease)), h.kernel.Lease
+	if err != nil && h.restarting && time.Now().Before(h.restartEnd) {
+		h.until, h.stopping = h.restartEnd, true
+		return nil
+	}
+	return err
+}
+
+// restartLease asks for a restart lease and installs it. ends: the agent ends under it. Otherwise the
+// agent goes on as if it had restarted at once, and ends the restart as a new process would.
+func (h *Holder) restartLease(ctx context.Context, ends bool) error {
+	select {
+	case h.turn <- struct{}{}:
+		defer func() { <-h.turn }()
+	case <-ctx.Done():
+		return fmt.Errorf("ask for a restart lease: %w", ctx.Err())
+	}
+	h.mu.Lock()
+	refused := h.claiming || h.stopping
+	h.asking = !refused
+	h.mu.Unlock()
+	if refused {
+		return errClaims
+	}
+	until, err := h.awaitRestartLease(ctx)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err == nil {
+		err = h.installRestartLease(until)
+	}
+	h.asking, h.stopping = false, ends && err == nil
+	if !h.stopping {
+		h.covers++ // also after a failure: the log may have the lease all the same
+	}
+	return err
+}
+
+// awaitRestartLease returns the end of a restart lease that may go into the kernel.
+func (h *Holder) awaitRestartLease(ctx context.Context) (until time.Time, err error) {
+	grant, sent, err := h.askForRestartLease(ctx)
+	switch {
+	case err != nil:
+		return until, fmt.Errorf("ask for a restart lease: %w", err)
+	case !protocol.Await(ctx, h.timing.Gather, func() bool { return h.node.Applied() >= grant.Bound }):
+		return until, fmt.Errorf("wait for map %d: %w", grant.Bound, ctx.Err())
+	case !h.mayHave():
+		return until, errClaims
+	case !h.node.Restarting():
+		return until, errRestartOver
+	}
+	return sent.Add(h.timing.HoldFor(h.timing.RestartLease)), nil
+}
+
+// installRestartLease puts it into the kernel. The caller has the lock.
+func (h *Holder) installRestartLease(until time.Time) error {
+	if h.claiming {
+		return errClaims
+	}
+	install := h.kernel.Lease
 	if h.node.OfTwo() {
 		// If this process is stopped here, the other node may claim. A restart lease is so long that it
 		// would still run when the process goes on.
@@ -40,7 +90,7 @@ func (h *Holder) TakeRestartLease(ctx context.Context) error {
 	if err := install(until); err != nil {
 		return fmt.Errorf("install a restart lease: %w", err)
 	}
-	h.until, h.stopping = until, true
+	h.until, h.restarting, h.restartEnd, h.coveredAt = until, true, until, time.Now()
 	return nil
 }
 
@@ -51,20 +101,14 @@ var errClaims = errors.New("this node or another one answers for all")
 // longer waits for it.
 var errRestartOver = errors.New("the restart lease is over already")
 
-func (h *Holder) claims() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.claiming
-}
-
 // askForRestartLease asks until a leader grants it, and returns when that request was sent. If the
 // leader fails after its commit, the next one waits for this node, which must therefore get the
 // lease from it.
 func (h *Holder) askForRestartLease(ctx context.Context) (protocol.Grant, time.Time, error) {
 	for wait := h.timing.Tick; ; wait = min(2*wait, h.timing.RestartLease) { // slow disks need longer
 		sent := time.Now()
-		r := h.node.Renewal()
-		r.RestartLease = h.timing.RestartLease
+		r := h.request(sent)
+		r.RestartLease, r.NoLease = h.timing.RestartLease, false // it is not refused for lack of an ordinary one
 		asking, cancel := context.WithTimeout(ctx, max(wait, h.timing.Tick))
 		grant, err := h.leader.Renew(asking, r)
 		cancel()

@@ -41,7 +41,8 @@ type Renewal struct {
 	Node     string `json:"node"`
 	ServerID string `json:"server_id"`
 	// Process is when the agent started, in nanoseconds since 1970 by the node's clock. A request
-	// that was delayed over a restart has an older one.
+	// that was delayed over a restart has an older one. An agent that goes on under a restart lease
+	// counts one up, as if it had restarted.
 	Process int64 `json:"process"`
 	// Number counts the renewals of the process. Of two that overtook each other, the higher one
 	// has the newer facts.
@@ -53,6 +54,10 @@ type Renewal struct {
 	Lease time.Duration `json:"lease,omitempty"`
 	// Restarting: the node's kernel may still have a restart lease.
 	Restarting bool `json:"resting,omitempty"`
+	// Leaving: the agent is about to end, so its vote does not count any more (rule P33).
+	Leaving bool `json:"leaving,omitempty"`
+	// Covered: the node needs no further restart lease to outlast a loss of the quorum (rule P33).
+	Covered bool `json:"covered,omitempty"`
 	// NoLease: the node had no lease when it asked.
 	NoLease  bool     `json:"silent,omitempty"`
 	Version  string   `json:"version,omitempty"`
@@ -104,6 +109,10 @@ type Grant struct {
 	Bound uint64 `json:"bound"`
 	// Progress is how far the leader knows all nodes to be.
 	Progress ProgressOfAll `json:"levels"`
+	// QuorumEnds: restarts are about to take the quorum away. A node keeps its restart lease (rule P33).
+	QuorumEnds bool `json:"quorum_ends,omitempty"`
+	// Uncovered: an agent that is leaving waits until all nodes have a restart lease, and one has none.
+	Uncovered bool `json:"uncovered,omitempty"`
 }
 
 // HeartbeatGrant is the leader's yes to the Renewal of that process and number, which came with the

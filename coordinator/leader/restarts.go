@@ -1,0 +1,72 @@
+package leader
+
+import (
+	"slices"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+// Restarts may take the quorum away: those of two nodes of three overlap, say. No lease is renewed then. So
+// the agent that leaves last waits until every other node has a restart lease, too (rule P33).
+
+// attendance is what the leader knows of one node's agent.
+type attendance struct {
+	node          cluster.Node
+	voter, leader bool
+	heard         bool // within the last lease
+	leaving       bool
+	covered       bool
+}
+
+// absent reports whether the node's vote is gone, or will be in a moment. A new leader has heard nobody
+// yet, so silence counts only with a restart lease.
+func (a attendance) absent() bool {
+	return a.node.Failed || a.leaving || a.node.Restarting() && !a.heard
+}
+
+// judgeRestarts returns protocol.Grant's QuorumEnds and Uncovered. A leader that leaves takes the quorum away
+// for an election.
+func judgeRestarts(all []attendance, voters int) (quorumEnds, uncovered bool) {
+	var present int
+	var restarts, leaderLeaves, waits bool
+	for _, a := range all {
+		if a.voter && !a.absent() {
+			present++
+		}
+		restarts = restarts || a.absent() && a.node.Restarting()
+		leaderLeaves = leaderLeaves || a.leader && a.leaving
+		waits = waits || a.heard && a.leaving
+		uncovered = uncovered || a.heard && !a.absent() && !a.covered
+	}
+	quorumEnds = restarts && (leaderLeaves || present < cluster.Majority(voters))
+	return quorumEnds, quorumEnds && waits && uncovered
+}
+
+// restarts is judgeRestarts for the cluster as it is now.
+func (l *Leader) restarts(now time.Time) (quorumEnds, uncovered bool) {
+	st := l.store.State()
+	for _, n := range st.Nodes {
+		if n.Restarting() { // all other grants cost no more than this look
+			voters := cluster.Voters(l.store.Servers())
+			return judgeRestarts(l.leases.attendance(now, st, voters, l.store.ServerID()), len(voters))
+		}
+	}
+	return false, false
+}
+
+// attendance lists all nodes. own is the leader's server id.
+func (t *leaseTable) attendance(now time.Time, st *cluster.State, voters []cluster.Server, own string) []attendance {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var all []attendance
+	for name, n := range st.Nodes {
+		a := attendance{node: n, leader: n.ServerID == own}
+		a.voter = slices.ContainsFunc(voters, func(s cluster.Server) bool { return s.ID == n.ServerID })
+		if e := t.nodes[name]; e != nil && e.serverID == n.ServerID {
+			a.heard, a.leaving, a.covered = now.Sub(e.heard) < t.leaseOf(n), e.leaving, e.covered
+		}
+		all = append(all, a)
+	}
+	return all
+}

@@ -1,0 +1,72 @@
+package lease
+
+import (
+	"context"
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// When restarts take the quorum away, nobody renews the leases of the nodes that keep running. So these
+// take a restart lease, too, and the last agent that leaves waits for that (rule P33).
+
+// covered reports whether the node needs no further restart lease: it has most of one left, or takes none.
+// The caller has the lock.
+func (h *Holder) covered(now time.Time) bool {
+	return h.timing.RestartLease <= h.timing.Lease || h.stopping ||
+		h.restarting && h.restartEnd.Sub(now) > h.timing.RestartLease*3/4
+}
+
+// coverTime is how long an agent that leaves waits for the other nodes. Those of 0.3.0 and before
+// never take the lease.
+func (h *Holder) coverTime() time.Duration { return max(4*h.timing.Lease, time.Second) }
+
+// takeCovers takes a restart lease whenever the leader asks for that, until ctx ends.
+func (h *Holder) takeCovers(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.uncovered:
+			h.takeCover(ctx)
+		}
+	}
+}
+
+func (h *Holder) takeCover(ctx context.Context) {
+	h.mu.Lock()
+	needless := h.covered(time.Now()) || h.leaving
+	h.mu.Unlock()
+	if needless {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.coverTime())
+	defer cancel()
+	if err := h.restartLease(ctx, false); err != nil {
+		h.log.Warn("restarts of other nodes take the quorum away, and this node has no restart lease", "error", err)
+		return
+	}
+	h.log.Info("restarts of other nodes take the quorum away: this node serves on under a restart lease", "for", h.timing.RestartLease)
+	h.RenewNow()
+}
+
+// Depart tells the leader that this agent ends. If the quorum ends with it, Depart waits until the other nodes
+// have restart leases. It gives up soon if no leader answers.
+func (h *Holder) Depart(ctx context.Context) {
+	h.mu.Lock()
+	h.leaving = true
+	h.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, h.coverTime())
+	defer cancel()
+	answered := time.Now()
+	protocol.Await(ctx, h.timing.Renew/2, func() bool {
+		asking, cancel := context.WithTimeout(ctx, h.timing.Lease)
+		defer cancel()
+		grant, err := h.leader.Renew(asking, h.request(time.Now()))
+		if err != nil {
+			return time.Since(answered) > h.timing.Tick
+		}
+		answered = time.Now()
+		return !grant.Uncovered
+	})
+}
