@@ -108,14 +108,14 @@ func (m *meter) aboutMachine(t *metrics.Text) {
 
 func (m *meter) aboutCluster(t *metrics.Text, st *cluster.State) {
 	t.Counter("leader_changes_total", "New leaders that the node has seen.").Set(float64(m.observer.Counts().Leaders))
-	states := map[string]int{api.StateIn: 0, api.StateOut: 0, api.StateDraining: 0, api.StateFailed: 0}
+	states := map[string]int{}
 	failedServers := map[string]bool{}
 	for _, n := range st.Nodes {
 		states[status.StateOf(st, n)]++
 		failedServers[n.ServerID] = n.Failed
 	}
 	t.Gauge("members", "Nodes of the cluster by their state, witnesses among them.")
-	for _, state := range []string{api.StateIn, api.StateOut, api.StateDraining, api.StateFailed} {
+	for _, state := range []string{api.StateIn, api.StateOut, api.StateDraining, api.StateFailed, api.StateStopped} {
 		t.Set(float64(states[state]), "state", state)
 	}
 	voters, failed := cluster.Voters(m.store.Servers()), 0

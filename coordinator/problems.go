@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/services"
 	"earshot/raftstore/cluster"
 )
@@ -16,7 +17,7 @@ func (n *thisNode) problems() []string {
 	all := n.handoff.Problems()
 	notReady, _ := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		if why := notReady[service]; why != cluster.NotInNodes {
+		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) {
 			all = append(all, fmt.Sprintf("cannot serve %s: %s", service, why))
 		}
 	}

@@ -51,7 +51,7 @@ groups:
         expr: >-
           earshot_answering == 0 and on (job, instance) earshot_node_info{role="node"}
           unless on (job, instance) (
-            earshot_quorum == 0 and on (job) (earshot_members{state="failed"} > 0 and on (job, instance) earshot_answering == 1)
+            earshot_quorum == 0 and on (job) (earshot_members{state=~"failed|stopped"} > 0 and on (job, instance) earshot_answering == 1)
           )
         for: 1m
         labels: {severity: page}
@@ -80,11 +80,11 @@ groups:
           summary: "{{ $labels.instance }} serves the clients of both nodes. Nothing can be changed until the other node is back."
           next_step: Start the other node. If it is lost for good, see `earshot recover`.
       - alert: EarshotNodeFailed
-        expr: max by (job) (earshot_members{state="failed"}) > 0
+        expr: max by (job) (sum by (job, instance) (earshot_members{state=~"failed|stopped"})) > 0
         for: 10m
         labels: {severity: warn}
         annotations:
-          summary: "{{ $value }} nodes of {{ $labels.job }} have failed."
+          summary: "{{ $value }} nodes of {{ $labels.job }} have failed or are stopped."
           next_step: Start them, or `earshot forget` those that never come back.
       - alert: EarshotNoSpareVoter
         # One voter is no cluster yet.

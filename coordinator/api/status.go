@@ -61,7 +61,11 @@ const (
 	StateOut      = "out"
 	StateDraining = "draining" // out, but it still has flows
 	StateFailed   = "failed"
+	StateStopped  = "stopped" // its machine was shut down, or its agent stopped
 )
+
+// Gone reports whether the node has failed or was stopped.
+func (n NodeStatus) Gone() bool { return n.State == StateFailed || n.State == StateStopped }
 
 // The roles of a node.
 const (

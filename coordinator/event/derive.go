@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -102,7 +103,11 @@ func (d *derivation) nodes() {
 		case was.ServerID != is.ServerID:
 			d.add(Event{Type: Join, Node: name, Reason: "with an empty disk"})
 		}
-		d.addTurn(was.Failed, is.Failed, Event{Type: Fail, Node: name}, Event{Type: Back, Node: name})
+		gone := Event{Type: Fail, Node: name}
+		if absence.Away(is) {
+			gone = Event{Type: Stop, Node: name, Reason: absence.Reason(is)}
+		}
+		d.addTurn(was.Failed, is.Failed, gone, Event{Type: Back, Node: name})
 		d.addTurn(was.Out, is.Out, Event{Type: Out, Node: name}, Event{Type: In, Node: name})
 		d.readiness(name, was.NotReady, is.NotReady)
 	}
@@ -183,6 +188,8 @@ func (d *derivation) whyLost(service, node string) string {
 		return "the node was forgotten"
 	case d.rehashed(service):
 		return "the service's hash changed"
+	case absence.Away(n):
+		return absence.Reason(n)
 	case n.Failed:
 		return "the node failed"
 	case n.Out:

@@ -24,6 +24,8 @@ const (
 	// Fail: the leader has declared the node dead. Back: the node was heard again.
 	Fail Type = "fail"
 	Back Type = "back"
+	// Stop: the node is gone, because its machine was shut down or its agent stopped. Back follows it, too.
+	Stop Type = "stop"
 	// Out and In: the operator has taken the node out, or brought it in.
 	Out Type = "out"
 	In  Type = "in"
@@ -78,7 +80,7 @@ const (
 // Types lists all types that listeners get, in the order of the documentation.
 func Types() []Type {
 	return []Type{
-		Join, Leave, Fail, Back, Out, In, Sick, Well, Leader,
+		Join, Leave, Fail, Stop, Back, Out, In, Sick, Well, Leader,
 		Quorum, NoQuorum, Lease, NoLease, Survive, Survived,
 		Define, Change, Remove, Gain, Lose, Drain, Drained,
 		Repair, Warning, Cleared, Reload, Missed,

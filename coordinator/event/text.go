@@ -10,6 +10,7 @@ var texts = map[Type]string{
 	Join:     "{node} joined the cluster",
 	Leave:    "{node} was removed from the cluster",
 	Fail:     "{node} failed",
+	Stop:     "{node} stopped",
 	Back:     "{node} is back",
 	Out:      "{node} was taken out",
 	In:       "{node} was brought back in",

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -118,7 +119,8 @@ func (d *drainer) follow() {
 func (d *drainer) flowsLost(st *cluster.State, service string) bool {
 	self := st.Nodes[d.Node]
 	why, notReady := self.NotReady[service]
-	return self.DropFlows || notReady && why != cluster.NotInNodes && st.Services[service].OnFail == cluster.OnFailCut || d.Readiness.FlowsLost(service)
+	fails := notReady && why != cluster.NotInNodes && !absence.Planned(why)
+	return self.DropFlows || fails && st.Services[service].OnFail == cluster.OnFailCut || d.Readiness.FlowsLost(service)
 }
 
 // giveUp ends the drains whose flows are lost, without counting these.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -106,7 +107,8 @@ func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 			slot.FormerOwners = []string{m.Node} // the others' releases do not matter here
 			return gave && own.Released(slot)
 		}))
-		if _, checkFails := st.Nodes[m.Node].FallbackReady[name]; checkFails && !st.Eligible(name)[m.Node] {
+		self := st.Nodes[m.Node]
+		if _, checkFails := self.FallbackReady[name]; checkFails && !absence.Planned(self.NotReady[name]) && !st.Eligible(name)[m.Node] {
 			failing.add(name, draining[name])
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -20,10 +21,14 @@ var errDeclaredDead = errors.New("declared dead: its buckets are being given awa
 func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 	for _, d := range l.leases.declareDead(now, l.store.State()) {
 		l.disturbed = time.Now()
-		if !d.again {
+		st := l.store.State()
+		switch why := absence.Reason(st.Nodes[d.node]); {
+		case d.again:
+		case why != "":
+			l.log.Info("node has stopped", "node", d.node, "reason", why, "term", l.term)
+		default:
 			l.log.Warn(LogDead, "node", d.node, "term", l.term)
 		}
-		st := l.store.State()
 		err := l.commit(ctx, cluster.Command{NodeDead: &cluster.NodeDead{
 			Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: plan.AfterDeath(st, d.node),
 		}})

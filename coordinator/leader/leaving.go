@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -64,19 +65,9 @@ func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other clu
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		i := slices.IndexFunc(servers, func(s cluster.Server) bool { return s.ID == n.ServerID })
-		if i >= 0 && n.ServerID != own && follows[name] && !n.Failed && !n.Restarting() && !shutsDown(n) {
+		if i >= 0 && n.ServerID != own && follows[name] && !n.Failed && !n.Restarting() && absence.Reason(n) == "" {
 			return servers[i], true
 		}
 	}
 	return other, true
-}
-
-// shutsDown reports whether the node's machine is about to end.
-func shutsDown(n cluster.Node) bool {
-	for _, why := range n.NotReady {
-		if why == protocol.Shutdown {
-			return true
-		}
-	}
-	return false
 }

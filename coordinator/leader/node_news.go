@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/raftstore/cluster"
 )
@@ -18,9 +19,15 @@ func (l *Leader) commitNews(ctx context.Context, now time.Time) {
 	for _, n := range l.leases.restartsOver(st) {
 		l.endRestart(ctx, n)
 	}
+	for _, name := range st.NodeNames() {
+		if c, needed := absence.Pardon(st.Nodes[name], l.term); needed {
+			l.try(ctx, cluster.Command{EndProbation: &c})
+		}
+	}
+	st = l.store.State()
 	if r, found := l.leases.changedReadiness(now, st, *l.damping.Load()); found {
 		level := slog.LevelWarn
-		if len(r.NotReady) == 0 {
+		if len(r.NotReady) == 0 || absence.Reason(cluster.Node{NotReady: r.NotReady}) != "" {
 			level = slog.LevelInfo
 		}
 		l.log.Log(ctx, level, "node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
@@ -80,6 +87,9 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 	for n, e := range t.entries(st) {
 		if !now.Before(e.until) || e.process == 0 {
 			continue
+		}
+		if _, unpardoned := absence.Pardon(n, t.term); unpardoned || absence.Away(n) {
+			continue // its reason stays until the absence has left no trace
 		}
 		said := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: e.fallback}, e.knows)
 		notReady, fallback := e.probation.readiness(now, st, n, said.NotReady, said.FallbackReady, d)

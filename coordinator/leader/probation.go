@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -63,11 +64,11 @@ func served(st *cluster.State, service string) bool {
 
 // readiness is what the state is to have of the node: the services that it cannot serve now, and
 // those that it can serve again, but not for long enough yet. For the latter, what it can answer in
-// need stays as it was. The shutdown of a machine is over when its node is heard again.
+// need stays as it was. A planned absence is over when its node is heard again.
 func (p *probation) readiness(now time.Time, st *cluster.State, n cluster.Node, notReady map[string]string, fallback map[string]bool, d plan.Damping) (map[string]string, map[string]bool) {
 	waiting := map[string]string{}
 	for service, why := range n.NotReady {
-		if _, still := notReady[service]; !still && why != protocol.Shutdown && why != cluster.AwaitsCheck && now.Before(p.serviceEnd(st, n, service, d)) {
+		if _, still := notReady[service]; !still && !absence.Planned(why) && why != cluster.AwaitsCheck && now.Before(p.serviceEnd(st, n, service, d)) {
 			waiting[service] = why
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -47,7 +48,10 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 			LeaseLeft: max(e.until.Add(-margin).Sub(now), 0), Version: e.version, Problems: e.problems,
 			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{},
 		}
-		if now.Before(e.until) {
+		if absence.Away(n) {
+			r.Problems = nil // they are of its last moment, or of before its first check
+		}
+		if now.Before(e.until) && absence.Reason(n) == "" {
 			if n.OnProbation {
 				r.Probation[""] = e.probation.end(n, d)
 			}

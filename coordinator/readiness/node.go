@@ -70,7 +70,7 @@ type Node struct {
 	unreachable map[string]string // both together
 	noRoute     map[string]string
 	since       map[string]time.Time // the service is unreachable
-	shutdown    bool                 // this node serves nothing any more
+	leaving     string               // why this node is to get no new flows any more; empty while it stays
 	flowsLost   bool
 	told        time.Time // when the last change was
 	// started: it is known whether the kernel was answering clients when this process, or its

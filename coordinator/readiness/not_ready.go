@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -28,7 +29,7 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 	// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
 	st, verdicts, fallbacks, barred := n.verdicts()
 	n.mu.Lock()
-	reasons, keeps, shutdown := maps.Clone(n.unreachable), !n.started || n.answering, n.shutdown
+	reasons, keeps, leaving := maps.Clone(n.unreachable), !n.started || n.answering, n.leaving
 	noRoute := n.noRoute
 	n.mu.Unlock()
 	if reasons == nil {
@@ -37,22 +38,24 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 	for service, why := range noRoute {
 		reasons[service] = cmp.Or(reasons[service], why)
 	}
-	if shutdown {
-		for service := range st.Services {
-			reasons[service] = protocol.Shutdown
-		}
-	}
 	maps.Copy(reasons, barred)
-	if n.cfg.Health == nil && len(verdicts) == 0 {
+	if n.cfg.Health == nil && len(verdicts) == 0 && leaving == "" {
 		return reasons, nil
 	}
 	fallback = map[string]bool{}
 	for service, v := range verdicts {
 		why, fails := v.Reason, v.State == health.Failing
 		if v.State == health.Unknown {
-			if why, fails = st.Nodes[n.cfg.Node].NotReady[service]; why == cluster.AwaitsCheck {
-				reasons[service] = cmp.Or(reasons[service], why)
-			} else if !keeps {
+			self := st.Nodes[n.cfg.Node]
+			why, fails = self.NotReady[service]
+			switch {
+			case reasons[service] != "":
+			case why == cluster.AwaitsCheck, absence.Planned(why): // the wait for the first result is no failure
+				reasons[service] = why
+				if passes, known := self.FallbackReady[service]; known {
+					fallback[service] = passes
+				}
+			case !keeps:
 				why, fails = unchecked, true
 			}
 		}
@@ -60,7 +63,26 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 			reasons[service], fallback[service] = why, fallbacks[service].State == health.Passing
 		}
 	}
+	if leaving != "" {
+		markLeaving(st, leaving, reasons, fallback)
+	}
 	return reasons, fallback
+}
+
+// markLeaving gives all services the reason of a planned absence. The kernel of a stopped agent still serves, so that
+// node stays a fallback: if all agents stop, none may refuse clients.
+func markLeaving(st *cluster.State, leaving string, reasons map[string]string, fallback map[string]bool) {
+	for service := range st.Services {
+		switch why := reasons[service]; {
+		case why == cluster.NotInNodes:
+			continue
+		case leaving == protocol.Shutdown:
+			delete(fallback, service)
+		case why == "":
+			fallback[service] = true
+		}
+		reasons[service] = leaving
+	}
 }
 
 // verdicts are those of the file's checks and of the cluster's, under one state. barred says why the node
@@ -190,9 +212,14 @@ func (n *Node) GiveUpFlows() {
 }
 
 // Retire says that this node serves nothing from now on, because its machine shuts down.
-func (n *Node) Retire() {
+func (n *Node) Retire() { n.leave(protocol.Shutdown) }
+
+// Stop says that this node is to get no new flows, because its agent is stopped.
+func (n *Node) Stop() { n.leave(absence.Stopped) }
+
+func (n *Node) leave(why string) {
 	n.mu.Lock()
-	n.shutdown = true
+	n.leaving = why
 	n.mu.Unlock()
 	n.cfg.Lease.RenewNow()
 }

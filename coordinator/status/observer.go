@@ -184,7 +184,7 @@ func (o *Observer) warnings(st *cluster.State) []string {
 	for _, name := range st.NodeNames() {
 		n := api.NodeStatus{Name: name, Voter: voters[st.Nodes[name].ServerID], State: api.StateIn, Problems: known[name].Problems}
 		if st.Nodes[name].Failed {
-			n.State = api.StateFailed
+			n.State = StateOf(st, st.Nodes[name])
 		}
 		s.Nodes = append(s.Nodes, n)
 	}

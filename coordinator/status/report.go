@@ -107,7 +107,7 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	nodes := r.Leader.Report()
 	s := r.build(r.Store.State(), nodes, r.flows(ctx, nodes))
-	s.Cluster.Leader, s.Warnings = r.Name, append(s.Warnings, restartWarnings(s.Nodes)...)
+	s.Cluster.Leader, s.Warnings = r.Name, append(s.Warnings, slices.Concat(restartWarnings(s.Nodes), stopWarnings(s.Nodes))...)
 	if len(s.Nodes) == 0 { // it was elected right after its start, and has committed nothing since
 		s.Warnings = append(s.Warnings, r.Name+" leads, but has not read its log yet: no node gets a lease")
 	}

@@ -5,6 +5,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
+	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -74,6 +75,8 @@ func whyNone(n cluster.Node, service string, onProbation bool) string {
 	switch {
 	case n.Witness:
 		return "a witness serves no clients"
+	case absence.Away(n):
+		return "it is stopped"
 	case n.Failed:
 		return "it has failed"
 	case n.Out:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -51,6 +52,9 @@ func (f facts) node(name string) api.NodeStatus {
 		Version: known.Version, Problems: known.Problems, Losses: n.Failures[""], Queue: math.Round(known.RunQueue*100) / 100,
 		Foreign: int(known.Foreign.Rate), XDP: known.Foreign.XDP,
 	}
+	if absence.Reason(n) != "" { // the leader is about to forget them
+		s.Losses = 0
+	}
 	if n.Witness { // its lease shows only that it lives
 		s.Role, s.LeaseMS = api.RoleWitness, 0
 	}
@@ -73,6 +77,8 @@ func (f facts) probation(node, service string) (until string, left int64) {
 // StateOf is the node's state in the words of the JSON.
 func StateOf(st *cluster.State, n cluster.Node) string {
 	switch {
+	case absence.Away(n):
+		return api.StateStopped
 	case n.Failed:
 		return api.StateFailed
 	case !n.Out:

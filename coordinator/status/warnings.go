@@ -42,8 +42,9 @@ func survives(silent, survivor string, since time.Time) string {
 // prevent that.
 func VoteWarning(s api.Status) string {
 	var voters, failed, dead []string
+	stopped := 0
 	for _, n := range s.Nodes {
-		if n.State == api.StateFailed {
+		if n.Gone() {
 			dead = append(dead, n.Name)
 		}
 		if !n.Voter {
@@ -53,9 +54,12 @@ func VoteWarning(s api.Status) string {
 		if n.State == api.StateFailed {
 			failed = append(failed, n.Name)
 		}
+		if n.State == api.StateStopped {
+			stopped++
+		}
 	}
 	slices.Sort(failed)
-	living := len(voters) - len(failed)
+	living := len(voters) - len(failed) - stopped
 	switch {
 	case len(voters) == 0, len(s.Nodes) == 1, s.Cluster.Survives:
 		return ""
@@ -66,7 +70,7 @@ func VoteWarning(s api.Status) string {
 		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop serving, too; another node gets a vote when it has been reliable for a while", voters[0])
 	case len(voters) == 1:
 		return fmt.Sprintf("%s has the only vote: %s", voters[0], onlyVote)
-	case living < cluster.Majority(len(voters)):
+	case len(failed) > 0 && living < cluster.Majority(len(voters)):
 		return fmt.Sprintf("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again, or, if they are permanently lost, see `earshot recover`",
 			len(failed), len(voters), strings.Join(failed, ", "))
 	case len(failed) > 0 && cluster.ToleratedFailures(len(voters), living) == 0:

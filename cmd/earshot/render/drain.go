@@ -132,6 +132,8 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 		return remaining{}, fmt.Errorf("%s %w: it is no longer a node of the cluster", node, errGone)
 	case s.Nodes[i].State == api.StateFailed:
 		return remaining{}, fmt.Errorf("%s %w: it has failed, and its flows are lost", node, errGone)
+	case s.Nodes[i].State == api.StateStopped:
+		return remaining{}, fmt.Errorf("%s %w: it was stopped, and its flows have ended", node, errGone)
 	case s.Nodes[i].State == api.StateIn: // or this agent has not heard of the command yet
 		return remaining{}, fmt.Errorf("%s is in: somebody has brought it back", node)
 	}
@@ -191,7 +193,7 @@ func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	own, stay := bucketsIn(shares[node].Own), hashmode.Set{}
 	var names []string
 	for _, n := range s.Nodes {
-		if !n.Restarting || n.State == api.StateFailed {
+		if !n.Restarting || n.Gone() {
 			continue
 		}
 		other := shares[n.Name]

@@ -84,7 +84,7 @@ func isWitness(n api.NodeStatus) bool { return n.Role == api.RoleWitness }
 
 // lacksLease reports a node that should answer clients and cannot.
 func (r *statusText) lacksLease(n api.NodeStatus) bool {
-	return n.State != api.StateFailed && n.LeaseMS == 0 && r.Cluster.Quorum && !n.Restarting && !isWitness(n)
+	return !n.Gone() && n.LeaseMS == 0 && r.Cluster.Quorum && !n.Restarting && !isWitness(n)
 }
 
 // state is the node's state in a word.

@@ -1,0 +1,55 @@
+// Package absence tells a node that was stopped on purpose from one that has failed.
+//
+// Before its agent ends, such a node says why it serves no service, and the log keeps that reason. Its
+// lease still has to end before it counts as gone, so the state has it as failed, as older agents expect.
+// The reason tells operators and the leader that this is no failure.
+package absence
+
+import (
+	"maps"
+	"slices"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// Stopped is the reason of a node whose agent was stopped while its machine runs on. The agent may be back
+// within the restart lease, so the node keeps all its flows.
+const Stopped = "its agent was stopped"
+
+// Planned reports whether a reason for which a node cannot serve is that of a planned absence.
+func Planned(why string) bool { return why == protocol.Shutdown || why == Stopped }
+
+// Reason is why the node is away on purpose, or is about to be. It is empty for any other node.
+func Reason(n cluster.Node) string {
+	for _, why := range n.NotReady {
+		if Planned(why) {
+			return why
+		}
+	}
+	return ""
+}
+
+// Away reports whether the node is gone, and that was planned.
+func Away(n cluster.Node) bool { return n.Failed && Reason(n) != "" }
+
+// Pardon returns the command that ends the probation of such a node and forgets its failures, as
+// `earshot in` does. The state counts a planned absence like any other.
+func Pardon(n cluster.Node, term uint64) (c cluster.EndProbation, needed bool) {
+	if Reason(n) == "" {
+		return c, false
+	}
+	c = cluster.EndProbation{Node: n.Name, Term: term, Since: n.Changed, Trust: n.OnProbation}
+	for _, service := range slices.Sorted(maps.Keys(n.Failures)) {
+		c.Forgive = append(c.Forgive, slices.Repeat([]string{service}, n.Failures[service])...)
+	}
+	return c, c.Trust || len(c.Forgive) > 0
+}
+
+// End returns the command that ends the node's planned absence. Its other reasons stay.
+func End(n cluster.Node) cluster.SetReadiness {
+	c := cluster.SetReadiness{Node: n.Name, NotReady: maps.Clone(n.NotReady), FallbackReady: maps.Clone(n.FallbackReady)}
+	maps.DeleteFunc(c.NotReady, func(_, why string) bool { return Planned(why) })
+	maps.DeleteFunc(c.FallbackReady, func(service string, _ bool) bool { return Planned(n.NotReady[service]) })
+	return c
+}
