@@ -70,3 +70,12 @@ func (t *leaseTable) attendance(now time.Time, st *cluster.State, voters []clust
 	}
 	return all
 }
+
+// uncover notes that a node gets a grant by which it gives up its restart lease.
+func (t *leaseTable) uncover(node string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.nodes[node]; e != nil {
+		e.covered = false
+	}
+}

@@ -10,11 +10,11 @@ import (
 // When restarts take the quorum away, nobody renews the leases of the nodes that keep running. So these
 // take a restart lease, too, and the last agent that leaves waits for that (rule P33).
 
-// covered reports whether the node needs no further restart lease: it has most of one left, or takes none.
-// The caller has the lock.
+// covered reports whether the node needs no further restart lease: it takes none, or it has most of one
+// left and knows that it must keep it. The caller has the lock.
 func (h *Holder) covered(now time.Time) bool {
 	return h.timing.RestartLease <= h.timing.Lease || h.stopping ||
-		h.restarting && h.restartEnd.Sub(now) > h.timing.RestartLease*3/4
+		h.restarting && h.newest.quorumEnds && h.restartEnd.Sub(now) > h.timing.RestartLease*3/4
 }
 
 // coverTime is how long an agent that leaves waits for the other nodes. Those of 0.3.0 and before

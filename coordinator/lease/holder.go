@@ -342,7 +342,7 @@ func (h *Holder) install(applied uint64) {
 // may need the map. It also stays while the quorum is about to end (rule P33). The caller has the lock.
 func (h *Holder) replaces(l lease) bool {
 	if h.restarting && l.until.Before(h.restartEnd) {
-		return h.node.HasMap() && !l.quorumEnds && !l.sent.Before(h.coveredAt)
+		return h.node.HasMap() && !l.quorumEnds && !h.newest.quorumEnds && !l.sent.Before(h.coveredAt)
 	}
 	return l.until.After(h.until)
 }

@@ -100,6 +100,28 @@ func TestRestartsOnAllNodesCostNothingP33(t *testing.T) {
 	onAllSites(t, func(w *world) { w.allGoUnnoticed(time.Nanosecond, (*node).stop) })
 }
 
+// The voter of two restarts and cannot pass its vote on, so the other node takes a restart lease, too. The voter
+// never comes back.
+func TestANodeUnderARestartLeaseStillTakesOverP33(t *testing.T) {
+	twoSurvive(t, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		w.checker.expect("the voter does not return", restBound(w))
+		other.stop()
+		stopped := make(chan struct{})
+		w.timers.Go(func() {
+			voter.stop()
+			close(stopped)
+		})
+		other.start()
+		<-stopped
+		time.Sleep(2 * w.timing.RestartLease)
+		if gaps := w.checker.findGaps(); gaps != 0 {
+			w.checker.fail("%s is there, and nobody opens %x", other.name, gaps)
+		}
+		voter.start()
+	})
+}
+
 // One node of three is dead, and another one restarts. The third serves on, and ends its restart lease
 // when the quorum is back.
 func TestARestartBesideADeadNodeCostsNothingP33(t *testing.T) {

@@ -49,6 +49,8 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	s.mu.Lock()
 	sure, hears := s.ears.sure(now, elected), s.ears.hears(now)
 	cutOff := s.ears.cutOff(now)
+	// A restart lease outlasts a leader that has died, so it does not show that only the beacons are lost.
+	judges := hears || !elected.IsZero() || now.Sub(s.ears.word) < s.Timing.Lease
 	twoLead := !elected.IsZero() && s.ears.second && s.ears.within(now, s.ears.bothLead)
 	s.mu.Unlock()
 	switch {
@@ -60,7 +62,7 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	case left > 0 && cutOff:
 		s.Log.Warn("this node reaches neither clients nor its peer: it stops serving, so that the peer can take over")
 		s.note("cannot end the lease", s.Lease.Revoke())
-	case left > 0:
+	case left > 0 && judges:
 		s.arm(hears)
 	}
 }
