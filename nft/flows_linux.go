@@ -1,6 +1,8 @@
 package nft
 
 import (
+	"time"
+
 	"earshot/hashmode"
 	"earshot/nft/spec"
 )
@@ -34,6 +36,16 @@ func (p *Plane) ResetFlows(services []spec.Service, service string, buckets hash
 // UDPFlows lists the UDP flows in some buckets. See [conntrack.Table.UDPFlows].
 func (p *Plane) UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
 	return p.flows.UDPFlows(services, buckets)
+}
+
+// OtherFlows lists the flows in some buckets that are not TCP. See [conntrack.Table.OtherFlows].
+func (p *Plane) OtherFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.Flow, error) {
+	return p.flows.OtherFlows(services, buckets)
+}
+
+// BusyConnections counts the TCP connections in which a server may be at work. See [conntrack.Table.Busy].
+func (p *Plane) BusyConnections(services []spec.Service, quiet time.Duration) (map[string]int, error) {
+	return p.flows.Busy(services, quiet)
 }
 
 // RemoveFlows deletes flows from conntrack. See [conntrack.Table.Remove].

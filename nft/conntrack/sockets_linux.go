@@ -67,22 +67,28 @@ const (
 //
 // The kernel looks into each place of a table for all sockets of the machine, which takes milliseconds.
 // Only its older request, TCPDIAG_GETSOCK, lists both families in one go.
-func listSockets(states uint32) ([]socket, error) {
+func listSockets(states uint32) (sockets []socket, err error) {
+	err = eachSocket(states, 0, func(m []byte) { sockets = append(sockets, readSocket(m)) })
+	return sockets, err
+}
+
+// eachSocket calls a function with the message of each of these sockets. It has the attributes whose bits are set.
+func eachSocket(states uint32, attributes uint8, take func(message []byte)) error {
 	const tcpSockets = 18 // TCPDIAG_GETSOCK
 	request := nl.NewNetlinkRequest(tcpSockets, unix.NLM_F_DUMP)
 	wanted := make([]byte, beforeOldWanted+socketID, beforeOldWanted+socketID+8) // struct inet_diag_req
+	wanted[beforeOldWanted-1] = attributes
 	request.AddRawData(append(binary.NativeEndian.AppendUint32(wanted, states), 0, 0, 0, 0))
 	messages, err := request.Execute(unix.NETLINK_INET_DIAG, tcpSockets)
 	if err != nil {
-		return nil, fmt.Errorf("list sockets: %w", err)
+		return fmt.Errorf("list sockets: %w", err)
 	}
-	sockets := make([]socket, 0, len(messages))
 	for _, m := range messages {
 		if len(m) >= beforeID+socketID {
-			sockets = append(sockets, readSocket(m))
+			take(m)
 		}
 	}
-	return sockets, nil
+	return nil
 }
 
 // readSocket reads a struct inet_diag_msg: family, state, two bytes, and the id: both ports and

@@ -1,0 +1,141 @@
+package nft
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/internal/testenv"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// accepted connects the client to port 80 of the shared address, and returns both ends. The server is in a namespace.
+func (w *world) accepted(in *nfttest.Namespace, v6 bool) (client, server net.Conn) {
+	w.T.Helper()
+	var l net.Listener
+	in.Do(func() {
+		var err error
+		l, err = net.Listen("tcp", ":80")
+		nfttest.Must(w.T, err)
+	})
+	defer l.Close()
+	client = w.dial("tcp", netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String())
+	server, err := l.Accept()
+	nfttest.Must(w.T, err)
+	w.T.Cleanup(func() { server.Close() })
+	return client, server
+}
+
+// A connection is busy from a request until its answer has arrived, and for the quiet time after that.
+func TestBusyConnections(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		leased(t, p, 1, s)
+		busy := func(quiet time.Duration) int {
+			t.Helper()
+			all, err := p.BusyConnections([]spec.Service{s}, quiet)
+			nfttest.Must(t, err)
+			return all[s.Name]
+		}
+		is := func(what string, want int) {
+			t.Helper()
+			if got := busy(0); got != want {
+				t.Fatalf("%s: %d are busy, want %d", what, got, want)
+			}
+		}
+		// The kernel has the times in ticks, so the next step must come in a later one.
+		quiet := func(what string) {
+			nfttest.Eventually(t, what, func() bool { return busy(30*time.Millisecond) == 0 })
+		}
+		send := func(from, to net.Conn) {
+			t.Helper()
+			_, err := from.Write([]byte("x"))
+			nfttest.Must(t, err)
+			_, err = io.ReadFull(to, make([]byte, 1))
+			nfttest.Must(t, err)
+		}
+		client, server := w.accepted(w.Node, v6)
+		is("before any request", 0)
+		send(client, server)
+		is("the server works on the first request", 1)
+		send(server, client)
+		if busy(time.Hour) != 1 {
+			t.Fatal("not busy within the quiet time")
+		}
+		quiet("it is answered")
+		send(client, server)
+		is("the server works on the second request", 1)
+
+		nfttest.Must(t, server.SetWriteDeadline(time.Now().Add(200*time.Millisecond)))
+		_, _ = server.Write(make([]byte, 16<<20)) // until all buffers are full
+		server.Close()
+		is("the server has closed, and the client has not read all", 1)
+		_, err := io.Copy(io.Discard, client)
+		nfttest.Must(t, err)
+		quiet("the download is complete")
+	})
+}
+
+// The sockets of a container cannot be seen, so its open connections count.
+func TestConnectionsOfAContainerAreBusy(t *testing.T) {
+	t.Parallel()
+	testenv.Tool(t, "nft")
+	w := newWorld(t)
+	p := w.plane()
+	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
+	leased(t, p, 1, s)
+	container := w.container(false)
+	w.route()
+	nfttest.Must(t, w.firewall(`table ip others {
+		chain published {
+			type nat hook prerouting priority -100
+			tcp dport 80 dnat to 172.17.0.2
+		}
+	}`))
+	client, server := w.accepted(container, false)
+	becomes := func(want int) {
+		nfttest.Eventually(t, fmt.Sprint(want, " are busy"), func() bool {
+			busy, err := p.BusyConnections([]spec.Service{s}, 0)
+			nfttest.Must(t, err)
+			return busy[s.Name] == want
+		})
+	}
+	becomes(1)
+	client.Close()
+	server.Close()
+	becomes(0)
+}
+
+// The list has each flow as the packet queue names it, so that another node can look it up.
+func TestOtherFlowsAreNamedAsQueuedPackets(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		w.Serve()
+		p := w.plane()
+		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		leased(t, p, 1, s)
+		client, other := nfttest.ClientOf(v6, s.Hash, 3, 0), nfttest.ClientOf(v6, s.Hash, 4, 0)
+		o := w.Observer()
+		w.Handshake(o, client)
+		o.Passed(nfttest.UDPTo(other, 80))
+		var want []spec.Flow
+		for _, packet := range []nfttest.Packet{nfttest.UDPTo(client, 80), nfttest.Echo(client, s.Address, 77, 1)} {
+			o.Passed(packet)
+			want = append(want, packet.Flow())
+		}
+		got, err := p.OtherFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: hashmode.Range(3, 3)})
+		nfttest.Must(t, err)
+		slices.SortFunc(got, spec.Flow.Compare)
+		if slices.SortFunc(want, spec.Flow.Compare); !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
