@@ -140,8 +140,6 @@ type Kernel interface {
 	Repairs() uint64
 	// Packets are those that the rules have dropped or queued.
 	Packets() (map[spec.Packets]uint64, error)
-	// Traffic is what the node has served since the first call, by service.
-	Traffic() (map[string]spec.Traffic, error)
 }
 
 // A NetworkTest examines this node and the networks of its services.

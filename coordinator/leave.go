@@ -2,11 +2,9 @@ package coordinator
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
-	"earshot/raftstore/cluster"
 )
 
 // Leave prepares the end of the agent before a restart: the kernel goes on answering under a
@@ -25,50 +23,11 @@ func (c *Coordinator) Leave(ctx context.Context) {
 		c.awaitTakeovers(ctx)
 	}
 	c.awaitReleases(ctx) // of buckets that were given away meanwhile
+	if c.node.cfg.Timing.RestartLease > 0 {
+		c.node.handoff.ListFlows(ctx)
+	}
 	c.awaitQuestions(ctx)
 	c.node.holder.Depart(ctx)
-}
-
-// lastFlows is how long the flows of a machine that shuts down may take to end. Its servers are
-// told to stop at the same time, and finish their requests.
-const lastFlows = time.Second
-
-// Retire prepares the end of the agent when the machine shuts down. The other nodes take its
-// buckets over before it ends. If they waited for it as after a restart, no node would answer its
-// clients meanwhile. Run must be running.
-func (c *Coordinator) Retire(ctx context.Context) {
-	c.node.log.Info("shutting down: moving this node's buckets to the other nodes", "reason", protocol.Shutdown)
-	c.node.ready.Retire()
-	c.await(ctx, func() bool {
-		return c.allBuckets(func(s cluster.Slot) bool { return s.Owner != c.node.cfg.Node })
-	})
-	c.handOverLead(ctx)
-	released := func() bool {
-		return c.allBuckets(func(s cluster.Slot) bool {
-			return s.Owner != c.node.cfg.Node && !slices.Contains(s.FormerOwners, c.node.cfg.Node)
-		})
-	}
-	finishing, cancel := context.WithTimeout(ctx, lastFlows)
-	defer cancel()
-	c.await(finishing, released)
-	c.node.handoff.GiveUpFlows()
-	c.await(ctx, released)
-	c.awaitQuestions(ctx)
-	c.node.holder.Depart(ctx)
-}
-
-// allBuckets reports whether the condition holds for all buckets that another node could serve.
-func (c *Coordinator) allBuckets(condition func(cluster.Slot) bool) bool {
-	st := c.node.store.State()
-	for name, v := range st.Services {
-		served := slices.ContainsFunc(st.NodeNames(), func(other string) bool {
-			return other != c.node.cfg.Node && st.Nodes[other].Serves(name) && !st.Nodes[other].Restarting()
-		})
-		if served && v.Map.Any(func(s cluster.Slot) bool { return !condition(s) }) {
-			return false
-		}
-	}
-	return true
 }
 
 // handOverLead has another node lead, if this one does.

@@ -112,7 +112,7 @@ func TestLeavingNodeWaitsNoLongerThanItMay(t *testing.T) {
 }
 
 // A node whose machine stops leaves nothing behind that somebody would have to wait
-// for, flows that have not ended included, and is not waited for itself.
+// for, idle connections included, and is not waited for itself.
 func TestRetiringNodeGivesItsShareAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := twoWithChecks(t, cluster.OnFailDrain)
@@ -122,13 +122,39 @@ func TestRetiringNodeGivesItsShareAway(t *testing.T) {
 		defer cancel()
 		s.Retire(retiring)
 		st := s.store.State()
-		if !s.allBuckets(func(s cluster.Slot) bool { return s.Owner == "b" && len(s.FormerOwners) == 0 }) || retiring.Err() != nil {
+		if !s.all(func(s cluster.Slot) bool { return s.Owner == "b" && len(s.FormerOwners) == 0 })() || retiring.Err() != nil {
 			t.Errorf("left behind: %+v (%v)", st.Services["web"].Map, retiring.Err())
 		}
 		if a := st.Nodes["a"]; a.NotReady["web"] != protocol.Shutdown || a.RestartLease > 0 {
 			t.Errorf("the cluster knows of it: %+v", a)
 		}
 	})
+}
+
+// A machine that shuts down keeps its connections while they have requests, up to the limit. A service
+// that cuts its connections when its check fails does so, too.
+func TestRetiringNodeWaitsForRequests(t *testing.T) {
+	for _, onFail := range []string{cluster.OnFailDrain, cluster.OnFailCut} {
+		for _, request := range []time.Duration{4 * time.Second, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				s, _ := twoWithChecks(t, onFail)
+				defer s.stop()
+				setBusy := func(n int) {
+					s.kernel.Mu.Lock()
+					defer s.kernel.Mu.Unlock()
+					s.kernel.Busy = map[string]int{"web": n}
+				}
+				s.setFlows(1)
+				setBusy(1)
+				defer time.AfterFunc(request, func() { setBusy(0) }).Stop()
+				began := time.Now()
+				s.Retire(t.Context())
+				if took, want := time.Since(began), min(request, LongestDrain); took < want || took > want+time.Second {
+					t.Errorf("on_fail %s, a request of %v: the node ends after %v", onFail, request, took)
+				}
+			})
+		}
+	}
 }
 
 // What nobody else can serve is not waited for.

@@ -21,6 +21,7 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathFlows+" answer", protocol.FlowsAnswer{}),
 		formattest.Line(t, protocol.PathFlowOwner, protocol.FlowOwnerRequest{}),
 		formattest.Line(t, protocol.PathFlowOwner+" answer", protocol.FlowOwnerAnswer{}),
+		formattest.Line(t, protocol.PathFlowList, protocol.FlowList{}),
 		formattest.Line(t, protocol.PathExchange, testRequest{}),
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
 		formattest.Line(t, protocol.PathLoad+" answer", protocol.LoadAnswer{}),

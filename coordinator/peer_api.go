@@ -29,6 +29,7 @@ func (s *server) peerAPI() http.Handler {
 		mine, err := s.handoff.HasFlows(r.Flows)
 		return protocol.FlowOwnerAnswer{Mine: mine, Uncut: s.handoff.Uncut()}, err
 	}))
+	mux.Handle("POST "+protocol.PathFlowList, api.Serve(s.handoff.TakeFlowList))
 	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.handoff.AskAgain))
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathPropose2, api.ServeChange(s.tooOldToLead, s.propose))

@@ -31,6 +31,7 @@ type ModelKernel struct {
 	XDPTrouble       error // why an interface has no XDP program
 
 	FlowCounts map[string]map[hashmode.Bucket]spec.FlowCount
+	Busy       map[string]int // TCP connections with a request, by service
 	Totals     spec.FlowTotals
 	FlowsBegun map[string]map[hashmode.Bucket]uint64 // nil: they are not counted
 	CountTime  time.Duration                         // how long a count of flows takes
@@ -325,3 +326,14 @@ func (k *ModelKernel) SetUnsupported(service string, why error) {
 
 // InterfaceFor finds no other interface than the usual one.
 func (k *ModelKernel) InterfaceFor(_ netip.Addr, usual string) string { return usual }
+
+// OtherFlows finds none.
+func (k *ModelKernel) OtherFlows([]spec.Service, map[string]hashmode.Set) ([]spec.Flow, error) {
+	return nil, nil
+}
+
+func (k *ModelKernel) BusyConnections([]spec.Service, time.Duration) (map[string]int, error) {
+	k.Mu.Lock()
+	defer k.Mu.Unlock()
+	return maps.Clone(k.Busy), nil
+}

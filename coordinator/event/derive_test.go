@@ -167,7 +167,7 @@ func TestDerive(t *testing.T) {
 
 // The types are a promise to programs.
 func TestTypesAreStable(t *testing.T) {
-	want := "[join leave fail back out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained repair warning cleared reload missed]"
+	want := "[join leave fail stop back out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained repair warning cleared reload missed]"
 	if got := fmt.Sprint(Types()); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

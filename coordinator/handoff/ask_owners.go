@@ -128,22 +128,31 @@ func (q question) verdict(answers map[string]answer) (v spec.Verdict, complete b
 	return spec.Pass, complete
 }
 
-// askAll asks all nodes at once.
+// askAll asks all nodes at once, as far as they have not left the answers in a list (rule P34).
 func (q *packetQueue) askAll(ctx context.Context, questions []question) map[string]answer {
-	flows := map[string][]spec.Flow{}
+	flows, answers := map[string][]spec.Flow{}, map[string]answer{}
 	for _, one := range questions {
 		for _, name := range one.nodes {
-			flows[name] = append(flows[name], one.Flow)
+			mine, listed := q.lists.answer(name, one)
+			if !listed {
+				flows[name] = append(flows[name], one.Flow)
+				continue
+			}
+			if answers[name].has == nil {
+				answers[name] = answer{has: map[spec.Flow]bool{}, cut: true} // a list says nothing of cuts
+			}
+			answers[name].has[one.Flow] = mine
 		}
 	}
-	answers := map[string]answer{}
 	for _, r := range protocol.AskAll(ctx, slices.Collect(maps.Keys(flows)), func(name string) (answer, error) {
 		return q.askNode(ctx, name, flows[name])
 	}) {
 		if r.Err != nil {
 			q.Log.Debug("cannot ask a node for its flows", "node", r.Node, "flows", len(flows[r.Node]), "error", r.Err)
 		}
-		answers[r.Node] = r.Answer
+		listed := answers[r.Node]
+		maps.Copy(r.Answer.has, listed.has)
+		answers[r.Node] = answer{has: r.Answer.has, cut: r.Answer.cut || listed.cut}
 	}
 	return answers
 }

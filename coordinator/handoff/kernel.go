@@ -69,6 +69,13 @@ type conntrack interface {
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
 	// UDPFlows lists the UDP flows in buckets.
 	UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error)
+	// OtherFlows lists the flows in buckets that are not TCP.
+	OtherFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.Flow, error)
+	// BusyConnections counts, by service, the TCP connections that have a request under way, or had data
+	// within the given time.
+	BusyConnections(services []spec.Service, quiet time.Duration) (map[string]int, error)
+	// Traffic is what the node has served since the first call, by service.
+	Traffic() (map[string]spec.Traffic, error)
 	// RemoveFlows forgets single flows.
 	RemoveFlows([]spec.Flow) error
 }

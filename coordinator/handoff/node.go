@@ -19,6 +19,7 @@ package handoff
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -151,6 +152,11 @@ func (n *Node) HasMap() bool { return n.applier.published.Load() != nil }
 
 // Releasing reports whether a bucket was closed and its new owner does not know it yet.
 func (n *Node) Releasing() bool { return n.progress.pending() }
+
+// Released reports whether no owner of a bucket waits for this node's release.
+func (n *Node) Released(slot cluster.Slot) bool {
+	return !slices.Contains(slot.FormerOwners, n.shared.Node) || hasReleased(n.shared.Node, n.progress.own(), slot)
+}
 
 // TakingOver reports whether the kernel queues packets of a bucket that the node takes over.
 func (n *Node) TakingOver() bool { return n.applier.openBuckets().queued.any() }

@@ -29,6 +29,7 @@ type packetQueue struct {
 	wake       chan struct{}
 	trouble    protocol.Trouble
 	afterDeath afterDeath // of the goroutine of run
+	lists      flowLists
 
 	mu         sync.Mutex
 	waiting    []queuedPacket

@@ -64,6 +64,12 @@ func (p *progress) own() protocol.Progress {
 	return mine
 }
 
+// hasReleased reports whether a former owner has released a bucket, whatever the others have.
+func hasReleased(node string, p protocol.Progress, slot cluster.Slot) bool {
+	slot.FormerOwners = []string{node}
+	return protocol.ProgressOfAll{node: p}.Released(slot)
+}
+
 // mapApplied says that the kernel has a map. The buckets' former owners go on answering until they
 // know it.
 func (p *progress) mapApplied(index uint64) {

@@ -97,15 +97,13 @@ func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 	if !st.QueuesPackets() {
 		return draining, failing
 	}
-	own := protocol.ProgressOfAll{m.Node: m.progress.own()}
+	own := m.progress.own()
 	for name, v := range st.Services {
 		if !v.Map.Any(func(slot cluster.Slot) bool { return slices.Contains(slot.FormerOwners, m.Node) }) {
 			continue
 		}
 		draining.add(name, v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
-			gave := slices.Contains(slot.FormerOwners, m.Node)
-			slot.FormerOwners = []string{m.Node} // the others' releases do not matter here
-			return gave && own.Released(slot)
+			return slices.Contains(slot.FormerOwners, m.Node) && hasReleased(m.Node, own, slot)
 		}))
 		self := st.Nodes[m.Node]
 		if _, checkFails := self.FallbackReady[name]; checkFails && !absence.Planned(self.NotReady[name]) && !st.Eligible(name)[m.Node] {
@@ -194,6 +192,16 @@ func (m *udpMover) has(flows []spec.Flow) ([]bool, error) {
 		}
 	}
 	return has, nil
+}
+
+// leavingFlows are those that this node is just giving up.
+func (m *udpMover) leavingFlows() (all []spec.Flow) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.leaving {
+		all = slices.AppendSeq(all, maps.Keys(l.flows))
+	}
+	return all
 }
 
 // askAgain waits until all packets that are queued now have their verdicts. Then it has the kernel forget

@@ -20,6 +20,7 @@ const (
 	PathFlows     = "/v1/flows"
 	PathForget    = "/v1/forget"
 	PathFlowOwner = "/v1/whose"
+	PathFlowList  = "/v1/flow-list"
 	PathExchange  = "/v1/hear"
 	PathLoad      = "/v1/heat"
 	PathBeacon    = "/v1/beacon"
@@ -165,6 +166,17 @@ type FlowOwnerAnswer struct {
 	// Uncut: the node has lately ended no drain in which flows were left. So it has not answered a flow
 	// that it does not have, even if its drain is over.
 	Uncut bool `json:"uncut,omitempty"`
+}
+
+// FlowList has the flows other than TCP that a node keeps in its draining buckets while its agent is away
+// (rule P34).
+type FlowList struct {
+	Node string `json:"node"`
+	// Index is that of the node's state. The list is complete for the buckets that maps up to Released took away.
+	Index    uint64 `json:"index"`
+	Released uint64 `json:"released"`
+	// Flows are fingerprints of four bytes.
+	Flows []byte `json:"flows,omitempty"`
 }
 
 // FlowsAnswer has a node's flows, by service.

@@ -52,6 +52,8 @@ func faults() []fault {
 		{"disk full", hung, diskFull},
 		{"restart", restBound, restart},
 		{"restart that fails", restBound, restartFails},
+		{"shutdown", one, planned((*node).shutDown)},
+		{"stop and start", restBound, planned((*node).halt)},
 		{"wipe", one, wipe},
 		{"forget", one, forget},
 		{"no carrier", one, noCarrier},

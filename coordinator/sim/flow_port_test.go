@@ -130,6 +130,27 @@ func (k kernelPort) UDPFlows(_ []spec.Service, buckets map[string]hashmode.Set) 
 	return all, nil
 }
 
+// OtherFlows implements coordinator.Kernel.
+func (k kernelPort) OtherFlows(services []spec.Service, buckets map[string]hashmode.Set) (all []spec.Flow, err error) {
+	flows, err := k.UDPFlows(services, buckets)
+	for _, f := range flows {
+		all = append(all, f.Flow)
+	}
+	return all, err
+}
+
+// BusyConnections implements coordinator.Kernel. No connection here is ever idle.
+func (k kernelPort) BusyConnections(services []spec.Service, _ time.Duration) (map[string]int, error) {
+	flows, err := k.Flows(services)
+	busy := map[string]int{}
+	for service, buckets := range flows {
+		for _, n := range buckets {
+			busy[service] += n.Active
+		}
+	}
+	return busy, err
+}
+
 // RemoveFlows implements coordinator.Kernel.
 func (k kernelPort) RemoveFlows(flows []spec.Flow) error {
 	if !k.pass() {

@@ -160,7 +160,19 @@ func (n *node) kill() {
 }
 
 // stop ends the agent in order: it asks for a restart lease.
-func (n *node) stop() {
+func (n *node) stop() { n.end(3*time.Second, (*coordinator.Coordinator).Leave) }
+
+// halt is systemctl stop.
+func (n *node) halt() { n.end(time.Minute, (*coordinator.Coordinator).Stop) }
+
+// shutDown switches the machine off in order.
+func (n *node) shutDown() {
+	n.end(time.Minute, (*coordinator.Coordinator).Retire)
+	n.kernel.reboot()
+}
+
+// end ends the agent in one of these ways.
+func (n *node) end(limit time.Duration, prepare func(*coordinator.Coordinator, context.Context)) {
 	n.mu.Lock()
 	n.down = true
 	p := n.proc
@@ -168,9 +180,9 @@ func (n *node) stop() {
 	if p == nil || !p.alive() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	p.agent.Leave(ctx)
+	prepare(p.agent, ctx)
 	p.cancel()
 	<-p.ended
 }

@@ -12,7 +12,7 @@ import (
 func script(t *testing.T, nodes int, play func(w *world)) {
 	t.Helper()
 	for seed := range uint64(5) {
-		s := setting{seed: seed, nodes: nodes, lease: 300 * time.Millisecond}
+		s := setting{seed: seed, nodes: nodes, lease: 300 * time.Millisecond, joined: seed%2 == 1}
 		o := bubble(t, s, func(w *world) {
 			if w.startCluster() {
 				time.Sleep(12 * w.timing.Lease) // the first leader declares nodes dead from now on

@@ -256,6 +256,7 @@ func TestNodesThatNeverHeardEachOtherStayFenced(t *testing.T) {
 func TestTwoNodesSurviveRandomFaults(t *testing.T) {
 	for seed := range uint64(4) {
 		s := setting{seed: max(option[uint64]("seed"), 1)<<8 + 4*seed + 2*(seed%2), nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}
+		s.joined = seed >= 2
 		o := simulate(t, s, time.Duration(max(option[float64]("hours"), 0.1)*float64(time.Hour)))
 		o.report(t)
 		t.Log(o.line(), o.worst)

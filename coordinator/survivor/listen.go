@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -173,7 +174,8 @@ func (s *Survivor) Serves() (st *cluster.State, since time.Time) {
 // Problem says in words why neither node would answer for the other one; empty if it would.
 func (s *Survivor) Problem() string {
 	v, now := s.seen.Load(), time.Now()
-	if !v.active || v.state.Other(s.Node).Failed {
+	other := v.state.Other(s.Node)
+	if !v.active || other.Failed || other.Restarting() || absence.Reason(other) != "" || now.Sub(v.returned) < settles*s.Timing.Lease {
 		return ""
 	}
 	s.mu.Lock()

@@ -129,6 +129,7 @@ type view struct {
 	state     *cluster.State
 	active    bool           // one of two nodes is to survive the other
 	addresses []spec.Address // where to send beacons
+	returned  time.Time      // when the other node last came back, or its agent restarted
 }
 
 // New returns the Survivor of a node. Nothing runs before Run.
@@ -187,7 +188,10 @@ func (s *Survivor) follow() (was, is bool) {
 	if st == before.state && !lost {
 		return before.active, before.active
 	}
-	now := &view{state: st, addresses: before.addresses}
+	now := &view{state: st, addresses: before.addresses, returned: before.returned}
+	if was, is := before.state.Other(s.Node), st.Other(s.Node); was.Changed != is.Changed || was.Restarting() != is.Restarting() {
+		now.returned = time.Now()
+	}
 	_, member := st.Nodes[s.Node] // a node that joins reads of times before it came
 	now.active = member && st.Survives()
 	seeks := now.active && (st.Epoch != before.state.Epoch || !before.active || lost)

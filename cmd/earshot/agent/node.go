@@ -24,12 +24,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-const (
-	// leaveTimeout is how long a stopping node tries to leave the cluster in order.
-	leaveTimeout = 3 * time.Second
-	// endTimeout is how long the parts may take to end. A disk that hangs can block them.
-	endTimeout = 5 * time.Second
-)
+// endTimeout is how long the parts may take to end. A disk that hangs can block them.
+const endTimeout = 5 * time.Second
 
 // node has the parts of a running node.
 type node struct {
@@ -165,19 +161,6 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 		return nil
 	}
 	return err
-}
-
-// leave takes the node out of the cluster: for good if the machine stops, else until the
-// agent has restarted.
-func (n *node) leave(ctx context.Context) {
-	forGood := machineStops(ctx, n.programs)
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	if forGood {
-		n.coordinator.Retire(ctx)
-	} else {
-		n.coordinator.Leave(ctx)
-	}
 }
 
 // awaitEnd returns the result of the parts. After the end of running they have endTimeout.

@@ -17,7 +17,19 @@ func (n *node) stopBeforeServers(ctx context.Context) error {
 	if n.cfg.Witness {
 		return nil
 	}
-	systemd := units.Systemd{Ctl: func(ctx context.Context, args ...string) (string, error) {
+	n.systemd().Keep(ctx, func() ([]units.Socket, error) {
+		var services []cluster.Definition
+		for _, s := range n.store.Newest().Services {
+			services = append(services, s.Definition)
+		}
+		return units.Sockets(slices.DeleteFunc(services, func(d cluster.Definition) bool { return !d.Allows(n.cfg.Node) }))
+	}, n.log)
+	return nil
+}
+
+// systemd is the service manager, as the agent reaches it.
+func (n *node) systemd() units.Systemd {
+	return units.Systemd{Ctl: func(ctx context.Context, args ...string) (string, error) {
 		r, err := n.programs.Run(ctx, subprocess.Command{
 			Args: append([]string{"systemctl"}, args...), Timeout: time.Minute, MaxOutput: 4 << 20,
 		})
@@ -26,12 +38,4 @@ func (n *node) stopBeforeServers(ctx context.Context) error {
 		}
 		return string(r.Output), err
 	}}
-	systemd.Keep(ctx, func() ([]units.Socket, error) {
-		var services []cluster.Definition
-		for _, s := range n.store.Newest().Services {
-			services = append(services, s.Definition)
-		}
-		return units.Sockets(slices.DeleteFunc(services, func(d cluster.Definition) bool { return !d.Allows(n.cfg.Node) }))
-	}, n.log)
-	return nil
 }

@@ -1,19 +1,38 @@
 package agent
 
 import (
-	"bytes"
 	"context"
+	"fmt"
 	"time"
 
-	"earshot/coordinator/subprocess"
+	"earshot/cmd/earshot/internal/units"
+	"earshot/coordinator"
 )
 
-// machineStops reports whether systemd stops the whole machine. Without systemd it returns
-// false.
-func machineStops(ctx context.Context, programs *subprocess.Runner) bool {
-	// The exit status is no help: it is 1 for any state but "running".
-	r, err := programs.Run(ctx, subprocess.Command{
-		Args: []string{"systemctl", "is-system-running"}, Timeout: time.Second, MaxOutput: 64,
-	})
-	return err == nil && string(bytes.TrimSpace(r.Output)) == "stopping"
+const (
+	// askTimeout is how long systemd may take to say why the agent ends.
+	askTimeout = 3 * time.Second
+	// leaveTimeout is how long a restarting node tries to leave the cluster in order.
+	leaveTimeout = 3 * time.Second
+	// drainTimeout is the time that a draining agent asks of systemd: the drain, and the steps around it.
+	drainTimeout = coordinator.LongestDrain + 15*time.Second
+)
+
+// leave takes the node out of the cluster for as long as systemd has in mind.
+func (n *node) leave(ctx context.Context) {
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	end := n.systemd().Ending(asking)
+	if end == units.Restart {
+		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+		defer cancel()
+		n.coordinator.Leave(ctx)
+		return
+	}
+	notifySystemd(n.log, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", drainTimeout.Microseconds()))
+	if end == units.Shutdown {
+		n.coordinator.Retire(ctx)
+	} else {
+		n.coordinator.Stop(ctx)
+	}
 }

@@ -33,6 +33,9 @@ func (s Systemd) cgroupIn(hierarchy, pid string) string {
 // top is the cgroup below which systemd works. It is empty, except in some containers.
 func (s Systemd) top() string { return strings.TrimSuffix(s.cgroupOf("1"), "/init.scope") }
 
+// own is the unit of this process, or "".
+func (s Systemd) own() string { return unitIn(strings.TrimPrefix(s.cgroupOf("self"), s.top())) }
+
 // cgroupsByID has the paths of all cgroups of version 2. The id of each is the inode of its directory, of
 // which a 32-bit machine has the lower half.
 func (s Systemd) cgroupsByID() map[uint32]string {

@@ -25,7 +25,7 @@ const (
 // Keep orders this process's unit after the units of some sockets, until ctx ends. It returns at once if
 // the process is not the main one of a system service.
 func (s Systemd) Keep(ctx context.Context, sockets func() ([]Socket, error), log *slog.Logger) {
-	k := keeper{Systemd: s, log: log, agent: unitIn(strings.TrimPrefix(s.cgroupOf("self"), s.top()))}
+	k := keeper{Systemd: s, log: log, agent: s.own()}
 	if !s.Runs() || !strings.HasSuffix(k.agent, ".service") {
 		return
 	}
