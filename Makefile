@@ -8,7 +8,7 @@ TESTFLAGS ?=
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
-.PHONY: build install uninstall packages help unit test tests sweep race stories kernels demo bench soak lint clean
+.PHONY: build install uninstall packages help unit test tests sweep race machines stories kernels demo bench soak lint clean
 
 build: ## make bin/earshot (the default)
 	$(GO) build -trimpath -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
@@ -84,7 +84,7 @@ test: ## run all tests but the long ones, as root: about 9 minutes
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
-	  '$(GO) vet -tags kernels,manual ./...' \
+	  '$(GO) vet -tags kernels,machines,manual ./...' \
 	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -short -p=2 -parallel=8 -timeout=15m $(TESTFLAGS) &' \
 	  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(BUBBLES),$(NOT_E2E))' \
 	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
@@ -103,6 +103,11 @@ race: ## run the unit tier and a cluster of agents under the race detector, as r
 	  '$(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
 	  '$(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
+
+# Each test has machines of its own, and mostly waits for them.
+machines: ## run the deb on Debian machines with systemd, as root: up to 15 minutes
+	$(NEED_ROOT)
+	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(E2E_PARALLEL) -timeout 40m $(TESTFLAGS) ./e2e/machines'
 
 stories: ## run all tests, also the long ones: an hour, on an idle machine
 	$(NEED_ROOT)
