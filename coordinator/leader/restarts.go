@@ -15,6 +15,7 @@ type attendance struct {
 	node          cluster.Node
 	voter, leader bool
 	heard         bool // within the last lease
+	expected      bool // not heard yet by a leader that is new, so it may run
 	leaving       bool
 	covered       bool
 }
@@ -37,7 +38,7 @@ func judgeRestarts(all []attendance, voters int) (quorumEnds, uncovered bool) {
 		restarts = restarts || a.absent() && a.node.Restarting()
 		leaderLeaves = leaderLeaves || a.leader && a.leaving
 		waits = waits || a.heard && a.leaving
-		uncovered = uncovered || a.heard && !a.absent() && !a.covered
+		uncovered = uncovered || (a.heard || a.expected) && !a.node.Failed && !a.leaving && !a.covered
 	}
 	quorumEnds = restarts && (leaderLeaves || present < cluster.Majority(voters))
 	return quorumEnds, quorumEnds && waits && uncovered
@@ -66,6 +67,7 @@ func (t *leaseTable) attendance(now time.Time, st *cluster.State, voters []clust
 		if e := t.nodes[name]; e != nil && e.serverID == n.ServerID {
 			a.heard, a.leaving, a.covered = now.Sub(e.heard) < t.leaseOf(n), e.leaving, e.covered
 		}
+		a.expected = !a.heard && now.Sub(t.elected) < t.leaseOf(n)
 		all = append(all, a)
 	}
 	return all

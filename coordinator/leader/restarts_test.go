@@ -12,6 +12,7 @@ func TestWhenRestartsEndTheQuorumP33(t *testing.T) {
 	var (
 		runs     = attendance{voter: true, heard: true}
 		unheard  = attendance{voter: true}
+		expected = attendance{voter: true, expected: true}
 		covered  = attendance{node: restarting, voter: true, heard: true, covered: true}
 		away     = attendance{node: restarting, voter: true}
 		leaves   = attendance{node: restarting, voter: true, heard: true, leaving: true, covered: true}
@@ -31,6 +32,7 @@ func TestWhenRestartsEndTheQuorumP33(t *testing.T) {
 		"the third has its restart lease":     {[]attendance{away, leaves, covered}, true, false},
 		"a non-voter has none":                {[]attendance{away, leaves, covered, nonVoter}, true, true},
 		"nobody waits for it":                 {[]attendance{away, away, runs}, true, false},
+		"a new leader has not heard it yet":   {[]attendance{away, leaves, expected}, true, true},
 		"one is back":                         {[]attendance{away, covered, covered}, false, false},
 		"one leaves beside a dead one":        {[]attendance{dead, leaves, runs}, true, true},
 		"one shuts down beside a restart":     {[]attendance{away, shuts, runs}, true, true},
