@@ -41,15 +41,21 @@ func (p script) probe() probe {
 		program := subprocess.Command{Args: p.args, Env: []string{family.mark}, MaxOutput: maxOutput}
 		result, err := p.runner.Run(ctx, program)
 		family.kill()
+		said := string(result.Output)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
-			return fmt.Errorf("%s did not end in time%s", p.args[0], firstLine(result.Output))
+			err = fmt.Errorf("%s did not end in time%s", p.args[0], firstLine(result.Output))
 		case err != nil:
-			return err
+			said = err.Error()
 		case result.Signal != 0 || !p.statuses.have(result.Exit):
-			return fmt.Errorf("%s: %s, not %s%s", p.args[0], result, p.statuses, firstLine(result.Output))
+			err = fmt.Errorf("%s: %s, not %s%s", p.args[0], result, p.statuses, firstLine(result.Output))
+		default:
+			err = p.expect.in(result.Output, "its output")
 		}
-		return p.expect.in(result.Output, "its output")
+		if err != nil {
+			return programFailure{err, p.args, said}
+		}
+		return nil
 	}
 }
 

@@ -9,13 +9,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// missingFile is the error of a file that does not exist, in plain words.
+type missingFile struct {
+	cause error
+	path  string
+}
+
+func (m missingFile) Error() string { return m.path + " does not exist" }
+func (m missingFile) Unwrap() error { return m.cause }
+
 // fileProbe checks whether a file exists and contains the expectation.
 func fileProbe(path string, expect expectation) probe {
 	return func(context.Context) error {
 		info, err := os.Stat(path)
 		switch {
 		case errors.Is(err, os.ErrNotExist):
-			return fmt.Errorf("%s does not exist", path)
+			return missingFile{err, path}
 		case err != nil:
 			return err
 		case expect.none():

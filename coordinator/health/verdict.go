@@ -1,6 +1,11 @@
 package health
 
-import "time"
+import (
+	"errors"
+	"time"
+
+	"earshot/internal/sandbox"
+)
 
 // rules say how many answers in a row change a verdict.
 type rules struct {
@@ -51,7 +56,29 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 		v.streak++
 		return v
 	}
-	return Verdict{State: Failing, Reason: shorten(answer.Error())}
+	return Verdict{State: Failing, Reason: reasonOf(answer)}
+}
+
+// programFailure is the failure of an exec check.
+type programFailure struct {
+	error
+	args []string
+	said string // all of its output, or why it did not start
+}
+
+func (f programFailure) Unwrap() error { return f.error }
+
+// reasonOf words a failure for the status. If the agent's sandbox is the cause, it adds the way out.
+func reasonOf(answer error) string {
+	hint := sandbox.Hint(answer)
+	var program programFailure
+	if errors.As(answer, &program) {
+		hint = sandbox.ProgramHint(program.args, program.said)
+	}
+	if hint == "" {
+		return shorten(answer.Error())
+	}
+	return shorten(answer.Error()) + "; " + hint
 }
 
 // all returns the verdict of checks that must all pass.

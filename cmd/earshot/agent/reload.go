@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"earshot/cmd/earshot/config"
 	"earshot/coordinator"
 	"earshot/coordinator/health"
+	"earshot/internal/sandbox"
 )
 
 // configFile is the config file of a running agent.
@@ -62,12 +64,26 @@ func settingsOf(cfg config.Config) coordinator.Settings {
 	cfg, initial := cfg.ByHand()
 	settings := coordinator.Settings{
 		Values: cfg.Values, Services: cfg.Services, Initial: initial, Hooks: cfg.Hooks,
-		Damping: cfg.Damping, Weight: cfg.Weight.Read, Prefer: cfg.Prefer, HTTPNames: cfg.HTTPNames,
+		Damping: cfg.Damping, Weight: explained(cfg.Weight.Read), Prefer: cfg.Prefer, HTTPNames: cfg.HTTPNames,
 	}
 	if cfg.HTTP != "" {
 		settings.HTTP = cfg.ResolveHTTP
 	}
 	return settings
+}
+
+// explained has a reader of the weight say if the sandbox keeps it from its file.
+func explained(read func() (int, error)) func() (int, error) {
+	if read == nil {
+		return nil
+	}
+	return func() (int, error) {
+		weight, err := read()
+		if next := sandbox.Hint(err); next != "" {
+			err = fmt.Errorf("%w; %s", err, next)
+		}
+		return weight, err
+	}
 }
 
 // reloadOnSignal reads the config again at each SIGHUP and, with watch_config, at each

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"earshot/coordinator/api"
+	"earshot/internal/sandbox"
 	"earshot/raftstore"
 	"earshot/raftstore/transport"
 )
@@ -13,6 +14,9 @@ import (
 // For returns the next step after any error of a command or the agent, or "".
 func For(err error) string {
 	var remote *api.RemoteError
+	if next := sandbox.Hint(err); next != "" { // any other advice would mislead
+		return next
+	}
 	switch {
 	case Of(err) != "":
 		return Of(err)

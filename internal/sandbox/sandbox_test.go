@@ -1,0 +1,81 @@
+package sandbox
+
+import (
+	"fmt"
+	"io/fs"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// inUnit are the limits of the unit. The disk at /mnt/bad disk was remounted after an I/O error.
+func inUnit() limits {
+	return limits{unprivileged: true, noSetuid: true, mounts: parseMounts(`1 0 8:1 / / ro,relatime shared:1 - ext4 /dev/sda1 rw
+2 1 0:5 / /dev ro,nosuid - tmpfs tmpfs rw,size=4096k
+3 2 0:6 / /dev/shm rw,nosuid - tmpfs tmpfs rw
+4 1 0:7 / /run rw,nosuid - tmpfs tmpfs rw
+5 1 0:7 /systemd/inaccessible/dir /home ro,nosuid - tmpfs tmpfs rw
+6 1 0:8 / /tmp ro - tmpfs tmpfs rw
+7 6 0:8 /systemd-private-1-earshot.service-x/tmp /tmp rw - tmpfs tmpfs rw
+8 1 8:2 / /mnt/bad\040disk ro - ext4 /dev/sda2 ro
+9 1 8:3 / /mnt/worse ro - ext4 /dev/sda3 rw,emergency_ro
+`)}
+}
+
+func expect(t *testing.T, what any, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) || (got == "") != (want == "") {
+		t.Errorf("%v: the hint is %q, want one with %q", what, got, want)
+	}
+}
+
+func TestErrorsAboutFiles(t *testing.T) {
+	failed := func(op, path string, errno syscall.Errno) error {
+		return fmt.Errorf("start: %w", &fs.PathError{Op: op, Path: path, Err: errno})
+	}
+	for err, want := range map[error]string{
+		failed("mkdir", "/srv/earshot", syscall.EROFS):         "ReadWritePaths=/srv/earshot with",
+		failed("open", "/srv/earshot/raft.db", syscall.EROFS):  "ReadWritePaths=/srv/earshot with",
+		failed("mkdir", "/srv/my 100%", syscall.EROFS):         `ReadWritePaths="/srv/my 100%%" with`,
+		failed("open", "/mnt/bad disk/raft.db", syscall.EROFS): "",
+		failed("open", "/mnt/worse/raft.db", syscall.EROFS):    "",
+		failed("open", "/srv/raft.db", syscall.EIO):            "",
+		failed("stat", "/tmp/alive", syscall.ENOENT):           "PrivateTmp=no",
+		failed("stat", "/tmpfiles/alive", syscall.ENOENT):      "",
+		failed("stat", "/dev/sda", syscall.ENOENT):             "PrivateDevices=no",
+		failed("stat", "/dev/shm/alive", syscall.ENOENT):       "",
+		failed("open", "/home/me/key", syscall.EACCES):         "ProtectHome=no",
+		failed("open", "/run/app/pid", syscall.EACCES):         "CAP_DAC_OVERRIDE",
+		failed("open", "/run/app/pid", syscall.ENOENT):         "",
+
+		&net.OpError{Op: "listen", Net: "unix", Addr: &net.UnixAddr{Name: "/var/e/sock"}, Err: syscall.EROFS}: "ReadWritePaths=/var/e with",
+	} {
+		expect(t, err, inUnit().file(err), want)
+		expect(t, err, limits{}.file(err), "")
+	}
+}
+
+func TestFailuresOfPrograms(t *testing.T) {
+	for _, c := range []struct{ command, said, want string }{
+		{"nginx -t", "syntax is ok\nopen() \"/var/log/nginx/error.log\" failed (30: Read-only file system)", "read-only"},
+		{"killall -0 haproxy", "haproxy(7): Operation not permitted", "root's rights"},
+		{"sudo true", `sudo: The "no new privileges" flag is set`, "root's rights"},
+		{"/home/nobody-here/check", "cannot start: permission denied", "hides /home"},
+		{"test -e /tmp/no-such-flag", "", "hides /tmp"},
+		{"check", "cat: /tmp/no-such-flag: No such file or directory", "hides /tmp"},
+		{"curl -sf -o /dev/null http://localhost/tmp/x", "", ""},
+		{"curl -o /tmp/no-such-page localhost", "Connection refused", ""},
+		{"/usr/bin/systemd-run --wait cat /etc/x", "Permission denied", ""},
+		{"/etc/passwd", "cannot start: permission denied", ""},
+	} {
+		expect(t, c, inUnit().program(strings.Fields(c.command), c.said), c.want)
+		expect(t, c, limits{}.program(strings.Fields(c.command), c.said), "")
+	}
+}
+
+func TestNoHintOutsideAUnit(t *testing.T) {
+	t.Setenv("INVOCATION_ID", "")
+	expect(t, "a file", Hint(&fs.PathError{Op: "open", Path: "/etc/x", Err: syscall.EACCES}), "")
+	expect(t, "a program", ProgramHint([]string{"kill"}, "Operation not permitted"), "")
+}
