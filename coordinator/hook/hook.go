@@ -6,6 +6,7 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,6 +46,7 @@ type Hooks struct {
 
 	mu     sync.Mutex
 	config Config
+	failed failures // under that config
 	queues map[event.Type]*queue
 }
 
@@ -57,14 +59,14 @@ type queue struct {
 
 // New returns the hooks of a node. Programs find its agent at the socket.
 func New(node, socket string, runner *subprocess.Runner, log *slog.Logger) *Hooks {
-	return &Hooks{node: node, socket: socket, runner: runner, log: log, queues: map[event.Type]*queue{}}
+	return &Hooks{node: node, socket: socket, runner: runner, log: log, failed: failures{}, queues: map[event.Type]*queue{}}
 }
 
-// Set changes what is run, also for events that wait already.
+// Set changes what is run, also for events that wait already. It forgets the failures.
 func (h *Hooks) Set(c Config) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.config = c
+	h.config, h.failed = c, failures{}
 }
 
 // Run runs hooks for the events of the listener until ctx ends. Then it ends the programs, too.
@@ -114,41 +116,45 @@ func (h *Hooks) put(e event.Event) (begin bool) {
 // work runs a hook for each event that waits for it.
 func (h *Hooks) work(ctx context.Context, t event.Type) {
 	for {
-		e, c, ok := h.next(ctx, t)
+		e, c, failed, ok := h.next(ctx, t)
 		if !ok {
 			return
 		}
 		if len(c.Commands[t]) > 0 {
-			h.run(ctx, c, e)
+			why := h.run(ctx, c, e)
+			h.mu.Lock()
+			failed.note(e, why) // after a Set, nobody reads these
+			h.mu.Unlock()
 		}
 	}
 }
 
 // next takes the next event. The last one also says how many are missing after it.
-func (h *Hooks) next(ctx context.Context, t event.Type) (event.Event, Config, bool) {
+func (h *Hooks) next(ctx context.Context, t event.Type) (event.Event, Config, failures, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	q := h.queues[t]
 	if len(q.events) == 0 || ctx.Err() != nil {
 		q.busy = false
-		return event.Event{}, Config{}, false
+		return event.Event{}, Config{}, nil, false
 	}
 	e := q.events[0]
 	if q.events = q.events[1:]; len(q.events) == 0 {
 		e.Missed, q.missed = q.missed, 0
 	}
-	return e, h.config, true
+	return e, h.config, h.failed, true
 }
 
-func (h *Hooks) run(ctx context.Context, c Config, e event.Event) {
+// run returns why the program has failed, or "".
+func (h *Hooks) run(ctx context.Context, c Config, e event.Event) string {
 	stdin, err := json.Marshal(e)
 	if err != nil {
 		h.log.Error("cannot run hook", "hook", configKey(e.Type), "error", err)
-		return
+		return err.Error()
 	}
-	began := time.Now()
+	began, args, env := time.Now(), c.Commands[e.Type], h.environ(e)
 	result, err := h.runner.Run(ctx, subprocess.Command{
-		Args: c.Commands[e.Type], Env: h.environ(e), Stdin: append(stdin, '\n'), Timeout: c.Timeout, MaxOutput: maxOutput,
+		Args: passing(env, args), Env: env, Stdin: append(stdin, '\n'), Timeout: c.Timeout, MaxOutput: maxOutput,
 	})
 	words := []any{"hook", configKey(e.Type), "seq", e.Seq, "took", time.Since(began).Round(time.Millisecond)}
 	if output := strings.TrimSpace(string(result.Output)); output != "" {
@@ -157,13 +163,21 @@ func (h *Hooks) run(ctx context.Context, c Config, e event.Event) {
 	switch {
 	case ctx.Err() != nil && errors.Is(err, context.Cause(ctx)):
 		h.log.Info("hook stopped with the agent", words...)
+		return ""
 	case err != nil:
-		h.log.Error("hook failed", append(words, "error", err)...)
+		words = append(words, "error", err)
 	case !result.OK():
-		h.log.Error("hook failed", append(words, "result", result.String())...)
+		words = append(words, "result", result.String())
 	default:
 		h.log.Info("hook ran", words...)
+		return ""
 	}
+	why, hint := explain(args, result, err)
+	if hint != "" {
+		words = append(words, "hint", hint)
+	}
+	h.log.Error("hook failed", words...)
+	return why + "; " + cmp.Or(hint, "see `journalctl -u earshot`, and clear this with `earshot reload`")
 }
 
 // environ has the event for the program; docs/config.md lists the variables.
