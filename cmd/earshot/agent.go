@@ -26,12 +26,13 @@ SIGTERM or SIGINT stops the agent gracefully; a second signal stops it at once. 
 other nodes wait for it as long as restart_lease says. To stop a node for longer, run
 "earshot out --wait" first.`,
 		Args: byUse,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			logger, err := a.openLog(format, level)
 			if err != nil {
 				return err
 			}
 			a.understood = true
+			defer func() { agent.NotifyEnd(logger, err) }()
 			cfg, err := config.Load(file)
 			if err != nil {
 				return err
@@ -55,15 +56,27 @@ other nodes wait for it as long as restart_lease says. To stop a node for longer
 // openLog returns the agent's logger. All that the agent writes goes the same way.
 func (a *app) openLog(format, level string) (*slog.Logger, error) {
 	if file, ok := a.stderr.(*os.File); ok {
-		a.stderr = agent.OpenLog(file, func(lost int) []byte {
+		marked := func(w io.Writer) io.Writer { return w }
+		if agent.IsJournal(file) {
+			marked = func(w io.Writer) io.Writer { return agent.Journal{To: w, Level: "ERROR"} }
+		}
+		a.stderr = marked(agent.OpenLog(file, func(lost int) []byte {
 			var line bytes.Buffer
-			if log, err := newLogger(&line, format, level); err == nil {
+			if log, err := newLogger(marked(&line), format, level); err == nil {
 				log.Error("the reader of this log was too slow: lines are missing", "lines", lost)
 			}
 			return line.Bytes()
-		})
+		}))
 	}
 	return newLogger(a.stderr, format, level)
+}
+
+// withoutTime leaves out the time of a record.
+func withoutTime(groups []string, a slog.Attr) slog.Attr {
+	if len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
+		return slog.Attr{}
+	}
+	return a
 }
 
 func newLogger(w io.Writer, format, level string) (*slog.Logger, error) {
@@ -78,6 +91,9 @@ func newLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	options := &slog.HandlerOptions{Level: l}
 	switch format = typed.Word(format); format {
 	case "text":
+		if _, stamps := w.(agent.Journal); stamps {
+			options.ReplaceAttr = withoutTime
+		}
 		return slog.New(slog.NewTextHandler(w, options)), nil
 	case "json":
 		return slog.New(slog.NewJSONHandler(w, options)), nil

@@ -3,10 +3,12 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/agent"
 	"earshot/coordinator/api"
 )
 
@@ -23,6 +25,9 @@ If the config has an error, nothing changes.`,
 		r, err := c.Reload(cmd.Context())
 		if err != nil {
 			return err
+		}
+		if file, ok := a.stdout.(*os.File); ok && agent.IsJournal(file) { // in the unit, a plain line is an error
+			a.stdout = agent.Journal{To: file, Level: "INFO"}
 		}
 		describeReload(a.stdout, r)
 		return nil

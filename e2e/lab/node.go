@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,7 +38,7 @@ type Node struct {
 	bin   string
 	agent *Process
 	ready net.PacketConn // receives the agent's sd_notify messages
-	began bool           // it has said that it is ready
+	began chan struct{}  // closed when it has said that it is ready
 }
 
 // newNode builds a node; number counts from 0.
@@ -135,14 +136,32 @@ func (n *Node) StartAgent(args ...string) error {
 // listenReady opens a new socket for the agent's notifications.
 func (n *Node) listenReady() error {
 	n.closeReady()
-	n.began = false
 	path := n.Path("notify")
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	var err error
-	n.ready, err = net.ListenPacket("unixgram", path)
-	return err
+	socket, err := net.ListenPacket("unixgram", path)
+	if err != nil {
+		return err
+	}
+	n.ready, n.began = socket, make(chan struct{})
+	go readNotifications(socket, n.began)
+	return nil
+}
+
+// readNotifications reads until the socket is closed, as systemd does: its queue is short.
+func readNotifications(socket net.PacketConn, began chan<- struct{}) {
+	ready := sync.OnceFunc(func() { close(began) })
+	buf := make([]byte, 4096)
+	for {
+		size, _, err := socket.ReadFrom(buf)
+		if err != nil {
+			return
+		}
+		if slices.Contains(strings.Split(string(buf[:size]), "\n"), notifyMark) {
+			ready()
+		}
+	}
 }
 
 func (n *Node) closeReady() {
@@ -154,22 +173,15 @@ func (n *Node) closeReady() {
 
 // AwaitReady waits until the agent has reported that it is ready.
 func (n *Node) AwaitReady(limit time.Duration) error {
-	if n.began {
+	select {
+	case <-n.began:
+	case <-time.After(limit):
+	}
+	select {
+	case <-n.began: // also if the limit is over, too
 		return nil
-	}
-	if err := n.ready.SetReadDeadline(time.Now().Add(limit)); err != nil {
-		return err
-	}
-	buf := make([]byte, 4096)
-	for {
-		size, _, err := n.ready.ReadFrom(buf)
-		if err != nil {
-			return fmt.Errorf("wait until %s is ready: %w", n.Name, err)
-		}
-		if slices.Contains(strings.Split(string(buf[:size]), "\n"), notifyMark) {
-			n.began = true
-			return nil
-		}
+	default:
+		return fmt.Errorf("wait until %s is ready: %w", n.Name, os.ErrDeadlineExceeded)
 	}
 }
 

@@ -28,20 +28,32 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	words := LastWords{cfg.Socket}
 	words.forget()
 	return supervise(ctx, signals, log, func(ctx context.Context) error {
+		job := newStartJob(log)
+		waiting, stopWaiting := context.WithCancel(ctx)
+		defer stopWaiting()
+		go job.limit(waiting, machineBoots)
 		return Removal{cfg.DataDir}.guard(func() error {
-			return startsIn(cfg.DataDir).run(ctx, words, log, func(ready func()) error { return serve(ctx, cfg, words, log, ready) })
+			return startsIn(cfg.DataDir).run(ctx, words, log, func(ready func()) error {
+				return serve(ctx, cfg, words, log, job.answers, func() {
+					ready()
+					stopWaiting()
+					job.end()
+				})
+			})
 		})
 	})
 }
 
-// serve opens the node and runs it. It calls ready when the node's rules are in the kernel.
-func serve(ctx context.Context, cfg config.Config, words LastWords, log *slog.Logger, ready func()) error {
+// serve opens the node and runs it. It closes opened in between, and calls ready when the node's rules are
+// in the kernel.
+func serve(ctx context.Context, cfg config.Config, words LastWords, log *slog.Logger, opened chan<- struct{}, ready func()) error {
 	prepare := sync.OnceFunc(func() { prepareProcess(cfg.Lease, log) })
 	n, err := openPatiently(ctx, words, log, func() (*node, error) { return open(ctx, cfg, prepare, log) })
 	if err != nil {
 		return err
 	}
 	defer n.close()
+	close(opened)
 	return n.run(ctx, ready)
 }
 

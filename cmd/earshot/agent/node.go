@@ -101,7 +101,7 @@ func (n *node) join(timing protocol.Timing) error {
 	}
 	version, _ := Version()
 	settings := settingsOf(n.cfg)
-	settings.Weight = n.cfg.Weight.Source()
+	settings.Weight = explained(n.cfg.Weight.Source())
 	own := coordinator.Config{
 		Node: n.cfg.Node, Version: version, Timing: timing, Witness: n.cfg.Witness,
 		Health: file.checks, Fallback: file.fallbacks,
@@ -133,9 +133,9 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 	ready := sync.OnceFunc(func() {
 		n.log.Info("ready")
 		whenReady()
-		notifySystemd(n.log, notifyReady)
 	})
 	g.Go(func() error { return n.coordinator.Run(running, n.control, ready) })
+	g.Go(func() error { return n.showStatus(running) })
 	g.Go(func() error { return n.reloadOnSignal(running) })
 	g.Go(func() error { return n.stopBeforeServers(running) })
 	g.Go(func() error { return fitProcessors(running, processorTime, n.work) })

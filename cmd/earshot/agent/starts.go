@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -30,7 +31,9 @@ func startsIn(dataDir string) starts { return starts{filepath.Join(dataDir, "sta
 func (s starts) run(ctx context.Context, words LastWords, log *slog.Logger, agent func(ready func()) error) error {
 	count := s.begin(ctx, words, log)
 	began := time.Now()
+	steady := time.AfterFunc(steadyRun, s.end) // without a quorum it may not be ready for hours
 	err := agent(s.end)
+	steady.Stop()
 	if err == nil || count == 0 || ctx.Err() != nil || hint.IsMisuse(err) || time.Since(began) >= steadyRun {
 		s.end() // not deferred: a panic must not get here
 		return err
@@ -61,10 +64,11 @@ func (s starts) begin(ctx context.Context, words LastWords, log *slog.Logger) (c
 	pause := min(time.Second<<min(crashed-2, 6), longestPause)
 	log.Warn("crash loop: delaying the start", "crashed", crashed, "pause", pause)
 	words.crashed(crashed, time.Now().Add(pause))
+	notifyStatus(log, fmt.Sprintf("crashed %d times in a row: waiting %v before the next start", crashed, pause))
 	defer words.forget()
 	protocol.Pause(ctx, pause)
 	return crashed + 1
 }
 
-// end forgets the crashes: the agent is ready, or has ended in order.
+// end forgets the crashes: the agent is ready, has run for a while, or has ended in order.
 func (s starts) end() { _ = os.Remove(s.file) }

@@ -38,6 +38,7 @@ func openPatiently(ctx context.Context, words LastWords, log *slog.Logger, open 
 			logged = reason
 			log.Warn("cannot start yet", "reason", reason, "hint", hint.For(err))
 			words.waits(err)
+			notifyStatus(log, "cannot start yet: "+withHint(err))
 		}
 		select {
 		case <-tries.Done():

@@ -33,7 +33,7 @@ func startingIn(t *testing.T, missing time.Duration, why error) (took time.Durat
 func TestAgentUnderSystemdWaitsForWhatIsMissing(t *testing.T) {
 	missing := errors.New("no interface eth1")
 	t.Setenv(envNotify, "/run/notify")
-	if took, log, err := startingIn(t, 5*time.Second, missing); err != nil || took != 5*time.Second || strings.Count(log, "no interface eth1") != 1 {
+	if took, log, err := startingIn(t, 5*time.Second, missing); err != nil || took != 5*time.Second || strings.Count(log, `reason="no interface eth1"`) != 1 {
 		t.Errorf("started after %v, %v:\n%s", took, err, log)
 	}
 	if took, _, err := startingIn(t, time.Hour, missing); !errors.Is(err, missing) || took != retryTime {

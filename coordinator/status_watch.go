@@ -1,0 +1,113 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/leader"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/status"
+)
+
+const (
+	// pathSummary asks the leader for its status without services. No node counts flows for it.
+	pathSummary = "/v1/summary"
+	// summaryPace is the shortest time between two summaries, and summaryIdle the time without a change
+	// of the state: the nodes' problems are not in it.
+	summaryPace = time.Second
+	summaryIdle = 5 * time.Second
+	// costlyIdle is that time while the leader is of 0.3.0 or earlier, which has only the whole status.
+	costlyIdle = time.Minute
+)
+
+// WatchStatus calls show with the status, soon after each change and every few seconds, until ctx ends.
+// The status may lack services and flows, so that it costs next to nothing.
+func (c *Coordinator) WatchStatus(ctx context.Context, show func(api.Status)) {
+	changed, cancel := c.node.store.Changed()
+	defer cancel()
+	peers := &summaryPeers{Peers: c.node.peers}
+	reporter := withoutFlows(c.server.reporter)
+	reporter.Client = leader.NewClient(c.node.leader, peers)
+	for settling := true; ; {
+		peers.costly = false
+		s := reporter.Status(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		show(s)
+		idle := summaryIdle
+		switch {
+		case settling: // leases follow a change of the state
+			idle = 0
+		case peers.costly:
+			idle = costlyIdle
+		}
+		if peers.costly && !protocol.Pause(ctx, summaryIdle) || !protocol.Pause(ctx, summaryPace) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			settling = true
+		case <-time.After(idle - summaryPace):
+			settling = false
+		}
+	}
+}
+
+// summaryPeers asks for the summary in place of the status.
+type summaryPeers struct {
+	protocol.Peers
+	costly bool // the leader had no summary
+}
+
+func (p *summaryPeers) Call(ctx context.Context, address, path string, request, answer any) error {
+	err := p.Peers.Call(ctx, address, pathSummary, request, answer)
+	if p.costly = errors.Is(err, protocol.ErrOldVersion); p.costly {
+		return p.Peers.Call(ctx, address, path, request, answer)
+	}
+	return err
+}
+
+// summary returns the handler of pathSummary. All nodes ask after a change, and get the same answer.
+func (s *server) summary() func(context.Context, struct{}) (api.Status, error) {
+	var mu sync.Mutex
+	var last api.Status
+	var made time.Time
+	return func(ctx context.Context, _ struct{}) (api.Status, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if !s.store.Leadership().Self {
+			return api.Status{}, protocol.ErrNotLeader
+		}
+		if time.Since(made) > summaryPace/2 {
+			last = withoutFlows(s.reporter).LeaderStatus(context.WithoutCancel(ctx))
+			last.Services, made = nil, time.Now()
+		}
+		return last, nil
+	}
+}
+
+// withoutFlows returns a reporter that has no node count its flows, which reads all of connection tracking.
+func withoutFlows(r status.Reporter) status.Reporter {
+	r.Node, r.Peers = noFlows{Node: r.Node}, noFlows{Peers: r.Peers}
+	return r
+}
+
+type noFlows struct {
+	status.Node
+	protocol.Peers
+}
+
+func (noFlows) Flows() (protocol.FlowsAnswer, error) { return protocol.FlowsAnswer{}, nil }
+
+func (n noFlows) Call(ctx context.Context, address, path string, request, answer any) error {
+	if path == protocol.PathFlows {
+		return nil
+	}
+	return n.Peers.Call(ctx, address, path, request, answer)
+}

@@ -1,0 +1,65 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// countingLeader is a network with a leader that counts what it is asked.
+type countingLeader struct {
+	summary func(context.Context, struct{}) (api.Status, error)
+	old     bool
+	asked   map[string]int
+}
+
+func (l *countingLeader) Call(ctx context.Context, _, path string, _, answer any) (err error) {
+	l.asked[path]++
+	if l.old && path == pathSummary {
+		return protocol.ErrOldVersion
+	}
+	*answer.(*api.Status), err = l.summary(ctx, struct{}{})
+	return err
+}
+
+// Watching the status has no node count flows, and asks a leader seldom that would count them.
+func TestWatchingTheStatusIsCheap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := perform(t, 3, 30, plan.Damping{})
+		defer p.stop()
+		time.Sleep(time.Second)
+		p.kernel.SetCountTime(time.Minute)
+		defer time.Sleep(2 * time.Minute) // the bubble waits for no count
+		summary, began := p.c.server.summary(), time.Now()
+		if s, err := summary(t.Context(), struct{}{}); err != nil || len(s.Nodes) != 3 || time.Since(began) >= time.Second {
+			t.Errorf("the summary after %v: %+v, %v", time.Since(began), s, err)
+		}
+		for old, most := range map[bool]map[string]int{false: {pathSummary: 26}, true: {pathSummary: 4, protocol.PathStatus: 4}} {
+			peers := &countingLeader{summary: summary, old: old, asked: map[string]int{}}
+			follower := New(Config{Node: "b", Timing: p.timing}, &coordtest.Store{
+				History: coordtest.NewHistory(t), Lead: cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"},
+			}, &coordtest.ModelKernel{}, peers, slog.New(slog.DiscardHandler))
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			shown := 0
+			follower.WatchStatus(ctx, func(s api.Status) {
+				if shown++; !s.Cluster.Quorum || s.Cluster.Leader != "a" {
+					t.Errorf("the follower shows %+v", s.Cluster)
+				}
+			})
+			cancel()
+			for path, count := range peers.asked {
+				if count > most[path] || shown < most[pathSummary]/2 {
+					t.Errorf("old leader %v: shown %d times, and asked %v", old, shown, peers.asked)
+				}
+			}
+		}
+	})
+}
