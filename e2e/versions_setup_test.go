@@ -18,12 +18,15 @@ func (m *machine) upgrade(bin string) {
 	m.sh(`setsid "$BIN" agent >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid`)
 }
 
-// allServe waits until each machine has a share, and reports a healthy cluster of all of them.
+// allServe waits until each machine has a share, and reports a cluster of all of them, with no warning
+// but that of different versions.
 func allServe(t *testing.T, machines ...*machine) {
 	t.Helper()
 	for _, m := range machines {
 		lab.Eventually(t, formLimit, m.Name+" is healthy", func() error {
-			if text, _ := m.try("earshot status"); !strings.HasPrefix(text, fmt.Sprintf("healthy: %d nodes", len(machines))) {
+			text, _ := m.try("earshot status")
+			mixed := strings.Contains(text, "nodes run different versions")
+			if want := fmt.Sprintf("%s: %d nodes", map[bool]string{false: "healthy", true: "1 warning"}[mixed], len(machines)); !strings.HasPrefix(text, want) {
 				return errors.New(text)
 			}
 			return nil

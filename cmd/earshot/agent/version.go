@@ -1,13 +1,23 @@
 package agent
 
-import "runtime/debug"
+import (
+	"regexp"
+	"runtime/debug"
+	"strings"
+)
+
+// number is the version of this source, also without a Git tag. cmd/earshot/package/version reads this line.
+const number = "0.4.0"
+
+// pseudoVersion matches what Go makes up for a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`\d{14}-[0-9a-f]{12}`)
 
 // Version returns the version of this program: in one word, and with all that the build
 // recorded.
 func Version() (short, full string) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "devel", "devel"
+		return "v" + number, "v" + number
 	}
 	return versionOf(info)
 }
@@ -18,12 +28,12 @@ func versionOf(info *debug.BuildInfo) (short, full string) {
 		settings[s.Key] = s.Value
 	}
 	short = info.Main.Version
-	if short == "" || short == "(devel)" { // built from a working tree
-		short = "devel"
+	if !strings.HasPrefix(short, "v") || pseudoVersion.MatchString(short) { // no tag
+		short = "v" + number
 		if revision := settings["vcs.revision"]; revision != "" {
-			short += "-" + revision[:min(12, len(revision))]
+			short += "+" + revision[:min(7, len(revision))]
 			if settings["vcs.modified"] == "true" {
-				short += "-dirty"
+				short += ".dirty"
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"os/exec"
 	"runtime/debug"
 	"testing"
 )
@@ -14,9 +15,10 @@ func TestVersionNumber(t *testing.T) {
 		want string
 	}{
 		{"released", debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}}, "v1.2.3"},
-		{"from a commit", debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: []debug.BuildSetting{revision}}, "devel-0123456789ab"},
-		{"with changes", debug.BuildInfo{Settings: []debug.BuildSetting{revision, setting("vcs.modified", "true")}}, "devel-0123456789ab-dirty"},
-		{"nothing known", debug.BuildInfo{}, "devel"},
+		{"from a commit", debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: []debug.BuildSetting{revision}}, "v" + number + "+0123456"},
+		{"with changes", debug.BuildInfo{Settings: []debug.BuildSetting{revision, setting("vcs.modified", "true")}}, "v" + number + "+0123456.dirty"},
+		{"nothing known", debug.BuildInfo{}, "v" + number},
+		{"after a tag", debug.BuildInfo{Main: debug.Module{Version: "v0.3.1-0.20261226210048-0123456789ab"}, Settings: []debug.BuildSetting{revision}}, "v" + number + "+0123456"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -24,5 +26,15 @@ func TestVersionNumber(t *testing.T) {
 				t.Errorf("got %s, want %s", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestPackagesHaveTheNumberWithoutATag(t *testing.T) {
+	for described, want := range map[string]string{
+		"0123abc": number + "~g0123abc", "devel": number + "~devel", "v9.0.0": "9.0.0", number + "~g0123abc": number + "~g0123abc",
+	} {
+		if got, err := exec.Command("../package/version", described).Output(); err != nil || string(got) != want+"\n" {
+			t.Errorf("%s becomes %q (%v), want %s", described, got, err, want)
+		}
 	}
 }

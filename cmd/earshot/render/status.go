@@ -149,10 +149,11 @@ func (r *statusText) versions() []string {
 		if n.Version == "" {
 			continue
 		}
-		if nodes[n.Version] == nil {
-			versions = append(versions, n.Version)
+		v := versionName(n.Version)
+		if nodes[v] == nil {
+			versions = append(versions, v)
 		}
-		nodes[n.Version] = append(nodes[n.Version], n.Name)
+		nodes[v] = append(nodes[v], n.Name)
 	}
 	if len(versions) < 2 {
 		return nil
