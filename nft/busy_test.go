@@ -67,10 +67,10 @@ func TestBusyConnections(t *testing.T) {
 		send(client, server)
 		is("the server works on the first request", 1)
 		send(server, client)
-		if busy(time.Hour) != 1 {
+		quiet("it is answered")
+		if busy(10*time.Minute) != 1 {
 			t.Fatal("not busy within the quiet time")
 		}
-		quiet("it is answered")
 		send(client, server)
 		is("the server works on the second request", 1)
 

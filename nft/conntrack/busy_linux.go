@@ -28,7 +28,7 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 	}
 	busy := map[tuple]bool{} // by the ends as the socket has them
 	err = t.ns.Do(func() error {
-		return eachSocket(openStates&^halfOpen, 1<<(diagInfo-1), func(m []byte) { busy[readSocket(m).ends] = readActivity(m).busy(quiet) })
+		return eachSocket(openStates&^halfOpen, 1<<(diagInfo-1), func(m []byte) { busy[readSocket(m).ends] = isBusy(m, quiet) })
 	})
 	if err != nil {
 		return nil, err
@@ -55,37 +55,33 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 	return counts, nil
 }
 
-// Parts of struct inet_diag_msg and its attributes (linux/inet_diag.h).
+// Places in struct inet_diag_msg (linux/inet_diag.h), and in the struct tcp_info among its attributes.
 const (
 	queuesAt    = beforeID + socketID + 4 // the bytes that wait to be read, then those to be sent
 	diagMessage = queuesAt + 16
-	diagInfo    = 2 // INET_DIAG_INFO, a struct tcp_info
+	diagInfo    = 2 // INET_DIAG_INFO
+
+	lastSentAt     = 44 // milliseconds ago
+	lastReceivedAt = 52
+	segmentsInAt   = 152 // those with data
+	segmentsOutAt  = 156
 )
 
-// activity is what a socket has done lately.
-type activity struct {
-	queued bool
-	info   unix.TCPInfo
-}
-
-func readActivity(m []byte) (a activity) {
+// isBusy judges a socket by its message.
+func isBusy(m []byte, quiet time.Duration) bool {
 	if len(m) < diagMessage {
-		return a
+		return false
 	}
-	a.queued = binary.NativeEndian.Uint64(m[queuesAt:]) != 0
-	// The kernel's struct may be shorter or longer than ours.
-	info := make([]byte, binary.Size(a.info))
-	if copy(info, conn.Attribute(m[diagMessage:], diagInfo)) == 0 { // the process has closed it, and all is sent
-		a.info.Last_data_sent, a.info.Last_data_recv = ^uint32(0), ^uint32(0)
-		return a
+	if binary.NativeEndian.Uint64(m[queuesAt:]) != 0 {
+		return true
 	}
-	_, _ = binary.Decode(info, binary.NativeEndian, &a.info) // it has the length
-	return a
-}
-
-func (a activity) busy(quiet time.Duration) bool {
-	sent, received := time.Duration(a.info.Last_data_sent)*time.Millisecond, time.Duration(a.info.Last_data_recv)*time.Millisecond
+	info := conn.Attribute(m[diagMessage:], diagInfo)
+	if len(info) < segmentsOutAt+4 { // the process has closed it, and all is sent
+		return false
+	}
+	field := func(at int) uint32 { return binary.NativeEndian.Uint32(info[at:]) }
+	sent, received := field(lastSentAt), field(lastReceivedAt)
 	// The times are in ticks, and a first request may come in that of the handshake.
-	unanswered := received < sent || a.info.Data_segs_in > 0 && a.info.Data_segs_out == 0
-	return a.queued || unanswered || min(sent, received) < quiet
+	unanswered := received < sent || field(segmentsInAt) > 0 && field(segmentsOutAt) == 0
+	return unanswered || time.Duration(min(sent, received))*time.Millisecond < quiet
 }
