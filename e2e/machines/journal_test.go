@@ -67,6 +67,7 @@ func TestWhatSystemdShows(t *testing.T) {
 		n1.Boot()
 		n1.Run("systemctl is-active earshot multi-user.target; test $(" + unitProperty("NRestarts") + ") = 0")
 		awaitSameLine(n1, "NO QUORUM")
+		n1.Run("systemctl restart earshot")
 	})
 
 	l.Step("nor for the key", func(t *testing.T) {
