@@ -16,8 +16,8 @@ import (
 	"earshot/internal/testenv"
 )
 
-// Version is the version of the working tree's packages.
-const Version = "1.0.0"
+// version is that of the working tree's packages. The release's is older.
+const version = "1.0.0"
 
 // buildPackages builds the deb and the rpm in a copy of the working tree, so bin/ keeps the user's packages.
 func buildPackages(work string) error {
@@ -33,17 +33,13 @@ func buildPackages(work string) error {
 		return errors.Join(err, os.Setenv(envDeb, deb))
 	}
 	const script = `set -e
-tar -C "$0" -c --exclude=./bin --exclude=./.git . | tar -C "$1" -x
-cd "$1"
-git init -q
-git add .
-git -c user.name=test -c user.email=test@localhost commit -q -m release
-git tag "v$2"
-TMPDIR="$1/.git" cmd/earshot/package/build "$2" "$3"`
-	if out, err := exec.Command("sh", "-c", script, root, work, Version, architecture()).CombinedOutput(); err != nil {
+tar -C "$1" -c --exclude=./bin --exclude=./.git . | tar -C "$2" -x
+mkdir "$2/bin"
+TMPDIR="$2/bin" "$2/cmd/earshot/package/build" "$3" "$4"`
+	if out, err := enclosed(script, root, work, version, architecture()).CombinedOutput(); err != nil {
 		return fmt.Errorf("build the packages: %w\n%s", err, out)
 	}
-	return os.Setenv(envDeb, filepath.Join(work, "bin", "earshot_"+Version+"_"+architecture()+".deb"))
+	return os.Setenv(envDeb, filepath.Join(work, "bin", "earshot_"+version+"_"+architecture()+".deb"))
 }
 
 // architecture is Debian's name for this machine's.

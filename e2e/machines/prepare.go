@@ -126,3 +126,11 @@ func prepare(work string) error {
 	// Only this goroutine sees what lab.Need installs.
 	return errors.Join(buildRoots(suites), builds.Wait())
 }
+
+// enclosed returns the command for a shell script whose mounts and processes end with this process.
+func enclosed(script string, args ...string) *exec.Cmd {
+	cmd := exec.Command("unshare", append([]string{"--mount", "--uts", "--pid", "--kill-child", "--mount-proc", "sh", "-c", script, "sh"}, args...)...)
+	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL}
+	return cmd
+}

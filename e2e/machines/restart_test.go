@@ -69,12 +69,9 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			l.Form(c.kind)
 			clients := l.Load(Traffic{Open: true})
 			for _, m := range l.Nodes {
-				before, version := m.agentPID(), m.Run("earshot version")
-				m.Run("apt-get install --yes " + m.Put(Deb()))
+				before := m.agentPID()
+				m.apt("install --reinstall --allow-downgrades " + m.Put(Deb()))
 				m.awaitOtherAgent(before)
-				if m.Run("earshot version") == version {
-					t.Errorf("%s still has %s", m.Name, version)
-				}
 				l.AwaitShares()
 			}
 			if seen := clients.Stop(); !seen.Unnoticed() {

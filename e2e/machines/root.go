@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -83,19 +81,17 @@ func buildRoots(suites []Suite) error {
 	return err
 }
 
-// startBuild runs root.sh in namespaces, so that its mounts and processes end with this process.
+// startBuild runs root.sh.
 func (s Suite) startBuild() (wait func() error) {
 	fmt.Fprintf(os.Stderr, "building %s, once\n", s.root())
 	partial := s.root() + ".partial"
-	args := []string{"--mount", "--uts", "--pid", "--kill-child", "--mount-proc", "sh", "-c", rootScript, "root.sh", string(s), partial}
+	args := []string{string(s), partial}
 	if mirror, err := testenv.DebianSource(context.Background()); err == nil { // else mmdebstrap's default
 		args = append(args, mirror)
 	}
 	var out bytes.Buffer
-	cmd := exec.Command("unshare", args...)
-	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
+	cmd := enclosed(rootScript, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	err := cmd.Start()
 	return func() error {
 		if err == nil {
