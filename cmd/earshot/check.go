@@ -29,7 +29,8 @@ func (a *app) checkCommand() *cobra.Command {
 		Short: "Check the config, the kernel and the network; change nothing",
 		Long: `Check the config, and whether this machine's kernel can run it. If the agent runs, all
 nodes exchange test frames, too: the result names the nodes that do not get all frames,
-the reason, and how to fix it. It also asks this machine's servers at the virtual IP.
+the reason, and how to fix it. It also asks this machine's servers at the virtual IP,
+and names closed ports and what would fail at the next shutdown or boot.
 This takes some seconds and changes nothing.
 
 With --for VENDOR the command prints how to set up a router or switch of that kind for

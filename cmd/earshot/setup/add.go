@@ -153,7 +153,11 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 	s.m.report("server", Inspect(ctx, added))
 	if cfg, err := config.Load(s.m.Config); err == nil && !cfg.Witness && s.Definition.Allows(cfg.Node) {
 		cfg.Services = added
-		s.m.report("systemd", boot.Check(ctx, cfg))
+		findings := boot.Check(ctx, cfg)
+		s.m.report("systemd", findings)
+		if slices.ContainsFunc(findings, func(f spec.Finding) bool { return f.Severity != spec.OK }) {
+			s.m.say("", "the other nodes may need the same: run `earshot check` on each")
+		}
 	}
 	again := chooseAgain(ctx, s.draft, s.choices)
 	if len(checksOf(again)) == len(checksOf(s.choices)) {

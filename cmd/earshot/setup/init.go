@@ -109,6 +109,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 		return err
 	}
 	if m.DryRun {
+		m.foresee(ctx, text)
 		m.sayChecks(choices)
 		fmt.Fprintf(m.Out, "\n%s", text)
 		return nil
@@ -122,6 +123,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 		return err
 	}
 	if !started {
+		m.foresee(ctx, text)
 		m.sayChecks(choices)
 		return nil
 	}

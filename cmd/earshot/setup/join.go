@@ -16,6 +16,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/boot"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/health"
@@ -53,7 +54,8 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	case errors.Is(err, transport.ErrCode):
 		return hint.Add(fmt.Errorf("%s does not take this code", host), "codes work once, for 30 minutes: run `earshot invite` there")
 	case err != nil:
-		return hint.Add(fmt.Errorf("%s does not answer: %w", host, err), "is its agent running, TCP port 7440 open, and this its own address, not the virtual IP?")
+		return hint.Add(fmt.Errorf("%s does not answer: %w", host, err),
+			"is its agent running, TCP port 7440 open, and this its own address, not the virtual IP? `earshot check` there tells how to open the port")
 	}
 	defer visit.Close()
 	var w Welcome
@@ -65,8 +67,14 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 		return err
 	}
 	if m.DryRun {
+		m.foresee(ctx, whole)
 		fmt.Fprintf(m.Out, "\n%s", text)
 		return nil
+	}
+	if cfg, err := config.Parse(m.Config, text); err == nil && !m.Idle {
+		if err := boot.Reachable(ctx, cfg); err != nil {
+			return err
+		}
 	}
 	if ctx.Err() != nil {
 		return errInterrupted // the code can be used again
@@ -82,11 +90,12 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	visit.Joined()
 	os.Remove(ticketFile)
 	if !started {
+		m.foresee(ctx, whole)
 		return nil
 	}
 	m.welcomed(ctx, witness)
+	m.inspect(ctx, whole)
 	if !witness {
-		m.inspect(ctx, whole)
 		m.testDelivery(ctx)
 	}
 	return m.invite(ctx)

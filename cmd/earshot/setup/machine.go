@@ -124,6 +124,13 @@ func (m Machine) inspect(ctx context.Context, text []byte) {
 	m.report("systemd", boot.Check(ctx, cfg))
 }
 
+// foresee warns of what would keep a node from working that is not started yet.
+func (m Machine) foresee(ctx context.Context, text []byte) {
+	if cfg, err := config.Parse(m.Config, text); err == nil { // it has been checked
+		m.report("", boot.Foresee(ctx, cfg))
+	}
+}
+
 // report says what was found. label is for what is in order.
 func (m Machine) report(label string, findings []spec.Finding) {
 	for _, f := range findings {

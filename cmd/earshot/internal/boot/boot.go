@@ -1,79 +1,99 @@
-// Package boot finds what would go wrong at this machine's next shutdown or boot, and names the cure.
+// Package boot finds what would go wrong at this machine's next shutdown or boot, or behind its firewall, and
+// names the cure. It changes nothing.
 package boot
 
 import (
 	"context"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/nft/spec"
 )
 
-// Check looks at a node with the services of cfg. It changes nothing.
+// Check looks at a node with the services of cfg.
 func Check(ctx context.Context, cfg config.Config) []spec.Finding {
-	systemd := units.Systemd{Ctl: units.Ctl}
-	if !systemd.Runs() || !inSystemsNetwork() {
-		return nil
-	}
-	sockets, _ := units.Sockets(cfg.Services) // setup.Inspect reports the error
-	return machine{Systemd: systemd, cfg: cfg}.check(ctx, sockets)
+	m := here(cfg)
+	return slices.Concat(m.units(ctx), m.binds(), m.firewall(ctx))
 }
 
-// inSystemsNetwork is false in a network namespace of its own. The system's units and settings do not count there.
-func inSystemsNetwork() bool {
-	own, _ := os.Readlink("/proc/self/ns/net")
-	first, _ := os.Readlink("/proc/1/ns/net")
-	return own == first
+// Foresee is Check for a node that is not started yet.
+func Foresee(ctx context.Context, cfg config.Config) []spec.Finding {
+	m := here(cfg)
+	return slices.Concat(m.binds(), m.firewall(ctx))
 }
 
 type machine struct {
 	units.Systemd
-	cfg config.Config
+	cfg     config.Config
+	sockets []units.Socket
+	// system is false in a network namespace of its own, where the system's units and settings do not count.
+	system bool
 }
 
-func (m machine) check(ctx context.Context, sockets []units.Socket) []spec.Finding {
-	agent, err := m.ShowOne(ctx, "ExecStart,MainPID", units.Agent)
-	if err != nil {
-		return unknown(err)
+func here(cfg config.Config) machine {
+	if cfg.Witness {
+		cfg.Services = nil
 	}
-	servers, err := m.Servers(ctx, sockets)
-	if err != nil {
-		return unknown(err)
-	}
-	if !m.startedBy(agent) || agent["MainPID"] == "0" {
+	own, _ := os.Readlink("/proc/self/ns/net")
+	first, _ := os.Readlink("/proc/1/ns/net")
+	m := machine{Systemd: units.Systemd{Ctl: units.Ctl}, cfg: cfg, system: own == first}
+	m.sockets, _ = units.Sockets(cfg.Services) // setup.Inspect reports the error
+	return m
+}
+
+func (m machine) hasSystemd() bool { return m.system && m.Runs() }
+
+// units checks the agent's unit and those of the servers.
+func (m machine) units(ctx context.Context) []spec.Finding {
+	if !m.hasSystemd() {
 		return nil
 	}
-	return m.order(ctx, servers)
+	agent, err := m.ShowOne(ctx, "ExecStart,MainPID,"+startProperties+","+sandboxProperties, units.Agent)
+	if err != nil {
+		return unknown(err)
+	}
+	if !m.startedBy(agent) {
+		return nil
+	}
+	servers, err := m.Servers(ctx, m.sockets)
+	if err != nil {
+		return unknown(err)
+	}
+	findings := slices.Concat(m.sandbox(agent), starts(agent), m.serversStart(ctx, servers))
+	if agent["MainPID"] != "0" {
+		findings = append(findings, m.order(ctx, servers)...)
+	}
+	return findings
 }
 
 // startedBy reports whether a unit is the one of this node. Another config is that of another agent.
 func (m machine) startedBy(unit units.Properties) bool {
 	file, _ := filepath.Abs(m.cfg.File)
 	start := unit["ExecStart"]
-	return strings.Contains(start, file+" ") || start != "" && file == config.DefaultFile && !strings.Contains(start, "--config")
+	return strings.Contains(start, " "+file+" ") || strings.Contains(start, "="+file+" ") ||
+		start != "" && file == config.DefaultFile && !strings.Contains(start, "--config")
+}
+
+func (m machine) read(path string) string {
+	text, _ := os.ReadFile(filepath.Join(m.Root, path))
+	return string(text)
 }
 
 func unknown(err error) []spec.Finding {
 	return []spec.Finding{{Severity: spec.Warn, What: "cannot check the next boot", Err: err}}
 }
 
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// quote makes a text one word for a shell.
-func quote(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
-
-// addToUnit is the command that adds a line to the agent's unit for good.
-func addToUnit(file, section, line string) string {
+// addToUnit is the command that adds lines to the agent's unit for good.
+func addToUnit(file string, lines ...string) string {
 	const folder = "/etc/systemd/system/" + units.Agent + ".d"
-	return "sudo mkdir -p " + folder + " && printf '%s\\n' " + quote(section) + " " + quote(line) +
-		" | sudo tee -a " + folder + "/" + file + " && sudo systemctl daemon-reload"
+	command := "sudo mkdir -p " + folder + " && printf '%s\\n'"
+	for _, line := range lines {
+		command += " " + shell.Quote(line)
+	}
+	return command + " | sudo tee -a " + folder + "/" + file + " && sudo systemctl daemon-reload"
 }

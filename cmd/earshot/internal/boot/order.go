@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
@@ -45,7 +46,7 @@ func (m machine) order(ctx context.Context, servers []units.Server) (findings []
 	for _, name := range o.Later {
 		findings = append(findings, spec.Finding{
 			Severity: spec.Warn, What: name + " is ordered after the agent, so it stops first and a reboot fails clients",
-			Fix: "remove the After= that leads to " + units.Agent + " (`systemctl cat " + quote(name) + "` shows it), or run `earshot out --wait` before each reboot",
+			Fix: "remove the After= that leads to " + units.Agent + " (`systemctl cat " + shell.Quote(name) + "` shows it), or run `earshot out --wait` before each reboot",
 		})
 	}
 	return findings

@@ -36,6 +36,9 @@ func (s Systemd) Servers(ctx context.Context, sockets []Socket) ([]Server, error
 	return servers, err
 }
 
+// UnitOf is the unit that has made a socket, or "".
+func (s Systemd) UnitOf(socket Socket) string { return unitIn(s.cgroupsByID()[uint32(socket.cgroup)]) }
+
 func (s Server) unknown() bool { return len(s.Units) == 0 }
 
 // activatedBy finds the socket units that listen on the port of a socket, and their services.

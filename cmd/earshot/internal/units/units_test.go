@@ -164,10 +164,10 @@ func TestTheOrderFollowsTheServers(t *testing.T) {
 		nginx, dns := f.socket(80, "/system.slice/nginx.service"), f.socket(53, "/system.slice/dns.service")
 		late := f.socket(25, "/system.slice/late.service")
 		f.keep()
-		f.after(time.Hour, func() {}, "", 0)
+		f.after(3*askPause, func() {}, "", 0)
 		f.after(lookPause, func() { f.sockets = []Socket{nginx, late} }, "nginx.service", 1)
-		f.after(time.Hour, func() { f.sockets = nil }, "nginx.service", 1) // it restarts
-		f.after(time.Hour, func() { f.sockets = []Socket{nginx} }, "nginx.service", 1)
+		f.after(3*askPause, func() { f.sockets = nil }, "nginx.service", 1) // it restarts
+		f.after(3*askPause, func() { f.sockets = []Socket{nginx} }, "nginx.service", 1)
 		f.after(lookPause, func() { f.sockets, f.broken = []Socket{nginx, dns}, true }, "nginx.service", 1)
 		f.after(retryPause+lookPause, func() { f.broken = false }, "dns.service nginx.service", 2)
 		f.after(askPause+lookPause, func() { f.units["late.service"]["Before"] = "nginx.service" }, "dns.service", 3) // a cycle
@@ -189,7 +189,7 @@ func TestAMaskedDropInCostsOneReload(t *testing.T) {
 		f := newFake(t, "/sys/fs/cgroup")
 		f.masked, f.sockets = true, []Socket{f.socket(80, "/system.slice/nginx.service")}
 		f.keep()
-		f.after(time.Hour, func() {}, "nginx.service", 1)
+		f.after(3*askPause, func() {}, "nginx.service", 1)
 	})
 }
 
@@ -205,7 +205,7 @@ func TestOnlyTheMainProcessOfAServiceOrdersIt(t *testing.T) {
 				f.sockets = []Socket{f.socket(80, "/system.slice/nginx.service")}
 				change(f)
 				f.keep()
-				f.after(time.Hour, func() {}, "", 0)
+				f.after(3*askPause, func() {}, "", 0)
 			})
 		})
 	}

@@ -1,0 +1,120 @@
+package boot
+
+import (
+	"errors"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/internal/units"
+	"earshot/raftstore/cluster"
+)
+
+func TestWhatTheSandboxRefuses(t *testing.T) {
+	for _, c := range []struct {
+		path   string
+		writes bool
+		unit   units.Properties // what differs from ours
+		fix    string           // a part of it; "" if the path is allowed
+	}{
+		{"/var/lib/earshot/a", true, nil, ""},
+		{"/var/lib/earshot2", true, nil, "ReadWritePaths=/var/lib/earshot2 "},
+		{"/run/earshot", true, nil, ""},
+		{"/srv/key", false, nil, ""},
+		{"/srv/100% it's", true, nil, `'ReadWritePaths="/srv/100%% it'\''s"'`},
+		{"/srv/a b/c", true, units.Properties{"ReadWritePaths": `/run "-/srv/a b"`}, ""},
+		{"/srv/a", true, units.Properties{"ProtectSystem": "full"}, ""},
+		{"/etc/a", true, units.Properties{"ProtectSystem": "full"}, "ReadWritePaths="},
+		{"/srv/a", true, units.Properties{"BindPaths": "/mnt/disk:/srv/a:rbind"}, ""},
+		{"/root/key", false, nil, "ProtectHome=tmpfs BindReadOnlyPaths=/root/key"},
+		{"/home/a/b", true, units.Properties{"ReadWritePaths": "/home/a"}, "ProtectHome=tmpfs BindPaths=/home/a/b"},
+		{"/home/a/b", true, units.Properties{"ProtectHome": "tmpfs", "BindPaths": "/home/a:/home/a:rbind"}, ""},
+		{"/home/a/b", true, units.Properties{"ProtectHome": "read-only"}, "ReadWritePaths="},
+		{"/home/a/b", false, units.Properties{"ProtectHome": "read-only"}, ""},
+		{"/var/tmp/key", false, nil, "move it"},
+		{"/var/tmp/key", false, units.Properties{"PrivateTmp": "no"}, ""},
+	} {
+		unit := units.Properties{"ProtectSystem": "strict", "ProtectHome": "yes", "PrivateTmp": "yes", "ReadWritePaths": "/run", "StateDirectory": "earshot"}
+		maps.Copy(unit, c.unit)
+		if _, fix := (need{path: c.path, writes: c.writes}).refused(unit); !strings.Contains(fix, c.fix) || c.fix == "" && fix != "" {
+			t.Errorf("%+v: got %q", c, fix)
+		}
+	}
+}
+
+func TestALinkCountsByItsTarget(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink("/etc", link); err != nil {
+		t.Fatal(err)
+	}
+	if got := resolved(link + "/missing/too"); got != "/etc/missing/too" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestWhatStartsAtBoot(t *testing.T) {
+	for _, c := range []struct {
+		unit  units.Properties
+		warns bool
+	}{
+		{units.Properties{"UnitFileState": "enabled"}, false},
+		{units.Properties{"UnitFileState": "generated"}, false},
+		{units.Properties{"UnitFileState": "disabled"}, true},
+		{units.Properties{"UnitFileState": "disabled", "RequiredBy": "app.service"}, false},
+		{units.Properties{"UnitFileState": "enabled-runtime", "WantedBy": "multi-user.target"}, true},
+		{units.Properties{"UnitFileState": "enabled-runtime", "WantedBy": "postfix.service"}, false},
+		{units.Properties{"UnitFileState": "masked"}, true},
+		{units.Properties{"Transient": "yes"}, true},
+	} {
+		if got := starts(c.unit); len(got) > 0 != c.warns {
+			t.Errorf("%v: got %+v", c.unit, got)
+		}
+	}
+}
+
+func TestAServerThatIsBoundToTheVirtualIP(t *testing.T) {
+	const v4, v6, set = "/proc/sys/net/ipv4/ip_nonlocal_bind", "/proc/sys/net/ipv6/ip_nonlocal_bind", "net.ipv4.ip_nonlocal_bind=1\n"
+	type files = map[string]string
+	for _, c := range []struct {
+		vip, bound string
+		free       bool
+		files      files
+		want       string
+	}{
+		{vip: "192.0.2.1", bound: "0.0.0.0"},
+		{vip: "192.0.2.1", free: true},
+		{vip: "192.0.2.1", want: "net.ipv4.ip_nonlocal_bind is off"},
+		{vip: "2001:db8::1", files: files{v4: "1", "/etc/sysctl.d/a.conf": set}, want: "net.ipv6.ip_nonlocal_bind is off"},
+		{vip: "2001:db8::1", files: files{v6: "1", "/usr/lib/sysctl.d/a.conf": "-net/ipv6/ip_nonlocal_bind = 1"}},
+		{vip: "192.0.2.1", files: files{v4: "1", "/etc/sysctl.d/a.conf": set}},
+		{vip: "192.0.2.1", files: files{v4: "1", "/proc/cmdline": "quiet sysctl." + set}},
+		{vip: "192.0.2.1", files: files{v4: "1", "/etc/ufw/ufw.conf": "\nENABLED=yes", "/etc/ufw/sysctl.conf": set}},
+		{vip: "192.0.2.1", files: files{v4: "1", "/etc/sysctl.conf": set, "/run/sysctl.d/a.conf": set}, want: "only until"},
+		{vip: "192.0.2.1", files: files{v4: "1", "/etc/sysctl.d/a.conf": "#" + set, "/usr/lib/sysctl.d/a.conf": set}, want: "only until"},
+		{vip: "192.0.2.1", files: files{v4: "1", "/etc/sysctl.d/a.conf": set, "/lib/sysctl.d/b.conf": "net.ipv4.ip_nonlocal_bind=0"}, want: "only until"},
+	} {
+		vip := netip.MustParseAddr(c.vip)
+		socket := units.Socket{Protocol: "tcp", FreeBind: c.free}
+		if socket.Address = netip.AddrPortFrom(vip, 80); c.bound != "" {
+			socket.Address = netip.AddrPortFrom(netip.MustParseAddr(c.bound), 80)
+		}
+		m := machine{
+			Systemd: units.Systemd{Root: t.TempDir()}, system: true, sockets: []units.Socket{socket},
+			cfg: config.Config{Services: []cluster.Definition{{Address: netip.PrefixFrom(vip, 24)}}},
+		}
+		all := files{"/run/systemd/system/a": "", "/proc/1/cgroup": "0::/init.scope"}
+		maps.Copy(all, c.files)
+		for name, text := range all {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(m.Root+name), 0o755), os.WriteFile(m.Root+name, []byte(text), 0o644)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := m.binds(); (len(got) == 0) != (c.want == "") || len(got) > 0 && !strings.Contains(got[0].What, c.want) {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}

@@ -1,0 +1,203 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"time"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/firewall"
+	"earshot/cmd/earshot/internal/units"
+	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+)
+
+// A port is one that must be open.
+type port struct {
+	service string // "" for the port of the nodes
+	// packets are what must pass: one of any client, or one of each other node.
+	packets []firewall.Packet
+	// used: somebody is turned away if it is closed.
+	used bool
+}
+
+// Reachable returns an error if the firewall keeps all peers from this machine. Then it cannot join them.
+func Reachable(ctx context.Context, cfg config.Config) error {
+	for _, p := range nodePort(cfg, addresses(cfg.Peers)) {
+		if f, closed := p.closed(firewall.Read(ctx)); closed && f.Severity == spec.Fail {
+			return hint.Add(errors.New("on this machine "+f.What), f.Fix)
+		}
+	}
+	return nil
+}
+
+// firewall finds ports that are closed, or will be after a boot.
+func (m machine) firewall(ctx context.Context) (findings []spec.Finding) {
+	nodes, rules := m.nodes(ctx), firewall.Read(ctx)
+	later := m.afterBoot(ctx, rules)
+	for _, p := range append(nodePort(m.cfg, nodes), m.servicePorts(nodes)...) {
+		if f, closed := p.closed(rules); closed {
+			findings = append(findings, f)
+			continue
+		}
+		for _, packet := range p.packets {
+			if what, fix := later(packet); what != "" {
+				findings = append(findings, spec.Finding{Service: p.service, Severity: spec.Warn, What: what, Fix: fix})
+				break
+			}
+		}
+	}
+	return findings
+}
+
+func (p port) closed(rules firewall.Rules) (f spec.Finding, closed bool) {
+	var to []string
+	for _, packet := range p.packets {
+		if block, blocked := rules.Blocks(packet); blocked {
+			f = spec.Finding{Service: p.service, Severity: spec.Warn, What: fmt.Sprintf("%s blocks %s", block.By(), packet.Ports), Fix: block.Cure(packet.Ports)}
+			to = append(to, packet.From.Addr().String())
+		}
+	}
+	switch {
+	case len(to) == 0:
+		return f, false
+	case p.service != "":
+		f.What += ", so this node's clients get no answer"
+	case p.used:
+		f.What += " from " + netcheck.Names(to) + ", and the nodes need that port"
+	default:
+		f.What += ", so no other node can join"
+	}
+	if p.used && len(to) == len(p.packets) {
+		f.Severity = spec.Fail
+	}
+	return f, true
+}
+
+var nftFile = regexp.MustCompile(`argv\[\]=\S*nft -f (/\S+)`)
+
+// afterBoot returns a function that says why an open port is closed after a boot, or "".
+func (m machine) afterBoot(ctx context.Context, rules firewall.Rules) func(firewall.Packet) (what, fix string) {
+	var zones *firewall.Firewalld
+	var file string
+	var loaded firewall.Rules
+	if m.hasSystemd() {
+		if rules.Firewalld() {
+			zones = firewall.AskFirewalld(ctx, firewall.Exec)
+		}
+		unit, _ := m.ShowOne(ctx, "UnitFileState,ExecStart", "nftables.service")
+		if found := nftFile.FindStringSubmatch(unit["ExecStart"]); found != nil && unit["UnitFileState"] == "enabled" && zones == nil {
+			file = found[1]
+			loaded = firewall.ReadFile(ctx, file)
+		}
+	}
+	return func(p firewall.Packet) (what, fix string) {
+		if rules.Diverts(p) {
+			return "", ""
+		}
+		if zones != nil && zones.Forgets(ctx, p) {
+			return fmt.Sprintf("firewalld allows %s only until its next reload or the next boot", p.Ports), "sudo firewall-cmd --runtime-to-permanent"
+		}
+		if block, blocked := loaded.Blocks(p); blocked {
+			return fmt.Sprintf("nftables blocks %s after the next boot", p.Ports), block.CureIn(file, p.Ports)
+		}
+		return "", ""
+	}
+}
+
+// nodes are the addresses of the members, or of the peers if no agent tells.
+func (m machine) nodes(ctx context.Context) []netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	s, _ := api.NewClient(m.cfg.Socket).Status(ctx)
+	if len(s.Nodes) == 0 {
+		return addresses(m.cfg.Peers)
+	}
+	var listen []string
+	for _, n := range s.Nodes {
+		listen = append(listen, n.Listen)
+	}
+	return addresses(listen)
+}
+
+// addresses leaves out host names.
+func addresses(hosts []string) (all []netip.Addr) {
+	for _, host := range hosts {
+		if a, err := netip.ParseAddrPort(host); err == nil {
+			all = append(all, a.Addr().WithZone(""))
+		}
+	}
+	return all
+}
+
+// nodePort is the port for other nodes, if it is known. A node that is alone expects them in its network.
+func nodePort(cfg config.Config, nodes []netip.Addr) []port {
+	listen, _ := cfg.ResolveListen()
+	own, err := netip.ParseAddrPort(listen)
+	iface, network := networkOf(own.Addr())
+	if err != nil || !network.IsValid() || own.Addr().IsLoopback() {
+		return nil
+	}
+	packet := firewall.Packet{
+		From: network, NotFrom: []netip.Addr{own.Addr()}, To: own.Addr(), Interface: iface,
+		Ports: hashmode.Ports{Protocol: "tcp", First: own.Port(), Last: own.Port()},
+	}
+	var p port
+	for _, node := range nodes {
+		if node == own.Addr() || node.Is4() != own.Addr().Is4() {
+			continue
+		}
+		from := packet
+		if from.From = netip.PrefixFrom(node, node.BitLen()); !network.Contains(node) {
+			from.Interface = ""
+		}
+		p.packets, p.used = append(p.packets, from), true
+	}
+	if !p.used {
+		if network.IsSingleIP() { // as from DHCPv6
+			packet.From, packet.Interface = netip.PrefixFrom(own.Addr(), 0).Masked(), ""
+		}
+		p.packets = []firewall.Packet{packet}
+	}
+	return []port{p}
+}
+
+func networkOf(own netip.Addr) (iface string, network netip.Prefix) {
+	all, _ := net.Interfaces()
+	for _, i := range all {
+		networks, _ := i.Addrs()
+		for _, a := range networks {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr() == own {
+				return i.Name, p.Masked()
+			}
+		}
+	}
+	return "", netip.Prefix{}
+}
+
+// servicePorts are the TCP and UDP ports that the services name.
+func (m machine) servicePorts(nodes []netip.Addr) (all []port) {
+	for _, d := range m.cfg.Services {
+		vip := d.Address.Addr()
+		for _, text := range d.Ports {
+			ports, _ := hashmode.ParsePorts(text) // they have been validated
+			if ports.Protocol != "tcp" && ports.Protocol != "udp" {
+				continue
+			}
+			all = append(all, port{
+				service: d.Name,
+				packets: []firewall.Packet{{From: netip.PrefixFrom(vip, 0).Masked(), NotFrom: nodes, To: vip, Ports: ports, Interface: d.Interface}},
+				used:    slices.ContainsFunc(m.sockets, func(s units.Socket) bool { return s.Takes(vip) && ports.Meets(s.Port()) }),
+			})
+		}
+	}
+	return all
+}

@@ -1,0 +1,128 @@
+// Package firewall tells whether this machine's firewall closes a port. It follows a packet through the
+// kernel's rules, so it needs to know nothing of the profiles, zones and services that made them. A port
+// counts as closed only if every way through the rules drops the packet.
+package firewall
+
+// Rules are the chains that an incoming packet meets.
+type Rules struct{ tables []table }
+
+type table struct {
+	program string // that changes it: nft, iptables, ip6tables-legacy
+	family  string // ip, ip6 or inet
+	name    string
+	chains  map[string][]rule
+	entries []entry
+}
+
+// An entry is a chain at the prerouting or input hook.
+type entry struct {
+	chain  string
+	policy action
+}
+
+type rule struct {
+	matches []match
+	action  action
+	target  string // of jump and goTo
+}
+
+// An action is what a rule does. As bits, actions are also all that may become of a packet.
+type action int
+
+const (
+	goOn action = 1 << iota
+	back
+	accept
+	drop
+	divert // to another address or port, such as a container's
+	jump
+	goTo
+)
+
+// A Block is where the rules drop a packet.
+type Block struct {
+	table table
+	// path has the chains through which the packet surely goes, from the entry to its end.
+	path []string
+}
+
+// Blocks reports whether the rules surely drop a packet.
+func (r Rules) Blocks(p Packet) (Block, bool) {
+	blocks, diverted := r.follow(p)
+	if diverted || len(blocks) == 0 {
+		return Block{}, false
+	}
+	return blocks[0], true
+}
+
+// Diverts reports whether a packet may go to another address or port, of which nothing is known.
+func (r Rules) Diverts(p Packet) bool {
+	_, diverted := r.follow(p)
+	return diverted
+}
+
+// follow takes a packet through each entry. It has to pass all of them.
+func (r Rules) follow(p Packet) (blocks []Block, diverted bool) {
+	for _, t := range r.tables {
+		if t.family != "inet" && t.family != p.family() {
+			continue
+		}
+		w := walk{table: t, packet: p, known: map[string]fate{}}
+		for _, e := range t.entries {
+			f := w.chain(e.chain)
+			if f.may&back != 0 {
+				f.may = f.may&^back | e.policy
+			}
+			if diverted = diverted || f.may&divert != 0; f.may == drop {
+				blocks = append(blocks, Block{table: t, path: f.path})
+			}
+		}
+	}
+	return blocks, diverted
+}
+
+// A fate is what a chain may do with a packet.
+type fate struct {
+	may  action
+	path []string
+}
+
+type walk struct {
+	table  table
+	packet Packet
+	known  map[string]fate
+}
+
+func (w walk) chain(name string) fate {
+	if f, ok := w.known[name]; ok {
+		return f
+	}
+	w.known[name] = fate{may: accept} // the kernel refuses loops
+	f, reachesEnd := fate{path: []string{name}}, true
+	for _, r := range w.table.chains[name] {
+		matched := allOf(r.matches...)(w.packet)
+		if matched == no {
+			continue
+		}
+		then := fate{may: r.action}
+		if r.action == jump || r.action == goTo {
+			then = w.chain(r.target)
+		}
+		if r.action == jump && then.may&back != 0 {
+			then.may = then.may&^back | goOn
+		}
+		f.may |= then.may &^ goOn
+		if matched == yes && (then.may&goOn == 0 || zoneOf(r.target) != "") {
+			f.path = append(f.path, then.path...)
+		}
+		if matched == yes && then.may&goOn == 0 {
+			reachesEnd = false
+			break
+		}
+	}
+	if reachesEnd {
+		f.may |= back
+	}
+	w.known[name] = f
+	return f
+}

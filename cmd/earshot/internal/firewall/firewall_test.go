@@ -1,0 +1,154 @@
+package firewall
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+
+	"earshot/hashmode"
+)
+
+func recorded(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// packet reads "tcp/80", or "tcp/80 SOURCE". Without a source it is from any client.
+func packet(text string) Packet {
+	ports, from, _ := strings.Cut(text, " ")
+	p := Packet{Interface: "eth0", To: netip.MustParseAddr("192.168.56.20"), From: netip.MustParsePrefix("0.0.0.0/0")}
+	if from != "" {
+		p.From = netip.MustParsePrefix(from)
+	}
+	if p.From.Addr().Is6() {
+		p.To = netip.MustParseAddr("2001:db8::20")
+	}
+	if !p.From.IsSingleIP() {
+		p.NotFrom = []netip.Addr{netip.MustParseAddr("192.168.56.12"), netip.MustParseAddr("192.168.56.13")}
+	}
+	p.Ports, _ = hashmode.ParsePorts(ports)
+	return p
+}
+
+// expect checks packets against the start of their cure, or "" if they may pass.
+func expect(t *testing.T, r Rules, cures map[string]string) {
+	t.Helper()
+	for text, want := range cures {
+		var got string
+		if b, blocked := r.Blocks(packet(text)); blocked {
+			got = b.Cure(packet(text).Ports)
+		}
+		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestUFW(t *testing.T) {
+	r := Rules{append(parseIPTables("iptables", recorded(t, "ufw.iptables")), parseIPTables("ip6tables", recorded(t, "ufw.ip6tables"))...)}
+	expect(t, r, map[string]string{
+		"tcp/80": "", "tcp/80 ::/0": "", "tcp/465": "", // profiles
+		"tcp/22": "", "udp/6003": "", "udp/6005-6010": "",
+		"tcp/7440 192.168.56.12/32": "", "tcp/7440 192.168.56.13/32": "",
+		"tcp/7440 192.168.56.14/32": "sudo ufw allow 7440/tcp",
+		"tcp/443":                   "sudo ufw allow 443/tcp",
+		"tcp/443 ::/0":              "sudo ufw allow 443/tcp",
+		"udp/80":                    "sudo ufw allow 80/udp",
+		"tcp/25":                    "sudo ufw allow 25/tcp", // open on another interface
+		"udp/6008-6010":             "sudo ufw allow 6008:6010/udp",
+		"tcp/23":                    "delete the rule",
+	})
+}
+
+// Docker takes the packets of a published port past ufw.
+func TestAPublishedPortIsOpen(t *testing.T) {
+	const docker = "*nat\n:PREROUTING ACCEPT [0:0]\n:DOCKER - [0:0]\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n" +
+		"-A DOCKER -i docker0 -j RETURN\n-A DOCKER ! -i docker0 -p tcp -m tcp --dport 443 -j DNAT --to-destination 172.17.0.2:443\nCOMMIT\n"
+	expect(t, Rules{parseIPTables("iptables", recorded(t, "ufw.iptables")+docker)}, map[string]string{"tcp/443": "", "tcp/444": "sudo ufw"})
+}
+
+func TestIPTables(t *testing.T) {
+	const rules = `*filter
+:INPUT ACCEPT [0:0]
+:inner - [0:0]
+-A INPUT -p tcp -m tcp --dport 1 -m comment --comment "no -j DROP" -j ACCEPT
+-A INPUT -p tcp -m tcp --dport 2 -m set --match-set friends src -j ACCEPT
+-A INPUT -p tcp -m tcp --dport 3 -j NFQUEUE --queue-num 1
+-A INPUT -p tcp -m tcp --dport 4 -g inner
+-A INPUT -p tcp -m tcp --dport 5 -j inner
+-A INPUT -s 10.0.0.0/8 -p tcp -m tcp --dport 6 -j ACCEPT
+-A INPUT -p udp -m multiport ! --dports 7,8 -j ACCEPT
+-A INPUT -i wg+ -j ACCEPT
+-A INPUT -j REJECT --reject-with icmp-host-prohibited
+-A inner -j LOG
+COMMIT
+`
+	expect(t, Rules{parseIPTables("iptables-legacy", rules)}, map[string]string{
+		"tcp/1": "", "tcp/2": "", "tcp/3": "", "tcp/4": "", "tcp/6": "", "udp/9": "", "tcp/5 ::/0": "",
+		"tcp/5": "sudo iptables-legacy -t filter -I INPUT -p tcp --dport 5 -j ACCEPT", "udp/8": "sudo", "tcp/6 192.168.56.0/24": "sudo",
+	})
+}
+
+func TestFirewalldsRules(t *testing.T) {
+	expect(t, Rules{parseNFT(recorded(t, "firewalld.json"))}, map[string]string{
+		"tcp/80": "", "tcp/80 ::/0": "", "tcp/25": "", "tcp/8080": "", "tcp/7440 192.168.56.12/32": "",
+		"tcp/7440 192.168.56.13/32": "sudo firewall-cmd --zone=public --add-port=7440/tcp && sudo firewall-cmd --permanent --zone=public --add-port=7440/tcp",
+		"tcp/7441 192.168.56.12/32": "sudo firewall-cmd --zone=internal --add-port=7441/tcp",
+		"udp/53-54":                 "sudo firewall-cmd --zone=public --add-port=53-54/udp",
+		"tcp/25 ::/0":               "sudo firewall-cmd --zone=public",
+	})
+}
+
+func TestNFTables(t *testing.T) {
+	expect(t, Rules{parseNFT(recorded(t, "plain.json"))}, map[string]string{
+		"tcp/80": "", "tcp/443": "", "udp/53": "", "tcp/853": "", "tcp/8050": "", "tcp/7440 192.168.56.12/32": "",
+		"tcp/22": "", "tcp/81": "", "tcp/8443": "", // these cannot be told
+		"tcp/53": "sudo nft insert rule inet filter input tcp dport 53 accept",
+		"tcp/23": "sudo", "tcp/25": "sudo", "udp/443": "sudo", "tcp/8100": "sudo", "tcp/7440 192.168.56.13/32": "sudo",
+	})
+}
+
+func TestWhatCannotBeReadClosesNothing(t *testing.T) {
+	for _, text := range []string{"", "*filter\n:INPUT\n-A\n-A INPUT -j\nCOMMIT\n", "COMMIT\n-A a b\n", `{"nftables": [{"table": 1}]}`} {
+		expect(t, Rules{append(parseIPTables("iptables", text), parseNFT(text)...)}, map[string]string{"tcp/80": ""})
+	}
+}
+
+func TestWhatFirewalldForgets(t *testing.T) {
+	const trusted = "\ntrusted\n  target: ACCEPT\n"
+	rich := func(rule string) string { return "  rich rules: \n\trule family=\"ipv4\" " + rule + "\n" }
+	for _, c := range []struct {
+		runtime, permanent string // of the default zone, and then of others
+		forgets            bool
+	}{
+		{"  ports: 80/tcp\n", "  ports: 80/udp\n", true},
+		{"  ports: 80/tcp\n", "  ports: 1-100/tcp\n", false},
+		{"  services: ssh http\n", "  services: ssh\n", true},
+		{"  services: suite\n", "", true},
+		{"  ports: 80/tcp\n", "  services: suite\n", false},
+		{"  services: ssh\n", "", false}, // a policy has opened it
+		{rich(`source address="10.0.0.0/8" port port="80" protocol="tcp" accept`), "", true},
+		{"  ports: 80/tcp\n", rich(`service name="http" accept`), false},
+		{"  ports: 80/tcp\n", rich(`source address="192.168.56.12" accept`), true}, // only a node
+		{trusted + "  sources: 10.0.0.0/8\n", trusted, true},
+		{trusted + "  interfaces: eth0\n", trusted, true},
+		{trusted + "  interfaces: eth0\n", trusted + "  interfaces: eth0\n", false},
+		{"\nby-profile\n  target: ACCEPT\n  interfaces: eth0\n", "\nby-profile\n  target: ACCEPT\n", false},
+	} {
+		answers := map[string]string{
+			"--list-all-zones": "public (default, active)\n" + c.runtime, "--permanent --list-all-zones": "public (default)\n" + c.permanent,
+			"--get-default-zone": "public\n", "--permanent --get-zone-of-interface=eth0": "by-profile\n",
+			"--info-service=http": "http\n  ports: 80/tcp\n", "--info-service=suite": "suite\n  ports: \n  includes: ssh http\n",
+		}
+		f := AskFirewalld(t.Context(), func(_ context.Context, args ...string) string { return answers[strings.Join(args[1:], " ")] })
+		if got := f.Forgets(t.Context(), packet("tcp/80")); got != c.forgets {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
