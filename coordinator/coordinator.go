@@ -55,6 +55,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	c.events.Record(node.history)
 	c.hooks = hook.New(cfg.Node, cfg.Socket, cfg.Children, log)
 	c.hooks.Set(cfg.Hooks)
+	node.hooks = c.hooks
 	reports := status.Config{
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,

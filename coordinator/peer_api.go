@@ -43,6 +43,7 @@ func (s *server) peerAPI() http.Handler {
 		}
 		return s.reporter.LeaderStatus(ctx), nil
 	}))
+	mux.Handle("POST "+pathSummary, api.Serve(s.summary()))
 	mux.Handle("POST "+protocol.PathFlows, api.Serve(func(context.Context, struct{}) (protocol.FlowsAnswer, error) {
 		return s.Flows()
 	}))

@@ -34,6 +34,7 @@ func (n *thisNode) problems() []string {
 	all = append(all, n.resources.problems()...)
 	all = append(all, n.file.problems()...)
 	all = append(all, n.web.Problems()...)
+	all = append(all, n.hooks.Problems()...)
 	all = append(all, leaseProblems(st, n.cfg.Node, n.cfg.Timing.Lease)...)
 	current, _, _ := n.holder.Status(time.Now())
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old

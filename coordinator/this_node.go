@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
+	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
@@ -49,6 +50,7 @@ type thisNode struct {
 	history   *event.History
 	others    otherClusters
 	web       *web.Server
+	hooks     *hook.Hooks
 	commits   *metrics.Histogram // how long they take while this node leads
 }
 
