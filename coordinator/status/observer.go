@@ -98,6 +98,8 @@ func (o *Observer) levelOf(e event.Event) slog.Level {
 	switch e.Type {
 	case event.Lease, event.NoLease, event.Sick, event.Well, event.Repair, event.Reload:
 		return slog.LevelDebug
+	case event.Fail, event.NoQuorum, event.Warning:
+		return slog.LevelWarn
 	}
 	if e.Type.OfNode() && e.Node != o.Name {
 		return slog.LevelDebug
