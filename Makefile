@@ -14,7 +14,7 @@ build: ## make bin/earshot (the default)
 	$(GO) build -trimpath -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
 
 PREFIX  ?= /usr/local
-VERSION ?= $(shell git describe --tags --always 2>/dev/null || echo devel)
+VERSION ?= $(shell cmd/earshot/package/version "$$(git describe --tags --always 2>/dev/null || echo devel)")
 BINDIR   = $(DESTDIR)$(PREFIX)/bin
 UNITDIR  = $(DESTDIR)$(PREFIX)/lib/systemd/system
 SHARE    = $(DESTDIR)$(PREFIX)/share
@@ -44,6 +44,7 @@ install: ## install the program, its unit, manual pages and completion (PREFIX, 
 
 uninstall: ## remove what install brought; config, key and state stay
 	$(if $(SYSTEMD),-systemctl disable --now earshot)
+	$(if $(SYSTEMD),rm -f /run/systemd/system/earshot.service.d/50-earshot-servers.conf)
 	$(if $(DESTDIR),,-$(BINDIR)/earshot flush)
 	rm -rf $(BINDIR)/earshot $(UNITDIR)/earshot.service $(SHARE)/doc/earshot $(ZSHDIR)/_earshot \
 	  $(SHARE)/man/man5/earshot.yaml.5.gz $(SHARE)/man/man8/earshot.8.gz $(SHARE)/man/man8/earshot-*.8.gz \
