@@ -130,7 +130,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Foreign:  n.foreign.report(n.kernel),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
-		Claims:   claims, Writing: writing, Disk: n.slowDisk(), MACs: n.handoff.NewMACs(), Knows: knows,
+		Claims:   claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.slowDisk(), MACs: n.handoff.NewMACs(), Knows: knows,
 	}
 }
 

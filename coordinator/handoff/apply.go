@@ -40,6 +40,7 @@ type applier struct {
 
 	published atomic.Pointer[openBuckets] // opened, for other goroutines; nil before the first map
 	writing   atomic.Int64                // how many buckets the kernel is changing
+	slow      atomic.Bool                 // the last write took long for its size
 	takeovers takeoverTimes
 	installs  *metrics.Histogram
 	trouble   protocol.Trouble
@@ -145,9 +146,16 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	if changed > manyBuckets && a.Work != nil {
 		a.Work()
 	}
+	began := time.Now()
 	if err := a.tell(want); err != nil {
 		return err
 	}
+	if changed == 0 { // it may have been a comparison, which reads all buckets
+		for _, v := range st.Services {
+			changed += v.Map.Len()
+		}
+	}
+	a.slow.Store(time.Since(began) > protocol.SlowMap(a.Timing.Lease)+protocol.WriteTime(changed))
 	a.cleaner.applied(drained)
 	next := openedBy(want)
 	next.answered, next.slots = a.opened.answered, a.opened.slotsIn(st, a.Node, want)

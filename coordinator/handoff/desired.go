@@ -113,18 +113,37 @@ func (k knowledge) gaveAway(self cluster.Node, share Share) hashmode.Set {
 }
 
 // tooEarly are the handoffs that this node cannot release yet, because of at least one bucket:
-// its new owner does not have the map, or packets are queued here that the new owner did not get.
+// its new owner does not have the map, or packets are queued here that the new owner did not get. Or
+// another former owner lacks the map: the new owner waits for that one's release, too.
 // A handoff is released as one, so the node goes on with all its buckets.
 func (k knowledge) tooEarly(st *cluster.State, self cluster.Node, shares map[string]Share) map[protocol.Handoff]bool {
 	all := map[protocol.Handoff]bool{}
+	var held map[protocol.Handoff]bool
 	for name, v := range st.Services {
 		given := k.gaveAway(self, shares[name])
 		if given.Empty() {
 			continue
 		}
+		if held == nil {
+			held = heldUp(st, self.Name, k.progress)
+		}
 		arrived := arrives(st, v, self.Name, k.progress)
 		for run := range v.Map.Of(given.Intersect(k.opened.openOrQueued(v))) {
-			if !arrived(run.Slot) || k.busy.hasAny(name, run) {
+			if !arrived(run.Slot) || k.busy.hasAny(name, run) || len(run.FormerOwners) > 1 && held[protocol.HandoffOf(run.Slot)] {
+				all[protocol.HandoffOf(run.Slot)] = true
+			}
+		}
+	}
+	return all
+}
+
+// heldUp are the handoffs in which a bucket has several former owners, and one of the others lacks the map.
+func heldUp(st *cluster.State, node string, known protocol.ProgressOfAll) map[protocol.Handoff]bool {
+	all := map[protocol.Handoff]bool{}
+	for _, v := range st.Services {
+		for run := range v.Map.Runs() {
+			lacks := func(former string) bool { return former != node && known[former].Applied < run.MovedAt }
+			if len(run.FormerOwners) > 1 && slices.ContainsFunc(run.FormerOwners, lacks) {
 				all[protocol.HandoffOf(run.Slot)] = true
 			}
 		}

@@ -147,6 +147,9 @@ func (n *Node) Applied() uint64 { return n.progress.appliedMap() }
 // Writing is how many buckets are being changed in the kernel now.
 func (n *Node) Writing() int { return int(n.applier.writing.Load()) }
 
+// SlowMaps reports whether the kernel's last update took long. The regular comparison of the tables counts as one.
+func (n *Node) SlowMaps() bool { return n.applier.slow.Load() }
+
 // HasMap reports whether this process has brought a map into the kernel.
 func (n *Node) HasMap() bool { return n.applier.published.Load() != nil }
 

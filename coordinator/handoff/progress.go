@@ -79,7 +79,7 @@ func (p *progress) mapApplied(index uint64) {
 	}
 	p.Lease.MapApplied(index)
 	p.tell(func(v cluster.Service, slot cluster.Slot) []string {
-		if slot.Owner == p.Node || v.Relay.Unicast && slot.MovedAt > before { // rule U4
+		if slot.Owner == p.Node || slot.MovedAt > before && (v.Relay.Unicast || slices.Contains(slot.FormerOwners, p.Node)) { // rules U4, P13
 			return slot.FormerOwners
 		}
 		return nil

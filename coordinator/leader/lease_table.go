@@ -49,11 +49,7 @@ type nodeLease struct {
 	replaced       bool   // declared dead because another server gets its name
 	uncertainSince uint64 // the epoch from which its death was planned, if that may still come through
 
-	// The node must have the map of index due by one lease after dueSince (rule P5).
-	applied, due  uint64
-	dueSince      time.Time
-	had, dueState *cluster.State // the newest state that the node is known to have applied, and that of due
-	awaited       bool           // its disk keeps it behind, and clients wait for it
+	lag
 
 	noLeaseSince time.Time // the node has reported without a break since then that it has no lease
 	hadLease     bool      // the node has reported in this term that it has one
@@ -76,8 +72,6 @@ type nodeLease struct {
 	macs       map[string]string
 	runQueue   float64
 	foreign    protocol.ForeignFrames
-	writing    int
-	disk       time.Duration
 
 	readinessAt time.Time // when its readiness was last handed on to be committed
 }
@@ -246,27 +240,15 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 	}
 	e.heard = now
 	e.probation.hear(now, r, e.process, e.until)
-	if r.Applied > e.applied {
-		// It could not begin with the map that is due while it wrote this one.
-		if e.dueSince = e.dueSince.Add(protocol.WriteTime(e.writing)); e.dueSince.After(now) {
-			e.dueSince = now
-		}
-		e.applied = r.Applied
-	}
-	if r.Process != e.process || r.Number >= e.number {
+	newest := r.Process != e.process || r.Number >= e.number
+	e.lag.hear(now, r, newest, st)
+	if newest {
 		e.version, e.problems, e.notReady, e.fallback = r.Version, r.Problems, r.NotReady, r.FallbackReady
-		e.settings, e.runQueue, e.foreign, e.writing = r.Settings, r.Queue, r.Foreign, r.Writing
+		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
 		e.leaving, e.covered = r.Leaving, r.Covered
-		e.number, e.disk, e.macs, e.knows = r.Number, r.Disk, r.MACs, r.Knows
+		e.number, e.macs, e.knows = r.Number, r.MACs, r.Knows
 	}
 	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease
-	if e.applied >= e.due || e.dueSince.IsZero() {
-		e.had = e.dueState
-		e.due, e.dueSince, e.dueState = st.Index, now, st
-	}
-	if e.applied >= st.Index {
-		e.had = st
-	}
 }
 
 // hasNoLease reports whether the node says that it has none.

@@ -71,7 +71,7 @@ func (t *leaseTable) returned(now time.Time, st *cluster.State) []string {
 	defer t.mu.Unlock()
 	var back []string
 	for n, e := range t.entries(st) {
-		if n.Failed && !e.hasNoLease() && e.follows(now, n) {
+		if n.Failed && !e.hasNoLease() && e.follows(now, n) && !t.keptOut(st, n, e) {
 			back = append(back, n.Name)
 		}
 	}

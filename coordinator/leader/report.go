@@ -51,6 +51,9 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		if absence.Away(n) {
 			r.Problems = nil // they are of its last moment, or of before its first check
 		}
+		if now.Before(e.until) && t.keptOut(st, n, e) {
+			r.Problems = append(slices.Clone(r.Problems), tooSlowProblem(t.leaseOf(n)))
+		}
 		if now.Before(e.until) && absence.Reason(n) == "" {
 			if n.OnProbation {
 				r.Probation[""] = e.probation.end(n, d)

@@ -45,24 +45,38 @@ func (t *leaseTable) commitTimes() commitTimes {
 	return t.commits
 }
 
-// tooFarBehind reports whether a node is to be refused because it does not follow the map (rule P5). A
-// refusal costs the node's clients their connections. So where a disk is the cause, it comes only if
-// clients wait for the node, and a majority has committed something without it meanwhile. The caller has
-// the lock.
+// tooFarBehind reports whether a node is to be refused because it does not follow the map (rule P5). The
+// caller has the lock.
 func (t *leaseTable) tooFarBehind(now time.Time, st *cluster.State, node string, e *nodeLease, lease time.Duration) bool {
-	limit := lease + protocol.WriteTime(e.writing)
-	e.awaited = false
-	if e.writing > 0 && !t.anyNodeHas(st, e.due) {
-		e.dueSince = now // no kernel is faster, so no node could take over
-	}
-	if e.applied >= e.due || e.disk == 0 && !t.commits.slow(now, lease) {
-		return now.Sub(e.dueSince) > limit
-	}
-	if e.awaited = plan.Awaited(st, e.had, node, e.applied); !e.awaited {
-		e.dueSince = now
+	return e.refuses(now, surroundings{
+		lease: lease, commits: t.commits,
+		outrun:      func() bool { return t.anyNodeHas(st, e.due) },
+		clientsWait: func() bool { return plan.Awaited(st, e.had, node, e.applied) },
+	})
+}
+
+// keptOut reports whether a failed node stays so, because it is too slow for the map and faster nodes serve
+// all that it could (rule P5). The caller has the lock.
+func (t *leaseTable) keptOut(st *cluster.State, n cluster.Node, e *nodeLease) bool {
+	if !n.Failed || !e.staysSlow() {
 		return false
 	}
-	return t.commits.began.After(e.dueSince) && now.Sub(e.dueSince) > limit+2*t.commits.took()
+	for service := range st.Services {
+		_, needless := e.notReady[service]
+		for other, o := range t.entries(st) {
+			needless = needless || other.Serves(service) && !o.slowMaps
+		}
+		if !needless {
+			return false
+		}
+	}
+	return true
+}
+
+// tooSlowProblem is what the status says of such a node.
+func tooSlowProblem(lease time.Duration) string {
+	return fmt.Sprintf("too slow to follow the bucket map (an update takes it more than %v), so it stays failed until it is faster: give it more CPU time, or raise `lease`",
+		protocol.SlowMap(lease).Round(time.Millisecond))
 }
 
 // anyNodeHas reports whether a living node has a map in its kernel. The caller has the lock.
@@ -81,7 +95,7 @@ func (t *leaseTable) needsProof(now time.Time, st *cluster.State) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for n, e := range t.entries(st) {
-		if e.awaited && !n.Failed && !t.commits.began.After(e.dueSince) && now.Sub(e.dueSince) > t.leaseOf(n)/2 {
+		if e.unproven(t.commits) && !n.Failed && now.Sub(e.since) > t.leaseOf(n)/2 {
 			return true
 		}
 	}

@@ -9,12 +9,13 @@ import (
 // Awaited reports whether clients may be waiting for a node to apply a newer map (rule P5). The node has
 // applied the index, and with it the state had, which may be nil.
 //
-// Nobody waits in a plain handoff from one working node to another: the former owner goes on answering
-// until both have the map. All other changes of the node's buckets count as awaited.
+// Nobody waits in a plain handoff between working nodes: the one that answers goes on until all that take
+// part have the map. All other changes of the node's buckets count as awaited.
 func Awaited(st, had *cluster.State, node string, applied uint64) bool {
-	members := false // a node has died, joined or come back
-	for _, n := range st.Nodes {
-		members = members || n.Changed > applied
+	members := false // a node may have died
+	for name, n := range st.Nodes {
+		arrived := !n.Failed && had != nil && (had.Nodes[name].Failed || had.Nodes[name].Name == "")
+		members = members || n.Changed > applied && !arrived
 	}
 	for name, v := range st.Services {
 		for run := range v.Map.Runs() {
@@ -30,17 +31,20 @@ func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 	return false
 }
 
-// plainHandoff reports whether the only former owner of a run still answers for it, although the node lacks
-// the map that moved it.
+// plainHandoff reports whether a former owner of a run still answers for it, although the node lacks the map
+// that moved it.
 func plainHandoff(st, had *cluster.State, service string, run cluster.Run, node string) bool {
-	if len(run.FormerOwners) != 1 {
-		return false
+	for _, name := range run.FormerOwners {
+		if _, notReady := st.Nodes[name].NotReady[service]; notReady || st.Nodes[name].Restarting() {
+			return false
+		}
 	}
-	former := st.Nodes[run.FormerOwners[0]]
-	if _, notReady := former.NotReady[service]; notReady || former.Restarting() {
+	switch {
+	case run.Pin == "": // the plan has waited for the end of the move before (rule P15); an operator need not
+		return len(run.FormerOwners) > 0
+	case len(run.FormerOwners) != 1:
 		return false
-	}
-	if former.Name != node {
+	case run.FormerOwners[0] != node:
 		return true
 	}
 	if had == nil {

@@ -89,6 +89,8 @@ type Renewal struct {
 	GoesOn bool `json:"goes_on,omitempty"`
 	// Writing is how many buckets the node is changing in its kernel now (rule P5).
 	Writing int `json:"writing,omitempty"`
+	// SlowMaps: the kernel's last update took longer than SlowMap (rule P5).
+	SlowMaps bool `json:"slow_maps,omitempty"`
 	// Disk is how long a write to the node's disk takes, if that is more than SlowWrite (rule P5).
 	Disk time.Duration `json:"disk,omitempty"`
 	// MACs are those of the node that its state lacks, by relayed address.

@@ -106,6 +106,9 @@ func WriteTime(buckets int) time.Duration {
 	return time.Duration(buckets) * time.Second / bucketsInASecond
 }
 
+// SlowMap is the time for a map, beside WriteTime, from which a few in a row outlast a lease (rule P5).
+func SlowMap(lease time.Duration) time.Duration { return lease / 3 }
+
 // SlowWrite is the time from which a write to a disk may keep a node behind the map (rule P5).
 func SlowWrite(lease time.Duration) time.Duration { return lease / 8 }
 

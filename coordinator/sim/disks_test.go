@@ -115,26 +115,6 @@ func (w *world) undisturbed(what string, play func()) {
 	}
 }
 
-// awaitDrains waits until no bucket has a former owner, and the state has not changed for the time that
-// commands under way may take.
-func (w *world) awaitDrains(quiet time.Duration) {
-	store := w.all()[0].running().store
-	for giveUp := time.Now().Add(5 * time.Minute); time.Now().Before(giveUp); {
-		before := store.State()
-		time.Sleep(quiet)
-		draining := false
-		for _, service := range before.Services {
-			for run := range service.Map.Runs() {
-				draining = draining || len(run.FormerOwners) > 0
-			}
-		}
-		if !draining && store.State().Epoch == before.Epoch {
-			return
-		}
-	}
-	w.checker.fail("the drains do not end")
-}
-
 // Whatever the disks do, on one node or on all, every bucket is served. Each node is taken out and brought
 // in again meanwhile.
 func TestServingNeedsNoDiskP5P10(t *testing.T) {
@@ -152,11 +132,6 @@ func TestServingNeedsNoDiskP5P10(t *testing.T) {
 						w.undisturbed(kind+" disk", func() {
 							repair := spoil(choose(w), f)
 							for _, n := range w.all() {
-								if kind == "slow" && who == "all" {
-									// Clients do wait for a disk if a bucket has two former owners (plan.Awaited).
-									// The random faults have that case, with its bound.
-									w.awaitDrains(6 * time.Second)
-								}
 								w.setOut(n, true)
 								time.Sleep(3 * time.Second)
 								w.setOut(n, false)

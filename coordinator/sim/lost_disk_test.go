@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// The random faults lose no disk while a cluster has shrunk (mayShrink). These scripts do.
+
+// shrink takes one of three nodes out and switches it off. That leaves one vote, and the status warns of it.
+func (w *world) shrink() (voter, other, off *node, ok bool) {
+	off = w.followers()[0]
+	w.checker.expect("out and off", bounded(4)(w))
+	if w.setOut(off, true); !w.drained(off) {
+		return nil, nil, nil, false
+	}
+	reboot(w, off, 0)
+	time.Sleep(5 * time.Second)
+	if voter = w.leader(); voter == nil || !w.hasWarning(voter.name+" has the only vote") {
+		w.checker.fail("the status does not warn of the only vote")
+		return nil, nil, nil, false
+	}
+	return voter, w.all()[3-voter.i-off.i], off, true
+}
+
+// The node without a vote loses its disk and joins anew. Then the one that is off is forgotten, and joins anew, too.
+func TestAShrunkClusterLosesDisksWithoutAVote(t *testing.T) {
+	once(t, 3, func(w *world) {
+		voter, other, off, ok := w.shrink()
+		if !ok {
+			return
+		}
+		w.checker.expect("a disk is lost", bounded(4)(w))
+		reboot(w, other, 0)
+		other.wipe()
+		other.start()
+		w.servedWithin(20 * time.Second)
+		if w.checker.mask(other.i) == 0 {
+			w.checker.fail("%s serves nobody with its new disk", other.name)
+		}
+		w.operator.forgetting[off.name] = true
+		if !w.operator.forgetOnce(voter, off) {
+			w.checker.fail("%s is not forgotten", off.name)
+		}
+		off.wipe()
+		off.start()
+	})
+}
+
+// The only vote is lost with its disk. Nobody serves until `earshot recover`, or until the disk is back. The
+// empty disk never founds a second cluster, which would lack the acknowledged commands.
+func TestAShrunkClusterLosesTheDiskWithTheVote(t *testing.T) {
+	once(t, 3, func(w *world) {
+		voter, _, off, ok := w.shrink()
+		if !ok {
+			return
+		}
+		w.checker.expect("the only vote is lost", 0)
+		reboot(w, voter, 0)
+		lost := voter.disk.on
+		voter.wipe()
+		voter.start()
+		off.start()
+		time.Sleep(30 * time.Second)
+		if gaps := w.checker.findGaps(); gaps != everything || w.leader() != nil {
+			w.checker.fail("without a vote, a node leads or opens %x", everything&^gaps)
+		}
+		voter.kill()
+		voter.disk.set(func(d *disk) { d.on = lost })
+		voter.start()
+	})
+}
