@@ -45,6 +45,8 @@ func (w *world) faultKinds() []fault {
 		fault{"cable cut", bounded(4), cableCut},
 		fault{"power lost", bounded(4), reboot},
 		fault{"beacons lost", bounded(4), beaconsLost},
+		fault{"cables out", bounded(4), unplug},
+		fault{"stop until the claim", bounded(4), stopUntilTheClaim},
 	)
 }
 
@@ -62,6 +64,7 @@ func cableCut(w *world, n *node, length time.Duration) func() {
 	return func() {
 		repair()
 		set(-1)
+		w.timers.Go(w.judgeHealing)
 	}
 }
 
@@ -72,7 +75,7 @@ func beaconsLost(w *world, _ *node, _ time.Duration) func() {
 }
 
 // survived is how long clients of a node that lost its power may wait.
-func (w *world) survived() time.Duration { return 19*w.timing.Lease/10 + 30*time.Millisecond }
+func (w *world) survived() time.Duration { return 19*w.timing.Lease/10 + 10*time.Millisecond }
 
 func TestTheOtherNodeAnswersForTheOneWithTheVote(t *testing.T) {
 	twoSurvive(t, func(w *world) {

@@ -14,6 +14,9 @@ type air struct {
 	mu   sync.Mutex
 	cut  [mostNodes][mostNodes]int // how many faults cut one direction
 	loss float64                   // the part of the frames that is lost
+	lost time.Time                 // when the last one was
+
+	unplugged [mostNodes]int // how many faults have pulled the node's cables
 
 	isolated [mostNodes][mostNodes]int // the same by the switch: both nodes have all clients
 	strict   bool                      // the switch carries no cluster MAC
@@ -59,7 +62,11 @@ func (a *air) carries(w *world, from, to int) bool {
 	a.mu.Lock()
 	cut, loss := a.cut[from][to]+a.isolated[from][to] > 0 || w.apart || !a.ports[from].reaches(a.ports[to]), a.loss
 	a.mu.Unlock()
-	return !cut && (loss == 0 || !w.random.chance(loss))
+	if !cut && loss > 0 && w.random.chance(loss) {
+		a.change(func(a *air) { a.lost = time.Now() })
+		return false
+	}
+	return !cut
 }
 
 // wirePort is a process's socket in that network.
@@ -90,6 +97,9 @@ func (p *wirePort) reach(do func(to *node)) {
 func (p *wirePort) SendBeacon(addresses []spec.Address, message []byte) error {
 	if !p.runs() {
 		return errGone
+	}
+	if p.node.world.air.isUnplugged(p.node) {
+		return errNoCarrier
 	}
 	if !p.open() || addresses[0].Interface != p.node.ifname() {
 		return spec.NoInterface(addresses[0].Interface)

@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// partition cuts two nodes apart until each serves all clients of its half.
+func (w *world) partition() (voter, other *node, heal func()) {
+	voter, other = w.leader(), w.followers()[0]
+	heal = cableCut(w, other, 0)
+	time.Sleep(4 * w.timing.Lease)
+	w.wantServes("in its half", voter, everything)
+	w.wantServes("in its half", other, everything)
+	return voter, other, heal
+}
+
+func (w *world) wantServes(when string, n *node, want uint64) {
+	if got := w.serves(n); got != want {
+		w.checker.fail("%s, %s serves %x instead of %x", when, n.name, got, want)
+	}
+}
+
+// The network heals while the voter's agent restarts. Its kernel goes on answering, and says so when it
+// is asked: then the other node yields (rule S15).
+func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {
+	once(t, 2, func(w *world) {
+		voter, other, heal := w.partition()
+		voter.stop()
+		w.wantServes("while it restarts", voter, everything)
+		heal()
+		time.Sleep(2 * w.timing.Renew)
+		w.wantServes("beside the kernel of the voter", other, 0)
+		voter.start()
+	})
+}
+
+// The voter's agent has just restarted when the network heals. It has no lease of its own yet, but its kernel
+// answers by that of the process before. Its first beacon says so, and the other node yields (rule S13).
+func TestHalvesHealAfterTheVoterRestartedS13(t *testing.T) {
+	for how, end := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
+		// The other node also probes the kernel, but only once in these 150 ms.
+		for phase := time.Duration(0); phase < 150*time.Millisecond; phase += 30 * time.Millisecond {
+			t.Run(how+"/"+phase.String(), func(t *testing.T) {
+				once(t, 2, func(w *world) {
+					voter, _, heal := w.partition()
+					time.Sleep(phase)
+					end(voter)
+					voter.start()
+					if time.Sleep(10 * time.Millisecond); w.splitBrain() == 0 {
+						w.checker.fail("the partition has no split brain")
+					}
+					heal()
+					if time.Sleep(w.timing.Renew + time.Millisecond); w.splitBrain() != 0 {
+						w.checker.fail("one beacon later, both serve %x", w.splitBrain())
+					}
+				})
+			})
+		}
+	}
+}
+
+// A partition heals, but the first beacons are lost. The first one that arrives ends the split brain.
+func TestLostBeaconsDelayTheEndOfASplitBrain(t *testing.T) {
+	once(t, 2, func(w *world) {
+		_, other, heal := w.partition()
+		defer cutOff(w, other, 0)()
+		w.air.change(func(a *air) { a.loss = 1 })
+		heal()
+		time.Sleep(3 * w.timing.Renew)
+		w.wantServes("having heard nothing", other, everything)
+		w.air.change(func(a *air) { a.loss = 0 })
+		time.Sleep(w.timing.Renew + time.Millisecond)
+		w.wantServes("one beacon later", other, 0)
+	})
+}
+
+// The voter's cables are out, so no client reaches it, and the other node answers for all. The voter falls
+// silent, too. So it finds the claim when its cables are in again, and no client is answered by both.
+func TestANodeWithoutCablesFallsSilentS16(t *testing.T) {
+	once(t, 2, func(w *world) {
+		w.healsIn = 0
+		for _, length := range []time.Duration{w.timing.Lease / 4, w.timing.Lease, 2 * w.timing.Lease, 8 * w.timing.Lease} {
+			voter, other := w.leader(), w.followers()[0]
+			plugIn := unplug(w, voter, 0)
+			time.Sleep(length)
+			if length > w.timing.Lease {
+				w.wantServes("without cables", voter, 0)
+			}
+			if length > 2*w.timing.Lease {
+				w.wantServes("alone", other, everything)
+			}
+			plugIn()
+			if !w.shareEvenly() || !w.settle("the cables are in", time.Minute) {
+				return
+			}
+		}
+	})
+}
