@@ -80,36 +80,38 @@ func TestANodeWithoutAQueueWaitsForARestartP24(t *testing.T) {
 }
 
 func TestTwoNodesOfOneName(t *testing.T) {
-	t.Parallel()
-	nodes, leader := newCluster(t, 3)
-	refuse := fmt.Errorf("%w: n2 is alive", ErrNameTaken)
-	for _, n := range nodes {
-		n.stop()
-		n.agent.refuses = refuse
-		n.start()
-	}
-	settle(t, nodes)
-	second := newNode(t, leader.options.Key, "n2", freeAddress(t), leader.options.Listen)
-	second.options.Lease = time.Second // it gives up after twelve leases
-	if err := second.start().wait(); !errors.Is(err, ErrNameTaken) || !strings.Contains(err.Error(), "n2 is alive") {
-		t.Errorf("second n2 ends with %v", err)
-	}
-	if n := len(nodes[0].Servers()); n != 3 {
-		t.Errorf("%d servers", n)
-	}
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 3)
+		refuse := fmt.Errorf("%w: n2 is alive", ErrNameTaken)
+		for _, n := range nodes {
+			n.stop()
+			n.agent.refuses = refuse
+			n.start()
+		}
+		settle(t, nodes)
+		second := newNode(t, leader.options.Key, "n2", freeAddress(t), leader.options.Listen)
+		second.options.Lease = time.Second // it gives up after twelve leases
+		if err := second.start().wait(); !errors.Is(err, ErrNameTaken) || !strings.Contains(err.Error(), "n2 is alive") {
+			t.Errorf("second n2 ends with %v", err)
+		}
+		if n := len(nodes[0].Servers()); n != 3 {
+			t.Errorf("%d servers", n)
+		}
+	})
 }
 
 // A voter that nobody can reach would cost a small cluster its quorum.
 func TestAnUnreachableNodeIsNotAdmitted(t *testing.T) {
-	t.Parallel()
-	_, leader := newCluster(t, 1)
-	other := newNode(t, leader.options.Key, "n8", freeAddress(t), freeAddress(t)).start()
-	for what, address := range map[string]string{"nobody": freeAddress(t), "another": other.addr()} {
-		err := leader.admit(t.Context(), joinRequest{Join: cluster.Join{Name: "n9", ServerID: "id9", Listen: address, Weight: 1}})
-		if err == nil || len(leader.Servers()) != 1 || len(leader.State().Nodes) != 1 {
-			t.Errorf("a node at whose address is %s: %v, servers %v", what, err, leader.Servers())
+	inBubble(t, func(t *testing.T) {
+		_, leader := newCluster(t, 1)
+		other := newNode(t, leader.options.Key, "n8", freeAddress(t), freeAddress(t)).start()
+		for what, address := range map[string]string{"nobody": freeAddress(t), "another": other.addr()} {
+			err := leader.admit(t.Context(), joinRequest{Join: cluster.Join{Name: "n9", ServerID: "id9", Listen: address, Weight: 1}})
+			if err == nil || len(leader.Servers()) != 1 || len(leader.State().Nodes) != 1 {
+				t.Errorf("a node at whose address is %s: %v, servers %v", what, err, leader.Servers())
+			}
 		}
-	}
+	})
 }
 
 // kill declares a node dead.
@@ -128,31 +130,32 @@ func forget(leader *node, name string) error {
 }
 
 func TestAForgottenNodeIsToldSoAndAWipedOneJoins(t *testing.T) {
-	t.Parallel()
-	nodes, leader := newCluster(t, 3)
-	gone := follower(nodes, leader)
-	name := gone.options.Name
-	if err := forget(leader, name); !errors.Is(err, cluster.ErrAlive) {
-		t.Errorf("forget one that lives: %v", err)
-	}
-	gone.stop()
-	kill(t, leader, name)
-	if err := forget(leader, name); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.Expel(t.Context(), gone.ServerID()); err != nil {
-		t.Fatal(err)
-	}
-	if len(leader.Servers()) != 2 || len(leader.State().Nodes) != 2 {
-		t.Errorf("servers %+v, nodes %+v", leader.Servers(), leader.State().Nodes)
-	}
-	if err := gone.start().wait(); !errors.Is(err, ErrForgotten) {
-		t.Errorf("with its old disk: %v", err)
-	}
-	gone.cancel = nil
-	gone.options.DataDir = filepath.Join(t.TempDir(), "new")
-	gone.start()
-	settle(t, nodes)
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 3)
+		gone := follower(nodes, leader)
+		name := gone.options.Name
+		if err := forget(leader, name); !errors.Is(err, cluster.ErrAlive) {
+			t.Errorf("forget one that lives: %v", err)
+		}
+		gone.stop()
+		kill(t, leader, name)
+		if err := forget(leader, name); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.Expel(t.Context(), gone.ServerID()); err != nil {
+			t.Fatal(err)
+		}
+		if len(leader.Servers()) != 2 || len(leader.State().Nodes) != 2 {
+			t.Errorf("servers %+v, nodes %+v", leader.Servers(), leader.State().Nodes)
+		}
+		if err := gone.start().wait(); !errors.Is(err, ErrForgotten) {
+			t.Errorf("with its old disk: %v", err)
+		}
+		gone.cancel = nil
+		gone.options.DataDir = filepath.Join(t.TempDir(), "new")
+		gone.start()
+		settle(t, nodes)
+	})
 }
 
 // withOldNode returns a state in which a node has never said what it reads.
@@ -171,46 +174,47 @@ func withOldNode(t *testing.T, s *cluster.State, name string) *cluster.State {
 }
 
 func TestNothingIsWrittenThatAMemberCannotRead(t *testing.T) {
-	t.Parallel()
-	nodes, leader := newCluster(t, 2)
-	second := follower(nodes, leader).options.Name
-	third := "n9"
-	for name, n := range leader.State().Nodes {
-		if n.Reads != cluster.CommandFormat {
-			t.Errorf("%s reads %d", name, n.Reads)
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 2)
+		second := follower(nodes, leader).options.Name
+		third := "n9"
+		for name, n := range leader.State().Nodes {
+			if n.Reads != cluster.CommandFormat {
+				t.Errorf("%s reads %d", name, n.Reads)
+			}
 		}
-	}
-	join := joinRequest{Join: cluster.Join{Name: third, ServerID: "id9", Listen: at(9), Weight: 1, Reads: cluster.CommandFormat}}
-	leader.state.Store(withOldNode(t, leader.State(), second))
-	leader.mu.Lock()
-	clear(leader.reads)
-	leader.mu.Unlock()
-	if err := forget(leader, third); !errors.Is(err, cluster.ErrOldNode) {
-		t.Errorf("forget: %v", err)
-	}
-	if err := forget(leader, second); errors.Is(err, cluster.ErrOldNode) {
-		t.Errorf("forget the old one itself: %v", err)
-	}
-	leader.state.Store(withOldNode(t, leader.State(), second))
-	if r, err := leader.readableJoin(join); err != nil || r.Reads != 0 {
-		t.Errorf("a newer node joins as %+v, %v", r, err)
-	}
-	witness := join
-	witness.Witness = true
-	if _, err := leader.readableJoin(witness); !errors.Is(err, cluster.ErrOldNode) {
-		t.Errorf("a witness joins: %v", err)
-	}
-	// The second is upgraded, and says so.
-	id := leader.State().Nodes[second].ServerID
-	if _, err := leader.readableJoin(joinRequest{Join: cluster.Join{Name: second, ServerID: id, Reads: cluster.CommandFormat}}); err != nil {
-		t.Error(err)
-	}
-	if r, err := leader.readableJoin(witness); err != nil || r.Reads != cluster.CommandFormat {
-		t.Errorf("after the upgrade: %+v, %v", r, err)
-	}
-	if _, err := decideAdmission(leader.State(), leader.Servers(), joinRequest{Join: cluster.Join{Name: "n8", ServerID: "id8", Listen: at(8)}}); !errors.Is(err, cluster.ErrTooOld) {
-		t.Errorf("an older node joins: %v", err)
-	}
+		join := joinRequest{Join: cluster.Join{Name: third, ServerID: "id9", Listen: at(9), Weight: 1, Reads: cluster.CommandFormat}}
+		leader.state.Store(withOldNode(t, leader.State(), second))
+		leader.mu.Lock()
+		clear(leader.reads)
+		leader.mu.Unlock()
+		if err := forget(leader, third); !errors.Is(err, cluster.ErrOldNode) {
+			t.Errorf("forget: %v", err)
+		}
+		if err := forget(leader, second); errors.Is(err, cluster.ErrOldNode) {
+			t.Errorf("forget the old one itself: %v", err)
+		}
+		leader.state.Store(withOldNode(t, leader.State(), second))
+		if r, err := leader.readableJoin(join); err != nil || r.Reads != 0 {
+			t.Errorf("a newer node joins as %+v, %v", r, err)
+		}
+		witness := join
+		witness.Witness = true
+		if _, err := leader.readableJoin(witness); !errors.Is(err, cluster.ErrOldNode) {
+			t.Errorf("a witness joins: %v", err)
+		}
+		// The second is upgraded, and says so.
+		id := leader.State().Nodes[second].ServerID
+		if _, err := leader.readableJoin(joinRequest{Join: cluster.Join{Name: second, ServerID: id, Reads: cluster.CommandFormat}}); err != nil {
+			t.Error(err)
+		}
+		if r, err := leader.readableJoin(witness); err != nil || r.Reads != cluster.CommandFormat {
+			t.Errorf("after the upgrade: %+v, %v", r, err)
+		}
+		if _, err := decideAdmission(leader.State(), leader.Servers(), joinRequest{Join: cluster.Join{Name: "n8", ServerID: "id8", Listen: at(8)}}); !errors.Is(err, cluster.ErrTooOld) {
+			t.Errorf("an older node joins: %v", err)
+		}
+	})
 }
 
 // A node that cannot read the state is not admitted.

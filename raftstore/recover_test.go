@@ -27,104 +27,109 @@ func recoverNode(t *testing.T, n *node) *Recovery {
 // Two of three nodes are lost for good. The third one goes on with all that it knew. No disk of the
 // old cluster can join or vote again.
 func TestRecoverGoesOnWithOneNode(t *testing.T) {
-	t.Parallel()
-	nodes, leader := newCluster(t, 3)
-	index, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	survivor := follower(nodes, leader)
-	testenv.Eventually(t, "the last command at the survivor", func() bool { return survivor.State().Index == index })
-	id := survivor.ServerID()
-	for _, n := range nodes {
-		n.stop()
-	}
-	r := recoverNode(t, survivor)
-	if len(r.Servers) != 3 || r.Index < index || !r.State.Nodes["n2"].Out {
-		t.Errorf("the survivor knows %+v up to %d, not %d", r.State.Nodes, r.Index, index)
-	}
-	survivor.start()
-	testenv.Eventually(t, "a leader", func() bool { return survivor.Leadership().Self })
-	now, err := survivor.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
-	if err != nil || now <= index+recoveryGap/2 {
-		t.Errorf("command %d after %d: %v", now, index, err)
-	}
-	st := survivor.State()
-	if len(survivor.Servers()) != 1 || len(st.Nodes) != 3 || !st.Nodes["n2"].Out || survivor.ServerID() == id {
-		t.Errorf("servers %+v, state %+v", survivor.Servers(), st.Nodes)
-	}
-	if got := survivor.LastCommand(); got != now {
-		t.Errorf("LastCommand is %d, not %d", got, now)
-	}
-	for _, lost := range nodes {
-		if lost == survivor {
-			continue
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 3)
+		index, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n2", Out: true}})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if err := lost.start().wait(); !errors.Is(err, ErrForgotten) {
-			t.Errorf("%s comes back with its old disk: %v", lost.options.Name, err)
+		survivor := follower(nodes, leader)
+		testenv.Eventually(t, "the last command at the survivor", func() bool { return survivor.State().Index == index })
+		id := survivor.ServerID()
+		for _, n := range nodes {
+			n.stop()
 		}
-		lost.cancel = nil
-		lost.options.DataDir = filepath.Join(t.TempDir(), "new")
-		lost.start()
-	}
-	settle(t, nodes)
+		r := recoverNode(t, survivor)
+		if len(r.Servers) != 3 || r.Index < index || !r.State.Nodes["n2"].Out {
+			t.Errorf("the survivor knows %+v up to %d, not %d", r.State.Nodes, r.Index, index)
+		}
+		survivor.start()
+		testenv.Eventually(t, "a leader", func() bool { return survivor.Leadership().Self })
+		now, err := survivor.Propose(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
+		if err != nil || now <= index+recoveryGap/2 {
+			t.Errorf("command %d after %d: %v", now, index, err)
+		}
+		st := survivor.State()
+		if len(survivor.Servers()) != 1 || len(st.Nodes) != 3 || !st.Nodes["n2"].Out || survivor.ServerID() == id {
+			t.Errorf("servers %+v, state %+v", survivor.Servers(), st.Nodes)
+		}
+		if got := survivor.LastCommand(); got != now {
+			t.Errorf("LastCommand is %d, not %d", got, now)
+		}
+		for _, lost := range nodes {
+			if lost == survivor {
+				continue
+			}
+			if err := lost.start().wait(); !errors.Is(err, ErrForgotten) {
+				t.Errorf("%s comes back with its old disk: %v", lost.options.Name, err)
+			}
+			lost.cancel = nil
+			lost.options.DataDir = filepath.Join(t.TempDir(), "new")
+			lost.start()
+		}
+		settle(t, nodes)
+	})
 }
 
 // After a crash in the middle, a recovery can be repeated.
 func TestRecoverCanBeRepeated(t *testing.T) {
-	t.Parallel()
-	nodes, leader := newCluster(t, 3)
-	for _, n := range nodes {
-		n.stop()
-	}
-	first := recoverNode(t, leader)
-	second := recoverNode(t, leader)
-	if second.Index <= first.Index || len(second.State.Nodes) != 3 {
-		t.Errorf("recovered twice: index %d after %d, nodes %+v", second.Index, first.Index, second.State.Nodes)
-	}
-	leader.start()
-	testenv.Eventually(t, "a leader", func() bool { return leader.Leadership().Self })
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 3)
+		for _, n := range nodes {
+			n.stop()
+		}
+		first := recoverNode(t, leader)
+		second := recoverNode(t, leader)
+		if second.Index <= first.Index || len(second.State.Nodes) != 3 {
+			t.Errorf("recovered twice: index %d after %d, nodes %+v", second.Index, first.Index, second.State.Nodes)
+		}
+		leader.start()
+		testenv.Eventually(t, "a leader", func() bool { return leader.Leadership().Self })
+	})
 }
 
 func TestRecoverReadsSnapshotAndLog(t *testing.T) {
-	t.Parallel()
-	nodes, leader := newCluster(t, 1)
-	for _, out := range []string{"a", "b"} {
-		if _, err := leader.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: out, ServerID: out, Listen: at(1), Weight: 1, Reads: cluster.CommandFormat}}); err != nil {
-			t.Fatal(err)
-		}
-		if out == "a" {
-			if err := leader.raft().Snapshot().Error(); err != nil {
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 1)
+		for _, out := range []string{"a", "b"} {
+			if _, err := leader.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: out, ServerID: out, Listen: at(1), Weight: 1, Reads: cluster.CommandFormat}}); err != nil {
 				t.Fatal(err)
 			}
+			if out == "a" {
+				if err := leader.raft().Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
+			}
 		}
-	}
-	want := leader.State()
-	nodes[0].stop()
-	r, err := OpenRecovery(leader.options.DataDir, leader.options.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	if got := r.State; got.Index != want.Index || len(got.Nodes) != 3 {
-		t.Errorf("read %+v, not %+v", got, want)
-	}
+		want := leader.State()
+		nodes[0].stop()
+		r, err := OpenRecovery(leader.options.DataDir, leader.options.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		if got := r.State; got.Index != want.Index || len(got.Nodes) != 3 {
+			t.Errorf("read %+v, not %+v", got, want)
+		}
+	})
 }
 
 // The agent may end right after the node became a member, before its record says so.
 func TestRecoverANodeThatHasJustJoined(t *testing.T) {
-	_, n := newCluster(t, 1)
-	n.stop()
-	d, err := openDisk(n.options.DataDir, "n1", newRaftLog(logger("n1")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(d.update(func(r *record) { r.Joined = false }), d.db.Close()); err != nil {
-		t.Fatal(err)
-	}
-	recoverNode(t, n)
-	n.start()
-	testenv.Eventually(t, "a leader", func() bool { return n.Leadership().Self })
+	inBubble(t, func(t *testing.T) {
+		_, n := newCluster(t, 1)
+		n.stop()
+		d, err := openDisk(n.options.DataDir, "n1", newRaftLog(logger("n1")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(d.update(func(r *record) { r.Joined = false }), d.db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		recoverNode(t, n)
+		n.start()
+		testenv.Eventually(t, "a leader", func() bool { return n.Leadership().Self })
+	})
 }
 
 func TestRecoverRefuses(t *testing.T) {

@@ -40,6 +40,9 @@ var given sync.Map
 // kernel gives to connections: one of them could take it while a node is stopped.
 func freeAddress(t testing.TB) string {
 	t.Helper()
+	if m := socketsOf(t); m != nil {
+		return m.freeAddress()
+	}
 	for range 1000 {
 		address := fmt.Sprintf("127.0.0.1:%d", 10000+rand.IntN(20000))
 		l, err := net.Listen("tcp", address)
@@ -108,6 +111,9 @@ func newNode(t testing.TB, key transport.Key, name, listen string, peers ...stri
 		Name: name, Listen: listen, Peers: peers, Key: key, Weight: 1,
 		DataDir: filepath.Join(t.TempDir(), name), Lease: testLease, Log: logger(name),
 	}}
+	if m := socketsOf(t); m != nil {
+		n.options.sockets = m
+	}
 	t.Cleanup(n.stop)
 	return n
 }

@@ -58,18 +58,17 @@ func (p *Port) newPool() *http.Transport {
 func (p *Port) dial(ctx context.Context, protocol, address, serverID string) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, DialTimeout(p.options.Lease))
 	defer cancel()
-	dialer := net.Dialer{KeepAliveConfig: keepAlive()}
-	raw, err := dialer.DialContext(ctx, "tcp", address)
+	raw, err := p.options.Sockets.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	keyed := &keyedConn{Conn: raw}
 	c := tls.Client(keyed, p.keys.Load().clientConfig(keyed, protocol, serverID))
 	err = c.HandshakeContext(ctx)
-	if err == nil && protocol == protocolHTTP {
+	if socket, ok := raw.(*net.TCPConn); ok && err == nil && protocol == protocolHTTP {
 		// After Close the kernel drops what it has not delivered yet. A request that was
 		// given up must not arrive after a newer one: an old `out` would undo an `in`.
-		err = raw.(*net.TCPConn).SetLinger(0)
+		err = socket.SetLinger(0)
 	}
 	if err != nil {
 		raw.Close()
@@ -108,4 +107,22 @@ func (s *raftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 		return nil, err
 	}
 	return s.add(c), nil
+}
+
+// Sockets are what a port runs on. Tests with a fake clock have theirs in memory.
+type Sockets interface {
+	Listen(address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+type tcp struct{}
+
+func (tcp) Listen(address string) (net.Listener, error) {
+	config := net.ListenConfig{KeepAliveConfig: keepAlive()}
+	return config.Listen(context.Background(), "tcp", address)
+}
+
+func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
+	dialer := net.Dialer{KeepAliveConfig: keepAlive()}
+	return dialer.DialContext(ctx, "tcp", address)
 }

@@ -38,6 +38,7 @@ type Options struct {
 	ServerID string        // the id of the node's data directory
 	Lease    time.Duration // timeouts follow from it
 	Log      *slog.Logger
+	Sockets  Sockets // nil: the kernel's TCP
 }
 
 // Port is a node's TCP port for other nodes, and its way to the ports of the others. Both ends
@@ -71,8 +72,10 @@ func Listen(o Options, nodes Nodes) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	config := net.ListenConfig{KeepAliveConfig: keepAlive()}
-	l, err := config.Listen(context.Background(), "tcp", o.Listen)
+	if o.Sockets == nil {
+		o.Sockets = tcp{}
+	}
+	l, err := o.Sockets.Listen(o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("open the port for other nodes: %w", err)
 	}
