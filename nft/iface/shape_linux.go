@@ -52,7 +52,8 @@ func standInPeer() netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 0, 8}) }
 
 // reshape makes a shared IPv4 address what the request describes. The kernel can change neither label nor
 // scope nor order, so the address is added anew. Meanwhile a stand-in keeps it local, and a socket keeps the
-// node in its group: no packet is lost.
+// node in its group: no packet is lost. A renewal comes last, because programs that follow the kernel's
+// events take the removal of the stand-in for that of the address. strongSwan would move its tunnels.
 func (s *Addresses) reshape(r request) error {
 	here, err := s.listOn(r.index)
 	switch {
@@ -79,7 +80,10 @@ func (s *Addresses) reshape(r request) error {
 		if err := s.assign4(r); err != nil {
 			return err
 		}
-		return s.removeCopies(r, isStandIn)
+		if err := s.removeCopies(r, isStandIn); err != nil {
+			return err
+		}
+		return s.assign(r, true)
 	})
 }
 

@@ -125,14 +125,18 @@ func TestConversionLeavesNoGap(t *testing.T) {
 			released.Peer, released.Flags = host(group), unix.IFA_F_MCAUTOJOIN|unix.IFA_F_NOPREFIXROUTE
 		}
 		nfttest.Must(t, s.links.AddrAdd(link, released))
-		lost := watchLocalRoute(t, w)
+		lost, believed := watchLocalRoute(t, w), followEvents(t, w)
 		for range 3 {
 			s = open(w, 0)
 			if added, failed, err := s.Put(all); added != 0 || len(failed) > 0 || err != nil {
 				t.Fatalf("%d added, %v, %v", added, failed, err)
 			}
 			mustList(t, w, ownFirst)
+			atStart := believed()
 			nfttest.Must(t, s.Park())
+			if atStop := believed(); !atStart || !atStop {
+				t.Errorf("by the kernel's events, the address is there after a start: %v, after a stop: %v", atStart, atStop)
+			}
 			mustList(t, w, parked+"192.168.56.11 eth1 universe, ")
 			here, err := s.list()
 			nfttest.Must(t, err)
@@ -144,6 +148,29 @@ func TestConversionLeavesNoGap(t *testing.T) {
 			t.Error("the address was not local for a moment")
 		}
 	})
+}
+
+// followEvents returns a function that reports whether the last event about the virtual IP has added it.
+func followEvents(t *testing.T, w *nfttest.World) (believed func() bool) {
+	t.Helper()
+	updates, done := make(chan netlink.AddrUpdate, 1000), make(chan struct{})
+	nfttest.Must(t, netlink.AddrSubscribeAt(w.Node.Handle, updates, done))
+	t.Cleanup(func() { close(done) })
+	there, marks := true, 0
+	return func() bool {
+		marks++
+		mark := fmt.Sprintf("198.51.100.%d/32", 100+marks)
+		w.Node.Address("lo", mark)
+		for u := range updates {
+			if u.LinkAddress.String() == mark {
+				break
+			}
+			if u.LinkAddress.IP.Equal(nfttest.SharedIP(false).AsSlice()) {
+				there = u.NewAddr
+			}
+		}
+		return there
+	}
 }
 
 // watchLocalRoute returns a function that reports whether the kernel has removed the route that makes the
