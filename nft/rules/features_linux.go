@@ -44,7 +44,7 @@ func (t *Tables) findNFTables() error {
 func (t *Tables) findFeatures(served bool) features {
 	all := append(requiredFeatures(), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), renewalFeature())
 	queue := spec.QueueNone
-	if served && release(5, 16) { // an older kernel lacks some of the others
+	if served && release(5, 16) { // only saves time: an older kernel mostly lacks some of the others
 		queue = firstQueue(func(q feature) bool { return t.seeTogether(append(all, q)) })
 	}
 	has := func(f feature) bool { return t.try(f) == nil }
@@ -111,9 +111,11 @@ type feature struct {
 	needs   string   // such as "Linux 4.9 with CONFIG_NFT_HASH"
 	modules []string // that may only have to be loaded
 	uses    table
-	// since is the first release with the feature, if an older kernel accepts the table and ignores
-	// a part of it, or refuses it only at the end of a transaction.
-	since [2]int
+	// confirm is a second trial, where a kernel without the feature accepts the table and ignores a part of
+	// it, or refuses it only at the end of a transaction. From the release since on, a start saves that time.
+	// An older number proves nothing: RHEL's kernels are newer than theirs.
+	confirm func(*Tables) error
+	since   [2]int
 }
 
 // fix says what brings the feature.
@@ -138,9 +140,6 @@ func (t *Tables) tryTogether(all ...feature) error {
 	err := t.conn.Transact(func(c *nftables.Conn) error {
 		sets := uint32(0)
 		for i, f := range all {
-			if !release(f.since[0], f.since[1]) {
-				return unix.EOPNOTSUPP
-			}
 			probe := &nftables.Table{Name: fmt.Sprint(name, i), Family: f.uses.family}
 			c.AddTable(probe)
 			if f.uses.timeouts != nil {
@@ -162,6 +161,17 @@ func (t *Tables) tryTogether(all ...feature) error {
 		c.DelTable(&nftables.Table{Name: name, Family: arp})
 		return nil
 	})
+	err = butLast(err)
+	for _, f := range all {
+		if err == nil && f.confirm != nil && !release(f.since[0], f.since[1]) {
+			err = f.confirm(t)
+		}
+	}
+	return err
+}
+
+// butLast returns why the kernel refused a transaction, apart from its last refusal.
+func butLast(err error) error {
 	var joined interface{ Unwrap() []error }
 	if !errors.As(err, &joined) {
 		return err
@@ -196,14 +206,16 @@ func queueFeature(q spec.QueueKind) feature {
 }
 
 func rejectFeature() feature {
-	return feature{name: "nf_tables reject in prerouting", needs: "Linux 5.9 with CONFIG_NFT_REJECT_INET", modules: []string{"nft_reject_inet"}, since: [2]int{5, 9},
+	return feature{name: "nf_tables reject in prerouting", needs: "Linux 5.9 with CONFIG_NFT_REJECT_INET", modules: []string{"nft_reject_inet"},
+		since: [2]int{5, 9}, confirm: func(t *Tables) error { return t.tryRejectAt(*nftables.ChainHookPrerouting) },
 		uses: withRules(inet, nil, when(isTCP(), rejectReset()), when(rejectUnreachable()))}
 }
 
 func countFeature() feature {
 	flows := set{name: "flows", key: nftables.TypeMark, size: 16, counter: true}
 	spec := hashmode.Spec{Mode: hashmode.SourceIP, Buckets: 16, Seed: 1}
-	return feature{name: "nf_tables counters in sets", needs: "Linux 5.7", since: [2]int{5, 7},
+	return feature{name: "nf_tables counters in sets", needs: "Linux 5.7",
+		since: [2]int{5, 7}, confirm: func(t *Tables) error { return t.tryExpressionInSet(setExpression) },
 		uses: withRules(inet, []set{flows}, when(isIP(inet, false), bucketHash(spec, source(), false), inSet(flows.name), accept()))}
 }
 
@@ -215,7 +227,7 @@ func egressFeature() feature {
 func forgetFeature() feature {
 	f := feature{name: "nf_tables timeouts for conntrack", needs: "a kernel with CONFIG_NF_CONNTRACK_TIMEOUT and, before Linux 6.2, CONFIG_NFT_OBJREF",
 		modules: []string{"nft_ct"}, uses: withRules(inet, nil, when(forgetSoon()))}
-	if !release(6, 2) { // later it is a part of nf_tables
+	if !release(6, 2) { // only for the hint: later it is a part of nf_tables
 		f.modules = append(f.modules, "nft_objref")
 	}
 	f.uses.timeouts = timeouts{expr.CtStateTCPTIMEWAIT: 1}
@@ -233,7 +245,8 @@ func renewalFeature() feature {
 	return feature{name: "nf_tables rules that renew the lease", needs: "Linux 5.16 with CONFIG_NETFILTER_EGRESS", uses: uses}
 }
 
-// release reports whether the running kernel is of a release or a later one.
+// release reports whether the running kernel is of a release or a later one. It may only save time or word a
+// hint, and never decides that a feature is missing.
 func release(major, minor int) bool {
 	var name unix.Utsname
 	if err := unix.Uname(&name); err != nil {

@@ -1,0 +1,59 @@
+package rules
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/nfttest"
+)
+
+// A kernel that calls itself 2.6 has the same features as under its real number.
+func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
+	t.Parallel()
+	w := nfttest.NewWorld(t)
+	want, ns := open(w), w.Node.Conn()
+	w.Node.Do(func() { // on a thread of its own
+		const uname26 = 0x0020000
+		was, _, errno := unix.RawSyscall(unix.SYS_PERSONALITY, uname26, 0, 0)
+		if errno != 0 {
+			t.Skip("cannot change the personality:", errno)
+		}
+		defer unix.RawSyscall(unix.SYS_PERSONALITY, was, 0, 0) //nolint:errcheck // it has just worked
+		if release(3, 0) {
+			t.Fatal("the kernel tells its real release")
+		}
+		got, err := New(slog.New(slog.DiscardHandler), ns, 300*time.Millisecond, true)
+		nfttest.Must(t, err)
+		defer got.Close()
+		if got.can != want.can || !got.can.reject || !got.can.count || (got.unable == nil) != (want.unable == nil) {
+			t.Errorf("features %+v, %v; want %+v, %v", got.can, got.unable, want.can, want.unable)
+		}
+	})
+	if left := w.List(); left != "" {
+		t.Errorf("the trials have left:\n%s", left)
+	}
+}
+
+// No kernel that runs the tests lacks these features. So the trials ask for their like, which none has.
+func TestTrialsFindWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	w := nfttest.NewWorld(t)
+	tables := open(w)
+	const unknownAttribute = 999
+	for what, err := range map[string]error{
+		"reject in postrouting": tables.tryRejectAt(*nftables.ChainHookPostrouting),
+		"an unknown attribute":  tables.tryExpressionInSet(unknownAttribute),
+	} {
+		if !errors.Is(err, unix.EOPNOTSUPP) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if left := w.List(); left != "" {
+		t.Errorf("the trials have left:\n%s", left)
+	}
+}
