@@ -141,18 +141,18 @@ func (s *Addresses) OwnAddresses(services []spec.Service) (map[string]error, err
 	}
 	own := map[string]error{}
 	for _, service := range services {
-		if err := ownAddress(service.Address, all); err != nil {
+		if _, err := ownAddress(service.Address, all); err != nil {
 			own[service.Name] = err
 		}
 	}
 	return own, nil
 }
 
-func ownAddress(addr netip.Addr, all []assigned) error {
+func ownAddress(addr netip.Addr, all []assigned) (assigned, error) {
 	for _, a := range all {
 		if a.ip == addr && !a.shared() {
-			return fmt.Errorf("%w: %s on %s", spec.ErrOwnAddress, a.IPNet, a.ifname)
+			return a, fmt.Errorf("%w: %s on %s", spec.ErrOwnAddress, a.IPNet, a.ifname)
 		}
 	}
-	return nil
+	return assigned{}, nil
 }

@@ -42,10 +42,10 @@ func (s *Addresses) probe(a spec.Address) []spec.Finding {
 	if err != nil {
 		return append(findings, spec.Finding{Severity: spec.Fail, What: "addresses of this node", Err: err})
 	}
-	if err := ownAddress(a.Addr, all); err != nil {
+	if own, err := ownAddress(a.Addr, all); err != nil {
 		return append(findings, spec.Finding{
 			Severity: spec.Fail, What: "address " + a.Addr.String(), Err: err,
-			Fix: fmt.Sprintf("if it was added for an older cluster: ip addr del %s dev %s, because Earshot adds it itself; otherwise choose an address that no host has", a.Addr, a.Interface),
+			Fix: fmt.Sprintf("if it was added for an older cluster: ip addr del %s dev %s, because Earshot adds it itself; otherwise choose an address that no host has", own.IPNet, own.ifname),
 		})
 	}
 	if a.Addr.Is6() {

@@ -74,7 +74,7 @@ func relayObstacles(link netlink.Link, links []netlink.Link, hasLRO func(ifname 
 			continue
 		}
 		name := l.Attrs().Name
-		if hasLRO(name) {
+		if !inheritsLRO(l) && hasLRO(name) {
 			refuse(name+" has large receive offload (LRO) on, and mac_mode unicast cannot relay the packets that it merges",
 				"run `ethtool -K "+name+" lro off`, and make that permanent")
 		}
@@ -84,6 +84,18 @@ func relayObstacles(link netlink.Link, links []netlink.Link, hasLRO func(ifname 
 		}
 	}
 	return findings
+}
+
+// inheritsLRO reports whether an interface may show LRO although it merges nothing, as a new bond does. The cards
+// below it tell.
+func inheritsLRO(l netlink.Link) bool {
+	switch l.Type() {
+	case "bond", "team", "bridge":
+		return true
+	case "macvlan", "macvtap", "ipvlan":
+		return l.Attrs().NetNsID < 0 // in a container, the card cannot be asked
+	}
+	return false
 }
 
 // hasLRO asks the driver. One that does not answer has no LRO.

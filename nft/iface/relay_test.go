@@ -18,6 +18,7 @@ func TestRelayObstaclesAreFoundBelowTheInterface(t *testing.T) {
 	}{
 		{netlink.BOND_MODE_802_3AD, "", ""},
 		{netlink.BOND_MODE_ACTIVE_BACKUP, "eth9", ""},
+		{netlink.BOND_MODE_ACTIVE_BACKUP, "bond0", ""},
 		{netlink.BOND_MODE_ACTIVE_BACKUP, "eth0", "ethtool -K eth0 lro off"},
 		{netlink.BOND_MODE_ACTIVE_BACKUP, "bond0.7", "ethtool -K bond0.7 lro off"},
 		{netlink.BOND_MODE_BALANCE_ALB, "", "active-backup"},
