@@ -3,9 +3,11 @@ package nft
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,8 +15,11 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/hashmode"
 	"earshot/internal/testenv"
+	"earshot/nft/frames"
 	"earshot/nft/nfttest"
+	"earshot/nft/spec"
 )
 
 // The interface of the service is a bridge of this machine, with a guest on one port and the other
@@ -100,5 +105,61 @@ func hears(t *testing.T, from, to *nfttest.Namespace, mac net.HardwareAddr) bool
 		if bytes.Equal(b[:n], frame) {
 			return true
 		}
+	}
+}
+
+// The interface is a bridge, which has the stealth MAC for its own. Beacons and test frames reach the other
+// nodes all the same, and only by ports that forward.
+func TestStealthFramesLeaveABridge(t *testing.T) {
+	t.Parallel()
+	for _, tagged := range []bool{false, true} {
+		t.Run(fmt.Sprint("tagged=", tagged), func(t *testing.T) {
+			nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+				w := newWorld(t)
+				bridge := &netlink.Bridge{LinkAttrs: named("br0")}
+				if tagged {
+					bridge.VlanFiltering = &tagged
+				}
+				w.stack(bridge, true)
+				peerOn := "c1"
+				if tagged {
+					peerOn = "c1.7"
+					ipIn(t, w.Client, "link add link c1 name c1.7 up type vlan id 7")
+					w.Node.Do(func() {
+						card, err := netlink.LinkByName("eth1")
+						nfttest.Must(t, err)
+						nfttest.Must(t, netlink.BridgeVlanAdd(bridge, 7, true, true, true, false))
+						nfttest.Must(t, netlink.BridgeVlanAddRange(card, 2, 100, false, false, false, true))
+					})
+				}
+				s := stealthy(nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
+				s.Interface = "br0"
+				p := w.plane()
+				leased(t, p, 1, s)
+				theirs := s
+				theirs.Interface = peerOn
+				node, peer := p.NetworkTest(), frames.NewTester(frames.NewTaps(w.Client.Conn()))
+				var running sync.WaitGroup
+				t.Cleanup(running.Wait)
+				running.Go(func() { _ = node.Run(t.Context(), []string{"br0"}) })
+				running.Go(func() { peer.Run(t.Context(), []string{peerOn}) })
+
+				to, err := spec.Addresses([]spec.Service{s})
+				nfttest.Must(t, err)
+				nfttest.Eventually(t, "the other node hears a beacon", func() bool {
+					return node.SendBeacon(to, []byte("alive")) == nil && len(peer.Beacons()) > 0
+				})
+				nfttest.Eventually(t, "the other node hears test frames", func() bool {
+					q := spec.TestRequest{Node: "me", Nonce: 5, Window: 300 * time.Millisecond, Services: []spec.Service{s}}
+					running.Go(func() { node.Exchange(t.Context(), q) })
+					heard := peer.Exchange(t.Context(), spec.TestRequest{Node: "peer", Nonce: 5, Window: q.Window, Services: []spec.Service{theirs}})
+					return heard[0].From["me"].Cluster > 0
+				})
+				nfttest.Veth(w.Node, "guest", nfttest.New(t), "e0") // the bridge keeps its carrier
+				ipIn(t, w.Node, "link set guest master br0", "link set guest type bridge_slave flood off",
+					"link set br0 type bridge stp_state 1", "link set eth1 down", "link set eth1 up") // it listens and learns for 30 s
+				nfttest.Eventually(t, "no beacon leaves by a port that does not forward", func() bool { return node.SendBeacon(to, []byte("alive")) != nil })
+			})
+		})
 	}
 }

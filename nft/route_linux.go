@@ -8,6 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
 
@@ -23,9 +24,12 @@ func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 	if err != nil || !network.Contains(client) {
 		return nil // Probe names a missing interface
 	}
-	var what string
-	switch routes, err := netlink.RouteGet(client.AsSlice()); {
-	case errors.Is(err, unix.ENETUNREACH):
+	domain, in, what := vrf.Of(&netlink.Handle{}, link.Attrs().Index), "", ""
+	if domain.Name != "" {
+		in = " vrf " + domain.Name
+	}
+	switch routes, err := netlink.RouteGetWithOptions(client.AsSlice(), &netlink.RouteGetOptions{OifIndex: domain.Index}); {
+	case errors.Is(err, unix.ENETUNREACH), errors.Is(err, unix.EHOSTUNREACH): // a VRF often ends in a route "unreachable"
 		what = fmt.Sprintf("this node has no route to %s, so clients in that network get no replies", network)
 	case err == nil && len(routes) > 0 && routes[0].Type != unix.RTN_LOCAL && routes[0].LinkIndex != link.Attrs().Index:
 		what = fmt.Sprintf("replies to clients in %s do not leave by %s", network, iface)
@@ -34,6 +38,6 @@ func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 	}
 	return []spec.Finding{{
 		Service: service, Severity: spec.Warn, What: what,
-		Fix: fmt.Sprintf("run `ip route add %s dev %s` on every node, and add the route to its network configuration", network, iface),
+		Fix: fmt.Sprintf("run `ip route add %s dev %s%s` on every node, and add the route to its network configuration", network, iface, in),
 	}}
 }

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
+
+	"earshot/nft/internal/vrf"
 )
 
 // defaultGateway returns the zero Addr if no default route leads through the interface.
@@ -13,8 +15,8 @@ func defaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
 	if v6 {
 		family = netlink.FAMILY_V6
 	}
-	defaults := &netlink.Route{LinkIndex: ifi.Index, Dst: nil}
-	routes, _ := netlink.RouteListFiltered(family, defaults, netlink.RT_FILTER_OIF|netlink.RT_FILTER_DST)
+	defaults := &netlink.Route{LinkIndex: ifi.Index, Dst: nil, Table: vrf.Of(&netlink.Handle{}, ifi.Index).Table}
+	routes, _ := netlink.RouteListFiltered(family, defaults, netlink.RT_FILTER_OIF|netlink.RT_FILTER_DST|netlink.RT_FILTER_TABLE)
 	for _, r := range routes { // without routes there is no gateway
 		if addr, ok := netip.AddrFromSlice(r.Gw); ok {
 			return addr.Unmap()

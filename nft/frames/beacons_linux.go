@@ -37,6 +37,7 @@ type beacons struct {
 	waiting [][]byte
 	tests   [][]byte // messages of relay tests
 	own     map[network]ownAddr
+	exits   map[int]*knownExits // by index of the interface
 	asked   map[netip.Addr]*question
 	answer  bool // of another kernel
 }
@@ -59,7 +60,7 @@ const ownAddrLasts = 10 * time.Second
 func newBeacons(ns *conn.Namespace) beacons {
 	return beacons{
 		ns: ns, news: make(chan struct{}, 1), taps: map[network]*tap{}, own: map[network]ownAddr{},
-		asked: map[netip.Addr]*question{},
+		exits: map[int]*knownExits{}, asked: map[netip.Addr]*question{},
 	}
 }
 
@@ -178,5 +179,5 @@ func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte
 	case kind == relayTest || relay.Unicast:
 		return sendToPeers(out.conn, frame, relay.Peers)
 	}
-	return send(out.conn, frame)
+	return b.exitsTo(a, out.ifi.Index).send(out.conn, frame)
 }

@@ -3,6 +3,7 @@ package frames
 import (
 	"encoding/binary"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/mdlayher/ethernet"
@@ -29,7 +30,7 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings bool) {
 		return g, false // IPv6 has no such rule
 	}
 	_ = ns.Do(func() error {
-		pings = answersPing(s.gateway.String())
+		pings = answersPing(s.gateway.String(), s.Interface)
 		return nil
 	})
 	for range 2 { // the first one may get lost while the gateway asks for the MAC
@@ -42,9 +43,12 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings bool) {
 	return g, pings
 }
 
-// answersPing pings a host from this node's own address.
-func answersPing(host string) bool {
-	c, err := net.Dial("ip4:icmp", host)
+// answersPing pings a host from this node's own address. The interface may be in a VRF.
+func answersPing(host, ifname string) bool {
+	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) { _ = unix.BindToDevice(int(fd), ifname) }) // otherwise the routes decide
+	}}
+	c, err := dialer.Dial("ip4:icmp", host)
 	if err != nil {
 		return false
 	}

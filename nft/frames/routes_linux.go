@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
 
@@ -38,10 +39,10 @@ func remoteHost(like netip.Addr) net.IP {
 	return net.IPv4(223, 255, 255, 1)
 }
 
-// replyRoute returns the route of a reply from a virtual IP to a remote client; nil if there is none.
-// A look-up follows the rules of policy routing, which a list of the main table would not.
-func replyRoute(h *netlink.Handle, from netip.Addr) (*netlink.Route, error) {
-	routes, err := h.RouteGetWithOptions(remoteHost(from), &netlink.RouteGetOptions{SrcAddr: from.AsSlice()})
+// replyRoute returns the route of a reply from a virtual IP on an interface to a remote client; nil if there
+// is none. A look-up follows the rules of policy routing, which a list of the main table would not.
+func replyRoute(h *netlink.Handle, from netip.Addr, index int) (*netlink.Route, error) {
+	routes, err := h.RouteGetWithOptions(remoteHost(from), &netlink.RouteGetOptions{SrcAddr: from.AsSlice(), OifIndex: vrf.Of(h, index).Index})
 	for _, none := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL} { // also prohibit and blackhole
 		if errors.Is(err, none) {
 			return nil, nil
@@ -57,7 +58,11 @@ func replyRoute(h *netlink.Handle, from netip.Addr) (*netlink.Route, error) {
 func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 	err = t.taps.ns.Do(func() error {
 		return askRoutes(func(h *netlink.Handle) error {
-			r, err := replyRoute(h, from.Addr)
+			index := 0
+			if link, err := h.LinkByName(from.Interface); err == nil { // otherwise there is no route from its address
+				index = link.Attrs().Index
+			}
+			r, err := replyRoute(h, from.Addr, index)
 			found = r != nil
 			return err
 		})
@@ -72,7 +77,7 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 // it. Both are zero if the route does not lead through the interface.
 func gatewayOn(ifi *net.Interface, virtual netip.Addr) (gateway, own netip.Addr) {
 	_ = askRoutes(func(h *netlink.Handle) error { // without an answer there is no gateway
-		r, err := replyRoute(h, virtual)
+		r, err := replyRoute(h, virtual, ifi.Index)
 		if r == nil || r.LinkIndex != ifi.Index || r.Gw == nil {
 			return err
 		}

@@ -140,8 +140,9 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 type segment struct {
 	spec.Address
 	ifi     *net.Interface
-	own     netip.Addr   // of this node, from which test frames come
-	gateway netip.Addr   // the zero Addr if there is none
+	own     netip.Addr // of this node, from which test frames come
+	gateway netip.Addr // the zero Addr if there is none
+	exits   exits
 	conn    *packet.Conn // hears test frames, and packets to the address
 }
 
@@ -152,6 +153,7 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 			return spec.NoInterface(a.Interface)
 		}
 		s.own, s.gateway = ownAddress(s.ifi, a.Addr), defaultGateway(s.ifi, a.Addr.Is6())
+		s.exits = exitsTo(a, s.ifi.Index)
 		if s.conn, err = listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr)); err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)
 		}
@@ -170,7 +172,7 @@ func (s segment) send(ctx context.Context, q spec.TestRequest, until time.Time) 
 	for time.Now().Before(until) {
 		for _, kind := range testKinds(s.MAC) {
 			f := testFrame{kind: kind, nonce: q.Nonce, node: q.Node}
-			if err := send(s.conn, f.frame(s.ifi.HardwareAddr, s.own, s.Address)); err != nil {
+			if err := s.exits.send(s.conn, f.frame(s.ifi.HardwareAddr, s.own, s.Address)); err != nil {
 				failed = fmt.Errorf("send test frame on %s: %w", s.Interface, err)
 				continue
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
 
@@ -37,7 +38,7 @@ func (s *Addresses) assign6(index int, addr netip.Addr, seconds uint32, renew bo
 	}
 	err := s.assign(request{index: index, local: addr, flags: flags, valid: seconds}, renew)
 	if err == nil && !renew && !addr.IsMulticast() {
-		s.awaitRoute(addr)
+		s.awaitRoute(index, addr)
 	}
 	return err
 }
@@ -48,9 +49,10 @@ const routeWait = 100 * time.Millisecond
 // awaitRoute waits until packets to the address are for this host. The kernel adds that route in a
 // worker, after its answer. Before, it would forward or drop the packets. An interface that is down
 // gets no route, so the wait has a limit.
-func (s *Addresses) awaitRoute(addr netip.Addr) {
+func (s *Addresses) awaitRoute(index int, addr netip.Addr) {
+	in := &netlink.RouteGetOptions{OifIndex: vrf.Of(s.links, index).Index}
 	for deadline := time.Now().Add(routeWait); time.Now().Before(deadline); <-time.After(time.Millisecond) {
-		routes, err := s.links.RouteGet(addr.AsSlice())
+		routes, err := s.links.RouteGetWithOptions(addr.AsSlice(), in)
 		if err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
 			return
 		}

@@ -1,0 +1,25 @@
+// Package vrf finds the routing table in which the routes of an interface are.
+package vrf
+
+import (
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// A VRF is a routing domain. The default one has no name, and the index 0.
+type VRF struct {
+	Name  string
+	Index int // as the outgoing interface of a route look-up, it selects the table
+	Table int
+}
+
+// Of returns the VRF of the interface with an index. It is the default one if the kernel does not tell.
+func Of(h *netlink.Handle, index int) VRF {
+	if link, err := h.LinkByIndex(index); err == nil && link.Attrs().MasterIndex != 0 {
+		master, _ := h.LinkByIndex(link.Attrs().MasterIndex)
+		if v, ok := master.(*netlink.Vrf); ok {
+			return VRF{v.Name, v.Index, int(v.Table)}
+		}
+	}
+	return VRF{Table: unix.RT_TABLE_MAIN}
+}
