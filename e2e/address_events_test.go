@@ -1,0 +1,63 @@
+package e2e
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"earshot/e2e/lab"
+)
+
+// addressEvents restarts an agent, and returns the kernel's events about each address: true for one that adds
+// or renews it. It returns those until the agent has stopped, and those after.
+func addressEvents(t *testing.T, l *lab.Lab, n *lab.Node) (atStop, atStart map[netip.Addr][]bool) {
+	t.Helper()
+	updates, done := make(chan netlink.AddrUpdate, 1000), make(chan struct{})
+	defer close(done)
+	if err := n.Do(func() error { return netlink.AddrSubscribe(updates, done) }); err != nil {
+		t.Fatal(err)
+	}
+	until := func(mark string) map[netip.Addr][]bool {
+		inNode(t, n, "ip", "address", "add", mark, "dev", "lo")
+		events := map[netip.Addr][]bool{}
+		for u := range updates {
+			addr, _ := netip.AddrFromSlice(u.LinkAddress.IP)
+			if addr = addr.Unmap(); addr.String() == mark {
+				break
+			}
+			events[addr] = append(events[addr], u.NewAddr)
+		}
+		return events
+	}
+	if err := n.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	atStop = until("198.51.100.1")
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.AwaitReady(formLimit); err != nil {
+		t.Fatal(err)
+	}
+	whole(t, l, formLimit)
+	return atStop, until("198.51.100.2")
+}
+
+// Programs such as strongSwan know the machine's addresses from the kernel's events.
+func TestARestartDoesNotTellThatTheVirtualIPIsGone(t *testing.T) {
+	t.Parallel()
+	four, six := web("sourceip", "tcp/80"), web("sourceip", "tcp/80")
+	six.Address = sixthAddr.String() + "/64"
+	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"four": four, "six": six}})
+	atStop, atStart := addressEvents(t, l, l.Nodes[1])
+	for when, events := range map[string]map[netip.Addr][]bool{"stop": atStop, "start": atStart} {
+		if added := events[serviceAddr]; len(added) > 0 && !added[len(added)-1] {
+			t.Errorf("the last event of the %s removes %s: %v", when, serviceAddr, added)
+		}
+		if slices.Contains(events[sixthAddr], false) {
+			t.Errorf("the %s removes %s", when, sixthAddr)
+		}
+	}
+}
