@@ -3,6 +3,7 @@
 package machines
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -32,4 +33,62 @@ func TestProgramsThatFollowAddresses(t *testing.T) {
 			}
 		})
 	})
+}
+
+// n1 is a cluster of its own.
+func TestAGatewayWithTunnelsAndRoutes(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 1, Suite: Debian13})
+	n1 := l.Nodes[0]
+	n1.Run("earshot init " + VIP + " 80")
+	l.AwaitShares(n1)
+
+	l.Step("systemd-networkd leaves the route for BGP alone", func(t *testing.T) {
+		const file, route = "/etc/systemd/networkd.conf.d/earshot.conf", "ip route show table 7440 | grep blackhole"
+		n1.Write(file, networkRecipe(t, "# "+file+"\n"))
+		n1.Run("systemctl restart systemd-networkd")
+		n1.Append(Config, "hooks:\n"+networkRecipe(t, "```yaml\nhooks:\n"))
+		n1.Run("systemctl restart earshot")
+		n1.Await(route)
+		for _, command := range []string{"networkctl reconfigure " + Device, "systemctl restart systemd-networkd"} {
+			n1.Run(command)
+			n1.Await("networkctl list " + Device + " | grep 'routable *configured'")
+			n1.Run(route)
+		}
+	})
+}
+
+// networkRecipe returns the rest of a block of docs/network.md.
+func networkRecipe(t *testing.T, beginning string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/network.md")
+	_, rest, found := strings.Cut(string(page), beginning)
+	if !found {
+		t.Fatalf("docs/network.md lacks %q: %v", beginning, err)
+	}
+	block, _, _ := strings.Cut(rest, "```")
+	return block
+}
+
+// The clients are on a second interface, whose DHCP server comes up long after the machine, as after a power cut.
+// The agent has never seen an address there.
+func TestNetworkManagerWaitsForALateDHCPServer(t *testing.T) {
+	t.Parallel()
+	const second, own = "192.168.77.20", "192.168.77.11"
+	l := Start(t, Options{Nodes: 1, Manager: NetworkManager})
+	n := l.Nodes[0]
+	n.Run("ip netns add router && ip link add lan2 type veth peer name lan2 netns router && ip -n router address add 192.168.77.1/24 dev lan2")
+	n.Run("nmcli connection add type ethernet con-name late ifname lan2 ipv4.dhcp-timeout 1 ipv6.method disabled connection.autoconnect-retries 1")
+	l.Form(FromFiles)
+	n.Append(Config, "  second:\n    address: "+second+"/24\n    interface: lan2\n    ports: [tcp/80]\n")
+	n.Run("systemctl restart earshot")
+	n.Await("earshot status | grep 'lan2 has no carrier'")
+
+	n.Run("ip -n router link set lan2 up")
+	n.Await("journalctl -u NetworkManager | grep \"(lan2): Activation: failed for connection 'late'\"")
+	n.Await("earshot status | grep 'lan2 waits for NetworkManager'")
+	n.Run("ip netns exec router dnsmasq --port=0 --conf-file=/dev/null --leasefile-ro --no-ping --dhcp-range=" + own + "," + own + " --dhcp-option=option:router")
+	n.Run("nmcli connection modify late ipv4.dhcp-timeout 30") // it would try again after five minutes
+	n.Await("ip -brief address show lan2 | grep '" + own + "/24 " + second + "'")
+	n.Await("ip netns exec router curl -fsS -m 1 http://" + second + "/")
 }
