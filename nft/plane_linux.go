@@ -235,6 +235,7 @@ func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 	if err != nil {
 		return err
 	}
+	p.tables.UseBridges(p.addresses.Bridges(all))
 	var again, repaired bool
 	err = p.followGates(rs, record.Programs, func() error {
 		return p.queue.Follow(rs, func() error {

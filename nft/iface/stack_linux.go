@@ -50,6 +50,21 @@ func (s *Addresses) checkNoPort(link netlink.Link) error {
 	return &portError{link.Attrs().Name, top.Attrs().Name, top.Type()}
 }
 
+// Bridges returns the interfaces of the addresses that are bridges.
+func (s *Addresses) Bridges(all []spec.Address) (names []string) {
+	looked := map[string]bool{}
+	for _, a := range all {
+		if looked[a.Interface] {
+			continue
+		}
+		looked[a.Interface] = true
+		if link, err := s.links.LinkByName(a.Interface); err == nil && link.Type() == "bridge" { // MissingInterfaces tells of errors
+			names = append(names, a.Interface)
+		}
+	}
+	return names
+}
+
 // stackedOn returns the interfaces above one, at any height.
 func stackedOn(lower netlink.Link, all []netlink.Link) []netlink.Link {
 	found := []netlink.Link{lower}

@@ -119,6 +119,7 @@ type means struct {
 	filling  map[string]bool // services whose sets do not have all buckets yet
 
 	links       map[string]spec.RelayLink // of the interfaces that relay
+	bridges     []string                  // among the services' interfaces
 	cannotRelay bool                      // the kernel lacks what sends frames on
 }
 

@@ -155,7 +155,7 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	if withOwn {
 		rules = ownRules(a, by)
 	}
-	if len(by.links[a.Interface].Ports) > 0 { // with br_netfilter, this table comes before the rule that gives them to the agent
+	if slices.Contains(by.bridges, a.Interface) { // with br_netfilter, this table comes before the rule that gives them to the agent
 		rules = append(rules, when(isTestFrame(), inBy(a.Interface), accept()).because("for the agent alone"))
 	}
 	var services []chain

@@ -53,6 +53,7 @@ type Tables struct {
 	urgent    bool       // the ruleset that is being written is a claim: until it is there, nobody answers
 
 	links       map[string]spec.RelayLink // see UseRelay
+	bridges     []string                  // see UseBridges
 	cannotRelay bool
 }
 
@@ -188,7 +189,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	t.urgent = rs.Claim
 	rs = t.can.supported(rs)
 	by := means{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow(),
-		links: t.links, cannotRelay: t.cannotRelay}
+		links: t.links, bridges: t.bridges, cannotRelay: t.cannotRelay}
 	tables, err := render(rs, by)
 	if err != nil {
 		return false, false, err
@@ -197,7 +198,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	undo := arpAnnounceNotes(arpAnnounce)
 	maps.Copy(undo, t.have.notes[setUndoByFlush].aboutPrograms())
 	want := contentsOf(rs, undo)
-	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), by.egress, by.timeouts, by.links, by.cannotRelay)
+	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), by.egress, by.timeouts, by.links, by.bridges, by.cannotRelay)
 	again = structure == t.structure
 	stands := t.found.has(tables)
 	switch {
@@ -261,6 +262,13 @@ func (t *Tables) Hears(a spec.Address) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.have.hears(a)
+}
+
+// UseBridges tells the next Write which interfaces of the services are bridges.
+func (t *Tables) UseBridges(names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.bridges = names
 }
 
 // Delete removes the tables, and returns in words what it removed.
