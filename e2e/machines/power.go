@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"earshot/e2e/lab"
 )
 
@@ -36,6 +38,21 @@ type boot struct {
 
 func (b *boot) proc(name string) string {
 	return filepath.Join("/proc", strconv.Itoa(b.keeper.Pid()), name)
+}
+
+// kill ends process 1. The keeper follows when all other processes have ended.
+func (b *boot) kill() error {
+	all, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
+	for _, file := range all {
+		status, _ := os.ReadFile(file) // it may have ended
+		if strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", b.keeper.Pid())) {
+			first, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			if first > 1 && unix.Kill(first, unix.SIGKILL) == nil {
+				return nil
+			}
+		}
+	}
+	return b.keeper.Kill()
 }
 
 // running returns the machine's boot, or nil if it is off.
@@ -146,7 +163,7 @@ func (m *Machine) CutPower() {
 			m.lab.Logf("%s: power cut", m.Name)
 		}
 		_ = m.Port.Unplug() // first, so that no dying process says goodbye; the cable may be gone
-		m.must(b.keeper.Kill())
+		m.must(b.kill())
 	}
 	m.awaitOff()
 }
