@@ -65,7 +65,7 @@ func newEngine(m *machine) engine {
 		testenv.Missing(m.t, "this Debian has no podman")
 	}
 	m.bind("/sys", "/sys")
-	m.bind(m.t.TempDir(), "/var/lib/containers") // layers cannot lie on layers
+	m.bind(scratch(m.t), "/var/lib/containers") // layers cannot lie on layers
 	unshare, err := lab.FindProgram("unshare")
 	if err := errors.Join(
 		err,

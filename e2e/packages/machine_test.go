@@ -62,7 +62,7 @@ func newMachines(t *testing.T, count int) (*lab.Lab, []*machine) {
 // newMachine gives a node a copy of Debian. What changes there is in memory.
 func newMachine(t *testing.T, n *lab.Node) *machine {
 	t.Helper()
-	dir := t.TempDir()
+	dir := scratch(t)
 	m := &machine{Node: n, t: t, root: filepath.Join(dir, "root")}
 	for _, name := range []string{"root", "upper", "work"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
@@ -73,14 +73,25 @@ func newMachine(t *testing.T, n *lab.Node) *machine {
 	if err := unix.Mount("overlay", m.root, "overlay", 0, layers); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := unix.Unmount(m.root, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
 	m.bind("/proc", "/proc")
 	m.bind("/dev", "/dev")
 	return m
+}
+
+// scratch returns a folder in memory. It goes as a whole, with what is mounted in it, even while podman still
+// cleans up there.
+func scratch(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=0755"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
 }
 
 // path is where the test finds a file of the machine.
