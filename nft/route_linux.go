@@ -24,7 +24,8 @@ func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 	if err != nil || !network.Contains(client) {
 		return nil // Probe names a missing interface
 	}
-	domain, in, what := vrf.Of(&netlink.Handle{}, link.Attrs().Index), "", ""
+	var in, what string
+	domain := vrf.Of(&netlink.Handle{}, link.Attrs().Index)
 	if domain.Name != "" {
 		in = " vrf " + domain.Name
 	}
