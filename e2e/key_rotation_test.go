@@ -117,8 +117,11 @@ func TestKeyRotation(t *testing.T) {
 
 // No request fails, and no node misses a lease or a beacon, so nothing fails over.
 func TestKeyRotationUnderLoad(t *testing.T) {
-	longTest(t)
-	for _, nodes := range []int{2, 3} {
+	sizes, rotations := []int{3}, 2
+	if inFull(t) {
+		sizes, rotations = []int{2, 3}, 10
+	}
+	for _, nodes := range sizes {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			l := newCluster(t, lab.Options{Nodes: nodes, Services: webAndEcho("sourceip-sourceport")})
 			awaitFirstMoves(t, l)
@@ -134,7 +137,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 			w := watch(t, l)
 			news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
 			before := ask(t, l.Nodes[0]).Cluster
-			for i := range 10 {
+			for i := range rotations {
 				rotateKey(t, l.Nodes[i%nodes])
 			}
 			noFailure(t, "new connections", finish(t, "new connections", news))

@@ -9,3 +9,11 @@ func longTest(t *testing.T) {
 		t.Skip("a long test: run it with make stories")
 	}
 }
+
+// inFull is for the tests of the main promises, which also run with -short. Then they do less, beside other tests.
+func inFull(t *testing.T) bool {
+	if testing.Short() {
+		t.Parallel()
+	}
+	return !testing.Short()
+}

@@ -12,11 +12,14 @@ import (
 // I1, I3: each node is taken out and brought back under 500 new connections a second and 100 open
 // ones. No request fails, none is answered twice, and only buckets of that node move.
 func TestOutAndInBreakNoConnection(t *testing.T) {
-	longTest(t) // TestNobodyNoticesThatNodesComeAndGo is the short one
+	rounds := 1
+	if inFull(t) {
+		rounds = 3
+	}
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	w := watch(t, l)
 	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
-	for i, n := range l.Nodes {
+	for i, n := range l.Nodes[:rounds] {
 		// Each command runs on another node: any node accepts any command.
 		outAndIn(t, l.Nodes[(i+1)%len(l.Nodes)], n, news)
 	}

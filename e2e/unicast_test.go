@@ -222,10 +222,10 @@ func changeMode(l *lab.Lab, operator *lab.Node, mode string) error {
 }
 
 // The entry node loses its power. All clients wait, and then the other nodes answer them. The benchmark
-// measures how long that takes.
+// measures how long that takes. This failover has the default lease, so the test runs alone.
 func TestClientsFollowWhenTheEntryDies(t *testing.T) {
-	longTest(t)
-	l := newCluster(t, lab.Options{Nodes: 3, Strict: true, Mature: "0s", Services: unicastServices()})
+	const lease = 300 * time.Millisecond
+	l := newCluster(t, lab.Options{Nodes: 3, Lease: lease, Strict: true, Mature: "0s", Services: unicastServices()})
 	entry := followersOf(t, l)[0]
 	makeEntry(t, entry)
 	command(t, entry, "move", "six", "0", entry.Name)
@@ -252,7 +252,7 @@ func TestClientsFollowWhenTheEntryDies(t *testing.T) {
 			}
 			return nil
 		})
-		t.Logf("%s: the last request that failed began %.2f leases after the power loss", name, float64(last.Sub(died))/float64(testLease))
+		t.Logf("%s: the last request that failed began %.2f leases after the power loss", name, float64(last.Sub(died))/float64(lease))
 		finish(t, name, run)
 	}
 }
