@@ -61,3 +61,16 @@ func TestARestartDoesNotTellThatTheVirtualIPIsGone(t *testing.T) {
 		}
 	}
 }
+
+// The first two releases cannot run a cluster that uses newer features, as each one from init does. So nothing
+// has to be converted for them.
+func TestARestartRemovesNoAddress(t *testing.T) {
+	t.Parallel()
+	service := web("sourceip", "tcp/80")
+	service.OtherPorts = "closed"
+	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": service}})
+	atStop, atStart := addressEvents(t, l, l.Nodes[1])
+	if added := append(atStop[serviceAddr], atStart[serviceAddr]...); slices.Contains(added, false) {
+		t.Errorf("an event removes %s: %v", serviceAddr, added)
+	}
+}

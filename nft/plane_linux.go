@@ -282,7 +282,12 @@ func (p *Plane) removeUnguarded() error {
 
 // Withdraw removes the shared addresses for which this node no longer answers. Call it when the
 // agent ends, because nobody repairs the rules then. An ordinary lease is waited for until it ends.
-func (p *Plane) Withdraw() error {
+// The others get the form in which every release knows them.
+func (p *Plane) Withdraw() error { return errors.Join(p.WithdrawUnused(), p.addresses.Park()) }
+
+// WithdrawUnused is Withdraw where no release before the third can follow. The addresses that stay are left as
+// they are, so other programs see no change.
+func (p *Plane) WithdrawUnused() error {
 	left, err := p.LeaseLeft()
 	if err != nil {
 		return err
@@ -294,5 +299,5 @@ func (p *Plane) Withdraw() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	keep := slices.DeleteFunc(slices.Clone(p.addresses.Wanted()), func(a spec.Address) bool { return left == 0 || !p.tables.Hears(a) })
-	return errors.Join(p.addresses.Keep(keep), p.addresses.Park())
+	return p.addresses.Keep(keep)
 }

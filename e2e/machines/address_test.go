@@ -3,6 +3,7 @@
 package machines
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -35,14 +36,30 @@ func TestProgramsThatFollowAddresses(t *testing.T) {
 	})
 }
 
-// n1 is a cluster of its own.
+// n1 is a cluster of its own, and n2 has an IPsec tunnel to the virtual IP.
 func TestAGatewayWithTunnelsAndRoutes(t *testing.T) {
 	t.Parallel()
-	l := Start(t, Options{Nodes: 1, Suite: Debian13})
-	n1 := l.Nodes[0]
+	l := Start(t, Options{Nodes: 2, Suite: Debian13})
+	n1, client := l.Nodes[0], l.Nodes[1]
 	n1.Run("earshot init " + VIP + " 80")
 	l.AwaitShares(n1)
 
+	l.Step("strongSwan keeps a tunnel on the virtual IP", func(t *testing.T) {
+		const config = "connections {\n c {\n %s\n local {\n auth = psk\n id = %s\n }\n remote {\n auth = psk\n }\n }\n}\nsecrets {\n ike {\n secret = only-a-test\n }\n}\n"
+		n1.Write("/etc/swanctl/conf.d/test.conf", fmt.Sprintf(config, "", "gateway"))
+		client.Write("/etc/swanctl/conf.d/test.conf", fmt.Sprintf(config, "remote_addrs = "+VIP, "client"))
+		l.RunAll("systemctl start strongswan")
+		n1.Await("earshot service add " + VIP + " udp/500 udp/4500 --yes")
+		client.Await("swanctl --initiate --ike c --timeout 5")
+		n1.Run("systemctl restart earshot")
+		l.AwaitShares(n1)
+		l.Lasts(time.Second) // strongSwan looks at its paths 100 ms after an event
+		l.Each(func(m *Machine) {
+			if tunnels := m.Run("swanctl --list-sas 2>/dev/null"); !strings.Contains(tunnels, "'gateway' @ "+VIP+"[") {
+				t.Errorf("%s has:\n%s", m.Name, tunnels)
+			}
+		})
+	})
 	l.Step("systemd-networkd leaves the route for BGP alone", func(t *testing.T) {
 		const file, route = "/etc/systemd/networkd.conf.d/earshot.conf", "ip route show table 7440 | grep blackhole"
 		n1.Write(file, networkRecipe(t, "# "+file+"\n"))

@@ -115,7 +115,7 @@ func (n *node) join(timing protocol.Timing) error {
 }
 
 func (n *node) close() {
-	n.kernel.close(n.log)
+	n.kernel.close(n.log, n.store)
 	if n.control != nil {
 		n.control.Close()
 	}
