@@ -17,18 +17,28 @@ func (h *Holder) TakeRestartLease(ctx context.Context) error {
 	has := h.restarting && time.Now().Before(h.restartEnd)
 	h.mu.Unlock()
 	if has { // the quorum may be gone, and a new one is not worth a long wait
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, h.timing.Tick)
+		short, cancel := context.WithTimeout(ctx, h.timing.Tick)
 		defer cancel()
+		if h.restartLease(short, true) == nil || h.keepRestartLease() {
+			return nil
+		}
+		// The quorum has just come back, and an ordinary lease has replaced the one that the node had.
 	}
-	err := h.restartLease(ctx, true)
+	if err := h.restartLease(ctx, true); err != nil && !h.keepRestartLease() {
+		return err
+	}
+	return nil
+}
+
+// keepRestartLease has the agent end under the restart lease that the node has, if there is one.
+func (h *Holder) keepRestartLease() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err != nil && h.restarting && time.Now().Before(h.restartEnd) {
-		h.until, h.stopping = h.restartEnd, true
-		return nil
+	if !h.restarting || !time.Now().Before(h.restartEnd) {
+		return false
 	}
-	return err
+	h.until, h.stopping = h.restartEnd, true
+	return true
 }
 
 // restartLease asks for a restart lease and installs it. ends: the agent ends under it. Otherwise the
