@@ -48,7 +48,7 @@ func TestTheLogTellsWhatHappened(t *testing.T) {
 		event event.Event
 		want  slog.Level
 	}{
-		{event.Event{Type: event.Fail, Node: "b"}, slog.LevelInfo},
+		{event.Event{Type: event.Fail, Node: "b"}, slog.LevelWarn},
 		{event.Event{Type: event.Out, Node: "b"}, slog.LevelInfo},
 		{event.Event{Type: event.Gain, Node: "a"}, slog.LevelInfo},
 		{event.Event{Type: event.Gain, Node: "b"}, slog.LevelDebug},
