@@ -52,6 +52,9 @@ func (t NetworkTest) AskKernel(about []spec.Address) error { return t.frames.Ask
 
 func (t NetworkTest) KernelAnswered() bool { return t.frames.KernelAnswered() }
 
+// WatchClients tells one of two nodes whether any client reaches it. See package frames.
+func (t NetworkTest) WatchClients(to []spec.Address) (bool, error) { return t.frames.WatchClients(to) }
+
 func (t NetworkTest) News() <-chan struct{} { return t.frames.News() }
 
 // SendRelayTest and RelayTests test the path of relayed frames (rule U10). See package frames.

@@ -95,10 +95,10 @@ func gatewayOn(ifi *net.Interface, virtual netip.Addr) (gateway, own netip.Addr)
 	return gateway, own
 }
 
-// A link is an interface, and whether it runs an XDP program.
+// A link is an interface, whether it runs an XDP program, and whether it is a bridge.
 type link struct {
 	*net.Interface
-	xdp bool
+	xdp, bridge bool
 }
 
 func findLink(name string) (l link, err error) {
@@ -108,7 +108,7 @@ func findLink(name string) (l link, err error) {
 			return fmt.Errorf("find interface %s: %w", name, err)
 		}
 		a := found.Attrs()
-		l = link{&net.Interface{Index: a.Index, Name: a.Name, MTU: a.MTU, HardwareAddr: a.HardwareAddr}, a.Xdp != nil && a.Xdp.Attached}
+		l = link{&net.Interface{Index: a.Index, Name: a.Name, MTU: a.MTU, HardwareAddr: a.HardwareAddr}, a.Xdp != nil && a.Xdp.Attached, found.Type() == "bridge"}
 		return nil
 	})
 	return l, err

@@ -33,6 +33,7 @@ type Tester struct {
 	beacons   beacons
 	greetings greetings
 	watches   watches
+	clients   clientWatch
 }
 
 // NewTester returns a tester that hears by some taps.

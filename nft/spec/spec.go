@@ -40,6 +40,9 @@ type Ruleset struct {
 	// Claim says that this is no map: the node answers for all, because the other one is silent. The
 	// kernel stores that in place of the index, and a later process does not take it for a map.
 	Claim bool
+	// Guarded says that the node's own buckets are in TakingOver, because it is not sure that it reaches
+	// clients (rule S17). The rules are the same without it.
+	Guarded bool
 	// QueuePackets lets the rules queue packets that this node cannot judge alone (rule P24).
 	// Without it, buckets in TakingOver are treated as those in Draining, and protocols without a
 	// SYN change their node at once (rule P19).

@@ -1,0 +1,70 @@
+package nft
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"earshot/hashmode"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// A node hears a client of any of its addresses without a lease and without the bucket, and no beacon counts.
+func TestWatchClients(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		test := w.plane().NetworkTest()
+		s := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
+		services := []spec.Service{s}
+		for range 40 { // more than one filter takes
+			other := services[len(services)-1]
+			other.Name, other.Address = other.Name+"x", other.Address.Next()
+			services = append(services, other)
+		}
+		addresses, err := spec.Addresses(services)
+		nfttest.Must(t, err)
+		heard := func() bool {
+			got, err := test.WatchClients(addresses)
+			nfttest.Must(t, err)
+			return got
+		}
+		client := netip.AddrPortFrom(nfttest.Remote(v6, 1), 2000)
+		if heard() {
+			t.Fatal("a client is heard before any has sent")
+		}
+		for _, to := range []spec.Service{services[0], services[7], services[40]} {
+			p := nfttest.UDPTo(client, 80)
+			p.To = netip.AddrPortFrom(to.Address, 80)
+			w.sendTo(to.MAC, p)
+			nfttest.Eventually(t, "a client of "+to.Address.String(), heard)
+		}
+		beacon := nfttest.ESPTo(client)
+		beacon.Protocol = spec.TestProtocol
+		if w.sendTo(s.MAC, beacon); heard() {
+			t.Error("a beacon counts as a client")
+		}
+	})
+}
+
+// With br_netfilter, the rules of a node without a lease drop a frame before the bridge's own interface has it.
+func TestWatchClientsOnABridge(t *testing.T) {
+	w := newWorld(t)
+	w.stack(&netlink.Bridge{LinkAttrs: named("br0")}, true)
+	s := nfttest.Web(false, all16(), hashmode.Set{}, hashmode.Set{})
+	s.Interface = "br0"
+	p := w.plane()
+	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{s}}))
+	addresses, err := spec.Addresses([]spec.Service{s})
+	nfttest.Must(t, err)
+	test := p.NetworkTest()
+	heard := func() bool {
+		got, err := test.WatchClients(addresses)
+		nfttest.Must(t, err)
+		return got
+	}
+	heard() // opens the sockets
+	w.sendTo(s.MAC, nfttest.UDPTo(netip.AddrPortFrom(nfttest.Remote(false, 1), 2000), 80))
+	nfttest.Eventually(t, "a client", heard)
+}
