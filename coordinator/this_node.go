@@ -187,6 +187,14 @@ func (n *thisNode) Claimant() string {
 	return n.survivor.Claimant()
 }
 
+// Owed implements leader.Node.
+func (n *thisNode) Owed() *cluster.State {
+	if n.survivor == nil {
+		return nil
+	}
+	return n.survivor.Owed()
+}
+
 // Load is what this node's own buckets have to do.
 func (n *thisNode) Load() (protocol.LoadAnswer, error) {
 	load, err := n.cfg.Load.Buckets(n.handoff.Services())

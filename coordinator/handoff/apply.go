@@ -173,11 +173,13 @@ func (a *applier) publish(st *cluster.State, began time.Time) {
 // is missing, say, applies the map all the same. It answers nobody for that service, and the
 // leader gives its buckets to other nodes.
 func (a *applier) tell(want spec.Ruleset) error {
+	want, done := a.guard.over(want)
 	err := a.Kernel.Apply(want)
 	var partial *spec.PartialError
 	if err != nil && !errors.As(err, &partial) {
 		return fmt.Errorf("apply map %d: %w", want.Index, err)
 	}
+	done()
 	unsupported := map[string]string{}
 	if partial != nil {
 		for service, why := range partial.Services {

@@ -49,6 +49,8 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case <-a.Board.Changed:
 		case <-a.drains.ends.added:
 		case <-a.moved:
+		case <-a.guard.changed:
+			a.told = false
 		case <-due.C:
 		case <-retry:
 			a.distrust()

@@ -101,6 +101,8 @@ func New(c Config) *Node {
 		shared: n.shared, applier: &n.applier, wake: make(chan struct{}, 1),
 		withoutVerdict: map[spec.PacketID]queuedPacket{}, open: map[string]int{}, turnedAway: map[string]bool{},
 	}
+	g := &n.shared.guard
+	g.changed, g.held, g.queue = make(chan struct{}, 1), make(chan struct{}, 1), n.queue.wake
 	n.drains = drainer{
 		shared: n.shared, progress: &n.progress, ends: newDrainEnds(), wake: make(chan struct{}, 1),
 		limits: &drainLimits{node: c.Node}, udp: &n.udp, cut: map[string]uint64{},

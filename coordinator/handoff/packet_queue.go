@@ -126,7 +126,19 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	var decisions []spec.Decision
 	var left []queuedPacket
 	var questions []question
+	leased := len(packets) > 0 && q.Lease.Left(now) > 0
 	for _, p := range packets {
+		if next, guarded := q.guard.stepFor(p, leased); guarded && len(p.others) == 0 {
+			switch {
+			case next == stepPass:
+				decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Pass})
+			case next == stepWait && now.Sub(p.came) <= queueLimit:
+				left = append(left, p)
+			default:
+				decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Drop})
+			}
+			continue
+		}
 		next, nodes := stepFor(st, q.Node, known, o, p.QueuedPacket)
 		if next == stepAsk || next == stepWait {
 			p.noteOthers(st, q.Node)

@@ -19,6 +19,7 @@ type shared struct {
 	macs       atomic.Pointer[nodeMACs]
 	entry      atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
 	places     places
+	guard      guard
 }
 
 // ownInterfaces are this node's own interfaces by service, as its config file names them. The map

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/plan"
+	"earshot/raftstore/cluster"
 )
 
 // errClaims refuses a lease to a node that answers for all until the log gives it all buckets.
@@ -31,4 +32,20 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			return true
 		}
 	}
+}
+
+// giveBack undoes the moves of a death that cost no client anything yet, when the other one of two nodes is back
+// (rule S19). It reports whether that is under way: no other move is planned meanwhile.
+func (l *Leader) giveBack(ctx context.Context) bool {
+	before := l.node.Owed()
+	if before == nil {
+		return false
+	}
+	st := l.store.State()
+	other := st.Other(l.quorum.node).Name
+	if moves := plan.GiveBack(before, st, other); len(moves) > 0 {
+		l.log.Info("neither node has reached a client while they were apart: the peer gets its buckets back", "node", other)
+		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
+	}
+	return true
 }

@@ -24,6 +24,8 @@ func (otherParts) Alone() bool    { return false }
 
 func (otherParts) Claimant() string { return "" }
 
+func (otherParts) Owed() *cluster.State { return nil }
+
 type testStore interface {
 	Store
 	lease.VoterStore

@@ -89,6 +89,9 @@ type Node interface {
 	Alone() bool
 	// Claimant names the one of two nodes that answers for all without a leader; empty for none.
 	Claimant() string
+	// Owed is the state from before the death of the other one of two nodes, while that one is to get its
+	// buckets back; nil otherwise.
+	Owed() *cluster.State
 }
 
 // Leader is this node as the leader of the cluster.
@@ -247,8 +250,10 @@ func (l *Leader) step(ctx context.Context) error {
 	l.commitSettings(ctx, now)
 	l.commitMACs(ctx, now)
 	l.endProbations(ctx, now)
-	l.planMoves(ctx, now)
-	l.balanceLoad(ctx, now)
+	if !l.giveBack(ctx) {
+		l.planMoves(ctx, now)
+		l.balanceLoad(ctx, now)
+	}
 	l.ranAt = time.Now()
 	return nil
 }

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"earshot/coordinator/internal/absence"
 	"earshot/raftstore/cluster"
 )
@@ -26,4 +28,19 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 		c.NodeDead = &cluster.NodeDead{Node: silent, Term: term, Epoch: st.Epoch, Moves: AfterDeath(st, silent)}
 	}
 	return c, true
+}
+
+// GiveBack returns the moves that give a node the buckets which it had in an earlier state, as far as it can have them.
+func GiveBack(before, st *cluster.State, node string) (moves []cluster.Move) {
+	for _, name := range st.ServiceNames() {
+		was, is := before.Services[name], st.Services[name]
+		if !slices.Contains(takers(st, name), node) || was.Remapped != is.Remapped || was.Map.Len() != is.Map.Len() {
+			continue
+		}
+		had := was.Map.Where(was.Map.Buckets(), func(slot cluster.Slot) bool { return slot.Owner == node })
+		if lacks := is.Map.Where(had, func(slot cluster.Slot) bool { return slot.Owner != node }); !lacks.Empty() {
+			moves = append(moves, cluster.Move{Service: name, Buckets: lacks.String(), To: node})
+		}
+	}
+	return moves
 }

@@ -13,11 +13,15 @@ import (
 // opening is what one kernel accepts: new flows in the buckets of the mask, until the lease ends.
 type opening struct {
 	mask        uint64
+	guarded     uint64 // the buckets whose new flows its agent lets pass once it has heard clients (rule S17)
 	until       time.Time
 	index       uint64
 	unreachable bool   // no client can reach it
 	hidden      uint64 // the buckets whose frames are not relayed to it
 }
+
+// offered are the buckets in which a client that sends now is served.
+func (o *opening) offered() uint64 { return (o.mask | o.guarded) &^ o.hidden }
 
 // checker knows what all kernels open at every moment, and notes the first violation of I1 to I5.
 type checker struct {
@@ -46,13 +50,25 @@ const (
 
 // maskOf is what a ruleset opens under a lease.
 func maskOf(rs spec.Ruleset) uint64 {
+	return maskWhere(rs, func(s spec.Service) hashmode.Set { return s.Own.Union(s.TakenOver) })
+}
+
+// guardedIn is what a ruleset opens if the agent agrees.
+func guardedIn(rs spec.Ruleset) uint64 {
+	if !rs.Guarded {
+		return 0
+	}
+	return maskWhere(rs, func(s spec.Service) hashmode.Set { return s.TakingOver })
+}
+
+func maskWhere(rs spec.Ruleset, buckets func(spec.Service) hashmode.Set) uint64 {
 	mask := uint64(0)
 	for _, s := range rs.Services {
 		first := 0
 		if s.Name == "dns" {
 			first = webBuckets
 		}
-		for b := range s.Own.Union(s.TakenOver).All() {
+		for b := range buckets(s).All() {
 			mask |= 1 << (first + int(b))
 		}
 	}
@@ -92,7 +108,7 @@ func (j *checker) update(i int, change func(*opening)) {
 	j.noteOpen(now)
 	o := &j.openings[i]
 	change(o)
-	if o.mask == 0 || !now.Before(o.until) {
+	if o.mask|o.guarded == 0 || !now.Before(o.until) {
 		return
 	}
 	for other := range j.openings {
@@ -111,11 +127,11 @@ func (j *checker) noteOpen(now time.Time) {
 	for i := range j.openings {
 		o := &j.openings[i]
 		switch {
-		case o.mask == 0 || o.unreachable:
+		case o.unreachable:
 		case now.Before(o.until):
-			open |= o.mask &^ o.hidden
+			open |= o.offered()
 		default:
-			for m := o.mask &^ o.hidden; m != 0; m &= m - 1 {
+			for m := o.offered(); m != 0; m &= m - 1 {
 				b := bits.TrailingZeros64(m)
 				if o.until.After(j.covered[b]) {
 					j.covered[b] = o.until
@@ -134,7 +150,7 @@ func (j *checker) closeGaps(now time.Time, o *opening) {
 	if o.unreachable {
 		return
 	}
-	for m := o.mask &^ o.hidden; m != 0; m &= m - 1 {
+	for m := o.offered(); m != 0; m &= m - 1 {
 		b := bits.TrailingZeros64(m)
 		if j.all&(1<<b) != 0 {
 			j.measure(b, now.Sub(j.covered[b]))

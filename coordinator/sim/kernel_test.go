@@ -41,7 +41,7 @@ func (k *kernel) reboot() {
 	defer k.mu.Unlock()
 	k.index, k.ok, k.watcher, k.claims = 0, false, nil, false
 	k.node.world.traffic.restart(k.node)
-	k.node.world.checker.update(k.node.i, func(o *opening) { o.mask, o.until = 0, time.Time{} })
+	k.node.world.checker.update(k.node.i, func(o *opening) { o.mask, o.guarded, o.until = 0, 0, time.Time{} })
 	k.node.world.fabric.follow(k.node, spec.Ruleset{})
 }
 
@@ -138,7 +138,7 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 		if !time.Now().Before(o.until) {
 			o.until = time.Time{} // it has not opened what is in the mask now
 		}
-		o.mask, o.index = mask, rs.Index
+		o.mask, o.guarded, o.index = mask, guardedIn(rs), rs.Index
 		if back && time.Now().Before(o.until) {
 			w.checker.violate("I4: the kernel of %s went back from map %d to %d under a lease", k.kernel.node.name, before, rs.Index)
 		}

@@ -116,7 +116,7 @@ func (f *fabric) view() *fabricView {
 	return v
 }
 
-func (p switchPort) getsClients() bool { return !p.noCarrier && p.wrongVLAN == 0 }
+func (p switchPort) getsClients() bool { return !p.noCarrier && p.wrongVLAN+p.deaf == 0 }
 
 // mac is that of a node's interface. The caller holds the lock.
 func (f *fabric) mac(i int) spec.NodeMAC {
@@ -190,7 +190,7 @@ func (f *fabric) tell(port switchPort, n *node, s spec.Service) {
 		to = s.Relay.Self
 	}
 	mine := !s.Relay.Unicast || s.Relay.Entry || f.without == "U7"
-	if mine && !f.frozen && port.getsClients() && port.mute == 0 && f.neighbor[s.Name] != to {
+	if mine && !f.frozen && !port.noCarrier && port.wrongVLAN+port.mute == 0 && f.neighbor[s.Name] != to {
 		f.neighbor[s.Name] = to
 		f.world.log.note(n, "the router has %s for %s", to, s.Name)
 	}

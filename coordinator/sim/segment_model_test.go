@@ -20,12 +20,13 @@ type switchPort struct {
 	wrongVLAN int // all such ports are in the same one
 	filtered  int // the switch drops frames to the cluster MAC
 	mute      int // nothing leaves
+	deaf      int // nothing arrives
 	noRoute   int
 }
 
 // reaches reports whether a frame to the cluster MAC gets from this port to another.
 func (p switchPort) reaches(to switchPort) bool {
-	return p.mute == 0 && to.filtered == 0 && (p.wrongVLAN > 0) == (to.wrongVLAN > 0)
+	return p.mute == 0 && to.filtered+to.deaf == 0 && (p.wrongVLAN > 0) == (to.wrongVLAN > 0)
 }
 
 // outside is what else the clients' network has.
@@ -55,6 +56,7 @@ var (
 	wrongVLAN    = portFault(func(p *switchPort) *int { return &p.wrongVLAN })
 	filtered     = portFault(func(p *switchPort) *int { return &p.filtered })
 	sendsNothing = portFault(func(p *switchPort) *int { return &p.mute })
+	getsNothing  = portFault(func(p *switchPort) *int { return &p.deaf })
 	routeLost    = portFault(func(p *switchPort) *int { return &p.noRoute })
 )
 
@@ -131,6 +133,16 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 		got.Gateway = spec.GatewaySilent
 	}
 	return got, nil
+}
+
+// WatchClients: clients send all the time, unless the network is idle.
+func (p *wirePort) WatchClients(to []spec.Address) (bool, error) {
+	port, world := p.port()
+	heard := len(to) > 0 && !world.idle && !port.noCarrier && switchPort{}.reaches(port) && p.node.world.fabric.getsFrames(p.node)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	heard, p.watches = heard && p.watches, len(to) > 0
+	return heard, nil
 }
 
 // Gateway is as slow as the real probe at its worst: a second to the next request, and three without a reply.

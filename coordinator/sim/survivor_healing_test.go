@@ -29,7 +29,7 @@ func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {
 		voter.stop()
 		w.wantServes("while it restarts", voter, everything)
 		heal()
-		time.Sleep(2 * w.timing.Renew)
+		time.Sleep(150*time.Millisecond + w.timing.Renew/2) // it asks once in 150 ms
 		w.wantServes("beside the kernel of the voter", other, 0)
 		voter.start()
 	})

@@ -43,6 +43,7 @@ func (w *world) faultKinds() []fault {
 	all := slices.DeleteFunc(faults(), func(f fault) bool { return f.name == "wipe" || f.name == "forget" })
 	return append(all,
 		fault{"cable cut", bounded(4), cableCut},
+		fault{"port opens late", segmentBound, lasting(late(wrongVLAN))},
 		fault{"power lost", bounded(4), reboot},
 		fault{"beacons lost", bounded(4), beaconsLost},
 		fault{"cables out", bounded(4), unplug},

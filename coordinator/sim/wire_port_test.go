@@ -45,7 +45,7 @@ func (a *air) broken() bool {
 		return true
 	}
 	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], func(p switchPort) bool {
-		return p.wrongVLAN+p.filtered+p.mute > 0
+		return p.wrongVLAN+p.filtered+p.mute+p.deaf > 0
 	})
 }
 
@@ -81,6 +81,7 @@ type wirePort struct {
 	starved  time.Duration
 	watched  map[netip.Addr]time.Time // since when
 	probe    gatewayProbe
+	watches  bool // for clients
 	listens  bool // on the node's interface
 }
 

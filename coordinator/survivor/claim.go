@@ -17,6 +17,7 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	s.ears.wake(now)
 	s.mu.Unlock()
 	s.listen()
+	s.watch(now)
 	switch {
 	case s.withdraws:
 		s.withdraw(ctx)
@@ -31,14 +32,16 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	}
 	s.askKernel(now)
 	s.mu.Lock()
-	due, reply := s.ears.interval-time.Since(s.ears.spoke), s.ears.reply
+	due, reply, judged := s.ears.interval-time.Since(s.ears.spoke), s.ears.reply, s.ears.nextJudgement(now)
 	s.mu.Unlock()
 	if reply || due <= 0 {
 		s.speak()
 		due = s.Timing.Renew
 	}
-	if next := s.untilQuestion(); next > 0 {
-		due = min(due, next)
+	for _, next := range []time.Duration{s.untilQuestion(), judged} {
+		if next > 0 {
+			due = min(due, next)
+		}
 	}
 	return max(due, time.Millisecond)
 }
@@ -48,7 +51,7 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	elected, left := s.elected(), s.Lease.Left(now)
 	s.mu.Lock()
 	sure, hears := s.ears.sure(now, elected), s.ears.hears(now)
-	cutOff := s.ears.cutOff(now)
+	cutOff, givesWay := s.ears.cutOff(now), s.givesWay(now)
 	// A restart lease outlasts a leader that has died, so it does not show that only the beacons are lost.
 	judges := hears || !elected.IsZero() || now.Sub(s.ears.word) < s.Timing.Lease
 	twoLead := !elected.IsZero() && s.ears.second && s.ears.within(now, s.ears.bothLead)
@@ -58,6 +61,9 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 		s.call(ctx)
 	case left > 0 && twoLead: // after `earshot recover`, the old cluster may still have a node
 		s.Log.Warn("split brain: another node is leader, too; this node stops serving")
+		s.note("cannot end the lease", s.Lease.Revoke())
+	case left > 0 && givesWay:
+		s.Log.Warn("this node was cut off, and its peer has served the clients: it stops serving, so that their connections go on")
 		s.note("cannot end the lease", s.Lease.Revoke())
 	case left > 0 && cutOff:
 		s.Log.Warn("this node reaches neither clients nor its peer: it stops serving, so that the peer can take over")
@@ -101,14 +107,14 @@ func (s *Survivor) note(what string, err error) {
 	}
 }
 
-// mayClaim reports whether nothing speaks against a claim (rules S7, S8 and S15).
+// mayClaim reports whether nothing speaks against a claim (rules S7, S8, S15 and S18).
 func (s *Survivor) mayClaim(now time.Time) bool {
 	if s.Store.Leadership().Self || !s.Store.Armed() || s.Lease.Left(now) > 0 || !s.canServe() {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ears.silence(now) >= s.ears.silent() && s.ears.kernelSilent(now)
+	return s.ears.silence(now) >= s.ears.silent() && s.ears.kernelSilent(now) && !s.ears.outranked(now, s.reach())
 }
 
 // canServe reports whether this node takes part, and can serve a service that wants a survivor.
@@ -165,7 +171,7 @@ func entered(st *cluster.State, node string) *cluster.State {
 // goOn renews the claim, or ends it. Its lease counts from now, before this judgement.
 func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 	s.mu.Lock()
-	yields, answers := s.ears.yields(now), s.served != nil
+	yields, answers := s.ears.yields(now, s.reach()), s.served != nil
 	s.mu.Unlock()
 	st := s.Store.State()
 	switch {

@@ -30,6 +30,13 @@ type ears struct {
 	answers  time.Time // when the other node last said that it answers; zero: it does not
 	bothLead time.Time // when the other node last said that it leads although it knew that this one does
 
+	begun  time.Time // when the ears first listened for this other node
+	talked time.Time // the last word by TCP, which needs both directions
+	reach  reach     // what the other node last told of its own (rule S18)
+	told   time.Time // when that was
+	teller mark      // the newest beacon that could tell it
+	alone  solitude
+
 	asked      time.Time // the last question to the other kernel (rule S15)
 	unanswered time.Time // the first one since its last answer
 	enough     time.Time // one that was asked long enough after that
@@ -103,6 +110,12 @@ func (e *ears) hear(now time.Time, b beacon, wire bool, elected time.Time) {
 		return
 	}
 	e.read = m
+	// Over a link that carries one direction, beacons name none of ours. Each counts once, so a recording ends.
+	if !at.IsZero() || e.teller == (mark{}) || m.process == e.teller.process && m.newer(e.teller) {
+		if e.teller = m; b.reach != reachUntold {
+			e.reach, e.told = b.reach, now
+		}
+	}
 	if at.IsZero() {
 		// The other agent may have just started, or this one was stopped. A recording never names a
 		// new beacon, so it counts for T only.
@@ -140,6 +153,9 @@ func when(is bool, now time.Time) time.Time {
 func (e *ears) hearWord(at time.Time) {
 	if at.After(e.word) {
 		e.word = at
+	}
+	if at.After(e.talked) {
+		e.talked = at
 	}
 }
 
@@ -228,8 +244,13 @@ func (e *ears) kernelSilent(now time.Time) bool {
 }
 
 // yields reports whether this node must give up its claim (rule S13). Another claimant's kernel
-// answers, too. Its beacon comes about as soon as that answer, so the answer waits for it.
-func (e *ears) yields(now time.Time) bool {
+// answers, too. Its beacon comes about as soon as that answer, so the answer waits for it. own is
+// the reach that this node tells (rule S18).
+func (e *ears) yields(now time.Time, own reach) bool {
+	if outranked := e.outranked(now, own); outranked || own.outranks(e.otherReach(now)) {
+		e.answered = time.Time{}
+		return outranked
+	}
 	if e.otherClaims(now) {
 		e.answered = time.Time{}
 		return e.second

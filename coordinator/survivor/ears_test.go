@@ -198,13 +198,13 @@ func TestALeaderIsNotSureBesideAnotherS9(t *testing.T) {
 
 func TestWhoYieldsS13(t *testing.T) {
 	p := newPair(t)
-	p.want("first yields to nobody", p.a.yields(p.now), false)
+	p.want("first yields to nobody", p.a.yields(p.now, reachUntold), false)
 	p.fromA(flags{claims: true})
 	p.fromB(flags{claims: true})
-	p.want("the first of two claimants yields", p.a.yields(p.now), false)
-	p.want("the second of two claimants yields", p.b.yields(p.now), true)
+	p.want("the first of two claimants yields", p.a.yields(p.now, reachUntold), false)
+	p.want("the second of two claimants yields", p.b.yields(p.now, reachUntold), true)
 	p.fromB(flags{answers: true})
-	p.want("yields to a node with a lease", p.a.yields(p.now), true)
+	p.want("yields to a node with a lease", p.a.yields(p.now, reachUntold), true)
 }
 
 // The other kernel may have a restart lease while its agent is silent.
@@ -223,8 +223,8 @@ func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
 	}
 	p.b.hearKernel(p.now)
 	p.want("silent after an answer", p.b.kernelSilent(p.now), false)
-	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now), false)
+	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now, reachUntold), false)
 	p.pass(interval / 4)
-	p.want("yields", p.b.yields(p.now), true)
+	p.want("yields", p.b.yields(p.now, reachUntold), true)
 	p.want("a leader asks", p.b.asksEvery(p.now, false, true), time.Duration(0))
 }

@@ -65,7 +65,7 @@ func (s *Survivor) beacon() []byte {
 	lead, answers := s.Store.Leadership().Self, s.Lease.Answers(time.Now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := flags{answers: answers && !s.claiming, claims: s.claiming, leads: lead}
+	f := flags{answers: answers && !s.claiming, claims: s.claiming, leads: lead, reach: s.reach()}
 	return s.ears.next(time.Now(), f).encode(s.Keys.Or(s.Key)[0], s.Node)
 }
 
@@ -142,7 +142,8 @@ func (s *Survivor) MayBegin() bool {
 	elected := s.elected()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.claiming && s.ears.sure(time.Now(), elected)
+	now := time.Now()
+	return !s.claiming && !s.givesWay(now) && s.ears.sure(now, elected)
 }
 
 // Alone reports whether this is one of two nodes, and the other one has been silent for so long that it
@@ -201,7 +202,7 @@ func (s *Survivor) Claimant() string {
 	switch {
 	case s.claiming:
 		return s.Node
-	case s.ears.otherClaims(time.Now()):
+	case s.ears.otherClaims(time.Now()), s.givesWay(time.Now()):
 		return v.state.Other(s.Node).Name
 	}
 	return ""

@@ -7,7 +7,7 @@
 //
 // Whether the other node lives shows on the clients' own network, because a client that reaches both
 // nodes must not get two answers. So the nodes send each other beacons there. docs/protocol.md has
-// the rules S4 to S15.
+// the rules S4 to S19.
 package survivor
 
 import (
@@ -67,6 +67,9 @@ type Wire interface {
 	AskKernel(about []spec.Address) error
 	// KernelAnswered reports whether an answer has come by now, and forgets it.
 	KernelAnswered() bool
+	// WatchClients reports whether a client's frame to one of the addresses has come since the last call. The
+	// first call begins to watch, and one without addresses ends that.
+	WatchClients(to []spec.Address) (bool, error)
 	// News signals that a message or an answer has come.
 	News() <-chan struct{}
 }
@@ -96,6 +99,14 @@ type Kernel interface {
 	AnswerAll(ctx context.Context, st *cluster.State) error
 	// Addresses are the shared addresses of a state, as this node has them.
 	Addresses(st *cluster.State) []spec.Address
+	// Guard has the kernel reset no connection, and queue the packets that open a flow. These pass, or
+	// wait while the nodes are apart, or are dropped. Held signals that one waits.
+	Guard(on, apart, passes bool)
+	Held() <-chan struct{}
+	// Released reports whether no owner of a bucket waits for this node's release.
+	Released(slot cluster.Slot) bool
+	// AnnounceAgain tells the network where the addresses are, if the node has a lease.
+	AnnounceAgain()
 }
 
 // Readiness says which services this node cannot serve, and why.
@@ -114,9 +125,15 @@ type Survivor struct {
 	claiming bool           // this node claims, or is about to
 	served   *cluster.State // see Serves
 	since    time.Time
+	able     bool           // the node could have taken over when it was last alone
+	guarded  bool           // its kernel is on guard, or about to be
+	ends     bool           // its agent does
+	owed     *cluster.State // see Owed
 
 	// All below is used by Run alone.
 	sought    time.Time // when the addresses were last looked up
+	held      bool      // the guard has queued a packet since the last step
+	announced time.Time // when the addresses were last announced against the other node
 	looked    time.Time // the look at the clock from which the claim's lease counts
 	withdraws bool      // the claim is being given up
 	turn      int       // counts the questions to the other kernel
@@ -129,6 +146,7 @@ type view struct {
 	state     *cluster.State
 	active    bool           // one of two nodes is to survive the other
 	addresses []spec.Address // where to send beacons
+	whole     *cluster.State // the last state in which the other node had not failed
 	returned  time.Time      // when the other node last came back, or its agent restarted
 }
 
@@ -150,27 +168,37 @@ func (s *Survivor) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		news := s.Wire.News()
+		news, held := s.Wire.News(), s.Kernel.Held()
 		switch was, is := s.follow(); {
 		case is:
 			if !was {
 				s.meet()
 			}
 			timer.Reset(s.step(ctx))
-			if s.Lease.Left(time.Now()) > 0 && !s.claims() {
+			s.mu.Lock()
+			alone := s.ears.alone
+			s.mu.Unlock()
+			if s.Lease.Left(time.Now()) > 0 && !s.claims() && alone.lost.IsZero() {
 				news = nil // the next step is soon enough, and an idle node wakes up half as often
+			}
+			if !alone.first.IsZero() {
+				held = nil
 			}
 		case s.claims():
 			s.withdraw(ctx)
 			timer.Reset(s.Timing.Renew)
 		default:
 			news = nil
+			s.watchClients(false)
+			s.Kernel.Guard(false, false, false)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
 		case <-news:
+		case <-held:
+			s.held = true
 		case <-changed:
 		}
 	}
@@ -188,7 +216,10 @@ func (s *Survivor) follow() (was, is bool) {
 	if st == before.state && !lost {
 		return before.active, before.active
 	}
-	now := &view{state: st, addresses: before.addresses, returned: before.returned}
+	now := &view{state: st, addresses: before.addresses, returned: before.returned, whole: before.whole}
+	if !st.Other(s.Node).Failed {
+		now.whole = st
+	}
 	if was, is := before.state.Other(s.Node), st.Other(s.Node); was.Changed != is.Changed || was.Restarting() != is.Restarting() {
 		now.returned = time.Now()
 	}
@@ -231,7 +262,7 @@ func (s *Survivor) meet() {
 	s.begin()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.read = mark{}
+	s.ears.read, s.ears.begun, s.ears.alone, s.owed = mark{}, time.Now(), solitude{}, nil
 }
 
 // begin has the ears listen anew.

@@ -1,0 +1,101 @@
+package handoff
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+)
+
+// guard keeps one of two nodes from acting on clients that may be the other one's (rule S17). The kernel has the
+// node's buckets as if it were taking them over: known flows go on, new ones are queued, and nothing is reset.
+// All other parts of this package go by the ruleset without the guard.
+type guard struct {
+	changed chan struct{} // the kernel is to go on guard, or off it
+	held    chan struct{} // a packet waits because of the guard
+
+	mu        sync.Mutex
+	on, apart bool
+	passes    bool
+	applied   bool          // the kernel is on guard, or is just changing
+	lifted    time.Time     // when it last was
+	own       bucketSets    // the buckets of the last ruleset that no other node has flows in
+	queue     chan struct{} // wakes the packet queue
+}
+
+// Guard implements survivor.Kernel.
+func (n *Node) Guard(on, apart, passes bool) {
+	g := &n.shared.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if on != g.on {
+		protocol.Signal(g.changed)
+	}
+	if apart != g.apart || passes != g.passes {
+		protocol.Signal(g.queue)
+	}
+	g.on, g.apart, g.passes = on, apart, passes
+}
+
+// Held implements survivor.Kernel.
+func (n *Node) Held() <-chan struct{} { return n.shared.guard.held }
+
+// Guarded reports whether the kernel is on guard.
+func (n *Node) Guarded() bool {
+	g := &n.shared.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.on || g.applied
+}
+
+// over returns the ruleset for the kernel. Call done when the kernel has it.
+func (g *guard) over(rs spec.Ruleset) (_ spec.Ruleset, done func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	on, own := g.on, setsOf(rs, func(s spec.Service) hashmode.Set { return s.Own })
+	g.applied = g.applied || on
+	done = func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.applied && !on {
+			g.lifted = time.Now()
+			protocol.Signal(g.queue)
+		}
+		g.applied, g.own = on, own
+	}
+	if !on {
+		return rs, done
+	}
+	rs.Services, rs.Guarded = slices.Clone(rs.Services), true
+	for i, s := range rs.Services {
+		if rs.QueuePackets {
+			s.TakingOver = s.TakingOver.Union(s.Own)
+		} else { // a failover must not wait for the client's second SYN
+			s.TakenOver = s.TakenOver.Union(s.Own)
+		}
+		s.Own = hashmode.Set{}
+		rs.Services[i] = s
+	}
+	return rs, done
+}
+
+// stepFor decides about a packet that the guard has queued. It is none of these if ok is false.
+func (g *guard) stepFor(p queuedPacket, leased bool) (next step, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case !g.own.has(bucketOf(p.QueuedPacket)) || !g.applied && p.came.Sub(g.lifted) > queueRetry:
+		return stepDrop, false
+	case !leased:
+		return stepDrop, true
+	case !g.applied || g.passes || p.Leaves:
+		return stepPass, true
+	case g.on && !g.apart: // the bucket may go to the other node, and is not released while a packet waits
+		return stepDrop, true
+	}
+	protocol.Signal(g.held)
+	return stepWait, true
+}

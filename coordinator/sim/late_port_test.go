@@ -1,0 +1,193 @@
+package sim
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+// late is a fault of the only port of a node: it has link, and the other node is lost with the clients.
+func late(port func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
+	return func(w *world, n *node, length time.Duration) func() {
+		opens, connects := port(w, n, length), cutOff(w, n, length)
+		return func() {
+			opens()
+			connects()
+		}
+	}
+}
+
+// bootsBehind has a node lose its power, and start while its port forwards nothing.
+func bootsBehind(w *world, n *node, length time.Duration) func() {
+	opens := late(wrongVLAN)(w, n, length)
+	reboot(w, n, length)()
+	return opens
+}
+
+// connections are those of one node to the service web, one in each bucket in which it has opened flows.
+type connections struct {
+	node *node
+	all  map[hashmode.Bucket]packet
+}
+
+// open opens one in each bucket that the node serves. They keep its drains from ending.
+func (c *connections) open() {
+	v := c.node.world.traffic
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.table(c.node)
+	for b := range t.sets["web"].Own.All() {
+		if _, has := c.all[b]; has || !v.reaches(c.node) {
+			continue
+		}
+		if p := v.syn("web", b); v.world.fabric.receivers(p)(c.node) {
+			p.life = time.Hour
+			c.all[b], t.flows[p.flow] = p, flow{packet: p, began: time.Now()}
+		}
+	}
+}
+
+// send sends a segment on each. The other node's kernel resets those of its own buckets, because it does not know them.
+func (c *connections) send() {
+	w, v := c.node.world, c.node.world.traffic
+	other := w.all()[1-c.node.i]
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.reaches(other) {
+		return
+	}
+	for b := range v.table(other).sets["web"].Own.All() {
+		if p, has := c.all[b]; has && w.fabric.receivers(p)(other) {
+			w.checker.fail("S17: %s resets a connection of %s in web/%d", other.name, c.node.name, b)
+		}
+	}
+}
+
+// close demands that the node still answers all of them.
+func (c *connections) close() {
+	v := c.node.world.traffic
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.table(c.node)
+	for b, p := range c.all {
+		if !t.answers("web", b) || !v.reaches(c.node) {
+			v.world.checker.fail("S18: the connection of %s in web/%d gets no answer", c.node.name, b)
+		}
+		delete(t.flows, p.flow)
+	}
+}
+
+// returnsLate makes one such fault. The connections of the node that stays send every 10 ms. In an idle
+// network they pause while it lasts.
+func (w *world) returnsLate(away *node, how fault, length time.Duration, idle bool) bool {
+	w.air.change(func(a *air) { a.outside.idle = idle })
+	c := connections{node: w.all()[1-away.i], all: map[hashmode.Bucket]packet{}}
+	c.open()
+	w.checker.expect(how.name, bounded(5)(w))
+	w.begin(how, away, length)
+	if idle { // the clients send again just when the port opens
+		time.Sleep(length)
+		w.air.change(func(a *air) { a.outside.idle = false })
+		length = 0
+	}
+	for end := time.Now().Add(length + 8*w.timing.Lease); time.Now().Before(end) && w.checker.ok(); time.Sleep(10 * time.Millisecond) {
+		c.open()
+		c.send()
+		w.checker.findGaps()
+	}
+	c.close()
+	return w.settle(how.name, time.Minute)
+}
+
+// Either of two nodes is away with its link up, for 0.5 to 30 s. The other one loses no connection.
+func TestANodeThatReturnsBreaksNoConnectionS17S18S19(t *testing.T) {
+	ways := []fault{
+		{name: "blocked port", do: late(wrongVLAN)},
+		{name: "boot behind a blocked port", do: bootsBehind},
+		{name: "link only receives", do: late(sendsNothing)},
+		{name: "link only sends", do: late(getsNothing)},
+	}
+	const perCluster = 16 // each way for either node, with clients that send and in a silent network
+	for i := range max(option[int]("late")/perCluster, 4) {
+		s := setting{ // every second pair of clusters has new flows, too
+			seed: 4*(option[uint64]("seed")<<16+uint64(i)) + uint64(i/2%2), nodes: 2, lease: 300 * time.Millisecond,
+			quorumLoss: cluster.QuorumLossSurvive, unicast: i%2 == 1, joined: i%3 == 0, debug: option[bool]("debug"),
+		}
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			o := bubble(t, s, func(w *world) {
+				for j, ok := 0, w.startCluster(); ok && j < perCluster; j++ {
+					time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
+					away := []*node{w.leader(), w.followers()[0]}[j%2]
+					short := w.faultRandom.float() * w.faultRandom.float() // the short ones meet a takeover halfway
+					length := time.Duration(float64(500*time.Millisecond) * math.Pow(60, short))
+					ok = w.returnsLate(away, ways[j/2%4], length, j >= 8)
+				}
+			})
+			if o.violation != "" {
+				t.Fatalf("%s\n%s\n%s", o.violation, o.story, o.violation)
+			}
+		})
+	}
+}
+
+// The voter dies in a network without traffic. The first client is served without a second SYN, even if only the
+// packet queue sees it.
+func TestTheFirstClientOfASilentNetworkIsServedS17(t *testing.T) {
+	twoSurvive(t, func(w *world) {
+		if w.sendsPackets {
+			return
+		}
+		voter, other := w.leader(), w.followers()[0]
+		w.air.change(func(a *air) { a.outside.idle = true })
+		w.checker.expect("the voter loses power", w.survived())
+		defer reboot(w, voter, 0)()
+		time.Sleep(4 * w.timing.Lease)
+		w.wantServes("having heard no client", other, 0)
+		v := w.traffic
+		v.mu.Lock()
+		p := v.syn("web", 0)
+		p.life = time.Second
+		v.receive(other, p)
+		v.mu.Unlock()
+		time.Sleep(w.timing.Renew * 11 / 5)
+		v.mu.Lock()
+		_, served := v.table(other).flows[p.flow]
+		v.mu.Unlock()
+		if !served {
+			w.checker.fail("S17: the first SYN still waits")
+		}
+		time.Sleep(w.timing.Renew * 2 / 5)
+		w.wantServes("to reset the clients of the dead node", other, everything)
+	})
+}
+
+// The first clients come just before the voter's port opens. The other node yields then, so it must not have accepted them.
+func TestAClaimantOnGuardAcceptsNoFlowS17(t *testing.T) {
+	twoSurvive(t, func(w *world) {
+		if w.sendsPackets {
+			return
+		}
+		voter, other := w.leader(), w.followers()[0]
+		w.air.change(func(a *air) { a.outside.idle = true })
+		w.checker.expect("the voter's port is blocked", bounded(5)(w))
+		opens := late(wrongVLAN)(w, voter, 0)
+		time.Sleep(4 * w.timing.Lease)
+		w.air.change(func(a *air) { a.outside.idle = false })
+		w.traffic.mu.Lock()
+		p := w.traffic.syn("web", 0)
+		p.life = time.Second
+		w.traffic.receive(other, p)
+		w.traffic.mu.Unlock()
+		time.Sleep(w.timing.Renew)
+		w.traffic.mu.Lock()
+		_, accepted := w.traffic.table(other).flows[p.flow]
+		w.traffic.mu.Unlock()
+		if opens(); accepted {
+			w.checker.fail("S17: %s has accepted a flow before it could tell its reach", other.name)
+		}
+	})
+}

@@ -1,0 +1,136 @@
+package survivor
+
+import (
+	"slices"
+	"time"
+
+	"earshot/coordinator/plan"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// watch is the part of a step that looks for clients, puts the kernel on guard and ends a meeting (rules S17 to S19).
+func (s *Survivor) watch(now time.Time) {
+	s.mu.Lock()
+	apart := s.ears.apart(now)
+	s.mu.Unlock()
+	clients := s.watchClients(apart)
+	v := s.seen.Load()
+	other := v.state.Other(s.Node)
+	// Only a node that could take over may tell the other one to give way.
+	able := apart && (s.Store.Leadership().Self || s.Store.Armed()) && s.canServe()
+
+	s.mu.Lock()
+	s.ears.judgeReach(now, clients)
+	if apart {
+		s.able, s.owed = able, nil
+	}
+	s.mu.Unlock()
+	s.meeting(now, v)
+
+	s.mu.Lock()
+	// The kernel of an agent that restarts serves its own clients alone, and answers before any claim (rule S15).
+	was := s.guarded
+	s.guarded = s.ears.doubts(now) && !s.ends && (s.claiming || !other.Restarting() || !s.ears.alone.met.IsZero() && s.guarded)
+	// A claimant on guard may yet yield, and would lose the flows that it has accepted. The voter drains them.
+	guarded, passes, never := s.guarded, s.ears.passes(now) && !s.claiming, s.ears.alone.reach == reachNone
+	deaf := apart && s.ears.otherReach(now) == reachNone && now.Sub(s.announced) >= s.Timing.Lease
+	s.mu.Unlock()
+	s.Kernel.Guard(guarded, apart, passes)
+	if guarded && !was && never {
+		s.Log.Info("this node has reached no client since it lost its peer: it resets no connection until it does")
+	}
+	// A node whose link only sends takes over, and draws the clients of a unicast address to itself.
+	if deaf && slices.ContainsFunc(v.addresses, func(a spec.Address) bool { return a.Relay().Unicast }) {
+		s.announced = now
+		s.Kernel.AnnounceAgain()
+	}
+}
+
+// watchClients reports whether a client was heard since the last step. A node that cannot look must not stay on guard.
+func (s *Survivor) watchClients(apart bool) bool {
+	var addresses []spec.Address
+	if apart {
+		addresses = s.seen.Load().addresses
+	}
+	heard, err := s.Wire.WatchClients(addresses)
+	if err != nil {
+		s.Log.Debug("cannot watch for clients", "error", err)
+	}
+	// The rules also take frames that the watch does not see, such as those to this node's own MAC.
+	heard, s.held = heard || s.held || err != nil, false
+	return heard
+}
+
+// reach is what this node tells of its reach. A low one is a promise that it is on guard, or serves nobody. The
+// caller holds the lock.
+func (s *Survivor) reach() reach {
+	if r := s.ears.alone.reach; s.able && (r == reachNow || s.guarded) {
+		return r
+	}
+	return reachUntold
+}
+
+// meeting ends this node's solitude when the nodes have settled who goes on.
+func (s *Survivor) meeting(now time.Time, v *view) {
+	leads, leased := s.Store.Leadership().Self, s.Lease.Left(now) > 0
+	s.mu.Lock()
+	met, own, other := s.ears.alone.met, s.reach(), s.ears.otherReach(now)
+	if !met.IsZero() && leads && own == reachNone && other == reachNone && v.state.Other(s.Node).Failed {
+		s.owed = v.whole
+	}
+	owed, claiming := s.owed, s.claiming
+	unsettled := s.ears.echo.Before(met.Add(-s.ears.lost())) || s.ears.otherClaims(now) // TCP may be faster than a beacon
+	s.mu.Unlock()
+	switch {
+	case met.IsZero(), claiming, other.outranks(own):
+		return
+	case now.Sub(met) >= s.ears.beacons(meetingLasts):
+	case unsettled, own.outranks(other) && !leased, owed != nil && !s.repaid(owed, v.state):
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ears.alone, s.owed = solitude{}, nil
+}
+
+// repaid reports whether the other node has its buckets again, and this node's kernel has closed them.
+func (s *Survivor) repaid(owed, st *cluster.State) bool {
+	other := st.Other(s.Node)
+	if other.Failed || len(plan.GiveBack(owed, st, other.Name)) > 0 {
+		return false
+	}
+	for _, v := range st.Services {
+		if v.Map.Any(func(slot cluster.Slot) bool { return !s.Kernel.Released(slot) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// Owed is the state from before this node declared the other one dead, while that one is to get its buckets
+// back (rule S19). Otherwise it is nil.
+func (s *Survivor) Owed() *cluster.State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.owed
+}
+
+// givesWay reports whether the other node has reached clients that this one would take from it (rule S18). The
+// caller holds the lock.
+func (s *Survivor) givesWay(now time.Time) bool {
+	a := &s.ears.alone
+	if !s.ears.outranked(now, s.reach()) {
+		return false
+	}
+	// That lasts when the log has the other node back.
+	a.gaveWay = a.gaveWay || s.ears.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed
+	return a.gaveWay
+}
+
+// Leave takes the kernel off guard for good, because only an agent lets new flows pass there.
+func (s *Survivor) Leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ends = true
+}

@@ -1,0 +1,107 @@
+package survivor
+
+import (
+	"testing"
+	"time"
+)
+
+// hearsClients lets time pass for a, which hears clients or none. beacon is called once in each interval.
+func (p *pair) hearsClients(clients bool, d time.Duration, beacon func()) {
+	for step := range d / (interval / 10) {
+		p.pass(interval / 10)
+		if beacon != nil && step%10 == 0 {
+			beacon()
+		}
+		p.a.judgeReach(p.now, clients)
+	}
+}
+
+func TestWhenANodeHasReachedClientsS17(t *testing.T) {
+	p := newPair(t)
+	p.talk(time.Second)
+	p.hearsClients(true, 2*interval, nil)
+	p.hearsClients(false, time.Second, nil)
+	p.want("clients from before the fault count", p.a.alone.reach, reachNone)
+	p.want("doubts", p.a.doubts(p.now), true)
+
+	p.hearsClients(true, interval/4, nil)
+	p.want("lets flows pass before the other node could answer", p.a.passes(p.now), false)
+	p.hearsClients(false, interval/2, nil)
+	p.want("lets flows pass", p.a.passes(p.now), true)
+	p.want("doubts before two beacons are due", p.a.doubts(p.now), true)
+	p.hearsClients(false, 2*interval, nil)
+	p.want("reach", p.a.alone.reach, reachNow)
+
+	p.hearsClients(false, reachLasts*interval, nil)
+	p.want("reach after a long pause", p.a.alone.reach, reachEarlier)
+	p.want("doubts again", p.a.doubts(p.now), true)
+}
+
+// The beacons of b come, and name none of a's: a's link only receives, or b's only sends.
+func TestALinkThatCarriesOneDirectionS17(t *testing.T) {
+	for other, want := range map[reach]reach{reachNow: reachNone, reachNone: reachNow, reachUntold: reachNow} {
+		p := newPair(t)
+		p.talk(time.Second)
+		p.hearsClients(true, 2*time.Second, func() { p.fromB(flags{claims: true, reach: other}) })
+		p.want("reach", p.a.alone.reach, want)
+	}
+}
+
+// With a unicast MAC, b hears clients only when it has taken over. Until then a hears them, and cannot answer.
+func TestANodeThatIsNotHeardHasReachedNoClientS17(t *testing.T) {
+	p := newPair(t)
+	p.talk(time.Second)
+	tells := func(r reach) func() { return func() { p.fromB(flags{claims: true, reach: r}) } }
+	p.hearsClients(true, 13*interval, tells(reachNone))
+	p.want("reach before the other node could tell its own", p.a.alone.reach, reachNone)
+	p.hearsClients(true, time.Second, tells(reachNone))
+	p.want("reach beside a node that hears no client", p.a.alone.reach, reachNow)
+
+	p.hearsClients(true, interval, tells(reachNow))
+	p.want("reach after one beacon, as when a partition heals", p.a.alone.reach, reachNow)
+	p.hearsClients(true, 3*interval, tells(reachNow))
+	p.want("reach", p.a.alone.reach, reachNone)
+	p.want("yields", p.a.yields(p.now, reachNone), true)
+}
+
+// Beacons of two processes of the other node are each newer than the other one.
+func TestARecordingTellsNoReachS5(t *testing.T) {
+	p := newPair(t)
+	p.talk(time.Second)
+	p.hearsClients(true, 2*time.Second, func() {
+		for _, process := range []uint64{98, 99} {
+			p.a.hear(p.now, beacon{flags: flags{reach: reachNow}, process: process, number: 1}, true, time.Time{})
+		}
+	})
+	p.want("reach", p.a.alone.reach, reachNow)
+}
+
+func TestTheNodeThatReachedClientsGoesOnS18(t *testing.T) {
+	for _, c := range []struct {
+		own, voter reach
+		yields     bool
+	}{
+		{reachNow, reachNone, false}, {reachNow, reachEarlier, false}, {reachEarlier, reachNone, false},
+		{reachNone, reachNow, true}, {reachNow, reachNow, true}, {reachNone, reachNone, true},
+		{reachNow, reachUntold, true}, // a voter of release 0.3.0 never gives way
+	} {
+		p := newPair(t)
+		p.talk(time.Second)
+		p.a.hearKernel(p.now.Add(-interval))
+		p.fromB(flags{answers: true, leads: true, reach: c.voter})
+		if got := p.a.yields(p.now, c.own); got != c.yields {
+			t.Errorf("%+v: yields is %v", c, got)
+		}
+	}
+}
+
+// Release 0.3.0 reads the three flags below the reach, and tells none itself.
+func TestTheReachIsBesideTheOtherFlags(t *testing.T) {
+	key := []byte("key")
+	for r := range reachNow + 1 {
+		m := beacon{flags: flags{claims: true, reach: r}}.encode(key, "a")
+		if b, err := decode(m, key, "a"); err != nil || b.reach != r || m[1]&7 != 2 {
+			t.Errorf("reach %d: flags %08b, %+v, %v", r, m[1], b, err)
+		}
+	}
+}
