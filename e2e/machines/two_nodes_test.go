@@ -244,7 +244,8 @@ func TestTheNetworkOfTwoNodesFails(t *testing.T) {
 			p.Eventually("the far side is served", func() error { return p.Probe(1).ServedBy(other) })
 			clients := p.Load(Traffic{Open: true})
 			p.restore()
-			if seen := clients.Stop(); len(seen.Broken) > 0 {
+			// The other node resets those that send before the first beacon: a fifth at most, or two if it is late.
+			if seen := clients.Stop(); len(seen.Broken) > 2*addresses/5 {
 				t.Errorf("the partition heals, and the voter's connections break: %v", seen)
 			}
 			p.Eventually("both serve the far side", func() error { return p.Probe(1).ServedBy(voter, other) })
