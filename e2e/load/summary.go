@@ -120,3 +120,17 @@ func (s Summary) String() string {
 	}
 	return b.String()
 }
+
+// Left returns the requests of open connections and flows that a node had answered before, and that then failed
+// or were answered by another node.
+func (rs Records) Left(node string) (left Records) {
+	had := map[netip.AddrPort]bool{}
+	for _, r := range rs {
+		if r.Failure == "" && r.Node == node {
+			had[r.Client] = true
+		} else if had[r.Client] {
+			left = append(left, r)
+		}
+	}
+	return left
+}

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"time"
 
 	"earshot/e2e/kernelwatch"
 	"earshot/e2e/lab"
+	"earshot/e2e/load"
 )
 
 // Two nodes survive each other. Faults that cut all that connects them are for them alone: each one
@@ -21,6 +23,7 @@ func pairFaults() []fault {
 	return []fault{
 		{name: "halves", weight: 8, inject: (*injection).halves},
 		{name: "all cables", weight: 4, inject: onNode((*injection).allCables)},
+		{name: "port opens late", weight: 6, byHand: true, inject: onNode((*injection).opensLate)},
 		{name: "power cut", weight: 3, losesQuorum: true, restartsAll: true, inject: (*injection).powerCut},
 	}
 }
@@ -66,6 +69,28 @@ func (a *injection) allCables(n *lab.Node) error {
 		err := errors.Join(n.Port.Replug(), n.Cluster.Replug())
 		return errors.Join(err, lab.Poll(a.ctx, wholeLimit, func() error { return connected(n) }))
 	}))
+}
+
+// opensLate has a node's ports keep their link and forward nothing, as under spanning tree. The connections
+// of the other node send all the time, and none may break.
+func (a *injection) opensLate(n *lab.Node) error {
+	stays, client := a.others(n)[0], a.Clients[0]
+	open, err := load.Start(client.Namespace, load.Plan{
+		Kind: load.KeepAlive, Target: netip.AddrPortFrom(shared, 80), Sources: client.SourceList(16),
+		Rate: 500, Interval: 10 * time.Millisecond, Timeout: wholeLimit,
+	})
+	if err != nil {
+		return err
+	}
+	err = open.Await(64, wholeLimit)
+	from := a.monitor.Now()
+	err = errors.Join(err, a.CutOffClients(n), a.Isolate(n))
+	err = errors.Join(err, a.last(a.o.lease*5/3, 8*time.Second), a.rejoin(from, []*lab.Node{stays}, a.Heal), a.wait(2*a.o.lease))
+	records, stopped := open.Stop()
+	if left := records.Left(stays.Name); len(left) > 0 {
+		a.broken = append(a.broken, fmt.Errorf("%w: %s stayed, and %d of its connections broke, such as %+v", errViolation, stays.Name, len(left), left[0]))
+	}
+	return errors.Join(err, stopped)
 }
 
 // connected returns nil if the node's kernel sends frames to its cables. It may take a second to notice

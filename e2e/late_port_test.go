@@ -1,0 +1,141 @@
+package e2e
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/features"
+
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+)
+
+var lateRounds = flag.Int("late-rounds", 1, "how often each node of each cluster returns in each way, without -short")
+
+// A latePort is a way in which a node is away while its link is up.
+type latePort struct {
+	name  string
+	block func(l *lab.Lab, n *lab.Node) error
+}
+
+func latePorts() []latePort {
+	oneWay := func(sends bool) func(*lab.Lab, *lab.Node) error {
+		return func(l *lab.Lab, n *lab.Node) (err error) {
+			// The client first: a node that hears it after it has lost its peer has reached a client.
+			for _, p := range []*lab.Port{l.Clients[0].Port, l.Nodes[0].Port, l.Nodes[1].Port} {
+				if sends {
+					err = errors.Join(err, l.Cut(p, n.Port))
+				} else {
+					err = errors.Join(err, l.Cut(n.Port, p))
+				}
+			}
+			return err
+		}
+	}
+	return []latePort{
+		{"returns", (*lab.Lab).CutOffClients},
+		{"boots", func(l *lab.Lab, n *lab.Node) error {
+			return errors.Join(l.CutOffClients(n), n.Kill(), n.Flush(), n.Start())
+		}},
+		{"only sent", oneWay(true)},
+		{"only received", oneWay(false)},
+	}
+}
+
+// Rules S17 to S19: the switch port of one of two nodes has link and forwards nothing, as under spanning tree.
+// When it opens, the other node loses no connection and no UDP flow.
+func TestANodeThatReturnsBreaksNoConnection(t *testing.T) {
+	type cluster struct {
+		name, mode string
+		v6, xdp    bool
+	}
+	clusters := []cluster{
+		{name: "multicast"}, {name: "unicast", mode: "unicast"}, {name: "stealth IPv6", mode: "stealth", v6: true},
+		{name: "unicast IPv6", mode: "unicast", v6: true}, {name: "XDP", xdp: true},
+	}
+	ways, lease, longest, rounds := latePorts(), 300*time.Millisecond, 100.0, *lateRounds
+	if !inFull(t) {
+		clusters, ways, lease, longest, rounds = clusters[:1], ways[:1], testLease, 3, 1
+	}
+	for _, c := range clusters {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			if err := features.HaveProgramType(ebpf.XDP); c.xdp && err != nil {
+				t.Skip("this machine runs no XDP programs:", err)
+			}
+			s := web("sourceip-sourceport", "tcp/80", "udp/7000")
+			s.QuorumLoss, s.MACMode = "survive", c.mode
+			if c.v6 {
+				s.Address = sixthAddr.String() + "/64"
+			}
+			l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Lease: lease, Mature: "0s", Strict: c.mode == "unicast"})
+			for _, n := range l.Nodes {
+				n.Config.XDP = c.xdp
+			}
+			startAgents(t, l)
+			singleVote(t, l)
+			for i := range 2 * len(ways) * rounds {
+				// From 5/3 of a lease on. The short ones meet a takeover halfway, so there are more of them.
+				length := time.Duration(float64(lease) * 5 / 3 * math.Pow(longest*3/5, rand.Float64()*rand.Float64()))
+				returnsLate(t, l, c.v6, ways[i/2%len(ways)], i%2 == 0, length)
+			}
+		})
+	}
+}
+
+func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, length time.Duration) {
+	t.Helper()
+	armed(t, l)
+	stays, away := leaderOf(t, l)
+	if voter {
+		stays, away = away, stays
+	}
+	what := fmt.Sprintf("%s (voter: %t) %s after %v", away.Name, voter, way.name, length.Round(time.Millisecond))
+	address, sources := serviceAddr, l.Clients[0].SourceList(12)
+	if v6 {
+		address, sources = sixthAddr, []netip.Addr{l.Clients[0].Port.IPv6}
+	}
+	connections := load.Plan{
+		Kind: load.KeepAlive, Target: netip.AddrPortFrom(address, webPort), Sources: sources,
+		Count: 12, Rate: 500, Interval: 10 * time.Millisecond, Timeout: time.Minute,
+	}
+	flows := connections
+	flows.Kind, flows.Target, flows.Count, flows.Timeout = load.Flow, netip.AddrPortFrom(address, echoPort), 4, 50*time.Millisecond
+	before := generate(t, l, connections)
+	if err := before.Await(4*connections.Count, takeOverLimit); err != nil {
+		t.Fatal(err)
+	}
+	if err := way.block(l, away); err != nil {
+		t.Fatal(err)
+	}
+	// These reach the node that stays, also in the other one's buckets.
+	during, datagrams := generate(t, l, connections), generate(t, l, flows)
+	if err := errors.Join(lab.Wait(t.Context(), length), l.Heal()); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s: %s", time.Now().Format(time.StampMilli), what)
+	becomes(t, formLimit, stays, "both have their shares", func(s status) error {
+		if web := s.service("web"); s.Cluster.Survivor != "" || web.owned(away.Name) != web.Buckets/2 || !s.node(away.Name).Alive {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
+	tcp := slices.Concat(finish(t, "connections from before", before), finish(t, "connections from meanwhile", during))
+	// A datagram may be lost: the node that stays has no lease until it takes over.
+	moved := slices.DeleteFunc(finish(t, "flows", datagrams).Left(stays.Name), func(r load.Record) bool { return r.Failure == load.Timeout })
+	if left := append(tcp.Left(stays.Name), moved...); len(left) > 0 {
+		t.Fatalf("%s: %s lost %d, such as %+v", what, stays.Name, len(left), left[0])
+	}
+	if tcp.Summary().Nodes[stays.Name] == 0 {
+		t.Fatalf("%s: %s had no connection", what, stays.Name)
+	}
+	whole(t, l, formLimit)
+}

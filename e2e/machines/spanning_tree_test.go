@@ -1,0 +1,33 @@
+//go:build machines
+
+package machines
+
+import (
+	"testing"
+)
+
+// The switch runs spanning tree, so the port of a machine that boots forwards only after 6 s. By then its agent
+// has taken the other node for dead.
+func TestARebootBehindSpanningTree(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	l.Form(Joined)
+	l.must(l.Wire.Service.Set("forward_delay", "300")) // hundredths of a second, for each of two states
+	l.must(l.Wire.Service.Set("stp_state", "1"))
+	for name, end := range map[string]func(*Machine){"a reboot": (*Machine).PowerOff, "the voter loses power": (*Machine).CutPower} {
+		l.Step(name, func(t *testing.T) {
+			l.restore()
+			m, others := l.Leader()
+			others[0].Await("journalctl --unit=earshot | grep 'on the clients. network' | tail -1 | grep 'takes over if it fails'")
+			end(m)
+			l.AwaitServed(others...)
+			clients := l.Load(Traffic{Open: true})
+			m.Boot()
+			l.AwaitShares()
+			if seen := clients.Stop(); len(seen.Failed)+len(seen.Broken) > 0 {
+				t.Error(seen)
+			}
+			m.Run("journalctl --boot --unit=earshot | grep 'this node has reached no client'")
+		})
+	}
+}
