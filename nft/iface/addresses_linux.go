@@ -192,6 +192,7 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 	s.wanted, s.waits, s.lookAgain, failed = all, map[netip.Addr]wait{}, time.Time{}, map[netip.Addr]error{}
 	defer func() { s.known, s.placed = nil, placed }()
 	var unread []error
+	found := map[netip.Addr]spec.Place{} // left by an earlier process: their life may be nearly over
 	for _, a := range all {
 		missing, err := s.putTwice(a, waits)
 		if slices.Contains(missing, missingAddress) {
@@ -203,7 +204,9 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 		}
 		switch {
 		case err == nil && s.waits[a.Addr].why == nil:
-			placed[a.Addr] = placeOf(a)
+			if placed[a.Addr] = placeOf(a); !known && !slices.Contains(missing, missingAddress) {
+				found[a.Addr] = placeOf(a)
+			}
 		case known:
 			placed[a.Addr] = was // so that its return is logged
 		}
@@ -214,6 +217,7 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 			failed[a.Addr] = err
 		}
 	}
+	s.renew(found)
 	return added, failed, errors.Join(unread...)
 }
 

@@ -2,7 +2,10 @@ package iface
 
 import (
 	"context"
+	"net/netip"
 	"time"
+
+	"earshot/nft/spec"
 )
 
 // lifeAfterLease is how long a shared address outlasts the longest lease of a kernel whose agent is
@@ -28,9 +31,17 @@ func (s *Addresses) Renew(ctx context.Context) {
 func (s *Addresses) renewAll() {
 	s.mu.Lock() // so that no address comes back that is just being removed
 	defer s.mu.Unlock()
+	s.renew(s.placed)
+}
+
+// renew gives these addresses their whole life again. The caller has the lock.
+func (s *Addresses) renew(which map[netip.Addr]spec.Place) {
+	if len(which) == 0 {
+		return
+	}
 	all, _ := s.list() // the next time may work
 	for _, a := range all {
-		if at, placed := s.placed[a.ip]; !placed || at.Interface != a.ifname || !a.shared() {
+		if at, placed := which[a.ip]; !placed || at.Interface != a.ifname || !a.shared() {
 			continue
 		}
 		if a.ip.Is6() {

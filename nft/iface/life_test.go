@@ -94,3 +94,20 @@ func TestWatchRenewsAddresses(t *testing.T) {
 		<-ended
 	})
 }
+
+// Agents that restart again and again end before their first periodic renewal.
+func TestANewProcessRenewsTheAddressesThatItFinds(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := nfttest.NewWorld(t)
+		putShared(t, open(w, 0), v6)
+		none := hashmode.Set{}
+		all, err := spec.Addresses([]spec.Service{nfttest.Web(v6, none, none, none)})
+		nfttest.Must(t, err)
+		_, _, err = open(w, time.Hour).Put(all)
+		nfttest.Must(t, err)
+		if left := life(w, v6); left < 3500 {
+			t.Errorf("it stays for %d s, as the last process left it", left)
+		}
+	})
+}
