@@ -34,7 +34,7 @@ func documentedBlock(t *testing.T, page, text string) string {
 func awaitWarning(m *Machine, text string) (found string) {
 	m.AwaitStatus("a warning with "+text, func(s api.Status) error {
 		for _, found = range s.Warnings {
-			if strings.Contains(found, text) {
+			if strings.Contains(found, text) && !strings.Contains(found, "waiting for the first health check") {
 				return nil
 			}
 		}
