@@ -62,7 +62,7 @@ func run(ctx context.Context, out io.Writer, seed uint64, seeds string, args []s
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	if j.toolchain, err = installedGo(); err != nil {
 		return err
 	}
