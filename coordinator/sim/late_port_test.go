@@ -191,3 +191,18 @@ func TestAClaimantOnGuardAcceptsNoFlowS17(t *testing.T) {
 		}
 	})
 }
+
+// The port opens just after the takeover. The voter's first beacon then names none of the other node's.
+func TestAPortThatOpensAtTheTakeoverS18(t *testing.T) {
+	boots := fault{name: "boot behind a blocked port", do: bootsBehind}
+	s := setting{seed: 4, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
+	o := bubble(t, s, func(w *world) {
+		for i, ok := time.Duration(0), w.startCluster(); ok && i < 24; i++ {
+			time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
+			ok = w.returnsLate(w.leader(), boots, 505*time.Millisecond+i*time.Millisecond, false)
+		}
+	})
+	if o.violation != "" {
+		t.Fatalf("%s\n%s", o.violation, o.story)
+	}
+}

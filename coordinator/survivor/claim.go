@@ -248,6 +248,8 @@ func (s *Survivor) askKernel(now time.Time) {
 	due, lasting := every > 0 && now.Sub(s.ears.asked) >= every, s.ears.lasting(now, s.claiming)
 	if due {
 		s.ears.ask(now)
+		// A beacon goes with a claimant's question, so that an agent tells its reach when its kernel answers.
+		s.ears.reply = s.ears.reply || s.claiming
 	}
 	if every == 0 {
 		s.ears.rest()

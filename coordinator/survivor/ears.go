@@ -111,10 +111,8 @@ func (e *ears) hear(now time.Time, b beacon, wire bool, elected time.Time) {
 	}
 	e.read = m
 	// Over a link that carries one direction, beacons name none of ours. Each counts once, so a recording ends.
-	if !at.IsZero() || e.teller == (mark{}) || m.process == e.teller.process && m.newer(e.teller) {
-		if e.teller = m; b.reach != reachUntold {
-			e.reach, e.told = b.reach, now
-		}
+	if m.process == e.teller.process && m.newer(e.teller) {
+		e.hearReach(now, m, b.reach)
 	}
 	if at.IsZero() {
 		// The other agent may have just started, or this one was stopped. A recording never names a
@@ -136,6 +134,7 @@ func (e *ears) hear(now time.Time, b beacon, wire bool, elected time.Time) {
 		}
 	}
 	e.word = now
+	e.hearReach(now, m, b.reach)
 	e.claims, e.answers, e.bothLead = when(b.claims, now), when(b.answers, now), time.Time{}
 	if !elected.IsZero() {
 		e.bothLead = when(b.leads && !at.IsZero() && !at.Before(elected), now)

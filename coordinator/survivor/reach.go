@@ -70,6 +70,13 @@ func (e *ears) contact() time.Time {
 // apart reports whether the node has no contact now.
 func (e *ears) apart(now time.Time) bool { return now.Sub(e.contact()) >= e.beacons(aloneAfter) }
 
+// hearReach takes in the reach of a beacon that counts.
+func (e *ears) hearReach(now time.Time, m mark, r reach) {
+	if e.teller = m; r != reachUntold {
+		e.reach, e.told = r, now
+	}
+}
+
 // otherReach is what the other node has told lately.
 func (e *ears) otherReach(now time.Time) reach {
 	if now.Sub(e.told) >= e.lost() {
