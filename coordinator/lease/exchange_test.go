@@ -15,7 +15,7 @@ func exchanging(t *testing.T, f func(u *holding)) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)
 		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
-			u.asked++
+			u.asked.Add(1)
 			return protocol.Grant{}, errors.New("not asked by a heartbeat")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -80,14 +80,14 @@ func TestRequestsOfTheirOwnAreSentOnlyWithoutHeartbeats(t *testing.T) {
 			}
 			time.Sleep(25 * time.Millisecond)
 			if synctest.Wait(); i == 5 {
-				u.asked = 0 // it had no lease, and told that it has one
+				u.asked.Store(0) // it had no lease, and told that it has one
 			}
 		}
-		if u.asked > 0 || u.kernelLeft() < 170*time.Millisecond {
-			t.Errorf("%d requests of their own beside heartbeats, %v of the lease are left", u.asked, u.kernelLeft())
+		if u.asked.Load() > 0 || u.kernelLeft() < 170*time.Millisecond {
+			t.Errorf("%d requests of their own beside heartbeats, %v of the lease are left", u.asked.Load(), u.kernelLeft())
 		}
 		time.Sleep(100 * time.Millisecond)
-		if synctest.Wait(); u.asked == 0 {
+		if synctest.Wait(); u.asked.Load() == 0 {
 			t.Error("no request without heartbeats")
 		}
 	})

@@ -27,7 +27,7 @@ type holding struct {
 	noMap     bool // the process has not brought its first map into the kernel
 	answer    func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error)
 	announced int
-	asked     int // how often answer was called, where the test counts
+	asked     atomic.Int64 // how often answer was called, where the test counts
 	number    atomic.Uint64
 }
 
