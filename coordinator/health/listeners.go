@@ -16,6 +16,10 @@ type Listener struct {
 	// DualStack is set for a socket on [::] that takes IPv4 clients, too.
 	DualStack bool
 	Inode     uint32
+	// FreeBind: it can be bound to an address that the machine lacks.
+	FreeBind bool
+	// Cgroup is the id of the cgroup that made it. The agent may not look at other processes' files.
+	Cgroup uint64
 	// queued is what the server has not taken yet: TCP connections, or bytes of UDP datagrams.
 	queued uint32
 }
@@ -25,30 +29,42 @@ const (
 	diagRequestSize = 56 // struct inet_diag_req_v2
 	diagMessageSize = 72 // struct inet_diag_msg
 	diagV6Only      = 11 // INET_DIAG_SKV6ONLY
+	diagCgroupID    = 21
+	diagSockopt     = 22
 	stateListen     = 10
 	stateNoPeer     = 7 // TCP_CLOSE, the state of a UDP socket that is not connected
+	// freeBindBits are the bit fields freebind and transparent of inet_diag_sockopt, in either bit order.
+	freeBindBits = 1<<2 | 1<<5
 )
 
 // Listeners lists the sockets that listen on a port of "tcp" or "udp". It uses sock_diag, because
 // /proc/net/tcp walks through every connection of a busy server.
 func Listeners(network string, port uint16) ([]Listener, error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
-	if err != nil {
-		return nil, fmt.Errorf("list %s sockets: %w", network, err)
-	}
-	defer unix.Close(fd)
 	var all []Listener
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		err := dump(fd, diagRequest(family, network, port), func(m []byte) {
-			if l := readListener(m); l.Address.Port() == port {
-				all = append(all, l)
-			}
-		})
-		if err != nil {
-			return nil, fmt.Errorf("list %s sockets: %w", network, err)
+	err := EachListener(network, port, func(l Listener) {
+		if l.Address.Port() == port {
+			all = append(all, l)
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	return all, nil
+}
+
+// EachListener calls take with each of them, those of IPv4 first. With port 0 it lists all ports.
+func EachListener(network string, port uint16, take func(Listener)) error {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return fmt.Errorf("list %s sockets: %w", network, err)
+	}
+	defer unix.Close(fd)
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		if err := dump(fd, diagRequest(family, network, port), func(m []byte) { take(readListener(m)) }); err != nil {
+			return fmt.Errorf("list %s sockets: %w", network, err)
+		}
+	}
+	return nil
 }
 
 func diagRequest(family byte, network string, port uint16) []byte {
@@ -123,8 +139,13 @@ func readListener(m []byte) Listener {
 		Inode:   binary.NativeEndian.Uint32(m[68:]),
 	}
 	for rest := m[diagMessageSize:]; len(rest) > unix.NLA_HDRLEN; {
-		if binary.NativeEndian.Uint16(rest[2:]) == diagV6Only {
-			l.DualStack = ip == netip.IPv6Unspecified() && rest[unix.NLA_HDRLEN] == 0
+		switch value := rest[unix.NLA_HDRLEN:]; binary.NativeEndian.Uint16(rest[2:]) {
+		case diagV6Only:
+			l.DualStack = ip == netip.IPv6Unspecified() && value[0] == 0
+		case diagCgroupID:
+			l.Cgroup = binary.NativeEndian.Uint64(value)
+		case diagSockopt:
+			l.FreeBind = value[0]&freeBindBits != 0
 		}
 		size := (int(binary.NativeEndian.Uint16(rest)) + unix.NLA_ALIGNTO - 1) &^ (unix.NLA_ALIGNTO - 1)
 		rest = rest[min(max(size, unix.NLA_HDRLEN), len(rest)):]

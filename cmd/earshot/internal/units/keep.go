@@ -64,7 +64,7 @@ type source struct {
 func sources(sockets []Socket) map[source]bool {
 	all := map[source]bool{}
 	for _, s := range sockets {
-		key := source{cgroup: s.cgroup}
+		key := source{cgroup: s.Cgroup}
 		if s.Protocol == "tcp" {
 			key.port = s.Address.Port()
 		}

@@ -22,7 +22,7 @@ func (s Systemd) Servers(ctx context.Context, sockets []Socket) ([]Server, error
 	cgroups := s.cgroupsByID()
 	servers := make([]Server, len(sockets))
 	for i, socket := range sockets {
-		servers[i] = Server{Socket: socket, Units: stoppedBy(cgroups[uint32(socket.cgroup)])}
+		servers[i] = Server{Socket: socket, Units: stoppedBy(cgroups[uint32(socket.Cgroup)])}
 	}
 	if !slices.ContainsFunc(servers, Server.unknown) {
 		return servers, nil
@@ -37,7 +37,7 @@ func (s Systemd) Servers(ctx context.Context, sockets []Socket) ([]Server, error
 }
 
 // UnitOf is the unit that has made a socket, or "".
-func (s Systemd) UnitOf(socket Socket) string { return unitIn(s.cgroupsByID()[uint32(socket.cgroup)]) }
+func (s Systemd) UnitOf(socket Socket) string { return unitIn(s.cgroupsByID()[uint32(socket.Cgroup)]) }
 
 func (s Server) unknown() bool { return len(s.Units) == 0 }
 

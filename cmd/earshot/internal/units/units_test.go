@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/coordinator/health"
 	"earshot/raftstore/cluster"
 )
 
@@ -91,7 +92,7 @@ func (f *fake) socket(port uint16, cgroup string) Socket {
 	if err := syscall.Stat(f.path(f.mount+cgroup), &st); err != nil {
 		f.t.Fatal(err)
 	}
-	s := Socket{Protocol: "tcp", cgroup: st.Ino}
+	s := Socket{Protocol: "tcp", Listener: health.Listener{Cgroup: st.Ino}}
 	s.Address = netip.AddrPortFrom(netip.IPv4Unspecified(), port)
 	return s
 }
@@ -180,7 +181,7 @@ func TestAnUnknownServerMayBeAnyService(t *testing.T) {
 		f.write("/proc/1/cgroup", "1:name=systemd:/init.scope\n0::/\n")
 		f.write("/proc/self/cgroup", "2:cpu:/\n1:name=systemd:/system.slice/earshot.service\n0::/\n")
 		f.keep()
-		f.after(lookPause, func() { f.sockets = []Socket{{Protocol: "tcp", cgroup: 1}} }, "cron.service", 1)
+		f.after(lookPause, func() { f.sockets = []Socket{{Protocol: "tcp", Listener: health.Listener{Cgroup: 1}}} }, "cron.service", 1)
 	})
 }
 
@@ -238,7 +239,7 @@ func TestSocketsOfAService(t *testing.T) {
 			return []cluster.Definition{{Address: netip.MustParsePrefix(address), Ports: []string{fmt.Sprintf(ports, port)}}}
 		}
 		got, err := Sockets(service("127.0.0.1/8", "tcp/%d"))
-		if err != nil || len(got) != 1 || got[0].FreeBind != (free == 1) || got[0].cgroup == 0 {
+		if err != nil || len(got) != 1 || got[0].FreeBind != (free == 1) || got[0].Cgroup == 0 {
 			t.Errorf("IP_FREEBIND %d: got %+v, %v", free, got, err)
 		}
 		if got, _ := Sockets(service("127.0.0.2/8", "tcp/%d")); len(got) > 0 {
