@@ -2,6 +2,8 @@ package survivor
 
 import (
 	"time"
+
+	"earshot/coordinator/protocol"
 )
 
 // ears judge what a node hears of the other one. They have no goroutine and read no clock. The rules
@@ -150,12 +152,7 @@ func when(is bool, now time.Time) time.Time {
 
 // hearWord takes in any other sign that the other node's agent ran at that time.
 func (e *ears) hearWord(at time.Time) {
-	if at.After(e.word) {
-		e.word = at
-	}
-	if at.After(e.talked) {
-		e.talked = at
-	}
+	e.word, e.talked = protocol.Latest(e.word, at), protocol.Latest(e.talked, at)
 }
 
 // silence is for how long the other node has been silent, while this one listened.

@@ -1,6 +1,10 @@
 package survivor
 
-import "time"
+import (
+	"time"
+
+	"earshot/coordinator/protocol"
+)
 
 // A node that has lost the other one cannot tell which of them is cut off. Its switch port may have link and
 // forward nothing, for half a minute. When that port opens, the node hears the clients of the other one before
@@ -58,13 +62,7 @@ func (e *ears) beacons(n float64) time.Duration { return time.Duration(n * float
 
 // contact is when the nodes last reached each other in both directions. A link may carry only one.
 func (e *ears) contact() time.Time {
-	last := e.echo
-	for _, t := range []time.Time{e.talked, e.begun} {
-		if t.After(last) {
-			last = t
-		}
-	}
-	return last
+	return protocol.Latest(e.echo, protocol.Latest(e.talked, e.begun))
 }
 
 // apart reports whether the node has no contact now.
