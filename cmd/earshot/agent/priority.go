@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,15 +26,26 @@ func raisePriority(log *slog.Logger) {
 		log.Warn("cannot raise the agent's priority: if this machine is busy, the node may lose its lease", "error", err)
 		return
 	}
-	const autogroup = "/proc/self/autogroup" // many kernels do not have it
 	// If the kernel divides CPU time among sessions, nice values count only within one.
 	switch sid, err := unix.Getsid(0); {
 	case err != nil:
 	case sid == os.Getpid():
-		_ = os.WriteFile(autogroup, strconv.AppendInt(nil, agentNice, 10), 0)
+		go raiseSession()
 	case grouped():
 		log.Info("the agent shares its CPU time with the session that started it: if that is busy, the node may lose its lease",
 			"hint", "start the agent from its systemd unit, or with setsid")
+	}
+}
+
+// raiseSession gives the agent's session its priority. The kernel takes one such change in 100 ms from all processes
+// without CAP_SYS_ADMIN together, so agents in containers of one host have to take turns.
+func raiseSession() {
+	const (
+		autogroup = "/proc/self/autogroup" // many kernels do not have it
+		retry     = 20 * time.Millisecond
+	)
+	for errors.Is(os.WriteFile(autogroup, strconv.AppendInt(nil, agentNice, 10), 0), unix.EAGAIN) {
+		time.Sleep(retry)
 	}
 }
 

@@ -3,9 +3,13 @@ package agent
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"os"
+	"os/exec"
 	"runtime"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -36,6 +40,43 @@ func TestEveryThreadOfTheAgentHasItsPriority(t *testing.T) {
 	})
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// The agents have a session each and no CAP_SYS_ADMIN, as under their unit.
+func TestAgentsThatStartAtOnceAllRaiseTheirSessions(t *testing.T) {
+	const isAgent = "PRIORITY_TEST_AGENT"
+	if os.Getenv(isAgent) != "" {
+		raisePriority(slog.New(slog.DiscardHandler))
+		_, _ = io.Copy(io.Discard, os.Stdin) // until the test ends
+		return
+	}
+	if _, err := os.Stat("/proc/self/autogroup"); err != nil {
+		t.Skip("this kernel does not divide CPU time among sessions")
+	}
+	if !testenv.Capable(unix.CAP_SYS_NICE) || !testenv.Capable(unix.CAP_SETPCAP) {
+		t.Skip("raising the priority needs CAP_SYS_NICE, and dropping a capability CAP_SETPCAP")
+	}
+	var files []string
+	for range 6 {
+		cmd := exec.Command("setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin", os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), isAgent+"=1")
+		cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
+		input, err := cmd.StdinPipe()
+		if err == nil {
+			err = cmd.Start()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { input.Close(); _ = cmd.Wait() })
+		files = append(files, fmt.Sprintf("/proc/%d/autogroup", cmd.Process.Pid))
+	}
+	for _, file := range files {
+		testenv.Eventually(t, file+" has the agent's priority", func() bool {
+			text, _ := os.ReadFile(file) // empty if the agent has ended
+			return strings.HasSuffix(string(text), fmt.Sprintln("nice", agentNice))
+		})
 	}
 }
 
