@@ -138,7 +138,11 @@ func describe(what string, records load.Records) string {
 	}
 	seconds := map[string]int{}
 	for _, r := range records {
-		seconds[strings.TrimSpace(r.Start.UTC().Format("15:04:05 ")+strings.TrimSpace(r.Node+" "+string(r.Failure)))]++
+		how := string(r.Failure)
+		if r.Failure == load.Other {
+			how = r.Detail[strings.LastIndex(r.Detail, ":")+1:] // without the addresses
+		}
+		seconds[strings.Join(strings.Fields(r.Start.UTC().Format("15:04:05 ")+r.Node+" "+how), " ")]++
 	}
 	var list []string
 	for _, second := range slices.Sorted(maps.Keys(seconds)) {

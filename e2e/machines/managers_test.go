@@ -4,8 +4,11 @@ package machines
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"earshot/e2e/load"
 )
 
 // reapplication is what an administrator, netplan or a package upgrade makes a manager do.
@@ -32,6 +35,9 @@ func reapplications(manager Manager) []reapplication {
 		Dhcpcd:   {{"dhcpcd --rebind " + Device, false}, {"systemctl restart dhcpcd", true}},
 	}[manager]
 }
+
+// neverConnected tells a client that was not served from one whose connection had just opened when its node failed.
+func neverConnected(r load.Record) bool { return r.Client.Port() == 0 }
 
 // Each manager runs on both releases, with a static address and with DHCP.
 func TestBesideANetworkManager(t *testing.T) {
@@ -69,7 +75,8 @@ func TestBesideANetworkManager(t *testing.T) {
 					l.Lasts(time.Second) // some commands return before the manager acts
 					l.restore()
 					recovers()
-					if seen := clients.Stop(); len(seen.Failed) > 0 || len(seen.Broken) > 0 && !r.drops {
+					seen := clients.Stop()
+					if !r.drops && len(seen.Failed)+len(seen.Broken) > 0 || slices.ContainsFunc(seen.Failed, neverConnected) {
 						t.Errorf("%s: %v", r.command, seen)
 					}
 				}
