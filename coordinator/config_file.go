@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/services"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -20,8 +20,8 @@ type fileState struct {
 	restart []string               // keys that take effect after a restart
 	err     error                  // why the file could not be read again
 
-	compared *cluster.State // with which the services were compared last
-	differs  []string       // what that has found
+	compared *cluster.State    // with which the services were compared last
+	differs  []warning.Warning // what that has found
 }
 
 func newFileState(s Settings) *fileState { return &fileState{now: s, active: s.Values} }
@@ -34,29 +34,29 @@ func (f *fileState) services() services.File {
 }
 
 // differences says where the services differ from the cluster's. Each renewal of a lease asks for it.
-func (f *fileState) differences(node string, st *cluster.State) []string {
+func (f *fileState) differences(node string, st *cluster.State) []warning.Warning {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.compared != st {
-		f.compared, f.differs = st, services.ProblemsOf(node, st, f.now.file())
+		f.compared, f.differs = st, services.WarningsOf(node, st, f.now.file())
 	}
 	return f.differs
 }
 
-// problems says what is wrong with the file.
-func (f *fileState) problems() []string {
+// warnings say what is wrong with the file.
+func (f *fileState) warnings() []warning.Warning {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var all []string
+	var all []warning.Warning
 	if f.err != nil {
 		line, _, more := strings.Cut(f.err.Error(), "\n")
 		if more {
 			line += " …"
 		}
-		all = append(all, "config file has an error; the previous config stays active: "+line)
+		all = append(all, warning.ConfigInvalid.New("config file has an error; the previous config stays active: %s", line))
 	}
 	if len(f.restart) > 0 {
-		all = append(all, fmt.Sprintf("config file has changed: restart the agent to put %s into effect", strings.Join(f.restart, ", ")))
+		all = append(all, warning.RestartNeeded.New("config file has changed: restart the agent to put %s into effect", strings.Join(f.restart, ", ")))
 	}
 	return all
 }

@@ -65,7 +65,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		thisNode: node, reporter: status.Reporter{Config: reports}, reloader: c, check: c.check, events: &c.events,
 	}
 	c.proposer = services.NewProposer(cfg.Node, cfg.all(), store, node.client, log)
-	c.pages = web.Pages(cfg.Node, &site{meter: meter{thisNode: node, observer: c.observer}, reporter: c.server.reporter}, cfg.Page)
+	c.pages = web.Pages(cfg.Node, &site{meter: meter{thisNode: node, observer: c.observer, reporter: c.server.reporter}}, cfg.Page)
 	return c
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -27,21 +28,21 @@ func (n *thisNode) slowDisk() time.Duration {
 // warnedWrite is how long a write may take without a warning.
 func warnedWrite(lease time.Duration) time.Duration { return max(lease/2, 100*time.Millisecond) }
 
-// diskProblems says what is wrong with the disk. The texts have no measured times, because each new text is
-// a new event. A single slow write is no problem.
-func diskProblems(d raftstore.DiskState, dir string, lease time.Duration) []string {
+// diskProblems says what is wrong with the disk. A single slow write is no problem.
+func diskProblems(d raftstore.DiskState, dir string, lease time.Duration) []warning.Warning {
+	var kind warning.Kind
 	var problem string
 	switch limit := warnedWrite(lease); {
 	case d.Full:
-		problem = "is full"
+		kind, problem = warning.DiskFull, "is full"
 	case d.Waiting > max(10*lease, 3*time.Second):
-		problem = "does not respond"
+		kind, problem = warning.DiskHung, "does not respond"
 	case d.Waiting > 4*limit || min(d.Last, d.Previous) > limit:
-		problem = fmt.Sprintf("is slow (a write takes more than %v)", limit)
+		kind, problem = warning.DiskSlow, fmt.Sprintf("is slow (a write takes more than %v)", limit)
 	default:
 		return nil
 	}
-	return []string{fmt.Sprintf("the disk of %s %s: clients are served, but failovers and other changes may wait for it", dir, problem)}
+	return []warning.Warning{kind.New("the disk of %s %s: clients are served, but failovers and other changes may wait for it", dir, problem)}
 }
 
 // errDiskBlocks ends the agent of one of two nodes, so that the other one answers for both.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -17,7 +18,7 @@ func TestADeadNodeThatKeepsLeasesFromBeingKnownIsNamed(t *testing.T) {
 		h.Join(n, 1)
 	}
 	const lease = 300 * time.Millisecond
-	problems := func() []string { return leaseProblems(h.State, "a", lease) }
+	problems := func() []string { return warning.Texts(leaseProblems(h.State, "a", lease)) }
 	if got := problems(); len(got) > 0 {
 		t.Fatalf("older ones that live are being upgraded: %q", got)
 	}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -31,3 +32,5 @@ func (f *configFile) StartChecks() {
 		f.checks()
 	}
 }
+
+func (n *thisNode) problems() []string { return warning.Texts(n.warnings()) }

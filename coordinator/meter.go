@@ -10,6 +10,8 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/status"
+	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -19,6 +21,7 @@ import (
 type meter struct {
 	*thisNode
 	observer *status.Observer
+	reporter status.Reporter
 
 	mu        sync.Mutex // guards packets
 	packetsAt time.Time
@@ -48,6 +51,7 @@ func (m *meter) page(now time.Time) []byte {
 	m.aboutMachine(&t)
 	m.aboutCluster(&t, st)
 	m.aboutBuckets(&t, st)
+	m.aboutClients(&t, m.reporter.Local())
 	m.aboutFlows(&t)
 	m.aboutPackets(&t, now)
 	m.aboutTraffic(&t, st)
@@ -74,11 +78,11 @@ func (m *meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	t.Gauge("survivor", "1 while one of two nodes serves all buckets, because its peer is unreachable.").SetBool(silent != "")
 	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.store.Leadership().Self)
 	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.cfg.Node].Out)
-	warnings := len(m.problems())
+	warnings := len(m.warnings())
 	if silent != "" { // the status has that as a warning
 		warnings++
 	}
-	fileProblems := m.file.problems()
+	fileProblems := m.file.warnings()
 	if !m.cfg.Witness {
 		fileProblems = append(fileProblems, m.file.differences(m.cfg.Node, m.store.State())...)
 	}
@@ -101,7 +105,7 @@ func (m *meter) aboutMachine(t *metrics.Text) {
 	t.Gauge("disk_full", "1 while a write to the data directory waits for free space.").SetBool(disk.Full)
 	faults := 0
 	if m.segment != nil {
-		faults = len(m.segment.Problems())
+		faults = len(m.segment.Warnings())
 	}
 	t.Gauge("segment_faults", "Faults of the clients' segment for which no buckets move.").Set(float64(faults))
 }
@@ -151,14 +155,6 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 			t.Set(float64(share[one.role].Len()), "service", name, "state", one.state)
 		}
 	}
-	t.Gauge("buckets_unanswered", "Buckets that no node serves.")
-	for _, name := range names {
-		unanswered := status.Ownerless(st, name).Len()
-		if v := st.Services[name]; m.stopped(v) {
-			unanswered = v.Map.Len()
-		}
-		t.Set(float64(unanswered), "service", name)
-	}
 	counts := m.observer.Counts()
 	t.Counter("buckets_gained_total", "Buckets that the node has started to serve.")
 	for _, name := range names {
@@ -170,6 +166,35 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 	}
 	t.Histogram("map_install_seconds", "How long the node took to bring a new map into its kernel.", m.handoff.InstallTimes())
 	t.Histogram("handoff_seconds", "How long new clients of a moved bucket waited until the node served them.", m.handoff.TakeoverTimes())
+}
+
+// aboutClients writes the verdicts and the warnings.
+func (m *meter) aboutClients(t *metrics.Text, s api.Status) {
+	t.Gauge("clients_served", "1 for the verdict on the clients of the service: all, some or none are served, or that is unknown.")
+	for _, v := range s.Services {
+		for _, verdict := range []string{api.ServedAll, api.ServedSome, api.ServedNone, api.ServedUnknown} {
+			t.SetBool(v.Verdict.Served == verdict, "service", v.Name, "verdict", verdict)
+		}
+	}
+	t.Gauge("buckets_unanswered", "Buckets that no node serves.")
+	for _, v := range s.Services {
+		unanswered, _ := hashmode.ParseSet(v.Ownerless, v.Buckets) // none, if the text is empty
+		t.Set(float64(unanswered.Len()), "service", v.Name)
+	}
+	t.Gauge("entry", "1 while the node receives the frames of the unicast service, and relays them.")
+	for _, v := range s.Services {
+		t.SetBool(v.Entry == m.cfg.Node, "service", v.Name)
+	}
+	count := map[string]int{}
+	for _, w := range s.Details {
+		if w.Node == "" || w.Node == m.cfg.Node {
+			count[w.Code]++
+		}
+	}
+	t.Gauge("warnings_by_code", "Warnings about the node, and about the cluster and its services as the node sees them.")
+	for _, k := range warning.Kinds() {
+		t.Set(float64(count[k.Code]), "code", k.Code, "severity", string(k.Severity))
+	}
 }
 
 func (m *meter) aboutFlows(t *metrics.Text) {

@@ -29,7 +29,7 @@ func measured(t *testing.T, kernel *coordtest.ModelKernel) string {
 		s := runSparing(t, h, kernel, &physician{verdict: well})
 		defer s.stop()
 		time.Sleep(time.Second)
-		m := meter{thisNode: s.thisNode, observer: s.observer}
+		m := meter{thisNode: s.thisNode, observer: s.observer, reporter: s.server.reporter}
 		text = string(m.page(time.Now()))
 	})
 	return text
@@ -57,6 +57,11 @@ func TestMetricsTellOfThisNode(t *testing.T) {
 		`earshot_frames_relayed_total{to="owner"} 7`,
 		`earshot_serving{service="web"} 1`,
 		`earshot_address_conflicts{service="web"} 1`,
+		`earshot_warnings_by_code{code="address_conflict",severity="critical"} 1`,
+		`earshot_warnings_by_code{code="disk_full",severity="warning"} 0`,
+		`earshot_clients_served{service="web",verdict="some"} 1`,
+		`earshot_clients_served{service="web",verdict="all"} 0`,
+		`earshot_entry{service="web"} 0`,
 		`earshot_lease_seconds 0.3`,
 		`earshot_lease_losses_total 0`,
 	} {

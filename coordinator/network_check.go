@@ -15,6 +15,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 
@@ -126,7 +127,7 @@ func (c *networkCheck) takePart(ctx context.Context, r testRequest) (netcheck.Re
 	var links sync.WaitGroup
 	links.Go(func() { report.Links = c.tryLinks(ctx) })
 	services := c.handoff.Services()
-	report.Problems = c.problems()
+	report.Problems = warning.Texts(c.warnings())
 	report.Heard = c.cfg.NetworkTest.Exchange(ctx, spec.TestRequest{Node: c.cfg.Node, Nonce: r.Nonce, Window: r.Window, Services: services})
 	report.Relayed = c.relayResults(services)
 	links.Wait()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -107,16 +108,16 @@ func (s *otherClusters) at(st *cluster.State) map[netip.Addr][]spec.Greeting {
 }
 
 // problems names those nodes.
-func (s *otherClusters) problems(st *cluster.State) []string {
-	var all []string
+func (s *otherClusters) problems(st *cluster.State) []warning.Warning {
+	var all []warning.Warning
 	for address, some := range s.at(st) {
 		var names []string
 		for _, g := range some {
 			names = append(names, fmt.Sprintf("%s (MAC %s on %s)", g.Node, g.MAC, g.Interface))
 		}
-		all = append(all, fmt.Sprintf("another cluster serves %s, too: %s; stop the agents of one cluster, and run `earshot flush` there",
+		all = append(all, warning.OtherCluster.Of(address.String(), "another cluster serves %s, too: %s; stop the agents of one cluster, and run `earshot flush` there",
 			address, strings.Join(names, ", ")))
 	}
-	slices.Sort(all)
+	warning.Sort(all)
 	return all
 }

@@ -28,7 +28,7 @@ func TestStrangersAreNamed(t *testing.T) {
 	h.Join("new", 1)
 	s.note(now.Add(greetEvery), h.State, said)
 	got := s.problems(h.State)
-	if len(got) != 1 || !strings.HasPrefix(got[0], "another cluster serves 192.0.2.20, too: other (MAC 02:00:00:00:00:07 on eth1);") {
+	if len(got) != 1 || !strings.HasPrefix(got[0].Text, "another cluster serves 192.0.2.20, too: other (MAC 02:00:00:00:00:07 on eth1);") {
 		t.Errorf("heard twice: %q", got)
 	}
 	if s.note(now.Add(greetEvery+forgetAfter), h.State, nil); len(s.problems(h.State)) > 0 {

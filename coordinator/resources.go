@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore"
 )
@@ -18,8 +18,8 @@ import (
 // flows, and its own address. A renewal must not wait for a disk or for a long table, so it reads what was
 // found last.
 type resources struct {
-	found atomic.Pointer[[]string]
-	disk  func() []string // how fast the disk is, which is known without waiting
+	found atomic.Pointer[[]warning.Warning]
+	disk  func() []warning.Warning // how fast the disk is, which is known without waiting
 }
 
 // flowTable tells how full the kernel's table of flows is.
@@ -35,11 +35,11 @@ func (r *resources) watch(ctx context.Context, dataDir string, table flowTable, 
 	for {
 		found := lostAddress(listen())
 		if free, size, err := raftstore.DiskSpace(dataDir); err == nil && free < min(enoughSpace, size/10) {
-			found = append(found, fmt.Sprintf("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", dataDir, free>>20))
+			found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", dataDir, free>>20))
 		}
 		if table != nil {
 			if use, err := table.Conntrack(); err == nil && use.NearlyFull() {
-				found = append(found, fmt.Sprintf("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
+				found = append(found, warning.ConntrackFull.New("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
 			}
 		}
 		r.found.Store(&found)
@@ -50,7 +50,7 @@ func (r *resources) watch(ctx context.Context, dataDir string, table flowTable, 
 }
 
 // lostAddress says that the machine has given up the address at which the agent listens.
-func lostAddress(listen string) []string {
+func lostAddress(listen string) []warning.Warning {
 	at, err := netip.ParseAddrPort(listen)
 	if err != nil {
 		return nil
@@ -62,7 +62,7 @@ func lostAddress(listen string) []string {
 	}) {
 		return nil
 	}
-	return []string{fmt.Sprintf("the agent listens on %s, which this machine does not have any more: restart the agent", at.Addr())}
+	return []warning.Warning{warning.ListenLost.New("the agent listens on %s, which this machine does not have any more: restart the agent", at.Addr())}
 }
 
 // listen is the address of this node for the others, as the cluster knows it. Only a node with a data
@@ -77,7 +77,7 @@ func (n *thisNode) listen() string {
 // enoughSpace is what a large file system must have left. It is enough to warn in time.
 const enoughSpace = 64 << 20
 
-func (r *resources) problems() []string {
+func (r *resources) problems() []warning.Warning {
 	if found := r.found.Load(); found != nil {
 		return slices.Concat(r.disk(), *found)
 	}

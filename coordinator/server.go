@@ -70,16 +70,16 @@ func (s *server) controlAPI() http.Handler {
 	return mux
 }
 
-// which says which node answers a client. Without a quorum none does, whatever the map says.
+// which says which node answers a client. That may be none, whatever the map says.
 func (s *server) which(ctx context.Context, service, client, port string) (api.Which, error) {
 	w, err := status.Which(servedStore{s.store, s.thisNode}.State(), service, client, port)
-	if granted, _, _ := s.LeaseStatus(time.Now()); err != nil || granted {
+	if err != nil {
 		return w, err
 	}
-	if t := s.reporter.Status(ctx).Cluster.Trouble; t != nil && t.Kind == api.NoQuorum {
-		w.Node, w.From = "", []string{}
+	if granted, _, _ := s.LeaseStatus(time.Now()); granted { // scripts ask for many clients, and a status counts all flows
+		return status.Judged(w, s.reporter.Local()), nil
 	}
-	return w, nil
+	return status.Judged(w, s.reporter.Status(ctx)), nil
 }
 
 // tooOld refuses a request of a newer version on the control socket. That happens between the

@@ -15,10 +15,7 @@ import (
 )
 
 // site is what the web pages tell of this node.
-type site struct {
-	meter
-	reporter status.Reporter
-}
+type site struct{ meter }
 
 // Status asks all nodes how the cluster is.
 func (s *site) Status(ctx context.Context) api.Status { return s.reporter.Status(ctx) }

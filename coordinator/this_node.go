@@ -18,6 +18,7 @@ import (
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -64,7 +65,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		learned: make(chan struct{}, 1),
 	}
 	n.prefer.Store(&cfg.Prefer)
-	n.resources.disk = func() []string { return diskProblems(store.Disk(), cfg.DataDir, cfg.Timing.Lease) }
+	n.resources.disk = func() []warning.Warning { return diskProblems(store.Disk(), cfg.DataDir, cfg.Timing.Lease) }
 	if n.cfg.Load == nil {
 		n.cfg.Load = readiness.NewMachineLoad(kernel)
 	}
@@ -123,10 +124,12 @@ func (n *thisNode) Renewal() protocol.Renewal {
 	writing := n.handoff.Writing() // before the progress: otherwise a map that is done meanwhile is in neither
 	knows := n.store.State().Index // before the readiness, which then has all services of that state
 	notReady, fallback := n.ready.NotReady()
+	warnings := n.warnings()
 	return protocol.Renewal{
 		Node: n.cfg.Node, ServerID: n.store.ServerID(), Process: n.process, Number: number,
 		Version: n.cfg.Version, Lease: n.cfg.Timing.Lease, Progress: n.handoff.Progress(),
-		Problems: n.problems(), NotReady: notReady, FallbackReady: fallback, Queue: n.cfg.Load.RunQueue(time.Now()),
+		Problems: warning.Texts(warnings), Tags: warning.Tags(warnings),
+		NotReady: notReady, FallbackReady: fallback, Queue: n.cfg.Load.RunQueue(time.Now()),
 		Foreign:  n.foreign.report(n.kernel),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
@@ -215,7 +218,11 @@ func (n *thisNode) LeaseStatus(now time.Time) (granted, answers bool, reason err
 
 // Report is what a leader would know of this node.
 func (n *thisNode) Report() leader.NodeReport {
-	return leader.NodeReport{LeaseLeft: n.holder.Left(time.Now()), Version: n.cfg.Version, Problems: n.problems(), Foreign: n.foreign.report(n.kernel)}
+	warnings := n.warnings()
+	return leader.NodeReport{
+		LeaseLeft: n.holder.Left(time.Now()), Version: n.cfg.Version, Foreign: n.foreign.report(n.kernel),
+		Warnings: warnings, Problems: warning.Texts(warnings),
+	}
 }
 
 // Flows counts this node's flows, and measures its traffic.

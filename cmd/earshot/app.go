@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -53,6 +54,14 @@ func (a *app) run(ctx context.Context, args []string) int {
 		args[0] = "version"
 	case args[0] == "help" && len(args) > 1:
 		if topic, _, err := root.Find(args[1:]); err != nil || topic == root {
+			if text, found := helpOnWarnings(args[1]); found && len(args) == 2 {
+				fmt.Fprint(a.stdout, text)
+				return exitDone
+			}
+			if strings.Contains(args[1], "_") { // no command has one
+				report(a.stderr, hint.Add(fmt.Errorf("no warning has the code %q", args[1]), "`earshot help warnings` lists them"))
+				return exitMisuse
+			}
 			args = args[1:] // an unknown command
 		}
 	}

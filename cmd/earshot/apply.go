@@ -69,7 +69,7 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, valueOf(k.Key, k.From), valueOf(k.Key, k.To))
 			case api.ChangeNew:
 				if !unremarkable[k.Key+": "+k.To] {
-					fmt.Fprintf(w, "  %s: %s\n", k.Key, orNone(k.To))
+					fmt.Fprintf(w, "  %s: %s\n", k.Key, valueOf(k.Key, k.To))
 				}
 			}
 		}
@@ -98,9 +98,9 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 	}
 }
 
-// valueOf shows a value. An empty list of nodes means all of them.
+// valueOf shows a value. An empty list of nodes or ports means all of them.
 func valueOf(key, value string) string {
-	if key == "nodes" && value == "[]" {
+	if (key == "nodes" || key == "ports") && value == "[]" {
 		return "all"
 	}
 	return orNone(value)

@@ -19,6 +19,7 @@ import (
 var (
 	errCheck   = errors.New("this machine cannot run the node as configured")
 	errNetwork = errors.New("some nodes do not get all frames, or have another fault")
+	errService = errors.New("a service cannot work: its clients are not served")
 )
 
 func (a *app) checkCommand() *cobra.Command {
@@ -31,6 +32,7 @@ func (a *app) checkCommand() *cobra.Command {
 nodes exchange test frames, too: the result names the nodes that do not get all frames,
 the reason, and how to fix it. It also asks this machine's servers at the virtual IP,
 and names closed ports and what would fail at the next shutdown or boot.
+It fails if the clients of a service are not served.
 This takes some seconds and changes nothing.
 
 With --for VENDOR the command prints how to set up a router or switch of that kind for
@@ -89,7 +91,12 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	here := netcheck.Worst(r.Findings)
 	agent := api.NewClient(cfg.Socket)
 	r.examine(ctx, agent)
-	if s, err := agent.Status(ctx); err == nil && s.Cluster.Quorum {
+	network := netcheck.Worst(r.Findings)
+	s, err := settledStatus(ctx, agent)
+	if err == nil && s.Cluster.Trouble == nil {
+		r.Findings = append(r.Findings, servedFindings(s)...)
+	}
+	if err == nil && s.Cluster.Quorum {
 		r.Findings = append(r.Findings, slices.Concat(voteFinding(cfg, &s), founderFinding(cfg, s), xdpFinding(s))...)
 	} else if err == nil && s.Cluster.Trouble != nil { // then this node may know no other to test
 		r.Findings = append(r.Findings, troubleFinding(*s.Cluster.Trouble))
@@ -102,6 +109,8 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	switch {
 	case here == spec.Fail:
 		return errCheck
+	case network != spec.Fail && netcheck.Worst(r.Findings) == spec.Fail && s.Cluster.Trouble == nil:
+		return errService
 	case netcheck.Worst(r.Findings) == spec.Fail:
 		return errNetwork
 	}

@@ -13,6 +13,7 @@ import (
 
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
+	"earshot/coordinator/status"
 )
 
 // watchInterval is how often --watch asks.
@@ -26,7 +27,8 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: `Show the nodes, and which share of the clients each one serves.
 
 A hash divides the clients of a service into buckets, and each bucket has one node that
-serves it. Warnings are at the top, marked with a "!". The columns:
+serves it. Warnings are at the top, marked with a "!". Each ends with its code:
+"earshot help CODE" explains it, and "earshot help warnings" lists all. The columns:
 
   STATE    in: the node serves; draining, out: it was taken out; failed: others have taken over
   LEASE    how much longer the node serves if it loses contact with the leader
@@ -71,7 +73,7 @@ func writeStatusJSON(w io.Writer, s api.Status, indent bool) error {
 	if indent {
 		enc.SetIndent("", "  ")
 	}
-	return enc.Encode(s.WithoutNulls())
+	return enc.Encode(status.Complete(s).WithoutNulls())
 }
 
 // watchStatus shows the status on out until ctx ends. While no agent answers it says so on

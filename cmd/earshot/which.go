@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -109,12 +110,16 @@ func printWhich(w io.Writer, which api.Which, asJSON bool) error {
 		}
 	}
 	if which.Node == "" {
-		return hint.Add(fmt.Errorf("no node serves %s for %s (bucket %d)", which.Client, which.Service, which.Bucket), "`earshot status` says why")
+		err := fmt.Errorf("no node serves %s for %s (bucket %d)", which.Client, which.Service, which.Bucket)
+		return hint.Add(err, cmp.Or(which.Why, "`earshot status` says why"))
 	}
 	if asJSON {
 		return nil
 	}
 	fmt.Fprintf(w, "%s serves %s for %s (bucket %d)\n", which.Node, which.Client, which.Service, which.Bucket)
+	if which.Why != "" {
+		fmt.Fprintf(w, "the client may fail all the same: %s\n", which.Why)
+	}
 	if len(which.From) > 0 {
 		fmt.Fprintf(w, "%s may still have connections that the client opened before the bucket moved\n",
 			strings.Join(which.From, ", "))

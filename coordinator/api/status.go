@@ -1,6 +1,9 @@
 package api
 
-import "earshot/coordinator/protocol"
+import (
+	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
+)
 
 // Status is what `earshot status --json` prints. Programs read it: names are added, and none
 // changes its meaning or goes.
@@ -10,7 +13,34 @@ type Status struct {
 	Services []ServiceStatus `json:"services"`
 	// Warnings say in words what an operator should do something about.
 	Warnings []string `json:"warnings"`
+	// Details are those warnings with their codes, and also those of failed nodes, missing leases and mixed
+	// versions. It is empty from an agent of 0.3.0 or earlier.
+	Details []Warning `json:"warning_details"`
 }
+
+// Warning is a fault with its code, subject, severity and remedy. docs/warnings.md has the codes.
+type Warning = warning.Warning
+
+// Verdict says whether the clients of a service are served.
+type Verdict struct {
+	// Served is one of the words below.
+	Served string `json:"served"`
+	// Unserved are the buckets whose clients are known to fail.
+	Unserved string `json:"unserved,omitempty"`
+	// Why is the reason in words, unless all are served.
+	Why string `json:"why,omitempty"`
+}
+
+// Which clients are served.
+const (
+	ServedAll     = "all"
+	ServedSome    = "some"
+	ServedNone    = "none"
+	ServedUnknown = "unknown" // there is a fault that may affect them
+)
+
+// Fails reports whether clients are known not to be served.
+func (v Verdict) Fails() bool { return v.Served == ServedSome || v.Served == ServedNone }
 
 // ClusterStatus is the cluster as a whole.
 type ClusterStatus struct {
@@ -31,6 +61,8 @@ type ClusterStatus struct {
 	LeaseMS int64 `json:"lease_ms"`
 	// Trouble is why there is no quorum; nil with one.
 	Trouble *Trouble `json:"trouble,omitempty"`
+	// Served sums up the verdicts of all services, in their words. It is empty from an agent of 0.3.0 or earlier.
+	Served string `json:"served,omitempty"`
 }
 
 // Trouble is why a node has no leader with a majority.
@@ -131,6 +163,8 @@ type ServiceStatus struct {
 	MACMode string `json:"mac_mode,omitempty"`
 	// Entry is the node to whose MAC the clients of a unicast address send.
 	Entry string `json:"entry,omitempty"`
+	// Verdict says whether its clients are served.
+	Verdict Verdict `json:"verdict,omitzero"`
 }
 
 // ShareStatus is a node's part of a service. Buckets are written as sorted ranges.
@@ -147,6 +181,8 @@ type ShareStatus struct {
 	// Unfit is why the node cannot serve the service: its check fails, the interface is missing or
 	// not connected, or the kernel refuses the address or MAC. It is empty if the node can.
 	Unfit string `json:"unfit,omitempty"`
+	// PassesFallback: the node is unfit, but passes the service's fallback check.
+	PassesFallback bool `json:"passes_fallback,omitempty"`
 	// Flows counts the node's open flows of this service, without closing ones.
 	Flows int `json:"flows"`
 	// Closing counts TCP connections of which one side has sent its FIN.
@@ -169,10 +205,14 @@ type Which struct {
 	Service string `json:"service"`
 	Client  string `json:"client"`
 	Bucket  uint32 `json:"bucket"`
-	// Node owns the bucket; empty if no node does.
+	// Node serves the client; empty if no node does.
 	Node string `json:"node"`
 	// From are the former owners. They may still have flows of the client.
 	From []string `json:"from"`
+	// Owner has the bucket, if Node is empty although the map names one.
+	Owner string `json:"owner,omitempty"`
+	// Why is the reason why no node serves the client, or why it may fail all the same.
+	Why string `json:"why,omitempty"`
 }
 
 // WithoutNulls is the status with no list that is nil: JSON has null for those.
@@ -180,6 +220,7 @@ func (s Status) WithoutNulls() Status {
 	s.Nodes = append([]NodeStatus{}, s.Nodes...)
 	s.Services = append([]ServiceStatus{}, s.Services...)
 	s.Warnings = append([]string{}, s.Warnings...)
+	s.Details = append([]Warning{}, s.Details...)
 	for i := range s.Services {
 		service := &s.Services[i]
 		service.Ports = append([]string{}, service.Ports...)

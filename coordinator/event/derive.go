@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -28,6 +29,7 @@ func Derive(before, after View) []Event {
 	}
 	if changed {
 		d.shares()
+		d.entries()
 	}
 	d.self()
 	return d.events
@@ -161,6 +163,21 @@ func (d *derivation) addBuckets(t Type, service, node string, buckets hashmode.S
 	}
 }
 
+// entries lists the addresses whose frames go to another node. One without an entry has a warning.
+func (d *derivation) entries() {
+	for _, address := range slices.Sorted(maps.Keys(d.after.Entries)) {
+		was, is := d.before.Entries[address], d.after.Entries[address]
+		if was == is {
+			continue
+		}
+		e := Event{Type: Entry, Node: is, Subject: address}
+		if was != "" {
+			e.Reason = "it follows " + was
+		}
+		d.add(e)
+	}
+}
+
 // minus returns the buckets of a that are not in b, one of which is from the view before. If
 // packets have changed their buckets, equal numbers are not the same bucket.
 func (d *derivation) minus(service string, a, b hashmode.Set) hashmode.Set {
@@ -207,31 +224,22 @@ func (d *derivation) self() {
 	if is.Repairs > was.Repairs {
 		d.add(Event{Type: Repair, Node: node})
 	}
-	d.warnings(Warning, is.Warnings, was.Warnings)
-	d.warnings(Cleared, was.Warnings, is.Warnings)
+	before, after := append(warning.Untyped.Each(was.Warnings), was.Details...), append(warning.Untyped.Each(is.Warnings), is.Details...)
+	if !slices.Equal(before, after) {
+		d.warnings(Warning, after, before)
+		d.warnings(Cleared, before, after)
+	}
 }
 
-// warnings adds an event for each warning whose subject no other has.
-func (d *derivation) warnings(t Type, warnings, others []string) {
-	known := map[string]bool{}
+// warnings adds an event for each warning that is not among the others.
+func (d *derivation) warnings(t Type, warnings, others []warning.Warning) {
+	known := map[warning.ID]bool{}
 	for _, o := range others {
-		known[subject(o)] = true
+		known[o.ID()] = true
 	}
 	for _, w := range warnings {
-		if !known[subject(w)] {
-			d.add(Event{Type: t, Reason: w})
+		if !known[w.ID()] {
+			d.add(Event{Type: t, Node: w.Node, Service: w.Service(), Reason: w.Text, Code: w.Code, Severity: string(w.Severity), Subject: w.Subject})
 		}
 	}
-}
-
-// subject is the warning without its figures: the same warning with other figures is not a new one.
-// The text before the first colon may be a node's name, and keeps its digits.
-func subject(warning string) string {
-	node, text, _ := strings.Cut(warning, ": ")
-	return node + ": " + strings.Map(func(r rune) rune {
-		if r >= '0' && r <= '9' {
-			return -1
-		}
-		return r
-	}, text)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -66,6 +67,8 @@ func TestDerive(t *testing.T) {
 		edit(&s)
 		v.Services["web"] = s
 	}
+	warns := func(all ...warning.Warning) func(*View) { return func(v *View) { v.Details = all } }
+	web1, web2 := warning.Unfit("web1", "refused").On("a"), warning.Unfit("web2", "refused").On("a")
 	tests := []struct {
 		name   string
 		before func(*View)
@@ -126,6 +129,11 @@ func TestDerive(t *testing.T) {
 		{name: "a warning with other figures", before: func(v *View) { v.Warnings = []string{"n1: 7 of 10"} }, after: func(v *View) { v.Warnings = []string{"n1: 12 of 100"} }},
 		{name: "the same of another node", before: func(v *View) { v.Warnings = []string{"n1: 7"} }, after: func(v *View) { v.Warnings = []string{"n1: 7", "n2: 7"} },
 			want: "warning (n2: 7)"},
+		{name: "the same of another service", before: warns(web1), after: warns(web1, web2), want: "warning a web2 (a: cannot serve web2: refused)"},
+		{name: "one of two services is well again", before: warns(web1, web2), after: warns(web2), want: "cleared a web1 (a: cannot serve web1: refused)"},
+		{name: "a warning with another text", before: warns(web1), after: warns(warning.Unfit("web1", "timeout").On("a"))},
+		{name: "another entry", before: func(v *View) { v.Entries = map[string]string{"192.0.2.1": "a", "192.0.2.2": "c"} },
+			after: func(v *View) { v.Entries = map[string]string{"192.0.2.1": "b", "192.0.2.2": "c"} }, want: "entry b (it follows a)"},
 		{name: "define", after: func(v *View) {
 			v.Services["dns"] = Service{Shares: map[string]Share{"b": {Open: buckets(0, 3)}}}
 		}, want: "define dns; gain b dns 0-3"},
@@ -167,7 +175,7 @@ func TestDerive(t *testing.T) {
 
 // The types are a promise to programs.
 func TestTypesAreStable(t *testing.T) {
-	want := "[join leave fail stop back out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained repair warning cleared reload missed]"
+	want := "[join leave fail stop back out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained entry repair warning cleared reload missed]"
 	if got := fmt.Sprint(Types()); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -184,5 +192,11 @@ func TestDeriveLeavesViewsAlone(t *testing.T) {
 	}
 	if got := slices.Sorted(maps.Keys(after.Nodes)); len(got) != 4 || len(after.Services) != 0 {
 		t.Errorf("after is now %+v", after)
+	}
+}
+
+func TestUsersTextInAnEventIsQuoted(t *testing.T) {
+	if got := (Event{Type: Change, Service: "web", Reason: "OK\n\x1b"}).Describe(); got != `service web was changed: "OK\n\x1b"` {
+		t.Errorf("%q", got)
 	}
 }

@@ -75,6 +75,8 @@ const (
 	// ended.
 	Drain   Type = "drain"
 	Drained Type = "drained"
+	// Entry: the node is the new entry of the unicast address in Subject.
+	Entry Type = "entry"
 )
 
 // Types lists all types that listeners get, in the order of the documentation.
@@ -82,7 +84,7 @@ func Types() []Type {
 	return []Type{
 		Join, Leave, Fail, Stop, Back, Out, In, Sick, Well, Leader,
 		Quorum, NoQuorum, Lease, NoLease, Survive, Survived,
-		Define, Change, Remove, Gain, Lose, Drain, Drained,
+		Define, Change, Remove, Gain, Lose, Drain, Drained, Entry,
 		Repair, Warning, Cleared, Reload, Missed,
 	}
 }
@@ -117,4 +119,8 @@ type Event struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Missed is the number of events that are missing here.
 	Missed uint64 `json:"missed,omitempty"`
+	// Code, Severity and Subject are those of the warning that has come or gone.
+	Code     string `json:"code,omitempty"`
+	Severity string `json:"severity,omitempty"`
+	Subject  string `json:"subject,omitempty"`
 }

@@ -2,7 +2,9 @@ package event
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
+	"unicode"
 )
 
 // texts has the words for each type of event.
@@ -28,6 +30,7 @@ var texts = map[Type]string{
 	Lose:     "{node} gave up {buckets}",
 	Drain:    "{node} is draining {buckets}",
 	Drained:  "{node} finished draining {buckets}",
+	Entry:    "{node} is the entry node of {subject}",
 	Repair:   "{node} repaired rules or addresses that another program had changed",
 	Warning:  "warning",
 	Cleared:  "resolved",
@@ -45,7 +48,7 @@ func (e Event) Summary() string {
 		return strings.Join(strings.Fields(string(e.Type)+" "+e.Node+" "+e.Service), " ")
 	}
 	return strings.NewReplacer(
-		"{node}", e.Node, "{service}", e.Service,
+		"{node}", e.Node, "{service}", e.Service, "{subject}", e.Subject,
 		"{buckets}", plural(uint64(e.Count), "bucket")+" of "+e.Service, "{missed}", plural(e.Missed, "event"),
 	).Replace(text)
 }
@@ -57,6 +60,8 @@ func (e Event) Describe() string {
 		text += " (" + e.Buckets + ")"
 	}
 	switch {
+	case strings.ContainsFunc(e.Reason, unicode.IsControl): // it has users' text, which must not steer a terminal
+		text += ": " + strconv.Quote(e.Reason)
 	case e.Reason != "":
 		text += ": " + e.Reason
 	case e.Type == Fail:

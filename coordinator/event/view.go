@@ -2,6 +2,7 @@ package event
 
 import (
 	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -20,8 +21,11 @@ type View struct {
 	Silent string
 	// Repairs counts how often the node's kernel was repaired.
 	Repairs uint64
-	// Warnings are those of the status.
+	// Details are the warnings of the status. Warnings are further ones that have only a text.
+	Details  []warning.Warning
 	Warnings []string
+	// Entries has the entry node of each unicast address.
+	Entries map[string]string
 }
 
 // Service is a service of the cluster.

@@ -27,6 +27,7 @@ import (
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -214,12 +215,16 @@ func (n *Node) SetInterfaces(services []cluster.Definition) {
 }
 
 // Problems are what is wrong with the kernel's part, in words.
-func (n *Node) Problems() []string {
-	var all []string
-	for _, trouble := range []*protocol.Trouble{&n.applier.trouble, &n.queue.trouble} {
-		if err := trouble.Err(); err != nil {
-			all = append(all, err.Error())
-		}
+func (n *Node) Problems() []string { return warning.Texts(n.Warnings()) }
+
+// Warnings are the same with their codes.
+func (n *Node) Warnings() []warning.Warning {
+	var all []warning.Warning
+	if err := n.applier.trouble.Err(); err != nil {
+		all = append(all, warning.MapNotApplied.New("%v", err))
+	}
+	if err := n.queue.trouble.Err(); err != nil {
+		all = append(all, warning.QueueFailed.New("%v", err))
 	}
 	return all
 }

@@ -1,21 +1,18 @@
 package hook
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/subprocess"
 	"earshot/internal/sandbox"
+	"earshot/internal/warning"
 )
 
 // failures has a warning for each hook whose last run failed.
-type failures map[event.Type]string
-
-// hookWarning matches these warnings, also those of other nodes.
-var hookWarning = regexp.MustCompile(`: hook on_\w+ failed: `)
+type failures map[event.Type]warning.Warning
 
 // note takes in the result of a run; why is empty after a success.
 //
@@ -23,18 +20,18 @@ var hookWarning = regexp.MustCompile(`: hook on_\w+ failed: `)
 // keeps its first text, and a run for such an event never clears one.
 func (f failures) note(e event.Event, why string) {
 	switch {
-	case why != "" && f[e.Type] == "":
-		f[e.Type] = fmt.Sprintf("hook %s failed: %s", configKey(e.Type), why)
-	case why == "" && !hookWarning.MatchString(e.Reason):
+	case why != "" && f[e.Type].Text == "":
+		f[e.Type] = warning.HookFailed.Of(configKey(e.Type), "hook %s failed: %s", configKey(e.Type), why)
+	case why == "" && e.Code != warning.HookFailed.Code:
 		delete(f, e.Type)
 	}
 }
 
-// Problems names each hook that has failed since its last success and since the last Set.
-func (h *Hooks) Problems() []string {
+// Warnings name each hook that has failed since its last success and since the last Set.
+func (h *Hooks) Warnings() []warning.Warning {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Sorted(maps.Values(h.failed))
+	return slices.SortedFunc(maps.Values(h.failed), func(a, b warning.Warning) int { return cmp.Compare(a.Subject, b.Subject) })
 }
 
 // explain says how a run has failed, and what to do. The output is left to the log: it may have secrets,

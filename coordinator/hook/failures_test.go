@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"earshot/coordinator/event"
+	"earshot/internal/warning"
 )
 
 func (s *stage) warns(text string) {
 	s.Helper()
 	s.eventually("the problems have "+text, func() bool {
-		all := strings.Join(s.Problems(), "\n")
+		all := strings.Join(warning.Texts(s.Warnings()), "\n")
 		return strings.Contains(all, text) && (all == "") == (text == "")
 	})
 }
@@ -24,7 +25,7 @@ func TestAFailedHookIsAProblemUntilItSucceedsOrIsSetAgain(t *testing.T) {
 	s := newStage(t, patience, scripts)
 	s.tell(gain("n1", "1"))
 	s.warns("hook on_gain failed: exit status 1")
-	if all := s.Problems(); strings.Contains(all[0], "secret") || strings.Contains(all[0], "sandbox") {
+	if all := warning.Texts(s.Warnings()); strings.Contains(all[0], "secret") || strings.Contains(all[0], "sandbox") {
 		t.Errorf("the problems are %q", all)
 	}
 	if err := os.WriteFile(filepath.Join(s.dir, "good"), nil, 0o600); err != nil {
@@ -56,11 +57,11 @@ func TestWarningsAboutHooksDoNotLoop(t *testing.T) {
 			before := f[e.Type]
 			f.note(e, why)
 			queue = queue[1:]
-			if after := f[e.Type]; after != before && after != "" {
-				queue = append(queue, event.Event{Type: event.Warning, Reason: "n1: " + after})
+			if after := f[e.Type]; after != before && after.Text != "" {
+				queue = append(queue, event.Event{Type: event.Warning, Code: after.Code})
 			}
-			if f[e.Type] != before && before != "" {
-				queue = append(queue, event.Event{Type: event.Cleared, Reason: "n1: " + before})
+			if f[e.Type] != before && before.Text != "" {
+				queue = append(queue, event.Event{Type: event.Cleared, Code: before.Code})
 			}
 		}
 	}

@@ -189,6 +189,7 @@ func (h *Hooks) environ(e event.Event) []string {
 	}{
 		{"EVENT", e.Type}, {"SEQ", e.Seq}, {"TIME", e.Time.Format(time.RFC3339Nano)}, {"NODE", e.Node}, {"SERVICE", e.Service},
 		{"BUCKETS", e.Buckets}, {"COUNT", e.Count}, {"REASON", e.Reason}, {"EPOCH", e.Epoch}, {"MISSED", e.Missed},
+		{"CODE", e.Code}, {"SEVERITY", e.Severity}, {"SUBJECT", e.Subject},
 	} {
 		// The kernel takes no variable with a zero byte.
 		env = append(env, "EARSHOT_"+v.name+"="+strings.ReplaceAll(fmt.Sprint(v.value), "\x00", ""))

@@ -112,6 +112,7 @@ func TestFactsOfAHook(t *testing.T) {
 	s.tell(e)
 	s.eventually("the hook ran", func() bool { return s.file("done") != "" })
 	want := `EARSHOT_BUCKETS=0-2
+EARSHOT_CODE=
 EARSHOT_COUNT=3
 EARSHOT_EPOCH=9
 EARSHOT_EVENT=gain
@@ -121,7 +122,9 @@ EARSHOT_REASON=two
 EARSHOT_SELF=n1
 EARSHOT_SEQ=1
 EARSHOT_SERVICE=web
+EARSHOT_SEVERITY=
 EARSHOT_SOCKET=/run/x.sock
+EARSHOT_SUBJECT=
 EARSHOT_TIME=1970-01-01T00:00:01Z
 `
 	if got := s.file("done"); got != want {

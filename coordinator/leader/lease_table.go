@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -65,6 +66,7 @@ type nodeLease struct {
 	lease      time.Duration
 	version    string
 	problems   []string
+	tags       []warning.Tag
 	notReady   map[string]string
 	fallback   map[string]bool
 	knows      uint64 // the index of the state that these two are about
@@ -243,7 +245,7 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 	newest := r.Process != e.process || r.Number >= e.number
 	e.lag.hear(now, r, newest, st)
 	if newest {
-		e.version, e.problems, e.notReady, e.fallback = r.Version, r.Problems, r.NotReady, r.FallbackReady
+		e.version, e.problems, e.tags, e.notReady, e.fallback = r.Version, r.Problems, r.Tags, r.NotReady, r.FallbackReady
 		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
 		e.leaving, e.covered = r.Leaving, r.Covered
 		e.number, e.macs, e.knows = r.Number, r.MACs, r.Knows

@@ -2,12 +2,12 @@ package leader
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -15,7 +15,8 @@ import (
 type NodeReport struct {
 	LeaseLeft time.Duration // at least
 	Version   string
-	Problems  []string
+	Problems  []string // the texts of Warnings
+	Warnings  []warning.Warning
 	RunQueue  float64
 	Foreign   protocol.ForeignFrames
 	// Probation has, by service, until when the node gets no buckets of it; "" stands for all
@@ -23,12 +24,28 @@ type NodeReport struct {
 	Probation map[string]time.Time
 }
 
+func (r *NodeReport) warn(more ...warning.Warning) {
+	r.Warnings, r.Problems = append(r.Warnings, more...), append(r.Problems, warning.Texts(more)...)
+}
+
+// warnings are those that the node has sent last.
+func (e *nodeLease) warnings() []warning.Warning {
+	if len(e.tags) == len(e.problems) {
+		return warning.Join(e.problems, e.tags)
+	}
+	var known []warning.Warning
+	for service, why := range e.notReady {
+		known = append(known, warning.Unfit(service, why))
+	}
+	return warning.Recognize(e.problems, known)
+}
+
 // Report says what is known of the nodes that were heard in this term, by their names.
 func (l *Leader) Report() map[string]NodeReport {
 	all := l.leases.report(time.Now(), l.store.State(), *l.damping.Load())
 	for name, r := range all {
 		if l.states.isWrong(name) {
-			r.Problems = append(slices.Clone(r.Problems), protocol.ErrStateDiffers.Error())
+			r.warn(warning.StateDiffers.New("%v", protocol.ErrStateDiffers))
 			all[name] = r
 		}
 	}
@@ -45,14 +62,14 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 	margin := t.timing.DeadAfter(t.timing.Lease) - t.timing.HoldFor(t.timing.Lease) // the node stops sooner than others expect
 	for n, e := range t.entries(st) {
 		r := NodeReport{
-			LeaseLeft: max(e.until.Add(-margin).Sub(now), 0), Version: e.version, Problems: e.problems,
+			LeaseLeft: max(e.until.Add(-margin).Sub(now), 0), Version: e.version,
 			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{},
 		}
-		if absence.Away(n) {
-			r.Problems = nil // they are of its last moment, or of before its first check
+		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
+			r.warn(e.warnings()...)
 		}
 		if now.Before(e.until) && t.keptOut(st, n, e) {
-			r.Problems = append(slices.Clone(r.Problems), tooSlowProblem(t.leaseOf(n)))
+			r.warn(warning.TooSlow.New("%s", tooSlowProblem(t.leaseOf(n))))
 		}
 		if now.Before(e.until) && absence.Reason(n) == "" {
 			if n.OnProbation {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -63,6 +64,8 @@ type Renewal struct {
 	NoLease  bool     `json:"silent,omitempty"`
 	Version  string   `json:"version,omitempty"`
 	Problems []string `json:"problems,omitempty"`
+	// Tags has one for each of Problems; none from an older version.
+	Tags []warning.Tag `json:"tags,omitempty"`
 	// NotReady says, by service, why the node cannot serve it.
 	NotReady map[string]string `json:"unfit,omitempty"`
 	// FallbackReady has the services among these that the node checks for a fallback. True: it can

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -31,8 +32,15 @@ func (f File) expects(d cluster.Definition) bool {
 
 // ProblemsOf is Problems for a node, whose file need not have the services of other nodes.
 func ProblemsOf(node string, st *cluster.State, file File) []string {
-	var all []string
-	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	return warning.Texts(WarningsOf(node, st, file))
+}
+
+// WarningsOf is ProblemsOf with codes.
+func WarningsOf(node string, st *cluster.State, file File) []warning.Warning {
+	var all []warning.Warning
+	add := func(format, service string, args ...any) {
+		all = append(all, warning.ServiceDiffers.Of(service, format, append([]any{service}, args...)...))
+	}
 	inFile := map[string]bool{}
 	for _, d := range asCompared(st, file.Services) {
 		inFile[d.Name] = true
@@ -63,13 +71,18 @@ func noInterface(d cluster.Definition) string {
 
 // PreferProblems says which of the buckets that a node prefers the services do not have.
 func PreferProblems(st *cluster.State, prefer map[string]string) []string {
-	var all []string
+	return warning.Texts(PreferWarnings(st, prefer))
+}
+
+// PreferWarnings is PreferProblems with codes.
+func PreferWarnings(st *cluster.State, prefer map[string]string) []warning.Warning {
+	var all []warning.Warning
 	for _, name := range st.ServiceNames() {
 		if prefer[name] == "" {
 			continue
 		}
 		if _, err := hashmode.ParseSet(prefer[name], st.Services[name].Map.Len()); err != nil {
-			all = append(all, fmt.Sprintf("service %s: prefer: %v", name, err))
+			all = append(all, warning.PreferInvalid.Of(name, "service %s: prefer: %v", name, err))
 		}
 	}
 	return all

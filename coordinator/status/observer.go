@@ -3,12 +3,14 @@ package status
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -69,16 +71,16 @@ func (o *Observer) look(now time.Time) {
 	if !o.began && !answers {
 		return
 	}
-	next := o.view()
-	next.Quorum, next.Lease = granted, answers
-	next.Silent, _ = o.Node.Survives()
+	silent, _ := o.Node.Survives()
+	next := o.view(silent != "")
+	next.Quorum, next.Lease, next.Silent = granted, answers, silent
 	if reason != nil {
 		next.WhyNoLease = reason.Error()
 	}
 	if !o.began {
 		o.began = true
 		o.last = next
-		o.last.Quorum, o.last.Lease, o.last.Leader, o.last.Warnings = false, false, "", nil
+		o.last.Quorum, o.last.Lease, o.last.Leader, o.last.Details = false, false, "", nil
 	}
 	if next.Leader == "" {
 		next.Leader = o.last.Leader // mostly it is seen again a moment later, which is no news
@@ -110,7 +112,7 @@ func (o *Observer) levelOf(e event.Event) slog.Level {
 // attributes are the parts of an event for the log.
 func attributes(e event.Event) []any {
 	all := []any{"event", e.Type}
-	for _, part := range [][2]string{{"node", e.Node}, {"service", e.Service}, {"buckets", e.Buckets}, {"reason", e.Reason}} {
+	for _, part := range [][2]string{{"node", e.Node}, {"service", e.Service}, {"buckets", e.Buckets}, {"reason", e.Reason}, {"code", e.Code}} {
 		if e.Type == event.Cleared && part[0] == "reason" {
 			part[1] = "over: " + part[1]
 		}
@@ -122,14 +124,15 @@ func attributes(e event.Event) []any {
 }
 
 // view is the cluster as this node knows it now.
-func (o *Observer) view() event.View {
+func (o *Observer) view(alone bool) event.View {
 	st := o.Store.State()
-	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting {
+	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.alone != alone {
 		o.mapped = readMap(st, o.Progress.All())
+		o.mapped.alone, o.mapped.warnings = alone, serviceWarnings(st, alone)
 	}
 	return event.View{
 		Self: o.Name, Epoch: st.Epoch, Nodes: st.Nodes, Services: o.mapped.services,
-		Leader: o.leaderName(st), Repairs: o.Node.Repairs(), Warnings: o.warnings(st),
+		Leader: o.leaderName(st), Repairs: o.Node.Repairs(), Details: o.warnings(st), Entries: o.mapped.entries,
 	}
 }
 
@@ -149,15 +152,20 @@ func (o *Observer) leaderName(st *cluster.State) string {
 
 // mapped is what the map says. It is read again only if that may have changed.
 type mapped struct {
-	state     *cluster.State
-	services  map[string]event.Service
-	ownerless map[string]string
-	waiting   bool // some owner waits for a release, so its share can change without a new map
+	state    *cluster.State
+	services map[string]event.Service
+	entries  map[string]string
+	warnings []warning.Warning // of the services
+	alone    bool
+	waiting  bool // some owner waits for a release, so its share can change without a new map
 }
 
 // readMap reads the map. A failed node has no share, whatever the map says.
 func readMap(st *cluster.State, known protocol.ProgressOfAll) mapped {
-	m := mapped{state: st, services: map[string]event.Service{}, ownerless: map[string]string{}}
+	m := mapped{state: st, services: map[string]event.Service{}, entries: map[string]string{}}
+	for address, node := range st.Entries() {
+		m.entries[address.String()] = node
+	}
 	for name, v := range st.Services {
 		s := event.Service{Definition: v.Definition, Hash: v.Spec(), Shares: map[string]event.Share{}}
 		shares := handoff.Shares(v.Map, known)
@@ -169,13 +177,13 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll) mapped {
 			s.Shares[node] = event.Share{Open: share[handoff.Own].Union(share[handoff.TakenOver]), Drain: share[handoff.Draining]}
 			m.waiting = m.waiting || !share[handoff.TakingOver].Empty()
 		}
-		m.services[name], m.ownerless[name] = s, Ownerless(st, name).String()
+		m.services[name] = s
 	}
 	return m
 }
 
 // warnings are those of the status, as far as this node knows without asking another.
-func (o *Observer) warnings(st *cluster.State) []string {
+func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 	voters := map[string]bool{}
 	for _, server := range o.Store.Servers() {
 		voters[server.ID] = server.Voter
@@ -183,15 +191,13 @@ func (o *Observer) warnings(st *cluster.State) []string {
 	known := o.Leader.Report() // of the other nodes, if this one leads
 	known[o.Name] = o.Node.Report()
 	s := api.Status{Cluster: api.ClusterStatus{Survives: st.Survives()}}
-	for _, name := range st.NodeNames() {
-		n := api.NodeStatus{Name: name, Voter: voters[st.Nodes[name].ServerID], State: api.StateIn, Problems: known[name].Problems}
+	names := st.NodeNames()
+	for _, name := range names {
+		n := api.NodeStatus{Name: name, Voter: voters[st.Nodes[name].ServerID], State: api.StateIn}
 		if st.Nodes[name].Failed {
 			n.State = StateOf(st, st.Nodes[name])
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
-	for _, name := range st.ServiceNames() {
-		s.Services = append(s.Services, api.ServiceStatus{Name: name, Ownerless: o.mapped.ownerless[name]})
-	}
-	return warnings(s)
+	return slices.Concat(nodeWarnings(names, known), voteWarning(s), o.mapped.warnings)
 }

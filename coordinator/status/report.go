@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -68,11 +69,8 @@ const flowsTimeout = time.Second
 
 // Status asks the leader. If none answers, this node says what it knows itself.
 func (r Reporter) Status(ctx context.Context) api.Status {
-	if silent, since := r.Node.Survives(); silent != "" {
-		s := r.build(r.Store.State(), map[string]leader.NodeReport{r.Name: r.Node.Report()}, nil)
-		s.Warnings = append([]string{survives(silent, r.Name, since)}, s.Warnings...)
-		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
-		return s
+	if silent, _ := r.Node.Survives(); silent != "" {
+		return r.Local()
 	}
 	asking, cancel := context.WithTimeout(ctx, flowsTimeout+max(2*r.Timing.Lease, time.Second))
 	defer cancel()
@@ -83,48 +81,74 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 	})
 	if err == nil && s.Cluster.Quorum {
 		s.Cluster.Node = r.Name
-		return s
+		return Complete(s)
 	}
 	// What this node knows of the services may be old: nobody should act on it. If it has just started, it
 	// does not know yet what is committed, but it must name the nodes that are missing.
-	s = r.build(r.Store.Newest(), map[string]leader.NodeReport{r.Name: r.Node.Report()}, nil)
+	own := r.own()
+	s, _ = r.build(facts{state: r.Store.Newest(), nodes: own})
 	outlook := r.Store.Outlook(ctx)
 	t := explain(outlook, r.Store.Servers(), s.Nodes, time.Now())
 	for i := range s.Nodes {
 		s.Nodes[i].Contact = contact(outlook, s.Nodes[i])
 	}
-	s.Cluster.Trouble, s.Warnings = &t, []string{strings.Join(t.Why, "; ")}
+	s.Cluster.Trouble = &t
+	text := strings.Join(t.Why, "; ")
 	if t.Next != "" {
-		s.Warnings[0] += ": " + t.Next
+		text += ": " + t.Next
 	}
-	for _, p := range r.Node.Report().Problems {
-		s.Warnings = append(s.Warnings, r.Name+": "+p)
+	return conclude(s, slices.Insert(nodeWarnings([]string{r.Name}, own), 0, withoutLeader(s.Cluster).New("%s", text)))
+}
+
+// Local is the cluster as this node knows it without asking another. It lacks flows, and the other nodes' leases
+// and warnings.
+func (r Reporter) Local() api.Status {
+	silent, since := r.Node.Survives()
+	s, all := r.build(facts{state: r.Store.State(), nodes: r.own(), alone: silent != ""})
+	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
+	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
+	case silent != "":
+		all = slices.Insert(all, 0, survives(silent, r.Name, since))
+		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
+	case !granted:
+		all = slices.Insert(all, 0, warning.NoLeader.New("no leader grants leases to %s", r.Name))
+	case !answers && self >= 0 && s.Nodes[self].Role != api.RoleWitness:
+		all = append(all, noLease(r.Name))
 	}
-	return s
+	if silent == "" {
+		all = slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
+	}
+	return conclude(s, all)
+}
+
+// own has what this node knows of itself.
+func (r Reporter) own() map[string]leader.NodeReport {
+	return map[string]leader.NodeReport{r.Name: r.Node.Report()}
 }
 
 // LeaderStatus is the cluster as this node sees it while it leads.
 func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	nodes := r.Leader.Report()
-	s := r.build(r.Store.State(), nodes, r.flows(ctx, nodes))
-	s.Cluster.Leader, s.Warnings = r.Name, append(s.Warnings, slices.Concat(restartWarnings(s.Nodes), stopWarnings(s.Nodes))...)
+	s, all := r.build(facts{state: r.Store.State(), nodes: nodes, flows: r.flows(ctx, nodes)})
+	s.Cluster.Leader, all = r.Name, slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
 	if len(s.Nodes) == 0 { // it was elected right after its start, and has committed nothing since
-		s.Warnings = append(s.Warnings, r.Name+" leads, but has not read its log yet: no node gets a lease")
+		all = append(all, warning.NoLeader.New("%s leads, but has not read its log yet: no node gets a lease", r.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Timing.Lease)
 	defer cancel()
 	s.Cluster.Quorum = r.Leader.Confirm(ctx) == nil
 	if !s.Cluster.Quorum {
-		s.Warnings = append([]string{"no quorum: most voters are unreachable, so nothing can be changed"}, s.Warnings...)
+		all = slices.Insert(all, 0, warning.NoQuorum.New("no quorum: most voters are unreachable, so nothing can be changed"))
 	}
-	return s
+	return conclude(s, all)
 }
 
-func (r Reporter) build(st *cluster.State, nodes map[string]leader.NodeReport, flows map[string]map[string]protocol.FlowsOf) api.Status {
-	f := facts{state: st, servers: r.Store.Servers(), progress: r.Progress.All(), nodes: nodes, flows: flows}
+// build returns a status that conclude has yet to finish, and its warnings so far.
+func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
+	f.servers, f.progress = r.Store.Servers(), r.Progress.All()
 	s := f.status()
 	s.Cluster.Node, s.Cluster.LeaseMS = r.Name, r.Timing.Lease.Milliseconds()
-	return s
+	return s, f.warnings(s)
 }
 
 // flows asks every node with a lease for its flows, by node and service. Nodes that do not answer

@@ -2,16 +2,17 @@ package status
 
 import (
 	"earshot/coordinator/api"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
 // restartWarnings name the nodes whose agents restart. Nobody can tell whether such a machine still
 // runs, so the cluster must not count as healthy. They are no events: a restart is routine.
-func restartWarnings(nodes []api.NodeStatus) []string {
-	var all []string
+func restartWarnings(nodes []api.NodeStatus) []warning.Warning {
+	var all []warning.Warning
 	for _, n := range nodes {
 		if n.Restarting && !n.Gone() && n.Role != api.RoleWitness {
-			all = append(all, n.Name+": its agent is restarting: if the machine is down, there is no failover before `restart_lease` ends")
+			all = append(all, warning.Restarting.New("its agent is restarting: if the machine is down, there is no failover before `restart_lease` ends").On(n.Name))
 		}
 	}
 	return all
@@ -19,7 +20,7 @@ func restartWarnings(nodes []api.NodeStatus) []string {
 
 // stopWarnings name the nodes that were stopped, because somebody may have forgotten one. They are no events
 // either: a reboot is routine.
-func stopWarnings(nodes []api.NodeStatus) []string {
+func stopWarnings(nodes []api.NodeStatus) []warning.Warning {
 	var voters, living int
 	for _, n := range nodes {
 		if n.Voter {
@@ -29,16 +30,16 @@ func stopWarnings(nodes []api.NodeStatus) []string {
 			living++
 		}
 	}
-	var all []string
+	var all []warning.Warning
 	for _, n := range nodes {
 		if n.State != api.StateStopped {
 			continue
 		}
-		warning := n.Name + ": it was shut down or stopped, and rejoins when it starts"
+		text := "it was shut down or stopped, and rejoins when it starts"
 		if n.Voter && cluster.ToleratedFailures(voters, living) <= 0 {
-			warning += "; until then, the quorum needs all other voters"
+			text += "; until then, the quorum needs all other voters"
 		}
-		all = append(all, warning)
+		all = append(all, warning.NodeStopped.New("%s", text).On(n.Name))
 	}
 	return all
 }

@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"net/netip"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
@@ -18,6 +19,9 @@ func (f facts) service(name string) api.ServiceStatus {
 		Balance: cluster.BalanceEven, Refuses: f.state.RejectsFlows(name), Ownerless: Ownerless(f.state, name).String(),
 	}
 	s.MACMode, s.Entry = v.MACMode, f.entries[v.Address.Addr()]
+	if fenced(v, f.alone) || lacksEntry(v, f.entries) { // the map does not show that
+		s.Ownerless = everyBucket(s.Buckets).String()
+	}
 	if v.Balance != "" {
 		s.Balance = v.Balance
 	}
@@ -42,7 +46,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Name: node, Own: own.String(), Inherit: share[handoff.TakenOver].String(), Waiting: share[handoff.TakingOver].String(),
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
-		Traffic: flows.Traffic,
+		Traffic: flows.Traffic, PassesFallback: n.FallbackReady[v.Name],
 	}
 	if s.Unfit == cluster.NotInNodes { // that is no fault; Why tells it
 		s.Unfit = ""
@@ -67,6 +71,23 @@ func Ownerless(st *cluster.State, service string) hashmode.Set {
 		}
 	}
 	return set
+}
+
+// fenced reports that one of two nodes answers for both, and the service does not want that.
+func fenced(v cluster.Service, alone bool) bool {
+	return alone && v.QuorumLoss != cluster.QuorumLossSurvive
+}
+
+// lacksEntry reports that no node receives the frames of a unicast service.
+func lacksEntry(v cluster.Service, entries map[netip.Addr]string) bool {
+	return v.Relay.Unicast && entries[v.Address.Addr()] == ""
+}
+
+func everyBucket(buckets int) hashmode.Set {
+	if buckets <= 0 {
+		return hashmode.Set{}
+	}
+	return hashmode.Range(0, hashmode.Bucket(buckets-1))
 }
 
 // whyNone says why a node gets no buckets of a service; "" if it may get some.

@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -24,6 +25,7 @@ type facts struct {
 	// flows are by node and service.
 	flows   map[string]map[string]protocol.FlowsOf
 	entries map[netip.Addr]string // of the state
+	alone   bool                  // one of two nodes answers for both
 }
 
 func (f facts) status() api.Status {
@@ -39,8 +41,12 @@ func (f facts) status() api.Status {
 	for _, name := range f.state.ServiceNames() {
 		s.Services = append(s.Services, f.service(name))
 	}
-	s.Warnings = append([]string{}, warnings(s)...)
 	return s
+}
+
+// warnings are those of the status that come as events, too.
+func (f facts) warnings(s api.Status) []warning.Warning {
+	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), voteWarning(s), serviceWarnings(f.state, f.alone))
 }
 
 func (f facts) node(name string) api.NodeStatus {

@@ -1,46 +1,128 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/absence"
+	"earshot/coordinator/leader"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
-// warnings say what an operator should do something about.
-func warnings(s api.Status) []string {
-	var all []string
-	for _, n := range s.Nodes {
-		for _, p := range n.Problems {
-			all = append(all, fmt.Sprintf("%s: %s", n.Name, p))
-		}
-	}
-	if w := VoteWarning(s); w != "" {
-		all = append(all, w)
-	}
-	for _, v := range s.Services {
-		if v.Ownerless != "" {
-			all = append(all, fmt.Sprintf("service %s: no node serves buckets %s", v.Name, v.Ownerless))
-		}
-		if v.Refuses {
-			all = append(all, fmt.Sprintf("service %s: no node can serve it: new flows are refused", v.Name))
+// nodeWarnings are those that the nodes have of themselves.
+func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.Warning {
+	var all []warning.Warning
+	for _, name := range names {
+		for _, w := range nodes[name].Warnings {
+			all = append(all, w.On(name))
 		}
 	}
 	return all
 }
 
+// failedWarning names the nodes that were declared dead.
+func failedWarning(nodes []api.NodeStatus) []warning.Warning {
+	var failed []string
+	for _, n := range nodes {
+		if n.State == api.StateFailed {
+			failed = append(failed, n.Name)
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	return []warning.Warning{warning.NodeFailed.New("failed: %s", warning.Some(failed, 8))}
+}
+
+// leaseWarnings name the nodes that should answer clients and cannot. Only a leader knows them.
+func leaseWarnings(s api.Status) []warning.Warning {
+	var all []warning.Warning
+	for _, n := range s.Nodes {
+		if s.Cluster.Quorum && !n.Gone() && n.LeaseMS == 0 && !n.Restarting && n.Role != api.RoleWitness {
+			all = append(all, noLease(n.Name))
+		}
+	}
+	return all
+}
+
+func noLease(node string) warning.Warning {
+	w := warning.NoLease.New("%s has no lease, so it serves no clients", node)
+	w.Node = node
+	return w
+}
+
+// serviceWarnings say why clients of the services are not served, as far as the state tells.
+// alone: one of two nodes answers for both.
+func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
+	var all []warning.Warning
+	entries := st.Entries()
+	for _, name := range st.ServiceNames() {
+		v, ownerless := st.Services[name], Ownerless(st, name)
+		if !ownerless.Empty() {
+			all = append(all, noOwner(name, ownerless.String()))
+		}
+		switch {
+		case st.RejectsFlows(name):
+			all = append(all, refusing(name))
+		case ownerless.Len() == v.Map.Len():
+		case fenced(v, alone):
+			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has quorum_loss: fence, and there is no quorum", name))
+		case lacksEntry(v, entries):
+			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
+		case noneReady(st, name):
+			all = append(all, warning.NoReadyNode.Of(name, "service %s: no node can serve it: its clients go to nodes that are not ready", name))
+		}
+	}
+	return all
+}
+
+func noOwner(service, buckets string) warning.Warning {
+	return warning.NoOwner.Of(service, "service %s: no node serves buckets %s", service, buckets)
+}
+
+func refusing(service string) warning.Warning {
+	return warning.Refusing.Of(service, "service %s: no node can serve it: new flows are refused", service)
+}
+
+// noneReady reports that the service's buckets are on nodes that cannot serve it, and have nowhere to go.
+// While they have, they move in a moment, which is worth no warning.
+func noneReady(st *cluster.State, service string) bool {
+	for name := range st.Eligible(service) {
+		if !unfit(st.Nodes[name], service) {
+			return false
+		}
+	}
+	return !st.Services[service].Map.Any(func(slot cluster.Slot) bool {
+		n, known := st.Nodes[slot.Owner]
+		return known && !n.Failed && !unfit(n, service)
+	})
+}
+
+// unfit reports whether a node would fail clients of the service.
+func unfit(n cluster.Node, service string) bool {
+	return failsClients(n.NotReady[service], n.FallbackReady[service])
+}
+
+// failsClients reports whether a reason why a node gets no buckets is a fault.
+func failsClients(why string, passesFallback bool) bool {
+	return why != "" && why != cluster.NotInNodes && !absence.Planned(why) && !passesFallback
+}
+
 // survives says what it means that one of two nodes answers for both.
-func survives(silent, survivor string, since time.Time) string {
-	return fmt.Sprintf("%s has been unreachable since %s: %s serves all clients, and nothing can be changed until %s is back",
+func survives(silent, survivor string, since time.Time) warning.Warning {
+	return warning.Survivor.New("%s has been unreachable since %s: %s serves all clients, and nothing can be changed until %s is back",
 		silent, since.Format(time.TimeOnly), survivor, silent)
 }
 
 // VoteWarning says what the next failure would do to the cluster, if another node or a repair would
 // prevent that.
-func VoteWarning(s api.Status) string {
+func VoteWarning(s api.Status) string { return strings.Join(warning.Texts(voteWarning(s)), "") }
+
+// voteWarning has one warning at most.
+func voteWarning(s api.Status) []warning.Warning {
 	var voters, failed, dead []string
 	stopped := 0
 	for _, n := range s.Nodes {
@@ -60,28 +142,31 @@ func VoteWarning(s api.Status) string {
 	}
 	slices.Sort(failed)
 	living := len(voters) - len(failed) - stopped
+	var w warning.Warning
 	switch {
 	case len(voters) == 0, len(s.Nodes) == 1, s.Cluster.Survives:
-		return ""
+		return nil
 	case len(voters) == 1 && len(s.Nodes) > 2 && len(dead) > 0:
-		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop serving, too; start %s again, or `earshot forget` one that never comes back",
+		w = warning.OnlyVote.New("%s has the only vote: if that node fails, the others stop serving, too; start %s again, or `earshot forget` one that never comes back",
 			voters[0], strings.Join(dead, ", "))
 	case len(voters) == 1 && len(s.Nodes) > 2:
-		return fmt.Sprintf("%s has the only vote: if that node fails, the others stop serving, too; another node gets a vote when it has been reliable for a while", voters[0])
+		w = warning.OnlyVote.New("%s has the only vote: if that node fails, the others stop serving, too; another node gets a vote when it has been reliable for a while", voters[0])
 	case len(voters) == 1:
-		return fmt.Sprintf("%s has the only vote: %s", voters[0], onlyVote)
+		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVote)
 	case len(failed) > 0 && living < cluster.Majority(len(voters)):
-		return fmt.Sprintf("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again, or, if they are permanently lost, see `earshot recover`",
+		w = warning.MajorityFailed.New("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again, or, if they are permanently lost, see `earshot recover`",
 			len(failed), len(voters), strings.Join(failed, ", "))
 	case len(failed) > 0 && cluster.ToleratedFailures(len(voters), living) == 0:
 		names, have := strings.Join(failed, ", "), "have"
 		if len(failed) == 1 {
 			have = "has"
 		}
-		return fmt.Sprintf("%d of %d voters %s failed (%s): one more failure stops the cluster; start %s again, or `earshot forget` one that never comes back",
+		w = warning.NoSpareVoter.New("%d of %d voters %s failed (%s): one more failure stops the cluster; start %s again, or `earshot forget` one that never comes back",
 			len(failed), len(voters), have, names, names)
+	default:
+		return nil
 	}
-	return ""
+	return []warning.Warning{w}
 }
 
 const onlyVote = "if that node fails, the others stop serving, too; quorum_loss: survive prevents that, and so does a third node or a small machine with role: witness"

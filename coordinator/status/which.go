@@ -38,6 +38,21 @@ func Which(st *cluster.State, service, client, port string) (api.Which, error) {
 	}, nil
 }
 
+// Judged is an answer of Which under the verdict of a status.
+func Judged(w api.Which, s api.Status) api.Which {
+	for _, v := range s.Services {
+		if v.Name != w.Service {
+			continue
+		}
+		if bucketsIn(v.Verdict.Unserved).Has(hashmode.Bucket(w.Bucket)) {
+			w.Node, w.Owner, w.Why, w.From = "", w.Node, v.Verdict.Why, []string{}
+		} else if v.Verdict.Unserved == "" { // otherwise the reason is that of other clients
+			w.Why = v.Verdict.Why
+		}
+	}
+	return w
+}
+
 // misuse refuses a request that would be wrong in any state of the cluster.
 func misuse(hint, format string, args ...any) error {
 	return &api.RemoteError{Message: fmt.Sprintf(format, args...), Hint: hint, Misuse: true}

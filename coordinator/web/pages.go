@@ -10,6 +10,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/metrics"
+	"earshot/coordinator/status"
 )
 
 // Site is the node that the pages are about.
@@ -112,9 +113,21 @@ func (p *pages) look(r *http.Request) (api.Status, map[string]You, error) {
 	})
 	client, _ := netip.ParseAddrPort(r.RemoteAddr)
 	if ip := client.Addr().Unmap(); err == nil && ip.IsValid() && !ip.IsLoopback() {
-		return s, p.site.Which(ip), nil
+		return s, judged(p.site.Which(ip), s), nil
 	}
 	return s, nil, err
+}
+
+// judged takes the node away where the status says that it does not serve the client.
+func judged(all map[string]You, s api.Status) map[string]You {
+	for service, you := range all {
+		if you.Bucket != nil {
+			w := status.Judged(api.Which{Service: service, Bucket: *you.Bucket, Node: you.Node, From: you.From}, s)
+			you.Node, you.From = w.Node, w.From
+			all[service] = you
+		}
+	}
+	return all
 }
 
 func (p *pages) home(w http.ResponseWriter, r *http.Request) {

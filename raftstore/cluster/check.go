@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // MaxChecks is the maximum number of health checks that the cluster stores for a service.
@@ -35,7 +37,7 @@ func (d Definition) Checked() bool { return len(d.Checks) > 0 || d.LocalCheck }
 
 // String has every field that is set, so two checks differ if their texts do.
 func (c Check) String() string {
-	text := c.Kind + " " + c.Target
+	text := c.Kind + " " + printable(c.Target)
 	for _, f := range []Field{
 		{"address", c.Address}, {"name", c.Name}, {"type", c.Type}, {"transport", c.Transport}, {"method", c.Method}, {"host", c.Host},
 		{"status", c.Status}, {"expect", c.Expect}, {"insecure", c.Insecure}, {"redirects", c.Redirects},
@@ -46,10 +48,18 @@ func (c Check) String() string {
 		case true:
 			text += " " + f.Key
 		default:
-			text += fmt.Sprintf(" %s=%v", f.Key, f.Value)
+			text += fmt.Sprintf(" %s=%s", f.Key, printable(fmt.Sprint(f.Value)))
 		}
 	}
 	return text
+}
+
+// printable quotes a value that would break a line or steer a terminal.
+func printable(value string) string {
+	if strings.ContainsFunc(value, unicode.IsControl) {
+		return strconv.Quote(value)
+	}
+	return value
 }
 
 func checksText(all []Check) string {

@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
+	"earshot/internal/warning"
 )
 
 // nodes writes the table of nodes.
@@ -55,7 +56,7 @@ func (r *statusText) foreign() {
 		}
 	}
 	if len(dropping) > 0 {
-		r.line("%s", r.paint(dim, "XDP drops the frames of other nodes' clients on "+some(dropping, 8)))
+		r.line("%s", r.paint(dim, "XDP drops the frames of other nodes' clients on "+warning.Some(dropping, 8)))
 	}
 	if status.XDPSaves(busiest) >= worthXDP {
 		r.line("%s", r.paint(dim, busiest.Name+": "+status.XDPAdvice(busiest)))
@@ -81,11 +82,6 @@ func (r *statusText) find(name string) api.NodeStatus {
 }
 
 func isWitness(n api.NodeStatus) bool { return n.Role == api.RoleWitness }
-
-// lacksLease reports a node that should answer clients and cannot.
-func (r *statusText) lacksLease(n api.NodeStatus) bool {
-	return !n.Gone() && n.LeaseMS == 0 && r.Cluster.Quorum && !n.Restarting && !isWitness(n)
-}
 
 // state is the node's state in a word.
 func (r *statusText) state(n api.NodeStatus) (string, color) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status"
 	"earshot/coordinator/web"
 )
 
@@ -51,7 +52,7 @@ func (p Page) HTML(s api.Status, you map[string]web.You, now time.Time) []byte {
 
 // HTMLWithHistory writes the page with the latest events and the charts of traffic.
 func (Page) HTMLWithHistory(s api.Status, you map[string]web.You, past web.History, now time.Time) []byte {
-	p := &page{statusText: &statusText{Status: s, view: View{All: true}}, you: you, past: past}
+	p := &page{statusText: &statusText{Status: status.Complete(s), view: View{All: true}}, you: you, past: past}
 	var out bytes.Buffer
 	if err := pageTemplate().Execute(&out, p.data(now)); err != nil {
 		return []byte("<!DOCTYPE html>\n<h1>Cannot show the status</h1>\n<p id=fresh>" + template.HTMLEscapeString(err.Error()))

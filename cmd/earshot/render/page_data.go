@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/web"
+	"earshot/internal/warning"
 )
 
 // page turns a status into what page.html shows.
@@ -26,19 +27,21 @@ type pageData struct {
 	Cluster             api.ClusterStatus
 	NodeCount           int
 	Time                string
-	Warnings            []string
+	Warnings            []warningRow
 	Next                string
 	Nodes               foldingTable
 	Services            []serviceData
 	Events, OlderEvents []eventRow
 }
 
+type warningRow struct{ Text, Code, Remedy, Tone string }
+
 type serviceData struct {
 	api.ServiceStatus
 	LastKnownBy string // this node, if it has no quorum and its state may be stale
 	You         web.You
 	Bars        []shareBar
-	Lost        int // buckets without an owner
+	Lost        int // buckets whose clients are not served
 	Chart       *chartData
 	Shares      foldingTable
 	Notes       []string
@@ -66,6 +69,7 @@ type pageTable struct {
 type pageRow struct {
 	Node, Color string
 	Cells       []pageCell
+	Note        string // stands below the row, where a narrow screen has room for it
 	quiet       bool
 }
 
@@ -90,15 +94,18 @@ func (p *page) data(now time.Time) pageData {
 
 // verdict says whether all is well, with a mark for the title and a class.
 func (p *page) verdict() (mark, text, tone string) {
-	lost := slices.ContainsFunc(p.Services, func(s api.ServiceStatus) bool { return s.Ownerless != "" || s.Refuses })
-	warnings := len(p.findWarnings())
+	warnings := len(p.together(p.Details))
 	switch {
+	case !p.Cluster.Quorum && p.Cluster.Survivor == "":
+		return p.withoutQuorum()
+	case p.Cluster.Served == api.ServedNone:
+		return "!! ", "No clients are served", "bad"
+	case p.Cluster.Served == api.ServedSome:
+		return "!! ", "Some clients are not served", "bad"
 	case p.Cluster.Survivor != "":
 		return "! ", p.Cluster.Survivor + " serves alone: its peer is unreachable", "warn"
-	case !p.Cluster.Quorum:
-		return p.withoutQuorum()
-	case lost:
-		return "!! ", "Some clients are not served", "bad"
+	case p.Cluster.Served != api.ServedAll:
+		return "! ", "Clients may be affected. " + Plural(warnings, "warning"), "warn"
 	case warnings > 0:
 		return "! ", "All clients are served. " + Plural(warnings, "warning"), "warn"
 	}
@@ -126,14 +133,22 @@ func (p *page) withoutQuorum() (mark, text, tone string) {
 func tones(c color) string { return map[color]string{red: "bad", yellow: "warn", green: "good"}[c] }
 
 // warningList returns the warnings, and the next step if this node has no leader.
-func (p *page) warningList() (all []string, next string) {
-	all = p.findWarnings()
-	t := p.Cluster.Trouble
-	if t == nil {
-		return all, ""
+func (p *page) warningList() (rows []warningRow, next string) {
+	all := p.together(p.Details)
+	if t := p.Cluster.Trouble; t != nil {
+		all, next = append(warning.Untyped.Each(t.Why), p.besideTrouble()...), t.Next
 	}
-	all = slices.DeleteFunc(all, func(w string) bool { return w == p.Warnings[0] }) // it has all of why in one line
-	return append(slices.Clone(t.Why), all...), t.Next
+	for _, w := range all {
+		row := warningRow{Text: w.Text, Code: codeOf(w)}
+		if row.Code != "" {
+			row.Remedy = w.Remedy
+		}
+		if w.Severity == warning.Critical {
+			row.Tone = tones(red)
+		}
+		rows = append(rows, row)
+	}
+	return rows, next
 }
 
 func (p *page) members() foldingTable {
@@ -186,19 +201,20 @@ func (t pageTable) folded(summary string) foldingTable {
 
 func (p *page) section(s api.ServiceStatus) serviceData {
 	shares := p.sharesOf(s)
-	d := serviceData{ServiceStatus: s, Lost: bucketsIn(s.Ownerless).Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}
+	lost := p.unserved(s)
+	d := serviceData{ServiceStatus: s, Lost: lost.Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}
 	if p.Cluster.Quorum {
 		d.You = p.you[s.Name]
 	} else { // nobody may answer at all
 		d.LastKnownBy = p.Cluster.Node
 	}
-	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "New conn/s", "In", "Out", "Notes"}}
+	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "New conn/s", "In", "Out"}}
 	colors := map[string]string{}
 	x := 0
 	for i, one := range shares {
 		color := fmt.Sprintf("n%d", i%8)
 		colors[one.Name] = color
-		if n := one.given.Len(); n > 0 {
+		if n := one.given.Minus(lost).Len(); n > 0 {
 			d.Bars = append(d.Bars, shareBar{Node: one.Name, Color: color, Percent: percent(n, s.Buckets), X: x, Width: n})
 			x += n
 		}
@@ -207,9 +223,10 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 		if one.Unfit != "" {
 			notes = append(notes, one.Unfit)
 		}
+		row.Note = strings.Join(notes, ", ")
 		own := one.own.Len()
 		connections, in, out := traffic(one.Traffic)
-		for _, value := range []any{percent(own, s.Buckets), own, one.Flows, connections, in, out, strings.Join(notes, ", ")} {
+		for _, value := range []any{percent(own, s.Buckets), own, one.Flows, connections, in, out} {
 			row.Cells = append(row.Cells, pageCell{Value: value})
 		}
 		t.Rows = append(t.Rows, row)

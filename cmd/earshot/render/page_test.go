@@ -30,7 +30,18 @@ func alone() api.Status {
 	return s
 }
 
+// allIll is a cluster in which the server of web is dead on all nodes.
+func allIll() api.Status {
+	s := cmdtest.ThreeNodes()
+	for i := range s.Nodes {
+		s.Nodes[i].Problems, s.Services[1].Nodes[i].Unfit = []string{"cannot serve web: refused"}, "refused"
+	}
+	return s
+}
+
 func TestThePageBeginsWithTheVerdict(t *testing.T) {
+	doubtful := cmdtest.ThreeNodes()
+	doubtful.Nodes[0].Problems = []string{"what an older agent says"}
 	for _, tt := range []struct {
 		status api.Status
 		want   []string
@@ -38,7 +49,9 @@ func TestThePageBeginsWithTheVerdict(t *testing.T) {
 		{cmdtest.ThreeNodes(), []string{"<title>Earshot<", ">Healthy<", "3 nodes, leader n1"}},
 		{nodeOut(), []string{"<title>Earshot<", "taking over 24, 10 pinned", "n3 hands over to n1 (171), n2 (171)"}},
 		{nodeIll(), []string{"<title>! Earshot<", ">All clients are served. 1 warning<", "status is 404"}},
-		{nodeFailed(), []string{"<title>!! Earshot<", ">Some clients are not served<", ">failed: n3<", "No node serves 342 buckets of 1024"}},
+		{allIll(), []string{"<title>!! Earshot<", ">Some clients are not served<", "No node serves 1024 buckets of 1024", "[cannot_serve]", "<tr class=note>"}},
+		{doubtful, []string{"<title>! Earshot<", ">Clients may be affected. 1 warning<"}},
+		{nodeFailed(), []string{"<title>!! Earshot<", ">Some clients are not served<", ">failed: n3 <", "No node serves 342 buckets of 1024"}},
 		{leaderLost(), []string{"<title>!! Earshot<", ">No quorum: this node serves no clients<", "<body class=\"old\">", ", last known state on n2<"}},
 		{majorityLost(), []string{
 			"<title>!! Earshot<", ">No quorum: this node serves no clients<", ">n1 (192.168.56.11:7440): connection refused<", "</strong> start them;",

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/hashmode"
+	"earshot/internal/warning"
 )
 
 // share is a node's part of a service.
@@ -36,9 +37,12 @@ func bucketsIn(text string) hashmode.Set {
 // sharesOf lists the shares of all nodes that could answer for a service.
 func (r *statusText) sharesOf(s api.ServiceStatus) []share {
 	var all []share
+	ownerless := bucketsIn(s.Ownerless)
 	for _, n := range s.Nodes {
 		if !isWitness(r.find(n.Name)) {
-			all = append(all, shareOf(n))
+			one := shareOf(n)
+			one.own = one.own.Minus(ownerless) // a failed node keeps its buckets while no other can take them
+			all = append(all, one)
 		}
 	}
 	return all
@@ -48,7 +52,7 @@ func (r *statusText) service(s api.ServiceStatus) {
 	shares := r.sharesOf(s)
 	ports := "every port"
 	if len(s.Ports) > 0 {
-		ports = strings.ReplaceAll(some(s.Ports, 4), ", ", " ")
+		ports = strings.ReplaceAll(warning.Some(s.Ports, 4), ", ", " ")
 	}
 	hash := s.Hash
 	if s.Prefix > 0 {
@@ -60,7 +64,7 @@ func (r *statusText) service(s api.ServiceStatus) {
 	r.line("")
 	r.line("%s  %s  %s  %s, hash %s", r.paint(bold, s.Name), s.Address, ports, Plural(s.Buckets, "bucket"), hash)
 	r.shares(shares, s.Buckets)
-	if lost := bucketsIn(s.Ownerless); !lost.Empty() {
+	if lost := r.unserved(s); !lost.Empty() && !s.Refuses {
 		r.line("  %s", r.paint(red, "no node serves "+Plural(lost.Len(), "bucket")))
 	}
 	if s.Refuses {
@@ -71,6 +75,14 @@ func (r *statusText) service(s api.ServiceStatus) {
 			r.line("  %s", r.paint(yellow, l))
 		}
 	}
+}
+
+// unserved are the buckets whose clients fail. A node without a quorum shows the last state that it knew.
+func (r *statusText) unserved(s api.ServiceStatus) hashmode.Set {
+	if !r.Cluster.Quorum && r.Cluster.Survivor == "" {
+		return bucketsIn(s.Ownerless)
+	}
+	return bucketsIn(s.Verdict.Unserved)
 }
 
 // shares writes the table of a service's nodes. In a large cluster it sums up those
@@ -190,7 +202,7 @@ func (r *statusText) moves(shares []share) []string {
 		if len(names) == 0 {
 			names = []string{"no node"}
 		}
-		lines = append(lines, from.Name+" hands over to "+some(names, 3)+": new flows go there, old ones stay until they end")
+		lines = append(lines, from.Name+" hands over to "+warning.Some(names, 3)+": new flows go there, old ones stay until they end")
 	}
 	return lines
 }

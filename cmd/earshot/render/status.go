@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/status"
+	"earshot/internal/warning"
 )
 
 // View is how the status is shown.
@@ -22,16 +24,16 @@ const crowd = 12
 // Status writes the status for people: a summary, what needs action, the nodes, and each
 // service with its shares.
 func Status(s api.Status, view View) string {
-	r := &statusText{Status: s, view: view}
+	r := &statusText{Status: status.Complete(s), view: view}
 	if s.Cluster.Trouble != nil {
 		r.trouble(*s.Cluster.Trouble)
 		return r.out.String()
 	}
-	warnings := r.findWarnings()
+	warnings := r.together(r.Details)
 	r.summary(len(warnings))
 	r.warnings(warnings)
 	r.nodes()
-	for _, service := range s.Services {
+	for _, service := range r.Services {
 		r.service(service)
 	}
 	if len(s.Services) == 0 {
@@ -53,6 +55,9 @@ func (r *statusText) line(format string, args ...any) {
 	r.out.WriteByte('\n')
 }
 
+// outages has the word for each verdict under which clients fail.
+var outages = map[string]string{api.ServedNone: "OUTAGE", api.ServedSome: "PARTIAL OUTAGE"}
+
 func (r *statusText) summary(warnings int) {
 	state := r.paint(green, "healthy")
 	switch {
@@ -63,6 +68,9 @@ func (r *statusText) summary(warnings int) {
 	case warnings > 0:
 		state = r.paint(yellow, Plural(warnings, "warning"))
 	}
+	if outage := outages[r.Cluster.Served]; outage != "" && (r.Cluster.Quorum || r.Cluster.Survivor != "") {
+		state = r.paint(red, outage) + ", " + state
+	}
 	leader := "no leader"
 	if r.Cluster.Leader != "" {
 		leader = r.Cluster.Leader + " leads"
@@ -71,97 +79,63 @@ func (r *statusText) summary(warnings int) {
 	r.line("%s: %s, %s (epoch %d, lease %v)", state, Plural(len(r.Nodes), "node"), leader, r.Cluster.Epoch, lease)
 }
 
-// findWarnings returns what somebody should act on: the agent's warnings, and what the
-// states of the nodes tell.
-func (r *statusText) findWarnings() []string {
-	var failed, all []string
-	for _, n := range r.Nodes {
-		if n.State == api.StateFailed {
-			failed = append(failed, n.Name)
+// together makes one warning of those that several nodes have alike.
+func (r *statusText) together(all []warning.Warning) []warning.Warning {
+	type alike struct {
+		code, text string
+		ofNode     bool
+	}
+	var once []warning.Warning
+	nodes := map[alike][]string{}
+	key := func(w warning.Warning) alike {
+		text, ofNode := strings.CutPrefix(w.Text, w.Node+": ")
+		return alike{w.Code, text, ofNode}
+	}
+	for _, w := range all {
+		k := key(w)
+		if nodes[k] == nil {
+			once = append(once, w)
+		}
+		if !slices.Contains(nodes[k], w.Node) {
+			nodes[k] = append(nodes[k], w.Node)
 		}
 	}
-	if len(failed) > 0 {
-		all = append(all, "failed: "+some(failed, 8))
-	}
-	all = append(all, r.Warnings...)
-	for _, n := range r.Nodes {
-		if r.lacksLease(n) {
-			all = append(all, n.Name+" has no lease, so it serves no clients")
-		}
-		for _, p := range n.Problems {
-			all = append(all, n.Name+": "+p)
+	for i, w := range once {
+		if k := key(w); k.ofNode {
+			once[i].Text = strings.Join(nodes[k], ", ") + ": " + k.text
 		}
 	}
-	all = append(all, r.versions()...)
-	return r.together(all)
+	return once
 }
 
-// together lists each warning once: the agent repeats the nodes' problems, and several nodes may have the
-// same.
-func (r *statusText) together(all []string) []string {
-	type warning struct{ nodes, text string }
-	var once []warning
-	for _, text := range all {
-		node, problem, found := strings.Cut(text, ": ")
-		if !found || r.find(node).State == "" {
-			node, problem = "", text
-		}
-		i := slices.IndexFunc(once, func(w warning) bool { return w.text == problem && (w.nodes == "") == (node == "") })
-		switch {
-		case i < 0:
-			once = append(once, warning{node, problem})
-		case !slices.Contains(strings.Split(once[i].nodes, ", "), node):
-			once[i].nodes += ", " + node
-		}
-	}
-	var texts []string
-	for _, w := range once {
-		if w.nodes != "" {
-			w.text = w.nodes + ": " + w.text
-		}
-		texts = append(texts, w.text)
-	}
-	return texts
-}
-
-func (r *statusText) warnings(all []string) {
+func (r *statusText) warnings(all []warning.Warning) {
 	if len(all) > 0 {
 		r.line("")
 	}
-	for _, text := range all {
-		c := yellow
-		if strings.HasPrefix(text, "failed: ") {
-			c = red
+	for _, w := range all {
+		text := w.Text
+		if code := codeOf(w); code != "" {
+			text += " [" + code + "]"
 		}
 		lines := wrap(text, 76)
-		r.line("  %s %s", r.paint(c, "!"), lines[0])
+		r.line("  %s %s", r.paint(colorOf(w), "!"), lines[0])
 		for _, l := range lines[1:] {
 			r.line("    %s", l)
 		}
 	}
 }
 
-// versions warns of nodes that run different versions.
-func (r *statusText) versions() []string {
-	nodes := map[string][]string{}
-	var versions []string
-	for _, n := range r.Nodes {
-		if n.Version == "" {
-			continue
-		}
-		v := versionName(n.Version)
-		if nodes[v] == nil {
-			versions = append(versions, v)
-		}
-		nodes[v] = append(nodes[v], n.Name)
+// codeOf is the code that is shown beside a warning, for `earshot help`.
+func codeOf(w warning.Warning) string {
+	if w.Is(warning.Untyped) {
+		return ""
 	}
-	if len(versions) < 2 {
-		return nil
+	return w.Code
+}
+
+func colorOf(w warning.Warning) color {
+	if w.Severity == warning.Critical || w.Is(warning.NodeFailed) {
+		return red
 	}
-	slices.Sort(versions)
-	var parts []string
-	for _, v := range versions {
-		parts = append(parts, v+" on "+some(nodes[v], 4))
-	}
-	return []string{"nodes run different versions: " + strings.Join(parts, ", ")}
+	return yellow
 }

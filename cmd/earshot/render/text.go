@@ -71,14 +71,6 @@ func roughly(ms int64) string {
 	return text
 }
 
-// some joins names. It counts those beyond the first few.
-func some(names []string, most int) string {
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
-
 // wrap breaks a text into lines at blanks.
 func wrap(text string, width int) []string {
 	var lines []string

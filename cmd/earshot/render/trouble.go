@@ -2,10 +2,12 @@ package render
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/internal/warning"
 )
 
 // trouble writes why there is no leader, and whom this node reaches. Services are left out, because
@@ -21,12 +23,7 @@ func (r *statusText) trouble(t api.Trouble) {
 		since = at.Format(time.TimeOnly)
 	}
 	r.line("%s since %s: %s", r.paint(c, kind), since, t.Why[0])
-	var all []string
-	all = append(all, t.Why[1:]...)
-	if len(r.Warnings) > 1 { // the first one has all of the above
-		all = append(all, r.Warnings[1:]...)
-	}
-	r.warnings(all)
+	r.warnings(append(warning.Untyped.Each(t.Why[1:]), r.besideTrouble()...))
 	if t.Next != "" {
 		r.line("\n  next: %s", strings.Join(wrap(t.Next, 70), "\n        "))
 	}
@@ -54,4 +51,10 @@ func (r *statusText) contactWidth() int {
 		width = max(width, min(len(n.Contact), 40))
 	}
 	return width
+}
+
+// besideTrouble are the warnings without the one that repeats the trouble, and without those that the old
+// states of other nodes suggest.
+func (r *statusText) besideTrouble() []warning.Warning {
+	return slices.DeleteFunc(slices.Clone(r.Details), func(w warning.Warning) bool { return w.About == warning.Cluster })
 }

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"earshot/coordinator/netcheck"
+	"earshot/internal/warning"
 )
 
 // decide judges all paths, and tells the readiness.
 func (m *Monitor) decide(paths []*path, peers []peer) {
 	cutOff, draining := map[string]string{}, map[string]string{}
-	var warnings []string
+	var warnings []warning.Warning
 	now := time.Now()
 	m.mu.Lock()
 	for _, p := range paths {
@@ -22,7 +23,7 @@ func (m *Monitor) decide(paths []*path, peers []peer) {
 		if p.settle(v, lost); p.reason == "" {
 			warnings = append(warnings, p.warnings(self, others)...)
 			if p.gateway.lost(now, m.pace) {
-				warnings = append(warnings, gatewayFault(p))
+				warnings = append(warnings, p.warning(warning.GatewaySilent, gatewayFault(p)))
 			}
 			continue
 		}
@@ -34,8 +35,8 @@ func (m *Monitor) decide(paths []*path, peers []peer) {
 			}
 		}
 	}
-	slices.Sort(warnings)
-	m.warnings = slices.Compact(warnings)
+	warning.Sort(warnings)
+	m.warnings = slices.CompactFunc(warnings, func(a, b warning.Warning) bool { return a.Text == b.Text })
 	m.mu.Unlock()
 	m.Ready.SetSegment(cutOff, draining)
 }
@@ -142,23 +143,32 @@ func noRoute(a netip.Addr) string {
 }
 
 // warnings describe the faults of a path for which no node gives up its buckets.
-func (p *path) warnings(self side, others []side) []string {
-	var all, missed []string
+func (p *path) warnings(self side, others []side) []warning.Warning {
+	var all []warning.Warning
+	var missed []string
 	for _, other := range others {
 		if self.misses(other) && !other.CutOff {
 			missed = append(missed, other.name)
 		}
 	}
 	if len(missed) > 0 && p.unicast {
-		all = append(all, relayFault(p.Interface, netcheck.Names(missed)))
+		all = append(all, p.warning(warning.RelayLost, relayFault(p.Interface, netcheck.Names(missed))))
 	} else if len(missed) > 0 {
-		all = append(all, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
-			netcheck.Names(missed), p.Interface))
+		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
+			netcheck.Names(missed), p.Interface)))
 	}
 	// A peer with a route that takes no buckets is out or not ready.
 	expected := p.hadRoute || p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.Route })
 	if p.route == routeAbsent && expected {
-		all = append(all, "it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
+		all = append(all, p.warning(warning.RouteLost, "it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended"))
 	}
 	return all
+}
+
+// warning is about the path's interface. IPv6 has a gateway and routes of its own there.
+func (p *path) warning(k warning.Kind, text string) warning.Warning {
+	if p.Addr.Is6() {
+		return k.Of(p.Interface+"/ipv6", "%s", text)
+	}
+	return k.Of(p.Interface, "%s", text)
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -97,7 +98,7 @@ type Monitor struct {
 	names    map[string]string // of these, by server id
 	number   uint32            // of the last beacon
 	relayed  [][]byte          // messages for the survivor
-	warnings []string
+	warnings []warning.Warning
 
 	// Only Run uses these.
 	state   *cluster.State
@@ -139,8 +140,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 	return nil
 }
 
-// Problems are the faults of the segment for which nothing moves.
-func (m *Monitor) Problems() []string {
+// Warnings are the faults of the segment for which nothing moves.
+func (m *Monitor) Warnings() []warning.Warning {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.warnings

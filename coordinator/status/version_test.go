@@ -1,10 +1,11 @@
-package render
+package status
 
 import (
 	"strings"
 	"testing"
 
 	"earshot/coordinator/api"
+	"earshot/internal/warning"
 )
 
 func TestAMixedClusterNamesReleasesByNumber(t *testing.T) {
@@ -16,8 +17,8 @@ func TestAMixedClusterNamesReleasesByNumber(t *testing.T) {
 		"devel":      "v0.3.0 or earlier",
 		"v0.4.0-rc1": "v0.4.0-rc1",
 	} {
-		r := statusText{Status: api.Status{Nodes: []api.NodeStatus{{Name: "n1", Version: reported}, {Name: "n2", Version: "v0.5.0"}}}}
-		if got := strings.Join(r.versions(), "\n"); !strings.HasSuffix(got, ": "+want+" on n1, v0.5.0 on n2") {
+		nodes := []api.NodeStatus{{Name: "n1", Version: reported}, {Name: "n2", Version: "v0.5.0"}}
+		if got := strings.Join(warning.Texts(versionWarning(nodes)), "\n"); !strings.HasSuffix(got, ": "+want+" on n1, v0.5.0 on n2") {
 			t.Errorf("%s: %s", reported, got)
 		}
 	}

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/cmdtest"
+	"earshot/internal/warning"
+)
+
+// The entries of docs/warnings.md come from the table. -update writes them.
+func TestThePageOfWarningsIsCurrent(t *testing.T) {
+	const file, mark = "../../docs/warnings.md", "<!-- The rest is generated: go test ./cmd/earshot -run PageOfWarnings -update -->\n"
+	page, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	intro, _, _ := strings.Cut(string(page), mark)
+	want := intro + mark
+	for _, k := range warning.Kinds() {
+		want += fmt.Sprintf("\n### `%s`\n\nAbout: %s. Severity: %s. Clients affected: %s.\n\n%s\n\n%s\n", k.Code, k.About, k.Severity, k.Clients, k.Meaning, k.Remedy)
+	}
+	if *cmdtest.Updating {
+		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if string(page) != want {
+		t.Errorf("%s differs from the table of warnings: go test ./cmd/earshot -run PageOfWarnings -update", file)
+	}
+}
+
+func TestHelpExplainsEveryCode(t *testing.T) {
+	help := func(topic string) (string, int) {
+		var out strings.Builder
+		code := (&app{stdout: &out, stderr: &out}).run(t.Context(), []string{"help", topic})
+		return strings.Join(strings.Fields(out.String()), " "), code
+	}
+	list, _ := help("warnings")
+	for _, k := range warning.Kinds() {
+		for _, topic := range []string{k.Code, "[" + k.Code + "]", strings.ToUpper(strings.ReplaceAll(k.Code, "_", "-"))} {
+			if text, code := help(topic); code != exitDone || !strings.Contains(text, k.Meaning+" "+k.Remedy) {
+				t.Errorf("help %s: exit status %d: %s", topic, code, text)
+			}
+		}
+		if !strings.Contains(list, " "+k.Code+" ") {
+			t.Errorf("the list lacks %s", k.Code)
+		}
+	}
+	if text, code := help("disk_ful"); code != exitMisuse || !strings.Contains(text, "earshot help warnings") {
+		t.Errorf("an unknown code: exit status %d: %s", code, text)
+	}
+}

@@ -1,0 +1,150 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+
+	"earshot/coordinator/api"
+	"earshot/hashmode"
+	"earshot/internal/warning"
+)
+
+// judge says whether the clients of a service are served. The status, the page, `earshot check`,
+// `earshot which` and the metrics all go by it.
+//
+// A client is served if its bucket has a living owner that can serve, and no warning says otherwise.
+func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
+	var why, partly, doubt string
+	everyone, unserved := everyBucket(v.Buckets), bucketsIn(v.Ownerless)
+	for _, w := range warnings {
+		if w.Clients == warning.NoClients {
+			continue
+		}
+		hit := reach(w, v, everyone)
+		switch {
+		case hit.Empty():
+		case w.Clients == warning.AllClients:
+			unserved, why = unserved.Union(hit), cmp.Or(why, w.Text)
+		case w.Clients == warning.SomeClients:
+			partly = cmp.Or(partly, w.Text)
+		default: // also an impact that only a newer agent knows
+			doubt = cmp.Or(doubt, w.Text)
+		}
+	}
+	for _, n := range v.Nodes {
+		if n.Own != "" && failsClients(n.Unfit, n.PassesFallback) {
+			unserved, why = unserved.Union(bucketsIn(n.Own)), cmp.Or(why, warning.Unfit(v.Name, n.Unfit).On(n.Name).Text)
+		}
+	}
+	if v.Refuses { // an older leader's warning of that may be untyped
+		unserved = everyone
+	}
+	switch {
+	case !unserved.Empty():
+		verdict := api.Verdict{Served: api.ServedSome, Unserved: unserved.String(), Why: cmp.Or(why, partly, "no node serves them")}
+		if unserved.Len() == v.Buckets {
+			verdict.Served = api.ServedNone
+		}
+		return verdict
+	case partly != "":
+		return api.Verdict{Served: api.ServedSome, Why: partly}
+	case doubt != "":
+		return api.Verdict{Served: api.ServedUnknown, Why: doubt}
+	}
+	return api.Verdict{Served: api.ServedAll}
+}
+
+// reach returns the buckets of a service that a warning is about.
+func reach(w warning.Warning, v api.ServiceStatus, everyone hashmode.Set) hashmode.Set {
+	switch {
+	case w.About == warning.Service && w.Subject != v.Name, w.About == warning.Address && w.Subject != v.Address:
+		return hashmode.Set{}
+	case w.Node == "", w.About == warning.Address:
+		return everyone
+	}
+	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == w.Node }); i >= 0 {
+		return bucketsIn(v.Nodes[i].Own)
+	}
+	return hashmode.Set{}
+}
+
+// bucketsIn reads a set of the status.
+func bucketsIn(text string) hashmode.Set {
+	if text == "" {
+		return hashmode.Set{}
+	}
+	set, _ := hashmode.ParseSet(text, hashmode.MaxBuckets) // an agent wrote it
+	return set
+}
+
+// overall sums up the verdicts of all services.
+func overall(services []api.ServiceStatus) string {
+	count := map[string]int{}
+	for _, v := range services {
+		count[v.Verdict.Served]++
+	}
+	switch {
+	case count[api.ServedAll] == len(services):
+		return api.ServedAll
+	case count[api.ServedNone] == len(services):
+		return api.ServedNone
+	case count[api.ServedNone]+count[api.ServedSome] > 0:
+		return api.ServedSome
+	}
+	return api.ServedUnknown
+}
+
+// conclude gives a status its warnings, and the verdicts that follow.
+func conclude(s api.Status, all []warning.Warning) api.Status {
+	s.Warnings = append([]string{}, warning.Texts(all)...)
+	// These three were never among the strings, and scripts take an empty list of those for health.
+	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s.Nodes), all, leaseWarnings(s), versionWarning(s.Nodes))...)
+	s.Services = slices.Clone(s.Services)
+	for i, v := range s.Services {
+		s.Services[i].Verdict = judge(v, s.Details)
+	}
+	s.Cluster.Served = overall(s.Services)
+	return s
+}
+
+// Complete adds typed warnings and verdicts to the status of an agent of 0.3.0 or earlier. Any other stays as it is.
+func Complete(s api.Status) api.Status {
+	if s.Cluster.Served != "" {
+		return s
+	}
+	known := slices.Concat(voteWarning(s), restartWarnings(s.Nodes), stopWarnings(s.Nodes))
+	var texts []string
+	for _, n := range s.Nodes {
+		for _, w := range warning.Untyped.Each(n.Problems) {
+			known = append(known, w.On(n.Name))
+			texts = append(texts, w.On(n.Name).Text)
+		}
+	}
+	for _, v := range s.Services {
+		known = append(known, noOwner(v.Name, v.Ownerless), refusing(v.Name))
+		for _, n := range v.Nodes {
+			if n.Unfit != "" {
+				known = append(known, warning.Unfit(v.Name, n.Unfit).On(n.Name))
+			}
+		}
+	}
+	if !s.Cluster.Quorum && len(s.Warnings) > 0 { // the first one says why
+		known = append(known, withoutLeader(s.Cluster).New("%s", s.Warnings[0]))
+	}
+	released := s.Warnings
+	texts = slices.DeleteFunc(texts, func(text string) bool { return slices.Contains(released, text) })
+	s = conclude(s, warning.Recognize(slices.Concat(released, texts), known))
+	s.Warnings = released
+	return s
+}
+
+// withoutLeader is the kind of warning of a node that has no quorum.
+func withoutLeader(c api.ClusterStatus) warning.Kind {
+	switch {
+	case c.Survivor != "":
+		return warning.Survivor
+	case c.Trouble == nil, c.Trouble.Kind == api.NoQuorum:
+		return warning.NoQuorum
+	}
+	return warning.NoLeader
+}

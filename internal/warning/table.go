@@ -1,0 +1,187 @@
+package warning
+
+import "slices"
+
+var table []Kind
+
+func row(code string, about About, severity Severity, clients Impact, meaning, remedy string) Kind {
+	table = append(table, Kind{code, about, severity, clients, meaning, remedy})
+	return table[len(table)-1]
+}
+
+// Kinds returns all rows.
+func Kinds() []Kind { return slices.Clone(table) }
+
+// Lookup returns the row of a code.
+func Lookup(code string) (Kind, bool) {
+	if i := slices.IndexFunc(table, func(k Kind) bool { return k.Code == code }); i >= 0 {
+		return table[i], true
+	}
+	return Kind{}, false
+}
+
+// Services.
+var (
+	NoOwner = row("no_owner", Service, Critical, SomeClients,
+		"Some buckets of the service have no living node, so their clients get no reply.",
+		"This ends with the failover. If it lasts, no node is able or allowed to take them: `earshot status` says why for each node. Start a node, bring one back with `earshot in`, or widen the service's `nodes`.")
+	NoReadyNode = row("no_ready_node", Service, Critical, AllClients,
+		"No node can serve the service, mostly because the health check fails everywhere. With `fallback: keep` the clients still go to those nodes.",
+		"Start the servers, or repair what they all depend on. If they work, the check is wrong: `earshot service list` shows it.")
+	Refusing = row("refusing", Service, Critical, AllClients,
+		"No node can serve the service, and it has `fallback: refuse`, so new connections are refused.",
+		"Start the servers, or repair what they all depend on. If they work, the check is wrong: `earshot service list` shows it.")
+	NoEntry = row("no_entry", Service, Critical, AllClients,
+		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
+		"Look for another service at the same address that has no living node. Start one of its nodes, or widen its `nodes`.")
+	Fenced = row("fenced", Service, Critical, AllClients,
+		"One of two nodes serves alone, but not this service, which has `quorum_loss: fence`.",
+		"Start the other node. If it is permanently lost, run `earshot recover`.")
+	CannotServe = row("cannot_serve", Service, Warn, NoClients,
+		"The node's health check fails, its interface is missing or down, or clients do not reach it. Other nodes take its clients of this service.",
+		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
+	RedirectFamily = row("redirect_family", Service, Warn, NoClients,
+		"The service has `local_clients: redirect`, but other nodes cannot send their local clients to this node.",
+		"Give the node a `listen` address of the same IP version as the virtual IP.")
+)
+
+// Nodes and quorum.
+var (
+	NoQuorum = row("no_quorum", Cluster, Critical, AllClients,
+		"This node reaches less than a majority of the voters. Without a majority, leases end and nothing can be changed.",
+		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. If they are permanently lost, run `earshot recover`.")
+	NoLeader = row("no_leader", Cluster, Warn, MaybeClients,
+		"This node has no leader that grants leases: it is starting, waits for peers, is refused or cut off, or an election is under way.",
+		"A start or an election takes seconds. If it lasts, `earshot status` on this node has the reason and the next step.")
+	Survivor = row("survivor", Cluster, Warn, NoClients,
+		"One of two nodes is unreachable. The other one serves all clients, and nothing can be changed.",
+		"Start the missing node. If it is permanently lost, run `earshot recover`.")
+	NodeFailed = row("node_failed", Cluster, Warn, NoClients,
+		"Nodes did not renew their leases and were declared dead. Others take their clients.",
+		"Start the machine or its agent, and it returns by itself. `journalctl -u earshot` there may say what happened. Remove a node that never comes back with `earshot forget`.")
+	NoLease = row("no_lease", Node, Critical, AllClients,
+		"The node has no lease, and is not declared dead yet. Its clients get no reply.",
+		"Failover follows within about a lease. If it recurs, the node stalls or loses packets: look at its CPU load and network, or raise `lease`.")
+	NodeStopped = row("node_stopped", Node, Info, NoClients,
+		"The node's machine was shut down, or its agent was stopped. Others have its clients.",
+		"Start it, and it rejoins. Remove a node that never comes back with `earshot forget`.")
+	Restarting = row("restarting", Node, Info, NoClients,
+		"The node's kernel serves while its agent restarts. A crash of the machine would go unnoticed until `restart_lease` ends.",
+		"Wait. If the agent does not come back, `systemctl status earshot` on that node says why.")
+	OnlyVote = row("only_vote", Cluster, Warn, NoClients,
+		"One node has the only vote. If it fails, the others stop serving, too.",
+		"With two nodes, set `quorum_loss: survive`, or add a third node or a witness. With more, start the missing nodes: they get a vote when they have been reliable for a while.")
+	NoSpareVoter = row("no_spare_voter", Cluster, Warn, NoClients,
+		"So many voters have failed that one more failure stops the cluster.",
+		"Start the failed nodes, or remove one that never comes back with `earshot forget`.")
+	MajorityFailed = row("majority_failed", Cluster, Critical, MaybeClients,
+		"Most voters have failed. Nothing can be changed, and leases end.",
+		"Start them. If they are permanently lost, run `earshot recover`.")
+	TooSlow = row("too_slow", Node, Warn, NoClients,
+		"The node takes too long to bring a new bucket map into its kernel, so it stays failed.",
+		"Give it more CPU time, or raise `lease`.")
+	StateDiffers = row("state_differs", Node, Warn, NoClients,
+		"The node's copy of the cluster's state is corrupt. It gets no lease for the seconds that it takes to fetch the leader's.",
+		"The node repairs itself. Check its disk and memory.")
+	LogHalted = row("log_halted", Node, Critical, MaybeClients,
+		"The node cannot apply the cluster's log, mostly because its version is too old for a change.",
+		"Upgrade the node and restart its agent. `journalctl -u earshot` names the entry.")
+	MixedVersions = row("mixed_versions", Cluster, Info, NoClients,
+		"The nodes run different versions. They work together, but new features may be refused.",
+		"Finish the upgrade, and restart each agent.")
+	LeaseNotStored = row("lease_not_stored", Node, Warn, NoClients,
+		"The cluster cannot store the length of this node's lease, because a failed node of an older version could not read it.",
+		"Do not change `lease` on any node until the named node is upgraded, or removed with `earshot forget`.")
+	RotationStuck = row("rotation_stuck", Node, Warn, NoClients,
+		"A rotation of the cluster key is not finished, so the old key still works.",
+		"Start the node that the warning names, or remove it with `earshot forget`. The rotation then goes on by itself.")
+)
+
+// The clients' network.
+var (
+	AddressConflict = row("address_conflict", Address, Critical, SomeClients,
+		"A host outside the cluster has the virtual IP. Clients that learn its MAC go there.",
+		"Take the address from the host with the named MAC, or choose another virtual IP.")
+	OtherCluster = row("other_cluster", Address, Critical, SomeClients,
+		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or nodes run again that `earshot recover` gave up.",
+		"Stop the agents of one cluster, and run `earshot flush` on its nodes.")
+	FramesLost = row("frames_lost", Interface, Warn, MaybeClients,
+		"Other nodes' frames to the cluster MAC do not arrive, so those of clients may not either. No node is better off, so nothing moves.",
+		"`earshot check` names the reason, which is mostly IGMP snooping or a switch that drops unknown multicast. `mac_mode: unicast` needs no multicast.")
+	RelayLost = row("relay_lost", Interface, Warn, MaybeClients,
+		"Frames of a service with `mac_mode: unicast` do not pass between the nodes.",
+		"Check port isolation, source address filters and the MTU between the nodes, and run `earshot check`.")
+	GatewaySilent = row("gateway_silent", Interface, Warn, MaybeClients,
+		"The default gateway does not reply. All nodes may have lost their uplink.",
+		"Check the router, and the uplink and VLAN of the nodes' switch.")
+	RouteLost = row("route_lost", Interface, Warn, MaybeClients,
+		"The node has lost its default route, so clients in other networks get no replies. No other node can take them.",
+		"Add the route. If it was removed on purpose, restart the agent.")
+	PeerUnheard = row("peer_unheard", Node, Warn, NoClients,
+		"The two nodes do not hear each other on the clients' network, so neither would take over from the other.",
+		"`earshot check` names the reason.")
+)
+
+// A node's kernel and machine.
+var (
+	MapNotApplied = row("map_not_applied", Node, Critical, MaybeClients,
+		"The kernel refuses the rules or addresses of the newest bucket map.",
+		"Run `earshot check` on the node: it names missing kernel modules and permissions. The agent keeps trying.")
+	QueueFailed = row("queue_failed", Node, Warn, NoClients,
+		"The agent cannot use the kernel's packet queue, so new flows wait while buckets move.",
+		"Run `earshot check` on the node. The module `nfnetlink_queue` may be missing, or another program may have the queue.")
+	LeaseMayStall = row("lease_may_stall", Node, Warn, NoClients,
+		"The node renews its lease by nftables transactions, which wait while another program loads a large ruleset.",
+		"The warning says why packets cannot renew it. Repair that, or choose a `lease` that is longer than a reload of the firewall takes.")
+	XDPFailed = row("xdp_failed", Node, Warn, NoClients,
+		"The config has `xdp: true`, but the program is not attached. The rules drop other nodes' frames, at a higher CPU cost.",
+		"The warning has the reason. Repair that, or remove `xdp` from the config.")
+	ConntrackFull = row("conntrack_full", Node, Warn, MaybeClients,
+		"The kernel's connection tracking table is nearly full. When it is full, new flows are dropped.",
+		"Raise `net.netfilter.nf_conntrack_max` as the warning says, and keep the value in `/etc/sysctl.d`.")
+	ListenLost = row("listen_lost", Node, Warn, NoClients,
+		"The machine has lost the address on which the agent listens for other nodes.",
+		"Bring the address back, or restart the agent so that it takes the new one.")
+	DiskSlow = row("disk_slow", Node, Warn, NoClients,
+		"Writes to `data_dir` are slow. Failovers and other changes may wait for them.",
+		"Find what loads that disk, or move `data_dir` to a faster one.")
+	DiskHung = row("disk_hung", Node, Warn, NoClients,
+		"A write to `data_dir` does not end. Failovers and other changes may wait for it.",
+		"Look into `journalctl -k`, and repair the disk or its storage network.")
+	DiskFull = row("disk_full", Node, Warn, NoClients,
+		"The file system of `data_dir` is full. Failovers and other changes may wait for it.",
+		"Make room, but delete nothing in `data_dir`. The agent goes on by itself.")
+	DiskLow = row("disk_low", Node, Warn, NoClients,
+		"The file system of `data_dir` is nearly full.",
+		"Make room, but delete nothing in `data_dir`.")
+)
+
+// A node's config.
+var (
+	ConfigInvalid = row("config_invalid", Node, Warn, NoClients,
+		"The config file had an error at the last reload. The previous config stays active, but the agent would not start again.",
+		"Fix the file and run `earshot reload`, which lists all errors.")
+	RestartNeeded = row("restart_needed", Node, Warn, NoClients,
+		"The config file has changes that take effect only after a restart.",
+		"Run `systemctl restart earshot`, or undo the changes and run `earshot reload`.")
+	ServiceDiffers = row("service_differs", Service, Warn, NoClients,
+		"The node's config file and the cluster disagree about the service. The cluster's definition counts.",
+		"Fix the file and run `earshot reload`, or change the cluster with `earshot apply`.")
+	PreferInvalid = row("prefer_invalid", Service, Warn, NoClients,
+		"The node's `prefer` names buckets that the service does not have.",
+		"Fix `prefer` in the config file, and run `earshot reload`.")
+	WeightUnreadable = row("weight_unreadable", Node, Warn, NoClients,
+		"The node cannot read its weight, and keeps the last one.",
+		"Write a number into the file that `weight` names.")
+	HTTPFailed = row("http_failed", Node, Warn, NoClients,
+		"The agent cannot listen on the address of `http`, so there is no status page and there are no metrics.",
+		"Free the port, or change `http` and run `earshot reload`. The agent tries again every second.")
+	HookFailed = row("hook_failed", Hook, Warn, NoClients,
+		"The last run of a hook failed or timed out.",
+		"`journalctl -u earshot` has its output. The warning ends with the hook's next success, or with `earshot reload`.")
+)
+
+// Untyped stands for the code that an older agent does not send.
+var Untyped = row("untyped", Node, Warn, MaybeClients,
+	"The warning comes from an agent of 0.3.0 or earlier, which sends only its text.",
+	"Go by the text. Finish the upgrade to get codes.")

@@ -1,0 +1,188 @@
+// Package warning has the table of all warnings, and the type in which they travel from the part that
+// finds a fault to the status, events, hooks and metrics.
+//
+// A warning's text is for people. Code goes by the other fields.
+package warning
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Severity says how soon somebody should act.
+type Severity string
+
+// The severities.
+const (
+	Info     Severity = "info"     // routine, unless it lasts
+	Warn     Severity = "warning"  // act by tomorrow
+	Critical Severity = "critical" // act now
+)
+
+// Impact says which clients fail because of a warning: of those of its node, if it has one, and of its service.
+type Impact string
+
+// The impacts.
+const (
+	NoClients    Impact = "none"
+	MaybeClients Impact = "maybe"
+	SomeClients  Impact = "some"
+	AllClients   Impact = "all"
+)
+
+// About says what the subject of a warning names.
+type About string
+
+// What a warning can be about. One about the cluster or a node has no subject.
+const (
+	Cluster   About = "cluster"
+	Node      About = "node"
+	Service   About = "service"
+	Address   About = "address" // a virtual IP, whichever node reports it
+	Interface About = "interface"
+	Hook      About = "hook"
+)
+
+// A Kind is a row of the table.
+type Kind struct {
+	Code     string // never changes, because users' programs have it
+	About    About
+	Severity Severity
+	Clients  Impact
+	Meaning  string
+	Remedy   string
+}
+
+// A Tag is what a node tells the leader beside a warning's text. It repeats parts of the row, because an
+// older leader may lack that.
+type Tag struct {
+	Code     string   `json:"code"`
+	Severity Severity `json:"severity"`
+	Clients  Impact   `json:"clients_affected"`
+	About    About    `json:"about"`
+	Subject  string   `json:"subject,omitempty"`
+}
+
+// A Warning is one fault. Programs read it: names are added, and none changes its meaning or goes.
+type Warning struct {
+	Tag
+	// Node is the node that has or reports the fault.
+	Node   string `json:"node,omitempty"`
+	Text   string `json:"text"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// Of returns a warning of this kind about a subject.
+func (k Kind) Of(subject, format string, args ...any) Warning {
+	return Warning{Tag: Tag{k.Code, k.Severity, k.Clients, k.About, subject}, Text: fmt.Sprintf(format, args...), Remedy: k.Remedy}
+}
+
+// New returns a warning of a kind that has no subject.
+func (k Kind) New(format string, args ...any) Warning { return k.Of("", format, args...) }
+
+// Each returns a warning without a subject for each text.
+func (k Kind) Each(texts []string) []Warning {
+	var all []Warning
+	for _, text := range texts {
+		all = append(all, k.New("%s", text))
+	}
+	return all
+}
+
+// Is reports whether the warning is of the kind.
+func (w Warning) Is(k Kind) bool { return w.Code == k.Code }
+
+// On is a node's own warning as the cluster shows it.
+func (w Warning) On(node string) Warning {
+	w.Node, w.Text = node, node+": "+w.Text
+	return w
+}
+
+// Service is the service that the warning is about, or "".
+func (w Warning) Service() string {
+	if w.About == Service {
+		return w.Subject
+	}
+	return ""
+}
+
+// An ID is the same for as long as a fault lasts, whatever figures its text has.
+type ID struct{ code, node, subject string }
+
+// ID tells warnings apart. An older agent's warning has only its text for that. Numbers that are words of their
+// own are left out, because they change with each measurement; those in names and addresses stay.
+func (w Warning) ID() ID {
+	if !w.Is(Untyped) {
+		return ID{w.Code, w.Node, w.Subject}
+	}
+	words := strings.FieldsFunc(w.Text, func(r rune) bool { return strings.ContainsRune(" =`,;()", r) })
+	words = slices.DeleteFunc(words, func(word string) bool { return strings.Trim(word, "0123456789-") == "" })
+	return ID{w.Code, w.Node, strings.Join(words, " ")}
+}
+
+// Sort orders warnings by their texts.
+func Sort(all []Warning) {
+	slices.SortFunc(all, func(a, b Warning) int { return cmp.Or(cmp.Compare(a.Text, b.Text), cmp.Compare(a.Subject, b.Subject)) })
+}
+
+// Texts are the warnings as older agents and programs read them.
+func Texts(all []Warning) []string {
+	var texts []string
+	for _, w := range all {
+		texts = append(texts, w.Text)
+	}
+	return texts
+}
+
+// Tags has a tag for each of Texts.
+func Tags(all []Warning) []Tag {
+	var tags []Tag
+	for _, w := range all {
+		tags = append(tags, w.Tag)
+	}
+	return tags
+}
+
+// Join makes warnings of what a node has sent.
+func Join(texts []string, tags []Tag) []Warning {
+	all := Untyped.Each(texts)
+	if len(tags) != len(texts) { // an older agent
+		return all
+	}
+	for i, tag := range tags {
+		k, _ := Lookup(tag.Code)
+		all[i].Tag, all[i].Remedy = tag, k.Remedy
+	}
+	return all
+}
+
+// Recognize returns a warning for each text of an older agent: the one of known with just that text, or an
+// untyped one.
+func Recognize(texts []string, known []Warning) []Warning {
+	byText := make(map[string]Warning, len(known))
+	for _, w := range known {
+		byText[w.Text] = w
+	}
+	all := Untyped.Each(texts)
+	for i, text := range texts {
+		if w, found := byText[text]; found {
+			all[i] = w
+		}
+	}
+	return all
+}
+
+// Unfit is the warning of a node that cannot serve a service. All releases have this text.
+func Unfit(service, why string) Warning {
+	return CannotServe.Of(service, "cannot serve %s: %s", service, why)
+}
+
+// Some joins names. It counts those beyond the first few.
+func Some(names []string, most int) string {
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

@@ -1,0 +1,60 @@
+package warning
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEveryRowIsComplete(t *testing.T) {
+	seen := map[string]bool{}
+	for _, k := range Kinds() {
+		if !regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`).MatchString(k.Code) || seen[k.Code] {
+			t.Errorf("the code %q is malformed, or taken", k.Code)
+		}
+		seen[k.Code] = true
+		if !strings.HasSuffix(k.Meaning, ".") || !strings.HasSuffix(k.Remedy, ".") {
+			t.Errorf("%s lacks its meaning or remedy", k.Code)
+		}
+		if (k.Clients == SomeClients || k.Clients == AllClients) && k.Severity != Critical {
+			t.Errorf("%s fails clients, but is not critical", k.Code)
+		}
+	}
+}
+
+func TestWhichWarningsAreTheSame(t *testing.T) {
+	old := func(text string) Warning { return Untyped.New("%s", text).On("n1") }
+	for _, tt := range []struct {
+		a, b Warning
+		same bool
+	}{
+		{Unfit("web1", "refused"), Unfit("web2", "refused"), false},
+		{Unfit("web", "refused").On("n1"), Unfit("web", "refused").On("n2"), false},
+		{Unfit("web", "refused"), Unfit("web", "timeout"), true},
+		{DiskSlow.New("disk"), DiskFull.New("disk"), false},
+		{old("service web1 is not in this node's config"), old("service web2 is not in this node's config"), false},
+		{old("another cluster serves 10.0.0.1, too"), old("another cluster serves 10.0.0.2, too"), false},
+		{old("another cluster serves fd00::1, too"), old("another cluster serves fd00::2, too"), false},
+		{old("has 90 of 100 entries; `sysctl max=200` helps"), old("has 195 of 200 entries; `sysctl max=400` helps"), true},
+		{old("no node serves buckets 0-3"), old("no node serves buckets 0-7,9"), true},
+	} {
+		if same := tt.a.ID() == tt.b.ID(); same != tt.same {
+			t.Errorf("%q and %q are the same: %v", tt.a.Text, tt.b.Text, same)
+		}
+	}
+}
+
+func TestWarningsTravelAsTextsAndTags(t *testing.T) {
+	newer := Kind{Code: "newer", About: Service, Severity: Critical, Clients: AllClients}
+	sent := []Warning{Unfit("web", "100%s"), newer.Of("web", "new")}
+	if got := Join(Texts(sent), Tags(sent)); !slices.Equal(got, sent) {
+		t.Errorf("%+v", got)
+	}
+	if got := Join(Texts(sent), nil); !slices.Equal(got, Untyped.Each(Texts(sent))) {
+		t.Errorf("from an older agent: %+v", got)
+	}
+	if got := Recognize(Texts(sent), sent[:1]); got[0] != sent[0] || !got[1].Is(Untyped) {
+		t.Errorf("recognized: %+v", got)
+	}
+}
