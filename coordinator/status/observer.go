@@ -126,6 +126,10 @@ func attributes(e event.Event) []any {
 // view is the cluster as this node knows it now.
 func (o *Observer) view(alone bool) event.View {
 	st := o.Store.State()
+	// A node that gives up its claim after a boot has not applied its log yet. That removes no node and no service.
+	if seen := o.mapped.state; seen != nil && st.Index < seen.Index {
+		st = seen
+	}
 	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.alone != alone {
 		o.mapped = readMap(st, o.Progress.All())
 		o.mapped.alone, o.mapped.warnings = alone, serviceWarnings(st, alone)

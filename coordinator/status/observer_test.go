@@ -181,3 +181,19 @@ func TestAnObserverLooksWhenTheLeaseIsRenewed(t *testing.T) {
 		}
 	})
 }
+
+func TestALogThatIsNotAppliedYetRemovesNothing(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Define("web", 4)
+	log, store := slog.New(slog.DiscardHandler), &still{h.State}
+	o := NewObserver(Config{
+		Name: "a", Node: &slowNode{}, Store: store, Progress: protocol.NewProgressBoard(), Log: log,
+		Leader: leader.New(leader.Config{Name: "a", Store: noLeader{state: h.State}, Log: log}),
+	})
+	o.view(true)
+	store.state = cluster.NewState()
+	if v := o.view(false); len(v.Nodes) != 1 || len(v.Services) != 1 {
+		t.Errorf("the view has the nodes %v and the services %v", v.Nodes, v.Services)
+	}
+}
