@@ -10,6 +10,7 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/hashmode"
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,7 +26,7 @@ func someDamping() plan.Damping {
 // longer than without all that. In the last run the fifth node flaps, too. Then
 // there is no probation, and only one change per node and lease is committed.
 func TestHealthThatFlapsMovesLittleAndDelaysNoFailover(t *testing.T) {
-	for seed := range uint64(4) {
+	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := perform(t, 5, 64, someDamping())
@@ -112,7 +113,7 @@ func (p *troupe) inherited(name string, death time.Time) time.Duration {
 // Nodes die, come back and fall ill at random: no round moves more than it
 // may, nothing is evened out in the middle of a failure, and no bucket waits.
 func TestRandomHistoriesKeepThePace(t *testing.T) {
-	for seed := range uint64(8) {
+	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3, 4, 5, 6, 7) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := perform(t, 5, 64, someDamping())

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -34,7 +35,7 @@ func sites() []site {
 // onAllSites runs a schedule on each of them.
 func onAllSites(t *testing.T, play func(w *world)) {
 	t.Helper()
-	for _, s := range sites() {
+	for _, s := range testenv.Repeats(sites()...) {
 		t.Run(s.name, func(t *testing.T) {
 			s.lease, s.debug = 300*time.Millisecond, option[bool]("debug")
 			o := bubble(t, s.setting, func(w *world) {

@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
 // script runs a schedule that random faults seldom make.
 func script(t *testing.T, nodes int, play func(w *world)) {
 	t.Helper()
-	for seed := range uint64(5) {
+	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3, 4) {
 		s := setting{seed: seed, nodes: nodes, lease: 300 * time.Millisecond, joined: seed%2 == 1}
 		o := bubble(t, s, func(w *world) {
 			if w.startCluster() {

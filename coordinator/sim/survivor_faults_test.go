@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -89,7 +90,7 @@ func (w *world) judgeHealing() {
 // another fault when it comes back.
 func TestTwoNodesUnderQuickFaults(t *testing.T) {
 	names := []string{"kill", "power lost", "stop", "stop until the claim", "cable cut", "cut off", "restart", "beacons lost", "cables out"}
-	for _, seed := range []uint64{2, 4} {
+	for _, seed := range testenv.Repeats[uint64](2, 4) {
 		s := setting{seed: seed, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
 		o := bubble(t, s, func(w *world) {
 			kinds := slices.DeleteFunc(w.faultKinds(), func(f fault) bool { return !slices.Contains(names, f.name) })

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -16,7 +17,7 @@ func twoSurvive(t *testing.T, play func(w *world)) {
 
 func twoOfAKind(t *testing.T, joined bool, play func(w *world)) {
 	t.Helper()
-	for _, seed := range []uint64{4, 5, 6, 8} {
+	for _, seed := range testenv.Repeats[uint64](4, 5, 6, 8) {
 		s := setting{seed: seed, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, joined: joined, debug: option[bool]("debug")}
 		o := bubble(t, s, func(w *world) {
 			if w.startCluster() {
@@ -258,7 +259,7 @@ func TestNodesThatNeverHeardEachOtherStayFenced(t *testing.T) {
 
 // Random faults of two nodes.
 func TestTwoNodesSurviveRandomFaults(t *testing.T) {
-	for seed := range uint64(4) {
+	for _, seed := range testenv.Repeats[uint64](0, 1, 2, 3) {
 		s := setting{seed: max(option[uint64]("seed"), 1)<<8 + 4*seed + 2*(seed%2), nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive}
 		s.joined = seed >= 2
 		o := simulate(t, s, time.Duration(max(option[float64]("hours"), 0.1)*float64(time.Hour)))

@@ -60,6 +60,9 @@ var edits = []edit{
 	{"context/context.go", "", "children[child] = struct{}{}", "children[child] = births.Add(1)"},
 	{"context/context.go", "", "child := range c.children", "_, child := range oldestFirst(c.children)"},
 
+	// Simulations start many short goroutines, and would spend a tenth of their time on growing stacks.
+	{"runtime/stack.go", "", "stackMin = 2048", "stackMin = 16384"},
+
 	{"testing/synctest/synctest.go", "\nfunc Test(", "{", "{ listTest(t);"},
 }
 

@@ -92,7 +92,7 @@ func (j job) runSeed(ctx context.Context, seed uint64, binaries []*binary) (repl
 	for _, b := range binaries {
 		cmd := exec.Command(b.path, b.flags(j.flags)...)
 		cmd.Dir = b.dir
-		cmd.Env = append(cmd.Environ(), fmt.Sprint("SIMSEED=", seed), "SIMLIST=1")
+		cmd.Env = append(cmd.Environ(), fmt.Sprint("SIMSEED=", seed), fmt.Sprint("SIMSWEEP=", seed))
 		var output strings.Builder
 		failed, bubbles := failures{}, []string{}
 		err := each(ctx, cmd, func(line string) {

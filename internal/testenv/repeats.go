@@ -1,0 +1,17 @@
+package testenv
+
+import (
+	"os"
+	"strconv"
+)
+
+// Repeats returns the clusters on which a simulated test repeats one schedule. That is all of them, except in
+// make sweep. There the seeds do the repeating, and the clusters take turns.
+func Repeats[T any](all ...T) []T {
+	seed, err := strconv.ParseUint(os.Getenv("SIMSWEEP"), 10, 64)
+	if err != nil {
+		return all
+	}
+	turn := seed % uint64(len(all))
+	return all[turn : turn+1]
+}
