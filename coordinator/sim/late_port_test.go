@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -15,6 +16,26 @@ func late(port func(*world, *node, time.Duration) func()) func(*world, *node, ti
 	return func(w *world, n *node, length time.Duration) func() {
 		opens, connects := port(w, n, length), cutOff(w, n, length)
 		return func() {
+			opens()
+			connects()
+		}
+	}
+}
+
+// lateOneWay is the same for a link that carries one direction. Open TCP connections go on in that direction for a
+// while, without acknowledgements.
+func lateOneWay(port, cut func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
+	return func(w *world, n *node, length time.Duration) func() {
+		opens, connects, repaired := port(w, n, length), cut(w, n, length), make(chan struct{})
+		stalls := w.faultRandom.upTo(3 * w.timing.Lease)
+		w.timers.Go(func() {
+			if wait(stalls, repaired) == nil {
+				defer cutOff(w, n, length)()
+				<-repaired
+			}
+		})
+		return func() {
+			close(repaired)
 			opens()
 			connects()
 		}
@@ -108,11 +129,15 @@ func TestANodeThatReturnsBreaksNoConnectionS17S18S19(t *testing.T) {
 	ways := []fault{
 		{name: "blocked port", do: late(wrongVLAN)},
 		{name: "boot behind a blocked port", do: bootsBehind},
-		{name: "link only receives", do: late(sendsNothing)},
-		{name: "link only sends", do: late(getsNothing)},
+		{name: "link only receives", do: lateOneWay(sendsNothing, cutOut)},
+		{name: "link only sends", do: lateOneWay(getsNothing, cutIn)},
 	}
 	const perCluster = 16 // each way for either node, with clients that send and in a silent network
-	for i := range max(option[int]("late")/perCluster, 4) {
+	clusters := testenv.Repeats(0, 1, 2, 3)
+	for i := 4; i < option[int]("late")/perCluster; i++ {
+		clusters = append(clusters, i)
+	}
+	for _, i := range clusters {
 		s := setting{ // every second pair of clusters has new flows, too
 			seed: 4*(option[uint64]("seed")<<16+uint64(i)) + uint64(i/2%2), nodes: 2, lease: 300 * time.Millisecond,
 			quorumLoss: cluster.QuorumLossSurvive, unicast: i%2 == 1, joined: i%3 == 0, debug: option[bool]("debug"),
@@ -200,6 +225,22 @@ func TestAPortThatOpensAtTheTakeoverS18(t *testing.T) {
 		for i, ok := time.Duration(0), w.startCluster(); ok && i < 24; i++ {
 			time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
 			ok = w.returnsLate(w.leader(), boots, 505*time.Millisecond+i*time.Millisecond, false)
+		}
+	})
+	if o.violation != "" {
+		t.Fatalf("%s\n%s", o.violation, o.story)
+	}
+}
+
+// The voter's link only sends, and opens before the other node would claim. That one has heard the voter's log
+// entries meanwhile, and must not take them for contact.
+func TestALinkThatOnlySendsOpensSoonS19(t *testing.T) {
+	sends := fault{name: "link only sends", do: lateOneWay(getsNothing, cutIn)}
+	s := setting{seed: 4, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
+	o := bubble(t, s, func(w *world) {
+		for i, ok := time.Duration(0), w.startCluster(); ok && i < 16; i++ {
+			time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
+			ok = w.returnsLate(w.leader(), sends, (500+5*i)*time.Millisecond, false)
 		}
 	})
 	if o.violation != "" {

@@ -33,7 +33,8 @@ type ears struct {
 	bothLead time.Time // when the other node last said that it leads although it knew that this one does
 
 	begun  time.Time // when the ears first listened for this other node
-	talked time.Time // the last word by TCP, which needs both directions
+	byTCP  time.Time // the last word by TCP
+	talked time.Time // the last of those that shows both directions
 	reach  reach     // what the other node last told of its own (rule S18)
 	told   time.Time // when that was
 	teller mark      // the newest beacon that could tell it
@@ -152,7 +153,7 @@ func when(is bool, now time.Time) time.Time {
 
 // hearWord takes in any other sign that the other node's agent ran at that time.
 func (e *ears) hearWord(at time.Time) {
-	e.word, e.talked = protocol.Latest(e.word, at), protocol.Latest(e.talked, at)
+	e.word, e.byTCP = protocol.Latest(e.word, at), protocol.Latest(e.byTCP, at)
 }
 
 // silence is for how long the other node has been silent, while this one listened.

@@ -11,14 +11,22 @@ import (
 
 // watch is the part of a step that looks for clients, puts the kernel on guard and ends a meeting (rules S17 to S19).
 func (s *Survivor) watch(now time.Time) {
+	leads, left := s.Store.Leadership().Self, s.Lease.Left(now)
 	s.mu.Lock()
+	// An open TCP connection goes on in one direction for a while. So a follower may read the entry that declares it
+	// dead, and only a lease shows that the leader has heard it. A leader that hears the follower grants it one.
+	if leads || s.claiming {
+		s.ears.confirm(now)
+	} else if left > 0 {
+		s.ears.confirm(now.Add(left - s.Timing.HoldFor(s.Timing.Lease)))
+	}
 	apart := s.ears.apart(now)
 	s.mu.Unlock()
 	clients := s.watchClients(apart)
 	v := s.seen.Load()
 	other := v.state.Other(s.Node)
 	// Only a node that could take over may tell the other one to give way.
-	able := apart && (s.Store.Leadership().Self || s.Store.Armed()) && s.canServe()
+	able := apart && (leads || s.Store.Armed()) && s.canServe()
 
 	s.mu.Lock()
 	s.ears.judgeReach(now, clients)
@@ -76,8 +84,12 @@ func (s *Survivor) meeting(now time.Time, v *view) {
 	leads, leased := s.Store.Leadership().Self, s.Lease.Left(now) > 0
 	s.mu.Lock()
 	met, own, other := s.ears.alone.met, s.reach(), s.ears.otherReach(now)
-	if !met.IsZero() && leads && own == reachNone && other == reachNone && v.state.Other(s.Node).Failed {
-		s.owed = v.whole
+	// The log may have the other node back before a beacon tells its reach.
+	if !s.ears.alone.lost.IsZero() && v.state.Other(s.Node).Failed {
+		s.taken = v.whole
+	}
+	if !met.IsZero() && leads && own == reachNone && other == reachNone {
+		s.owed = s.taken
 	}
 	owed, claiming := s.owed, s.claiming
 	unsettled := s.ears.echo.Before(met.Add(-s.ears.lost())) || s.ears.otherClaims(now) // TCP may be faster than a beacon
@@ -91,7 +103,7 @@ func (s *Survivor) meeting(now time.Time, v *view) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.alone, s.owed = solitude{}, nil
+	s.ears.alone, s.taken, s.owed = solitude{}, nil, nil
 }
 
 // repaid reports whether the other node has its buckets again, and this node's kernel has closed them.

@@ -65,6 +65,14 @@ func (e *ears) contact() time.Time {
 	return protocol.Latest(e.echo, protocol.Latest(e.talked, e.begun))
 }
 
+// confirm has the words by TCP count as contact, up to that time.
+func (e *ears) confirm(until time.Time) {
+	if e.byTCP.Before(until) {
+		until = e.byTCP
+	}
+	e.talked = protocol.Latest(e.talked, until)
+}
+
 // apart reports whether the node has no contact now.
 func (e *ears) apart(now time.Time) bool { return now.Sub(e.contact()) >= e.beacons(aloneAfter) }
 

@@ -128,6 +128,7 @@ type Survivor struct {
 	able     bool           // the node could have taken over when it was last alone
 	guarded  bool           // its kernel is on guard, or about to be
 	ends     bool           // its agent does
+	taken    *cluster.State // the state from before the other node failed, while this one is alone
 	owed     *cluster.State // see Owed
 
 	// All below is used by Run alone.
@@ -262,7 +263,7 @@ func (s *Survivor) meet() {
 	s.begin()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.read, s.ears.begun, s.ears.alone, s.owed = mark{}, time.Now(), solitude{}, nil
+	s.ears.read, s.ears.begun, s.ears.alone, s.taken, s.owed = mark{}, time.Now(), solitude{}, nil, nil
 }
 
 // begin has the ears listen anew.
