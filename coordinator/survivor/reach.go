@@ -169,6 +169,7 @@ func (e *ears) nextJudgement(now time.Time) (next time.Duration) {
 		}
 	}
 	soonest(e.contact(), e.beacons(aloneAfter))
+	soonest(e.answered, e.interval/4) // see yields
 	if a := e.alone; a.reach != reachNow {
 		soonest(a.lost, e.beacons(aloneAfter+passAfter/2)) // the first look for clients
 		soonest(a.lost, e.beacons(guardAfter))
