@@ -56,7 +56,7 @@ func publicQueues(all []Listener) map[uint32]uint32 {
 	queues := map[uint32]uint32{}
 	for _, l := range all {
 		if !l.Address.Addr().IsLoopback() {
-			queues[l.Inode] = l.queued
+			queues[l.Inode] = l.Queued
 		}
 	}
 	return queues

@@ -73,7 +73,7 @@ func TestABusyServerPassesASocketCheck(t *testing.T) {
 		look := 0
 		err := socketProbe("udp/53", func() (all []Listener, _ error) {
 			for i, queued := range tt.looks[min(look, len(tt.looks)-1)] {
-				all = append(all, Listener{Address: netip.MustParseAddrPort("0.0.0.0:53"), Inode: uint32(i), queued: queued})
+				all = append(all, Listener{Address: netip.MustParseAddrPort("0.0.0.0:53"), Inode: uint32(i), Queued: queued})
 			}
 			if look++; look > len(tt.looks) {
 				cancel()

@@ -1,12 +1,11 @@
 package conntrack
 
 import (
-	"encoding/binary"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/conn"
+	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
 
@@ -28,7 +27,7 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 	}
 	busy := map[tuple]bool{} // by the ends as the socket has them
 	err = t.ns.Do(func() error {
-		return eachSocket(openStates&^halfOpen, 1<<(diagInfo-1), func(m []byte) { busy[readSocket(m).ends] = isBusy(m, quiet) })
+		return sockets.Query{States: sockets.Open &^ sockets.HalfOpen, Data: true}.Each(func(c sockets.Connection) { busy[endsOf(c)] = isBusy(c, quiet) })
 	})
 	if err != nil {
 		return nil, err
@@ -55,33 +54,7 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 	return counts, nil
 }
 
-// Places in struct inet_diag_msg (linux/inet_diag.h), and in the struct tcp_info among its attributes.
-const (
-	queuesAt    = beforeID + socketID + 4 // the bytes that wait to be read, then those to be sent
-	diagMessage = queuesAt + 16
-	diagInfo    = 2 // INET_DIAG_INFO
-
-	lastSentAt     = 44 // milliseconds ago
-	lastReceivedAt = 52
-	segmentsInAt   = 152 // those with data
-	segmentsOutAt  = 156
-)
-
-// isBusy judges a socket by its message.
-func isBusy(m []byte, quiet time.Duration) bool {
-	if len(m) < diagMessage {
-		return false
-	}
-	if binary.NativeEndian.Uint64(m[queuesAt:]) != 0 {
-		return true
-	}
-	info := conn.Attribute(m[diagMessage:], diagInfo)
-	if len(info) < segmentsOutAt+4 { // the process has closed it, and all is sent
-		return false
-	}
-	field := func(at int) uint32 { return binary.NativeEndian.Uint32(info[at:]) }
-	sent, received := field(lastSentAt), field(lastReceivedAt)
-	// The times are in ticks, and a first request may come in that of the handshake.
-	unanswered := received < sent || field(segmentsInAt) > 0 && field(segmentsOutAt) == 0
-	return unanswered || time.Duration(min(sent, received))*time.Millisecond < quiet
+func isBusy(c sockets.Connection, quiet time.Duration) bool {
+	d := c.Data
+	return c.Unread > 0 || c.Unsent > 0 || d.Known && (d.Unanswered() || min(d.SinceIn, d.SinceOut) < quiet)
 }

@@ -4,6 +4,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
 
@@ -15,7 +16,7 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 	if err != nil {
 		return nil, err
 	}
-	c := counter{shared: shared, counts: map[string]map[hashmode.Bucket]spec.FlowCount{}, sockets: map[tuple]uint8{}}
+	c := counter{shared: shared, counts: map[string]map[hashmode.Bucket]spec.FlowCount{}, sockets: map[tuple]sockets.States{}}
 	for _, s := range services {
 		c.counts[s.Name] = map[hashmode.Bucket]spec.FlowCount{}
 	}
@@ -23,12 +24,12 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 	if err := t.list(func(e entry, _ []byte) { c.add(e) }); err != nil {
 		return nil, err
 	}
-	sockets, err := t.sockets(openStates)
+	open, err := t.sockets(sockets.Open)
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range sockets {
-		c.sockets[s.ends] = s.state
+	for _, s := range open {
+		c.sockets[endsOf(s)] = s.State
 	}
 	for _, e := range c.open {
 		c.addConnection(e)
@@ -45,7 +46,7 @@ type counter struct {
 	// open are the TCP connections that conntrack lists as open.
 	open []entry
 	// sockets has the states of TCP sockets. Those that conntrack lists are taken out.
-	sockets map[tuple]uint8
+	sockets map[tuple]sockets.States
 }
 
 // add counts a flow, but keeps a TCP connection until the sockets are known.
@@ -81,11 +82,11 @@ func (c *counter) addConnection(e entry) {
 
 // addSocket counts a connection that conntrack does not list: the socket of a half-closed
 // connection outlives its entry (rule P16).
-func (c *counter) addSocket(ends tuple, state uint8) {
-	switch state {
-	case tcpEstablished, tcpSynRecv:
+func (c *counter) addSocket(ends tuple, state sockets.States) {
+	switch {
+	case state&(sockets.Established|sockets.HalfOpen) != 0:
 		c.count(unix.IPPROTO_TCP, ends, spec.FlowCount{Active: 1})
-	case tcpFinWait1, tcpFinWait2, tcpCloseWait, tcpLastAck, tcpClosing:
+	case state&sockets.Closing != 0:
 		c.count(unix.IPPROTO_TCP, ends, spec.FlowCount{Closing: 1})
 	}
 }

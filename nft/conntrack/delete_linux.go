@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/internal/sockets"
 	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
@@ -26,7 +27,7 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 	if err != nil {
 		return err
 	}
-	sockets, socketErr := t.sockets(halfOpen)
+	halfOpen, socketErr := t.sockets(sockets.HalfOpen)
 	translated, err := t.deleteEntries(shared, buckets)
 	if err != nil {
 		return err
@@ -36,7 +37,7 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 		away[s.Name] = buckets[s.Name].Minus(s.Opening())
 	}
 	if socketErr == nil {
-		_, socketErr = t.end(sockets, shared, translated, away)
+		_, socketErr = t.end(halfOpen, shared, translated, away)
 	}
 	if socketErr != nil && !errors.Is(socketErr, errors.ErrUnsupported) {
 		return fmt.Errorf("end half-open connections: %w", socketErr)

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
 
@@ -20,7 +21,7 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	if err != nil {
 		return 0, err
 	}
-	sockets, err := t.sockets(openStates)
+	open, err := t.sockets(sockets.Open)
 	if err != nil {
 		return 0, err
 	}
@@ -28,13 +29,13 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	if err := t.list(func(e entry, _ []byte) { translated.note(e) }); err != nil {
 		return 0, err
 	}
-	return t.end(sockets, shared, translated, map[string]hashmode.Set{service: buckets})
+	return t.end(open, shared, translated, map[string]hashmode.Set{service: buckets})
 }
 
 // CanReset returns an UnsupportedError if the kernel cannot end connections. It asks the kernel to end
 // one that cannot exist, from port 0 to port 0.
 func (t *Table) CanReset() error {
-	err := t.ns.Do(socket{family: unix.AF_INET}.destroy)
+	err := t.ns.Do(sockets.Connection{}.Destroy)
 	switch {
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return cannotReset(err)
@@ -59,21 +60,21 @@ func (t translations) note(e entry) {
 }
 
 // end ends those sockets that are in the buckets, which are by service name.
-func (t *Table) end(sockets []socket, shared addresses, translated translations, buckets map[string]hashmode.Set) (ended int, err error) {
-	if len(sockets) == 0 {
+func (t *Table) end(all []sockets.Connection, shared addresses, translated translations, buckets map[string]hashmode.Set) (ended int, err error) {
+	if len(all) == 0 {
 		return 0, nil
 	}
 	local := t.localClients()
-	for _, s := range sockets {
-		flow, ok := translated[s.ends]
+	for _, s := range all {
+		flow, ok := translated[endsOf(s)]
 		if !ok {
-			flow = s.ends
+			flow = endsOf(s)
 		}
 		service, bucket, ours := shared.bucketOf(unix.IPPROTO_TCP, flow)
 		if !ours || !buckets[service].Has(bucket) || local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface) {
 			continue
 		}
-		switch err := t.ns.Do(s.destroy); {
+		switch err := t.ns.Do(s.Destroy); {
 		case errors.Is(err, unix.ENOENT): // it has ended meanwhile
 		case errors.Is(err, unix.EOPNOTSUPP):
 			return ended, cannotReset(err)

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"earshot/internal/sockets"
 	"earshot/nft/nfttest"
 )
 
@@ -17,13 +18,13 @@ func TestSocketsOfBothFamilies(t *testing.T) {
 		want[tuple{client: client, server: netip.AddrPortFrom(nfttest.NodeAddr(v6), 80)}] = v6
 	}
 	nfttest.Eventually(t, "both connections", func() bool {
-		sockets, err := w.table.sockets(openStates)
+		open, err := w.table.sockets(sockets.Open)
 		nfttest.Must(t, err)
 		found := 0
-		for _, s := range sockets {
-			if _, ours := want[s.ends]; !ours {
-				t.Errorf("a socket of %v in state %d", s.ends, s.state)
-			} else if s.state == tcpEstablished {
+		for _, s := range open {
+			if _, ours := want[endsOf(s)]; !ours {
+				t.Errorf("a socket of %v in state %d", endsOf(s), s.State)
+			} else if s.State == sockets.Established {
 				found++
 			}
 		}

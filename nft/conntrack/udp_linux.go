@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
+	"earshot/internal/sockets"
 	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
@@ -59,12 +60,16 @@ func (t *Table) markClosed(flows []spec.UDPFlow, servers []netip.AddrPort) error
 		if !slices.ContainsFunc(flows, func(f spec.UDPFlow) bool { return f.Closed }) {
 			break
 		}
-		bound, err := t.boundPorts()
+		bound, err := t.udpSockets()
 		if err != nil {
 			return err
 		}
-		for i := range flows {
-			flows[i].Closed = flows[i].Closed && !bound.has(servers[i])
+		has := map[netip.AddrPort]bool{}
+		for i, to := range servers {
+			if _, known := has[to]; !known {
+				has[to] = slices.ContainsFunc(bound[to.Port()], func(l sockets.Listener) bool { return l.Takes(to.Addr()) })
+			}
+			flows[i].Closed = flows[i].Closed && !has[to]
 		}
 	}
 	return nil

@@ -3,14 +3,14 @@ package units
 import (
 	"slices"
 
-	"earshot/coordinator/health"
 	"earshot/hashmode"
+	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )
 
 // A Socket waits for the clients of a service.
 type Socket struct {
-	health.Listener
+	sockets.Listener
 	Protocol string
 }
 
@@ -33,11 +33,12 @@ func Sockets(services []cluster.Definition) (all []Socket, err error) {
 		if !slices.ContainsFunc(services, func(d cluster.Definition) bool { return uses(d, protocol) }) {
 			continue
 		}
-		failed := health.EachListener(protocol, 0, func(l health.Listener) {
+		listeners, failed := sockets.Listeners(protocol, 0)
+		for _, l := range listeners {
 			if s := (Socket{Listener: l, Protocol: protocol}); slices.ContainsFunc(services, s.Serves) {
 				all = append(all, s)
 			}
-		})
+		}
 		if failed != nil {
 			err = failed
 		}

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/coordinator/health"
+	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )
 
@@ -92,7 +92,7 @@ func (f *fake) socket(port uint16, cgroup string) Socket {
 	if err := syscall.Stat(f.path(f.mount+cgroup), &st); err != nil {
 		f.t.Fatal(err)
 	}
-	s := Socket{Protocol: "tcp", Listener: health.Listener{Cgroup: st.Ino}}
+	s := Socket{Protocol: "tcp", Listener: sockets.Listener{Cgroup: st.Ino}}
 	s.Address = netip.AddrPortFrom(netip.IPv4Unspecified(), port)
 	return s
 }
@@ -181,7 +181,7 @@ func TestAnUnknownServerMayBeAnyService(t *testing.T) {
 		f.write("/proc/1/cgroup", "1:name=systemd:/init.scope\n0::/\n")
 		f.write("/proc/self/cgroup", "2:cpu:/\n1:name=systemd:/system.slice/earshot.service\n0::/\n")
 		f.keep()
-		f.after(lookPause, func() { f.sockets = []Socket{{Protocol: "tcp", Listener: health.Listener{Cgroup: 1}}} }, "cron.service", 1)
+		f.after(lookPause, func() { f.sockets = []Socket{{Protocol: "tcp", Listener: sockets.Listener{Cgroup: 1}}} }, "cron.service", 1)
 	})
 }
 
