@@ -56,7 +56,7 @@ func (s server) choose(ctx context.Context, vip netip.Addr) choice {
 		return s.chooseWithoutSocket(ctx, vip)
 	}
 	socket := health.Spec{Kind: "socket", Target: c.port}
-	if err := try(ctx, socket); err != nil {
+	if err := socket.Try(ctx); err != nil {
 		c.about = err.Error()
 		return c
 	}
@@ -97,11 +97,11 @@ func (s server) chooseWithoutSocket(ctx context.Context, vip netip.Addr) choice 
 	}
 	p := protocolOf(s, at)
 	if request, err := firstThatPasses(ctx, p.checks); err == nil && p.name != "" {
-		request.Interval, request.Timeout = onlyInterval, 0
+		request.Interval = onlyInterval
 		c.checks, c.about = []health.Spec{request}, "the server behind the port answers "+p.name
 		return c
 	}
-	connect := health.Spec{Kind: "tcp", Target: netip.AddrPortFrom(at, s.port.First).String(), Interval: onlyInterval}
+	connect := health.Spec{Kind: "tcp", Target: netip.AddrPortFrom(at, s.port.First).String(), Interval: onlyInterval, Timeout: tryLimit}
 	if s.port.Protocol == "tcp" && try(ctx, connect) == nil {
 		c.checks, c.about = []health.Spec{connect}, "the port accepts connections; to notice a hung server, add a check in its protocol"
 	}
@@ -129,6 +129,7 @@ func firstThatPasses(ctx context.Context, checks []health.Spec) (_ health.Spec, 
 	ctx, cancel := context.WithTimeout(ctx, tryLimit) // a hung server would fail each of them slowly
 	defer cancel()
 	for _, c := range checks {
+		c.Timeout = max(c.Timeout, tryLimit) // a server that has passed must not fail for lack of time
 		if err = try(ctx, c); err == nil {
 			return c, nil
 		}
@@ -140,7 +141,7 @@ func firstThatPasses(ctx context.Context, checks []health.Spec) (_ health.Spec, 
 }
 
 func try(ctx context.Context, c health.Spec) error {
-	c.Timeout = tryLimit
+	c.Timeout = max(c.Timeout, tryLimit)
 	return c.Try(ctx)
 }
 

@@ -81,6 +81,9 @@ func TestTheStrictestHTTPCheckThatPassesIsChosen(t *testing.T) {
 		if got.Method+" "+got.Status != tt.want {
 			t.Errorf("HEAD %d, GET %d: %+v, %v, want %q", tt.head, tt.get, got, err, tt.want)
 		}
+		if err == nil && got.Timeout != tryLimit {
+			t.Errorf("the check has %v, and its trial had %v", got.Timeout, tryLimit)
+		}
 	}
 }
 
