@@ -285,8 +285,8 @@ func TestFallbackWhileNobodyServes(t *testing.T) {
 		t.Errorf("c alone serves: %v", got)
 	}
 	fall("c", false)
-	if got := h.Counts("web"); got["c"] != 9 {
-		t.Errorf("nobody serves, and something moved: %v", got)
+	if got := h.Counts("web"); got["a"] != 3 || got["b"] != 3 {
+		t.Errorf("nobody serves, and the shares are not the usual ones (rule P36): %v", got)
 	}
 	h.Die("c")
 	if got := h.Counts("web"); got["a"]+got["b"] != 9 {

@@ -24,6 +24,7 @@ func (n *thisNode) warnings() []warning.Warning {
 	if n.kernel != nil {
 		all = append(all, kernelProblems(n.kernel)...)
 	}
+	all = append(all, n.ready.Warnings()...)
 	all = append(all, warning.WeightUnreadable.Each(n.ready.Problems())...)
 	if err := n.store.Halted(); err != nil {
 		all = append(all, warning.LogHalted.New("%v", err))

@@ -67,9 +67,10 @@ func (q dnsQuestion) probe() probe {
 
 // ask asks once. Without the size that EDNS0 names, a server cuts an answer off after 512 bytes.
 func (q dnsQuestion) ask(ctx context.Context, network string, edns bool) (*dns.Msg, error) {
-	client := &dns.Client{Net: network}
+	client := &dns.Client{Net: network, Dialer: dialer()}
 	if deadline, ok := ctx.Deadline(); ok {
 		client.Timeout = time.Until(deadline) // else 2 s
+		client.Dialer.Timeout = client.Timeout
 	}
 	question := new(dns.Msg)
 	question.SetQuestion(dns.Fqdn(q.name), q.kind)

@@ -37,6 +37,15 @@ type check struct {
 	timeout  time.Duration // of one attempt
 	rules    rules
 	probe    probe
+	port     port           // of a socket check
+	locate   func() Service // nil outside a Monitor
+}
+
+func (c *check) served() Service {
+	if c.locate == nil {
+		return Service{}
+	}
+	return c.locate()
 }
 
 // probe asks once. It returns why the server fails, or nil.
@@ -88,7 +97,10 @@ func (a *attempts) once(ctx context.Context) error {
 // endGrace is the time that a probe has to end after its context.
 const endGrace = 200 * time.Millisecond
 
-var errNoAnswer = errors.New("no complete answer in time")
+var (
+	errNoAnswer = errors.New("no complete answer in time")
+	errClosed   = errors.New("closed the connection before its answer was complete")
+)
 
 // inTime words the usual ends of a connection for people.
 func inTime(ctx context.Context, err error) error {
@@ -97,7 +109,7 @@ func inTime(ctx context.Context, err error) error {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.As(err, &network) && network.Timeout():
 		return errNoAnswer
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("closed the connection before its answer was complete")
+		return errClosed
 	}
 	return err
 }

@@ -46,7 +46,7 @@ type httpQuestion struct {
 // accepts others.
 func (q httpQuestion) probe() probe {
 	client := &http.Client{CheckRedirect: q.redirect, Transport: &http.Transport{
-		DialContext:       askFirst(new(net.Dialer).DialContext),
+		DialContext:       askFirst(dialer().DialContext),
 		DialTLSContext:    askFirst(q.dialTLS),
 		DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxHeader,
 	}}
@@ -72,7 +72,7 @@ func plainly(err error) error {
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
-	if absent(err) {
+	if dead(err) || late(err) {
 		return err
 	}
 	text := err.Error()
@@ -85,14 +85,14 @@ func plainly(err error) error {
 // dialTLS makes a TLS connection. The certificate must be for Host, if that is set: but after a
 // redirect to another server, for that server's own name.
 func (q httpQuestion) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: q.Unproved}} // as configured
+	secure := tls.Dialer{NetDialer: dialer(), Config: &tls.Config{InsecureSkipVerify: q.Unproved}} // as configured
 	if u, err := url.Parse(q.Target); err == nil && address == net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")) {
-		dialer.Config.ServerName = q.Host
+		secure.Config.ServerName = q.Host
 		if host, _, err := net.SplitHostPort(q.Host); err == nil {
-			dialer.Config.ServerName = host
+			secure.Config.ServerName = host
 		}
 	}
-	return dialer.DialContext(ctx, network, address)
+	return secure.DialContext(ctx, network, address)
 }
 
 func (q httpQuestion) redirect(_ *http.Request, via []*http.Request) error {

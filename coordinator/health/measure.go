@@ -6,6 +6,8 @@ import "time"
 type Measured struct {
 	Took     time.Duration // by the last attempt
 	Failures uint64        // attempts that failed
+	// Busy: the check would have failed lately, but the server was at work for its clients.
+	Busy bool
 }
 
 // measure notes one attempt of a check.
@@ -18,12 +20,27 @@ func (m *Monitor) measure(s *service, took time.Duration, failed bool) {
 	}
 }
 
+// noteBusy notes that a check would fail without its excuses. That lasts, so that a server at its limit is
+// not reported again and again.
+func (m *Monitor) noteBusy(s *service, c *check) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	if now.After(s.busyTill) {
+		m.log.Warn("server is too busy for its check; it keeps its clients", "service", s.name, "check", c.name)
+	}
+	if till := now.Add(longestRequest + c.interval); till.After(s.busyTill) {
+		s.busyTill = till
+	}
+}
+
 // Measure tells what was measured of each service with checks.
 func (m *Monitor) Measure() map[string]Measured {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	all := map[string]Measured{}
 	for name, s := range m.services {
+		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
 		all[name] = s.measured
 	}
 	return all

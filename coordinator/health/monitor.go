@@ -20,6 +20,7 @@ type Monitor struct {
 
 	mu       sync.Mutex
 	services map[string]*service // those with checks
+	located  map[string]Service
 	// Nil unless Run runs.
 	start   func(*service)
 	changed func()
@@ -34,6 +35,7 @@ type service struct {
 	verdicts []Verdict // of each check
 	verdict  Verdict   // of all checks
 	measured Measured
+	busyTill time.Time
 }
 
 // NewMonitor returns a monitor without checks. The runner starts their programs.
@@ -55,6 +57,7 @@ func (m *Monitor) Set(specs map[string][]Spec) error {
 			if len(faults) > 0 {
 				return fmt.Errorf("check of service %s: %s: %s", name, faults[0].Key, faults[0].Text)
 			}
+			check.locate = func() Service { return m.service(name) }
 			s.checks = append(s.checks, check)
 		}
 		next[name] = s
@@ -132,19 +135,31 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check) {
 	asked := attempts{check: check}
 	began := time.Now()
 	var v Verdict
+	lenient, excuses := patience{passed: began}, 0
 	for early := false; ; {
 		started := time.Now()
-		answer := asked.once(ctx)
+		raw := asked.once(ctx)
+		took := time.Since(started)
+		excused, answer := lenient.judge(time.Now(), raw, v.State == Failing, func() work { return check.work(ctx, s.checks) })
 		if ctx.Err() != nil {
 			return // the end of the context may have caused the answer
 		}
-		if answer != nil {
-			m.log.Debug("check failed", "check", check.name, "error", answer)
+		if raw != nil {
+			m.log.Debug("check failed", "check", check.name, "error", raw, "excused", excused)
 		}
-		m.measure(s, time.Since(started), answer != nil)
+		if excuses++; !excused {
+			excuses = 0
+		}
+		m.measure(s, took, answer != nil)
+		if excuses >= check.rules.fall {
+			m.noteBusy(s, check)
+		}
 		if answer == nil || !early { // early attempts do not hasten a failure
 			v = v.next(answer, time.Since(began), check.rules)
 			m.enter(s, i, v)
+		}
+		if v.State == Failing {
+			lenient.failed(answer)
 		}
 		var retry <-chan time.Time
 		// A first request may be lost, as when the virtual IP is not on the interface yet.
@@ -169,7 +184,7 @@ const absentRetry = time.Second
 
 // absent reports whether an attempt has reached no server.
 func absent(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
+	return errors.Is(err, errNoListener) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
 }
 
 // enter notes the verdict of one check.
@@ -177,8 +192,8 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	m.mu.Lock()
 	s.verdicts[i] = v
 	now, changed := all(s.verdicts), m.changed
-	// While the state stays, so does the reason: that of the first check to fail.
-	if m.services[s.name] != s || now.State == s.verdict.State || changed == nil {
+	// While the state stays, so does the reason: that of the first check to fail, or to find the server dead.
+	if m.services[s.name] != s || now.State == s.verdict.State && now.Alive == s.verdict.Alive || changed == nil {
 		m.mu.Unlock()
 		return
 	}

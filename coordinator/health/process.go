@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,6 +16,11 @@ import (
 
 // errNoProcess is also for a zombie.
 var errNoProcess = errors.New("does not run")
+
+// noPIDFile is a missing pid file. A server removes it when it ends.
+type noPIDFile struct{ error }
+
+func (e noPIDFile) Unwrap() []error { return []error{e.error, errNoProcess} }
 
 func (b *builder) process() probe {
 	target, key := b.spec.Target, string(kindProcess)
@@ -34,6 +40,9 @@ func (b *builder) process() probe {
 func pidFileProbe(path string) probe {
 	return func(context.Context) error {
 		f, err := os.Open(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return noPIDFile{err}
+		}
 		if err != nil {
 			return err
 		}

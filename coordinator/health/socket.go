@@ -2,7 +2,10 @@ package health
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,22 +14,76 @@ import (
 // queuePause is the time between two looks at a queue that is not empty.
 const queuePause = 20 * time.Millisecond
 
+// A port is what a socket check looks at.
+type port struct {
+	network string // "tcp" or "udp"
+	number  uint16
+}
+
+func (p port) String() string { return fmt.Sprintf("%s/%d", p.network, p.number) }
+
+func (p port) listeners() ([]Listener, error) { return Listeners(p.network, p.number) }
+
 func (b *builder) socket() probe {
 	network, number, _ := strings.Cut(strings.ToLower(b.spec.Target), "/")
 	if number == "tcp" || number == "udp" { // 514/udp
 		network, number = number, network
 	}
-	port, err := strconv.ParseUint(number, 10, 16)
-	if err != nil || port == 0 || network != "tcp" && network != "udp" {
+	n, err := strconv.ParseUint(number, 10, 16)
+	if err != nil || n == 0 || network != "tcp" && network != "udp" {
 		b.refuse(string(kindSocket), "%q is not a port (write it as in tcp/80 or udp/514)", b.spec.Target)
 	}
-	return socketProbe(fmt.Sprintf("%s/%d", network, port), func() ([]Listener, error) { return Listeners(network, uint16(port)) })
+	c := b.check
+	c.port = port{network, uint16(n)}
+	return socketProbe(c.port, func() ([]Listener, error) { return c.port.serving(c.served()) })
+}
+
+var errNoListener = errors.New("no server listens")
+
+// serving lists the sockets that get a service's clients. It is an error if there is none.
+func (p port) serving(s Service) ([]Listener, error) {
+	all, err := p.listeners()
+	if err != nil {
+		return nil, err
+	}
+	return takers(all, p, s.addressAt(p))
+}
+
+// takers selects the sockets that take packets to an address. Without an address, those are all but the ones
+// on loopback, which may be another program's: systemd-resolved has port 53 there.
+func takers(all []Listener, p port, address netip.Addr) ([]Listener, error) {
+	all = slices.DeleteFunc(all, func(l Listener) bool { return l.Address.Addr().IsLoopback() })
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%w on %s", errNoListener, p)
+	}
+	if !address.IsValid() {
+		return all, nil
+	}
+	other := all[0].Address.Addr()
+	// The kernel prefers a socket of the very address to a wildcard.
+	exact := slices.ContainsFunc(all, func(l Listener) bool { return l.Address.Addr() == address })
+	if all = slices.DeleteFunc(all, func(l Listener) bool { return !l.Takes(address) || exact && l.Address.Addr() != address }); len(all) == 0 {
+		return nil, fmt.Errorf("%w on %s at %s, only at %s", errNoListener, p, address, other)
+	}
+	return all, nil
+}
+
+// A standstill is a queue from which the server took nothing during an attempt. The server hangs, or all its
+// workers are busy.
+type standstill struct {
+	port port
+	// partial: the server has other sockets on the port, which do move.
+	partial bool
+}
+
+func (s standstill) Error() string {
+	return fmt.Sprintf("the server on %s hangs: clients wait in its queue", s.port)
 }
 
 // socketProbe checks that a server listens on a port and takes what clients send. It sends nothing
 // itself, so it works for every protocol and the server logs nothing. A hung server shows as soon as
 // one client waits: the queue of its socket does not shrink before the timeout.
-func socketProbe(port string, list func() ([]Listener, error)) probe {
+func socketProbe(p port, list func() ([]Listener, error)) probe {
 	return func(ctx context.Context) error {
 		var stuck map[uint32]uint32
 		for {
@@ -34,41 +91,25 @@ func socketProbe(port string, list func() ([]Listener, error)) probe {
 			if err != nil {
 				return err
 			}
-			now := publicQueues(all)
-			if len(now) == 0 {
-				return fmt.Errorf("no server listens on %s", port)
-			}
-			if stuck = stillStuck(stuck, now); len(stuck) == 0 {
+			if stuck = stillStuck(stuck, all); len(stuck) == 0 {
 				return nil
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("the server on %s hangs: clients wait in its queue", port)
+				return standstill{port: p, partial: len(stuck) < len(all)}
 			case <-time.After(queuePause):
 			}
 		}
 	}
 }
 
-// publicQueues has the queue length of each socket, by inode. Sockets on loopback serve no clients,
-// and may be another program's: systemd-resolved has port 53 there.
-func publicQueues(all []Listener) map[uint32]uint32 {
-	queues := map[uint32]uint32{}
-	for _, l := range all {
-		if !l.Address.Addr().IsLoopback() {
-			queues[l.Inode] = l.Queued
-		}
-	}
-	return queues
-}
-
-// stillStuck returns the queues that have been neither empty nor shorter so far. stuck is nil at the
-// first look.
-func stillStuck(stuck, now map[uint32]uint32) map[uint32]uint32 {
+// stillStuck returns the lengths of the queues, by inode, that have been neither empty nor shorter so far.
+// stuck is nil at the first look.
+func stillStuck(stuck map[uint32]uint32, now []Listener) map[uint32]uint32 {
 	still := map[uint32]uint32{}
-	for inode, length := range now {
-		if before, was := stuck[inode]; length > 0 && (stuck == nil || was && length >= before) {
-			still[inode] = length
+	for _, l := range now {
+		if before, was := stuck[l.Inode]; l.Queued > 0 && (stuck == nil || was && l.Queued >= before) {
+			still[l.Inode] = l.Queued
 		}
 	}
 	return still

@@ -71,7 +71,7 @@ func TestABusyServerPassesASocketCheck(t *testing.T) {
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		look := 0
-		err := socketProbe("udp/53", func() (all []Listener, _ error) {
+		err := socketProbe(port{"udp", 53}, func() (all []Listener, _ error) {
 			for i, queued := range tt.looks[min(look, len(tt.looks)-1)] {
 				all = append(all, Listener{Address: netip.MustParseAddrPort("0.0.0.0:53"), Inode: uint32(i), Queued: queued})
 			}

@@ -69,7 +69,9 @@ func (s Spec) Try(ctx context.Context) error {
 	if len(problems) > 0 {
 		return fmt.Errorf("%s: %s", problems[0].Key, problems[0].Text)
 	}
-	if err := (&attempts{check: c}).once(ctx); err != nil {
+	p := patience{passed: time.Now()}
+	answer := (&attempts{check: c}).once(ctx)
+	if _, err := p.judge(time.Now(), answer, false, func() work { return c.work(ctx, nil) }); err != nil {
 		return errors.New(shorten(err.Error()))
 	}
 	return nil
@@ -77,8 +79,8 @@ func (s Spec) Try(ctx context.Context) error {
 
 // newCheck returns the check of a Spec, or all faults of the Spec.
 func newCheck(s Spec, runner *subprocess.Runner) (*check, []Problem) {
-	b := &builder{spec: s, runner: runner}
 	c := &check{name: strings.TrimSpace(string(s.Kind) + " " + s.what())}
+	b := &builder{spec: s, runner: runner, check: c}
 	c.interval = b.duration("interval", s.Interval, defaultEvery, minInterval)
 	c.timeout = b.duration("timeout", s.Timeout, defaultEvery, time.Millisecond)
 	c.rules = rules{fall: b.count("fall", s.Fall), rise: b.count("rise", s.Rise), grace: s.Grace}
@@ -103,6 +105,7 @@ func (s Spec) what() string {
 type builder struct {
 	spec     Spec
 	runner   *subprocess.Runner
+	check    *check
 	problems []Problem
 }
 

@@ -3,12 +3,27 @@ package health
 import (
 	"context"
 	"net"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/internal/sockets"
 )
+
+// dialer makes the sockets of all checks. `local_clients: redirect` leaves them alone: another node's server
+// would pass the check for this one.
+func dialer() *net.Dialer {
+	return &net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, sockets.CheckPriority) // the agent may; a user's trial may not
+		})
+	}}
+}
 
 // dial opens a connection that ends with the context.
 func dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	conn, err := dialer().DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, inTime(ctx, err)
 	}

@@ -2,6 +2,7 @@ package health
 
 import (
 	"errors"
+	"syscall"
 	"time"
 
 	"earshot/internal/sandbox"
@@ -33,8 +34,11 @@ type Verdict struct {
 	// Reason is the failure that made the state Failing. It does not follow later
 	// failures, because each change is told to the cluster.
 	Reason string
+	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
+	Alive bool
 
 	streak int // answers in a row that contradict State
+	other  int // failures in a row that contradict Alive
 }
 
 // next returns the verdict after one more answer. age is the time since the first attempt.
@@ -47,16 +51,28 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 		return Verdict{State: Passing}
 	}
 	switch {
-	case v.State == Failing:
-		v.streak = 0
+	case v.State == Failing && v.Alive != dead(answer):
+		v.streak, v.other = 0, 0
 		return v
+	case v.State == Failing:
+		if v.streak, v.other = 0, v.other+1; v.other < r.fall {
+			return v
+		}
 	case v.State == Unknown && age < r.grace:
 		return Verdict{}
 	case v.streak+1 < r.fall:
 		v.streak++
 		return v
 	}
-	return Verdict{State: Failing, Reason: reasonOf(answer)}
+	return Verdict{State: Failing, Reason: reasonOf(answer), Alive: !dead(answer)}
+}
+
+// dead reports whether a failure shows that there is no server, or one that does nothing.
+func dead(answer error) bool {
+	if errors.As(answer, &standstill{}) {
+		return !errors.As(answer, &busyError{})
+	}
+	return absent(answer) || errors.Is(answer, errNoProcess) || errors.Is(answer, errClosed) || errors.Is(answer, syscall.ECONNRESET)
 }
 
 // programFailure is the failure of an exec check.
@@ -85,10 +101,10 @@ func reasonOf(answer error) string {
 func all(verdicts []Verdict) Verdict {
 	sum := Verdict{State: Passing}
 	for _, v := range verdicts {
-		switch v.State {
-		case Failing:
-			return Verdict{State: Failing, Reason: v.Reason}
-		case Unknown:
+		switch {
+		case v.State == Failing && (sum.State != Failing || sum.Alive && !v.Alive):
+			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive}
+		case v.State == Unknown && sum.State != Failing:
 			sum = Verdict{}
 		}
 	}

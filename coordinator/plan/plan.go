@@ -16,6 +16,7 @@ import (
 	"cmp"
 	"slices"
 
+	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -38,8 +39,8 @@ func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []
 			continue // the owners keep their buckets
 		}
 		budget := budget
-		if !st.Nodes[nodes[0]].Serves(name) {
-			budget = MoveBudget{} // even shares help only where nodes serve
+		if !evensOut(st, name, nodes) {
+			budget = MoveBudget{}
 		}
 		p := newServicePlan(st, name, nodes, busy[name], budget)
 		p.collect()
@@ -51,6 +52,13 @@ func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []
 		}
 	}
 	return moves
+}
+
+// evensOut reports whether even shares help a service's clients. They do while all nodes fail their checks, too:
+// else the last one to fail would carry the load that was too much for all (rule P36).
+func evensOut(st *cluster.State, service string, takers []string) bool {
+	leaves := func(node string) bool { return absence.Planned(st.Nodes[node].NotReady[service]) }
+	return !st.RejectsFlows(service) && !slices.ContainsFunc(takers, leaves)
 }
 
 // AfterDeath returns the moves of a dead node's buckets, and no others.

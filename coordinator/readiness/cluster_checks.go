@@ -1,10 +1,11 @@
 package readiness
 
 import (
-	"log/slog"
+	"slices"
 	"sync"
 
 	"earshot/coordinator/health"
+	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -16,26 +17,61 @@ const onlyInFiles = "its health check is not stored in the cluster (a program, a
 type clusterChecks struct {
 	node              string
 	checks, fallbacks *health.Monitor
+	others            []Health // they run the file's checks
 
 	mu       sync.Mutex
-	inFile   map[string]bool
+	inFile   map[string]cluster.Definition
 	followed *cluster.State
-	passed   map[string]bool   // the service's last result was a pass, or it had no check
-	barred   map[string]string // why the node cannot serve, whatever a check says; never written to
+	defined  map[string]cluster.Service // in the last state that was followed
+	passed   map[string]bool            // the service's last result was a pass, or it had no check
+	barred   map[string]string          // why the node cannot serve, whatever a check says; never written to
 }
 
-func newClusterChecks(node string, file []cluster.Definition, log *slog.Logger) *clusterChecks {
-	c := &clusterChecks{node: node, checks: health.NewMonitor(nil, log), fallbacks: health.NewMonitor(nil, log)}
-	c.setFile(file)
+func newClusterChecks(cfg Config) *clusterChecks {
+	c := &clusterChecks{
+		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
+	}
+	c.setFile(cfg.File)
 	return c
 }
 
 // setFile says which services the config file has. The caller holds the lock.
 func (c *clusterChecks) setFile(file []cluster.Definition) {
-	c.inFile, c.followed = map[string]bool{}, nil
+	c.inFile, c.followed = map[string]cluster.Definition{}, nil
 	for _, d := range file {
-		c.inFile[d.Name] = true
+		c.inFile[d.Name] = d
 	}
+	c.locate()
+}
+
+// locate tells all checks where the clients of each service arrive. The cluster's definition counts, and the
+// file's until there is one. The caller holds the lock.
+func (c *clusterChecks) locate() {
+	services := map[string]health.Service{}
+	for name, d := range c.inFile {
+		services[name] = located(d)
+	}
+	for name, v := range c.defined {
+		services[name] = located(v.Definition)
+	}
+	for _, h := range append([]Health{c.checks, c.fallbacks}, c.others...) {
+		if m, real := h.(*health.Monitor); real {
+			m.Locate(services)
+		}
+	}
+}
+
+func located(d cluster.Definition) health.Service {
+	ports := sync.OnceValue(func() (all []hashmode.Ports) { // most services are never asked
+		for _, text := range d.Ports {
+			p, _ := hashmode.ParsePorts(text) // they have been validated
+			all = append(all, p)
+		}
+		return all
+	})
+	return health.Service{Address: d.Address.Addr(), Has: func(network string, port uint16) bool {
+		return len(d.Ports) == 0 || slices.ContainsFunc(ports(), hashmode.Ports{Protocol: network, First: port, Last: port}.Meets)
+	}}
 }
 
 // follow starts and stops checks to match a state. The caller holds the lock.
@@ -46,11 +82,13 @@ func (c *clusterChecks) follow(st *cluster.State) {
 	checks, fallbacks := map[string][]health.Spec{}, map[string][]health.Spec{}
 	passed := c.passed
 	c.followed, c.barred, c.passed = st, map[string]string{}, map[string]bool{}
+	c.defined = st.Services
+	c.locate()
 	for name, v := range st.Services {
-		switch {
+		switch _, inFile := c.inFile[name]; {
 		case !v.Allows(c.node):
 			c.barred[name] = cluster.NotInNodes
-		case c.inFile[name]:
+		case inFile:
 		case v.LocalCheck:
 			c.barred[name] = onlyInFiles
 		default:

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"earshot/coordinator/health"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -80,7 +81,7 @@ type Node struct {
 
 // New returns the readiness of this node. Nothing runs before Run.
 func New(c Config) *Node {
-	n := &Node{cfg: c, stored: newClusterChecks(c.Node, c.File, c.Log)}
+	n := &Node{cfg: c, stored: newClusterChecks(c)}
 	n.weight = weight{store: c.Store, lease: c.Lease, log: c.Log, wake: make(chan struct{}, 1)}
 	n.weight.follow(c.Weight)
 	return n
@@ -113,6 +114,17 @@ func (n *Node) Measure() map[string]health.Measured {
 	if n.cfg.Health != nil {
 		maps.Copy(all, n.cfg.Health.Measure())
 	}
+	return all
+}
+
+// Warnings name the services whose servers pass their checks only because they are busy.
+func (n *Node) Warnings() (all []warning.Warning) {
+	for service, m := range n.Measure() {
+		if m.Busy {
+			all = append(all, warning.ServerBusy.Of(service, "its server for %s is overloaded: clients wait", service))
+		}
+	}
+	warning.Sort(all)
 	return all
 }
 

@@ -60,13 +60,22 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 			}
 		}
 		if _, known := reasons[service]; fails && !known {
-			reasons[service], fallback[service] = why, fallbacks[service].State == health.Passing
+			reasons[service], fallback[service] = why, standsIn(st, service, v, fallbacks)
 		}
 	}
 	if leaving != "" {
 		markLeaving(st, leaving, reasons, fallback)
 	}
 	return reasons, fallback
+}
+
+// standsIn reports whether a node whose check fails is among the first to serve while all fail. A fallback check
+// decides that. Without one, a server that is alive comes before a dead one, unless clients are to be refused.
+func standsIn(st *cluster.State, service string, v health.Verdict, fallbacks map[string]health.Verdict) bool {
+	if lighter, has := fallbacks[service]; has {
+		return lighter.State == health.Passing
+	}
+	return v.Alive && st.Services[service].Fallback != cluster.FallbackRefuse
 }
 
 // markLeaving gives all services the reason of a planned absence. The kernel of a stopped agent still serves, so that

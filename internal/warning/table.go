@@ -40,6 +40,9 @@ var (
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
 		"The node's health check fails, its interface is missing or down, or clients do not reach it. Other nodes take its clients of this service.",
 		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
+	ServerBusy = row("server_busy", Service, Warn, MaybeClients,
+		"The node's server is too slow for its health check, but works for its clients. It keeps them, because their load would overload the next node.",
+		"Give the server more workers, limit the requests of a single client, or add a node. If only this node is slow, take it out with `earshot out`.")
 	RedirectFamily = row("redirect_family", Service, Warn, NoClients,
 		"The service has `local_clients: redirect`, but other nodes cannot send their local clients to this node.",
 		"Give the node a `listen` address of the same IP version as the virtual IP.")

@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
 
@@ -76,6 +77,9 @@ func (t *table) addRedirects(all []spec.Address) {
 				sources = append(sources, when(ctStatusDNAT(), ip, dest().is(s.RedirectTo), port, masquerade()))
 			}
 		}
+	}
+	if len(own) > 0 {
+		own = slices.Insert(own, 0, when(hasState(sockets.CheckPriority), accept()).because("a health check tests this node's server"))
 	}
 	if wanted {
 		t.chains = append(t.chains, natChains(own, guests, sources)...)

@@ -1,0 +1,34 @@
+package health
+
+import "net/netip"
+
+// A Service says where the clients of a service arrive. The zero value knows nothing.
+type Service struct {
+	Address netip.Addr
+	// Has reports whether a port of "tcp" or "udp" is one of the service's.
+	Has func(network string, port uint16) bool
+}
+
+func (s Service) has(p port) bool { return s.Has != nil && s.Has(p.network, p.number) }
+
+// addressAt is the address at which a server on a port must listen. There is none for another port than the
+// service's, such as a backend's.
+func (s Service) addressAt(p port) netip.Addr {
+	if !s.has(p) {
+		return netip.Addr{}
+	}
+	return s.Address
+}
+
+// Locate says where the clients of the services arrive, by name. The checks keep their verdicts.
+func (m *Monitor) Locate(services map[string]Service) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.located = services
+}
+
+func (m *Monitor) service(name string) Service {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.located[name]
+}
