@@ -42,8 +42,9 @@ func TestARenewalKnowsOfTheMapUnderWayP5(t *testing.T) {
 		seen := 0
 		var due uint64
 		for began := time.Now(); time.Since(began) < 2*time.Second; {
+			next := min(s.Applied()+1, s.store.State().Index) // the renewal itself may have the map that it found under way
 			if r := s.Renewal(); r.Writing > 0 {
-				due = max(due, r.Applied+1)
+				due = max(due, next)
 				seen++
 			} else if r.Applied < due {
 				t.Errorf("after %v: nothing is written, and map %d is missing", time.Since(began), due)
