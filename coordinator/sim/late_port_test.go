@@ -217,14 +217,14 @@ func TestAClaimantOnGuardAcceptsNoFlowS17(t *testing.T) {
 	})
 }
 
-// The port opens just after the takeover. The voter's first beacon then names none of the other node's.
-func TestAPortThatOpensAtTheTakeoverS18(t *testing.T) {
-	boots := fault{name: "boot behind a blocked port", do: bootsBehind}
+// voterReturnsAfter makes a fault of the voter for each of these lengths.
+func voterReturnsAfter(t *testing.T, how fault, lengths []time.Duration) {
+	t.Helper()
 	s := setting{seed: 4, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
 	o := bubble(t, s, func(w *world) {
-		for i, ok := time.Duration(0), w.startCluster(); ok && i < 24; i++ {
+		for i, ok := 0, w.startCluster(); ok && i < len(lengths); i++ {
 			time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
-			ok = w.returnsLate(w.leader(), boots, 505*time.Millisecond+i*time.Millisecond, false)
+			ok = w.returnsLate(w.leader(), how, lengths[i], false)
 		}
 	})
 	if o.violation != "" {
@@ -232,18 +232,15 @@ func TestAPortThatOpensAtTheTakeoverS18(t *testing.T) {
 	}
 }
 
+// The port opens just after the takeover. The voter's first beacon then names none of the other node's.
+func TestAPortThatOpensAtTheTakeoverS18(t *testing.T) {
+	boots := fault{name: "boot behind a blocked port", do: bootsBehind}
+	voterReturnsAfter(t, boots, moments(505*time.Millisecond, 529*time.Millisecond, time.Millisecond))
+}
+
 // The voter's link only sends, and opens before the other node would claim. That one has heard the voter's log
 // entries meanwhile, and must not take them for contact.
 func TestALinkThatOnlySendsOpensSoonS19(t *testing.T) {
 	sends := fault{name: "link only sends", do: lateOneWay(getsNothing, cutIn)}
-	s := setting{seed: 4, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
-	o := bubble(t, s, func(w *world) {
-		for i, ok := time.Duration(0), w.startCluster(); ok && i < 16; i++ {
-			time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
-			ok = w.returnsLate(w.leader(), sends, (500+5*i)*time.Millisecond, false)
-		}
-	})
-	if o.violation != "" {
-		t.Fatalf("%s\n%s", o.violation, o.story)
-	}
+	voterReturnsAfter(t, sends, moments(500*time.Millisecond, 580*time.Millisecond, 5*time.Millisecond))
 }

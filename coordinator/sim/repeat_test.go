@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -45,31 +46,35 @@ func TestSeedsRepeat(t *testing.T) {
 	if _, ok := overlaySeed(); !ok {
 		t.Skip("seeds repeat only with the overlay: go run ./internal/seeded ./coordinator/sim")
 	}
-	seeds := uint64(option[int]("repeat"))
+	var seeds []uint64
+	for seed := range uint64(option[int]("repeat")) {
+		seeds = append(seeds, seed+1)
+	}
+	seeds = testenv.Repeats(seeds...)
 	if os.Getenv("SIMOTHER") != "" {
 		runtime.GOMAXPROCS(4)
 		debug.SetGCPercent(100)
-		for seed := range seeds {
+		for _, seed := range seeds {
 			t.Run("", func(t *testing.T) {
 				t.Parallel()
-				fmt.Print(trace(t, seed+1))
+				fmt.Print(trace(t, seed))
 			})
 		}
 		return
 	}
-	other := exec.Command(os.Args[0], "-test.run=^TestSeedsRepeat$", "-test.parallel=4", fmt.Sprint("-sim.repeat=", seeds))
+	other := exec.Command(os.Args[0], "-test.run=^TestSeedsRepeat$", "-test.parallel=4", fmt.Sprint("-sim.repeat=", option[int]("repeat")))
 	other.Env = append(os.Environ(), "SIMOTHER=1")
 	theirs, err := other.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, theirs)
 	}
-	repeated := uint64(0)
-	for seed := range seeds {
-		if ours := trace(t, seed+1); strings.Contains(string(theirs), ours) {
+	repeated := 0
+	for _, seed := range seeds {
+		if ours := trace(t, seed); strings.Contains(string(theirs), ours) {
 			repeated++
 		} else {
 			t.Errorf("only here, %s", ours)
 		}
 	}
-	t.Logf("%d of %d seeds repeat", repeated, seeds)
+	t.Logf("%d of %d seeds repeat", repeated, len(seeds))
 }

@@ -27,6 +27,14 @@ func script(t *testing.T, nodes int, play func(w *world)) {
 	}
 }
 
+// moments are the times of a range at which a test repeats one schedule.
+func moments(from, before, step time.Duration) (all []time.Duration) {
+	for ; from < before; from += step {
+		all = append(all, from)
+	}
+	return testenv.Repeats(all...)
+}
+
 // followers are the nodes that do not lead.
 func (w *world) followers() []*node {
 	leader := w.leader()

@@ -57,8 +57,8 @@ func TestTheVoteMovesAndANodeGoes(t *testing.T) {
 		s := setting{seed: 4 * uint64(i), nodes: 2, lease: 300 * time.Millisecond, quorumLoss: quorumLoss}
 		o := bubble(t, s, func(w *world) {
 			ok := w.startCluster()
-			for moment := begins + time.Duration(i)*step/2; moment < ends && ok; moment += step {
-				ok = w.goWhileTheVoteMoves(moment, "the voter dies", w.leader(), reboot) &&
+			for _, moment := range moments(begins+time.Duration(i)*step/2, ends, step) {
+				ok = ok && w.goWhileTheVoteMoves(moment, "the voter dies", w.leader(), reboot) &&
 					w.goWhileTheVoteMoves(moment, "the other one dies", w.followers()[0], reboot) &&
 					w.goWhileTheVoteMoves(moment, "the other one stops", w.followers()[0], restart)
 			}

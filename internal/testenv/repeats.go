@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// Repeats returns the clusters on which a simulated test repeats one schedule. That is all of them, except in
-// make sweep. There the seeds do the repeating, and the clusters take turns.
+// Repeats returns the clusters or moments with which a simulated test repeats one schedule. That is all of them,
+// except in make sweep. There the seeds do the repeating, and they take turns.
 func Repeats[T any](all ...T) []T {
 	seed, err := strconv.ParseUint(os.Getenv("SIMSWEEP"), 10, 64)
 	if err != nil {
