@@ -93,6 +93,9 @@ func (j job) runSeed(ctx context.Context, seed uint64, binaries []*binary) (repl
 		cmd := exec.Command(b.path, b.flags(j.flags)...)
 		cmd.Dir = b.dir
 		cmd.Env = append(cmd.Environ(), fmt.Sprint("SIMSEED=", seed), fmt.Sprint("SIMSWEEP=", seed))
+		if b.bubbles != nil { // one goroutine of a bubble runs at a time, so a second thread only spins
+			cmd.Env = append(cmd.Env, "GOMAXPROCS=1", "GOGC=1000")
+		}
 		var output strings.Builder
 		failed, bubbles := failures{}, []string{}
 		err := each(ctx, cmd, func(line string) {
