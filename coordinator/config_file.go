@@ -100,3 +100,10 @@ func withoutInitial(r api.Reloaded, initial []cluster.Definition) api.Reloaded {
 	r.Changed = slices.DeleteFunc(r.Changed, ignored)
 	return r
 }
+
+// hasPage reports whether the node serves a status page.
+func (f *fileState) hasPage() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.HTTP != nil
+}

@@ -95,16 +95,16 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	if c.node.survivor != nil {
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
 	}
-	g.Go(func() error { return c.node.resources.watch(ctx, c.node.cfg.DataDir, c.node.kernel, c.node.listen) })
-	g.Go(func() error { return c.node.watchDisk(ctx) })
-	g.Go(func() error { return c.node.foreign.watch(ctx, c.node.kernel) })
-	g.Go(func() error { return c.node.watchTraffic(ctx) })
+	g.Go(func() error { return c.node.resources.Run(ctx) })
+	g.Go(func() error { return c.node.disk.Run(ctx) })
+	g.Go(func() error { return c.node.foreign.Run(ctx) })
+	g.Go(func() error { return c.node.traffic.Run(ctx) })
 	g.Go(func() error { return c.node.history.Run(ctx) })
 	g.Go(func() error { return c.proposer.Run(ctx) })
 	g.Go(func() error { return c.observer.Run(ctx) })
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
 	g.Go(func() error { return c.check.listen(ctx) })
-	g.Go(func() error { return c.node.greet(ctx) })
+	g.Go(func() error { return c.node.others.Run(ctx) })
 	g.Go(func() error { return c.node.web.Run(ctx, c.pages) })
 	g.Go(func() error {
 		if err := server.Serve(control); !errors.Is(err, http.ErrServerClosed) {

@@ -36,7 +36,7 @@ const pageEvents = 1000
 
 // History has the latest events, and the traffic of the last minutes.
 func (s *site) History() web.History {
-	return web.History{Events: s.history.Latest(pageEvents), Charts: s.chart.charts()}
+	return web.History{Events: s.history.Latest(pageEvents), Charts: s.traffic.Charts()}
 }
 
 // streamHistory writes the recorded events as lines of JSON, and on request the new ones after them.

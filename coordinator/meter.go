@@ -260,7 +260,7 @@ func (m *meter) aboutTraffic(t *metrics.Text, st *cluster.State) {
 	if m.kernel == nil {
 		return
 	}
-	sums, _, err := m.traffic.read(m.kernel)
+	sums, err := m.traffic.Sums()
 	if err != nil {
 		m.log.Debug("traffic not counted", "error", err)
 		return
@@ -294,7 +294,7 @@ func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
 			t.SetBool(notReady[name] == "", "service", name)
 		}
 	}
-	conflicts, others := m.kernel.AddressConflicts(), m.others.at(st)
+	conflicts, others := m.kernel.AddressConflicts(), m.others.At(st)
 	t.Gauge("address_conflicts", "Hosts outside the cluster that have the address of the service.")
 	for _, name := range names {
 		address := st.Services[name].Address.Addr()

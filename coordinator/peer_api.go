@@ -47,7 +47,7 @@ func (s *server) peerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathFlows, api.Serve(func(context.Context, struct{}) (protocol.FlowsAnswer, error) {
 		return s.Flows()
 	}))
-	mux.Handle("POST "+protocol.PathTraffic, api.Serve(s.exchangeTraffic))
+	mux.Handle("POST "+protocol.PathTraffic, api.Serve(s.traffic.Exchange))
 	mux.Handle("POST "+protocol.PathLoad, api.Serve(func(context.Context, struct{}) (protocol.LoadAnswer, error) {
 		return s.Load()
 	}))

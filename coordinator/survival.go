@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"earshot/coordinator/api"
@@ -83,4 +84,36 @@ func (n *thisNode) changeable() error {
 		Message: fmt.Sprintf("%s has the only vote and is unreachable: %s serves all clients, and nothing can be changed until %s is back", silent, n.cfg.Node, silent),
 		Hint:    fmt.Sprintf("start %s again; if it never comes back, see `earshot recover`", silent),
 	}
+}
+
+// blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has
+// the only vote, so no other node can move its buckets, and while it runs the other one does not claim.
+func (n *thisNode) blocksOtherNode() bool {
+	if n.survivor == nil || !n.store.Armed() || n.Alone() || n.Claimant() != "" {
+		return false
+	}
+	if !slices.ContainsFunc(cluster.Voters(n.store.Servers()), func(s cluster.Server) bool { return s.ID == n.store.ServerID() }) {
+		return false
+	}
+	st := n.store.Newest()
+	if other := st.Other(n.cfg.Node); !st.Survives() || !other.In() || failsAny(other) {
+		return false
+	}
+	notReady, _ := n.ready.NotReady()
+	for service := range notReady {
+		if n.store.State().Services[service].Map.Any(func(slot cluster.Slot) bool { return slot.Owner == n.cfg.Node }) {
+			return true
+		}
+	}
+	return !n.Answers()
+}
+
+// failsAny reports whether a node cannot serve a service that it is meant to serve.
+func failsAny(n cluster.Node) bool {
+	for _, why := range n.NotReady {
+		if why != cluster.NotInNodes {
+			return true
+		}
+	}
+	return false
 }

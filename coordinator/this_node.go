@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/metrics"
@@ -44,12 +45,12 @@ type thisNode struct {
 	learned   chan struct{}      // the survivor may know of other virtual IPs
 	prefer    atomic.Pointer[map[string]string]
 	file      *fileState
-	resources resources
-	foreign   foreignFrames
-	traffic   trafficRates
-	chart     trafficChart
+	disk      *watch.Disk
+	resources *watch.Resources
+	foreign   *watch.ForeignFrames
+	traffic   *watch.Traffic
+	others    *watch.OtherClusters
 	history   *event.History
-	others    otherClusters
 	web       *web.Server
 	hooks     *hook.Hooks
 	commits   *metrics.Histogram // how long they take while this node leads
@@ -65,7 +66,6 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		learned: make(chan struct{}, 1),
 	}
 	n.prefer.Store(&cfg.Prefer)
-	n.resources.disk = func() []warning.Warning { return diskProblems(store.Disk(), cfg.DataDir, cfg.Timing.Lease) }
 	if n.cfg.Load == nil {
 		n.cfg.Load = readiness.NewMachineLoad(kernel)
 	}
@@ -99,7 +99,20 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
 		})
 	}
+	n.addWatchers()
 	return n
+}
+
+func (n *thisNode) addWatchers() {
+	n.disk = &watch.Disk{Dir: n.cfg.DataDir, Lease: n.cfg.Timing.Lease, Store: n.store, BlocksOther: n.blocksOtherNode}
+	n.resources = &watch.Resources{DataDir: n.cfg.DataDir, Table: n.kernel, Listen: n.listen}
+	n.foreign = &watch.ForeignFrames{Kernel: n.kernel}
+	n.traffic = &watch.Traffic{
+		Node: n.cfg.Node, Kernel: n.kernel, Leader: n.client, State: servedStore{n.store, n}.State, Shown: n.file.hasPage, Log: n.log,
+	}
+	n.others = &watch.OtherClusters{
+		Node: n.cfg.Node, Store: n.store, Network: n.cfg.NetworkTest, Answers: n.Answers, Services: n.handoff.Services, Log: n.log,
+	}
 }
 
 // timedStore measures how long commits take.
@@ -130,10 +143,10 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Version: n.cfg.Version, Lease: n.cfg.Timing.Lease, Progress: n.handoff.Progress(),
 		Problems: warning.Texts(warnings), Tags: warning.Tags(warnings),
 		NotReady: notReady, FallbackReady: fallback, Queue: n.cfg.Load.RunQueue(time.Now()),
-		Foreign:  n.foreign.report(n.kernel),
+		Foreign:  n.foreign.Report(),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
-		Claims:   claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.slowDisk(), MACs: n.handoff.NewMACs(), Knows: knows,
+		Claims:   claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.disk.SlowWrite(), MACs: n.handoff.NewMACs(), Knows: knows,
 	}
 }
 
@@ -220,13 +233,15 @@ func (n *thisNode) LeaseStatus(now time.Time) (granted, answers bool, reason err
 func (n *thisNode) Report() leader.NodeReport {
 	warnings := n.warnings()
 	return leader.NodeReport{
-		LeaseLeft: n.holder.Left(time.Now()), Version: n.cfg.Version, Foreign: n.foreign.report(n.kernel),
+		LeaseLeft: n.holder.Left(time.Now()), Version: n.cfg.Version, Foreign: n.foreign.Report(),
 		Warnings: warnings, Problems: warning.Texts(warnings),
 	}
 }
 
 // Flows counts this node's flows, and measures its traffic.
-func (n *thisNode) Flows() (protocol.FlowsAnswer, error) { return n.withRates(n.handoff.Flows()) }
+func (n *thisNode) Flows() (protocol.FlowsAnswer, error) {
+	return n.traffic.WithRates(n.handoff.Flows())
+}
 
 // Repairs is how often this node's kernel was repaired.
 func (n *thisNode) Repairs() uint64 {
@@ -234,4 +249,13 @@ func (n *thisNode) Repairs() uint64 {
 		return 0
 	}
 	return n.kernel.Repairs()
+}
+
+// listen is the address of this node for the others, as the cluster knows it. Only a node with a data
+// directory is on a real machine.
+func (n *thisNode) listen() string {
+	if n.cfg.DataDir == "" {
+		return ""
+	}
+	return n.store.State().Nodes[n.cfg.Node].Listen
 }

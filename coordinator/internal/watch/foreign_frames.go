@@ -1,4 +1,4 @@
-package coordinator
+package watch
 
 import (
 	"context"
@@ -9,21 +9,27 @@ import (
 	"earshot/nft/spec"
 )
 
-// foreignFrames measures how many frames of other nodes' clients come. The kernel lists all rules for that,
+// ForeignFrames measures how many frames of other nodes' clients come. The kernel lists all rules for that,
 // so it is done rarely.
-type foreignFrames struct{ rate atomic.Uint64 } // frames a second
+type ForeignFrames struct {
+	Kernel interface { // nil on a witness
+		Packets() (map[spec.Packets]uint64, error)
+		XDP() (works bool, problem error)
+	}
+	rate atomic.Uint64 // frames a second
+}
 
 // foreignInterval is the time between two looks.
 const foreignInterval = time.Minute
 
-// watch looks until ctx ends.
-func (f *foreignFrames) watch(ctx context.Context, kernel Kernel) error {
-	if kernel == nil {
+// Run looks until ctx ends.
+func (f *ForeignFrames) Run(ctx context.Context) error {
+	if f.Kernel == nil {
 		return nil
 	}
 	last, at := uint64(0), time.Time{}
 	for {
-		if packets, err := kernel.Packets(); err == nil {
+		if packets, err := f.Kernel.Packets(); err == nil {
 			sum, now := uint64(0), time.Now()
 			for kind, n := range packets {
 				if kind.Reason == spec.Foreign {
@@ -41,11 +47,11 @@ func (f *foreignFrames) watch(ctx context.Context, kernel Kernel) error {
 	}
 }
 
-// report is what the leader is told.
-func (f *foreignFrames) report(kernel Kernel) protocol.ForeignFrames {
-	if kernel == nil {
+// Report is what the leader is told.
+func (f *ForeignFrames) Report() protocol.ForeignFrames {
+	if f.Kernel == nil {
 		return protocol.ForeignFrames{}
 	}
-	works, _ := kernel.XDP()
+	works, _ := f.Kernel.XDP()
 	return protocol.ForeignFrames{Rate: float64(f.rate.Load()), XDP: works}
 }

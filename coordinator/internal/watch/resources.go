@@ -1,4 +1,4 @@
-package coordinator
+package watch
 
 import (
 	"context"
@@ -14,12 +14,14 @@ import (
 	"earshot/raftstore"
 )
 
-// resources watches what the agent needs of its machine: room on the log's disk and in the kernel's table of
+// Resources watches what the agent needs of its machine: room on the log's disk and in the kernel's table of
 // flows, and its own address. A renewal must not wait for a disk or for a long table, so it reads what was
 // found last.
-type resources struct {
-	found atomic.Pointer[[]warning.Warning]
-	disk  func() []warning.Warning // how fast the disk is, which is known without waiting
+type Resources struct {
+	DataDir string
+	Table   flowTable     // nil on a witness
+	Listen  func() string // the node's address for the others
+	found   atomic.Pointer[[]warning.Warning]
 }
 
 // flowTable tells how full the kernel's table of flows is.
@@ -30,15 +32,15 @@ type flowTable interface {
 // resourcesInterval is the time between two looks.
 const resourcesInterval = 5 * time.Second
 
-// watch looks until ctx ends. A witness has no table of flows.
-func (r *resources) watch(ctx context.Context, dataDir string, table flowTable, listen func() string) error {
+// Run looks until ctx ends.
+func (r *Resources) Run(ctx context.Context) error {
 	for {
-		found := lostAddress(listen())
-		if free, size, err := raftstore.DiskSpace(dataDir); err == nil && free < min(enoughSpace, size/10) {
-			found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", dataDir, free>>20))
+		found := lostAddress(r.Listen())
+		if free, size, err := raftstore.DiskSpace(r.DataDir); err == nil && free < min(enoughSpace, size/10) {
+			found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", r.DataDir, free>>20))
 		}
-		if table != nil {
-			if use, err := table.Conntrack(); err == nil && use.NearlyFull() {
+		if r.Table != nil {
+			if use, err := r.Table.Conntrack(); err == nil && use.NearlyFull() {
 				found = append(found, warning.ConntrackFull.New("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
 			}
 		}
@@ -65,21 +67,13 @@ func lostAddress(listen string) []warning.Warning {
 	return []warning.Warning{warning.ListenLost.New("the agent listens on %s, which this machine does not have any more: restart the agent", at.Addr())}
 }
 
-// listen is the address of this node for the others, as the cluster knows it. Only a node with a data
-// directory is on a real machine.
-func (n *thisNode) listen() string {
-	if n.cfg.DataDir == "" {
-		return ""
-	}
-	return n.store.State().Nodes[n.cfg.Node].Listen
-}
-
 // enoughSpace is what a large file system must have left. It is enough to warn in time.
 const enoughSpace = 64 << 20
 
-func (r *resources) problems() []warning.Warning {
+// Warnings are those of the last look.
+func (r *Resources) Warnings() []warning.Warning {
 	if found := r.found.Load(); found != nil {
-		return slices.Concat(r.disk(), *found)
+		return *found
 	}
-	return r.disk()
+	return nil
 }

@@ -1,8 +1,9 @@
-package coordinator
+package watch
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -22,10 +23,23 @@ const (
 	forgetAfter = 3 * greetEvery
 )
 
-// otherClusters knows nodes of other clusters that answer for a shared address, too. Each client then gets
+// OtherClusters knows nodes of other clusters that answer for a shared address, too. Each client then gets
 // two answers. That happens when two groups of nodes do not list each other, or when nodes that were
 // given up by `earshot recover` run again.
-type otherClusters struct {
+type OtherClusters struct {
+	Node  string
+	Store interface {
+		State() *cluster.State
+		ServerID() string
+	}
+	Network interface { // nil on a witness
+		Greet(services []spec.Service, node, serverID string) error
+		Greetings() []spec.Greeting
+	}
+	Answers  func() bool // the node answers clients
+	Services func() []spec.Service
+	Log      *slog.Logger
+
 	mu    sync.Mutex
 	heard map[spec.Greeting]hearing
 }
@@ -34,25 +48,25 @@ type otherClusters struct {
 // after its first greeting.
 type hearing struct{ first, last time.Time }
 
-// greet greets the other nodes and hears them until ctx ends.
-func (n *thisNode) greet(ctx context.Context) error {
-	if n.cfg.NetworkTest == nil {
+// Run greets the other nodes and hears them until ctx ends.
+func (s *OtherClusters) Run(ctx context.Context) error {
+	if s.Network == nil {
 		return nil
 	}
 	for protocol.Pause(ctx, greetEvery) {
-		n.others.note(time.Now(), n.store.State(), n.cfg.NetworkTest.Greetings())
-		if !n.Answers() {
+		s.note(time.Now(), s.Store.State(), s.Network.Greetings())
+		if !s.Answers() {
 			continue
 		}
-		if err := n.cfg.NetworkTest.Greet(n.handoff.Services(), n.cfg.Node, n.store.ServerID()); err != nil {
-			n.log.Debug("cannot greet other nodes", "error", err)
+		if err := s.Network.Greet(s.Services(), s.Node, s.Store.ServerID()); err != nil {
+			s.Log.Debug("cannot greet other nodes", "error", err)
 		}
 	}
 	return nil
 }
 
 // note takes in the greetings since the last time.
-func (s *otherClusters) note(now time.Time, st *cluster.State, greetings []spec.Greeting) {
+func (s *OtherClusters) note(now time.Time, st *cluster.State, greetings []spec.Greeting) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.heard == nil {
@@ -91,8 +105,8 @@ func isOther(st *cluster.State, g spec.Greeting) bool {
 	return false
 }
 
-// at lists those nodes by the address.
-func (s *otherClusters) at(st *cluster.State) map[netip.Addr][]spec.Greeting {
+// At lists those nodes by the address.
+func (s *OtherClusters) At(st *cluster.State) map[netip.Addr][]spec.Greeting {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[netip.Addr][]spec.Greeting{}
@@ -107,10 +121,10 @@ func (s *otherClusters) at(st *cluster.State) map[netip.Addr][]spec.Greeting {
 	return all
 }
 
-// problems names those nodes.
-func (s *otherClusters) problems(st *cluster.State) []warning.Warning {
+// Warnings name those nodes.
+func (s *OtherClusters) Warnings(st *cluster.State) []warning.Warning {
 	var all []warning.Warning
-	for address, some := range s.at(st) {
+	for address, some := range s.At(st) {
 		var names []string
 		for _, g := range some {
 			names = append(names, fmt.Sprintf("%s (MAC %s on %s)", g.Node, g.MAC, g.Interface))

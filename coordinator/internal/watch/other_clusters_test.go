@@ -1,4 +1,4 @@
-package coordinator
+package watch
 
 import (
 	"net/netip"
@@ -20,18 +20,18 @@ func TestStrangersAreNamed(t *testing.T) {
 		return spec.Greeting{Node: node, ServerID: "id-" + node, Address: netip.MustParseAddr(address), Interface: "eth1", MAC: "02:00:00:00:00:07"}
 	}
 	said := []spec.Greeting{greeting("a", "192.0.2.20"), greeting("new", "192.0.2.20"), greeting("other", "192.0.2.20"), greeting("other", "192.0.2.21")}
-	var s otherClusters
+	var s OtherClusters
 	now := time.Now()
-	if s.note(now, h.State, said); len(s.problems(h.State)) > 0 {
-		t.Errorf("heard once: %q", s.problems(h.State))
+	if s.note(now, h.State, said); len(s.Warnings(h.State)) > 0 {
+		t.Errorf("heard once: %q", s.Warnings(h.State))
 	}
 	h.Join("new", 1)
 	s.note(now.Add(greetEvery), h.State, said)
-	got := s.problems(h.State)
+	got := s.Warnings(h.State)
 	if len(got) != 1 || !strings.HasPrefix(got[0].Text, "another cluster serves 192.0.2.20, too: other (MAC 02:00:00:00:00:07 on eth1);") {
 		t.Errorf("heard twice: %q", got)
 	}
-	if s.note(now.Add(greetEvery+forgetAfter), h.State, nil); len(s.problems(h.State)) > 0 {
-		t.Errorf("silent for long: %q", s.problems(h.State))
+	if s.note(now.Add(greetEvery+forgetAfter), h.State, nil); len(s.Warnings(h.State)) > 0 {
+		t.Errorf("silent for long: %q", s.Warnings(h.State))
 	}
 }

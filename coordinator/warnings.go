@@ -1,0 +1,58 @@
+package coordinator
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"earshot/coordinator/internal/absence"
+	"earshot/coordinator/internal/watch"
+	"earshot/coordinator/services"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+// warnings say what is wrong with this node. Each renewal of the lease asks, so nothing here may wait or be slow.
+func (n *thisNode) warnings() []warning.Warning {
+	st := n.store.State()
+	all := n.handoff.Warnings()
+	notReady, _ := n.ready.NotReady()
+	for _, service := range slices.Sorted(maps.Keys(notReady)) {
+		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) {
+			all = append(all, warning.Unfit(service, why))
+		}
+	}
+	if n.kernel != nil {
+		all = append(all, watch.KernelWarnings(n.kernel)...)
+	}
+	all = append(all, n.ready.Warnings()...)
+	all = append(all, warning.WeightUnreadable.Each(n.ready.Problems())...)
+	if err := n.store.Halted(); err != nil {
+		all = append(all, warning.LogHalted.New("%v", err))
+	}
+	if n.cfg.Keys != nil {
+		all = append(all, warning.RotationStuck.Each(n.cfg.Keys.Problems())...)
+	}
+	all = append(all, n.disk.Warnings()...)
+	all = append(all, n.resources.Warnings()...)
+	all = append(all, n.file.warnings()...)
+	all = append(all, warning.HTTPFailed.Each(n.web.Problems())...)
+	all = append(all, n.hooks.Warnings()...)
+	all = append(all, watch.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
+	current, _, _ := n.holder.Status(time.Now())
+	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
+		return all
+	}
+	if n.segment != nil {
+		all = append(all, n.segment.Warnings()...)
+	}
+	if n.survivor != nil {
+		if p := n.survivor.Problem(); p != "" {
+			all = append(all, warning.PeerUnheard.New("%s", p))
+		}
+	}
+	all = append(all, watch.RedirectWarnings(st, n.cfg.Node)...)
+	all = append(all, n.others.Warnings(st)...)
+	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
+	return append(all, n.file.differences(n.cfg.Node, st)...)
+}
