@@ -164,6 +164,8 @@ func TestTheStatusPage(t *testing.T) {
 		}
 		return nil
 	})
+	b.phone()
+	b.notesFit()
 	setOK(t, true, n1)
 	b.await("Healthy")
 
@@ -203,6 +205,20 @@ func (b *browser) phone() {
 		b.t.Errorf("the page is %s wide on a screen of 360", width)
 	}
 	lab.Eventually(b.t, moveLimit, "a screen reader finds its way", b.readable)
+}
+
+// notesFit checks that the reason why a node cannot serve is on the screen, and stretches no row of figures.
+func (b *browser) notesFit() {
+	b.t.Helper()
+	lab.Eventually(b.t, moveLimit, "the notes fit", func() error {
+		const script = `{ const note = document.querySelector('.note div')?.getBoundingClientRect();
+			const rows = [...document.querySelectorAll('.shares tbody tr:not(.note)')].map(r => r.offsetHeight);
+			note && note.left >= 0 && note.right <= innerWidth && Math.max(...rows) < 50 || JSON.stringify([note, rows]) }`
+		if got := b.eval(script); got != "true" {
+			return fmt.Errorf("the note and the rows: %s", got)
+		}
+		return nil
+	})
 }
 
 // readable reports what a screen reader does not find.

@@ -2,10 +2,13 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
@@ -96,5 +99,33 @@ func TestANewEntryIsAnEventAndAMetric(t *testing.T) {
 			return fmt.Errorf("the events are\n%s", text)
 		}
 		return nil
+	})
+}
+
+// Agents of a release send warnings as plain strings. Each is a warning of its own, whichever version leads.
+func TestWarningsOfOlderAgents(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, l *lab.Lab, old, current string) {
+		behind := l.Nodes[2]
+		install(t, l, l.Nodes[0], current)
+		install(t, l, l.Nodes[1], current)
+		services := maps.Clone(behind.Config.Services)
+		for _, name := range []string{"web", "echo"} {
+			s := services[name]
+			s.Drain = lab.Duration(time.Minute)
+			services[name] = s
+		}
+		behind.Config.Services = services
+		install(t, l, behind, old)
+		lab.Eventually(t, moveLimit, "two warnings with codes", func() error {
+			s, err := l.Nodes[0].API.Status(t.Context())
+			untyped := slices.DeleteFunc(s.Details, func(w api.Warning) bool {
+				return w.Code != "untyped" || w.Node != behind.Name || !slices.Contains(s.Warnings, w.Text)
+			})
+			if err != nil || len(untyped) != 2 || s.Cluster.Served != api.ServedUnknown {
+				return fmt.Errorf("%q, %+v, %+v: %w", s.Warnings, untyped, s.Cluster, err)
+			}
+			return nil
+		})
 	})
 }

@@ -181,7 +181,8 @@ type ShareStatus struct {
 	// Unfit is why the node cannot serve the service: its check fails, the interface is missing or
 	// not connected, or the kernel refuses the address or MAC. It is empty if the node can.
 	Unfit string `json:"unfit,omitempty"`
-	// PassesFallback: the node is unfit, but passes the service's fallback check.
+	// PassesFallback: the node is unfit, but passes the service's fallback check. If the checks are only in the
+	// nodes' files, a server that is alive may count, too.
 	PassesFallback bool `json:"passes_fallback,omitempty"`
 	// Flows counts the node's open flows of this service, without closing ones.
 	Flows int `json:"flows"`

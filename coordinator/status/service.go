@@ -46,7 +46,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Name: node, Own: own.String(), Inherit: share[handoff.TakenOver].String(), Waiting: share[handoff.TakingOver].String(),
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
-		Traffic: flows.Traffic, PassesFallback: n.FallbackReady[v.Name],
+		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n),
 	}
 	if s.Unfit == cluster.NotInNodes { // that is no fault; Why tells it
 		s.Unfit = ""

@@ -32,8 +32,13 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		}
 	}
 	for _, n := range v.Nodes {
-		if n.Own != "" && failsClients(n.Unfit, n.PassesFallback) {
-			unserved, why = unserved.Union(bucketsIn(n.Own)), cmp.Or(why, warning.Unfit(v.Name, n.Unfit).On(n.Name).Text)
+		if n.Own == "" || !isFault(n.Unfit) {
+			continue
+		}
+		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback {
+			doubt = cmp.Or(doubt, text)
+		} else {
+			unserved, why = unserved.Union(bucketsIn(n.Own)), cmp.Or(why, text)
 		}
 	}
 	if v.Refuses { // an older leader's warning of that may be untyped

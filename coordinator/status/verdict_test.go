@@ -67,7 +67,13 @@ func TestVerdicts(t *testing.T) {
 		{"a dead server's buckets are about to move", fail("refused", false, "a"), "some 0-1 []"},
 		{"all that have buckets are dead, one is ready", fail("refused", false, "a", "b"), "none 0-3 []"},
 		{"all servers are dead", fail("refused", false, "a", "b", "c"), "none 0-3 [no_ready_node]"},
-		{"all pass the fallback check", fail("status is 500", true, "a", "b", "c"), "all  []"},
+		{"all pass the fallback check", fail("status is 500", true, "a", "b", "c"), "unknown  [fallback_only]"},
+		{"all are alive and fail, and there is no fallback check", func(h *coordtest.History, _ *facts) {
+			failing(h, "status is 502", true, "a", "b", "c")
+			v := h.State.Services["web"]
+			v.Checks = []cluster.Check{{Kind: "http"}}
+			h.State.Services["web"] = v
+		}, "none 0-3 [no_ready_node]"},
 		{"all agents are stopped", fail(absence.Stopped, false, "a", "b", "c"), "all  []"},
 		{"refused", func(h *coordtest.History, _ *facts) {
 			h.Change("web", func(d *cluster.Definition) { d.Fallback = cluster.FallbackRefuse })

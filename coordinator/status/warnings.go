@@ -72,8 +72,10 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has quorum_loss: fence, and there is no quorum", name))
 		case lacksEntry(v, entries):
 			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
-		case noneReady(st, name):
+		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) && !passesFallback(v, n) }):
 			all = append(all, warning.NoReadyNode.Of(name, "service %s: no node can serve it: its clients go to nodes that are not ready", name))
+		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) }):
+			all = append(all, warning.FallbackOnly.Of(name, "service %s: no node passes its check: its clients go to those that still respond", name))
 		}
 	}
 	return all
@@ -87,28 +89,29 @@ func refusing(service string) warning.Warning {
 	return warning.Refusing.Of(service, "service %s: no node can serve it: new flows are refused", service)
 }
 
-// noneReady reports that the service's buckets are on nodes that cannot serve it, and have nowhere to go.
-// While they have, they move in a moment, which is worth no warning.
-func noneReady(st *cluster.State, service string) bool {
+// stuck reports that the service's buckets are all on bad nodes, and have no other to go to. While they have,
+// they move in a moment, which is worth no warning.
+func stuck(st *cluster.State, service string, bad func(cluster.Node) bool) bool {
 	for name := range st.Eligible(service) {
-		if !unfit(st.Nodes[name], service) {
+		if !bad(st.Nodes[name]) {
 			return false
 		}
 	}
 	return !st.Services[service].Map.Any(func(slot cluster.Slot) bool {
 		n, known := st.Nodes[slot.Owner]
-		return known && !n.Failed && !unfit(n, service)
+		return known && !n.Failed && !bad(n)
 	})
 }
 
-// unfit reports whether a node would fail clients of the service.
-func unfit(n cluster.Node, service string) bool {
-	return failsClients(n.NotReady[service], n.FallbackReady[service])
+// isFault reports whether a reason why a node gets no buckets would fail the clients of those that it has.
+func isFault(why string) bool {
+	return why != "" && why != cluster.NotInNodes && !absence.Planned(why)
 }
 
-// failsClients reports whether a reason why a node gets no buckets is a fault.
-func failsClients(why string, passesFallback bool) bool {
-	return why != "" && why != cluster.NotInNodes && !absence.Planned(why) && !passesFallback
+// passesFallback reports whether a node that is not ready passes a fallback check, or may. The state ranks a
+// server that is merely alive the same, so the service must have such a check, or keep its checks in files.
+func passesFallback(v cluster.Service, n cluster.Node) bool {
+	return n.FallbackReady[v.Name] && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
 }
 
 // survives says what it means that one of two nodes answers for both.

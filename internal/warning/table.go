@@ -28,6 +28,9 @@ var (
 	NoReadyNode = row("no_ready_node", Service, Critical, AllClients,
 		"No node can serve the service, mostly because the health check fails everywhere. With `fallback: keep` the clients still go to those nodes.",
 		"Start the servers, or repair what they all depend on. If they work, the check is wrong: `earshot service list` shows it.")
+	FallbackOnly = row("fallback_only", Service, Critical, MaybeClients,
+		"The health check fails on all nodes. Clients go to those that pass the fallback check or, without one, whose server is alive.",
+		"Repair the servers, or what they all depend on. `earshot status` has each node's reason.")
 	Refusing = row("refusing", Service, Critical, AllClients,
 		"No node can serve the service, and it has `fallback: refuse`, so new connections are refused.",
 		"Start the servers, or repair what they all depend on. If they work, the check is wrong: `earshot service list` shows it.")
