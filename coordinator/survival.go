@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -36,10 +37,19 @@ type servedStore struct {
 func (s servedStore) State() *cluster.State {
 	if s.node.survivor != nil {
 		if st, _ := s.node.survivor.Serves(); st != nil {
-			return st
+			return s.withOwnReadiness(st)
 		}
 	}
 	return s.Store.State()
+}
+
+// withOwnReadiness enters what this node can serve now. No leader does that while it answers for all.
+func (s servedStore) withOwnReadiness(st *cluster.State) *cluster.State {
+	now, self := *st, st.Nodes[s.node.cfg.Node]
+	self.NotReady, self.FallbackReady = s.node.ready.NotReady()
+	now.Nodes = maps.Clone(st.Nodes)
+	now.Nodes[s.node.cfg.Node] = self
+	return &now
 }
 
 // knownStore has the state by which this node runs its health checks.

@@ -213,7 +213,7 @@ func (b *browser) notesFit() {
 	lab.Eventually(b.t, moveLimit, "the notes fit", func() error {
 		const script = `{ const note = document.querySelector('.note div')?.getBoundingClientRect();
 			const rows = [...document.querySelectorAll('.shares tbody tr:not(.note)')].map(r => r.offsetHeight);
-			note && note.left >= 0 && note.right <= innerWidth && Math.max(...rows) < 50 || JSON.stringify([note, rows]) }`
+			note && note.left >= 0 && note.right <= innerWidth && Math.max(...rows) < 40 || JSON.stringify([note, rows]) }`
 		if got := b.eval(script); got != "true" {
 			return fmt.Errorf("the note and the rows: %s", got)
 		}

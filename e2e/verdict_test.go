@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -81,6 +82,32 @@ func TestNoReportSaysServedWhileAllServersFail(t *testing.T) {
 	}
 	awaitLine(t, n.Path("hooks"), "cleared no_ready_node web2")
 	reports(api.ServedAll, "healthy", "<title>Earshot<", 0)
+}
+
+// Nobody writes to the log while one of two nodes serves alone. Its verdict follows its server all the same.
+func TestASurvivorsVerdictFollowsItsServer(t *testing.T) {
+	t.Parallel()
+	s := web("sourceip", "tcp/80")
+	s.QuorumLoss = "survive"
+	w := newCheckedCluster(t, 2, s)
+	singleVote(t, w.Lab)
+	armed(t, w.Lab)
+	voter, survivor := leaderOf(t, w.Lab)
+	losesPower(t, w.Lab, voter)
+	survives(t, survivor)
+	for _, want := range []string{api.ServedAll, api.ServedNone, api.ServedAll} {
+		w.setAlive(survivor, want == api.ServedAll)
+		lab.Eventually(t, moveLimit, "the verdict is "+want, func() error {
+			s, err := survivor.API.Status(t.Context())
+			if err != nil || s.Cluster.Served != want {
+				return fmt.Errorf("%+v, %q: %w", s.Cluster, s.Warnings, err)
+			}
+			if want == api.ServedNone && !strings.Contains(command(t, survivor, "events", "--since", "1h"), "no node can serve it") {
+				return errors.New("there is no event")
+			}
+			return nil
+		})
+	}
 }
 
 func TestANewEntryIsAnEventAndAMetric(t *testing.T) {

@@ -133,6 +133,8 @@ func (o *Observer) view(alone bool) event.View {
 	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.alone != alone {
 		o.mapped = readMap(st, o.Progress.All())
 		o.mapped.alone, o.mapped.warnings = alone, serviceWarnings(st, alone)
+	} else if alone { // the node's readiness changes without a new epoch
+		o.mapped.warnings = serviceWarnings(st, alone)
 	}
 	return event.View{
 		Self: o.Name, Epoch: st.Epoch, Nodes: st.Nodes, Services: o.mapped.services,

@@ -17,6 +17,9 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 	var why, partly, doubt string
 	everyone, unserved := everyBucket(v.Buckets), bucketsIn(v.Ownerless)
 	for _, w := range warnings {
+		if w.Is(warning.CannotServe) && w.Subject == v.Name && shareOf(v, w.Node).Unfit == "" {
+			w.Clients = warning.AllClients // the log lacks it, so no other node takes over: a disk may hang
+		}
 		if w.Clients == warning.NoClients {
 			continue
 		}
@@ -67,10 +70,14 @@ func reach(w warning.Warning, v api.ServiceStatus, everyone hashmode.Set) hashmo
 	case w.Node == "", w.About == warning.Address:
 		return everyone
 	}
-	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == w.Node }); i >= 0 {
-		return bucketsIn(v.Nodes[i].Own)
+	return bucketsIn(shareOf(v, w.Node).Own)
+}
+
+func shareOf(v api.ServiceStatus, node string) api.ShareStatus {
+	if i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == node }); i >= 0 {
+		return v.Nodes[i]
 	}
-	return hashmode.Set{}
+	return api.ShareStatus{}
 }
 
 // bucketsIn reads a set of the status.
