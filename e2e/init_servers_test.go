@@ -120,9 +120,12 @@ func TestInitJoinAndCheckNameWhatIsWrong(t *testing.T) {
 	mustSay(t, n1.sh("earshot init 192.168.56.20 80 udp/514"), append(deaf, "unchecked  udp/514: no server listens")...)
 	n1.sh(`nft 'table inet own { chain out { type nat hook postrouting priority 100; oifname "x" snat ip to 192.168.56.20; oifname "y" snat ip to 192.168.56.11; }; }'
 		iptables-nft -t nat -A POSTROUTING -o x -p tcp -j SNAT --to-source 192.168.56.19-192.168.56.21:2000-3000`)
-	said := n1.sh("earshot check")
+	said, code := n1.try("earshot check")
+	if code != failed {
+		t.Errorf("exit status %d", code)
+	}
 	mustSay(t, said, append(deaf, "udp/514: no server listens", "chain out of table inet own is an SNAT rule to 192.168.56.20",
-		"chain POSTROUTING of table ip nat is an SNAT rule to 192.168.56.20", "no SNAT source and no gateway", "\nPassed with ")...)
+		"chain POSTROUTING of table ip nat is an SNAT rule to 192.168.56.20", "no SNAT source and no gateway", "no clients are served", "\nFailed: 1 error")...)
 	if got := strings.Count(said, "is an SNAT rule"); got != 2 {
 		t.Errorf("%d SNAT rules are named", got)
 	}

@@ -108,7 +108,7 @@ func (r Reporter) Local() api.Status {
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
-		all = slices.Insert(all, 0, survives(silent, r.Name, since))
+		all = slices.Insert(all, 0, survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
 		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
 	case !granted:
 		all = slices.Insert(all, 0, warning.NoLeader.New("no leader grants leases to %s", r.Name))

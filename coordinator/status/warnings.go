@@ -115,9 +115,13 @@ func passesFallback(v cluster.Service, n cluster.Node) bool {
 }
 
 // survives says what it means that one of two nodes answers for both.
-func survives(silent, survivor string, since time.Time) warning.Warning {
-	return warning.Survivor.New("%s has been unreachable since %s: %s serves all clients, and nothing can be changed until %s is back",
-		silent, since.Format(time.TimeOnly), survivor, silent)
+func survives(silent, survivor string, since time.Time, served string) warning.Warning {
+	whom := "all clients"
+	if served != api.ServedAll {
+		whom = "alone"
+	}
+	return warning.Survivor.New("%s has been unreachable since %s: %s serves %s, and nothing can be changed until %s is back",
+		silent, since.Format(time.TimeOnly), survivor, whom, silent)
 }
 
 // VoteWarning says what the next failure would do to the cluster, if another node or a repair would

@@ -60,7 +60,7 @@ var (
 		"This node has no leader that grants leases: it is starting, waits for peers, is refused or cut off, or an election is under way.",
 		"A start or an election takes seconds. If it lasts, `earshot status` on this node has the reason and the next step.")
 	Survivor = row("survivor", Cluster, Warn, NoClients,
-		"One of two nodes is unreachable. The other one serves all clients, and nothing can be changed.",
+		"One of two nodes is unreachable. The other one has all buckets, and nothing can be changed.",
 		"Start the missing node. If it is permanently lost, run `earshot recover`.")
 	NodeFailed = row("node_failed", Cluster, Warn, NoClients,
 		"Nodes did not renew their leases and were declared dead. Others take their clients.",
