@@ -40,7 +40,7 @@ func (c *Coordinator) Answer(term uint64, leader string, message []byte) []byte 
 // answer is the confirmation.
 func (c *Coordinator) Confirmed(term uint64, server string, asked time.Time, message []byte) {
 	if c.node.survivor != nil {
-		c.node.survivor.Hear()
+		c.node.survivor.Answered(asked)
 	}
 	l := c.node.leader
 	l.Confirmed(term, server, asked, message)

@@ -14,10 +14,10 @@ func (s *Survivor) watch(now time.Time) {
 	leads, left := s.Store.Leadership().Self, s.Lease.Left(now)
 	s.mu.Lock()
 	// An open TCP connection goes on in one direction for a while. So a follower may read the entry that declares it
-	// dead, and only a lease shows that the leader has heard it. A leader that hears the follower grants it one.
-	if leads || s.claiming {
+	// dead, and only a lease shows that the leader has heard it. For a leader, see Answered.
+	if s.claiming {
 		s.ears.confirm(now)
-	} else if left > 0 {
+	} else if left > 0 && !leads {
 		s.ears.confirm(now.Add(left - s.Timing.HoldFor(s.Timing.Lease)))
 	}
 	apart := s.ears.apart(now)
@@ -88,11 +88,14 @@ func (s *Survivor) meeting(now time.Time, v *view) {
 	if !s.ears.alone.lost.IsZero() && v.state.Other(s.Node).Failed {
 		s.taken = v.whole
 	}
-	if !met.IsZero() && leads && own == reachNone && other == reachNone {
+	a := &s.ears.alone
+	if a.even = !met.IsZero() && (a.even || leads && own == reachNone && other == reachNone); a.even {
 		s.owed = s.taken
 	}
 	owed, claiming := s.owed, s.claiming
 	unsettled := s.ears.echo.Before(met.Add(-s.ears.lost())) || s.ears.otherClaims(now) // TCP may be faster than a beacon
+	// Until the other node has a lease again, it may yet be declared dead.
+	unsettled = unsettled || a.even && s.ears.answers.IsZero()
 	s.mu.Unlock()
 	switch {
 	case met.IsZero(), claiming, other.outranks(own):

@@ -92,6 +92,14 @@ func (s *Survivor) Hear() {
 	s.ears.hearWord(time.Now())
 }
 
+// Answered says that the other node's agent has answered what this one asked at that time.
+func (s *Survivor) Answered(asked time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ears.hearWord(time.Now())
+	s.ears.confirm(asked)
+}
+
 // Answer answers a beacon that came from the other node's agent, and not by the clients' network.
 func (s *Survivor) Answer(_ context.Context, b protocol.Beacon) (protocol.Beacon, error) {
 	if err := s.hearCall(b); err != nil {

@@ -33,6 +33,8 @@ type solitude struct {
 	met   time.Time // when the contact came back
 	// outdone: the other node has told since then that it reaches clients, and has not heard this one.
 	outdone time.Time
+	// even: this node leads, and neither had reached a client when they met (rule S19).
+	even bool
 	// gaveWay: this node has let the other one have all buckets.
 	gaveWay bool
 }
