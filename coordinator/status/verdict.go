@@ -15,7 +15,7 @@ import (
 // A client is served if its bucket has a living owner that can serve, and no warning says otherwise.
 func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 	var why, partly, doubt string
-	everyone, unserved := everyBucket(v.Buckets), bucketsIn(v.Ownerless)
+	unserved := bucketsIn(v.Ownerless)
 	for _, w := range warnings {
 		if w.Is(warning.CannotServe) && w.Subject == v.Name && shareOf(v, w.Node).Unfit == "" {
 			w.Clients = warning.AllClients // the log lacks it, so no other node takes over: a disk may hang
@@ -23,7 +23,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		if w.Clients == warning.NoClients {
 			continue
 		}
-		hit := reach(w, v, everyone)
+		hit := reach(w, v)
 		switch {
 		case hit.Empty():
 		case w.Clients == warning.AllClients:
@@ -45,7 +45,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		}
 	}
 	if v.Refuses { // an older leader's warning of that may be untyped
-		unserved = everyone
+		unserved = everyBucket(v.Buckets)
 	}
 	switch {
 	case !unserved.Empty():
@@ -63,12 +63,12 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 }
 
 // reach returns the buckets of a service that a warning is about.
-func reach(w warning.Warning, v api.ServiceStatus, everyone hashmode.Set) hashmode.Set {
+func reach(w warning.Warning, v api.ServiceStatus) hashmode.Set {
 	switch {
 	case w.About == warning.Service && w.Subject != v.Name, w.About == warning.Address && w.Subject != v.Address:
 		return hashmode.Set{}
 	case w.Node == "", w.About == warning.Address:
-		return everyone
+		return everyBucket(v.Buckets)
 	}
 	return bucketsIn(shareOf(v, w.Node).Own)
 }

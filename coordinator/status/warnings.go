@@ -58,7 +58,12 @@ func noLease(node string) warning.Warning {
 // alone: one of two nodes answers for both.
 func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 	var all []warning.Warning
-	entries := st.Entries()
+	entries, faulty := st.Entries(), map[string]bool{}
+	for _, n := range st.Nodes {
+		for service, why := range n.NotReady {
+			faulty[service] = faulty[service] || isFault(why)
+		}
+	}
 	for _, name := range st.ServiceNames() {
 		v, ownerless := st.Services[name], Ownerless(st, name)
 		if !ownerless.Empty() {
@@ -72,6 +77,7 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has quorum_loss: fence, and there is no quorum", name))
 		case lacksEntry(v, entries):
 			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
+		case !faulty[name]: // the usual case
 		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) && !passesFallback(v, n) }):
 			all = append(all, warning.NoReadyNode.Of(name, "service %s: no node can serve it: its clients go to nodes that are not ready", name))
 		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) }):
