@@ -5,7 +5,9 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 	"earshot/raftstore/formattest"
 )
 
@@ -24,6 +26,8 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathFlowList, protocol.FlowList{}),
 		formattest.Line(t, protocol.PathExchange, testRequest{}),
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
+		formattest.Line(t, pathCanRelay, []cluster.Definition{}),
+		formattest.Line(t, pathCanRelay+" answer", []netcheck.Finding{}),
 		formattest.Line(t, protocol.PathLoad+" answer", protocol.LoadAnswer{}),
 		formattest.Line(t, protocol.PathTraffic, protocol.TrafficNews{}),
 		formattest.Line(t, protocol.PathBeacon, protocol.Beacon{}),

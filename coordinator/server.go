@@ -173,7 +173,7 @@ func (s *server) planApply(ctx context.Context, r api.ApplyRequest) (api.ApplyPl
 	if _, err := s.reload(ctx, struct{}{}); err != nil {
 		return api.ApplyPlan{}, err
 	}
-	return services.PlanFile(s.store.State(), s.file.services(), r.Prune, s.kernel), nil
+	return s.askedAll(ctx, services.PlanFile(s.store.State(), s.file.services(), r.Prune, s.kernel)), nil
 }
 
 // apply changes the cluster's services.

@@ -33,7 +33,7 @@ func (s *server) listServices(context.Context, struct{}) (api.Services, error) {
 }
 
 // planChange says what the change of one service would do.
-func (s *server) planChange(_ context.Context, c cluster.ServiceChange) (api.ApplyPlan, error) {
+func (s *server) planChange(ctx context.Context, c cluster.ServiceChange) (api.ApplyPlan, error) {
 	var kernel services.Kernel
 	if !s.cfg.Witness && c.Definition != nil && c.Definition.Allows(s.cfg.Node) {
 		kernel = s.kernel
@@ -42,7 +42,7 @@ func (s *server) planChange(_ context.Context, c cluster.ServiceChange) (api.App
 	if errors.Is(err, cluster.ErrCommand) {
 		err = &api.RemoteError{Message: err.Error(), Misuse: true}
 	}
-	return p, err
+	return s.askedAll(ctx, p), err
 }
 
 // awaitApplied waits until this node's own state has a change, so that the operator's next command

@@ -60,7 +60,7 @@ func (s *Addresses) probe(a spec.Address) []spec.Finding {
 		return nil
 	})
 	if a.Relay().Unicast { // what follows below is about the cluster MAC
-		return slices.Concat(findings, probeUpper(a.Addr, link, links, all), relayObstacles(link, links, s.hasLRO))
+		return slices.Concat(findings, probeUpper(a.Addr, link, links, all), relayObstacles(link, links, ethtool(s.ethtool).fixedLRO))
 	}
 	return slices.Concat(findings, probeUpper(a.Addr, link, links, all), probeBonds(a, link, links), s.probeBridge(a, link))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"unsafe"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -14,7 +13,7 @@ import (
 )
 
 // RelayLinks returns what relay rules need to know of the interfaces of those addresses that have any. refused
-// has the unicast addresses for which this node cannot relay, with the cause and its cure.
+// has the unicast addresses for which this node cannot relay, with the cause and its cure. It turns LRO off.
 func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayLink, refused map[netip.Addr]error, err error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return !a.Relay().On() })
 	if len(all) == 0 {
@@ -33,7 +32,7 @@ func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayL
 			continue
 		}
 		if _, known := found[a.Interface]; !known {
-			found[a.Interface], obstacles[a.Interface] = relayLink(links[i], links, assigned), relayObstacles(links[i], links, s.hasLRO)
+			found[a.Interface], obstacles[a.Interface] = relayLink(links[i], links, assigned), relayObstacles(links[i], links, s.keepsLRO)
 		}
 		switch in := obstacles[a.Interface]; {
 		case !a.Relay().Unicast:
@@ -64,7 +63,7 @@ func relayLink(link netlink.Link, links []netlink.Link, all []assigned) (r spec.
 }
 
 // relayObstacles finds the settings of an interface, and of those below it, with which relayed frames get lost.
-func relayObstacles(link netlink.Link, links []netlink.Link, hasLRO func(ifname string) bool) (findings []spec.Finding) {
+func relayObstacles(link netlink.Link, links []netlink.Link, keepsLRO func(ifname string) bool) (findings []spec.Finding) {
 	refuse := func(what, fix string) {
 		findings = append(findings, spec.Finding{Severity: spec.Fail, What: what, Fix: fix, Err: errors.New(what)})
 	}
@@ -74,9 +73,9 @@ func relayObstacles(link netlink.Link, links []netlink.Link, hasLRO func(ifname 
 			continue
 		}
 		name := l.Attrs().Name
-		if !inheritsLRO(l) && hasLRO(name) {
-			refuse(name+" has large receive offload (LRO) on, and mac_mode unicast cannot relay the packets that it merges",
-				"run `ethtool -K "+name+" lro off`, and make that permanent")
+		if !inheritsLRO(l) && keepsLRO(name) {
+			refuse(name+" does not let large receive offload (LRO) be turned off, and mac_mode unicast cannot relay the packets that it merges",
+				"turn it off in the hypervisor or by an option of the driver, until `ethtool -K "+name+" lro off` works")
 		}
 		if bond, ok := l.(*netlink.Bond); ok && (bond.Mode == netlink.BOND_MODE_BALANCE_ALB || bond.Mode == netlink.BOND_MODE_BALANCE_TLB) {
 			refuse(fmt.Sprintf("bond %s has mode %s, which sends from several MACs, and mac_mode unicast knows a node by one", name, bond.Mode),
@@ -96,21 +95,4 @@ func inheritsLRO(l netlink.Link) bool {
 		return l.Attrs().NetNsID < 0 // in a container, the card cannot be asked
 	}
 	return false
-}
-
-// hasLRO asks the driver. One that does not answer has no LRO.
-func (s *Addresses) hasLRO(ifname string) bool {
-	const flagLRO = 1 << 15 // ETH_FLAG_LRO
-	value := struct{ command, flags uint32 }{command: unix.ETHTOOL_GFLAGS}
-	request := struct {
-		name [unix.IFNAMSIZ]byte
-		data unsafe.Pointer
-		_    [24]byte
-	}{data: unsafe.Pointer(&value)}
-	copy(request.name[:unix.IFNAMSIZ-1], ifname)
-	_ = s.ns.WithSocket(func(fd int) error {
-		_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
-		return nil
-	})
-	return value.flags&flagLRO != 0
 }

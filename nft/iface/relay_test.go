@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // No virtual interface has LRO, and not every kernel has bonds, so these interfaces are made up.
@@ -32,6 +33,35 @@ func TestRelayObstaclesAreFoundBelowTheInterface(t *testing.T) {
 		found := relayObstacles(vlan, links, func(name string) bool { return name == c.lro })
 		if c.fix == "" && len(found) > 0 || c.fix != "" && (len(found) != 1 || !strings.Contains(found[0].Fix, c.fix)) {
 			t.Errorf("%+v: found %+v", c, found)
+		}
+	}
+}
+
+// card answers as the driver of a card with LRO and one other offload does.
+func card(flags *uint32, changeable uint32) ethtool {
+	return func(_ string, words []uint32) error {
+		switch words[0] {
+		case unix.ETHTOOL_GFEATURES:
+			words[2], words[4] = changeable, *flags
+		case unix.ETHTOOL_GFLAGS:
+			words[1] = *flags
+		case unix.ETHTOOL_SFLAGS:
+			*flags = words[1]
+		}
+		return nil
+	}
+}
+
+func TestLROIsTurnedOffUnlessItIsFixed(t *testing.T) {
+	const other = 1 << 8
+	for changeable, want := range map[uint32]uint32{flagLRO: other, 0: other | flagLRO} {
+		flags := uint32(other | flagLRO)
+		driver := card(&flags, changeable)
+		if fixed := driver.fixedLRO("eth0"); fixed != (changeable == 0) || flags&flagLRO == 0 {
+			t.Errorf("a probe finds it fixed: %v, and leaves the flags %x", fixed, flags)
+		}
+		if was, is := driver.turnOffLRO("eth0"); !was || is != (changeable == 0) || flags != want {
+			t.Errorf("it was %v and is %v, with the flags %x", was, is, flags)
 		}
 	}
 }

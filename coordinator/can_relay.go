@@ -1,0 +1,95 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/handoff"
+	"earshot/coordinator/netcheck"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A node that cannot relay serves no unicast service. Its connections would break with the change of the
+// mode, and the cause is mostly the same on all nodes. So each is asked first.
+
+const pathCanRelay = "/v1/can-relay"
+
+// askedAll refuses a plan that makes a service unicast although one of its nodes cannot relay. An older
+// agent cannot be asked.
+func (s *server) askedAll(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
+	var unicast []cluster.Definition
+	for _, c := range p.Changes {
+		if d := c.Definition; d != nil && d.MACMode == cluster.MACModeUnicast && (c.Was == nil || c.Was.MACMode != d.MACMode) {
+			unicast = append(unicast, *d)
+		}
+	}
+	if p.Refused != "" || len(unicast) == 0 {
+		return p
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	st := s.store.State()
+	names := slices.DeleteFunc(st.NodeNames(), func(name string) bool {
+		return st.Nodes[name].Witness || st.Nodes[name].Failed || !slices.ContainsFunc(unicast, func(d cluster.Definition) bool { return d.Allows(name) })
+	})
+	var why []string
+	for _, reply := range protocol.AskAll(ctx, names, func(name string) (found []netcheck.Finding, err error) {
+		if name == s.cfg.Node {
+			return s.canRelay(ctx, unicast)
+		}
+		err = s.peers.Call(ctx, st.Nodes[name].Listen, pathCanRelay, unicast, &found)
+		return found, err
+	}) {
+		switch {
+		case errors.Is(reply.Err, protocol.ErrOldVersion):
+		case reply.Err != nil:
+			why, p.Hint = append(why, fmt.Sprintf("cannot ask %s whether it can relay frames: %v", reply.Node, reply.Err)), "try again when `earshot status` shows it as in or as failed"
+		case len(reply.Answer) > 0:
+			why, p.Hint = append(why, reply.Node+": "+reply.Answer[0].What), reply.Answer[0].Mend
+		}
+	}
+	p.Refused = strings.Join(why, "; ")
+	return p
+}
+
+// canRelay lists the faults that this node would have with unicast services, and has not without that mode.
+func (s *server) canRelay(_ context.Context, wanted []cluster.Definition) (faults []netcheck.Finding, _ error) {
+	if s.cfg.NetworkTest == nil {
+		return nil, nil
+	}
+	have := s.handoff.Services()
+	var with, without []spec.Service
+	for _, d := range wanted {
+		if !d.Allows(s.cfg.Node) {
+			continue
+		}
+		v := handoff.KernelService(d, hashmode.Spec{Mode: d.Hash, Buckets: d.Buckets, Seed: 1, Prefix: d.Prefix})
+		if i := slices.IndexFunc(have, func(other spec.Service) bool { return other.Address == v.Address }); i >= 0 {
+			v.Interface = have[i].Interface
+		}
+		with = append(with, v)
+		v.Relay = spec.Relay{}
+		without = append(without, v)
+	}
+	failures := func(services []spec.Service) []spec.Finding {
+		return slices.DeleteFunc(s.cfg.NetworkTest.Probe(services), func(f spec.Finding) bool { return f.Severity != spec.Fail })
+	}
+	found := failures(with)
+	if len(found) == 0 {
+		return nil, nil
+	}
+	anyway := failures(without)
+	for _, f := range found {
+		if !slices.ContainsFunc(anyway, func(other spec.Finding) bool { return other.What == f.What }) {
+			faults = append(faults, netcheck.FromKernel(f))
+		}
+	}
+	return faults, nil
+}
