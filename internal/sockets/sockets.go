@@ -1,4 +1,5 @@
-// Package sockets lists the TCP and UDP sockets of the calling thread's network namespace.
+// Package sockets lists the TCP and UDP sockets of the calling thread's network namespace, and marks the
+// agent's own.
 //
 // It asks sock_diag, because /proc/net/tcp walks through every connection of a busy server. Many kernels
 // lack that module for UDP. Then /proc lists what waits for clients, with fewer details.
@@ -39,10 +40,6 @@ const (
 	// Open are the states with a peer, but for TimeWait: a busy server has a hundred times as many of those.
 	Open = Established | SynSent | HalfOpen | Closing
 )
-
-// CheckPriority is the SO_PRIORITY of the sockets of health checks, by which the rules know their packets.
-// Unlike a mark, it means nothing to policy routing.
-const CheckPriority = 0xea45_c000
 
 // A Listener is a socket that waits for clients.
 type Listener struct {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"earshot/internal/sockets"
 )
 
 // DialTimeout limits the time for a new connection to a node. It is short, so that after a
@@ -118,11 +120,24 @@ type Sockets interface {
 type tcp struct{}
 
 func (tcp) Listen(address string) (net.Listener, error) {
-	config := net.ListenConfig{KeepAliveConfig: keepAlive()}
-	return config.Listen(context.Background(), "tcp", address)
+	config := net.ListenConfig{KeepAliveConfig: keepAlive(), Control: sockets.PreferRaw}
+	l, err := config.Listen(context.Background(), "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return preferring{l}, nil
+}
+
+// preferring gives accepted connections their priority. Older kernels do not pass that of the listener on.
+type preferring struct{ net.Listener }
+
+func (l preferring) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	sockets.Prefer(c)
+	return c, err
 }
 
 func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
-	dialer := net.Dialer{KeepAliveConfig: keepAlive()}
+	dialer := net.Dialer{KeepAliveConfig: keepAlive(), Control: sockets.PreferRaw}
 	return dialer.DialContext(ctx, "tcp", address)
 }
