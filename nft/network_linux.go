@@ -62,6 +62,10 @@ func (t NetworkTest) SendRelayTest(to spec.Address, message []byte) error {
 	return t.frames.SendRelayTest(to, message)
 }
 
+func (t NetworkTest) SendShortRelayTest(to spec.Address, message []byte) error {
+	return t.frames.SendShortRelayTest(to, message)
+}
+
 func (t NetworkTest) RelayTests() [][]byte { return t.frames.RelayTests() }
 
 // HasDefaultRoute, Gateway, Watch, Unwatch and SetNodes serve the running test of the clients' segment.

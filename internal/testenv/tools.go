@@ -23,6 +23,7 @@ func tools() map[string]tool {
 	return map[string]tool{
 		"nft":             {"nftables", Test},
 		"ip":              {"iproute2", Test},
+		"tc":              {"iproute2", Test},
 		"iptables-nft":    {"iptables", Test},
 		"iptables-legacy": {"iptables", Test},
 		"ufw":             {"ufw", Test},

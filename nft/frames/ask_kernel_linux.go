@@ -1,6 +1,7 @@
 package frames
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/netip"
@@ -12,15 +13,16 @@ import (
 )
 
 // A kernel with a lease answers ARP and neighbour discovery for the shared addresses, also while its
-// agent does not run.
+// agent does not run. For a unicast address it also sends a test frame back, which no switch does in its place.
 
 // question is a socket for answers about one address.
 type question struct {
 	prober
-	tap  *tap
-	stop context.CancelFunc
-	last time.Time                    // that it was asked
-	now  atomic.Pointer[spec.Address] // with the nodes of the last question
+	tap   *tap
+	stop  context.CancelFunc
+	last  time.Time                    // that it was asked
+	now   atomic.Pointer[spec.Address] // with the nodes of the last question
+	cache cacheProbe                   // the lock of the beacons guards it
 }
 
 // questionOpen is how long the socket stays open after the last question.
@@ -32,18 +34,62 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 	for _, a := range about {
 		q, err := t.beacons.question(a)
 		if err == nil {
-			err = q.ask(t.taps.ns, a)
+			err = q.ask(t.taps.ns, a, t.beacons.askDirectly(q, a))
 		}
 		failed = append(failed, err)
 	}
 	return errors.Join(failed...)
 }
 
+// askDirectly sends the only peer of a unicast address the frame that its kernel returns. It reports whether the
+// other question is to be marked. An older peer has only that one to show its lease.
+func (b *beacons) askDirectly(q *question, a spec.Address) (marked bool) {
+	relay := a.Relay()
+	if !relay.Unicast || len(relay.Peers) != 1 {
+		return false
+	}
+	peer, heard := b.factsOf(relay.Peers[0], a.Addr)
+	able := !heard || peer.returnsQuestions
+	q.now.Store(&a)
+	b.mu.Lock()
+	if !able {
+		q.cache = cacheProbe{}
+	}
+	marked = q.cache.ask(time.Now())
+	b.mu.Unlock()
+	if able {
+		_ = b.send(network{a.Interface, a.Addr.Is6()}, a, spec.LeaseQuestion, nil) // then no beacon leaves either, and no silence counts
+	}
+	return marked
+}
+
+// hearReturned takes in a frame that may be such a question on its way back.
+func (b *beacons) hearReturned(frame []byte) {
+	if _, ok := parseMessage(frame, spec.LeaseQuestion); !ok {
+		return
+	}
+	from, ttl := senderOf(frame), frame[14+8]
+	if from.at.Is6() {
+		ttl = frame[14+7]
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	q := b.asked[from.at]
+	if q == nil || ttl != spec.CopiedTTL {
+		return
+	}
+	if now := q.now.Load(); now != nil && now.Relay().IsNode(from.mac[:]) {
+		q.cache.returned, b.answer = true, true
+		b.signal()
+	}
+}
+
 // ask sends the question. The answer to an IPv6 probe goes to all hosts, and only the entry may tell those its
 // MAC (rule U7). So for a unicast address, the node asks from an address of its own.
-func (q *question) ask(ns *conn.Namespace, a spec.Address) error {
+func (q *question) ask(ns *conn.Namespace, a spec.Address, marked bool) error {
 	q.now.Store(&a)
 	p, relay := q.prober, a.Relay()
+	p.marked = marked
 	if !relay.Unicast {
 		return p.probe()
 	}
@@ -89,17 +135,19 @@ func (b *beacons) question(a spec.Address) (*question, error) {
 	return q, nil
 }
 
-// hearKernel takes in a frame about the address. Another MAC than the cluster's is a stranger's.
+// hearKernel takes in a frame about the address. Another MAC than the cluster's is a stranger's, and this
+// node's own comes from the cache of a switch.
 func (b *beacons) hearKernel(q *question, data []byte) {
 	now := q.now.Load()
 	if now == nil {
 		return
 	}
-	if p := (prober{Address: *now}); !p.ours(p.claim(data)) {
+	p, self := prober{Address: *now}, now.Relay().Self
+	if mac := p.claim(data); !p.ours(mac) || bytes.Equal(mac, self[:]) {
 		return
 	}
 	b.mu.Lock()
-	b.answer = true
+	b.answer = q.cache.hear() || b.answer
 	b.mu.Unlock()
 	b.signal()
 }
@@ -113,6 +161,9 @@ func (t *Tester) KernelAnswered() bool {
 		asked = append(asked, q)
 	}
 	b.mu.Unlock()
+	if len(asked) > 0 {
+		t.taps.drain()
+	}
 	for _, q := range asked {
 		q.tap.drain()
 		if time.Since(q.last) > questionOpen {

@@ -2,6 +2,7 @@ package frames
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -20,9 +21,9 @@ import (
 // beacon is the kind of test frame that carries a message. The first release ignores it.
 const beacon testKind = 4
 
-// beaconHeader is the length of what stands before the message: two ports, the magic, an empty nonce
+// beaconHeader is the length of what stands before the message: two ports, the magic, the sender's facts
 // and the kind.
-const beaconHeader = 4 + len(magic) + 8 + 1
+const beaconHeader = spec.TestKindAt + 1
 
 // maxBeacons is how many wait to be read: what a large cluster sends in some seconds.
 const maxBeacons = 1024
@@ -38,6 +39,7 @@ type beacons struct {
 	tests   [][]byte // messages of relay tests
 	own     map[network]ownAddr
 	exits   map[int]*knownExits // by index of the interface
+	peers   map[sender]facts
 	asked   map[netip.Addr]*question
 	answer  bool // of another kernel
 }
@@ -60,18 +62,20 @@ const ownAddrLasts = 10 * time.Second
 func newBeacons(ns *conn.Namespace) beacons {
 	return beacons{
 		ns: ns, news: make(chan struct{}, 1), taps: map[network]*tap{}, own: map[network]ownAddr{},
-		exits: map[int]*knownExits{}, asked: map[netip.Addr]*question{},
+		exits: map[int]*knownExits{}, asked: map[netip.Addr]*question{}, peers: map[sender]facts{},
 	}
 }
 
 // hear keeps the message of a frame, if it has one.
 func (b *beacons) hear(frame []byte) {
 	b.hearRelayTest(frame)
+	b.hearReturned(frame)
 	message, ok := parseMessage(frame, beacon)
 	if !ok {
 		return
 	}
 	b.mu.Lock()
+	b.learn(frame, message)
 	if len(b.waiting) == maxBeacons { // the newest ones show who is heard
 		b.waiting = b.waiting[1:]
 	}
@@ -142,6 +146,11 @@ func (t *Tester) SendBeacon(to []spec.Address, message []byte) error {
 
 // send sends a message as a frame of this kind.
 func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte) error {
+	return b.sendUpTo(maxPacket, in, a, kind, message)
+}
+
+// sendUpTo pads a relay test to no more than size bytes.
+func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, message []byte) error {
 	b.mu.Lock()
 	out, from := b.taps[in], b.own[in]
 	b.mu.Unlock()
@@ -160,16 +169,20 @@ func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte
 		b.own[in] = from
 		b.mu.Unlock()
 	}
-	body := append(testFrame{kind: kind}.body()[:beaconHeader], message...)
+	own := facts{returnsQuestions: true}
+	if kind == relayTest {
+		own.mtu = out.mtu()
+	}
+	body := append(testFrame{kind: kind, nonce: own.nonce()}.body()[:beaconHeader], message...)
 	frame := ethernet.Frame{Source: out.ifi.HardwareAddr, Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}
 	if in.v6 {
 		frame.EtherType = ethernet.EtherTypeIPv6
 	}
 	relay := a.Relay()
-	if kind == relayTest {
-		from.Addr, body = foreignAddress(a.Addr), out.padToMTU(body, in.v6)
+	if kind == relayTest || kind == spec.LeaseQuestion { // they leave from another node's port, or as if they did
+		from.Addr = foreignAddress(a.Addr)
 	}
-	frame.Payload = ipPacket(spec.TestProtocol, from.Addr, a.Addr, body)
+	frame.Payload = controlPacket(from.Addr, a.Addr, body)
 	if relay.On() {
 		frame.Source = relay.Self[:] // the tap has the MAC of the time when it was opened
 	}
@@ -177,7 +190,14 @@ func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte
 	case kind == greeting && relay.Unicast:
 		frame.Destination = ethernet.Broadcast // it is for nodes of another cluster, whose MACs are unknown
 	case kind == relayTest || relay.Unicast:
-		return sendToPeers(out.conn, frame, relay.Peers)
+		return sendToPeers(out.conn, frame, relay.Peers, func(peer spec.NodeMAC) []byte {
+			if kind != relayTest {
+				return frame.Payload
+			}
+			told, _ := b.factsOf(peer, a.Addr)
+			padding := min(size, own.mtu, cmp.Or(told.mtu, usualMTU)) - len(frame.Payload)
+			return controlPacket(from.Addr, a.Addr, append(body, make([]byte, max(padding, 0))...))
+		})
 	}
 	return b.exitsTo(a, out.ifi.Index).send(out.conn, frame)
 }

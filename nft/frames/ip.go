@@ -3,6 +3,9 @@ package frames
 import (
 	"encoding/binary"
 	"net/netip"
+
+	"earshot/internal/sockets"
+	"earshot/nft/spec"
 )
 
 // hopLimit is the largest one. Neighbour discovery accepts no other.
@@ -25,6 +28,18 @@ func ipPacket(protocol byte, from, to netip.Addr, body []byte) []byte {
 	copy(h[16:], to.AsSlice())
 	binary.BigEndian.PutUint16(h[10:], headerChecksum(h))
 	return append(h, body...)
+}
+
+// controlPacket returns a test frame's packet in the class of the nodes' own traffic.
+func controlPacket(from, to netip.Addr, body []byte) []byte {
+	p := ipPacket(spec.TestProtocol, from, to, body)
+	if to.Is6() {
+		p[0], p[1] = p[0]|sockets.ControlClass>>4, sockets.ControlClass&0xf<<4
+		return p
+	}
+	p[1], p[10], p[11] = sockets.ControlClass, 0, 0
+	binary.BigEndian.PutUint16(p[10:], headerChecksum(p[:20]))
+	return p
 }
 
 // headerChecksum returns the checksum of an IPv4 header in which it is still 0.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
 
@@ -32,6 +33,9 @@ func listen(ifi *net.Interface, protocol int, wanted []bpf.Instruction) (*packet
 	conn, err := packet.Listen(ifi, packet.Raw, protocol, &packet.Config{Filter: filter})
 	if errors.Is(err, os.ErrPermission) {
 		err = fmt.Errorf("%w (needs CAP_NET_RAW)", err)
+	}
+	if err == nil {
+		sockets.Prefer(conn)
 	}
 	return conn, err
 }

@@ -14,9 +14,16 @@ import (
 
 // A relayed frame goes from one node's MAC to another's, has a client's source address, and may be as
 // large as the MTU. A network can lose it for each of these reasons, so a relay test has all three.
+// Of two MTUs the smaller one counts: they differ while somebody raises them node by node.
 
 // relayTest is the kind of such a frame. Older versions ignore it.
 const relayTest testKind = 6
+
+const (
+	// usualMTU is taken for that of a peer which has not told its own.
+	usualMTU  = 1500
+	maxPacket = 0xffff
+)
 
 // foreignAddress returns an address of no node. It is reserved for benchmarks (RFC 2544, RFC 5180).
 func foreignAddress(shared netip.Addr) netip.Addr {
@@ -30,6 +37,11 @@ func foreignAddress(shared netip.Addr) netip.Addr {
 // largest packet is relayed. It returns an error if no frame has left.
 func (t *Tester) SendRelayTest(to spec.Address, message []byte) error {
 	return t.beacons.send(network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
+}
+
+// SendShortRelayTest is SendRelayTest without the padding. It shows whether the size is why those are lost.
+func (t *Tester) SendShortRelayTest(to spec.Address, message []byte) error {
+	return t.beacons.sendUpTo(0, network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
 }
 
 // RelayTests returns the messages of the relay tests that have come since the last call. Zeros follow
@@ -51,31 +63,28 @@ func (b *beacons) hearRelayTest(frame []byte) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.learn(frame, message)
 	if len(b.tests) == maxBeacons {
 		b.tests = b.tests[1:]
 	}
 	b.tests = append(b.tests, bytes.Clone(message[:min(len(message), logCopied)]))
 }
 
-// padToMTU pads the payload of an IP packet, so that the packet is as large as the interface allows.
-func (t *tap) padToMTU(body []byte, v6 bool) []byte {
-	mtu, header := t.ifi.MTU, 20
-	if v6 {
-		header = 40
-	}
+func (t *tap) mtu() int {
+	mtu := t.ifi.MTU
 	_ = t.raw.Control(func(fd uintptr) { // it may have changed since the tap was opened
 		if r, err := unix.NewIfreq(t.ifi.Name); err == nil && unix.IoctlIfreq(int(fd), unix.SIOCGIFMTU, r) == nil {
 			mtu = int(r.Uint32())
 		}
 	})
-	return append(body, make([]byte, max(0, min(mtu, 0xffff)-header-len(body)))...)
+	return min(mtu, maxPacket)
 }
 
 // sendToPeers sends a frame to each MAC. It returns an error if all of them fail.
-func sendToPeers(out *packet.Conn, f ethernet.Frame, peers []spec.NodeMAC) error {
+func sendToPeers(out *packet.Conn, f ethernet.Frame, peers []spec.NodeMAC, payload func(spec.NodeMAC) []byte) error {
 	var failed []error
 	for _, peer := range peers {
-		f.Destination = peer[:]
+		f.Destination, f.Payload = peer[:], payload(peer)
 		if err := send(out, f); err != nil {
 			failed = append(failed, err)
 		}

@@ -68,33 +68,30 @@ func (w way) duplicate() clause {
 	return clause{"dup to " + w.text, append(slices.Clip(w.exprs), &expr.Dup{RegDev: reg, IsRegDevSet: true})}
 }
 
-// copiedTTL marks copies. No client's packet has it: they begin with 64, 128 or 255, and no path has 85 hops.
-const copiedTTL = 170
+func isCopy(v6 bool) clause { return compareTTL(v6, "", equal(spec.CopiedTTL)) }
 
-func isCopy(v6 bool) clause { return compareTTL(v6, "", equal(copiedTTL)) }
-
-func noCopy(v6 bool) clause { return compareTTL(v6, "!= ", unequal(copiedTTL)) }
+func noCopy(v6 bool) clause { return compareTTL(v6, "!= ", unequal(spec.CopiedTTL)) }
 
 func compareTTL(v6 bool, operator string, compare expr.Any) clause {
 	name, offset := "ip ttl", uint32(8)
 	if v6 {
 		name, offset = "ip6 hoplimit", 7
 	}
-	return clause{fmt.Sprintf("%s %s%d", name, operator, copiedTTL), []expr.Any{load(expr.PayloadBaseNetworkHeader, offset, 1), compare}}
+	return clause{fmt.Sprintf("%s %s%d", name, operator, spec.CopiedTTL), []expr.Any{load(expr.PayloadBaseNetworkHeader, offset, 1), compare}}
 }
 
 // markCopy sets the TTL. For the checksum of IPv4, the kernel must write the protocol beside it, too.
 func markCopy(v6 bool) clause {
 	if v6 {
-		return clause{fmt.Sprint("ip6 hoplimit set ", copiedTTL), []expr.Any{
-			&expr.Immediate{Register: reg, Data: []byte{copiedTTL}}, store(expr.PayloadBaseNetworkHeader, 7, 1),
+		return clause{fmt.Sprint("ip6 hoplimit set ", spec.CopiedTTL), []expr.Any{
+			&expr.Immediate{Register: reg, Data: []byte{spec.CopiedTTL}}, store(expr.PayloadBaseNetworkHeader, 7, 1),
 		}}
 	}
 	both := store(expr.PayloadBaseNetworkHeader, 8, 2)
 	both.CsumType, both.CsumOffset = expr.CsumTypeInet, 10
-	return clause{fmt.Sprint("ip ttl set ", copiedTTL), []expr.Any{
+	return clause{fmt.Sprint("ip ttl set ", spec.CopiedTTL), []expr.Any{
 		load(expr.PayloadBaseNetworkHeader, 8, 2),
-		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 2, Mask: []byte{0, 0xff}, Xor: []byte{copiedTTL, 0}}, both,
+		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 2, Mask: []byte{0, 0xff}, Xor: []byte{spec.CopiedTTL, 0}}, both,
 	}}
 }
 
@@ -144,6 +141,14 @@ func isConflictProbe(v6 bool) clause {
 	return clause{fmt.Sprintf("@nh,%d,%d 0x%x", 8*offset, 8*len(mark), mark), []expr.Any{
 		load(expr.PayloadBaseNetworkHeader, offset, uint32(len(mark))), equal(mark...),
 	}}
+}
+
+// isLeaseQuestion matches the question of the other one of two nodes whether this one has a lease.
+func isLeaseQuestion() clause {
+	c := isTestFrame()
+	c.text += fmt.Sprintf(" @th,%d,8 0x%x", 8*spec.TestKindAt, spec.LeaseQuestion)
+	c.exprs = append(c.exprs, load(expr.PayloadBaseTransportHeader, spec.TestKindAt, 1), equal(spec.LeaseQuestion))
+	return c
 }
 
 func inBy(ifname string) clause {

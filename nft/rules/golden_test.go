@@ -141,7 +141,11 @@ func examples() map[string]spec.Ruleset {
 	local, local6 := ranges, ranges6
 	local.MayRedirect, local.RedirectTo, local.ClosesOthers = true, netip.MustParseAddr("192.168.56.12"), true
 	local6.MayRedirect, local6.RedirectTo = true, netip.MustParseAddr("fd00:38::12")
+	pair, pair6 := nfttest.Unicast(false), nfttest.Unicast(true)
+	pair.Relay.Peers, pair.Relay.Sole = pair.Relay.Peers[:1], nil
+	pair6.Relay = pair.Relay
 	return map[string]spec.Ruleset{
+		"pair":     {Index: 20, Services: []spec.Service{pair, pair6}},
 		"unicast":  {Index: 18, Services: []spec.Service{nfttest.Unicast(false), nfttest.Unicast(true)}},
 		"local":    {Index: 19, Services: []spec.Service{local, local6}},
 		"ports":    {Index: 16, Services: []spec.Service{ports}},

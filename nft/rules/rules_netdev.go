@@ -130,6 +130,7 @@ func frameChain(a spec.Address, by means, withForeign bool) chain {
 	if v6 {
 		rules = append(append(rules, solicitationRules(a)...), when(neighbour(), accept()))
 	}
+	rules = append(rules, leaseQuestionRules(a, by)...)
 	forAgent := []clause{isTestFrame()}
 	if by.log {
 		forAgent = append(forAgent, toAgent())

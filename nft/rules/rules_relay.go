@@ -210,6 +210,20 @@ func entryChain(a spec.Address) chain {
 	return chain{name: chainEntry(a.Addr), rules: append(rules, dropped("another node is the entry", fromClient(a.Interface)...))}
 }
 
+// leaseQuestionRules let one of two nodes show the other that it has a lease, also without its agent (rule S20).
+// ARP would do, but a switch may answer that from its cache. The mark keeps the frame from returning again.
+func leaseQuestionRules(a spec.Address, by means) []rule {
+	r, v6 := relayOn(a.Interface, []spec.Address{a}, by), a.Addr.Is6()
+	if !r.Unicast || len(r.Peers) != 1 || by.cannotRelay {
+		return nil
+	}
+	asks := []clause{isIP(netdev, v6), isLeaseQuestion(), noCopy(v6), isEthernet(), etherSource(), inSet(setNodes(a.Interface))}
+	return []rule{
+		when(append(slices.Clip(asks), jump(chainLease))...),
+		when(append(asks, markCopy(v6), setEtherDest(r.Peers[0]), setEtherSource(r.Self), r.way().forward())...).because("this node has a lease"),
+	}
+}
+
 // solicitationRules send the neighbour solicitations for unicast addresses to their entryChain.
 func solicitationRules(all ...spec.Address) (rules []rule) {
 	for _, a := range all {

@@ -79,4 +79,11 @@ const (
 	TestProtocol = 253
 	// TestPort is in the place of both ports. It tells them from the experiments of others.
 	TestPort = 7440
+	// TestKindAt is the offset of a frame's kind from the start of its IP payload.
+	TestKindAt = 20
+	// LeaseQuestion is the kind that the kernel of a node with a lease sends back to its only peer, with CopiedTTL.
+	LeaseQuestion = 7
+	// CopiedTTL marks frames that a node has copied or sent back. No client's packet has it: they begin with
+	// 64, 128 or 255, and no path has 85 hops.
+	CopiedTTL = 170
 )

@@ -53,6 +53,8 @@ type Network interface {
 	// SendRelayTest and RelayTests are the same for messages that travel as relayed frames do.
 	SendRelayTest(to spec.Address, message []byte) error
 	RelayTests() [][]byte
+	// SendShortRelayTest sends one that is not padded to the MTU.
+	SendShortRelayTest(to spec.Address, message []byte) error
 	// HasDefaultRoute reports whether replies from the address can leave for other networks.
 	HasDefaultRoute(from spec.Address) (bool, error)
 	// Gateway reports whether the default gateway replies. It sends a request a second until Unwatch is called.

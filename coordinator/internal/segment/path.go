@@ -36,7 +36,8 @@ type hearing struct {
 	mark
 	at     time.Time
 	route  bool
-	missed bool // the peer has sent beacons since then, and none came (rule N1)
+	short  time.Time // when a short relay test last came, which counts for no verdict
+	missed bool      // the peer has sent beacons since then, and none came (rule N1)
 }
 
 type routeState int

@@ -66,16 +66,40 @@ func (m *Monitor) reaches(now time.Time, p *path, hears []string) (n int) {
 }
 
 // keepsFlows reports whether the open flows of a service go on under the path's verdict. Those of a unicast
-// address do while its entry reaches this node. lost are the peers that do not.
+// address do while its entry reaches this node, if only with small frames. lost are the peers that do not.
 func (m *Monitor) keepsFlows(p *path, service string, lost []string) bool {
 	if p.reason == noRoute(p.Addr) {
 		return true
 	}
-	return p.verdict == noRelay && !slices.Contains(lost, m.entries[m.state.Services[service].Address.Addr()])
+	entry := m.entries[m.state.Services[service].Address.Addr()]
+	return p.verdict == noRelay && (!slices.Contains(lost, entry) || time.Since(p.heard[entry].short) < m.pace.stale())
+}
+
+// asksAnybody reports whether beacons are lost to or from some peer. The caller holds the lock.
+func (m *Monitor) asksAnybody() bool {
+	for _, p := range m.peers {
+		if p.calling || p.calls > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// shortKey signs short relay tests. Older agents would take them for full ones, and cannot read them so.
+func shortKey(key []byte) []byte { return append(slices.Clip(key), "short"...) }
+
+// hearShort notes a short relay test. The caller holds the lock.
+func (m *Monitor) hearShort(message, key []byte) {
+	b, ok := decode(message, shortKey(key))
+	if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && b.newer(p.heard[name].mark) {
+		h := p.heard[name]
+		h.short = time.Now()
+		p.heard[name] = h
+	}
 }
 
 func relayFault(ifname, peers string) string {
-	return fmt.Sprintf("relayed frames do not pass between its interface %s and %s: check port isolation, source address filters and MTU", ifname, peers)
+	return fmt.Sprintf("relayed frames do not pass between its interface %s and %s: check port isolation, source address filters and MTU, and that firewalls pass IP protocol 253", ifname, peers)
 }
 
 // A Relayed is what the test knows of the frames that other nodes relay to this one.

@@ -57,6 +57,7 @@ func (m *Monitor) send(a spec.Address, survivor []byte) error {
 	b.number = m.number
 	p := m.paths[a.Addr]
 	b.route = p != nil && p.route == routePresent
+	doubts := m.asksAnybody()
 	m.mu.Unlock()
 	began, unicast := time.Now(), p != nil && p.unicast
 	message := b.encode(m.Keys.Or(m.Key)[0], survivor)
@@ -68,6 +69,9 @@ func (m *Monitor) send(a spec.Address, survivor []byte) error {
 		// A veth pair tells the sender of a frame that a real switch would drop in silence.
 		if err = m.Network.SendRelayTest(a, message); errors.Is(err, syscall.ENOBUFS) {
 			err = nil
+		}
+		if doubts {
+			_ = m.Network.SendShortRelayTest(a, b.encode(shortKey(m.Keys.Or(m.Key)[0]), nil)) // it only spares flows
 		}
 	default:
 		err = m.Network.SendBeacon([]spec.Address{a}, message)
@@ -102,6 +106,9 @@ func (m *Monitor) hear(message []byte, relayed bool) {
 		b, ok := decode(message, key)
 		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && p.unicast == relayed {
 			p.hear(time.Now(), name, b)
+		}
+		if !ok && relayed {
+			m.hearShort(message, key)
 		}
 	}
 }

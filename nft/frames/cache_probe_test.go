@@ -1,0 +1,66 @@
+package frames
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// In the result, "+" is a question whose answer counts, "." one without such an answer, and "m" a marked one.
+func TestASwitchsCacheIsToldFromAKernelS20(t *testing.T) {
+	for name, tt := range map[string]struct {
+		answers func(i int, marked bool) bool
+		returns bool
+		want    string
+	}{
+		"a dead peer":               {func(int, bool) bool { return false }, false, "........"},
+		"a kernel":                  {func(_ int, marked bool) bool { return !marked }, true, "++++++++"},
+		"a kernel behind a filter":  {func(_ int, marked bool) bool { return !marked }, false, "+m++++++"},
+		"and an answer that's late": {func(i int, marked bool) bool { return !marked || i == 1 }, false, "+mm+++++"},
+		"a cache":                   {func(int, bool) bool { return true }, false, "+mmmmmmm"},
+		"that loses two answers":    {func(i int, _ bool) bool { return i != 3 && i != 4 }, false, "+mmmmmmm"},
+		"that forgets the address":  {func(i int, _ bool) bool { return i < 3 }, false, "+mmmmm.."},
+	} {
+		var c cacheProbe
+		got, now := "", time.Unix(1e6, 0)
+		for i := range len(tt.want) {
+			marked := c.ask(now.Add(time.Duration(i) * 25 * time.Millisecond))
+			c.returned = tt.returns
+			switch counts := tt.answers(i, marked) && c.hear(); {
+			case counts:
+				got += "+"
+			case marked:
+				got += "m"
+			default:
+				got += "."
+			}
+		}
+		if got != tt.want {
+			t.Errorf("%s: %s, want %s", name, got, tt.want)
+		}
+	}
+}
+
+// The kernel of an older agent returns no question, so the cache must be believed beside it.
+func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
+	b, peer := newBeacons(nil), spec.NodeMAC{2, 0, 0, 0, 0, 2}
+	for vip, protocol := range map[netip.Addr][]byte{netip.MustParseAddr("192.0.2.20"): {8, 0}, netip.MustParseAddr("2001:db8::20"): {0x86, 0xdd}} {
+		for _, tt := range []struct {
+			kind       testKind
+			told, want facts
+		}{
+			{relayTest, facts{true, 9000}, facts{true, 9000}},
+			{beacon, facts{true, 0}, facts{true, 9000}},
+			{beacon, facts{}, facts{}},
+		} {
+			body := append(testFrame{kind: tt.kind, nonce: tt.told.nonce()}.body()[:beaconHeader], "hello"...)
+			b.hear(slices.Concat([]byte{2, 0, 0, 0, 0, 1}, peer[:], protocol, controlPacket(foreignAddress(vip), vip, body)))
+			if got, heard := b.factsOf(peer, vip); !heard || got != tt.want {
+				t.Errorf("%s, after %+v: %+v", vip, tt.told, got)
+			}
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package frames
+
+import (
+	"encoding/binary"
+	"net/netip"
+
+	"earshot/nft/spec"
+)
+
+// facts are what a beacon or a relay test tells of its sender's interface and rules. They stand in the place of
+// the nonce, where agents of 0.3.0 and before send zeros and read nothing.
+type facts struct {
+	// returnsQuestions: its kernel sends a spec.LeaseQuestion back.
+	returnsQuestions bool
+	mtu              int // 0 if it is not told
+}
+
+func (f facts) nonce() uint64 {
+	if f.returnsQuestions {
+		return 1<<32 | uint64(f.mtu)
+	}
+	return uint64(f.mtu)
+}
+
+// A sender is a node in the network of a shared address. The VLANs of a card have the same MAC.
+type sender struct {
+	mac spec.NodeMAC
+	at  netip.Addr
+}
+
+// senderOf reads a frame that parseMessage has accepted.
+func senderOf(frame []byte) sender {
+	s := sender{mac: spec.NodeMAC(frame[6:]), at: netip.AddrFrom4([4]byte(frame[14+16:]))}
+	if frame[12] == 0x86 {
+		s.at = netip.AddrFrom16([16]byte(frame[14+24:]))
+	}
+	return s
+}
+
+// learn keeps the facts of a frame with this message. The caller holds the lock.
+func (b *beacons) learn(frame, message []byte) {
+	if frame[0]&1 != 0 { // only unicast addresses need them
+		return
+	}
+	if len(b.peers) >= maxBeacons {
+		clear(b.peers) // living nodes tell them again
+	}
+	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
+	told := facts{returnsQuestions: nonce>>32&1 != 0, mtu: int(uint16(nonce))}
+	if told.mtu == 0 && told.returnsQuestions { // only relay tests have it
+		told.mtu = b.peers[from].mtu
+	}
+	b.peers[from] = told
+}
+
+func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ facts, heard bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f, heard := b.peers[sender{peer, at}]
+	return f, heard
+}

@@ -1,0 +1,51 @@
+package nft
+
+import (
+	"slices"
+	"testing"
+
+	"earshot/nft/frames"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// Behind a switch that answers ARP itself, a node's kernel never sees that question. Here it has no address to
+// answer for. It shows its lease all the same, and only while it has one.
+func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		r := newRelayWorld(t, nfttest.Unicast(v6))
+		s := nfttest.Unicast(v6)
+		s.Relay.Peers, s.Relay.Sole = []spec.NodeMAC{spec.NodeMAC(r.ClientMAC)}, nil
+		r.apply(s)
+		nfttest.Must(t, r.p.addresses.Keep(nil))
+		s.Interface, s.Relay = "c1", spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self}}
+		about, err := spec.Addresses([]spec.Service{s})
+		nfttest.Must(t, err)
+		peer := frames.NewTester(frames.NewTaps(r.Client.Conn()))
+		go peer.Run(t.Context(), []string{"c1"})
+		var returned []byte
+		ask := func() bool {
+			nfttest.Must(t, peer.AskKernel(about))
+			sent := r.exchange()
+			if i := slices.IndexFunc(sent, func(f []byte) bool { return f[ttlAt(f)] == spec.CopiedTTL }); i >= 0 {
+				returned = sent[i]
+			}
+			return peer.KernelAnswered()
+		}
+		nfttest.Eventually(t, "the answer", func() bool { return ask() && returned != nil })
+		for _, f := range r.exchange(slices.Concat(r.NodeMAC, r.ClientMAC, returned[12:])) {
+			if f[ttlAt(f)] == spec.CopiedTTL {
+				t.Error("two nodes with leases would send it to and fro")
+			}
+		}
+		nfttest.Must(t, r.p.EndLease())
+		r.exchange()
+		peer.KernelAnswered()
+		for range 3 {
+			if ask() {
+				t.Fatal("a kernel without a lease has answered")
+			}
+		}
+	})
+}
