@@ -78,7 +78,8 @@ func (a *app) checkFor(ctx context.Context, file, vendor string) error {
 
 // unicastNeeds is the same for all vendors.
 const unicastNeeds = `# mac_mode: unicast needs no static entry: remove any for this address. The nodes' ports
-# must reach each other, and may not filter source IP addresses.
+# must reach each other, and may not filter source IP addresses. Firewalls in front of the
+# nodes must pass IP protocol 253, and connections of which they see only one direction.
 `
 
 // write prints the recipe for each shared address.

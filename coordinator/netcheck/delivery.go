@@ -11,6 +11,9 @@ import (
 // otherDevices is the next step for devices that do not run Linux.
 const otherDevices = "For other devices see `earshot check --for VENDOR`"
 
+// testFrameFilters is for frames that are lost whatever their MAC.
+const testFrameFilters = "the firewall of a hypervisor or a switch's ACL must pass IP protocol 253 between the nodes, from any source address"
+
 // checkDelivery finds nodes that do not receive the test frames of others.
 func (n *network) checkDelivery() {
 	if len(n.nodes) == 1 {
@@ -22,7 +25,7 @@ func (n *network) checkDelivery() {
 	for _, node := range unheard {
 		n.add(Finding{
 			Severity: spec.Fail, Node: node.name, What: "no other node receives its frames on " + node.Interface,
-			Mend: "connect it to the same network as the other nodes: check its switch port, VLAN and port isolation",
+			Mend: "connect it to the same network as the other nodes: check its switch port, VLAN and port isolation", Note: testFrameFilters,
 		})
 	}
 	for _, node := range n.nodes {
@@ -74,7 +77,7 @@ func (n *network) checkReceiver(r node, senders []string) {
 	}
 	f := Finding{
 		What: fmt.Sprintf("receives nothing from %s on %s, not even broadcasts", from, r.Interface),
-		Mend: "connect the nodes to one network: check cables, VLANs and port isolation",
+		Mend: "connect the nodes to one network: check cables, VLANs and port isolation", Note: testFrameFilters,
 	}
 	if broadcasts > 0 {
 		f = n.explainFilter(r)

@@ -51,7 +51,8 @@ func (n *network) checkRelay() {
 				Severity: spec.Fail, Node: r.name,
 				What: fmt.Sprintf("receives no relayed frames from %s on %s", Names(r.relay.Misses), r.Interface),
 				Mend: "let the nodes' switch ports reach each other, with any source IP address and at full MTU",
-				Note: "check port isolation, VLANs, source address filters (IP source guard, port security) and the MTU of ports and nodes",
+				Note: "check port isolation, VLANs, source address filters (IP source guard, port security) and the MTU of ports and nodes. Also, " + testFrameFilters +
+					", and must not track the services' connections: it sees only one direction of relayed ones",
 			})
 		case len(silent) > 0:
 			n.add(Finding{

@@ -192,7 +192,7 @@ func (s *Survivor) Problem() string {
 	if s.ears.hears(now) || !s.ears.within(now, s.ears.word) || now.Sub(s.ears.listens) < settles*s.Timing.Lease {
 		return ""
 	}
-	return "it does not reach its peer on the clients' network, so neither takes over from the other: `earshot check` names the reason"
+	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"
 }
 
 // settles is how many leases the nodes may take to hear each other.

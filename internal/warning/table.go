@@ -116,7 +116,7 @@ var (
 		"`earshot check` names the reason, which is mostly IGMP snooping or a switch that drops unknown multicast. `mac_mode: unicast` needs no multicast.")
 	RelayLost = row("relay_lost", Interface, Warn, MaybeClients,
 		"Frames of a service with `mac_mode: unicast` do not pass between the nodes.",
-		"Check port isolation, source address filters and the MTU between the nodes, and run `earshot check`.")
+		"Check port isolation, source address filters and the MTU between the nodes, and run `earshot check`. A hypervisor's firewall must pass IP protocol 253, and must not drop connections of which it sees one direction.")
 	GatewaySilent = row("gateway_silent", Interface, Warn, MaybeClients,
 		"The default gateway does not reply. All nodes may have lost their uplink.",
 		"Check the router, and the uplink and VLAN of the nodes' switch.")
@@ -125,7 +125,7 @@ var (
 		"Add the route. If it was removed on purpose, restart the agent.")
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients,
 		"The two nodes do not hear each other on the clients' network, so neither would take over from the other.",
-		"`earshot check` names the reason.")
+		"`earshot check` names the reason. A hypervisor's firewall or a switch's ACL must pass IP protocol 253.")
 )
 
 // A node's kernel and machine.
