@@ -55,3 +55,15 @@ func TestWhichChecksTheClusterStores(t *testing.T) {
 		}
 	}
 }
+
+func TestAProgramThatWouldBeRedirectedIsNamed(t *testing.T) {
+	for check, warns := range map[string]bool{
+		`{exec: "curl -f http://192.0.2.20/"}`: true, `{exec: [nc, -z, 192.0.2.20, "25"]}`: true,
+		`{exec: "curl -f http://192.0.2.201/"}`: false, `http://192.0.2.20/`: false,
+	} {
+		cfg, err := Parse("f", []byte("node: n\nlisten: 127.0.0.1\npeers: [127.0.0.1]\nservices:\n  web:\n    address: 192.0.2.20\n    interface: x\n    local_clients: redirect\n    check: "+check))
+		if err != nil || strings.Contains(fmt.Sprint(cfg.Warnings), "f:8: services.web.local_clients: also redirects") != warns {
+			t.Errorf("%s: %v, %v", check, cfg.Warnings, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,6 +33,7 @@ func (v value) services(c *Config) {
 			l.advise("choose an address that no machine has: all nodes will share it",
 				serviceKey(name, "address"), "%s is %s", s.Address.Addr(), whose)
 		}
+		l.warnOfRedirect(s)
 		taken.add(s.Definition)
 		c.Services = append(c.Services, l.stored(s))
 		if s.initial {
@@ -48,6 +50,22 @@ func (v value) services(c *Config) {
 		}
 		if len(s.fallbackCheck) > 0 && !c.Witness {
 			c.FallbackChecks[name] = s.fallbackCheck
+		}
+	}
+}
+
+// warnOfRedirect finds a program that tests the virtual IP. Unlike the agent's own checks, it is redirected.
+func (l *loader) warnOfRedirect(s service) {
+	vip := s.Address.Addr()
+	if s.LocalClients != cluster.LocalClientsRedirect || !vip.IsValid() {
+		return
+	}
+	names := regexp.MustCompile(`(?i)(^|[^0-9a-f.])` + regexp.QuoteMeta(vip.String()) + `($|[^0-9a-f.])`)
+	for _, c := range slices.Concat(s.check, s.fallbackCheck) {
+		if c.Kind == "exec" && names.MatchString(c.Target+" "+strings.Join(c.Command, " ")) {
+			value{loader: l, key: serviceKey(s.Name, "local_clients")}.warn(
+				"also redirects the program of a check, so another node's server would pass it: test 127.0.0.1 or this node's address, not %s", vip)
+			return
 		}
 	}
 }
