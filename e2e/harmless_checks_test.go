@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -136,6 +138,28 @@ func TestChecksDoNoHarmUnderLoad(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A server that is stopped under load has connections, and perhaps requests in hand. It is not taken for a busy
+// one, which would keep its clients for longer than this test waits.
+func TestAStoppedServerIsNotBusy(t *testing.T) {
+	t.Parallel()
+	service := web("sourceip", "tcp/80")
+	service.Check = map[string]any{"socket": "tcp/80"}
+	w := &checkedCluster{t: t, servers: map[string]*load.Server{}, Lab: newEmptyLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})}
+	for _, n := range w.Nodes {
+		w.serve(n)
+	}
+	startAgents(t, w.Lab)
+	news, open := newConnections(w.Lab), openConnections(w.Lab)
+	news.Rate, open.Timeout = 50, time.Minute
+	generate(t, w.Lab, news)
+	wait(t, generate(t, w.Lab, open))
+	if err := w.servers[w.Nodes[0].Name].Signal(unix.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	shareBecomes(t, w.Nodes[1], w.Nodes[0].Name, func(own int) bool { return own == 0 })
+	w.awaitStatus(w.Nodes[0], "hangs")
 }
 
 // The check is wrong, so it fails on all nodes, one after another.
