@@ -3,6 +3,7 @@
 listen: eth1:7440
 peers: [192.168.56.11:7440, 192.168.56.12:7440, 192.168.56.13:7440]
 key_file: /etc/earshot/key     # from `earshot keygen`, the same on every node
+# http: 127.0.0.1:7441         # the status page and the metrics
 
 services:
   web:
