@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"earshot/coordinator/protocol"
 )
 
 // agentNice is the agent's nice value. The agent needs little CPU time, but at once:
@@ -44,9 +47,9 @@ func raiseSession() {
 		autogroup = "/proc/self/autogroup" // many kernels do not have it
 		retry     = 20 * time.Millisecond
 	)
-	for errors.Is(os.WriteFile(autogroup, strconv.AppendInt(nil, agentNice, 10), 0), unix.EAGAIN) {
-		time.Sleep(retry)
-	}
+	protocol.Await(context.Background(), retry, func() bool {
+		return !errors.Is(os.WriteFile(autogroup, strconv.AppendInt(nil, agentNice, 10), 0), unix.EAGAIN)
+	})
 }
 
 // grouped reports whether the kernel divides CPU time among sessions: see sched(7).
