@@ -105,8 +105,8 @@ race: ## run the unit tier and a cluster of agents under the race detector, as r
 	  '$(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
 
-# Each test has machines of its own, and mostly waits for them.
-machines: E2E_PARALLEL = 6
+# Each test has machines of its own, and waits for a place for them.
+machines: E2E_PARALLEL = 100
 machines: ## run the deb on Debian machines with systemd, as root: up to 15 minutes
 	$(NEED_ROOT)
 	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(E2E_PARALLEL) -timeout 40m $(TESTFLAGS) ./e2e/machines'

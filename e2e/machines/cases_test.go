@@ -14,26 +14,28 @@ import (
 
 // onBothKinds runs a test for each kind of cluster, in parallel labs. The kind from files gets the other release
 // of Debian. The test forms the cluster.
-func onBothKinds(t *testing.T, nodes int, joined Suite, test func(*Lab, Kind)) {
-	suites := map[Kind]Suite{Joined: joined, FromFiles: Debian12}
-	if joined == Debian12 {
+func onBothKinds(t *testing.T, o Options, test func(*Lab, Kind)) {
+	suites := map[Kind]Suite{Joined: o.Suite, FromFiles: Debian12}
+	if o.Suite == Debian12 {
 		suites[FromFiles] = Debian13
 	}
 	for _, kind := range Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			test(Start(t, Options{Nodes: nodes, Suite: suites[kind]}), kind)
+			o := o
+			o.Suite = suites[kind]
+			test(Start(t, o), kind)
 		})
 	}
 }
 
-// onAllClusters is onBothKinds with three nodes and with two.
+// onAllClusters is onBothKinds in busy labs, with three nodes and with two.
 func onAllClusters(t *testing.T, test func(*Lab, Kind)) {
 	t.Parallel()
 	for nodes, joined := range map[int]Suite{3: Debian12, 2: Debian13} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			onBothKinds(t, nodes, joined, test)
+			onBothKinds(t, Options{Nodes: nodes, Suite: joined, Busy: true}, test)
 		})
 	}
 }
@@ -129,7 +131,9 @@ func (l *Lab) watchForFailures(before api.Status, stop <-chan struct{}) map[stri
 			first[what] = clock(time.Now())
 		}
 	}
-	for {
+	// Each status has all agents list conntrack. A failure and a probation outlast this pause, and the events have the rest.
+	const pause = 2 * time.Second
+	for last := false; ; {
 		for _, m := range l.Nodes {
 			s, _ := m.Status() // empty while the node is away
 			for _, n := range s.Nodes {
@@ -143,9 +147,12 @@ func (l *Lab) watchForFailures(before api.Status, stop <-chan struct{}) map[stri
 				}
 			}
 		}
+		if last {
+			return first
+		}
 		select {
 		case <-stop:
-			return first
+			last = true
 		case <-time.After(pause):
 		}
 	}

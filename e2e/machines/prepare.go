@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,6 +25,7 @@ const (
 
 	// What the process outside the namespaces tells the one inside.
 	envGroup    = "MACHINES_CGROUP"
+	envCPUGroup = "MACHINES_CPU_CGROUP"
 	envReleased = "MACHINES_RELEASED_DEB"
 
 	// groups is where the run's control group is mounted inside the namespaces.
@@ -47,10 +49,14 @@ func Main(m *testing.M) int {
 				return err
 			}
 			group = filepath.Join(group, filepath.Base(work))
-			if sweep, err = startSweeper(work, group); err != nil {
+			cpu := cpuGroup(filepath.Base(work))
+			if sweep, err = startSweeper(work, group, cpu); err != nil {
 				return err
 			}
-			return errors.Join(os.Mkdir(group, 0o755), os.Setenv(envGroup, group), prepare(work))
+			if cpu != "" && os.Mkdir(cpu, 0o755) == nil { // a container may not; its tests run all the same
+				err = os.Setenv(envCPUGroup, cpu)
+			}
+			return errors.Join(err, os.Mkdir(group, 0o755), os.Setenv(envGroup, group), prepare(work))
 		},
 		Run: func() int {
 			if err := mountGroups(); err != nil {
@@ -79,16 +85,33 @@ func ownGroup() (string, error) {
 	return "", errors.New("systemd needs cgroup2, and /sys/fs/cgroup has none")
 }
 
-// startSweeper starts a process that removes the only two things that namespaces do not take with them. It
+// cpuGroup names a new group of cgroup v1's CPU controller, if this process is in its root group. There the kernel
+// may divide CPU time among sessions, and a unit's Nice=-20 counts for nothing until the agent runs. On a real machine,
+// CPUWeight sees to that. Within one other group, nice values count among all processes.
+func cpuGroup(name string) string {
+	const root = "/sys/fs/cgroup/cpu"
+	var fs unix.Statfs_t
+	member, _ := os.ReadFile("/proc/self/cgroup") // ownGroup has read it
+	if unix.Statfs(root, &fs) != nil || fs.Type != unix.CGROUP_SUPER_MAGIC || !inRootCPUGroup.Match(member) {
+		return ""
+	}
+	return filepath.Join(root, name)
+}
+
+var inRootCPUGroup = regexp.MustCompile(`(?m):cpu(,cpuacct)?:/$`)
+
+// startSweeper starts a process that removes what namespaces do not take with them: a directory and control groups. It
 // does so when this process calls sweep, or is killed.
-func startSweeper(work, group string) (sweep func(), err error) {
+func startSweeper(work string, groups ...string) (sweep func(), err error) {
 	const script = `read -r _
-for try in $(seq 600); do
-	[ -d "$1" ] || break
-	find "$1" -depth -type d -exec rmdir {} + || sleep 0.1
+for group; do
+	for try in $(seq 600); do
+		[ -d "$group" ] || break
+		find "$group" -depth -type d -exec rmdir {} + || sleep 0.1
+	done
 done
 rm -rf --one-file-system "$0"`
-	cmd := exec.Command("sh", "-c", script, work, group)
+	cmd := exec.Command("sh", append([]string{"-c", script, work}, groups...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	alive, err := cmd.StdinPipe()
 	if err == nil {
@@ -102,10 +125,15 @@ rm -rf --one-file-system "$0"`
 	}, err
 }
 
-// mountGroups shows the run's control group to the machines. The lab's own /sys hides it.
+// mountGroups shows the run's control group to the machines, and enters its CPU group. The lab's own /sys hides them.
 func mountGroups() error {
 	if _, err := os.Stat(os.Getenv(envGroup)); err != nil {
 		if err := unix.Unmount("/sys", unix.MNT_DETACH); err != nil {
+			return err
+		}
+	}
+	if cpu := os.Getenv(envCPUGroup); cpu != "" {
+		if err := os.WriteFile(filepath.Join(cpu, "cgroup.procs"), []byte("0"), 0); err != nil {
 			return err
 		}
 	}

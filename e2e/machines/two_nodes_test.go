@@ -24,7 +24,7 @@ type pair struct {
 // onPairs runs a test on both kinds of cluster. The kind from files gets the other release of Debian.
 func onPairs(t *testing.T, joined Suite, quorumLoss string, test func(pair)) {
 	t.Parallel()
-	onBothKinds(t, 2, joined, func(l *Lab, kind Kind) {
+	onBothKinds(t, Options{Nodes: 2, Suite: joined}, func(l *Lab, kind Kind) {
 		if quorumLoss == "" {
 			l.Form(kind)
 		} else {
