@@ -36,8 +36,14 @@ func reapplications(manager Manager) []reapplication {
 	}[manager]
 }
 
-// neverConnected tells a client that was not served from one whose connection had just opened when its node failed.
-func neverConnected(r load.Record) bool { return r.Client.Port() == 0 }
+// notServed selects the failures that the loss of all nodes' addresses does not explain. Until these are back, a client
+// may time out, and a connection that has just opened may be reset. But none is refused.
+func notServed(back time.Time) func(load.Record) bool {
+	return func(r load.Record) bool {
+		connected := r.Client.Port() != 0
+		return r.Start.After(back) || !connected && r.Failure != load.Timeout
+	}
+}
 
 // Each manager runs on both releases, with a static address and with DHCP.
 func TestBesideANetworkManager(t *testing.T) {
@@ -73,10 +79,11 @@ func TestBesideANetworkManager(t *testing.T) {
 					clients := l.Load(Traffic{Open: true})
 					l.RunAll(r.command)
 					l.Lasts(time.Second) // some commands return before the manager acts
+					back := time.Now()
 					l.restore()
 					recovers()
 					seen := clients.Stop()
-					if !r.drops && len(seen.Failed)+len(seen.Broken) > 0 || slices.ContainsFunc(seen.Failed, neverConnected) {
+					if !r.drops && len(seen.Failed)+len(seen.Broken) > 0 || slices.ContainsFunc(seen.Failed, notServed(back)) {
 						t.Errorf("%s: %v", r.command, seen)
 					}
 				}
