@@ -19,7 +19,8 @@ var errDeclaredDead = errors.New("declared dead: its buckets are being given awa
 
 // commitDeaths gives away the buckets of nodes whose leases ran out.
 func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
-	for _, d := range l.leases.declareDead(now, l.store.State()) {
+	seen := l.store.State()
+	for _, d := range l.leases.declareDead(now, seen) {
 		l.disturbed = time.Now()
 		st := l.store.State()
 		switch why := absence.Reason(st.Nodes[d.node]); {
@@ -29,9 +30,16 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 		default:
 			l.log.Warn(LogDead, "node", d.node, "term", l.term)
 		}
-		err := l.commit(ctx, cluster.Command{NodeDead: &cluster.NodeDead{
-			Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: plan.AfterDeath(st, d.node),
-		}})
+		moves := plan.AfterDeath(st, d.node)
+		command := cluster.Command{NodeDead: &cluster.NodeDead{Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: moves}}
+		// An `earshot forget` has timed out. Its node stays locked out until the command is carried out or void.
+		if seen.Nodes[d.node].Failed {
+			if st.Epoch != seen.Epoch {
+				continue
+			}
+			command = cluster.Command{Forget: &cluster.Forget{Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: moves}}
+		}
+		err := l.commit(ctx, command)
 		if err != nil {
 			l.log.Warn("death not committed", "node", d.node, "error", err)
 		}
@@ -60,9 +68,9 @@ func (t *leaseTable) declareDead(now time.Time, st *cluster.State) []death {
 		e := t.entry(now, n)
 		e.clearOutdated(st.Epoch)
 		switch {
-		case n.Failed:
 		case e.declaredDead && e.uncertainSince == st.Epoch:
 			dead = append(dead, death{name, true})
+		case n.Failed:
 		case !e.declaredDead && now.After(e.until) && now.After(t.heardBy(n)):
 			e.declaredDead = true
 			dead = append(dead, death{name, false})

@@ -166,7 +166,7 @@ func TestAJudgementInDoubtEndsWithItsEpochP4(t *testing.T) {
 	}
 	o.table.endDeath(coordtest.Term+1, death{node: "c"}, 1, cluster.ErrOutcomeUnknown) // of another term
 	o.table.endDeath(coordtest.Term, death{node: "c"}, o.history.State.Epoch, cluster.ErrOutcomeUnknown)
-	o.wantDead("c is dead already")
+	o.wantDead("the command is repeated", "c")
 	if err := o.ask(o.renewal("c")); !errors.Is(err, errDeclaredDead) {
 		t.Fatalf("granted while it may be forgotten yet: %v", err)
 	}

@@ -70,3 +70,23 @@ func TestAShrunkClusterLosesTheDiskWithTheVote(t *testing.T) {
 		voter.start()
 	})
 }
+
+// `earshot forget` times out while the disks are full, and its entry never reaches the log. That must not lock the name out.
+func TestAForgetThatTimesOutLocksNobodyOutP4(t *testing.T) {
+	once(t, 3, func(w *world) {
+		leader, n := w.leader(), w.followers()[0]
+		w.checker.expect("a node is replaced", 0)
+		n.kill()
+		time.Sleep(8 * w.timing.Lease)
+		repair := spoil(w.all(), fullDisk)
+		w.setOut(leader, false) // changes nothing, and keeps Raft waiting for the disk
+		w.operator.forgetting[n.name] = true
+		if w.operator.forgetOnce(leader, n) {
+			w.checker.fail("%s was forgotten on full disks", n.name)
+		}
+		time.Sleep(10 * time.Second)
+		repair()
+		n.wipe()
+		n.start()
+	})
+}
