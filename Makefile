@@ -81,7 +81,7 @@ unit: ## run the tests that need no root and install nothing: a minute
 	  '$(SEEDED) $(filter $(BUBBLES),$(UNIT)) -json -vet=off -p=2 -parallel=32 -timeout=10m $(TESTFLAGS) &' \
 	  '$(GOTEST) -p 3 -parallel 32 -timeout 10m $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT))'
 
-test: ## run all tests but the long ones, as root: about 9 minutes
+test: ## run all tests but the long ones, as root: about 11 minutes
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
