@@ -296,13 +296,16 @@ func forget(w *world, n *node, length time.Duration) func() {
 	w.active.Add(1)
 	ended := make(chan struct{})
 	w.timers.Go(func() {
-		w.operator.forget(n, ended)
+		forgotten := w.operator.forget(n, ended)
 		_ = wait(late, w.ended)
+		shrunk := w.mayShrink() // other faults may have left this node the only vote meanwhile
 		n.kill()
 		if reboot {
 			n.kernel.reboot()
 		}
-		n.wipe()
+		if forgotten || !shrunk {
+			n.wipe()
+		}
 		n.start()
 		w.active.Add(-1)
 	})

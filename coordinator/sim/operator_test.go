@@ -223,17 +223,17 @@ func (o *operator) mayBeForgotten(what string, want *wanted) bool {
 }
 
 // forget asks the cluster to forget a node until it has, and returns when ended is closed.
-func (o *operator) forget(n *node, ended <-chan struct{}) {
+func (o *operator) forget(n *node, ended <-chan struct{}) (done bool) {
 	o.mu.Lock()
 	o.forgetting[n.name] = true
 	o.mu.Unlock()
 	for {
 		if leader := o.world.leader(); leader != nil && leader != n && o.forgetOnce(leader, n) {
 			<-ended
-			return
+			return true
 		}
 		if wait(o.world.timing.Renew, ended) != nil {
-			return
+			return false
 		}
 	}
 }
