@@ -233,6 +233,9 @@ func TestUDPFlowsLeaveADrainThatIsUnderWayP31(t *testing.T) {
 					w.checker.fail("I3: flows have left a server that works")
 				}
 				w.traffic.setServer(n, closed, !closed)
+				if closed { // only a list of the flows shows that
+					time.Sleep(time.Until(serverCheck{w.traffic, n}.server().rests))
+				}
 				w.within(drainLook+time.Second, "the flows move", func() bool { return left(n) })
 			})
 		})

@@ -116,11 +116,16 @@ func (k kernelPort) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Se
 // UDPFlows implements coordinator.Kernel.
 func (k kernelPort) UDPFlows(_ []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
 	v := k.node().world.traffic
-	if !k.pass() || !k.sleep(v.random.around(20*time.Millisecond)) || !k.pass() {
+	const usual = 20 * time.Millisecond
+	took := v.random.around(usual)
+	if !k.pass() || !k.sleep(took) || !k.pass() {
 		return nil, errGone
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if took > 2*usual {
+		v.servers.of(k.node()).rests = time.Now().Add(19 * took)
+	}
 	var all []spec.UDPFlow
 	for _, f := range v.table(k.node()).flows {
 		if !f.tcp() && f.alive(time.Now()) && buckets[f.service].Has(f.bucket) {

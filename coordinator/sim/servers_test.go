@@ -28,6 +28,8 @@ type server struct {
 	closed  bool // no socket is bound
 	failing bool // its check fails
 	changed chan struct{}
+	// rests: after a slow list of its flows, the agent makes no other one before this time.
+	rests time.Time
 }
 
 // delivery says which node's kernel accepted a packet.
