@@ -62,8 +62,9 @@ func program(t *testing.T, name string) string {
 }
 
 func TestProcess(t *testing.T) {
-	for _, name := range []string{"es-short", "earshot-test-with-a-long-name"} {
-		t.Run(name, func(t *testing.T) {
+	for kind, name := range map[string]string{"short": "es", "long": "earshot-test-with-a-long-name"} {
+		t.Run(kind, func(t *testing.T) {
+			name := fmt.Sprint(os.Getpid(), name) // this test may run twice on the machine
 			cmd := exec.Command(program(t, name), "60")
 			byName := Spec{Kind: kindProcess, Target: name}
 			c := makeCheck(t, byName)
