@@ -40,9 +40,9 @@ func Reachable(ctx context.Context, cfg config.Config) error {
 }
 
 // firewall finds ports that are closed, or will be after a boot.
-func (m machine) firewall(ctx context.Context) (findings []spec.Finding) {
+func (m machine) firewall(ctx context.Context) []spec.Finding {
 	nodes, rules := m.nodes(ctx), firewall.Read(ctx)
-	later := m.afterBoot(ctx, rules)
+	later, findings := m.afterBoot(ctx, rules)
 	for _, p := range append(nodePort(m.cfg, nodes), m.servicePorts(nodes)...) {
 		if f, closed := p.closed(rules); closed {
 			findings = append(findings, f)
@@ -84,14 +84,20 @@ func (p port) closed(rules firewall.Rules) (f spec.Finding, closed bool) {
 
 var nftFile = regexp.MustCompile(`argv\[\]=\S*nft -f (/\S+)`)
 
-// afterBoot returns a function that says why an open port is closed after a boot, or "".
-func (m machine) afterBoot(ctx context.Context, rules firewall.Rules) func(firewall.Packet) (what, fix string) {
+// afterBoot returns a function that says why an open port is closed after a boot, or "". unknown says
+// what it cannot tell.
+func (m machine) afterBoot(ctx context.Context, rules firewall.Rules) (_ func(firewall.Packet) (what, fix string), unknown []spec.Finding) {
 	var zones *firewall.Firewalld
 	var file string
 	var loaded firewall.Rules
 	if m.hasSystemd() {
 		if rules.Firewalld() {
-			zones = firewall.AskFirewalld(ctx, firewall.Exec)
+			if zones = firewall.AskFirewalld(ctx, firewall.Exec); zones.Silent() {
+				unknown = append(unknown, spec.Finding{
+					Severity: spec.Warn, What: "firewalld does not answer, so it is unknown which ports are open after the next boot",
+					Fix: "sudo firewall-cmd --permanent --list-all",
+				})
+			}
 		}
 		unit, _ := m.ShowOne(ctx, "UnitFileState,ExecStart", "nftables.service")
 		if found := nftFile.FindStringSubmatch(unit["ExecStart"]); found != nil && unit["UnitFileState"] == "enabled" && zones == nil {
@@ -110,7 +116,7 @@ func (m machine) afterBoot(ctx context.Context, rules firewall.Rules) func(firew
 			return fmt.Sprintf("nftables blocks %s after the next boot", p.Ports), block.CureIn(file, p.Ports)
 		}
 		return "", ""
-	}
+	}, unknown
 }
 
 // nodes are the addresses of the members, or of the peers if no agent tells.

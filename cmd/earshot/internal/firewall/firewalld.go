@@ -57,9 +57,12 @@ func (f *Firewalld) ask(ctx context.Context, args ...string) string {
 	return f.answers[key]
 }
 
+// Silent reports that firewall-cmd has not listed the zones, so Forgets finds nothing.
+func (f *Firewalld) Silent() bool { return len(f.runtime) == 0 || len(f.permanent) == 0 }
+
 // Forgets reports whether a zone lets a packet in only until the next reload or boot.
 func (f *Firewalld) Forgets(ctx context.Context, p Packet) bool {
-	if len(f.permanent) == 0 || p.Interface == "" {
+	if f.Silent() || p.Interface == "" {
 		return false
 	}
 	nowZone, laterZone := zoneWith(f.runtime, p.Interface), zoneWith(f.permanent, p.Interface)

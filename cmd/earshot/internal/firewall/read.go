@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// readLimit is how long a program may take to list rules.
-const readLimit = 10 * time.Second
+// readLimit is how long a program may take to list rules. firewall-cmd needs 10 s on a small or busy machine.
+const readLimit = time.Minute
 
 // Run runs a program, and returns its output. That is empty if it fails or is missing.
 type Run func(ctx context.Context, args ...string) string
