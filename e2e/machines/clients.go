@@ -37,12 +37,13 @@ type Traffic struct {
 type Clients struct {
 	lab                    *Lab
 	short, open, downloads *load.Run
+	before                 string // what the machines had dropped
 }
 
 // Load starts clients of the VIP, and returns when all kinds of them have had answers.
 func (l *Lab) Load(traffic Traffic) *Clients {
 	l.t.Helper()
-	c := &Clients{lab: l, short: l.generate(0, load.Plan{Kind: load.HTTP, Rate: rate, Timeout: timeout})}
+	c := &Clients{lab: l, before: l.drops(), short: l.generate(0, load.Plan{Kind: load.HTTP, Rate: rate, Timeout: timeout})}
 	if traffic.Downloads {
 		c.downloads = l.generate(0, load.Plan{Kind: load.HTTP, Path: "/download", Rate: 8, Timeout: 20 * time.Second})
 	}
@@ -91,7 +92,22 @@ func (c *Clients) Stop() Seen {
 		}
 	}
 	l.Logf("clients: %v", seen)
+	if late := seen.Late; len(late) > 0 && len(seen.Failed) == 0 { // no journal tells of a single lost SYN
+		l.Logf("the first late one: %+v\ndropped before:\n%s\ndropped after:\n%s", late[0], c.before, l.drops())
+	}
 	return seen
+}
+
+// drops lists what the rules and the kernel of each running machine have dropped.
+func (l *Lab) drops() string {
+	const list = `nft list ruleset | grep -E 'counter packets [1-9].* (drop|queue|xt)' | sed 's/.*counter packets//'; ` +
+		`nstat -as | grep -Ei 'drop|fail|discard|overflow|error|SynRetrans|PAWS|Challenge'; cat /proc/net/stat/nf_conntrack`
+	var all strings.Builder
+	for _, m := range l.Nodes {
+		out, _ := m.Try(list) // it may be off
+		fmt.Fprintf(&all, "%s:\n%s", m.Name, out)
+	}
+	return all.String()
 }
 
 // Seen is what clients saw.
