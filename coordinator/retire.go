@@ -63,11 +63,16 @@ func (c *Coordinator) drain(ctx context.Context) {
 	defer cancel()
 	c.handOverLead(leading)
 	c.awaitQuestions(draining) // meanwhile the handshakes of the last connections end
-	drained := c.all(func(s cluster.Slot) bool {
-		return s.Owner != c.node.cfg.Node && !slices.Contains(s.FormerOwners, c.node.cfg.Node)
-	})
+	drained := func() bool {
+		st := c.node.store.State()
+		return !slices.ContainsFunc(c.drainable(st), func(name string) bool {
+			return st.Services[name].Map.Any(func(s cluster.Slot) bool {
+				return s.Owner == c.node.cfg.Node || slices.Contains(s.FormerOwners, c.node.cfg.Node)
+			})
+		})
+	}
 	requests := c.node.handoff.WatchRequests()
-	c.awaitWithQuorum(draining, func() bool { return drained() || !requests.Open(c.servedByOthers()) })
+	c.awaitWithQuorum(draining, func() bool { return drained() || !requests.Open(c.drainable(c.node.store.State())) })
 	if draining.Err() != nil {
 		c.node.log.Warn("the drain is over, and connections that are still busy are reset", "after", LongestDrain)
 	}
@@ -132,8 +137,10 @@ func (c *Coordinator) otherServes(st *cluster.State, service string, kind func(c
 	return false
 }
 
-// servedByOthers are the services that this node can drain. The others get new requests until it ends.
-func (c *Coordinator) servedByOthers() []string {
-	st := c.node.store.State()
-	return slices.DeleteFunc(st.ServiceNames(), func(name string) bool { return !c.otherServes(st, name, anyNode) })
+// drainable are the services that another node serves, or whose buckets this node has given away before. The others
+// get new requests until it ends.
+func (c *Coordinator) drainable(st *cluster.State) []string {
+	return slices.DeleteFunc(st.ServiceNames(), func(name string) bool {
+		return !c.otherServes(st, name, anyNode) && st.Services[name].Map.Any(func(s cluster.Slot) bool { return s.Owner == c.node.cfg.Node })
+	})
 }

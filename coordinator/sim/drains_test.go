@@ -242,6 +242,25 @@ func TestUDPFlowsLeaveADrainThatIsUnderWayP31(t *testing.T) {
 	}
 }
 
+// The node has given its buckets away, so its requests end soon, whatever becomes of the other nodes.
+func TestAShutdownDrainsWhileTheOtherServersFail(t *testing.T) {
+	withServers(t, func(*cluster.Definition) {}, func(w *world) {
+		n := w.followers()[0]
+		w.connect(w.owned(n), 1500*time.Millisecond)
+		w.checker.expect("no server is left", 0)
+		w.after(w.timing.Lease, func() {
+			for _, other := range w.all() {
+				w.traffic.setServer(other, false, other != n)
+			}
+		})
+		n.shutDown()
+		for _, other := range w.all() {
+			w.traffic.setServer(other, false, false)
+		}
+		n.start()
+	})
+}
+
 // drainLook is how often a node looks at the flows of a drain.
 const drainLook = 1100 * time.Millisecond
 
