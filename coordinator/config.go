@@ -7,6 +7,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
@@ -42,6 +43,8 @@ type Config struct {
 	Removed func() error
 	// Segment is the same network, for the running test of it. Nil: there is no test.
 	Segment segment.Network
+	// Handshakes is the same network, for the watch over its clients. Nil: there is no watch.
+	Handshakes handshake.Network
 	// Health checks this node's own servers, and Fallback whether they can answer in need. Nil:
 	// there are no checks.
 	Health, Fallback readiness.Health

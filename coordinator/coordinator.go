@@ -92,6 +92,9 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	if c.node.segment != nil {
 		g.Go(func() error { return c.node.segment.Run(ctx) })
 	}
+	if c.node.handshakes != nil {
+		g.Go(func() error { return c.node.handshakes.Run(ctx) })
+	}
 	if c.node.survivor != nil {
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
 	}

@@ -5,8 +5,10 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/formattest"
 )
@@ -28,6 +30,10 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
 		formattest.Line(t, pathCanRelay, []cluster.Definition{}),
 		formattest.Line(t, pathCanRelay+" answer", []netcheck.Finding{}),
+		formattest.Line(t, handshake.ReportPath, handshake.Request{}),
+		formattest.Line(t, handshake.ReportPath+" answer", handshake.Report{}),
+		formattest.Line(t, handshake.ClientPath+" answer", spec.TestClient{}),
+		formattest.Line(t, handshake.TestPath, handshake.TestRequest{}),
 		formattest.Line(t, protocol.PathLoad+" answer", protocol.LoadAnswer{}),
 		formattest.Line(t, protocol.PathTraffic, protocol.TrafficNews{}),
 		formattest.Line(t, protocol.PathBeacon, protocol.Beacon{}),

@@ -24,6 +24,8 @@ const (
 	testWindow = 1200 * time.Millisecond
 	// probeTimeout is how long a node may take beyond that, to check itself.
 	probeTimeout = 8 * time.Second
+	// handshakesTimeout is how long it makes test handshakes.
+	handshakesTimeout = 5 * time.Second
 	// testsAtOnce is how many tests a node takes part in at the same time.
 	testsAtOnce = 4
 )
@@ -126,6 +128,11 @@ func (c *networkCheck) takePart(ctx context.Context, r testRequest) (netcheck.Re
 	}
 	var links sync.WaitGroup
 	links.Go(func() { report.Links = c.tryLinks(ctx) })
+	if c.handshakes != nil {
+		limited, cancel := context.WithTimeout(ctx, handshakesTimeout)
+		defer cancel()
+		links.Go(func() { report.Handshakes = c.handshakes.TestAll(limited) })
+	}
 	services := c.handoff.Services()
 	report.Problems = warning.Texts(c.warnings())
 	report.Heard = c.cfg.NetworkTest.Exchange(ctx, spec.TestRequest{Node: c.cfg.Node, Nonce: r.Nonce, Window: r.Window, Services: services})

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -56,6 +57,12 @@ func (s *server) peerAPI() http.Handler {
 	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.store.State, s.peers)))
 	if s.segment != nil {
 		mux.Handle("POST "+segment.Path, api.Serve(s.segment.Answer))
+	}
+	if h := s.handshakes; h != nil {
+		mux.Handle("POST "+handshake.ReportPath, api.Serve(h.Answer))
+		mux.Handle("POST "+handshake.SurveyPath, api.Serve(h.BusyPorts))
+		mux.Handle("POST "+handshake.ClientPath, api.Serve(h.Client))
+		mux.Handle("POST "+handshake.TestPath, api.Serve(h.Connect))
 	}
 	if s.survivor == nil {
 		return mux

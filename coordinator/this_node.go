@@ -10,6 +10,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/leader"
@@ -33,27 +34,28 @@ type thisNode struct {
 	process  int64
 	renewals atomic.Uint64 // how many the process has made
 
-	progress  *protocol.ProgressBoard
-	voter     *lease.Voter
-	leader    *leader.Leader
-	client    *leader.Client // asks the leader, which may be this node
-	holder    *lease.Holder
-	ready     *readiness.Node
-	handoff   *handoff.Node
-	survivor  *survivor.Survivor // nil on a witness
-	segment   *segment.Monitor   // nil on a witness
-	learned   chan struct{}      // the survivor may know of other virtual IPs
-	prefer    atomic.Pointer[map[string]string]
-	file      *fileState
-	disk      *watch.Disk
-	resources *watch.Resources
-	foreign   *watch.ForeignFrames
-	traffic   *watch.Traffic
-	others    *watch.OtherClusters
-	history   *event.History
-	web       *web.Server
-	hooks     *hook.Hooks
-	commits   *metrics.Histogram // how long they take while this node leads
+	progress   *protocol.ProgressBoard
+	voter      *lease.Voter
+	leader     *leader.Leader
+	client     *leader.Client // asks the leader, which may be this node
+	holder     *lease.Holder
+	ready      *readiness.Node
+	handoff    *handoff.Node
+	survivor   *survivor.Survivor // nil on a witness
+	segment    *segment.Monitor   // nil on a witness
+	handshakes *handshake.Monitor // nil on a witness, and with watch_handshakes: false
+	learned    chan struct{}      // the survivor may know of other virtual IPs
+	prefer     atomic.Pointer[map[string]string]
+	file       *fileState
+	disk       *watch.Disk
+	resources  *watch.Resources
+	foreign    *watch.ForeignFrames
+	traffic    *watch.Traffic
+	others     *watch.OtherClusters
+	history    *event.History
+	web        *web.Server
+	hooks      *hook.Hooks
+	commits    *metrics.Histogram // how long they take while this node leads
 }
 
 // newThisNode creates the parts. Some need the node itself, which is complete when this function
@@ -97,6 +99,12 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		n.survivor = survivor.New(survivor.Config{
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
+		})
+	}
+	if cfg.Handshakes != nil {
+		n.handshakes = handshake.New(handshake.Config{
+			Node: cfg.Node, State: servedStore{store, n}.State, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
+			Answers: n.Answers, Alone: n.Alone, Peers: peers, Log: log,
 		})
 	}
 	n.addWatchers()

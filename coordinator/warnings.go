@@ -39,6 +39,9 @@ func (n *thisNode) warnings() []warning.Warning {
 	all = append(all, warning.HTTPFailed.Each(n.web.Problems())...)
 	all = append(all, n.hooks.Warnings()...)
 	all = append(all, watch.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
+	if n.handshakes != nil {
+		all = append(all, n.handshakes.Warnings()...)
+	}
 	current, _, _ := n.holder.Status(time.Now())
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
 		return all

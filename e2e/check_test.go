@@ -274,5 +274,5 @@ func TestCheckFindsARouterThatLearnsNoMulticastMAC(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	finds("warn", "the default gateway 192.168.56.121 replies to the nodes, but not to the virtual IP")
+	finds("fail", "the default gateway 192.168.56.121 ignores ARP from the cluster MAC")
 }

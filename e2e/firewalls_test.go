@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"os"
 	"strings"
@@ -116,8 +117,14 @@ func TestFirewallsOfOthers(t *testing.T) {
 // shell runs a command on a node.
 func shell(t *testing.T, n *lab.Node, command string) {
 	t.Helper()
+	shellBy(t, n.Namespace.Run, command)
+}
+
+// shellBy runs a command on any host or switch.
+func shellBy(t *testing.T, run func(context.Context, lab.Command) (lab.Result, error), command string) {
+	t.Helper()
 	env := []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin:/sbin"}
-	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: "/bin/sh", Args: []string{"-c", command}, Env: env})
+	r, err := run(t.Context(), lab.Command{Path: "/bin/sh", Args: []string{"-c", command}, Env: env})
 	if err != nil || r.Code != 0 {
 		t.Fatalf("%s: %v, status %d\n%s%s", command, err, r.Code, r.Stdout, r.Stderr)
 	}

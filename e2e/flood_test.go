@@ -42,7 +42,7 @@ func TestAFloodAtMovingBuckets(t *testing.T) {
 		frames := c.spoofed()
 		ctx, stop := context.WithCancel(t.Context())
 		sent := make(chan int)
-		go func() { sent <- c.flood(ctx, frames) }()
+		go func() { sent <- flood(ctx, t, c.lab.Clients[1], *floodRate, frames) }()
 		c.wait()
 		c.handOver()
 		sharesBecome(t, c.third, c.next.Name, func(own int) bool { return own >= 341 })
@@ -101,8 +101,7 @@ func (c handMove) spoofed() [][]byte {
 }
 
 // flood sends the frames again and again until ctx ends, and returns their number.
-func (c handMove) flood(ctx context.Context, frames [][]byte) (sent int) {
-	flooder := c.lab.Clients[1]
+func flood(ctx context.Context, t *testing.T, flooder *lab.Client, rate int, frames [][]byte) (sent int) {
 	var conn *packet.Conn
 	err := flooder.Do(func() error {
 		ifi, err := net.InterfaceByName(flooder.Port.Device)
@@ -112,7 +111,7 @@ func (c handMove) flood(ctx context.Context, frames [][]byte) (sent int) {
 		return err
 	})
 	if err != nil {
-		c.t.Error(err)
+		t.Error(err)
 		return 0
 	}
 	defer conn.Close()
@@ -123,13 +122,13 @@ func (c handMove) flood(ctx context.Context, frames [][]byte) (sent int) {
 		select {
 		case <-ctx.Done():
 			if refused > sent/10 {
-				c.t.Errorf("%d of %d frames were not sent", refused, sent)
+				t.Errorf("%d of %d frames were not sent", refused, sent)
 			}
 			return sent
 		case <-tick.C:
 		}
-		most := sent + *floodRate/100 // after a pause, do not send all missed frames at once
-		for due := int(time.Since(start).Seconds() * float64(*floodRate)); sent < min(due, most); sent++ {
+		most := sent + max(rate/100, 1) // after a pause, do not send all missed frames at once
+		for due := int(time.Since(start).Seconds() * float64(rate)); sent < min(due, most); sent++ {
 			f := frames[sent%len(frames)]
 			if _, err := conn.WriteTo(f, &packet.Addr{HardwareAddr: net.HardwareAddr(f[:6])}); err != nil {
 				refused++

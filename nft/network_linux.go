@@ -16,10 +16,13 @@ func (p *Plane) Announce(services []spec.Service) error { return frames.Announce
 func (p *Plane) AddressConflicts() []spec.Conflict { return p.conflicts.Conflicts() }
 
 // A NetworkTest examines this node and the networks of its services.
-type NetworkTest struct{ frames *frames.Tester }
+type NetworkTest struct {
+	frames *frames.Tester
+	plane  *Plane
+}
 
 // NetworkTest returns a test for the network namespace of the Plane.
-func (p *Plane) NetworkTest() NetworkTest { return NetworkTest{frames.NewTester(p.taps)} }
+func (p *Plane) NetworkTest() NetworkTest { return NetworkTest{frames.NewTester(p.taps), p} }
 
 // Run listens for queriers on the interfaces until ctx ends. See [frames.Tester.Run].
 func (t NetworkTest) Run(ctx context.Context, interfaces []string) error {
@@ -44,6 +47,10 @@ func (t NetworkTest) Greetings() []spec.Greeting { return t.frames.Greetings() }
 // package frames.
 func (t NetworkTest) SendBeacon(to []spec.Address, message []byte) error {
 	return t.frames.SendBeacon(to, message)
+}
+
+func (t NetworkTest) SendFullBeacon(to spec.Address, message []byte) error {
+	return t.frames.SendFullBeacon(to, message)
 }
 
 func (t NetworkTest) Beacons() [][]byte { return t.frames.Beacons() }

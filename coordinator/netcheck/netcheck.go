@@ -18,6 +18,8 @@ type Report struct {
 	Heard []spec.TestResult `json:"heard"`
 	// Relayed has a result for each unicast address.
 	Relayed []RelayResult `json:"relayed,omitempty"`
+	// Handshakes are the test handshakes that other nodes have made with this one.
+	Handshakes []Handshake `json:"handshakes,omitempty"`
 	// Findings are faults of the node's own kernel and settings.
 	Findings []Finding `json:"findings"`
 	// Links are the node's connections to the other nodes.
@@ -83,7 +85,7 @@ func Analyse(reports []Report) []Finding {
 	for _, service := range servicesOf(reports) {
 		findings = append(findings, checkNetwork(service, reports)...)
 	}
-	findings = append(findings, checkLinks(reports)...)
+	findings = slices.Concat(findings, Handshakes(reports), checkLinks(reports))
 	for _, r := range reports {
 		if r.Error != "" && !unreached(r.Node, reports) {
 			findings = append(findings, Finding{

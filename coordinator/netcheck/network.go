@@ -170,11 +170,32 @@ func (n *network) pings(g spec.Gateway) bool {
 	return slices.ContainsFunc(n.nodes, func(node node) bool { return node.GatewayPings && *node.Gateway == g })
 }
 
-// sends reports whether a host has sent packets to the shared address, whatever the MAC.
-func (n *network) sends(mac string) bool {
-	return slices.ContainsFunc(n.nodes, func(node node) bool {
-		return slices.ContainsFunc(node.Senders, func(s spec.Sender) bool { return s.MAC == mac && s.Cluster+s.Other > 0 })
-	})
+// refuses reports whether a gateway answers no node's ARP request from the cluster MAC.
+func (n *network) refuses(g spec.Gateway) bool {
+	asked := slices.DeleteFunc(slices.Clone(n.nodes), func(node node) bool { return node.Gateway == nil || *node.Gateway != g })
+	return len(asked) > 0 && !slices.ContainsFunc(asked, func(node node) bool { return !node.GatewayRefuses })
+}
+
+// sent counts the packets of a host to the shared address: at the cluster MAC, and at others.
+func (n *network) sent(mac string) (cluster, other int) {
+	for _, node := range n.nodes {
+		for _, s := range node.Senders {
+			if s.MAC == mac {
+				cluster, other = cluster+s.Cluster, other+s.Other
+			}
+		}
+	}
+	return cluster, other
+}
+
+// fails reports a gateway that has not sent to the shared address the right way, although it should have, or is known
+// not to learn that. An entry from the time before Earshot leads to one node's MAC, and proves nothing.
+func (n *network) fails(g spec.Gateway) bool {
+	cluster, other := n.sent(g.MAC)
+	if n.unicast() {
+		return n.pings(g) && cluster+other == 0
+	}
+	return cluster == 0 && (n.pings(g) || n.refuses(g) || other > 0)
 }
 
 // checkGateways finds default gateways that do not answer, or not at the shared address.
@@ -195,8 +216,20 @@ func (n *network) checkGateways() {
 			})
 			continue
 		}
-		switch {
-		case !n.pings(g) || n.sends(g.MAC):
+		switch _, other := n.sent(g.MAC); {
+		case !n.fails(g), other > 0: // checkSenders names that
+		case !n.unicast() && n.refuses(g):
+			f := Finding{
+				Severity: spec.Warn, // it may have a static entry
+				What: fmt.Sprintf("the default gateway %s ignores ARP from the cluster MAC, or a switch port drops that. Without a static entry there, clients behind it are not served",
+					g.Address),
+				Mend: UnicastCommand(n.firstService()),
+				Note: fmt.Sprintf("or see `earshot check --for VENDOR`, for an ARP entry of %s at %s", n.nodes[0].Address, n.mac()),
+			}
+			if n.pings(g) { // it would have answered by that entry
+				f.Severity = spec.Fail
+			}
+			n.add(f)
 		case n.unicast():
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings

@@ -97,7 +97,7 @@ func GatewayFails(reports []Report) bool {
 }
 
 func (n *network) gatewayFails() bool {
-	return slices.ContainsFunc(n.gateways(), func(g spec.Gateway) bool { return n.pings(g) && !n.sends(g.MAC) })
+	return slices.ContainsFunc(n.gateways(), n.fails)
 }
 
 func (n *network) filtersClusterMAC() bool {

@@ -26,6 +26,17 @@ const unchecked = "its check has not passed yet"
 // A check that has no result yet changes nothing if the kernel is answering clients: a node whose
 // agent restarts keeps its buckets. Otherwise the check has to pass first.
 func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) {
+	reasons, fallback = n.unfit()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for service, why := range n.handshakes { // last: any other reason is nearer to the cause
+		reasons[service] = cmp.Or(reasons[service], why)
+	}
+	return reasons, fallback
+}
+
+// unfit is NotReady without the watch over handshakes.
+func (n *Node) unfit() (reasons map[string]string, fallback map[string]bool) {
 	// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
 	st, verdicts, fallbacks, barred := n.verdicts()
 	n.mu.Lock()
@@ -131,6 +142,11 @@ func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
 	n.setNetwork(func() { n.cutOff, n.noRoute = cutOff, noRoute })
 }
 
+// SetHandshakes takes in the services whose handshakes fail here and complete on other nodes. Their flows drain.
+func (n *Node) SetHandshakes(reasons map[string]string) {
+	n.setNetwork(func() { n.handshakes = reasons })
+}
+
 // LinkDown reports that SetUnreachable has named the service.
 func (n *Node) LinkDown(service string) bool {
 	n.mu.Lock()
@@ -141,11 +157,12 @@ func (n *Node) LinkDown(service string) bool {
 // cutOffFor is how long a node has been cut off at least when the segment test finds it.
 const cutOffFor = 1500 * time.Millisecond
 
-// merged has the reasons of both maps, and those of the second where both have one.
-func merged(a, b map[string]string) map[string]string {
+// merged has the reasons of all maps, and those of the last where several have one.
+func merged(each ...map[string]string) map[string]string {
 	all := map[string]string{}
-	maps.Copy(all, a)
-	maps.Copy(all, b)
+	for _, reasons := range each {
+		maps.Copy(all, reasons)
+	}
 	return all
 }
 
@@ -153,7 +170,7 @@ func merged(a, b map[string]string) map[string]string {
 func (n *Node) setNetwork(change func()) {
 	now := time.Now()
 	n.mu.Lock()
-	before := merged(n.noRoute, n.unreachable)
+	before := merged(n.handshakes, n.noRoute, n.unreachable)
 	change()
 	n.unreachable = merged(n.cutOff, n.linkDown)
 	since := map[string]time.Time{}
@@ -168,7 +185,7 @@ func (n *Node) setNetwork(change func()) {
 		}
 	}
 	n.since = since
-	reasons := merged(n.noRoute, n.unreachable)
+	reasons := merged(n.handshakes, n.noRoute, n.unreachable)
 	n.mu.Unlock()
 	if maps.Equal(before, reasons) {
 		return

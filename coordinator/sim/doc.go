@@ -32,6 +32,8 @@
 // flows are still asked about (P24) does not count as open, and the bounds of I2 are a lease longer
 // for the fault, and for each command that may move the bucket again.
 //
+// The handshakes that agents sample are a model of their own, with clients only while a fault or a script wants them.
+//
 // With -sim.unicast, clients send to one node's MAC, and kernels relay. A bucket then counts as open only
 // where its frames arrive. There are more faults: isolated ports, a new MAC, and a change of the mode.
 //

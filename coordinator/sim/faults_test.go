@@ -1,6 +1,10 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"earshot/nft/spec"
+)
 
 // fault is one kind of fault.
 type fault struct {
@@ -62,6 +66,10 @@ func faults() []fault {
 		{"port sends nothing", segmentBound, lasting(sendsNothing)},
 		{"default route lost", segmentBound, lasting(routeLost)},
 		{"dead uplink", segmentBound, lasting(deadUplink)},
+		{"firewall drops clients", handshakeBound, amidClients(4*time.Second, block(blockage{step: spec.StepDropped}))},
+		{"firewall resets clients", handshakeBound, amidClients(2*time.Second, block(blockage{step: spec.StepReset}))},
+		{"gateway sends to one node", one, amidClients(time.Second, straysTo)},
+		{"port drops large frames", one, amidClients(7*time.Second, smallMTU)},
 		{"kernel slow", hung, kernelSlow},
 		{"kernel refuses", hung, kernelRefuses},
 		{"leader hands over", one, handOver},

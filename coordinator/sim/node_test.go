@@ -107,9 +107,9 @@ func (n *node) start() {
 	kernel := coordinator.Kernel(kernelPort{p, n.kernel})
 	cfg.Wire, cfg.BeaconKey = &wirePort{process: p, news: make(chan struct{}, 1)}, []byte("key")
 	p.wire = cfg.Wire.(*wirePort)
-	cfg.Segment, cfg.NetworkTest = p.wire, p.wire
+	cfg.Segment, cfg.NetworkTest, cfg.Handshakes = p.wire, p.wire, p.wire
 	if n.witness { // as cmd/earshot has it
-		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.NetworkTest = nil, nil, nil, nil, nil
+		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.NetworkTest, cfg.Handshakes = nil, nil, nil, nil, nil, nil
 	}
 	p.agent = coordinator.New(cfg, storePort{p, p.store}, kernel, api.NewPeers(p.store.Client()), w.log.logOf(n, w.logLevel))
 	n.proc = p

@@ -307,11 +307,22 @@ func (f *fabric) lacks(rule string) bool {
 }
 
 func (p *wirePort) SendRelayTest(a spec.Address, message []byte) error {
+	return p.sendRelayTest(a, message, true)
+}
+
+func (p *wirePort) SendShortRelayTest(a spec.Address, message []byte) error {
+	return p.sendRelayTest(a, message, false)
+}
+
+func (p *wirePort) sendRelayTest(a spec.Address, message []byte, full bool) error {
 	if !p.runs() {
 		return errGone
 	}
 	w := p.node.world
 	for _, to := range w.all() {
+		if full && !w.air.fits(p.node, to) {
+			continue
+		}
 		if slices.Contains(a.Relay().Peers, w.fabric.macOf(to)) && (w.air.carries(w, p.node.i, to.i) || w.fabric.lacks("U10")) {
 			time.AfterFunc(w.random.around(latency), func() {
 				if q := to.running(); q != nil && q.wire != nil {

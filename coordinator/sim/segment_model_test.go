@@ -22,6 +22,8 @@ type switchPort struct {
 	mute      int // nothing leaves
 	deaf      int // nothing arrives
 	noRoute   int
+	smallMTU  int // full-size frames pass in neither direction
+	blocked   int // handshakes fail: see blockage
 }
 
 // reaches reports whether a frame to the cluster MAC gets from this port to another.
@@ -39,7 +41,7 @@ type outside struct {
 func (w *world) changePort(n *node, change func(*switchPort)) {
 	var now switchPort
 	w.air.change(func(a *air) { change(&a.ports[n.i]); now = a.ports[n.i] })
-	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{} })
+	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
 	w.traffic.carrierChanged(n)
 	w.fabric.refresh()
 }
@@ -57,6 +59,7 @@ var (
 	filtered     = portFault(func(p *switchPort) *int { return &p.filtered })
 	sendsNothing = portFault(func(p *switchPort) *int { return &p.mute })
 	getsNothing  = portFault(func(p *switchPort) *int { return &p.deaf })
+	smallMTU     = portFault(func(p *switchPort) *int { return &p.smallMTU })
 	routeLost    = portFault(func(p *switchPort) *int { return &p.noRoute })
 )
 
@@ -81,6 +84,22 @@ func lasting(do func(*world, *node, time.Duration) func()) func(*world, *node, t
 			w.active.Add(1)
 			w.after(3*length, func() {
 				repair()
+				w.active.Add(-1)
+			})
+		}
+	}
+}
+
+// amidClients lets a fault meet clients, and last longer by the time that the agents take to find it.
+func amidClients(longer time.Duration, do func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
+	return func(w *world, n *node, length time.Duration) func() {
+		w.handshakes.change(func(h *handshakes) { h.rate, h.clients = h.rate+40, 2*webBuckets })
+		repair := do(w, n, length)
+		return func() {
+			w.active.Add(1)
+			w.after(longer, func() {
+				repair()
+				w.handshakes.change(func(h *handshakes) { h.rate -= 40 })
 				w.active.Add(-1)
 			})
 		}

@@ -83,6 +83,8 @@ type wirePort struct {
 	probe    gatewayProbe
 	watches  bool // for clients
 	listens  bool // on the node's interface
+
+	sampler sampler // only the watch over handshakes uses it
 }
 
 // others are the running processes that a frame of this one reaches.
@@ -96,6 +98,21 @@ func (p *wirePort) reach(do func(to *node)) {
 }
 
 func (p *wirePort) SendBeacon(addresses []spec.Address, message []byte) error {
+	return p.sendBeacon(addresses, message, false)
+}
+
+func (p *wirePort) SendFullBeacon(to spec.Address, message []byte) error {
+	return p.sendBeacon([]spec.Address{to}, message, true)
+}
+
+// fits reports whether a full-size frame passes between two nodes.
+func (a *air) fits(from, to *node) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ports[from.i].smallMTU+a.ports[to.i].smallMTU == 0
+}
+
+func (p *wirePort) sendBeacon(addresses []spec.Address, message []byte, full bool) error {
 	if !p.runs() {
 		return errGone
 	}
@@ -106,6 +123,9 @@ func (p *wirePort) SendBeacon(addresses []spec.Address, message []byte) error {
 		return spec.NoInterface(addresses[0].Interface)
 	}
 	p.reach(func(to *node) {
+		if full && !p.node.world.air.fits(p.node, to) {
+			return
+		}
 		if q := to.running(); q != nil && q.wire != nil && q.wire.open() && p.node.world.fabric.addressed(addresses[0], to) {
 			q.wire.receive(func() {
 				q.wire.waiting = append(q.wire.waiting[max(len(q.wire.waiting)-1023, 0):], message)

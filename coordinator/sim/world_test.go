@@ -24,6 +24,7 @@ type world struct {
 	log          *eventLog
 	network      *network
 	air          air
+	handshakes   handshakes
 	fabric       fabric
 	apart        bool          // the nodes do not hear each other on the air, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after the air has healed

@@ -44,7 +44,7 @@ func faults(nodes int) []fault {
 		{name: "starve", weight: 2, losesQuorum: true, inject: (*injection).starve},
 		{name: "pause leader, kill another", weight: 2, losesQuorum: true, inject: (*injection).pauseAndKill},
 	}
-	all = slices.Concat(all, diskFaults(), segmentFaults())
+	all = slices.Concat(all, diskFaults(), segmentFaults(), handshakeFaults())
 	if nodes == 2 {
 		return append(all, pairFaults()...)
 	}

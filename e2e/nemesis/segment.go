@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"earshot/e2e/lab"
@@ -20,15 +21,15 @@ func segmentFaults() []fault {
 }
 
 func (a *injection) wrongVLAN(n *lab.Node) error {
-	return errors.Join(a.CutOffClients(n), a.staysCutOff(n), a.Heal())
+	return errors.Join(a.CutOffClients(n), a.staysUnfit(n, web, echo), a.Heal())
 }
 
 func (a *injection) filterClusterMAC(n *lab.Node) error {
-	return errors.Join(n.Port.SetPort("multicast_flood", "0"), a.staysCutOff(n), n.Port.SetPort("multicast_flood", "1"))
+	return errors.Join(n.Port.SetPort("multicast_flood", "0"), a.staysUnfit(n, web, echo), n.Port.SetPort("multicast_flood", "1"))
 }
 
-// staysCutOff lets the fault last. After a long one the node must have given up its buckets.
-func (a *injection) staysCutOff(n *lab.Node) error {
+// staysUnfit lets the fault last. After a long one the node must have given up its buckets of the services.
+func (a *injection) staysUnfit(n *lab.Node, services ...string) error {
 	length := a.randomTime(700*time.Millisecond, 8*time.Second)
 	a.note("for %v", length)
 	if err := a.wait(length); err != nil || length < noticeLimit || a.o.lease > time.Second {
@@ -40,8 +41,8 @@ func (a *injection) staysCutOff(n *lab.Node) error {
 	}
 	for _, v := range s.Services {
 		shares, err := lab.Shares(v)
-		if err == nil && shares[n.Name] > 0 {
-			a.broken = append(a.broken, fmt.Errorf("%w: %s is cut off and keeps %d buckets of %s", errViolation, n.Name, shares[n.Name], v.Name))
+		if err == nil && shares[n.Name] > 0 && slices.Contains(services, v.Name) {
+			a.broken = append(a.broken, fmt.Errorf("%w: %s fails its clients and keeps %d buckets of %s", errViolation, n.Name, shares[n.Name], v.Name))
 		}
 	}
 	return nil

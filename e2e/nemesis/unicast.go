@@ -11,7 +11,7 @@ import (
 
 // unicastFaults are the faults of a cluster in mac_mode unicast, given those of other clusters.
 func unicastFaults(all []fault) []fault {
-	all = slices.DeleteFunc(all, func(f fault) bool { return f.name == "cluster MAC filtered" })
+	all = slices.DeleteFunc(all, func(f fault) bool { return f.name == "cluster MAC filtered" || f.name == "clients send to one node" })
 	return append(all,
 		fault{name: "entry loses power", weight: 3, inject: onEntry((*injection).powerLoss)},
 		fault{name: "entry restarts", weight: 2, inject: onEntry((*injection).cleanRestart)},

@@ -41,11 +41,20 @@ var (
 		"One of two nodes serves alone, but not this service, which has `quorum_loss: fence`.",
 		"Start the other node. If it is permanently lost, run `earshot recover`.")
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
-		"The node's health check fails, its interface is missing or down, or clients do not reach it. Other nodes take its clients of this service.",
+		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service.",
 		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
 	ServerBusy = row("server_busy", Service, Warn, MaybeClients,
 		"The node's server is too slow for its health check, but works for its clients. It keeps them, because their load would overload the next node.",
 		"Give the server more workers, limit the requests of a single client, or add a node. If only this node is slow, take it out with `earshot out`.")
+	HandshakesFail = row("handshakes_fail", Service, Critical, SomeClients,
+		"Most clients of a port do not complete their handshakes with the node. No other node does better, so nothing moves.",
+		"The warning names the step that fails and its likely causes. `earshot check` tests each port of each node over the wire.")
+	HandshakesUnfinished = row("handshakes_unfinished", Service, Warn, MaybeClients,
+		"The node's SYN-ACKs get no ACK, and nobody tries again. That is a SYN flood, which may hide clients that are served, or a firewall that drops the ACKs.",
+		"Try the service from a client. If that works, filter the flood upstream and keep `net.ipv4.tcp_syncookies` on. Otherwise run `earshot check`.")
+	WrongSource = row("wrong_source", Service, Critical, MaybeClients,
+		"A UDP server replies from the node's own address in place of the virtual IP. Most clients and all NAT routers drop such replies.",
+		"Bind the server to the virtual IP, or turn on its option for hosts with several addresses, such as OpenVPN's `multihome`.")
 	RedirectFamily = row("redirect_family", Service, Warn, NoClients,
 		"The service has `local_clients: redirect`, but other nodes cannot send their local clients to this node.",
 		"Give the node a `listen` address of the same IP version as the virtual IP.")
@@ -111,6 +120,15 @@ var (
 	OtherCluster = row("other_cluster", Address, Critical, SomeClients,
 		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or nodes run again that `earshot recover` gave up.",
 		"Stop the agents of one cluster, and run `earshot flush` on its nodes.")
+	Unresolved = row("unresolved", Address, Critical, SomeClients,
+		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies.",
+		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted.")
+	WrongMAC = row("wrong_mac", Address, Critical, SomeClients,
+		"A router or host sends frames for the virtual IP to one node's MAC in place of the cluster MAC. The other nodes do not get them.",
+		"Delete its ARP or neighbour entry for the virtual IP, which may be from the time before Earshot. If it does not learn the cluster MAC, run `earshot service set SERVICE mac_mode=unicast`.")
+	LargeFramesLost = row("large_frames_lost", Interface, Warn, MaybeClients,
+		"Small frames pass between the nodes, and frames of the interface's MTU do not. Clients connect, and large requests or replies hang.",
+		"Raise the MTU of the nodes' switch ports and of the links between their switches, or lower the interface's: `ip link set dev INTERFACE mtu 1500`.")
 	FramesLost = row("frames_lost", Interface, Warn, MaybeClients,
 		"Other nodes' frames to the cluster MAC do not arrive, so those of clients may not either. No node is better off, so nothing moves.",
 		"`earshot check` names the reason, which is mostly IGMP snooping or a switch that drops unknown multicast. `mac_mode: unicast` needs no multicast.")

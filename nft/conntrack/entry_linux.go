@@ -54,8 +54,12 @@ const (
 	stateClose       = 8
 )
 
-// statusOffload is IPS_OFFLOAD in the status of an entry: the flow is in a flowtable.
-const statusOffload = 1 << 14
+// Bits in the status of an entry (enum ip_conntrack_status).
+const (
+	statusReplied = 1 << 1
+	statusAssured = 1 << 2  // of TCP: the handshake is complete
+	statusOffload = 1 << 14 // the flow is in a flowtable
+)
 
 // A tuple is one direction of a flow. Ports are 0 if the protocol has none.
 type tuple struct{ client, server netip.AddrPort }
@@ -69,6 +73,7 @@ type entry struct {
 	began     time.Time     // zero if the kernel does not record it
 	left      time.Duration // until conntrack removes the entry
 	offloaded bool          // it is in a flowtable
+	status    uint64
 }
 
 // socket returns the flow as the socket of the server has it. It differs from the original tuple if
@@ -80,7 +85,8 @@ func readEntry(body []byte) (e entry) {
 	e.protocol, e.original = readTuple(conn.Attribute(b, attrOriginal))
 	_, e.reply = readTuple(conn.Attribute(b, attrReply))
 	e.state = byte(number(conn.Attribute(b, attrProtoInfo, attrInfoTCP, attrTCPState)))
-	e.offloaded = number(conn.Attribute(b, attrStatus))&statusOffload != 0
+	e.status = number(conn.Attribute(b, attrStatus))
+	e.offloaded = e.status&statusOffload != 0
 	if e.offloaded && e.protocol == unix.IPPROTO_TCP && e.state == 0 {
 		// The kernel gives no state for such a flow. It leaves the flowtable with its first FIN or reset.
 		e.state = stateEstablished

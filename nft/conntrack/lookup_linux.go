@@ -1,7 +1,6 @@
 package conntrack
 
 import (
-	"fmt"
 	"time"
 
 	"earshot/nft/conn"
@@ -16,17 +15,11 @@ import (
 // other conntrack zones than 0 are not found.
 func (t *Table) Has(flows []spec.Flow) ([]bool, error) {
 	has := make([]bool, len(flows))
-	err := t.lookups.use(func(c *conn.Netfilter) error {
-		for at := 0; at < len(flows); at += atOnce {
-			end := min(at+atOnce, len(flows))
-			if err := find(c, flows[at:end], has[at:end], t.lookups.ended); err != nil {
-				return err
-			}
-		}
-		return nil
+	err := t.lookUp(flows, func(i int, e entry) {
+		has[i] = flows[i].Protocol != spec.TCP || e.original.client.Addr() == flows[i].Client.Addr() && !t.lookups.ended.longAgo(e)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look up flows: %w", err)
+		return nil, err
 	}
 	return has, nil
 }

@@ -29,9 +29,23 @@ func (t *Table) list(take func(e entry, body []byte)) error {
 	return nil
 }
 
-// find sets has[i] if this node has flows[i]. Conntrack also finds an entry by its reply tuple, so
-// a TCP connection must begin with the client.
-func find(c *conn.Netfilter, flows []spec.Flow, has []bool, ended endedTimes) error {
+// lookUp gives take the entry of each flow that has one. Conntrack also finds an entry by its reply tuple.
+func (t *Table) lookUp(flows []spec.Flow, take func(i int, e entry)) error {
+	err := t.lookups.use(func(c *conn.Netfilter) error {
+		for at := 0; at < len(flows); at += atOnce {
+			if err := find(c, flows[at:min(at+atOnce, len(flows))], func(i int, e entry) { take(at+i, e) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("look up flows: %w", err)
+	}
+	return nil
+}
+
+func find(c *conn.Netfilter, flows []spec.Flow, take func(i int, e entry)) error {
 	var m []byte
 	for i, f := range flows {
 		start := len(m)
@@ -42,9 +56,7 @@ func find(c *conn.Netfilter, flows []spec.Flow, has []bool, ended endedTimes) er
 	return c.Converse(m, len(flows), func(i int, kind uint16, body []byte) error {
 		switch kind {
 		case messageEntry:
-			e := readEntry(body)
-			has[i] = flows[i].Protocol != spec.TCP ||
-				e.original.client.Addr() == flows[i].Client.Addr() && !ended.longAgo(e)
+			take(i, readEntry(body))
 		case unix.NLMSG_ERROR:
 			// ENOENT: there is no such flow. EINVAL: there can be none, as for an ICMP message that
 			// is no query.

@@ -79,7 +79,7 @@ func (b *beacons) hear(frame []byte) {
 	if len(b.waiting) == maxBeacons { // the newest ones show who is heard
 		b.waiting = b.waiting[1:]
 	}
-	b.waiting = append(b.waiting, bytes.Clone(message))
+	b.waiting = append(b.waiting, bytes.Clone(message[:min(len(message), logCopied)]))
 	b.mu.Unlock()
 	b.signal()
 }
@@ -144,12 +144,17 @@ func (t *Tester) SendBeacon(to []spec.Address, message []byte) error {
 	return errors.Join(failed...)
 }
 
-// send sends a message as a frame of this kind.
-func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte) error {
-	return b.sendUpTo(maxPacket, in, a, kind, message)
+// SendFullBeacon sends a beacon to the cluster MAC that is as large as the smallest MTU of the nodes.
+func (t *Tester) SendFullBeacon(to spec.Address, message []byte) error {
+	return t.beacons.sendUpTo(maxPacket, network{to.Interface, to.Addr.Is6()}, to, beacon, message)
 }
 
-// sendUpTo pads a relay test to no more than size bytes.
+// send sends a message as a frame of this kind, without padding.
+func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte) error {
+	return b.sendUpTo(0, in, a, kind, message)
+}
+
+// sendUpTo pads a frame to no more than size bytes.
 func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, message []byte) error {
 	b.mu.Lock()
 	out, from := b.taps[in], b.own[in]
@@ -170,7 +175,7 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 		b.mu.Unlock()
 	}
 	own := facts{returnsQuestions: true}
-	if kind == relayTest {
+	if kind == relayTest || kind == beacon {
 		own.mtu = out.mtu()
 	}
 	body := append(testFrame{kind: kind, nonce: own.nonce()}.body()[:beaconHeader], message...)
@@ -183,6 +188,10 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 		from.Addr = foreignAddress(a.Addr)
 	}
 	frame.Payload = controlPacket(from.Addr, a.Addr, body)
+	if kind == beacon && size > 0 {
+		padding := min(size, own.mtu, b.smallestMTU(a.Addr)) - len(frame.Payload)
+		frame.Payload = controlPacket(from.Addr, a.Addr, append(body, make([]byte, max(padding, 0))...))
+	}
 	if relay.On() {
 		frame.Source = relay.Self[:] // the tap has the MAC of the time when it was opened
 	}

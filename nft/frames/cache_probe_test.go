@@ -52,13 +52,13 @@ func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
 			kind       testKind
 			told, want facts
 		}{
-			{relayTest, facts{true, 9000}, facts{true, 9000}},
-			{beacon, facts{true, 0}, facts{true, 9000}},
+			{relayTest, facts{returnsQuestions: true, mtu: 9000}, facts{returnsQuestions: true, mtu: 9000}},
+			{beacon, facts{returnsQuestions: true, mtu: 4000}, facts{returnsQuestions: true, mtu: 4000}},
 			{beacon, facts{}, facts{}},
 		} {
 			body := append(testFrame{kind: tt.kind, nonce: tt.told.nonce()}.body()[:beaconHeader], "hello"...)
 			b.hear(slices.Concat([]byte{2, 0, 0, 0, 0, 1}, peer[:], protocol, controlPacket(foreignAddress(vip), vip, body)))
-			if got, heard := b.factsOf(peer, vip); !heard || got != tt.want {
+			if got, heard := b.factsOf(peer, vip); !heard || got.nonce() != tt.want.nonce() {
 				t.Errorf("%s, after %+v: %+v", vip, tt.told, got)
 			}
 		}

@@ -93,7 +93,10 @@ func (w *ConflictWatcher) forget(watched map[place]bool) {
 func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	heard := make(chan struct{}, 1)
 	p := prober{Address: a, marked: true}
-	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), claimFilter(a.Addr), func(frame []byte) {
+	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), aboutFilter(a.Addr), func(frame []byte) {
+		if q, asks := parseQuestion(a.Addr, frame); asks && !w.isNode(a, q.MAC[:]) { // one of two nodes asks for the other's lease
+			w.taps.questions.put(q)
+		}
 		if mac := (prober{Address: a}).otherMAC(frame); mac != nil && !w.isNode(a, mac) {
 			w.note(a, mac)
 			select {

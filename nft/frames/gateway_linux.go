@@ -3,9 +3,12 @@ package frames
 import (
 	"encoding/binary"
 	"net"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 
+	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ethernet"
 	"golang.org/x/sys/unix"
 
@@ -18,16 +21,21 @@ const pingTime = 300 * time.Millisecond
 
 // askGateway finds the MAC of the default gateway, and whether it answers pings of this node. It also
 // pings it from the shared address. Some routers never learn a multicast MAC by ARP (RFC 1812), so
-// they cannot answer that one. An answer shows among the senders to the address.
-func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings bool) {
+// they cannot answer that one. An answer shows among the senders to the address. Many gateways answer no
+// ping at all, so it is also asked by ARP from the cluster MAC.
+func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses bool) {
 	g = &spec.Gateway{Address: s.gateway}
 	mac, err := FindMAC(ns, spec.Address{Addr: s.gateway, Interface: s.Interface})
 	if err != nil || mac == nil {
-		return g, false
+		return g, false, false
 	}
 	g.MAC = mac.String()
 	if s.gateway.Is6() {
-		return g, false // IPv6 has no such rule
+		return g, false, false // IPv6 has no such rule
+	}
+	var asking sync.WaitGroup
+	if !s.Relay().Unicast {
+		asking.Go(func() { refuses = s.refusesClusterMAC(ns) })
 	}
 	_ = ns.Do(func() error {
 		pings = answersPing(s.gateway.String(), s.Interface)
@@ -40,7 +48,33 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings bool) {
 		})
 		<-time.After(testEvery)
 	}
-	return g, pings
+	asking.Wait()
+	return g, pings, refuses
+}
+
+// refusesClusterMAC asks for the gateway as the shared address would. A router that answers has learned the cluster
+// MAC, also in place of an older entry. Its reply goes to that MAC, which the rules may drop after this socket.
+func (s segment) refusesClusterMAC(ns *conn.Namespace) bool {
+	p := prober{Address: spec.Address{Addr: s.gateway}, ifi: s.ifi}
+	err := ns.Do(func() (err error) {
+		filter := allOf(slices.Concat([]field{{12, 2, unix.ETH_P_ARP}}, claimFields(s.gateway), addressAt(14+24, s.Addr))...)
+		p.conn, err = listen(s.ifi, unix.ETH_P_ALL, filter)
+		return err
+	})
+	if err != nil {
+		return false
+	}
+	defer p.conn.Close()
+	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
+		if p.sendARP(arp.OperationRequest, s.MAC, s.Addr) != nil || p.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
+			return false
+		}
+		if _, _, err := p.conn.ReadFrom(make([]byte, 64)); err == nil {
+			return false
+		}
+	}
+	heard, err := p.conn.Stats() // this process may have been slower than the reply
+	return err == nil && heard.Packets == 0
 }
 
 // answersPing pings a host from this node's own address. The interface may be in a VRF.
@@ -72,11 +106,6 @@ func answersPing(host, ifname string) bool {
 // echoRequest is an ICMP message.
 func echoRequest() []byte {
 	b := append([]byte{8, 0, 0, 0}, "\x1d\x10\x00\x01earshot1"...)
-	sum := uint32(0)
-	for i := 0; i < len(b); i += 2 {
-		sum += uint32(binary.BigEndian.Uint16(b[i:]))
-	}
-	sum = sum>>16 + sum&0xffff
-	binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
+	binary.BigEndian.PutUint16(b[2:], checksum(b))
 	return b
 }

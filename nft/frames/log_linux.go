@@ -35,12 +35,14 @@ const logCopied = 512
 const logBuffer = 1 << 18
 
 // newLog reads the log by a connection that has bound it. It gives frames to take one by one, with the
-// number of the interface.
-func newLog(c *conn.Netfilter, take func(index int, frame []byte)) *reader {
+// number of the interface. What the table inet logs goes to sampled; a packet that leaves has a header of zeros.
+func newLog(c *conn.Netfilter, take func(index int, frame []byte), sampled func(frame []byte)) *reader {
 	return &reader{raw: c.Raw(), interruptAt: c.InterruptAt, take: func(b []byte) {
 		conn.EachMessage(b, func(h unix.NlMsghdr, body []byte) bool {
 			if h.Type == logPacket && len(body) >= conn.NetfilterHeader {
-				if index, frame, ok := loggedFrame(body[conn.NetfilterHeader:]); ok {
+				if index, frame, ok := loggedFrame(body[conn.NetfilterHeader:]); body[0] != unix.NFPROTO_NETDEV {
+					sampled(frame)
+				} else if ok {
 					take(index, frame)
 				}
 			}

@@ -1,8 +1,10 @@
 package frames
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
+	"time"
 
 	"earshot/nft/spec"
 )
@@ -13,6 +15,7 @@ type facts struct {
 	// returnsQuestions: its kernel sends a spec.LeaseQuestion back.
 	returnsQuestions bool
 	mtu              int // 0 if it is not told
+	heard            time.Time
 }
 
 func (f facts) nonce() uint64 {
@@ -39,17 +42,11 @@ func senderOf(frame []byte) sender {
 
 // learn keeps the facts of a frame with this message. The caller holds the lock.
 func (b *beacons) learn(frame, message []byte) {
-	if frame[0]&1 != 0 { // only unicast addresses need them
-		return
-	}
 	if len(b.peers) >= maxBeacons {
 		clear(b.peers) // living nodes tell them again
 	}
 	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
-	told := facts{returnsQuestions: nonce>>32&1 != 0, mtu: int(uint16(nonce))}
-	if told.mtu == 0 && told.returnsQuestions { // only relay tests have it
-		told.mtu = b.peers[from].mtu
-	}
+	told := facts{returnsQuestions: nonce>>32&1 != 0, mtu: int(uint16(nonce)), heard: time.Now()}
 	b.peers[from] = told
 }
 
@@ -58,4 +55,20 @@ func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ facts, heard bool
 	defer b.mu.Unlock()
 	f, heard := b.peers[sender{peer, at}]
 	return f, heard
+}
+
+// mtuLasts is how long a node's MTU counts after its last beacon.
+const mtuLasts = time.Minute
+
+// smallestMTU is that of the other nodes in the network of an address. It is usualMTU while none has told one.
+func (b *beacons) smallestMTU(at netip.Addr) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	smallest := 0
+	for from, f := range b.peers {
+		if from.at == at && f.mtu > 0 && time.Since(f.heard) < mtuLasts && (smallest == 0 || f.mtu < smallest) {
+			smallest = f.mtu
+		}
+	}
+	return cmp.Or(smallest, usualMTU)
 }

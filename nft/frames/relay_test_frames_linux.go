@@ -36,12 +36,12 @@ func foreignAddress(shared netip.Addr) netip.Addr {
 // SendRelayTest sends a message of at most 400 bytes to each peer of an address, the way a client's
 // largest packet is relayed. It returns an error if no frame has left.
 func (t *Tester) SendRelayTest(to spec.Address, message []byte) error {
-	return t.beacons.send(network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
+	return t.beacons.sendUpTo(maxPacket, network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
 }
 
 // SendShortRelayTest is SendRelayTest without the padding. It shows whether the size is why those are lost.
 func (t *Tester) SendShortRelayTest(to spec.Address, message []byte) error {
-	return t.beacons.sendUpTo(0, network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
+	return t.beacons.send(network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
 }
 
 // RelayTests returns the messages of the relay tests that have come since the last call. Zeros follow

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
+	"earshot/nft/spec"
 )
 
 // Taps hear the networks of this node. A socket for IP frames costs time for every frame that the rules let
@@ -22,6 +23,9 @@ type Taps struct {
 	// which nobody else should wait.
 	changed chan struct{}
 	nodes   atomic.Int64 // in the cluster
+
+	sightings inbox[spec.Sighting]
+	questions inbox[spec.Question]
 
 	mu     sync.Mutex // guards what follows
 	open   map[*tap]bool
@@ -105,7 +109,7 @@ func (t *Taps) ReadLog(ctx context.Context) {
 			}
 		}
 	})
-	log, bound := newLog(c, t.give), false
+	log, bound := newLog(c, t.give, t.hearSample), false
 	again(ctx, func() {
 		if bound = bound || bindLog(c) == nil; bound {
 			t.readBy(log)

@@ -130,7 +130,7 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 	var receiving sync.WaitGroup
 	receiving.Go(func() { r.Senders = s.receive(q, r.From) })
 	if s.gateway.IsValid() {
-		receiving.Go(func() { r.Gateway, r.GatewayPings = s.askGateway(t.taps.ns) })
+		receiving.Go(func() { r.Gateway, r.GatewayPings, r.GatewayRefuses = s.askGateway(t.taps.ns) })
 	}
 	err = s.send(ctx, q, until)
 	receiving.Wait()
@@ -209,6 +209,9 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts) (a
 			}
 			continue
 		}
+		if ttlOf(buf) == spec.HandshakeTTL || ttlOf(buf) == spec.RelayHandshakeTTL { // a node is no client
+			continue
+		}
 		to, mac := net.HardwareAddr(buf[:6]).String(), net.HardwareAddr(buf[6:12]).String()
 		if senders[mac] == nil && len(senders) < maxSenders {
 			senders[mac] = &spec.Sender{MAC: mac}
@@ -234,4 +237,11 @@ func protocolOf(frame []byte) byte {
 		return frame[14+6]
 	}
 	return frame[14+9]
+}
+
+func ttlOf(frame []byte) byte {
+	if frame[12] == 0x86 {
+		return frame[14+7]
+	}
+	return frame[14+8]
 }

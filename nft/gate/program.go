@@ -2,6 +2,8 @@ package gate
 
 import (
 	"github.com/cilium/ebpf/asm"
+
+	"earshot/nft/spec"
 )
 
 // A layout says where things are in the memory that the agent and the program share.
@@ -72,6 +74,7 @@ func (l layout) ip4(f files) asm.Instructions {
 		asm.LoadMem(r2, frame, 12, asm.Half), asm.JNE.Imm(r2, 0x0008, "not ip4"),
 		asm.LoadMem(r2, frame, ethernet, asm.Byte), asm.JNE.Imm(r2, 0x45, "pass"), // it has options
 		asm.LoadMem(r2, frame, ethernet+6, asm.Half), asm.And.Imm(r2, 0xff3f), asm.JNE.Imm(r2, 0, "pass"), // a fragment
+		asm.LoadMem(r2, frame, ethernet+8, asm.Byte), asm.JEq.Imm(r2, spec.HandshakeTTL, "pass"),
 	)
 	code = append(code, l.class(f, dport)...)
 	code = append(code,
@@ -91,6 +94,7 @@ func (l layout) ip6(f files) asm.Instructions {
 	code := labelled("not ip4", asm.Instructions{asm.JNE.Imm(r2, 0xdd86, "pass")})
 	code = append(code, longEnough(ethernet+40+ports)...)
 	code = append(code, asm.LoadMem(r2, frame, ethernet, asm.Byte), asm.And.Imm(r2, 0xf0), asm.JNE.Imm(r2, 0x60, "pass"))
+	code = append(code, asm.LoadMem(r2, frame, ethernet+7, asm.Byte), asm.JEq.Imm(r2, spec.HandshakeTTL, "pass"))
 	code = append(code, l.class(f, dport)...)
 	code = append(code,
 		asm.LoadMem(r1, frame, protocol, asm.Byte), asm.LSh.Imm(r1, 16), asm.Or.Reg(r2, r1), asm.StoreMem(stack, -8, r2, asm.DWord),

@@ -68,30 +68,34 @@ func (w way) duplicate() clause {
 	return clause{"dup to " + w.text, append(slices.Clip(w.exprs), &expr.Dup{RegDev: reg, IsRegDevSet: true})}
 }
 
-func isCopy(v6 bool) clause { return compareTTL(v6, "", equal(spec.CopiedTTL)) }
+func isCopy(v6 bool) clause { return hasTTL(v6, spec.CopiedTTL) }
 
-func noCopy(v6 bool) clause { return compareTTL(v6, "!= ", unequal(spec.CopiedTTL)) }
+func noCopy(v6 bool) clause { return otherTTL(v6, spec.CopiedTTL) }
 
-func compareTTL(v6 bool, operator string, compare expr.Any) clause {
+func hasTTL(v6 bool, ttl byte) clause { return compareTTL(v6, fmt.Sprint(ttl), equal(ttl)) }
+
+func otherTTL(v6 bool, ttl byte) clause { return compareTTL(v6, fmt.Sprint("!= ", ttl), unequal(ttl)) }
+
+func compareTTL(v6 bool, text string, compare expr.Any) clause {
 	name, offset := "ip ttl", uint32(8)
 	if v6 {
 		name, offset = "ip6 hoplimit", 7
 	}
-	return clause{fmt.Sprintf("%s %s%d", name, operator, spec.CopiedTTL), []expr.Any{load(expr.PayloadBaseNetworkHeader, offset, 1), compare}}
+	return clause{name + " " + text, []expr.Any{load(expr.PayloadBaseNetworkHeader, offset, 1), compare}}
 }
 
-// markCopy sets the TTL. For the checksum of IPv4, the kernel must write the protocol beside it, too.
-func markCopy(v6 bool) clause {
+// setTTL marks a frame. For the checksum of IPv4, the kernel must write the protocol beside it, too.
+func setTTL(v6 bool, ttl byte) clause {
 	if v6 {
-		return clause{fmt.Sprint("ip6 hoplimit set ", spec.CopiedTTL), []expr.Any{
-			&expr.Immediate{Register: reg, Data: []byte{spec.CopiedTTL}}, store(expr.PayloadBaseNetworkHeader, 7, 1),
+		return clause{fmt.Sprint("ip6 hoplimit set ", ttl), []expr.Any{
+			&expr.Immediate{Register: reg, Data: []byte{ttl}}, store(expr.PayloadBaseNetworkHeader, 7, 1),
 		}}
 	}
 	both := store(expr.PayloadBaseNetworkHeader, 8, 2)
 	both.CsumType, both.CsumOffset = expr.CsumTypeInet, 10
-	return clause{fmt.Sprint("ip ttl set ", spec.CopiedTTL), []expr.Any{
+	return clause{fmt.Sprint("ip ttl set ", ttl), []expr.Any{
 		load(expr.PayloadBaseNetworkHeader, 8, 2),
-		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 2, Mask: []byte{0, 0xff}, Xor: []byte{spec.CopiedTTL, 0}}, both,
+		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 2, Mask: []byte{0, 0xff}, Xor: []byte{ttl, 0}}, both,
 	}}
 }
 

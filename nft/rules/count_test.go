@@ -17,7 +17,7 @@ import (
 
 // Every rule that counts packets says why, in words that metrics can tell apart.
 func TestEveryCountHasAReason(t *testing.T) {
-	uninteresting := regexp.MustCompile(`^(renewal: .*|a peer announces .*|other interface|the server here fails its check|(traffic|connections) (to|from) .*|.* entry.*|an agent looks for strangers|no address to ask from)$`)
+	uninteresting := regexp.MustCompile(`^(renewal: .*|a peer announces .*|other interface|the server here fails its check|(traffic|connections) (to|from) .*|.* entry.*|an agent looks for strangers|no address to ask from|a test handshake .*)$`)
 	for name, rs := range examples() {
 		tables, err := render(rs, means{queue: spec.QueueTarget, egress: true, renewals: renewalLengths(time.Second)})
 		nfttest.Must(t, err)

@@ -24,6 +24,7 @@ type features struct {
 	egress bool // rules where frames leave an interface
 	forget bool // timeouts of our own in conntrack
 	log    bool // frames for the agent
+	sample bool // handshakes
 }
 
 // findNFTables sends a plain request before the first transaction. A kernel without nf_tables answers a
@@ -42,7 +43,7 @@ func (t *Tables) findNFTables() error {
 // findFeatures first tries all together. Most kernels have them, and a kernel waits for its processors
 // whenever it takes a transaction back: clients may wait for this agent, which has crashed before.
 func (t *Tables) findFeatures(served bool) features {
-	all := append(requiredFeatures(), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), renewalFeature())
+	all := append(requiredFeatures(), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), sampleFeature(), renewalFeature())
 	queue := spec.QueueNone
 	if served && release(5, 16) { // only saves time: an older kernel mostly lacks some of the others
 		queue = firstQueue(func(q feature) bool { return t.seeTogether(append(all, q)) })
@@ -55,7 +56,7 @@ func (t *Tables) findFeatures(served bool) features {
 		}
 	}
 	return features{queue: queue, reject: has(rejectFeature()), count: has(countFeature()), egress: has(egressFeature()),
-		forget: has(forgetFeature()), log: has(logFeature())}
+		forget: has(forgetFeature()), log: has(logFeature()), sample: has(sampleFeature())}
 }
 
 // seeTogether reports whether the kernel has all of the features, and then remembers them.

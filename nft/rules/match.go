@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -113,9 +112,7 @@ const (
 )
 
 func noteAlone(v6 bool) clause {
-	client := clientOf(source(), v6)
-	return clause{fmt.Sprintf("update @%s { %s timeout %v }", ofFamily(setAlone, v6), client.text, aloneTime), append(client.exprs,
-		&expr.Dynset{SrcRegKey: word(0), SetName: ofFamily(setAlone, v6), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: aloneTime})}
+	return noted(ofFamily(setAlone, v6), clientOf(source(), v6), aloneTime)
 }
 
 func isAlone(v6 bool) clause {

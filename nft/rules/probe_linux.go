@@ -23,6 +23,7 @@ func (t *Tables) Probe(services []spec.Service) []spec.Finding {
 	findings = append(findings, t.probeQueue(), t.probeRenewal(), t.probeOptional(egressFeature(),
 		"a node without a lease may still reply for servers in containers, if a flowtable or IPVS sends their packets past the firewall"),
 		t.probeOptional(logFeature(), "the agent's sockets cost time for every frame that the node accepts"),
+		t.probeOptional(sampleFeature(), "the node does not notice that its clients' handshakes fail"),
 		t.probeOptional(forgetFeature(), "conntrack is full at about 2,000 new connections a second, unless you raise nf_conntrack_max"))
 	for _, s := range services {
 		var wanted []spec.Finding

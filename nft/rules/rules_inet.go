@@ -59,7 +59,7 @@ func inetTable(all []spec.Address, by means) table {
 	for _, a := range all {
 		t.chains = append(t.chains, answerChains(a, by, !straight)...)
 	}
-	t.addTraffic(all)
+	t.addTraffic(all, by)
 	return t
 }
 
@@ -169,6 +169,7 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	if a.Addr.Is6() {
 		rules = append(rules, when(neighbour(), accept()))
 	}
+	rules = append(rules, testHandshakeRules(a.Addr.Is6())...)
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {
 			rules = append(rules, when(port, goTo(chainService(s.Name))))
@@ -202,9 +203,10 @@ func ownRules(a spec.Address, by means, at ...clause) []rule {
 	return rules
 }
 
-// knownRule does the same for packets that leave: only a SYN-ACK begins a connection.
+// knownRule does the same for packets that leave: those that neither begin nor refuse a connection.
 func knownRule(at ...clause) rule {
-	return when(append(at, isTCP(), notSYNACK(), protocolIn(setLease), accept())...)
+	plain := clause{"tcp flags ! syn,rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST), equal(0)}}
+	return when(append(at, isTCP(), plain, protocolIn(setLease), accept())...)
 }
 
 // aloneChain is for packets that came by another interface than the service's. Only this node hears
@@ -246,6 +248,9 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 		rules = append(rules, ownNeighbourRules(a, by)...)
 	} else if a.Addr.Is6() {
 		rules = append(rules, neighbourRules(a)...)
+	}
+	if by.sample {
+		rules = append(rules, refusalRules(a.Addr.Is6())...)
 	}
 	rules = append(rules, when(isTCP(), notSYNACK(), accept()))
 	decide := func(s spec.Service, h hashmode.Spec) []rule {

@@ -34,11 +34,7 @@ func guestSets() []set {
 }
 
 func noteGuest(v6 bool) clause {
-	name, offset, length := source().address(v6)
-	return clause{fmt.Sprintf("update @%s { %s timeout %v }", ofFamily(setGuests, v6), name, guestTime), []expr.Any{
-		load(expr.PayloadBaseNetworkHeader, offset, length),
-		&expr.Dynset{SrcRegKey: reg, SetName: ofFamily(setGuests, v6), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: guestTime},
-	}}
+	return noted(ofFamily(setGuests, v6), sourceAddress(v6), guestTime)
 }
 
 // guestRules let answers to guests leave. They must belong to a known flow: a server that begins one

@@ -71,7 +71,7 @@ func (t *table) addIngress(ifname string, all []spec.Address, by means) {
 }
 
 // hearRules give the agent what it wants to hear of other hosts: who asks for members of multicast groups,
-// and who else has an address. ARP costs no frame anything, so the agent has sockets for it.
+// who asks for an address, and who else has one. ARP costs no frame anything, so the agent has sockets for it.
 func hearRules(all []spec.Address, by means) (rules []rule) {
 	const why = "for the agent"
 	has := func(v6 bool) bool {
@@ -81,14 +81,15 @@ func hearRules(all []spec.Address, by means) (rules []rule) {
 		rules = append(rules, when(isIP(netdev, false), isIGMP(), toAgent()).because(why))
 	}
 	if by.log && has(true) {
-		rules = append(rules, when(isMLDQuery(), toAgent()).because(why), when(isAdvertisement(), toAgent()).because(why))
+		rules = append(rules, when(isMLDQuery(), toAgent()).because(why), when(isAdvertisement(), toAgent()).because(why),
+			when(solicits(netip.Addr{}), toAgent()).because(why))
 	}
 	return rules
 }
 
 // foreignRules drop frames to ports of services in buckets of other nodes. Fragments pass: they may have
-// no port. An IPv6 packet has none if its first header is the protocol's. at compares the address where
-// the chain has not.
+// no port. An IPv6 packet has none if its first header is the protocol's. Test handshakes pass, too. at
+// compares the address where the chain has not.
 func foreignRules(a spec.Address, by means, at ...clause) []rule {
 	v6 := a.Addr.Is6()
 	var rules []rule
@@ -103,7 +104,7 @@ func foreignRules(a spec.Address, by means, at ...clause) []rule {
 			if !v6 {
 				clauses, why = append(clauses, whole4()), why+" (@nh: no fragment)"
 			}
-			rules = append(rules, dropped(why, clauses...))
+			rules = append(rules, dropped(why, append(clauses, otherTTL(v6, spec.HandshakeTTL))...))
 		}
 	}
 	return rules

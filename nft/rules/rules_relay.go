@@ -54,8 +54,19 @@ func relayRules(a spec.Address, by means) []rule {
 	if !a.Relay().On() || by.cannotRelay {
 		return nil
 	}
-	return []rule{when(slices.Concat([]clause{toHost()}, fromClient(a.Interface), []clause{jump(chainRelay(a.Addr))})...)}
+	return []rule{
+		when(slices.Concat([]clause{toHost()}, fromClient(a.Interface), []clause{jump(chainRelay(a.Addr))})...),
+		relayTestRule(a.Interface, a.Addr.Is6()),
+	}
 }
+
+// relayTestRule is for a node's test handshake. It belongs to no bucket, so all nodes get a copy.
+func relayTestRule(ifname string, v6 bool, at ...clause) rule {
+	return when(slices.Concat([]clause{isIP(netdev, v6), hasTTL(v6, spec.RelayHandshakeTTL), isEthernet()}, at,
+		[]clause{etherSource(), inSet(setNodes(ifname)), goTo(chainCopyTest(ifname))})...)
+}
+
+func chainCopyTest(ifname string) string { return "test_" + chainCopy(ifname) }
 
 // addRelay adds the sets and chains that relayRules and entryRules need.
 func (t *table) addRelay(r relay, by means) {
@@ -81,7 +92,8 @@ func (t *table) addRelay(r relay, by means) {
 	for _, a := range r.addresses {
 		t.chains = append(t.chains, r.relayChain(a), r.ownerChain(a))
 	}
-	t.chains = append(t.chains, r.limitChain(chainCopyFragment(r.ifname), mostFragments), r.limitChain(chainCopyError(r.ifname), mostErrors), r.copyChain())
+	t.chains = append(t.chains, r.limitChain(chainCopyFragment(r.ifname), mostFragments), r.limitChain(chainCopyError(r.ifname), mostErrors),
+		r.copyChain(chainCopy(r.ifname), spec.CopiedTTL), r.copyChain(chainCopyTest(r.ifname), spec.HandshakeTTL))
 	t.addPorts(r)
 }
 
@@ -101,7 +113,10 @@ func (t *table) addPorts(r relay) {
 	t.chains = append(t.chains, chain{name: bridged, rules: t.byAddress(bridged, dest(), r.addresses, chainRelay)})
 	for _, port := range r.Ports {
 		t.hook(chainInterface(port), hook{"ingress", *nftables.ChainHookIngress, -500, port},
-			[]rule{when(isEthernet(), etherDest(r.Self[:]), etherSource(), notInSet(setNodes(r.ifname)), goTo(bridged))})
+			[]rule{
+				when(isEthernet(), etherDest(r.Self[:]), etherSource(), notInSet(setNodes(r.ifname)), goTo(bridged)),
+				relayTestRule(r.ifname, false, etherDest(r.Self[:])), relayTestRule(r.ifname, true, etherDest(r.Self[:])),
+			})
 	}
 }
 
@@ -181,10 +196,10 @@ const (
 
 // copyChain sends a copy to every peer. The frame itself goes on, and this node judges it as the others do.
 // Copies have a mark beside their source MAC, because they would multiply where that is unknown (rule U2).
-func (r relay) copyChain() chain {
+func (r relay) copyChain(name string, mark byte) chain {
 	rules := []rule{
-		when(isIP(netdev, false), markCopy(false)),
-		when(isIP(netdev, true), markCopy(true)),
+		when(isIP(netdev, false), setTTL(false, mark)),
+		when(isIP(netdev, true), setTTL(true, mark)),
 		when(isEthernet(), setEtherSource(r.Self), counter()).because(whyCopied),
 	}
 	for _, peer := range r.Peers {
@@ -196,7 +211,7 @@ func (r relay) copyChain() chain {
 		nobody := spec.NodeMAC{0x02, 0, 0, 0, 0x74, 0x40}
 		rules = append(rules, when(isEthernet(), setEtherSource(nobody)))
 	}
-	return chain{name: chainCopy(r.ifname), rules: rules}
+	return chain{name: name, rules: rules}
 }
 
 // entryChain drops questions for an address unless this node is its entry (rule U5). Nodes get an answer from
@@ -220,7 +235,7 @@ func leaseQuestionRules(a spec.Address, by means) []rule {
 	asks := []clause{isIP(netdev, v6), isLeaseQuestion(), noCopy(v6), isEthernet(), etherSource(), inSet(setNodes(a.Interface))}
 	return []rule{
 		when(append(slices.Clip(asks), jump(chainLease))...),
-		when(append(asks, markCopy(v6), setEtherDest(r.Peers[0]), setEtherSource(r.Self), r.way().forward())...).because("this node has a lease"),
+		when(append(asks, setTTL(v6, spec.CopiedTTL), setEtherDest(r.Peers[0]), setEtherSource(r.Self), r.way().forward())...).because("this node has a lease"),
 	}
 }
 

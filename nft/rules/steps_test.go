@@ -144,7 +144,7 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 		want := contentsOf(rs, notes{})
 		_, err := tables.Read()
 		nfttest.Must(t, err)
-		by := means{queue: tables.can.queue, log: tables.can.log, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
+		by := means{queue: tables.can.queue, log: tables.can.log, sample: tables.can.sample, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
 		all, err := render(rs, by)
 		nfttest.Must(t, err)
 		if by.filling = tables.rehashed(rs, all, want); !by.filling[s.Name] {

@@ -32,7 +32,7 @@ func chainOpened(service string) string  { return "opened_" + service }
 // addTraffic counts the connections, packets and bytes of each service. Packets that come in have a chain
 // of their own. Those that leave are counted at the head of chains that the table must have by now: a second
 // hook would cost more than the counters.
-func (t *table) addTraffic(all []spec.Address) {
+func (t *table) addTraffic(all []spec.Address, by means) {
 	if len(all) == 0 {
 		return
 	}
@@ -51,11 +51,14 @@ func (t *table) addTraffic(all []spec.Address) {
 			t.prepend(chainFrom(a.Addr), sentRules(a))
 		}
 		for _, s := range a.Services {
-			chains = append(chains, openedChain(s))
+			chains = append(chains, openedChain(s, by))
 		}
 	}
 	t.hook(chainTraffic, hook{"prerouting", *nftables.ChainHookPrerouting, trafficPriority, ""}, in)
 	t.chains = append(t.chains, chains...)
+	if by.sample {
+		t.addSampling()
+	}
 }
 
 func (t *table) prepend(name string, rules []rule) {
@@ -63,12 +66,12 @@ func (t *table) prepend(name string, rules []rule) {
 	ch.rules = append(rules, ch.rules...)
 }
 
-// receivedRules count packets to the services of an address. The first packet of a flow goes on to be
-// counted as a connection. at compares the address where the chain has not.
+// receivedRules count packets to the services of an address. Those of a flow that is not established
+// yet go on to its openedChain. at compares the address where the chain has not.
 func receivedRules(a spec.Address, at ...clause) (rules []rule) {
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {
-			clauses := slices.Concat([]clause{port}, at, []clause{counter(), ctStatusUnconfirmed(), goTo(chainOpened(s.Name))})
+			clauses := slices.Concat([]clause{port}, at, []clause{counter(), ctStatusUnassured(), goTo(chainOpened(s.Name))})
 			rules = append(rules, when(clauses...).because(countedIn+s.Name))
 		}
 	}
@@ -84,16 +87,26 @@ func sentRules(a spec.Address, at ...clause) (rules []rule) {
 	return rules
 }
 
-// openedChain counts connections. conntrack also begins a flow with a stray ACK, such as the clients of a
-// failed node send. That is no connection.
-func openedChain(s spec.Service) chain {
-	return chain{name: chainOpened(s.Name), rules: []rule{
-		when(isTCP(), bareSYN(), counter(), accept()).because(countedOpened + s.Name),
-		when(notTCP(), counter()).because(countedOpened + s.Name),
-	}}
+// openedChain counts and samples connections. conntrack also begins a flow with a stray ACK, such as the clients
+// of a failed node send. That is no connection.
+func openedChain(s spec.Service, by means) chain {
+	v6 := s.Address.Is6()
+	rules := append([]rule{when(notTCP(), ctStatusConfirmed(), accept())}, testHandshakeRules(v6)...)
+	if by.sample {
+		rules = append(rules, repeatRule(v6))
+	}
+	rules = append(rules, when(ctStatusConfirmed(), accept()))
+	if by.sample {
+		rules = append(rules, sampleRules(s)...)
+	}
+	return chain{name: chainOpened(s.Name), rules: append(rules,
+		when(isTCP(), bareSYN(), counter(), accept()).because(countedOpened+s.Name),
+		when(notTCP(), counter()).because(countedOpened+s.Name),
+	)}
 }
 
-// ctStatusUnconfirmed matches the first packet of a flow. It does not match packets that are not tracked.
-func ctStatusUnconfirmed() clause {
-	return clause{"ct status ! confirmed", []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}, masked(host32(1 << 3)...), equal(host32(0)...)}}
+// ctStatusUnassured matches the packets of a flow before it is established. It does not match packets that are
+// not tracked.
+func ctStatusUnassured() clause {
+	return clause{"ct status ! assured", []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}, masked(host32(1 << 2)...), equal(host32(0)...)}}
 }

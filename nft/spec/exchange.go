@@ -33,6 +33,8 @@ type TestResult struct {
 	// GatewayPings: the gateway answers pings from this node's own address. It was also pinged from the
 	// shared address, so it is among the senders if it can answer there.
 	GatewayPings bool `json:"gateway_pings,omitempty"`
+	// GatewayRefuses: it answers ARP from this node, but not from the shared address at the cluster MAC.
+	GatewayRefuses bool `json:"gateway_refuses,omitempty"`
 	// Error is the reason why no frames were exchanged.
 	Error string `json:"error,omitempty"`
 }

@@ -77,9 +77,12 @@ func (k kernel) close(log *slog.Logger, store *raftstore.Store) {
 }
 
 // networks gives the coordinator the networks of the clients. None talks to a witness.
-func (k kernel) networks(cfg *coordinator.Config, keys *raftstore.Keys) {
+func (k kernel) networks(cfg *coordinator.Config, keys *raftstore.Keys, handshakes bool) {
 	if k.plane != nil {
 		test := k.plane.NetworkTest()
 		cfg.NetworkTest, cfg.Wire, cfg.Segment, cfg.BeaconKeys = test, test, test, keys.ForBeacons
+		if handshakes {
+			cfg.Handshakes = test
+		}
 	}
 }

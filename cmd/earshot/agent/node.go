@@ -109,7 +109,7 @@ func (n *node) join(timing protocol.Timing) error {
 		Settings: settings, File: file, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
 		Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
 	}
-	n.kernel.networks(&own, n.store.Keys())
+	n.kernel.networks(&own, n.store.Keys(), !n.cfg.IgnoreHandshakes)
 	n.coordinator = coordinator.New(own, n.store, n.kernel.Kernel, api.NewPeers(n.store.Client()), n.log)
 	return nil
 }

@@ -47,6 +47,8 @@ type Config struct {
 	RestartLease time.Duration
 	// WatchConfig: a change of the file is read at once.
 	WatchConfig bool
+	// IgnoreHandshakes: the node neither watches those of its clients, nor takes part in test handshakes.
+	IgnoreHandshakes bool
 	// XDP: programs on the interfaces drop other nodes' frames.
 	XDP bool
 	// HTTP is where the status page and the metrics are, as Listen, or ":7441" for every address.

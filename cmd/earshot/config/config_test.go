@@ -123,6 +123,7 @@ restart_lease: 0s
 role: node
 weight: 3
 watch_config: true
+watch_handshakes: false
 hook_timeout: 1m
 hooks:
   on_gain: "true 'a b' c"
@@ -157,7 +158,7 @@ services:
 	want := Config{
 		File: file, Node: "a.b-c_1", Listen: "eth0:1", Peers: []string{"n1.example:7441", "[2001:db8::1]:7440", "[2001:db8::2]:7440"},
 		KeyFile: "/k", DataDir: "/d", Socket: "/s", Lease: 60 * time.Millisecond, Weight: Weight{fixed: 3},
-		WatchConfig: true, Hooks: hook.Config{Timeout: time.Minute, Commands: map[event.Type][]string{
+		WatchConfig: true, IgnoreHandshakes: true, Hooks: hook.Config{Timeout: time.Minute, Commands: map[event.Type][]string{
 			event.Gain: {"true", "a b", "c"}, event.NoQuorum: {"false", "$HOME"},
 		}},
 		Damping: plan.Damping{Probation: time.Minute, Round: 500 * time.Millisecond},

@@ -49,6 +49,8 @@ func nodeKeys() []key[Config] {
 			set: func(c *Config, v value) { c.Weight = v.weight() }},
 		{name: "watch_config", kind: truth, fallback: "false",
 			set: func(c *Config, v value) { c.WatchConfig = v.truth() }},
+		{name: "watch_handshakes", kind: truth, fallback: "true",
+			set: func(c *Config, v value) { c.IgnoreHandshakes = !v.truth() }},
 		{name: "xdp", kind: truth, fallback: "false",
 			set: func(c *Config, v value) { c.XDP = v.truth() }},
 		{name: "http", kind: text, effect: api.AfterReload,

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -70,8 +71,8 @@ func (m Machine) setMACMode(ctx context.Context, service, mode string) error {
 	return nil
 }
 
-// testDelivery has a new node exchange test frames with the others. It changes nothing: the cluster may
-// serve clients, and the cure may lie in one switch port.
+// testDelivery has a new node exchange test frames and handshakes with the others. It changes nothing: the cluster
+// may serve clients, and the cure may lie in one switch port.
 func (m Machine) testDelivery(ctx context.Context) {
 	e, err := m.agent().Examine(ctx)
 	if err != nil {
@@ -80,5 +81,10 @@ func (m Machine) testDelivery(ctx context.Context) {
 	for _, service := range netcheck.NeedUnicast(e.Reports) {
 		m.warn("the network does not carry the cluster MAC of "+service+", so clients are not served; `earshot check` has the details",
 			"sudo "+netcheck.UnicastCommand(service))
+	}
+	for _, f := range netcheck.Handshakes(e.Reports) {
+		if f.Severity == spec.Fail {
+			m.warn(fmt.Sprintf("service %s on %s: %s", f.Service, f.Node, f.What), f.Mend)
+		}
 	}
 }

@@ -13,6 +13,7 @@ type beacon struct {
 	address netip.Addr // the virtual IP that it is sent to
 	mark
 	route bool // the sender has a default route
+	size  size
 }
 
 // mark orders the beacons of a server, so that a recording proves nothing.
@@ -39,9 +40,9 @@ const (
 func (b beacon) encode(key, survivor []byte) []byte {
 	m := make([]byte, survivorSize, survivorSize+fixedSize+len(b.server)+signatureSize)
 	copy(m, survivor)
-	var flags byte
+	flags := b.size.flags()
 	if b.route {
-		flags = 1
+		flags |= 1
 	}
 	address := b.address.As16()
 	m = append(m, beaconVersion, flags, byte(len(b.server)))
@@ -63,7 +64,7 @@ func decode(message, key []byte) (b beacon, ok bool) {
 	}
 	return beacon{
 		server: string(m[fixedSize:signed]), address: netip.AddrFrom16([16]byte(m[15:fixedSize])).Unmap(),
-		mark: mark{binary.BigEndian.Uint64(m[3:]), binary.BigEndian.Uint32(m[11:])}, route: m[1]&1 != 0,
+		mark: mark{binary.BigEndian.Uint64(m[3:]), binary.BigEndian.Uint32(m[11:])}, route: m[1]&1 != 0, size: sizeOf(m[1]),
 	}, true
 }
 

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -25,6 +26,9 @@ func (m *Monitor) decide(paths []*path, peers []peer) {
 			if p.gateway.lost(now, m.pace) {
 				warnings = append(warnings, p.warning(warning.GatewaySilent, gatewayFault(p)))
 			}
+			reasons, large := m.judgeSize(now, p)
+			maps.Copy(draining, reasons)
+			warnings = append(warnings, large...)
 			continue
 		}
 		for _, s := range services {

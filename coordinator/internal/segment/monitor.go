@@ -7,7 +7,7 @@
 // one node asks the gateway for all, because they may be cut off together.
 //
 // A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
-// and the status warns. docs/protocol.md has the rules N1 to N6, and U10.
+// and the status warns. docs/protocol.md has the rules N1 to N7, and U10.
 package segment
 
 import (
@@ -48,6 +48,8 @@ type Store interface {
 type Network interface {
 	// SendBeacon sends a message as a client would. Its error means that none has left.
 	SendBeacon(to []spec.Address, message []byte) error
+	// SendFullBeacon pads it to the smallest MTU of the nodes.
+	SendFullBeacon(to spec.Address, message []byte) error
 	// Beacons reads all messages that have come by now. It does not block.
 	Beacons() [][]byte
 	// SendRelayTest and RelayTests are the same for messages that travel as relayed frames do.
@@ -130,6 +132,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		for _, p := range paths {
 			m.lookUpRoute(p)
 			m.sendDue(p)
+			m.sendFull(p)
 		}
 		m.read()
 		for _, p := range paths {

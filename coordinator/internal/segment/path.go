@@ -20,6 +20,9 @@ type path struct {
 	sent    [minSent]time.Time // the last ones that left, the oldest first
 	heard   map[string]hearing // by node
 
+	triedFull time.Time
+	sentFull  uint8
+
 	route    routeState
 	hadRoute bool
 	routeAt  time.Time // the last look-up
@@ -36,6 +39,8 @@ type hearing struct {
 	mark
 	at     time.Time
 	route  bool
+	sent   uint8 // full beacons, by its own count
+	full   fullHearing
 	short  time.Time // when a short relay test last came, which counts for no verdict
 	missed bool      // the peer has sent beacons since then, and none came (rule N1)
 }
@@ -76,9 +81,11 @@ func (p *path) noteSent(at time.Time, left bool, pace pace) {
 // sending reports whether enough beacons left in the last window for their loss to count.
 func (p *path) sending(now time.Time, pace pace) bool { return now.Sub(p.sent[0]) < pace.window() }
 
-func (p *path) hear(now time.Time, node string, b beacon) {
-	if b.newer(p.heard[node].mark) {
-		p.heard[node] = hearing{mark: b.mark, at: now, route: b.route}
+func (p *path) hear(now time.Time, node string, b beacon, pace pace) {
+	if was := p.heard[node]; b.newer(was.mark) {
+		// Full beacons are counted from 0 by a new process, and on a new path.
+		anew := b.process != was.process || now.Sub(was.at) >= pace.suspect() || (b.size.sent-was.sent)%fullModulus > 1
+		p.heard[node] = hearing{mark: b.mark, at: now, route: b.route, sent: b.size.sent, full: was.full.note(b.size, anew)}
 	}
 }
 

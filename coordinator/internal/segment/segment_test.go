@@ -40,9 +40,9 @@ func TestABeaconIsSignedWhole(t *testing.T) {
 
 func TestARecordedBeaconProvesNothing(t *testing.T) {
 	p, start := &path{heard: map[string]hearing{}}, time.Unix(1000, 0)
-	p.hear(start, "n2", beacon{mark: mark{2, 5}})
+	p.hear(start, "n2", beacon{mark: mark{2, 5}}, paceOf(0))
 	for _, old := range []mark{{2, 5}, {2, 4}, {1, 99}} {
-		if p.hear(start.Add(time.Second), "n2", beacon{mark: old}); !p.heard["n2"].at.Equal(start) {
+		if p.hear(start.Add(time.Second), "n2", beacon{mark: old}, paceOf(0)); !p.heard["n2"].at.Equal(start) {
 			t.Errorf("%v counts after {2 5}", old)
 		}
 	}

@@ -50,14 +50,25 @@ func (m *Monitor) sendDue(p *path) {
 	}
 }
 
-func (m *Monitor) send(a spec.Address, survivor []byte) error {
+func (m *Monitor) nextBeacon(a spec.Address) beacon {
 	b := beacon{server: m.Store.ServerID(), address: a.Addr, mark: mark{process: uint64(m.Store.Process())}}
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.number++
 	b.number = m.number
-	p := m.paths[a.Addr]
-	b.route = p != nil && p.route == routePresent
-	doubts := m.asksAnybody()
+	if p := m.paths[a.Addr]; p != nil {
+		b.route, b.size = p.route == routePresent, p.size()
+	}
+	return b
+}
+
+// left reports whether a full frame was sent. A veth pair tells the sender of one that a real switch would drop in silence.
+func left(err error) bool { return err == nil || errors.Is(err, syscall.ENOBUFS) }
+
+func (m *Monitor) send(a spec.Address, survivor []byte) error {
+	b := m.nextBeacon(a)
+	m.mu.Lock()
+	p, doubts := m.paths[a.Addr], m.asksAnybody()
 	m.mu.Unlock()
 	began, unicast := time.Now(), p != nil && p.unicast
 	message := b.encode(m.Keys.Or(m.Key)[0], survivor)
@@ -66,8 +77,7 @@ func (m *Monitor) send(a spec.Address, survivor []byte) error {
 	case unicast && survivor != nil: // it must pass where full frames do not, so it tests nothing
 		return m.Network.SendBeacon([]spec.Address{a}, message)
 	case unicast:
-		// A veth pair tells the sender of a frame that a real switch would drop in silence.
-		if err = m.Network.SendRelayTest(a, message); errors.Is(err, syscall.ENOBUFS) {
+		if err = m.Network.SendRelayTest(a, message); left(err) {
 			err = nil
 		}
 		if doubts {
@@ -105,7 +115,7 @@ func (m *Monitor) hear(message []byte, relayed bool) {
 	for _, key := range m.Keys.Or(m.Key) {
 		b, ok := decode(message, key)
 		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && p.unicast == relayed {
-			p.hear(time.Now(), name, b)
+			p.hear(time.Now(), name, b, m.pace)
 		}
 		if !ok && relayed {
 			m.hearShort(message, key)

@@ -1,0 +1,200 @@
+package handshake
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+var (
+	epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	vip   = netip.MustParseAddr("192.0.2.20")
+	tcp80 = spec.Port{Protocol: spec.TCP, Number: 80}
+)
+
+func client(host byte, port int) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{198, 51, 100, host}), uint16(1024+port))
+}
+
+// story reads outcomes, the oldest first: a digit is a completion of that host, a small letter a failure, and a
+// capital one silence.
+func story(text string) (all outcomes) {
+	for i, c := range []byte(text) {
+		o := outcome{client: client(c, i), began: epoch, kind: silent, step: spec.StepNoACK}
+		if c <= '9' {
+			o.kind = completed
+		} else if c >= 'a' {
+			o.kind, o.step = failed, spec.StepReset
+		}
+		all = all.add(o)
+	}
+	return all
+}
+
+func TestTheLeadOfFailuresH2(t *testing.T) {
+	for text, want := range map[string]struct {
+		lead           int
+		sure, doubtful bool
+	}{
+		"123123":                   {0, false, true},
+		"123123abcabcab":           {8, true, false},
+		"123123abcabca":            {7, false, true},
+		"aaaaaaaaaaaa":             {12, false, false}, // one host
+		"abc1abc1abc1abc":          {9, true, false},   // most, not all
+		"abcabcabcabc123":          {0, false, true},   // it is over
+		"ab1ab2ab3ab4ab5ab6ab7cab": {10, false, false}, // more clients complete than fail
+		"1ABCDEFGH":                {8, true, true},
+		"ABCDEFG1H":                {1, false, true},
+		"1ABCABCABC":               {3, false, true}, // a few hosts that never answer
+		"ABCABCABCABC":             {9, true, true},  // and nobody has ever got through
+	} {
+		if r := story(text).run(epoch); r.lead != want.lead || r.sure() != want.sure || r.doubtful() != want.doubtful {
+			t.Errorf("%s: %+v, sure %t, doubtful %t", text, r, r.sure(), r.doubtful())
+		}
+	}
+	if r := story("abcabcabc").run(epoch.Add(window + time.Second)); r.lead != 0 {
+		t.Errorf("old failures lead by %d", r.lead)
+	}
+}
+
+func TestWhichPeerIsBetterH3(t *testing.T) {
+	for _, c := range []struct {
+		own     string
+		crowded bool
+		peer    Report
+		better  bool
+	}{
+		{"abcabcab", false, Report{Completed: 8}, true},
+		{"abcabcab", false, Report{}, false},
+		{"abcabcab", false, Report{Completed: 8, Failed: 2}, false},
+		{"abcabcabcabcabcabc", false, Report{Completed: 16, Failed: 2}, true},
+		{"abcabcab", true, Report{Completed: 8}, true},
+		{"ABCDEFGH", false, Report{Completed: 8}, true},
+		{"ABCDEFGH", true, Report{Completed: 8}, false}, // a flood at this node
+		{"ABCDEFGH", true, Report{Completed: 20, Crowded: true}, true},
+	} {
+		if got := story(c.own).run(epoch).beatenBy(c.peer, c.crowded); got != c.better {
+			t.Errorf("%+v: %t", c, got)
+		}
+	}
+}
+
+// counted takes one flow through its time. later are the packets that are logged a second after its first.
+func counted(s *service, f spec.Flow, step spec.Step, later ...spec.Step) string {
+	all, now := samples{}, epoch
+	look := func(sightings ...spec.Sighting) {
+		all.sight(now, sightings)
+		if len(all.due(now)) > 0 {
+			for _, r := range all.judge(now, []spec.Flow{f}, []spec.Step{step}) {
+				s.record(r)
+			}
+		}
+	}
+	look(spec.Sighting{Flow: f})
+	now = now.Add(time.Second)
+	for _, refusal := range later {
+		look(spec.Sighting{Flow: f, Refusal: refusal})
+	}
+	now = now.Add(time.Second)
+	look()
+	if p := s.ports[spec.Port{Protocol: f.Protocol, Number: f.Server.Port()}]; p != nil {
+		for _, o := range p.outcomes {
+			if o.client == f.Client {
+				return []string{"completed", "failed " + string(o.step), "silent"}[o.kind]
+			}
+		}
+	}
+	return "nothing"
+}
+
+func TestWhatASampleCountsForH1(t *testing.T) {
+	const known, repeat = 1, spec.Step("")
+	s := newService(spec.Service{}, &address{})
+	for i, c := range []struct {
+		protocol spec.Protocol
+		host     byte
+		port     uint16
+		step     spec.Step
+		later    []spec.Step
+		want     string
+	}{
+		{spec.TCP, 2, 80, spec.StepDropped, []spec.Step{spec.StepReset}, "nothing"}, // no client is known to use the port
+		{spec.TCP, known, 80, spec.StepComplete, nil, "completed"},
+		{spec.TCP, 2, 80, spec.StepDropped, []spec.Step{spec.StepReset}, "failed reset"},
+		{spec.TCP, 2, 80, spec.StepDropped, []spec.Step{repeat}, "failed dropped"},
+		{spec.TCP, 2, 80, spec.StepDropped, nil, "nothing"},
+		{spec.TCP, known, 80, spec.StepDropped, nil, "failed dropped"},
+		{spec.TCP, 2, 80, spec.StepNoACK, nil, "silent"},
+		{spec.TCP, 2, 80, spec.StepNoACK, []spec.Step{repeat}, "failed no_ack"},
+		{spec.TCP, known, 80, spec.StepNoACK, nil, "failed no_ack"},
+		{spec.TCP, known, 80, spec.StepAborted, nil, "nothing"},
+		{spec.TCP, 3, 80, spec.StepComplete, []spec.Step{spec.StepReset}, "completed"}, // the server has ended it
+		{spec.TCP, 2, 80, spec.StepComplete, []spec.Step{spec.StepNoACK}, "failed no_ack"},
+		{spec.UDP, 2, 1194, spec.StepWrongSource, nil, "failed wrong_source"},
+		{spec.UDP, known, 1194, spec.StepNoReply, nil, "nothing"},
+	} {
+		f := spec.Flow{Protocol: c.protocol, Client: client(c.host, i), Server: netip.AddrPortFrom(vip, c.port)}
+		if got := counted(s, f, c.step, c.later...); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestWhichPortsGetATestHandshake(t *testing.T) {
+	ftp := newService(spec.Service{Ports: []spec.Port{{Protocol: spec.TCP, Number: 2121}, {Protocol: spec.TCP, Number: 40000, Last: 40100}}}, &address{})
+	all := newService(spec.Service{}, &address{})
+	for _, c := range []struct {
+		s    *service
+		port string
+		want bool
+	}{{ftp, "tcp/2121", true}, {ftp, "tcp/40000", false}, {ftp, "tcp/22", false}, {all, "tcp/443", true}, {all, "tcp/40000", false}, {all, "udp/53", false}} {
+		if p, _ := spec.ParsePort(c.port); c.s.testable(p) != c.want {
+			t.Errorf("%s of %v: want %t", c.port, c.s.named, c.want)
+		}
+	}
+}
+
+func TestAServiceKeepsFewPorts(t *testing.T) {
+	s := newService(spec.Service{Ports: []spec.Port{tcp80, {Protocol: spec.TCP, Number: 1000, Last: 9999}}}, &address{})
+	for port := range uint16(5000) {
+		f := spec.Flow{Protocol: spec.TCP, Client: client(1, 0), Server: netip.AddrPortFrom(vip, 1000+port)}
+		s.record(result{Flow: f, began: epoch.Add(time.Duration(port)), step: spec.StepComplete})
+	}
+	if len(s.ports) != maxPorts+1 || s.ports[tcp80] == nil {
+		t.Errorf("it has %d ports, and tcp/80 is %v", len(s.ports), s.ports[tcp80])
+	}
+}
+
+func TestWhoKeepsAskingH7(t *testing.T) {
+	gateway, host := client(1, 0).Addr(), client(2, 0).Addr()
+	for _, c := range []struct {
+		asker   netip.Addr
+		times   int
+		every   time.Duration
+		samples byte // the host from which they come meanwhile
+		want    bool
+	}{
+		{gateway, 4, 2 * time.Second, 0, true},
+		{gateway, 4, 2 * time.Second, 2, true},
+		{gateway, 9, time.Second, 1, false}, // and its clients come
+		{gateway, 3, 2 * time.Second, 0, false},
+		{gateway, 9, 10 * time.Second, 0, false},
+		{gateway, 9, time.Millisecond, 0, false},
+		{host, 9, time.Second, 0, true},
+		{host, 9, time.Second, 1, false}, // it only watches the address
+	} {
+		a, now := &address{gateway: gateway}, epoch
+		for range c.times {
+			now = now.Add(c.every)
+			a.hear(spec.Question{Asker: c.asker, MAC: [6]byte{5: c.asker.As4()[3]}, At: now})
+			if c.samples != 0 {
+				a.arrive(now, spec.Sighting{From: [6]byte{5: c.samples}})
+			}
+		}
+		if got := a.keepsAsking(now); got.IsValid() != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

@@ -1,0 +1,231 @@
+// Package handshake watches what happens to this node's clients, whatever the cause.
+//
+// The kernel logs a sample of new flows, and conntrack tells whether their handshakes complete. A node whose
+// handshakes fail gives the service up to nodes where they complete. Where the sample is too small to tell, or
+// nothing arrives at all, another node makes a test handshake with it. If no node is better, the status warns.
+//
+// All that it changes is the node's readiness, so it cannot break I1. docs/protocol.md has the rules H1 to H8.
+package handshake
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Config is what a Monitor works with.
+type Config struct {
+	Node    string
+	State   func() *cluster.State
+	Network Network
+	// Addresses are the virtual IPs of a state, as this node has them.
+	Addresses func(*cluster.State) []spec.Address
+	Ready     Readiness
+	// Answers reports that the node has a lease, and Alone that the other one of two does not run.
+	Answers, Alone func() bool
+	Peers          protocol.Peers
+	Log            *slog.Logger
+}
+
+// Network is the kernel and the clients' segment.
+type Network interface {
+	// Sightings and Questions return what has come since the last call. They do not block.
+	Sightings() []spec.Sighting
+	Questions() []spec.Question
+	// Steps tells how far the handshake of each flow has got.
+	Steps(flows []spec.Flow) ([]spec.Step, error)
+	// Listening has the TCP ports with a server, and how many connections wait for each.
+	Listening(addr netip.Addr) (queued map[uint16]int, err error)
+	GatewayOf(a spec.Address) netip.Addr
+
+	// TestClient and TestHandshake are the client's part in a test handshake, and ExpectHandshake the server's.
+	TestClient(a spec.Address) (spec.TestClient, error)
+	TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error)
+	ExpectHandshake(a spec.Address, client netip.AddrPort) error
+}
+
+// Readiness knows which services this node can serve.
+type Readiness interface {
+	NotReady() (reasons map[string]string, fallback map[string]bool)
+	// SetHandshakes takes the services that the node gives up, with the reasons.
+	SetHandshakes(reasons map[string]string)
+}
+
+const (
+	// busyStep is the time between two steps while there are clients or faults, and idleStep otherwise.
+	busyStep, idleStep = 200 * time.Millisecond, time.Second
+	// stalled is the pause of this process after which conntrack may have forgotten a sampled flow.
+	stalled = 3 * time.Second
+	// maxInquiries limits the work under way, so that a fault of many services costs no lease.
+	maxInquiries = 4
+)
+
+// A Monitor is this node's part in the watch.
+type Monitor struct {
+	Config
+
+	mu        sync.Mutex // guards what follows and all in it; whoever has it calls nothing that blocks
+	state     *cluster.State
+	addresses map[netip.Addr]*address
+	services  map[string]*service
+	inquiries int
+	survey    survey
+	tests     uint16 // counts test handshakes, for their ports
+	warnings  []warning.Warning
+
+	// Only Run uses these.
+	samples samples
+	stepped time.Time
+	given   map[string]string // to the readiness
+	work    sync.WaitGroup
+}
+
+// New returns the Monitor of a node. Nothing runs before Run.
+func New(c Config) *Monitor { return &Monitor{Config: c, samples: samples{}} }
+
+// Run watches until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	defer m.work.Wait()
+	for pause := idleStep; protocol.Pause(ctx, pause); {
+		if pause = idleStep; m.step(ctx) {
+			pause = busyStep
+		}
+	}
+	return nil
+}
+
+// Warnings are the faults for which nothing moves.
+func (m *Monitor) Warnings() []warning.Warning {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.warnings
+}
+
+// step reports whether the next one should come soon.
+func (m *Monitor) step(ctx context.Context) (busy bool) {
+	m.follow()
+	sightings, questions := m.Network.Sightings(), m.Network.Questions()
+	now := time.Now()
+	// Without a lease clients fail, and that is known. The others have forgotten nothing meanwhile.
+	blind := !m.Answers() || now.Sub(m.stepped) > stalled
+	if m.stepped = now; blind {
+		clear(m.samples)
+		sightings, questions = nil, nil
+	}
+	fresh := m.samples.sight(now, sightings)
+	ended := m.lookUp(now)
+	notReady, _ := m.Ready.NotReady()
+	alone := m.Alone()
+	m.findGateways(now, questions)
+
+	m.mu.Lock()
+	m.takeIn(now, fresh, ended, questions)
+	reasons := map[string]string{}
+	var warnings []warning.Warning
+	for _, name := range slices.Sorted(maps.Keys(m.services)) {
+		s := m.services[name]
+		if why := notReady[name]; why != "" && why != m.given[name] {
+			s.reset() // a health check or the segment test knows more
+			continue
+		}
+		s.follow(now, !blind)
+		m.decide(ctx, now, s, alone)
+		if s.yield != nil {
+			reasons[name] = s.yield.reason
+		}
+		warnings = append(warnings, s.warnings()...)
+		busy = busy || s.yield != nil || s.inquiring || s.expectsClients(now)
+	}
+	m.warnings = append(warnings, m.arrivalWarnings(now, blind)...)
+	m.surveyIfDue(ctx, now)
+	m.mu.Unlock()
+
+	if !maps.Equal(reasons, m.given) {
+		m.given = reasons
+		m.Ready.SetHandshakes(reasons)
+	}
+	return busy || len(m.samples) > 0
+}
+
+// lookUp asks conntrack about the samples that are due, and returns those with a new result.
+func (m *Monitor) lookUp(now time.Time) []result {
+	flows := m.samples.due(now)
+	if len(flows) == 0 {
+		return nil
+	}
+	steps, err := m.Network.Steps(flows)
+	if err != nil || time.Since(now) > stalled {
+		m.Log.Debug("cannot look up sampled flows", "error", err)
+		clear(m.samples)
+		return nil
+	}
+	return m.samples.judge(now, flows, steps)
+}
+
+// takeIn gives the services and addresses what the step has found. The caller holds the lock.
+func (m *Monitor) takeIn(now time.Time, fresh []spec.Sighting, ended []result, questions []spec.Question) {
+	for _, s := range fresh {
+		if a := m.addresses[s.Server.Addr()]; a != nil {
+			a.arrive(now, s)
+		}
+	}
+	for _, q := range questions {
+		if a := m.addresses[q.About]; a != nil {
+			a.hear(q)
+		}
+	}
+	for _, r := range ended {
+		if a := m.addresses[r.Server.Addr()]; a != nil {
+			decider, _ := a.Decider(uint8(r.Protocol), r.Server.Port())
+			if s := m.services[decider.Name]; s != nil {
+				s.record(r)
+			}
+		}
+	}
+}
+
+// follow makes addresses and services match the newest state. A service whose address or ports have changed
+// begins anew.
+func (m *Monitor) follow() {
+	st := m.State()
+	m.mu.Lock()
+	same := st == m.state
+	m.mu.Unlock()
+	if same {
+		return
+	}
+	all := m.Addresses(st)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	addresses, services := map[netip.Addr]*address{}, map[string]*service{}
+	for _, at := range all {
+		a := m.addresses[at.Addr]
+		if a == nil || a.Relay().Unicast != at.Relay().Unicast {
+			a = &address{}
+		}
+		a.Address, a.shared, addresses[at.Addr] = at, false, a
+		for _, v := range at.Services {
+			if !st.Services[v.Name].Allows(m.Node) {
+				continue
+			}
+			s := m.services[v.Name]
+			if s == nil || s.at != a || !slices.Equal(s.named, v.Ports) {
+				s = newService(v, a)
+			}
+			buckets := st.Services[v.Name].Map
+			s.owns = buckets.Any(func(slot cluster.Slot) bool { return slot.Owner == m.Node })
+			a.shared = a.shared || buckets.Any(func(slot cluster.Slot) bool { return slot.Owner != m.Node })
+			services[v.Name] = s
+		}
+	}
+	m.state, m.addresses, m.services = st, addresses, services
+}

@@ -1,0 +1,183 @@
+package handshake
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Where an agent answers other nodes. One of 0.3.0 or before answers 404, and so takes no part.
+const (
+	ReportPath = "/v1/handshakes"
+	SurveyPath = "/v1/handshake-ports"
+)
+
+// A Request asks a peer how it fares with a port.
+type Request struct {
+	Service string        `json:"service"`
+	Port    string        `json:"port"`
+	Since   time.Duration `json:"since,omitempty"` // count the samples of this last time
+	// Test asks for a test handshake with the peer. Direct leaves the entry node out of it, because that is in doubt.
+	Test   bool `json:"test,omitempty"`
+	Whole  bool `json:"whole,omitempty"`
+	Direct bool `json:"direct,omitempty"`
+}
+
+// A Report answers a Request.
+type Report struct {
+	Completed int  `json:"completed,omitempty"`
+	Failed    int  `json:"failed,omitempty"`
+	Crowded   bool `json:"crowded,omitempty"`
+	// Troubled: its own clients fail, on whatever port.
+	Troubled bool      `json:"troubled,omitempty"`
+	Test     spec.Step `json:"test,omitempty"`
+}
+
+const (
+	// maxPeers is how many peers a node compares itself with.
+	maxPeers = 3
+	// callLimit is for a request that asks nothing of the network, and testLimit for one with test handshakes.
+	callLimit, testLimit = time.Second, 4 * time.Second
+)
+
+// Answer implements ReportPath.
+func (m *Monitor) Answer(ctx context.Context, q Request) (r Report, err error) {
+	at, err := spec.ParsePort(q.Port)
+	if err != nil {
+		return r, err
+	}
+	if q.Test {
+		r.Test = m.test(ctx, q.Service, at, q.Whole, q.Direct)
+	}
+	notReady, _ := m.Ready.NotReady()
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.services[q.Service]
+	if s == nil {
+		return r, fmt.Errorf("%w %.64q", cluster.ErrUnknownService, q.Service)
+	}
+	r.Troubled = notReady[s.name] != "" || s.troubled(now)
+	if p := s.ports[at]; p != nil {
+		r.Completed, r.Failed = p.outcomes.tally(now.Add(-q.Since))
+		r.Crowded = p.outcomes.crowded(now)
+	}
+	return r, nil
+}
+
+// reports has the answers of those peers that give one.
+func (m *Monitor) reports(ctx context.Context, peers []string, q Request) (all []Report) {
+	limit := callLimit
+	if q.Test {
+		limit = testLimit
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for _, reply := range protocol.AskAll(ctx, peers, func(listen string) (r Report, err error) {
+		err = m.Peers.Call(ctx, listen, ReportPath, q, &r)
+		return r, err
+	}) {
+		if reply.Err == nil {
+			all = append(all, reply.Answer)
+		}
+	}
+	return all
+}
+
+// others are the other living nodes with a kernel. They begin behind this one, so that all get the same work. The
+// caller holds the lock.
+func (m *Monitor) others() (all []cluster.Node) {
+	names := m.state.NodeNames()
+	at, _ := slices.BinarySearch(names, m.Node)
+	for _, name := range slices.Concat(names[at:], names[:at]) {
+		if n := m.state.Nodes[name]; name != m.Node && !n.Witness && !n.Failed {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// refuges are the other nodes that serve a service. The kernel of one that restarts does, but takes no buckets. The
+// caller holds the lock.
+func (m *Monitor) refuges(service string, restarting bool) []cluster.Node {
+	return slices.DeleteFunc(m.others(), func(n cluster.Node) bool { return !n.Serves(service) || n.Restarting() && !restarting })
+}
+
+// somePeers are the addresses of a few nodes that could take a service.
+func (m *Monitor) somePeers(service string) (listen []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := m.refuges(service, false)
+	for _, n := range all[:min(len(all), maxPeers)] {
+		listen = append(listen, n.Listen)
+	}
+	return listen
+}
+
+// A node that has never had a client on a port cannot know that it misses them. So it asks one peer after
+// another which ports are in use (rule H4).
+type survey struct {
+	last time.Time
+	open bool
+	turn int
+}
+
+// A node asks every quickSurvey for slowSurvey after it has got buckets, and then every slowSurvey.
+const quickSurvey, slowSurvey = time.Second, 10 * time.Second
+
+// BusyPorts implements SurveyPath. It has the ports with completions lately, by service.
+func (m *Monitor) BusyPorts(context.Context, struct{}) (map[string][]string, error) {
+	all := map[string][]string{}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, s := range m.services {
+		for _, p := range s.allPorts() {
+			if time.Since(p.served) < slowSurvey {
+				all[name] = append(all[name], p.String())
+			}
+		}
+	}
+	return all, nil
+}
+
+// surveyIfDue asks the next peer. The caller holds the lock.
+func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
+	due := false
+	for _, s := range m.services {
+		pause := slowSurvey
+		if now.Sub(s.since) < slowSurvey && !s.servedSince(s.since) {
+			pause = quickSurvey
+		}
+		due = due || !s.since.IsZero() && now.Sub(m.survey.last) >= pause
+	}
+	if !due || m.survey.open {
+		return
+	}
+	peers := m.others()
+	if m.survey.last = now; len(peers) == 0 {
+		return
+	}
+	m.survey.open, m.survey.turn = true, (m.survey.turn+1)%len(peers)
+	listen := peers[m.survey.turn].Listen
+	m.work.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		defer cancel()
+		var busy map[string][]string
+		_ = m.Peers.Call(ctx, listen, SurveyPath, struct{}{}, &busy) // another peer tells next time
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.survey.open = false
+		for name, ports := range busy {
+			for _, text := range ports {
+				if at, err := spec.ParsePort(text); err == nil && m.services[name] != nil && m.services[name].has(at) {
+					m.services[name].port(at).busy = time.Now()
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,94 @@
+package handshake
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// patience is how long a handshake may take. A client repeats a lost SYN after a second, and a server its SYN-ACK.
+const patience = 1200 * time.Millisecond
+
+// A sample is a flow that the rules have logged.
+type sample struct {
+	began    time.Time
+	refusal  spec.Step
+	repeated bool // its SYN
+	due      bool // for a look into conntrack before its time is over
+	told     bool // its result
+	final    bool // which no later packet changes
+}
+
+// A result says how the handshake of a sample has ended.
+type result struct {
+	spec.Flow
+	began time.Time
+	step  spec.Step
+	// proven: a client was refused, or has tried again. Without that, nobody may have waited for a reply (rule H1).
+	proven bool
+	// early: the SYN has got a SYN-ACK, and the rest is still open.
+	early bool
+}
+
+// answered reports that the client's first packet has got the server's reply.
+func (r result) answered() bool {
+	return r.step == spec.StepComplete || r.step == spec.StepNoACK || r.step == spec.StepAborted
+}
+
+// samples are those whose packets the rules may still log.
+type samples map[spec.Flow]*sample
+
+// sight takes in logged packets, and returns those that begin a sample.
+func (all samples) sight(now time.Time, sightings []spec.Sighting) (fresh []spec.Sighting) {
+	maps.DeleteFunc(all, func(_ spec.Flow, s *sample) bool { return now.Sub(s.began) > spec.SampleTime })
+	for _, seen := range sightings {
+		switch s := all[seen.Flow]; {
+		case s == nil && seen.Refusal == "":
+			all[seen.Flow], fresh = &sample{began: now, due: true}, append(fresh, seen)
+		case s == nil:
+		case seen.Refusal != "":
+			s.refusal, s.due = seen.Refusal, true
+		case now.Sub(s.began) >= busyStep: // a network may double a frame
+			s.repeated, s.due = true, true
+		}
+	}
+	return fresh
+}
+
+// due lists the flows to look up: each when it is new, after news, and when its time is over.
+func (all samples) due(now time.Time) (flows []spec.Flow) {
+	for f, s := range all {
+		if !s.final && (s.due || !s.told && now.Sub(s.began) >= patience) {
+			flows = append(flows, f)
+		}
+	}
+	slices.SortFunc(flows, spec.Flow.Compare)
+	return flows
+}
+
+// judge takes in what conntrack says, and returns the new results. One without proof may get it later.
+func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step) (ended []result) {
+	for i, f := range flows {
+		s := all[f]
+		r := result{Flow: f, began: s.began, step: steps[i], proven: s.repeated}
+		late := now.Sub(s.began) >= patience
+		switch s.due = false; {
+		case r.step == spec.StepComplete && s.refusal == spec.StepNoACK:
+			r.step, r.proven = s.refusal, true
+		case r.step == spec.StepComplete, r.step == spec.StepAborted:
+			r.proven, s.final = false, late
+		case r.step == spec.StepWrongSource:
+			r.proven = true
+		case s.refusal != "":
+			r.step, r.proven = s.refusal, true
+		}
+		s.final = s.final || r.proven
+		s.told = s.final || late
+		if r.early = !s.told; s.told || r.answered() {
+			ended = append(ended, r)
+		}
+	}
+	return ended
+}

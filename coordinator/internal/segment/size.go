@@ -1,0 +1,125 @@
+package segment
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"earshot/coordinator/netcheck"
+	"earshot/internal/warning"
+)
+
+// A port may pass small frames and drop large ones. Clients then connect, and hang. So each node also sends one
+// beacon of full size a second, and its small ones count those (rule N7). A unicast address has full ones alone.
+
+// size is what a beacon says about that. Agents of 0.3.0 and before send zeros, and take a full one like any other.
+type size struct {
+	full bool  // this beacon is
+	gets bool  // the sender gets the full beacons of some peer
+	sent uint8 // how many full ones it has sent, modulo fullModulus
+}
+
+const (
+	fullModulus = 32
+	// fullLost is how many in a row must be lost. At 5 % loss that happens once in 64 million.
+	fullLost = 6
+)
+
+func (s size) flags() (flags byte) {
+	if s.full {
+		flags |= 2
+	}
+	if s.gets {
+		flags |= 4
+	}
+	return flags | s.sent<<3
+}
+
+func sizeOf(flags byte) size { return size{full: flags&2 != 0, gets: flags&4 != 0, sent: flags >> 3} }
+
+// fullHearing is what came of a peer's full beacons.
+type fullHearing struct {
+	got      bool  // the last one, or one before it that is not fullLost ago
+	lost     bool  // so many since then
+	last     uint8 // the number of the last one that came, or from which they are counted
+	peerGets bool
+}
+
+// note takes in a beacon. The count begins anew if none has come for a while, or the peer's has.
+func (h fullHearing) note(s size, anew bool) fullHearing {
+	switch h.peerGets = s.gets; {
+	case s.full:
+		h.got, h.lost, h.last = true, false, s.sent
+	case anew:
+		h.last = s.sent
+	case (s.sent-h.last)%fullModulus > fullLost:
+		h.got, h.lost = false, true
+	}
+	return h
+}
+
+// sendFull sends a full beacon if one is due.
+func (m *Monitor) sendFull(p *path) {
+	m.mu.Lock()
+	due := !p.unicast && len(m.peers) > 0 && time.Since(p.triedFull) >= m.pace.slow()-m.pace.interval/2
+	m.mu.Unlock()
+	if !due {
+		return
+	}
+	b := m.nextBeacon(p.Address)
+	b.size.full, b.size.sent = true, (b.size.sent+1)%fullModulus
+	err := m.Network.SendFullBeacon(p.Address, b.encode(m.Keys.Or(m.Key)[0], nil))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p.triedFull = time.Now(); left(err) {
+		p.sentFull = b.size.sent
+	}
+}
+
+// size is for the next beacon.
+func (p *path) size() size {
+	s := size{sent: p.sentFull}
+	for _, h := range p.heard {
+		s.gets = s.gets || h.full.got
+	}
+	return s
+}
+
+// fullLostFrom names the peers of whose beacons only the small ones come.
+func (p *path) fullLostFrom(now time.Time, pace pace) (names []string) {
+	for name, h := range p.heard {
+		if h.full.lost && now.Sub(h.at) < pace.suspect() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// judgeSize returns the services that the node gives up because it alone gets no full frames, or else a warning. Of
+// two nodes, either port may be the one. The caller holds the lock.
+func (m *Monitor) judgeSize(now time.Time, p *path) (reasons map[string]string, warnings []warning.Warning) {
+	lost := p.fullLostFrom(now, m.pace)
+	if len(lost) == 0 {
+		return nil, nil
+	}
+	better := slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !p.heard[name].full.peerGets })
+	reasons = map[string]string{}
+	serves := func(service string) func(string) bool {
+		return func(name string) bool { return m.state.Nodes[name].Serves(service) }
+	}
+	var suspects []string
+	for _, s := range p.services {
+		if len(better) >= 2 && !p.size().gets && slices.ContainsFunc(better, serves(s)) {
+			reasons[s] = fmt.Sprintf("full-size frames do not reach its interface %s: raise the MTU of its switch port", p.Interface)
+		} else {
+			suspects = append(suspects, slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !serves(s)(name) })...)
+		}
+	}
+	if slices.Sort(suspects); len(suspects) > 0 {
+		warnings = append(warnings, p.warning(warning.LargeFramesLost, fmt.Sprintf(
+			"full-size frames from %s do not arrive on %s, so large requests or replies may hang: raise the MTU of the switch ports, or lower it on all nodes with `ip link set dev %s mtu SIZE`",
+			netcheck.Names(slices.Compact(suspects)), p.Interface, p.Interface)))
+	}
+	return reasons, warnings
+}

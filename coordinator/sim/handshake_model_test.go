@@ -1,0 +1,260 @@
+package sim
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/nft/spec"
+)
+
+// A blockage keeps the handshakes of a node from completing. Beacons pass it, and the agent is told nothing.
+type blockage struct {
+	step     spec.Step // at which they end
+	unseen   bool      // it is in front of the node, so nothing is sampled
+	routed   bool      // only for clients behind the router: test handshakes pass
+	acksOnly bool      // clients get the SYN-ACK, so they do not try again
+	queued   bool      // it is the server's full accept queue
+}
+
+// handshakes is the model of what clients and kernels do with them. Clients come only while rate is set.
+type handshakes struct {
+	mu      sync.Mutex
+	rate    int // new connections a second, to all nodes
+	clients int
+	flood   int     // spoofed SYNs a second
+	scan    int     // SYNs a second of one host that never answers
+	loss    float64 // of the clients' frames
+
+	blocked  [mostNodes][]*blockage
+	expected map[uint16]*node // by the source port of a test handshake
+	asker    bool             // the gateway refuses the cluster MAC
+	straysTo *node            // the gateway sends to this node's MAC
+
+	tried, failed int // connections of real clients
+	tests, wholes int
+}
+
+func (h *handshakes) change(f func(*handshakes)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f(h)
+}
+
+// block is a fault of a node.
+func block(b blockage) func(*world, *node, time.Duration) func() {
+	return func(w *world, n *node, _ time.Duration) func() {
+		mine := b
+		w.handshakes.change(func(h *handshakes) { h.blocked[n.i] = append(h.blocked[n.i], &mine) })
+		w.changePort(n, func(p *switchPort) { p.blocked++ })
+		return func() {
+			w.handshakes.change(func(h *handshakes) {
+				h.blocked[n.i] = slices.DeleteFunc(h.blocked[n.i], func(other *blockage) bool { return other == &mine })
+			})
+			w.changePort(n, func(p *switchPort) { p.blocked-- })
+		}
+	}
+}
+
+// handshakeBound is 5 s at the default lease.
+func handshakeBound(w *world) time.Duration { return 3550*time.Millisecond + bounded(4)(w) }
+
+// straysTo has the gateway send to a node's own MAC. The checker knows nothing of it, because nothing can move.
+func straysTo(w *world, n *node, _ time.Duration) func() {
+	w.handshakes.change(func(h *handshakes) { h.straysTo = n })
+	return func() { w.handshakes.change(func(h *handshakes) { h.straysTo = nil }) }
+}
+
+var (
+	gatewayAddr = netip.MustParseAddr("192.0.2.1")
+	gatewayMAC  = [6]byte{2, 0, 0, 0, 0, 0xfe}
+)
+
+// sampler is a process's part of the model.
+type sampler struct {
+	last    time.Time
+	serial  uint16
+	steps   map[spec.Flow]spec.Step
+	repeats []repeat
+	asked   time.Time
+}
+
+type repeat struct {
+	at time.Time
+	spec.Sighting
+}
+
+// Sightings makes up the connections since the last call.
+func (p *wirePort) Sightings() (all []spec.Sighting) {
+	w, s, now := p.node.world, &p.sampler, time.Now()
+	h, since := &w.handshakes, min(now.Sub(s.last), time.Second)
+	s.last = now
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.rate+h.flood+h.scan == 0 || h.asker {
+		return nil
+	}
+	for len(s.repeats) > 0 && !now.Before(s.repeats[0].at) {
+		all, s.repeats = append(all, s.repeats[0].Sighting), s.repeats[1:]
+	}
+	port, _ := p.port()
+	if port != (switchPort{blocked: port.blocked, smallMTU: port.smallMTU}) || w.checker.leaseLeft(p.node.i) == 0 {
+		return all
+	}
+	if s.steps == nil || len(s.steps) > 1000 {
+		s.steps = map[spec.Flow]spec.Step{}
+	}
+	st, open := p.store.State(), w.checker.mask(p.node.i)
+	total := h.rate + h.flood + h.scan
+	for _, name := range st.ServiceNames() {
+		buckets, left, sampled := setOf(name, open), int(since*spec.SampleRate/time.Second), map[netip.Addr]bool{}
+		server := netip.AddrPortFrom(st.Services[name].Address.Addr(), 80)
+		for n := int(float64(total)*since.Seconds() + w.random.float()); n > 0 && left > 0; n-- {
+			kind, client := w.random.below(total), w.random.below(max(h.clients, 1))
+			real := kind < h.rate
+			if kind >= h.rate+h.flood {
+				client = 255
+			} else if !real {
+				client = 256 + w.random.below(60000)
+			}
+			addr := netip.AddrFrom4([4]byte{198, 19, byte(client >> 8), byte(client)})
+			if h.straysTo != nil && h.straysTo != p.node && len(h.blocked[p.node.i]) == 0 || !buckets.Has(hashmode.Bucket(client*7%st.Services[name].Map.Len())) {
+				continue
+			}
+			s.serial++
+			seen := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: netip.AddrPortFrom(addr, s.serial), Server: server}, From: gatewayMAC}
+			if h.straysTo == p.node {
+				seen.To = [6]byte{2, 0, 0, 0, 0, byte(p.node.i)}
+			}
+			if more := h.connect(p, seen, real); len(more) > 0 && !sampled[addr] {
+				all, sampled[addr], left = append(all, more...), true, left-1
+			}
+		}
+	}
+	return all
+}
+
+// connect decides how a connection goes, and returns what the rules log at once. The caller holds the lock.
+func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real bool) []spec.Sighting {
+	s, b := &p.sampler, blockage{step: spec.StepComplete}
+	if all := h.blocked[p.node.i]; len(all) > 0 {
+		b = *all[0]
+	}
+	if real {
+		h.tried++
+	}
+	switch {
+	case real && b.step != spec.StepComplete:
+		h.failed++
+	case real && p.node.world.random.chance(2*h.loss):
+		b.step = spec.StepNoACK
+	case !real && b.step == spec.StepComplete:
+		b.step = spec.StepNoACK
+	}
+	logged := []spec.Sighting{syn}
+	switch s.steps[syn.Flow] = b.step; {
+	case b.unseen:
+		return nil
+	case b.step == spec.StepReset || b.step == spec.StepUnreachable:
+		s.steps[syn.Flow], syn.Refusal = spec.StepDropped, b.step
+		logged = append(logged, syn)
+	case b.step != spec.StepComplete && real && !b.acksOnly:
+		s.repeats = append(s.repeats, repeat{time.Now().Add(time.Second), syn})
+	}
+	return logged
+}
+
+func (p *wirePort) Steps(flows []spec.Flow) (steps []spec.Step, _ error) {
+	if !p.pass() {
+		return nil, errGone
+	}
+	for _, f := range flows {
+		step, known := p.sampler.steps[f]
+		if !known {
+			step = spec.StepComplete
+		}
+		steps = append(steps, step)
+	}
+	return steps, nil
+}
+
+// Questions are those of a gateway that asks every two seconds.
+func (p *wirePort) Questions() (all []spec.Question) {
+	h := &p.node.world.handshakes
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.asker || time.Since(p.sampler.asked) < 2*time.Second {
+		return nil
+	}
+	p.sampler.asked = time.Now()
+	st := p.store.State()
+	for _, name := range st.ServiceNames() {
+		all = append(all, spec.Question{About: st.Services[name].Address.Addr(), Asker: gatewayAddr, MAC: gatewayMAC, At: time.Now()})
+	}
+	return all
+}
+
+func (p *wirePort) GatewayOf(spec.Address) netip.Addr { return gatewayAddr }
+
+func (p *wirePort) Listening(netip.Addr) (queued map[uint16]int, _ error) {
+	p.node.world.handshakes.change(func(h *handshakes) {
+		if slices.ContainsFunc(h.blocked[p.node.i], func(b *blockage) bool { return b.queued }) {
+			queued = map[uint16]int{80: 128}
+		}
+	})
+	return queued, nil
+}
+
+func (p *wirePort) TestClient(spec.Address) (spec.TestClient, error) {
+	return spec.TestClient{Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + p.node.i)}), MAC: spec.NodeMAC{2, 1, 0, 0, 0, byte(p.node.i)}}, nil
+}
+
+func (p *wirePort) ExpectHandshake(_ spec.Address, client netip.AddrPort) error {
+	if !p.pass() {
+		return errGone
+	}
+	p.node.world.handshakes.change(func(h *handshakes) {
+		if h.expected == nil {
+			h.expected = map[uint16]*node{}
+		}
+		h.expected[client.Port()] = p.node
+	})
+	return nil
+}
+
+// TestHandshake takes as long as the real one if it fails.
+func (p *wirePort) TestHandshake(_ spec.Address, test spec.HandshakeTest) (spec.Step, error) {
+	if !p.pass() {
+		return "", errGone
+	}
+	w, step := p.node.world, spec.StepComplete
+	var to *node
+	w.handshakes.change(func(h *handshakes) {
+		to = h.expected[test.From]
+		if h.tests++; test.Whole {
+			h.wholes++
+		}
+		for _, b := range h.blocked[to.i] {
+			switch {
+			case b.routed, b.acksOnly && !test.Whole:
+			case b.acksOnly, b.step == spec.StepReset, b.step == spec.StepUnreachable:
+				step = b.step
+			default:
+				step = spec.StepNoReply
+			}
+		}
+	})
+	passes := false
+	for range 3 {
+		passes = passes || w.air.carries(w, p.node.i, to.i) && w.air.carries(w, to.i, p.node.i)
+	}
+	if w.checker.leaseLeft(to.i) == 0 || !passes {
+		step = spec.StepNoReply
+	}
+	if (step == spec.StepNoReply || step == spec.StepNoACK) && !p.sleep(450*time.Millisecond) {
+		return "", errGone
+	}
+	return step, nil
+}

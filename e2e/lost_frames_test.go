@@ -1,0 +1,137 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/e2e/lab"
+)
+
+// refusesMulticastMACs is a router as RFC 1812 has it.
+func refusesMulticastMACs() (do, undo string) {
+	return filter("arp", "strict", "type filter hook input priority 0", "arp saddr ether & 01:00:00:00:00:00 != 00:00:00:00:00:00 drop")
+}
+
+// cure runs the command of a warning.
+func (s routedSite) cure(code string) {
+	s.t.Helper()
+	got, err := s.Nodes[0].API.Status(s.t.Context())
+	for _, w := range got.Details {
+		if _, rest, found := strings.Cut(w.Text, "run `earshot "); found && w.Code == code {
+			command(s.t, s.Nodes[0], append(strings.Fields(strings.TrimSuffix(rest, "`")), "--yes")...)
+			return
+		}
+	}
+	s.t.Fatalf("no warning has a command: %q, %v", got.Warnings, err)
+}
+
+func TestFramesThatNeverComeAreNoticed(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"a router refuses the cluster MAC", "ports check the MAC inside ARP", "a router sends to one node"} {
+		t.Run(name, func(t *testing.T) {
+			if strings.HasPrefix(name, "ports") {
+				longTest(t)
+			}
+			t.Parallel()
+			service := web("sourceip", "tcp/80")
+			service.Initial = true // so that a command can change it
+			s := newRoutedSite(t, lab.Options{Nodes: 3, Mature: "0s"}, service)
+			run, code, words := s.clients(), "unresolved", "the gateway "+s.router.Port.Addr.String()+" keeps asking"
+			fault := "ip neigh flush dev eth1"
+			switch name {
+			case "a router refuses the cluster MAC":
+				refuse, _ := refusesMulticastMACs()
+				fault = refuse + " && " + fault
+			case "ports check the MAC inside ARP":
+				inspect, _ := filter("bridge", "inspection", "type filter hook forward priority 0", "arp saddr ether & 01:00:00:00:00:00 != 00:00:00:00:00:00 drop")
+				shellBy(t, s.Service.Run, inspect)
+			default:
+				fault = fmt.Sprintf("ip neigh replace %s lladdr %s nud permanent dev eth1", s.vip, s.Nodes[0].Port.MAC)
+				code, words = "wrong_mac", "the host "+s.router.Port.MAC.String()+" sends frames"
+			}
+			shellBy(t, s.router.Run, fault)
+			t.Logf("not healthy after %v", s.says(api.ServedSome, code, words).Round(time.Millisecond))
+			s.checkFails("some clients are not served")
+			s.cure(code)
+			s.served(run)
+			s.says(api.ServedAll, "", "")
+			neverGaveUp(t, s.Nodes...)
+		})
+	}
+}
+
+// MTU 9000 is everywhere but on one node's switch port.
+func TestAPortThatDropsFullSizeFramesN7(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Mature: "0s", Services: webAndEcho("sourceip")})
+	raise := func(n *lab.Node) { runAtBridge(t, l, "ip", "link", "set", "dev", n.Port.SwitchPort(), "mtu", "9000") }
+	for i, n := range l.Nodes {
+		if i != 1 {
+			raise(n)
+		}
+		runOn(t, n, "ip link set dev eth1 mtu 9000")
+	}
+	givesUp(t, l, l.Nodes[1], "full-size frames do not reach its interface eth1")
+	raise(l.Nodes[1])
+	whole(t, l, formLimit)
+	neverGaveUp(t, l.Nodes[0], l.Nodes[2])
+}
+
+// The router refuses the cluster MAC, and seems not to.
+func TestInitIsNotFooledByARouter(t *testing.T) {
+	t.Parallel()
+	refuse, _ := refusesMulticastMACs()
+	noPings := "echo 1 >/proc/sys/net/ipv4/icmp_echo_ignore_all"
+	for name, c := range map[string]struct {
+		router  string
+		unicast bool
+	}{
+		"it has an old entry":           {refuse + " && ip neigh replace 192.168.56.20 lladdr NODE nud reachable dev eth1", true},
+		"it ignores pings":              {refuse + " && " + noPings, true},
+		"it only ignores pings":         {noPings, false},
+		"it only has an old entry, too": {noPings + " && ip neigh replace 192.168.56.20 lladdr NODE nud reachable dev eth1", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !c.unicast {
+				longTest(t)
+			}
+			t.Parallel()
+			l := newLab(t, lab.Options{Nodes: 1})
+			n := l.Nodes[0]
+			r, err := l.AddRouter(1500)
+			if err != nil {
+				t.Fatal(err)
+			}
+			shell(t, n, "ip route add default via "+r.Port.Addr.String())
+			shellBy(t, r.Run, strings.ReplaceAll(c.router, "NODE", n.Port.MAC.String()))
+			if err := n.Refresh(); err != nil {
+				t.Fatal(err)
+			}
+			if text := types(t, n, 0, "init", serviceAddr.String(), "80"); strings.Contains(text, "web has mac_mode: unicast") != c.unicast {
+				t.Errorf("want unicast %t:\n%s", c.unicast, text)
+			}
+			routedSite{l, t, r, serviceAddr}.clients()
+		})
+	}
+}
+
+// The firewall is in front of the node, so only the wire tells.
+func TestJoinNamesAPortThatIsClosedOnTheWire(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	l := newLab(t, lab.Options{Nodes: 2})
+	for _, n := range l.Nodes {
+		if err := n.Refresh(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	routedSite{Lab: l, t: t, router: &lab.Router{Port: l.Clients[0].Port}}.inflict(causes()["a hypervisor's firewall"], l.Nodes[1])
+	join := nextCommand(t, types(t, l.Nodes[0], 0, "init", serviceAddr.String(), "80"))
+	if text := types(t, l.Nodes[1], 0, join...); !strings.Contains(text, "service web on n2: tcp/80: a handshake from n1 fails, "+noSYNACK) {
+		t.Errorf("join says:\n%s", text)
+	}
+}

@@ -1,0 +1,228 @@
+package frames
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/mdlayher/ethernet"
+	"github.com/mdlayher/packet"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// A node has the virtual IP itself, so its own TCP would never leave the machine. A test handshake is made of frames.
+
+const (
+	tcpFlagsAt                     = 13
+	tcpFIN, tcpSYN, tcpRST, tcpACK = 0x01, 0x02, 0x04, 0x10
+
+	// segmentTries is how often a segment is sent, and segmentWait how long each reply may take.
+	segmentTries = 3
+	segmentWait  = 150 * time.Millisecond
+)
+
+// TestClient returns this node's own address and MAC in the network of a virtual IP.
+func (t *Tester) TestClient(a spec.Address) (c spec.TestClient, err error) {
+	err = t.taps.ns.Do(func() error {
+		_, c, err = testClientOn(a)
+		return err
+	})
+	return c, err
+}
+
+func testClientOn(a spec.Address) (ifi *net.Interface, c spec.TestClient, err error) {
+	l, err := findLink(a.Interface)
+	if err != nil {
+		return nil, c, err
+	}
+	var all []netlink.Addr
+	err = askRoutes(func(h *netlink.Handle) error {
+		all, err = h.AddrList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: l.Index}}, netlink.FAMILY_ALL)
+		return err
+	})
+	best := 0
+	for _, have := range all {
+		addr, _ := netip.AddrFromSlice(have.IP)
+		addr = addr.Unmap()
+		const unfit = unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE // virtual IPs are deprecated
+		if addr.Is6() != a.Addr.Is6() || addr == a.Addr || addr.IsMulticast() || have.Flags&unfit != 0 {
+			continue
+		}
+		rank := 1
+		if have.Contains(a.Addr.AsSlice()) {
+			rank = 3
+		} else if addr.IsGlobalUnicast() {
+			rank = 2
+		}
+		if rank > best {
+			best, c.Addr = rank, addr
+		}
+	}
+	if best == 0 || len(l.HardwareAddr) != len(c.MAC) {
+		return nil, c, errors.Join(fmt.Errorf("it has no address of its own on %s", a.Interface), err)
+	}
+	c.MAC = spec.NodeMAC(l.HardwareAddr)
+	return l.Interface, c, nil
+}
+
+// Resolve has the kernel find the MAC of another node. Before a reply from an IPv6 virtual IP it would ask from that
+// address, and the other node would answer itself.
+func (t *Tester) Resolve(a spec.Address, node netip.Addr) error {
+	if !node.Is6() {
+		return nil
+	}
+	return t.taps.ns.Do(func() error {
+		l, err := findLink(a.Interface)
+		if err != nil {
+			return err
+		}
+		return askRoutes(func(h *netlink.Handle) error {
+			if known, _ := h.NeighList(l.Index, unix.AF_INET6); slices.ContainsFunc(known, func(n netlink.Neigh) bool {
+				return n.IP.Equal(node.AsSlice()) && len(n.HardwareAddr) > 0
+			}) {
+				return nil // the request would change a static entry
+			}
+			return h.NeighSet(&netlink.Neigh{LinkIndex: l.Index, Family: unix.AF_INET6, IP: node.AsSlice(), Flags: netlink.NTF_USE})
+		})
+	})
+}
+
+// GatewayOf returns the default gateway in the network of a virtual IP, or the zero Addr.
+func (t *Tester) GatewayOf(a spec.Address) (gateway netip.Addr) {
+	_ = t.taps.ns.Do(func() error { // without the interface there is none
+		l, err := findLink(a.Interface)
+		if err == nil {
+			gateway = defaultGateway(l.Interface, a.Addr.Is6())
+		}
+		return err
+	})
+	return gateway
+}
+
+// TestHandshake makes a handshake with the node that expects it, and resets the connection. It takes less than a second.
+func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error) {
+	c := caller{
+		frame: ethernet.Frame{Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}, ttl: spec.HandshakeTTL,
+		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)},
+	}
+	from := addressAt(14+12, a.Addr)
+	if a.Addr.Is6() {
+		c.frame.EtherType, from = ethernet.EtherTypeIPv6, addressAt(14+8, a.Addr)
+	}
+	if test.Relay {
+		c.ttl = spec.RelayHandshakeTTL
+	}
+	err := t.taps.ns.Do(func() error {
+		ifi, own, err := testClientOn(a)
+		if err != nil {
+			return err
+		}
+		c.flow.Client, c.frame.Source = netip.AddrPortFrom(own.Addr, test.From), own.MAC[:]
+		if test.To != (spec.NodeMAC{}) {
+			c.frame.Destination = test.To[:]
+		} else {
+			c.exits = exitsTo(a, ifi.Index)
+		}
+		c.conn, err = listen(ifi, unix.ETH_P_ALL, allOf(slices.Concat(from, toMAC(own.MAC[:]), []field{{12, 2, uint32(c.frame.EtherType)}})...))
+		return err
+	})
+	if err != nil {
+		return "", fmt.Errorf("make a test handshake: %w", err)
+	}
+	defer c.conn.Close()
+	return c.shake(test.Whole)
+}
+
+// A caller is the client of one test handshake.
+type caller struct {
+	conn  *packet.Conn
+	exits exits
+	frame ethernet.Frame
+	flow  spec.Flow
+	ttl   byte
+}
+
+// A tcpSegment has no data.
+type tcpSegment struct {
+	flags    byte
+	seq, ack uint32
+}
+
+// shake ends a whole handshake with a FIN. The server's kernel acknowledges only that of an established connection.
+func (c caller) shake(whole bool) (spec.Step, error) {
+	first := rand.Uint32()
+	reply, step, err := c.exchange(tcpSegment{flags: tcpSYN, seq: first}, true)
+	if step != spec.StepComplete {
+		return step, err
+	}
+	end := tcpSegment{flags: tcpRST, seq: first + 1}
+	if whole {
+		// Some firewalls take only a bare ACK for the third step.
+		ack := tcpSegment{flags: tcpACK, seq: first + 1, ack: reply.seq + 1}
+		err = c.send(ack)
+		ack.flags |= tcpFIN
+		if _, step, _ = c.exchange(ack, false); step == spec.StepComplete {
+			end.seq++
+		} else {
+			step = spec.StepNoACK
+		}
+	}
+	return step, errors.Join(err, c.send(end))
+}
+
+// exchange sends a SYN or a FIN until the server acknowledges it. The owner of the bucket knows no such connection
+// and resets the FIN, so only the SYN can be refused.
+func (c caller) exchange(s tcpSegment, refusable bool) (reply tcpSegment, step spec.Step, err error) {
+	step = spec.StepNoReply
+	in := reader{take: func(frame []byte) {
+		packet := frame[min(14, len(frame)):]
+		if f, refusal, ok := parseOpening(packet); ok && f == c.flow && refusal != "" && refusable {
+			step = refusal
+		} else if got, ok := c.parse(packet); ok && got.flags&tcpACK != 0 && got.ack == s.seq+1 && got.flags&tcpSYN == s.flags&tcpSYN {
+			reply, step = got, spec.StepComplete
+		}
+	}}
+	if in.raw, err = c.conn.SyscallConn(); err != nil {
+		return reply, "", err
+	}
+	for try := 0; try < segmentTries && step == spec.StepNoReply; try++ {
+		if err := errors.Join(c.send(s), c.conn.SetReadDeadline(time.Now().Add(segmentWait))); err != nil {
+			return reply, "", fmt.Errorf("send a test handshake: %w", err)
+		}
+		_ = in.raw.Read(func(fd uintptr) bool { return in.read(int(fd)) != nil || step != spec.StepNoReply })
+		in.drain() // this process may have been slower than the reply
+	}
+	return reply, step, nil
+}
+
+// parse reads a segment of the server.
+func (c caller) parse(packet []byte) (s tcpSegment, ok bool) {
+	f, body, ok := parseIP(packet)
+	if !ok || f != (spec.Flow{Protocol: spec.TCP, Client: c.flow.Server, Server: c.flow.Client}) || len(body) <= tcpFlagsAt {
+		return s, false
+	}
+	return tcpSegment{body[tcpFlagsAt], binary.BigEndian.Uint32(body[4:]), binary.BigEndian.Uint32(body[8:])}, true
+}
+
+func (c caller) send(s tcpSegment) error {
+	big := binary.BigEndian
+	from, to := c.flow.Client.Addr(), c.flow.Server.Addr()
+	var options []byte
+	if s.flags == tcpSYN {
+		options = []byte{2, 4, 0x04, 0xc4} // an MSS of 1220: filters against floods drop a SYN without one
+	}
+	h := big.AppendUint16(big.AppendUint16(nil, c.flow.Client.Port()), c.flow.Server.Port())
+	h = append(big.AppendUint32(big.AppendUint32(h, s.seq), s.ack), byte(20+len(options))<<2, s.flags, 0xff, 0xff, 0, 0, 0, 0)
+	h = append(h, options...)
+	big.PutUint16(h[16:], checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, byte(len(h))}, h)))
+	c.frame.Payload = ipPacketWith(c.ttl, unix.IPPROTO_TCP, from, to, h)
+	return c.exits.send(c.conn, c.frame)
+}

@@ -1,0 +1,134 @@
+package frames
+
+import (
+	"bytes"
+	"encoding/binary"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mdlayher/arp"
+	"github.com/mdlayher/ethernet"
+	"golang.org/x/net/bpf"
+	"golang.org/x/net/ipv6"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// An inbox keeps what was heard until somebody asks. Beyond maxInbox the rest is lost.
+type inbox[T any] struct {
+	mu  sync.Mutex
+	all []T
+}
+
+const maxInbox = 1024
+
+func (b *inbox[T]) put(one T) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.all) < maxInbox {
+		b.all = append(b.all, one)
+	}
+}
+
+func (b *inbox[T]) take() []T {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := b.all
+	b.all = nil
+	return all
+}
+
+// Sightings returns the packets of sampled flows that the rules have logged since the last call.
+func (t *Tester) Sightings() []spec.Sighting { return t.taps.sightings.take() }
+
+// Questions returns who has asked for a virtual IP since the last call. They are heard while a ConflictWatcher runs.
+func (t *Tester) Questions() []spec.Question { return t.taps.questions.take() }
+
+func (t *Taps) hearSample(frame []byte) {
+	if s, ok := parseSighting(frame); ok {
+		t.sightings.put(s)
+	}
+}
+
+func parseSighting(frame []byte) (s spec.Sighting, ok bool) {
+	if len(frame) < 14 {
+		return s, false
+	}
+	s.To, s.From = [6]byte(frame), [6]byte(frame[6:])
+	s.Flow, s.Refusal, ok = parseOpening(frame[14:])
+	if _, body, _ := parseIP(frame[14:]); ok && s.Protocol == spec.TCP && s.Refusal == "" && len(body) > tcpFlagsAt && body[tcpFlagsAt]&tcpACK != 0 {
+		s.Client, s.Server, s.Refusal = s.Server, s.Client, spec.StepNoACK
+	}
+	return s, ok
+}
+
+// parseOpening reads a client's first packet, or what refuses one.
+func parseOpening(packet []byte) (f spec.Flow, refusal spec.Step, ok bool) {
+	f, body, ok := parseIP(packet)
+	switch {
+	case !ok:
+	case f.Kind() == spec.ICMPFlow: // it quotes the client's packet
+		f, _, ok = parseIP(body[8:])
+		return f, spec.StepUnreachable, ok && f.Kind() == spec.PortFlow
+	case f.Protocol == spec.TCP && len(body) > tcpFlagsAt && body[tcpFlagsAt]&tcpRST != 0:
+		f.Client, f.Server, refusal = f.Server, f.Client, spec.StepReset
+	}
+	return f, refusal, ok && f.Kind() == spec.PortFlow
+}
+
+// parseIP returns a packet's sender as the flow's client, and a body of at least 8 bytes. Only TCP and UDP get ports.
+func parseIP(p []byte) (f spec.Flow, body []byte, ok bool) {
+	var from, to netip.Addr
+	switch {
+	case len(p) >= 20 && p[0]>>4 == 4:
+		from, to, f.Protocol = netip.AddrFrom4([4]byte(p[12:])), netip.AddrFrom4([4]byte(p[16:])), spec.Protocol(p[9])
+		body = p[min(4*int(p[0]&15), len(p)):]
+	case len(p) >= 40 && p[0]>>4 == 6:
+		from, to, f.Protocol, body = netip.AddrFrom16([16]byte(p[8:])), netip.AddrFrom16([16]byte(p[24:])), spec.Protocol(p[6]), p[40:]
+	}
+	if len(body) < 8 {
+		return f, nil, false
+	}
+	var sport, dport uint16
+	if f.Protocol == spec.TCP || f.Protocol == spec.UDP {
+		sport, dport = binary.BigEndian.Uint16(body), binary.BigEndian.Uint16(body[2:])
+	}
+	f.Client, f.Server = netip.AddrPortFrom(from, sport), netip.AddrPortFrom(to, dport)
+	return f, body, true
+}
+
+// parseQuestion finds a host that asks all others for an address. One that checks its cache asks by unicast, and
+// a probe for conflicts has no sender.
+func parseQuestion(about netip.Addr, data []byte) (q spec.Question, ok bool) {
+	var frame ethernet.Frame
+	if frame.UnmarshalBinary(data) != nil || frame.Destination[0]&1 == 0 {
+		return q, false
+	}
+	var asker netip.Addr
+	var request arp.Packet
+	if f, body, ok := parseIP(frame.Payload); about.Is6() {
+		if ok && f.Protocol == unix.IPPROTO_ICMPV6 && f.Server.Addr().IsMulticast() &&
+			body[0] == byte(ipv6.ICMPTypeNeighborSolicitation) && bytes.HasPrefix(body[8:], about.AsSlice()) {
+			asker = f.Client.Addr()
+		}
+	} else if bytes.Equal(frame.Destination, ethernet.Broadcast) && request.UnmarshalBinary(frame.Payload) == nil &&
+		request.Operation == arp.OperationRequest && request.TargetIP == about {
+		asker = request.SenderIP
+	}
+	q = spec.Question{About: about, Asker: asker, MAC: [6]byte(frame.Source), At: time.Now()}
+	return q, asker.IsValid() && !asker.IsUnspecified() && asker != about
+}
+
+// aboutFilter accepts claims of an address, and questions for it.
+func aboutFilter(addr netip.Addr) []bpf.Instruction {
+	question := addressAt(14+24, addr)
+	if addr.Is6() {
+		const message = 14 + 40
+		question = append(addressAt(message+8, addr), field{14 + 6, 1, unix.IPPROTO_ICMPV6}, field{message, 1, uint32(ipv6.ICMPTypeNeighborSolicitation)})
+	}
+	claim := claimFilter(addr)
+	return slices.Concat(claim[:len(claim)-1], allOf(question...)) // in place of the instruction that refuses
+}

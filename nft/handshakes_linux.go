@@ -1,0 +1,49 @@
+package nft
+
+import (
+	"errors"
+	"net/netip"
+
+	"earshot/internal/sockets"
+	"earshot/nft/spec"
+)
+
+// These serve the watch over the clients' handshakes.
+
+// Sightings, Questions, GatewayOf, TestClient and TestHandshake are those of [frames.Tester].
+func (t NetworkTest) Sightings() []spec.Sighting { return t.frames.Sightings() }
+
+func (t NetworkTest) Questions() []spec.Question { return t.frames.Questions() }
+
+func (t NetworkTest) GatewayOf(a spec.Address) netip.Addr { return t.frames.GatewayOf(a) }
+
+func (t NetworkTest) TestClient(a spec.Address) (spec.TestClient, error) {
+	return t.frames.TestClient(a)
+}
+
+func (t NetworkTest) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error) {
+	return t.frames.TestHandshake(a, test)
+}
+
+// ExpectHandshake lets this node answer one test handshake of another node.
+func (t NetworkTest) ExpectHandshake(a spec.Address, client netip.AddrPort) error {
+	return errors.Join(t.frames.Resolve(a, client.Addr()), t.plane.tables.ExpectHandshake(client))
+}
+
+// Steps tells how far the handshakes of flows have got. See [conntrack.Table.Steps].
+func (t NetworkTest) Steps(flows []spec.Flow) ([]spec.Step, error) { return t.plane.flows.Steps(flows) }
+
+// Listening has the TCP ports on which a server takes an address, with the connections that it has not accepted yet.
+func (t NetworkTest) Listening(addr netip.Addr) (queued map[uint16]int, err error) {
+	queued = map[uint16]int{}
+	err = t.plane.ns.Do(func() error {
+		all, err := sockets.Listeners("tcp", 0)
+		for _, l := range all {
+			if l.Takes(addr) {
+				queued[l.Address.Port()] += int(l.Queued)
+			}
+		}
+		return err
+	})
+	return queued, err
+}

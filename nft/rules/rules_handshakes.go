@@ -1,0 +1,135 @@
+package rules
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// The rules log a sample of new flows, and what refuses them. The agent asks conntrack about the rest. Only
+// packets of unfinished handshakes meet these rules, so an established flow pays nothing.
+
+const (
+	setSampled      = "sampled"
+	setSampledHosts = "sampled_hosts"
+	chainSample     = "take_sample"
+	chainSighting   = "sighting"
+
+	// hostPause is the time between two samples of one client, so that a few hosts cannot fill the sample.
+	hostPause = 500 * time.Millisecond
+	// mostLogged is how many samples, and how many later packets, all services together log in a second.
+	mostLogged = 200
+)
+
+// addSampling adds the sets and chains that the rules of all services share.
+func (t *table) addSampling() {
+	size := 4 * mostLogged * int(spec.SampleTime/time.Second) // expired elements stay for a while
+	for _, v6 := range []bool{false, true} {
+		flows, hosts := ofFamily(setSampled, v6), ofFamily(setSampledHosts, v6)
+		t.sets = append(t.sets,
+			set{name: flows, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: size},
+			set{name: hosts, key: addressType(v6), timeout: true, dynamic: true, size: size})
+		t.chains = append(t.chains, chain{name: ofFamily(chainSample, v6), rules: []rule{when(isIP(inet, v6), within(mostLogged),
+			noted(flows, clientOf(source(), v6), spec.SampleTime), noted(hosts, sourceAddress(v6), hostPause), toAgent())}})
+	}
+	t.chains = append(t.chains, chain{name: chainSighting, rules: []rule{when(within(mostLogged), toAgent())}})
+}
+
+// repeatRule logs a SYN that a sampled client repeats. Real clients do that, and a flood does not.
+func repeatRule(v6 bool) rule {
+	return when(isIP(inet, v6), isTCP(), bareSYN(), isSampled(source(), v6), jump(chainSighting))
+}
+
+// sampleRules are for the first packet of a flow. Local clients say nothing about the network.
+func sampleRules(s spec.Service) []rule {
+	v6 := s.Address.Is6()
+	take := func(kind ...clause) rule {
+		return when(slices.Concat([]clause{isIP(inet, v6), inBy(s.Interface)}, kind, []clause{
+			sourceAddress(v6), notInSet(ofFamily(setSampledHosts, v6)), clientOf(source(), v6), notInSet(ofFamily(setSampled, v6)),
+			within(spec.SampleRate), jump(ofFamily(chainSample, v6)),
+		})...)
+	}
+	has := func(protocol spec.Protocol) bool {
+		return len(s.Ports) == 0 || slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Protocol == protocol })
+	}
+	var rules []rule
+	if has(spec.TCP) {
+		rules = append(rules, take(isTCP(), bareSYN()))
+	}
+	if has(spec.UDP) {
+		rules = append(rules, take(l4proto(unix.IPPROTO_UDP, "udp")))
+	}
+	return rules
+}
+
+// refusalRules log resets and ICMP errors on their way out: they leave no trace in conntrack. Nor does a
+// firewall behind conntrack that drops the client's ACK, but then the server repeats its SYN-ACK.
+func refusalRules(v6 bool) []rule {
+	reset := clause{"tcp flags & rst == rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagRST), equal(flagRST)}}
+	return []rule{
+		when(isIP(inet, v6), isTCP(), reset, isSampled(dest(), v6), jump(chainSighting)),
+		when(isIP(inet, v6), isTCP(), isSYNACK(), ctStatusAssured(), isSampled(dest(), v6), jump(chainSighting)),
+		when(icmpError(v6), jump(chainSighting)),
+	}
+}
+
+func isSampled(client end, v6 bool) clause {
+	key, in := clientOf(client, v6), inSet(ofFamily(setSampled, v6))
+	return clause{key.text + " " + in.text, append(key.exprs, in.exprs...)}
+}
+
+func sourceAddress(v6 bool) clause {
+	name, offset, length := source().address(v6)
+	return clause{name, []expr.Any{load(expr.PayloadBaseNetworkHeader, offset, length)}}
+}
+
+// noted puts a key into a set for some time.
+func noted(set string, key clause, lasts time.Duration) clause {
+	return clause{fmt.Sprintf("update @%s { %s timeout %v }", set, key.text, lasts), append(key.exprs,
+		&expr.Dynset{SrcRegKey: reg, SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: lasts})}
+}
+
+// within matches packets up to a rate. Half a second's worth may come at once.
+func within(perSecond uint32) clause {
+	return clause{fmt.Sprintf("limit rate %d/second burst %d packets", perSecond, perSecond/2), []expr.Any{
+		&expr.Limit{Type: expr.LimitTypePkts, Rate: uint64(perSecond), Burst: perSecond / 2, Unit: expr.LimitTimeSecond},
+	}}
+}
+
+func sampleFeature() feature {
+	uses := table{family: inet}
+	uses.addSampling()
+	return feature{name: "nf_tables samples of handshakes", needs: "a kernel with CONFIG_NFT_LOG, CONFIG_NFT_LIMIT and CONFIG_NETFILTER_NETLINK_LOG",
+		modules: []string{"nft_log", "nfnetlink_log", "nft_limit"}, uses: uses}
+}
+
+// testHandshakeRules let only the node that expects a test handshake answer it, whoever owns its bucket (rule H6).
+// Its client is then one that this node alone hears, so the SYN-ACK may leave.
+func testHandshakeRules(v6 bool) []rule {
+	test := []clause{isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL), isTCP()}
+	return []rule{
+		when(append(slices.Clip(test), clientOf(source(), v6), inSet(ofFamily(setAlone, v6)), accept())...).because("a test handshake with this node"),
+		dropped("a test handshake with another node", test...),
+	}
+}
+
+// ExpectHandshake has the rules answer a test handshake of a client, for spec.ExpectTime.
+func (t *Tables) ExpectHandshake(client netip.AddrPort) error {
+	key := append(binary.BigEndian.AppendUint16(client.Addr().AsSlice(), client.Port()), 0, 0)
+	err := t.marks.Transact(func(c *nftables.Conn) error {
+		set := &nftables.Set{Table: tableOf(inet), Name: ofFamily(setAlone, client.Addr().Is6()), HasTimeout: true}
+		return c.SetAddElements(set, []nftables.SetElement{{Key: key, Timeout: spec.ExpectTime}})
+	})
+	if err != nil {
+		return fmt.Errorf("expect a test handshake: %w", err)
+	}
+	return nil
+}
