@@ -178,24 +178,45 @@ func TestAStatefulHypervisorBreaksTheRelay(t *testing.T) {
 	s.served(run)
 }
 
+// echoOnAllAddresses is a UDP server that leaves the source of its replies to the routes.
+func echoOnAllAddresses(t *testing.T, host *lab.Namespace, port string) {
+	t.Helper()
+	conn, err := host.ListenPacket("udp4", port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	go func() {
+		for buf := make([]byte, 1500); ; {
+			size, from, err := conn.ReadFrom(buf)
+			if err != nil {
+				return
+			}
+			_, _ = conn.WriteTo(buf[:size], from) // the clients show whether it arrives
+		}
+	}()
+}
+
+// As with Docker, a proxy has the port, and DNAT takes all requests past it to another host.
+func TestCheckAsksAPublishedUDPPort(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"dns": web("sourceip", "udp/53")}})
+	n, container := l.Nodes[0], l.Clients[0]
+	echoOnAllAddresses(t, n.Namespace, ":53")
+	echoOnAllAddresses(t, container.Namespace, ":53")
+	publish, _ := filter("ip", "docker", "type nat hook output priority -100", "udp dport 53 dnat to "+container.Port.Addr.String())
+	shell(t, n, publish)
+	if c, _ := runCheck(t, n); !c.says("ok", "answers at "+serviceAddr.String()) {
+		t.Errorf("%+v", c.Findings)
+	}
+}
+
 func TestAUDPServerThatRepliesFromItsOwnAddressIsNamed(t *testing.T) {
 	t.Parallel()
 	s := newRoutedSite(t, lab.Options{Nodes: 2}, web("sourceip", "udp/1194"))
 	for _, n := range s.Nodes {
-		conn, err := n.ListenPacket("udp4", ":1194")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		go func() {
-			for buf := make([]byte, 1500); ; {
-				size, from, err := conn.ReadFrom(buf)
-				if err != nil {
-					return
-				}
-				_, _ = conn.WriteTo(buf[:size], from) // the clients show whether it arrives
-			}
-		}()
+		echoOnAllAddresses(t, n.Namespace, ":1194")
 	}
 	s.start(load.Plan{Kind: load.UDP, Target: netip.AddrPortFrom(s.vip, 1194), Timeout: time.Second})
 	s.says(api.ServedUnknown, "wrong_source", "its server on udp/1194 replies from the node's own address")

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"earshot/coordinator/health"
@@ -130,7 +131,16 @@ func (s server) sourceCure(vip netip.Addr) string {
 // replySource sends a datagram and returns the address that the reply comes from. It is sent from
 // loopback: the reply to a request from the virtual IP would get the right source by chance.
 func replySource(ctx context.Context, target netip.AddrPort, request []byte) (netip.Addr, error) {
-	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(loopback(target.Addr()), 0)))
+	from, err := replyTo(ctx, loopback(target.Addr()), target, request)
+	if errors.Is(err, syscall.EINVAL) { // DNAT leads to a container, and no packet from loopback may leave for there
+		return replyTo(ctx, netip.Addr{}, target, request)
+	}
+	return from, err
+}
+
+// replyTo sends from an address. With the zero Addr the kernel chooses one.
+func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, request []byte) (netip.Addr, error) {
+	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: source.AsSlice()})
 	if err != nil {
 		return netip.Addr{}, err
 	}
