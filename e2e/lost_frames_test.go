@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
+	"earshot/e2e/load"
 )
 
 // refusesMulticastMACs is a router as RFC 1812 has it.
@@ -133,5 +135,28 @@ func TestJoinNamesAPortThatIsClosedOnTheWire(t *testing.T) {
 	join := nextCommand(t, types(t, l.Nodes[0], 0, "init", serviceAddr.String(), "80"))
 	if text := types(t, l.Nodes[1], 0, join...); !strings.Contains(text, "service web on n2: tcp/80: a handshake from n1 fails, "+noSYNACK) {
 		t.Errorf("join says:\n%s", text)
+	}
+}
+
+// The default route is on a management network, where nobody forwards the replies.
+func TestCheckNamesRepliesThatLeaveByAnotherInterface(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	s := newRoutedSite(t, lab.Options{Nodes: 2, Apart: true}, web("sourceip", "tcp/80"))
+	for _, n := range s.Nodes {
+		shell(t, n, fmt.Sprintf("ip route del %s && ip route replace default via 192.168.57.1", s.router.Sources))
+	}
+	run := s.start(load.Plan{Kind: load.HTTP, Target: netip.AddrPortFrom(s.vip, webPort), Timeout: 1500 * time.Millisecond})
+	s.says(api.ServedNone, "handshakes_fail", noACK)
+	c, _ := runCheck(t, s.Nodes[0])
+	for _, f := range c.Findings {
+		if strings.Contains(f.What, "leave by "+s.Nodes[0].Cluster.Device+", not by eth1") {
+			shell(t, s.Node(f.Node), strings.Replace(f.Mend, "ROUTER", s.router.Port.Addr.String(), 1))
+		}
+	}
+	s.served(run)
+	allAnswered(t, s.Lab, oneRequestEach(s.Lab, load.HTTP, webPort)) // and so are those of the segment
+	if c, _ := runCheck(t, s.Nodes[0]); c.says("warn", "leave by") {
+		t.Errorf("%+v", c.Findings)
 	}
 }

@@ -85,7 +85,7 @@ func Analyse(reports []Report) []Finding {
 	for _, service := range servicesOf(reports) {
 		findings = append(findings, checkNetwork(service, reports)...)
 	}
-	findings = slices.Concat(findings, Handshakes(reports), checkLinks(reports))
+	findings = slices.Concat(findings, Detours(reports), Handshakes(reports), checkLinks(reports))
 	for _, r := range reports {
 		if r.Error != "" && !unreached(r.Node, reports) {
 			findings = append(findings, Finding{

@@ -247,3 +247,27 @@ func (n *network) checkGateways() {
 		}
 	}
 }
+
+// Detours name the nodes whose replies to remote clients leave by another interface than their requests come by. Only
+// some routers and firewalls drop those, so it is a warning.
+func Detours(reports []Report) (findings []Finding) {
+	for _, r := range reports {
+		for _, h := range r.Heard {
+			if h.RepliesBy == "" {
+				continue
+			}
+			ip := "ip"
+			if h.Address.Is6() {
+				ip = "ip -6"
+			}
+			findings = append(findings, Finding{
+				Severity: spec.Warn, Node: r.Node, Service: h.Service,
+				What: fmt.Sprintf("replies from %s to other networks leave by %s, not by %s: a router that checks sources drops them", h.Address, h.RepliesBy, h.Interface),
+				Mend: fmt.Sprintf("%[1]s route add default via ROUTER dev %[2]s table 100 && %[1]s rule add from %[3]s table 100 && %[1]s rule add from %[3]s table main suppress_prefixlength 0",
+					ip, h.Interface, h.Address),
+				Note: "if clients come through a router on " + h.Interface + "; ROUTER is its address. Put the same into the machine's network configuration",
+			})
+		}
+	}
+	return findings
+}

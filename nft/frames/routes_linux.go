@@ -95,6 +95,22 @@ func gatewayOn(ifi *net.Interface, virtual netip.Addr) (gateway, own netip.Addr)
 	return gateway, own
 }
 
+// detour names the interface by which replies from a virtual IP leave for remote clients, unless that is its own.
+func detour(ifi *net.Interface, virtual netip.Addr) (ifname string) {
+	_ = askRoutes(func(h *netlink.Handle) error { // without an answer none is known
+		r, err := replyRoute(h, virtual, ifi.Index)
+		if r == nil || r.LinkIndex == ifi.Index {
+			return err
+		}
+		other, err := h.LinkByIndex(r.LinkIndex)
+		if err == nil {
+			ifname = other.Attrs().Name
+		}
+		return err
+	})
+	return ifname
+}
+
 // A link is an interface, whether it runs an XDP program, and whether it is a bridge.
 type link struct {
 	*net.Interface

@@ -123,6 +123,7 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 		return err
 	}
 	defer s.conn.Close()
+	r.RepliesBy = s.repliesBy
 	until := time.Now().Add(q.Window)
 	if err := s.conn.SetReadDeadline(until); err != nil {
 		return err
@@ -140,11 +141,12 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 // A segment is the network of a shared address, as a test needs it.
 type segment struct {
 	spec.Address
-	ifi     *net.Interface
-	own     netip.Addr // of this node, from which test frames come
-	gateway netip.Addr // the zero Addr if there is none
-	exits   exits
-	conn    *packet.Conn // hears test frames, and packets to the address
+	ifi       *net.Interface
+	own       netip.Addr // of this node, from which test frames come
+	gateway   netip.Addr // the zero Addr if there is none
+	repliesBy string     // see spec.TestResult
+	exits     exits
+	conn      *packet.Conn // hears test frames, and packets to the address
 }
 
 func (t *Tester) open(a spec.Address) (segment, error) {
@@ -154,7 +156,7 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 			return spec.NoInterface(a.Interface)
 		}
 		s.own, s.gateway = ownAddress(s.ifi, a.Addr), defaultGateway(s.ifi, a.Addr.Is6())
-		s.exits = exitsTo(a, s.ifi.Index)
+		s.exits, s.repliesBy = exitsTo(a, s.ifi.Index), detour(s.ifi, a.Addr)
 		if s.conn, err = listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr)); err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)
 		}

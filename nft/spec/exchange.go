@@ -35,6 +35,8 @@ type TestResult struct {
 	GatewayPings bool `json:"gateway_pings,omitempty"`
 	// GatewayRefuses: it answers ARP from this node, but not from the shared address at the cluster MAC.
 	GatewayRefuses bool `json:"gateway_refuses,omitempty"`
+	// RepliesBy is another interface by which replies to remote clients leave, or empty.
+	RepliesBy string `json:"replies_by,omitempty"`
 	// Error is the reason why no frames were exchanged.
 	Error string `json:"error,omitempty"`
 }

@@ -19,6 +19,7 @@ const unicastLine = "mac_mode: " + cluster.MACModeUnicast + "    # this network 
 // IP. The gateway may just filter pings, so the mode stays only if it helps.
 func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (unicast bool) {
 	e, err := m.agent().Examine(ctx)
+	m.warnOfDetours(e)
 	if err != nil || len(netcheck.NeedUnicast(e.Reports)) == 0 {
 		return false
 	}
@@ -82,9 +83,19 @@ func (m Machine) testDelivery(ctx context.Context) {
 		m.warn("the network does not carry the cluster MAC of "+service+", so clients are not served; `earshot check` has the details",
 			"sudo "+netcheck.UnicastCommand(service))
 	}
+	m.warnOfDetours(e)
 	for _, f := range netcheck.Handshakes(e.Reports) {
 		if f.Severity == spec.Fail {
 			m.warn(fmt.Sprintf("service %s on %s: %s", f.Service, f.Node, f.What), f.Mend)
+		}
+	}
+}
+
+// warnOfDetours says if this machine's replies leave by another interface.
+func (m Machine) warnOfDetours(e api.Examination) {
+	for _, f := range netcheck.Detours(e.Reports) {
+		if f.Node == e.Node {
+			m.warn(f.What, "if clients come through the router ROUTER: "+f.Mend)
 		}
 	}
 }
