@@ -38,7 +38,7 @@ func (p Plan) connect(r *Record) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Client = conn.LocalAddr().(*net.TCPAddr).AddrPort()
+	r.Client, r.Opened = conn.LocalAddr().(*net.TCPAddr).AddrPort(), time.Since(r.Start)
 	if r.Resent, err = retransmissions(conn.(*net.TCPConn)); err != nil {
 		conn.Close()
 		return nil, err

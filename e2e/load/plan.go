@@ -116,6 +116,8 @@ type Record struct {
 	Detail  string  `json:",omitempty"` // the error, for people
 	Answers int     // UDP and ICMP: how many answers came
 	Resent  int     `json:",omitempty"` // TCP: how often the SYN was sent again
+
+	Opened time.Duration `json:",omitempty"` // TCP: how long the handshake took
 }
 
 func (r *Record) fail(err error) {

@@ -115,7 +115,7 @@ type Seen struct {
 	Total  int            // new connections, with the downloads
 	Nodes  map[string]int // how many of them each machine has answered
 	Failed load.Records   // refused, reset, or no answer in 2.5 s
-	Late   load.Records   // answered, but only after a second SYN
+	Late   load.Records   // answered, but only after a SYN was lost
 	Cut    load.Records   // downloads that began and did not end
 	Broken load.Records   // open connections, with the machine that had them
 }
@@ -131,12 +131,17 @@ func (s *Seen) add(records load.Records, midway *load.Records) {
 			s.Failed = append(s.Failed, r)
 		default:
 			s.Nodes[r.Node]++
-			if r.Resent > 0 {
+			if lostSYN(r) {
 				s.Late = append(s.Late, r)
 			}
 		}
 	}
 }
+
+// lostSYN reports whether the client had to wait for its timer of one second. A client also repeats a SYN, but after
+// 10 ms, if it gets the port of a connection that an earlier step broke: the server still has that, and answers
+// with a challenge ACK (RFC 5961).
+func lostSYN(r load.Record) bool { return r.Resent > 0 && r.Opened > time.Second/2 }
 
 // Unnoticed reports whether nothing failed, was late, was cut or broke.
 func (s Seen) Unnoticed() bool { return len(s.Failed)+len(s.Late)+len(s.Cut)+len(s.Broken) == 0 }
