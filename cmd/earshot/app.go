@@ -17,6 +17,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/cmd/earshot/setup"
+	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 	"earshot/nft/spec"
 )
@@ -138,14 +139,19 @@ func (a *app) screen(asJSON bool) *render.Screen {
 	return &render.Screen{W: a.stdout, Redraw: a.terminal.Interactive && !asJSON, Apart: !asJSON}
 }
 
+// yesFlag adds --yes to a command that asks.
+func yesFlag(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask")
+}
+
 // confirm returns nil if the answer to a question is yes.
 func (a *app) confirm(question string) error {
-	answer, asked := a.question(question + " Type yes: ")
+	answer, asked := a.question(question + " [y/N] ")
 	switch {
 	case !asked:
 		return hint.Add(hint.Misusef("nothing done: there is no terminal to ask on"),
 			"read the text above, then run the command with --yes")
-	case strings.TrimSpace(answer) != "yes":
+	case typed.Word(answer) != "yes" && typed.Word(answer) != "y":
 		return errors.New("nothing done")
 	}
 	return nil

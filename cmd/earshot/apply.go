@@ -27,7 +27,7 @@ the change. The address and the MAC of a service cannot change.`,
 		Args: byUse,
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the changes and make none")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	yesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&prune, "prune", false, "remove services that the file does not have; their open flows break")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		plan, err := c.PlanApply(cmd.Context(), api.ApplyRequest{Prune: prune})

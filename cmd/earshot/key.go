@@ -73,7 +73,7 @@ Each node keeps the new key in its data_dir. The key files are not changed: "ear
 show" prints the new key for them.`,
 		Args: byUse,
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	yesFlag(cmd, &yes)
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		state, err := c.KeyState(cmd.Context())
 		if err != nil {

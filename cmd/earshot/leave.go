@@ -47,7 +47,7 @@ on another one.`,
 		Args: byUse,
 	}
 	a.configFlag(cmd, &file)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	yesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open connections: reset them")
 	cmd.RunE = a.does(func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Load(file)

@@ -36,7 +36,7 @@ will do, and asks before it does so.`,
 		Args: byUse,
 	}
 	a.configFlag(cmd, &file)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	yesFlag(cmd, &yes)
 	cmd.RunE = a.does(func(*cobra.Command, []string) error {
 		cfg, err := config.Load(file)
 		if err != nil {

@@ -41,7 +41,7 @@ type changeFlags struct{ dryRun, yes, json bool }
 
 func (f *changeFlags) addTo(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the change and make none")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	yesFlag(cmd, &f.yes)
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON (docs/cli-json.md); needs --yes or --dry-run")
 }
 
