@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/coordinator/protocol"
@@ -32,7 +31,7 @@ latest 1 MiB (about 6,000 events), also across restarts.`,
 		Args: byUse,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one line of JSON for each event (docs/cli-json.md)")
-	cmd.Flags().Var(&since, "since", "print the events since this `time`: 30m, 2d, or a date")
+	cmd.Flags().Var(&since, "since", "print the events since this `time`: 30m, 1w, 03:00, yesterday, or a date")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --since: keep printing new events")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
@@ -79,37 +78,4 @@ func (a *app) eventPrinter(asJSON bool, layout string) func(event.Event) error {
 		_, err := fmt.Fprintf(a.stdout, "%s  %s\n", e.Time.Local().Format(layout), e.Describe())
 		return err
 	}
-}
-
-// sinceFlag is a time in the past.
-type sinceFlag struct {
-	text string
-	time time.Time
-}
-
-func (f *sinceFlag) String() string { return f.text }
-
-func (f *sinceFlag) Type() string { return "time" }
-
-func (f *sinceFlag) Set(text string) (err error) {
-	f.text = text
-	f.time, err = parseSince(text, time.Now())
-	return err
-}
-
-// parseSince reads how long ago something was, or a date. Without a zone, that is local time.
-func parseSince(text string, now time.Time) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			if at.After(now) {
-				return at, errors.New("that is in the future")
-			}
-			return at, nil
-		}
-	}
-	ago, err := typed.Duration(text)
-	if err != nil {
-		return now, errors.New(`write a duration such as 30m, 12h or 2d, or a date such as "2026-11-21 03:00"`)
-	}
-	return now.Add(-ago.Abs()), nil // journalctl has -12h for the same
 }

@@ -22,12 +22,17 @@ func TestParseSince(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"12h": 12 * time.Hour, "-12h": 12 * time.Hour, "2d": 48 * time.Hour, "10 min": 10 * time.Minute,
 		"2026-11-21": 10 * time.Hour, "2026-11-21 03:00": 7 * time.Hour, "2026-11-21T03:00:00Z": 6 * time.Hour,
+		"1w": 168 * time.Hour, "2 weeks ago": 336 * time.Hour, "1w2d": 216 * time.Hour, "1 hour ago": time.Hour, "now": 0,
+		"03:00": 7 * time.Hour, "3:00:00": 7 * time.Hour, "23:00": 11 * time.Hour,
+		"today": 10 * time.Hour, "Yesterday": 34 * time.Hour, "yesterday 22:00": 12 * time.Hour,
+		"2026-11-21T03:00": 7 * time.Hour, "2026-11-21 03:00:00.000": 7 * time.Hour, "2026-11-21 03:00 UTC": 6 * time.Hour,
+		"2026-11-21T03:00:00+0200": 8 * time.Hour, "Nov 21 03:00:00": 7 * time.Hour, "nov 22": (364*24 + 10) * time.Hour,
 	} {
 		if got, err := parseSince(text, now); err != nil || now.Sub(got) != want {
 			t.Errorf("%q: %v ago, %v; want %v", text, now.Sub(got), err, want)
 		}
 	}
-	for _, text := range []string{"", "12", "yesterday", "2026-11-22", "2026-13-01", "99999999999h"} {
+	for _, text := range []string{"", "12", "w", "25:00", "today 11:00", "tomorrow", "01/02/2026", "2026-11-22", "2026-13-01", "99999999999h"} {
 		if _, err := parseSince(text, now); err == nil {
 			t.Errorf("%q is accepted", text)
 		}
