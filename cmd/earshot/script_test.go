@@ -91,7 +91,9 @@ func (a *scriptAgent) handler() http.Handler {
 		}
 	})
 	mux.HandleFunc("GET /v1/which", func(w http.ResponseWriter, r *http.Request) {
-		if a.note(w, "which "+r.URL.RawQuery) {
+		if refusal, err := os.ReadFile(filepath.Join(a.dir, "refuse-"+r.URL.Query().Get("service")+".json")); err == nil {
+			http.Error(w, string(refusal), http.StatusConflict)
+		} else if a.note(w, "which "+r.URL.RawQuery) {
 			a.file(w, "which.json")
 		}
 	})

@@ -57,13 +57,24 @@ client can reach.`,
 				return err
 			}
 		}
-		var errs []error
+		var errs, open []error
 		for _, service := range services {
 			which, err := c.Which(cmd.Context(), typed.Word(service), client, port)
+			var remote *api.RemoteError
+			if errors.As(err, &remote) && remote.Misuse { // it needs a port, or lacks the one that was named
+				open = append(open, err)
+				continue
+			}
 			if err == nil {
 				err = printWhich(a.stdout, which, asJSON)
 			}
 			errs = append(errs, err)
+		}
+		if len(errs) == 0 {
+			errs, open = open, nil
+		}
+		for _, err := range open {
+			fmt.Fprintln(a.stderr, "note:", strings.TrimSuffix(err.Error()+"; "+hint.For(err), "; "))
 		}
 		if len(errs) == 1 {
 			return errs[0] // with its hint
