@@ -97,6 +97,7 @@ func (a *scriptAgent) handler() http.Handler {
 			a.file(w, "which.json")
 		}
 	})
+	mux.HandleFunc("GET /v1/services", func(w http.ResponseWriter, _ *http.Request) { a.file(w, "definitions.json") })
 	mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, _ *http.Request) { a.file(w, "events.json") })
 	for name, path := range map[string]string{"reload": "/v1/reload", "plan": "/v1/apply/plan", "apply": "/v1/apply"} {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {

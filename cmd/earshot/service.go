@@ -161,21 +161,26 @@ func (a *app) findService(ctx context.Context, c *api.Client, flags changeFlags,
 	if err != nil {
 		return cluster.Definition{}, err
 	}
+	d, err := pickService(have.Services, func(d cluster.Definition) string { return d.Name }, name)
+	if err == nil && slices.Contains(have.InFile, d.Name) {
+		fmt.Fprintf(a.words(flags), "note: this node's config file has %s, too; change it there as well, or `earshot status` warns\n", d.Name)
+	}
+	return d, err
+}
+
+// pickService returns the service whose name was typed.
+func pickService[S any](all []S, nameOf func(S) string, name string) (none S, _ error) {
 	var names []string
-	for _, d := range have.Services {
-		if names = append(names, d.Name); d.Name != typed.Word(name) {
-			continue
+	for _, s := range all {
+		if names = append(names, nameOf(s)); nameOf(s) == typed.Word(name) {
+			return s, nil
 		}
-		if slices.Contains(have.InFile, d.Name) {
-			fmt.Fprintf(a.words(flags), "note: this node's config file has %s, too; change it there as well, or `earshot status` warns\n", d.Name)
-		}
-		return d, nil
 	}
 	next := "`earshot service list` shows the services"
 	if meant := typed.Near(typed.Word(name), names); meant != "" {
 		next = "did you mean " + meant + "?"
 	}
-	return cluster.Definition{}, hint.Add(fmt.Errorf("%w %.40q", cluster.ErrUnknownService, name), next)
+	return none, hint.Add(fmt.Errorf("%w %.40q", cluster.ErrUnknownService, name), next)
 }
 
 // serviceChanged is the JSON of a command that changes a service.

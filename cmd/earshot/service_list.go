@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/raftstore/cluster"
 )
@@ -18,18 +19,26 @@ import (
 func (a *app) serviceListCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
+		Use:     "list [NAME]",
+		Aliases: []string{"ls", "show"},
 		Short:   "List the definitions of the cluster's services",
-		Long: `List the cluster's services as a config file would have them. Keys with their defaults are
-left out. "earshot status" shows which nodes serve them.`,
-		Args: byUse,
+		Long: `List the cluster's services, or one of them, as a config file would have them. Keys with their
+defaults are left out. "earshot status" shows which nodes serve them.`,
+		Args:              byUse,
+		ValidArgsFunction: a.completeServices,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md)")
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		have, err := c.Services(cmd.Context())
 		if err != nil {
 			return err
+		}
+		if len(args) > 0 {
+			d, err := pickService(have.Services, func(d cluster.Definition) string { return d.Name }, args[0])
+			if err != nil {
+				return hint.Misuse(err)
+			}
+			have.Services = []cluster.Definition{d}
 		}
 		if asJSON {
 			return writeServicesJSON(a.stdout, have.Services)
@@ -48,7 +57,7 @@ func writeServices(w io.Writer, have api.Services) {
 		for _, line := range config.StoredLines(d) {
 			fmt.Fprintln(w, " ", line)
 		}
-		fmt.Fprintln(w, "  interface:", cmp.Or(have.Interfaces[d.Name], d.Interface))
+		fmt.Fprintln(w, "  interface:", cmp.Or(have.Interfaces[d.Name], d.Interface), "   # on this node; its config file can name another")
 		switch {
 		case d.LocalCheck:
 			fmt.Fprintln(w, "  # the health check is in each node's config file")

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
@@ -22,9 +24,10 @@ const watchInterval = time.Second
 func (a *app) statusCommand() *cobra.Command {
 	var asJSON, watch, all bool
 	cmd := &cobra.Command{
-		Use:   "status",
+		Use:   "status [SERVICE]",
 		Short: "Show the nodes, and which share of the clients each one serves",
-		Long: `Show the nodes, and which share of the clients each one serves.
+		Long: `Show the nodes, and which share of the clients each one serves. With SERVICE, leave out the
+other services and their warnings.
 
 A hash divides the clients of a service into buckets, and each bucket has one node that
 serves it. Warnings are at the top, marked with a "!". Each ends with its code:
@@ -36,17 +39,23 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
   SHARE    the part of the clients that it serves
   FLOWS    its open connections
   CONN/S   its new connections per second`,
-		Args: byUse,
+		Args:              byUse,
+		ValidArgsFunction: a.completeServices,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md); with --watch one line each time")
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep showing the status until interrupted")
 	cmd.Flags().BoolVar(&all, "all", false, "list every node, also in a large cluster")
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
-		show := func(w io.Writer, s api.Status) error {
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		show := func(w io.Writer, s api.Status) (err error) {
+			if len(args) > 0 {
+				if s, err = statusOf(s, args[0]); err != nil {
+					return err
+				}
+			}
 			if asJSON {
 				return writeStatusJSON(w, s, !watch)
 			}
-			_, err := io.WriteString(w, render.Status(s, render.View{Terminal: a.terminal, All: all}))
+			_, err = io.WriteString(w, render.Status(s, render.View{Terminal: a.terminal, All: all}))
 			return err
 		}
 		if !watch {
@@ -65,6 +74,29 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 		}
 		return watchStatus(ctx, c.Status, out, away, show)
 	})
+}
+
+// statusOf is a status without the other services and their warnings.
+func statusOf(s api.Status, service string) (api.Status, error) {
+	s = status.Complete(s)
+	v, err := pickService(s.Services, func(v api.ServiceStatus) string { return v.Name }, service)
+	switch {
+	case err != nil && s.Cluster.Trouble != nil: // the node may not know the services yet
+		return s, nil
+	case err != nil:
+		return s, hint.Misuse(err)
+	}
+	s.Services, s.Cluster.Served = []api.ServiceStatus{v}, v.Verdict.Served
+	var details []api.Warning
+	for _, w := range s.Details {
+		if w.Service() == "" || w.Service() == v.Name || w.Text == v.Verdict.Why {
+			details = append(details, w)
+		} else {
+			s.Warnings = slices.DeleteFunc(s.Warnings, func(text string) bool { return text == w.Text })
+		}
+	}
+	s.Details = details
+	return s, nil
 }
 
 // writeStatusJSON writes the status with no list that is null.
