@@ -125,9 +125,13 @@ func describeRecovery(w io.Writer, cfg config.Config, r *raftstore.Recovery, bac
 		others = append(others, name)
 	}
 	voters := len(cluster.Voters(r.Servers))
-	rest := "the others"
+	rest := "The other nodes"
 	if len(others) > 0 {
 		rest = strings.Join(others, ", ")
+	}
+	instead := fmt.Sprintf("If %d of the %d voters can still start, start them instead.", voters/2+1, voters)
+	if voters == 1 {
+		instead = "If the only voter can still start, start it instead."
 	}
 	fmt.Fprintf(w, `The cluster as %s knows it, at the end of its log (index %d, term %d):
   nodes     %s
@@ -137,22 +141,22 @@ func describeRecovery(w io.Writer, cfg config.Config, r *raftstore.Recovery, bac
 The recovery will
   copy      %s to %s
   change    %s becomes the only voter of a new cluster with the same services and map.
-            When its agent runs and %s are declared dead, it serves all clients.
+            Its agent declares every other node dead, and then serves all clients.
 
 You lose changes that the other nodes made and %s does not know yet, and all open
 connections on the other nodes.
 
 Before you continue:
-  - If %d of the %d voters can still start, start them instead.
-  - %s must not run now, and never again with their old data_dir: they would
-    continue as the old cluster (split brain).
+  - %s
+  - %s must not run now, and never again with the old data_dir: the old
+    cluster would continue (split brain).
   - Do this on one node only. On each other node that is left: stop the agent, empty
     data_dir, and start the agent. It joins the new cluster. If the key was ever
     rotated, first write this node's "earshot key show" into its key file.
   - For each node that never comes back: earshot forget NODE.
 
 `, cfg.Node, r.Index, r.Term, strings.Join(nodes, ", "), voters, describeServices(st),
-		cfg.DataDir, backup, cfg.Node, rest, cfg.Node, voters/2+1, voters, rest)
+		cfg.DataDir, backup, cfg.Node, cfg.Node, instead, rest)
 }
 
 func describeServices(st *cluster.State) string {

@@ -49,7 +49,7 @@ func HintFor(err error) string {
 	case errors.Is(err, protocol.ErrMayStillAnswer):
 		return "try again in a moment; if it restarts, when `earshot status` does not show it as restarting any more"
 	case errors.Is(err, cluster.ErrServiceChanged):
-		return "look at `earshot apply --dry-run`, and try again in a moment"
+		return "another change came first: `earshot service list` shows the result; run the command again if you still want it"
 	case errors.Is(err, protocol.ErrWitnessApplies):
 		return "run it on a node"
 	case errors.Is(err, cluster.ErrNotServing):

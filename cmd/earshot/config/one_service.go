@@ -102,15 +102,23 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 // resetWords are how `earshot service list` shows some defaults.
 var resetWords = map[string]string{"nodes": "all", "ports": "all", "check": "none", "fallback_check": "none"}
 
+func namesOf[T any](keys []key[T]) (names []string) {
+	for _, k := range keys {
+		names = append(names, k.name)
+	}
+	return names
+}
+
 // settable refuses keys that a command cannot give to the cluster.
 func settable(key string, hasValue bool, set map[string]bool) error {
-	var known []string
-	for _, k := range serviceKeys() {
-		known = append(known, k.name)
-	}
+	known := namesOf(serviceKeys())
 	switch {
 	case !hasValue:
 		return hint.Add(hint.Misusef("%.40q is not KEY=VALUE", key), "as in hash=sourceip-sourceport; KEY= sets the default")
+	case slices.Contains(namesOf(nodeKeys()), key):
+		return hint.Add(hint.Misusef("%s is a key of a node, not of a service", key), "set it in each node's config file, and run `earshot reload` there")
+	case !slices.Contains(known, key) && slices.Contains(namesOf(checkKeys()), strings.TrimPrefix(key, "check.")):
+		return hint.Add(hint.Misusef("unknown key %.40q", key), "a health check is one value: copy it from `earshot service list`, edit it, and write check='[{…}]'")
 	case !slices.Contains(known, key):
 		return hint.Add(hint.Misusef("unknown key %.40q", key), cmp.Or(didYouMean(key, known), "the keys are "+strings.Join(known, ", ")))
 	case key == "interface" || key == "prefer" || key == "initial":

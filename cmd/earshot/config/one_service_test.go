@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"earshot/cmd/earshot/hint"
 )
 
 func TestAChangeKeepsAllOtherKeys(t *testing.T) {
@@ -64,6 +66,14 @@ func TestAProgramThatWouldBeRedirectedIsNamed(t *testing.T) {
 		cfg, err := Parse("f", []byte("node: n\nlisten: 127.0.0.1\npeers: [127.0.0.1]\nservices:\n  web:\n    address: 192.0.2.20\n    interface: x\n    local_clients: redirect\n    check: "+check))
 		if err != nil || strings.Contains(fmt.Sprint(cfg.Warnings), "f:8: services.web.local_clients: also redirects") != warns {
 			t.Errorf("%s: %v, %v", check, cfg.Warnings, err)
+		}
+	}
+}
+
+func TestAKeyOfAnotherPlaceIsSentThere(t *testing.T) {
+	for key, want := range map[string]string{"weight": "config file", "lease": "config file", "interval": "check=", "check.fall": "check="} {
+		if got := hint.Of(settable(key, true, nil)); !strings.Contains(got, want) {
+			t.Errorf("%s: %q", key, got)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (r *statusText) summary(warnings int) {
 	state := r.paint(green, "healthy")
 	switch {
 	case r.Cluster.Survivor != "":
-		state = r.paint(red, strings.ToUpper(r.Cluster.Survivor)+" ALONE")
+		state = r.paint(red, r.Cluster.Survivor+" ALONE")
 	case !r.Cluster.Quorum:
 		state = r.paint(red, "NO QUORUM")
 	case warnings > 0:

@@ -280,7 +280,11 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 		m.say("started", "%s: %s is a member and has no clients yet", unit, m.Node)
 		m.sayWhatIsMissing(s)
 	default:
-		m.say("started", "%s: %s has its first %d of %s", unit, m.Node, own, render.Plural(of, "bucket"))
+		total := render.Plural(of, "bucket")
+		if len(s.Services) > 1 {
+			total = fmt.Sprintf("the %s of %d services", total, len(s.Services))
+		}
+		m.say("started", "%s: %s has its first %d of %s", unit, m.Node, own, total)
 	}
 }
 
