@@ -17,7 +17,7 @@ func (a *app) initCommand() *cobra.Command {
 	m := setup.Machine{Out: a.stdout, Kernel: a.kernel}
 	var first setup.First
 	cmd := &cobra.Command{
-		Use:   "init ADDRESS [PORT...]",
+		Use:   "init ADDRESS [PORT...] [KEY=VALUE...]",
 		Short: "Make this machine the first node of a new cluster",
 		Long: `Make this machine the first node of a new cluster, whose nodes share ADDRESS. The command
 finds the interface, checks that no machine has the address, writes the key and the config,
@@ -26,9 +26,9 @@ interrupt the command, all steps are undone. The same command again does no harm
 
 Start your servers first: each PORT that has one gets a health check. A number alone means
 TCP, but 53 means TCP and UDP. For an ADDRESS outside this machine's networks, name the
-interface with --interface.`,
+interface with --interface. KEY=VALUE sets any other key of the service (man earshot.yaml).`,
 		Example: `  earshot init 192.168.56.20 80 443
-  earshot init 192.168.56.20 http --dry-run`,
+  earshot init 192.168.56.20 http mac_mode=stealth --dry-run`,
 		Args: cobra.ArbitraryArgs,
 	}
 	a.machineFlags(cmd, &m)

@@ -81,8 +81,7 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 	lines := append(StoredLines(d), "interface: "+inOneLine(d.Interface), "on_fail: "+d.OnFail, "quorum_loss: "+d.QuorumLoss)
 	set := map[string]bool{}
 	for _, setting := range settings {
-		key, value, found := strings.Cut(setting, "=")
-		key = strings.ReplaceAll(typed.Word(key), "-", "_")
+		key, value, found := CutSetting(setting)
 		if err := settable(key, found, set); err != nil {
 			return d, nil, err
 		}
@@ -97,6 +96,12 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 	next, warnings, err := ParseService(d.Name, lines)
 	next.LocalCheck = d.LocalCheck && !set["check"]
 	return next, warnings, err
+}
+
+// CutSetting parts "KEY=VALUE", and writes the key as the config does.
+func CutSetting(setting string) (key, value string, found bool) {
+	key, value, found = strings.Cut(setting, "=")
+	return strings.ReplaceAll(typed.Word(key), "-", "_"), value, found
 }
 
 // resetWords are how `earshot service list` shows some defaults.

@@ -62,14 +62,11 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	if len(checks) == 0 {
 		s.choices = chooseChecks(ctx, vip, d.ports)
 	}
-	lines := append(d.lines(s.choices), "interface: "+scalar(d.at.iface))
-	if chosen := checksOf(s.choices); len(chosen) > 0 {
-		lines = append(lines, checkLine(chosen))
-	}
+	var mac []string
 	if beside != nil { // an address has one MAC
-		lines = append(lines, "mac_mode: "+beside.MACMode, "mac: "+scalar(beside.MAC))
+		mac = []string{"mac_mode: " + beside.MACMode, "mac: " + scalar(beside.MAC)}
 	}
-	if s.Definition, _, err = config.ParseService(d.name, lines); err != nil {
+	if s.Definition, err = d.definition(s.choices, mac...); err != nil {
 		return NewService{}, err
 	}
 	if s.Definition, err = m.withSettings(s.Definition, checks, settings); err != nil {
@@ -82,6 +79,16 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 		m.sayChecks(s.choices)
 	}
 	return s, err
+}
+
+// definition is the service of a draft, with further lines of the config.
+func (d draft) definition(choices []choice, more ...string) (cluster.Definition, error) {
+	lines := append(d.lines(choices), "interface: "+scalar(d.at.iface))
+	if chosen := checksOf(choices); len(chosen) > 0 {
+		lines = append(lines, checkLine(chosen))
+	}
+	service, _, err := config.ParseService(d.name, append(lines, more...))
+	return service, err
 }
 
 // drafted answers when the cluster has the service. Other values must be asked for with `service set`.

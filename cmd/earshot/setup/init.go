@@ -29,17 +29,25 @@ type First struct {
 	Interface string   // "" for the one whose network has the address
 }
 
-// Init makes this machine the first node of a new cluster.
+// Init makes this machine the first node of a new cluster. Among the ports may be keys of the service, as "KEY=VALUE".
 func (m Machine) Init(ctx context.Context, first First) error {
+	first, settings, err := first.withSettingsApart()
+	if err != nil {
+		return err
+	}
 	d, err := first.draft()
 	if err != nil {
 		return err
 	}
+	d.settings = settings
 	if m.Node, err = m.nodeName(); err != nil {
 		return err
 	}
 	if !m.DryRun {
 		if done, err := m.again(ctx, d.address.Addr()); done {
+			if err == nil && len(settings) > 0 {
+				m.say("note", "no key was changed: `earshot service set NAME KEY=VALUE` does that")
+			}
 			return err
 		}
 		if err := m.checkNew(); err != nil {
@@ -99,11 +107,20 @@ type draft struct {
 	listen  string
 	own     netip.Addr // at which the node listens for the others
 	unicast bool
+	// settings are the operator's "KEY=VALUE", and given their lines in the config.
+	settings, given []string
 }
 
 // found writes the config of the first node and starts its agent.
 func (m Machine) found(ctx context.Context, d draft) error {
-	choices := chooseChecks(ctx, d.address.Addr(), d.ports)
+	var choices []choice
+	if !d.sets("check") {
+		choices = chooseChecks(ctx, d.address.Addr(), d.ports)
+	}
+	d, err := m.settled(d, choices)
+	if err != nil {
+		return err
+	}
 	text := m.firstFile(d, choices)
 	if err := m.check(text); err != nil {
 		return err
@@ -129,7 +146,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	}
 	m.say("started", "%s: %s answers at %s", unit, m.Node, d.address.Addr())
 	m.inspect(ctx, text)
-	d.unicast = m.chooseMACMode(ctx, d, choices)
+	d.unicast = !d.sets("mac_mode") && m.chooseMACMode(ctx, d, choices)
 	if more, err := m.addChecks(ctx, d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
 	} else {
@@ -214,7 +231,7 @@ func (m Machine) firstFile(d draft, choices []choice) []byte {
 	lines := slices.Concat([]string{initialLine}, d.lines(choices), []string{checkLine(checksOf(choices))})
 	return file{
 		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
-		services: []service{{name: d.name, iface: d.at.iface, lines: lines}},
+		services: []service{{name: d.name, iface: d.at.iface, lines: d.overridden(lines)}},
 	}.text()
 }
 

@@ -1,0 +1,71 @@
+package setup
+
+import (
+	"slices"
+	"strings"
+
+	"earshot/cmd/earshot/config"
+	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/typed"
+)
+
+// withSettingsApart takes the words "KEY=VALUE" out of the ports. It keeps those by which the service's
+// interface and health checks are found, and returns the others.
+func (f First) withSettingsApart() (_ First, settings []string, _ error) {
+	words := f.Ports
+	f.Ports = nil
+	for _, word := range words {
+		switch key, value, isSetting := config.CutSetting(word); {
+		case !isSetting:
+			f.Ports = append(f.Ports, word)
+		case key == "ports":
+			if value = strings.Trim(typed.Word(value), "[]"); value != "all" {
+				f.Ports = append(f.Ports, value)
+			}
+		case key == "interface" && f.Interface == "":
+			f.Interface = value
+		case key == "name" && f.Name == "":
+			f.Name = value
+		case key == "address", key == "interface", key == "name":
+			return f, nil, hint.Misusef("%s is given twice", key)
+		default:
+			settings = append(settings, word)
+		}
+	}
+	return f, settings, nil
+}
+
+// sets reports whether the operator has given a key.
+func (d draft) sets(key string) bool {
+	return slices.ContainsFunc(d.settings, func(s string) bool { k, _, _ := config.CutSetting(s); return k == key })
+}
+
+// settled is a draft with the lines for its settings, which it tests beside the chosen checks.
+func (m Machine) settled(d draft, choices []choice) (draft, error) {
+	if len(d.settings) == 0 {
+		return d, nil
+	}
+	service, err := d.definition(choices)
+	if err == nil {
+		service, err = m.withSettings(service, nil, d.settings)
+	}
+	if err != nil {
+		return d, err
+	}
+	if !service.Allows(m.Node) {
+		return d, hint.Add(hint.Misusef("nodes: lacks %s, so no node would serve %s", m.Node, d.name), "add it, or set the key when the others have joined")
+	}
+	d.given = slices.DeleteFunc(config.StoredLines(service), func(line string) bool { return !d.sets(keyOf(line)) })
+	return d, nil
+}
+
+// overridden replaces the lines that init has chosen with those of the settings.
+func (d draft) overridden(lines []string) []string {
+	lines = slices.DeleteFunc(lines, func(line string) bool { return d.sets(keyOf(line)) || line[0] == '#' && d.sets("check") })
+	return append(lines, d.given...)
+}
+
+func keyOf(line string) string {
+	key, _, _ := strings.Cut(line, ":")
+	return key
+}

@@ -1,0 +1,49 @@
+package setup
+
+import (
+	"io"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"earshot/cmd/earshot/config"
+)
+
+func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
+	written := func(words string) (string, error) {
+		first, settings, err := First{Address: "192.0.2.20/24", Ports: strings.Fields(words)}.withSettingsApart()
+		if err != nil {
+			return "", err
+		}
+		d, err := first.draft()
+		if err != nil {
+			return "", err
+		}
+		m := Machine{Out: io.Discard, Node: "n1", Config: config.DefaultFile}
+		d.settings, d.listen, d.at = settings, "192.0.2.1", place{iface: "eth9", own: netip.MustParsePrefix("192.0.2.1/24")}
+		if d, err = m.settled(d, nil); err != nil {
+			return "", err
+		}
+		cfg, err := config.Parse("f", m.firstFile(d, nil))
+		if err != nil {
+			t.Fatalf("%s: %v", words, err)
+		}
+		return cfg.Services[0].Name + " " + strings.Join(config.StoredLines(cfg.Services[0])[1:], "; "), nil
+	}
+	for words, want := range map[string]string{
+		"80 MAC-mode=stealth":        "web ports: [tcp/80]; mac_mode: stealth",
+		"ports=53 name=ns":           "ns ports: [tcp/53, udp/53]",
+		"21 move_when=now":           "service ports: [tcp/21]",
+		"check=none nodes=n2,n1":     "service nodes: [n1, n2]",
+		"25 check=socket://tcp/2525": "mail ports: [tcp/25]; check: [{socket: tcp/2525}]",
+	} {
+		if got, err := written(words); err != nil || got != want {
+			t.Errorf("%s: %q, %v; want %q", words, got, err, want)
+		}
+	}
+	for _, words := range []string{"hsah=sourceip", "buckets=0", "lease=1s", "nodes=n2", "address=192.0.2.21", "21 hash=sourceip-sourceport"} {
+		if got, err := written(words); err == nil {
+			t.Errorf("%s is accepted: %s", words, got)
+		}
+	}
+}
