@@ -62,7 +62,7 @@ type finding struct {
 func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone bool) {
 	y := s.yield
 	if y != nil && (alone || len(m.refuges(s.name, true)) == 0 || !now.Before(y.until)) {
-		s.yield, s.returned = nil, now
+		s.takeBack(now, true)
 	}
 	if s.inquiring || now.Before(s.next) || m.inquiries == maxInquiries {
 		return
@@ -224,7 +224,7 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 
 // giveUp begins a yield. Even one that tests can end has a last trial: the repair may admit clients alone.
 func (s *service) giveUp(now time.Time, y yield) {
-	if s.relapses++; s.returned.IsZero() || now.Sub(s.returned) > relapseWithin {
+	if s.relapses++; !s.onTrial || now.Sub(s.returned) > relapseWithin {
 		s.relapses = 0
 	}
 	wait := firstTrial
@@ -239,6 +239,12 @@ func (s *service) giveUp(now time.Time, y yield) {
 	s.yield = &y
 }
 
+// takeBack ends a yield. Clients have gone on failing until the buckets had moved, and that must not count again.
+func (s *service) takeBack(now time.Time, onTrial bool) {
+	s.reset()
+	s.returned, s.onTrial = now, onTrial
+}
+
 // retested ends a yield whose test passes again. The first test after a verdict of the sample tells whether tests
 // show the fault at all.
 func (s *service) retested(now time.Time, y *yield, f finding) {
@@ -248,7 +254,7 @@ func (s *service) retested(now time.Time, y *yield, f finding) {
 	switch {
 	case s.yield != y:
 	case y.shown && f.test == spec.StepComplete:
-		s.yield, s.returned = nil, now
+		s.takeBack(now, false)
 	case !y.tested && fails(f.test) && (p.testWorks || f.better):
 		y.shown, y.until = true, now.Add(lastTrial)
 	}

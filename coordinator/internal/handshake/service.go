@@ -25,7 +25,8 @@ type service struct {
 
 	yield    *yield
 	returned time.Time // from the last yield
-	relapses int       // yields in a row that came soon after a return
+	onTrial  bool      // no test has shown the repair
+	relapses int       // yields in a row that came soon after a trial
 }
 
 // A port is one that clients use. On others, only scanners fail.
@@ -114,7 +115,7 @@ func (s *service) record(r result) {
 	}
 	o := outcome{client: r.Client, began: r.began, step: r.step}
 	switch {
-	case r.early:
+	case r.early, r.began.Before(s.returned):
 		return
 	case r.step == spec.StepComplete:
 		if len(s.known) >= maxKnown {
