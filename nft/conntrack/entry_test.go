@@ -74,7 +74,7 @@ func (w tracked) entries() (all []entry, bodies [][]byte) {
 func texts(all []entry) (list []string, left time.Duration) {
 	for _, e := range all {
 		left += e.left
-		e.left = 0
+		e.left, e.status = 0, 0 // the other library does not read the status
 		list = append(list, fmt.Sprint(e))
 	}
 	slices.Sort(list)
