@@ -244,7 +244,8 @@ func (m *Monitor) portsOf(service string, listening map[uint16]int, ready bool) 
 	return all
 }
 
-// check tries twice from the same peer: the way from the best one is the clients' way.
+// check tries twice from the same peer: with a relay, only the way from the best one is the clients' way. Without one,
+// silence may be the fault of the peer, so the next one tries.
 func (m *Monitor) check(ctx context.Context, h netcheck.Handshake) netcheck.Handshake {
 	at, _ := spec.ParsePort(h.Port) // portsOf wrote it
 	r, _ := m.routeTo(h.Service, at, false)
@@ -254,11 +255,14 @@ func (m *Monitor) check(ctx context.Context, h netcheck.Handshake) netcheck.Hand
 		if fails(step) && err == nil {
 			step, err = m.testFrom(ctx, r, client, test)
 		}
-		if err == nil {
-			h.From, h.Step, h.Causes = client.Name, step, causes(r.Addr, at, step)
+		if err != nil {
+			m.Log.Debug("no test handshake", "service", h.Service, "from", client.Name, "error", err)
+			continue
+		}
+		h.From, h.Step, h.Causes = client.Name, step, causes(r.Addr, at, step)
+		if step != spec.StepNoReply || r.Relay().Unicast {
 			break
 		}
-		m.Log.Debug("no test handshake", "service", h.Service, "from", client.Name, "error", err)
 	}
 	return h
 }
