@@ -32,8 +32,22 @@ func (s *server) listServices(context.Context, struct{}) (api.Services, error) {
 	return all, nil
 }
 
-// planChange says what the change of one service would do.
-func (s *server) planChange(ctx context.Context, c cluster.ServiceChange) (api.ApplyPlan, error) {
+// planRequest is the change of one service, or else a set of services. Older agents refuse a set.
+type planRequest struct {
+	cluster.ServiceChange
+	Set *api.ServiceSet `json:"set"`
+}
+
+// planChange says what a command's change of services would do.
+func (s *server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, error) {
+	if r.Set != nil {
+		if s.cfg.Witness {
+			return api.ApplyPlan{}, protocol.ErrWitnessApplies
+		}
+		p, err := services.PlanSet(s.store.State(), *r.Set, s.kernel)
+		return s.askedAll(ctx, p), err
+	}
+	c := r.ServiceChange
 	var kernel services.Kernel
 	if !s.cfg.Witness && c.Definition != nil && c.Definition.Allows(s.cfg.Node) {
 		kernel = s.kernel

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -157,7 +159,7 @@ func TestServiceCommands(t *testing.T) {
 	serveAPI(t, n1, n2)
 	startWithoutServices(t, l)
 	add := []string{"service", "add", secondAddr.String(), fmt.Sprint(apiPort), "--name", "api", "--check", "http://this-node:8443/", "--yes"}
-	mustSay(t, command(t, n2, append(add, "--dry-run")...), "api: new", "check: http http://this-node:8443/")
+	mustSay(t, command(t, n2, append(add, "--dry-run")...), "api: new", `check: [{http: "http://this-node:8443/"}]`)
 	mustSay(t, command(t, n2, "service", "list"), "no services")
 	command(t, n2, add...)
 	mustSay(t, command(t, n2, add...), "nothing to change")
@@ -202,8 +204,22 @@ func TestServiceCommands(t *testing.T) {
 	awaitStatus(t, n1, "a node outside the list is no fault", noWarning)
 	hasVIP(t, n1, secondAddr, false)
 	allAnswered(t, l, plan)
-	command(t, n1, "service", "remove", "api", "--yes")
+	before = command(t, n1, "service", "export")
+	backup := filepath.Join(t.TempDir(), "services.yaml")
+	if err := os.WriteFile(backup, []byte(before), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var removed struct{ Undo []string }
+	if out := command(t, n1, "service", "remove", "api", "--yes", "--json"); json.Unmarshal([]byte(out), &removed) != nil || removed.Undo == nil {
+		t.Fatalf("remove --json printed %s", out)
+	}
 	hasVIP(t, n2, secondAddr, false)
+
+	command(t, n1, append(removed.Undo[1:], "--yes")...)
+	mustSay(t, command(t, n1, "apply", backup), "nothing to change")
+	mustSay(t, command(t, n1, "service", "remove", "api", "--yes"), "to undo: earshot service add")
+	mustSay(t, command(t, n1, "apply", backup, "--yes"), "to undo: earshot service remove api")
+	mustSay(t, command(t, n1, "service", "export"), before)
 }
 
 // A service from one node's file reaches the others with its check, or keeps them away.

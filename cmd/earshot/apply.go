@@ -4,22 +4,26 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator"
 	"earshot/coordinator/api"
+	"earshot/internal/servicetext"
 )
 
 func (a *app) applyCommand() *cobra.Command {
 	var dryRun, yes, prune bool
 	cmd := &cobra.Command{
-		Use:   "apply",
+		Use:   "apply [FILE]",
 		Short: "Change the cluster's services to match this node's config",
 		Long: `Change the services of the whole cluster to match the config file of this node. The
 agent reads the file again. The command shows the changes and asks before it makes them.
+
+FILE takes the place of the config file. It has only services, as "earshot service export"
+prints them; "-" is standard input.
 
 Open flows stay on their nodes, whatever changes. If clients get another node (after a
 new hash or number of buckets), new flows wait for some milliseconds until all nodes have
@@ -29,8 +33,8 @@ the change. The address and the MAC of a service cannot change.`,
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the changes and make none")
 	yesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&prune, "prune", false, "remove services that the file does not have; their open flows break")
-	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
-		plan, err := c.PlanApply(cmd.Context(), api.ApplyRequest{Prune: prune})
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		plan, err := a.planApply(cmd.Context(), c, args, prune)
 		if err != nil {
 			return err
 		}
@@ -38,9 +42,28 @@ the change. The address and the MAC of a service cannot change.`,
 		applied, err := a.carryOut(cmd.Context(), c, plan, changeFlags{dryRun: dryRun, yes: yes})
 		if applied {
 			fmt.Fprintln(a.stdout, "applied; `earshot status` names the nodes whose file differs")
+			if len(args) == 0 {
+				fmt.Fprintln(a.stdout, "if you undo it, change the config file back, too")
+			}
+			a.sayUndo(plan.Changes)
 		}
 		return err
 	})
+}
+
+// planApply plans for the file that was named, or else for the agent's config file.
+func (a *app) planApply(ctx context.Context, c *api.Client, args []string, prune bool) (api.ApplyPlan, error) {
+	if len(args) == 0 {
+		return c.PlanApply(ctx, api.ApplyRequest{Prune: prune})
+	}
+	services, warnings, err := config.LoadServices(args[0])
+	if err != nil {
+		return api.ApplyPlan{}, err
+	}
+	for _, w := range warnings {
+		fmt.Fprintln(a.stderr, "warning:", w)
+	}
+	return c.PlanServices(ctx, api.ServiceSet{Services: services, Prune: prune})
 }
 
 // carryOut asks, and applies a plan. It reports whether the cluster has changed.
@@ -63,13 +86,14 @@ func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, f
 func describeApply(w io.Writer, p api.ApplyPlan) {
 	for _, s := range p.Services {
 		fmt.Fprintf(w, "%s: %s\n", s.Name, s.Change)
+		from, to := valuesOf(p, s)
 		for _, k := range s.Keys {
 			switch s.Change {
 			case coordinator.ChangeChanged:
-				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, valueOf(k.Key, k.From), valueOf(k.Key, k.To))
+				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, from[k.Key], to[k.Key])
 			case api.ChangeNew:
 				if !unremarkable[k.Key+": "+k.To] {
-					fmt.Fprintf(w, "  %s: %s\n", k.Key, valueOf(k.Key, k.To))
+					fmt.Fprintf(w, "  %s: %s\n", k.Key, to[k.Key])
 				}
 			}
 		}
@@ -98,22 +122,22 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 	}
 }
 
-// valueOf shows a value. An empty list of nodes or ports means all of them.
-func valueOf(key, value string) string {
-	if (key == "nodes" || key == "ports") && value == "[]" {
-		return "all"
+// valuesOf has the values of a service before and after a plan, as they are typed. The plan's own texts
+// are those of the JSON.
+func valuesOf(p api.ApplyPlan, s api.ServiceChange) (from, to map[string]string) {
+	from, to = map[string]string{}, map[string]string{}
+	for _, k := range s.Keys {
+		from[k.Key], to[k.Key] = k.From, k.To
 	}
-	return orNone(value)
-}
-
-func orNone(value string) string {
-	if value == "" || value == "[]" {
-		return "none"
+	for _, c := range p.Changes {
+		if c.Service == s.Name && c.Was != nil {
+			from = servicetext.Values(*c.Was)
+		}
+		if c.Service == s.Name && c.Definition != nil {
+			to = servicetext.Values(*c.Definition)
+		}
 	}
-	if list, is := strings.CutPrefix(value, "["); is {
-		return strings.TrimSuffix(list, "]")
-	}
-	return value
+	return from, to
 }
 
 // unremarkable are the defaults of keys that few services need. A new service is shown without them.

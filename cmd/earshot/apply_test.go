@@ -8,13 +8,23 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestThePlanShowsValuesAsTheyAreMeant(t *testing.T) {
-	check := cluster.Check{Kind: "tcp", Target: "127.0.0.1:80", Expect: "OK\n\x1b"}
+func TestThePlanAndItsUndoShowValuesAsTheyAreTyped(t *testing.T) {
+	was := cluster.Definition{Name: "web", Checks: []cluster.Check{{Kind: "tcp", Target: "127.0.0.1:80", Expect: "OK\n\x1b $x"}}}
+	is := cluster.Definition{Name: "web", Ports: []string{"tcp/443", "tcp/80"}}
+	plan := api.ApplyPlan{
+		Services: []api.ServiceChange{{Name: "web", Change: api.ChangeChanged, Keys: []api.KeyChange{{Key: "ports"}, {Key: "check"}}}},
+		Changes:  []cluster.ServiceChange{{Service: "web", Was: &was, Definition: &is}, {Service: "dns", Definition: &cluster.Definition{Name: "dns"}}},
+	}
 	var out strings.Builder
-	describeApply(&out, api.ApplyPlan{Services: []api.ServiceChange{{Name: "web", Change: api.ChangeChanged, Keys: []api.KeyChange{
-		{Key: "ports", From: "[tcp/80]", To: "[]"}, {Key: "check", To: check.String()},
-	}}}})
-	if want := "web: changed\n  ports: tcp/80 → all\n  check: none → tcp 127.0.0.1:80 expect=\"OK\\n\\x1b\"\n"; out.String() != want {
-		t.Errorf("got  %q\nwant %q", out.String(), want)
+	describeApply(&out, plan)
+	(&app{stdout: &out}).sayUndo(plan.Changes)
+	want := `web: changed
+  ports: all → tcp/443,tcp/80
+  check: [{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}] → none
+to undo: earshot service remove dns
+to undo: earshot service set web ports=all 'check=[{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}]'
+`
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", out.String(), want)
 	}
 }

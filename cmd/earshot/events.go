@@ -76,6 +76,9 @@ func (a *app) eventPrinter(asJSON bool, layout string) func(event.Event) error {
 			return enc.Encode(e)
 		}
 		_, err := fmt.Fprintf(a.stdout, "%s  %s\n", e.Time.Local().Format(layout), e.Describe())
+		if err == nil && e.Undo != nil {
+			_, err = fmt.Fprintf(a.stdout, "%*s  to undo: %s\n", len(layout), "", a.commandLine(*e.Undo))
+		}
 		return err
 	}
 }

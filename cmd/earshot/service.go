@@ -16,6 +16,7 @@ import (
 	"earshot/cmd/earshot/setup"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
+	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
 )
 
@@ -27,12 +28,12 @@ func (a *app) serviceCommand() *cobra.Command {
 stores each service with its health check, so no config file needs an edit.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return errors.New("say what to do: earshot service add, set, remove or list")
+				return errors.New("say what to do: earshot service add, set, remove, list or export")
 			}
-			return fmt.Errorf("unknown command %q: earshot service has add, set, remove and list", args[0])
+			return fmt.Errorf("unknown command %q: earshot service has add, set, remove, list and export", args[0])
 		},
 	}
-	cmd.AddCommand(a.serviceAddCommand(), a.serviceSetCommand(), a.serviceRemoveCommand(), a.serviceListCommand())
+	cmd.AddCommand(a.serviceAddCommand(), a.serviceSetCommand(), a.serviceRemoveCommand(), a.serviceListCommand(), a.serviceExportCommand())
 	return cmd
 }
 
@@ -99,11 +100,8 @@ a program, look at a file or a process, or have a password belong in each node's
 		if err != nil {
 			return err
 		}
-		applied, err := a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: s.Definition.Name, Was: s.Was, Definition: &s.Definition})
-		if applied {
-			s.Finish(cmd.Context(), c)
-		}
-		return err
+		change := cluster.ServiceChange{Service: s.Definition.Name, Was: s.Was, Definition: &s.Definition}
+		return a.changeService(cmd.Context(), c, flags, change, s.Finish)
 	})
 }
 
@@ -131,8 +129,7 @@ func (a *app) serviceSetCommand() *cobra.Command {
 		for _, w := range warnings {
 			fmt.Fprintln(a.stderr, "warning:", w)
 		}
-		_, err = a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is})
-		return err
+		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is}, nil)
 	})
 }
 
@@ -149,7 +146,7 @@ func (a *app) serviceRemoveCommand() *cobra.Command {
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		was, err := a.findService(cmd.Context(), c, flags, args[0])
 		if err == nil {
-			_, err = a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was})
+			err = a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was}, nil)
 		}
 		return err
 	})
@@ -187,16 +184,17 @@ func pickService[S any](all []S, nameOf func(S) string, name string) (none S, _ 
 type serviceChanged struct {
 	Services []api.ServiceChange `json:"services"`
 	Applied  bool                `json:"applied"`
+	Undo     []string            `json:"undo,omitempty"`
 }
 
-// changeService shows a change, asks, and applies it. It reports whether the cluster has changed.
-func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlags, change cluster.ServiceChange) (bool, error) {
+// changeService shows a change, asks, and applies it. finish, if there is one, runs once the cluster has it.
+func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlags, change cluster.ServiceChange, finish func(context.Context, *api.Client)) error {
 	if flags.json && !flags.yes && !flags.dryRun {
-		return false, hint.Misusef("--json needs --yes or --dry-run")
+		return hint.Misusef("--json needs --yes or --dry-run")
 	}
 	plan, err := c.PlanChange(ctx, change)
 	if err != nil {
-		return false, err
+		return err
 	}
 	if !flags.json && len(plan.Services) > 0 {
 		describeApply(a.stdout, plan)
@@ -205,11 +203,21 @@ func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlag
 	switch {
 	case err != nil:
 	case flags.json:
-		err = json.NewEncoder(a.stdout).Encode(serviceChanged{plan.Services, applied})
+		changed := serviceChanged{Services: plan.Services, Applied: applied}
+		if applied {
+			changed.Undo = servicetext.Undo(plan.Changes[0].Was, plan.Changes[0].Definition)
+		}
+		err = json.NewEncoder(a.stdout).Encode(changed)
 	case applied:
 		fmt.Fprintln(a.stdout, "applied")
 	case len(plan.Services) == 0:
 		fmt.Fprintf(a.stdout, "nothing to change: the cluster has %s like that\n", change.Service)
 	}
-	return applied, err
+	if applied && finish != nil {
+		finish(ctx, c)
+	}
+	if applied && !flags.json {
+		a.sayUndo(plan.Changes)
+	}
+	return err
 }

@@ -48,6 +48,24 @@ defaults are left out. "earshot status" shows which nodes serve them.`,
 	})
 }
 
+func (a *app) serviceExportCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Print all services as a file for earshot apply",
+		Long: `Print all services of the cluster as a file that "earshot apply FILE" takes: a backup, or the
+start of a file that you keep in version control.`,
+		Example: `  earshot service export > services.yaml`,
+		Args:    byUse,
+	}
+	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
+		have, err := c.Services(cmd.Context())
+		if err == nil {
+			_, err = fmt.Fprintln(a.stdout, strings.Join(config.Export(have.Services), "\n"))
+		}
+		return err
+	})
+}
+
 func writeServices(w io.Writer, have api.Services) {
 	if len(have.Services) == 0 {
 		fmt.Fprintln(w, "# no services: `earshot service add ADDRESS PORT...` adds one")

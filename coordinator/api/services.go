@@ -25,3 +25,15 @@ func (c *Client) Services(ctx context.Context) (Services, error) {
 func (c *Client) PlanChange(ctx context.Context, change cluster.ServiceChange) (ApplyPlan, error) {
 	return ask[ApplyPlan](ctx, c, http.MethodPost, "/v1/services/plan", change)
 }
+
+// ServiceSet has services that the cluster shall have.
+type ServiceSet struct {
+	Services []cluster.Definition `json:"services"`
+	// Prune: remove all others.
+	Prune bool `json:"prune,omitempty"`
+}
+
+// PlanServices asks what would change if the cluster had these services. Apply carries the plan out.
+func (c *Client) PlanServices(ctx context.Context, set ServiceSet) (ApplyPlan, error) {
+	return ask[ApplyPlan](ctx, c, http.MethodPost, "/v1/services/plan", map[string]ServiceSet{"set": set})
+}

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -9,6 +8,7 @@ import (
 
 	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
+	"earshot/internal/servicetext"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -69,12 +69,12 @@ func (d *derivation) services() {
 		is, after := d.after.Services[name]
 		switch {
 		case !before:
-			d.add(Event{Type: Define, Service: name})
+			d.add(Event{Type: Define, Service: name, Undo: undo(nil, &is.Definition)})
 		case !after:
-			d.add(Event{Type: Remove, Service: name})
+			d.add(Event{Type: Remove, Service: name, Undo: undo(&was.Definition, nil)})
 		default:
 			if reason := differences(was.Definition, is.Definition); reason != "" {
-				d.add(Event{Type: Change, Service: name, Reason: reason})
+				d.add(Event{Type: Change, Service: name, Reason: reason, Undo: undo(&was.Definition, &is.Definition)})
 			}
 		}
 	}
@@ -82,14 +82,22 @@ func (d *derivation) services() {
 
 // differences lists the keys that differ, with their old and new values.
 func differences(was, is cluster.Definition) string {
+	if len(was.Differences(is)) == 0 { // the usual case
+		return ""
+	}
 	var all []string
-	now := is.Fields()
-	for i, f := range was.Fields() {
-		if before, after := fmt.Sprint(f.Value), fmt.Sprint(now[i].Value); before != after {
-			all = append(all, f.Key+": "+before+" → "+after)
-		}
+	before, after := servicetext.Values(was), servicetext.Values(is)
+	for _, key := range servicetext.Changed(was, is) {
+		all = append(all, key+": "+before[key]+" → "+after[key])
 	}
 	return strings.Join(all, ", ")
+}
+
+func undo(was, is *cluster.Definition) *Command {
+	if words := Command(servicetext.Undo(was, is)); words != nil {
+		return &words
+	}
+	return nil
 }
 
 func (d *derivation) nodes() {

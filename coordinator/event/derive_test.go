@@ -141,7 +141,7 @@ func TestDerive(t *testing.T) {
 			want: "remove web; lose a web 0-1 (the service was removed); lose b web 2-3 (the service was removed); lose c web 4-5 (the service was removed)"},
 		{name: "change", after: func(v *View) {
 			web(v, func(s *Service) { s.Definition.Ports = []string{"tcp/443", "tcp/80"} })
-		}, want: "change web (ports: [tcp/80] → [tcp/443 tcp/80])"},
+		}, want: "change web (ports: tcp/80 → tcp/443,tcp/80)"},
 		{name: "another hash makes other buckets", before: func(v *View) {
 			web(v, func(s *Service) { s.Shares = map[string]Share{"a": {Open: buckets(0, 5)}, "b": {Drain: buckets(0, 1)}} })
 		}, after: func(v *View) {
@@ -198,5 +198,15 @@ func TestDeriveLeavesViewsAlone(t *testing.T) {
 func TestUsersTextInAnEventIsQuoted(t *testing.T) {
 	if got := (Event{Type: Change, Service: "web", Reason: "OK\n\x1b"}).Describe(); got != `service web was changed: "OK\n\x1b"` {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestAChangeHasItsUndo(t *testing.T) {
+	after := healthy()
+	after.Services["web"] = Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP}}
+	before := healthy()
+	before.Services["web"] = Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP, Ports: []string{"tcp/80"}}}
+	if got := fmt.Sprint(Derive(before, after)[0].Undo); got != "&[earshot service set web ports=tcp/80]" {
+		t.Error(got)
 	}
 }

@@ -123,4 +123,9 @@ type Event struct {
 	Code     string `json:"code,omitempty"`
 	Severity string `json:"severity,omitempty"`
 	Subject  string `json:"subject,omitempty"`
+	// Undo reverts the change of a service. It is a pointer, so that events stay comparable.
+	Undo *Command `json:"undo,omitempty"`
 }
+
+// Command is a program with its arguments.
+type Command []string

@@ -79,6 +79,9 @@ func newEntry(e Event) entry {
 	if len(e.Reason) > maxText {
 		e.Reason = strings.ToValidUTF8(e.Reason[:maxText-len("…")], "") + "…"
 	}
+	if e.Undo != nil && len(strings.Join(*e.Undo, " ")) > 2*maxText { // a part of it would be wrong
+		e.Undo = nil
+	}
 	return entry{e, len(appendLine(nil, e))}
 }
 

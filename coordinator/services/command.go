@@ -19,14 +19,45 @@ func PlanChange(st *cluster.State, c cluster.ServiceChange, kernel Kernel) (api.
 	case c.Definition == nil:
 		return judged(st, withRemoval(planChanges(st, nil, nil), have.Definition), kernel), nil
 	}
-	d := *c.Definition
-	for _, name := range d.Nodes {
-		if n, member := st.Nodes[name]; (!member || n.Witness) && !slices.Contains(have.Nodes, name) {
-			return api.ApplyPlan{}, fmt.Errorf("nodes: %w %q", cluster.ErrUnknownNode, name)
+	p, err := planCommand(st, []cluster.Definition{*c.Definition})
+	return judged(st, p, kernel), err
+}
+
+// PlanSet says what `earshot apply FILE` would change. A service keeps a health check that only the nodes'
+// files have, unless the set has another.
+func PlanSet(st *cluster.State, set api.ServiceSet, kernel Kernel) (api.ApplyPlan, error) {
+	wanted, named := slices.Clone(set.Services), map[string]bool{}
+	for i, d := range wanted {
+		wanted[i].LocalCheck, named[d.Name] = st.Services[d.Name].LocalCheck && len(d.Checks) == 0, true
+	}
+	p, err := planCommand(st, wanted)
+	if err != nil {
+		return p, err
+	}
+	for _, name := range st.ServiceNames() {
+		switch {
+		case named[name]:
+		case set.Prune:
+			p = withRemoval(p, st.Services[name].Definition)
+		default:
+			p.Left = append(p.Left, name)
 		}
 	}
-	d.Managed = true
-	// A file's checks stay in the file beside an older node. A command's would be lost, so it is refused.
-	wanted := withChecksOf(filled(st, []cluster.Definition{d})[0], d)
-	return judged(st, planChanges(st, []cluster.Definition{wanted}, newSeed), kernel), nil
+	return judged(st, p, kernel), nil
+}
+
+// planCommand compares the definitions of a command with the cluster's.
+func planCommand(st *cluster.State, given []cluster.Definition) (api.ApplyPlan, error) {
+	var wanted []cluster.Definition
+	for _, d := range given {
+		for _, name := range d.Nodes {
+			if n, member := st.Nodes[name]; (!member || n.Witness) && !slices.Contains(st.Services[d.Name].Nodes, name) {
+				return api.ApplyPlan{}, fmt.Errorf("service %s: nodes: %w %q", d.Name, cluster.ErrUnknownNode, name)
+			}
+		}
+		d.Managed = true
+		// A file's checks stay in the file beside an older node. A command's would be lost, so it is refused.
+		wanted = append(wanted, withChecksOf(filled(st, []cluster.Definition{d})[0], d))
+	}
+	return planChanges(st, wanted, newSeed), nil
 }

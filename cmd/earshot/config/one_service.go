@@ -78,7 +78,7 @@ func StoredLines(d cluster.Definition) []string {
 
 // Change returns a definition of the cluster with other values. Each setting is "KEY=VALUE".
 func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warnings []string, _ error) {
-	lines := append(StoredLines(d), "interface: "+inOneLine(d.Interface), "on_fail: "+d.OnFail, "quorum_loss: "+d.QuorumLoss)
+	lines := exactLines(d)
 	set := map[string]bool{}
 	for _, setting := range settings {
 		key, value, found := CutSetting(setting)
@@ -105,7 +105,7 @@ func CutSetting(setting string) (key, value string, found bool) {
 }
 
 // resetWords are how `earshot service list` shows some defaults.
-var resetWords = map[string]string{"nodes": "all", "ports": "all", "check": "none", "fallback_check": "none"}
+var resetWords = map[string]string{"prefix": "none", "nodes": "all", "ports": "all", "check": "none", "fallback_check": "none"}
 
 func namesOf[T any](keys []key[T]) (names []string) {
 	for _, k := range keys {
