@@ -30,15 +30,15 @@ func (a *app) keyCommand() *cobra.Command {
 so rotate it when a machine or a person that knows it has left.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q: use earshot key rotate or earshot key show", args[0])
+				return fmt.Errorf("unknown command %q: use earshot key rotate, show or save", args[0])
 			}
 			return nil
 		},
 		RunE: func(*cobra.Command, []string) error {
-			return errors.New("rotate or show is missing: earshot key rotate")
+			return errors.New("rotate, show or save is missing: earshot key rotate")
 		},
 	}
-	cmd.AddCommand(a.keyRotateCommand(), a.keyShowCommand())
+	cmd.AddCommand(a.keyRotateCommand(), a.keyShowCommand(), a.keySaveCommand())
 	return cmd
 }
 
@@ -48,7 +48,7 @@ func (a *app) keyShowCommand() *cobra.Command {
 		Short: "Print the cluster key that is in use",
 		Long: `Print the cluster key that this node's agent uses, as a key file has it. After a
 rotation, a machine with an empty data_dir needs it to join without an invitation.`,
-		Example: `  earshot key show > /etc/earshot/key`,
+		Example: `  ssh n1 sudo earshot key show | sudo earshot key save --stdin`,
 		Args:    byUse,
 	}
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
@@ -69,8 +69,8 @@ func (a *app) keyRotateCommand() *cobra.Command {
 refused, and all open invitations are void. Every member must be up. Once it has begun,
 the rotation finishes by itself, also if this command or a node crashes.
 
-Each node keeps the new key in its data_dir. The key files are not changed: "earshot key
-show" prints the new key for them.`,
+Each node keeps the new key in its data_dir. The key files are not changed: run "earshot key
+save" on each node.`,
 		Args: byUse,
 	}
 	yesFlag(cmd, &yes)
@@ -111,7 +111,7 @@ func (a *app) rotateKey(ctx context.Context, c *api.Client, underWay bool) error
 			"it finishes by itself when all members are up; `earshot status` warns until then")
 	}
 	fmt.Fprintf(a.stdout, "All members use key %s and refuse the old one.\n", id)
-	fmt.Fprintln(a.stdout, "The key files are unchanged: `earshot key show` prints the new key for them.")
+	fmt.Fprintln(a.stdout, "The key files are unchanged: run `earshot key save` on each node. `earshot key show` prints the new key.")
 	return nil
 }
 
