@@ -120,7 +120,7 @@ func settable(key string, hasValue bool, set map[string]bool) error {
 	switch {
 	case !hasValue:
 		return hint.Add(hint.Misusef("%.40q is not KEY=VALUE", key), "as in hash=sourceip-sourceport; KEY= sets the default")
-	case slices.Contains(namesOf(nodeKeys()), key):
+	case key != "node" && slices.Contains(namesOf(nodeKeys()), key): // node is a slip for nodes
 		return hint.Add(hint.Misusef("%s is a key of a node, not of a service", key), "set it in each node's config file, and run `earshot reload` there")
 	case !slices.Contains(known, key) && slices.Contains(namesOf(checkKeys()), strings.TrimPrefix(key, "check.")):
 		return hint.Add(hint.Misusef("unknown key %.40q", key), "a health check is one value: copy it from `earshot service list`, edit it, and write check='[{…}]'")
