@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -16,6 +18,8 @@ import (
 	"earshot/internal/testenv"
 )
 
+var siteLease = flag.Duration("handshakes.lease", 0, "the lease of clusters behind a router; 0: that of the other tests")
+
 // A routedSite is a cluster whose clients are behind its default gateway.
 type routedSite struct {
 	*lab.Lab
@@ -29,7 +33,7 @@ func newRoutedSite(t *testing.T, o lab.Options, service lab.Service, change ...f
 	t.Helper()
 	testenv.Tool(t, "nft")
 	testenv.Tool(t, "ip")
-	o.Services = map[string]lab.Service{"web": service}
+	o.Services, o.Lease = map[string]lab.Service{"web": service}, cmp.Or(*siteLease, o.Lease)
 	s := routedSite{Lab: newLab(t, o), t: t, vip: netip.MustParsePrefix(service.Address).Addr()}
 	var err error
 	if s.router, err = s.AddRouter(1500); err != nil {
