@@ -190,7 +190,7 @@ func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
 	}
 	text := command(t, survivor, "recover", "--config", config, "--yes")
 	t.Log(text)
-	for _, want := range []string{"n1 (this one)", "n2 at 192.168.56.12:7440", "voters    3", "web 192.168.56.20", "never again with their old data_dir"} {
+	for _, want := range []string{"n1 (this one)", "n2 at 192.168.56.12:7440", "voters    3", "web 192.168.56.20", "never again with the old data_dir"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no word of %q", want)
 		}
