@@ -259,7 +259,9 @@ func (m *Monitor) check(ctx context.Context, h netcheck.Handshake) netcheck.Hand
 			m.Log.Debug("no test handshake", "service", h.Service, "from", client.Name, "error", err)
 			continue
 		}
-		h.From, h.Step, h.Causes = client.Name, step, causes(r.Addr, at, step)
+		if h.From == "" || step != spec.StepNoReply { // if none gets a reply, the first one is named
+			h.From, h.Step, h.Causes = client.Name, step, causes(r.Addr, at, step)
+		}
 		if step != spec.StepNoReply || r.Relay().Unicast {
 			break
 		}
