@@ -6,18 +6,21 @@ import (
 	"time"
 
 	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
 
 // errClaims refuses a lease to a node that answers for all until the log gives it all buckets.
 var errClaims = errors.New("the node has taken over all buckets without a leader: its claim is being committed")
 
+var errClaimOver = errors.New("the claim has ended")
+
 // enterClaim has the log follow the one of two nodes that answers for all without a leader. Its
 // buckets then return by ordinary moves (rule S12). It reports whether there is such a node: nothing
-// else is decided meanwhile. If this node answers clients, the other one will yield.
+// else is decided meanwhile.
 func (l *Leader) enterClaim(ctx context.Context) bool {
-	claimant := l.node.Claimant()
-	if claimant == "" || claimant != l.quorum.node && l.node.Answers() {
+	claimant := l.claimant()
+	if claimant == "" {
 		return false
 	}
 	for {
@@ -27,11 +30,49 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 		}
 		l.disturbed = time.Now()
 		l.log.Warn("committing the claim of a node that has taken over all buckets", "node", claimant)
-		if err := l.commit(ctx, c); err != nil {
+		if err := l.commitClaim(ctx, claimant, c); err != nil {
 			l.log.Debug("claim not entered", "error", err)
 			return true
 		}
 	}
+}
+
+// claimant names the node whose claim counts. If this node answers clients, the other one will yield.
+func (l *Leader) claimant() string {
+	if name := l.node.Claimant(); name == l.quorum.node || !l.node.Answers() {
+		return name
+	}
+	return ""
+}
+
+// commitClaim commits one command of a claim. The silent node's death follows rule P4: it is granted nothing, and
+// its grants expire first. It holds them back only as long as it hears of the claim.
+func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Command) error {
+	if c.NodeDead == nil {
+		return l.commit(ctx, c)
+	}
+	d, expired, err := l.leases.declareSilent(time.Now(), l.store.State().Nodes[c.NodeDead.Node])
+	if err != nil {
+		return err
+	}
+	if err = errClaimOver; protocol.Pause(ctx, time.Until(expired)) && l.claimant() == claimant {
+		err = l.commit(ctx, c)
+	}
+	l.leases.endDeath(l.term, d, c.NodeDead.Epoch, err)
+	return err
+}
+
+// declareSilent declares the claimant's peer dead, and returns when its last grant expires. A restart lease is not
+// waited for: the claimant has found its kernel silent (rule S15).
+func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expired time.Time, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entry(now, n)
+	if e.declaredDead && e.uncertainSince == 0 { // it is being forgotten or replaced
+		return d, now, errDeclaredDead
+	}
+	d, e.declaredDead = death{node: n.Name, again: e.declaredDead}, true
+	return d, protocol.Latest(now, e.asked.Add(t.deadAfter(n))), nil
 }
 
 // giveBack undoes the moves of a death that cost no client anything yet, when the other one of two nodes is back

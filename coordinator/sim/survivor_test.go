@@ -112,6 +112,34 @@ func TestTheVoterIsBackWhileTheOtherNodeClaims(t *testing.T) {
 	})
 }
 
+// The voter claims while its disk keeps it from leading. Then it leads, and slow disks delay the entry that gives it
+// all buckets. A lease that the other node got meanwhile would be for the old map.
+func TestALeaderCommitsItsOwnClaimS12(t *testing.T) {
+	twoSurvive(t, func(w *world) {
+		for i := range 6 {
+			voter, other := w.leader(), w.followers()[0]
+			w.checker.expect("the voter claims", 0)
+			thaw := other.running().freeze()
+			voter.kill()
+			free := spoil([]*node{voter}, fullDisk)
+			voter.start()
+			w.within(10*w.timing.Lease, "the voter claims", voter.kernel.answersAll)
+			fast := spoil([]*node{other}, slowDisk(2*w.timing.Lease))
+			thaw()
+			time.Sleep(w.timing.Lease * time.Duration(6+i) / 6)
+			fastToo := spoil([]*node{voter}, slowDisk(w.timing.Lease/2))
+			free()
+			w.within(time.Minute, "its claim is committed", func() bool { return !voter.kernel.answersAll() })
+			time.Sleep(2 * w.timing.Lease)
+			fast()
+			fastToo()
+			if !w.settle("the disks are fast", time.Minute) {
+				return
+			}
+		}
+	})
+}
+
 // A voter that was stopped finds the other one answering, and stays silent until its claim is entered.
 func TestAVoterThatStoodStillMeetsAClaim(t *testing.T) {
 	twoSurvive(t, func(w *world) {
