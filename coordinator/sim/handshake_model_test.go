@@ -93,11 +93,11 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 	s.last = now
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.rate+h.flood+h.scan == 0 || h.asker {
-		return nil
-	}
 	for len(s.repeats) > 0 && !now.Before(s.repeats[0].at) {
 		all, s.repeats = append(all, s.repeats[0].Sighting), s.repeats[1:]
+	}
+	if h.rate+h.flood+h.scan == 0 || h.asker {
+		return all
 	}
 	port, _ := p.port()
 	if port != (switchPort{blocked: port.blocked, smallMTU: port.smallMTU}) || w.checker.leaseLeft(p.node.i) == 0 {

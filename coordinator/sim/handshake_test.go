@@ -278,3 +278,34 @@ func TestAPortThatDropsLargeFramesN7(t *testing.T) {
 		})
 	}
 }
+
+// The first node is repaired and waits for its trial, and then the clients fail on the other one.
+func TestANodeReturnsWhenItsClientsFailElsewhereH5(t *testing.T) {
+	withClients(t, 2, func(w *world) {
+		first, second, fault := w.followers()[0], w.leader(), block(blockages["routed replies are lost"])
+		w.checker.expect("two faults", 0)
+		repair := fault(w, first, 0)
+		w.within(noticeBound, "the first one gives its buckets up", func() bool { return w.owned(first).Empty() })
+		repair()
+		defer fault(w, second, 0)()
+		w.within(3*noticeBound, "it has all clients", func() bool { return setOf("web", w.checker.mask(first.i)).Len() == webBuckets })
+	})
+}
+
+// The service names no port, and this node has had no client. So only its peers know that the port counts.
+func TestTheFirstClientsOfANodeFailH1(t *testing.T) {
+	for _, idle := range testenv.Repeats(12*time.Second, 15*time.Second, 18*time.Second) {
+		o := bubble(t, setting{nodes: 2, lease: time.Second, quorumLoss: cluster.QuorumLossSurvive}, func(w *world) {
+			if !w.startCluster() {
+				return
+			}
+			time.Sleep(idle)
+			n := w.pickNode()
+			w.checker.expect("firewall", 0)
+			defer block(blockages["a firewall drops"])(w, n, 0)()
+			w.handshakes.change(func(h *handshakes) { h.rate, h.clients = 20, 24 })
+			w.within(noticeBound, "it gives its buckets up", func() bool { return w.owned(n).Empty() })
+		})
+		o.report(t)
+	}
+}

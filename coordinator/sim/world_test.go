@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
@@ -212,12 +213,16 @@ func (w *world) end() {
 // settle waits until the cluster is at rest: all nodes live and have the newest state, and each
 // bucket has an owner and no former owner.
 func (w *world) settle(after string, limit time.Duration) bool {
-	deadline := time.Now().Add(limit)
+	began := time.Now()
+	deadline := began.Add(limit)
 	for w.checker.ok() {
 		synctest.Wait()
 		why := w.unsettled()
 		if why == "" {
 			return true
+		}
+		if strings.HasSuffix(why, awaitsTrial) && time.Since(began) < lastTrial {
+			deadline = time.Now().Add(limit)
 		}
 		if time.Now().After(deadline) {
 			w.checker.fail("I2: not at rest %v after %s: %s", limit, after, why)
@@ -228,6 +233,12 @@ func (w *world) settle(after string, limit time.Duration) bool {
 	}
 	return false
 }
+
+// A node whose clients have failed may wait for up to lastTrial before it lets them try again (rule H5).
+const (
+	awaitsTrial = " waits for a trial"
+	lastTrial   = 15 * time.Minute
+)
 
 // unsettled says why the cluster is not at rest, or nothing.
 func (w *world) unsettled() string {
@@ -254,6 +265,8 @@ func (w *world) unsettled() string {
 			return n.name + " is failed"
 		case st.Nodes[n.name].RestartLease > 0:
 			return n.name + " is restarting"
+		case len(st.Nodes[n.name].NotReady) > 0 && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), "handshakes on"):
+			return n.name + awaitsTrial
 		case len(st.Nodes[n.name].NotReady) > 0:
 			return n.name + " cannot serve"
 		}

@@ -73,7 +73,12 @@ func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone b
 			found := m.inquire(ctx, q)
 			return func() { s.retested(time.Now(), y, found) }
 		})
-	} else if q, needed := s.needs(now); needed && y == nil {
+	} else if y != nil {
+		m.begin(s, func() func() {
+			troubled := m.allTroubled(ctx, s.name, y.port)
+			return func() { s.compared(time.Now(), y, troubled) }
+		})
+	} else if q, needed := s.needs(now); needed {
 		m.begin(s, func() func() {
 			found := m.inquire(ctx, q)
 			return func() { s.conclude(time.Now(), q, found) }
@@ -259,4 +264,11 @@ func (s *service) retested(now time.Time, y *yield, f finding) {
 		y.shown, y.until = true, now.Add(lastTrial)
 	}
 	y.tested = true
+}
+
+// compared ends the wait for a trial if clients fail on the peers: this node may have been repaired (rule H5).
+func (s *service) compared(now time.Time, y *yield, peersTroubled bool) {
+	if s.next = now.Add(retest); s.yield == y && peersTroubled {
+		s.takeBack(now, true)
+	}
 }

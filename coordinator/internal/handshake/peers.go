@@ -89,6 +89,13 @@ func (m *Monitor) reports(ctx context.Context, peers []string, q Request) (all [
 	return all
 }
 
+// allTroubled reports that the clients of a service fail on the peers, too.
+func (m *Monitor) allTroubled(ctx context.Context, service string, at spec.Port) bool {
+	peers := m.somePeers(service)
+	all := m.reports(ctx, peers, Request{Service: service, Port: at.String()})
+	return len(all) > 0 && len(all) == len(peers) && !slices.ContainsFunc(all, func(r Report) bool { return !r.Troubled })
+}
+
 // others are the other living nodes with a kernel. They begin behind this one, so that all get the same work. The
 // caller holds the lock.
 func (m *Monitor) others() (all []cluster.Node) {
@@ -127,7 +134,8 @@ type survey struct {
 	turn int
 }
 
-// A node asks every quickSurvey for slowSurvey after it has got buckets, and then every slowSurvey.
+// A node asks every slowSurvey. Until it has had a client, it asks every quickSurvey for slowSurvey after it has got
+// buckets, or a sample on another port.
 const quickSurvey, slowSurvey = time.Second, 10 * time.Second
 
 // BusyPorts implements SurveyPath. It has the ports with completions lately, by service.
@@ -150,7 +158,7 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 	due := false
 	for _, s := range m.services {
 		pause := slowSurvey
-		if now.Sub(s.since) < slowSurvey && !s.servedSince(s.since) {
+		if now.Sub(protocol.Latest(s.since, s.missed)) < slowSurvey && !s.servedSince(s.since) {
 			pause = quickSurvey
 		}
 		due = due || !s.since.IsZero() && now.Sub(m.survey.last) >= pause

@@ -20,6 +20,7 @@ type service struct {
 	since     time.Time // the node has had buckets and a lease since then; zero: it has not
 	ports     map[spec.Port]*port
 	known     map[netip.Addr]bool // clients that have completed a handshake here
+	missed    time.Time           // the last sample on a port that is not known to be in use
 	inquiring bool
 	next      time.Time // no inquiry before it
 
@@ -106,7 +107,11 @@ func (s *service) allPorts() []*port {
 func (s *service) record(r result) {
 	at, client := spec.Port{Protocol: r.Protocol, Number: r.Server.Port()}, r.Client.Addr()
 	exists := r.step == spec.StepComplete || r.step == spec.StepWrongSource
-	if !s.has(at) || s.ports[at] == nil && !exists {
+	if !s.has(at) {
+		return
+	}
+	if s.ports[at] == nil && !exists {
+		s.missed = r.began
 		return
 	}
 	p := s.port(at)
