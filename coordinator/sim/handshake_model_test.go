@@ -43,6 +43,12 @@ func (h *handshakes) change(f func(*handshakes)) {
 	f(h)
 }
 
+func (h *handshakes) anyBlocked() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.blocked[:], func(all []*blockage) bool { return len(all) > 0 })
+}
+
 // block is a fault of a node.
 func block(b blockage) func(*world, *node, time.Duration) func() {
 	return func(w *world, n *node, _ time.Duration) func() {

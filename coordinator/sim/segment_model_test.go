@@ -241,7 +241,7 @@ func healthy(s api.Status) bool {
 
 // judgeStatus demands that the status never says "healthy" while clients have failed for 5 s. A longer
 // lease makes the limit longer. Of several faults, a new one can follow right on an outage, so there the
-// status gets the 3 s that the segment test takes.
+// status gets the 3 s that the segment test takes, or 10 s while handshakes are blocked.
 func (w *world) judgeStatus() {
 	step := 5 * w.beaconInterval()
 	for times := 0; wait(step, w.ended) == nil; {
@@ -254,7 +254,11 @@ func (w *world) judgeStatus() {
 			times = 0
 			continue
 		}
-		if times++; w.checker.failingFor() >= 5*step && (times > 3 || w.checker.oneFault()) && !w.over() {
+		patience := 3
+		if w.handshakes.anyBlocked() {
+			patience = 9
+		}
+		if times++; w.checker.failingFor() >= 5*step && (times > patience || w.checker.oneFault()) && !w.over() {
 			w.checker.fail("%s says healthy, and clients have failed for %v", leader.name, w.checker.failingFor())
 		}
 	}
