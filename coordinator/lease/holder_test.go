@@ -268,6 +268,26 @@ func TestARestartLeaseThatTheLogHasEndedIsNotTaken(t *testing.T) {
 	})
 }
 
+// The leader would wait for the whole restart lease, while nobody serves this node's clients.
+func TestARestartLeaseThatIsNotTakenIsGivenBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newHolding(t)
+		var asked []protocol.Renewal
+		u.answer = func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
+			if ctx.Err() == nil {
+				asked = append(asked, r)
+			}
+			return protocol.Grant{Bound: 8}, ctx.Err() // a map that does not come
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := u.TakeRestartLease(ctx)
+		if err == nil || len(asked) != 2 || asked[1].Restarting || asked[1].Process <= asked[0].Process {
+			t.Errorf("%v; the last request must end the restart: %+v", err, asked)
+		}
+	})
+}
+
 func TestNewProcessSaysThatARestartLeaseIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)

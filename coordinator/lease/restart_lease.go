@@ -25,9 +25,19 @@ func (h *Holder) TakeRestartLease(ctx context.Context) error {
 		// The quorum has just come back, and an ordinary lease has replaced the one that the node had.
 	}
 	if err := h.restartLease(ctx, true); err != nil && !h.keepRestartLease() {
+		h.endRestart(ctx)
 		return err
 	}
 	return nil
+}
+
+// endRestart tells the leader that the node has no restart lease. It may have granted one, and would wait for its end.
+func (h *Holder) endRestart(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.timing.Lease)
+	defer cancel()
+	if _, err := h.leader.Renew(ctx, h.request(time.Now())); err != nil {
+		h.log.Debug("cannot end the restart", "error", err)
+	}
 }
 
 // keepRestartLease has the agent end under the restart lease that the node has, if there is one.
