@@ -233,6 +233,7 @@ func (k kernelPort) install(ends time.Time, restarts bool) {
 	n.world.checker.update(n.i, func(o *opening) {
 		if !time.Now().Before(o.until) {
 			n.world.log.note(n, "lease for %v after none, map %d", time.Until(ends), k.index)
+			n.interrupted.Store(n.shutsDown.Load())
 		}
 		o.until = ends
 	})

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator"
@@ -28,6 +29,8 @@ type node struct {
 	slow   float64 // the part of its time that its clock loses
 	// witness: it votes and never answers.
 	witness bool
+	// shutsDown: its machine does. interrupted: it has been without a lease since, so its drain may have given up.
+	shutsDown, interrupted atomic.Bool
 
 	mu   sync.Mutex
 	proc *process
@@ -167,7 +170,10 @@ func (n *node) halt() { n.end(time.Minute, (*coordinator.Coordinator).Stop) }
 
 // shutDown switches the machine off in order.
 func (n *node) shutDown() {
+	n.shutsDown.Store(true)
 	n.end(time.Minute, (*coordinator.Coordinator).Retire)
+	n.shutsDown.Store(false)
+	n.interrupted.Store(false)
 	n.kernel.reboot()
 }
 

@@ -283,7 +283,7 @@ func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	for _, s := range rs.Services {
 		t.sets[s.Name] = s
 	}
-	excused := v.world.air.isolates(n) || self.DropFlows || self.Failed || v.world.operator.mayDropFlows(n)
+	excused := v.world.air.isolates(n) || self.DropFlows || self.Failed || v.world.operator.mayDropFlows(n) || n.interrupted.Load()
 	for key, f := range t.flows {
 		switch {
 		case !f.alive(now):
