@@ -295,3 +295,27 @@ func TestTwoNodesSurviveRandomFaults(t *testing.T) {
 		t.Log(o.line(), o.worst)
 	}
 }
+
+// In a lasting fault the nodes ask each other seldom. A new fault right after it must not be judged at that pace.
+func TestAPortFailsRightAfterALastingFaultN1(t *testing.T) {
+	twoSurvive(t, func(w *world) {
+		for _, i := range testenv.Repeats(0, 1, 2, 3, 4, 5, 6, 7) {
+			first, second := w.leader(), w.followers()[0]
+			w.checker.expect("both ports", 0)
+			repairs := []func(){filtered(w, first, 0), filtered(w, second, 0)}
+			time.Sleep(25*w.beaconInterval() + time.Duration(i)*w.beaconInterval()*5/8)
+			for _, repair := range repairs {
+				repair()
+			}
+			time.Sleep(4 * w.beaconInterval())
+			w.checker.expect("port sends nothing", segmentBound(w))
+			repair := sendsNothing(w, first, 0)
+			time.Sleep(segmentBound(w) + w.timing.Lease)
+			w.checker.findGaps()
+			repair()
+			if !w.settle("the port works", time.Minute) {
+				return
+			}
+		}
+	})
+}

@@ -50,6 +50,16 @@ type PathReport struct {
 
 func (r PathReport) hears(node string) bool { return slices.Contains(r.Hears, node) }
 
+// hearsAll reports that a node's beacons come on all paths.
+func (r Report) hearsAll(node string) bool {
+	for _, path := range r.Paths {
+		if !path.hears(node) {
+			return false
+		}
+	}
+	return true
+}
+
 // A peer is another node that serves clients.
 type peer struct {
 	name, server, listen string
@@ -57,8 +67,9 @@ type peer struct {
 	since                time.Time // it has been alive
 
 	unheard  time.Time // when it last said that it misses this node's beacons
+	silent   bool      // this node misses its beacons
 	calling  bool
-	calls    int       // since the trouble began
+	calls    int       // since the trouble began or changed
 	next     time.Time // no call before it
 	asked    time.Time // for the report
 	answered time.Time
@@ -128,6 +139,9 @@ func (m *Monitor) ask(ctx context.Context) {
 	}
 	for name, p := range m.peers {
 		unheard, wanted := m.wantsReport(now, name, p)
+		if unheard != p.silent {
+			p.silent, p.calls, p.next = unheard, 0, time.Time{}
+		}
 		switch {
 		case !wanted:
 			p.calls, p.next, p.answered = 0, time.Time{}, time.Time{}
@@ -164,6 +178,9 @@ func (m *Monitor) call(ctx context.Context, name string, of *peer, listen, via s
 	}
 	if err != nil || m.peers[name] != of {
 		return
+	}
+	if r.hearsAll(m.Node) != of.report.hearsAll(m.Node) { // a fault has ended, and the next one may begin
+		of.calls, of.next = 0, time.Time{}
 	}
 	of.asked, of.answered, of.report = asked, time.Now(), r
 	for addr, p := range m.paths {
