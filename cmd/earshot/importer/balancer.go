@@ -89,7 +89,7 @@ func (s *service) balancedWriter(scheduler string, servers int, checks []string)
 // keepFTPTogether makes the data connections of an FTP client reach the node of its control
 // connection. IPVS did that by a helper module or by persistence.
 func (s *service) keepFTPTogether(alone bool) {
-	if !s.ftp && !s.hasPort("tcp/21") && !s.hasPort("tcp/20-21") && !s.hasPort("tcp/990") {
+	if !s.isFTP() {
 		return
 	}
 	for i, k := range s.keys {
@@ -102,4 +102,8 @@ func (s *service) keepFTPTogether(alone bool) {
 	if !alone || s.value("hash") == string(hashmode.SourceNet) {
 		s.note(s.from, "", "TODO: add the server's range of passive ports to ports, and to no other service")
 	}
+}
+
+func (s *service) isFTP() bool {
+	return s.ftp || s.hasPort("tcp/21") || s.hasPort("tcp/20-21") || s.hasPort("tcp/990")
 }

@@ -25,6 +25,7 @@ type vip struct {
 // combine joins what the readers have found, also across formats.
 func (d *draft) combine() {
 	d.bindWildcards()
+	d.joinAffine()
 	balanced := d.byAddress()
 	for _, v := range d.vips {
 		if !d.spend(8*len(v.context) + 1) { // several patterns search it
@@ -46,7 +47,10 @@ func (d *draft) combine() {
 			s.notes.add(*r)
 		}
 		s.checkSubnet()
+		s.closeOtherPorts(neighbors[s.address])
+		s.noteIKE(neighbors[s.address])
 	}
+	d.noteGroups()
 }
 
 func (d *draft) byAddress() map[netip.Addr][]*service {
@@ -173,6 +177,10 @@ func (d *draft) ownService(v *vip) {
 		return
 	}
 	s.note(v.at, "", oneMachine)
+	if len(s.checks) > 0 {
+		s.set(v.at, "local_clients", "redirect")
+		s.note(v.at, "", "programs on a backup reached the master at this address. With local_clients they reach a ready node's listen address while their own server fails")
+	}
 	if name := dataStore.FindString(v.context); name != "" {
 		s.suspectWriter("the old config names " + strings.Trim(clean(name), "_-/.: ") + " with it")
 	} else if selectsWriter.MatchString(strings.Join(v.checks, " ")) {

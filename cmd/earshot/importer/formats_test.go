@@ -276,3 +276,30 @@ func TestAVirtualIPIsNoGateway(t *testing.T) {
 		row{"a web server", in(script(`script "pidof nginx"`)), in(shared), in("gateway")},
 	))
 }
+
+func TestWhatTheOldToolGuaranteedIsKept(t *testing.T) {
+	ike := func(body string) string {
+		return virtual("500", "protocol UDP\n"+body, "") + virtual("4500", "protocol UDP\n"+body, "")
+	}
+	elsewhere := strings.NewReplacer("10.77.0.50", "10.77.0.51", "10.77.0.1", "10.77.0.3", "10.77.0.2", "10.77.0.4").Replace
+	closed, groups, retry := "\n    other_ports: closed", "only these machines served it", "repeats a failed check"
+	runRows(t, []row{
+		{"LVS passes one port", in(virtual("80", "", "")), in(closed), nil},
+		{"so does ldirectord", in("virtual=10.77.0.50:80\n\treal=10.77.0.1 gate\n"), in(closed), nil},
+		{"and HAProxy", in(listen("25", "", "")), in(closed), nil},
+		{"LVS passes all ports", in(virtual("0", "", "")), in(shared), in("other_ports")},
+		{"VRRP passes all ports", in(instance("")), in(shared), in("other_ports", "local_clients")},
+		{"passive FTP has unknown ports", in(virtual("21", "", "") + virtual("80", "", "")), in("every port of the real servers is open"), in(closed)},
+		{"groups of servers", in(virtual("80", "", "") + elsewhere(virtual("80", "", ""))), in(groups, "10.77.0.3 10.77.0.4"), nil},
+		{"one group", in(virtual("80", "", "") + virtual("443", "", "")), in("ports: [tcp/443]"), in(groups)},
+		{"a source hash keeps ports together", in(ike("lb_algo sh")), in("ports: [udp/500, udp/4500]", "hash: sourceip\n"), in("IKE needs")},
+		{"with all their checks", in(virtual("80", "lb_algo mh", "TCP_CHECK {\n}") + virtual("443", "lb_algo mh", "TCP_CHECK {\n}")),
+			in("ports: [tcp/80, tcp/443]", "127.0.0.1:80", "127.0.0.1:443"), nil},
+		{"other schedulers do not", in(ike("lb_algo rr")), in("ports: [udp/500]", "IKE needs"), nil},
+		{"a backup reaches the master", in(script(`script "pidof nginx"`)), in("\n    local_clients: redirect"), nil},
+		{"a quick retry", in(virtual("80", "delay_loop 6", "TCP_CHECK {\n}")), in(retry), nil},
+		{"no retry", in(virtual("80", "delay_loop 6", "TCP_CHECK {\n retry 0\n}")), in(shared), in(retry)},
+		{"the match cluster", in("iptables -A PREROUTING -t mangle -d 10.77.0.50 -m cluster --cluster-total-nodes 2 -j MARK --set-mark 1\n"),
+			in("rules with the match cluster"), in("heartbeat")},
+	})
+}

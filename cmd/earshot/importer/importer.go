@@ -132,6 +132,7 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 		signs[i] = regexp.MustCompile(`(?m)^[ \t]*(` + k.sign + `)`)
 	}
 	pcs := regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
+	xtCluster := regexp.MustCompile(`(?m)^[^#\n]*\s(-m|--match)\s+cluster\s`)
 	if slices.ContainsFunc(files, func(f File) bool { return include.MatchString(f.Text) }) {
 		signs = signs[:len(signs)-1] // an included line with an address looks like one of haresources
 	}
@@ -141,6 +142,10 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 	for _, f := range files {
 		if pcs.MatchString(f.Text) {
 			return nil, hint.Add(hint.Misusef("these are pcs commands, and no config"), "on a node of that cluster: pcs cluster cib | earshot import -")
+		}
+		if xtCluster.MatchString(f.Text) {
+			return nil, hint.Add(hint.Misusef("%s: rules with the match cluster do not say which address and ports are shared", clean(f.Name)),
+				"if Pacemaker made them: pcs cluster cib | earshot import -; otherwise: earshot init ADDRESS PORT...")
 		}
 		if i := slices.IndexFunc(signs, func(sign *regexp.Regexp) bool { return sign.MatchString(f.Text) }); i >= 0 {
 			name = all[i].name

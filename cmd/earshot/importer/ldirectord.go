@@ -125,7 +125,8 @@ func (d *draft) ldirectord(l *line, defaults map[string]string) {
 	if persistent {
 		netmask = l.get(isText, "netmask")
 	}
-	s.affinity(l, persistent || hashesSource(scheduler, false), netmask)
+	s.hashed = hashesSource(scheduler, false)
+	s.affinity(l, persistent || s.hashed, netmask)
 	if fallback := cmp.Or(own["fallback"], defaults["fallback"]); fallback != "" {
 		s.set(l, "fallback", "refuse")
 		s.note(l, clean("fallback="+fallback), fallbackNote)

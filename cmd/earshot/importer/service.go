@@ -35,6 +35,7 @@ type service struct {
 	notes   notes
 
 	direct bool   // the real servers behind a load balancer become the nodes
+	hashed bool   // the load balancer selected one by the client's address alone
 	ftp    bool   // it is FTP, whatever its port
 	doubt  string // why it is commented out
 }

@@ -95,8 +95,8 @@ func (d *draft) writeNode(out *strings.Builder) {
 		return
 	}
 	if !same {
-		out.WriteString("# The services ran on different machines. In one cluster every node serves every service whose check it passes:\n" +
-			"# give each service a check, or make one cluster for each group of machines.\n")
+		out.WriteString("# The services ran on different machines. In one cluster every node serves every service:\n" +
+			"# give each service its nodes, or make one cluster for each group of machines.\n")
 	}
 	fmt.Fprintf(out, "peers: [%s]    # TODO: check that these are all nodes\n", strings.Join(peers, ", "))
 }

@@ -116,6 +116,7 @@ func (k *keepalived) balance(s *service, l *line, port, method string) {
 	scheduler := l.get(isScheduler, "lb_algo", "lvs_sched")
 	withPort := l.flag("sh-port") || l.flag("mh-port")
 	sticky := hashesSource(scheduler, withPort)
+	s.hashed = sticky
 	netmask := ""
 	if p := l.last("persistence_timeout"); p != nil { // without a number: 6 minutes
 		if p.use(0); isNumber(p.word(1)) {
