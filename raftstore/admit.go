@@ -18,6 +18,8 @@ var (
 	ErrAddressTaken = errors.New("another node of the cluster has this address")
 	ErrCopied       = errors.New("another machine runs with a copy of this node's data directory")
 	ErrForgotten    = errors.New("the cluster has forgotten this node's data directory")
+	// ErrKeyReplaced means that the node was removed before a rotation, or was given an old key file.
+	ErrKeyReplaced = errors.New("the cluster has replaced this node's key by a rotation: the node was removed, or its key file is stale")
 	// ErrNobodyToJoin: a node that may only join knows no other node.
 	ErrNobodyToJoin = errors.New("this node may only join a cluster, and peers names no other node")
 )

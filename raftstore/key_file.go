@@ -30,6 +30,8 @@ type storedKeys struct {
 	Next     string   `json:"next,omitempty"`
 	Switched bool     `json:"switched,omitempty"`
 	Former   []string `json:"former,omitempty"`
+	// Notices need no new version: a program that ignores them only cannot tell a removed node.
+	Notices map[string]string `json:"notices,omitempty"`
 }
 
 // loadKeys returns the keys that a node starts with. The rotated key overrides a configured key that it
@@ -52,6 +54,7 @@ func loadKeys(o Options) (keyState, error) {
 	switch id := o.Key.ID(); {
 	case slices.Contains(k.former, id):
 		o.Log.Info("using the rotated key: the key file has an older one", "key_id", k.inUse().ID(), "file", path)
+		k = k.withNotice(o.Key) // 0.3.0 kept none
 	case !slices.Contains(k.ids(), id):
 		o.Log.Warn("the key file has a key that is new to this node: using it instead of the rotated key", "key_id", id, "ignored", path)
 		return configured, nil
@@ -67,7 +70,7 @@ func decodeKeys(data []byte) (k keyState, err error) {
 	if s.Version > keysVersion {
 		return k, cluster.ErrVersion
 	}
-	k = keyState{switched: s.Switched && s.Next != "", former: s.Former}
+	k = keyState{switched: s.Switched && s.Next != "", former: s.Former, notices: s.Notices}
 	if k.key, err = transport.ParseKey(s.Key); err == nil && s.Next != "" {
 		k.next, err = transport.ParseKey(s.Next)
 	}
@@ -83,7 +86,7 @@ var ErrKeysDamaged = errors.New("the file is damaged")
 // saveKeys replaces the file in one step that survives a power failure.
 func saveKeys(dir string, k keyState) error {
 	data, err := json.Marshal(storedKeys{
-		Version: keysVersion, Key: k.key.Text(), Next: k.next.Text(), Switched: k.switched, Former: k.former,
+		Version: keysVersion, Key: k.key.Text(), Next: k.next.Text(), Switched: k.switched, Former: k.former, Notices: k.notices,
 	})
 	if err != nil {
 		return err

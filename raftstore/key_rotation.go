@@ -58,6 +58,7 @@ func openKeys(s *Store, port *transport.Port) (*Keys, error) {
 	}
 	k := &Keys{store: s, port: port, writing: make(chan struct{}, 1), staged: make(chan struct{}, 1)}
 	k.state.Store(&state)
+	port.SetNotices(state.notices)
 	return k, port.SetKeys(state.accepted()...)
 }
 
@@ -66,6 +67,12 @@ func (s *Store) Keys() *Keys { return s.keys }
 
 // Current is the key in use.
 func (k *Keys) Current() transport.Key { return k.state.Load().inUse() }
+
+// StartsWith reports whether the node would have the cluster's key after a start with this one in its key file.
+func (k *Keys) StartsWith(key transport.Key) bool {
+	state := k.state.Load()
+	return slices.Contains(state.ids(), key.ID()) || slices.Contains(state.former, key.ID())
+}
 
 // ForBeacons returns the keys for beacons: the first one signs, and all are accepted.
 func (k *Keys) ForBeacons() [][]byte { return k.port.BeaconKeys() }
@@ -125,6 +132,7 @@ func (k *Keys) change(ctx context.Context, next func(keyState) (keyState, bool),
 	if err := k.port.SetKeys(state.accepted()...); err != nil {
 		return err
 	}
+	k.port.SetNotices(state.notices)
 	k.state.Store(&state)
 	k.waiting.Store(nil)
 	newest := state.key

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,6 +30,8 @@ type keyState struct {
 	next     transport.Key // zero outside a rotation
 	switched bool          // next is in use
 	former   []string      // ids of the keys that rotations have replaced, the oldest first
+	// notices has transport.Key.Notice of former keys, by id. It is never written to.
+	notices map[string]string
 }
 
 func (k keyState) rotating() bool { return k.next != transport.Key{} }
@@ -74,7 +77,16 @@ func (k keyState) advance(configured string) keyState {
 		oldest := slices.IndexFunc(former, func(id string) bool { return id != configured })
 		former = slices.Delete(former, oldest, oldest+1)
 	}
-	return keyState{key: k.next, former: former}
+	return keyState{key: k.next, former: former, notices: k.notices}.withNotice(k.key)
+}
+
+// withNotice adds the notice of a former key, and drops those of keys that are forgotten.
+func (k keyState) withNotice(former transport.Key) keyState {
+	notices := map[string]string{former.ID(): former.Notice()}
+	maps.Copy(notices, k.notices)
+	maps.DeleteFunc(notices, func(id, _ string) bool { return !slices.Contains(k.former, id) })
+	k.notices = notices
+	return k
 }
 
 // keyReport is what a node tells the others about its keys. It has no secret.

@@ -191,7 +191,7 @@ func (s *Store) ownJoin() joinRequest {
 // isRefusal reports whether an error means that the cluster does not want this node.
 func isRefusal(err error) bool {
 	return slices.ContainsFunc([]error{
-		ErrNameTaken, ErrReplaced, ErrForgotten, ErrCopied, ErrOtherNode, ErrAddressTaken, cluster.ErrTooOld, cluster.ErrOldNode,
+		ErrNameTaken, ErrReplaced, ErrForgotten, ErrKeyReplaced, ErrCopied, ErrOtherNode, ErrAddressTaken, cluster.ErrTooOld, cluster.ErrOldNode,
 	}, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
@@ -201,6 +201,9 @@ func isRefusal(err error) bool {
 func (s *Store) refusalLimit(err error) time.Duration {
 	if errors.Is(err, ErrNameTaken) || errors.Is(err, ErrAddressTaken) || errors.Is(err, cluster.ErrOldNode) {
 		return max(longestRestart, 12*s.options.Lease)
+	}
+	if errors.Is(err, ErrKeyReplaced) { // a node that joined during the rotation is about to get the new key
+		return rotationPatience
 	}
 	return 0
 }

@@ -53,6 +53,9 @@ func (s *Store) askForgotten(ctx context.Context, wanted func(cluster.Node) bool
 // leader, which is this node.
 func (s *Store) askWhetherKnown(ctx context.Context, address string) error {
 	refused := s.sendJoin(ctx, address, s.ownJoin(), false)
+	if errors.Is(refused, ErrKeyReplaced) { // a rotation needs every member
+		return refused
+	}
 	if !errors.Is(refused, ErrForgotten) && !errors.Is(refused, ErrReplaced) {
 		return nil
 	}

@@ -162,7 +162,11 @@ func (s *Store) sendJoin(ctx context.Context, address string, r joinRequest, pas
 	if passedOn {
 		marks = append(marks, hopHeader)
 	}
-	return s.post(ctx, address, path, r, &struct{}{}, marks...)
+	err := s.post(ctx, address, path, r, &struct{}{}, marks...)
+	if errors.Is(err, transport.ErrRetiredKey) && r.Resumed && !passedOn {
+		return ErrKeyReplaced
+	}
+	return err
 }
 
 // post sends a request to the node at an address. Marks are headers.

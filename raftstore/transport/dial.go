@@ -74,7 +74,7 @@ func (p *Port) dial(ctx context.Context, protocol, address, serverID string) (*t
 	}
 	if err != nil {
 		raw.Close()
-		return nil, explain(address, err)
+		return nil, p.explainDial(address, err)
 	}
 	keyed.authenticated()
 	return c, nil

@@ -47,6 +47,7 @@ type Port struct {
 	options  Options
 	listener net.Listener
 	keys     atomic.Pointer[keyring]
+	notices  atomic.Pointer[map[string]string]
 	tls      *tls.Config
 	limit    *LogLimit
 	nodes    Nodes
@@ -103,6 +104,9 @@ func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}
 	if hello.ServerName != anyServer && hello.ServerName != p.options.ServerID {
 		return nil, fmt.Errorf("%w: %q", errOtherServer, hello.ServerName)
+	}
+	if config, err := p.noticeFor(hello.SupportedProtos); config != nil || err != nil {
+		return config, err
 	}
 	key := p.keys.Load().choose(hello.SupportedProtos)
 	if c, ok := hello.Conn.(*keyedConn); ok {

@@ -63,7 +63,7 @@ func (r Removal) guard(run func() error) error {
 	}
 	_ = os.Remove(r.path(forgottenMark)) // usually there is none
 	err := run()
-	if errors.Is(err, raftstore.ErrForgotten) {
+	if errors.Is(err, raftstore.ErrForgotten) || errors.Is(err, raftstore.ErrKeyReplaced) {
 		_ = r.mark(forgottenMark) // the next start tries again
 	}
 	return err
