@@ -36,8 +36,19 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 		return hint.Add(hint.Misuse(err), "copy the whole line that `earshot invite` prints")
 	}
 	host = withPort(host)
-	if s, err := m.agent().Status(ctx); err == nil {
+	s, err := m.agent().Status(ctx)
+	// Such an agent has an empty data_dir and, after a rotation, a key that lets it in nowhere.
+	waits := err == nil && s.Cluster.Trouble != nil && s.Cluster.Trouble.Kind == api.Waiting
+	switch {
+	case err == nil && !waits:
 		return m.joined(s, host)
+	case waits && !m.DryRun && !hasUnit(ctx):
+		return hint.Add(errors.New("an agent runs on this machine, and waits for a cluster"), "stop it, and type this command again")
+	case waits && !m.DryRun:
+		if err := systemctl(ctx, "stop", unit); err != nil {
+			return err
+		}
+		m.say("stopped", "%s, which was in no cluster", unit)
 	}
 	if m.Node, err = m.nodeName(); err != nil {
 		return err
@@ -171,7 +182,7 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) (text, whole [
 	}
 	m.sayWhatDiffers(w, whole)
 	f.services = slices.DeleteFunc(f.services, func(s service) bool { return s.stored })
-	return f.text(), whole, nil
+	return m.keeping(w, f.text()), whole, nil
 }
 
 // sayWhatDiffers names what the user may have to edit, because it belongs to the inviting node.

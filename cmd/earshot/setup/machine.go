@@ -73,7 +73,7 @@ func (m Machine) checkNew() error {
 }
 
 var errHasState = hint.Add(errors.New(dataDir+" has the state of a node"),
-	"start its agent with its old config; or, to begin anew, run `earshot flush` and empty the folder")
+	"start its agent with its old config; if the cluster has removed the node, run `earshot leave`; or, to begin anew, run `earshot flush` and empty the folder")
 
 // hasState reports whether this machine was a node. An agent that found no cluster leaves nothing.
 func (m Machine) hasState() bool {
