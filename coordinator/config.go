@@ -39,6 +39,8 @@ type Config struct {
 	BeaconKeys protocol.BeaconKeys
 	// Keys has the cluster key. Nil: it cannot be shown or rotated.
 	Keys Keys
+	// KeyFile says why the agent could not start again with its key file. Nil: it has none.
+	KeyFile func() error
 	// Removed ends the agent after its node has left the cluster. Nil: it cannot leave.
 	Removed func() error
 	// Segment is the same network, for the running test of it. Nil: there is no test.

@@ -173,6 +173,7 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 	n.setPrefer(next.Prefer)
 	n.leader.SetDamping(next.Damping)
 	n.web.Follow(next.HTTP)
+	n.resources.Look()
 	n.log.Info("config read again", "changed", changes.Changed, "needs_restart", changes.Restart, "needs_apply", changes.Apply)
 	c.events.Publish(time.Now(), []event.Event{{Type: event.Reload, By: n.cfg.Node, Node: n.cfg.Node, Reason: changes.String()}})
 	return changes, nil

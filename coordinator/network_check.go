@@ -122,6 +122,7 @@ func (c *networkCheck) takePart(ctx context.Context, r testRequest) (netcheck.Re
 	if c.open.Add(1) > testsAtOnce {
 		return netcheck.Report{}, errBusy
 	}
+	c.resources.Look() // the command reads the status afterwards
 	report := netcheck.Report{Node: c.cfg.Node}
 	if r.Window <= 0 {
 		return report, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}

@@ -54,6 +54,8 @@ func (s *server) peerAPI() http.Handler {
 	}))
 	mux.Handle("POST "+protocol.PathExchange, api.Serve(s.check.takePart))
 	mux.Handle("POST "+pathCanRelay, api.Serve(s.canRelay))
+	mux.Handle("POST "+pathTry, api.Serve(s.try))
+	mux.Handle("POST "+pathSenders, api.Serve(s.senders))
 	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.store.State, s.peers)))
 	if s.segment != nil {
 		mux.Handle("POST "+segment.Path, api.Serve(s.segment.Answer))

@@ -58,6 +58,7 @@ func (s *server) controlAPI() http.Handler {
 	mux.Handle("GET /v1/services", api.Serve(s.listServices))
 	mux.Handle("POST /v1/services/plan", api.ServeChange(s.tooOld, s.planChange))
 	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.setOut))
+	mux.Handle("POST /v1/senders", api.Serve(s.askSenders))
 	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.move))
 	mux.Handle("POST /v1/forget", api.ServeChange(s.tooOld, s.forget))
 	mux.Handle("POST /v1/invite", api.ServeChange(s.tooOld, s.invite))
@@ -153,6 +154,9 @@ func (s *server) invite(_ context.Context, r api.InviteRequest) (api.Invitation,
 	if s.cfg.Inviter == nil {
 		return api.Invitation{}, errors.New("this agent cannot invite machines")
 	}
+	if err := s.changeable(); err != nil { // the machine would wait for the missing voter
+		return api.Invitation{}, err
+	}
 	return s.cfg.Inviter.Invite(r)
 }
 
@@ -173,7 +177,7 @@ func (s *server) planApply(ctx context.Context, r api.ApplyRequest) (api.ApplyPl
 	if _, err := s.reload(ctx, struct{}{}); err != nil {
 		return api.ApplyPlan{}, err
 	}
-	return s.askedAll(ctx, services.PlanFile(s.store.State(), s.file.services(), r.Prune, s.kernel)), nil
+	return s.tried(ctx, services.PlanFile(s.store.State(), s.file.services(), r.Prune, s.kernel), nil)
 }
 
 // apply changes the cluster's services.

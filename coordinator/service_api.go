@@ -18,8 +18,9 @@ func (s *server) listServices(context.Context, struct{}) (api.Services, error) {
 		return api.Services{}, &api.RemoteError{Message: "this node is in no cluster yet", Hint: "`earshot status` says what it waits for"}
 	}
 	all := api.Services{Services: []cluster.Definition{}, InFile: []string{}, Interfaces: map[string]string{}}
+	inEffect := st.InEffect()
 	for _, name := range st.ServiceNames() {
-		all.Services = append(all.Services, st.Services[name].Definition)
+		all.Services = append(all.Services, inEffect[name])
 	}
 	for _, d := range s.file.services().Services {
 		all.InFile = append(all.InFile, d.Name)
@@ -45,7 +46,7 @@ func (s *server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 			return api.ApplyPlan{}, protocol.ErrWitnessApplies
 		}
 		p, err := services.PlanSet(s.store.State(), *r.Set, s.kernel)
-		return s.askedAll(ctx, p), err
+		return s.tried(ctx, p, err)
 	}
 	c := r.ServiceChange
 	var kernel services.Kernel
@@ -56,7 +57,7 @@ func (s *server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 	if errors.Is(err, cluster.ErrCommand) {
 		err = &api.RemoteError{Message: err.Error(), Misuse: true}
 	}
-	return s.askedAll(ctx, p), err
+	return s.tried(ctx, p, err)
 }
 
 // awaitApplied waits until this node's own state has a change, so that the operator's next command

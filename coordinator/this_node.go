@@ -113,7 +113,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 
 func (n *thisNode) addWatchers() {
 	n.disk = &watch.Disk{Dir: n.cfg.DataDir, Lease: n.cfg.Timing.Lease, Store: n.store, BlocksOther: n.blocksOtherNode}
-	n.resources = &watch.Resources{DataDir: n.cfg.DataDir, Table: n.kernel, Listen: n.listen}
+	n.resources = &watch.Resources{DataDir: n.cfg.DataDir, Table: n.kernel, Listen: n.listen, KeyFile: n.cfg.KeyFile}
 	n.foreign = &watch.ForeignFrames{Kernel: n.kernel}
 	n.traffic = &watch.Traffic{
 		Node: n.cfg.Node, Kernel: n.kernel, Leader: n.client, State: servedStore{n.store, n}.State, Shown: n.file.hasPage, Log: n.log,

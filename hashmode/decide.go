@@ -10,7 +10,7 @@ type Service[Port comparable] interface {
 }
 
 // Decide returns the service that decides about a packet, and the spec that chooses the packet's
-// bucket (rule P22). services are those of one address, sorted by name.
+// bucket (rule P22). services are those of one address, its main one first.
 //
 // A packet to a port that no service answers, and a packet without ports, belongs to the first
 // service. Its bucket then depends on the source address alone.

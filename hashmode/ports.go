@@ -40,3 +40,6 @@ func (p Ports) String() string {
 func (p Ports) Meets(q Ports) bool {
 	return p.Protocol == q.Protocol && p.First <= q.Last && q.First <= p.Last
 }
+
+// Portless reports whether a service's "port" is a whole protocol, because that has no ports.
+func Portless(text string) bool { return text == "esp" || text == "gre" }

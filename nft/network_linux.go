@@ -62,6 +62,11 @@ func (t NetworkTest) KernelAnswered() bool { return t.frames.KernelAnswered() }
 // WatchClients tells one of two nodes whether any client reaches it. See package frames.
 func (t NetworkTest) WatchClients(to []spec.Address) (bool, error) { return t.frames.WatchClients(to) }
 
+// Senders names routers and hosts that send to this node's own MAC. See [frames.Tester.Senders].
+func (t NetworkTest) Senders(ctx context.Context, to []spec.Address) ([]spec.RelayUser, error) {
+	return t.frames.Senders(ctx, to)
+}
+
 func (t NetworkTest) News() <-chan struct{} { return t.frames.News() }
 
 // SendRelayTest and RelayTests test the path of relayed frames (rule U10). See package frames.

@@ -3,15 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/coordinator"
 	"earshot/coordinator/api"
-	"earshot/internal/servicetext"
 )
 
 func (a *app) applyCommand() *cobra.Command {
@@ -45,7 +42,7 @@ the change. The address and the MAC of a service cannot change.`,
 			if len(args) == 0 {
 				fmt.Fprintln(a.stdout, "if you undo it, change the config file back, too")
 			}
-			a.sayUndo(plan.Changes)
+			a.sayUndo(plan)
 		}
 		return err
 	})
@@ -80,65 +77,10 @@ func (a *app) carryOut(ctx context.Context, c *api.Client, plan api.ApplyPlan, f
 		}
 	}
 	err := c.Apply(ctx, plan.Changes)
+	for _, s := range plan.Services {
+		if s.Nobody && err == nil {
+			fmt.Fprintf(a.stderr, "warning: no node can serve %s; `earshot status` says why\n", s.Name)
+		}
+	}
 	return err == nil, err
 }
-
-func describeApply(w io.Writer, p api.ApplyPlan) {
-	for _, s := range p.Services {
-		fmt.Fprintf(w, "%s: %s\n", s.Name, s.Change)
-		from, to := valuesOf(p, s)
-		for _, k := range s.Keys {
-			switch s.Change {
-			case coordinator.ChangeChanged:
-				fmt.Fprintf(w, "  %s: %s → %s\n", k.Key, from[k.Key], to[k.Key])
-			case api.ChangeNew:
-				if !unremarkable[k.Key+": "+k.To] {
-					fmt.Fprintf(w, "  %s: %s\n", k.Key, to[k.Key])
-				}
-			}
-		}
-		switch {
-		case s.Change == coordinator.ChangeRemoved:
-			fmt.Fprintln(w, "  its open flows break")
-		case s.Moves:
-			fmt.Fprintln(w, "  all its buckets are handed over; open flows stay where they are")
-		}
-		if why := p.Unserved[s.Name]; why != "" {
-			fmt.Fprintf(w, "  this node could not serve it: %s\n", why)
-		}
-	}
-	for _, name := range p.Left {
-		fmt.Fprintf(w, "%s: not in the file; it stays in the cluster (--prune removes it)\n", name)
-	}
-	for _, name := range p.Initial {
-		fmt.Fprintf(w, "%s: has `initial: true`, so the file does not change it; use `earshot service set`, or remove that line\n", name)
-	}
-	switch {
-	case len(p.Services) > 0:
-	case len(p.Left)+len(p.Initial) > 0:
-		fmt.Fprintln(w, "nothing else to change")
-	default:
-		fmt.Fprintln(w, "nothing to change: the cluster's services match the file")
-	}
-}
-
-// valuesOf has the values of a service before and after a plan, as they are typed. The plan's own texts
-// are those of the JSON.
-func valuesOf(p api.ApplyPlan, s api.ServiceChange) (from, to map[string]string) {
-	from, to = map[string]string{}, map[string]string{}
-	for _, k := range s.Keys {
-		from[k.Key], to[k.Key] = k.From, k.To
-	}
-	for _, c := range p.Changes {
-		if c.Service == s.Name && c.Was != nil {
-			from = servicetext.Values(*c.Was)
-		}
-		if c.Service == s.Name && c.Definition != nil {
-			to = servicetext.Values(*c.Definition)
-		}
-	}
-	return from, to
-}
-
-// unremarkable are the defaults of keys that few services need. A new service is shown without them.
-var unremarkable = map[string]bool{"prefix: 0": true, "nodes: []": true, "local_clients: local": true, "other_ports: open": true}

@@ -17,7 +17,7 @@ func TestThePlanAndItsUndoShowValuesAsTheyAreTyped(t *testing.T) {
 	}
 	var out strings.Builder
 	describeApply(&out, plan)
-	(&app{stdout: &out}).sayUndo(plan.Changes)
+	(&app{stdout: &out}).sayUndo(plan)
 	want := `web: changed
   ports: all → tcp/443,tcp/80
   check: [{tcp: "127.0.0.1:80", expect: "OK\n\e $x"}] → none

@@ -14,6 +14,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status"
+	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -86,8 +87,11 @@ func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
 		if len(s.Ports) > 0 && !slices.Contains(s.Ports, "tcp/80") {
 			protocol, ports, _ := strings.Cut(s.Ports[0], "/")
 			port, _, _ := strings.Cut(ports, "-")
-			if check = "tcp://127.0.0.1:" + port; protocol == "udp" {
+			switch check = "tcp://127.0.0.1:" + port; {
+			case protocol == "udp":
 				check = "{socket: udp/" + port + "}"
+			case hashmode.Portless(protocol): // they sort first, and IKE is the usual server beside them
+				check = "{socket: udp/500}"
 			}
 		}
 		fix := "add `check: " + check + "` to the service, and run `earshot reload`"

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/status"
+	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
 
@@ -48,6 +51,44 @@ func servedFindings(s api.Status) []netcheck.Finding {
 			f.Mend = s.Details[i].Remedy
 		}
 		all = append(all, f)
+	}
+	return all
+}
+
+// apartFindings name services that hash by the client's address as another one of their virtual IP does, and still
+// give a client another node.
+func apartFindings(s api.Status) (all []netcheck.Finding) {
+	type hash struct {
+		address, mode string
+		prefix        int
+	}
+	first := map[hash]api.ServiceStatus{}
+	for _, v := range s.Services {
+		like, known := first[hash{v.Address, v.Hash, v.Prefix}]
+		if !known {
+			first[hash{v.Address, v.Hash, v.Prefix}] = v
+		}
+		if !known || hashmode.Mode(v.Hash).SourcePort() || v.Seed == like.Seed && v.Buckets == like.Buckets {
+			continue
+		}
+		mend := fmt.Sprintf("earshot service set %s seed=%d", v.Name, like.Seed)
+		if v.Buckets != like.Buckets {
+			mend += fmt.Sprint(" buckets=", like.Buckets)
+		}
+		all = append(all, netcheck.Finding{
+			Severity: spec.Warn, Service: v.Name, What: fmt.Sprintf("a client may get another node than for %s, which has the same address", like.Name),
+			Mend: mend, Note: "open flows stay where they are",
+		})
+	}
+	return all
+}
+
+// trapFindings are warnings of the status that no test of the network or of this machine finds.
+func trapFindings(s api.Status) (all []netcheck.Finding) {
+	for _, w := range s.Details {
+		if w.Is(warning.KeyFileStale) || w.Is(warning.UnknownNodes) || w.Is(warning.OutsideNodes) {
+			all = append(all, netcheck.Finding{Severity: spec.Warn, What: w.Text, Mend: w.Remedy})
+		}
 	}
 	return all
 }

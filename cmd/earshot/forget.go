@@ -1,7 +1,10 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,6 +30,17 @@ data_dir and start the agent: the node joins as a new one. To prevent that, run
 			return err
 		}
 		fmt.Fprintf(a.stdout, "%s is forgotten\nThat machine %s.\n", args[0], rotateAdvice)
+		a.sayListed(cmd.Context(), c, typed.Word(args[0]))
 		return nil
 	})
+}
+
+// sayListed names the services that have a node in their `nodes`, which its removal does not change.
+func (a *app) sayListed(ctx context.Context, c *api.Client, node string) {
+	have, _ := c.Services(ctx) // the status warns of it, too
+	for _, d := range have.Services {
+		if slices.Contains(d.Nodes, node) {
+			fmt.Fprintf(a.stdout, "note: %s has nodes: %s; unless %s joins again, run `earshot service set %s nodes=...`\n", d.Name, strings.Join(d.Nodes, ","), node, d.Name)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +25,18 @@ share of the clients again. Open flows stay on their nodes.`,
 			return err
 		}
 		fmt.Fprintf(a.stdout, "%s is in\n", node)
+		s, _ := c.Status(cmd.Context()) // without it there is nothing to add
+		if slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() }) {
+			fmt.Fprintf(a.stdout, "note: %s is down, and gets clients when its agent runs\n", node)
+			return nil
+		}
+		for _, service := range s.Services {
+			for _, share := range service.Nodes {
+				if share.Name == node && share.Unfit != "" {
+					fmt.Fprintf(a.stdout, "note: %s gets no clients of %s yet: %s\n", node, service.Name, share.Unfit)
+				}
+			}
+		}
 		return nil
 	})
 }

@@ -118,12 +118,18 @@ func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
 	}
 	fmt.Fprintf(l.stdout, "%s will leave the cluster, which goes on with %s. Its agent will be stopped, and its state in %s erased.\n",
 		plan.Node, netcheck.Names(plan.Others), l.cfg.DataDir)
+	l.sayListed(ctx, l.agent, plan.Node)
 	return plan, nil
 }
 
 // remove drains the node, and has the agent remove it from the cluster.
 func (l leaving) remove(ctx context.Context, plan api.LeavePlan) error {
 	err := l.drain(ctx, plan)
+	if err == nil && !l.now {
+		if err = l.awaitSenders(ctx, l.agent, plan.Node); err != nil {
+			return hint.Add(fmt.Errorf("%s is out, but has not left: %w", plan.Node, err), hint.Of(err)+"; `earshot leave --now` goes on regardless")
+		}
+	}
 	if err == nil {
 		fmt.Fprintf(l.stdout, "removing %s and its vote from the cluster\n", plan.Node)
 		err = l.agent.Leave(ctx)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os/signal"
 	"syscall"
@@ -34,17 +35,28 @@ watching. "earshot in" brings the node back.`,
 			return err
 		}
 		fmt.Fprintf(a.stdout, "%s is out\n", node)
+		warned := false
+		status := func(ctx context.Context) (api.Status, error) {
+			s, err := c.Status(ctx)
+			for _, service := range s.Services {
+				if !warned && render.OnlyFailing(s, service, node) {
+					fmt.Fprintf(a.stderr, "warning: no other node is ready for %s, so its clients fail; `earshot in %s` brings the node back\n", service.Name, node)
+				}
+			}
+			warned = true
+			return s, err
+		}
 		if wait {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			d := render.DrainWatch{Node: node, Ask: c.Status, W: a.stdout, Redraw: a.terminal.Interactive, Dropped: now}
+			d := render.DrainWatch{Node: node, Ask: status, W: a.stdout, Redraw: a.terminal.Interactive, Dropped: now}
+			d.Needed = func(ctx context.Context) error { return a.awaitSenders(ctx, c, node) }
 			return d.Run(ctx)
 		}
-		if s, err := c.Status(cmd.Context()); err == nil {
-			for _, service := range s.Services {
-				if why := render.Delayed(s, service, node); why != "" {
-					fmt.Fprintf(a.stdout, "%s: %s\n", service.Name, why)
-				}
+		s, _ := status(cmd.Context()) // without it there is nothing to add
+		for _, service := range s.Services {
+			if why := render.Delayed(s, service, node); why != "" {
+				fmt.Fprintf(a.stdout, "%s: %s\n", service.Name, why)
 			}
 		}
 		return nil

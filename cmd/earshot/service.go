@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -111,7 +113,9 @@ func (a *app) serviceSetCommand() *cobra.Command {
 		Use:   "set NAME KEY=VALUE...",
 		Short: "Change keys of a service in the cluster",
 		Long: `Change keys of a service in the whole cluster. Keys and values are those of the config file
-(man earshot.yaml); KEY= sets the default. Open connections stay on their nodes.`,
+(man earshot.yaml); KEY= sets the default. Open connections stay on their nodes. mac_mode
+and other_ports change for the whole address. seed=NUMBER gives the service the hash seed of
+another one, as "earshot check" advises.`,
 		Example: `  earshot service set web hash=sourceip-sourceport ports=80,443
   earshot service set web check='{http: "http://127.0.0.1/alive", interval: 2s}'`,
 		Args: needs("NAME", "KEY=VALUE"),
@@ -122,15 +126,36 @@ func (a *app) serviceSetCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		is, warnings, err := config.Change(was, args[1:])
+		settings, seed, err := cutSeed(args[1:])
+		if err != nil {
+			return err
+		}
+		is, warnings, err := config.Change(was, settings)
 		if err != nil {
 			return err
 		}
 		for _, w := range warnings {
 			fmt.Fprintln(a.stderr, "warning:", w)
 		}
-		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is}, nil)
+		return a.changeService(cmd.Context(), c, flags, cluster.ServiceChange{Service: was.Name, Was: &was, Definition: &is, Reseed: seed}, nil)
 	})
+}
+
+// cutSeed takes seed=NUMBER out of the settings. It is no key of a definition: no file has to know it.
+func cutSeed(all []string) (others []string, seed uint32, _ error) {
+	for _, setting := range all {
+		key, value, found := config.CutSetting(setting)
+		if key != "seed" || !found {
+			others = append(others, setting)
+			continue
+		}
+		n, err := strconv.ParseUint(typed.Trim(value), 0, 32)
+		if err != nil || n == 0 || seed != 0 {
+			return nil, 0, hint.Add(hint.Misusef("seed: %.40q is not one number from 1 to %d", value, uint32(math.MaxUint32)), "`earshot status --json` has the seed of each service")
+		}
+		seed = uint32(n)
+	}
+	return others, seed, nil
 }
 
 func (a *app) serviceRemoveCommand() *cobra.Command {
@@ -185,6 +210,8 @@ type serviceChanged struct {
 	Services []api.ServiceChange `json:"services"`
 	Applied  bool                `json:"applied"`
 	Undo     []string            `json:"undo,omitempty"`
+	// UndoMore are further commands, for the other services of the address.
+	UndoMore [][]string `json:"undo_more,omitempty"`
 }
 
 // changeService shows a change, asks, and applies it. finish, if there is one, runs once the cluster has it.
@@ -204,8 +231,9 @@ func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlag
 	case err != nil:
 	case flags.json:
 		changed := serviceChanged{Services: plan.Services, Applied: applied}
-		if applied {
-			changed.Undo = servicetext.Undo(plan.Changes[0].Was, plan.Changes[0].Definition)
+		if r := servicetext.UndoAll(effectsOf(plan)); applied && len(r.Lost) == 0 {
+			all := slices.Concat(r.Removals, r.Sets, r.Adds)
+			changed.Undo, changed.UndoMore = all[0], all[1:]
 		}
 		err = json.NewEncoder(a.stdout).Encode(changed)
 	case applied:
@@ -217,7 +245,7 @@ func (a *app) changeService(ctx context.Context, c *api.Client, flags changeFlag
 		finish(ctx, c)
 	}
 	if applied && !flags.json {
-		a.sayUndo(plan.Changes)
+		a.sayUndo(plan)
 	}
 	return err
 }

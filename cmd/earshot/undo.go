@@ -2,12 +2,12 @@ package main
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/shell"
+	"earshot/coordinator/api"
 	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
 )
@@ -28,34 +28,28 @@ func quoted(words []string) string {
 	return strings.Join(all, " ")
 }
 
-// sayUndo prints the commands that revert changes, in an order in which no two services have one port.
-func (a *app) sayUndo(changes []cluster.ServiceChange) {
-	resized := map[netip.Addr]int{}
-	for _, c := range changes {
-		if c.Was != nil && c.Definition != nil && !slices.Equal(c.Was.Ports, c.Definition.Ports) {
-			resized[c.Was.Address.Addr()]++
-		}
+// sayUndo prints the commands that revert a plan.
+func (a *app) sayUndo(plan api.ApplyPlan) {
+	r := servicetext.UndoAll(effectsOf(plan))
+	say := func(line string) { fmt.Fprintln(a.stdout, "to undo:", line) }
+	for _, words := range slices.Concat(r.Removals, r.Sets) {
+		say(a.commandLine(words))
 	}
-	var removals, sets, adds []string
-	var together []cluster.Definition // they may have swapped ports
-	for _, c := range changes {
-		switch words := servicetext.Undo(c.Was, c.Definition); {
-		case words == nil:
-			adds = append(adds, "earshot apply    # on a node whose config file has "+c.Service+" as it was, with its health check")
-		case c.Was == nil:
-			removals = append(removals, a.commandLine(words))
-		case c.Definition == nil:
-			adds = append(adds, a.commandLine(words))
-		case resized[c.Was.Address.Addr()] > 1:
-			together = append(together, *c.Was)
-		default:
-			sets = append(sets, a.commandLine(words))
-		}
+	if r.Swapped != nil {
+		say(`printf '%s\n' ` + quoted(config.Export(r.Swapped)) + " | " + a.commandLine([]string{"earshot", "apply", "--yes", "-"}))
 	}
-	if together != nil {
-		sets = append(sets, `printf '%s\n' `+quoted(config.Export(together))+" | "+a.commandLine([]string{"earshot", "apply", "--yes", "-"}))
+	for _, words := range r.Adds {
+		say(a.commandLine(words))
 	}
-	for _, line := range slices.Concat(removals, sets, adds) {
-		fmt.Fprintln(a.stdout, "to undo:", line)
+	for _, service := range r.Lost {
+		say("earshot apply    # on a node whose config file has " + service + " as it was, with its health check")
 	}
+}
+
+// effectsOf has the services of a plan before and after. An older agent tells only what it stores.
+func effectsOf(plan api.ApplyPlan) []cluster.ServiceChange {
+	if plan.Effects == nil {
+		return plan.Changes
+	}
+	return plan.Effects
 }

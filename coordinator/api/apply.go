@@ -29,6 +29,9 @@ type ApplyPlan struct {
 	Hint    string `json:"hint,omitempty"`
 	// Changes are what Apply takes.
 	Changes []cluster.ServiceChange `json:"changes"`
+	// Effects has each of Services before and after, with the shared keys as they hold for its address. Seed is
+	// the one before. An older agent sends none.
+	Effects []cluster.ServiceChange `json:"effects,omitempty"`
 }
 
 // ServiceChange is the change of one service.
@@ -41,7 +44,28 @@ type ServiceChange struct {
 	// Moves: some packets come to other nodes than before. Open flows stay where they are. New ones
 	// wait until all nodes have applied the change.
 	Moves bool `json:"moves,omitempty"`
+	// Nodes has what each of the service's nodes has found when it tried the change.
+	Nodes []Trial `json:"nodes,omitempty"`
+	// Nobody: no node would serve the service.
+	Nobody bool `json:"nobody,omitempty"`
+	// Notes say what stays unchecked or has no effect, and what changes for other services.
+	Notes []string `json:"notes,omitempty"`
 }
+
+// Trial says whether a node would serve a service after a change.
+type Trial struct {
+	Node string `json:"node"`
+	// Serves is TrialYes, TrialNo or TrialUnknown.
+	Serves string `json:"serves"`
+	Why    string `json:"why,omitempty"`
+}
+
+// The results of a trial.
+const (
+	TrialYes     = "yes"
+	TrialNo      = "no"
+	TrialUnknown = "unknown"
+)
 
 // KeyChange is a key of a service, with its value before and after.
 type KeyChange struct {

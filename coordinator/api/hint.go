@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 
+	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
@@ -14,6 +15,9 @@ func HintFor(err error) string {
 	switch {
 	case errors.Is(err, raftstore.ErrForgotten), errors.Is(err, raftstore.ErrReplaced):
 		return "its data directory is useless now: empty data_dir and start the agent, and it joins as a new node; or run `earshot leave` to clean up"
+	case errors.Is(err, raftstore.ErrKeyReplaced):
+		return "if `earshot status` on another node still lists this one: ssh NODE sudo earshot key show | sudo earshot key save --stdin; " +
+			"otherwise run `earshot leave` here, and `earshot join` to become a node again"
 	case errors.Is(err, raftstore.ErrCopied):
 		return "make one of the two a new node: stop its agent, run `earshot flush`, empty data_dir, set `node` to a new name, and start the agent"
 	case errors.Is(err, raftstore.ErrNameTaken):
@@ -26,6 +30,10 @@ func HintFor(err error) string {
 		return "install the same version of earshot on all nodes, on the oldest ones first"
 	case errors.Is(err, cluster.ErrLastNode):
 		return "bring another node in first, or stop the agent: systemctl stop earshot"
+	case errors.Is(err, plan.ErrOnlyNode):
+		return "bring another of its nodes in first, or give it more: earshot service set SERVICE nodes=..."
+	case errors.Is(err, plan.ErrNodeAddress):
+		return "choose an address that no machine has: all nodes share it"
 	case errors.Is(err, cluster.ErrUnknownNode), errors.Is(err, cluster.ErrUnknownService):
 		return "earshot status lists nodes and services"
 	case errors.Is(err, cluster.ErrWitness):

@@ -22,3 +22,20 @@ func (c *Client) PlanLeave(ctx context.Context) (LeavePlan, error) {
 // Leave removes the agent's node from the cluster. It must be drained. The agent then ends, perhaps
 // before it has answered.
 func (c *Client) Leave(ctx context.Context) error { return c.do(ctx, "/v1/leave", struct{}{}) }
+
+// SendersRequest asks who sends clients' frames to a node's own MAC.
+type SendersRequest struct {
+	Node string `json:"node"`
+}
+
+// Sender is a router or host that depends on a node's relay.
+type Sender struct {
+	// Address is the virtual IP, and Host the sender's MAC with its own address, if that is known.
+	Address string `json:"address"`
+	Host    string `json:"host"`
+}
+
+// Senders has a node listen for a moment for frames that it has to relay.
+func (c *Client) Senders(ctx context.Context, node string) ([]Sender, error) {
+	return ask[[]Sender](ctx, c, http.MethodPost, "/v1/senders", SendersRequest{Node: node})
+}

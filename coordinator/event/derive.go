@@ -1,6 +1,7 @@
 package event
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -75,6 +76,9 @@ func (d *derivation) services() {
 		default:
 			if reason := differences(was.Definition, is.Definition); reason != "" {
 				d.add(Event{Type: Change, Service: name, Reason: reason, Undo: undo(&was.Definition, &is.Definition)})
+			}
+			if from, to := was.Hash.Seed, is.Hash.Seed; from != to {
+				d.add(Event{Type: Change, Service: name, Reason: fmt.Sprintf("seed: %d → %d", from, to), Undo: new(Command(servicetext.UndoSeed(name, from)))})
 			}
 		}
 	}

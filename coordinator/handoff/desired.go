@@ -55,7 +55,7 @@ func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 			fresh = share[TakenOver].Intersect(k.fresh[name])
 		}
 		s := KernelService(v.Definition, v.Spec())
-		s.Interface = interfaces[v.Address.Addr()]
+		s.Interface, s.Main = interfaces[v.Address.Addr()], v.Main
 		s.Own, s.Draining = share[Own], share[Draining]
 		s.TakenOver = share[TakenOver].Minus(fresh)
 		s.TakingOver = hashmode.UnionOf(share[TakingOver], fresh)

@@ -61,7 +61,17 @@ func (s Spec) Problems() []Problem {
 }
 
 // Try makes one attempt and returns why it fails, or nil. It runs no programs.
-func (s Spec) Try(ctx context.Context) error {
+func (s Spec) Try(ctx context.Context) error { return s.try(ctx, Service{}) }
+
+// TryAt is Try for the check of a service. Its error names the check, as a verdict does.
+func (s Spec) TryAt(ctx context.Context, service Service) error {
+	if err := s.try(ctx, service); err != nil {
+		return errors.New(shorten(fmt.Sprintf("%s %s: %v", s.Kind, s.what(), err)))
+	}
+	return nil
+}
+
+func (s Spec) try(ctx context.Context, service Service) error {
 	if s.Kind == kindExec {
 		return errors.New("only the agent runs the programs of checks")
 	}
@@ -69,6 +79,7 @@ func (s Spec) Try(ctx context.Context) error {
 	if len(problems) > 0 {
 		return fmt.Errorf("%s: %s", problems[0].Key, problems[0].Text)
 	}
+	c.locate = func() Service { return service }
 	p := patience{passed: time.Now()}
 	answer := (&attempts{check: c}).once(ctx)
 	if _, err := p.judge(time.Now(), answer, false, func() work { return c.work(ctx, nil) }); err != nil {

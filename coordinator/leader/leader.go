@@ -253,6 +253,7 @@ func (l *Leader) step(ctx context.Context) error {
 	if !l.giveBack(ctx) {
 		l.planMoves(ctx, now)
 		l.balanceLoad(ctx, now)
+		l.replaceMains(ctx)
 	}
 	l.ranAt = time.Now()
 	return nil

@@ -26,7 +26,8 @@ type moves struct {
 	// one. Otherwise they would fall behind, and lose their leases. The leader waits no longer than
 	// this.
 	installedUntil time.Time
-	macsDue        time.Time // see awaitsMACs
+	macsDue        time.Time      // see awaitsMACs
+	mains          *cluster.State // the last state that replaceMains has looked at
 }
 
 func newMoves(d plan.Damping) moves {
@@ -67,6 +68,24 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 		}
 	case len(busy) == 0:
 		m.settled, m.settledUntil = st, budget.Until
+	}
+}
+
+// replaceMains gives an address another main service if no node can answer for its present one. It waits until
+// the plan is at rest, because it hands all buckets of the new one over.
+func (l *Leader) replaceMains(ctx context.Context) {
+	m, st := &l.moves, l.store.State()
+	if st != m.settled || st == m.mains || !st.Formed {
+		return
+	}
+	m.mains = st
+	c := cluster.Command{ChangeServices: &cluster.ChangeServices{Main: plan.NewMains(st)}}
+	if len(c.ChangeServices.Main) == 0 || st.CheckReadable(c, nil) != nil {
+		return
+	}
+	if _, err := st.After(*c.ChangeServices); err == nil { // not while a node restarts
+		l.log.Info("other services take over ping and the ports that none names", "services", c.ChangeServices.Main)
+		l.try(ctx, c)
 	}
 }
 

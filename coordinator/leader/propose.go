@@ -21,6 +21,11 @@ func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 			return err
 		}
 	}
+	if c.SetOut != nil && c.SetOut.Out {
+		if err := plan.CheckOut(l.store.State(), c.SetOut.Node); err != nil {
+			return err
+		}
+	}
 	if c.Define != nil || c.ChangeServices != nil {
 		var err error
 		fresh := c.ChangeServices != nil && c.ChangeServices.Fresh
@@ -99,7 +104,10 @@ func (l *Leader) prepareServices(ctx context.Context, c cluster.Command) (cluste
 		}
 		c.ChangeServices = missing
 	}
-	return plan.BesideOthers(st, c), nil
+	if c = plan.BesideOthers(st, c); c.ChangeServices != nil {
+		c.ChangeServices = new(plan.KeepAddresses(st, *c.ChangeServices))
+	}
+	return c, plan.CheckAddresses(st, c)
 }
 
 // longestAwait is how long a command waits for other nodes at most.

@@ -33,21 +33,12 @@ import (
 func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []cluster.Move {
 	var moves []cluster.Move
 	next := newStep(st)
-	for _, name := range st.ServiceNames() {
-		nodes := takers(st, name)
-		if len(nodes) == 0 {
-			continue // the owners keep their buckets
-		}
-		budget := budget
-		if !evensOut(st, name, nodes) {
-			budget = MoveBudget{}
-		}
-		p := newServicePlan(st, name, nodes, busy[name], budget)
-		p.collect()
-		p.assign()
-		for _, node := range p.takers {
-			if some := next.take(p.service.Map, *p.given[node], node); !some.Empty() {
-				moves = append(moves, cluster.Move{Service: name, Buckets: some.String(), To: node})
+	for _, group := range together(st) {
+		for _, p := range planTogether(st, group, busy, budget) {
+			for _, node := range p.takers {
+				if some := next.take(p.service.Map, *p.given[node], node); !some.Empty() {
+					moves = append(moves, cluster.Move{Service: p.service.Name, Buckets: some.String(), To: node})
+				}
 			}
 		}
 	}
@@ -106,6 +97,7 @@ type servicePlan struct {
 	have      map[string]int  // how many it has, with those that it is given
 	// preferred has, by node, the buckets that it prefers and is to have.
 	preferred map[string]hashmode.Set
+	followed  hashmode.Set // the buckets whose node another service decides
 	free      hashmode.Set // the buckets that need a new owner
 	given     map[string]*hashmode.Set
 }
@@ -165,7 +157,7 @@ func (p *servicePlan) pin(run cluster.Run) string {
 // collect finds the buckets that are to move: those without an owner, those that are pinned to
 // another node or preferred by it, and those that a node has beyond its share.
 func (p *servicePlan) collect() {
-	buckets := p.service.Map.Buckets().Minus(p.stays)
+	buckets := p.service.Map.Buckets().Minus(p.stays).Minus(p.followed)
 	for _, node := range p.receivers {
 		for run := range p.service.Map.Of(p.preferred[node]) {
 			if p.owner(run) == "" {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/origin"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -20,7 +21,8 @@ type clusterChecks struct {
 	others            []Health // they run the file's checks
 
 	mu       sync.Mutex
-	inFile   map[string]cluster.Definition
+	file     []cluster.Definition
+	origins  origin.Files
 	followed *cluster.State
 	defined  map[string]cluster.Service // in the last state that was followed
 	passed   map[string]bool            // the service's last result was a pass, or it had no check
@@ -37,10 +39,7 @@ func newClusterChecks(cfg Config) *clusterChecks {
 
 // setFile says which services the config file has. The caller holds the lock.
 func (c *clusterChecks) setFile(file []cluster.Definition) {
-	c.inFile, c.followed = map[string]cluster.Definition{}, nil
-	for _, d := range file {
-		c.inFile[d.Name] = d
-	}
+	c.file, c.origins, c.followed = file, origin.Of(file, nil), nil
 	c.locate()
 }
 
@@ -48,8 +47,8 @@ func (c *clusterChecks) setFile(file []cluster.Definition) {
 // file's until there is one. The caller holds the lock.
 func (c *clusterChecks) locate() {
 	services := map[string]health.Service{}
-	for name, d := range c.inFile {
-		services[name] = located(d)
+	for _, d := range c.file {
+		services[d.Name] = located(d)
 	}
 	for name, v := range c.defined {
 		services[name] = located(v.Definition)
@@ -85,11 +84,11 @@ func (c *clusterChecks) follow(st *cluster.State) {
 	c.defined = st.Services
 	c.locate()
 	for name, v := range st.Services {
-		switch _, inFile := c.inFile[name]; {
+		switch from := c.origins.Counts(v.Definition).Checks; {
 		case !v.Allows(c.node):
 			c.barred[name] = cluster.NotInNodes
-		case inFile:
-		case v.LocalCheck:
+		case from == origin.File:
+		case from == origin.Nowhere:
 			c.barred[name] = onlyInFiles
 		default:
 			check, why := c.runnable(st, v.Checks)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/plan"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -31,7 +32,7 @@ func PlanFile(st *cluster.State, file File, prune bool, kernel Kernel) api.Apply
 	for _, d := range file.Initial {
 		p.Initial = append(p.Initial, d.Name)
 	}
-	return judged(st, p, kernel)
+	return judged(st, keepShared(st, p, sharedIn(file.Services)), kernel)
 }
 
 // judged is a plan with what the cluster and this node would make of it.
@@ -45,12 +46,14 @@ func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 			return p
 		}
 	}
-	change := cluster.ChangeServices{Changes: p.Changes}
+	change := plan.KeepAddresses(st, cluster.ChangeServices{Changes: p.Changes})
+	command := cluster.Command{ChangeServices: &change}
+	p.Changes = change.Changes
 	moving, err := st.Rehashed(change)
-	if err == nil {
-		err = st.CheckReadable(cluster.Command{ChangeServices: &change}, nil)
+	if after, _ := st.After(change); err == nil {
+		p = withEffects(st, after, p, moving)
 	}
-	if err != nil {
+	if err = cmp.Or(plan.CheckAddresses(st, command), err, st.CheckReadable(command, nil)); err != nil {
 		p.Refused, p.Hint = err.Error(), api.HintFor(err)
 	}
 	for i, s := range p.Services {
@@ -116,13 +119,10 @@ func planChanges(st *cluster.State, wanted []cluster.Definition, seed func() uin
 
 // planRest adds the services of the cluster that a file lacks.
 func planRest(st *cluster.State, p api.ApplyPlan, file File, prune bool) api.ApplyPlan {
-	inFile := map[string]bool{}
-	for _, d := range file.Services {
-		inFile[d.Name] = true
-	}
+	origins := file.origins()
 	for _, name := range st.ServiceNames() {
 		switch was := st.Services[name].Definition; {
-		case inFile[name] || !file.expects(was):
+		case !origins.Counts(was).Missing:
 		case prune:
 			p = withRemoval(p, was)
 		default:
@@ -164,6 +164,6 @@ func changedKeys(was, is []cluster.Field) []api.KeyChange {
 func Applied(st *cluster.State, r cluster.ChangeServices) bool {
 	return !slices.ContainsFunc(r.Changes, func(c cluster.ServiceChange) bool {
 		have, known := st.Services[c.Service]
-		return known != (c.Definition != nil) || known && len(have.Differences(*c.Definition)) > 0
+		return known != (c.Definition != nil) || c.Reseed != 0 && have.Seed != c.Reseed || known && len(have.Differences(*c.Definition)) > 0
 	})
 }

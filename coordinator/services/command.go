@@ -2,25 +2,43 @@ package services
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/health"
+	"earshot/coordinator/readiness"
 	"earshot/raftstore/cluster"
 )
 
-// PlanChange says what `earshot service` would change. It goes the way of a file with that one service.
+// PlanChange says what `earshot service` would change. It goes the way of a file with that one service, but a
+// shared key changes only if the command says so, and then for the whole address.
 func PlanChange(st *cluster.State, c cluster.ServiceChange, kernel Kernel) (api.ApplyPlan, error) {
 	have, known := st.Services[c.Service]
+	inEffect := st.InEffect()[c.Service]
 	switch {
 	case c.Was == nil && c.Definition == nil, c.Definition != nil && c.Definition.Name != c.Service:
 		return api.ApplyPlan{}, fmt.Errorf("change service %.30q: %w", c.Service, cluster.ErrCommand)
-	case known != (c.Was != nil), known && len(have.Differences(*c.Was)) > 0:
+	case known != (c.Was != nil), known && len(have.Differences(*c.Was)) > 0 && len(inEffect.Differences(*c.Was)) > 0:
 		return api.ApplyPlan{}, fmt.Errorf("change service %.30s: %w", c.Service, cluster.ErrServiceChanged)
 	case c.Definition == nil:
-		return judged(st, withRemoval(planChanges(st, nil, nil), have.Definition), kernel), nil
+		p := withRemoval(planChanges(st, nil, nil), have.Definition)
+		return judged(st, keepShared(st, p, sharedIn([]cluster.Definition{inEffect})), kernel), nil
 	}
 	p, err := planCommand(st, []cluster.Definition{*c.Definition})
-	return judged(st, p, kernel), err
+	if err != nil {
+		return p, err
+	}
+	if known {
+		p = keepShared(st, p, sharedSet(*c.Was, *c.Definition))
+	}
+	if known && c.Reseed != 0 && c.Reseed != have.Seed {
+		p, i := withChangeOf(p, have.Definition)
+		p.Changes[i].Reseed = c.Reseed
+		return judged(st, p, kernel), nil
+	}
+	return judged(st, p, kernel), nil
 }
 
 // PlanSet says what `earshot apply FILE` would change. A service keeps a health check that only the nodes'
@@ -43,21 +61,54 @@ func PlanSet(st *cluster.State, set api.ServiceSet, kernel Kernel) (api.ApplyPla
 			p.Left = append(p.Left, name)
 		}
 	}
-	return judged(st, p, kernel), nil
+	return judged(st, keepShared(st, p, sharedIn(wanted)), kernel), nil
 }
 
 // planCommand compares the definitions of a command with the cluster's.
 func planCommand(st *cluster.State, given []cluster.Definition) (api.ApplyPlan, error) {
-	var wanted []cluster.Definition
-	for _, d := range given {
+	given = slices.Clone(given)
+	for i, d := range given {
 		for _, name := range d.Nodes {
 			if n, member := st.Nodes[name]; (!member || n.Witness) && !slices.Contains(st.Services[d.Name].Nodes, name) {
 				return api.ApplyPlan{}, fmt.Errorf("service %s: nodes: %w %q", d.Name, cluster.ErrUnknownNode, name)
 			}
 		}
-		d.Managed = true
-		// A file's checks stay in the file beside an older node. A command's would be lost, so it is refused.
-		wanted = append(wanted, withChecksOf(filled(st, []cluster.Definition{d})[0], d))
+		for _, host := range NewHosts(st, d) {
+			for _, n := range st.Nodes {
+				if strings.EqualFold(host, n.Name) || host == n.Address().String() {
+					return api.ApplyPlan{}, OneNodesCheck(d.Name, n.Name, host)
+				}
+			}
+		}
+		given[i].Managed = true
+	}
+	wanted := filled(st, given)
+	for i, d := range given { // a file's checks stay in the file beside an older node. A command's would be lost, so it is refused
+		wanted[i] = withChecksOf(wanted[i], d)
 	}
 	return planChanges(st, wanted, newSeed), nil
+}
+
+// NewHosts are the hosts that a definition's health checks test, and the cluster's do not. Loopback is none.
+func NewHosts(st *cluster.State, d cluster.Definition) []string {
+	hosts := func(d cluster.Definition) (all []string) {
+		for _, c := range readiness.CheckSpecs(slices.Concat(d.Checks, d.FallbackChecks)) {
+			if ip, err := netip.ParseAddr(c.Server()); err == nil && !ip.IsLoopback() && ip != d.Address.Addr() {
+				all = append(all, ip.Unmap().String())
+			} else if err != nil && c.Server() != "" && c.Server() != "localhost" {
+				all = append(all, c.Server())
+			}
+		}
+		return all
+	}
+	old := hosts(st.Services[d.Name].Definition)
+	return slices.DeleteFunc(hosts(d), func(host string) bool { return slices.Contains(old, host) })
+}
+
+// OneNodesCheck is the error for a health check by which all nodes would test the server of one.
+func OneNodesCheck(service, node, host string) error {
+	return &api.RemoteError{
+		Message: fmt.Sprintf("service %s: check: all nodes would test %s, which is %s", service, host, node),
+		Hint:    "write " + health.ThisNode + " for each node's own address", Misuse: true,
+	}
 }

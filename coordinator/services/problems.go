@@ -2,9 +2,9 @@ package services
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
+	"earshot/coordinator/internal/origin"
 	"earshot/hashmode"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -24,11 +24,7 @@ type File struct {
 	Initial []cluster.Definition
 }
 
-// expects reports whether the file should have a service of the cluster. A file without services
-// leaves all of them to the cluster.
-func (f File) expects(d cluster.Definition) bool {
-	return len(f.Services) > 0 && !d.Managed && !slices.ContainsFunc(f.Initial, func(i cluster.Definition) bool { return i.Name == d.Name })
-}
+func (f File) origins() origin.Files { return origin.Of(f.Services, f.Initial) }
 
 // ProblemsOf is Problems for a node, whose file need not have the services of other nodes.
 func ProblemsOf(node string, st *cluster.State, file File) []string {
@@ -41,9 +37,7 @@ func WarningsOf(node string, st *cluster.State, file File) []warning.Warning {
 	add := func(format, service string, args ...any) {
 		all = append(all, warning.ServiceDiffers.Of(service, format, append([]any{service}, args...)...))
 	}
-	inFile := map[string]bool{}
 	for _, d := range asCompared(st, file.Services) {
-		inFile[d.Name] = true
 		v, known := st.Services[d.Name]
 		switch diffs := v.Differences(d); {
 		case st.Removed[d.Name]:
@@ -57,8 +51,9 @@ func WarningsOf(node string, st *cluster.State, file File) []warning.Warning {
 				d.Name, strings.Join(diffs, "; "))
 		}
 	}
+	origins := file.origins()
 	for _, name := range st.ServiceNames() {
-		if d := st.Services[name].Definition; !inFile[name] && file.expects(d) && d.Allows(node) {
+		if d := st.Services[name].Definition; origins.Counts(d).Missing && d.Allows(node) {
 			add("service %s is not in this node's config; add it, or remove it from the cluster with `earshot apply --prune`", name)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 	all := slices.Clone(file)
 	checks := storesChecks(st)
+	keepStoredShared(st, all)
 	for i, d := range all {
 		have, known := st.Services[d.Name]
 		if !checks {

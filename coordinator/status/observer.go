@@ -172,8 +172,9 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll) mapped {
 	for address, node := range st.Entries() {
 		m.entries[address.String()] = node
 	}
+	inEffect := st.InEffect()
 	for name, v := range st.Services {
-		s := event.Service{Definition: v.Definition, Hash: v.Spec(), Shares: map[string]event.Share{}}
+		s := event.Service{Definition: inEffect[name], Hash: v.Spec(), Shares: map[string]event.Share{}}
 		shares := handoff.Shares(v.Map, known)
 		for node, n := range st.Nodes {
 			if n.Failed {

@@ -86,6 +86,9 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 	led := slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return c.Leads != "" })
 	var t api.Trouble
 	switch {
+	case voters-len(missing) < cluster.Majority(voters) && slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return errors.Is(c.Err, transport.ErrWrongKey) }):
+		t = trouble(api.NoQuorum, "give all nodes the same key: ssh NODE sudo earshot key show | sudo earshot key save --stdin, and restart the agent",
+			"%d of %d voters are missing, and the nodes have different keys", len(missing), voters)
 	case voters-len(missing) < cluster.Majority(voters) && o.Former != "":
 		t = trouble(api.NoQuorum, "if their addresses have changed, too: write all new addresses into `peers` on every node, and restart the agents; otherwise start them",
 			"this node's address has changed from %s to %s, and %d of %d voters are unreachable at their known addresses", o.Former, o.Listen, len(missing), voters)

@@ -69,6 +69,7 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 		if !ownerless.Empty() {
 			all = append(all, noOwner(name, ownerless.String()))
 		}
+		all = append(all, nodesWarnings(st, v)...)
 		switch {
 		case st.RejectsFlows(name):
 			all = append(all, refusing(name))
@@ -83,6 +84,27 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) }):
 			all = append(all, warning.FallbackOnly.Of(name, "service %s: no node passes its check: its clients go to those that still respond", name))
 		}
+	}
+	return all
+}
+
+// nodesWarnings say where a service's `nodes` do not mean what they say.
+func nodesWarnings(st *cluster.State, v cluster.Service) (all []warning.Warning) {
+	if len(v.Nodes) == 0 {
+		return nil
+	}
+	member := func(name string) bool { _, is := st.Nodes[name]; return is }
+	if unknown := slices.DeleteFunc(slices.Clone(v.Nodes), member); len(unknown) > 0 {
+		all = append(all, warning.UnknownNodes.Of(v.Name, "service %s: the cluster has no node %s, which its `nodes` name", v.Name, warning.Some(unknown, 8)))
+	}
+	if slices.ContainsFunc(v.Nodes, func(name string) bool { return member(name) && st.Nodes[name].In() }) {
+		return all
+	}
+	serving := slices.DeleteFunc(st.NodeNames(), func(name string) bool {
+		return st.Nodes[name].Failed || !v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == name })
+	})
+	if len(serving) > 0 {
+		all = append(all, warning.OutsideNodes.Of(v.Name, "service %s: none of its nodes is in, so its clients stay on %s", v.Name, warning.Some(serving, 8)))
 	}
 	return all
 }

@@ -1,7 +1,10 @@
 package servicetext
 
 import (
+	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"earshot/raftstore/cluster"
 )
@@ -48,4 +51,60 @@ func add(d cluster.Definition) []string {
 		words = append(words, key+"="+values[key])
 	}
 	return words
+}
+
+// UndoSeed returns the words of the command that gives a service its former seed.
+func UndoSeed(service string, seed uint32) []string {
+	return []string{"earshot", "service", "set", service, fmt.Sprint("seed=", seed)}
+}
+
+// Reversal has the commands that revert a plan. In the order of the fields, no two services ever have one port.
+type Reversal struct {
+	Removals, Sets [][]string
+	// Swapped are services that may have swapped ports, and so can only go back together.
+	Swapped []cluster.Definition
+	Adds    [][]string
+	// Lost names services whose health check no command can bring back.
+	Lost []string
+}
+
+// UndoAll returns the reversal of a plan's effects.
+func UndoAll(effects []cluster.ServiceChange) (r Reversal) {
+	resized := map[netip.Addr]int{}
+	for _, c := range effects {
+		if c.Was != nil && c.Definition != nil && !slices.Equal(c.Was.Ports, c.Definition.Ports) {
+			resized[c.Was.Address.Addr()]++
+		}
+	}
+	type sharedKey struct {
+		address netip.Addr
+		setting string
+	}
+	said := map[sharedKey]bool{}
+	for _, c := range effects {
+		switch words := Undo(c.Was, c.Definition); {
+		case words == nil:
+			r.Lost = append(r.Lost, c.Service)
+		case c.Was == nil:
+			r.Removals = append(r.Removals, words)
+		case c.Definition == nil:
+			r.Adds = append(r.Adds, words)
+		case resized[c.Was.Address.Addr()] > 1:
+			r.Swapped = append(r.Swapped, *c.Was)
+		default:
+			settings := slices.DeleteFunc(words[4:], func(setting string) bool { // one service sets a shared key for all
+				key, _, _ := strings.Cut(setting, "=")
+				again := said[sharedKey{c.Was.Address.Addr(), setting}]
+				said[sharedKey{c.Was.Address.Addr(), setting}] = cluster.KeyOf(key).Shared != ""
+				return again
+			})
+			if c.Reseed != 0 {
+				settings = append(settings, fmt.Sprint("seed=", c.Seed))
+			}
+			if len(settings) > 0 {
+				r.Sets = append(r.Sets, append(words[:4:4], settings...))
+			}
+		}
+	}
+	return r
 }

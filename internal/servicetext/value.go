@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 	"unicode"
 
 	"go.yaml.in/yaml/v3"
@@ -17,14 +18,15 @@ import (
 // that the cluster does not store has only a description.
 func Values(d cluster.Definition) map[string]string {
 	all := map[string]string{}
-	for _, f := range d.Fields() {
-		all[f.Key] = fmt.Sprint(f.Value)
-		if list, is := f.Value.([]string); is {
-			all[f.Key] = items(list)
+	for _, k := range cluster.Keys() {
+		switch list, isList := k.Of(d).([]string); {
+		case k.None != "" && IsDefault(k, d):
+			all[k.Name] = k.None
+		case isList:
+			all[k.Name] = items(list)
+		default:
+			all[k.Name] = fmt.Sprint(k.Of(d))
 		}
-	}
-	if d.Prefix == 0 {
-		all["prefix"] = "none"
 	}
 	if !d.LocalCheck {
 		all["check"] = checks(d.Checks)
@@ -33,14 +35,21 @@ func Values(d cluster.Definition) map[string]string {
 	return all
 }
 
+// IsDefault reports whether a definition has a key's default, or no value for it.
+func IsDefault(k cluster.Key, d cluster.Definition) bool {
+	if have, isTime := k.Of(d).(time.Duration); isTime {
+		usual, _ := time.ParseDuration(k.Default) // without one it is 0
+		return have == usual
+	}
+	text := fmt.Sprint(k.Of(d))
+	return text == k.Default || text == "" || k.None != "" && (text == "0" || text == "[]")
+}
+
 var plainItems = regexp.MustCompile(`^\w[\w./,-]*$`)
 
 // items needs no quotes in a shell, unless a node has an odd name.
 func items(list []string) string {
-	switch text := strings.Join(list, ","); {
-	case text == "":
-		return "all"
-	case plainItems.MatchString(text) && text != "all" && text != "null":
+	if text := strings.Join(list, ","); plainItems.MatchString(text) && text != "all" && text != "null" {
 		return text
 	}
 	return YAML(list)

@@ -36,7 +36,7 @@ var (
 		"Start the servers, or repair what they all depend on. If they work, the check is wrong: `earshot service list` shows it.")
 	NoEntry = row("no_entry", Service, Critical, AllClients,
 		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
-		"Look for another service at the same address that has no living node. Start one of its nodes, or widen its `nodes`.")
+		"Start a node of any service at that address. Beside an agent of 0.3.0, the first of them by name must have one.")
 	Fenced = row("fenced", Service, Critical, AllClients,
 		"One of two nodes serves alone, but not this service, which has `quorum_loss: fence`.",
 		"Start the other node. If it is permanently lost, run `earshot recover`.")
@@ -55,6 +55,12 @@ var (
 	WrongSource = row("wrong_source", Service, Critical, MaybeClients,
 		"A UDP server replies from the node's own address in place of the virtual IP. Most clients and all NAT routers drop such replies.",
 		"Bind the server to the virtual IP, or turn on its option for hosts with several addresses, such as OpenVPN's `multihome`.")
+	OutsideNodes = row("outside_nodes", Service, Warn, NoClients,
+		"None of the service's `nodes` is in. Nodes that are out, or not in that list, go on serving it.",
+		"Start one of its nodes, bring one back with `earshot in`, or widen the list: `earshot service set SERVICE nodes=...`.")
+	UnknownNodes = row("unknown_nodes", Service, Warn, NoClients,
+		"The service's `nodes` names a node that is no member, as after a rename. Fewer nodes serve it than the list suggests.",
+		"Let that node join, or correct the list: `earshot service set SERVICE nodes=...`.")
 	RedirectFamily = row("redirect_family", Service, Warn, NoClients,
 		"The service has `local_clients: redirect`, but other nodes cannot send their local clients to this node.",
 		"Give the node a `listen` address of the same IP version as the virtual IP.")
@@ -107,6 +113,9 @@ var (
 	LeaseNotStored = row("lease_not_stored", Node, Warn, NoClients,
 		"The cluster cannot store the length of this node's lease, because a failed node of an older version could not read it.",
 		"Do not change `lease` on any node until the named node is upgraded, or removed with `earshot forget`.")
+	KeyFileStale = row("key_file_stale", Node, Warn, NoClients,
+		"The node's key file is unreadable, or does not have the cluster's key. The next start of the agent would lock the node out.",
+		"Run `earshot key save` on the node, and give your configuration management the key from `earshot key show`.")
 	RotationStuck = row("rotation_stuck", Node, Warn, NoClients,
 		"A rotation of the cluster key is not finished, so the old key still works.",
 		"Start the node that the warning names, or remove it with `earshot forget`. The rotation then goes on by itself.")

@@ -3,6 +3,7 @@ package gate
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 
 	"earshot/nft/spec"
 )
@@ -80,7 +81,7 @@ func (t *table) classify() {
 // portsOf returns the ports of a service. Port 0 belongs to none, and passes.
 func portsOf(s spec.Service) []spec.Port {
 	if len(s.Ports) > 0 {
-		return s.Ports
+		return slices.DeleteFunc(slices.Clone(s.Ports), func(p spec.Port) bool { return p.Protocol.Portless() }) // the rules drop these
 	}
 	var all []spec.Port
 	for p := range spec.Protocol(255) {

@@ -24,12 +24,15 @@ type portGroup struct {
 // protocols: then each protocol has its own. A set could hold ranges together with their protocol, but
 // nft 1.0.6 cannot load a lookup in such a set on recent kernels.
 func portGroups(s spec.Service) []portGroup {
-	all := portGroup{setPorts(s.Name), s.Ports}
+	all := portGroup{setPorts(s.Name), slices.DeleteFunc(slices.Clone(s.Ports), func(p spec.Port) bool { return p.Protocol.Portless() })}
+	if len(all.ports) == 0 {
+		return nil
+	}
 	if !all.hasRanges() || all.oneProtocol() {
 		return []portGroup{all}
 	}
 	var groups []portGroup
-	for _, p := range slices.SortedStableFunc(slices.Values(s.Ports), func(a, b spec.Port) int { return cmp.Compare(a.Protocol, b.Protocol) }) {
+	for _, p := range slices.SortedStableFunc(slices.Values(all.ports), func(a, b spec.Port) int { return cmp.Compare(a.Protocol, b.Protocol) }) {
 		if name := setPortsOf(s.Name, p.Protocol); len(groups) == 0 || groups[len(groups)-1].set != name {
 			groups = append(groups, portGroup{set: name})
 		}
@@ -62,6 +65,11 @@ func (e end) hasWith(protocol field, s spec.Service) []clause {
 	var clauses []clause
 	for _, g := range portGroups(s) {
 		clauses = append(clauses, e.inGroup(protocol, g))
+	}
+	for _, p := range s.Ports {
+		if p.Protocol.Portless() {
+			clauses = append(clauses, clause{protocol.text + " " + p.String(), []expr.Any{protocol.load, equal(uint8(p.Protocol))}})
+		}
 	}
 	return clauses
 }

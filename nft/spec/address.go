@@ -16,7 +16,7 @@ type Address struct {
 	Addr      netip.Addr
 	Interface string
 	MAC       net.HardwareAddr
-	// Services are in the order of their names.
+	// Services has the main one first, and the others in the order of their names.
 	Services []Service
 }
 
@@ -25,6 +25,9 @@ type Address struct {
 func Addresses(services []Service) ([]Address, error) {
 	services = slices.Clone(services)
 	slices.SortFunc(services, func(a, b Service) int {
+		if a.Address == b.Address && a.Main != b.Main {
+			return map[bool]int{true: -1, false: 1}[a.Main]
+		}
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Name, b.Name))
 	})
 	var all []Address
@@ -71,6 +74,9 @@ func (a *Address) join(s Service) error {
 // P22).
 func (a Address) Decider(protocol uint8, dport uint16) (Service, hashmode.Spec) {
 	p := Protocol(protocol)
+	if !p.HasPorts() {
+		dport = 0 // conntrack has GRE's key there
+	}
 	return hashmode.Decide(a.Services, Port{Protocol: p, Number: dport}, p.HasPorts())
 }
 

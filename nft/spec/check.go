@@ -55,7 +55,7 @@ func (s Service) Check() error {
 		return fmt.Errorf("%w: hash seed 0", errInvalid)
 	}
 	for i, p := range s.Ports {
-		if !p.Protocol.HasPorts() {
+		if whole := p.Protocol.Portless() && p.End() == 0 && !s.Hash.Mode.SourcePort(); !whole && !p.Protocol.HasPorts() {
 			return fmt.Errorf("%w: port %d of protocol %d", errInvalid, p.Number, p.Protocol)
 		}
 		if p.Last != 0 && p.Last <= p.Number {

@@ -7,7 +7,7 @@ import (
 	"earshot/hashmode"
 )
 
-// A Port is a port of a transport protocol, or several in a row.
+// A Port is a port of a transport protocol, or several in a row. Of ESP and GRE it is the whole protocol.
 type Port struct {
 	Protocol Protocol
 	Number   uint16
@@ -24,11 +24,19 @@ func (p Port) Meets(q Port) bool {
 
 // String returns the port as the config has it: tcp/80 or tcp/8000-8999.
 func (p Port) String() string {
+	if p.Protocol.Portless() {
+		return p.Protocol.String()
+	}
 	return hashmode.Ports{Protocol: p.Protocol.String(), First: p.Number, Last: p.End()}.String()
 }
 
-// ParsePort reads a port such as tcp/80 or tcp/8000-8999.
+// ParsePort reads a port such as tcp/80, tcp/8000-8999 or esp.
 func ParsePort(text string) (Port, error) {
+	for _, p := range []Protocol{ESP, GRE} {
+		if text == p.String() {
+			return Port{Protocol: p}, nil
+		}
+	}
 	named, ok := hashmode.ParsePorts(text)
 	i := slices.IndexFunc(protocolsWithPorts(), func(p Protocol) bool { return p.String() == named.Protocol })
 	if i < 0 || !ok {
@@ -53,6 +61,15 @@ const (
 	UDPLite Protocol = 136
 )
 
+// The protocols without ports that a service can name.
+const (
+	GRE Protocol = 47
+	ESP Protocol = 50
+)
+
+// Portless reports whether a service can name the protocol as a whole.
+func (p Protocol) Portless() bool { return p == ESP || p == GRE }
+
 func protocolsWithPorts() []Protocol { return []Protocol{TCP, UDP, DCCP, SCTP, UDPLite} }
 
 // HasPorts reports whether a service can name ports of the protocol.
@@ -71,6 +88,10 @@ func (p Protocol) String() string {
 		return "sctp"
 	case UDPLite:
 		return "udplite"
+	case ESP:
+		return "esp"
+	case GRE:
+		return "gre"
 	}
 	return "unknown"
 }

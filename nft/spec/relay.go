@@ -128,3 +128,18 @@ const (
 	// AgentMarkIPv6 is its offset in the IPv6 header: in the flow label.
 	AgentMarkIPv6 = 2
 )
+
+// A RelayUser sends frames for a virtual IP to this node's own MAC.
+type RelayUser struct {
+	To  netip.Addr
+	MAC NodeMAC
+	// Own is the sender's address in this node's neighbour table, if it has one.
+	Own netip.Addr
+}
+
+func (s RelayUser) String() string {
+	if s.Own.IsValid() {
+		return fmt.Sprintf("%s (%s)", s.Own, s.MAC)
+	}
+	return s.MAC.String()
+}

@@ -97,6 +97,8 @@ type Service struct {
 	MayRedirect bool
 	// ClosesOthers drops new flows to those ports of the address that no service names.
 	ClosesOthers bool
+	// Main makes the service decide about those ports, in place of the address's first service by name.
+	Main bool
 }
 
 // Opening returns the buckets in which flows may begin on this node.
@@ -128,7 +130,7 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 		switch {
 		case s.Name != b.Name, s.Address != b.Address, s.Interface != b.Interface, !bytes.Equal(s.MAC, b.MAC), s.Hash != b.Hash,
 			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew,
-			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, !s.Relay.sameRules(b.Relay):
+			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, s.Main != b.Main, !s.Relay.sameRules(b.Relay):
 			return nil, false
 		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay),
 			!s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
@@ -145,6 +147,9 @@ func (rs Ruleset) Structure() string {
 	for _, s := range rs.Services {
 		fmt.Fprintf(&out, "%s %s %s %s %v %v %v %v\n", s.Name, s.Address, s.Interface, s.MAC, s.Hash, s.Ports, s.MayRefuse, s.CountNew)
 		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers)
+		if s.Main {
+			fmt.Fprintln(&out, "main")
+		}
 		if r := s.Relay; r.On() {
 			fmt.Fprintln(&out, "relay", r.Self, r.Peers, r.Unicast)
 		}

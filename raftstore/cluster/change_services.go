@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -42,6 +43,8 @@ type ChangeServices struct {
 	// Fresh: the changes are new services of a node's config, not an operator's. The leader commits
 	// none that was removed. No entry of the log has this field.
 	Fresh bool `json:"fresh,omitempty"`
+	// Main names services that are to be the main ones of their addresses.
+	Main []string `json:"main,omitempty"`
 }
 
 // ServiceChange is the change of one service.
@@ -54,6 +57,8 @@ type ServiceChange struct {
 	Definition *Definition `json:"definition,omitempty"`
 	// Seed is for a new service. An existing one keeps its own.
 	Seed uint32 `json:"seed,omitempty"`
+	// Reseed is another seed for an existing service.
+	Reseed uint32 `json:"reseed,omitempty"`
 }
 
 // String is the change in words, for logs.
@@ -75,7 +80,7 @@ func (c ChangeServices) String() string {
 // changeServices keeps every open flow with its node. Where packets change their buckets, each node
 // that may have flows becomes a former owner of all these buckets.
 func (s *State) changeServices(index uint64, c ChangeServices) (bool, error) {
-	if len(c.Changes) == 0 {
+	if len(c.Changes) == 0 && len(c.Main) == 0 {
 		return false, fmt.Errorf("change services: %w: no changes", ErrCommand)
 	}
 	before := maps.Clone(s.Services)
@@ -93,6 +98,11 @@ func (s *State) changeServices(index uint64, c ChangeServices) (bool, error) {
 			return false, err
 		}
 		s.admit(index, change.Service, change.Was)
+	}
+	for _, name := range c.Main {
+		if err := s.makeMain(name); err != nil {
+			return false, err
+		}
 	}
 	for _, name := range s.ServiceNames() {
 		after := s.Services[name]
@@ -141,6 +151,7 @@ func (s *State) changeService(c ServiceChange) error {
 		if err := have.Fixed(*c.Definition); err != nil {
 			return err
 		}
+		have.Seed = cmp.Or(c.Reseed, have.Seed)
 	}
 	have.Definition = *c.Definition
 	s.Services[c.Service] = have

@@ -26,6 +26,8 @@ func TestEachFormatKeepsItsFields(t *testing.T) {
 	}
 	ranges := Definition{Ports: []string{"tcp/8000-8999"}}
 	fields[ranges.format()] = append(fields[ranges.format()], "ports "+ranges.Ports[0])
+	portless := Definition{Ports: []string{"esp"}}
+	fields[portless.format()] = append(fields[portless.format()], "ports "+portless.Ports[0])
 	unicast := Definition{MACMode: MACModeUnicast}
 	fields[unicast.format()] = append(fields[unicast.format()], "mac_mode "+unicast.MACMode)
 	for n, lines := range fields[1:] {

@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
-
-	"earshot/hashmode"
 )
 
 // Commands and states are written in the oldest format that has all of them. So a cluster with
@@ -21,12 +18,13 @@ import (
 //	format 6: buckets that move when they are idle
 //	format 7: health checks in a definition, a service's nodes, local clients, closed ports,
 //	          mac_mode unicast
+//	format 8: the main service of an address, another seed, esp and gre
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 7
+	CommandFormat = 8
 	// snapshotFormat is the newest format of states that this program reads.
-	snapshotFormat = 7
+	snapshotFormat = 8
 )
 
 // Format is the oldest format that has the command.
@@ -67,28 +65,10 @@ func (c Join) format() int {
 	return 1
 }
 
-func (d Definition) format() int {
-	if d.Checked() || len(d.FallbackChecks) > 0 || len(d.Nodes) > 0 || d.LocalClients != "" || d.OtherPorts != "" || d.Managed {
-		return 7
-	}
-	if d.MACMode == MACModeUnicast {
-		return 7
-	}
-	if d.MoveWhen != "" {
-		return 6
-	}
-	if slices.ContainsFunc(d.Ports, isRange) || d.QuorumLoss == QuorumLossSurvive {
-		return 5
-	}
-	if d.Hash == hashmode.SourceNet || d.Balance != "" || d.Fallback != "" {
-		return 3
-	}
-	return 1
-}
-
 func (c ChangeServices) format() int {
-	format := 3
+	format := max(3, since(8, len(c.Main) > 0))
 	for _, change := range c.Changes {
+		format = max(format, since(8, change.Reseed != 0))
 		if change.Definition != nil {
 			format = max(format, change.Definition.format())
 		}
@@ -122,7 +102,7 @@ func (s *State) Format() int {
 		format = 3
 	}
 	for _, v := range s.Services {
-		format = max(format, v.Definition.format())
+		format = max(format, v.Definition.format(), since(8, v.Main))
 		if v.ChecksSince > 0 || v.Relay != (Relay{}) {
 			format = max(format, 7)
 		}

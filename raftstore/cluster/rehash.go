@@ -42,8 +42,9 @@ func rehashed(before, after map[string]Service, v Service) bool {
 		}
 	}
 	return slices.ContainsFunc(ports, func(port string) bool {
-		old, oldHash := hashmode.Decide(was, port, port != noPort)
-		now, hash := hashmode.Decide(is, port, port != noPort)
+		hasPorts := port != noPort && !hashmode.Portless(port)
+		old, oldHash := hashmode.Decide(was, port, hasPorts)
+		now, hash := hashmode.Decide(is, port, hasPorts)
 		return now.Name == v.Name && (old.Name != now.Name || oldHash != hash)
 	})
 }
@@ -52,17 +53,6 @@ func rehashed(before, after map[string]Service, v Service) bool {
 func isRange(port string) bool {
 	p, ok := hashmode.ParsePorts(port)
 	return ok && p.Several()
-}
-
-// atAddress returns the services of a shared address, sorted by name.
-func atAddress(services map[string]Service, addr netip.Addr) []Service {
-	var there []Service
-	for _, name := range slices.Sorted(maps.Keys(services)) {
-		if v := services[name]; v.Address.Addr() == addr {
-			there = append(there, v)
-		}
-	}
-	return there
 }
 
 // mayHaveFlows names, sorted, the living nodes that may have flows of any service of the address.

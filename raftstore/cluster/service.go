@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -31,6 +30,8 @@ type Service struct {
 	Shares map[string]Share `json:"shares,omitempty"`
 	// Relay is zero unless the address is or was unicast.
 	Relay Relay `json:"relay,omitzero"`
+	// Main: this is the main service of its address, although another one comes first by name.
+	Main bool `json:"main,omitempty"`
 }
 
 // Share is a node's part of a service.
@@ -57,7 +58,7 @@ type Definition struct {
 	Hash      hashmode.Mode `json:"hash"`
 	// Prefix is the length of a client's network in hash mode sourcenet, and 0 in all others.
 	Prefix int `json:"prefix,omitempty"`
-	// Ports are sorted, as in "tcp/80"; none means everything that is sent to the address.
+	// Ports are sorted, as in "tcp/80" or "esp"; none means everything that is sent to the address.
 	Ports      []string      `json:"ports,omitempty"`
 	Buckets    int           `json:"buckets"`
 	MAC        string        `json:"mac"`
@@ -135,37 +136,6 @@ func (d Definition) HardwareAddr() net.HardwareAddr {
 	return mac
 }
 
-// Field is one key of a definition, as the config names it.
-type Field struct {
-	Key   string
-	Value any
-}
-
-// Fields lists what the definition says, in the order of the documentation. The interface is left
-// out, because nodes can name theirs differently.
-func (d Definition) Fields() []Field {
-	return []Field{
-		{"address", d.Address.Addr()}, // the length of its network changes nothing
-		{"hash", d.Hash},
-		{"prefix", d.Prefix},
-		{"ports", d.Ports},
-		{"buckets", d.Buckets},
-		{"mac", d.MAC},
-		{"mac_mode", d.MACMode},
-		{"drain", d.Drain},
-		{"on_fail", d.OnFail},
-		{"quorum_loss", d.QuorumLoss},
-		{"balance", cmp.Or(d.Balance, BalanceEven)},
-		{"fallback", cmp.Or(d.Fallback, FallbackKeep)},
-		{"move_when", cmp.Or(d.MoveWhen, MoveWhenNow)},
-		{"nodes", d.Nodes},
-		{"local_clients", cmp.Or(d.LocalClients, LocalClientsLocal)},
-		{"other_ports", cmp.Or(d.OtherPorts, OtherPortsOpen)},
-		{"check", d.checkText()},
-		{"fallback_check", checksText(d.FallbackChecks)},
-	}
-}
-
 // Differences lists, in words, the keys that differ in two definitions of a service.
 func (d Definition) Differences(e Definition) []string {
 	e.Interface = d.Interface
@@ -224,20 +194,12 @@ func (d Definition) checkValues() error {
 		return fmt.Errorf("prefix %d is longer than an address", d.Prefix)
 	case d.HardwareAddr() == nil:
 		return fmt.Errorf("mac %q is not a MAC address", d.MAC)
-	case d.Balance != "" && d.Balance != BalanceLoad:
-		return fmt.Errorf("unknown balance %q", d.Balance)
-	case d.Fallback != "" && d.Fallback != FallbackRefuse:
-		return fmt.Errorf("unknown fallback %q", d.Fallback)
-	case d.MoveWhen != "" && d.MoveWhen != MoveWhenIdle:
-		return fmt.Errorf("unknown move_when %q", d.MoveWhen)
-	case d.LocalClients != "" && d.LocalClients != LocalClientsRedirect:
-		return fmt.Errorf("unknown local_clients %q", d.LocalClients)
-	case d.OtherPorts != "" && d.OtherPorts != OtherPortsClosed:
-		return fmt.Errorf("unknown other_ports %q", d.OtherPorts)
+	case slices.ContainsFunc(d.Ports, hashmode.Portless) && d.Hash.SourcePort():
+		return fmt.Errorf("esp and gre have no ports, so they need hash: %s or %s", hashmode.SourceIP, hashmode.SourceNet)
 	case len(d.Checks) > MaxChecks || len(d.FallbackChecks) > MaxChecks:
 		return fmt.Errorf("it has more than %d health checks", MaxChecks)
 	}
-	return nil
+	return d.checkSwitches()
 }
 
 // portTwice returns a range that has a port in common with another one, or "".

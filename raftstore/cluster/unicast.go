@@ -138,18 +138,28 @@ func (v Service) RelaysByMap(applied uint64) bool { return v.Relay.Unicast || ap
 func (v Service) LacksMAC(n Node) bool { return v.Relay.Unicast && n.MAC(v.Address.Addr()) == "" }
 
 // Entries names, for each unicast address, the node that answers ARP and neighbour solicitations (rule
-// U5). An address whose buckets have no living owner has none.
+// U5). An address has one while any of its services has a living owner.
 func (s *State) Entries() map[netip.Addr]string {
-	first := map[netip.Addr]Service{}
-	for _, v := range s.Services {
-		if other, known := first[v.Address.Addr()]; v.Relay.Unicast && (!known || v.Name < other.Name) {
-			first[v.Address.Addr()] = v
-		}
-	}
 	entries := map[netip.Addr]string{}
-	for address, v := range first {
-		if entry := s.entryOf(v); entry != "" {
-			entries[address] = entry
+	// Older agents look at the first service alone, and all nodes must find the same entry.
+	fittest := s.allRead(8)
+	for address, there := range s.Addresses() {
+		best := 0
+		for i, v := range there {
+			if !v.Relay.Unicast || best > 0 && !fittest {
+				break
+			}
+			entry := s.entryOf(v)
+			if i > 0 && s.Nodes[entry].Reads < 8 {
+				continue // it would not know that it is the entry
+			}
+			rank := 2 * s.entryFitness(v.Name, entry)
+			if rank > 0 && v.Map.At(0).Pin == entry {
+				rank++
+			}
+			if rank > best {
+				entries[address], best = entry, rank
+			}
 		}
 	}
 	return entries

@@ -105,7 +105,7 @@ func (n *node) join(timing protocol.Timing) error {
 	own := coordinator.Config{
 		Node: n.cfg.Node, Version: version, Timing: timing, Witness: n.cfg.Witness,
 		Health: file.checks, Fallback: file.fallbacks,
-		Inviter: inviter{cfg: n.cfg, store: n.store}, Keys: n.store.Keys(), Removed: n.removed,
+		Inviter: inviter{cfg: n.cfg, store: n.store}, Keys: n.store.Keys(), KeyFile: n.checkKeyFile, Removed: n.removed,
 		Settings: settings, File: file, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
 		Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
 	}

@@ -93,45 +93,41 @@ type service struct {
 	check, fallbackCheck []health.Spec
 }
 
-// serviceKeys are the keys of each service.
+// serviceKeys are the keys of each service. Those of the cluster have their defaults in its table.
 func serviceKeys() []key[service] {
-	return []key[service]{
-		{name: "address", kind: address, effect: api.AfterApply,
-			set: func(s *service, v value) { s.Address = v.address() }},
+	ofCluster := func(name string, k kind, set func(*service, value)) key[service] {
+		return key[service]{name: name, kind: k, fallback: cluster.KeyOf(name).Default, effect: api.AfterApply, set: set}
+	}
+	// Without a value in the file, a service keeps the one that the cluster has.
+	leftToCluster := func(name string, set func(*service, value)) key[service] {
+		return key[service]{name: name, kind: word, effect: api.AfterApply, set: set}
+	}
+	keys := []key[service]{
+		ofCluster("address", address, func(s *service, v value) { s.Address = v.address() }),
 		{name: "interface", kind: text, effect: api.AfterReload,
 			set: func(s *service, v value) { s.Interface = v.interfaceName(s.Address.Addr()) }},
-		{name: "hash", kind: word, fallback: string(hashmode.SourceIP), effect: api.AfterApply,
-			set: func(s *service, v value) { s.Hash = v.hash() }},
-		{name: "prefix", kind: number, effect: api.AfterApply,
-			set: func(s *service, v value) { s.Prefix = v.prefix(s.Address.Addr(), s.Hash) }},
-		{name: "ports", kind: ports, effect: api.AfterApply,
-			set: func(s *service, v value) { s.Ports = v.ports() }},
-		{name: "buckets", kind: number, fallback: "1024", effect: api.AfterApply,
-			set: func(s *service, v value) { s.Buckets = v.number(1, hashmode.MaxBuckets) }},
-		{name: "mac_mode", kind: word, fallback: macMulticast, effect: api.AfterApply,
-			set: func(s *service, v value) { s.MACMode = v.oneOf(macMulticast, macStealth, cluster.MACModeUnicast) }},
-		{name: "mac", kind: text, effect: api.AfterApply,
-			set: func(s *service, v value) { s.MAC = v.mac(s.Address, s.MACMode) }},
-		{name: "drain", kind: duration, fallback: "10m", effect: api.AfterApply,
-			set: func(s *service, v value) { s.Drain = v.drain() }},
-		{name: "on_fail", kind: word, effect: api.AfterApply,
-			set: func(s *service, v value) { s.OnFail = v.onFail() }},
-		{name: "quorum_loss", kind: word, effect: api.AfterApply,
-			set: func(s *service, v value) { s.QuorumLoss = v.quorumLoss() }},
-		{name: "balance", kind: word, fallback: cluster.BalanceEven, effect: api.AfterApply,
-			set: func(s *service, v value) { s.Balance = v.unless(cluster.BalanceEven, cluster.BalanceLoad) }},
-		{name: "fallback", kind: word, fallback: cluster.FallbackKeep, effect: api.AfterApply,
-			set: func(s *service, v value) { s.Fallback = v.unless(cluster.FallbackKeep, cluster.FallbackRefuse) }},
-		{name: "move_when", kind: word, fallback: cluster.MoveWhenNow, effect: api.AfterApply,
-			set: func(s *service, v value) { s.MoveWhen = v.moveWhen(s.Definition) }},
-		{name: "nodes", kind: list, effect: api.AfterApply,
-			set: func(s *service, v value) { s.Nodes = v.nodes() }},
-		{name: "local_clients", kind: word, fallback: cluster.LocalClientsLocal, effect: api.AfterApply,
-			set: func(s *service, v value) {
-				s.LocalClients = v.unless(cluster.LocalClientsLocal, cluster.LocalClientsRedirect)
-			}},
-		{name: "other_ports", kind: word, fallback: cluster.OtherPortsOpen, effect: api.AfterApply,
-			set: func(s *service, v value) { s.OtherPorts = v.otherPorts(s.Ports) }},
+		ofCluster("hash", word, func(s *service, v value) { s.Hash = v.hash() }),
+		ofCluster("prefix", number, func(s *service, v value) { s.Prefix = v.prefix(s.Address.Addr(), s.Hash) }),
+		ofCluster("ports", ports, func(s *service, v value) { s.Ports = v.ports() }),
+		ofCluster("buckets", number, func(s *service, v value) { s.Buckets = v.number(1, hashmode.MaxBuckets) }),
+		ofCluster("mac_mode", word, func(s *service, v value) { s.MACMode = v.oneOf(macMulticast, macStealth, cluster.MACModeUnicast) }),
+		ofCluster("mac", text, func(s *service, v value) { s.MAC = v.mac(s.Address, s.MACMode) }),
+		ofCluster("drain", duration, func(s *service, v value) { s.Drain = v.drain() }),
+		leftToCluster("on_fail", func(s *service, v value) { s.OnFail = v.onFail() }),
+		leftToCluster("quorum_loss", func(s *service, v value) { s.QuorumLoss = v.quorumLoss() }),
+		ofCluster("nodes", list, func(s *service, v value) { s.Nodes = v.nodes() }),
+	}
+	for _, k := range cluster.Keys() {
+		if k.Other != "" {
+			keys = append(keys, ofCluster(k.Name, word, func(s *service, v value) {
+				if other := v.unless(k.Default, k.Other); other != "" {
+					k.Set(&s.Definition, other)
+					v.checkSwitch(k.Name, s.Definition)
+				}
+			}))
+		}
+	}
+	return append(keys, []key[service]{
 		{name: "initial", kind: truth, fallback: "false", effect: api.AfterReload,
 			set: func(s *service, v value) { s.initial = v.truth() }},
 		{name: "prefer", kind: list, effect: api.AfterReload,
@@ -140,7 +136,7 @@ func serviceKeys() []key[service] {
 			set: func(s *service, v value) { s.check = v.checks() }},
 		{name: "fallback_check", kind: checks, effect: api.AfterReload,
 			set: func(s *service, v value) { s.fallbackCheck = v.fallbackChecks(s.check) }},
-	}
+	}...)
 }
 
 // checkKeys are the keys of each health check. Package health knows their defaults,

@@ -85,8 +85,8 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 		if err := settable(key, found, set); err != nil {
 			return d, nil, err
 		}
-		if set[key] = true; typed.Trim(value) == "" || typed.Word(value) == resetWords[key] {
-			value = map[string]string{"on_fail": cluster.OnFailMoveUDP, "quorum_loss": cluster.QuorumLossSurvive}[key]
+		if set[key] = true; typed.Trim(value) == "" || typed.Word(value) == cluster.KeyOf(key).None {
+			value = cluster.KeyOf(key).Default
 		}
 		lines = append(lines, key+": "+value)
 	}
@@ -103,9 +103,6 @@ func CutSetting(setting string) (key, value string, found bool) {
 	key, value, found = strings.Cut(setting, "=")
 	return strings.ReplaceAll(typed.Word(key), "-", "_"), value, found
 }
-
-// resetWords are how `earshot service list` shows some defaults.
-var resetWords = map[string]string{"prefix": "none", "nodes": "all", "ports": "all", "check": "none", "fallback_check": "none"}
 
 func namesOf[T any](keys []key[T]) (names []string) {
 	for _, k := range keys {

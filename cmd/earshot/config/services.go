@@ -9,7 +9,6 @@ import (
 
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/health"
-	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -143,14 +142,6 @@ func (v value) nodes() []string {
 	return slices.Compact(names)
 }
 
-func (v value) otherPorts(named []string) string {
-	policy := v.unless(cluster.OtherPortsOpen, cluster.OtherPortsClosed)
-	if policy != "" && len(named) == 0 {
-		v.advise("name the service's ports", "closes nothing: a service without ports has all of them")
-	}
-	return policy
-}
-
 // quorumLoss is empty if the file leaves it to the cluster.
 func (v value) quorumLoss() string {
 	if !v.given() {
@@ -167,15 +158,14 @@ func (v value) onFail() string {
 	return v.oneOf(cluster.OnFailDrain, cluster.OnFailCut, cluster.OnFailMoveUDP)
 }
 
-// moveWhen refuses idle where a client's connections would not stay together all the same.
-func (v value) moveWhen(d cluster.Definition) string {
-	when := v.unless(cluster.MoveWhenNow, cluster.MoveWhenIdle)
+// checkSwitch refuses a switch that the keys before it make useless.
+func (v value) checkSwitch(name string, d cluster.Definition) {
 	switch {
-	case when == "":
-	case d.Hash == hashmode.SourceIPSourcePort || d.Hash == hashmode.SourceIPSourcePortDestPort:
+	case name == "other_ports" && len(d.Ports) == 0:
+		v.advise("name the service's ports", "closes nothing: a service without ports has all of them")
+	case name == "move_when" && d.Hash.SourcePort():
 		v.advise("use hash: sourceip", "idle keeps the connections of a client on one node, but hash %s spreads them", d.Hash)
-	case d.Balance == cluster.BalanceLoad:
+	case name == "move_when" && d.Balance == cluster.BalanceLoad:
 		v.advise("use balance: even", "idle moves only buckets without flows, but balance: load moves busy ones")
 	}
-	return when
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -16,24 +15,15 @@ import (
 // Lines writes a service as the config has it, one "key: value" a line. Keys with their defaults are
 // left out, and so is the interface, which each node names itself.
 func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string {
-	usual := map[string]string{
-		"prefix": "0", "mac": spec.DefaultMAC(d.Address.Addr()).String(), "ports": "[]", "nodes": "[]",
-		"local_clients": cluster.LocalClientsLocal, "other_ports": cluster.OtherPortsOpen,
-		"quorum_loss": cluster.QuorumLossSurvive, "on_fail": cluster.OnFailMoveUDP,
-	}
+	usualMAC := spec.DefaultMAC(d.Address.Addr())
 	if d.MACMode == macStealth {
-		usual["mac"] = spec.StealthMAC(d.Address.Addr()).String()
-	}
-	for _, k := range serviceKeys() {
-		if k.fallback != "" {
-			v := value{loader: newLoader(""), raw: k.fallback}
-			usual[k.name] = fmt.Sprint(v.normal(k.kind))
-		}
+		usualMAC = spec.StealthMAC(d.Address.Addr())
 	}
 	lines := []string{"address: " + d.Address.String()}
-	for _, f := range d.Fields() {
-		if text := fmt.Sprint(f.Value); f.Key != "address" && !strings.HasSuffix(f.Key, "check") && text != "" && text != usual[f.Key] {
-			lines = append(lines, f.Key+": "+servicetext.YAML(f.Value))
+	for _, k := range cluster.Keys() {
+		usual := servicetext.IsDefault(k, d) || k.Name == "mac" && d.MAC == usualMAC.String()
+		if k.Name != "address" && !strings.HasSuffix(k.Name, "check") && !usual {
+			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(d)))
 		}
 	}
 	if len(checks) > 0 {

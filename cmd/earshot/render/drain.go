@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
+	"earshot/raftstore/cluster"
 )
 
 const (
@@ -30,6 +31,8 @@ type DrainWatch struct {
 	Redraw  bool // on a terminal, a line replaces the one before
 	Dropped bool // flows are dropped, not waited for
 	Leaves  bool // the node goes on to leave the cluster, and must stay on for that
+	// Needed, if there is one, is asked when the node has drained. It says why clients still depend on the node.
+	Needed func(context.Context) error
 
 	shown string // the last line; without the times if lines stay
 	most  int    // the highest number of flows
@@ -60,6 +63,15 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 			next := ". You can switch it off."
 			if d.Leaves {
 				next = ""
+			}
+			if d.Needed != nil {
+				d.endLine()
+				d.shown = ""
+				if why := d.Needed(ctx); ctx.Err() != nil {
+					continue
+				} else if why != nil {
+					next = fmt.Sprintf(". Do not switch it off yet: %v.", why)
+				}
 			}
 			d.show(fmt.Sprintf("%s has drained: %s%s", d.Node, d.fate(), next), "")
 			d.endLine()
@@ -183,14 +195,34 @@ func describeShare(n api.ShareStatus) string {
 	return strings.Join(append(parts, flows), ", ")
 }
 
-// Delayed says which buckets a node keeps because another one restarts: the other one
-// has them, or may have flows in them. It returns "" if there are none.
+// successors are the shares of the other nodes that are in, and among the service's nodes.
+func successors(s api.Status, service api.ServiceStatus, node string) []api.ShareStatus {
+	return slices.DeleteFunc(slices.Clone(service.Nodes), func(share api.ShareStatus) bool {
+		return share.Name == node || share.Why == cluster.NotInNodes || !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool {
+			return n.Name == share.Name && n.State == api.StateIn && n.Role != api.RoleWitness
+		})
+	})
+}
+
+// OnlyFailing reports whether a node is ready for a service, and all nodes that get its clients are not.
+func OnlyFailing(s api.Status, service api.ServiceStatus, node string) bool {
+	ready := func(share api.ShareStatus) bool { return share.Unfit == "" }
+	others := successors(s, service, node)
+	return len(others) > 0 && !slices.ContainsFunc(others, ready) &&
+		slices.ContainsFunc(service.Nodes, func(share api.ShareStatus) bool { return share.Name == node && ready(share) })
+}
+
+// Delayed says which buckets a node keeps because no other one can have them, or because another one restarts: that
+// one has them, or may have flows in them. It returns "" if there are none.
 func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	shares := map[string]api.ShareStatus{}
 	for _, n := range service.Nodes {
 		shares[n.Name] = n
 	}
 	own, stay := bucketsIn(shares[node].Own), hashmode.Set{}
+	if !own.Empty() && len(service.Nodes) > 1 && len(successors(s, service, node)) == 0 {
+		return fmt.Sprintf("%s keeps its buckets until another of the service's nodes is in", node)
+	}
 	var names []string
 	for _, n := range s.Nodes {
 		if !n.Restarting || n.Gone() {

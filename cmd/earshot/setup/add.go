@@ -27,6 +27,8 @@ type NewService struct {
 	m       Machine
 	draft   draft
 	choices []choice // nil if the operator has given the health checks
+	// untested: it is multicast by default, at a new address. Nobody knows yet whether the network carries that.
+	untested bool
 }
 
 // Draft prepares a further service as Init does the first one. checks replace those that it would
@@ -51,7 +53,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 			return NewService{}, hint.Add(fmt.Errorf("the cluster has a service %s already, at %s", d.name, other.Address.Addr()),
 				"--name NAME gives the new one another name; `earshot service set "+d.name+"` changes that one")
 		case same:
-			beside, first.Interface = &other, cmp.Or(first.Interface, have.Interfaces[other.Name])
+			beside, first.Interface = cmp.Or(beside, &other), cmp.Or(first.Interface, have.Interfaces[other.Name])
 		}
 	}
 	if d, err = m.placed(d, first.Interface); err != nil {
@@ -62,11 +64,19 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	if len(checks) == 0 {
 		s.choices = chooseChecks(ctx, vip, d.ports)
 	}
-	var mac []string
-	if beside != nil { // an address has one MAC
-		mac = []string{"mac_mode: " + beside.MACMode, "mac: " + scalar(beside.MAC)}
+	var inherited []string
+	chosen := draft{settings: settings}
+	switch mode, like := modeOn(have, d.at.iface); {
+	case beside != nil: // an address has one MAC, and the same number of buckets keeps a client on one node
+		inherited = []string{"mac_mode: " + beside.MACMode, "mac: " + scalar(beside.MAC), fmt.Sprint("buckets: ", beside.Buckets)}
+	case chosen.sets("mac_mode") || chosen.sets("mac"):
+	case like != "":
+		m.say("network", "mac_mode: %s, as %s has there", mode, like)
+		inherited = []string{"mac_mode: " + mode}
+	default:
+		s.untested = true
 	}
-	if s.Definition, err = d.definition(s.choices, mac...); err != nil {
+	if s.Definition, err = d.definition(s.choices, inherited...); err != nil {
 		return NewService{}, err
 	}
 	if s.Definition, err = m.withSettings(s.Definition, checks, settings); err != nil {
@@ -79,6 +89,19 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 		m.sayChecks(s.choices)
 	}
 	return s, err
+}
+
+// modeOn returns the MAC mode that the services on an interface suggest, and one that has it. Unicast works on every
+// network that needs stealth. like is empty for multicast.
+func modeOn(have api.Services, iface string) (mode, like string) {
+	for _, mode := range []string{cluster.MACModeUnicast, "stealth"} {
+		for _, d := range have.Services {
+			if d.MACMode == mode && cmp.Or(have.Interfaces[d.Name], d.Interface) == iface {
+				return mode, d.Name
+			}
+		}
+	}
+	return "", ""
 }
 
 // definition is the service of a draft, with further lines of the config.
@@ -158,6 +181,9 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 	awaitListeners(ctx, s.Definition)
 	added := []cluster.Definition{s.Definition}
 	s.m.report("server", Inspect(ctx, added))
+	if s.untested {
+		s.m.tryUnicast(ctx, agent, s.draft)
+	}
 	if cfg, err := config.Load(s.m.Config); err == nil && !cfg.Witness && s.Definition.Allows(cfg.Node) {
 		cfg.Services = added
 		findings := boot.Check(ctx, cfg)

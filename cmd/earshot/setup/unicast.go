@@ -9,44 +9,51 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
+	wait "earshot/coordinator/protocol"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
 const unicastLine = "mac_mode: " + cluster.MACModeUnicast + "    # this network does not carry the cluster MAC"
 
-// chooseMACMode makes the first service unicast if the gateway answers this machine, but not the virtual
-// IP. The gateway may just filter pings, so the mode stays only if it helps.
+// chooseMACMode is tryUnicast for the first service, whose mode is in the file, too.
 func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (unicast bool) {
-	e, err := m.agent().Examine(ctx)
-	m.warnOfDetours(e)
-	if err != nil || len(netcheck.NeedUnicast(e.Reports)) == 0 {
+	if d.unicast = m.tryUnicast(ctx, m.agent(), d); !d.unicast {
 		return false
 	}
-	if err := m.setMACMode(ctx, d.name, cluster.MACModeUnicast); err != nil {
+	if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
+		m.say("warning", "cannot write that into the file, but the cluster's definition counts: %v", err)
+	}
+	return true
+}
+
+// tryUnicast makes a new service unicast if the gateway answers this machine, but not the virtual
+// IP. The gateway may just filter pings, so the mode stays only if it helps.
+func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft) (unicast bool) {
+	e, err := agent.Examine(ctx)
+	m.warnOfDetours(e)
+	if err != nil || !slices.Contains(netcheck.NeedUnicast(e.Reports), d.name) {
+		return false
+	}
+	if err := setMACMode(ctx, agent, d.name, cluster.MACModeUnicast); err != nil {
 		m.warn(fmt.Sprintf("the gateway does not reach %s at the cluster MAC, and the mode cannot be changed: %v", d.address.Addr(), err), netcheck.UnicastCommand(d.name))
 		return false
 	}
 	for range 2 { // the gateway may get the announcement after the first pings
-		if e, err = m.agent().Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
+		if e, err = agent.Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
 			m.say("network", "does not carry the cluster MAC, so %s has mac_mode: unicast", d.name)
-			d.unicast = true
-			if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
-				m.say("warning", "cannot write that into the file, but the cluster's definition counts: %v", err)
-			}
 			return true
 		}
 	}
 	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()), "if clients behind it are not served, run `earshot check`")
-	if err := m.setMACMode(ctx, d.name, "multicast"); err != nil {
+	if err := setMACMode(ctx, agent, d.name, "multicast"); err != nil {
 		m.say("warning", "%s keeps mac_mode: unicast: %v", d.name, err)
 	}
 	return false
 }
 
 // setMACMode changes the mode of a service, and waits until it is in effect.
-func (m Machine) setMACMode(ctx context.Context, service, mode string) error {
-	agent := m.agent()
+func setMACMode(ctx context.Context, agent *api.Client, service, mode string) error {
 	have, err := agent.Services(ctx)
 	i := slices.IndexFunc(have.Services, func(d cluster.Definition) bool { return d.Name == service })
 	if err != nil || i < 0 {
@@ -64,7 +71,10 @@ func (m Machine) setMACMode(ctx context.Context, service, mode string) error {
 	if err != nil {
 		return err
 	}
-	_, _ = m.await(ctx, settleLimit, func(s api.Status) bool { // a node that is not ready has no entry yet
+	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	defer cancel()
+	wait.Await(ctx, pollPause, func() bool { // a node that is not ready has no entry yet
+		s, _ := agent.Status(ctx)
 		return slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool {
 			return v.Name == service && (v.Entry != "") == (mode == cluster.MACModeUnicast)
 		})

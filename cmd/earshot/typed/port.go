@@ -68,6 +68,9 @@ func Port(text string) (string, error) {
 // portsOf reads one item of a list.
 func portsOf(item string) ([]string, error) {
 	which := strings.ToLower(item)
+	if hashmode.Portless(which) {
+		return []string{which}, nil
+	}
 	var protocols []string
 	if i := strings.IndexAny(which, "/:"); i >= 0 && !isDigits(which[:i]) {
 		protocols, which = []string{which[:i]}, which[i+1:]

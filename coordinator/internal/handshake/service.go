@@ -68,7 +68,7 @@ const (
 func newService(v spec.Service, at *address) *service {
 	s := &service{name: v.Name, at: at, named: v.Ports, ports: map[spec.Port]*port{}, known: map[netip.Addr]bool{}}
 	for _, p := range v.Ports {
-		if p.Last == 0 {
+		if p.Last == 0 && p.Protocol.HasPorts() {
 			s.ports[p] = &port{Port: p}
 		}
 	}

@@ -21,6 +21,8 @@ type Resources struct {
 	DataDir string
 	Table   flowTable     // nil on a witness
 	Listen  func() string // the node's address for the others
+	// KeyFile says why the agent could not start again with its key file. Nil: it has none.
+	KeyFile func() error
 	found   atomic.Pointer[[]warning.Warning]
 }
 
@@ -35,20 +37,30 @@ const resourcesInterval = 5 * time.Second
 // Run looks until ctx ends.
 func (r *Resources) Run(ctx context.Context) error {
 	for {
-		found := lostAddress(r.Listen())
-		if free, size, err := raftstore.DiskSpace(r.DataDir); err == nil && free < min(enoughSpace, size/10) {
-			found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", r.DataDir, free>>20))
-		}
-		if r.Table != nil {
-			if use, err := r.Table.Conntrack(); err == nil && use.NearlyFull() {
-				found = append(found, warning.ConntrackFull.New("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
-			}
-		}
-		r.found.Store(&found)
+		r.Look()
 		if !protocol.Pause(ctx, resourcesInterval) {
 			return nil
 		}
 	}
+}
+
+// Look looks now.
+func (r *Resources) Look() {
+	found := lostAddress(r.Listen())
+	if free, size, err := raftstore.DiskSpace(r.DataDir); err == nil && free < min(enoughSpace, size/10) {
+		found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", r.DataDir, free>>20))
+	}
+	if r.Table != nil {
+		if use, err := r.Table.Conntrack(); err == nil && use.NearlyFull() {
+			found = append(found, warning.ConntrackFull.New("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
+		}
+	}
+	if r.KeyFile != nil {
+		if err := r.KeyFile(); err != nil {
+			found = append(found, warning.KeyFileStale.New("a restart would lock this node out: %v; run `earshot key save`", err))
+		}
+	}
+	r.found.Store(&found)
 }
 
 // lostAddress says that the machine has given up the address at which the agent listens.

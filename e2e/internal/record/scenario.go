@@ -29,9 +29,11 @@ func scenario() []step {
 		{2, "n3 dies and returns", cluster.failover},
 		{3, "add a service whose buckets move when idle", cluster.addIdle},
 		{4, "add a unicast service with a health check", cluster.addChecked},
+		{5, "add a service beside the main one of an address", cluster.addBeside},
 		{2, "fill the log until n2 takes a snapshot", cluster.snapshot},
 		{2, "add, change and remove services", cluster.changeServices},
 		{4, "change its check, nodes and ports", cluster.changeChecked},
+		{5, "give it another seed", cluster.reseed},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
 		{2, "n1 goes out and in", cluster.outAndIn},
@@ -183,6 +185,13 @@ func (c cluster) addChecked() error {
 	return c.command("service", "add", "192.168.56.24", "443", "--name", "api", "--check", "tcp://this-node:7440",
 		"buckets=12", "mac_mode=unicast", "local_clients=redirect", "--yes")
 }
+
+// addBeside comes before api by name, so the state has to name the main service.
+func (c cluster) addBeside() error {
+	return c.command("service", "add", "192.168.56.24", "udp/500", "esp", "--name", "access", "--check", "none", "--yes")
+}
+
+func (c cluster) reseed() error { return c.command("service", "set", "access", "seed=7", "--yes") }
 
 func (c cluster) changeChecked() error {
 	return c.command("service", "set", "api", "check={socket: tcp/7440, fall: 3}", "nodes=n1,n2,n3", "other_ports=closed", "--yes")

@@ -1,0 +1,54 @@
+// Package origin says which definition of a service counts on a node: the cluster's, or the config file's.
+package origin
+
+import "earshot/raftstore/cluster"
+
+// Checks says where a node has the health checks of a service from. All other keys are the cluster's.
+type Checks int
+
+// The sources of health checks.
+const (
+	Cluster Checks = iota
+	File           // the node's config file keeps the service by hand
+	Nowhere        // only other nodes' files have them, so the node cannot serve
+)
+
+// Files has the services of a node's config file.
+type Files struct {
+	byHand  map[string]cluster.Definition
+	initial map[string]bool
+}
+
+// Of reads the services that a file keeps by hand, and those with `initial: true`.
+func Of(byHand, initial []cluster.Definition) Files {
+	f := Files{map[string]cluster.Definition{}, map[string]bool{}}
+	for _, d := range byHand {
+		f.byHand[d.Name] = d
+	}
+	for _, d := range initial {
+		f.initial[d.Name] = true
+	}
+	return f
+}
+
+// Origin is what counts on a node for one of the cluster's services.
+type Origin struct {
+	Checks Checks
+	// InFile is the file's definition, if the checks are the file's. The status warns where it differs.
+	InFile cluster.Definition
+	// Missing: the file should have the service, and `apply --prune` removes it. A file without services leaves
+	// all of them to the cluster, and none has those that a command has made.
+	Missing bool
+}
+
+// Counts says what counts for a service as the cluster has it, or is about to.
+func (f Files) Counts(d cluster.Definition) Origin {
+	if own, byHand := f.byHand[d.Name]; byHand {
+		return Origin{Checks: File, InFile: own}
+	}
+	o := Origin{Missing: len(f.byHand) > 0 && !d.Managed && !f.initial[d.Name]}
+	if d.LocalCheck {
+		o.Checks = Nowhere
+	}
+	return o
+}

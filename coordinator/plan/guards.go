@@ -1,0 +1,59 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"earshot/raftstore/cluster"
+)
+
+// The guards know all members, also those that are down.
+
+var (
+	// ErrOnlyNode refuses to take out the last node that a service's `nodes` allow.
+	ErrOnlyNode = errors.New("no other of the service's nodes is in, so its buckets would have no owner")
+	// ErrNodeAddress refuses a virtual IP that is a member's own address.
+	ErrNodeAddress = errors.New("a virtual IP cannot be a node's own address")
+)
+
+// CheckOut refuses to take a node out that would go on serving.
+func CheckOut(st *cluster.State, node string) error {
+	if !st.Nodes[node].In() {
+		return nil
+	}
+	needs := slices.DeleteFunc(st.ServiceNames(), func(name string) bool {
+		nodes := st.Services[name].Nodes
+		return !slices.Contains(nodes, node) || slices.ContainsFunc(nodes, func(other string) bool {
+			n, member := st.Nodes[other]
+			return other != node && member && n.In()
+		})
+	})
+	if len(needs) > 0 {
+		return fmt.Errorf("take out %s: service %s: %w", node, strings.Join(needs, ", "), ErrOnlyNode)
+	}
+	return nil
+}
+
+// CheckAddresses refuses a new service at the address of a member. That node could not come back.
+func CheckAddresses(st *cluster.State, c cluster.Command) error {
+	var fresh []*cluster.Definition
+	if c.Define != nil {
+		fresh = append(fresh, &c.Define.Definition)
+	}
+	if c.ChangeServices != nil {
+		for _, change := range c.ChangeServices.Changes {
+			fresh = append(fresh, change.Definition)
+		}
+	}
+	for _, name := range st.NodeNames() {
+		own := st.Nodes[name].Address()
+		for _, d := range fresh {
+			if d != nil && own.IsValid() && d.Address.Addr() == own && st.Services[d.Name].Name == "" {
+				return fmt.Errorf("service %s: %w: %s has %s", d.Name, ErrNodeAddress, name, own)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package readiness
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/coordinator/health"
+	"earshot/coordinator/internal/origin"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// Trial is what a node finds when it tries a definition that the cluster does not have yet.
+type Trial struct {
+	// Fails is why the node could not serve. Unknown is why that cannot be told.
+	Fails   string `json:"fails,omitempty"`
+	Unknown string `json:"unknown,omitempty"`
+	// OwnChecks: the node goes by other health checks, those of its config file.
+	OwnChecks bool `json:"own_checks,omitempty"`
+}
+
+const noResult = "its health check gives no result in time"
+
+// Try runs the health checks that this node would have for a definition, once. It changes nothing. hasAddress says
+// whether the virtual IP is on this node.
+func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (t Trial) {
+	n.mu.Lock()
+	t.Fails = merged(n.handshakes, n.noRoute, n.unreachable)[d.Name]
+	n.mu.Unlock()
+	n.stored.mu.Lock()
+	from := n.stored.origins.Counts(d)
+	n.stored.mu.Unlock()
+	t.OwnChecks = from.Checks == origin.File && (from.InFile.LocalCheck != d.LocalCheck || !slices.Equal(from.InFile.Checks, d.Checks))
+	switch {
+	case t.Fails != "":
+	case from.Checks == origin.File:
+		t.Fails, t.Unknown = n.awaitVerdict(ctx, d.Name)
+	case from.Checks == origin.Nowhere:
+		t.Fails = onlyInFiles
+	default:
+		t.Fails, t.Unknown = n.tryStored(ctx, d, hasAddress)
+	}
+	return t
+}
+
+// awaitVerdict is for checks of the file, which run already. After a reload they need a moment.
+func (n *Node) awaitVerdict(ctx context.Context, service string) (fails, unknown string) {
+	if n.cfg.Health == nil {
+		return "", ""
+	}
+	var v health.Verdict
+	if !protocol.Await(ctx, 50*time.Millisecond, func() (done bool) {
+		v, done = n.cfg.Health.Verdicts()[service]
+		return !done || v.State != health.Unknown
+	}) {
+		return "", noResult
+	}
+	return v.Reason, ""
+}
+
+func (n *Node) tryStored(ctx context.Context, d cluster.Definition, hasAddress bool) (fails, unknown string) {
+	specs, why := n.stored.runnable(n.cfg.Store.State(), d.Checks)
+	if why != "" {
+		return why, ""
+	}
+	for _, s := range specs {
+		if vip, err := netip.ParseAddr(s.Server()); err == nil && vip == d.Address.Addr() && !hasAddress {
+			unknown = fmt.Sprintf("a health check of %s cannot run before the node has that address", vip)
+			continue
+		}
+		switch err := s.TryAt(ctx, located(d)); {
+		case err == nil:
+		case ctx.Err() != nil:
+			return "", noResult
+		default:
+			return err.Error(), ""
+		}
+	}
+	return "", unknown
+}

@@ -1,0 +1,110 @@
+package services
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/plan"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+// withEffects describes a plan by what it does to clients, which is not always what it stores. moving names the
+// services whose buckets are handed over.
+func withEffects(st, after *cluster.State, p api.ApplyPlan, moving []string) api.ApplyPlan {
+	was, is := st.InEffect(), after.InEffect()
+	var names []string
+	listed := map[string]bool{}
+	for _, c := range p.Changes {
+		names, listed[c.Service] = append(names, c.Service), true
+	}
+	names = append(names, slices.DeleteFunc(after.ServiceNames(), func(name string) bool { return listed[name] })...)
+	addresses := after.Addresses()
+	p.Services, p.Effects = []api.ServiceChange{}, nil
+	for _, name := range names {
+		effect, shown := cluster.ServiceChange{Service: name}, api.ServiceChange{Name: name, Change: api.ChangeChanged}
+		var from, to []cluster.Field
+		if d, known := was[name]; known {
+			effect.Was, effect.Seed, from = &d, st.Services[name].Seed, d.Fields()
+		} else {
+			shown.Change = api.ChangeNew
+		}
+		if d, stays := is[name]; stays {
+			effect.Definition, to = &d, d.Fields()
+		} else {
+			shown.Change = api.ChangeRemoved
+		}
+		shown.Keys = changedKeys(from, to)
+		if seed := after.Services[name].Seed; shown.Change == api.ChangeChanged && seed != effect.Seed {
+			effect.Reseed = seed
+			shown.Keys = append(shown.Keys, api.KeyChange{Key: "seed", From: fmt.Sprint(effect.Seed), To: fmt.Sprint(seed)})
+		}
+		if len(shown.Keys) > 0 {
+			shown.Notes = slices.Concat(keyNotes(effect), addressNotes(st, after, addresses, effect, moving))
+			p.Services, p.Effects = append(p.Services, shown), append(p.Effects, effect)
+		}
+	}
+	return p
+}
+
+// keyNotes say what a change leaves unchecked, and which of its keys have no effect.
+func keyNotes(c cluster.ServiceChange) (notes []string) {
+	d, was := c.Definition, cmp.Or(c.Was, &cluster.Definition{})
+	if d == nil {
+		return nil
+	}
+	if !d.Checked() && (c.Was == nil || was.Checked()) {
+		notes = append(notes, "it has no health check: a node whose server fails keeps its clients")
+	}
+	for _, key := range []string{"fallback", "local_clients"} {
+		if k := cluster.KeyOf(key); !d.Checked() && k.Of(*d) == k.Other && (k.Of(*was) != k.Other || was.Checked()) {
+			notes = append(notes, fmt.Sprintf("%s: %s has no effect without a health check", key, k.Other))
+		}
+	}
+	added := slices.DeleteFunc(slices.Clone(d.Ports), func(port string) bool { return len(was.Ports) == 0 || slices.Contains(was.Ports, port) })
+	if len(added) > 0 && d.Checked() && slices.Equal(d.Checks, was.Checks) {
+		notes = append(notes, fmt.Sprintf("no health check is added for %s; check= takes a list", warning.Some(added, 8)))
+	}
+	return notes
+}
+
+// addressNotes say what a change means for other services.
+func addressNotes(st, after *cluster.State, addresses map[netip.Addr][]cluster.Service, c cluster.ServiceChange, moving []string) (notes []string) {
+	v, stays := after.Services[c.Service]
+	address := cmp.Or(c.Definition, c.Was).Address.Addr()
+	there := addresses[address]
+	if len(there) > 0 && there[0].Name != c.Service && slices.Contains(moving, there[0].Name) {
+		notes = append(notes, fmt.Sprintf("%s decides about the ports that no service names, so its buckets are handed over; open flows stay where they are", there[0].Name))
+	}
+	if !stays {
+		return notes
+	}
+	var with, apart []string
+	for _, other := range there {
+		before := c.Was != nil && plan.Together(st.Services[c.Service], st.Services[other.Name])
+		switch now := plan.Together(v, other); {
+		case other.Name == v.Name:
+		case now && !before:
+			with = append(with, other.Name)
+		case !now && (before || c.Was == nil && other.Hash == v.Hash):
+			apart = append(apart, other.Name)
+		}
+	}
+	if len(with) > 0 && !v.Hash.SourcePort() {
+		notes = append(notes, "a client gets the same node as for "+warning.Some(with, 8))
+	}
+	if len(apart) > 0 && !v.Hash.SourcePort() {
+		notes = append(notes, "a client may get another node than for "+warning.Some(apart, 8))
+	}
+	if c.Was == nil && len(st.At(address)) == 0 && !v.Relay.On() {
+		for _, name := range st.ServiceNames() {
+			if other := st.Services[name]; other.Interface == v.Interface && other.MACMode == cluster.MACModeUnicast {
+				return append(notes, fmt.Sprintf("%s on the same network has mac_mode: unicast; if the network needs that, no client reaches this address", name))
+			}
+		}
+	}
+	return notes
+}

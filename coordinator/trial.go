@@ -1,0 +1,175 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness"
+	"earshot/coordinator/services"
+	"earshot/raftstore/cluster"
+)
+
+// A plan is a trial: before anybody is asked to confirm a change, each node has run the new health checks.
+
+const (
+	pathTry = "/v1/try"
+	// trialTime is how long a node may take for all checks of a plan, and trialsAtOnce how many services it tries at a time.
+	trialTime    = 4 * time.Second
+	trialsAtOnce = 32
+)
+
+// nodeTrial is a node's answer for one service.
+type nodeTrial struct {
+	readiness.Trial
+	// OwnHost is an address of this machine that the checks would have all nodes test.
+	OwnHost string `json:"own_host,omitempty"`
+}
+
+// tried adds to a plan which nodes would serve its services.
+func (s *server) tried(ctx context.Context, p api.ApplyPlan, err error) (api.ApplyPlan, error) {
+	if err != nil {
+		return p, err
+	}
+	var wanted []cluster.Definition
+	for _, c := range p.Effects {
+		if c.Definition != nil {
+			wanted = append(wanted, *c.Definition)
+		}
+	}
+	if p = s.askedAll(ctx, p); p.Refused != "" || len(wanted) == 0 {
+		return p, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, trialTime+time.Second)
+	defer cancel()
+	st := s.store.State()
+	asked := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return st.Nodes[name].Witness || st.Nodes[name].Failed })
+	replies := map[string]protocol.Reply[map[string]nodeTrial]{}
+	for _, r := range protocol.AskAll(ctx, asked, func(name string) (found map[string]nodeTrial, err error) {
+		if name == s.cfg.Node {
+			return s.try(ctx, wanted)
+		}
+		err = s.peers.Call(ctx, st.Nodes[name].Listen, pathTry, wanted, &found)
+		return found, err
+	}) {
+		replies[r.Node] = r
+	}
+	for i, c := range p.Effects {
+		if c.Definition != nil {
+			if p.Services[i], err = withTrials(st, p.Services[i], c, replies); err != nil {
+				return p, err
+			}
+		}
+	}
+	return p, nil
+}
+
+// withTrials enters the nodes' replies for one service.
+func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceChange, replies map[string]protocol.Reply[map[string]nodeTrial]) (api.ServiceChange, error) {
+	var ownChecks []string
+	for _, name := range st.NodeNames() {
+		n, reply := st.Nodes[name], replies[name]
+		found := reply.Answer[c.Service]
+		if found.OwnHost != "" {
+			return shown, services.OneNodesCheck(c.Service, name, found.OwnHost)
+		}
+		if n.Witness || !c.Definition.Allows(name) {
+			continue
+		}
+		t := api.Trial{Node: name, Serves: api.TrialNo}
+		switch {
+		case n.Failed:
+			t.Why = "it is down"
+		case found.Fails != "":
+			t.Why = found.Fails
+		case n.Out:
+			t.Why = "it is out"
+		case errors.Is(reply.Err, protocol.ErrOldVersion):
+			t.Serves, t.Why = api.TrialUnknown, "its agent is too old to try a change"
+		case reply.Err != nil:
+			t.Serves, t.Why = api.TrialUnknown, "its agent does not answer"
+		case found.Unknown != "":
+			t.Serves, t.Why = api.TrialUnknown, found.Unknown
+		default:
+			t.Serves = api.TrialYes
+		}
+		if shown.Nodes = append(shown.Nodes, t); found.OwnChecks {
+			ownChecks = append(ownChecks, name)
+		}
+	}
+	shown.Nobody = !slices.ContainsFunc(shown.Nodes, func(t api.Trial) bool { return t.Serves != api.TrialNo })
+	if len(ownChecks) > 0 && (c.Was == nil || c.Was.LocalCheck != c.Definition.LocalCheck || !slices.Equal(c.Was.Checks, c.Definition.Checks)) {
+		shown.Notes = append(shown.Notes, fmt.Sprintf("the health check has no effect on %s: the config file there has the service, and its check counts", netcheck.Names(ownChecks)))
+	}
+	return shown, nil
+}
+
+// try answers pathTry.
+func (s *server) try(ctx context.Context, wanted []cluster.Definition) (map[string]nodeTrial, error) {
+	ctx, cancel := context.WithTimeout(ctx, trialTime)
+	defer cancel()
+	st, places := s.store.State(), map[netip.Addr]string{}
+	for _, v := range s.handoff.Services() {
+		places[v.Address] = v.Interface
+	}
+	for _, d := range s.file.services().Services {
+		places[d.Address.Addr()] = cmp.Or(places[d.Address.Addr()], d.Interface)
+	}
+	found := make([]nodeTrial, len(wanted))
+	var trying errgroup.Group
+	trying.SetLimit(trialsAtOnce)
+	for i, d := range wanted {
+		trying.Go(func() error {
+			if found[i].OwnHost = ownHost(st, d); s.cfg.Witness || !d.Allows(s.cfg.Node) {
+				return nil
+			}
+			iface := places[d.Address.Addr()]
+			if iface == "" {
+				iface = cmp.Or(s.kernel.InterfaceFor(d.Address.Addr(), d.Interface), d.Interface)
+			}
+			holds := slices.ContainsFunc(st.At(d.Address.Addr()), func(v cluster.Service) bool { return v.Allows(s.cfg.Node) })
+			switch connected, err := s.kernel.Carrier(iface); {
+			case err != nil:
+				found[i].Fails = err.Error()
+			case !connected:
+				found[i].Fails = fmt.Sprintf("interface %s has no carrier", iface)
+			default:
+				found[i].Trial = s.ready.Try(ctx, d, holds)
+			}
+			return nil
+		})
+	}
+	_ = trying.Wait() // none fails
+	all := map[string]nodeTrial{}
+	for i, d := range wanted {
+		all[d.Name] = found[i]
+	}
+	return all, nil
+}
+
+// ownHost returns an address of this machine that a new health check tests, or "". Only the machine knows all of its
+// addresses.
+func ownHost(st *cluster.State, d cluster.Definition) string {
+	for _, host := range services.NewHosts(st, d) {
+		ip, err := netip.ParseAddr(host)
+		if err != nil || len(st.At(ip)) > 0 {
+			continue
+		}
+		own, _ := net.InterfaceAddrs() // without them nothing is refused
+		if slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), host+"/") }) {
+			return host
+		}
+	}
+	return ""
+}

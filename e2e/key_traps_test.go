@@ -1,0 +1,46 @@
+package e2e
+
+import (
+	"testing"
+
+	"earshot/e2e/lab"
+	"earshot/raftstore/transport"
+)
+
+// The admin follows the hints after the voter of two nodes has died: recover, forget, rotate. Then the machine is repaired.
+func TestALostVoterReturnsAfterARotation(t *testing.T) {
+	t.Parallel()
+	l := survivors(t, lab.Options{})
+	voter, other := leaderOf(t, l)
+	losesPower(t, l, voter)
+	survives(t, other)
+	mustSay(t, refusedCommand(t, other, "invite"), "earshot recover")
+	mustDo(t, other.Stop())
+	command(t, other, "recover", "--config", other.ConfigFile(), "--yes")
+	mustDo(t, other.Start())
+	becomes(t, formLimit, other, "everything with the survivor", alone(other))
+	mustSay(t, command(t, other, "forget", voter.Name), "earshot key rotate")
+	rotateKey(t, other)
+
+	news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
+	mustDo(t, voter.Flush(), l.SetLink(voter, true))
+	endsSaying(t, voter, "replaced this node's key by a rotation", "earshot leave")
+	mustDo(t, news.AwaitMore(200, moveLimit))
+	noFailure(t, "new connections", finish(t, "new connections", news))
+	noFailure(t, "open connections", finish(t, "open connections", open))
+	mustSay(t, command(t, voter, "leave", "--config", voter.ConfigFile(), "--yes"), "is not a member any more")
+}
+
+func TestAKeyFileThatWouldLockOutIsAWarning(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+	n := l.Nodes[0]
+	mustDo(t, n.WriteKey(transport.GenerateKey().Text()))
+	command(t, n, "reload")
+	awaitStatus(t, n, "the warning", warns("a restart would lock this node out"))
+	r, err := n.Run("check", "--config", n.ConfigFile())
+	mustDo(t, err)
+	mustSay(t, r.Stdout, "a restart would lock this node out")
+	command(t, n, "key", "save", "--config", n.ConfigFile())
+	awaitStatus(t, n, "its end", noWarning)
+}

@@ -1,0 +1,138 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"earshot/hashmode"
+)
+
+// A Key is one key of a service. Reading a config, writing one, `earshot service set`, the plan of a change
+// and the stored format all go by the table of keys.
+type Key struct {
+	Name string
+	// Default is the default as it is typed. It is empty if it follows from other keys.
+	Default string
+	// Other is the only other value of a key that is a switch. A Definition has the default of such a key as "".
+	Other string
+	// None is how people type that the key has no value.
+	None string
+	// Shared is the value that holds for the whole address if one of its services has it.
+	Shared string
+	// Rare keys are left out of a plan while they have their default.
+	Rare bool
+
+	word   func(*Definition) *string // for a key whose value is a word
+	value  func(Definition) any      // for any other
+	format func(Definition) int      // the oldest one that has the value; nil for 1
+}
+
+// keys are in the order of the documentation. The interface is none of them: nodes can name theirs differently.
+var keys = []Key{
+	{Name: "address", value: func(d Definition) any { return d.Address.Addr() }}, // the length of its network changes nothing
+	{Name: "hash", Default: string(hashmode.SourceIP), value: func(d Definition) any { return d.Hash },
+		format: func(d Definition) int { return since(3, d.Hash == hashmode.SourceNet) }},
+	{Name: "prefix", None: "none", Rare: true, value: func(d Definition) any { return d.Prefix }},
+	{Name: "ports", None: "all", value: func(d Definition) any { return d.Ports },
+		format: func(d Definition) int {
+			return max(since(5, slices.ContainsFunc(d.Ports, isRange)), since(8, slices.ContainsFunc(d.Ports, hashmode.Portless)))
+		}},
+	{Name: "buckets", Default: "1024", value: func(d Definition) any { return d.Buckets }},
+	{Name: "mac", word: func(d *Definition) *string { return &d.MAC }},
+	{Name: "mac_mode", Default: "multicast", Shared: MACModeUnicast, word: func(d *Definition) *string { return &d.MACMode },
+		format: func(d Definition) int { return since(7, d.MACMode == MACModeUnicast) }},
+	{Name: "drain", Default: "10m", value: func(d Definition) any { return d.Drain }},
+	{Name: "on_fail", Default: OnFailMoveUDP, word: func(d *Definition) *string { return &d.OnFail }},
+	{Name: "quorum_loss", Default: QuorumLossSurvive, word: func(d *Definition) *string { return &d.QuorumLoss },
+		format: func(d Definition) int { return since(5, d.QuorumLoss == QuorumLossSurvive) }},
+	switchOf(3, Key{Name: "balance", Default: BalanceEven, Other: BalanceLoad}, func(d *Definition) *string { return &d.Balance }),
+	switchOf(3, Key{Name: "fallback", Default: FallbackKeep, Other: FallbackRefuse}, func(d *Definition) *string { return &d.Fallback }),
+	switchOf(6, Key{Name: "move_when", Default: MoveWhenNow, Other: MoveWhenIdle}, func(d *Definition) *string { return &d.MoveWhen }),
+	{Name: "nodes", None: "all", Rare: true, value: func(d Definition) any { return d.Nodes },
+		format: func(d Definition) int { return since(7, len(d.Nodes) > 0) }},
+	switchOf(7, Key{Name: "local_clients", Default: LocalClientsLocal, Other: LocalClientsRedirect, Rare: true},
+		func(d *Definition) *string { return &d.LocalClients }),
+	switchOf(7, Key{Name: "other_ports", Default: OtherPortsOpen, Other: OtherPortsClosed, Shared: OtherPortsClosed, Rare: true},
+		func(d *Definition) *string { return &d.OtherPorts }),
+	{Name: "check", None: "none", value: func(d Definition) any { return d.checkText() },
+		format: func(d Definition) int { return since(7, d.Checked()) }},
+	{Name: "fallback_check", None: "none", value: func(d Definition) any { return checksText(d.FallbackChecks) },
+		format: func(d Definition) int { return since(7, len(d.FallbackChecks) > 0) }},
+}
+
+// switchOf completes a key with two values. The other one came with the format.
+func switchOf(format int, k Key, word func(*Definition) *string) Key {
+	k.word, k.format = word, func(d Definition) int { return since(format, *word(&d) != "") }
+	return k
+}
+
+func since(format int, used bool) int {
+	if used {
+		return format
+	}
+	return 1
+}
+
+// Keys returns the table of a service's keys.
+func Keys() []Key { return slices.Clone(keys) }
+
+// KeyOf returns a row of the table, or the zero Key.
+func KeyOf(name string) Key {
+	if i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name }); i >= 0 {
+		return keys[i]
+	}
+	return Key{}
+}
+
+// Of returns the key's value in a definition.
+func (k Key) Of(d Definition) any {
+	switch {
+	case k.Other != "":
+		return cmp.Or(*k.word(&d), k.Default)
+	case k.word != nil:
+		return *k.word(&d)
+	}
+	return k.value(d)
+}
+
+// Set gives a value to a key that is a switch, or is shared.
+func (k Key) Set(d *Definition, word string) {
+	if *k.word(d) = word; k.Other != "" && word == k.Default {
+		*k.word(d) = ""
+	}
+}
+
+// Field is one key of a definition, as the config names it.
+type Field struct {
+	Key   string
+	Value any
+}
+
+// Fields lists what the definition says, in the order of the documentation.
+func (d Definition) Fields() []Field {
+	all := make([]Field, len(keys))
+	for i, k := range keys {
+		all[i] = Field{k.Name, k.Of(d)}
+	}
+	return all
+}
+
+func (d Definition) format() int {
+	format := since(7, d.Managed)
+	for _, k := range keys {
+		if k.format != nil {
+			format = max(format, k.format(d))
+		}
+	}
+	return format
+}
+
+func (d Definition) checkSwitches() error {
+	for _, k := range keys {
+		if k.Other != "" && *k.word(&d) != "" && *k.word(&d) != k.Other {
+			return fmt.Errorf("unknown %s %q", k.Name, *k.word(&d))
+		}
+	}
+	return nil
+}
