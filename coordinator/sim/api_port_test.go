@@ -1,11 +1,17 @@
 package sim
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"io"
+	"net"
 	"net/http"
 	"time"
+
+	"earshot/coordinator/api"
 )
 
 type handler = http.Handler
@@ -115,3 +121,48 @@ type answer struct {
 func (a *answer) Header() http.Header         { return a.header }
 func (a *answer) WriteHeader(status int)      { a.status = status }
 func (a *answer) Write(b []byte) (int, error) { return a.body.Write(b) }
+
+// controlSocket is the listener for an operator's commands.
+type controlSocket struct {
+	conns  chan net.Conn
+	closed chan struct{}
+}
+
+func (s controlSocket) Accept() (net.Conn, error) {
+	select {
+	case c := <-s.conns:
+		return c, nil
+	case <-s.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (s controlSocket) Close() error   { close(s.closed); return nil } // net/http calls it once
+func (s controlSocket) Addr() net.Addr { return &net.UnixAddr{} }
+
+// tell gives a command to the node's agent. Without a request it only asks.
+func tell[Answer any](n *node, path string, request any) (answer Answer, _ error) {
+	method, body := http.MethodGet, []byte(nil)
+	if request != nil {
+		method = http.MethodPost
+		body, _ = json.Marshal(request)
+	}
+	r, _ := http.NewRequest(method, "http://agent"+path, bytes.NewReader(body))
+	own, other := net.Pipe()
+	defer own.Close()
+	n.running().control <- other
+	if err := r.Write(own); err != nil {
+		return answer, err
+	}
+	reply, err := http.ReadResponse(bufio.NewReader(own), r)
+	if err != nil {
+		return answer, err
+	}
+	defer reply.Body.Close()
+	if reply.StatusCode != http.StatusOK {
+		refusal := &api.RemoteError{}
+		return answer, cmp.Or(json.NewDecoder(reply.Body).Decode(refusal), error(refusal))
+	}
+	err = json.NewDecoder(reply.Body).Decode(&answer)
+	return answer, err
+}

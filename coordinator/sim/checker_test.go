@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"sync"
@@ -48,6 +49,17 @@ const (
 	dnsBuckets = 13
 )
 
+// The services that commands make have few buckets, and no run has them beside web and dns.
+const fewBuckets = 8
+
+// placeOf is where a service begins in a mask.
+func placeOf(service string) int {
+	if len(service) == 1 {
+		return int(service[0]-'a') * fewBuckets
+	}
+	return firstBucket[service]
+}
+
 // maskOf is what a ruleset opens under a lease.
 func maskOf(rs spec.Ruleset) uint64 {
 	return maskWhere(rs, func(s spec.Service) hashmode.Set { return s.Own.Union(s.TakenOver) })
@@ -64,12 +76,8 @@ func guardedIn(rs spec.Ruleset) uint64 {
 func maskWhere(rs spec.Ruleset, buckets func(spec.Service) hashmode.Set) uint64 {
 	mask := uint64(0)
 	for _, s := range rs.Services {
-		first := 0
-		if s.Name == "dns" {
-			first = webBuckets
-		}
 		for b := range buckets(s).All() {
-			mask |= 1 << (first + int(b))
+			mask |= 1 << (placeOf(s.Name) + int(b))
 		}
 	}
 	return mask
@@ -77,10 +85,7 @@ func maskWhere(rs spec.Ruleset, buckets func(spec.Service) hashmode.Set) uint64 
 
 // setOf has the buckets of one service that are in a mask.
 func setOf(name string, mask uint64) hashmode.Set {
-	first, count := 0, webBuckets
-	if name == "dns" {
-		first, count = webBuckets, dnsBuckets
-	}
+	first, count := placeOf(name), cmp.Or(map[string]int{"web": webBuckets, "dns": dnsBuckets}[name], fewBuckets)
 	set := hashmode.Set{}
 	for b := range count {
 		if mask&(1<<(first+b)) != 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -72,6 +73,9 @@ func services(w *world) []cluster.Definition {
 			OnFail: "drain", QuorumLoss: w.quorumLoss,
 		}
 	}
+	if w.commanded {
+		return []cluster.Definition{firstService(w)}
+	}
 	return []cluster.Definition{one("web", "192.0.2.20/24", webBuckets), one("dns", "192.0.2.21/24", dnsBuckets)}
 }
 
@@ -85,7 +89,7 @@ func (n *node) start() {
 	}
 	w := n.world
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{node: n, started: time.Now(), cancel: cancel, gone: make(chan struct{}), ended: make(chan struct{})}
+	p := &process{node: n, started: time.Now(), cancel: cancel, gone: make(chan struct{}), ended: make(chan struct{}), control: make(chan net.Conn)}
 	p.disk = &diskPort{process: p, disk: n.disk}
 	var err error
 	p.store, err = raftstore.Assemble(raftstore.Options{

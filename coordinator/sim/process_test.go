@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"earshot/coordinator"
-	"earshot/coordinator/coordtest"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -30,6 +30,7 @@ type process struct {
 	cancel  context.CancelFunc
 	gone    chan struct{} // closed when it is killed or has ended
 	ended   chan struct{} // closed when no goroutine of it is left
+	control chan net.Conn // connections to its control socket
 
 	mu     sync.Mutex
 	frozen chan struct{} // closed when the process goes on
@@ -114,7 +115,7 @@ func (p *process) run(ctx context.Context) error {
 	g.Go(func() error {
 		return p.store.Run(ctx, p.agent)
 	})
-	g.Go(func() error { return p.agent.Run(ctx, coordtest.NewIdleListener(), func() {}) })
+	g.Go(func() error { return p.agent.Run(ctx, controlSocket{p.control, make(chan struct{})}, func() {}) })
 	done := make(chan error, 1)
 	go func() { done <- g.Wait() }()
 	select {

@@ -59,6 +59,8 @@ type setting struct {
 	unicast   bool // the mac_mode of all services
 	// joined: the cluster is made by init and join, so no config has a service of its own.
 	joined bool
+	// commanded: the cluster begins with one small service, and commands make the others.
+	commanded bool
 	// quorumLoss is that of all services; empty: fence.
 	quorumLoss string
 }

@@ -1,0 +1,408 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/cmd/earshot/config"
+	"earshot/coordinator/api"
+	"earshot/coordinator/plan"
+	"earshot/internal/servicetext"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// TestSequencesOfCommands gives random commands through the control socket, with failures of nodes between them.
+// After each one that succeeds, what its plan said is true, other services have lost no client, and its undo
+// restores the services.
+//
+//	go test ./coordinator/sim -run SequencesOfCommands -sim.sequences=10000 -timeout=0
+func TestSequencesOfCommands(t *testing.T) {
+	const inOneCluster = 5
+	sequences, done := option[int]("sequences"), map[string]int{}
+	if sequences == 0 {
+		sequences = map[bool]int{true: 30, false: 300}[testing.Short()]
+	}
+	overlay, _ := overlaySeed()
+	first := cmp.Or(option[uint64]("seed"), uint64(overlay)*100_000+1)
+	for seed := first; seed < first+uint64(sequences/inOneCluster) && !t.Failed(); seed++ {
+		s := setting{seed: seed, nodes: 3 + int(seed/6%4/3), lease: 10 * time.Second, noClients: true, commanded: true, joined: seed%2 == 0}
+		o := bubble(t, s, func(w *world) {
+			a := admin{world: w, done: done}
+			a.start()
+			for range inOneCluster {
+				a.sequence()
+			}
+		})
+		if o.violation != "" {
+			t.Errorf("%s\n%s\n%s\nagain: -run SequencesOfCommands -sim.seed=%d -sim.sequences=%d", o.violation, o.story, o.violation, seed, inOneCluster)
+		}
+	}
+	t.Logf("%d sequences: %v", sequences, done)
+	if done["undo"] < sequences/2 {
+		t.Errorf("only %d changes were made and undone", done["undo"])
+	}
+}
+
+var macModes = []string{"multicast", "stealth", "unicast"}
+
+// firstService is that of the config files.
+func firstService(w *world) cluster.Definition {
+	d, _, err := config.ParseService("c", []string{
+		"address: 192.0.2.20/24", "interface: eth1", "ports: 3", fmt.Sprint("buckets: ", fewBuckets), "mac_mode: " + macModes[w.seed%3],
+	})
+	if err != nil {
+		panic(err)
+	}
+	return d
+}
+
+// admin is an operator who types all commands.
+type admin struct {
+	*world
+	down *node
+	done map[string]int
+}
+
+func (a *admin) start() {
+	for _, n := range a.all() {
+		n.start()
+	}
+	a.rest("the start")
+}
+
+func (a *admin) sequence() {
+	for range 2 + a.faultRandom.below(3) {
+		if a.faultRandom.chance(0.15) && a.checker.ok() {
+			a.fault()
+		}
+		if a.checker.ok() {
+			a.command()
+		}
+	}
+}
+
+// fault lets one node at a time die, and come back: with its disk, or as a new node after it was forgotten.
+func (a *admin) fault() {
+	a.checker.expect("a fault", 0)
+	n := a.down
+	if n == nil {
+		a.down = pick(a, a.all())
+		a.log.fault("%s dies", a.down.name)
+		a.down.kill()
+		a.down.kernel.reboot()
+		a.done["death"]++
+	} else if a.down = nil; a.faultRandom.chance(0.3) && voters(a.leader().running().store.Servers()) > 1 {
+		if _, err := tell[struct{}](a.leader(), "/v1/forget", api.ForgetRequest{Node: n.name}); err == nil {
+			n.wipe()
+			a.done["forget"]++
+		}
+	}
+	if n != nil {
+		n.start()
+	}
+	a.rest("a fault")
+}
+
+func pick[T any](a *admin, all []T) T { return all[a.faultRandom.below(len(all))] }
+
+func (a *admin) state() *cluster.State { return a.leader().running().store.State() }
+
+// somewhere is a node on which the admin can type.
+func (a *admin) somewhere() *node {
+	return pick(a, slices.DeleteFunc(slices.Clone(a.all()), func(n *node) bool { return n == a.down || n.witness }))
+}
+
+// setting is a random KEY=VALUE for a service. Each service has the port of its name, and may take one of two more.
+func (a *admin) setting(service string) string {
+	own := fmt.Sprint(service[0] - 'a' + 1)
+	return pick(a, []string{
+		"ports=" + own + pick(a, []string{"", ",8", ",9", ",esp"}), "hash=" + pick(a, []string{"sourceip", "sourceip", "sourcenet", "sourceip-sourceport"}),
+		"buckets=" + pick(a, []string{"8", "8", "6"}), "nodes=" + pick(a, []string{"all", "all", "n1", "n3", "n1,n2", "n2,n3"}),
+		"mac_mode=" + pick(a, []string{"unicast", macModes[a.seed%3], "multicast"}), "other_ports=" + pick(a, []string{"open", "closed"}),
+		"drain=" + pick(a, []string{"0s", "10m"}), "fallback=" + pick(a, []string{"keep", "refuse"}),
+		"move_when=" + pick(a, []string{"now", "idle"}), "balance=" + pick(a, []string{"even", "load"}), "quorum_loss=" + pick(a, []string{"fence", ""}),
+	})
+}
+
+// command gives one random command, and checks what it has done.
+func (a *admin) command() {
+	before, name, node := a.state(), pick(a, []string{"a", "b", "c", "d", "e"}), pick(a, a.all()).name
+	v, known := before.Services[name]
+	var words []string
+	switch kind := a.faultRandom.below(12); {
+	case kind == 0:
+		words = []string{"out", node}
+	case kind <= 2:
+		words = []string{"in", node}
+	case !known:
+		address := pick(a, []string{"192.0.2.20/24", "192.0.2.20/24", "192.0.2.21/24"})
+		words = []string{"service", "add", address, "--name", name, fmt.Sprint("ports=", name[0]-'a'+1), fmt.Sprint("buckets=", fewBuckets)}
+		if extra := a.setting(name); !strings.HasPrefix(extra, "ports") && !strings.HasPrefix(extra, "buckets") {
+			words = append(words, extra)
+		}
+	case kind == 3:
+		words = []string{"move", name, fmt.Sprint(a.faultRandom.below(3)), pick(a, []string{node, ""})}
+	case kind == 4:
+		words = []string{"apply", name, a.setting(name), pick(a, []string{"a", "b", "c", "", ""})}
+	case kind == 5:
+		words = []string{"service", "set", name, fmt.Sprint("seed=", pick(a, append(before.At(v.Address.Addr()), cluster.Service{Seed: 7})).Seed)}
+	case kind <= 7:
+		words = []string{"service", "remove", name}
+	default:
+		words = []string{"service", "set", name, a.setting(name)}
+	}
+	p, changed := a.run(words)
+	if !changed || !a.checker.ok() {
+		return
+	}
+	r := servicetext.UndoAll(p.Effects)
+	for _, undo := range slices.Concat(r.Removals, r.Sets, r.Adds) {
+		a.run(undo[1:])
+	}
+	if a.done["undo"]++; a.checker.ok() && !maps.EqualFunc(before.InEffect(), a.state().InEffect(), sameKeys) {
+		a.checker.fail("after %q and its undo %v, the services are %v and not %v", words, r, a.state().InEffect(), before.InEffect())
+	}
+	if a.checker.ok() && a.faultRandom.chance(map[bool]float64{true: 0.9, false: 0.4}[!known]) {
+		a.run(words)
+	}
+}
+
+func sameKeys(a, b cluster.Definition) bool { return len(a.Differences(b)) == 0 }
+
+// run types a command. It returns the plan of a change of services, and whether that was carried out.
+func (a *admin) run(words []string) (p api.ApplyPlan, changed bool) {
+	before, on := a.state(), a.somewhere()
+	var err error
+	if words[0] == "service" || words[0] == "apply" {
+		p, err = a.plan(on, words)
+	}
+	a.protect(before, p.Effects)
+	switch {
+	case err != nil || p.Refused != "":
+		err = cmp.Or(err, errors.New(p.Refused))
+	case words[0] == "out" || words[0] == "in":
+		_, err = tell[struct{}](on, "/v1/wish", api.WishRequest{Node: words[1], Out: words[0] == "out"})
+	case words[0] == "move":
+		_, err = tell[struct{}](on, "/v1/move", api.MoveRequest{Service: words[1], Buckets: words[2], Node: words[3]})
+	case len(p.Services) > 0:
+		if _, err = tell[struct{}](on, "/v1/apply", cluster.ChangeServices{Changes: p.Changes}); err != nil {
+			a.checker.fail("%q: the plan is refused: %v", words, err)
+		}
+		changed = true
+	}
+	a.log.fault("on %s: earshot %s: %v", on.name, strings.Join(words, " "), err)
+	if err != nil {
+		a.done["refused"]++
+		return p, false
+	}
+	a.done[strings.Join(words[:1+strings.Count(words[0], "service")], " ")]++
+	if a.rest(strings.Join(words, " ")) {
+		a.isTrue(before, words, p)
+	}
+	return p, changed
+}
+
+// plan reads the words as the commands do, and asks for the plan.
+func (a *admin) plan(on *node, words []string) (api.ApplyPlan, error) {
+	have, err := tell[api.Services](on, "/v1/services", nil)
+	find := func(name string) int {
+		return slices.IndexFunc(have.Services, func(d cluster.Definition) bool { return d.Name == name })
+	}
+	c := cluster.ServiceChange{Service: words[2]}
+	switch {
+	case err != nil:
+	case words[0] == "apply": // an exported file with one other value, and perhaps without one service
+		i := find(words[1])
+		have.Services[i], _, err = config.Change(have.Services[i], words[2:3])
+		set := api.ServiceSet{Prune: true, Services: slices.DeleteFunc(have.Services, func(d cluster.Definition) bool { return d.Name == words[3] })}
+		if err == nil {
+			return tell[api.ApplyPlan](on, "/v1/services/plan", map[string]api.ServiceSet{"set": set})
+		}
+	case words[1] == "add":
+		c.Definition, err = added(have, words[2:])
+		c.Service = c.Definition.Name
+	case words[1] == "remove":
+		c.Was = &have.Services[find(c.Service)]
+	default:
+		c.Was, c.Definition = &have.Services[find(c.Service)], new(cluster.Definition)
+		settings := slices.DeleteFunc(slices.Clone(words[3:]), func(s string) bool { n, _ := fmt.Sscanf(s, "seed=%d", &c.Reseed); return n > 0 })
+		*c.Definition, _, err = config.Change(*c.Was, settings)
+	}
+	if err != nil {
+		return api.ApplyPlan{}, err
+	}
+	return tell[api.ApplyPlan](on, "/v1/services/plan", c)
+}
+
+// added reads the arguments of `earshot service add`.
+func added(have api.Services, args []string) (*cluster.Definition, error) {
+	name, lines := "", []string{"address: " + args[0], "interface: eth1"}
+	var ports, settings []string
+	for i := 1; i < len(args); i++ {
+		switch {
+		case args[i] == "--name":
+			name = args[i+1]
+			fallthrough
+		case strings.HasPrefix(args[i], "--"):
+			i++
+		case strings.Contains(args[i], "="):
+			settings = append(settings, args[i])
+		default:
+			ports = append(ports, args[i])
+		}
+	}
+	for _, d := range have.Services {
+		if d.Address.String() == args[0] {
+			lines = append(lines, "mac_mode: "+d.MACMode, "mac: "+d.MAC)
+		}
+	}
+	d, _, err := config.ParseService(name, append(lines, "ports: "+strings.Join(ports, ",")))
+	if err == nil {
+		d, _, err = config.Change(d, settings)
+	}
+	return &d, err
+}
+
+// protect demands that the buckets which are served, of all services that a plan does not change, stay so. A new
+// flow may wait in the queue for a handoff.
+func (a *admin) protect(st *cluster.State, effects []cluster.ServiceChange) {
+	var mask uint64
+	for name, v := range st.Services {
+		named := slices.ContainsFunc(effects, func(c cluster.ServiceChange) bool {
+			return c.Service == name && (c.Definition == nil || c.Definition.Buckets != v.Buckets)
+		})
+		for b, slot := range v.Map.All() {
+			if n, known := st.Nodes[slot.Owner]; known && !n.Failed && !named {
+				mask |= 1 << (placeOf(name) + int(b))
+			}
+		}
+	}
+	a.checker.expect("a command", 0)
+	a.checker.require(mask)
+	a.checker.expect("a command", spec.VerdictTimeout/2)
+}
+
+// rest waits until nothing moves any more.
+func (a *admin) rest(after string) bool {
+	why := ""
+	for end := time.Now().Add(60 * a.timing.Lease); time.Now().Before(end) && a.checker.ok(); time.Sleep(400 * time.Millisecond) {
+		synctest.Wait()
+		a.checker.findGaps()
+		if why = a.moving(); why == "" {
+			return a.checker.ok()
+		}
+	}
+	a.checker.fail("not at rest after %s: %s", after, why)
+	return false
+}
+
+func (a *admin) moving() string {
+	if a.leader() == nil {
+		return "no leader"
+	}
+	st := a.state()
+	for _, n := range a.all() {
+		self, member := st.Nodes[n.name]
+		switch p := n.running(); {
+		case !member || self.Failed != (n == a.down) || self.OnProbation && !self.Failed:
+			return n.name + " comes or goes"
+		case p != nil && (p.store.State().Epoch != st.Epoch || p.store.ServerID() != self.ServerID):
+			return n.name + " has an older state"
+		}
+		for _, v := range st.Services {
+			if self.In() && v.Allows(n.name) && (v.LacksMAC(self) || !self.Serves(v.Name) || v.MACMode == cluster.MACModeUnicast && !v.Relay.Unicast) {
+				return n.name + " cannot serve " + v.Name
+			}
+		}
+	}
+	for name, v := range st.Services {
+		if v.Map.Any(func(slot cluster.Slot) bool { return len(slot.FormerOwners) > 0 }) {
+			return name + " drains"
+		}
+		if eligible := st.Eligible(name); len(eligible) > 0 && v.Map.Any(func(slot cluster.Slot) bool { return !eligible[slot.Owner] }) {
+			return name + " has buckets on a node that does not serve it"
+		}
+	}
+	if moves := plan.Plan(st, nil, plan.MoveBudget{Even: true}); len(moves) > 0 || len(plan.NewMains(st)) > 0 || !st.Formed {
+		return fmt.Sprint("the plan has ", moves, plan.NewMains(st))
+	}
+	if a.down == nil && voters(a.leader().running().store.Servers()) < 3 {
+		return "votes are missing"
+	}
+	return ""
+}
+
+// isTrue compares what a command has said with the cluster at rest.
+func (a *admin) isTrue(before *cluster.State, words []string, p api.ApplyPlan) {
+	st, want := a.state(), before.InEffect()
+	fail := func(format string, args ...any) { a.checker.fail("after %q: %s", words, fmt.Sprintf(format, args...)) }
+	for i, c := range p.Effects {
+		if delete(want, c.Service); c.Definition == nil {
+			continue
+		}
+		want[c.Service] = *c.Definition
+		var said []string
+		for _, t := range p.Services[i].Nodes {
+			if t.Serves == api.TrialYes {
+				said = append(said, t.Node)
+			}
+		}
+		serving := slices.DeleteFunc(st.NodeNames(), func(n string) bool { return !st.Nodes[n].Serves(c.Service) })
+		if !slices.Equal(said, serving) || p.Services[i].Nobody != (len(serving) == 0) {
+			fail("%v serve %s, and the plan has %+v", serving, c.Service, p.Services[i])
+		}
+	}
+	if !maps.EqualFunc(want, st.InEffect(), sameKeys) {
+		fail("the services are %v, and the plan has %v", st.InEffect(), want)
+	}
+	for _, v := range st.Services {
+		if words[0] == "out" && before.Nodes[words[1]].In() && v.Allows(words[1]) && v.Map.Any(func(s cluster.Slot) bool { return s.Owner == words[1] }) {
+			fail("it still serves %s", v.Name)
+		}
+	}
+	for address, there := range st.Addresses() {
+		served := slices.ContainsFunc(there, func(v cluster.Service) bool { return len(st.Eligible(v.Name)) > 0 })
+		if served && there[0].Relay.Unicast && st.Entries()[address] == "" {
+			fail("%s has no entry", address)
+		}
+		if served && len(st.Eligible(there[0].Name)) == 0 {
+			fail("nobody answers ping at %s", address)
+		}
+		if was := before.At(address); len(was) > 0 && was[0].Name != there[0].Name && len(st.Eligible(was[0].Name)) > 0 && st.Services[was[0].Name].Name != "" {
+			fail("%s has taken ping from %s", there[0].Name, was[0].Name)
+		}
+		for _, v := range there {
+			for _, other := range there {
+				if why := apart(st, v, other); why != "" {
+					fail("%s", why)
+				}
+			}
+		}
+	}
+}
+
+// apart names a client that two services give to two nodes without a reason (rule P37).
+func apart(st *cluster.State, a, b cluster.Service) string {
+	for _, v := range st.At(a.Address.Addr()) {
+		if v.Balance != "" || v.MoveWhen != "" || v.Name != a.Name && v.Map.Any(func(s cluster.Slot) bool { return s.Pin != "" }) {
+			return "" // these follow no other service
+		}
+	}
+	if eligible := st.Eligible(a.Name); !plan.Together(a, b) || len(eligible) == 0 || !maps.Equal(eligible, st.Eligible(b.Name)) {
+		return ""
+	}
+	for bucket, slot := range a.Map.All() {
+		if other := b.Map.At(bucket); other.Owner != slot.Owner && slot.Pin == "" {
+			return fmt.Sprintf("bucket %d is on %s for %s, and on %s for %s", bucket, slot.Owner, a.Name, other.Owner, b.Name)
+		}
+	}
+	return ""
+}
