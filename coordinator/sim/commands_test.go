@@ -360,6 +360,9 @@ func (a *admin) isTrue(before *cluster.State, words []string, p api.ApplyPlan) {
 			fail("%v serve %s, and the plan has %+v", serving, c.Service, p.Services[i])
 		}
 	}
+	if words[0] == "service" && words[1] == "remove" && len(p.Effects) > 1 {
+		fail("it has changed other services: %+v", p.Services)
+	}
 	if !maps.EqualFunc(want, st.InEffect(), sameKeys) {
 		fail("the services are %v, and the plan has %v", st.InEffect(), want)
 	}
