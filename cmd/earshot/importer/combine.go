@@ -48,6 +48,7 @@ func (d *draft) combine() {
 		}
 		s.checkSubnet()
 		s.closeOtherPorts(neighbors[s.address])
+		s.noteChecks()
 		s.noteIKE(neighbors[s.address])
 	}
 	d.noteGroups()

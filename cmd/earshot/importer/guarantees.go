@@ -66,6 +66,21 @@ func (s *service) closeOtherPorts(all []*service) {
 	}
 }
 
+// noteChecks says where a check asks less than the load balancer did, or elsewhere.
+func (s *service) noteChecks() {
+	has := func(parts ...string) bool {
+		return slices.ContainsFunc(s.checks, func(check string) bool {
+			return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(check, part) })
+		})
+	}
+	if s.direct && has(local, "::1", "banner: ") {
+		s.note(s.from, "", "the old check went to each server's own address, and this one to loopback. If the server does not listen there, write this-node")
+	}
+	if s.direct && has("banner: mysql") {
+		s.note(s.from, "", "this check does not log in, so MySQL counts each one in Aborted_connects")
+	}
+}
+
 // noteGroups names the servers of each service that did not run on all. The files do not have the nodes' names.
 func (d *draft) noteGroups() {
 	peers, _ := d.peers()

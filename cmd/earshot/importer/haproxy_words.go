@@ -9,7 +9,8 @@ const (
 
 var (
 	bindWords   = vocabulary{}.harmless(noProxy, "maxconn|backlog|id #; name _; transparent|v4v6|defer-accept|tfo")
-	serverWords = vocabulary{}.harmless(noProxy, "maxconn|minconn|maxqueue|id|slowstart|fastinter|downinter #")
+	serverWords = vocabulary{}.harmless(noProxy, "minconn|maxqueue|id|slowstart|fastinter|downinter #").
+			harmless("not imported: HAProxy queued clients beyond maxconn, and no node does. Set the server's own limit", "maxconn #")
 )
 
 // haproxyWords are the harmless lines of global, and of proxies in TCP mode.

@@ -255,6 +255,10 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 		return
 	}
 	iface, _, _ := strings.Cut(r.param("nic"), ":")
+	if iface == "lo" {
+		iface = ""
+		p.note(r.at, clean(r.name), "on lo it is the hidden address of an LVS real server: remove that resource, and name the interface towards the clients")
+	}
 	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several()}
 	v.context = clean(r.name) + " " + strings.Join(with.context, " ")
 	if v.shared {
