@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -151,8 +150,8 @@ func (q *Queue) sameBuckets(rs spec.Ruleset, addr netip.Addr) bool {
 			next = append(next, s)
 		}
 	}
-	slices.SortFunc(next, func(a, b spec.Service) int { return cmp.Compare(a.Name, b.Name) })
-	return slices.EqualFunc(q.byAddr[addr].Services, next, func(a, b spec.Service) bool {
+	ordered, _ := spec.ByAddress(next) // no kernel takes a ruleset with an error
+	return slices.EqualFunc(q.byAddr[addr].Services, ordered[addr].Services, func(a, b spec.Service) bool {
 		return a.Name == b.Name && a.Hash == b.Hash && slices.Equal(a.Ports, b.Ports)
 	})
 }
