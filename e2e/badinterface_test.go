@@ -32,7 +32,7 @@ func TestAMistypedInterfaceCostsItsServiceAlone(t *testing.T) {
 		}
 	}
 	file(n1, "eht1")
-	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "this node could not serve it: interface eht1: no such interface") {
+	if out := command(t, n1, "apply", "--yes"); !strings.Contains(out, "n1 would not serve it: interface eht1: no such interface") {
 		t.Errorf("apply says:\n%s", out)
 	}
 	inStatus(t, n1, "n1: cannot serve mail: interface eht1: no such interface", true)
