@@ -31,7 +31,7 @@ func TestSequencesOfCommands(t *testing.T) {
 		sequences = map[bool]int{true: 30, false: 300}[testing.Short()]
 	}
 	overlay, _ := overlaySeed()
-	first := cmp.Or(option[uint64]("seed"), uint64(overlay)*100_000+1)
+	first := cmp.Or(option[uint64]("seed"), overlay*100_000+1)
 	for seed := first; seed < first+uint64(sequences/inOneCluster) && !t.Failed(); seed++ {
 		s := setting{seed: seed, nodes: 3 + int(seed/6%4/3), lease: 10 * time.Second, noClients: true, commanded: true, joined: seed%2 == 0}
 		o := bubble(t, s, func(w *world) {
