@@ -32,7 +32,8 @@ type address struct {
 
 type asker struct {
 	trail
-	mac [6]byte
+	mac      [6]byte
+	answered bool // its first request was, so the trail began anew
 }
 
 // A trail is a series of events without a long pause.
@@ -88,8 +89,13 @@ func (a *address) hear(q spec.Question) {
 		}
 		a.askers[q.Asker] = &asker{}
 	}
-	a.askers[q.Asker].mac = q.MAC
-	a.askers[q.Asker].add(q.At, askPause)
+	h := a.askers[q.Asker]
+	if h.count == 1 && !h.answered && a.arrived[q.MAC].After(h.first) {
+		// Clients came after it. They must not hide a fault that begins a moment later.
+		h.trail, h.answered = trail{}, true
+	}
+	h.mac = q.MAC
+	h.add(q.At, askPause)
 }
 
 // keepsAsking returns a host that gets no answer, the gateway before all others. Some hosts ask all the time to
