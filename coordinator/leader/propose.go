@@ -52,7 +52,11 @@ func (l *Leader) awaitCopy(ctx context.Context, index uint64) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.timing.Lease)
 	defer cancel()
-	protocol.Await(ctx, l.timing.Gather, func() bool { return l.store.Copied(index) })
+	// A former leader hears of no copy. But its successor has the command.
+	protocol.Await(ctx, l.timing.Gather, func() bool {
+		lead := l.store.Leadership()
+		return l.store.Copied(index) || !lead.Self && lead.Addr != ""
+	})
 }
 
 // Propose commits another node's command. It refuses commands that rest on what the leader
