@@ -202,7 +202,7 @@ func configKey(t event.Type) string { return "on_" + string(t) }
 
 // Names has the type of events for the config key of each hook.
 func Names() map[string]event.Type {
-	names := map[string]event.Type{}
+	names := map[string]event.Type{configKey(role): role}
 	for _, t := range event.Types() {
 		if t != event.Missed { // each event says itself what is missing after it
 			names[configKey(t)] = t

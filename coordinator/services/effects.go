@@ -43,6 +43,9 @@ func withEffects(st, after *cluster.State, p api.ApplyPlan, moving []string) api
 			shown.Keys = append(shown.Keys, api.KeyChange{Key: "seed", From: fmt.Sprint(effect.Seed), To: fmt.Sprint(seed)})
 		}
 		if len(shown.Keys) > 0 {
+			shown.Keys = slices.DeleteFunc(shown.Keys, func(k api.KeyChange) bool {
+				return !cluster.KeyOf(k.Key).Applies(*cmp.Or(effect.Definition, effect.Was))
+			})
 			shown.Notes = slices.Concat(keyNotes(effect), addressNotes(st, after, addresses, effect, moving))
 			p.Services, p.Effects = append(p.Services, shown), append(p.Effects, effect)
 		}
@@ -60,7 +63,7 @@ func keyNotes(c cluster.ServiceChange) (notes []string) {
 		notes = append(notes, "it has no health check: a node whose server fails keeps its clients")
 	}
 	for _, key := range []string{"fallback", "local_clients"} {
-		if k := cluster.KeyOf(key); !d.Checked() && k.Of(*d) == k.Other && (k.Of(*was) != k.Other || was.Checked()) {
+		if k := cluster.KeyOf(key); k.Applies(*d) && !d.Checked() && k.Of(*d) == k.Other && (k.Of(*was) != k.Other || was.Checked()) {
 			notes = append(notes, fmt.Sprintf("%s: %s has no effect without a health check", key, k.Other))
 		}
 	}
@@ -101,7 +104,7 @@ func addressNotes(st, after *cluster.State, addresses map[netip.Addr][]cluster.S
 	}
 	if c.Was == nil && len(st.At(address)) == 0 && !v.Relay.On() {
 		for _, name := range st.ServiceNames() {
-			if other := st.Services[name]; other.Interface == v.Interface && other.MACMode == cluster.MACModeUnicast {
+			if other := st.Services[name]; other.Interface == v.Interface && other.MACMode == cluster.MACModeUnicast && !other.OneActive() {
 				return append(notes, fmt.Sprintf("%s on the same network has mac_mode: unicast; if the network needs that, no client reaches this address", name))
 			}
 		}

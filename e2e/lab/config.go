@@ -35,6 +35,7 @@ type Service struct {
 	Initial       bool     `yaml:"initial,omitempty"`
 	Address       string   `yaml:"address,omitempty"`
 	Interface     string   `yaml:"interface,omitempty"`
+	Active        string   `yaml:"active,omitempty"`
 	Hash          string   `yaml:"hash,omitempty"`
 	Prefix        int      `yaml:"prefix,omitempty"`
 	Ports         []string `yaml:"ports,omitempty,flow"`

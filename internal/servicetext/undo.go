@@ -34,8 +34,13 @@ func Undo(was, is *cluster.Definition) []string {
 		return add(*was)
 	}
 	words, values := []string{"earshot", "service", "set", was.Name}, Values(*was)
-	for _, key := range Changed(*was, *is) {
-		words = append(words, key+"="+values[key])
+	changed := Changed(*was, *is)
+	for _, k := range cluster.Keys() {
+		// A change of active gives these keys their defaults.
+		reset := was.Active != is.Active && (k.OfPeers || k.Name == "quorum_loss") && !IsDefault(k, *was) && k.Name != "mac"
+		if k.Applies(*was) && (reset || slices.Contains(changed, k.Name)) {
+			words = append(words, k.Name+"="+values[k.Name])
+		}
 	}
 	return words
 }
@@ -48,7 +53,9 @@ func add(d cluster.Definition) []string {
 	// Zero is not the default of drain, and move_when follows from the ports: both are always named.
 	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, MoveWhen: "?"}
 	for _, key := range Changed(said, d) {
-		words = append(words, key+"="+values[key])
+		if cluster.KeyOf(key).Applies(d) {
+			words = append(words, key+"="+values[key])
+		}
 	}
 	return words
 }

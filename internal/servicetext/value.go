@@ -42,7 +42,7 @@ func IsDefault(k cluster.Key, d cluster.Definition) bool {
 		return have == usual
 	}
 	text := fmt.Sprint(k.Of(d))
-	return text == k.Default || text == "" || k.None != "" && (text == "0" || text == "[]")
+	return text == k.DefaultFor(d) || text == "" || k.None != "" && (text == "0" || text == "[]")
 }
 
 var plainItems = regexp.MustCompile(`^\w[\w./,-]*$`)

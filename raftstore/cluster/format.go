@@ -19,12 +19,13 @@ import (
 //	format 7: health checks in a definition, a service's nodes, local clients, closed ports,
 //	          mac_mode unicast
 //	format 8: the main service of an address, another seed, esp and gre
+//	format 9: one active node
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 8
+	CommandFormat = 9
 	// snapshotFormat is the newest format of states that this program reads.
-	snapshotFormat = 8
+	snapshotFormat = 9
 )
 
 // Format is the oldest format that has the command.

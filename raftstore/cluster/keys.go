@@ -22,6 +22,8 @@ type Key struct {
 	Shared string
 	// Rare keys are left out of a plan while they have their default.
 	Rare bool
+	// OfPeers keys say how equal peers share clients. With `active: one` they have fixed values.
+	OfPeers bool
 
 	word   func(*Definition) *string // for a key whose value is a word
 	value  func(Definition) any      // for any other
@@ -31,33 +33,34 @@ type Key struct {
 // keys are in the order of the documentation. The interface is none of them: nodes can name theirs differently.
 var keys = []Key{
 	{Name: "address", value: func(d Definition) any { return d.Address.Addr() }}, // the length of its network changes nothing
-	{Name: "hash", Default: string(hashmode.SourceIP), value: func(d Definition) any { return d.Hash },
+	switchOf(9, Key{Name: "active", Default: ActiveAll, Other: ActiveOne, Rare: true}, func(d *Definition) *string { return &d.Active }),
+	{Name: "hash", OfPeers: true, Default: string(hashmode.SourceIP), value: func(d Definition) any { return d.Hash },
 		format: func(d Definition) int { return since(3, d.Hash == hashmode.SourceNet) }},
-	{Name: "prefix", None: "none", Rare: true, value: func(d Definition) any { return d.Prefix }},
+	{Name: "prefix", OfPeers: true, None: "none", Rare: true, value: func(d Definition) any { return d.Prefix }},
 	{Name: "ports", None: "all", value: func(d Definition) any { return d.Ports },
 		format: func(d Definition) int {
 			return max(since(5, slices.ContainsFunc(d.Ports, isRange)), since(8, slices.ContainsFunc(d.Ports, hashmode.Portless)))
 		}},
-	{Name: "buckets", Default: "1024", value: func(d Definition) any { return d.Buckets }},
-	{Name: "mac", word: func(d *Definition) *string { return &d.MAC }},
-	{Name: "mac_mode", Default: "multicast", Shared: MACModeUnicast, word: func(d *Definition) *string { return &d.MACMode },
+	{Name: "buckets", OfPeers: true, Default: "1024", value: func(d Definition) any { return d.Buckets }},
+	{Name: "mac", OfPeers: true, word: func(d *Definition) *string { return &d.MAC }},
+	{Name: "mac_mode", OfPeers: true, Default: "multicast", Shared: MACModeUnicast, word: func(d *Definition) *string { return &d.MACMode },
 		format: func(d Definition) int { return since(7, d.MACMode == MACModeUnicast) }},
-	{Name: "drain", Default: "10m", value: func(d Definition) any { return d.Drain }},
-	{Name: "on_fail", Default: OnFailMoveUDP, word: func(d *Definition) *string { return &d.OnFail }},
+	{Name: "drain", OfPeers: true, Default: "10m", value: func(d Definition) any { return d.Drain }},
+	{Name: "on_fail", OfPeers: true, Default: OnFailMoveUDP, word: func(d *Definition) *string { return &d.OnFail }},
 	{Name: "quorum_loss", Default: QuorumLossSurvive, word: func(d *Definition) *string { return &d.QuorumLoss },
 		format: func(d Definition) int { return since(5, d.QuorumLoss == QuorumLossSurvive) }},
-	switchOf(3, Key{Name: "balance", Default: BalanceEven, Other: BalanceLoad}, func(d *Definition) *string { return &d.Balance }),
-	switchOf(3, Key{Name: "fallback", Default: FallbackKeep, Other: FallbackRefuse}, func(d *Definition) *string { return &d.Fallback }),
-	switchOf(6, Key{Name: "move_when", Default: MoveWhenNow, Other: MoveWhenIdle}, func(d *Definition) *string { return &d.MoveWhen }),
+	switchOf(3, Key{Name: "balance", OfPeers: true, Default: BalanceEven, Other: BalanceLoad}, func(d *Definition) *string { return &d.Balance }),
+	switchOf(3, Key{Name: "fallback", OfPeers: true, Default: FallbackKeep, Other: FallbackRefuse}, func(d *Definition) *string { return &d.Fallback }),
+	switchOf(6, Key{Name: "move_when", OfPeers: true, Default: MoveWhenNow, Other: MoveWhenIdle}, func(d *Definition) *string { return &d.MoveWhen }),
 	{Name: "nodes", None: "all", Rare: true, value: func(d Definition) any { return d.Nodes },
 		format: func(d Definition) int { return since(7, len(d.Nodes) > 0) }},
-	switchOf(7, Key{Name: "local_clients", Default: LocalClientsLocal, Other: LocalClientsRedirect, Rare: true},
+	switchOf(7, Key{Name: "local_clients", OfPeers: true, Default: LocalClientsLocal, Other: LocalClientsRedirect, Rare: true},
 		func(d *Definition) *string { return &d.LocalClients }),
 	switchOf(7, Key{Name: "other_ports", Default: OtherPortsOpen, Other: OtherPortsClosed, Shared: OtherPortsClosed, Rare: true},
 		func(d *Definition) *string { return &d.OtherPorts }),
 	{Name: "check", None: "none", value: func(d Definition) any { return d.checkText() },
 		format: func(d Definition) int { return since(7, d.Checked()) }},
-	{Name: "fallback_check", None: "none", value: func(d Definition) any { return checksText(d.FallbackChecks) },
+	{Name: "fallback_check", OfPeers: true, None: "none", value: func(d Definition) any { return checksText(d.FallbackChecks) },
 		format: func(d Definition) int { return since(7, len(d.FallbackChecks) > 0) }},
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -78,6 +79,8 @@ type Definition struct {
 	LocalClients string `json:"local_clients,omitempty"`
 	// OtherPorts is OtherPortsClosed, or empty for OtherPortsOpen.
 	OtherPorts string `json:"other_ports,omitempty"`
+	// Active is ActiveOne, or empty for ActiveAll.
+	Active string `json:"active,omitempty"`
 	// Checks and FallbackChecks are the health checks of nodes whose config file lacks the service.
 	Checks         []Check `json:"check,omitempty"`
 	FallbackChecks []Check `json:"fallback_check,omitempty"`
@@ -199,7 +202,7 @@ func (d Definition) checkValues() error {
 	case len(d.Checks) > MaxChecks || len(d.FallbackChecks) > MaxChecks:
 		return fmt.Errorf("it has more than %d health checks", MaxChecks)
 	}
-	return d.checkSwitches()
+	return cmp.Or(d.checkSwitches(), d.checkActive())
 }
 
 // portTwice returns a range that has a port in common with another one, or "".
@@ -220,13 +223,16 @@ func (d Definition) portTwice() string {
 }
 
 // checkBeside refuses two services of one address that both answer a port (rule P22), or that do
-// not have the same MAC.
+// not have the same MAC. An address with one active node has one service (rule O6).
 func (d Definition) checkBeside(e Definition) error {
 	if d.Name == e.Name {
 		return nil
 	}
 	both := sharedPorts(d.Ports, e.Ports)
 	switch {
+	case d.OneActive() || e.OneActive():
+		return fmt.Errorf("services %s and %s share %s, but with active: one an address has one service; name all ports in it, or take another address",
+			e.Name, d.Name, d.Address.Addr())
 	case len(d.Ports) == 0 || len(e.Ports) == 0:
 		both = []string{"every port"}
 	case d.MAC != e.MAC:

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"earshot/internal/servicetext"
 	"earshot/raftstore/cluster"
@@ -31,7 +32,7 @@ func Export(all []cluster.Definition) []string {
 func exactLines(d cluster.Definition) []string {
 	lines := StoredLines(d)
 	for _, line := range []string{"interface: " + servicetext.YAML(d.Interface), "on_fail: " + d.OnFail, "quorum_loss: " + d.QuorumLoss} {
-		if !slices.Contains(lines, line) {
+		if key, _, _ := strings.Cut(line, ":"); !slices.Contains(lines, line) && cluster.KeyOf(key).Applies(d) {
 			lines = append(lines, line)
 		}
 	}

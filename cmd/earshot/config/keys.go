@@ -106,6 +106,7 @@ func serviceKeys() []key[service] {
 		ofCluster("address", address, func(s *service, v value) { s.Address = v.address() }),
 		{name: "interface", kind: text, effect: api.AfterReload,
 			set: func(s *service, v value) { s.Interface = v.interfaceName(s.Address.Addr()) }},
+		ofCluster("active", word, func(s *service, v value) { s.Active = v.unless(cluster.ActiveAll, cluster.ActiveOne) }),
 		ofCluster("hash", word, func(s *service, v value) { s.Hash = v.hash() }),
 		ofCluster("prefix", number, func(s *service, v value) { s.Prefix = v.prefix(s.Address.Addr(), s.Hash) }),
 		ofCluster("ports", ports, func(s *service, v value) { s.Ports = v.ports() }),
@@ -118,7 +119,7 @@ func serviceKeys() []key[service] {
 		ofCluster("nodes", list, func(s *service, v value) { s.Nodes = v.nodes() }),
 	}
 	for _, k := range cluster.Keys() {
-		if k.Other != "" {
+		if k.Other != "" && k.Name != "active" {
 			keys = append(keys, ofCluster(k.Name, word, func(s *service, v value) {
 				if other := v.unless(k.Default, k.Other); other != "" {
 					k.Set(&s.Definition, other)
@@ -127,7 +128,7 @@ func serviceKeys() []key[service] {
 			}))
 		}
 	}
-	return append(keys, []key[service]{
+	keys = append(keys, []key[service]{
 		{name: "initial", kind: truth, fallback: "false", effect: api.AfterReload,
 			set: func(s *service, v value) { s.initial = v.truth() }},
 		{name: "prefer", kind: list, effect: api.AfterReload,
@@ -137,6 +138,10 @@ func serviceKeys() []key[service] {
 		{name: "fallback_check", kind: checks, effect: api.AfterReload,
 			set: func(s *service, v value) { s.fallbackCheck = v.fallbackChecks(s.check) }},
 	}...)
+	for i := range keys {
+		keys[i] = besideActive(keys[i])
+	}
+	return keys
 }
 
 // checkKeys are the keys of each health check. Package health knows their defaults,

@@ -78,7 +78,8 @@ func StoredLines(d cluster.Definition) []string {
 
 // Change returns a definition of the cluster with other values. Each setting is "KEY=VALUE".
 func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warnings []string, _ error) {
-	lines := exactLines(d)
+	base := switched(d, settings)
+	lines := exactLines(base)
 	set := map[string]bool{}
 	for _, setting := range settings {
 		key, value, found := CutSetting(setting)
@@ -86,7 +87,7 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 			return d, nil, err
 		}
 		if set[key] = true; typed.Trim(value) == "" || typed.Word(value) == cluster.KeyOf(key).None {
-			value = cluster.KeyOf(key).Default
+			value = cluster.KeyOf(key).DefaultFor(base)
 		}
 		lines = append(lines, key+": "+value)
 	}
@@ -94,6 +95,9 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 		lines = append(lines, "prefix:") // it belongs to the former hash mode
 	}
 	next, warnings, err := ParseService(d.Name, lines)
+	if next.OneActive() {
+		next.MAC = d.MAC // clients may still use it
+	}
 	next.LocalCheck = d.LocalCheck && !set["check"]
 	return next, warnings, err
 }

@@ -30,10 +30,12 @@ func scenario() []step {
 		{3, "add a service whose buckets move when idle", cluster.addIdle},
 		{4, "add a unicast service with a health check", cluster.addChecked},
 		{5, "add a service beside the main one of an address", cluster.addBeside},
+		{6, "add a service with one active node", cluster.addOneActive},
 		{2, "fill the log until n2 takes a snapshot", cluster.snapshot},
 		{2, "add, change and remove services", cluster.changeServices},
 		{4, "change its check, nodes and ports", cluster.changeChecked},
 		{5, "give it another seed", cluster.reseed},
+		{6, "make n2 its active node", cluster.moveActive},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
 		{2, "n1 goes out and in", cluster.outAndIn},
@@ -67,7 +69,7 @@ func (c cluster) command(args ...string) error {
 }
 
 // await waits until n2 reports the node in that state. A node that is in must own buckets of every
-// service.
+// service that has several.
 func (c cluster) await(name, state string) error {
 	return lab.Poll(c.ctx, stepLimit, func() error {
 		s, err := c.Node("n2").API.Status(c.ctx)
@@ -79,7 +81,7 @@ func (c cluster) await(name, state string) error {
 		}
 		for _, v := range s.Services {
 			owns := slices.ContainsFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Name == name && n.Own != "" })
-			if owns != (state == "in") {
+			if owns != (state == "in") && (owns || v.Buckets > 1) {
 				return fmt.Errorf("%s is %s, and the shares of %s are %+v", name, state, v.Name, v.Nodes)
 			}
 		}
@@ -190,6 +192,12 @@ func (c cluster) addChecked() error {
 func (c cluster) addBeside() error {
 	return c.command("service", "add", "192.168.56.24", "udp/500", "esp", "--name", "access", "--check", "none", "--yes")
 }
+
+func (c cluster) addOneActive() error {
+	return c.command("service", "add", "192.168.56.26", "5432", "--name", "db", "--check", "none", "active=one", "--yes")
+}
+
+func (c cluster) moveActive() error { return c.command("move", "db", "0", "n2") }
 
 func (c cluster) reseed() error { return c.command("service", "set", "access", "seed=7", "--yes") }
 

@@ -1,0 +1,45 @@
+package config
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"earshot/cmd/earshot/typed"
+	"earshot/raftstore/cluster"
+)
+
+// besideActive has a key of a service go by rules O5 and O6 if the service has one active node.
+func besideActive(k key[service]) key[service] {
+	set, row := k.set, cluster.KeyOf(k.name)
+	k.set = func(s *service, v value) {
+		if !row.Applies(s.Definition) && v.loader.viper.Get(v.key) != nil {
+			v.advise("leave it out, or use active: all", "is for nodes that share the clients, but the service has active: one")
+		}
+		set(s, v)
+		s.Definition = s.Settled()
+	}
+	return k
+}
+
+// switched is the definition to which settings apply. If they change `active`, the keys that depend on it have
+// their defaults. Only mac_mode stays unicast, which is known to work in this network.
+func switched(d cluster.Definition, settings []string) cluster.Definition {
+	one := d.OneActive()
+	if i := slices.IndexFunc(settings, func(s string) bool { key, _, _ := CutSetting(s); return key == "active" }); i >= 0 {
+		_, value, _ := CutSetting(settings[i])
+		one = typed.Word(value) == cluster.ActiveOne
+	}
+	switch {
+	case one == d.OneActive():
+		return d
+	case one:
+		d.Active, d.QuorumLoss = cluster.ActiveOne, ""
+		return d.Settled()
+	}
+	usual := func(key string) string { return cluster.KeyOf(key).Default }
+	d.Active, d.Fallback, d.OnFail, d.QuorumLoss = "", "", usual("on_fail"), usual("quorum_loss")
+	d.Drain, _ = time.ParseDuration(usual("drain"))
+	d.Buckets, _ = strconv.Atoi(usual("buckets"))
+	return d
+}

@@ -1,0 +1,44 @@
+package config
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"earshot/internal/servicetext"
+	"earshot/raftstore/cluster"
+)
+
+func TestKeysOfPeersAreErrorsBesideOneActiveNodeO6(t *testing.T) {
+	const db = "services: {db: {address: 192.0.2.20, interface: eth9, active: one, ports: [5432], "
+	for _, rest := range []string{
+		"hash: sourceip", "prefix: 24", "buckets: 1", "mac_mode: unicast", "mac: '01:00:5e:01:02:03'", "drain: 0s", "on_fail: cut", "fallback: keep",
+		"move_when: idle", "balance: load", "local_clients: redirect", "check: 'tcp://127.0.0.1:1', fallback_check: 'tcp://127.0.0.1:2'",
+		"}, web: {address: 192.0.2.20, interface: eth9, ports: [80]",
+	} {
+		if _, _, err := newLoader("f").onlyServices([]byte(db + rest + "}}")); err == nil || !strings.Contains(err.Error(), "active: one") {
+			t.Errorf("%s: %v", rest, err)
+		}
+	}
+}
+
+func TestOneActiveNodeIsFencedUnlessToldO5(t *testing.T) {
+	d, _, _ := ParseService("db", []string{"address: 192.0.2.20", "interface: eth9", "quorum_loss: survive", "on_fail: cut", "drain: 0s", "mac_mode: stealth"})
+	for _, step := range [][2]string{
+		{"active=one", "fence"}, {"quorum_loss=survive", "survive"}, {"ports=5432", "survive"}, {"quorum_loss=", "fence"},
+		{"quorum_loss=survive", "survive"}, {"active=all", "survive"},
+	} {
+		next, _, err := Change(d, step[:1])
+		if err != nil || next.QuorumLoss != step[1] || next.Check(nil) != nil || d.Fixed(next) != nil {
+			t.Fatalf("%s: %v, %+v", step[0], err, next)
+		}
+		undo := servicetext.Undo(&d, &next)[4:]
+		if back, _, err := Change(next, undo); err != nil || !reflect.DeepEqual(back, d) {
+			t.Errorf("%s is not undone by %v: %v\n%+v\n%+v", step[0], undo, err, back, d)
+		}
+		d = next
+	}
+	if d.Buckets != 1024 || d.MACMode != cluster.MACModeUnicast {
+		t.Errorf("as equal peers again: %+v", d)
+	}
+}

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+
+	"earshot/hashmode"
+)
+
+// Definition.Active says how many nodes serve at a time.
+const (
+	ActiveAll = "all" // each one its share of the clients
+	ActiveOne = "one" // the owner of the only bucket, which alone has the address
+)
+
+// OneActive reports whether the service has `active: one`.
+func (d Definition) OneActive() bool { return d.Active == ActiveOne }
+
+// Settled returns the definition with the values that follow from `active: one` (rules O5, O6).
+func (d Definition) Settled() Definition {
+	if !d.OneActive() {
+		return d
+	}
+	d.Hash, d.Prefix, d.Buckets, d.MACMode = hashmode.SourceIP, 0, 1, MACModeUnicast
+	d.Drain, d.OnFail, d.Fallback, d.FallbackChecks = 0, OnFailCut, FallbackRefuse, nil
+	d.Balance, d.MoveWhen, d.LocalClients = "", "", ""
+	d.QuorumLoss = cmp.Or(d.QuorumLoss, QuorumLossFence)
+	return d
+}
+
+// Applies reports whether the key can be given for the service.
+func (k Key) Applies(d Definition) bool { return !k.OfPeers || !d.OneActive() }
+
+// DefaultFor is the key's default in the service.
+func (k Key) DefaultFor(d Definition) string {
+	if k.Name == "quorum_loss" && d.OneActive() {
+		return QuorumLossFence
+	}
+	return k.Default
+}
+
+func (d Definition) checkActive() error {
+	if diffs := d.Differences(d.Settled()); len(diffs) > 0 {
+		return fmt.Errorf("active: one does not go with %s", diffs[0])
+	}
+	return nil
+}
