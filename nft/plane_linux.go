@@ -215,6 +215,11 @@ func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 		return err
 	}
 	u := unserved(own)
+	for _, s := range rs.Services {
+		if !s.Single && u[s.Name] == nil && p.tables.CannotShare() != nil {
+			u[s.Name] = p.tables.CannotShare()
+		}
+	}
 	rs = u.withRules(rs)
 	all, err := spec.Addresses(rs.Services)
 	if err != nil {

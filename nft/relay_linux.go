@@ -51,7 +51,7 @@ func (p *Plane) prepareRelay(all []spec.Address) (refused map[netip.Addr]error, 
 	p.relayed = r.String()
 	if err := p.tables.UseRelay(r.links); err != nil {
 		for _, a := range all {
-			if a.Relay().Unicast {
+			if a.Relay().Unicast && !a.Single() {
 				r.refused[a.Addr] = err
 			}
 		}

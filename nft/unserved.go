@@ -8,8 +8,8 @@ import (
 )
 
 // unserved are the services that this node cannot serve, with the reason. The kernel has no rules
-// of a service whose address is the node's own. It has rules and buckets of the others, but no
-// frame to them comes in.
+// of a service whose address is the node's own, or that it cannot share. It has rules and buckets of
+// the others, but no frame to them comes in.
 type unserved map[string]error
 
 // add notes why the services of an address cannot be served, if there is a reason and it is the
@@ -32,6 +32,8 @@ func (u unserved) err() error {
 
 // withRules is the ruleset with only those services that the kernel has rules of.
 func (u unserved) withRules(rs spec.Ruleset) spec.Ruleset {
-	rs.Services = slices.DeleteFunc(slices.Clone(rs.Services), func(s spec.Service) bool { return errors.Is(u[s.Name], spec.ErrOwnAddress) })
+	rs.Services = slices.DeleteFunc(slices.Clone(rs.Services), func(s spec.Service) bool {
+		return errors.Is(u[s.Name], spec.ErrOwnAddress) || errors.Is(u[s.Name], spec.ErrCannotShare)
+	})
 	return rs
 }

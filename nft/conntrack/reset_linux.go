@@ -3,6 +3,7 @@ package conntrack
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -24,6 +25,9 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	open, err := t.sockets(sockets.Open)
 	if err != nil {
 		return 0, err
+	}
+	if i := slices.IndexFunc(services, func(s spec.Service) bool { return s.Name == service && s.Single }); i >= 0 {
+		return t.resetSingle(services[i], open)
 	}
 	translated := translations{} // read after the sockets, so that it has all of them
 	if err := t.list(func(e entry, _ []byte) { translated.note(e) }); err != nil {

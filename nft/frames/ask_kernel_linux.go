@@ -45,7 +45,7 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 // other question is to be marked. An older peer has only that one to show its lease.
 func (b *beacons) askDirectly(q *question, a spec.Address) (marked bool) {
 	relay := a.Relay()
-	if !relay.Unicast || len(relay.Peers) != 1 {
+	if !relay.Unicast || len(relay.Peers) != 1 || a.Single() {
 		return false
 	}
 	peer, heard := b.factsOf(relay.Peers[0], a.Addr)

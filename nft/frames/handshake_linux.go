@@ -109,6 +109,9 @@ func (t *Tester) GatewayOf(a spec.Address) (gateway netip.Addr) {
 
 // TestHandshake makes a handshake with the node that expects it, and resets the connection. It takes less than a second.
 func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error) {
+	if a.Single() && test.Whole {
+		return t.connect(a, test.Port)
+	}
 	c := caller{
 		frame: ethernet.Frame{Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}, ttl: spec.HandshakeTTL,
 		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)},

@@ -52,7 +52,7 @@ func New(log *slog.Logger, ns *conn.Namespace, links *netlink.Handle, lease time
 	}
 }
 
-// Wanted returns the shared addresses that the node is to have.
+// Wanted returns the shared addresses that the node is to have, or stands by for.
 func (s *Addresses) Wanted() []spec.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +69,14 @@ func (s *Addresses) Remove(recorded map[netip.Addr]spec.Place, keep []spec.Addre
 		return slices.ContainsFunc(keep, func(k spec.Address) bool { return k.Addr == addr })
 	}
 	s.wanted = slices.DeleteFunc(slices.Clone(s.wanted), func(a spec.Address) bool { return !kept(a.Addr) })
-	placed, err := s.places(func(addr netip.Addr) bool { return !kept(addr) }) // the record goes with `nft flush ruleset`
+	for _, k := range keep {
+		if i := slices.IndexFunc(s.wanted, func(a spec.Address) bool { return a.Addr == k.Addr }); i >= 0 && k.Absent() {
+			s.wanted[i] = k // or the watch would take its removal for another program's
+		}
+	}
+	placed, err := s.places(func(addr netip.Addr) bool { // the record goes with `nft flush ruleset`
+		return !slices.ContainsFunc(keep, func(k spec.Address) bool { return k.Addr == addr && !k.Absent() })
+	})
 	if err != nil {
 		return err
 	}
@@ -121,6 +128,9 @@ func (s *Addresses) removeBut(placed map[netip.Addr]spec.Place, keep []spec.Addr
 	defer func() { s.known = nil }()
 	places, macs := map[netip.Addr]spec.Place{}, map[string]bool{}
 	for _, a := range keep {
+		if a.Absent() {
+			continue
+		}
 		places[a.Addr] = placeOf(a)
 		macs[placeOf(a).String()] = true
 	}
@@ -203,6 +213,7 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 			s.log.Warn("changed by others: repaired", "address", a.Addr.String(), "interface", a.Interface, "what", strings.Join(missing, ", "))
 		}
 		switch {
+		case a.Absent():
 		case err == nil && s.waits[a.Addr].why == nil:
 			if placed[a.Addr] = placeOf(a); !known && !slices.Contains(missing, missingAddress) {
 				found[a.Addr] = placeOf(a)
@@ -249,9 +260,11 @@ func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []st
 	if a.Addr.Is4() && s.raiseARPAnnounce(a.Interface) {
 		missing = append(missing, "arp_announce")
 	}
-	added, err := s.addMAC(placeOf(a))
-	if err != nil {
-		return missing, err
+	added := false
+	if !a.Absent() {
+		if added, err = s.addMAC(placeOf(a)); err != nil {
+			return missing, err
+		}
 	}
 	if added {
 		missing = append(missing, "MAC "+a.MAC.String())
@@ -260,7 +273,7 @@ func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []st
 	if err != nil {
 		return missing, err
 	}
-	if held, err := s.hold(link, a, here, waits); held || err != nil {
+	if held, err := s.hold(link, a, here, waits); held || err != nil || a.Absent() {
 		return missing, err
 	}
 	put := s.put4

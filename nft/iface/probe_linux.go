@@ -59,6 +59,9 @@ func (s *Addresses) probe(a spec.Address) []spec.Finding {
 		}
 		return nil
 	})
+	if a.Single() {
+		return append(findings, probeUpper(a.Addr, link, links, all)...)
+	}
 	if a.Relay().Unicast { // what follows below is about the cluster MAC
 		return slices.Concat(findings, probeUpper(a.Addr, link, links, all), relayObstacles(link, links, ethtool(s.ethtool).fixedLRO))
 	}

@@ -15,7 +15,7 @@ import (
 // RelayLinks returns what relay rules need to know of the interfaces of those addresses that have any. refused
 // has the unicast addresses for which this node cannot relay, with the cause and its cure. It turns LRO off.
 func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayLink, refused map[netip.Addr]error, err error) {
-	all = slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return !a.Relay().On() })
+	all = slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return !a.Relay().On() || a.Single() })
 	if len(all) == 0 {
 		return nil, nil, nil
 	}

@@ -43,7 +43,7 @@ func (s *Addresses) missing(wanted []spec.Address) string {
 		if spec.Stealth(a.MAC) {
 			there, err = s.hasStealthMAC(placeOf(a))
 		}
-		if err == nil && !there {
+		if err == nil && !there && !a.Absent() {
 			missing = append(missing, placeOf(a).String())
 		}
 		if !a.Addr.Is4() || looked[a.Interface] {
@@ -103,7 +103,9 @@ func (w *LinkWatch) Concerns(m route.Message) bool {
 }
 
 func (w *LinkWatch) addressChanged(a assigned, removed bool) bool {
-	if slices.ContainsFunc(w.addresses.Wanted(), func(v spec.Address) bool { return a.ip == v.Addr || a.ip == spec.GroupOf(v.MAC) }) {
+	if slices.ContainsFunc(w.addresses.Wanted(), func(v spec.Address) bool {
+		return !v.Absent() && (a.ip == v.Addr || a.ip == spec.GroupOf(v.MAC))
+	}) {
 		return removed
 	}
 	for name, state := range w.states {

@@ -43,7 +43,7 @@ func (t *Tables) findNFTables() error {
 // findFeatures first tries all together. Most kernels have them, and a kernel waits for its processors
 // whenever it takes a transaction back: clients may wait for this agent, which has crashed before.
 func (t *Tables) findFeatures(served bool) features {
-	all := append(requiredFeatures(), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), sampleFeature(), renewalFeature())
+	all := append(slices.Concat(requiredFeatures(), writeFeatures()), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), sampleFeature(), renewalFeature())
 	queue := spec.QueueNone
 	if served && release(5, 16) { // only saves time: an older kernel mostly lacks some of the others
 		queue = firstQueue(func(q feature) bool { return t.seeTogether(append(all, q)) })

@@ -3,8 +3,7 @@ package rules
 import (
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/google/nftables"
@@ -20,7 +19,21 @@ func (t *Tables) Probe(services []spec.Service) []spec.Finding {
 	for _, f := range requiredFeatures() {
 		findings = append(findings, t.probe(f))
 	}
-	findings = append(findings, t.probeQueue(), t.probeRenewal(), t.probeOptional(egressFeature(),
+	shares := slices.ContainsFunc(services, func(s spec.Service) bool { return !s.Single })
+	if shares || len(services) == 0 {
+		for _, f := range writeFeatures() {
+			found := t.probe(f)
+			if found.Severity == spec.Fail {
+				found.Fix += "; or give the services active: one, which does not need it"
+			}
+			if found.Severity == spec.Fail && !shares { // a node that joins does not know its services yet
+				found.Severity = spec.Warn
+			}
+			findings = append(findings, found)
+		}
+		findings = append(findings, t.probeQueue())
+	}
+	findings = append(findings, t.probeRenewal(), t.probeOptional(egressFeature(),
 		"a node without a lease may still reply for servers in containers, if a flowtable or IPVS sends their packets past the firewall"),
 		t.probeOptional(logFeature(), "the agent's sockets cost time for every frame that the node accepts"),
 		t.probeOptional(sampleFeature(), "the node does not notice that its clients' handshakes fail"),
@@ -116,8 +129,6 @@ func requiredFeatures() []feature {
 	buckets := set{name: "buckets", key: nftables.TypeMark, size: 16}
 	lease := set{name: slotA.lease(), key: nftables.TypeEtherType, timeout: true}
 	index := set{name: setIndex, key: concatenated(nftables.TypeMark, nftables.TypeMark)}
-	mac := net.HardwareAddr{1, 0, 0x5e, 1, 2, 3}
-	advertised := neighbourMessage(advertisement, targetMAC, netip.IPv6Unspecified())
 	return []feature{
 		{name: "nf_tables netdev ingress", needs: "Linux 4.2 with CONFIG_NF_TABLES_NETDEV",
 			uses: withHook(netdev, *nftables.ChainHookIngress, "lo")},
@@ -139,9 +150,5 @@ func requiredFeatures() []feature {
 			uses: withRules(inet, nil, when(ctStatusConfirmed(), accept()))},
 		{name: "nf_tables IPv6 extension headers", needs: "Linux 4.11",
 			uses: withRules(netdev, nil, when(isIP(netdev, true), fragment(true), accept()))},
-		{name: "nf_tables payload write with checksum", needs: "Linux 4.5",
-			uses: withRules(inet, nil, when(isIP(inet, true), advertised, setNeighbourMAC(mac)))},
-		{name: "nf_tables ARP payload write", needs: "Linux 4.5",
-			uses: withRules(arp, nil, when(arpSource(netip.IPv4Unspecified()), setARPSource(mac), accept()))},
 	}
 }

@@ -69,7 +69,7 @@ func (t *Tables) UseRelay(links map[string]spec.RelayLink) error {
 
 // probeRelay has a finding for each unicast service.
 func (t *Tables) probeRelay(services []spec.Service) (findings []spec.Finding) {
-	services = slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return !s.Relay.Unicast })
+	services = slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return !s.Relay.Unicast || s.Single })
 	if len(services) == 0 {
 		return nil
 	}

@@ -25,7 +25,7 @@ func arpTable(all []spec.Address) table {
 			continue
 		}
 		last := when(setARPSource(a.MAC), accept())
-		if a.Relay().Unicast { // the kernel announces all its addresses after a bond's failover or a migration (rule U7)
+		if a.Relay().Unicast || a.Single() { // the kernel announces all its addresses after a bond's failover or a migration (rule U7)
 			last = dropped("only the entry's agent announces", isARPRequest())
 		}
 		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: []rule{dropped("other interface", outNot(a.Interface)), last}})

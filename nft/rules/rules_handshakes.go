@@ -73,12 +73,15 @@ func sampleRules(s spec.Service) []rule {
 // refusalRules log resets and ICMP errors on their way out: they leave no trace in conntrack. Nor does a
 // firewall behind conntrack that drops the client's ACK, but then the server repeats its SYN-ACK.
 func refusalRules(v6 bool) []rule {
-	reset := clause{"tcp flags & rst == rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagRST), equal(flagRST)}}
 	return []rule{
-		when(isIP(inet, v6), isTCP(), reset, isSampled(dest(), v6), jump(chainSighting)),
+		when(isIP(inet, v6), isTCP(), isReset(), isSampled(dest(), v6), jump(chainSighting)),
 		when(isIP(inet, v6), isTCP(), isSYNACK(), ctStatusAssured(), isSampled(dest(), v6), jump(chainSighting)),
 		when(icmpError(v6), jump(chainSighting)),
 	}
+}
+
+func isReset() clause {
+	return clause{"tcp flags & rst == rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagRST), equal(flagRST)}}
 }
 
 func isSampled(client end, v6 bool) clause {

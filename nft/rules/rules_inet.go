@@ -33,7 +33,7 @@ func inetTable(all []spec.Address, by means) table {
 	straight := few(all)
 	if straight {
 		for _, a := range all {
-			in, out = append(in, ownRules(a, by, dest().is(a.Addr))...), append(out, knownRule(isIP(inet, a.Addr.Is6()), source().is(a.Addr)))
+			in, out = append(in, ownRules(a, by, dest().is(a.Addr))...), append(out, knownRule(a, isIP(inet, a.Addr.Is6()), source().is(a.Addr)))
 		}
 	}
 	in = slices.Concat(in, []rule{when(fromLoopback(), accept())}, t.byAddress(mapTo, dest(), all, chainAddress), peerAdverts(all))
@@ -72,7 +72,7 @@ const afterNAT nftables.ChainPriority = 150
 func peerAdverts(all []spec.Address) []rule {
 	var rules []rule
 	for _, a := range all {
-		if !a.Addr.Is6() {
+		if !a.Addr.Is6() || a.Single() { // a standby's programs are clients
 			continue
 		}
 		match := []clause{isIP(inet, true), neighbourMessage(advertisement, targetMAC, a.Addr), hasNeighbourMAC(a.MAC)}
@@ -204,9 +204,9 @@ func ownRules(a spec.Address, by means, at ...clause) []rule {
 }
 
 // knownRule does the same for packets that leave: those that neither begin nor refuse a connection.
-func knownRule(at ...clause) rule {
+func knownRule(a spec.Address, at ...clause) rule {
 	plain := clause{"tcp flags ! syn,rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST), equal(0)}}
-	return when(append(at, isTCP(), plain, protocolIn(setLease), accept())...)
+	return when(slices.Concat(at, isActive(a), []clause{isTCP(), plain, protocolIn(setLease), accept()})...)
 }
 
 // aloneChain is for packets that came by another interface than the service's. Only this node hears
@@ -240,10 +240,13 @@ func errorChain() chain {
 func answerChains(a spec.Address, by means, withKnown bool) []chain {
 	var rules []rule
 	if withKnown {
-		rules = append(rules, knownRule())
+		rules = append(rules, knownRule(a))
 	}
 	rules = append(rules, when(forwarded(), ctStatusNoDNAT(), accept()).because("another node's answer"))
 	rules = append(append(rules, guestRules(a)...), when(jump(chainLease)))
+	if a.Single() {
+		return []chain{{name: chainFrom(a.Addr), rules: append(rules, singleAnswers(a, by)...)}}
+	}
 	if a.Addr.Is6() && a.Relay().Unicast {
 		rules = append(rules, ownNeighbourRules(a, by)...)
 	} else if a.Addr.Is6() {

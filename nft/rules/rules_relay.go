@@ -51,7 +51,7 @@ func fromClient(ifname string) []clause {
 // relayRules are the first rules for frames to an address. Frames to the cluster MAC are never relayed: all
 // nodes have them (rule U1).
 func relayRules(a spec.Address, by means) []rule {
-	if !a.Relay().On() || by.cannotRelay {
+	if !a.Relay().On() || a.Single() || by.cannotRelay {
 		return nil
 	}
 	return []rule{
@@ -86,7 +86,7 @@ func (t *table) addRelay(r relay, by means) {
 			t.chains = append(t.chains, entryChain(a))
 		}
 	}
-	if by.cannotRelay {
+	if r.addresses = slices.DeleteFunc(r.addresses, spec.Address.Single); by.cannotRelay || len(r.addresses) == 0 {
 		return
 	}
 	for _, a := range r.addresses {
@@ -229,7 +229,7 @@ func entryChain(a spec.Address) chain {
 // ARP would do, but a switch may answer that from its cache. The mark keeps the frame from returning again.
 func leaseQuestionRules(a spec.Address, by means) []rule {
 	r, v6 := relayOn(a.Interface, []spec.Address{a}, by), a.Addr.Is6()
-	if !r.Unicast || len(r.Peers) != 1 || by.cannotRelay {
+	if !r.Unicast || len(r.Peers) != 1 || a.Single() || by.cannotRelay {
 		return nil
 	}
 	asks := []clause{isIP(netdev, v6), isLeaseQuestion(), noCopy(v6), isEthernet(), etherSource(), inSet(setNodes(a.Interface))}

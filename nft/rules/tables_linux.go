@@ -35,6 +35,7 @@ type Tables struct {
 	// seenFeatures were there when the tables were opened. What is missing may come later, by a module.
 	seenFeatures []feature
 	hasNAT       func() bool
+	cannotShare  func() error
 
 	conn     *conn.NFTables // for maps
 	counters *conn.NFTables // for counters, whose lists are long
@@ -75,6 +76,7 @@ func New(log *slog.Logger, ns *conn.Namespace, lease time.Duration, served bool)
 	}
 	t.can = t.findFeatures(served)
 	t.hasNAT = sync.OnceValue(func() bool { return t.try(redirectFeature()) == nil })
+	t.cannotShare = sync.OnceValue(t.tryWrites)
 	t.KernelLease.begin(ns, tick, t.missing(renewalFeature()))
 	return t, nil
 }

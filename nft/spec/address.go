@@ -20,6 +20,12 @@ type Address struct {
 	Services []Service
 }
 
+// Single reports whether one node at a time has the address.
+func (a Address) Single() bool { return len(a.Services) > 0 && a.Services[0].Single }
+
+// Absent reports whether that is not this node.
+func (a Address) Absent() bool { return a.Single() && a.Services[0].Absent }
+
 // Addresses groups services by address. The services of an address must have the same interface and
 // MAC, and different ports.
 func Addresses(services []Service) ([]Address, error) {

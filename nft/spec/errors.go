@@ -66,3 +66,6 @@ func (e *UnsupportedError) Unwrap() error { return e.Err }
 
 // Is makes the error an errors.ErrUnsupported.
 func (e *UnsupportedError) Is(target error) bool { return target == errors.ErrUnsupported }
+
+// ErrCannotShare is why a node in a user namespace serves only services with one active node.
+var ErrCannotShare = errors.New("this node can only serve with active: one")

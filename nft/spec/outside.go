@@ -21,13 +21,17 @@ const (
 	GatewaySilent
 )
 
-// OnePerNetwork returns the first address of each interface and IP version.
+// OnePerNetwork returns the first address of each interface and IP version. One that all nodes have goes before
+// one with a single node, because every kernel can be asked for it.
 func OnePerNetwork(all []Address) []Address {
 	var first []Address
 next:
 	for _, a := range all {
-		for _, b := range first {
+		for i, b := range first {
 			if a.Interface == b.Interface && a.Addr.Is6() == b.Addr.Is6() {
+				if b.Single() && !a.Single() {
+					first[i] = a
+				}
 				continue next
 			}
 		}

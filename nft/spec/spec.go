@@ -99,6 +99,10 @@ type Service struct {
 	ClosesOthers bool
 	// Main makes the service decide about those ports, in place of the address's first service by name.
 	Main bool
+
+	// Single says that one node at a time has the address, so no packet is relayed or rewritten (rule O3). The
+	// address has no other service. Absent: this node has only its rules (rule O1).
+	Single, Absent bool
 }
 
 // Opening returns the buckets in which flows may begin on this node.
@@ -130,7 +134,8 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 		switch {
 		case s.Name != b.Name, s.Address != b.Address, s.Interface != b.Interface, !bytes.Equal(s.MAC, b.MAC), s.Hash != b.Hash,
 			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew,
-			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, s.Main != b.Main, !s.Relay.sameRules(b.Relay):
+			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, s.Main != b.Main, !s.Relay.sameRules(b.Relay),
+			s.Single != b.Single, s.Absent != b.Absent:
 			return nil, false
 		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay),
 			!s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
@@ -149,6 +154,9 @@ func (rs Ruleset) Structure() string {
 		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers)
 		if s.Main {
 			fmt.Fprintln(&out, "main")
+		}
+		if s.Single {
+			fmt.Fprintln(&out, "single", s.Absent)
 		}
 		if r := s.Relay; r.On() {
 			fmt.Fprintln(&out, "relay", r.Self, r.Peers, r.Unicast)

@@ -1,0 +1,60 @@
+package rules
+
+// An address with one active node has the rules of a unicast one, without all that relays or rewrites a packet
+// (rule O3). Its kernel answers ARP and neighbour solicitations as for any other address.
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// isActive are the clauses that a packet from the address must match to leave the quick way.
+func isActive(a spec.Address) []clause {
+	if !a.Single() {
+		return nil
+	}
+	s := a.Services[0]
+	return []clause{isIP(inet, a.Addr.Is6()), bucketHash(s.Hash, dest(), a.Addr.Is6()), inSet(setOwn(s.Name))}
+}
+
+// singleAnswers let only resets leave a node that is not active. Its sockets may outlast its turn by a moment, and
+// would repeat old replies (rule O2).
+func singleAnswers(a spec.Address, by means) []rule {
+	s, v6 := a.Services[0], a.Addr.Is6()
+	var rules []rule
+	if by.sample {
+		rules = refusalRules(v6)
+	}
+	return slices.Concat(rules, []rule{when(isTCP(), isReset(), accept())}, byState(s, by, s.Hash, dest()),
+		[]rule{dropped("another node is active")})
+}
+
+// writeFeatures are what nodes need to share an address. Since Linux 7.1, user namespaces lack them.
+func writeFeatures() []feature {
+	mac := net.HardwareAddr{1, 0, 0x5e, 1, 2, 3}
+	advertised := neighbourMessage(advertisement, targetMAC, netip.IPv6Unspecified())
+	return []feature{
+		{name: "nf_tables payload write with checksum", needs: "Linux 4.5",
+			uses: withRules(inet, nil, when(isIP(inet, true), advertised, setNeighbourMAC(mac)))},
+		{name: "nf_tables ARP payload write", needs: "Linux 4.5",
+			uses: withRules(arp, nil, when(arpSource(netip.IPv4Unspecified()), setARPSource(mac), accept()))},
+	}
+}
+
+// CannotShare says why the kernel takes only the rules of services with one active node, or is nil. The error is
+// an ErrCannotShare.
+func (t *Tables) CannotShare() error { return t.cannotShare() }
+
+func (t *Tables) tryWrites() error {
+	if err := t.missing(writeFeatures()[0]); errors.Is(err, unix.EPERM) {
+		return fmt.Errorf("%w: %w", spec.ErrCannotShare, err)
+	}
+	return nil
+}

@@ -1,0 +1,53 @@
+package nft
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/hashmode"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// The server of a node that is no longer active still has its sockets. What it writes must not reach the client, and
+// the reset must.
+func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		db := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
+		db.Single, db.Hash.Buckets, db.Hash.Mode = true, 1, hashmode.SourceIP
+		self, err := p.NodeMAC(db.Interface)
+		nfttest.Must(t, err)
+		db.Relay = spec.Relay{Self: self, Unicast: true, Entry: true}
+		leased(t, p, 1, db)
+		target := netip.AddrPortFrom(db.Address, 80).String()
+		var ln net.Listener
+		w.Node.Do(func() { ln, err = net.Listen("tcp", target) })
+		nfttest.Must(t, err)
+		defer ln.Close()
+		client := w.dial("tcp", target)
+		server, err := ln.Accept()
+		nfttest.Must(t, err)
+		defer server.Close()
+
+		db.Own, db.Relay.Entry = hashmode.Set{}, false
+		nfttest.Must(t, p.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{db}}))
+		_, err = server.Write([]byte("committed"))
+		nfttest.Must(t, err)
+		if ended, err := p.ResetFlows([]spec.Service{db}, db.Name, hashmode.Range(0, 0)); ended != 1 || err != nil {
+			t.Errorf("%d connections were reset: %v", ended, err)
+		}
+		nfttest.Must(t, client.SetReadDeadline(time.Now().Add(10*time.Second)))
+		// The reset is ahead of what the client has got, so the client may ask again first.
+		if n, err := client.Read(make([]byte, 16)); n > 0 || !errors.Is(err, unix.ECONNRESET) {
+			t.Errorf("the client reads %d bytes: %v", n, err)
+		}
+	})
+}
