@@ -26,7 +26,7 @@ const pathCanRelay = "/v1/can-relay"
 func (s *server) askedAll(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
 	var unicast []cluster.Definition
 	for _, c := range p.Changes {
-		if d := c.Definition; d != nil && d.MACMode == cluster.MACModeUnicast && (c.Was == nil || c.Was.MACMode != d.MACMode) {
+		if d := c.Definition; d != nil && relays(d) && (c.Was == nil || !relays(c.Was)) {
 			unicast = append(unicast, *d)
 		}
 	}
@@ -58,6 +58,8 @@ func (s *server) askedAll(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
 	p.Refused = strings.Join(why, "; ")
 	return p
 }
+
+func relays(d *cluster.Definition) bool { return d.MACMode == cluster.MACModeUnicast && !d.OneActive() }
 
 // canRelay lists the faults that this node would have with unicast services, and has not without that mode.
 func (s *server) canRelay(_ context.Context, wanted []cluster.Definition) (faults []netcheck.Finding, _ error) {

@@ -61,6 +61,8 @@ type Config struct {
 	DataDir string
 	// Children starts the programs of hooks.
 	Children *subprocess.Runner
+	// RoleHook takes the place of the program of on_role, if it is not nil.
+	RoleHook handoff.RoleHook
 	// Page writes the status page.
 	Page web.Page
 	// Load measures this node's load. Nil: that of the machine.

@@ -4,6 +4,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/idle"
 	"earshot/coordinator/protocol"
@@ -56,6 +58,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	c.hooks = hook.New(cfg.Node, cfg.Socket, cfg.Children, log)
 	c.hooks.Set(cfg.Hooks)
 	node.hooks = c.hooks
+	node.handoff.OnRole(cmp.Or[handoff.RoleHook](cfg.RoleHook, c.hooks), store.Newest)
 	reports := status.Config{
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
@@ -166,7 +169,10 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 		n.ready.SetAnswering(true)
 	}
 	n.ready.SetFile(next.Services, n.cfg.File.StartChecks)
-	c.hooks.Set(next.Hooks)
+	sameRole := c.hooks.RoleIs(next.Hooks)
+	if c.hooks.Set(next.Hooks); !sameRole {
+		n.handoff.TellRoles()
+	}
 	n.ready.FollowWeight(next.Weight)
 	n.handoff.SetInitial(next.Initial)
 	n.handoff.SetInterfaces(next.Services)

@@ -15,6 +15,7 @@ func (c *Coordinator) Leave(ctx context.Context) {
 		c.await(ctx, func() bool { return !c.node.handoff.Guarded() })
 	}
 	c.awaitReleases(ctx)
+	c.awaitRoles(ctx)
 	if c.node.cfg.Timing.RestartLease > 0 {
 		if err := c.node.holder.TakeRestartLease(ctx); err != nil {
 			c.node.log.Warn("stopping without a restart lease: this node stops serving", "error", err)
@@ -65,4 +66,11 @@ func (c *Coordinator) awaitTakeovers(ctx context.Context) {
 // the packets about which it gets no answer.
 func (c *Coordinator) awaitQuestions(ctx context.Context) {
 	protocol.Pause(ctx, time.Until(c.node.handoff.AskedUntil()))
+}
+
+// awaitRoles gives a change of the active node a moment. Otherwise clients wait for the next process.
+func (c *Coordinator) awaitRoles(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	c.awaitWithQuorum(ctx, func() bool { return !c.node.handoff.Changing() })
 }

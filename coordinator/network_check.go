@@ -136,8 +136,10 @@ func (c *networkCheck) takePart(ctx context.Context, r testRequest) (netcheck.Re
 	}
 	services := c.handoff.Services()
 	report.Problems = warning.Texts(c.warnings())
-	report.Heard = c.cfg.NetworkTest.Exchange(ctx, spec.TestRequest{Node: c.cfg.Node, Nonce: r.Nonce, Window: r.Window, Services: services})
-	report.Relayed = c.relayResults(services)
+	shared := slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return s.Single }) // the others need no flooding and no relay
+	report.Heard = c.cfg.NetworkTest.Exchange(ctx, spec.TestRequest{Node: c.cfg.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
+	report.Relayed = c.relayResults(shared)
+	report.Findings = c.roleFindings()
 	links.Wait()
 	for _, f := range c.cfg.NetworkTest.Probe(services) {
 		if f.Severity != spec.OK {
@@ -163,4 +165,19 @@ func (c *networkCheck) tryLinks(ctx context.Context) []netcheck.Link {
 		links = append(links, l)
 	}
 	return links
+}
+
+// roleFindings name the services whose check may wait for the server that on_role would start.
+func (c *networkCheck) roleFindings() (all []netcheck.Finding) {
+	st := c.store.State()
+	_, byCheck := c.ready.NotReady()
+	for _, name := range st.ServiceNames() {
+		if _, fails := byCheck[name]; fails && st.Services[name].OneActive() && st.RejectsFlows(name) && c.hooks.HasRole() {
+			all = append(all, netcheck.FromKernel(spec.Finding{
+				Service: name, Severity: spec.Warn, What: "no node passes its check, so on_role makes none active",
+				Fix: "use a check that passes on a standby: one of the server that on_role starts never does",
+			}))
+		}
+	}
+	return all
 }

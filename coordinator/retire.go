@@ -48,10 +48,25 @@ func (c *Coordinator) Stop(ctx context.Context) {
 		return c.allBuckets(st, func(s cluster.Slot) bool { return c.gaveAway(s) || plan.WaitsForRestart(st, s) != "" },
 			func(n cluster.Node) bool { return !n.Restarting() })
 	})
+	c.resign(ctx)
 	leaving, cancel := context.WithTimeout(ctx, stepTime)
 	defer cancel()
 	c.Leave(leaving)
 }
+
+// resign ends this node's active roles in order, so that no server that on_role has started is left behind.
+func (c *Coordinator) resign(ctx context.Context) {
+	c.node.handoff.Resign()
+	stopping, cancel := context.WithTimeout(ctx, c.RoleTime()+stepTime)
+	defer cancel()
+	c.await(stopping, c.node.handoff.Resigned)
+	telling, cancel := context.WithTimeout(ctx, stepTime)
+	defer cancel()
+	c.awaitWithQuorum(telling, func() bool { return !c.node.handoff.Changing() })
+}
+
+// RoleTime is how long the end of the agent may have to wait for the hook on_role.
+func (c *Coordinator) RoleTime() time.Duration { return c.hooks.RoleTime() }
 
 // drain ends all flows of a node that has said why it leaves.
 func (c *Coordinator) drain(ctx context.Context) {
@@ -59,6 +74,7 @@ func (c *Coordinator) drain(ctx context.Context) {
 	defer cancel()
 	c.awaitReason(draining)
 	c.awaitWithQuorum(draining, c.all(c.gaveAway))
+	c.resign(ctx)
 	leading, cancel := context.WithTimeout(ctx, stepTime)
 	defer cancel()
 	c.handOverLead(leading)

@@ -48,7 +48,7 @@ func (s *server) askSenders(ctx context.Context, r api.SendersRequest) (found []
 func (s *server) senders(ctx context.Context, _ struct{}) (all []api.Sender, _ error) {
 	watch, sees := s.cfg.NetworkTest.(senderWatch)
 	addresses, _ := spec.Addresses(s.handoff.Services()) // the cluster has accepted them
-	if addresses = slices.DeleteFunc(addresses, func(a spec.Address) bool { return !a.Relay().On() }); !sees || len(addresses) == 0 {
+	if addresses = slices.DeleteFunc(addresses, func(a spec.Address) bool { return !a.Relay().On() || a.Single() }); !sees || len(addresses) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendersTime)

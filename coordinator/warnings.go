@@ -16,8 +16,11 @@ import (
 func (n *thisNode) warnings() []warning.Warning {
 	st := n.store.State()
 	all := n.handoff.Warnings()
-	notReady, _ := n.ready.NotReady()
+	notReady, byCheck := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
+		if _, standsBy := byCheck[service]; standsBy && st.Services[service].OneActive() && !st.RejectsFlows(service) {
+			continue // a replica fails the check of a primary (rule O4)
+		}
 		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) {
 			all = append(all, warning.Unfit(service, why))
 		}

@@ -86,7 +86,7 @@ func (a *app) completeMove(cmd *cobra.Command, args []string, begun string) ([]s
 	if len(args) == 0 {
 		return a.completeServices(cmd, args, begun)
 	}
-	return a.completeNodes(2)(cmd, args, begun)
+	return a.completeNodes(min(len(args), 2))(cmd, args, begun)
 }
 
 // fixedCompletion completes a flag with one of some words.

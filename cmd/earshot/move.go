@@ -15,19 +15,27 @@ import (
 func (a *app) moveCommand() *cobra.Command {
 	var unpin bool
 	cmd := &cobra.Command{
-		Use:   "move SERVICE BUCKETS NODE",
-		Short: "Move buckets to a node and pin them there",
+		Use:   "move SERVICE [BUCKETS] NODE",
+		Short: "Move buckets or the active role to a node, and pin them there",
 		Long: `Move buckets of a service to a node and pin them there: they stay as long as the node
-runs and is in. With --unpin the cluster may move them again.`,
+runs and is in. With --unpin the cluster may move them again.
+
+A service with "active: one" needs no BUCKETS. The command returns when NODE is its active
+node. After an outage, NODE takes the role back until you unpin the service.`,
 		Example: `  earshot move web 7 n2
   earshot move web 0-63,100 n2
-  earshot move --unpin web 0-63,100`,
+  earshot move --unpin web 0-63,100
+  earshot move db n2
+  earshot move --unpin db`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if unpin && len(args) != 2 {
+			if unpin && len(args) != 2 && len(args) != 1 {
 				return fmt.Errorf("--unpin needs SERVICE BUCKETS, not %d arguments", len(args))
 			}
-			if unpin {
+			if unpin || len(args) == 2 && !isBuckets(args[1]) {
 				return nil
+			}
+			if len(args) == 1 {
+				return fmt.Errorf("NODE is missing: earshot %s", cmd.Use)
 			}
 			return byUse(cmd, args)
 		},
@@ -35,6 +43,12 @@ runs and is in. With --unpin the cluster may move them again.`,
 	}
 	cmd.Flags().BoolVar(&unpin, "unpin", false, "let the cluster move the buckets again (without NODE)")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		if len(args) == 1 {
+			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), "")
+		}
+		if len(args) == 2 && !unpin {
+			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), typed.Word(args[1]))
+		}
 		// Only the agent knows how many buckets the service has.
 		buckets, err := typed.Buckets(args[1], hashmode.MaxBuckets)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strings"
 
 	"earshot/coordinator"
@@ -36,6 +37,8 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 		switch {
 		case s.Change == coordinator.ChangeRemoved:
 			fmt.Fprintln(w, "  its open flows break")
+		case s.Moves && slices.Contains(s.Keys, api.KeyChange{Key: "active", From: cluster.ActiveAll, To: cluster.ActiveOne}):
+			fmt.Fprintln(w, "  one node becomes the active one; all open connections are reset")
 		case s.Moves:
 			fmt.Fprintln(w, "  all its buckets are handed over; open flows stay where they are")
 		}

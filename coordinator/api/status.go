@@ -163,6 +163,9 @@ type ServiceStatus struct {
 	MACMode string `json:"mac_mode,omitempty"`
 	// Entry is the node to whose MAC the clients of a unicast address send.
 	Entry string `json:"entry,omitempty"`
+	// Active is "one" if one node at a time serves, and ActiveNode is that node. There is none during a move.
+	Active     string `json:"active,omitempty"`
+	ActiveNode string `json:"active_node,omitempty"`
 	// Verdict says whether its clients are served.
 	Verdict Verdict `json:"verdict,omitzero"`
 }
@@ -199,7 +202,17 @@ type ShareStatus struct {
 	HeldMS    int64  `json:"held_ms,omitempty"`
 	// Why says in words why the node gets no buckets.
 	Why string `json:"why,omitempty"`
+	// Role is one of the words below, in a service with one active node. A node that cannot take part has none.
+	Role string `json:"role,omitempty"`
 }
+
+// The roles in a service with one active node.
+const (
+	RoleActive   = "active"
+	RoleStandby  = "standby"
+	RoleStopping = "stopping" // it was active, and the next one waits for it
+	RoleStarting = "starting" // it is the next one
+)
 
 // Which says which node answers a client.
 type Which struct {

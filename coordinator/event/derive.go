@@ -158,10 +158,22 @@ func (d *derivation) shares() {
 		}
 	}
 	each(func(service, node string, was, is Share) {
+		if d.before.Services[service].Definition.OneActive() {
+			if !was.Open.Empty() && is.Open.Empty() {
+				d.add(Event{Type: Standby, Node: node, Service: service, Reason: d.whyLost(service, node)})
+			}
+			return
+		}
 		d.addBuckets(Lose, service, node, d.minus(service, was.Open, is.Open), d.whyLost(service, node))
 		d.addBuckets(Drain, service, node, d.minus(service, is.Drain, was.Drain), "")
 	})
 	each(func(service, node string, was, is Share) {
+		if d.after.Services[service].Definition.OneActive() {
+			if !is.Open.Empty() && (was.Open.Empty() || !d.before.Services[service].Definition.OneActive()) {
+				d.add(Event{Type: Active, Node: node, Service: service})
+			}
+			return
+		}
 		d.addBuckets(Gain, service, node, d.minus(service, is.Open, was.Open), "")
 		if !d.rehashed(service) { // otherwise its flows go on in buckets of other numbers
 			d.addBuckets(Drained, service, node, was.Drain.Minus(is.Drain), "")

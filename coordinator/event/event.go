@@ -77,6 +77,9 @@ const (
 	Drained Type = "drained"
 	// Entry: the node is the new entry of the unicast address in Subject.
 	Entry Type = "entry"
+	// Active: the node is the one that serves a service with `active: one`. Standby: it is so no longer.
+	Active  Type = "active"
+	Standby Type = "standby"
 )
 
 // Types lists all types that listeners get, in the order of the documentation.
@@ -84,7 +87,7 @@ func Types() []Type {
 	return []Type{
 		Join, Leave, Fail, Stop, Back, Out, In, Sick, Well, Leader,
 		Quorum, NoQuorum, Lease, NoLease, Survive, Survived,
-		Define, Change, Remove, Gain, Lose, Drain, Drained, Entry,
+		Define, Change, Remove, Gain, Lose, Drain, Drained, Entry, Active, Standby,
 		Repair, Warning, Cleared, Reload, Missed,
 	}
 }
@@ -123,6 +126,8 @@ type Event struct {
 	Code     string `json:"code,omitempty"`
 	Severity string `json:"severity,omitempty"`
 	Subject  string `json:"subject,omitempty"`
+	// Role is "active" or "standby", for the hook on_role alone.
+	Role string `json:"role,omitempty"`
 	// Undo reverts the change of a service. It is a pointer, so that events stay comparable.
 	Undo *Command `json:"undo,omitempty"`
 }

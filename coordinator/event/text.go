@@ -31,6 +31,8 @@ var texts = map[Type]string{
 	Drain:    "{node} is draining {buckets}",
 	Drained:  "{node} finished draining {buckets}",
 	Entry:    "{node} is the entry node of {subject}",
+	Active:   "{node} is the active node of {service}",
+	Standby:  "{node} is no longer active for {service}",
 	Repair:   "{node} repaired rules or addresses that another program had changed",
 	Warning:  "warning",
 	Cleared:  "resolved",

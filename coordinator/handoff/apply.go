@@ -24,9 +24,10 @@ type applier struct {
 	departing  departing
 	entries    entries
 	announcer  *announcer
+	posts      posts
 
 	drifted chan struct{} // another program changed our tables
-	moved   chan struct{} // a service has another interface
+	moved   chan struct{} // a service has another interface, or a post another stage
 	claims  chan claim
 	claimed *cluster.State // the node answers every client by this state; nil: it follows the map
 
@@ -97,6 +98,7 @@ func (a *applier) bring(st *cluster.State) error {
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
 		busy:  a.departing.look(st, a.Node, known, a.opened, now),
 	})
+	drained, entered := a.overPosts(st, drained)
 	ended, lost := a.drains.ends.of(st, a.Node)
 	if lost.any() {
 		a.cleaner.lose(drained, lost)
@@ -120,6 +122,7 @@ func (a *applier) bring(st *cluster.State) error {
 			a.installs.AddTime(time.Since(now))
 		}
 	}
+	entered()
 	a.opened.decidable = decidable // the news of a release alone changes no set
 	a.publish(st, now)
 	a.announcer.note(st, want) // before a lease may come, with which the node announces

@@ -43,17 +43,24 @@ func (a *applier) answerAll() error {
 		if v := a.claimed.Services[s.Name]; v.QuorumLoss == cluster.QuorumLossSurvive && v.Allows(a.Node) {
 			s.Own = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
 		}
-		if s.Relay.Unicast { // rule U8
+		if s.Single {
+			if notReady, _ := a.Readiness.NotReady(); notReady[s.Name] != "" { // no leader enters that (rule O4)
+				s.Own = hashmode.Set{}
+			}
+		} else if s.Relay.Unicast { // rule U8
 			s.Relay.Entry, s.Relay.Sole = !s.Own.Empty(), map[spec.NodeMAC]hashmode.Set{s.Relay.Self: s.Own}
 		}
 		want.Services[i] = s
 	}
+	want, entered := a.overPosts(a.claimed, want)
 	if a.told && reflect.DeepEqual(want, a.last) {
+		entered()
 		return nil
 	}
 	if err := a.tell(want); err != nil {
 		return err
 	}
+	entered()
 	if a.opened.open == nil { // what an earlier process opened is not to be seen any more
 		a.opened = openBuckets{}
 		a.progress.applied.Store(0)

@@ -48,6 +48,9 @@ func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 			// wait for its release (rule P14). It returns with this map or a newer one (rule P3).
 			share = Share{}
 		}
+		if v.OneActive() {
+			share = soleShare(st, v, node, share)
+		}
 		// The same frame reaches all nodes, but not at the same time. So in a fresh bucket the
 		// former owner may have answered a packet that arrives here only now (rule P24).
 		var fresh hashmode.Set
@@ -61,7 +64,8 @@ func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 		s.TakingOver = hashmode.UnionOf(share[TakingOver], fresh)
 		s.Relay = relayOf(st, v, node, k.macs[s.Address])
 		s.Relay.Entry = s.Relay.Unicast && k.entry[s.Address]
-		s.Refuse = st.RejectsFlows(name)
+		// The refusal of all nodes ends before the buckets have left those that still fail.
+		s.Refuse = s.MayRefuse && (st.RejectsFlows(name) || k.opened.refuses[name] && !st.Eligible(name)[node])
 		if to := st.RedirectTarget(node, name); to != "" {
 			s.RedirectTo = st.Nodes[to].Address()
 		}
@@ -82,7 +86,8 @@ func onlyHeld(st *cluster.State, node string, services []spec.Service) []spec.Se
 	}
 	held := map[netip.Addr]bool{}
 	for _, s := range services {
-		held[s.Address] = held[s.Address] || st.Services[s.Name].Allows(node) || !s.Heard().Empty()
+		held[s.Address] = held[s.Address] || st.Services[s.Name].Allows(node) || !s.Heard().Empty() ||
+			s.Single && hasRole(st.Services[s.Name].Map.At(0), node)
 	}
 	return slices.DeleteFunc(services, func(s spec.Service) bool { return !held[s.Address] })
 }
@@ -91,8 +96,9 @@ func onlyHeld(st *cluster.State, node string, services []spec.Service) []spec.Se
 func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 	s := spec.Service{
 		Name: d.Name, Address: d.Address.Addr(), Interface: d.Interface, MAC: d.HardwareAddr(), Hash: hash,
-		MayRefuse: d.Fallback == cluster.FallbackRefuse, CountNew: d.Balance == cluster.BalanceLoad,
+		MayRefuse: d.Fallback == cluster.FallbackRefuse && !d.OneActive(), CountNew: d.Balance == cluster.BalanceLoad,
 		Relay:       spec.Relay{Unicast: d.MACMode == cluster.MACModeUnicast},
+		Single:      d.OneActive(),
 		MayRedirect: d.LocalClients == cluster.LocalClientsRedirect, ClosesOthers: d.OtherPorts == cluster.OtherPortsClosed,
 	}
 	for _, text := range d.Ports {

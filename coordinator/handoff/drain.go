@@ -123,15 +123,20 @@ func (d *drainer) flowsLost(st *cluster.State, service string) bool {
 	return self.DropFlows || fails && st.Services[service].OnFail == cluster.OnFailCut || d.Readiness.FlowsLost(service)
 }
 
-// giveUp ends the drains whose flows are lost, without counting these.
+// giveUp ends the drains whose flows are lost, or get no time at all, without counting these.
 func (d *drainer) giveUp() {
 	st, released := d.Store.State(), d.progress.own().Released
 	due := d.askedUntil()
 	for name, v := range st.Services {
-		if !d.flowsLost(st, name) {
+		lost := d.flowsLost(st, name)
+		if v.OneActive() || !lost && v.Drain > 0 { // the former has no drain: see posts.go
 			continue
 		}
-		for moved, buckets := range byMove(v.Map, shareOf(v.Map, d.Node, nil)[Draining]) {
+		ending := shareOf(v.Map, d.Node, nil)[Draining]
+		if !lost {
+			ending = ending.Intersect(d.limits.over(v, time.Now()))
+		}
+		for moved, buckets := range byMove(v.Map, ending) {
 			if moved <= released {
 				d.ends.add(v, buckets, drainEnd{seen: released, due: due, open: true})
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -27,7 +28,7 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 			// An unreachable node cannot tell its clients. A client that sends nothing meanwhile
 			// can go on when the link is back.
 			if !d.Readiness.Unreachable(service) {
-				d.reset(service, buckets)
+				d.resetIn(d.byMap(d.Store.State()).Services, service, buckets)
 			}
 		}
 		d.ends.raise(closed, endClosed, endReset)
@@ -43,11 +44,11 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 	return next
 }
 
-// reset ends the connections that are left when a drain ends early or at its limit. A client that
+// resetIn ends the connections that are left when a drain ends early or at its limit. A client that
 // waits for an answer would otherwise wait for ever. And conntrack must not know the connection
 // when the bucket comes back: the client may have opened another one from the same port.
-func (d *drainer) reset(service string, buckets hashmode.Set) {
-	n, err := d.Kernel.ResetFlows(d.byMap(d.Store.State()).Services, service, buckets)
+func (d *drainer) resetIn(services []spec.Service, service string, buckets hashmode.Set) {
+	n, err := d.Kernel.ResetFlows(services, service, buckets)
 	if err != nil {
 		d.Log.Warn("cannot reset connections: the new owner will, when their clients send something", "service", service, "error", err)
 	}

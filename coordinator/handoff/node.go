@@ -90,6 +90,7 @@ type Node struct {
 	udp       udpMover
 	idle      idleMover
 	announcer announcer
+	posts     postKeeper
 }
 
 // New joins the parts. Nothing runs before Run.
@@ -118,6 +119,8 @@ func New(c Config) *Node {
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
 		drifted: make(chan struct{}, 1), moved: make(chan struct{}, 1), claims: make(chan claim),
 	}
+	n.applier.posts = posts{wake: make(chan struct{}, 1), all: map[string]*post{}}
+	n.posts = postKeeper{shared: n.shared, applier: &n.applier, drains: &n.drains}
 	n.counter = flowCounter{shared: n.shared, drains: &n.drains, turn: make(chan struct{}, 1)}
 	return n
 }
@@ -136,6 +139,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.drains.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
+	g.Go(func() error { return n.posts.run(ctx) })
 	g.Go(func() error { return n.announcer.run(ctx) })
 	g.Go(func() error { return n.shared.Kernel.Watch(ctx, n.applier.drift) })
 	return g.Wait()
@@ -178,7 +182,10 @@ func (n *Node) GiveUpFlows() {
 }
 
 // Announce tells the network where the shared addresses are. The node has just got its lease.
-func (n *Node) Announce() { n.applier.announce() }
+func (n *Node) Announce() {
+	n.applier.announce()
+	protocol.Signal(n.applier.posts.wake)
+}
 
 // AnnounceAgain does so if the node has a lease. The network may have missed the last announcement.
 func (n *Node) AnnounceAgain() { n.applier.announceAgain() }

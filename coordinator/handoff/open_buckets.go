@@ -23,6 +23,8 @@ type openBuckets struct {
 	// slots are the services' maps in which the slots of queued are as they were when this node became the
 	// owner.
 	slots map[string]cluster.Map
+	// refuses are the services whose new flows the kernel refuses. Only this process' maps are known.
+	refuses map[string]bool
 	// answered: the kernel has had a lease since it started. One without a lease has answered
 	// nobody, whatever buckets the maps in the log opened in it.
 	answered bool
@@ -30,8 +32,12 @@ type openBuckets struct {
 
 // openedBy is what a kernel with this ruleset does.
 func openedBy(rs spec.Ruleset) openBuckets {
+	refuses := map[string]bool{}
+	for _, s := range rs.Services {
+		refuses[s.Name] = s.Refuse
+	}
 	return openBuckets{
-		index:  rs.Index,
+		index: rs.Index, refuses: refuses,
 		open:   setsOf(rs, func(s spec.Service) hashmode.Set { return hashmode.UnionOf(s.Own, s.TakenOver) }),
 		own:    setsOf(rs, func(s spec.Service) hashmode.Set { return s.Own }),
 		queued: setsOf(rs, func(s spec.Service) hashmode.Set { return s.TakingOver }),

@@ -30,13 +30,13 @@ func relayOf(st *cluster.State, v cluster.Service, node string, self spec.NodeMA
 	if self != (spec.NodeMAC{}) {
 		macs[node] = self
 	}
-	r := spec.Relay{Self: macs[node], Unicast: v.Relay.Unicast}
+	r := spec.Relay{Self: macs[node], Unicast: v.Relay.Unicast || v.OneActive()}
 	if !r.On() {
 		return spec.Relay{}
 	}
 	r.Peers = slices.Compact(slices.SortedFunc(maps.Values(macs), spec.NodeMAC.Compare))
 	r.Peers = slices.DeleteFunc(r.Peers, func(mac spec.NodeMAC) bool { return mac == r.Self })
-	if r.Unicast && relaysByMap(st.Nodes[node]) {
+	if r.Unicast && !v.OneActive() && relaysByMap(st.Nodes[node]) {
 		r.Sole = soleBuckets(st, v.Map, macs)
 	}
 	return r

@@ -157,6 +157,9 @@ func (h *Hooks) run(ctx context.Context, c Config, e event.Event) string {
 		Args: passing(env, args), Env: env, Stdin: append(stdin, '\n'), Timeout: c.Timeout, MaxOutput: maxOutput,
 	})
 	words := []any{"hook", configKey(e.Type), "seq", e.Seq, "took", time.Since(began).Round(time.Millisecond)}
+	if e.Type == role {
+		words = append(words, "service", e.Service, "role", e.Role)
+	}
 	if output := strings.TrimSpace(string(result.Output)); output != "" {
 		words = append(words, "output", output, "cut", result.Cut)
 	}
@@ -183,6 +186,9 @@ func (h *Hooks) run(ctx context.Context, c Config, e event.Event) string {
 // environ has the event for the program; docs/config.md lists the variables.
 func (h *Hooks) environ(e event.Event) []string {
 	env := []string{"EARSHOT_SOCKET=" + h.socket, "EARSHOT_SELF=" + h.node}
+	if e.Type == role { // other hooks keep the agent's own variable of that name
+		env = append(env, "EARSHOT_ROLE="+e.Role)
+	}
 	for _, v := range []struct {
 		name  string
 		value any
@@ -204,7 +210,8 @@ func configKey(t event.Type) string { return "on_" + string(t) }
 func Names() map[string]event.Type {
 	names := map[string]event.Type{configKey(role): role}
 	for _, t := range event.Types() {
-		if t != event.Missed { // each event says itself what is missing after it
+		// Each event says itself what is missing after it. Only on_role can keep the order of stop and start.
+		if t != event.Missed && t != event.Active && t != event.Standby {
 			names[configKey(t)] = t
 		}
 	}

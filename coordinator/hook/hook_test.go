@@ -239,7 +239,7 @@ func TestHooksEndWithTheAgent(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	names := Names()
-	if names["on_gain"] != event.Gain || names["on_no_quorum"] != event.NoQuorum || names["on_role"] != role || len(names) != len(event.Types()) {
+	if names["on_gain"] != event.Gain || names["on_no_quorum"] != event.NoQuorum || names["on_role"] != role || len(names) != len(event.Types())-2 {
 		t.Errorf("%v", names)
 	}
 }

@@ -1,6 +1,59 @@
 package hook
 
-import "earshot/coordinator/event"
+import (
+	"context"
+	"slices"
+	"time"
 
-// role is the key of on_role among the commands. No event has this type.
+	"earshot/coordinator/event"
+	"earshot/internal/warning"
+)
+
+// role is the key of on_role among the commands. No listener gets an event of this type.
 const role event.Type = "role"
+
+// Role runs on_role for a service, and waits for its end. It reports whether the program has succeeded, or
+// there is none. The caller keeps the runs of a service in order.
+func (h *Hooks) Role(ctx context.Context, service string, active bool) bool {
+	h.mu.Lock()
+	c, failed := h.config, h.failed
+	h.mu.Unlock()
+	if len(c.Commands[role]) == 0 {
+		return true
+	}
+	e := event.Event{Type: role, Time: time.Now(), By: h.node, Node: h.node, Service: service, Role: string(event.Standby)}
+	if active {
+		e.Role = string(event.Active)
+	}
+	why := h.run(ctx, c, e)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	// A failed start is followed by a stop, whose success must not clear the warning.
+	subject := configKey(role) + "/" + service + "/" + e.Role
+	if key := event.Type(subject); why == "" {
+		delete(failed, key)
+	} else if failed[key].Text == "" {
+		failed[key] = warning.HookFailed.Of(subject, "hook %s failed for %s as %s: %s", configKey(role), service, e.Role, why)
+	}
+	return why == ""
+}
+
+// HasRole reports whether on_role is set.
+func (h *Hooks) HasRole() bool { return !h.RoleIs(Config{}) }
+
+// RoleIs reports whether on_role is the same in another config.
+func (h *Hooks) RoleIs(other Config) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Equal(h.config.Commands[role], other.Commands[role])
+}
+
+// RoleTime is how long it may take until on_role has been told a new role: the run before must end, too.
+func (h *Hooks) RoleTime() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.config.Commands[role]) == 0 {
+		return 0
+	}
+	return 2 * h.config.Timeout
+}

@@ -122,7 +122,8 @@ func (t *leaseTable) clientsWait(now time.Time, st *cluster.State, leader string
 			works[name] = !n.Failed && !notReady && !e.declaredDead && now.Before(protocol.Latest(e.until, t.heardBy(n)))
 			successor = successor || works[name] && n.In() && name != leader
 		}
-		if successor && v.Map.Any(func(slot cluster.Slot) bool { return !works[slot.Owner] }) {
+		// The next active node waits for the end of a drain, too (rule O2).
+		if successor && v.Map.Any(func(slot cluster.Slot) bool { return !works[slot.Owner] || v.OneActive() && len(slot.FormerOwners) > 0 }) {
 			return true
 		}
 	}

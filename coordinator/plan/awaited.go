@@ -3,6 +3,7 @@ package plan
 import (
 	"slices"
 
+	"earshot/coordinator/internal/active"
 	"earshot/raftstore/cluster"
 )
 
@@ -22,6 +23,10 @@ func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 			// Any node may relay the frames of any bucket (rule U4).
 			if run.Owner != node && !slices.Contains(run.FormerOwners, node) && !v.RelaysByMap(applied) {
 				continue
+			}
+			// With one active node, clients wait for each step of a move.
+			if v.OneActive() && (run.MovedAt > applied || had == nil || active.Node(had, name) != active.Node(st, name)) {
+				return true
 			}
 			if members || v.Remapped > applied || run.MovedAt > applied && !plainHandoff(st, had, name, run, node) {
 				return true

@@ -66,11 +66,12 @@ type Node struct {
 	stored *clusterChecks
 
 	mu          sync.Mutex
-	linkDown    map[string]string // why, by service; these five maps are never written to
+	linkDown    map[string]string // why, by service; these six maps are never written to
 	cutOff      map[string]string // by the segment test
 	unreachable map[string]string // both together
 	noRoute     map[string]string
 	handshakes  map[string]string
+	roleFailed  map[string]string
 	since       map[string]time.Time // the service is unreachable
 	leaving     string               // why this node is to get no new flows any more; empty while it stays
 	flowsLost   bool

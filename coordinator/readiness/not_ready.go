@@ -41,7 +41,7 @@ func (n *Node) unfit() (reasons map[string]string, fallback map[string]bool) {
 	st, verdicts, fallbacks, barred := n.verdicts()
 	n.mu.Lock()
 	reasons, keeps, leaving := maps.Clone(n.unreachable), !n.started || n.answering, n.leaving
-	noRoute := n.noRoute
+	noRoute, roleFailed := n.noRoute, n.roleFailed
 	n.mu.Unlock()
 	if reasons == nil {
 		reasons = map[string]string{}
@@ -49,6 +49,7 @@ func (n *Node) unfit() (reasons map[string]string, fallback map[string]bool) {
 	for service, why := range noRoute {
 		reasons[service] = cmp.Or(reasons[service], why)
 	}
+	maps.Copy(reasons, roleFailed)
 	maps.Copy(reasons, barred)
 	if n.cfg.Health == nil && len(verdicts) == 0 && leaving == "" {
 		return reasons, nil
@@ -145,6 +146,21 @@ func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
 // SetHandshakes takes in the services whose handshakes fail here and complete on other nodes. Their flows drain.
 func (n *Node) SetHandshakes(reasons map[string]string) {
 	n.setNetwork(func() { n.handshakes = reasons })
+}
+
+// cannotStart is why a node is not ready after its hook could not make it active.
+const cannotStart = "its hook on_role failed to make it active"
+
+// SetRoleFailed takes in whether the node waits because of that (rule R5).
+func (n *Node) SetRoleFailed(service string, failed bool) {
+	n.mu.Lock()
+	next := merged(n.roleFailed, map[string]string{service: cannotStart})
+	if !failed {
+		delete(next, service)
+	}
+	n.roleFailed = next
+	n.mu.Unlock()
+	n.changed(time.Now())
 }
 
 // LinkDown reports that SetUnreachable has named the service.

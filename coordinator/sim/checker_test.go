@@ -57,6 +57,9 @@ func placeOf(service string) int {
 	if len(service) == 1 {
 		return int(service[0]-'a') * fewBuckets
 	}
+	if service == "db" {
+		return webBuckets + dnsBuckets
+	}
 	return firstBucket[service]
 }
 
@@ -85,7 +88,7 @@ func maskWhere(rs spec.Ruleset, buckets func(spec.Service) hashmode.Set) uint64 
 
 // setOf has the buckets of one service that are in a mask.
 func setOf(name string, mask uint64) hashmode.Set {
-	first, count := placeOf(name), cmp.Or(map[string]int{"web": webBuckets, "dns": dnsBuckets}[name], fewBuckets)
+	first, count := placeOf(name), cmp.Or(map[string]int{"web": webBuckets, "dns": dnsBuckets, "db": 1}[name], fewBuckets)
 	set := hashmode.Set{}
 	for b := range count {
 		if mask&(1<<(first+b)) != 0 {
@@ -122,6 +125,10 @@ func (j *checker) update(i int, change func(*opening)) {
 			j.violate("I1: %s and %s both open buckets %016x (leases %v and %v, maps %d and %d)",
 				j.world.machines[i].name, j.world.machines[other].name, both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
 		}
+	}
+	if (o.mask|o.guarded)&dbBucket != 0 {
+		j.world.machines[i].servedDB.Store(o.index)
+		j.world.writers.serve(j.world.machines[i])
 	}
 	j.closeGaps(now, o)
 }

@@ -43,6 +43,7 @@ func (k *kernel) reboot() {
 	k.node.world.traffic.restart(k.node)
 	k.node.world.checker.update(k.node.i, func(o *opening) { o.mask, o.guarded, o.until = 0, 0, time.Time{} })
 	k.node.world.fabric.follow(k.node, spec.Ruleset{})
+	k.node.world.writers.change(k.node, func(w *writer) { *w = writer{} })
 }
 
 // answersAll reports whether the rules are those of a claim.
@@ -144,6 +145,7 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 		}
 	})
 	w.fabric.follow(k.kernel.node, rs)
+	w.writers.follow(k.kernel.node, rs)
 	w.traffic.follow(k.kernel.node, k.store.State(), rs)
 	return nil
 }
@@ -304,6 +306,3 @@ func (k kernelPort) XDP() (bool, error) { return false, nil }
 
 // Repairs: no other program changes the model.
 func (k kernelPort) Repairs() uint64 { return 0 }
-
-// ResetFlows finds none to end.
-func (k kernelPort) ResetFlows([]spec.Service, string, hashmode.Set) (int, error) { return 0, nil }

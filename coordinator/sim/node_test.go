@@ -32,6 +32,7 @@ type node struct {
 	witness bool
 	// shutsDown: its machine does. interrupted: it has been without a lease since, so its drain may have given up.
 	shutsDown, interrupted atomic.Bool
+	servedDB               atomic.Uint64 // the last map by which it has
 
 	mu   sync.Mutex
 	proc *process
@@ -76,7 +77,11 @@ func services(w *world) []cluster.Definition {
 	if w.commanded {
 		return []cluster.Definition{firstService(w)}
 	}
-	return []cluster.Definition{one("web", "192.0.2.20/24", webBuckets), one("dns", "192.0.2.21/24", dnsBuckets)}
+	all := []cluster.Definition{one("web", "192.0.2.20/24", webBuckets), one("dns", "192.0.2.21/24", dnsBuckets)}
+	if w.one {
+		all = append(all, oneActive(all[0]))
+	}
+	return all
 }
 
 // start starts the agent, unless it runs.
@@ -107,6 +112,7 @@ func (n *node) start() {
 	cfg.Services, cfg.Initial = n.file()
 	cfg.Load = idle{}
 	w.traffic.configure(n, &cfg)
+	w.configureOne(p, &cfg)
 	// Short times, so that every fault meets nodes on probation, and the cluster comes to rest
 	// between two faults.
 	cfg.Damping = plan.Damping{Probation: w.timing.Lease / 4, Round: w.timing.Lease, MovesPerRound: 5}

@@ -35,6 +35,9 @@ func (w *world) chosenFaults() []fault {
 	if w.unicast {
 		all = unicastFaults(all)
 	}
+	if w.one {
+		all = activeFaults(all)
+	}
 	return slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
 }
 

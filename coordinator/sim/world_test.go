@@ -27,6 +27,7 @@ type world struct {
 	air          air
 	handshakes   handshakes
 	fabric       fabric
+	writers      writers
 	apart        bool          // the nodes do not hear each other on the air, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after the air has healed
 	operator     *operator
@@ -57,6 +58,7 @@ type setting struct {
 	until     time.Duration
 	noClients bool // no client sends anything
 	unicast   bool // the mac_mode of all services
+	one       bool // there is also a service with one active node
 	// joined: the cluster is made by init and join, so no config has a service of its own.
 	joined bool
 	// commanded: the cluster begins with one small service, and commands make the others.
@@ -189,7 +191,9 @@ func (w *world) startCluster() bool {
 	for _, n := range w.all() {
 		w.after(w.faultRandom.upTo(2*time.Second), n.start)
 	}
-	w.checker.require(everything)
+	if w.checker.require(everything); w.one {
+		w.checker.require(everything | dbBucket)
+	}
 	w.timers.Go(w.judgeStatus)
 	w.timers.Go(w.fabric.run)
 	if w.sendsPackets {
@@ -280,7 +284,7 @@ func (w *world) unsettled() string {
 		// If a vote is missing, the cluster may not survive the next lost disk.
 		return fmt.Sprintf("%d nodes vote", votes)
 	}
-	if len(st.Services) != 2 {
+	if len(st.Services) != len(services(w)) {
 		return "services are not defined"
 	}
 	if why := unowned(st); why != "" {
@@ -288,6 +292,9 @@ func (w *world) unsettled() string {
 	}
 	if ownerless := w.checker.findGaps(); ownerless != 0 {
 		return fmt.Sprintf("nobody opens %016x", ownerless)
+	}
+	if why := w.writers.unsettled(w, st); why != "" {
+		return why
 	}
 	if why := w.operator.check(st); why != "" {
 		w.checker.fail("I5: %s", why)

@@ -30,6 +30,10 @@ func (c *counter) add(node string, events []event.Event) {
 		switch {
 		case e.Type == event.Leader:
 			c.counts.Leaders++
+		case e.Type == event.Active && e.Node == node: // the only bucket
+			c.counts.Gained[e.Service]++
+		case e.Type == event.Standby && e.Node == node:
+			c.counts.Lost[e.Service]++
 		case e.Type == event.Gain && e.Node == node:
 			c.counts.Gained[e.Service] += uint64(e.Count)
 		case e.Type == event.Lose && e.Node == node:

@@ -131,7 +131,7 @@ func (o *Observer) view(alone bool) event.View {
 		st = seen
 	}
 	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.alone != alone {
-		o.mapped = readMap(st, o.Progress.All())
+		o.mapped = readMap(st, o.Progress.All(), alone)
 		o.mapped.alone, o.mapped.warnings = alone, serviceWarnings(st, alone)
 	} else if alone { // the node's readiness changes without a new epoch
 		o.mapped.warnings = serviceWarnings(st, alone)
@@ -167,7 +167,7 @@ type mapped struct {
 }
 
 // readMap reads the map. A failed node has no share, whatever the map says.
-func readMap(st *cluster.State, known protocol.ProgressOfAll) mapped {
+func readMap(st *cluster.State, known protocol.ProgressOfAll, alone bool) mapped {
 	m := mapped{state: st, services: map[string]event.Service{}, entries: map[string]string{}}
 	for address, node := range st.Entries() {
 		m.entries[address.String()] = node
@@ -181,10 +181,17 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll) mapped {
 				continue
 			}
 			share := shares[node]
+			if v.OneActive() {
+				if share = (handoff.Share{}); node == activeNode(st, v, alone) {
+					share[handoff.Own] = everyBucket(1)
+				}
+			}
 			s.Shares[node] = event.Share{Open: share[handoff.Own].Union(share[handoff.TakenOver]), Drain: share[handoff.Draining]}
 			m.waiting = m.waiting || !share[handoff.TakingOver].Empty()
 		}
-		m.services[name] = s
+		if m.services[name] = s; v.OneActive() {
+			delete(m.entries, v.Address.Addr().String()) // the active node is, and that has an event of its own
+		}
 	}
 	return m
 }

@@ -27,11 +27,11 @@ func TestGainWaitsForTheRelease(t *testing.T) {
 	h.Define("web", 4)
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-3", Node: "a"}})
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-1", Node: "b"}})
-	given := readMap(h.State, protocol.ProgressOfAll{})
+	given := readMap(h.State, protocol.ProgressOfAll{}, false)
 	if share := given.services["web"].Shares["b"]; !share.Open.Empty() || !given.waiting {
 		t.Errorf("b opens %s before a's release", share.Open)
 	}
-	taken := readMap(h.State, protocol.ProgressOfAll{"a": {Applied: h.State.Index, Released: h.State.Index}})
+	taken := readMap(h.State, protocol.ProgressOfAll{"a": {Applied: h.State.Index, Released: h.State.Index}}, false)
 	if share := taken.services["web"].Shares["b"]; share.Open.String() != "0-1" || taken.waiting {
 		t.Errorf("b opens %q after a's release, waiting %v", share.Open, taken.waiting)
 	}

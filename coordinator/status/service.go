@@ -29,6 +29,9 @@ func (f facts) service(name string) api.ServiceStatus {
 	for _, node := range f.state.NodeNames() {
 		s.Nodes = append(s.Nodes, f.share(v, node, shares[node]))
 	}
+	if v.OneActive() {
+		return f.withRoles(v, s)
+	}
 	return s
 }
 

@@ -47,6 +47,9 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 	if v.Refuses { // an older leader's warning of that may be untyped
 		unserved = everyBucket(v.Buckets)
 	}
+	if v.Active != "" && v.ActiveNode == "" {
+		unserved, why = everyBucket(v.Buckets), cmp.Or(why, "no node is active")
+	}
 	switch {
 	case !unserved.Empty():
 		verdict := api.Verdict{Served: api.ServedSome, Unserved: unserved.String(), Why: cmp.Or(why, partly, "no node serves them")}

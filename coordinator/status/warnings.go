@@ -66,11 +66,15 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 	}
 	for _, name := range st.ServiceNames() {
 		v, ownerless := st.Services[name], Ownerless(st, name)
-		if !ownerless.Empty() {
+		if !ownerless.Empty() && v.OneActive() {
+			all = append(all, warning.NoOwner.Of(name, "service %s: no node is active", name))
+		} else if !ownerless.Empty() {
 			all = append(all, noOwner(name, ownerless.String()))
 		}
 		all = append(all, nodesWarnings(st, v)...)
 		switch {
+		case st.RejectsFlows(name) && v.OneActive():
+			all = append(all, warning.Refusing.Of(name, "service %s: no node can serve it, so none is active", name))
 		case st.RejectsFlows(name):
 			all = append(all, refusing(name))
 		case ownerless.Len() == v.Map.Len():

@@ -19,6 +19,8 @@ type Options struct {
 	Snooping bool
 	// Strict gives the clients' segment a switch on which no cluster MAC works. See Segment.SetStrict.
 	Strict bool
+	// UserNamespaces makes each node an unprivileged container: its programs are root only in a user namespace.
+	UserNamespaces bool
 	// Services of every node's config.
 	Services map[string]Service
 	// Lease of every node's config; default 300 ms.

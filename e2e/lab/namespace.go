@@ -21,6 +21,7 @@ var ErrClosed = errors.New("namespace closed")
 type Namespace struct {
 	Name string
 
+	owner owner       // if it belongs to a user namespace
 	netns *os.File    // the network namespace
 	calls chan func() // run by the namespace's own thread
 	quit  chan struct{}
@@ -31,8 +32,10 @@ type Namespace struct {
 }
 
 // NewNamespace creates a namespace whose loopback is up.
-func NewNamespace(name string) (*Namespace, error) {
-	n := &Namespace{Name: name, calls: make(chan func()), quit: make(chan struct{}), processes: map[*Process]bool{}}
+func NewNamespace(name string) (*Namespace, error) { return newNamespace(name, owner{}) }
+
+func newNamespace(name string, o owner) (*Namespace, error) {
+	n := &Namespace{Name: name, owner: o, calls: make(chan func()), quit: make(chan struct{}), processes: map[*Process]bool{}}
 	made := make(chan error)
 	go n.runThread(made, make(chan struct{}))
 	if err := <-made; err != nil {
@@ -77,6 +80,11 @@ func (n *Namespace) runThread(made chan<- error, locked chan<- struct{}) {
 func (n *Namespace) unshare() error {
 	if err := unix.Unshare(unix.CLONE_NEWNET | unix.CLONE_NEWNS); err != nil {
 		return fmt.Errorf("unshare: %w", err)
+	}
+	if n.owner.net != nil {
+		if err := unix.Setns(int(n.owner.net.Fd()), unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter the network of a user namespace: %w", err)
+		}
 	}
 	// Later mounts outside are visible here, but not the other way round.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
@@ -194,6 +202,7 @@ func (n *Namespace) Close() {
 	}
 	close(n.quit)
 	n.netns.Close()
+	n.owner.close()
 }
 
 func loopbackUp() error {

@@ -50,7 +50,13 @@ func newNode(l *Lab, number int) (*Node, error) {
 		return nil, err
 	}
 	var err error
-	if n.Namespace, err = NewNamespace(name); err != nil {
+	var o owner
+	if l.options.UserNamespaces {
+		if o, err = newOwner(); err != nil {
+			return nil, err
+		}
+	}
+	if n.Namespace, err = newNamespace(name, o); err != nil {
 		return nil, err
 	}
 	host := byte(11 + number)

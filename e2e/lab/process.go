@@ -41,7 +41,7 @@ type Process struct {
 
 func (n *Namespace) Start(c Command) (*Process, error) {
 	p := &Process{done: make(chan struct{})}
-	if err := p.prepare(c); err != nil {
+	if err := p.prepare(n.owner.enter(c)); err != nil {
 		return nil, fmt.Errorf("start %s in %s: %w", c.name(), n.Name, err)
 	}
 	if err := n.onThread(p.cmd.Start); err != nil {

@@ -132,7 +132,9 @@ func (s *State) dropMACs(relays map[netip.Addr]Relay) {
 }
 
 // RelaysByMap reports whether a node with the map of this index sends frames to single owners.
-func (v Service) RelaysByMap(applied uint64) bool { return v.Relay.Unicast || applied < v.Relay.Since }
+func (v Service) RelaysByMap(applied uint64) bool {
+	return !v.OneActive() && (v.Relay.Unicast || applied < v.Relay.Since)
+}
 
 // LacksMAC reports that no frame of a unicast service can be relayed to the node yet.
 func (v Service) LacksMAC(n Node) bool { return v.Relay.Unicast && n.MAC(v.Address.Addr()) == "" }

@@ -29,7 +29,7 @@ func (n *node) leave(ctx context.Context) {
 		n.coordinator.Leave(ctx)
 		return
 	}
-	notifySystemd(n.log, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", drainTimeout.Microseconds()))
+	notifySystemd(n.log, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", (drainTimeout+n.coordinator.RoleTime()).Microseconds()))
 	if end == units.Shutdown {
 		n.coordinator.Retire(ctx)
 	} else {

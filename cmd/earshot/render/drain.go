@@ -73,7 +73,7 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 					next = fmt.Sprintf(". Do not switch it off yet: %v.", why)
 				}
 			}
-			d.show(fmt.Sprintf("%s has drained: %s%s", d.Node, d.fate(), next), "")
+			d.show(fmt.Sprintf("%s has drained: %s%s", d.Node, d.fate(s), next), "")
 			d.endLine()
 			return nil
 		case err == nil:
@@ -89,8 +89,10 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 }
 
 // fate says what happened to the flows.
-func (d *DrainWatch) fate() string {
+func (d *DrainWatch) fate(s api.Status) string {
 	switch {
+	case d.most == 0 && slices.ContainsFunc(s.Services, oneActive): // connections were reset, perhaps before the first look
+		return "it is active for no service"
 	case d.most == 0:
 		return "it had no flows"
 	case d.Dropped:
@@ -132,7 +134,7 @@ var errGone = errors.New("cannot drain")
 type remaining struct {
 	services []string      // in words
 	times    []string      // in words
-	flows    int           // of all services
+	flows    int           // of all services that drain
 	limit    time.Duration // until the last drain ends
 }
 
@@ -162,6 +164,9 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 				text += "; " + why
 			}
 			r.services = append(r.services, text)
+			if oneActive(service) {
+				continue
+			}
 			r.flows += n.Flows + n.Closing
 			r.limit = max(r.limit, time.Duration(n.DrainLeftMS)*time.Millisecond)
 			oldest = max(oldest, n.OldestMS)
@@ -178,6 +183,12 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 
 // describeShare says what a node still has of a service, or "" for nothing.
 func describeShare(n api.ShareStatus) string {
+	switch n.Role {
+	case api.RoleActive, api.RoleStopping, api.RoleStarting:
+		return "it is " + n.Role + ", " + Plural(n.Flows, "flow") + " to reset"
+	case api.RoleStandby: // it may keep the bucket while no node can serve
+		return ""
+	}
 	var parts []string
 	if own := bucketsIn(n.Own).Union(bucketsIn(n.Waiting)).Len(); own > 0 {
 		parts = append(parts, Plural(own, "bucket")+" to move")
@@ -218,6 +229,9 @@ func Delayed(s api.Status, service api.ServiceStatus, node string) string {
 	shares := map[string]api.ShareStatus{}
 	for _, n := range service.Nodes {
 		shares[n.Name] = n
+	}
+	if oneActive(service) {
+		return delayedRole(s, service, node)
 	}
 	own, stay := bucketsIn(shares[node].Own), hashmode.Set{}
 	if !own.Empty() && len(service.Nodes) > 1 && len(successors(s, service, node)) == 0 {

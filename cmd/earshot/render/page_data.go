@@ -45,6 +45,8 @@ type serviceData struct {
 	Chart       *chartData
 	Shares      foldingTable
 	Notes       []string
+	OneActive   bool
+	NoneActive  string // why
 }
 
 // shareBar is one node's part of the bar that shows all shares side by side.
@@ -200,6 +202,9 @@ func (t pageTable) folded(summary string) foldingTable {
 }
 
 func (p *page) section(s api.ServiceStatus) serviceData {
+	if oneActive(s) {
+		return p.roleSection(s)
+	}
 	shares := p.sharesOf(s)
 	lost := p.unserved(s)
 	d := serviceData{ServiceStatus: s, Lost: lost.Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}

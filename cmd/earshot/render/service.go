@@ -54,6 +54,10 @@ func (r *statusText) service(s api.ServiceStatus) {
 	if len(s.Ports) > 0 {
 		ports = strings.ReplaceAll(warning.Some(s.Ports, 4), ", ", " ")
 	}
+	if oneActive(s) {
+		r.roles(s, ports)
+		return
+	}
 	hash := s.Hash
 	if s.Prefix > 0 {
 		hash += fmt.Sprintf(" /%d", s.Prefix)

@@ -20,7 +20,8 @@ import (
 // An address is what this node has seen of the way to a virtual IP. Its methods read no clock.
 type address struct {
 	spec.Address
-	shared bool // other nodes have buckets of it
+	shared   bool // other nodes have buckets of it
+	standsBy bool // another node is the active one, or none
 
 	arrived     map[[6]byte]time.Time // when a sample last came the right way, by sender
 	strays      trail                 // samples that came to this node's own MAC
@@ -142,7 +143,7 @@ func (m *Monitor) findGateways(now time.Time, questions []spec.Question) {
 // arrivalWarnings are those of all addresses. Nobody gets an answer without a lease. The caller holds the lock.
 func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warning) {
 	for _, a := range m.addresses {
-		if blind {
+		if blind || a.standsBy {
 			a.askers = nil
 		}
 		if host := a.keepsAsking(now); host.IsValid() {

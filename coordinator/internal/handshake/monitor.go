@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"earshot/coordinator/internal/active"
 	"earshot/coordinator/protocol"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -213,8 +214,9 @@ func (m *Monitor) follow() {
 			a = &address{}
 		}
 		a.Address, a.shared, addresses[at.Addr] = at, false, a
+		a.standsBy = at.Single() && active.Node(st, at.Services[0].Name) != m.Node
 		for _, v := range at.Services {
-			if !st.Services[v.Name].Allows(m.Node) {
+			if !st.Services[v.Name].Allows(m.Node) || a.standsBy {
 				continue
 			}
 			s := m.services[v.Name]

@@ -130,6 +130,9 @@ func (p *path) describe(v verdict, lost []string) string {
 	case noGateway:
 		return fmt.Sprintf("its interface %s reaches neither the gateway nor other nodes", p.Interface) + cure
 	case deaf:
+		if p.Single() {
+			return fmt.Sprintf("frames of other nodes do not reach its interface %s", p.Interface) + cure
+		}
 		return fmt.Sprintf("frames to the cluster MAC %s do not reach its interface %s", p.MAC, p.Interface) + cure
 	case noRelay:
 		return relayFault(p.Interface, netcheck.Names(lost))
@@ -151,12 +154,16 @@ func (p *path) warnings(self side, others []side) []warning.Warning {
 	var all []warning.Warning
 	var missed []string
 	for _, other := range others {
-		if self.misses(other) && !other.CutOff {
+		// With one active node, the nodes may be in different networks: then they have never heard each other.
+		if self.misses(other) && !other.CutOff && !(p.Single() && p.heard[other.name].at.IsZero()) {
 			missed = append(missed, other.name)
 		}
 	}
 	if len(missed) > 0 && p.unicast {
 		all = append(all, p.warning(warning.RelayLost, relayFault(p.Interface, netcheck.Names(missed))))
+	} else if len(missed) > 0 && p.Single() {
+		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s have stopped arriving on %s, so clients may not reach every node: check the switch ports and their VLAN",
+			netcheck.Names(missed), p.Interface)))
 	} else if len(missed) > 0 {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
 			netcheck.Names(missed), p.Interface)))

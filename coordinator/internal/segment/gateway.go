@@ -53,7 +53,7 @@ func (m *Monitor) askGateways(paths []*path) {
 		case p.gateway.asking:
 			m.unwatch(p)
 		}
-		announce = p.gateway.note(time.Now(), state) && p.unicast || announce
+		announce = p.gateway.note(time.Now(), state) && (p.unicast || p.Single()) || announce
 	}
 	if announce {
 		m.Kernel.AnnounceAgain()
@@ -66,7 +66,7 @@ func (m *Monitor) asksGateway(p *path) bool {
 	if p.route != routePresent {
 		return false
 	}
-	if p.unicast && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {
+	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {
 		return true
 	}
 	m.mu.Lock()

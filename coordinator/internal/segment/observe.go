@@ -1,6 +1,10 @@
 package segment
 
-import "time"
+import (
+	"time"
+
+	"earshot/nft/spec"
+)
 
 // lookUpRoute notes whether the node has a default route. A route that is there is looked up at every
 // second step.
@@ -29,7 +33,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 		return
 	}
 	began := time.Now()
-	got, err := m.Network.Watch(p.Address)
+	got, err := m.lookOutside(p)
 	if err != nil {
 		m.Log.Debug("cannot watch for client traffic", "address", p.Addr, "error", err)
 		m.unwatch(p)
@@ -38,6 +42,20 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p.outside.note(began, time.Now(), got)
+}
+
+// lookOutside asks only the gateway for an address with one active node. Clients come to that node alone, so they say
+// nothing about the others.
+func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
+	if !p.Single() {
+		return m.Network.Watch(p.Address)
+	}
+	if p.outside.polled.IsZero() {
+		m.unwatch(p) // a reply from before the fault would put this node on the right side
+	}
+	got.Partial = true
+	got.Gateway, err = m.Network.Gateway(p.Address)
+	return got, err
 }
 
 func (m *Monitor) unwatch(p *path) {

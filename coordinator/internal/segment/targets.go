@@ -16,7 +16,7 @@ type target struct {
 	spec.Address
 	services  []string
 	addresses []netip.Addr // of these services
-	unicast   bool
+	unicast   bool         // its frames are relayed
 }
 
 const (
@@ -33,16 +33,17 @@ func targetsOf(st *cluster.State, addresses []spec.Address) []target {
 	type network struct {
 		ifname               string
 		v6, stealth, unicast bool
+		single               bool
 		nodes                string // that may serve a unicast address
 	}
 	limit := min(maxTargets, maxBeacons/max(len(st.Nodes), 1))
 	first := map[network]int{}
 	var all []target
 	for _, a := range addresses {
-		unicast := a.Relay().Unicast
-		in := network{st.Services[a.Services[0].Name].Interface, a.Addr.Is6(), spec.Stealth(a.MAC) && !unicast, unicast, ""}
+		direct := a.Relay().Unicast || a.Single() // frames go to the nodes' own MACs
+		in := network{st.Services[a.Services[0].Name].Interface, a.Addr.Is6(), spec.Stealth(a.MAC) && !direct, direct, a.Single(), ""}
 		for _, s := range a.Services {
-			if nodes := st.Services[s.Name].Nodes; unicast && len(nodes) > 0 {
+			if nodes := st.Services[s.Name].Nodes; direct && len(nodes) > 0 {
 				in.nodes += fmt.Sprint(nodes)
 			}
 		}
@@ -50,8 +51,8 @@ func targetsOf(st *cluster.State, addresses []spec.Address) []target {
 		if !known {
 			first[in] = len(all)
 		}
-		if !known || len(all) < limit && !unicast { // all unicast addresses of a network have the same way
-			i, all = len(all), append(all, target{Address: a, unicast: unicast})
+		if !known || len(all) < limit && !direct { // all unicast addresses of a network have the same way
+			i, all = len(all), append(all, target{Address: a, unicast: direct && !a.Single()})
 		}
 		all[i].addresses = append(all[i].addresses, a.Addr)
 		for _, s := range a.Services {
@@ -112,13 +113,13 @@ func (m *Monitor) keepPaths(targets []target) {
 	m.paths = make(map[netip.Addr]*path, len(targets))
 	for _, t := range targets {
 		p := before[t.Addr]
-		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast {
+		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast || p.Single() != t.Single() {
 			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]hearing{}}
 			p.hadRoute = m.state.Nodes[m.Node].NotReady[t.services[0]] == noRoute(t.Addr) // before a restart
 		} else {
 			delete(before, t.Addr)
 		}
-		if t.unicast && unknown[t.Addr.String()] != "" {
+		if (t.unicast || t.Single()) && unknown[t.Addr.String()] != "" {
 			// The others do not know its MAC yet. A leader that could move its buckets commits that first.
 			p.listens = time.Now()
 			clear(p.heard)

@@ -1,0 +1,127 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
+)
+
+// A service with one active node is shown by roles. Its only bucket would say nothing to anybody.
+
+func oneActive(s api.ServiceStatus) bool { return s.Active == cluster.ActiveOne }
+
+// roles writes the table of such a service. In a large cluster it sums up the standbys without news.
+func (r *statusText) roles(s api.ServiceStatus, ports string) {
+	r.line("")
+	r.line("%s  %s  %s  one active node", r.paint(bold, s.Name), s.Address, ports)
+	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %5s  %6s", r.nameWidth(), "NODE", "ROLE", "FLOWS", "CONN/S")))
+	shares, rest := r.sharesOf(s), 0
+	for _, n := range shares {
+		if r.crowded() && n.Role == api.RoleStandby && n.Why == "" && n.HeldUntil == "" {
+			rest++
+			continue
+		}
+		connections, _, _ := traffic(n.Traffic)
+		word, c := n.role()
+		r.line("%-*s  %s  %5d  %6s  %s", r.nameWidth(), n.Name, r.paint(c, fmt.Sprintf("%-8s", word)), n.Flows, connections, n.pin())
+	}
+	if rest > 0 {
+		r.line("%s", r.paint(dim, "and "+Plural(rest, "more standby")))
+	}
+	if text := r.noneActive(s); text != "" {
+		r.line("  %s", r.paint(red, text))
+	}
+	for _, text := range r.standbyNotes(shares) {
+		for _, l := range wrap(text, 76) {
+			r.line("  %s", r.paint(dim, l))
+		}
+	}
+}
+
+func (s share) role() (string, color) {
+	switch s.Role {
+	case api.RoleActive:
+		return s.Role, green
+	case api.RoleStandby:
+		return s.Role, ""
+	case "":
+		return "-", ""
+	}
+	return s.Role, yellow
+}
+
+func (s share) pin() string {
+	if s.Pinned != "" {
+		return "pinned"
+	}
+	return ""
+}
+
+// noneActive says why no node is active, or is empty.
+func (r *statusText) noneActive(s api.ServiceStatus) string {
+	for _, n := range s.Nodes {
+		if n.Role == api.RoleStopping {
+			return "no node is active until " + n.Name + " has stopped"
+		}
+	}
+	switch {
+	case s.Refuses:
+		return "no node is active: none can serve it"
+	case s.ActiveNode == "":
+		return "no node is active"
+	}
+	return ""
+}
+
+// standbyNotes say why nodes that are in would not become active now.
+func (r *statusText) standbyNotes(shares []share) (lines []string) {
+	words := strings.NewReplacer(" has no buckets", " cannot take over", " gets no buckets until", " is not preferred until")
+	for _, s := range shares {
+		for _, line := range r.withoutBuckets([]share{s}) {
+			head, why, _ := strings.Cut(line, ": ")
+			if s.Unfit == "" && s.HeldUntil == "" && s.Why != cluster.NotInNodes { // it can, if no other one does
+				head = s.Name + " is not preferred"
+			}
+			if why = strings.TrimPrefix(why, "it cannot serve: "); why != "" {
+				why = ": " + why
+			}
+			lines = append(lines, words.Replace(head)+why)
+		}
+	}
+	return lines
+}
+
+// roleSection is section for such a service.
+func (p *page) roleSection(s api.ServiceStatus) serviceData {
+	shares := p.sharesOf(s)
+	d := serviceData{ServiceStatus: s, OneActive: true, Notes: p.standbyNotes(shares)}
+	if text := p.noneActive(s); text != "" {
+		d.NoneActive = "N" + text[1:]
+	}
+	if !p.Cluster.Quorum {
+		d.LastKnownBy = p.Cluster.Node
+	}
+	t := pageTable{Name: "Roles in " + s.Name, Head: []string{"Node", "Role", "Open flows", "New conn/s", "In", "Out"}}
+	colors := map[string]string{}
+	for i, n := range shares {
+		colors[n.Name] = fmt.Sprintf("n%d", i%8)
+		word, c := n.role()
+		connections, in, out := traffic(n.Traffic)
+		t.Rows = append(t.Rows, pageRow{Node: n.Name, Color: colors[n.Name], Note: n.pin(), quiet: n.Role == api.RoleStandby,
+			Cells: []pageCell{{word, tones(c)}, {Value: n.Flows}, {Value: connections}, {Value: in}, {Value: out}}})
+	}
+	d.Shares, d.Chart = t.folded("%s on standby"), chartOf(p.past.Charts[s.Name], colors)
+	d.Shares.Open.Class, d.Shares.Folded.Class = "shares", "shares"
+	return d
+}
+
+// delayedRole is Delayed for such a service.
+func delayedRole(s api.Status, service api.ServiceStatus, node string) string {
+	if service.ActiveNode == node && slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Restarting && !n.Gone() }) {
+		return node + " may stay active until the agents have restarted"
+	}
+	return ""
+}

@@ -1,0 +1,258 @@
+package handoff
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A RoleHook tells an operator's program the role of this node.
+type RoleHook interface {
+	// Role returns when the program has ended, and says whether it has succeeded. Without a program it has.
+	Role(ctx context.Context, service string, active bool) (ok bool)
+	HasRole() bool
+}
+
+// A node whose hook has failed to make it active is not ready for firstBar, and twice as long after each further
+// failure. The leader's probation comes on top, but only while another node can serve.
+const firstBar, mostDoublings = 2 * time.Second, 5
+
+// postKeeper does for the posts what takes time.
+type postKeeper struct {
+	*shared
+	applier *applier
+	drains  *drainer
+	hook    RoleHook
+	newest  func() *cluster.State // with all commands in the log, committed or not
+}
+
+// run gives each post its goroutines until ctx ends. It also has the applier look when the lease runs out.
+func (k *postKeeper) run(ctx context.Context) error {
+	ps := &k.applier.posts
+	var running sync.WaitGroup
+	defer running.Wait()
+	started := map[*post]bool{}
+	for had, known, woken := false, false, false; ; {
+		left := k.leaseLeft()
+		if left == 0 && !known {
+			known = true
+			k.standByUnmapped()
+		}
+		ps.mu.Lock()
+		for name, p := range ps.all {
+			if left == 0 && p.role.active { // the applier may be stuck
+				p.set(false)
+			}
+			if !started[p] {
+				started[p] = true
+				running.Go(func() { k.work(ctx, name, p) })
+				running.Go(func() { k.tellRoles(ctx, name, p) })
+			}
+		}
+		ps.mu.Unlock()
+		if (woken || had != (left > 0)) && len(started) > 0 {
+			protocol.Signal(k.applier.moved)
+		}
+		var due <-chan time.Time
+		if had = left > 0; had && (len(started) > 0 || !known && k.applier.published.Load() == nil) {
+			due = time.After(min(left, k.Timing.Lease)) // a lease may also be revoked
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ps.wake:
+			woken = true
+		case <-due:
+			woken = false
+		}
+	}
+}
+
+// leaseLeft includes the lease of the process before (rule R2).
+func (s *shared) leaseLeft() time.Duration {
+	if s.Lease.Granted() {
+		return s.Lease.Left(time.Now())
+	}
+	left, _ := s.Kernel.LeaseLeft() // after an error the node counts as fenced
+	return left
+}
+
+// standByUnmapped is for an agent that has neither a lease nor a map. It may be cut off for long, while a server
+// that the last process started still runs.
+func (k *postKeeper) standByUnmapped() {
+	if k.hook == nil || !k.hook.HasRole() || k.applier.published.Load() != nil {
+		return
+	}
+	st, ps := k.newest(), &k.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, v := range st.Services {
+		if v.OneActive() && v.Allows(k.Node) && ps.all[name] == nil {
+			p := ps.post(name)
+			p.allowed = true
+			p.set(false)
+		}
+	}
+}
+
+// work resets the connections of a post that has closed, and tells the end of its drain.
+func (k *postKeeper) work(ctx context.Context, service string, p *post) {
+	ps := &k.applier.posts
+	for told := uint64(0); ; {
+		ps.mu.Lock()
+		at, stopped := p.place, p.stopped()
+		ps.mu.Unlock()
+		done := true
+		switch {
+		case at.gone:
+		case at.stage == closed || at.stage == released:
+			if done = k.resetAll(service, at.stage); done {
+				ps.mu.Lock()
+				if p.stage == at.stage {
+					p.stage++
+				}
+				ps.mu.Unlock()
+				protocol.Signal(k.applier.moved)
+				continue
+			}
+		case stopped && at.former > told:
+			if done = k.drains.tellEnd(ctx, service, hashmode.Range(0, 0), at.former); done {
+				told = at.former
+			}
+		}
+		var again <-chan time.Time
+		if !done {
+			again = time.After(k.Timing.Renew)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.work:
+		case <-again:
+		}
+	}
+}
+
+// resetAll ends the connections of a service, and reports whether it could try.
+func (k *postKeeper) resetAll(service string, at stage) bool {
+	if at == closed {
+		if err := k.Kernel.Barrier(); err != nil {
+			k.Log.Error("cannot end drains: retrying", "error", err)
+			return false
+		}
+	}
+	for _, s := range k.byMap(k.Store.State()).Services {
+		if s.Absent = at == released; s.Name == service && s.Single {
+			k.drains.resetIn([]spec.Service{s}, service, hashmode.Range(0, 0))
+		}
+	}
+	return true
+}
+
+// tellRoles runs the hook until it has been told the present role (rule R1).
+func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
+	ps := &k.applier.posts
+	var unbar <-chan time.Time
+	for {
+		ps.mu.Lock()
+		now, due := p.role, p.role != p.told
+		concerned := p.allowed || p.role.active || p.told.active
+		ps.mu.Unlock()
+		if due {
+			ok := k.hook == nil || !concerned || k.hook.Role(ctx, service, now.active)
+			if ctx.Err() != nil {
+				return
+			}
+			if bar := k.noteRun(service, p, now, ok); bar > 0 {
+				unbar = time.After(bar)
+			}
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.hook:
+		case <-unbar:
+			k.Readiness.SetRoleFailed(service, false)
+			protocol.Signal(k.applier.moved)
+		}
+	}
+}
+
+// noteRun takes in the result of a run. It returns for how long the node is not ready because of it (rule R5).
+func (k *postKeeper) noteRun(service string, p *post, told role, ok bool) (bar time.Duration) {
+	ps := &k.applier.posts
+	ps.mu.Lock()
+	if p.told = told; p.role.turn == 0 { // the service has changed to active: all meanwhile
+		p.told = role{}
+	}
+	switch {
+	case told.active && ok:
+		p.failures = 0
+	case told.active:
+		bar = firstBar << min(p.failures, mostDoublings)
+		p.failures, p.barred = p.failures+1, time.Now().Add(bar)
+	}
+	ps.mu.Unlock()
+	protocol.Signal(p.work)
+	if bar > 0 {
+		k.Readiness.SetRoleFailed(service, true)
+		protocol.Signal(k.applier.moved)
+	}
+	return bar
+}
+
+// OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
+func (n *Node) OnRole(hook RoleHook, newest func() *cluster.State) {
+	n.posts.hook, n.posts.newest = hook, newest
+}
+
+// TellRoles has the hook run for each service again, because it is another program.
+func (n *Node) TellRoles() {
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.all {
+		if p.role.turn > 0 && !p.gone {
+			p.role.turn++
+			protocol.Signal(p.hook)
+		}
+	}
+}
+
+// Resign ends the active role in all services if there is a hook, because no later process may come to run it.
+func (n *Node) Resign() {
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.resigned = n.posts.hook != nil && n.posts.hook.HasRole()
+	protocol.Signal(n.applier.moved)
+}
+
+// Resigned reports that Resign has taken effect, and the hook has ended.
+func (n *Node) Resigned() bool {
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.all {
+		if ps.resigned && (p.role.active || p.told != p.role) {
+			return false
+		}
+	}
+	return true
+}
+
+// Changing reports that this node takes part in a change of the active node. Clients wait for its end.
+func (n *Node) Changing() bool {
+	for _, v := range n.shared.Store.State().Services {
+		if v.OneActive() && len(v.Map.At(0).FormerOwners) > 0 && hasRole(v.Map.At(0), n.shared.Node) {
+			return true
+		}
+	}
+	return false
+}

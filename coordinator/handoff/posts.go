@@ -1,0 +1,193 @@
+package handoff
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/coordinator/internal/active"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A service with one active node knows no drain: every move is a cut (rule O2). The applier and the goroutines of
+// post_loop.go take a node through these stages in turn, so that no slow step keeps a map from the kernel.
+type stage int
+
+const (
+	serving  stage = iota // the kernel has the bucket open
+	closed                // it has not; connections may be left
+	reset                 // their clients are told, for which the node has kept the address
+	released              // the address is gone; local programs may have connected until then
+	idle                  // nothing is left: the bucket may open, or the end of the drain be told
+)
+
+// A post is this node's part in such a service.
+type post struct {
+	work, hook chan struct{} // wake the goroutines
+	place
+	role     role
+	told     role      // what the last run of the hook that has ended was told
+	failures int       // of the hook, in a row
+	barred   time.Time // the node is not ready until then (rule R5)
+}
+
+// place is what the applier knows of a post.
+type place struct {
+	stage   stage
+	holds   bool   // the node has the address
+	claimed bool   // the bucket is open by a claim
+	former  uint64 // the index of a state in which the node is a former owner; 0 if it is none
+	allowed bool   // by the service's nodes
+	gone    bool   // the last ruleset lacks the service
+}
+
+// role is active or standby. turn counts its changes, and is 0 while it is not known. So the hook runs again if
+// another node was active during its last run.
+type role struct {
+	active bool
+	turn   int
+}
+
+// posts are those of all services.
+type posts struct {
+	wake chan struct{} // for the keeper: there is a new post, or a lease
+
+	mu       sync.Mutex
+	all      map[string]*post
+	resigned bool // the agent ends, and could not run the hook later
+}
+
+// A turn is what the applier goes by.
+type turn struct {
+	state  *cluster.State
+	node   string
+	opened openBuckets
+	before spec.Ruleset // the last one
+	leased bool
+}
+
+// soleShare is what is left of a share if only one node may have flows. A new owner waits until there is no
+// former one. A former one goes on until its successor has the map, as in any move.
+func soleShare(st *cluster.State, v cluster.Service, node string, share Share) (sole Share) {
+	open := hashmode.UnionOf(share[Own], share[TakenOver])
+	if slot := v.Map.At(0); (slot.Owner != node || len(slot.FormerOwners) == 0) && active.May(st, node, v.Name) {
+		sole[Own] = open
+	}
+	return sole
+}
+
+// over changes a ruleset by the stages of the posts. Call done when the kernel has it.
+func (ps *posts) over(rs spec.Ruleset, t turn) (_ spec.Ruleset, done func()) {
+	next := map[string]place{}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for i, s := range rs.Services {
+		if !s.Single {
+			continue
+		}
+		was, wanted := t.firstPlace(s.Name), !s.Own.Empty() && !ps.resigned
+		if p := ps.all[s.Name]; p != nil && !p.gone {
+			was, wanted = p.place, wanted && !time.Now().Before(p.barred)
+		}
+		now := t.next(was, s.Name, wanted, rs.Claim)
+		if now.stage != serving {
+			s.Own = hashmode.Set{}
+		}
+		s.Absent, s.Relay.Entry = !now.holds, now.stage == serving && now.holds
+		rs.Services[i], next[s.Name] = s, now
+	}
+	return rs, func() { ps.enter(next, t) }
+}
+
+// firstPlace is that of a service which is new to this process, or had all nodes active.
+func (t turn) firstPlace(service string) place {
+	if !t.opened.open[service].Empty() {
+		return place{stage: serving, holds: true}
+	}
+	for _, s := range t.before.Services {
+		if s.Name == service && !s.Heard().Empty() {
+			return place{stage: closed, holds: true}
+		}
+	}
+	return place{stage: reset}
+}
+
+// next is the place of a service under the new ruleset.
+func (t turn) next(p place, service string, wanted, claim bool) place {
+	v := t.state.Services[service]
+	// After a death, or if the kernel has missed two moves, another node may have served in between.
+	unbroken := claim || p.claimed ||
+		t.opened.numbersHold(v) && t.opened.index >= t.state.Nodes[t.node].Changed
+	switch {
+	case p.stage == serving && !(wanted && unbroken):
+		p.stage = closed
+	case p.stage == reset:
+		p.stage = released
+	case p.stage == idle && wanted:
+		p.stage = serving
+	}
+	p.holds = t.leased && (p.stage == serving || p.stage == closed && p.holds) // rule O1
+	p.claimed, p.allowed, p.gone, p.former = claim, v.Allows(t.node), false, 0
+	if !claim && active.Stops(v, t.node) {
+		p.former = t.state.Index
+	}
+	return p
+}
+
+// enter takes in the places that the kernel has.
+func (ps *posts) enter(places map[string]place, t turn) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, p := range ps.all {
+		if _, stays := places[name]; !stays {
+			v, defined := t.state.Services[name]
+			places[name] = place{stage: idle, gone: true, allowed: p.allowed}
+			if defined && !v.OneActive() { // all nodes serve from now on, so nothing is to be stopped
+				p.role, p.told = role{}, role{}
+			}
+		}
+	}
+	for name, now := range places {
+		p := ps.post(name)
+		if p.stage > now.stage && now.stage != serving && !p.gone { // a step has ended meanwhile
+			now.stage = p.stage
+		}
+		if p.place != now {
+			p.place = now
+			protocol.Signal(p.work)
+			protocol.Signal(p.hook)
+		}
+		if !now.gone || p.role.turn > 0 {
+			p.set(now.stage == serving && now.holds) // rule R3
+		}
+	}
+}
+
+// post returns that of a service, which may be new. The caller holds the lock.
+func (ps *posts) post(service string) *post {
+	if ps.all[service] == nil {
+		ps.all[service] = &post{work: make(chan struct{}, 1), hook: make(chan struct{}, 1), place: place{stage: reset, gone: true}}
+		protocol.Signal(ps.wake)
+	}
+	return ps.all[service]
+}
+
+// set changes the role. The caller holds the lock.
+func (p *post) set(is bool) {
+	if p.role.turn == 0 || p.role.active != is {
+		p.role = role{is, p.role.turn + 1}
+		protocol.Signal(p.hook)
+	}
+}
+
+// stopped reports that nothing of the service is left on this node (rule R4). The caller holds the lock.
+func (p *post) stopped() bool { return p.stage == idle && !p.role.active && p.told == p.role }
+
+// overPosts is posts.over for the applier.
+func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
+	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
+	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased})
+}

@@ -1,0 +1,36 @@
+// Package active says which node answers for a service with `active: one`.
+package active
+
+import (
+	"slices"
+
+	"earshot/coordinator/internal/absence"
+	"earshot/raftstore/cluster"
+)
+
+// May reports whether the state lets a node answer if it has the bucket (rule O4). One that is only about to
+// leave goes on until it has a successor.
+func May(st *cluster.State, node, service string) bool {
+	n := st.Nodes[node]
+	why, notReady := n.NotReady[service]
+	passes, checked := n.FallbackReady[service]
+	leaves := why == cluster.NotInNodes || absence.Planned(why) && (passes || !checked)
+	return n.Name != "" && !n.Failed && (!notReady || leaves) && !st.RejectsFlows(service)
+}
+
+// Node is the active node. It is empty during a move, while no node can serve, and for any other kind of service.
+func Node(st *cluster.State, service string) string {
+	v := st.Services[service]
+	if !v.OneActive() {
+		return ""
+	}
+	if slot := v.Map.At(0); len(slot.FormerOwners) == 0 && May(st, slot.Owner, service) {
+		return slot.Owner
+	}
+	return ""
+}
+
+// Stops reports whether the next active node waits for this one.
+func Stops(v cluster.Service, node string) bool {
+	return v.OneActive() && slices.Contains(v.Map.At(0).FormerOwners, node)
+}

@@ -1,0 +1,201 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"earshot/coordinator"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// With setting.one, the service db has one active node, beside the two of equal peers.
+
+// dbBucket is its bucket in a mask.
+const dbBucket = 1 << (webBuckets + dnsBuckets)
+
+func oneActive(like cluster.Definition) cluster.Definition {
+	like.Name, like.Address, like.Active = "db", netip.MustParsePrefix("192.0.2.22/24"), cluster.ActiveOne
+	return like.Settled()
+}
+
+// writers checks invariant I8, and rules O1, R1 and R4. Clients connect to each kernel whenever it accepts them, and
+// keep their connections until these are reset.
+type writers struct {
+	mu    sync.Mutex
+	nodes [mostNodes]writer
+	turns int // how often another node has begun to serve
+	last  *node
+	hooks int // runs that have ended
+}
+
+type writer struct {
+	connected bool // it has connections
+	stale     bool // and another node has served since one of them was opened
+	holds     bool // the address
+	started   bool // on_role has begun to start its server, and has not stopped it
+	hook      *process
+	told      string // by the last run that has ended
+}
+
+// serve notes that a kernel accepts the clients of db. The caller holds the checker's lock.
+func (ws *writers) serve(n *node) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w := n.world
+	if ws.nodes[n.i].stale && !w.air.survive {
+		w.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
+	}
+	for i := range ws.nodes {
+		ws.nodes[i].stale = ws.nodes[i].stale || i != n.i && ws.nodes[i].connected
+	}
+	if ws.nodes[n.i].connected = true; ws.last != n {
+		ws.turns, ws.last = ws.turns+1, n
+	}
+}
+
+func (ws *writers) change(n *node, do func(*writer)) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	do(&ws.nodes[n.i])
+}
+
+// follow takes in a kernel's new rules.
+func (ws *writers) follow(n *node, rs spec.Ruleset) {
+	holds := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single && !s.Absent })
+	ws.change(n, func(w *writer) { w.holds = holds })
+}
+
+// ResetFlows knows only the connections of db. It takes as long as a large table may.
+func (k kernelPort) ResetFlows(_ []spec.Service, service string, _ hashmode.Set) (int, error) {
+	n := k.node()
+	if service != "db" {
+		return 0, nil
+	}
+	if !k.pass() || !k.sleep(n.world.random.around(5*time.Millisecond)) || !k.pass() {
+		return 0, errGone
+	}
+	open := n.world.checker.mask(n.i)&dbBucket != 0
+	n.world.writers.change(n, func(w *writer) { w.connected, w.stale = open, false })
+	return 0, nil
+}
+
+// roleHook is on_role. It mostly takes a moment.
+type roleHook struct{ *process }
+
+func (roleHook) HasRole() bool { return true }
+
+func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
+	if !h.pass() {
+		return false
+	}
+	n, w := h.node, h.node.world
+	role := map[bool]string{true: "active", false: "standby"}[active]
+	w.log.note(n, "on_role %s", role)
+	if why := w.writers.begin(h.process, active); why != "" {
+		w.checker.fail("%s", why)
+	}
+	if !h.sleep(w.random.upTo(w.timing.Lease / 10)) { // it ends with the agent
+		return false
+	}
+	w.writers.change(n, func(me *writer) { me.hook, me.started, me.told = nil, active, role; w.writers.hooks++ })
+	return true
+}
+
+// begin notes the start of a run, and says which rule it breaks. Only a node that was declared dead may still run its server.
+func (ws *writers) begin(p *process, active bool) (broken string) {
+	n, st := p.node, p.store.State()
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	me := &ws.nodes[n.i]
+	if me.hook == p {
+		return fmt.Sprintf("R1: %s runs on_role twice at a time", n.name)
+	}
+	if me.hook = p; !active {
+		return ""
+	}
+	me.started = true
+	if st.Services["db"].Map.At(0).Owner != n.name || n.world.air.survive {
+		return "" // this process was stopped on its way here
+	}
+	for _, other := range n.world.all() {
+		if o := ws.nodes[other.i]; other != n && (o.started || o.holds) && !n.world.wasDead(other, st) {
+			return fmt.Sprintf("R4: %s starts its server, and %s has not stopped: %+v", n.name, other.name, o)
+		}
+	}
+	return ""
+}
+
+// wasDead reports whether a node has lost db by its death: it was declared dead, or replaced, after its kernel's last
+// map with that bucket.
+func (w *world) wasDead(n *node, st *cluster.State) bool {
+	self, member := st.Nodes[n.name]
+	return !member || self.Failed || self.Changed > n.servedDB.Load()
+}
+
+// unsettled says what is not as it must be at rest.
+func (ws *writers) unsettled(w *world, st *cluster.State) string {
+	if !w.one {
+		return ""
+	}
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, n := range w.all() {
+		me, active := ws.nodes[n.i], st.Services["db"].Map.At(0).Owner == n.name
+		if !n.witness && (me.holds != active || me.connected != active || me.started != active || me.told == "") {
+			return fmt.Sprintf("db is active on %s: %v, but %+v", n.name, active, me)
+		}
+	}
+	return ""
+}
+
+// activeFaults adds faults that move db. A firewall moves nothing, because no standby can show that it does better.
+func activeFaults(all []fault) []fault {
+	all = slices.DeleteFunc(all, func(f fault) bool { return f.name == "mode changes" || strings.HasPrefix(f.name, "firewall") })
+	moves := func(w *world, n *node, _ time.Duration) func() {
+		if leader := w.leader(); leader != nil {
+			w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: n.name}}, nil)
+		}
+		return func() {}
+	}
+	fails := func(w *world, n *node, _ time.Duration) func() {
+		w.traffic.setServer(n, false, true)
+		return func() { w.traffic.setServer(n, false, false) }
+	}
+	return append(all, slices.Repeat([]fault{{"db moves", bounded(1), moves}, {"check fails", bounded(1), fails}}, 3)...)
+}
+
+// configureOne gives an agent the health check and the hook.
+func (w *world) configureOne(p *process, cfg *coordinator.Config) {
+	if w.one && !p.node.witness {
+		cfg.Health, cfg.RoleHook = serverCheck{w.traffic, p.node}, roleHook{p}
+	}
+}
+
+// TestOneActiveNodeUnderFaults makes some hundred faults, or as many as -sim.faults says.
+func TestOneActiveNodeUnderFaults(t *testing.T) {
+	wanted, faults, turns, hooks := max(option[int]("faults"), 150), 0, 0, 0
+	for seed := max(option[uint64]("seed"), 1); faults < wanted && !t.Failed(); seed++ {
+		s := setting{seed: seed, nodes: 3 + int(seed%5/3), lease: 300 * time.Millisecond, one: true, noClients: true, joined: seed%3 == 0}
+		if seed%7 == 6 {
+			s.nodes, s.quorumLoss = 2, cluster.QuorumLossSurvive
+		}
+		o := bubble(t, s, func(w *world) {
+			w.run(3 * time.Minute)
+			turns, hooks = turns+w.writers.turns, hooks+w.writers.hooks
+		})
+		o.report(t)
+		faults += o.faults
+	}
+	t.Logf("%d faults, %d changes of the active node, %d runs of on_role", faults, turns, hooks)
+	if turns < faults/10 || hooks < turns {
+		t.Error("the faults have hardly met the active node")
+	}
+}

@@ -1,0 +1,331 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/e2e/internal/writers"
+	"earshot/e2e/lab"
+)
+
+const dbPort = 5432
+
+// oneActive is a cluster with the service db, of which one node is active.
+type oneActive struct {
+	*lab.Lab
+	t     *testing.T
+	vip   netip.Addr
+	watch *writers.Watch
+}
+
+// newOneActive starts no agent. The check of db passes while a node has the file "primary", as all do at first. At the
+// end of the test, no node may have served after another one.
+func newOneActive(t *testing.T, o lab.Options, vip netip.Addr) *oneActive {
+	t.Helper()
+	if o.Services == nil {
+		o.Services = map[string]lab.Service{}
+	}
+	o.Clients, o.Mature = 1+o.Nodes, "200ms"
+	c := &oneActive{Lab: newEmptyLab(t, o), t: t, vip: vip}
+	for _, n := range c.Nodes {
+		n.Config.Services["db"] = lab.Service{
+			Address: vip.String(), Interface: "eth1", Active: "one", Ports: []string{fmt.Sprint(dbPort)},
+			Check: map[string]any{"file": n.Path("primary"), "interval": "50ms", "fall": 1, "rise": 1},
+		}
+		c.setFile(n, "primary", true)
+	}
+	var err error
+	if c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(vip, dbPort)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if late := c.watch.Stop().Late(); len(late) > 0 {
+			t.Errorf("two writers, %d times; first: %v", len(late), late[0])
+		}
+	})
+	return c
+}
+
+func (c *oneActive) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *oneActive) setFile(n *lab.Node, name string, there bool) {
+	c.t.Helper()
+	if c.must(os.WriteFile(n.Path(name), nil, 0o644)); !there {
+		c.must(os.Remove(n.Path(name)))
+	}
+}
+
+// start starts all agents, and returns the active node.
+func (c *oneActive) start() *lab.Node {
+	c.t.Helper()
+	c.must(c.StartAll())
+	c.healthy()
+	return c.served(nil)
+}
+
+// healthy waits until all nodes say so, and none is on probation.
+func (c *oneActive) healthy() {
+	c.t.Helper()
+	lab.Eventually(c.t, formLimit, "the status is healthy", func() error {
+		for _, n := range c.Nodes {
+			s, err := n.API.Status(c.t.Context())
+			if err != nil {
+				return err
+			}
+			voters, waits := 0, false
+			for _, m := range s.Nodes {
+				if waits = waits || m.HeldUntil != "" || m.Restarting; m.Voter {
+					voters++
+				}
+			}
+			if waits || len(s.Nodes) != len(c.Nodes) || voters < (len(c.Nodes)+1)/2*2-1 || s.Cluster.Served != api.ServedAll ||
+				slices.ContainsFunc(s.Details, func(w api.Warning) bool { return w.Code != "only_vote" || len(c.Nodes) > 2 }) {
+				return fmt.Errorf("%s says:\n%s", n.Name, command(c.t, n, "status"))
+			}
+		}
+		return nil
+	})
+}
+
+// served waits until the usual client gets an answer from any node but one, and returns that node.
+func (c *oneActive) served(not *lab.Node) (by *lab.Node) {
+	c.t.Helper()
+	began := time.Now()
+	lab.Eventually(c.t, moveLimit, "the client is served", func() error {
+		for _, a := range c.watch.Answers().Since(began) {
+			if by = c.Node(a.Node); a.Usual && by != not {
+				return nil
+			}
+		}
+		return fmt.Errorf("only by %v", c.watch.Answers().Since(began).Turns())
+	})
+	return by
+}
+
+// replaced does something to the active node, and returns the next one.
+func (c *oneActive) replaced(active *lab.Node, what string, do func() error) *lab.Node {
+	c.t.Helper()
+	began := time.Now()
+	c.served(nil)
+	c.must(do())
+	next := c.served(active)
+	c.t.Logf("%s: %s follows %s, and the client waits %v", what, next.Name, active.Name, c.watch.Answers().Since(began).LongestWait().Round(time.Millisecond))
+	return next
+}
+
+// holders waits until exactly these nodes have the address.
+func (c *oneActive) holders(want ...*lab.Node) {
+	c.t.Helper()
+	lab.Eventually(c.t, moveLimit, "who has the address", func() error {
+		for _, n := range c.Nodes {
+			var all []net.Addr
+			c.must(n.Do(func() (err error) { all, err = net.InterfaceAddrs(); return err }))
+			has := slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), c.vip.String()+"/") })
+			if has != slices.Contains(want, n) {
+				return fmt.Errorf("%s has it: %v", n.Name, has)
+			}
+		}
+		return nil
+	})
+}
+
+func (c *oneActive) others(n *lab.Node) []*lab.Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(m *lab.Node) bool { return m == n })
+}
+
+func (c *oneActive) does(n *lab.Node, args ...string) func() error {
+	return func() error { _, err := n.Command(args...); return err }
+}
+
+// reaches waits until a program on a node is served by the active one.
+func (c *oneActive) reaches(from, active *lab.Node) {
+	c.t.Helper()
+	began := time.Now()
+	lab.Eventually(c.t, moveLimit, "a program on "+from.Name+" reaches "+active.Name, func() error {
+		if got := c.watch.Answers().Since(began).Of(from.Name).Turns(); !slices.Contains(got, active.Name) {
+			return fmt.Errorf("it reaches %v", got)
+		}
+		return nil
+	})
+}
+
+// Whatever moves the address, one node has it, and the connections of the one before are gone. That holds for the
+// nodes' own programs, too.
+func TestOneNodeIsActiveO1O2(t *testing.T) {
+	t.Parallel()
+	for name, vip := range map[string]netip.Addr{"IPv4": serviceAddr, "IPv6": netip.MustParseAddr("fd00:38::20")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newOneActive(t, lab.Options{Nodes: 3, Apart: true, Strict: true}, vip)
+			first := c.start()
+			c.holders(first)
+			for _, n := range c.Nodes {
+				c.watch.Ask(n.Namespace, false)
+				c.reaches(n, first)
+			}
+			events := listen(t, first)
+			t.Log(command(t, first, "check", "--config", first.ConfigFile()))
+
+			second := c.replaced(first, "out", c.does(first, "out"))
+			c.holders(second)
+			c.reaches(first, second)
+			awaitEvents(t, events, "standby "+first.Name+" db", "active "+second.Name+" db")
+			command(t, first, "in")
+			if said := command(t, second, "move", "db", first.Name); said != "db: "+first.Name+" is active, and pinned\n" {
+				t.Errorf("move says %q", said)
+			}
+			c.served(second)
+			inStatus(t, first, first.Name+" active", true)
+			inStatus(t, first, second.Name+" standby", true)
+			inStatus(t, first, "bucket", false)
+
+			// The pin brings the address back to a node that still has its old sockets.
+			c.healthy()
+			third := c.replaced(first, "partition", func() error { return c.Isolate(first) })
+			c.holders(third)
+			c.replaced(third, "the pinned node is back", c.Heal)
+			c.holders(first)
+			c.healthy()
+			for _, n := range c.Nodes {
+				if log := n.Log(); strings.Contains(log, "repaired") || strings.Contains(log, "conflict") {
+					t.Errorf("%s takes a move for the work of others:\n%s", n.Name, log)
+				}
+			}
+		})
+	}
+}
+
+// A replica fails the check of a primary, and that is no warning. While there is no primary, nobody answers.
+func TestOnlyAPrimaryIsActiveO4(t *testing.T) {
+	t.Parallel()
+	c := newOneActive(t, lab.Options{Nodes: 3}, serviceAddr)
+	n1, n3 := c.Nodes[0], c.Nodes[2]
+	for _, n := range c.others(n1) {
+		c.setFile(n, "primary", false)
+	}
+	if active := c.start(); active != n1 {
+		t.Fatalf("%s is active", active.Name)
+	}
+	t.Log(command(t, n3, "status"))
+	resets := c.watch.Resets()
+	c.setFile(n1, "primary", false)
+	c.holders()
+	demoted := time.Now()
+	inStatus(t, n3, "no node can serve it, so none is active", true)
+	t.Log(command(t, n3, "status"))
+	c.setFile(n3, "primary", true)
+	c.served(n1)
+	if got := c.watch.Answers().Since(demoted).Turns(); !slices.Equal(got, []string{"n3"}) || c.watch.Resets() == resets {
+		t.Errorf("after the demotion %v have served, and %d connections were reset", got, c.watch.Resets()-resets)
+	}
+	c.healthy()
+}
+
+// Of two nodes, either takes over from the other if the config allows it. With a witness they need no such key.
+func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
+	longTest(t)
+	for name, nodes := range map[string]int{"survive": 2, "witness": 3} {
+		t.Run(name, func(t *testing.T) {
+			c := newOneActive(t, lab.Options{Nodes: nodes}, serviceAddr)
+			for i, n := range c.Nodes {
+				if db := n.Config.Services["db"]; nodes == 2 {
+					db.QuorumLoss = "survive"
+					n.Config.Services["db"] = db
+				} else if i == 2 {
+					n.Config.Role = "witness"
+				}
+			}
+			active := c.start()
+			for range 2 { // one of the two has the vote
+				if nodes == 2 {
+					c.must(lab.Armed(t.Context(), c.Nodes))
+				}
+				began, resets := time.Now(), c.watch.Resets()
+				c.must(active.Stop())
+				c.must(active.Start())
+				c.must(active.AwaitReady(formLimit))
+				c.healthy()
+				if got := c.watch.Answers().Since(began).Turns(); !slices.Equal(got, []string{active.Name}) || c.watch.Resets() != resets {
+					t.Errorf("during a restart %v have served, and %d connections were reset", got, c.watch.Resets()-resets)
+				}
+				next := c.replaced(active, "kill", active.Kill)
+				c.must(active.Start())
+				c.healthy()
+				c.holders(next)
+				active = next
+			}
+		})
+	}
+}
+
+// Unprivileged containers may not rewrite packets, and a provider's switch port lets only the node's own addresses
+// through.
+func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
+	t.Parallel()
+	for name, vip := range map[string]netip.Addr{"IPv4": serviceAddr, "IPv6": netip.MustParseAddr("fd00:38::20")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newOneActive(t, lab.Options{Nodes: 3, Strict: true, UserNamespaces: true}, vip)
+			for _, n := range c.Nodes {
+				c.must(n.Port.CheckSources(vip))
+			}
+			first := c.start()
+			t.Log(command(t, first, "check", "--config", first.ConfigFile()))
+			second := c.replaced(first, "out", c.does(first, "out"))
+			command(t, first, "in")
+			c.healthy()
+			c.replaced(second, "kill", second.Kill)
+			c.must(second.Start())
+			c.healthy()
+			for _, n := range c.Nodes {
+				if dropped, err := n.Port.ForeignSources(); err != nil || dropped > 0 {
+					t.Errorf("%s has sent %d frames from foreign addresses: %v", n.Name, dropped, err)
+				}
+			}
+		})
+	}
+}
+
+// A running service changes to one active node and back, beside one that stays with equal peers.
+func TestAServiceChangesToOneActiveNodeAndBack(t *testing.T) {
+	longTest(t)
+	c := newOneActive(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}}, secondAddr)
+	serveOn(t, c.Nodes...)
+	for _, n := range c.Nodes {
+		delete(n.Config.Services, "db")
+	}
+	startAgents(t, c.Lab)
+	n1 := c.Nodes[0]
+	command(t, n1, "service", "add", c.vip.String(), fmt.Sprint(dbPort), "--name", "db", "--check", "none", "active=one", "--yes")
+	c.healthy()
+	others := generate(t, c.Lab, openConnections(c.Lab))
+	wait(t, others)
+	if late := c.watch.Stop().Late(); len(late) > 0 { // equal peers are many writers
+		t.Errorf("two writers: %v", late[0])
+	}
+	command(t, n1, "service", "set", "db", "active=all", "mac_mode=multicast", "--yes")
+	c.holders(c.Nodes...)
+	whole(t, c.Lab, formLimit)
+	t.Log(command(t, n1, "service", "set", "db", "active=one", "--yes"))
+	c.healthy()
+	var err error
+	c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(c.vip, dbPort))
+	c.must(err)
+	c.holders(c.served(nil))
+	if r, err := n1.Run("move", "web", "n2"); err != nil || r.Code != 2 || !strings.Contains(r.Stderr, "earshot move web 0-1023 NODE") {
+		t.Errorf("a move without buckets: %+v, %v", r, err)
+	}
+	noFailure(t, "the other service", finish(t, "the other service", others))
+}
