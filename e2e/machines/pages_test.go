@@ -4,18 +4,21 @@ package machines
 
 import (
 	"os"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// A reader does what a page of the manual says. The page has two kinds of steps:
+// A reader does what a page of the manual says. The page has three kinds of steps:
 //   - a block "console", with lines such as "n1$ COMMAND", each followed by its output if that matters.
 //     "…" stands for any text;
+//   - a block that begins with "# n1: FILE", which is that file;
 //   - a comment "<!-- WHAT -->", for what the reader does by hand, or sees.
 type reader struct {
 	t        *testing.T
 	machines map[string]*Machine // by their prompts
+	each     []*Machine          // those of the prompt "each"
 	hands    map[string]func()
 
 	printed string // by all commands
@@ -28,7 +31,15 @@ const home = "/root"
 var (
 	step   = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```|<!-- (.*?) -->")
 	prompt = regexp.MustCompile(`(?m)^(\w+)\$ (.*)\n`)
+	file   = regexp.MustCompile(`^# (\w+): (\S+)\n`)
 )
+
+func (r *reader) at(host string) []*Machine {
+	if host == "each" {
+		return r.each
+	}
+	return []*Machine{r.machines[host]}
+}
 
 func (r *reader) follow(page string) {
 	r.t.Helper()
@@ -44,7 +55,18 @@ func (r *reader) follow(page string) {
 		case kind == "console":
 			outputs := prompt.Split(block, -1)[1:]
 			for i, line := range prompt.FindAllStringSubmatch(block, -1) {
-				r.run(line[1], line[2], outputs[i])
+				for _, m := range r.at(line[1]) {
+					r.run(m, line[2], outputs[i])
+				}
+			}
+		case file.MatchString(block):
+			first := file.FindStringSubmatch(block)
+			name := first[2]
+			if !path.IsAbs(name) {
+				name = path.Join(home, name)
+			}
+			for _, m := range r.at(first[1]) {
+				m.Write(name, block)
 			}
 		default:
 			r.t.Fatalf("%s: the test cannot follow\n%s", page, s[0])
@@ -55,20 +77,19 @@ func (r *reader) follow(page string) {
 // looks matches commands that change nothing, so a reader repeats them until the cluster has settled.
 var looks = regexp.MustCompile(`^(curl|sudo earshot (status|which|events))\b`)
 
-func (r *reader) run(host, command, want string) {
+func (r *reader) run(m *Machine, command, want string) {
 	r.t.Helper()
-	m := r.machines[host]
 	if JoinCommand(command) != "" {
 		command = strings.Replace(command, JoinCommand(command), JoinCommand(r.printed), 1)
 	}
 	if !looks.MatchString(command) {
 		r.last = m.Run("cd " + home + " && " + command)
 		if r.printed += r.last; want != "" && !matches(r.last, want) {
-			r.t.Errorf("%s$ %s\n%s\nThe page has\n%s", host, command, r.last, want)
+			r.t.Errorf("%s$ %s\n%s\nThe page has\n%s", m.Name, command, r.last, want)
 		}
 		return
 	}
-	m.lab.Eventually(host+"$ "+command, func() (err error) {
+	m.lab.Eventually(m.Name+"$ "+command, func() (err error) {
 		// A status that is not healthy has an exit status of its own.
 		if r.last, err = m.Try(command); want == "" {
 			return err
@@ -78,6 +99,11 @@ func (r *reader) run(host, command, want string) {
 		}
 		return nil
 	})
+}
+
+// aptInstall installs packages from the machine's own repository: see root.sh.
+func aptInstall(m *Machine, packages string) {
+	m.Run("apt-get install --yes --no-install-recommends " + packages)
 }
 
 type differs string
