@@ -98,7 +98,7 @@ func Check(s cluster.Check, command []string) yaml.Node {
 // YAML writes a value in one line.
 func YAML(v any) string {
 	switch v.(type) {
-	case int, []string, []yaml.Node:
+	case int, bool, []string, []yaml.Node:
 	default:
 		v = fmt.Sprint(v)
 	}

@@ -19,7 +19,7 @@ import (
 //	format 7: health checks in a definition, a service's nodes, local clients, closed ports,
 //	          mac_mode unicast
 //	format 8: the main service of an address, another seed, esp and gre
-//	format 9: one active node
+//	format 9: one active node, udp_repeat, udp_timeout
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.

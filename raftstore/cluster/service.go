@@ -73,6 +73,10 @@ type Definition struct {
 	Fallback string `json:"fallback,omitempty"`
 	// MoveWhen is MoveWhenIdle, or empty for MoveWhenNow.
 	MoveWhen string `json:"move_when,omitempty"`
+	// UDPRepeat: a request may be answered twice, so a successor keeps datagrams, too (rule K6).
+	UDPRepeat bool `json:"udp_repeat,omitempty"`
+	// UDPTimeout is how long an idle UDP flow is remembered; 0 for the kernel's setting.
+	UDPTimeout time.Duration `json:"udp_timeout,omitempty"`
 	// Nodes are the only ones that serve the service, sorted; none means all.
 	Nodes []string `json:"nodes,omitempty"`
 	// LocalClients is LocalClientsRedirect, or empty for LocalClientsLocal.
@@ -199,10 +203,26 @@ func (d Definition) checkValues() error {
 		return fmt.Errorf("mac %q is not a MAC address", d.MAC)
 	case slices.ContainsFunc(d.Ports, hashmode.Portless) && d.Hash.SourcePort():
 		return fmt.Errorf("esp and gre have no ports, so they need hash: %s or %s", hashmode.SourceIP, hashmode.SourceNet)
+	case d.CheckUDPTimeout() != nil:
+		return fmt.Errorf("udp_timeout: %w", d.CheckUDPTimeout())
 	case len(d.Checks) > MaxChecks || len(d.FallbackChecks) > MaxChecks:
 		return fmt.Errorf("it has more than %d health checks", MaxChecks)
 	}
 	return cmp.Or(d.checkSwitches(), d.checkActive())
+}
+
+// CheckUDPTimeout refuses a timeout that could end while a datagram waits in the queue of a bucket's new owner. Its
+// former owner would have forgotten the flow, and both would answer (rule P24).
+func (d Definition) CheckUDPTimeout() error {
+	const least, leastRepeated, most = 5 * time.Second, 2 * time.Second, 24 * time.Hour
+	switch t := d.UDPTimeout; {
+	case t == 0:
+	case t%time.Second != 0 || t < leastRepeated || t > most:
+		return fmt.Errorf("%v is out of range (whole seconds from %v to 24h, or 0s for the kernel's setting)", t, leastRepeated)
+	case t < least && !d.UDPRepeat && !d.OneActive():
+		return fmt.Errorf("with %v a move may have a request answered twice (use %v or more, or set udp_repeat: true)", t, least)
+	}
+	return nil
 }
 
 // portTwice returns a range that has a port in common with another one, or "".

@@ -47,6 +47,8 @@ type Config struct {
 	RestartLease time.Duration
 	// WatchConfig: a change of the file is read at once.
 	WatchConfig bool
+	// KeepSYNs is how many SYNs a second the node keeps for the failover of another one.
+	KeepSYNs int
 	// IgnoreHandshakes: the node neither watches those of its clients, nor takes part in test handshakes.
 	IgnoreHandshakes bool
 	// XDP: programs on the interfaces drop other nodes' frames.

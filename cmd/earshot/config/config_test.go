@@ -80,7 +80,7 @@ func TestExampleConfig(t *testing.T) {
 func defaults() Config {
 	return Config{
 		Node: "n1", Listen: "192.168.56.11:7440", Peers: []string{"192.168.56.11:7440", "192.168.56.12:7440"},
-		Form: true, KeyFile: "/etc/earshot/key", DataDir: "/var/lib/earshot", Socket: "/run/earshot.sock",
+		Form: true, KeepSYNs: 2000, KeyFile: "/etc/earshot/key", DataDir: "/var/lib/earshot", Socket: "/run/earshot.sock",
 		Lease: 300 * time.Millisecond, RestartLease: 10 * time.Second, Weight: Weight{fixed: 1},
 		Hooks:   hook.Config{Timeout: hook.DefaultTimeout, Commands: map[event.Type][]string{}},
 		Damping: plan.Damping{Probation: 5 * time.Second, Round: time.Second, MovesPerRound: 256},
@@ -124,6 +124,7 @@ role: node
 weight: 3
 watch_config: true
 watch_handshakes: false
+keep_syns: 50
 hook_timeout: 1m
 hooks:
   on_gain: "true 'a b' c"
@@ -158,7 +159,7 @@ services:
 	want := Config{
 		File: file, Node: "a.b-c_1", Listen: "eth0:1", Peers: []string{"n1.example:7441", "[2001:db8::1]:7440", "[2001:db8::2]:7440"},
 		KeyFile: "/k", DataDir: "/d", Socket: "/s", Lease: 60 * time.Millisecond, Weight: Weight{fixed: 3},
-		WatchConfig: true, IgnoreHandshakes: true, Hooks: hook.Config{Timeout: time.Minute, Commands: map[event.Type][]string{
+		WatchConfig: true, IgnoreHandshakes: true, KeepSYNs: 50, Hooks: hook.Config{Timeout: time.Minute, Commands: map[event.Type][]string{
 			event.Gain: {"true", "a b", "c"}, event.NoQuorum: {"false", "$HOME"},
 		}},
 		Damping: plan.Damping{Probation: time.Minute, Round: 500 * time.Millisecond},

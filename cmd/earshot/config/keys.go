@@ -3,6 +3,7 @@ package config
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"earshot/coordinator/api"
@@ -51,6 +52,8 @@ func nodeKeys() []key[Config] {
 			set: func(c *Config, v value) { c.WatchConfig = v.truth() }},
 		{name: "watch_handshakes", kind: truth, fallback: "true",
 			set: func(c *Config, v value) { c.IgnoreHandshakes = !v.truth() }},
+		{name: "keep_syns", kind: numberOrText, fallback: strconv.Itoa(defaultKeepSYNs),
+			set: func(c *Config, v value) { c.KeepSYNs = v.keepSYNs() }},
 		{name: "xdp", kind: truth, fallback: "false",
 			set: func(c *Config, v value) { c.XDP = v.truth() }},
 		{name: "http", kind: text, effect: api.AfterReload,
@@ -116,6 +119,8 @@ func serviceKeys() []key[service] {
 		ofCluster("drain", duration, func(s *service, v value) { s.Drain = v.drain() }),
 		leftToCluster("on_fail", func(s *service, v value) { s.OnFail = v.onFail() }),
 		leftToCluster("quorum_loss", func(s *service, v value) { s.QuorumLoss = v.quorumLoss() }),
+		ofCluster("udp_repeat", truth, func(s *service, v value) { s.UDPRepeat = v.truth() }),
+		ofCluster("udp_timeout", duration, func(s *service, v value) { s.UDPTimeout = v.udpTimeout(s.Definition) }),
 		ofCluster("nodes", list, func(s *service, v value) { s.Nodes = v.nodes() }),
 	}
 	for _, k := range cluster.Keys() {

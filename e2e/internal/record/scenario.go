@@ -35,6 +35,7 @@ func scenario() []step {
 		{2, "add, change and remove services", cluster.changeServices},
 		{4, "change its check, nodes and ports", cluster.changeChecked},
 		{5, "give it another seed", cluster.reseed},
+		{6, "let a service repeat datagrams", cluster.repeatUDP},
 		{6, "make n2 its active node", cluster.moveActive},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
@@ -198,6 +199,10 @@ func (c cluster) addOneActive() error {
 }
 
 func (c cluster) moveActive() error { return c.command("move", "db", "0", "n2") }
+
+func (c cluster) repeatUDP() error {
+	return c.command("service", "set", "access", "udp_repeat=true", "udp_timeout=2s", "--yes")
+}
 
 func (c cluster) reseed() error { return c.command("service", "set", "access", "seed=7", "--yes") }
 
