@@ -216,16 +216,21 @@ func (c caller) parse(packet []byte) (s tcpSegment, ok bool) {
 }
 
 func (c caller) send(s tcpSegment) error {
+	c.frame.Payload = s.packet(c.ttl, c.flow.Client, c.flow.Server)
+	return c.exits.send(c.conn, c.frame)
+}
+
+// packet is the IP packet with the segment.
+func (s tcpSegment) packet(ttl byte, sender, receiver netip.AddrPort) []byte {
 	big := binary.BigEndian
-	from, to := c.flow.Client.Addr(), c.flow.Server.Addr()
+	from, to := sender.Addr(), receiver.Addr()
 	var options []byte
 	if s.flags == tcpSYN {
 		options = []byte{2, 4, 0x04, 0xc4} // an MSS of 1220: filters against floods drop a SYN without one
 	}
-	h := big.AppendUint16(big.AppendUint16(nil, c.flow.Client.Port()), c.flow.Server.Port())
+	h := big.AppendUint16(big.AppendUint16(nil, sender.Port()), receiver.Port())
 	h = append(big.AppendUint32(big.AppendUint32(h, s.seq), s.ack), byte(20+len(options))<<2, s.flags, 0xff, 0xff, 0, 0, 0, 0)
 	h = append(h, options...)
 	big.PutUint16(h[16:], checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, byte(len(h))}, h)))
-	c.frame.Payload = ipPacketWith(c.ttl, unix.IPPROTO_TCP, from, to, h)
-	return c.exits.send(c.conn, c.frame)
+	return ipPacketWith(ttl, unix.IPPROTO_TCP, from, to, h)
 }

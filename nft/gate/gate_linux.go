@@ -133,19 +133,24 @@ func explain(err error) error {
 func structure(services []spec.Service) string {
 	text := ""
 	for _, s := range services {
-		text += fmt.Sprintln(s.Name, s.Address, s.MAC, s.Hash, s.Ports)
+		text += fmt.Sprintln(s.Name, s.Address, s.MAC, s.Hash, s.Ports, s.RepeatUDP)
 	}
 	return text
 }
 
-// hear lets frames of some buckets pass, by service, and of no others.
-func (g *gate) hear(heard []hashmode.Set) {
-	bits := make([]byte, (g.buckets+7)/8)
-	for i, buckets := range heard {
+// hear lets frames of some buckets pass, by service, and of no others. In the successor's, only those that the rules
+// may keep.
+func (g *gate) hear(heard, successor []hashmode.Set) {
+	bits := make([]byte, (2*g.buckets+7)/8)
+	set := func(first int, buckets hashmode.Set) {
 		for b := range buckets.All() {
-			n := g.first[i] + int(b)
+			n := first + int(b)
 			bits[n/8] |= 1 << (n % 8)
 		}
+	}
+	for i, buckets := range heard {
+		set(g.first[i], buckets)
+		set(g.keptAfter+g.first[i], buckets.Union(successor[i]))
 	}
 	g.heard = heard
 	g.write(bits, g.bucketsAt)

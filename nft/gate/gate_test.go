@@ -32,11 +32,11 @@ func openGate(t testing.TB, services ...spec.Service) *gate {
 
 // hearing has a gate work with the buckets of its services.
 func hearing(g *gate) {
-	var heard []hashmode.Set
+	var heard, successor []hashmode.Set
 	for _, s := range g.services {
-		heard = append(heard, s.Heard())
+		heard, successor = append(heard, s.Heard()), append(successor, s.Successor)
 	}
-	g.hear(heard)
+	g.hear(heard, successor)
 	g.work()
 }
 
@@ -61,7 +61,7 @@ func randomAddr(v6 bool) netip.Addr {
 }
 
 // The gate drops whole packets to ports of the services that hashmode puts into other buckets, and no
-// others.
+// others. It spares those that a successor keeps.
 func TestGateDropsWhatIsForeign(t *testing.T) {
 	for _, mode := range hashmode.Modes() {
 		for _, v6 := range []bool{false, true} {
@@ -80,6 +80,7 @@ func compareVerdicts(t *testing.T, mode hashmode.Mode, v6 bool, buckets int) {
 	service := func(name string, at netip.Addr, ports ...spec.Port) spec.Service {
 		s := spec.Service{
 			Name: name, Address: at, MAC: spec.DefaultMAC(at), Ports: ports, Own: some(buckets),
+			Successor: hashmode.Range(0, hashmode.Bucket(buckets/2)).Minus(some(buckets)), RepeatUDP: name == "dns",
 			Hash: hashmode.Spec{Mode: mode, Buckets: buckets, Seed: rand.Uint32() | 1},
 		}
 		if mode == hashmode.SourceNet {
@@ -102,7 +103,7 @@ func compareVerdicts(t *testing.T, mode hashmode.Mode, v6 bool, buckets int) {
 			From:     netip.AddrPortFrom(randomAddr(v6), uint16(rand.Uint32())),
 			To:       netip.AddrPortFrom([]netip.Addr{address, address, other, randomAddr(v6)}[rand.IntN(4)], uint16([]int{52, 53, 80, 85, 90, 91, 92, 93, 1 + rand.IntN(65535)}[rand.IntN(9)])),
 			Protocol: []uint8{nfttest.TCP, nfttest.TCP, nfttest.UDP, nfttest.SCTP, nfttest.ESP, nfttest.ICMPOf(address)}[rand.IntN(6)],
-			Options:  rand.IntN(8) == 0, Payload: make([]byte, 24),
+			Options:  rand.IntN(8) == 0, Payload: make([]byte, 24), Flags: []uint8{nfttest.SYN, nfttest.ACK, nfttest.FIN | nfttest.ACK, nfttest.RST}[rand.IntN(4)],
 		}
 		if rand.IntN(8) == 0 {
 			p.Fragments = 8
@@ -119,7 +120,9 @@ func compareVerdicts(t *testing.T, mode hashmode.Mode, v6 bool, buckets int) {
 			for _, port := range s.Ports {
 				names = names || port.Meets(spec.Port{Protocol: spec.Protocol(p.Protocol), Number: p.To.Port()})
 			}
-			foreign = names && !s.Own.Has(hash.Bucket(p.From, p.To.Port()))
+			b := hash.Bucket(p.From, p.To.Port())
+			kept := p.Protocol == nfttest.TCP && p.Flags != nfttest.ACK || p.Protocol == nfttest.UDP && s.RepeatUDP
+			foreign = names && !s.Own.Has(b) && !(kept && s.Successor.Has(b))
 		}
 		for _, f := range p.Frames(make(net.HardwareAddr, 6), to) {
 			got, _, err := g.program.Test(f)

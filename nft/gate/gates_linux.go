@@ -142,25 +142,25 @@ func (g *Gates) gateFor(p place) (*gate, error) {
 // Follow runs write, which brings services into the rules. The gates let pass what either the rules
 // before or those after may let in.
 func (g *Gates) Follow(services []spec.Service, write func() error) error {
-	g.each(services, func(gate *gate, heard []hashmode.Set) {
+	g.each(services, func(gate *gate, heard, successor []hashmode.Set) {
 		for i := range heard {
 			heard[i] = heard[i].Union(gate.heard[i])
 		}
-		gate.hear(heard)
+		gate.hear(heard, successor)
 	})
 	if err := write(); err != nil {
 		return err
 	}
-	g.each(services, func(gate *gate, heard []hashmode.Set) {
-		gate.hear(heard)
+	g.each(services, func(gate *gate, heard, successor []hashmode.Set) {
+		gate.hear(heard, successor)
 		gate.work()
 	})
 	return nil
 }
 
-// each calls f with the gates of some services, and the buckets of each service that are not foreign.
-// A gate that is for others lets everything pass.
-func (g *Gates) each(services []spec.Service, f func(gate *gate, heard []hashmode.Set)) {
+// each calls f with the gates of some services, and the buckets of each service that are not foreign, and
+// those of rule K1. A gate that is for others lets everything pass.
+func (g *Gates) each(services []spec.Service, f func(gate *gate, heard, successor []hashmode.Set)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.gates) == 0 {
@@ -172,11 +172,11 @@ func (g *Gates) each(services []spec.Service, f func(gate *gate, heard []hashmod
 			gate.rest()
 			continue
 		}
-		var heard []hashmode.Set
+		var heard, successor []hashmode.Set
 		for _, s := range wanted[ifname] {
-			heard = append(heard, s.Heard())
+			heard, successor = append(heard, s.Heard()), append(successor, s.Successor)
 		}
-		f(gate, heard)
+		f(gate, heard, successor)
 	}
 }
 

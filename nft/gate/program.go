@@ -13,7 +13,9 @@ type layout struct {
 	perProcessor int // length of the counters of one processor
 	classesAt    int // 2 bytes for each port, by the number that the port's bytes are for this machine
 	bucketsAt    int // a bit for each bucket that is not foreign
-	size         int
+	// keptAfter is how many bits later there is one more, for packets that a successor wants.
+	keptAfter int
+	size      int
 }
 
 // cacheLine keeps processors from writing to the same memory.
@@ -23,7 +25,8 @@ func newLayout(t *table, processors int) layout {
 	l := layout{countersAt: cacheLine, perProcessor: lines(8 * len(t.services))}
 	l.classesAt = l.countersAt + processors*l.perProcessor
 	l.bucketsAt = l.classesAt + 2*len(t.classes)
-	l.size = l.bucketsAt + lines((t.buckets+7)/8)
+	l.keptAfter = t.buckets
+	l.size = l.bucketsAt + lines((2*t.buckets+7)/8)
 	return l
 }
 
@@ -36,10 +39,11 @@ const (
 	xdpPass = 2
 )
 
-// Registers. A call of the kernel keeps only those from frame on.
+// Registers. A call of the kernel keeps only those from flags on.
 const (
 	r0, r1, r2 = asm.R0, asm.R1, asm.R2
 	a, b, c    = asm.R3, asm.R4, asm.R5 // of the hash
+	flags      = asm.R6                 // of TCP, with anyPacket
 	frame, end = asm.R7, asm.R8         // the first byte, and the one behind the last
 	known      = asm.R9                 // the service of the frame
 	stack      = asm.RFP
@@ -76,6 +80,7 @@ func (l layout) ip4(f files) asm.Instructions {
 		asm.LoadMem(r2, frame, ethernet+6, asm.Half), asm.And.Imm(r2, 0xff3f), asm.JNE.Imm(r2, 0, "pass"), // a fragment
 		asm.LoadMem(r2, frame, ethernet+8, asm.Byte), asm.JEq.Imm(r2, spec.HandshakeTTL, "pass"),
 	)
+	code = append(code, readFlags(sport)...)
 	code = append(code, l.class(f, dport)...)
 	code = append(code,
 		asm.LoadMem(r1, frame, protocol, asm.Byte), asm.LSh.Imm(r1, 16), asm.Or.Reg(r2, r1), asm.LSh.Imm(r2, 32),
@@ -95,6 +100,7 @@ func (l layout) ip6(f files) asm.Instructions {
 	code = append(code, longEnough(ethernet+40+ports)...)
 	code = append(code, asm.LoadMem(r2, frame, ethernet, asm.Byte), asm.And.Imm(r2, 0xf0), asm.JNE.Imm(r2, 0x60, "pass"))
 	code = append(code, asm.LoadMem(r2, frame, ethernet+7, asm.Byte), asm.JEq.Imm(r2, spec.HandshakeTTL, "pass"))
+	code = append(code, readFlags(sport)...)
 	code = append(code, l.class(f, dport)...)
 	code = append(code,
 		asm.LoadMem(r1, frame, protocol, asm.Byte), asm.LSh.Imm(r1, 16), asm.Or.Reg(r2, r1), asm.StoreMem(stack, -8, r2, asm.DWord),
@@ -114,6 +120,16 @@ func (l layout) ip6(f files) asm.Instructions {
 // longEnough lets short frames pass. Later code may read so many bytes.
 func longEnough(bytes int32) asm.Instructions {
 	return asm.Instructions{asm.Mov.Reg(r2, frame), asm.Add.Imm(r2, bytes), asm.JGT.Reg(r2, end, "pass")}
+}
+
+// readFlags reads the byte in which TCP has its flags, if the frame is that long. Other protocols go by anyPacket alone.
+func readFlags(transport int16) asm.Instructions {
+	const at = 13
+	short := asm.Instruction{OpCode: asm.JGT.Op(asm.RegSource), Dst: r2, Src: end, Offset: 2}
+	return asm.Instructions{
+		asm.Mov.Imm(flags, anyPacket), asm.Mov.Reg(r2, frame), asm.Add.Imm(r2, int32(transport+at+1)),
+		short, asm.LoadMem(r2, frame, transport+at, asm.Byte), asm.Or.Reg(flags, r2),
+	}
 }
 
 // class leaves the class of the destination port in r2. Ports without one pass.
@@ -143,7 +159,8 @@ func (l layout) judge(f files) asm.Instructions {
 		// As the kernel scales a hash to a number of buckets.
 		asm.LoadMem(r1, known, atBuckets, asm.Word), asm.Mul.Reg(c, r1), asm.RSh.Imm(c, 32),
 		asm.LoadMem(r1, known, atFirst, asm.Word), asm.Add.Reg(c, r1),
-		asm.JGE.Imm(c, int32(8*(l.size-l.bucketsAt)), "pass"), // never; but the kernel wants to know
+		asm.LoadMem(r1, known, atKept, asm.Word), asm.And.Reg(r1, flags), asm.JEq.Imm(r1, 0, "look"), asm.Add.Imm(c, int32(l.keptAfter)),
+		asm.JGE.Imm(c, int32(8*(l.size-l.bucketsAt)), "pass").WithSymbol("look"), // never; but the kernel wants to know
 
 		asm.LoadMapValue(r1, f.memory, uint32(l.bucketsAt)), asm.Mov.Reg(r2, c), asm.RSh.Imm(r2, 3), asm.Add.Reg(r1, r2),
 		asm.LoadMem(r1, r1, 0, asm.Byte), asm.And.Imm(c, 7), asm.RSh.Reg(r1, c), asm.And.Imm(r1, 1), asm.JNE.Imm(r1, 0, "pass"),

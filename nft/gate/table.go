@@ -30,13 +30,30 @@ type service struct {
 	Sport   uint32
 	Dport   uint32
 	MAC     [8]byte // of the cluster, and two zeros
+	Kept    uint32  // which packets a successor wants: flags of TCP, or anyPacket
 }
 
 // Where the program finds the fields of a service.
 const (
 	atStart, atBuckets, atFirst, atCounter = 0, 4, 8, 12
 	atAddress, atSport, atDport, atMAC     = 16, 32, 36, 40
+	atKept                                 = 48
 )
+
+// anyPacket is a bit beside the flags of TCP that the program sets for every packet.
+const anyPacket = 1 << 8
+
+// keptOf says which packets of a protocol the rules may keep (rule K2).
+func keptOf(s spec.Service, p spec.Protocol) uint32 {
+	const finSynRst = 0x07
+	switch {
+	case p == spec.TCP:
+		return finSynRst
+	case p == spec.UDP && s.RepeatUDP:
+		return anyPacket
+	}
+	return 0
+}
 
 func newTable(services []spec.Service) *table {
 	t := &table{services: services, keys: map[bool]map[string]service{false: {}, true: {}}}
@@ -45,6 +62,7 @@ func newTable(services []spec.Service) *table {
 		t.first = append(t.first, t.buckets)
 		known := t.service(i)
 		for _, p := range portsOf(s) {
+			known.Kept = keptOf(s, p.Protocol)
 			for class := t.classes[p.Number]; class <= t.classes[p.End()]; class++ {
 				t.keys[s.Address.Is6()][key(s.Address, p.Protocol, class)] = known
 			}

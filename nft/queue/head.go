@@ -14,8 +14,9 @@ type head struct {
 	flow spec.Flow
 	// protocol is the one that the rules see. For IPv6, the rules take an authentication header for
 	// the transport header. conntrack looks behind it.
-	protocol spec.Protocol
-	opens    bool // a TCP segment with SYN alone (rule P17)
+	protocol  spec.Protocol
+	opens     bool // a TCP segment with SYN alone (rule P17)
+	transport int  // how many bytes there are from the transport header on
 }
 
 // readHead reads the head of an IP packet, as the kernel's rules and its conntrack do. ok is false
@@ -105,7 +106,7 @@ func headOf(seen, protocol spec.Protocol, client, server netip.Addr, transport [
 	}
 	h = head{
 		flow:     spec.Flow{Protocol: protocol, Client: netip.AddrPortFrom(client, from), Server: netip.AddrPortFrom(server, to)},
-		protocol: seen,
+		protocol: seen, transport: len(transport),
 	}
 	if seen == spec.TCP {
 		const syn, finSynRstAck = 0x02, 0x17

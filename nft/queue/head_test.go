@@ -66,12 +66,12 @@ func TestReadPacket(t *testing.T) {
 		b := p.Frames(make(net.HardwareAddr, 6), make(net.HardwareAddr, 6))[0][etherHeader:]
 		got, ok := readHead(b)
 		opens := p.Protocol == nfttest.TCP && p.Flags == nfttest.SYN
-		want := head{trackedAs(p), spec.Protocol(p.Protocol), opens}
+		want := head{trackedAs(p), spec.Protocol(p.Protocol), opens, got.transport}
 		if !ok || got != want {
 			t.Fatalf("%+v is read as %+v, %v", p, got, ok)
 		}
 		for n := range b {
-			if short, ok := readHead(slices.Clip(b[:n])); ok && short != want && p.Protocol != nfttest.GRE {
+			if short, ok := readHead(slices.Clip(b[:n])); ok && short != (head{want.flow, want.protocol, opens, want.transport - len(b) + n}) && p.Protocol != nfttest.GRE {
 				t.Fatalf("cut to %d bytes it is read as %+v, want %+v", n, short, want)
 			}
 		}

@@ -23,6 +23,8 @@ import (
 // errTaken: another program has bound our queue.
 var errTaken = errors.New("the queue is taken")
 
+var errNoQueue = &spec.UnsupportedError{Feature: "a queue for packets", Needs: "a kernel with CONFIG_NFT_QUEUE and CONFIG_NETFILTER_NETLINK_QUEUE"}
+
 // errRunning: this process reads the queue already.
 var errRunning = errors.New("the queue is being read already")
 
@@ -39,32 +41,36 @@ type Queue struct {
 	socket  *socket       // nil while Read does not run
 	session spec.PacketID // high half of the identifiers of this Read
 	waiting map[spec.PacketID]waiting
-	byAddr  map[netip.Addr]spec.Address
+	byAddr  addresses
 	buckets map[string]buckets // by service
 
 	reading atomic.Bool   // Read has bound the queue: the rules may queue packets
 	taken   atomic.Uint64 // PacketID of the newest packet that take was given
 }
 
+type addresses = map[netip.Addr]spec.Address
+
 // limits of the queue.
 type limits struct {
 	packets uint32        // that the kernel keeps at most
 	buffer  int           // of the socket, in bytes; about 1 KiB a packet
+	copied  uint32        // bytes of each packet
 	wait    time.Duration // of a packet for its verdict, give or take a quarter
 }
 
 // A waiting packet has no verdict yet.
 type waiting struct {
-	flow    spec.Flow
-	service string
-	bucket  hashmode.Bucket
-	opens   bool
-	since   time.Time
+	flow     spec.Flow
+	service  string
+	bucket   hashmode.Bucket
+	opens    bool
+	since    time.Time
+	peerOwns time.Duration // how long that verdict would hold
 }
 
 // New returns a queue that nobody reads yet. A packet waits for its verdict no longer than wait.
 func New(ns *conn.Namespace, tables *rules.Tables, flows *conntrack.Table, wait time.Duration) *Queue {
-	return &Queue{ns: ns, tables: tables, hasFlows: flows.Has, limits: limits{packets: 60_000, buffer: 32 << 20, wait: wait}}
+	return &Queue{ns: ns, tables: tables, hasFlows: flows.Has, limits: limits{packets: 60_000, buffer: 32 << 20, copied: copied, wait: wait}}
 }
 
 // Read reads the queue until ctx ends. It calls ready once the queue is bound, and gives take the
@@ -143,9 +149,9 @@ func (q *Queue) stopQueueing() {
 // open binds the queue.
 func (q *Queue) open() (*socket, error) {
 	if q.tables.QueueKind() == spec.QueueNone {
-		return nil, &spec.UnsupportedError{Feature: "a queue for packets", Needs: "a kernel with CONFIG_NFT_QUEUE and CONFIG_NETFILTER_NETLINK_QUEUE"}
+		return nil, errNoQueue
 	}
-	s, err := bind(q.ns, q.limits)
+	s, err := bind(q.ns, spec.QueueNumber, q.limits)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +198,7 @@ func (q *Queue) add(p packet) (spec.QueuedPacket, bool) {
 		ID: q.session | spec.PacketID(p.id), Service: service.Name, Bucket: hash.Bucket(h.flow.Client, h.serverPort()),
 		Flow: h.flow, Opens: h.opens, Leaves: p.leaves,
 	}
-	q.waiting[queued.ID] = waiting{queued.Flow, queued.Service, queued.Bucket, queued.Opens, time.Now()}
+	q.waiting[queued.ID] = waiting{queued.Flow, queued.Service, queued.Bucket, queued.Opens, time.Now(), service.PeerOwnsFor(h.flow)}
 	return queued, true
 }
 
@@ -235,7 +241,7 @@ func (q *Queue) Queued() (last, taken spec.PacketID) {
 	if q.socket == nil {
 		return 0, 0
 	}
-	use, ok := readUse(q.ns)
+	use, ok := readUse(q.ns, spec.QueueNumber)
 	if !ok {
 		return 0, 0
 	}

@@ -106,7 +106,7 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 		datagram := clientOf(v6, 5, 0)
 		nothing := func(when string) {
 			t.Helper()
-			s, err := bind(other.ns, other.limits)
+			s, err := bind(other.ns, spec.QueueNumber, other.limits)
 			nfttest.Must(t, err)
 			defer func() { nfttest.Must(t, s.Close()) }()
 			nfttest.Must(t, s.receive(func(packet) {})) // the answer to the binding
@@ -116,7 +116,7 @@ func TestQueueOfAnotherProgram(t *testing.T) {
 			for _, p := range []nfttest.Packet{datagram, nfttest.TCPTo80(datagram.From, nfttest.SYN)} {
 				o.Passed(p)
 			}
-			if use, ok := readUse(r.ns); !ok || use.sequence != 0 {
+			if use, ok := readUse(r.ns, spec.QueueNumber); !ok || use.sequence != 0 {
 				t.Errorf("%s: another program was given %d packets", when, use.sequence)
 			}
 		}
@@ -173,7 +173,7 @@ func TestQueueFull(t *testing.T) {
 				}
 			}
 			close(pause)
-			use, _ := readUse(r.ns)
+			use, _ := readUse(r.ns, spec.QueueNumber)
 			if use.lost == 0 || use.lost >= sent {
 				t.Fatalf("%d of %d packets lost", use.lost, sent)
 			}

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
-	"earshot/nft/spec"
 )
 
 const (
@@ -33,6 +32,7 @@ const (
 	attrPacketHeader = 1
 	attrVerdict      = 2
 	attrPayload      = 10
+	attrWholeLength  = 13 // of a packet that was cut off
 
 	attrCommand     = 1
 	attrCopy        = 2
@@ -55,29 +55,30 @@ const (
 // A socket has bound the queue, or is about to.
 type socket struct {
 	*conn.Netfilter
-	ns    *conn.Namespace
-	bound bool
+	ns     *conn.Namespace
+	number uint16
+	bound  bool
 }
 
 // bind asks for the queue. All settings go in one message, because packets may come as soon as the
 // queue is bound. receive gets the answer, which may be an error.
-func bind(ns *conn.Namespace, l limits) (*socket, error) {
+func bind(ns *conn.Namespace, number uint16, l limits) (*socket, error) {
 	c, err := ns.DialNetfilter(l.buffer)
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{Netfilter: c, ns: ns}
+	s := &socket{Netfilter: c, ns: ns, number: number}
 	c.TolerateLoss()
 	big := binary.BigEndian
-	m := conn.StartMessage(nil, messageConfig, unix.NLM_F_ACK, 1, unix.AF_UNSPEC, spec.QueueNumber)
+	m := conn.StartMessage(nil, messageConfig, unix.NLM_F_ACK, 1, unix.AF_UNSPEC, number)
 	m = conn.AppendAttribute(m, attrCommand, commandBind, 0, 0, 0)
-	m = conn.AppendAttribute(m, attrCopy, append(big.AppendUint32(nil, copied), copyPacket)...)
+	m = conn.AppendAttribute(m, attrCopy, append(big.AppendUint32(nil, l.copied), copyPacket)...)
 	m = conn.AppendAttribute(m, attrQueueLength, big.AppendUint32(nil, l.packets)...)
 	m = conn.AppendAttribute(m, attrFlagMask, big.AppendUint32(nil, flagWhole)...)
 	m = conn.AppendAttribute(m, attrFlags, big.AppendUint32(nil, flagWhole)...)
 	conn.EndMessage(m, 0)
 	if err := s.Send(m); err != nil {
-		return nil, errors.Join(fmt.Errorf("bind queue %d: %w", spec.QueueNumber, err), s.Close())
+		return nil, errors.Join(fmt.Errorf("bind queue %d: %w", number, err), s.Close())
 	}
 	return s, nil
 }
@@ -87,6 +88,7 @@ type packet struct {
 	id      uint32
 	leaves  bool   // the node sends it
 	payload []byte // valid only until the next message is read
+	length  int    // of the whole packet
 }
 
 // receive waits for packets, and gives take those that are there, batchSize at most. It returns
@@ -111,7 +113,7 @@ func (s *socket) receive(take func(packet)) error {
 		err = nil // the kernel has dropped what did not fit
 	}
 	if refused != nil {
-		return fmt.Errorf("bind queue %d: %w", spec.QueueNumber, s.whoHas(refused))
+		return fmt.Errorf("bind queue %d: %w", s.number, s.whoHas(refused))
 	}
 	return err
 }
@@ -122,7 +124,9 @@ func readPacket(attributes []byte) (p packet, ok bool) {
 		case kind == attrPacketHeader && len(data) >= 7: // number, protocol, hook
 			p.id, p.leaves, ok = binary.BigEndian.Uint32(data), data[6] != unix.NF_INET_PRE_ROUTING, true
 		case kind == attrPayload:
-			p.payload = data
+			p.payload, p.length = data, max(p.length, len(data))
+		case kind == attrWholeLength && len(data) == 4:
+			p.length = int(binary.BigEndian.Uint32(data))
 		}
 	})
 	return p, ok
@@ -142,14 +146,11 @@ func (s *socket) send(all []verdict) error {
 	for some := range slices.Chunk(all, batchSize) {
 		m = m[:0]
 		for _, v := range some {
-			start, data := len(m), [8]byte{3: verdictDrop}
+			what := byte(verdictDrop)
 			if v.accept {
-				data[3] = verdictAccept
+				what = verdictAccept
 			}
-			binary.BigEndian.PutUint32(data[4:], v.id)
-			m = conn.StartMessage(m, messageVerdict, 0, 0, unix.AF_UNSPEC, spec.QueueNumber)
-			m = conn.AppendAttribute(m, attrVerdict, data[:]...)
-			conn.EndMessage(m, start)
+			m = appendVerdict(m, messageVerdict, s.number, what, v.id)
 		}
 		if err := s.Send(m); err != nil {
 			return err
@@ -158,9 +159,18 @@ func (s *socket) send(all []verdict) error {
 	return nil
 }
 
+func appendVerdict(m []byte, message, queue uint16, verdict byte, id uint32) []byte {
+	start, data := len(m), [8]byte{3: verdict}
+	binary.BigEndian.PutUint32(data[4:], id)
+	m = conn.StartMessage(m, message, 0, 0, unix.AF_UNSPEC, queue)
+	m = conn.AppendAttribute(m, attrVerdict, data[:]...)
+	conn.EndMessage(m, start)
+	return m
+}
+
 // whoHas explains the kernel's refusal to bind a queue that another program has.
 func (s *socket) whoHas(refusal error) error {
-	use, taken := readUse(s.ns)
+	use, taken := readUse(s.ns, s.number)
 	if !taken {
 		return refusal
 	}
@@ -174,8 +184,8 @@ type use struct {
 	sequence uint64 // number of packets that came, and the number of the last one
 }
 
-// readUse reads the line about our queue. ok is false if no program has bound it.
-func readUse(ns *conn.Namespace) (u use, ok bool) {
+// readUse reads the line about a queue. ok is false if no program has bound it.
+func readUse(ns *conn.Namespace, queue uint16) (u use, ok bool) {
 	var text []byte
 	err := ns.Do(func() error {
 		var err error
@@ -190,7 +200,7 @@ func readUse(ns *conn.Namespace) (u use, ok bool) {
 		// the socket was.
 		var number, waiting, mode, length, full, unsent uint64
 		n, _ := fmt.Sscan(line, &number, &u.owner, &waiting, &mode, &length, &full, &unsent, &u.sequence)
-		if n == 8 && number == spec.QueueNumber {
+		if n == 8 && number == uint64(queue) {
 			u.lost = full + unsent
 			return u, true
 		}

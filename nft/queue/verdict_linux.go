@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -15,15 +16,19 @@ import (
 // IfKnown. When Decide returns, conntrack knows the flows of the packets that passed.
 func (q *Queue) Decide(decisions []spec.Decision) error {
 	peerFlows, err := q.decide(decisions)
-	return errors.Join(err, q.tables.AddPeerFlows(peerFlows))
+	for lasts, flows := range peerFlows {
+		err = errors.Join(err, q.tables.AddPeerFlowsFor(flows, lasts))
+	}
+	return err
 }
 
-func (q *Queue) decide(decisions []spec.Decision) (peerFlows []spec.Flow, err error) {
+func (q *Queue) decide(decisions []spec.Decision) (peerFlows map[time.Duration][]spec.Flow, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.socket == nil {
 		return nil, nil
 	}
+	peerFlows = map[time.Duration][]spec.Flow{}
 	leased := q.tables.Leased()
 	var all []verdict
 	var late []uint32 // packets of closed buckets
@@ -38,7 +43,7 @@ func (q *Queue) decide(decisions []spec.Decision) (peerFlows []spec.Flow, err er
 		accept := d.Verdict == spec.Pass && leased && b.opening.Has(w.bucket)
 		switch {
 		case d.Verdict == spec.PeerOwns && !w.opens:
-			peerFlows = append(peerFlows, w.flow)
+			peerFlows[w.peerOwns] = append(peerFlows[w.peerOwns], w.flow)
 		case !accept && (d.Verdict == spec.Pass || d.Verdict == spec.IfKnown) && leased && !w.opens && b.heard.Has(w.bucket):
 			late, flows = append(late, uint32(d.ID)), append(flows, w.flow)
 			continue

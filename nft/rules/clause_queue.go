@@ -97,13 +97,13 @@ func more(perSecond uint64, burst uint32) clause {
 
 // toQueue queues the packet. The kernel drops it if no program has bound the queue: neither form
 // has the flag "bypass".
-func toQueue(q spec.QueueKind) clause {
+func toQueue(q spec.QueueKind, number uint16) clause {
 	if q == spec.QueueExpression {
-		return clause{fmt.Sprintf("queue to %d", spec.QueueNumber), []expr.Any{&expr.Queue{Num: spec.QueueNumber, Total: 1}}}
+		return clause{fmt.Sprintf("queue to %d", number), []expr.Any{&expr.Queue{Num: number, Total: 1}}}
 	}
 	// struct xt_NFQ_info_v3 (number, how many, flags), padded to 8 bytes.
-	info := binary.NativeEndian.AppendUint16(nil, spec.QueueNumber)
+	info := binary.NativeEndian.AppendUint16(nil, number)
 	info = binary.NativeEndian.AppendUint16(info, 1)
 	unknown := xt.Unknown(append(info, 0, 0, 0, 0))
-	return clause{fmt.Sprintf(`xt target "NFQUEUE" # --queue-num %d`, spec.QueueNumber), []expr.Any{&expr.Target{Name: "NFQUEUE", Rev: 3, Info: &unknown}}}
+	return clause{fmt.Sprintf(`xt target "NFQUEUE" # --queue-num %d`, number), []expr.Any{&expr.Target{Name: "NFQUEUE", Rev: 3, Info: &unknown}}}
 }

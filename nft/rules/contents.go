@@ -94,6 +94,9 @@ func (c contents) fill(rs spec.Ruleset) {
 		c.buckets[inState(s.Name, stateDrain)] = drained
 		c.buckets[setID{family: inet, name: setOwn(s.Name), bitmap: inBitmap(s)}] = s.Own
 		c.buckets[setID{family: netdev, name: setHeard(s.Name), bitmap: inBitmap(s)}] = s.Heard()
+		if rs.Keeps(s) {
+			c.buckets[setID{family: netdev, name: setSuccessor(s.Name), bitmap: inBitmap(s)}] = s.Successor
+		}
 	}
 }
 

@@ -92,6 +92,7 @@ func reasonOf(comment string) spec.Reason {
 		{"held: more than ", spec.Overload},
 		{"not held: ", spec.Overload},
 		{"held: ", spec.Queued},
+		{whyKept, spec.Kept},
 		{"nobody can serve it", spec.Refused},
 		{whyClosed, spec.Closed},
 		{whyRelayed, spec.Relayed},

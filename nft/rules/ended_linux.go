@@ -2,6 +2,7 @@ package rules
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/google/nftables"
@@ -49,8 +50,15 @@ func (t *Tables) timeoutsNow() timeouts {
 }
 
 // forgetSoon gives a new connection the timeouts.
-func forgetSoon() clause {
-	return clause{`ct timeout set "` + ended + `"`, []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_CT_TIMEOUT, Name: ended}}}
+func forgetSoon() clause { return setTimeout(ended) }
+
+func setTimeout(object string) clause {
+	return clause{`ct timeout set "` + object + `"`, []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_CT_TIMEOUT, Name: object}}}
+}
+
+// hasTimeouts reports whether the kernel has the objects of a table, and no others.
+func (kt kernelTable) hasTimeouts(t table) bool {
+	return maps.Equal(kt.timeouts, t.timeouts) && slices.Equal(kt.udp, t.udp)
 }
 
 // timeoutsCodec is held while the nftables library encodes or decodes timeouts. It does both in one map

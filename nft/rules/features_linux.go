@@ -202,7 +202,7 @@ func queueFeature(q spec.QueueKind) feature {
 	if q == spec.QueueTarget {
 		f.needs, f.modules = "a kernel with CONFIG_NFT_COMPAT and CONFIG_NETFILTER_XT_TARGET_NFQUEUE", []string{"nfnetlink_queue", "nft_limit", "nft_compat", "xt_NFQUEUE"}
 	}
-	f.uses = withRules(inet, nil, when(more(queueRate, queueRate), drop()), when(toQueue(q)))
+	f.uses = withRules(inet, nil, when(more(queueRate, queueRate), drop()), when(toQueue(q, spec.QueueNumber)))
 	return f
 }
 

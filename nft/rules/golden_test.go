@@ -144,7 +144,10 @@ func examples() map[string]spec.Ruleset {
 	pair, pair6 := nfttest.Unicast(false), nfttest.Unicast(true)
 	pair.Relay.Peers, pair.Relay.Sole = pair.Relay.Peers[:1], nil
 	pair6.Relay = pair.Relay
+	kept, kept6 := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Range(10, 11)), nfttest.Web(true, hashmode.Range(4, 7), hashmode.Set{}, hashmode.Set{})
+	kept.Successor, kept.RepeatUDP, kept.UDPTimeout, kept6.Successor = hashmode.Range(10, 13), true, 2*time.Second, hashmode.Range(0, 1)
 	return map[string]spec.Ruleset{
+		"keep":     {Index: 21, QueuePackets: true, KeepSYNs: 2000, Services: []spec.Service{kept, kept6}},
 		"pair":     {Index: 20, Services: []spec.Service{pair, pair6}},
 		"unicast":  {Index: 18, Services: []spec.Service{nfttest.Unicast(false), nfttest.Unicast(true)}},
 		"local":    {Index: 19, Services: []spec.Service{local, local6}},

@@ -27,6 +27,7 @@ type kernel struct {
 type kernelTable struct {
 	dormant  bool
 	timeouts timeouts // of ended
+	udp      []int    // see table
 	sets     map[string]*nftables.Set
 	fixed    map[string][]element // elements of sets that stay as long as the services do
 	spoilt   map[string]bool      // sets of buckets with elements that are no buckets
@@ -141,7 +142,7 @@ func presentFamilies(c *nftables.Conn) ([]nftables.TableFamily, error) {
 
 // readTable reads a table without its chains, and what its sets note.
 func (k *kernel) readTable(c *nftables.Conn, t *nftables.Table) (kernelTable, error) {
-	kt := kernelTable{dormant: t.Flags != 0, timeouts: readTimeouts(c, t), sets: map[string]*nftables.Set{}, fixed: map[string][]element{}, spoilt: map[string]bool{}}
+	kt := kernelTable{dormant: t.Flags != 0, timeouts: readTimeouts(c, t), udp: readUDPTimeouts(c, t), sets: map[string]*nftables.Set{}, fixed: map[string][]element{}, spoilt: map[string]bool{}}
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return kt, fmt.Errorf("read sets: %w", err)
@@ -214,7 +215,7 @@ func notesOf(elements []nftables.SetElement) notes {
 func (k kernel) has(tables []table) bool {
 	for _, t := range tables {
 		kt, ok := k.tables[t.family]
-		if !ok || kt.dormant || !maps.Equal(kt.timeouts, t.timeouts) || len(kt.sets) != len(t.sets) || len(kt.chains) != len(t.chains) {
+		if !ok || kt.dormant || !kt.hasTimeouts(t) || len(kt.sets) != len(t.sets) || len(kt.chains) != len(t.chains) {
 			return false
 		}
 		for _, s := range t.sets {

@@ -100,7 +100,7 @@ func setPortsOf(service string, p spec.Protocol) string { return setPorts(servic
 
 // setsOf names the sets and the map of a service's buckets.
 func setsOf(service string) []string {
-	return []string{mapStates(service), setOwn(service), setHeard(service), setRefuse(service), setNew(service), mapRelay(service), setLocal(service)}
+	return []string{mapStates(service), setOwn(service), setHeard(service), setSuccessor(service), setRefuse(service), setNew(service), mapRelay(service), setLocal(service)}
 }
 
 // Chains that do not belong to a service or address.

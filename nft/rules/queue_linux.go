@@ -48,6 +48,11 @@ func (l *KernelLease) sendReading() error {
 // AddPeerFlows has the kernel drop packets of some flows for PeerOwnsTime, because another node has
 // the flows.
 func (t *Tables) AddPeerFlows(flows []spec.Flow) error {
+	return t.AddPeerFlowsFor(flows, spec.PeerOwnsTime)
+}
+
+// AddPeerFlowsFor does so for another time.
+func (t *Tables) AddPeerFlowsFor(flows []spec.Flow, lasts time.Duration) error {
 	if len(flows) == 0 {
 		return nil
 	}
@@ -56,7 +61,7 @@ func (t *Tables) AddPeerFlows(flows []spec.Flow) error {
 	add := func(set string, key []byte) {
 		if id := [2]string{set, string(key)}; !added[id] {
 			added[id] = true
-			bySet[set] = append(bySet[set], nftables.SetElement{Key: key, Timeout: spec.PeerOwnsTime})
+			bySet[set] = append(bySet[set], nftables.SetElement{Key: key, Timeout: lasts})
 		}
 	}
 	for _, f := range flows {

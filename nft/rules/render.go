@@ -16,6 +16,7 @@ import (
 type table struct {
 	family   nftables.TableFamily
 	timeouts timeouts // of the object that forgetSoon names, if any
+	udp      []int    // seconds of the objects that forgetUDP names
 	sets     []set
 	chains   []chain
 }
@@ -112,6 +113,7 @@ func (r rule) exprs() []expr.Any {
 // means are what the rules need to know of the node.
 type means struct {
 	queue    spec.QueueKind  // that the kernel has
+	keepSYNs int             // the budget of rule K2; 0: nothing is kept
 	egress   bool            // rules are also needed where frames leave an interface
 	log      bool            // the agent can read what rules log
 	sample   bool            // and the kernel has what samples handshakes
@@ -136,7 +138,12 @@ func render(rs spec.Ruleset, by means) ([]table, error) {
 	if !rs.QueuePackets {
 		by.queue = spec.QueueNone
 	}
-	return []table{withLease(netdevTable(all, by), by.renewals), withLease(inetTable(all, by), by.renewals), arpTable(all)}, nil
+	if by.queue != spec.QueueNone {
+		by.keepSYNs = rs.KeepSYNs
+	}
+	packets := withLease(inetTable(all, by), by.renewals)
+	packets.keepUnleased(all, by)
+	return []table{withLease(netdevTable(all, by), by.renewals), packets, arpTable(all)}, nil
 }
 
 // hook adds a chain at a hook.

@@ -57,14 +57,11 @@ func sampleRules(s spec.Service) []rule {
 			within(spec.SampleRate), jump(ofFamily(chainSample, v6)),
 		})...)
 	}
-	has := func(protocol spec.Protocol) bool {
-		return len(s.Ports) == 0 || slices.ContainsFunc(s.Ports, func(p spec.Port) bool { return p.Protocol == protocol })
-	}
 	var rules []rule
-	if has(spec.TCP) {
+	if s.Has(spec.TCP) {
 		rules = append(rules, take(isTCP(), bareSYN()))
 	}
-	if has(spec.UDP) {
+	if s.Has(spec.UDP) {
 		rules = append(rules, take(l4proto(unix.IPPROTO_UDP, "udp")))
 	}
 	return rules

@@ -16,7 +16,7 @@ import (
 // Its chains stand in the order in which packets meet them.
 func inetTable(all []spec.Address, by means) table {
 	queues := by.queue != spec.QueueNone
-	t := table{family: inet, timeouts: by.timeouts, sets: slices.Concat(fixedSets(), noteSets(), aloneSets(), guestSets())}
+	t := table{family: inet, timeouts: by.timeouts, udp: udpTimeouts(all, by), sets: slices.Concat(fixedSets(), noteSets(), aloneSets(), guestSets())}
 	if queues {
 		t.sets = append(append(t.sets, readingSet()), peerFlowSets()...)
 	}
@@ -172,9 +172,9 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	rules = append(rules, testHandshakeRules(a.Addr.Is6())...)
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {
-			rules = append(rules, when(port, goTo(chainService(s.Name))))
+			rules = append(rules, when(slices.Concat([]clause{port}, forgetUDP(s, by), []clause{goTo(chainService(s.Name))})...))
 		}
-		services = append(services, chain{name: chainService(s.Name), rules: append(byState(s, by, s.Hash, source()), dropped("foreign bucket"))})
+		services = append(services, chain{name: chainService(s.Name), rules: serviceRules(s, by)})
 	}
 	first := a.Services[0]
 	rules = append(append(rules, byState(first, by, first.Hash.SourceOnly(), source())...), dropped("foreign bucket"))
@@ -197,7 +197,7 @@ func ownRules(a spec.Address, by means, at ...clause) []rule {
 			if by.timeouts != nil {
 				clauses = append(clauses, forgetSoon())
 			}
-			rules = append(rules, when(append(clauses, accept())...))
+			rules = append(rules, when(slices.Concat(clauses, forgetUDP(s, by), []clause{accept()})...))
 		}
 	}
 	return rules

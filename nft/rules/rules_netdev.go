@@ -18,6 +18,9 @@ func netdevTable(all []spec.Address, by means) table {
 	for _, a := range all {
 		for _, s := range a.Services {
 			t.sets = append(append(t.sets, heardSet(s)), portSets(s)...)
+			if by.keeps(s) {
+				t.sets = append(t.sets, quickSet(setSuccessor(s.Name), s, "come here if their owner dies"))
+			}
 		}
 		interfaces = append(interfaces, a.Interface)
 	}
@@ -29,6 +32,9 @@ func netdevTable(all []spec.Address, by means) table {
 			rules := t.byAddress(mapFrom+"_"+identifier(ifname), source(), here, func(netip.Addr) string { return chainLease })
 			t.hook(chainEgress(ifname), hook{"egress", *nftables.ChainHookEgress, 500, ifname}, rules)
 		}
+	}
+	if by.keepsAny(all) {
+		t.chains = append(t.chains, keepFrameChain(by))
 	}
 	return t
 }
@@ -98,6 +104,9 @@ func foreignRules(a spec.Address, by means, at ...clause) []rule {
 			continue
 		}
 		for _, port := range dest().hasWith(headerProtocol(v6), s) {
+			if by.keeps(s) {
+				rules = append(rules, successorRules(a, s, port, at)...)
+			}
 			clauses := slices.Concat([]clause{isIP(netdev, v6), port}, at,
 				[]clause{bucketHash(s.Hash, source(), v6), notInSet(setHeard(s.Name))})
 			why := "foreign bucket"

@@ -167,7 +167,7 @@ func beginChain(q spec.QueueKind) chain {
 func queueRules(q spec.QueueKind, many, one string, perSecond uint64, burst uint32) []rule {
 	return []rule{
 		dropped(fmt.Sprintf("held: more than %d %sin a second", perSecond, many), more(perSecond, burst)),
-		when(protocolIn(setReading), counter(), toQueue(q)).because(fmt.Sprintf("held: %squeue %d", one, spec.QueueNumber)),
+		when(protocolIn(setReading), counter(), toQueue(q, spec.QueueNumber)).because(fmt.Sprintf("held: %squeue %d", one, spec.QueueNumber)),
 		dropped(fmt.Sprintf("not held: %sthe agent has no queue", one)),
 	}
 }

@@ -3,7 +3,6 @@ package rules
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -30,6 +29,7 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 		}
 		if t.timeouts != nil && len(kt.right) == 0 {
 			addTimeouts(c, tableOf(t.family), t.timeouts)
+			addUDPTimeouts(c, tableOf(t.family), t.udp)
 		}
 		for _, s := range t.sets {
 			if exists && kt.keeps(s) {
@@ -68,7 +68,7 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 // set that is made anew cannot. None can if rules may use other timeouts.
 func (kt kernelTable) rightIn(t table) map[string]bool {
 	right := map[string]bool{}
-	if kt.dormant || !maps.Equal(kt.timeouts, t.timeouts) {
+	if kt.dormant || !kt.hasTimeouts(t) {
 		return right
 	}
 	stays := map[string]bool{}
@@ -104,6 +104,9 @@ func clear(c *nftables.Conn, k kernel, t table) {
 		c.FlushTable(tableOf(t.family))
 		if kt.timeouts != nil {
 			c.DeleteObject(timeoutsObject(tableOf(t.family), kt.timeouts))
+		}
+		for _, seconds := range kt.udp {
+			c.DeleteObject(udpTimeoutObject(tableOf(t.family), seconds))
 		}
 	} else {
 		for name, ch := range kt.chains {

@@ -76,7 +76,7 @@ func (s Service) checkBuckets() error {
 	if all.Len() != s.Own.Len()+s.TakenOver.Len()+s.Draining.Len()+s.TakingOver.Len() {
 		return fmt.Errorf("%w: a bucket is in two of own, inherit, drain and take", errInvalid)
 	}
-	for _, last := range all.Ranges() {
+	for _, last := range all.Union(s.Successor).Ranges() {
 		if int(last) >= s.Hash.Buckets {
 			return fmt.Errorf("%w: bucket %d of %d", errInvalid, last, s.Hash.Buckets)
 		}

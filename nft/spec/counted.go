@@ -23,6 +23,7 @@ const (
 	Refused  Reason = "refused"  // no node can serve the service
 	Closed   Reason = "closed"   // no service names its port
 	Queued   Reason = "queued"   // it waits for the agent's decision, and is not dropped
+	Kept     Reason = "kept"     // it waits for a failover, and is counted with the reason for its drop, too
 	Relayed  Reason = "relayed"  // it was sent on to the one node that it concerns
 	Copied   Reason = "copied"   // it was copied to all nodes
 	// CopyLimit: a fragment or ICMP error was not copied, because there were too many.

@@ -16,12 +16,21 @@ const (
 	// quarter.
 	VerdictTimeout = 3 * time.Second
 	// PeerOwnsTime is how long the verdict PeerOwns holds for the later packets of a flow. It is
-	// shorter than the time for which the other node's conntrack remembers the flow.
+	// shorter than the time for which the other node's conntrack remembers the flow. See Service.PeerOwnsFor.
 	PeerOwnsTime = 10 * time.Second
 	// EndedTime is how long conntrack remembers a TCP connection to a service after its end. It is
 	// longer than VerdictTimeout: a SYN that waits in a queue may be older than the end.
 	EndedTime = 10 * time.Second
 )
+
+// PeerOwnsFor is PeerOwnsTime for a flow of the service. After a shorter UDP timeout, the other node would have forgotten
+// a flow that this one still leaves to it.
+func (s Service) PeerOwnsFor(f Flow) time.Duration {
+	if f.Protocol == UDP && s.UDPTimeout > 0 {
+		return min(PeerOwnsTime, s.UDPTimeout/3)
+	}
+	return PeerOwnsTime
+}
 
 // A QueuedPacket waits in the kernel for a Decision, because another node may have its flow (rule
 // P24).

@@ -28,6 +28,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"earshot/hashmode"
 )
@@ -47,6 +48,9 @@ type Ruleset struct {
 	// Without it, buckets in TakingOver are treated as those in Draining, and protocols without a
 	// SYN change their node at once (rule P19).
 	QueuePackets bool
+	// KeepSYNs is how many SYNs a second the rules keep for a failover, in the queue KeepQueueNumber (rule K2).
+	// With 0 they keep nothing. It needs QueuePackets.
+	KeepSYNs int
 	// Services are in any order. Their names are unique.
 	Services []Service
 }
@@ -79,6 +83,14 @@ type Service struct {
 	TakenOver hashmode.Set
 	// Draining has buckets that went to another node. Only flows that this node knows are answered.
 	Draining hashmode.Set
+	// Successor has buckets that come to this node if their owner dies (rule K1). It opens none of them.
+	Successor hashmode.Set
+
+	// RepeatUDP lets the successor keep datagrams, too, although a dead node may have answered them (rule K6).
+	RepeatUDP bool
+	// UDPTimeout is how long conntrack remembers an idle UDP flow; 0 for the kernel's setting. A kernel
+	// without such timeouts ignores it.
+	UDPTimeout time.Duration
 
 	// Refuse makes this node refuse new flows that it would otherwise answer: clients get an error
 	// at once. Flows that are known here go on.
@@ -111,6 +123,11 @@ func (s Service) Opening() hashmode.Set { return hashmode.UnionOf(s.Own, s.Taken
 // Heard returns the buckets that concern this node. All others are foreign.
 func (s Service) Heard() hashmode.Set { return hashmode.UnionOf(s.Opening(), s.Draining) }
 
+// Has reports whether the service answers any port of a protocol.
+func (s Service) Has(protocol Protocol) bool {
+	return len(s.Ports) == 0 || slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Protocol == protocol })
+}
+
 // NamedPorts returns the ports that the service answers; none means all (see [hashmode.Decide]).
 func (s Service) NamedPorts() []Port { return s.Ports }
 
@@ -126,7 +143,7 @@ func (rs Ruleset) Clone() Ruleset {
 // Changed returns the services that have other buckets than in a ruleset before. ok is false if more
 // has changed than buckets and the index.
 func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
-	if rs.QueuePackets != before.QueuePackets || len(rs.Services) != len(before.Services) {
+	if rs.QueuePackets != before.QueuePackets || rs.KeepSYNs != before.KeepSYNs || len(rs.Services) != len(before.Services) {
 		return nil, false
 	}
 	for i, s := range rs.Services {
@@ -135,9 +152,9 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 		case s.Name != b.Name, s.Address != b.Address, s.Interface != b.Interface, !bytes.Equal(s.MAC, b.MAC), s.Hash != b.Hash,
 			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew,
 			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, s.Main != b.Main, !s.Relay.sameRules(b.Relay),
-			s.Single != b.Single, s.Absent != b.Absent:
+			s.Single != b.Single, s.Absent != b.Absent, s.RepeatUDP != b.RepeatUDP, s.UDPTimeout != b.UDPTimeout:
 			return nil, false
-		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay),
+		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay), !s.Successor.Equal(b.Successor),
 			!s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
 			changed = append(changed, s)
 		}
@@ -148,10 +165,10 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 // Structure is a text that changes only if more than the index and the buckets change.
 func (rs Ruleset) Structure() string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "hold %v\n", rs.QueuePackets)
+	fmt.Fprintf(&out, "hold %v, keep %d\n", rs.QueuePackets, rs.KeepSYNs)
 	for _, s := range rs.Services {
 		fmt.Fprintf(&out, "%s %s %s %s %v %v %v %v\n", s.Name, s.Address, s.Interface, s.MAC, s.Hash, s.Ports, s.MayRefuse, s.CountNew)
-		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers)
+		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers, s.RepeatUDP, s.UDPTimeout)
 		if s.Main {
 			fmt.Fprintln(&out, "main")
 		}

@@ -1,0 +1,62 @@
+package frames
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// A Tickler sends the segments of rule K5. They are routed like a server's, and meet the same rules, so they leave
+// only under a lease and from a bucket of this node.
+type Tickler struct {
+	sockets map[bool]int // of IPv6 and of IPv4
+}
+
+// NewTickler opens sockets in the current namespace. Segments that wait for a neighbour fill their buffers, so take
+// a new one for each batch.
+func NewTickler() (*Tickler, error) {
+	t := &Tickler{sockets: map[bool]int{}}
+	for v6, family := range map[bool]int{false: unix.AF_INET, true: unix.AF_INET6} {
+		fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
+		if v6 && errors.Is(err, unix.EAFNOSUPPORT) {
+			continue
+		}
+		if err != nil {
+			t.Close()
+			return nil, fmt.Errorf("open a raw socket: %w", err)
+		}
+		t.sockets[v6] = fd
+	}
+	return t, nil
+}
+
+// Close closes the sockets.
+func (t *Tickler) Close() {
+	for _, fd := range t.sockets {
+		_ = unix.Close(fd) // what was sent is on its way
+	}
+}
+
+// Send sends a SYN-ACK. A NAT lets that pass whatever its numbers are, and would drop a bare ACK. It acknowledges
+// less than the client's SYN, so a client that is still connecting cannot take it for the answer. via is the index
+// of an interface or a VRF for the route, or 0.
+func (t *Tickler) Send(tickle spec.Tickle, via int) error {
+	const ttl = 64
+	server, client := tickle.Flow.Server, tickle.Flow.Client
+	packet := tcpSegment{flags: tcpSYN | tcpACK, seq: rand.Uint32(), ack: tickle.Seq}.packet(ttl, server, client)
+	to, route := destination(server.Addr(), client.Addr(), via)
+	return unix.Sendmsg(t.sockets[client.Addr().Is6()], packet, route, to, 0)
+}
+
+// destination also names the source for the route, because the kernel does not read the packet's for that.
+func destination(from, to netip.Addr, via int) (unix.Sockaddr, []byte) {
+	if to.Is6() {
+		return &unix.SockaddrInet6{Addr: to.As16()}, unix.PktInfo6(&unix.Inet6Pktinfo{Addr: from.As16(), Ifindex: uint32(via)})
+	}
+	return &unix.SockaddrInet4{Addr: to.As4()}, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4(), Ifindex: int32(via)})
+}

@@ -1,0 +1,72 @@
+package nft
+
+import (
+	"fmt"
+	"net/netip"
+
+	"earshot/nft/frames"
+	"earshot/nft/internal/vrf"
+	"earshot/nft/queue"
+	"earshot/nft/spec"
+)
+
+// A Successor is the kernel's part in rules K2 to K6: the kept packets, and the way to the clients of a dead node.
+type Successor struct {
+	*queue.Kept
+	plane *Plane
+}
+
+// Successor returns that part. Its queue is not open yet.
+func (p *Plane) Successor() Successor { return Successor{p.queue.Kept(), p} }
+
+// Tickle has the clients of connections send an ACK. It leaves out connections that this node has: the client has
+// used the port again. interfaces are those of the virtual IPs.
+func (s Successor) Tickle(all []spec.Tickle, interfaces map[netip.Addr]string) error {
+	flows := make([]spec.Flow, len(all))
+	for i, t := range all {
+		flows[i] = t.Flow
+	}
+	here, err := s.plane.flows.Has(flows)
+	if err != nil {
+		return fmt.Errorf("look up connections: %w", err)
+	}
+	var tickler *frames.Tickler
+	if err := s.plane.ns.Do(func() (err error) {
+		tickler, err = frames.NewTickler()
+		return err
+	}); err != nil {
+		return err
+	}
+	defer tickler.Close()
+	ways := map[string]way{}
+	for i, t := range all {
+		if here[i] {
+			continue
+		}
+		ifname := interfaces[t.Flow.Server.Addr()]
+		if _, known := ways[ifname]; !known {
+			ways[ifname] = s.wayBy(ifname)
+		}
+		_ = tickler.Send(t, ways[ifname].to(t.Flow.Client.Addr())) // a client without a route must not hold up the others
+	}
+	return nil
+}
+
+// A way has the indexes of an interface and of its VRF.
+type way struct{ link, vrf int }
+
+func (s Successor) wayBy(ifname string) way {
+	link, err := s.plane.links.LinkByName(ifname)
+	if err != nil {
+		return way{}
+	}
+	return way{link.Attrs().Index, vrf.Of(s.plane.links, link.Attrs().Index).Index}
+}
+
+// to names an interface only where the route needs one: replies may leave by another.
+func (w way) to(client netip.Addr) int {
+	if w.vrf != 0 || client.IsLinkLocalUnicast() {
+		return w.link
+	}
+	return 0
+}

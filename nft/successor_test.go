@@ -1,0 +1,232 @@
+package nft
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// A successorWorld has a node whose rules keep packets.
+type successorWorld struct {
+	*world
+	t     *testing.T
+	plane *Plane
+	queue Successor
+	seen  *nfttest.Observer
+	index uint64
+	syns  int
+}
+
+func newSuccessorWorld(t *testing.T, syns int) *successorWorld {
+	w := &successorWorld{world: newWorld(t), t: t, syns: syns}
+	w.plane = w.world.plane()
+	w.queue = w.plane.Successor()
+	nfttest.Must(t, w.queue.Open(syns))
+	t.Cleanup(w.queue.Close)
+	w.Serve()
+	w.seen = w.Observer()
+	w.Keep(w.plane)
+	return w
+}
+
+func (w *successorWorld) has(s spec.Service) {
+	w.t.Helper()
+	w.index++
+	nfttest.Must(w.t, w.plane.Apply(spec.Ruleset{Index: w.index, QueuePackets: true, KeepSYNs: w.syns, Services: []spec.Service{s}}))
+}
+
+// kept sends a packet that must not pass, and returns what the rules have kept.
+func (w *successorWorld) kept(p nfttest.Packet) (all []spec.KeptPacket) {
+	w.t.Helper()
+	if w.seen.Passed(p) != 0 {
+		w.t.Fatalf("%+v passes", p)
+	}
+	nfttest.Must(w.t, w.queue.Read(func(k spec.KeptPacket) { all = append(all, k) }))
+	return all
+}
+
+// passes reports whether a kept packet gets through when it is released.
+func (w *successorWorld) passes(k spec.KeptPacket) bool {
+	w.t.Helper()
+	before, _ := w.seen.Counters()
+	nfttest.Must(w.t, w.queue.Release([]uint32{k.ID}))
+	after, _ := w.seen.Counters()
+	return after > before
+}
+
+const successorBucket = 5
+
+// next is Web with one bucket in a state, of which the node is the successor.
+func next(v6 bool, state string) spec.Service {
+	s := nfttest.InState(v6, state, successorBucket)
+	s.Successor = hashmode.NewSet(successorBucket)
+	return s
+}
+
+// Rule K2: which packets are kept, of those that the node must not answer.
+func TestWhichPacketsAreKept(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		const nothing = spec.KeptKind(255)
+		client := func(b hashmode.Bucket) netip.AddrPort { return nfttest.ClientOf(v6, ownAll().Hash, b, 0) }
+		from := client(successorBucket)
+		withData, large := nfttest.TCPTo80(from, nfttest.SYN), nfttest.UDPTo(from, 80)
+		withData.Payload, large.Payload, large.Fragments = []byte("GET /"), make([]byte, 2400), 1200
+		for _, state := range []string{"foreign", "drain", "no lease"} {
+			w := newSuccessorWorld(t, 2000)
+			s := next(v6, state)
+			if state == "no lease" {
+				s = nfttest.InState(v6, "own", successorBucket)
+			}
+			for _, repeats := range []bool{false, true} {
+				s.RepeatUDP = repeats
+				if w.has(s); state != "no lease" {
+					leaseLong(t, w.plane)
+				}
+				for name, c := range map[string]struct {
+					packet nfttest.Packet
+					want   spec.KeptKind
+				}{
+					"SYN":            {nfttest.TCPTo80(from, nfttest.SYN), spec.KeptSYN},
+					"SYN with data":  {withData, spec.KeptFastOpen},
+					"FIN":            {nfttest.TCPTo80(from, nfttest.FIN|nfttest.ACK), spec.KeptEnd},
+					"RST":            {nfttest.TCPTo80(from, nfttest.RST), spec.KeptEnd},
+					"ACK":            {nfttest.TCPTo80(from, nfttest.ACK), nothing},
+					"SYN-ACK":        {nfttest.TCPTo80(from, nfttest.SYN|nfttest.ACK), nothing},
+					"another bucket": {nfttest.TCPTo80(client(6), nfttest.SYN), nothing},
+					"datagram":       {nfttest.UDPTo(from, 80), map[bool]spec.KeptKind{false: nothing, true: spec.KeptDatagram}[repeats]},
+					"large datagram": {large, nothing},
+				} {
+					got := w.kept(c.packet)
+					if c.want == nothing && len(got) == 0 {
+						continue
+					}
+					if len(got) != 1 || got[0].Kind != c.want || got[0].Service != s.Name || got[0].Bucket != successorBucket || got[0].Flow != c.packet.Flow() {
+						t.Errorf("%s, repeats %v: %s is kept as %+v", state, repeats, name, got)
+					}
+				}
+			}
+		}
+	})
+}
+
+// Rule K4: whatever the agent releases, only a node that owns the bucket and has a lease answers.
+func TestKeptPacketsMeetTheRulesAgain(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newSuccessorWorld(t, 2000)
+		w.has(next(v6, "foreign"))
+		leaseLong(t, w.plane)
+		var all []spec.KeptPacket
+		for i := range 5 {
+			all = append(all, w.kept(nfttest.TCPTo80(nfttest.ClientOf(v6, ownAll().Hash, successorBucket, i), nfttest.SYN))...)
+		}
+		if len(all) != 5 {
+			t.Fatalf("kept: %+v", all)
+		}
+		nfttest.Must(t, w.queue.DropUpTo(all[0].ID))
+		if w.passes(all[1]) {
+			t.Error("a SYN passes in another node's bucket")
+		}
+		w.has(next(v6, "own"))
+		if w.passes(all[0]) || !w.passes(all[2]) {
+			t.Error("in an own bucket, a SYN that was dropped passes, or one that was kept does not")
+		}
+		nfttest.Must(t, w.plane.EndLease())
+		if w.passes(all[3]) {
+			t.Error("a SYN passes without a lease")
+		}
+	})
+}
+
+// A flood of SYNs ends at the budget, and leaves room for the ends of connections.
+func TestTheBudgetOfKeptSYNs(t *testing.T) {
+	t.Parallel()
+	const budget, flood = 10, 200
+	w := newSuccessorWorld(t, budget)
+	w.has(next(false, "foreign"))
+	leaseLong(t, w.plane)
+	from, began := nfttest.ClientOf(false, ownAll().Hash, successorBucket, 0), time.Now()
+	for range flood {
+		w.seen.Send(nfttest.TCPTo80(from, nfttest.SYN))
+	}
+	all := w.kept(nfttest.TCPTo80(from, nfttest.RST))
+	if most := budget + int(budget*time.Since(began).Seconds()); len(all) < 2 || len(all) > most || all[len(all)-1].Kind != spec.KeptEnd {
+		t.Errorf("%d packets of %d are kept, and at most %d may be: %+v", len(all), flood+1, most, all)
+	}
+}
+
+// Rule K5: the client of a connection that this node lacks gets a reset. One that it has goes on.
+func TestATickleEndsALostConnection(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		leased(t, p, 1, s)
+		var listener net.Listener
+		w.Node.Do(func() {
+			var err error
+			listener, err = net.Listen("tcp", ":80")
+			nfttest.Must(t, err)
+		})
+		defer listener.Close()
+		var tickles []spec.Tickle
+		connect := func() (client, server net.Conn) {
+			var err error
+			w.Client.Do(func() {
+				client, err = net.DialTimeout("tcp", netip.AddrPortFrom(s.Address, 80).String(), 10*time.Second)
+			})
+			nfttest.Must(t, err)
+			server, err = listener.Accept()
+			nfttest.Must(t, errors.Join(err, client.SetDeadline(time.Now().Add(10*time.Second))))
+			t.Cleanup(func() { client.Close(); server.Close() })
+			from := client.LocalAddr().(*net.TCPAddr).AddrPort()
+			tickles = append(tickles, spec.Tickle{Flow: spec.Flow{Protocol: spec.TCP, Client: from, Server: netip.AddrPortFrom(s.Address, 80)}})
+			return client, server
+		}
+		lost, gone := connect()
+		// Without a lease, the server's reset does not leave.
+		nfttest.Must(t, errors.Join(p.EndLease(), gone.(*net.TCPConn).SetLinger(0), gone.Close(), p.RemoveFlows([]spec.Flow{tickles[0].Flow})))
+		leaseLong(t, p)
+		living, server := connect()
+		nfttest.Must(t, p.Successor().Tickle(tickles, map[netip.Addr]string{s.Address: s.Interface}))
+		if _, err := lost.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("the lost connection: %v", err)
+		}
+		_, err := server.Write([]byte("x"))
+		nfttest.Must(t, err)
+		_, err = living.Read(make([]byte, 1))
+		nfttest.Must(t, err)
+	})
+}
+
+// udp_timeout holds for the UDP flows of its service, can change, and goes away with it.
+func TestAServiceHasItsOwnUDPTimeout(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		w.Serve()
+		s := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		o := w.Observer()
+		for i, seconds := range []uint32{9, 20, 0} {
+			s.UDPTimeout = time.Duration(seconds) * time.Second
+			leased(t, p, uint64(i+1), s)
+			from := nfttest.ClientOf(v6, s.Hash, 3, i)
+			o.Passed(nfttest.UDPTo(from, 80))
+			if left := w.tracked(from).TimeOut; left > cmp.Or(seconds, 30) || left+8 < cmp.Or(seconds, 30) {
+				t.Errorf("with udp_timeout %d s, a flow is forgotten after %d s", seconds, left)
+			}
+			p.Resync()
+			if leased(t, p, uint64(i+1), s); p.Repairs() > 0 || strings.Contains(w.List(), "udp_9s") != (seconds == 9) {
+				t.Errorf("%d repairs, and the rules are\n%s", p.Repairs(), w.List())
+			}
+		}
+	})
+}
