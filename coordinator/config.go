@@ -9,6 +9,7 @@ import (
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/plan"
@@ -47,6 +48,9 @@ type Config struct {
 	Segment segment.Network
 	// Handshakes is the same network, for the watch over its clients. Nil: there is no watch.
 	Handshakes handshake.Network
+	// Successor has the packets that the kernel keeps for a failover, and KeepSYNs is their budget. Nil or 0: none are kept.
+	Successor successor.Kernel
+	KeepSYNs  int
 	// Health checks this node's own servers, and Fallback whether they can answer in need. Nil:
 	// there are no checks.
 	Health, Fallback readiness.Health

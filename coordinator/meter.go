@@ -240,7 +240,7 @@ func (m *meter) aboutPackets(t *metrics.Text, now time.Time) {
 		switch kind.Reason {
 		case spec.Queued:
 			queued += n
-		case spec.Relayed, spec.Copied:
+		case spec.Relayed, spec.Copied, spec.Kept:
 		default:
 			kinds = append(kinds, kind)
 		}
@@ -254,6 +254,10 @@ func (m *meter) aboutPackets(t *metrics.Text, now time.Time) {
 	t.Set(float64(packets[spec.Packets{Reason: spec.Relayed}]), "to", "owner")
 	t.Set(float64(packets[spec.Packets{Reason: spec.Copied}]), "to", "all")
 	t.Counter("frames_held_total", "Packets that have waited for the agent's decision.").Set(float64(queued))
+	released, tickled := m.successor.Counts()
+	t.Counter("frames_kept_total", "Packets that this node has kept for a failover.").Set(float64(packets[spec.Packets{Reason: spec.Kept}]))
+	t.Counter("frames_released_total", "Kept packets that this node has served after a failover.").Set(float64(released))
+	t.Counter("connections_tickled_total", "Connections of dead nodes whose clients this node has made ask for a reset.").Set(float64(tickled))
 }
 
 func (m *meter) aboutTraffic(t *metrics.Text, st *cluster.State) {

@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
@@ -41,6 +42,7 @@ type thisNode struct {
 	holder     *lease.Holder
 	ready      *readiness.Node
 	handoff    *handoff.Node
+	successor  *successor.Successor
 	survivor   *survivor.Survivor // nil on a witness
 	segment    *segment.Monitor   // nil on a witness
 	handshakes *handshake.Monitor // nil on a witness, and with watch_handshakes: false
@@ -82,9 +84,12 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		Node: cfg.Node, Store: knownStore{store, n}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Log: log,
 	})
+	n.successor = successor.New(successor.Config{
+		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
+	})
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
-		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Work: cfg.Work, Log: log,
+		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
 	})
 	n.handoff.SetInitial(cfg.Initial)
 	wire := cfg.Wire

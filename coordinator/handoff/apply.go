@@ -150,7 +150,7 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 		a.Work()
 	}
 	began := time.Now()
-	if err := a.tell(want); err != nil {
+	if err := a.tell(st, want); err != nil {
 		return err
 	}
 	if changed == 0 { // it may have been a comparison, which reads all buckets
@@ -175,14 +175,16 @@ func (a *applier) publish(st *cluster.State, began time.Time) {
 // tell has the kernel take a ruleset. A node that cannot serve a service, because its interface
 // is missing, say, applies the map all the same. It answers nobody for that service, and the
 // leader gives its buckets to other nodes.
-func (a *applier) tell(want spec.Ruleset) error {
-	want, done := a.guard.over(want)
-	err := a.Kernel.Apply(want)
+func (a *applier) tell(st *cluster.State, want spec.Ruleset) error {
+	want = a.Successor.Over(st, want)
+	guarded, done := a.guard.over(want)
+	err := a.Kernel.Apply(guarded)
 	var partial *spec.PartialError
 	if err != nil && !errors.As(err, &partial) {
 		return fmt.Errorf("apply map %d: %w", want.Index, err)
 	}
 	done()
+	a.Successor.Follow(st, want, guarded.Guarded)
 	unsupported := map[string]string{}
 	if partial != nil {
 		for service, why := range partial.Services {

@@ -51,6 +51,8 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case <-a.moved:
 		case <-a.guard.changed:
 			a.told = false
+		case <-a.Successor.Changed:
+			a.told = false
 		case <-due.C:
 		case <-retry:
 			a.distrust()

@@ -57,7 +57,7 @@ func (a *applier) answerAll() error {
 		entered()
 		return nil
 	}
-	if err := a.tell(want); err != nil {
+	if err := a.tell(a.claimed, want); err != nil {
 		return err
 	}
 	entered()

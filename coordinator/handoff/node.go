@@ -24,6 +24,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
@@ -45,7 +46,8 @@ type Config struct {
 	Readiness *readiness.Node
 	Lease     Lease
 	Leader    Leader
-	Work      func() // is called before many buckets change; may be nil
+	Successor *successor.Successor // keeps SYNs for failovers; may be nil
+	Work      func()               // is called before many buckets change; may be nil
 	Log       *slog.Logger
 }
 
@@ -95,6 +97,9 @@ type Node struct {
 
 // New joins the parts. Nothing runs before Run.
 func New(c Config) *Node {
+	if c.Successor == nil {
+		c.Successor = successor.New(successor.Config{})
+	}
 	n := &Node{shared: &shared{Config: c}}
 	n.shared.setInterfaces(c.Services)
 	n.progress = progress{shared: n.shared, drains: &n.drains, wake: make(chan struct{}, 1)}
@@ -132,6 +137,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.applier.run(ctx, ready) })
+	g.Go(func() error { return n.shared.Successor.Run(ctx) })
 	g.Go(func() error { return n.progress.run(ctx) })
 	g.Go(func() error { return n.cleaner.run(ctx) })
 	g.Go(func() error { return n.queue.read(ctx) })
@@ -183,6 +189,7 @@ func (n *Node) GiveUpFlows() {
 
 // Announce tells the network where the shared addresses are. The node has just got its lease.
 func (n *Node) Announce() {
+	n.shared.Successor.Leased()
 	n.applier.announce()
 	protocol.Signal(n.applier.posts.wake)
 }
@@ -233,5 +240,5 @@ func (n *Node) Warnings() []warning.Warning {
 	if err := n.queue.trouble.Err(); err != nil {
 		all = append(all, warning.QueueFailed.New("%v", err))
 	}
-	return all
+	return append(all, n.shared.Successor.Warnings()...)
 }

@@ -71,7 +71,7 @@ func services(w *world) []cluster.Definition {
 		return cluster.Definition{
 			Name: name, Address: netip.MustParsePrefix(address), Interface: "eth1", Hash: hashmode.SourceIP,
 			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: mode, Drain: w.drain,
-			OnFail: "drain", QuorumLoss: w.quorumLoss,
+			OnFail: "drain", QuorumLoss: w.quorumLoss, UDPRepeat: name == "dns" && w.seed%4 == 1,
 		}
 	}
 	if w.commanded {
@@ -121,6 +121,10 @@ func (n *node) start() {
 	cfg.Wire, cfg.BeaconKey = &wirePort{process: p, news: make(chan struct{}, 1)}, []byte("key")
 	p.wire = cfg.Wire.(*wirePort)
 	cfg.Segment, cfg.NetworkTest, cfg.Handshakes = p.wire, p.wire, p.wire
+	// With a long lease, the looks at an empty queue would take most of a run's time.
+	if !n.witness && (w.sendsPackets || w.lease <= time.Second) {
+		cfg.Successor, cfg.KeepSYNs = keptPort{p}, 2000
+	}
 	if n.witness { // as cmd/earshot has it
 		cfg.Services, kernel, cfg.Wire, cfg.Segment, cfg.NetworkTest, cfg.Handshakes = nil, nil, nil, nil, nil, nil
 	}

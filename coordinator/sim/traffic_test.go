@@ -27,7 +27,8 @@ type traffic struct {
 	queued int // packets that were queued
 	passed int // of these, the accepted ones
 
-	servers servers
+	servers   servers
+	failovers failovers
 }
 
 // packet is a SYN or a datagram.
@@ -39,6 +40,10 @@ type packet struct {
 	until   time.Time     // a UDP flow's last datagram
 	serial  int           // of a datagram that must be answered only once; 0 for others
 	control spec.Flow     // of a data connection: the one that it belongs to
+
+	ends     bool // it is a FIN
+	fastOpen bool // a SYN with data
+	released bool // a kernel has kept it
 }
 
 func (p packet) tcp() bool { return p.flow.Protocol == spec.TCP }
@@ -50,6 +55,9 @@ type table struct {
 	peerOwned      map[spec.Flow]time.Time
 	waiting        map[spec.PacketID]packet
 	queue          chan spec.QueuedPacket // nil while no process reads it
+	kept           *keptQueue             // nil while no process reads it
+	keeps, claims  bool                   // as the ruleset says
+	state          *cluster.State         // that the ruleset was made from
 	last           spec.PacketID
 	read           spec.PacketID          // the newest that its process has read
 	carrierChanged time.Time              // when the carrier came or went
@@ -59,7 +67,7 @@ type table struct {
 
 func newTable() *table {
 	return &table{
-		sets: map[string]spec.Service{}, flows: map[spec.Flow]flow{}, peerOwned: map[spec.Flow]time.Time{},
+		state: cluster.NewState(), sets: map[string]spec.Service{}, flows: map[spec.Flow]flow{}, peerOwned: map[spec.Flow]time.Time{},
 		limited: map[bucketOf]time.Time{}, expired: map[bucketOf]time.Time{},
 	}
 }
@@ -132,8 +140,12 @@ func (v *traffic) next() packet {
 		p.until = now.Add(v.random.upTo(20 * v.world.timing.Lease))
 		v.open = append(v.open, p)
 	}
+	p.fastOpen = v.sent%16 == 0
 	return p
 }
+
+// modelServer is the server of all flows. Their packets name the service.
+var modelServer = netip.MustParseAddrPort("192.0.2.20:80")
 
 // syn opens a connection. The caller holds the lock.
 func (v *traffic) syn(service string, b hashmode.Bucket) packet {
@@ -143,7 +155,7 @@ func (v *traffic) syn(service string, b hashmode.Bucket) packet {
 	p.flow = spec.Flow{
 		Protocol: spec.TCP,
 		Client:   netip.AddrPortFrom(client, uint16(1024+v.sent>>16)),
-		Server:   netip.MustParseAddrPort("192.0.2.20:80"),
+		Server:   modelServer,
 	}
 	p.life = v.random.upTo(v.world.drain * 4 / 5)
 	if v.random.chance(0.05) {
@@ -172,10 +184,19 @@ const (
 // receive does with a packet what the rules of package nft do. The caller holds the lock.
 func (v *traffic) receive(n *node, p packet) {
 	t := v.table(n)
-	if !v.reaches(n) {
+	hears, leased := v.kernelOf(n)
+	verdict := dropped
+	if leased && !p.ends {
+		verdict = v.verdictOf(t, p)
+	}
+	if !hears {
 		return
 	}
-	switch v.verdictOf(t, p) {
+	switch verdict {
+	case dropped:
+		if s := t.sets[p.service]; !leased || !s.Opening().Has(p.bucket) {
+			t.keep(p)
+		}
 	case accepted:
 		// The rules have accepted it. Conntrack confirms the flow a little later.
 		_, known := t.flows[p.flow]
@@ -195,10 +216,15 @@ func (v *traffic) receive(n *node, p packet) {
 
 // reaches reports whether a node gets packets, and has a lease.
 func (v *traffic) reaches(n *node) bool {
+	hears, leased := v.kernelOf(n)
+	return hears && leased
+}
+
+func (v *traffic) kernelOf(n *node) (hears, leased bool) {
 	v.world.checker.mu.Lock()
 	defer v.world.checker.mu.Unlock()
 	o := v.world.checker.openings[n.i]
-	return !o.unreachable && time.Now().Before(o.until)
+	return !o.unreachable, time.Now().Before(o.until)
 }
 
 func (v *traffic) verdictOf(t *table, p packet) verdict {
@@ -253,6 +279,9 @@ func (v *traffic) accept(n *node, p packet) {
 			v.world.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
 		}
 	}
+	if !v.opens(n, p) {
+		return
+	}
 	f, known := t.flows[p.flow]
 	if !known || !f.alive(now) {
 		f = flow{packet: p, began: now, index: t.index(n)}
@@ -277,6 +306,7 @@ func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	defer v.mu.Unlock()
 	t, now, self := v.table(n), time.Now(), st.Nodes[n.name]
 	t.noteLimits(n, st)
+	t.keeps, t.claims, t.state = rs.KeepSYNs > 0, rs.Claim, st
 	v.sendLate(n, t, rs)
 	before := table{sets: t.sets}
 	t.sets = map[string]spec.Service{}

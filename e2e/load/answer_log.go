@@ -35,6 +35,8 @@ type answerLog struct {
 	exchanges map[questionKey]*exchange
 	current   map[questionKey]uint64 // the newest id for a pair of ports, under id 0
 	excused   [][2]time.Time         // times in which a question may be answered twice
+
+	declared, claimed deaths
 }
 
 func newAnswerLog(own [6]byte, names map[[6]byte]string) *answerLog {
@@ -94,8 +96,11 @@ func (l *answerLog) addReceived(f frame, node string) {
 	if x == nil {
 		return
 	}
-	x.senders[node] = true
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
+	if synAck && f.acked == uint32(key.id) && len(x.replies) == 0 {
+		return // a tickle (rule K5) does not acknowledge the SYN, so a client that still connects ignores it
+	}
+	x.senders[node] = true
 	if synAck {
 		x.sequences[f.sequence] = true
 	}
@@ -167,6 +172,7 @@ type Answers struct {
 	Twice      []string       // questions with more than one answer
 	FirstTwice time.Time      // when the first of them was asked
 	Excused    int            // the same, at a time that Capture.Excuse allows
+	AfterDeath int            // TCP: a successor answered again what a dead node had answered
 	Mixed      []string       // connections on which several nodes sent frames
 	Repeated   []string       // TCP: SYNs that the client had to repeat
 	// Waits are the times from each question to its first reply, the shortest first. They are
@@ -193,7 +199,9 @@ func (l *answerLog) answers(proto Proto) Answers {
 		if key.proto == TCP && x.times > 1 {
 			v.Repeated = append(v.Repeated, fmt.Sprintf("%s: sent %d times, at first %s", key, x.times, x.first.Format(time.StampMilli)))
 		}
-		if why := x.whyTwice(key); why != "" && l.isExcused(x) {
+		if why := x.whyTwice(key); why != "" && proto == TCP && l.afterDeaths(x) {
+			v.AfterDeath++
+		} else if why != "" && l.isExcused(x) {
 			v.Excused++
 		} else if why != "" {
 			if v.FirstTwice.IsZero() || x.first.Before(v.FirstTwice) {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"earshot/coordinator/leader"
 )
 
 // One client, one service and two nodes.
@@ -101,6 +103,26 @@ func TestExcusedAnswers(t *testing.T) {
 		l.add(second)
 		if v := l.answers(Datagram); v.Excused != want || len(v.Twice) != 1-want {
 			t.Errorf("the second after %v: %+v", after, v)
+		}
+	}
+}
+
+// A second SYN-ACK is allowed only if the first node has died in between.
+func TestASecondSYNACKNeedsADeath(t *testing.T) {
+	line := func(seconds, node string) string {
+		return "time=2001-09-09T01:46:" + seconds + `Z level=WARN msg="` + leader.LogDead + `" node=` + node + " term=2\n"
+	}
+	for log, want := range map[string]int{"": 0, line("39.900", "n1"): 0, line("40.300", "n1"): 1, line("40.300", "n3"): 0, line("40.500", "n1"): 0} {
+		l := newAnswerLog(clientMAC, map[[6]byte]string{nodeMACs["n1"]: "n1", nodeMACs["n2"]: "n2"})
+		l.declared = deaths{}
+		l.declared.read(deathLine, log)
+		first, second := answers("n1", TCP, flagSYN|flagACK, 7), answers("n2", TCP, flagSYN|flagACK, 9)
+		first.at, second.at = time.Unix(1e9, 0), time.Unix(1e9, 4e8)
+		l.add(asks(TCP, flagSYN, 1))
+		l.add(first)
+		l.add(second)
+		if v := l.answers(TCP); v.AfterDeath != want || len(v.Twice) != 1-want {
+			t.Errorf("with the log %q: %+v", log, v)
 		}
 	}
 }

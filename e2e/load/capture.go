@@ -29,6 +29,7 @@ const (
 
 // Capture reads every frame on a client's wire, and finds out which node answered which question.
 type Capture struct {
+	lab    *lab.Lab
 	client *lab.Client
 	conn   *packet.Conn
 	marker *packet.Conn // a second socket, because a socket does not see its own frames
@@ -49,7 +50,7 @@ func StartCapture(l *lab.Lab, c *lab.Client) (*Capture, error) {
 	for _, n := range l.Nodes {
 		names[[6]byte(n.Port.MAC)] = n.Name
 	}
-	w := &Capture{client: c, log: newAnswerLog([6]byte(c.Port.MAC), names), done: make(chan struct{})}
+	w := &Capture{lab: l, client: c, log: newAnswerLog([6]byte(c.Port.MAC), names), done: make(chan struct{})}
 	if err := c.Do(w.open); err != nil {
 		return nil, fmt.Errorf("watch %s: %w", c.Name, err)
 	}
@@ -214,8 +215,10 @@ func (w *Capture) Answers(proto Proto) (Answers, error) {
 	if err := w.awaitAllFrames(); err != nil {
 		return Answers{}, fmt.Errorf("capture at %s: %w", w.client.Name, err)
 	}
+	declared, claimed := deathsIn(w.lab)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.log.declared, w.log.claimed = declared, claimed
 	return w.log.answers(proto), nil
 }
 

@@ -35,6 +35,7 @@ type frame struct {
 	src, dst netip.AddrPort
 	flags    byte   // TCP
 	sequence uint32 // TCP
+	acked    uint32 // TCP
 	id       uint64 // UDP: of the question; ICMP: identifier and sequence
 	request  bool   // ICMP echo
 	about    *frame // unreachable: the client's packet
@@ -99,7 +100,7 @@ func parseTransport(protocol byte, src, dst netip.Addr, b []byte) (frame, bool) 
 	case 6:
 		f.proto, f.sequence = TCP, binary.BigEndian.Uint32(b[4:])
 		if len(b) > 13 {
-			f.flags = b[13]
+			f.flags, f.acked = b[13], binary.BigEndian.Uint32(b[8:])
 		}
 	case 17:
 		f.proto = Datagram

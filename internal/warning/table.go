@@ -163,6 +163,9 @@ var (
 	QueueFailed = row("queue_failed", Node, Warn, NoClients,
 		"The agent cannot use the kernel's packet queue, so new flows wait while buckets move.",
 		"Run `earshot check` on the node. The module `nfnetlink_queue` may be missing, or another program may have the queue.")
+	KeepFailed = row("keep_failed", Node, Warn, NoClients,
+		"The agent cannot use packet queue 7441. When another node dies, clients that connect meanwhile wait a second, and idle connections are not reset.",
+		"End the program that has the queue, or give it another number. `keep_syns: 0` does without the queue.")
 	LeaseMayStall = row("lease_may_stall", Node, Warn, NoClients,
 		"The node renews its lease by nftables transactions, which wait while another program loads a large ruleset.",
 		"The warning says why packets cannot renew it. Repair that, or choose a `lease` that is longer than a reload of the firewall takes.")

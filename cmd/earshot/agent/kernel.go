@@ -81,6 +81,7 @@ func (k kernel) networks(cfg *coordinator.Config, keys *raftstore.Keys, handshak
 	if k.plane != nil {
 		test := k.plane.NetworkTest()
 		cfg.NetworkTest, cfg.Wire, cfg.Segment, cfg.BeaconKeys = test, test, test, keys.ForBeacons
+		cfg.Successor = k.plane.Successor()
 		if handshakes {
 			cfg.Handshakes = test
 		}

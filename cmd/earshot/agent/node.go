@@ -107,7 +107,7 @@ func (n *node) join(timing protocol.Timing) error {
 		Health: file.checks, Fallback: file.fallbacks,
 		Inviter: inviter{cfg: n.cfg, store: n.store}, Keys: n.store.Keys(), KeyFile: n.checkKeyFile, Removed: n.removed,
 		Settings: settings, File: file, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
-		Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
+		KeepSYNs: n.cfg.KeepSYNs, Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
 	}
 	n.kernel.networks(&own, n.store.Keys(), !n.cfg.IgnoreHandshakes)
 	n.coordinator = coordinator.New(own, n.store, n.kernel.Kernel, api.NewPeers(n.store.Client()), n.log)

@@ -1,0 +1,122 @@
+package successor
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+const (
+	// calmPerNode is how long the state must stay the same before the buckets are planned, which takes one plan for
+	// each node. So the work stays out of a failover or a handoff, and out of the forming of a large cluster.
+	calmPerNode = 15 * time.Millisecond
+	// mostRestless is after how many such times they are planned anyway.
+	mostRestless = 10
+	// mostAtOnce is how many buckets change in one write, and stepPause the time until the next. A map never
+	// waits long behind that.
+	mostAtOnce = 2000
+	stepPause  = 50 * time.Millisecond
+)
+
+// buckets are some of each service. A service without any is missing.
+type buckets map[layout]hashmode.Set
+
+// bucketsOf are those that a node gets if their owner dies (rule K1). A wrong guess costs only the wait.
+// It calls rest after each plan, with the time that it took.
+func bucketsOf(st *cluster.State, node string, rest func(took time.Duration)) buckets {
+	all := buckets{}
+	if !st.Nodes[node].In() {
+		return all
+	}
+	for name, n := range st.Nodes {
+		if name == node || n.Failed || n.Witness {
+			continue
+		}
+		began := time.Now()
+		moves := plan.AfterDeath(st, name)
+		rest(time.Since(began))
+		for _, m := range moves {
+			if m.To != node {
+				continue
+			}
+			v := st.Services[m.Service]
+			set, _ := hashmode.ParseSet(m.Buckets, hashmode.MaxBuckets) // the plan wrote the text
+			// A plan also moves buckets that are about to move anyway.
+			if set = v.Map.Where(set, func(slot cluster.Slot) bool { return slot.Owner == name }); !set.Empty() {
+				all[layoutOf(v)] = all[layoutOf(v)].Union(set)
+			}
+		}
+	}
+	return all
+}
+
+// towards returns buckets between these and the wanted ones, which differ from these by up to so many.
+func (b buckets) towards(want buckets, most int) buckets {
+	next, layouts := buckets{}, maps.Clone(b)
+	maps.Copy(layouts, want)
+	for l := range layouts {
+		set := b[l].Clone()
+		for bucket := range b[l].Minus(want[l]).Union(want[l].Minus(b[l])).All() {
+			if most == 0 {
+				break
+			}
+			if most--; want[l].Has(bucket) {
+				set.Add(bucket)
+			} else {
+				set.Remove(bucket)
+			}
+		}
+		if !set.Empty() {
+			next[l] = set
+		}
+	}
+	return next
+}
+
+// planBuckets follows the state until ctx ends.
+func (s *Successor) planBuckets(ctx context.Context) {
+	rest := func(took time.Duration) { // 64 nodes with 50 services take a second: a tenth of a processor is enough
+		if took > time.Millisecond {
+			protocol.Pause(ctx, min(9*took, time.Second))
+		}
+	}
+	for s.awaitCalm(ctx) {
+		v, want := s.view.Load(), buckets{}
+		if len(v.services) > 0 {
+			want = bucketsOf(v.state, s.Node, rest)
+		}
+		for have := *s.buckets.Load(); !maps.EqualFunc(have, want, hashmode.Set.Equal); {
+			next := have.towards(want, mostAtOnce)
+			s.buckets.Store(&next)
+			protocol.Signal(s.Changed)
+			if have = next; !protocol.Pause(ctx, stepPause) {
+				return
+			}
+		}
+	}
+}
+
+// awaitCalm waits until the state has changed and come to rest. It returns false when ctx ends.
+func (s *Successor) awaitCalm(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-s.moved:
+	}
+	for range mostRestless {
+		if !protocol.Pause(ctx, time.Duration(len(s.view.Load().state.Nodes))*calmPerNode) {
+			return false
+		}
+		select {
+		case <-s.moved:
+		default:
+			return true
+		}
+	}
+	return true
+}

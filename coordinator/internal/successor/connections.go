@@ -1,0 +1,104 @@
+package successor
+
+import (
+	"iter"
+	"net/netip"
+
+	"earshot/nft/spec"
+)
+
+// generation is how many connections a node remembers at least. It remembers twice as many at most, in 4.5 MiB.
+const generation = 50_000
+
+// A flow names a connection or the sender of a datagram. It has no pointer, so the garbage collector skips the tables.
+type flow struct {
+	client                 [16]byte
+	clientPort, serverPort uint16
+	layout                 uint16
+}
+
+func flowOf(layout uint16, f spec.Flow) flow {
+	return flow{f.Client.Addr().As16(), f.Client.Port(), f.Server.Port(), layout}
+}
+
+// to is the connection to a virtual IP.
+func (f flow) to(server netip.Addr) spec.Flow {
+	client := netip.AddrFrom16(f.client)
+	if server.Is4() {
+		client = client.Unmap()
+	}
+	return spec.Flow{Protocol: spec.TCP, Client: netip.AddrPortFrom(client, f.clientPort), Server: netip.AddrPortFrom(server, f.serverPort)}
+}
+
+// An opening is what a flow's first packet told.
+type opening struct {
+	seq    uint32
+	bucket uint16
+	owner  uint16 // the life of the node that had the bucket
+}
+
+// connections are those whose SYN was heard, and neither FIN nor RST. Some have ended unheard: the server has reset
+// them, or their SYN was spoofed. So the older half is forgotten whenever the newer one is full.
+type connections struct {
+	newer, older map[flow]opening
+}
+
+func (c *connections) add(f flow, o opening) {
+	delete(c.older, f)
+	if c.newer == nil {
+		c.newer = map[flow]opening{}
+	}
+	if c.newer[f] = o; len(c.newer) >= generation {
+		clear(c.older) // a flood makes no garbage
+		c.newer, c.older = c.older, c.newer
+	}
+}
+
+func (c *connections) remove(f flow) {
+	delete(c.newer, f)
+	delete(c.older, f)
+}
+
+// take removes the connection that a SYN opens. It reports false if the client has ended it, or has sent another SYN.
+func (c *connections) take(f flow, seq uint32) bool {
+	o, open := c.newer[f]
+	if !open {
+		o, open = c.older[f]
+	}
+	if !open || o.seq != seq {
+		return false
+	}
+	c.remove(f)
+	return true
+}
+
+// all lets the caller remove connections meanwhile.
+func (c *connections) all() iter.Seq2[flow, opening] {
+	return func(yield func(flow, opening) bool) {
+		for _, half := range []map[flow]opening{c.newer, c.older} {
+			for f, o := range half {
+				if !yield(f, o) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// numbers give each value a small number.
+type numbers[T comparable] struct {
+	all     []T
+	byValue map[T]uint16
+}
+
+func (n *numbers[T]) of(value T) uint16 {
+	number, known := n.byValue[value]
+	if !known {
+		if n.byValue == nil {
+			n.byValue = map[T]uint16{}
+		}
+		number = uint16(len(n.all))
+		n.all, n.byValue[value] = append(n.all, value), number
+	}
+	return number
+}

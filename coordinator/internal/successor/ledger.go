@@ -1,0 +1,178 @@
+package successor
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A ledger decides about kept packets and remembered connections. It has neither clock nor kernel.
+type ledger struct {
+	node string
+	// datagramTime covers an ordinary failover. A SYN may wait for a slow one, because it is never served twice.
+	datagramTime, synTime time.Duration
+
+	view        *view
+	reads       []read // the oldest first
+	connections connections
+	// Connections name their service and their node by numbers, to stay small.
+	layouts numbers[layout]
+	lives   numbers[life]
+
+	mayRelease, mayTickle bool // a look could find something
+}
+
+// A read has the packets that came at about one time.
+type read struct {
+	came    time.Time
+	last    uint32 // of all packets, also those that only wait to be dropped
+	packets []packet
+}
+
+// A packet is a SYN or a datagram that may yet be released.
+type packet struct {
+	id       uint32
+	datagram bool
+	flow     flow
+	opening
+}
+
+func newLedger(node string, lease time.Duration) *ledger {
+	return &ledger{
+		node: node, view: &view{state: cluster.NewState()},
+		datagramTime: 2*lease + 50*time.Millisecond, synTime: min(max(4*lease, time.Second), spec.LongestKept),
+	}
+}
+
+// hear takes in a packet (rule K3).
+func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
+	if len(l.reads) == 0 || !l.reads[len(l.reads)-1].came.Equal(came) {
+		l.reads = append(l.reads, read{came: came})
+	}
+	r := &l.reads[len(l.reads)-1]
+	r.last = p.ID
+	s, keeps := l.view.services[p.Service]
+	if !keeps || p.Kind == spec.KeptOther || int(p.Bucket) >= s.Hash.Buckets {
+		return
+	}
+	f := flowOf(l.layouts.of(layoutOf(l.view.state.Services[p.Service])), p.Flow)
+	if p.Kind == spec.KeptEnd {
+		l.connections.remove(f)
+		return
+	}
+	owner, own := l.view.ownerOf(l.node, p.Service, p.Bucket), s.Own.Has(p.Bucket)
+	if owner.node == l.node && !own { // the bucket moves, and its former owner may answer
+		return
+	}
+	o := opening{seq: p.Seq, bucket: uint16(p.Bucket), owner: l.lives.of(owner)}
+	if p.Kind != spec.KeptDatagram && !own {
+		l.connections.add(f, o)
+	}
+	if p.Kind != spec.KeptFastOpen {
+		r.packets = append(r.packets, packet{p.ID, p.Kind == spec.KeptDatagram, f, o})
+		l.mayRelease = l.mayRelease || own
+	}
+}
+
+// follow takes in what the kernel has.
+func (l *ledger) follow(v *view) {
+	if v == l.view {
+		return
+	}
+	l.mayRelease, l.mayTickle = true, l.mayTickle || v.gains(l.view)
+	l.view = v
+	full := max(len(l.layouts.all), len(l.lives.all)) > math.MaxUint16/2 // one view adds far fewer
+	for i := range l.reads {
+		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool { return full || l.fateOf(p.flow, p.opening) == forgotten })
+	}
+	if full {
+		l.connections, l.layouts, l.lives = connections{}, numbers[layout]{}, numbers[life]{}
+	}
+}
+
+// A fate is what becomes of a packet or a connection.
+type fate int
+
+const (
+	undecided fate = iota // another node has the bucket
+	forgotten             // a living node may have answered it
+	orphaned              // its node is dead, and this one has the bucket
+	unleased              // this node has had the bucket all the time, and lacked only the lease
+)
+
+// fateOf is rule K4. In an own bucket, no living node has a flow.
+func (l *ledger) fateOf(f flow, o opening) fate {
+	was, owner := l.layouts.all[f.layout], l.lives.all[o.owner]
+	own := l.view.services[was.service].Own.Has(hashmode.Bucket(o.bucket))
+	switch {
+	case was != layoutOf(l.view.state.Services[was.service]):
+		return forgotten
+	case owner.node == l.node && own && owner.changed == l.view.state.Nodes[l.node].Changed:
+		return unleased
+	case owner.node == l.node:
+		return forgotten
+	case !own:
+		return undecided
+	case l.view.ended(owner):
+		return orphaned
+	}
+	return forgotten
+}
+
+// expire forgets old packets, and returns the newest of them.
+func (l *ledger) expire(now time.Time) (last uint32, some bool) {
+	old := 0
+	for ; old < len(l.reads) && now.Sub(l.reads[old].came) > l.synTime; old++ {
+		last = l.reads[old].last
+	}
+	l.reads = slices.Delete(l.reads, 0, old)
+	return last, old > 0
+}
+
+// release returns the packets that may pass, the oldest first. Call it while the node has a lease.
+func (l *ledger) release(now time.Time) (ids []uint32) {
+	if !l.mayRelease {
+		return nil
+	}
+	l.mayRelease = false
+	for i, r := range l.reads {
+		l.reads[i].packets = slices.DeleteFunc(r.packets, func(p packet) bool {
+			fate := l.fateOf(p.flow, p.opening)
+			switch {
+			case fate == undecided:
+				return false
+			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
+			case fate == unleased, fate == orphaned && (p.datagram || l.connections.take(p.flow, p.seq)):
+				ids = append(ids, p.id)
+			}
+			return true
+		})
+	}
+	return ids
+}
+
+// lost returns up to so many connections of dead nodes, and forgets them (rule K5). Call it after release: the answer to
+// a released SYN resets an older connection, too. On guard, the node resets nothing (rule S17).
+func (l *ledger) lost(most int) (all []spec.Tickle) {
+	if !l.mayTickle || l.view.guarded {
+		return nil
+	}
+	for f, o := range l.connections.all() {
+		fate := l.fateOf(f, o)
+		if fate != undecided {
+			l.connections.remove(f)
+		}
+		if fate != orphaned {
+			continue
+		}
+		if all = append(all, spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq}); len(all) == most {
+			return all
+		}
+	}
+	l.mayTickle = false
+	return all
+}

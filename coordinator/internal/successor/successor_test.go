@@ -1,0 +1,99 @@
+package successor
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"testing"
+	"time"
+
+	"earshot/coordinator/plan"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// shared is a cluster whose nodes have even shares of its services.
+func shared(t testing.TB, nodes, services int) *cluster.State {
+	st := cluster.NewState()
+	must := func(c cluster.Command) {
+		var err error
+		if st, err = st.Apply(st.Index+1, 1, c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range nodes {
+		name := fmt.Sprint("n", i)
+		must(cluster.Command{Join: &cluster.Join{Name: name, ServerID: name, Listen: fmt.Sprintf("10.0.0.%d:7440", i+1), Weight: 1}})
+	}
+	for i := range services {
+		must(cluster.Command{Define: &cluster.Define{Seed: 1, Definition: cluster.Definition{
+			Name: fmt.Sprint("s", i), Address: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", i+1)), Hash: hashmode.SourceIP,
+			Buckets: 1024, MAC: "01:00:5e:00:02:14",
+		}}})
+	}
+	must(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: plan.Plan(st, nil, plan.MoveBudget{})}})
+	return st
+}
+
+// Each bucket has one successor, which is not its owner (rule K1).
+func TestEachBucketHasOneSuccessorK1(t *testing.T) {
+	for _, nodes := range []int{2, 3, 7} {
+		st := shared(t, nodes, 2)
+		for _, v := range st.Services {
+			var all hashmode.Set
+			count := 0
+			for name := range st.Nodes {
+				mine := bucketsOf(st, name, func(time.Duration) {})[layoutOf(v)]
+				if own := v.Map.Where(mine, func(s cluster.Slot) bool { return s.Owner == name }); !own.Empty() {
+					t.Errorf("%s succeeds itself in %v", name, own)
+				}
+				all, count = all.Union(mine), count+mine.Len()
+			}
+			if all.Len() != 1024 || count != 1024 {
+				t.Errorf("of %d nodes, %d buckets have %d successors", nodes, all.Len(), count)
+			}
+		}
+	}
+}
+
+func BenchmarkBucketsOf(b *testing.B) {
+	for _, size := range [][2]int{{3, 1}, {64, 1}, {64, 50}} {
+		b.Run(fmt.Sprintf("%d nodes, %d services", size[0], size[1]), func(b *testing.B) {
+			st := shared(b, size[0], size[1])
+			for b.Loop() {
+				bucketsOf(st, "n1", func(time.Duration) {})
+			}
+		})
+	}
+}
+
+func TestBucketsChangeInSteps(t *testing.T) {
+	a, b, c := layout{service: "a"}, layout{service: "b"}, layout{service: "c"}
+	have, want := buckets{a: hashmode.Range(0, 99), b: hashmode.Range(0, 9)}, buckets{a: hashmode.Range(50, 149), c: hashmode.Range(0, 9)}
+	steps := 0
+	for ; !maps.EqualFunc(have, want, hashmode.Set.Equal) && steps < 100; steps++ {
+		have = have.towards(want, 10)
+	}
+	if steps != 12 {
+		t.Errorf("120 changes take %d steps of 10", steps)
+	}
+}
+
+// A flood cannot make the table grow. It has the newest connections.
+func TestConnectionsAreLimited(t *testing.T) {
+	var c connections
+	nth := func(i int) flow {
+		return flowOf(0, spec.Flow{Client: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 1)})
+	}
+	const flood = 5*generation + 7
+	for i := range flood {
+		c.add(nth(i), opening{seq: 3})
+	}
+	if size := len(c.newer) + len(c.older); size > 2*generation || c.take(nth(0), 3) {
+		t.Errorf("the table has %d connections, or the first", size)
+	}
+	if c.take(nth(flood-generation), 4) || !c.take(nth(flood-generation), 3) || c.take(nth(flood-generation), 3) {
+		t.Error("a recent connection is not taken once, and by its own SYN alone")
+	}
+}

@@ -1,0 +1,78 @@
+package successor
+
+import (
+	"net/netip"
+
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// A view is a ruleset that the kernel has, with the state that it was made from. It never changes.
+type view struct {
+	state    *cluster.State
+	services map[string]spec.Service // whose packets are kept
+	claim    bool
+	guarded  bool
+}
+
+func newView(st *cluster.State, rs spec.Ruleset, guarded bool) *view {
+	v := &view{state: st, services: map[string]spec.Service{}, claim: rs.Claim, guarded: guarded}
+	for _, s := range rs.Services {
+		if rs.Keeps(s) {
+			v.services[s.Name] = s
+		}
+	}
+	return v
+}
+
+// A layout says which clients a service's bucket numbers stand for.
+type layout struct {
+	service  string
+	address  netip.Addr
+	hash     hashmode.Spec
+	remapped uint64
+}
+
+func layoutOf(v cluster.Service) layout {
+	return layout{v.Name, v.Address.Addr(), v.Spec(), v.Remapped}
+}
+
+// A life is a node between two of its deaths.
+type life struct {
+	node    string
+	changed uint64
+}
+
+// ownerOf is the node that answers a bucket's new flows.
+func (v *view) ownerOf(self, service string, b hashmode.Bucket) life {
+	name := self
+	if !v.services[service].Own.Has(b) {
+		name = v.state.Services[service].Map.At(b).Owner
+	}
+	return life{name, v.state.Nodes[name].Changed}
+}
+
+// ended reports whether the log has the death of another node, or this one claims its buckets.
+func (v *view) ended(l life) bool {
+	n, known := v.state.Nodes[l.node]
+	return v.claim || !known || n.Failed || n.Changed != l.changed
+}
+
+// gains reports whether the node has own buckets that it had not in another view.
+func (v *view) gains(before *view) bool {
+	for name, s := range v.services {
+		if !s.Own.Within(before.services[name].Own) {
+			return true
+		}
+	}
+	return false
+}
+
+func (v *view) interfaces() map[netip.Addr]string {
+	all := map[netip.Addr]string{}
+	for _, s := range v.services {
+		all[s.Address] = s.Interface
+	}
+	return all
+}

@@ -1,0 +1,154 @@
+package sim
+
+import (
+	"maps"
+	"net/netip"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// keptQueue has the packets that a kernel keeps for a failover (rule K2). The lock of traffic guards it.
+type keptQueue struct {
+	process *process
+	last    uint32
+	unread  []spec.KeptPacket
+	waiting map[uint32]packet
+}
+
+// failovers is what clients have felt of the successors. The lock of traffic guards it.
+type failovers struct {
+	first   map[spec.Flow]acceptance // of each flow
+	resets  map[spec.Flow]time.Time  // connections whose client was made to ask for a reset
+	repeats int                      // datagrams that were answered twice
+}
+
+// acceptance says which node accepted a packet, and under which map.
+type acceptance struct {
+	delivery
+	index uint64
+}
+
+// keep does with a packet that would be dropped what the rules of package nft do. The caller holds the lock.
+func (t *table) keep(p packet) {
+	s, q := t.sets[p.service], t.kept
+	if q == nil || !t.keeps || s.Relay.Unicast || !s.Successor.Has(p.bucket) && !s.Heard().Has(p.bucket) || !p.tcp() && !s.RepeatUDP {
+		return
+	}
+	kind := spec.KeptSYN
+	switch {
+	case !p.tcp():
+		kind = spec.KeptDatagram
+	case p.ends:
+		kind = spec.KeptEnd
+	case p.fastOpen:
+		kind = spec.KeptFastOpen
+	}
+	q.last++
+	q.waiting[q.last] = p
+	q.unread = append(q.unread, spec.KeptPacket{ID: q.last, Kind: kind, Service: p.service, Bucket: p.bucket, Flow: p.flow})
+}
+
+// opens reports whether a server gets the packet that a node has accepted. A second SYN-ACK only makes the client ask
+// for a reset, and is allowed after the first node's death alone (rule K4). The caller holds the lock.
+func (v *traffic) opens(n *node, p packet) bool {
+	f := &v.failovers
+	if f.first == nil {
+		f.first, f.resets = map[spec.Flow]acceptance{}, map[spec.Flow]time.Time{}
+	}
+	first, answered := f.first[p.flow]
+	t := v.table(n)
+	switch died := t.claims || answered && t.state.Nodes[first.node.name].Changed > first.index; {
+	case !answered:
+		f.first[p.flow] = acceptance{delivery{n, time.Now()}, t.index(n)}
+	case !p.released || first.node == n:
+	case !p.tcp():
+		f.repeats++
+	case p.fastOpen:
+		v.world.checker.fail("K3: %s and %s both run the request in the SYN of %v", first.node.name, n.name, p.flow)
+	case !died && !v.world.air.excuses(time.Now(), spec.LongestKept):
+		v.world.checker.fail("K4: %s answers the kept SYN of %v, and %s has not died since it did", n.name, p.flow, first.node.name)
+	default:
+		f.resets[p.flow] = time.Now()
+		return false
+	}
+	return true
+}
+
+// keptPort is a process's way to the kept packets.
+type keptPort struct{ *process }
+
+// with calls f with the queue, unless the process is gone.
+func (k keptPort) with(f func(v *traffic, q *keptQueue)) error {
+	if !k.pass() {
+		return errGone
+	}
+	v := k.node.world.traffic
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t := v.table(k.node)
+	if t.kept == nil || t.kept.process != k.process {
+		t.kept = &keptQueue{process: k.process, waiting: map[uint32]packet{}}
+	}
+	f(v, t.kept)
+	return nil
+}
+
+func (k keptPort) Open(int) error { return k.with(func(*traffic, *keptQueue) {}) }
+
+func (k keptPort) Close() {
+	v := k.node.world.traffic
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if t := v.table(k.node); t.kept != nil && t.kept.process == k.process {
+		t.kept = nil
+	}
+}
+
+func (k keptPort) Read(take func(spec.KeptPacket)) error {
+	return k.with(func(_ *traffic, q *keptQueue) {
+		for _, p := range q.unread {
+			take(p)
+		}
+		q.unread = nil
+	})
+}
+
+func (k keptPort) Release(ids []uint32) error {
+	return k.with(func(v *traffic, q *keptQueue) {
+		for _, id := range ids {
+			if p, waits := q.waiting[id]; waits {
+				delete(q.waiting, id)
+				p.released = true
+				v.receive(k.node, p)
+			}
+		}
+	})
+}
+
+func (k keptPort) DropUpTo(last uint32) error {
+	return k.with(func(_ *traffic, q *keptQueue) {
+		maps.DeleteFunc(q.waiting, func(id uint32, _ packet) bool { return id <= last })
+	})
+}
+
+// Tickle checks that no connection of a living node is reset (rule K5).
+func (k keptPort) Tickle(all []spec.Tickle, _ map[netip.Addr]string) error {
+	return k.with(func(v *traffic, _ *keptQueue) {
+		now := time.Now()
+		for _, tickle := range all {
+			flow := tickle.Flow
+			flow.Server = modelServer
+			first, answered := v.failovers.first[flow]
+			if !answered || !v.reaches(k.node) {
+				continue
+			}
+			v.failovers.resets[flow] = now
+			t := v.table(first.node)
+			if f := t.flows[flow]; first.node != k.node && f.alive(now) && t.answers(f.service, f.bucket) && v.reaches(first.node) &&
+				!v.world.air.excuses(now, v.world.healsIn) {
+				v.world.checker.fail("K5: %s resets %v, which %s serves", k.node.name, flow, first.node.name)
+			}
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package load
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	"earshot/e2e/lab"
+)
+
+// deaths are the times at which nodes were declared dead or had their buckets claimed, by name. Either comes only
+// after the node's lease has ended.
+type deaths map[string][]time.Time
+
+// The first line is that of a leader, which writes it before it commits the death. A claimant writes its own when it
+// has begun, so that counts from claimLogged earlier.
+var (
+	deathLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="(?:[^"]*giving its buckets away|node has stopped|node is forgotten)".* node=(\S+)`)
+	claimLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="peer unreachable: taking over all buckets".* silent=(\S+)`)
+)
+
+const claimLogged = 250 * time.Millisecond
+
+func deathsIn(l *lab.Lab) (declared, claimed deaths) {
+	declared, claimed = deaths{}, deaths{}
+	for _, n := range l.Nodes {
+		log := n.Log()
+		declared.read(deathLine, log)
+		claimed.read(claimLine, log)
+	}
+	return declared, claimed
+}
+
+func (d deaths) read(line *regexp.Regexp, log string) {
+	for _, m := range line.FindAllStringSubmatch(log, -1) {
+		if at, err := time.Parse(time.RFC3339, m[1]); err == nil {
+			d[m[2]] = append(d[m[2]], at)
+		}
+	}
+}
+
+func (d deaths) between(node string, from, to time.Time) bool {
+	return slices.ContainsFunc(d[node], func(at time.Time) bool { return at.After(from) && at.Before(to) })
+}
+
+// afterDeaths reports whether each node that answered a SYN did so once, and after the death of the one before (rule K4).
+func (l *answerLog) afterDeaths(x *exchange) bool {
+	nodes := slices.SortedFunc(maps.Keys(x.firstReplies), func(a, b string) int { return x.firstReplies[a].Compare(x.firstReplies[b]) })
+	for i := 1; i < len(nodes); i++ {
+		dead, from, to := nodes[i-1], x.firstReplies[nodes[i-1]], x.firstReplies[nodes[i]]
+		if !l.declared.between(dead, from, to) && !l.claimed.between(dead, from, to.Add(claimLogged)) {
+			return false
+		}
+	}
+	return len(nodes) > 1 && len(x.sequences) <= len(nodes)
+}
