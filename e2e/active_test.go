@@ -15,7 +15,7 @@ import (
 	"earshot/e2e/lab"
 )
 
-const dbPort = 5432
+const dbPort = 7100
 
 // oneActive is a cluster with the service db, of which one node is active.
 type oneActive struct {

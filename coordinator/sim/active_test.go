@@ -37,12 +37,13 @@ type writers struct {
 }
 
 type writer struct {
-	connected bool // it has connections
-	stale     bool // and another node has served since one of them was opened
-	holds     bool // the address
-	started   bool // on_role has begun to start its server, and has not stopped it
-	hook      *process
-	told      string // by the last run that has ended
+	connected bool     // it has connections
+	stale     bool     // and another node has served since one of them was opened
+	holds     bool     // the address
+	started   bool     // on_role has begun to start its server, and has not stopped it
+	agent     *process // the newest
+	hook      *process // whose run is under way
+	told      string   // by the last run of the newest agent
 }
 
 // serve notes that a kernel accepts the clients of db. The caller holds the checker's lock.
@@ -65,6 +66,13 @@ func (ws *writers) change(n *node, do func(*writer)) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	do(&ws.nodes[n.i])
+}
+
+// reboot ends a node's server. If faults overlap, the next agent may run already, and that one's stays.
+func (ws *writers) reboot(n *node) {
+	ws.change(n, func(w *writer) {
+		w.connected, w.stale, w.holds, w.started = false, false, false, w.started && w.agent != nil && w.agent.alive()
+	})
 }
 
 // follow takes in a kernel's new rules.
@@ -176,6 +184,7 @@ func activeFaults(all []fault) []fault {
 func (w *world) configureOne(p *process, cfg *coordinator.Config) {
 	if w.one && !p.node.witness {
 		cfg.Health, cfg.RoleHook = serverCheck{w.traffic, p.node}, roleHook{p}
+		w.writers.change(p.node, func(me *writer) { me.agent, me.told = p, "" })
 	}
 }
 

@@ -43,7 +43,7 @@ func (k *kernel) reboot() {
 	k.node.world.traffic.restart(k.node)
 	k.node.world.checker.update(k.node.i, func(o *opening) { o.mask, o.guarded, o.until = 0, 0, time.Time{} })
 	k.node.world.fabric.follow(k.node, spec.Ruleset{})
-	k.node.world.writers.change(k.node, func(w *writer) { *w = writer{} })
+	k.node.world.writers.reboot(k.node)
 }
 
 // answersAll reports whether the rules are those of a claim.

@@ -25,7 +25,7 @@ const (
 	// commandEvery is the time between `out` and `in`.
 	commandEvery = 5 * time.Second
 	// Busy disks have so many writers, each of which writes and syncs a file of so many MiB again and again.
-	writers, writtenMiB = 4, 600
+	diskWriters, writtenMiB = 4, 600
 	// electionSync is how long a sync takes while the leader dies.
 	electionSync = 100 * time.Millisecond
 )
@@ -87,7 +87,7 @@ func measureDisks(ctx context.Context, r *environment) (table, error) {
 		Columns: []column{{Name: "requests"}, {Name: "failed"}, {Name: "slow"}, {Name: "agents ended"}, {Name: "outage, median", Unit: "ms"}, {Name: "max", Unit: "ms"}},
 		Notes: []string{
 			fmt.Sprintf("Each fault lasts %v. Meanwhile one node is taken out and brought in again, with %v between the commands. Slow: answered after more than %v.", diskFaultTime(r.runs), commandEvery, noticeable),
-			fmt.Sprintf("Busy: %d writers on this machine's disk, each of which writes and syncs %d MiB again and again. The other faults are those of a FUSE file system under data_dir.", writers, writtenMiB),
+			fmt.Sprintf("Busy: %d writers on this machine's disk, each of which writes and syncs %d MiB again and again. The other faults are those of a FUSE file system under data_dir.", diskWriters, writtenMiB),
 			"keepalived writes nothing to a disk. Its rows show what this machine does to clients by itself.",
 		},
 	}
@@ -185,7 +185,7 @@ func (r *environment) underDiskFault(ctx context.Context, s failoverSite, all di
 	lasting, cancel := context.WithTimeout(ctx, diskFaultTime(r.runs))
 	defer cancel()
 	var busy errgroup.Group
-	for i := 0; f.spoil == nil && i < writers; i++ {
+	for i := 0; f.spoil == nil && i < diskWriters; i++ {
 		busy.Go(func() error { return keepWriting(lasting, filepath.Join(r.dir, fmt.Sprint("busy", i))) })
 	}
 	err = all.each(f.spoil)

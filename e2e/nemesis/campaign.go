@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"earshot/coordinator/leader"
+	"earshot/e2e/internal/writers"
 	"earshot/e2e/kernelwatch"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -98,7 +99,12 @@ func (c *campaign) awaitStartGrace(ctx context.Context) error {
 }
 
 // startClients starts the captures and then the clients.
-func (c *campaign) startClients() error {
+func (c *campaign) startClients() (err error) {
+	if c.one != nil {
+		if c.one.watch, err = writers.Start(c.Lab, writerAt); err != nil {
+			return err
+		}
+	}
 	for _, client := range c.Clients {
 		w, err := load.StartCapture(c.Lab, client)
 		if err != nil {
@@ -130,6 +136,9 @@ func (c *campaign) startClient(client *lab.Client) error {
 // stopClients stops the clients and checks that no question was answered twice.
 func (c *campaign) stopClients() error {
 	var errs []error
+	if c.one != nil {
+		errs = append(errs, c.one.findLate())
+	}
 	for _, run := range c.clients {
 		records, err := run.Stop()
 		errs = append(errs, err, judgeClaims(c.claims, records))
@@ -168,6 +177,9 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 	if c.o.unicast {
 		all = unicastFaults(all)
 	}
+	if c.one != nil {
+		all = append(all, activeFaults()...)
+	}
 	all, err = choose(all, c.o.only)
 	if err != nil {
 		return err
@@ -185,6 +197,9 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 	err = errors.Join(err, c.keepGoing(c.stopClients()))
 	fmt.Fprintf(c.out, "\n%s\n%d questions were asked, and %d commands succeeded; this machine stalled %d times for %v or more\n%s",
 		c.monitor.Precision(), c.asked, c.operator.acked, len(c.stalls.within(kernelwatch.Interval{To: kernelwatch.Never})), stallLength, c.statistics)
+	if c.one != nil {
+		c.one.summarize(c.out)
+	}
 	if len(c.separations) > 0 {
 		fmt.Fprintf(c.out, "after %d separations, both nodes answered for %v at most, and %d questions twice\n",
 			len(c.separations), c.yielded.Round(time.Millisecond), c.askedTwice)

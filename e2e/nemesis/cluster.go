@@ -46,6 +46,9 @@ func services() map[string]lab.Service {
 // testCluster is the cluster in which faults are injected. Its agents have a segment of their own.
 type testCluster struct {
 	*lab.Lab
+	// Clients are those of the shared address. With -one, the lab has one more for each node.
+	Clients  []*lab.Client
+	one      *oneActive // nil without -one
 	servers  *load.Servers
 	disks    map[string]*faultydisk.Disk
 	takenOut map[string]bool // nodes that the tool took out
@@ -64,15 +67,25 @@ func newTestCluster(o options) (*testCluster, error) {
 			all[name] = s
 		}
 	}
+	sticky := 0
+	if o.one {
+		all[writer], sticky = writerService(), o.nodes
+	}
 	l, err := lab.New(lab.Options{
-		Nodes: o.nodes, Clients: clients, Apart: true, Bin: o.bin, Dir: o.dir, Lease: o.lease, Services: all, Strict: o.unicast,
+		Nodes: o.nodes, Clients: clients + sticky, Apart: true, Bin: o.bin, Dir: o.dir, Lease: o.lease, Services: all, Strict: o.unicast,
 		Mature: "0s", // a node that came back gets buckets at once, so that the next fault meets some
 	})
 	if err != nil {
 		return nil, err
 	}
 	servers := load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}})
-	f := &testCluster{Lab: l, servers: servers, disks: map[string]*faultydisk.Disk{}, takenOut: map[string]bool{}}
+	f := &testCluster{Lab: l, Clients: l.Clients[:clients], servers: servers, disks: map[string]*faultydisk.Disk{}, takenOut: map[string]bool{}}
+	if o.one {
+		f.one = &oneActive{}
+		if err := f.one.setRoleHooks(l); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+	}
 	for _, n := range l.Nodes {
 		d, err := faultydisk.Mount(n.Path("data"))
 		if err != nil {
@@ -155,7 +168,7 @@ func (f *testCluster) checkStatus(s api.Status) error {
 	if len(f.Nodes) == 2 && !s.Cluster.Survives {
 		return errors.New("neither node survives the other")
 	}
-	if s.Cluster.Leader == "" || !s.Cluster.Quorum || len(s.Nodes) != len(f.Nodes) || len(s.Services) != len(services()) {
+	if s.Cluster.Leader == "" || !s.Cluster.Quorum || len(s.Nodes) != len(f.Nodes) || len(s.Services) != len(f.Nodes[0].Config.Services) {
 		return fmt.Errorf("leader %q, quorum %v, %d nodes, %d services", s.Cluster.Leader, s.Cluster.Quorum, len(s.Nodes), len(s.Services))
 	}
 	for _, n := range s.Nodes {
@@ -177,6 +190,12 @@ func (f *testCluster) checkStatus(s api.Status) error {
 
 // checkService returns nil if every bucket has an owner, and every node has buckets.
 func (f *testCluster) checkService(v api.ServiceStatus) error {
+	if v.Active != "" {
+		if v.ActiveNode == "" || f.takenOut[v.ActiveNode] {
+			return fmt.Errorf("the active node is %q", v.ActiveNode)
+		}
+		return nil
+	}
 	shares, err := lab.Shares(v)
 	if err != nil {
 		return err

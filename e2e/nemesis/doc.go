@@ -4,6 +4,8 @@
 //   - no two nodes accept new flows of one bucket at the same time (I1)
 //   - no bucket is without a node for longer than a bound (I2)
 //   - no command is lost that succeeded meanwhile (I5)
+//   - with -one, no node serves after another one has begun to (I8), and in a planned move no server
+//     starts before the last one has stopped (rule R4)
 //   - the status never says "healthy" while clients have failed for 5 s
 //
 // Run it as root:
@@ -11,6 +13,7 @@
 //	go run ./e2e/nemesis -faults 300 -seed 7
 //	go run ./e2e/nemesis -minutes 60
 //	go run ./e2e/nemesis -nodes 2 -faults 300
+//	go run ./e2e/nemesis -one -faults 300
 //	go run ./e2e/nemesis -kills 200
 //	go run ./e2e/nemesis -lease 2s -frames 10000000
 //

@@ -67,6 +67,19 @@ func TestFaults(t *testing.T) {
 	}
 }
 
+// I8: faults that are aimed at the active node make no second writer.
+func TestFaultsOfTheActiveNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a long test: run it with make stories")
+	}
+	var out bytes.Buffer
+	err := runFaults(context.Background(), testOptions(t, 0, "-one", "-only", "active", "-faults", "12"), &out)
+	t.Logf("%s", &out)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Two nodes may both answer while no client reaches both, and for a moment after that.
 func TestSeparationsAllowTwoAnswers(t *testing.T) {
 	o := options{lease: 300 * time.Millisecond}
