@@ -85,6 +85,7 @@ func (l *Leader) replaceMains(ctx context.Context) {
 	}
 	if _, err := st.After(*c.ChangeServices); err == nil { // not while a node restarts
 		l.log.Info("other services take over ping and the ports that none names", "services", c.ChangeServices.Main)
+		m.mains = nil // a commit that fails leaves the same state
 		l.try(ctx, c)
 	}
 }
