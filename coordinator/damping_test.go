@@ -258,6 +258,27 @@ func TestFormationDoesNotWait(t *testing.T) {
 	})
 }
 
+// While nodes keep joining a large new cluster, no bucket moves. Then one plan evens the shares out.
+func TestALargeClusterFormsWithOnePlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := coordtest.NewHistory(t)
+		h.Join("a", 1)
+		h.Define("web", 30)
+		p := performWith(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
+		defer p.stop()
+		for _, name := range []string{"b", "c", "d", "e", "f"} {
+			time.Sleep(800 * time.Millisecond)
+			p.join(name)
+		}
+		time.Sleep(800 * time.Millisecond)
+		p.hasBuckets("c", true)
+		p.hasBuckets("d", false)
+		time.Sleep(time.Second)
+		p.hasBuckets("d", true)
+		p.hasBuckets("f", true)
+	})
+}
+
 // Without probations, too, the nodes of a new cluster get their shares at once.
 func TestFormationWithoutProbations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -112,10 +112,10 @@ func handedOver(st *cluster.State, known protocol.ProgressOfAll) map[string]hash
 }
 
 // moveBudget is what the plan may move now beside buckets without an owner: nothing in the middle
-// of a failure, and anything until the cluster has formed.
+// of a failure, and all at once while the cluster forms.
 func (l *Leader) moveBudget(now time.Time, st *cluster.State) plan.MoveBudget {
 	if !st.Formed {
-		return plan.MoveBudget{Even: true}
+		return l.formation.budget(now)
 	}
 	pause := l.disturbed.Add(max(pauseAfterFailure*l.timing.Lease, l.damping.Load().Round))
 	switch {

@@ -162,6 +162,21 @@ func (f formation) gathers(now time.Time, st *cluster.State) bool {
 	return true
 }
 
+// A new cluster of more than fewNodes evens out its shares only when no node has joined for joinPause. Otherwise each
+// join moves buckets from all nodes, and each of these ends its drain by an entry that delays the next joins.
+const (
+	fewNodes  = 3
+	joinPause = time.Second
+)
+
+// budget is what the plan may move while the cluster forms, beside buckets without an owner.
+func (f formation) budget(now time.Time) plan.MoveBudget {
+	if until := f.joined.Add(joinPause); f.nodes > fewNodes && now.Before(until) {
+		return plan.MoveBudget{Until: until}
+	}
+	return plan.MoveBudget{Even: true}
+}
+
 // endProbations commits which nodes have been reliable for long enough.
 func (l *Leader) endProbations(ctx context.Context, now time.Time) {
 	st := l.store.State()
