@@ -21,6 +21,20 @@ func (w *world) wantServes(when string, n *node, want uint64) {
 	}
 }
 
+// Both nodes serve until the first beacon gets through, and these are fast while the peer is silent.
+func TestAHealedPartitionEndsSoonS4(t *testing.T) {
+	for _, phase := range moments(0, 50*time.Millisecond, 10*time.Millisecond) {
+		once(t, 2, func(w *world) {
+			_, _, heal := w.partition()
+			time.Sleep(phase)
+			heal()
+			if time.Sleep(w.timing.Renew / 4); w.splitBrain() != 0 {
+				w.checker.fail("a quarter of B after the repair, both serve %x", w.splitBrain())
+			}
+		})
+	}
+}
+
 // The network heals while the voter's agent restarts. Its kernel goes on answering, and says so when it
 // is asked: then the other node yields (rule S15).
 func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {

@@ -32,11 +32,12 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	}
 	s.askKernel(now)
 	s.mu.Lock()
-	due, reply, judged := s.ears.interval-time.Since(s.ears.spoke), s.ears.reply, s.ears.nextJudgement(now)
+	every := s.ears.speaksEvery(now)
+	due, reply, judged := every-time.Since(s.ears.spoke), s.ears.reply, s.ears.nextJudgement(now)
 	s.mu.Unlock()
 	if reply || due <= 0 {
 		s.speak()
-		due = s.Timing.Renew
+		due = every
 	}
 	for _, next := range []time.Duration{s.untilQuestion(), judged} {
 		if next > 0 {

@@ -70,6 +70,18 @@ func (e *ears) next(now time.Time, f flags) beacon {
 	return beacon{process: e.process, number: e.number, heard: e.read, flags: f}
 }
 
+// hurriesFor is how long a node sends fast beacons. They cost CPU time, and a peer that is away for longer is mostly off.
+const hurriesFor = time.Minute
+
+// speaksEvery is the time between two beacons. While the other node is silent, both may serve, and after a partition
+// they do until the next beacon (rule S4).
+func (e *ears) speaksEvery(now time.Time) time.Duration {
+	if late := e.silence(now) - e.silent(); late >= 0 && late < hurriesFor {
+		return e.interval / 10
+	}
+	return e.interval
+}
+
 // speak notes that a beacon goes to the clients' network. A call replaces none: it proves nothing about
 // that network.
 func (e *ears) speak(now time.Time) { e.spoke, e.reply = now, false }
