@@ -24,6 +24,7 @@ type applier struct {
 	departing  departing
 	entries    entries
 	announcer  *announcer
+	wakeQueue  chan struct{}
 	posts      posts
 
 	drifted chan struct{} // another program changed our tables
@@ -89,6 +90,7 @@ func (a *applier) apply() error {
 // bring has the kernel follow a state.
 func (a *applier) bring(st *cluster.State) error {
 	known, now := a.Board.All(), time.Now()
+	protocol.Signal(a.wakeQueue) // a release may have come, for which packets wait
 	if !a.told || st.Epoch != a.epoch {
 		a.findPlaces(st)
 	}

@@ -2,11 +2,13 @@ package handoff
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // restAfter is how long flows are not counted after a count that took so long. To list the flows of
@@ -22,11 +24,18 @@ const longestRest = 20 * time.Second
 type flowCounter struct {
 	*shared
 	drains *drainer
-	turn   chan struct{} // has room for one caller, which may use the fields below
-	until  time.Time     // until when the last count is good
-	counts map[string]map[hashmode.Bucket]spec.FlowCount
-	at     time.Time // of the last count
+	turn   chan struct{} // has room for one caller, which may count
+	last   atomic.Pointer[counted]
+}
+
+type flowCounts = map[string]map[hashmode.Bucket]spec.FlowCount
+
+// counted is the result of one count.
+type counted struct {
+	counts flowCounts
+	at     time.Time
 	epoch  uint64    // of the map at that time
+	until  time.Time // no other one is made before
 }
 
 // How old a count may be while the map stays the same. One takes some 20 ms however few flows there are, which
@@ -37,27 +46,73 @@ const (
 )
 
 // count counts, unless the last count is still good. Callers at the same time get the same.
-func (c *flowCounter) count(maxAge time.Duration) (map[string]map[hashmode.Bucket]spec.FlowCount, error) {
+func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 	if c.Kernel == nil {
 		return nil, nil
 	}
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
 	now, st := time.Now(), c.Store.State()
-	if now.Before(c.until) || now.Sub(c.at) < maxAge && st.Epoch == c.epoch {
-		return c.counts, nil
+	if last := c.last.Load(); last != nil && (now.Before(last.until) || now.Sub(last.at) < maxAge && st.Epoch == last.epoch) {
+		return last.counts, nil
 	}
 	counts, err := c.Kernel.Flows(c.byMap(st).Services)
 	if err != nil {
 		return nil, fmt.Errorf("count flows: %w", err)
 	}
-	c.counts, c.at, c.epoch, c.until = counts, now, st.Epoch, time.Now().Add(restAfter(time.Since(now)))
+	c.last.Store(&counted{counts, now, st.Epoch, time.Now().Add(restAfter(time.Since(now)))})
 	return counts, nil
+}
+
+// A status waits so long for a handoff, and so long for a count of a large table.
+const (
+	handoffWait = 100 * time.Millisecond
+	handoffLook = 10 * time.Millisecond
+	countWait   = 500 * time.Millisecond
+)
+
+// forStatus counts behind a handoff: `earshot out` asks at once, and the count would delay the SYNs that wait. If the
+// count takes long, it returns the one before.
+func (c *flowCounter) forStatus() (counts flowCounts, err error) {
+	for end := time.Now().Add(handoffWait); c.awaitsRelease() && time.Now().Before(end); {
+		<-time.After(handoffLook)
+	}
+	type result struct {
+		counts flowCounts
+		err    error
+	}
+	done := make(chan result, 1)
+	go func() {
+		counts, err := c.count(forPeople)
+		done <- result{counts, err}
+	}()
+	var slow <-chan time.Time
+	last := c.last.Load()
+	if last != nil && time.Since(last.at) < 2*longestRest {
+		slow = time.After(countWait)
+	}
+	select {
+	case r := <-done:
+		return r.counts, r.err
+	case <-slow:
+		return last.counts, nil
+	}
+}
+
+// awaitsRelease reports whether a new owner of any bucket does.
+func (c *flowCounter) awaitsRelease() bool {
+	known := c.Board.All()
+	for _, v := range c.Store.State().Services {
+		if v.Map.Any(func(slot cluster.Slot) bool { return !known.Released(slot) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // answer is what another node is told.
 func (c *flowCounter) answer() (protocol.FlowsAnswer, error) {
-	counts, err := c.count(forPeople)
+	counts, err := c.forStatus()
 	if err != nil {
 		return protocol.FlowsAnswer{}, err
 	}

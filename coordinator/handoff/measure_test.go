@@ -59,6 +59,29 @@ func TestFlowsInBucketsThatWereGivenAwayAreCounted(t *testing.T) {
 	}
 }
 
+// A count for the status waits a moment for a handoff. If it takes long, the status gets the one before.
+func TestTheStatusCountsBehindAHandoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := coordtest.NewHistory(t)
+		h.Join("a", 1)
+		h.Join("b", 1)
+		h.Define("web", 1)
+		h.Pin("0", "a")
+		h.Pin("0", "b")
+		kernel := &coordtest.ModelKernel{}
+		n := newNode("b", protocol.Timing{}, h, kernel, &surroundings{})
+		time.AfterFunc(25*time.Millisecond, func() { n.shared.Board.Learn(coordtest.Released("a", int(h.State.Index))) })
+		for _, want := range []time.Duration{3 * handoffLook, countWait} {
+			began := time.Now()
+			if _, err := n.Flows(); err != nil || time.Since(began) != want {
+				t.Errorf("the flows are told after %v, want %v: %v", time.Since(began), want, err)
+			}
+			kernel.SetCountTime(2 * time.Second)
+			time.Sleep(3 * time.Second)
+		}
+	})
+}
+
 // Metrics are read all day, and programs may ask for the status all the time. Few of them have the kernel list
 // its flows.
 func TestACountOfFlowsLastsForItsAge(t *testing.T) {

@@ -119,6 +119,7 @@ func New(c Config) *Node {
 	n.announcer = announcer{shared: n.shared, wake: make(chan struct{}, 1)}
 	n.applier = applier{
 		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains, announcer: &n.announcer,
+		wakeQueue:  n.queue.wake,
 		departing:  departing{queue: &n.queue, moment: c.Timing.Lease / 4},
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),

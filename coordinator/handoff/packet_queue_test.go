@@ -124,6 +124,23 @@ func queueTestOf(t *testing.T, h *coordtest.History) *queueTest {
 	return q
 }
 
+// The news of a release ends the wait of a packet. It does not wait for the next look.
+func TestAReleaseWakesTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueueTest(t)
+		go func() { _ = q.applier.run(t.Context(), func() {}) }()
+		synctest.Wait()
+		q.take([]spec.QueuedPacket{{ID: 1, Service: "web", Flow: flowOf(spec.TCP, "192.0.2.1:1"), Opens: true}})
+		if got := q.after(queueRetry/4, 1); got != -1 {
+			t.Fatalf("verdict %d before the release", got)
+		}
+		q.Board.Learn(coordtest.Released("a", int(q.State.Index)))
+		if got := q.after(time.Millisecond, 1); got != spec.Pass {
+			t.Errorf("verdict %d after the release", got)
+		}
+	})
+}
+
 // seen has something happen to the state, and the queue look at it.
 func (q *queueTest) seen(happens func()) {
 	q.store.Change(happens)
