@@ -41,6 +41,13 @@ func TestParseSince(t *testing.T) {
 
 // historyOf prints the history of an agent that answers with a handler.
 func historyOf(t *testing.T, agent http.HandlerFunc, r api.HistoryRequest) (stdout, stderr string, err error) {
+	var out, errs bytes.Buffer
+	err = (&app{stdout: &out, stderr: &errs}).printHistory(context.Background(), agentThatAnswers(t, agent), r, false)
+	return out.String(), errs.String(), err
+}
+
+// agentThatAnswers talks to an agent that answers with a handler.
+func agentThatAnswers(t *testing.T, agent http.HandlerFunc) *api.Client {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
@@ -48,10 +55,8 @@ func historyOf(t *testing.T, agent http.HandlerFunc, r api.HistoryRequest) (stdo
 	}
 	server := &http.Server{Handler: agent}
 	go func() { _ = server.Serve(l) }()
-	defer server.Close()
-	var out, errs bytes.Buffer
-	err = (&app{stdout: &out, stderr: &errs}).printHistory(context.Background(), api.NewClient(socket), r, false)
-	return out.String(), errs.String(), err
+	t.Cleanup(func() { server.Close() })
+	return api.NewClient(socket)
 }
 
 func TestHistoryIsPrinted(t *testing.T) {

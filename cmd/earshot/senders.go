@@ -19,8 +19,11 @@ const sendersLimit = 45 * time.Second
 func (a *app) awaitSenders(ctx context.Context, c *api.Client, node string) error {
 	for end, told := time.Now().Add(sendersLimit), false; ; told = true {
 		found, err := c.Senders(ctx, node)
-		if err != nil || len(found) == 0 { // an older agent cannot tell
+		switch {
+		case ctx.Err() != nil, errors.Is(err, protocol.ErrOldVersion), err == nil && len(found) == 0: // an older agent cannot tell
 			return ctx.Err()
+		case err != nil:
+			return hint.Add(fmt.Errorf("it is unknown whether a router still sends to %s: %w", node, err), "run the command again")
 		}
 		what := fmt.Sprintf("%s still sends the frames for %s to %s, which relays them", found[0].Host, found[0].Address, node)
 		cure := fmt.Sprintf("it has missed the gratuitous ARP, or has a route to this node: delete its ARP or neighbour entry for %s, or that route", found[0].Address)
