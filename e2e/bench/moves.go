@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"slices"
 	"time"
@@ -30,9 +31,9 @@ func movesPart() part {
 	return part{
 		name:    "moves",
 		doc:     "what clients notice when nodes are taken out and brought back",
-		prepare: needBalancer,
+		prepare: func(log io.Writer) { needLatestRelease(log); needBalancer(log) },
 		run:     measureMoves,
-		limit:   func(options) time.Duration { return 4 * time.Minute },
+		limit:   func(options) time.Duration { return 6 * time.Minute },
 	}
 }
 
@@ -57,16 +58,22 @@ func measureMoves(ctx context.Context, r *environment) (table, error) {
 		"HAProxy: one more host in front, in TCP mode, with `set server … state drain` and `ready`. It does not serve UDP. Its own failure is not measured.",
 		"SYN again: SYNs that the client had to repeat. Twice: questions that two nodes answered, or one node in two ways. Both are counted on the client's wire.",
 	}
+	agents := func() (mover, error) { return &earshotMover{}, nil }
 	ways := []struct {
 		name string
+		in   *environment
 		make func() (mover, error)
 	}{
-		{"Earshot, out and in", func() (mover, error) { return &earshotMover{}, nil }},
-		{"at once, as CLUSTERIP", func() (mover, error) { return &switchMover{}, nil }},
-		{"HAProxy, drain and ready", newProxyMover},
+		{"Earshot, out and in", r, agents},
+		{released + ", out and in", r.latestRelease(), agents},
+		{"at once, as CLUSTERIP", r, func() (mover, error) { return &switchMover{}, nil }},
+		{"HAProxy, drain and ready", r, newProxyMover},
 	}
 	var all []moveResult
 	for _, w := range ways {
+		if w.in == nil {
+			continue
+		}
 		m, err := w.make()
 		if errors.Is(err, errNoBalancer) {
 			notes = append(notes, "SKIPPED: HAProxy is not installed, so there is no comparison with it.")
@@ -75,7 +82,7 @@ func measureMoves(ctx context.Context, r *environment) (table, error) {
 		if err != nil {
 			return table{}, err
 		}
-		n, err := r.moveAll(ctx, m)
+		n, err := w.in.moveAll(ctx, m)
 		if err != nil {
 			return table{}, fmt.Errorf("%s: %w", w.name, err)
 		}

@@ -17,8 +17,10 @@ import (
 // serverLimit is the time limit for a server to start.
 const serverLimit = 5 * time.Second
 
-// webServers are Go's own web servers.
-func webServers() *load.Servers { return load.NewServers(load.Service{HTTP: []string{":80"}}) }
+// webServers are Go's own web servers, with one for datagrams and one for idle connections.
+func webServers() *load.Servers {
+	return load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{fmt.Sprint(":", echoPort)}, Talk: []string{fmt.Sprint(":", talkPort)}})
+}
 
 // serve starts the same web server on every node: nginx if it is installed, else Go's. It returns
 // the server's name.
