@@ -97,6 +97,9 @@ func TestStatusGoesWithoutALongCount(t *testing.T) {
 		if took := time.Since(asked); took > 2*time.Second || !told.Cluster.Quorum {
 			t.Errorf("the leader told %+v after %v", told.Cluster, took)
 		}
+		if share := told.Services[0].Nodes[0]; !share.Uncounted {
+			t.Errorf("flows that were not counted are told as %+v", share)
+		}
 		follower := New(Config{Node: "b", Timing: p.timing}, &coordtest.Store{
 			History: coordtest.NewHistory(t), Lead: cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"},
 		}, &coordtest.ModelKernel{}, leaderOnly{p.c}, slog.New(slog.DiscardHandler))

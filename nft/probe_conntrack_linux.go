@@ -68,7 +68,7 @@ func (p *Plane) probeConntrack() []spec.Finding {
 	}
 	f := spec.Finding{Severity: spec.OK, What: fmt.Sprintf("conntrack has %d of %d entries", use.Count, use.Max)}
 	if use.NearlyFull() {
-		f.Severity, f.What = spec.Warn, f.What+": when it is full, new flows are dropped"
+		f.Severity, f.What = spec.Warn, f.What+": when it is full of established flows, new ones are dropped"
 		f.Fix = fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d", 2*use.Max)
 	}
 	return append(findings, f)

@@ -189,6 +189,8 @@ type ShareStatus struct {
 	PassesFallback bool `json:"passes_fallback,omitempty"`
 	// Flows counts the node's open flows of this service, without closing ones.
 	Flows int `json:"flows"`
+	// Uncounted: the node has a lease, but did not count its flows in time. Flows and Closing are 0 then.
+	Uncounted bool `json:"uncounted,omitempty"`
 	// Closing counts TCP connections of which one side has sent its FIN.
 	Closing int `json:"closing"`
 	// Traffic is the node's traffic of this service over the last seconds. It is nil if the node does not tell.

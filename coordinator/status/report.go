@@ -152,7 +152,7 @@ func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
 }
 
 // flows asks every node with a lease for its flows, by node and service. Nodes that do not answer
-// in time are missing.
+// in time have nil.
 func (r Reporter) flows(ctx context.Context, nodes map[string]leader.NodeReport) map[string]map[string]protocol.FlowsOf {
 	ctx, cancel := context.WithTimeout(ctx, flowsTimeout)
 	defer cancel()
@@ -168,9 +168,11 @@ func (r Reporter) flows(ctx context.Context, nodes map[string]leader.NodeReport)
 	}) {
 		if reply.Err != nil {
 			r.Log.Debug("flows unknown", "node", reply.Node, "error", reply.Err)
+			all[reply.Node] = nil
 			continue
 		}
-		all[reply.Node] = reply.Answer.Services
+		all[reply.Node] = map[string]protocol.FlowsOf{}
+		maps.Copy(all[reply.Node], reply.Answer.Services)
 	}
 	return all
 }

@@ -51,6 +51,9 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
 		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n),
 	}
+	if counts, asked := f.flows[node]; asked && counts == nil {
+		s.Uncounted = true
+	}
 	if s.Unfit == cluster.NotInNodes { // that is no fault; Why tells it
 		s.Unfit = ""
 	}

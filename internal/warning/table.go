@@ -173,8 +173,11 @@ var (
 		"The config has `xdp: true`, but the program is not attached. The rules drop other nodes' frames, at a higher CPU cost.",
 		"The warning has the reason. Repair that, or remove `xdp` from the config.")
 	ConntrackFull = row("conntrack_full", Node, Warn, MaybeClients,
-		"The kernel's connection tracking table is nearly full. When it is full, new flows are dropped.",
+		"The kernel's connection tracking table is nearly full. When it is full of established flows, new ones are dropped.",
 		"Raise `net.netfilter.nf_conntrack_max` as the warning says, and keep the value in `/etc/sysctl.d`.")
+	ConntrackEvicts = row("conntrack_evicts", Node, Warn, NoClients,
+		"The kernel's connection tracking table is full of short flows, such as DNS queries or the SYNs of a flood. It evicts these, and drops no new flow. But counts of flows and drains take longer.",
+		"Give a DNS or NTP service a short `udp_timeout`, or raise `net.netfilter.nf_conntrack_max` as the warning says.")
 	ListenLost = row("listen_lost", Node, Warn, NoClients,
 		"The machine has lost the address on which the agent listens for other nodes.",
 		"Bring the address back, or restart the agent so that it takes the new one.")

@@ -11,11 +11,12 @@ import (
 
 // Messages and attributes of linux/netfilter/nfnetlink_conntrack.h.
 const (
-	subsystem       = 1 << 8 // NFNL_SUBSYS_CTNETLINK
-	messageEntry    = subsystem
-	messageGet      = subsystem | 1
-	messageDelete   = subsystem | 2
-	messageGetStats = subsystem | 5
+	subsystem             = 1 << 8 // NFNL_SUBSYS_CTNETLINK
+	messageEntry          = subsystem
+	messageGet            = subsystem | 1
+	messageDelete         = subsystem | 2
+	messageGetStatsOfCPUs = subsystem | 4
+	messageGetStats       = subsystem | 5
 
 	attrOriginal  = 1
 	attrReply     = 2
@@ -41,7 +42,8 @@ const (
 
 	attrStart = 1
 
-	attrStatsCount, attrStatsMax = 1, 2
+	attrStatsCount, attrStatsMax      = 1, 2
+	attrStatsDrop, attrStatsEarlyDrop = 10, 11 // of a CPU
 )
 
 // States of TCP in conntrack (enum tcp_conntrack).

@@ -38,7 +38,15 @@ func (t *Table) Close() {
 func (t *Table) Use() (use spec.ConntrackUse, err error) {
 	m := conn.StartMessage(nil, messageGetStats, 0, 0, unix.AF_UNSPEC, 0)
 	conn.EndMessage(m, 0)
+	perCPU := conn.StartMessage(nil, messageGetStatsOfCPUs, unix.NLM_F_DUMP, 0, unix.AF_UNSPEC, 0)
+	conn.EndMessage(perCPU, 0)
 	err = t.lists.use(func(c *conn.Netfilter) error {
+		if err := c.Dump(perCPU, func(body []byte) {
+			use.Dropped += uint32(number(conn.Attribute(conn.AttributesOf(body), attrStatsDrop)))
+			use.Evicted += uint32(number(conn.Attribute(conn.AttributesOf(body), attrStatsEarlyDrop)))
+		}); err != nil {
+			return err
+		}
 		return c.Converse(m, 1, func(_ int, kind uint16, body []byte) error {
 			if kind == unix.NLMSG_ERROR {
 				return conn.ErrorOf(body)

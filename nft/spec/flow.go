@@ -80,8 +80,10 @@ type FlowTotals struct {
 type ConntrackUse struct {
 	Count uint32 // entries of this network namespace
 	Max   uint32 // limit for all network namespaces together
+	// Evicted and Dropped count flows for which there was no room. The kernel evicts an entry that is not assured, such as
+	// that of a DNS query or of a half-open connection. It drops the new flow if it finds none. They wrap around.
+	Evicted, Dropped uint32
 }
 
-// NearlyFull reports whether the table is more than 80 % full. The kernel drops new flows when it
-// is full.
+// NearlyFull reports whether the table is more than 80 % full.
 func (u ConntrackUse) NearlyFull() bool { return u.Max > 0 && uint64(u.Count)*10 >= uint64(u.Max)*8 }

@@ -26,7 +26,7 @@ func (r *statusText) roles(s api.ServiceStatus, ports string) {
 		}
 		connections, _, _ := traffic(n.Traffic)
 		word, c := n.role()
-		r.line("%-*s  %s  %5d  %6s  %s", r.nameWidth(), n.Name, r.paint(c, fmt.Sprintf("%-8s", word)), n.Flows, connections, n.pin())
+		r.line("%-*s  %s  %5s  %6s  %s", r.nameWidth(), n.Name, r.paint(c, fmt.Sprintf("%-8s", word)), flowsOf(n.ShareStatus), connections, n.pin())
 	}
 	if rest > 0 {
 		r.line("%s", r.paint(dim, "and "+Plural(rest, "more standby")))
@@ -111,7 +111,7 @@ func (p *page) roleSection(s api.ServiceStatus) serviceData {
 		word, c := n.role()
 		connections, in, out := traffic(n.Traffic)
 		t.Rows = append(t.Rows, pageRow{Node: n.Name, Color: colors[n.Name], Note: n.pin(), quiet: n.Role == api.RoleStandby,
-			Cells: []pageCell{{word, tones(c)}, {Value: n.Flows}, {Value: connections}, {Value: in}, {Value: out}}})
+			Cells: []pageCell{{word, tones(c)}, {Value: flowsOf(n.ShareStatus)}, {Value: connections}, {Value: in}, {Value: out}}})
 	}
 	d.Shares, d.Chart = t.folded("%s on standby"), chartOf(p.past.Charts[s.Name], colors)
 	d.Shares.Open.Class, d.Shares.Folded.Class = "shares", "shares"

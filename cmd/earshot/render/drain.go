@@ -200,6 +200,9 @@ func describeShare(n api.ShareStatus) string {
 		return ""
 	}
 	flows := Plural(n.Flows, "flow") + " left"
+	if n.Uncounted {
+		flows = "flows not counted yet"
+	}
 	if n.Closing > 0 {
 		flows += fmt.Sprintf(" and %d closing", n.Closing)
 	}

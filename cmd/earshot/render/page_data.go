@@ -231,7 +231,7 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 		row.Note = strings.Join(notes, ", ")
 		own := one.own.Len()
 		connections, in, out := traffic(one.Traffic)
-		for _, value := range []any{percent(own, s.Buckets), own, one.Flows, connections, in, out} {
+		for _, value := range []any{percent(own, s.Buckets), own, flowsOf(one.ShareStatus), connections, in, out} {
 			row.Cells = append(row.Cells, pageCell{Value: value})
 		}
 		t.Rows = append(t.Rows, row)

@@ -109,8 +109,8 @@ func (r *statusText) shares(all []share, buckets int) {
 		}
 		own := s.own.Len()
 		connections, _, _ := traffic(s.Traffic)
-		r.line("%-*s  %s %6s  %7d  %5d%s  %s", width, s.Name, r.bar(own, buckets, bar), percent(own, buckets),
-			own, s.Flows, rate(connections), strings.Join(s.notes(), ", "))
+		r.line("%-*s  %s %6s  %7d  %5s%s  %s", width, s.Name, r.bar(own, buckets, bar), percent(own, buckets),
+			own, flowsOf(s.ShareStatus), rate(connections), strings.Join(s.notes(), ", "))
 	}
 	if len(rest) == 0 {
 		return
@@ -127,6 +127,9 @@ func (r *statusText) shares(all []share, buckets int) {
 		each, part = fmt.Sprintf("%d to %d", least, most), part+" to "+percent(most, buckets)
 	}
 	total := Plural(flows, "flow")
+	if slices.ContainsFunc(rest, func(s share) bool { return s.Uncounted }) {
+		total = "at least " + total
+	}
 	if connections > 0 {
 		total += " and " + short(connections) + " conn/s"
 	}
@@ -209,4 +212,12 @@ func (r *statusText) moves(shares []share) []string {
 		lines = append(lines, from.Name+" hands over to "+warning.Some(names, 3)+": new flows go there, old ones stay until they end")
 	}
 	return lines
+}
+
+// flowsOf is the number of a node's flows, if it has told it.
+func flowsOf(n api.ShareStatus) string {
+	if n.Uncounted {
+		return "?"
+	}
+	return fmt.Sprint(n.Flows)
 }

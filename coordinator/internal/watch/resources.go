@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -24,6 +25,7 @@ type Resources struct {
 	// KeyFile says why the agent could not start again with its key file. Nil: it has none.
 	KeyFile func() error
 	found   atomic.Pointer[[]warning.Warning]
+	use     atomic.Pointer[spec.ConntrackUse] // at the last look
 }
 
 // flowTable tells how full the kernel's table of flows is.
@@ -51,8 +53,8 @@ func (r *Resources) Look() {
 		found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", r.DataDir, free>>20))
 	}
 	if r.Table != nil {
-		if use, err := r.Table.Conntrack(); err == nil && use.NearlyFull() {
-			found = append(found, warning.ConntrackFull.New("conntrack has %d of %d entries: new flows will soon be dropped; `sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", use.Count, use.Max, 2*uint64(use.Max)))
+		if use, err := r.Table.Conntrack(); err == nil {
+			found = append(found, conntrackWarnings(r.use.Swap(&use), use)...)
 		}
 	}
 	if r.KeyFile != nil {
@@ -61,6 +63,26 @@ func (r *Resources) Look() {
 		}
 	}
 	r.found.Store(&found)
+}
+
+// conntrackWarnings say what a full table has done since the look before. It harms clients only if the kernel finds
+// nothing to evict.
+func conntrackWarnings(before *spec.ConntrackUse, use spec.ConntrackUse) []warning.Warning {
+	if !use.NearlyFull() {
+		return nil
+	}
+	if before == nil {
+		before = &use
+	}
+	size := fmt.Sprintf("conntrack has %d of %d entries", use.Count, use.Max)
+	room := fmt.Sprintf("`sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", 2*uint64(use.Max))
+	switch dropped, evicted := use.Dropped-before.Dropped, use.Evicted-before.Evicted; {
+	case dropped > 0:
+		return []warning.Warning{warning.ConntrackFull.New("%s, and has just dropped %d packets: %s", size, dropped, room)}
+	case evicted > 0:
+		return []warning.Warning{warning.ConntrackEvicts.New("%s: it evicts short flows, and has dropped no new one; %s, and so does `udp_timeout` for DNS", size, room)}
+	}
+	return []warning.Warning{warning.ConntrackFull.New("%s: when it is full of established flows, new ones are dropped; %s", size, room)}
 }
 
 // lostAddress says that the machine has given up the address at which the agent listens.
