@@ -184,9 +184,6 @@ func (s *presentation) firstAnswer(n *lab.Node) func(sample) string {
 }
 
 func (s *presentation) outage(now sample) string {
-	gap := now.gap(s.phaseBegan())
-	if gap == 0 {
-		return "no new connection waited"
-	}
-	return "new connections were answered without a wait again after " + duration(gap)
+	longest, resent := now.waits(s.phaseBegan())
+	return fmt.Sprintf("no new connection waited longer than %s; %d sent their SYN again", duration(longest), resent)
 }

@@ -160,15 +160,14 @@ func (s sample) lastBy(node string, since time.Time) time.Duration {
 	return last
 }
 
-// gap is the time from a moment to the last new connection that failed or waited.
-func (s sample) gap(since time.Time) time.Duration {
-	var last time.Duration
+// waits are the longest time that a new connection took since a moment, and how many had to send their SYN again.
+func (s sample) waits(since time.Time) (longest time.Duration, resent int) {
 	for _, r := range s.fresh.Since(since) {
-		if r.Failure != "" || r.Latency > prompt {
-			last = max(last, r.Start.Sub(since))
+		if longest = max(longest, r.Latency); r.Resent > 0 {
+			resent++
 		}
 	}
-	return last
+	return longest, resent
 }
 
 // allPrompt reports that no new connection of the last window failed or waited.

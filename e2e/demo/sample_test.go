@@ -55,8 +55,9 @@ func TestShares(t *testing.T) {
 	if s.allPrompt() {
 		t.Error("calm in spite of a failure")
 	}
-	if gap := s.gap(at(1000)); gap != 400*time.Millisecond {
-		t.Errorf("gap %v", gap)
+	s.fresh[5].Resent = 1
+	if longest, resent := s.waits(at(950)); longest != 500*time.Millisecond || resent != 1 {
+		t.Errorf("the longest wait is %v, and %d sent their SYN again", longest, resent)
 	}
 	if last := s.lastBy("n1", at(1000)); last != 200*time.Millisecond {
 		t.Errorf("n1 asked last after %v", last)
