@@ -195,20 +195,6 @@ func TestAMoveReleasesAndResetsNothingK4(t *testing.T) {
 	})
 }
 
-// A node that was stopped has kept the SYNs of its own buckets, which others have answered since its death.
-func TestANodeThatWasDeadReleasesNothingK4(t *testing.T) {
-	withSuccessors(t, 3, func(w *world) {
-		stopped := w.followers()[0]
-		buckets := w.owned(stopped)
-		thaw := stopped.running().freeze()
-		time.Sleep(2 * w.timing.Lease)
-		calls := w.callAll("web", buckets, func(p *packet) { p.life = time.Millisecond })
-		thaw()
-		w.settle("a stop", time.Minute)
-		w.resetExactly(calls, nil)
-	})
-}
-
 // Only a service with udp_repeat loses no datagram, and none is answered twice that is older than a failover.
 func TestDatagramsAreKeptByChoiceK6(t *testing.T) {
 	datagram := func(p *packet) { p.flow.Protocol = spec.UDP }

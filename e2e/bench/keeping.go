@@ -204,9 +204,11 @@ func (r *environment) drainDNS(ctx context.Context, short bool) (took time.Durat
 	if err := run.Await(5*queryRate, settleLimit); err != nil {
 		return 0, err
 	}
-	began := time.Now()
-	_, err = c.Nodes[2].Command("out", "--wait")
-	took = time.Since(began)
+	n, began := c.Nodes[2], time.Now()
+	out, err := n.Namespace.Run(ctx, lab.Command{Path: n.Bin(), Args: []string{"out", "--wait"}, Env: []string{"EARSHOT_SOCKET=" + n.Path("sock")}})
+	if took = time.Since(began); err == nil && out.Code != 0 {
+		err = fmt.Errorf("earshot out: %s", out.Stderr)
+	}
 	records, stopErr := run.Stop()
 	fmt.Fprintf(r.log, "bench: DNS: %v\n", records.Summary())
 	return took, errors.Join(err, stopErr)

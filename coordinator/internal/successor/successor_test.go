@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -77,6 +78,54 @@ func TestBucketsChangeInSteps(t *testing.T) {
 	}
 	if steps != 12 {
 		t.Errorf("120 changes take %d steps of 10", steps)
+	}
+}
+
+// viewOf is that of n0, which has some buckets of s0 as its own.
+func viewOf(st *cluster.State, own hashmode.Set) *view {
+	return &view{state: st, services: map[string]spec.Service{"s0": {Name: "s0", Hash: st.Services["s0"].Spec(), Own: own}}}
+}
+
+// synTo is a kept SYN in a bucket of a node.
+func synTo(st *cluster.State, node string) (spec.KeptPacket, hashmode.Set) {
+	m := st.Services["s0"].Map
+	buckets := m.Where(m.Buckets(), func(s cluster.Slot) bool { return s.Owner == node })
+	first := slices.Collect(buckets.All())[0]
+	return spec.KeptPacket{ID: 7, Kind: spec.KeptSYN, Service: "s0", Bucket: first, Flow: spec.Flow{Client: netip.MustParseAddrPort("10.0.0.1:1")}}, buckets
+}
+
+// While a node was dead, others have answered the SYNs that it kept for lack of a lease.
+func TestANodeThatHasDiedReleasesNothingK4(t *testing.T) {
+	for _, died := range []bool{false, true} {
+		st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
+		syn, own := synTo(st, "n0")
+		l.follow(viewOf(st, own))
+		l.hear(syn, now)
+		later := st.WithFailed("nobody")
+		if n := later.Nodes["n0"]; died {
+			n.Changed++
+			later.Nodes["n0"] = n
+		}
+		l.follow(viewOf(later, own))
+		if ids := l.release(now); (len(ids) == 0) != died {
+			t.Errorf("died %v: released %v", died, ids)
+		}
+	}
+}
+
+// One of two nodes may itself be the one that is cut off.
+func TestANodeOnGuardResetsNothingK5(t *testing.T) {
+	st, l := shared(t, 2, 1), newLedger("n0", time.Second)
+	syn, theirs := synTo(st, "n1")
+	l.follow(viewOf(st, hashmode.Set{}))
+	l.hear(syn, time.Now())
+	for _, guarded := range []bool{true, false} {
+		v := viewOf(st, theirs)
+		v.claim, v.guarded = true, guarded
+		l.follow(v)
+		if lost := l.lost(10); (len(lost) == 0) != guarded {
+			t.Errorf("on guard %v: %v", guarded, lost)
+		}
 	}
 }
 
