@@ -37,10 +37,11 @@ type answerLog struct {
 	excused   [][2]time.Time         // times in which a question may be answered twice
 
 	declared, claimed deaths
+	refusing          map[string]bool // nodes whose firewall resets SYNs
 }
 
 func newAnswerLog(own [6]byte, names map[[6]byte]string) *answerLog {
-	return &answerLog{names: names, own: own, exchanges: map[questionKey]*exchange{}, current: map[questionKey]uint64{}}
+	return &answerLog{names: names, own: own, exchanges: map[questionKey]*exchange{}, current: map[questionKey]uint64{}, refusing: map[string]bool{}}
 }
 
 // add adds one frame.
@@ -104,7 +105,7 @@ func (l *answerLog) addReceived(f frame, node string) {
 	if synAck {
 		x.sequences[f.sequence] = true
 	}
-	if f.proto != TCP || synAck || f.flags&flagRST != 0 && len(x.replies) == 0 {
+	if f.proto != TCP || synAck || f.flags&flagRST != 0 && len(x.replies) == 0 && !l.refusing[node] {
 		if x.replies[node]++; x.replies[node] == 1 {
 			x.firstReplies[node] = f.at
 		}

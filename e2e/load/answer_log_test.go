@@ -107,6 +107,20 @@ func TestExcusedAnswers(t *testing.T) {
 	}
 }
 
+// The reset of a firewall is no answer while the test has that firewall. Two SYN-ACKs always are two answers.
+func TestAResetOfAFirewallIsNoAnswer(t *testing.T) {
+	for flags, twice := range map[byte]int{flagRST | flagACK: 0, flagSYN | flagACK: 1} {
+		l := newAnswerLog(clientMAC, map[[6]byte]string{nodeMACs["n1"]: "n1", nodeMACs["n2"]: "n2"})
+		l.refusing["n1"] = true
+		for _, f := range []frame{asks(TCP, flagSYN, 1), answers("n1", TCP, flags, 7), answers("n2", TCP, flagSYN|flagACK, 9)} {
+			l.add(f)
+		}
+		if v := l.answers(TCP); len(v.Twice) != twice {
+			t.Errorf("flags %#x: %+v", flags, v)
+		}
+	}
+}
+
 // A second SYN-ACK is allowed only if the first node has died in between.
 func TestASecondSYNACKNeedsADeath(t *testing.T) {
 	line := func(seconds, node string) string {

@@ -229,6 +229,16 @@ func (w *Capture) Excuse(from, to time.Time) {
 	w.log.excused = append(w.log.excused, [2]time.Time{from, to})
 }
 
+// Refuses says whether a node's firewall resets SYNs from now on. Such a reset opens no flow and leaves no trace in
+// conntrack, so in a handoff the new owner answers the same SYN. It does not count as an answer.
+func (w *Capture) Refuses(node string, refuses bool) error {
+	err := w.awaitAllFrames()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.log.refusing[node] = refuses
+	return err
+}
+
 // Answerer is the node that answered a client's question, found by its MAC. For ICMP, ports are 0.
 func (w *Capture) Answerer(proto Proto, client, server netip.AddrPort) (string, bool) {
 	w.mu.Lock()

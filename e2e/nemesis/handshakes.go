@@ -25,7 +25,13 @@ func handshakeFaults() []fault {
 func (a *injection) closePort(n *lab.Node, verdict string) error {
 	rules := "add table inet fault; add chain inet fault c { type filter hook input priority 0; }; " +
 		"add rule inet fault c tcp dport 80 tcp flags == syn " + verdict
-	return errors.Join(a.run(n.Namespace, "nft", rules), a.staysUnfit(n, web), a.run(n.Namespace, "nft", "delete table inet fault"))
+	refuses := func(on bool) (err error) {
+		for _, w := range a.captures {
+			err = errors.Join(err, w.Refuses(n.Name, on))
+		}
+		return err
+	}
+	return errors.Join(refuses(true), a.run(n.Namespace, "nft", rules), a.staysUnfit(n, web), a.run(n.Namespace, "nft", "delete table inet fault"), refuses(false))
 }
 
 // sendToOneNode gives the clients a stale ARP entry. Nothing can move, but judgeClaims demands that the status tells.
