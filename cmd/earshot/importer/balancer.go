@@ -74,7 +74,7 @@ func isScheduler(text string) bool {
 	return isOneOf(strings.Fields("rr wrr lc wlc lblc lblcr dh sh mh sed nq fo ovf twos")...)(text)
 }
 
-// balancedWriter comments a service out if the load balancer sent all clients to one server.
+// balancedWriter marks a single writer if the load balancer sent all clients to one server.
 func (s *service) balancedWriter(scheduler string, servers int, checks []string) {
 	switch {
 	case scheduler == "fo":

@@ -20,6 +20,9 @@ type vip struct {
 	context string  // the names of what runs with the address
 	shared  bool    // all machines served it already
 	doubt   string  // why a service of its own is commented out
+	writer  string  // why one machine at a time has to serve it, also behind a load balancer
+	alone   bool    // nothing says that its servers can run on all machines
+	scripts []remark
 }
 
 // combine joins what the readers have found, also across formats.
@@ -41,8 +44,11 @@ func (d *draft) combine() {
 	d.findGateways(balanced)
 	d.services = slices.DeleteFunc(d.services, func(s *service) bool { return d.exclusive[s.address] })
 	neighbors := d.byAddress()
+	d.activateOne(neighbors)
 	for _, s := range d.services {
-		s.keepFTPTogether(len(neighbors[s.address]) == 1)
+		if s.value("active") == "" {
+			s.keepFTPTogether(len(neighbors[s.address]) == 1)
+		}
 		if r := d.routing[s.address]; r != nil {
 			s.notes.add(*r)
 		}
@@ -114,7 +120,7 @@ func (d *draft) bindWildcards() {
 
 // inherit copies all but the address from another service.
 func (s *service) inherit(w *service) {
-	s.name, s.keys, s.nodes, s.direct, s.doubt = w.name, slices.Clone(w.keys), w.nodes, w.direct, w.doubt
+	s.name, s.keys, s.nodes, s.direct, s.doubt, s.writer = w.name, slices.Clone(w.keys), w.nodes, w.direct, w.doubt, w.writer
 	s.setChecks(w.from, w.checks...)
 	for _, r := range w.notes.list {
 		if s.draft.spend(len(r.what) + 1) {
@@ -126,6 +132,7 @@ func (s *service) inherit(w *service) {
 // complete adds to the service of a load balancer what the failover cluster says of its address.
 func (s *service) complete(v *vip) {
 	s.place(v.at, v.iface, v.length)
+	s.runsWith(v)
 	if s.direct {
 		if v.iface != "" {
 			s.note(v.at, clean(v.iface), "this is the load balancer's interface: check its name on the real servers")
@@ -143,6 +150,14 @@ func (s *service) complete(v *vip) {
 		if s.draft.spend(len(check)) && len(s.checks) <= mostChecks && !slices.Contains(s.checks, check) {
 			s.checks = append(s.checks, check)
 		}
+	}
+}
+
+// runsWith takes over what moved with the address.
+func (s *service) runsWith(v *vip) {
+	if s.draft.spend(len(v.context) + 64*len(v.scripts)) {
+		s.suspectWriter(v.writer)
+		s.disk, s.scripts = s.disk || disk.MatchString(v.context), append(s.scripts, v.scripts...)
 	}
 }
 
@@ -174,18 +189,24 @@ func (d *draft) ownService(v *vip) {
 	if v.doubt != "" {
 		s.doubt = v.doubt
 	}
-	if v.shared {
+	if s.runsWith(v); v.shared {
+		return
+	}
+	switch name := dataStore.FindString(v.context); {
+	case name != "":
+		s.suspectWriter("the old config names " + strings.Trim(clean(name), "_-/.: ") + " with it")
+	case selectsWriter.MatchString(strings.Join(v.checks, " ")):
+		s.suspectWriter("its check seems to select a primary")
+	case v.alone:
+		s.suspectWriter("one machine at a time had this address")
+	}
+	if s.writer != "" {
 		return
 	}
 	s.note(v.at, "", oneMachine)
 	if len(s.checks) > 0 {
 		s.set(v.at, "local_clients", "redirect")
 		s.note(v.at, "", "programs on a backup reached the master at this address. With local_clients they reach a ready node's listen address while their own server fails")
-	}
-	if name := dataStore.FindString(v.context); name != "" {
-		s.suspectWriter("the old config names " + strings.Trim(clean(name), "_-/.: ") + " with it")
-	} else if selectsWriter.MatchString(strings.Join(v.checks, " ")) {
-		s.suspectWriter("its check seems to select a primary")
 	}
 }
 

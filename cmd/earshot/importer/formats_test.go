@@ -205,7 +205,7 @@ func TestOtherFormats(t *testing.T) {
 	const rule = "iptables -A INPUT -d 10.77.0.50 -j CLUSTERIP --new"
 	runRows(t, []row{
 		{"the default of clusterip_hash", in(clonedIP), in(shared+"/24", "hash: sourceip-sourceport"), nil},
-		{"a hash without a clone", in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n"), in("Not shared"), in(shared)},
+		{"a hash without a clone", in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n"), in("\n    active: one"), in("hash:")},
 		{"a stopped clone", in(strings.Replace(clonedIP, "ips ip", "ips ip meta target-role=Stopped", 1)), in("stopped"), in(shared)},
 		{"a template", in("rsc_template t IPaddr2 params nic=eth4\nprimitive ip @t params ip=10.77.0.50\nclone c ip\n"), in(shared, "interface: eth4"), nil},
 		{"an unknown address agent", in("primitive ip ocf:x:ns_IPaddr2 params ip=10.77.0.50\n"), in("! f1.conf:1: ip has the agent ns_IPaddr2"), nil},
@@ -222,36 +222,60 @@ func TestOtherFormats(t *testing.T) {
 }
 
 func TestASingleWriterIsNeverShared(t *testing.T) {
+	const one = "\n    active: one\n"
 	const disk = "primitive fs Filesystem params fstype=ext4\n"
 	const cib = `<resources><clone id="c"><primitive id="ip" type="IPaddr2"><instance_attributes><nvpair name="ip" value="10.77.0.50"/></instance_attributes></primitive></clone>
 		<clone id="m"><primitive id="db" type="pgsql"/><meta_attributes><nvpair name="promotable" value="true"/></meta_attributes></clone></resources>
 		<constraints><rsc_colocation score="INFINITY"><resource_set><resource_ref id="c"/><resource_ref id="m"/></resource_set></rsc_colocation></constraints>`
 	var rows []row
 	for name, files := range map[string][]string{
-		"a disk in heartbeat":        in("n1 10.77.0.50 drbddisk::r0\n"),
-		"a disk, and a director":     in("n1 10.77.0.50 drbddisk::r0\n", director("80", "")),
-		"a database in heartbeat":    in("n1 10.77.0.50 mysqld\n"),
-		"a disk in the group":        in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n" + disk + "group g fs ip\n"),
-		"a disk, by two constraints": in(clonedIP + disk + "primitive w apache\ncolocation a inf: w ips\ncolocation b inf: w fs\n"),
-		"a database on one machine":  in(clonedIP + "primitive m systemd:mariadb\ncolocation a inf: m ips\n"),
-		"a database as router_id":    in("global_defs {\n router_id mysql_1\n}\n" + instance("")),
-		"a promoted server":          in(clonedIP + "primitive db pgsql\nms m db\ncolocation a inf: ips m:Master\n"),
-		"the same in XML":            in(cib),
-		"a tracked database":         in(script(`script "pidof mysqld"`)),
-		"a check for the primary":    in(script(`script "curl -f http://localhost:8008/primary"`)),
-		"a promoting script":         in(instance("notify_master /usr/local/bin/redis-promote")),
+		"a database in heartbeat":   in("n1 10.77.0.50 mysqld\n"),
+		"an address of one machine": in("primitive ip IPaddr2 params ip=10.77.0.50\n"),
+		"FTP":                       in(virtual("21", "lb_algo fo", "")),
+		"a database on one machine": in(clonedIP + "primitive m systemd:mariadb\ncolocation a inf: m ips\n"),
+		"a database as router_id":   in("global_defs {\n router_id mysql_1\n}\n" + instance("")),
+		"a promoted server":         in(clonedIP + "primitive db pgsql\nms m db\ncolocation a inf: ips m:Master\n"),
+		"the same in XML":           in(cib),
+		"a tracked database":        in(script(`script "pidof mysqld"`)),
+		"a check for the primary":   in(script(`script "curl -f http://localhost:8008/primary"`)),
+		"a promoting script":        in(instance("notify_master /usr/local/bin/redis-promote")),
 		"one real server each": in("virtual_server 10.77.0.50 3306 {\n real_server 10.77.0.1 3306 {\n}\n}\n",
 			"virtual_server 10.77.0.50 3306 {\n real_server 10.77.0.2 3306 {\n}\n}\n"),
 		"the failover scheduler": in(virtual("80", "lb_algo fo", "")),
 		"a fallback database":    in("virtual=10.77.0.50:5432\n\treal=10.77.0.1 gate\n\tfallback=10.77.0.2\n"),
 		"a stick table":          in(listen("3306", "stick-table type ip size 1\n stick on dst", "")),
 	} {
-		rows = append(rows, row{name, files, in("writ"), in(shared)})
+		rows = append(rows, row{name, files, in(shared, one, "Two nodes need a witness"), in("local_clients", "all nodes serve it:", "Earshot refuses", "!")})
 	}
+	for name, files := range map[string][]string{
+		"a disk in heartbeat":        in("n1 10.77.0.50 drbddisk::r0\n"),
+		"a disk, and a director":     in("n1 10.77.0.50 drbddisk::r0\n", director("80", "")),
+		"a disk in the group":        in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n" + disk + "group g fs ip\n"),
+		"a disk, by two constraints": in(clonedIP + disk + "primitive w apache\ncolocation a inf: w ips\ncolocation b inf: w fs\n"),
+		"a database before its disk": in("primitive m systemd:mariadb\n" + clonedIP + disk + "colocation a inf: m ips\ncolocation b inf: m fs\n"),
+		"a script for DRBD":          in(instance(`notify_master "/sbin/drbdadm primary r0"`)),
+		"a database that is mounted": in(instance("notify_master \"/bin/mount /var/lib/mysql\"")),
+		"a file server":              in(virtual("2049", "lb_algo fo", "")),
+		"a database on a gateway":    in(instance("notify_master /bin/redis-promote\nvirtual_routes {\n 0.0.0.0/0 via 10.77.0.9\n}")),
+		"a gateway in Pacemaker":     in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive r Route\ngroup g ip r\n"),
+		"beside another service":     in(virtual("3306", "lb_algo fo", "") + virtual("80", "lb_algo fo", "")),
+	} {
+		rows = append(rows, row{name, files, in("writ"), in(shared, "  active: one")})
+	}
+	notify := "notify_master /bin/redis-up\nnotify_backup /bin/down\nnotify_fault /bin/broken\nnotify /bin/any"
 	runRows(t, append(rows,
+		row{"each notify script", in(instance(notify)), in(
+			"is active. It may run twice in a row\n    #   f1.conf:6  notify_master /bin/redis-up\n",
+			"stop. It may run twice in a row\n    #   f1.conf:7  notify_backup /bin/down\n    #   f1.conf:8  notify_fault /bin/broken\n",
+			"for one role\n    #   f1.conf:9  notify /bin/any\n"), in("every node is active")},
+		row{"scripts of equal peers", in(instance("notify_master /bin/up")), in("every node is active"), in(one, "EARSHOT_ROLE")},
+		row{"what heartbeat started", in("n1 10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
+		row{"what Pacemaker started", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive a asterisk\ngroup g ip a\n"),
+			in(one, "all nodes\n    #   f1.conf:2  primitive a asterisk"), in("at boot")},
+		row{"a standby has no address to test", in(listen("3306", "stick-table type ip size 1\n stick on dst", "")), in("check: {socket: tcp/3306}"), nil},
 		row{"HAProxy finds the primary", in(listen("5432", "option httpchk", "check port 8008")), in("keep it"), in("replaces HAProxy")},
-		row{"apart from the disk", in(clonedIP + disk + "colocation a -inf: ips fs\n"), in(shared), nil},
-		row{"a cluster file system", in(clonedIP + disk + "clone f fs\ncolocation a inf: ips f\n"), in(shared), nil},
+		row{"apart from the disk", in(clonedIP + disk + "colocation a -inf: ips fs\n"), in(shared), in(one)},
+		row{"a cluster file system", in(clonedIP + disk + "clone f fs\ncolocation a inf: ips f\n"), in(shared), in(one)},
 	))
 }
 

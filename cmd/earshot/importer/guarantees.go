@@ -31,7 +31,7 @@ func (d *draft) joinAffine() {
 
 // goesWith reports whether both hashed the client's address over the same servers. Persistence alone is per port.
 func (s *service) goesWith(o *service) bool {
-	return s.hashed && o.hashed && s.doubt == "" && o.doubt == "" && len(s.ports) > 0 && len(o.ports) > 0 &&
+	return s.hashed && o.hashed && s.doubt == "" && o.doubt == "" && s.writer == o.writer && len(s.ports) > 0 && len(o.ports) > 0 &&
 		slices.Equal(s.keys, o.keys) && s.draft.spend(len(s.nodes)) && slices.Equal(s.nodes, o.nodes)
 }
 

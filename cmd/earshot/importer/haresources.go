@@ -43,11 +43,8 @@ func (d *draft) resourceGroup(l *line) {
 		}
 		return
 	}
-	d.note(l.useWords(0, len(l.words)), clean(l.key()), "all nodes are active, and none is preferred: add the own addresses of these and the others to peers")
-	context := strings.Join(scripts, " ")
-	for _, address := range addresses {
-		d.heartbeatAddress(l, address, context)
-	}
+	d.note(l.useWords(0, len(l.words)), clean(l.key()), "no node is preferred: add the own addresses of these and the others to peers")
+	with := vip{at: l, context: strings.Join(scripts, " ")}
 	for _, w := range scripts {
 		why := "not imported: start it on every node at boot"
 		switch script, arguments, _ := strings.Cut(w, "::"); script {
@@ -58,14 +55,19 @@ func (d *draft) resourceGroup(l *line) {
 		case "IPsrcaddr":
 			why = "not imported. " + noGateway
 			d.routes(l, arguments)
+		default:
+			with.scripts = append(with.scripts, remarkAt(l, clean(w), startedByRole))
 		}
 		d.note(l, clean(w), why)
+	}
+	for _, address := range addresses {
+		d.heartbeatAddress(with, address)
 	}
 }
 
 // heartbeatAddress reads ADDRESS[/LENGTH][/INTERFACE][/BROADCAST].
-func (d *draft) heartbeatAddress(l *line, text, context string) {
-	parts := strings.Split(text, "/")
+func (d *draft) heartbeatAddress(v vip, text string) {
+	l, parts := v.at, strings.Split(text, "/")
 	address, rest := parts[0], parts[1:]
 	if len(rest) > 0 && (isNumber(rest[0]) || strings.HasPrefix(rest[0], "255.")) {
 		address, rest = address+"/"+rest[0], rest[1:]
@@ -74,7 +76,7 @@ func (d *draft) heartbeatAddress(l *line, text, context string) {
 	if !ok {
 		return
 	}
-	v := &vip{at: l, address: ip, length: length, context: context}
+	v.address, v.length = ip, length
 	for _, part := range rest {
 		switch {
 		case isAddress(part): // the broadcast address follows from the length
@@ -84,5 +86,5 @@ func (d *draft) heartbeatAddress(l *line, text, context string) {
 			d.note(l, clean(part), unknownWords)
 		}
 	}
-	d.vips = append(d.vips, v)
+	d.vips = append(d.vips, &v)
 }

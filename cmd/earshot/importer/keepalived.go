@@ -101,7 +101,7 @@ func (k *keepalived) instance(l *line) {
 			if !ok || !k.spend(tracked.size) {
 				continue
 			}
-			v := &vip{at: a, name: l.word(1), address: ip, length: length, iface: cmp.Or(iface, k.iface), nodes: nodes, context: tracked.context}
+			v := &vip{at: a, name: l.word(1), address: ip, length: length, iface: cmp.Or(iface, k.iface), nodes: nodes, context: tracked.context, scripts: tracked.scripts}
 			if i := slices.Index(a.words, "dev"); i > 0 && a.word(i+1) != "" {
 				v.iface = a.useWords(i, 2).word(i + 1)
 			}
@@ -152,7 +152,7 @@ var addressWords = vocabulary{}.harmless("not needed: the agent adds the address
 func keepalivedWords() vocabulary {
 	const yes = " on|off|true|false|yes|no?"
 	return vocabulary{}.
-		harmless("not needed: all nodes are active, and there is no VRRP election", strings.Join([]string{
+		harmless("not needed: there is no VRRP election", strings.Join([]string{
 			"state MASTER|BACKUP|EQUAL|master|backup", "authentication", "auth_type PASS|AH", "auth_pass _", "unicast_ttl|version|vrrp_version|debug #",
 			"priority|virtual_router_id|advert_int|preempt_delay|down_timer_adverts|vrrp_down_timer_adverts|vrrp_startup_delay|kernel_rx_buf_size #",
 			"nopreempt|preempt|accept|native_ipv6|dont_track_primary|track_src_ip|check_unicast_src|vrrp_check_unicast_src|unicast_fault_no_peer",
@@ -174,7 +174,7 @@ func keepalivedWords() vocabulary {
 		explained("not imported: Earshot has a cluster MAC of its own, so update static ARP entries and filters", "use_vmac use_vmac_addr use_ipvlan").
 		explained("not imported: Earshot sends no mail, but a hook can (docs/config.md)", "notification_email notification_email_from smtp_server "+
 			"smtp_connect_timeout smtp_helo_name smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails").
-		explained("not imported: every node is active, so what these scripts start must run on all nodes. For alerts, see the hooks "+
+		explained("not imported: every node is active, so what these scripts start must run on all nodes; or take active: one, and the hook on_role. For alerts, see the hooks "+
 			"on_gain, on_lose, on_sick and on_well (docs/config.md)", "notify notify_master notify_backup notify_fault notify_stop notify_deleted notify_up notify_down quorum_up quorum_down").
 		explained("not imported: Earshot sets no routes, rules or other addresses. "+noGateway, "virtual_routes virtual_rules").
 		explained("not imported: keepalived set these up. Move them into the machines' network configuration before you stop it", "static_ipaddress static_routes static_rules").

@@ -14,6 +14,7 @@ type tracking struct {
 	checks     []string
 	interfaces []*line
 	context    string // names and commands, which may tell what runs with the addresses
+	scripts    []remark
 	size       int
 }
 
@@ -25,6 +26,7 @@ func (k *keepalived) tracked(blocks []*line) tracking {
 		context = append(context, block.word(1))
 		for _, n := range block.all("notify", "notify_master", "notify_backup", "notify_fault", "notify_stop") {
 			context = append(context, n.from(1)...)
+			t.scripts = append(t.scripts, remark{n.file, n.span(), n.String(), roleHookFor(n.key())})
 		}
 		for _, list := range block.all("track_script", "track_process", "track_interface") {
 			list.use(0)

@@ -137,9 +137,11 @@ func (r *resource) hasOneWriter() bool {
 // companions is what runs on the same machine as an address.
 type companions struct {
 	writer  *resource
+	disk    *resource
 	web     *resource
 	router  *resource
 	context []string
+	scripts []remark
 }
 
 // addresses imports the address resources, and says what to do with the others.
@@ -206,7 +208,8 @@ func (p *pacemaker) useHarmless(at *line, attributes map[string]*attribute, why,
 
 // otherResource says what to do with a resource that is no address.
 func (p *pacemaker) otherResource(r *resource, with *companions) {
-	why := "not imported: start it on every node at boot"
+	const atBoot = "not imported: start it on every node at boot"
+	why := atBoot
 	switch {
 	case strings.HasPrefix(r.agent, "stonith"):
 		why = "not imported: a node without a lease fences itself. Pacemaker needs fencing for what it keeps"
@@ -216,6 +219,9 @@ func (p *pacemaker) otherResource(r *resource, with *companions) {
 	case r.hasOneWriter():
 		p.writer = cmp.Or(p.writer, r)
 		why, with.writer = "not imported: one machine at a time has this data, so Pacemaker has to keep it", cmp.Or(with.writer, r)
+		if storageAgent(r.agent) {
+			with.disk = cmp.Or(with.disk, r)
+		}
 	case storageAgent(r.agent) || r.agent == "controld" || r.agent == "o2cb" || r.agent == "clvm":
 		why = "not imported: Earshot manages no storage. Keep Pacemaker for it, and check the mount with a file check"
 	case r.agent == "IPsrcaddr" || r.agent == "Route":
@@ -228,6 +234,9 @@ func (p *pacemaker) otherResource(r *resource, with *companions) {
 	}
 	if !strings.HasPrefix(r.agent, "stonith") && len(with.context) < mostChecks {
 		with.context = append(with.context, clean(r.agent))
+		if why == atBoot && !r.several() {
+			with.scripts = append(with.scripts, remark{r.at.file, r.at.span(), r.at.String(), startedByRole})
+		}
 	}
 	p.explain(r.at, why)
 }
@@ -235,8 +244,8 @@ func (p *pacemaker) otherResource(r *resource, with *companions) {
 // addressResource imports an IPaddr2 or one of its relatives.
 func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[netip.Addr][]*service) {
 	address := cmp.Or(r.param("ip"), r.param("ipv6addr"))
-	if with.writer != nil {
-		p.refuseWriter(r.at, address, with.writer.name)
+	if with.disk != nil {
+		p.refuseWriter(r.at, address, with.disk.name)
 		return
 	}
 	if mask := cmp.Or(r.param("cidr_netmask"), r.param("netmask")); mask != "" {
@@ -259,18 +268,20 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 		iface = ""
 		p.note(r.at, clean(r.name), "on lo it is the hidden address of an LVS real server: remove that resource, and name the interface towards the clients")
 	}
-	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several()}
+	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several(), alone: true, scripts: with.scripts}
 	v.context = clean(r.name) + " " + strings.Join(with.context, " ")
 	if v.shared {
 		v.keys = [][2]string{{"hash", quoted(cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort)))}}
 		v.keys = append(v.keys, p.clusterMAC(r.at, r.param("mac"))...)
-	} else {
-		v.doubt = "Not shared, because one machine at a time had this address. Uncomment it if your server can run on all nodes at once:"
+	}
+	if with.writer != nil {
+		v.writer = "it goes with " + clean(with.writer.name) + ", which has a single writer"
+		p.note(r.at, clean(r.name), "TODO: remove only this address from Pacemaker, and give its service a check that passes where Pacemaker runs the writer")
 	}
 	if strings.EqualFold(r.metaValue("target-role"), "Stopped") {
 		v.doubt = "Not shared, because it was stopped (target-role):"
 	}
-	if v.shared && p.writer != nil {
+	if with.writer == nil && p.writer != nil {
 		p.note(r.at, clean(r.name), "TODO: the cluster has data with a single writer. No constraint ties this address to it: check that its servers do not need it")
 	}
 	if with.web != nil {

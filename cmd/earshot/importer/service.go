@@ -38,6 +38,10 @@ type service struct {
 	hashed bool   // the load balancer selected one by the client's address alone
 	ftp    bool   // it is FTP, whatever its port
 	doubt  string // why it is commented out
+
+	writer  string   // why one machine at a time has to serve it
+	disk    bool     // a disk seems to move with the address
+	scripts []remark // what ran when the address moved, with the notes for one active node
 }
 
 // add adds a service. If one has the same address and ports, that one is returned: the files of

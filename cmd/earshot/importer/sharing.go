@@ -11,8 +11,8 @@ import (
 // This file has what makes an address unfit for sharing: a single writer, or routing.
 
 const (
-	oneMachine   = "one machine at a time had this address, and with Earshot all nodes serve it: check that your server can run on all at once"
-	singleWriter = "only one machine at a time may write this data, so the address cannot be shared: keep the old cluster for it"
+	oneMachine   = "one machine at a time had this address, and with Earshot all nodes serve it: if your server cannot run on all at once, it needs active: one"
+	singleWriter = "only one machine at a time may write this data, and Earshot cannot fence a disk: keep the old cluster for it"
 	noGateway    = "A virtual IP of Earshot is no gateway and no SNAT source: nothing is routed through it, and outgoing connections " +
 		"from it fail. Keep the old cluster for an address that is used so"
 )
@@ -34,15 +34,14 @@ func (s *service) isDataStore() bool {
 
 // isDataPort reports the port of a database or a file server.
 func isDataPort(port string) bool {
-	return slices.Contains(strings.Fields("tcp/445 tcp/1433 tcp/1521 tcp/2049 udp/2049 tcp/3260 tcp/3306 tcp/3307 tcp/5432 tcp/5433 tcp/6379 tcp/6432 tcp/27017"), port)
+	return isDiskPort(port) || slices.Contains(strings.Fields("tcp/1433 tcp/1521 tcp/3306 tcp/3307 tcp/5432 tcp/5433 tcp/6379 tcp/6432 tcp/27017"), port)
 }
 
-// suspectWriter comments a service out. The files show signs of a single writer, but no proof.
-func (s *service) suspectWriter(sign string) {
-	s.doubt = "Not shared, because it may have a single writer: " + sign + ". Uncomment it only if all nodes may write at once:"
+func isDiskPort(port string) bool {
+	return slices.Contains(strings.Fields("tcp/445 tcp/2049 udp/2049 tcp/3260"), port)
 }
 
-// refuseWriter refuses an address that is known to go with a single writer, in whatever file.
+// refuseWriter refuses an address that is known to go with a disk, in whatever file.
 func (d *draft) refuseWriter(at *line, address, data string) {
 	host, _, _ := strings.Cut(address, "/")
 	if ip, err := netip.ParseAddr(host); err == nil {
