@@ -26,9 +26,11 @@ interrupt the command, all steps are undone. The same command again does no harm
 
 Start your servers first: each PORT that has one gets a health check. A number alone means
 TCP, but 53 means TCP and UDP. For an ADDRESS outside this machine's networks, name the
-interface with --interface. KEY=VALUE sets any other key of the service (man earshot.yaml).`,
+interface with --interface. KEY=VALUE sets any other key of the service (man earshot.yaml).
+With active=one, one node serves at a time and the others stand by, as a database needs it.`,
 		Example: `  earshot init 192.168.56.20 80 443
-  earshot init 192.168.56.20 http mac_mode=stealth --dry-run`,
+  earshot init 192.168.56.20 http mac_mode=stealth --dry-run
+  earshot init 192.168.56.20 5432 name=db active=one check=http://127.0.0.1:8008/primary`,
 		Args: cobra.ArbitraryArgs,
 	}
 	a.machineFlags(cmd, &m)

@@ -76,7 +76,8 @@ func (a *app) serviceAddCommand() *cobra.Command {
 		Long: `Add a service at the virtual IP ADDRESS to the whole cluster. As "earshot init" does, the
 command finds the interface, checks that no machine has the address, and chooses a health
 check for each PORT that has a server on this node. A node gets clients only after it has
-passed the check. KEY=VALUE sets any other key of a service (man earshot.yaml).
+passed the check. KEY=VALUE sets any other key of a service (man earshot.yaml). With
+active=one, one node serves at a time and the others stand by, as a database needs it.
 
 In a check, the host name this-node stands for the own address of each node. Checks that run
 a program, look at a file or a process, or have a password belong in each node's config file.`,

@@ -137,3 +137,43 @@ func TestTheNextBootHoldsNoSurprise(t *testing.T) {
 	l.AwaitServed()
 	setupLacks(t, m.Run("earshot check"), "next boot", "at boot", "does not stop")
 }
+
+// The second machine has the files of a node with an old key, so its agent waits for ever.
+func TestAFailedJoinLeavesAWaitingAgent(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 2})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	join := JoinCommand(n1.Run("earshot init " + VIP + " 80"))
+	config := "listen: eth1\npeers: [" + n1.Addr + "]\n"
+	n2.Write(Config, config)
+	n2.Run("earshot keygen && systemctl enable --now --no-block earshot")
+	waiting := func() (process string) {
+		t.Helper()
+		n2.Await("earshot status --json | grep '\"kind\": *\"waiting\"'")
+		if n2.Run("systemctl is-enabled earshot"); n2.Read(Config) != config {
+			t.Errorf("the config is\n%s", n2.Read(Config))
+		}
+		return n2.Run("systemctl show --property=MainPID earshot")
+	}
+	fails := func(command, words string) {
+		t.Helper()
+		out, err := n2.Try(command)
+		if setupHas(t, out, words); err == nil {
+			t.Fatalf("%s succeeds", command)
+		}
+	}
+	first := waiting()
+	fails("earshot join "+n1.Addr+" NWIH-34E7-74GE-TX5Z-S7GF-GT3V-ZY", "does not take this code")
+	if waiting() != first {
+		t.Error("a wrong code has restarted the agent")
+	}
+	fails(join+" --node n1", "has a node n1 already")
+	waiting()
+	const refusal = "/etc/systemd/system/earshot.service.d/refuse.conf"
+	n2.Write(refusal, "[Service]\nExecCondition=sh -c '! grep -q form: "+Config+"'\n")
+	n2.Run("systemctl daemon-reload")
+	fails(join, "all changes are undone")
+	waiting()
+	n2.Run("rm " + refusal + " && systemctl daemon-reload && " + join)
+	l.AwaitShares()
+}

@@ -38,6 +38,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	if err != nil {
 		return NewService{}, err
 	}
+	d.settings = settings
 	have, err := agent.Services(ctx)
 	if err != nil {
 		return NewService{}, err
@@ -59,22 +60,27 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	if d, err = m.placed(d, first.Interface); err != nil {
 		return NewService{}, err
 	}
-	d.own = cmp.Or(ownAddress(ctx, agent), d.own)
+	status, _ := agent.Status(ctx) // it only refines the draft
+	d.own = cmp.Or(ownAddress(status), d.own)
 	s := NewService{m: m, draft: d}
 	if len(checks) == 0 {
 		s.choices = chooseChecks(ctx, vip, d.ports)
 	}
 	var inherited []string
-	chosen := draft{settings: settings}
 	switch mode, like := modeOn(have, d.at.iface); {
+	case d.oneActive(): // it has no cluster MAC
 	case beside != nil: // an address has one MAC, and the same number of buckets keeps a client on one node
 		inherited = []string{"mac_mode: " + beside.MACMode, "mac: " + scalar(beside.MAC), fmt.Sprint("buckets: ", beside.Buckets)}
-	case chosen.sets("mac_mode") || chosen.sets("mac"):
+	case d.sets("mac_mode") || d.sets("mac"):
 	case like != "":
 		m.say("network", "mac_mode: %s, as %s has there", mode, like)
 		inherited = []string{"mac_mode: " + mode}
 	default:
 		s.untested = true
+	}
+	if d.oldNodes = d.hasOldNodes(ctx, agent, inherited); d.oldNodes {
+		m.note("a node is too old for udp_repeat, so a failover loses requests",
+			"after the upgrade: sudo earshot service set "+d.name+" udp_repeat=true udp_timeout=2s")
 	}
 	if s.Definition, err = d.definition(s.choices, inherited...); err != nil {
 		return NewService{}, err
@@ -87,6 +93,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	if err == nil {
 		m.sayChecks(s.choices)
+		m.adviseActive(d, s.Definition, len(checks) == 0 && !d.sets("check"), len(status.Nodes), addActive)
 	}
 	return s, err
 }
@@ -96,7 +103,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 func modeOn(have api.Services, iface string) (mode, like string) {
 	for _, mode := range []string{cluster.MACModeUnicast, "stealth"} {
 		for _, d := range have.Services {
-			if d.MACMode == mode && cmp.Or(have.Interfaces[d.Name], d.Interface) == iface {
+			if d.MACMode == mode && !d.OneActive() && cmp.Or(have.Interfaces[d.Name], d.Interface) == iface {
 				return mode, d.Name
 			}
 		}
@@ -145,8 +152,7 @@ func (m Machine) withSettings(d cluster.Definition, checks, settings []string) (
 }
 
 // ownAddress is the address at which the agent listens for the other nodes, if it is known.
-func ownAddress(ctx context.Context, agent *api.Client) netip.Addr {
-	s, _ := agent.Status(ctx)
+func ownAddress(s api.Status) netip.Addr {
 	for _, n := range s.Nodes {
 		if n.Name == s.Cluster.Node {
 			return cluster.Node{Listen: n.Listen}.Address()
@@ -163,7 +169,7 @@ func (m Machine) checkFree(d cluster.Definition) error {
 	for _, f := range m.Kernel.Probe([]cluster.Definition{d}) {
 		switch {
 		case f.Severity == spec.Fail:
-			return hint.Add(errors.New(f.Text()), f.Fix)
+			return m.unsuitable(f, []cluster.Definition{d})
 		case f.Severity == spec.Warn && f.Service != "":
 			m.warn(f.Text(), f.Fix)
 		}

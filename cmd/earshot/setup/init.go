@@ -57,7 +57,7 @@ func (m Machine) Init(ctx context.Context, first First) error {
 	if d, err = m.placed(d, first.Interface); err != nil {
 		return err
 	}
-	if err := m.checkNoCluster(d.at.iface, d.address.Addr()); err != nil {
+	if d.answered, err = m.checkNoCluster(d.at.iface, d.address.Addr()); err != nil {
 		return err
 	}
 	return m.found(ctx, d)
@@ -107,6 +107,8 @@ type draft struct {
 	listen  string
 	own     netip.Addr // at which the node listens for the others
 	unicast bool
+	// answered: something answers for the address. oldNodes: the cluster cannot take the latest keys.
+	answered, oldNodes bool
 	// settings are the operator's "KEY=VALUE", and given their lines in the config.
 	settings, given []string
 }
@@ -122,12 +124,21 @@ func (m Machine) found(ctx context.Context, d draft) error {
 		return err
 	}
 	text := m.firstFile(d, choices)
-	if err := m.check(text); err != nil {
+	cfg, err := m.check(text, d.answered, m.unsuitable)
+	if err != nil {
 		return err
+	}
+	advise := func(choices []choice) {
+		m.sayChecks(choices)
+		how := "run: sudo earshot service set " + d.name + " active=one"
+		if m.DryRun {
+			how = addActive
+		}
+		m.adviseActive(d, cfg.Services[0], !d.sets("check"), 1, how)
 	}
 	if m.DryRun {
 		m.foresee(ctx, text)
-		m.sayChecks(choices)
+		advise(choices)
 		fmt.Fprintf(m.Out, "\n%s", text)
 		return nil
 	}
@@ -141,18 +152,18 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	}
 	if !started {
 		m.foresee(ctx, text)
-		m.sayChecks(choices)
+		advise(choices)
 		return nil
 	}
 	m.say("started", "%s: %s answers at %s", unit, m.Node, d.address.Addr())
 	m.inspect(ctx, text)
-	d.unicast = !d.sets("mac_mode") && m.chooseMACMode(ctx, d, choices)
+	d.unicast = !d.sets("mac_mode") && !d.oneActive() && m.chooseMACMode(ctx, d, choices)
 	if more, err := m.addChecks(ctx, d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)
 	} else {
 		choices = more
 	}
-	m.sayChecks(choices)
+	advise(choices)
 	return m.invite(ctx)
 }
 
@@ -174,8 +185,9 @@ func (m Machine) addChecks(ctx context.Context, d draft, choices []choice) ([]ch
 }
 
 // chooseAgain tries the checks again that needed the virtual IP. A port keeps the checks that it has.
+// With one active node such a check would never pass: a node gets the address only after that.
 func chooseAgain(ctx context.Context, d draft, choices []choice) []choice {
-	if !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
+	if d.oneActive() || !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
 		return choices
 	}
 	again := chooseChecks(ctx, d.address.Addr(), d.ports)
@@ -197,11 +209,16 @@ func (f First) withPortApart() First {
 }
 
 // checkNoCluster refuses an address at which a cluster answers. A second one would answer the same clients.
-func (m Machine) checkNoCluster(iface string, address netip.Addr) error {
+// answered reports any other MAC: that of a host, which the probe finds, or of a node with unicast or one active node.
+func (m Machine) checkNoCluster(iface string, address netip.Addr) (answered bool, _ error) {
 	mac, err := m.Kernel.WhoHas(iface, address)
-	if err != nil || !bytes.Equal(mac, spec.DefaultMAC(address)) { // any other host is found by the probe
-		return nil
+	if err != nil || !bytes.Equal(mac, spec.DefaultMAC(address)) {
+		return mac != nil, nil
 	}
+	return true, otherCluster(address)
+}
+
+func otherCluster(address netip.Addr) error {
 	return hint.Add(fmt.Errorf("another cluster serves %s already", address),
 		"to join it, run `earshot invite` on one of its nodes, and type here what that prints")
 }
@@ -244,12 +261,16 @@ func (d draft) lines(choices []choice) []string {
 	if len(d.ports) > 0 {
 		lines = append(lines, "ports: ["+strings.Join(d.ports, ", ")+"]")
 	}
+	if d.oneActive() { // the keys below are for equal peers
+		return append(lines, "active: "+cluster.ActiveOne)
+	}
 	if d.unicast {
 		lines = append(lines, unicastLine)
 	}
 	if ftp, _ := hashmode.Overlap([]string{"tcp/21"}, d.ports); len(ftp) > 0 {
 		lines = append(lines, "move_when: "+cluster.MoveWhenIdle+"    # FTP: a client's data connections must reach the node of its login")
 	}
+	lines = append(lines, d.udpLines()...)
 	if len(checksOf(choices)) > 0 && listensAt(d.own, d.address.Addr(), d.ports) {
 		lines = append(lines, "local_clients: "+cluster.LocalClientsRedirect+"    # a node whose server fails sends its own programs to a ready node")
 	}

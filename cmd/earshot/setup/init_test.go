@@ -43,7 +43,7 @@ func TestNoSecondClusterAtAnAddress(t *testing.T) {
 		{net.HardwareAddr{2, 0, 0, 0, 0, 9}, false}, // the probe refuses other hosts
 		{spec.DefaultMAC(address), true},
 	} {
-		if err := (Machine{Kernel: neighbour{mac: tt.mac}}).checkNoCluster("eth1", address); (err != nil) != tt.refused {
+		if _, err := (Machine{Kernel: neighbour{mac: tt.mac}}).checkNoCluster("eth1", address); (err != nil) != tt.refused {
 			t.Errorf("MAC %s: %v", tt.mac, err)
 		}
 	}

@@ -44,16 +44,11 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 		return m.joined(s, host)
 	case waits && !m.DryRun && !hasUnit(ctx):
 		return hint.Add(errors.New("an agent runs on this machine, and waits for a cluster"), "stop it, and type this command again")
-	case waits && !m.DryRun:
-		if err := systemctl(ctx, "stop", unit); err != nil {
-			return err
-		}
-		m.say("stopped", "%s, which was in no cluster", unit)
 	}
 	if m.Node, err = m.nodeName(); err != nil {
 		return err
 	}
-	if !m.DryRun && m.hasState() {
+	if !m.DryRun && !waits && m.hasState() {
 		return errHasState
 	}
 	calling, cancel := context.WithTimeout(ctx, callLimit)
@@ -72,6 +67,16 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	var w Welcome
 	if err := json.Unmarshal(visit.Greeting, &w); err != nil {
 		return fmt.Errorf("read the answer of %s: %w", host, err)
+	}
+	resume := func() {}
+	defer func() { resume() }()
+	if waits && !m.DryRun {
+		if resume, err = m.stopWaiting(ctx); err != nil {
+			return err
+		}
+		if m.hasState() { // the agent had locked it
+			return errHasState
+		}
 	}
 	text, whole, err := m.textFor(w, visit.Local(), witness)
 	if err != nil {
@@ -98,16 +103,18 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	if err != nil {
 		return err
 	}
+	resume = func() {}
 	visit.Joined()
 	os.Remove(ticketFile)
 	if !started {
 		m.foresee(ctx, whole)
 		return nil
 	}
+	cfg, _ := config.Parse(m.Config, whole) // it has been checked
 	m.welcomed(ctx, witness)
 	m.inspect(ctx, whole)
 	if !witness {
-		m.testDelivery(ctx)
+		m.testDelivery(ctx, cfg.Services)
 	}
 	return m.invite(ctx)
 }
@@ -177,7 +184,7 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) (text, whole [
 		}
 	}
 	whole = f.text()
-	if err := m.check(whole); err != nil {
+	if _, err := m.check(whole, false, asFound); err != nil {
 		return nil, nil, err
 	}
 	m.sayWhatDiffers(w, whole)
@@ -272,6 +279,9 @@ func (m Machine) servicesHere(w Welcome, all []link, own netip.Addr) ([]service,
 func (m Machine) welcomed(ctx context.Context, witness bool) {
 	share := func(s api.Status) (own, of int) {
 		for _, v := range s.Services {
+			if v.Active == cluster.ActiveOne {
+				continue
+			}
 			for _, n := range v.Nodes {
 				if n.Name == m.Node {
 					set, _ := hashmode.ParseSet(n.Own, v.Buckets) // an old agent's list is as good
@@ -287,13 +297,16 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 	switch {
 	case witness:
 		m.say("started", "%s: %s votes", unit, m.Node)
+	case of == 0 && len(s.Services) > 0:
+		m.say("started", "%s: %s is a member, and stands by", unit, m.Node)
+		m.sayWhatIsMissing(s)
 	case own == 0:
 		m.say("started", "%s: %s is a member and has no clients yet", unit, m.Node)
 		m.sayWhatIsMissing(s)
 	default:
 		total := render.Plural(of, "bucket")
-		if len(s.Services) > 1 {
-			total = fmt.Sprintf("the %s of %d services", total, len(s.Services))
+		if shared := len(slices.DeleteFunc(s.Services, func(v api.ServiceStatus) bool { return v.Active == cluster.ActiveOne })); shared > 1 {
+			total = fmt.Sprintf("the %s of %d services", total, shared)
 		}
 		m.say("started", "%s: %s has its first %d of %s", unit, m.Node, own, total)
 	}
@@ -307,6 +320,8 @@ func (m Machine) sayWhatIsMissing(s api.Status) {
 			case n.Name != m.Node || n.Unfit == "":
 			case n.Unfit == cluster.AwaitsCheck: // nothing is wrong, so there is nothing to warn of
 				m.say("service", "%s: %s", v.Name, n.Unfit)
+			case v.ActiveNode != "": // as a replica
+				m.say("service", "%s: %s is active, and this node cannot be yet: %s", v.Name, v.ActiveNode, n.Unfit)
 			default:
 				m.say("warning", "it cannot serve %s: %s", v.Name, n.Unfit)
 			}

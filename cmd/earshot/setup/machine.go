@@ -84,17 +84,19 @@ func (m Machine) hasState() bool {
 	return !errors.Is(err, raftstore.ErrNoCluster)
 }
 
-// check reads the new config, and probes the kernel and the network as the agent would.
-func (m Machine) check(text []byte) error {
+// check reads the new config, and probes the kernel and the network as the agent would. failure makes the error
+// of a finding. Nodes ignore the probe, so if something has answered for the address and is not found, it is a cluster.
+func (m Machine) check(text []byte, answered bool, failure func(spec.Finding, []cluster.Definition) error) (config.Config, error) {
 	cfg, err := config.Parse(m.Config, text)
 	if err != nil || cfg.Witness {
-		return err
+		return cfg, err
 	}
 	findings := m.Kernel.Probe(cfg.Services)
-	for _, f := range findings {
-		if f.Severity == spec.Fail {
-			return hint.Add(errors.New(f.Text()), f.Fix)
-		}
+	if i := slices.IndexFunc(findings, fails); i >= 0 {
+		return cfg, failure(findings[i], cfg.Services)
+	}
+	if answered {
+		return cfg, otherCluster(cfg.Services[0].Address.Addr())
 	}
 	for _, s := range cfg.Services {
 		m.say("address", "%s: no other machine has it", s.Address.Addr())
@@ -105,7 +107,13 @@ func (m Machine) check(text []byte) error {
 			m.warn(f.Text(), f.Fix)
 		}
 	}
-	return nil
+	return cfg, nil
+}
+
+func fails(f spec.Finding) bool { return f.Severity == spec.Fail }
+
+func asFound(f spec.Finding, _ []cluster.Definition) error {
+	return hint.Add(errors.New(f.Text()), f.Fix)
 }
 
 // settleLimit is how long a server may take to listen on an address that has just appeared.

@@ -63,6 +63,26 @@ func (m Machine) start(ctx context.Context, c *changes, wanted func(api.Status) 
 	return nil
 }
 
+// stopWaiting stops an agent that is in no cluster. resume starts it again, and has it start at boot if it did.
+func (m Machine) stopWaiting(ctx context.Context) (resume func(), _ error) {
+	ctx = context.WithoutCancel(ctx) // Ctrl-C must leave the machine as it was, too
+	again := []string{"start", "--no-block", unit}
+	if systemctl(ctx, "is-enabled", unit) == nil { // a start that fails disables it
+		again = []string{"enable", "--now", "--no-block", unit}
+	}
+	if err := systemctl(ctx, "stop", unit); err != nil {
+		return func() {}, err
+	}
+	m.say("stopped", "%s, which was in no cluster", unit)
+	return func() {
+		if err := systemctl(ctx, again...); err != nil {
+			m.warn("cannot start "+unit+" again: "+err.Error(), "sudo systemctl "+strings.Join(again, " "))
+			return
+		}
+		m.say("started", "%s again, as it was", unit)
+	}, nil
+}
+
 // lastError is what the agent said last when it ended.
 func lastError(ctx context.Context) error {
 	log, err := exec.CommandContext(ctx, "journalctl", "--unit", unit, "--lines", "5", "--output", "cat", "--no-pager").Output()

@@ -37,7 +37,17 @@ func (f First) withSettingsApart() (_ First, settings []string, _ error) {
 
 // sets reports whether the operator has given a key.
 func (d draft) sets(key string) bool {
-	return slices.ContainsFunc(d.settings, func(s string) bool { k, _, _ := config.CutSetting(s); return k == key })
+	_, given := d.setting(key)
+	return given
+}
+
+func (d draft) setting(key string) (value string, given bool) {
+	for _, s := range d.settings {
+		if k, value, _ := config.CutSetting(s); k == key {
+			return value, true
+		}
+	}
+	return "", false
 }
 
 // settled is a draft with the lines for its settings, which it tests beside the chosen checks.

@@ -36,7 +36,8 @@ func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft) (un
 		return false
 	}
 	if err := setMACMode(ctx, agent, d.name, cluster.MACModeUnicast); err != nil {
-		m.warn(fmt.Sprintf("the gateway does not reach %s at the cluster MAC, and the mode cannot be changed: %v", d.address.Addr(), err), netcheck.UnicastCommand(d.name))
+		m.warn(fmt.Sprintf("the gateway does not reach %s at the cluster MAC, and the mode cannot be changed: %v", d.address.Addr(), err),
+			netcheck.UnicastCommand(d.name)+"; or, "+withoutRelay(d.name))
 		return false
 	}
 	for range 2 { // the gateway may get the announcement after the first pings
@@ -84,7 +85,7 @@ func setMACMode(ctx context.Context, agent *api.Client, service, mode string) er
 
 // testDelivery has a new node exchange test frames and handshakes with the others. It changes nothing: the cluster
 // may serve clients, and the cure may lie in one switch port.
-func (m Machine) testDelivery(ctx context.Context) {
+func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition) {
 	e, err := m.agent().Examine(ctx)
 	if err != nil {
 		return // `earshot check` tells why
@@ -93,6 +94,7 @@ func (m Machine) testDelivery(ctx context.Context) {
 		m.warn("the network does not carry the cluster MAC of "+service+", so clients are not served; `earshot check` has the details",
 			"sudo "+netcheck.UnicastCommand(service))
 	}
+	m.warnOfLostRelays(e, services)
 	m.warnOfDetours(e)
 	for _, f := range netcheck.Handshakes(e.Reports) {
 		if f.Severity == spec.Fail {

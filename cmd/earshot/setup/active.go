@@ -1,0 +1,107 @@
+package setup
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// This file has the advice for and about services with one active node.
+
+const addActive = "add active=one to this command"
+
+func (d draft) oneActive() bool {
+	value, _ := d.setting("active")
+	return typed.Word(value) == cluster.ActiveOne
+}
+
+// databaseOf names the database that usually has one of the ports, or is "".
+func databaseOf(ports []string) string {
+	names := map[string]string{
+		"tcp/1433": "SQL Server", "tcp/1521": "Oracle", "tcp/3306": "MySQL", "tcp/5432": "PostgreSQL", "tcp/6379": "Redis", "tcp/27017": "MongoDB",
+	}
+	for _, port := range ports {
+		if names[port] != "" {
+			return names[port]
+		}
+	}
+	return ""
+}
+
+func isSIP(port string) bool { return port == "udp/5060" || port == "tcp/5060" || port == "tcp/5061" }
+
+// adviseActive is for a new service, whose checks are chosen unless the operator has given them. members counts the
+// cluster's nodes and witnesses, and how says how to get one active node.
+func (m Machine) adviseActive(d draft, service cluster.Definition, chosen bool, members int, how string) {
+	database := databaseOf(d.ports)
+	switch {
+	case service.OneActive():
+		if database != "" && chosen {
+			m.note("a replica of "+database+" can become the active node, too",
+				"set a check that only the primary passes, or have the hook on_role start the server: docs/recipes.md has both")
+		}
+		m.adviseWitness(service, members)
+	case d.sets("active"):
+	case database != "":
+		m.note("all nodes will serve clients, but "+database+" usually has one writer", "unless all nodes may write at once, "+how)
+	case slices.ContainsFunc(d.ports, isSIP):
+		m.note("all nodes will serve clients, but a SIP server usually knows only its own registrations and calls", "unless the servers share those, "+how)
+	}
+}
+
+// adviseWitness says what rule O5 means for two nodes.
+func (m Machine) adviseWitness(service cluster.Definition, members int) {
+	const witness = "add a third node, or a witness on any small machine: `earshot invite`, then `earshot join --witness` there"
+	switch {
+	case members > 2:
+	case service.QuorumLoss == cluster.QuorumLossSurvive:
+		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active", witness)
+	default:
+		m.note("of two nodes only one votes, and nobody serves "+service.Name+" while that one is down. "+
+			"quorum_loss=survive would fail over, but a partition would make both nodes active", witness)
+	}
+}
+
+func (m Machine) note(what, next string) {
+	m.say("note", "%s", what)
+	m.say("", "hint: %s", next)
+}
+
+// unsuitable is the error for a finding by which this machine cannot serve a new service. A kernel that only
+// refuses to rewrite packets, as in a user namespace, can serve it with one active node.
+func (m Machine) unsuitable(f spec.Finding, only []cluster.Definition) error {
+	if service := only[0]; errors.Is(f.Err, fs.ErrPermission) && !service.OneActive() {
+		service.Active = cluster.ActiveOne
+		if !slices.ContainsFunc(m.Kernel.Probe([]cluster.Definition{service.Settled()}), fails) {
+			f.Fix = addActive + ": one node then serves at a time, which works here. For equal peers, " + f.Fix
+		}
+	}
+	return asFound(f, only)
+}
+
+// withoutRelay is the way out of a network that carries neither a cluster MAC nor relayed frames.
+func withoutRelay(service string) string {
+	return "if the nodes' switch ports check source addresses, and you cannot change that, let one node serve at a time: " +
+		"sudo earshot service set " + service + " active=one"
+}
+
+// warnOfLostRelays names the services whose relayed frames do not reach a node.
+func (m Machine) warnOfLostRelays(e api.Examination, services []cluster.Definition) {
+	for _, s := range services {
+		var deaf []string
+		for _, r := range e.Reports {
+			if slices.ContainsFunc(r.Relayed, func(one netcheck.RelayResult) bool { return one.Address == s.Address.Addr() && len(one.Misses) > 0 }) {
+				deaf = append(deaf, r.Node)
+			}
+		}
+		if len(deaf) > 0 {
+			m.warn("frames that other nodes relay for "+s.Name+" do not reach "+netcheck.Names(deaf)+"; `earshot check` has the details", withoutRelay(s.Name))
+		}
+	}
+}

@@ -1,0 +1,46 @@
+package setup
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"earshot/cmd/earshot/config"
+	"earshot/coordinator/api"
+	"earshot/raftstore/cluster"
+)
+
+// udpLines are the keys for a service whose only UDP ports are those of DNS and NTP. Their requests may be answered
+// twice, and no flow outlasts its answer.
+func (d draft) udpLines() []string {
+	udp := slices.DeleteFunc(slices.Clone(d.ports), func(port string) bool { return !strings.HasPrefix(port, "udp/") })
+	if d.oldNodes || len(udp) == 0 || slices.ContainsFunc(udp, func(port string) bool { return port != "udp/53" && port != "udp/123" }) {
+		return nil
+	}
+	if value, given := d.setting("udp_repeat"); given { // the short timeout needs it
+		own, _, err := config.ParseService(d.name, []string{"address: " + d.address.String(), "interface: " + scalar(d.at.iface), "udp_repeat: " + value})
+		if err != nil || !own.UDPRepeat {
+			return nil
+		}
+	}
+	return []string{
+		"udp_repeat: true    # DNS and NTP may answer twice, so a failover loses no request",
+		"udp_timeout: 2s    # each request is a flow of its own",
+	}
+}
+
+// hasOldNodes reports whether a node is too old for the draft's udpLines. Such a cluster must still get the service.
+func (d draft) hasOldNodes(ctx context.Context, agent *api.Client, inherited []string) bool {
+	if d.oneActive() || len(d.udpLines()) == 0 {
+		return false
+	}
+	service, err := d.definition(nil, inherited...)
+	if err != nil {
+		return false
+	}
+	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: d.name, Definition: &service})
+	if err != nil { // this node's agent may be the old one
+		return strings.Contains(err.Error(), "udp_")
+	}
+	return strings.Contains(plan.Refused, cluster.ErrOldNode.Error())
+}

@@ -1,0 +1,151 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"earshot/coordinator/api"
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/release"
+	"earshot/internal/testenv"
+)
+
+func mustNotSay(t *testing.T, output string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if strings.Contains(output, text) {
+			t.Errorf("%q is in:\n%s", text, output)
+		}
+	}
+}
+
+func activeIs(name string) func(api.Status) error {
+	return func(s api.Status) error {
+		if len(s.Services) == 0 || s.Services[0].ActiveNode != name {
+			return fmt.Errorf("the services are %+v", s.Services)
+		}
+		return nil
+	}
+}
+
+// The server listens on the virtual IP alone, so a check in its protocol could pass only on the active node.
+func TestInitAndJoinWithOneActiveNode(t *testing.T) {
+	t.Parallel()
+	testenv.Tool(t, "nginx")
+	l, n1, n2 := newMachines(t)
+	vip := serviceAddr.String()
+	for _, m := range []*machine{n1, n2} {
+		m.sh("echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind")
+		m.serveNginx("listen " + vip + ":80;")
+	}
+	said := n1.sh("earshot init " + vip + " 80 21 active=one")
+	mustSay(t, said, "nobody serves web while that one is down", "earshot join --witness")
+	if text, code := n2.try("earshot init " + vip + " 80 active=one"); code == 0 || !strings.Contains(text, "another cluster serves") {
+		t.Fatalf("a second cluster: exit status %d\n%s", code, text)
+	}
+	mustSay(t, n2.join(said), "n2 is a member, and stands by")
+	awaitStatus(t, n1.Node, "n1 is active", activeIs("n1"))
+	n1.sh("earshot out")
+	awaitStatus(t, n1.Node, "n2 is active", activeIs("n2"))
+	allServed(t, "by n2", visitorsOf(l), getsPage(80, "nginx"))
+	mustNotSay(t, n1.sh("earshot service list"), "http://")
+
+	add := func(words string) string {
+		return n1.sh("earshot service add 192.168.56.21 --name other --dry-run " + words)
+	}
+	const advice = "add active=one to this command"
+	mustSay(t, add("5432"), "PostgreSQL usually has one writer", advice)
+	mustSay(t, add("udp/5060"), "SIP", advice)
+	mustNotSay(t, add("5432 active=all"), advice)
+	mustNotSay(t, add("8080"), advice, "unicast") // that of web says nothing about the network
+	mustSay(t, add("5432 active=one"), "a replica of PostgreSQL", "nobody serves other", "active: one")
+	mustSay(t, add("5432 active=one quorum_loss=survive"), "a partition between them makes both active")
+	mustNotSay(t, add("5432 active=one --check tcp://127.0.0.1:8008"), "replica")
+	if text, code := n1.try("earshot service add " + vip + " 53 --yes"); code == 0 || !strings.Contains(text, "an address has one service") {
+		t.Errorf("a second service at the address: exit status %d\n%s", code, text)
+	}
+}
+
+func TestInitAdvisesOneActiveNodeInAUserNamespace(t *testing.T) {
+	t.Parallel()
+	n := newEmptyLab(t, lab.Options{Nodes: 1, UserNamespaces: true}).Nodes[0]
+	command := []string{"init", serviceAddr.String(), "80", "--dry-run", "--node", n.Name}
+	mustSay(t, types(t, n, 0, append(command, "active=one")...), "active: one")
+	r, err := n.Type(command...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Code == 0 {
+		t.Skip("this kernel lets a user namespace rewrite packets")
+	}
+	mustSay(t, r.Stderr, "hint: add active=one to this command")
+}
+
+func TestJoinAdvisesOneActiveNodeBehindSourceChecks(t *testing.T) {
+	t.Parallel()
+	l, n1, n2 := newMachines(t)
+	serveOn(t, l.Nodes...)
+	for _, n := range l.Nodes {
+		if err := n.Port.CheckSources(serviceAddr); err != nil {
+			t.Fatal(err)
+		}
+	}
+	said := n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80 mac_mode=unicast"))
+	cure := regexp.MustCompile(`earshot service set web active=one`).FindString(said)
+	if cure == "" {
+		t.Fatalf("no advice:\n%s", said)
+	}
+	n2.sh(cure + " --yes")
+	for _, m := range []*machine{n2, n1} {
+		m.sh("earshot move web " + m.Name)
+		awaitStatus(t, m.Node, m.Name+" is active", activeIs(m.Name))
+		allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
+	}
+}
+
+func TestServiceAddSetsTheKeysForDNSAndNTP(t *testing.T) {
+	t.Parallel()
+	l := newEmptyLab(t, lab.Options{Nodes: 2})
+	current := l.Nodes[1].Bin()
+	l.Nodes[1].SetBin(releasedProgram(t, release.Latest))
+	n1, n2 := newMachine(t, l.Nodes[0]), newMachine(t, l.Nodes[1])
+	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
+	mustSay(t, n1.sh("earshot service add "+serviceAddr.String()+" 53 --yes"), "a node is too old for udp_repeat", "applied")
+	mustNotSay(t, n1.sh("earshot service list dns"), "udp_")
+	n2.SetBin(current) // the package is upgraded, and the agent is not yet
+	mustSay(t, n2.sh("earshot service add 192.168.56.21 udp/123 --name ntp --dry-run"), "a node is too old for udp_repeat", "ntp: new")
+	n2.upgrade(current)
+	lab.Eventually(t, formLimit, "the hint works after the upgrade", func() error {
+		if text, code := n1.try("earshot service set dns udp_repeat=true udp_timeout=2s --yes"); code != 0 {
+			return errors.New(text)
+		}
+		return nil
+	})
+	n1.sh("earshot service add 192.168.56.21 udp/123 --name ntp --yes")
+	mustSay(t, n1.sh("earshot service list ntp"), "udp_repeat: true", "udp_timeout: 2s")
+	n1.sh("earshot service set ntp active=one --dry-run")
+}
+
+// With other buckets, a client would have one node for each service.
+func TestAServiceGetsTheBucketsOfItsAddress(t *testing.T) {
+	t.Parallel()
+	n := newMachine(t, newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0])
+	n.sh("earshot init " + serviceAddr.String() + " 80 buckets=64")
+	n.sh("earshot service add " + serviceAddr.String() + " 25 --yes")
+	n.sh("earshot service add " + serviceAddr.String() + " 81 --name own buckets=8 --yes")
+	n.sh("earshot service add 192.168.56.21 80 --name apart --yes")
+	have, err := n.API.Services(t.Context())
+	want := map[string]int{"web": 64, "mail": 64, "own": 8, "apart": 1024}
+	if err != nil || len(have.Services) != len(want) {
+		t.Fatalf("%+v, %v", have, err)
+	}
+	for _, d := range have.Services {
+		if d.Buckets != want[d.Name] {
+			t.Errorf("%s has %d buckets, want %d", d.Name, d.Buckets, want[d.Name])
+		}
+	}
+}
