@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"io"
 	"net/http"
 	"os"
@@ -119,7 +120,7 @@ func recipePage(t *testing.T) map[string][]string {
 	blocks := map[string][]string{}
 	for _, section := range strings.Split(string(page), "\n## ")[1:] {
 		heading, _, _ := strings.Cut(section, "\n")
-		for _, m := range regexp.MustCompile("(?s)```\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		for _, m := range regexp.MustCompile("(?s)```\\w*\n(.*?)```").FindAllStringSubmatch(section, -1) {
 			blocks[heading] = append(blocks[heading], m[1])
 		}
 	}
@@ -180,8 +181,12 @@ func TestEveryRecipeHasATest(t *testing.T) {
 	for _, r := range recipes() {
 		tested = append(tested, r.heading)
 	}
+	withSystemd, err := os.ReadFile("machines/recipes_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for heading := range recipePage(t) {
-		if !slices.Contains(tested, heading) {
+		if !slices.Contains(tested, heading) && !bytes.Contains(withSystemd, []byte(`"recipes.md#`+heading+`"`)) {
 			t.Errorf("no test follows the recipe %q", heading)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // A reader does what a page of the manual says. The page has three kinds of steps:
 //   - a block "console", with lines such as "n1$ COMMAND", each followed by its output if that matters.
 //     "…" stands for any text;
-//   - a block that begins with "# n1: FILE", which is that file;
+//   - a block that begins with "# n1: FILE", perhaps after a line with #!, which is that file;
 //   - a comment "<!-- WHAT -->", for what the reader does by hand, or sees.
 type reader struct {
 	t        *testing.T
@@ -31,7 +31,7 @@ const home = "/root"
 var (
 	step   = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```|<!-- (.*?) -->")
 	prompt = regexp.MustCompile(`(?m)^(\w+)\$ (.*)\n`)
-	file   = regexp.MustCompile(`^# (\w+): (\S+)\n`)
+	file   = regexp.MustCompile(`^(?:#!.*\n)?# (\w+): (\S+)\n`)
 )
 
 func (r *reader) at(host string) []*Machine {
@@ -41,13 +41,23 @@ func (r *reader) at(host string) []*Machine {
 	return []*Machine{r.machines[host]}
 }
 
+// follow does what a page says, or with "PAGE#HEADING" one section of it.
 func (r *reader) follow(page string) {
 	r.t.Helper()
-	text, err := os.ReadFile("../../docs/" + page)
+	name, heading, _ := strings.Cut(page, "#")
+	whole, err := os.ReadFile("../../docs/" + name)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	for _, s := range step.FindAllStringSubmatch(string(text), -1) {
+	text := string(whole)
+	if heading != "" {
+		_, text, _ = strings.Cut(text, "\n## "+heading+"\n")
+		text, _, _ = strings.Cut(text, "\n## ")
+	}
+	if !step.MatchString(text) {
+		r.t.Fatalf("%s has nothing to do", page)
+	}
+	for _, s := range step.FindAllStringSubmatch(text, -1) {
 		kind, block, byHand := s[1], s[2], s[3]
 		switch {
 		case byHand != "" && r.hands[byHand] != nil:

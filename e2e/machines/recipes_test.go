@@ -1,0 +1,222 @@
+//go:build machines
+
+package machines
+
+import (
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"earshot/coordinator/api"
+	"earshot/e2e/lab"
+)
+
+// These are the recipes with one active node. TestRecipes in e2e has the others.
+
+// recipeLab has two nodes and a witness, which is also their client.
+func recipeLab(t *testing.T) (l *Lab, r *reader, n1, n2, w *Machine) {
+	t.Helper()
+	l = Start(t, Options{Nodes: 3})
+	n1, n2, w = l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	return l, &reader{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2, "w": w}, each: l.Nodes[:2]}, n1, n2, w
+}
+
+// awaitActive waits until a node is active in a cluster of three voters without a warning.
+func awaitActive(m *Machine) {
+	m.t().Helper()
+	m.AwaitStatus("it is active, and all is well", func(s api.Status) error {
+		voters := 0
+		for _, n := range s.Nodes {
+			if n.Voter && n.Alive {
+				voters++
+			}
+		}
+		if voters < 3 || len(s.Warnings) > 0 || len(s.Services) != 1 || s.Services[0].ActiveNode != m.Name {
+			return fmt.Errorf("%d voters, warnings %q, services %+v", voters, s.Warnings, s.Services)
+		}
+		return nil
+	})
+}
+
+func TestTheRecipeForPostgreSQL(t *testing.T) {
+	t.Parallel()
+	l, r, n1, n2, w := recipeLab(t)
+	aptInstall(w, "postgresql-client-common 'postgresql-client-[0-9]*'")
+	query := func(host, sql string) string {
+		return "psql 'host=" + host + " user=app password=secret connect_timeout=2' -qAtc '" + sql + "'"
+	}
+	r.hands = map[string]func(){
+		"all have the key": func() {
+			n1.Run("earshot keygen")
+			n2.write("/etc/earshot/key", n1.Read("/etc/earshot/key"), 0o600)
+			w.write("/etc/earshot/key", n1.Read("/etc/earshot/key"), 0o600)
+		},
+		"n1 takes writes, and loses power": func() {
+			awaitActive(n1)
+			w.Await(query(VIP, "create table log as select 1 as n"))
+			n2.Await(query(VIP, "insert into log values (2)")) // a standby's own programs reach the primary
+			w.Await(query(n2.Addr, "select sum(n) from log") + " | grep -x 3")
+			n1.CutPower()
+			n2.Await("earshot status | grep 'failed: n1'")
+			if out, err := w.Try(query(VIP, "select 1")); err == nil {
+				t.Errorf("the standby serves: %s", out)
+			}
+		},
+	}
+	r.follow("recipes.md#PostgreSQL with a standby")
+	w.Await(query(VIP, "insert into log values (4)"))
+
+	l.Logf("the old primary returns with its old data, and the new one fails")
+	n1.Boot()
+	w.Await(query(n1.Addr, "select sum(n) from log") + " | grep -x 3")
+	w.Await(query(VIP, "select sum(n) from log") + " | grep -x 7")
+	n2.AwaitStatus("n1 is back, and passes its check", func(s api.Status) error {
+		if !s.Nodes[0].Alive || s.Services[0].Nodes[0].Unfit != "" {
+			return fmt.Errorf("%+v, %+v", s.Nodes[0], s.Services[0].Nodes[0])
+		}
+		return nil
+	})
+	n2.Run("systemctl stop 'postgresql@*'")
+	n2.Await("! ip address | grep " + VIP + " && earshot status | grep OUTAGE")
+	if out, err := w.Try(query(VIP, "select sum(n) from log")); err == nil {
+		t.Errorf("the old primary serves: %s", out)
+	}
+}
+
+func TestTheRecipeForRedis(t *testing.T) {
+	t.Parallel()
+	l, r, n1, n2, w := recipeLab(t)
+	aptInstall(w, "redis-tools")
+	r.follow("recipes.md#Redis on one node at a time")
+	const cli = "timeout 3 redis-cli --no-auth-warning -a secret "
+	servedBy := func(active *Machine) {
+		t.Helper()
+		id := strings.TrimSpace(active.Await(cli + "info server | grep run_id"))
+		w.Await(cli + "-h " + VIP + " info server | grep " + id)
+		for _, m := range r.each {
+			if _, err := m.Try("pidof redis-server"); m != active && err == nil {
+				t.Errorf("Redis runs on %s, too", m.Name)
+			}
+		}
+	}
+	awaitActive(n1)
+	servedBy(n1)
+	l.Step("a restart of the agent keeps the data", func(*testing.T) {
+		w.Run(cli + "-h " + VIP + " set key kept")
+		n1.Run("systemctl restart earshot")
+		awaitActive(n1)
+		w.Await(cli + "-h " + VIP + " get key | grep kept")
+	})
+	l.Step("a move", func(*testing.T) {
+		n1.Run("earshot move cache n2 && earshot move --unpin cache")
+		servedBy(n2)
+	})
+	l.Step("a stop of the agent", func(*testing.T) {
+		n2.Run("systemctl stop earshot")
+		servedBy(n1)
+		n2.Run("systemctl start earshot")
+		awaitActive(n1)
+	})
+	l.Step("a reboot", func(*testing.T) {
+		n1.Reboot()
+		servedBy(n2)
+		awaitActive(n2)
+	})
+	l.Step("a power loss", func(*testing.T) {
+		n2.CutPower()
+		servedBy(n1)
+	})
+	for _, m := range r.each {
+		setupLacks(t, m.Journal("--unit=earshot"), "hook_failed")
+	}
+}
+
+const floatingIP = "203.0.113.10"
+
+// provider is a router with an API. It sends the floating IP to the machine that has last asked for it.
+type provider struct {
+	*lab.Router
+	refused atomic.Value // the name of a machine whose requests fail
+}
+
+func startProvider(t *testing.T, l *Lab, nodes []*Machine) *provider {
+	t.Helper()
+	router, err := l.Wire.AddRouter(1500)
+	l.must(err)
+	ip := func(n *lab.Namespace, args ...string) error {
+		r, err := n.Run(t.Context(), lab.Command{Path: "ip", Args: args})
+		if err == nil && r.Code != 0 {
+			err = fmt.Errorf("ip %s: %s", args, r.Stderr)
+		}
+		return err
+	}
+	l.must(ip(l.Wire.Clients[0].Namespace, "address", "del", router.Port.Addr.String()+"/24", "dev", Device)) // one of its sources
+	p := &provider{Router: router}
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, m := range nodes {
+			if r.FormValue("server") == m.Name && p.refused.Load() != m.Name &&
+				r.URL.Path == "/floating-ips/"+floatingIP && r.Header.Get("Authorization") == "Bearer secret" &&
+				ip(router.Namespace, "route", "replace", floatingIP, "via", m.Addr) == nil {
+				return
+			}
+		}
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	l.must(server.Listener.Close())
+	server.Listener, err = router.Listen("tcp", ":443")
+	l.must(err)
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	for _, m := range nodes {
+		m.Append("/etc/hosts", router.Port.Addr.String()+" api.example.com\n")
+		m.Write("/etc/ssl/certs/ca-certificates.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+		m.write("/etc/earshot/token", "Authorization: Bearer secret\n", 0o600)
+		m.Run("ip route add 10.0.0.0/8 via " + router.Port.Addr.String())
+	}
+	return p
+}
+
+func TestTheRecipeForAFloatingIP(t *testing.T) {
+	t.Parallel()
+	l, r, n1, n2, _ := recipeLab(t)
+	p := startProvider(t, l, r.each)
+	r.follow("recipes.md#A floating IP")
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: p.Far.Dial, DisableKeepAlives: true}}
+	servedBy := func(m *Machine) {
+		t.Helper()
+		l.Eventually(m.Name+" serves a client behind the router", func() error {
+			answer, err := client.Get("http://" + floatingIP)
+			if err != nil {
+				return err
+			}
+			defer answer.Body.Close()
+			if page, err := io.ReadAll(answer.Body); string(page) != m.Name+"\n" {
+				return fmt.Errorf("the page is %q: %w", page, err)
+			}
+			return nil
+		})
+	}
+	awaitActive(n1)
+	servedBy(n1)
+	l.Step("the provider refuses n2", func(*testing.T) {
+		p.refused.Store(n2.Name)
+		_, _ = n1.Try("earshot move web n2") // it may report the failure
+		n2.Await("earshot status | grep on_role")
+		servedBy(n1)
+		p.refused.Store("")
+	})
+	l.Step("a move", func(*testing.T) {
+		n1.Run("earshot in n2")
+		servedBy(n2)
+	})
+	l.Step("a power loss", func(*testing.T) {
+		awaitActive(n2)
+		n2.CutPower()
+		servedBy(n1)
+	})
+}
