@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// calmPerNode is how long the state must stay the same before the buckets are planned, which takes one plan for
-	// each node. So the work stays out of a failover or a handoff, and out of the forming of a large cluster.
+	// The state must stay the same for a while before the buckets are planned, which takes one plan for each node.
+	// So the work stays out of a failover or a handoff, and out of the forming of a large cluster.
+	calm        = 200 * time.Millisecond
 	calmPerNode = 15 * time.Millisecond
 	// mostRestless is after how many such times they are planned anyway.
 	mostRestless = 10
@@ -109,7 +110,7 @@ func (s *Successor) awaitCalm(ctx context.Context) bool {
 	case <-s.moved:
 	}
 	for range mostRestless {
-		if !protocol.Pause(ctx, time.Duration(len(s.view.Load().state.Nodes))*calmPerNode) {
+		if !protocol.Pause(ctx, calm+time.Duration(len(s.view.Load().state.Nodes))*calmPerNode) {
 			return false
 		}
 		select {
