@@ -69,7 +69,7 @@ func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
 		return
 	}
 	o := opening{seq: p.Seq, bucket: uint16(p.Bucket), owner: l.lives.of(owner)}
-	if p.Kind != spec.KeptDatagram && !own {
+	if p.Kind != spec.KeptDatagram {
 		l.connections.add(f, o)
 	}
 	if p.Kind != spec.KeptFastOpen {
@@ -87,11 +87,21 @@ func (l *ledger) follow(v *view) {
 	l.view = v
 	full := max(len(l.layouts.all), len(l.lives.all)) > math.MaxUint16/2 // one view adds far fewer
 	for i := range l.reads {
-		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool { return full || l.fateOf(p.flow, p.opening) == forgotten })
+		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool { return full || l.wentElsewhere(p) })
 	}
 	if full {
 		l.connections, l.layouts, l.lives = connections{}, numbers[layout]{}, numbers[life]{}
 	}
+}
+
+// wentElsewhere reports whether a packet can never pass. If its bucket has gone to a third node, that one may have
+// answered it before this node had the map.
+func (l *ledger) wentElsewhere(p packet) bool {
+	fate := l.fateOf(p.flow, p.opening)
+	if fate != undecided {
+		return fate == forgotten
+	}
+	return l.view.ownerOf(l.node, l.layouts.all[p.flow.layout].service, hashmode.Bucket(p.bucket)).node != l.lives.all[p.owner].node
 }
 
 // A fate is what becomes of a packet or a connection.
@@ -146,7 +156,7 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			case fate == undecided:
 				return false
 			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
-			case fate == unleased, fate == orphaned && (p.datagram || l.connections.take(p.flow, p.seq)):
+			case fate != forgotten && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
 				ids = append(ids, p.id)
 			}
 			return true

@@ -113,6 +113,38 @@ func TestANodeThatHasDiedReleasesNothingK4(t *testing.T) {
 	}
 }
 
+// A client repeats its SYN while the node has no lease. If it has given up since, each would open a connection.
+func TestARepeatedSYNPassesOnceK3(t *testing.T) {
+	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
+	syn, own := synTo(st, "n0")
+	l.follow(viewOf(st, own))
+	l.hear(syn, now)
+	syn.ID++
+	l.hear(syn, now)
+	if ids := l.release(now); len(ids) != 1 {
+		t.Errorf("released %v", ids)
+	}
+}
+
+// This node's map lags. The owner that it knows is dead already, and a third node answers the SYN.
+func TestASYNThatAThirdNodeMayHaveAnsweredNeverPassesK4(t *testing.T) {
+	st, l, now := shared(t, 3, 1), newLedger("n0", time.Second), time.Now()
+	syn, theirs := synTo(st, "n1")
+	l.follow(viewOf(st, hashmode.Set{}))
+	l.hear(syn, now)
+	later, err := st.Apply(st.Index+1, 1, cluster.Command{NodeDead: &cluster.NodeDead{
+		Node: "n1", Term: 1, Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n2"}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.follow(viewOf(later, hashmode.Set{}))
+	l.follow(viewOf(later, theirs))
+	if ids := l.release(now); len(ids) > 0 {
+		t.Errorf("released %v", ids)
+	}
+}
+
 // One of two nodes may itself be the one that is cut off.
 func TestANodeOnGuardResetsNothingK5(t *testing.T) {
 	st, l := shared(t, 2, 1), newLedger("n0", time.Second)
