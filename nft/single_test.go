@@ -51,3 +51,32 @@ func TestOnlyResetsLeaveAStandbyO2(t *testing.T) {
 		}
 	})
 }
+
+// A standby lacks the address, and IPv4 looks up no route from such a one. Rule N5 would keep the role from the node.
+func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		gateway := nfttest.ClientAddr(v6)
+		ipIn(t, w.Node, "route replace default via "+gateway.String())
+		db := nfttest.Web(v6, hashmode.Set{}, hashmode.Set{}, hashmode.Set{})
+		db.Single, db.Absent, db.Hash.Buckets, db.Hash.Mode, db.Address = true, true, 1, hashmode.SourceIP, db.Address.Next().Next()
+		self, err := p.NodeMAC(db.Interface)
+		nfttest.Must(t, err)
+		db.Relay = spec.Relay{Self: self, Unicast: true}
+		leased(t, p, 1, db)
+		all, err := spec.Addresses([]spec.Service{db})
+		nfttest.Must(t, err)
+		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); !has || err != nil {
+			t.Errorf("default route: %v, %v", has, err)
+		}
+		if state, err := p.NetworkTest().Gateway(all[0]); state == spec.GatewayNone || err != nil {
+			t.Errorf("the gateway is not asked: %v", err)
+		}
+		ipIn(t, w.Node, "route del default via "+gateway.String())
+		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); has || err != nil {
+			t.Errorf("default route after its removal: %v, %v", has, err)
+		}
+	})
+}

@@ -56,7 +56,7 @@ func (t *Tester) Gateway(a spec.Address) (state spec.GatewayState, err error) {
 // holds the lock and is in the namespace.
 func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewayState {
 	in, now := network{a.Interface, a.Addr.Is6()}, time.Now()
-	gateway, from := gatewayOn(ifi, a.Addr)
+	gateway, from := gatewayOn(ifi, a)
 	if g := w.gateways[in]; g != nil && !g.fits(ifi, gateway, from) {
 		w.forgetGateway(in)
 	}

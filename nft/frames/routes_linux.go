@@ -41,8 +41,9 @@ func remoteHost(like netip.Addr) net.IP {
 
 // replyRoute returns the route of a reply from a virtual IP on an interface to a remote client; nil if there
 // is none. A look-up follows the rules of policy routing, which a list of the main table would not.
-func replyRoute(h *netlink.Handle, from netip.Addr, index int) (*netlink.Route, error) {
-	routes, err := h.RouteGetWithOptions(remoteHost(from), &netlink.RouteGetOptions{SrcAddr: from.AsSlice(), OifIndex: vrf.Of(h, index).Index})
+func replyRoute(h *netlink.Handle, from spec.Address, index int) (*netlink.Route, error) {
+	routes, err := h.RouteGetWithOptions(remoteHost(from.Addr),
+		&netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.Of(h, index).Index})
 	for _, none := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL} { // also prohibit and blackhole
 		if errors.Is(err, none) {
 			return nil, nil
@@ -54,6 +55,26 @@ func replyRoute(h *netlink.Handle, from netip.Addr, index int) (*netlink.Route, 
 	return &routes[0], nil
 }
 
+// replySource returns the source for the look-up. IPv4 has no route from an address that the node lacks, so a standby
+// asks from another one of the interface.
+func replySource(h *netlink.Handle, from spec.Address, index int) net.IP {
+	virtual := net.IP(from.Addr.AsSlice())
+	if !from.Single() || from.Addr.Is6() {
+		return virtual
+	}
+	own, _ := h.AddrList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}, netlink.FAMILY_V4) // without any, the kernel chooses
+	var source net.IP
+	for _, a := range own {
+		if a.IP.Equal(virtual) {
+			return virtual
+		}
+		if source == nil || a.Contains(virtual) {
+			source = a.IP
+		}
+	}
+	return source
+}
+
 // HasDefaultRoute reports whether replies from a virtual IP can leave for other networks.
 func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 	err = t.taps.ns.Do(func() error {
@@ -62,7 +83,7 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 			if link, err := h.LinkByName(from.Interface); err == nil { // otherwise there is no route from its address
 				index = link.Attrs().Index
 			}
-			r, err := replyRoute(h, from.Addr, index)
+			r, err := replyRoute(h, from, index)
 			found = r != nil
 			return err
 		})
@@ -75,7 +96,7 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 
 // gatewayOn returns the gateway for replies from a virtual IP, and the node's own address towards
 // it. Both are zero if the route does not lead through the interface.
-func gatewayOn(ifi *net.Interface, virtual netip.Addr) (gateway, own netip.Addr) {
+func gatewayOn(ifi *net.Interface, virtual spec.Address) (gateway, own netip.Addr) {
 	_ = askRoutes(func(h *netlink.Handle) error { // without an answer there is no gateway
 		r, err := replyRoute(h, virtual, ifi.Index)
 		if r == nil || r.LinkIndex != ifi.Index || r.Gw == nil {
@@ -89,14 +110,14 @@ func gatewayOn(ifi *net.Interface, virtual netip.Addr) (gateway, own netip.Addr)
 		return err
 	})
 	// A request from the virtual IP would put this node's MAC into the gateway's cache.
-	if gateway, own = gateway.Unmap(), own.Unmap(); own == virtual || gateway.Is6() != virtual.Is6() {
+	if gateway, own = gateway.Unmap(), own.Unmap(); own == virtual.Addr || gateway.Is6() != virtual.Addr.Is6() {
 		return netip.Addr{}, netip.Addr{}
 	}
 	return gateway, own
 }
 
 // detour names the interface by which replies from a virtual IP leave for remote clients, unless that is its own.
-func detour(ifi *net.Interface, virtual netip.Addr) (ifname string) {
+func detour(ifi *net.Interface, virtual spec.Address) (ifname string) {
 	_ = askRoutes(func(h *netlink.Handle) error { // without an answer none is known
 		r, err := replyRoute(h, virtual, ifi.Index)
 		if r == nil || r.LinkIndex == ifi.Index {
