@@ -43,6 +43,16 @@ func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
 			pool -= pinned[node]
 		}
 	}
+	if p.service.OneActive() { // one bucket cannot be divided, and rounding would leave it where it is
+		heaviest := p.weight(slices.MaxFunc(sharers, func(a, b string) int { return cmp.Compare(p.weight(a), p.weight(b)) }))
+		for _, node := range sharers {
+			if p.weight(node) < heaviest {
+				fixed[node] = pinned[node]
+				pool -= pinned[node]
+			}
+		}
+		sharers = slices.DeleteFunc(sharers, func(node string) bool { return p.weight(node) < heaviest })
+	}
 	slices.Sort(sharers)
 	target := p.sharesByLoad(pool, sharers)
 	if target == nil {
