@@ -291,10 +291,10 @@ func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
 		return
 	}
 	names := st.ServiceNames()
-	notReady, _ := m.ready.NotReady()
+	notReady, byCheck := m.ready.NotReady()
 	t.Gauge("serving", "1 while the node can serve the service.")
 	for _, name := range names {
-		if notReady[name] != cluster.NotInNodes { // an alert would take that for a fault
+		if notReady[name] != cluster.NotInNodes && !isReplica(st, name, byCheck) { // an alert would take these for faults
 			t.SetBool(notReady[name] == "", "service", name)
 		}
 	}

@@ -49,11 +49,11 @@ func (s *site) Ready() error {
 	if silent, _ := s.Survives(); silent == "" {
 		maps.Copy(reasons, st.Nodes[s.cfg.Node].NotReady)
 	}
-	own, _ := s.ready.NotReady()
+	own, byCheck := s.ready.NotReady()
 	maps.Copy(reasons, own)
 	var all []error
 	for _, name := range st.ServiceNames() {
-		if !st.Services[name].Allows(s.cfg.Node) {
+		if !st.Services[name].Allows(s.cfg.Node) || isReplica(st, name, byCheck) {
 			continue
 		}
 		if why, found := reasons[name]; found {

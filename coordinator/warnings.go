@@ -18,10 +18,7 @@ func (n *thisNode) warnings() []warning.Warning {
 	all := n.handoff.Warnings()
 	notReady, byCheck := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		if _, standsBy := byCheck[service]; standsBy && st.Services[service].OneActive() && !st.RejectsFlows(service) {
-			continue // a replica fails the check of a primary (rule O4)
-		}
-		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) {
+		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) && !isReplica(st, service, byCheck) {
 			all = append(all, warning.Unfit(service, why))
 		}
 	}
@@ -61,4 +58,11 @@ func (n *thisNode) warnings() []warning.Warning {
 	all = append(all, n.others.Warnings(st)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
 	return append(all, n.file.differences(n.cfg.Node, st)...)
+}
+
+// isReplica reports that this node fails a check that only the active node needs to pass, and another one does (rule O4).
+// byCheck is the second result of NotReady.
+func isReplica(st *cluster.State, service string, byCheck map[string]bool) bool {
+	_, fails := byCheck[service]
+	return fails && st.Services[service].OneActive() && !st.RejectsFlows(service)
 }

@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"slices"
@@ -13,6 +15,8 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/internal/writers"
 	"earshot/e2e/lab"
+	"earshot/internal/testenv"
+	"earshot/raftstore/cluster"
 )
 
 const dbPort = 7100
@@ -125,15 +129,20 @@ func (c *oneActive) replaced(active *lab.Node, what string, do func() error) *la
 	return next
 }
 
+// has reports whether a node has the address.
+func (c *oneActive) has(n *lab.Node) bool {
+	c.t.Helper()
+	var all []net.Addr
+	c.must(n.Do(func() (err error) { all, err = net.InterfaceAddrs(); return err }))
+	return slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), c.vip.String()+"/") })
+}
+
 // holders waits until exactly these nodes have the address.
 func (c *oneActive) holders(want ...*lab.Node) {
 	c.t.Helper()
 	lab.Eventually(c.t, moveLimit, "who has the address", func() error {
 		for _, n := range c.Nodes {
-			var all []net.Addr
-			c.must(n.Do(func() (err error) { all, err = net.InterfaceAddrs(); return err }))
-			has := slices.ContainsFunc(all, func(a net.Addr) bool { return strings.HasPrefix(a.String(), c.vip.String()+"/") })
-			if has != slices.Contains(want, n) {
+			if has := c.has(n); has != slices.Contains(want, n) {
 				return fmt.Errorf("%s has it: %v", n.Name, has)
 			}
 		}
@@ -176,7 +185,7 @@ func TestOneNodeIsActiveO1O2(t *testing.T) {
 				c.reaches(n, first)
 			}
 			events := listen(t, first)
-			t.Log(command(t, first, "check", "--config", first.ConfigFile()))
+			command(t, first, "check", "--config", first.ConfigFile())
 
 			second := c.replaced(first, "out", c.does(first, "out"))
 			c.holders(second)
@@ -212,19 +221,27 @@ func TestOnlyAPrimaryIsActiveO4(t *testing.T) {
 	t.Parallel()
 	c := newOneActive(t, lab.Options{Nodes: 3}, serviceAddr)
 	n1, n3 := c.Nodes[0], c.Nodes[2]
+	n3.Config.HTTP = "127.0.0.1:7441"
 	for _, n := range c.others(n1) {
 		c.setFile(n, "primary", false)
 	}
 	if active := c.start(); active != n1 {
 		t.Fatalf("%s is active", active.Name)
 	}
-	t.Log(command(t, n3, "status"))
+	client := http.Client{Transport: &http.Transport{DialContext: n3.Dial, DisableKeepAlives: true}}
+	for path, wrong := range map[string]string{"readyz": "cannot serve", "metrics": `earshot_serving{service="db"} 0`} {
+		answer, err := client.Get("http://127.0.0.1:7441/" + path)
+		c.must(err)
+		text, _ := io.ReadAll(answer.Body)
+		if answer.Body.Close(); answer.StatusCode != http.StatusOK || strings.Contains(string(text), wrong) {
+			t.Errorf("/%s takes a replica for a fault: %s", path, answer.Status)
+		}
+	}
 	resets := c.watch.Resets()
 	c.setFile(n1, "primary", false)
 	c.holders()
 	demoted := time.Now()
 	inStatus(t, n3, "no node can serve it, so none is active", true)
-	t.Log(command(t, n3, "status"))
 	c.setFile(n3, "primary", true)
 	c.served(n1)
 	if got := c.watch.Answers().Since(demoted).Turns(); !slices.Equal(got, []string{"n3"}) || c.watch.Resets() == resets {
@@ -248,7 +265,7 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 				}
 			}
 			active := c.start()
-			for range 2 { // one of the two has the vote
+			for round := range 4 { // one of the two has the vote
 				if nodes == 2 {
 					c.must(lab.Armed(t.Context(), c.Nodes))
 				}
@@ -260,14 +277,52 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 				if got := c.watch.Answers().Since(began).Turns(); !slices.Equal(got, []string{active.Name}) || c.watch.Resets() != resets {
 					t.Errorf("during a restart %v have served, and %d connections were reset", got, c.watch.Resets()-resets)
 				}
-				next := c.replaced(active, "kill", active.Kill)
-				c.must(active.Start())
+				var next *lab.Node
+				if round < 2 {
+					next = c.replaced(active, "kill", active.Kill)
+					c.followsItsCheck(next, active)
+					c.must(active.Start())
+				} else {
+					next = c.replaced(active, "power loss", func() error { losesPower(t, c.Lab, active); return nil })
+					hasPower(t, c.Lab, active)
+				}
 				c.healthy()
 				c.holders(next)
 				active = next
 			}
 		})
 	}
+}
+
+// followsItsCheck has the last node fail its check and pass again. One that serves alone has no leader to tell.
+func (c *oneActive) followsItsCheck(last, dead *lab.Node) {
+	c.t.Helper()
+	resets := c.watch.Resets()
+	c.setFile(last, "primary", false)
+	lab.Eventually(c.t, moveLimit, last.Name+" resets its clients and gives up the address", func() error {
+		if c.has(last) || c.watch.Resets() == resets {
+			return fmt.Errorf("it has the address: %v", c.has(last))
+		}
+		return nil
+	})
+	c.setFile(last, "primary", true)
+	c.served(dead)
+}
+
+// Without that key and without a witness, a partition leaves only the voter, whichever node was active.
+func TestTwoNodesAreFencedByDefaultO5(t *testing.T) {
+	t.Parallel()
+	c := newOneActive(t, lab.Options{Nodes: 2, Apart: true}, serviceAddr)
+	c.start()
+	singleVote(t, c.Lab)
+	voter, other := leaderOf(t, c.Lab)
+	command(t, voter, "move", "db", other.Name)
+	command(t, voter, "move", "--unpin", "db")
+	c.served(voter)
+	c.holders(c.replaced(other, "partition", func() error { return c.Isolate(other) }))
+	c.must(c.Heal())
+	c.healthy()
+	c.holders(voter)
 }
 
 // Unprivileged containers may not rewrite packets, and a provider's switch port lets only the node's own addresses
@@ -282,7 +337,7 @@ func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
 				c.must(n.Port.CheckSources(vip))
 			}
 			first := c.start()
-			t.Log(command(t, first, "check", "--config", first.ConfigFile()))
+			command(t, first, "check", "--config", first.ConfigFile())
 			second := c.replaced(first, "out", c.does(first, "out"))
 			command(t, first, "in")
 			c.healthy()
@@ -296,6 +351,38 @@ func TestOneActiveNodeNeedsLittleO3(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The active node keeps its carrier and its peers, and no client reaches it.
+func TestAnActiveNodeInTheWrongVLANYields(t *testing.T) {
+	t.Parallel()
+	c := newOneActive(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
+	first := c.start()
+	c.holders(c.replaced(first, "wrong VLAN", func() error { return c.CutOffClients(first) }))
+	c.must(c.Heal())
+	c.healthy()
+}
+
+// A node that joins cannot know that the cluster has services which its kernel refuses.
+func TestAContainerLeavesEqualPeersToOthersO3(t *testing.T) {
+	t.Parallel()
+	c := newOneActive(t, lab.Options{Nodes: 1, UserNamespaces: true}, serviceAddr)
+	n := c.start()
+	rewrite := "add table arp try; add chain arp try c; add rule arp try c arp saddr ether set 02:00:00:00:00:01; delete table arp try"
+	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rewrite}})
+	if c.must(err); r.Code == 0 {
+		t.Skip("this kernel lets a user namespace rewrite packets")
+	}
+	d := cluster.Definition{
+		Name: "web", Address: netip.PrefixFrom(secondAddr, 24), Interface: "eth1", Hash: "sourceip", Buckets: 8, MAC: "01:00:5e:28:38:15", Managed: true,
+	}
+	c.must(n.API.Apply(t.Context(), []cluster.ServiceChange{{Service: d.Name, Definition: &d, Seed: 1}}))
+	inStatus(t, n, "cannot serve web: this node can only serve with active: one", true)
+	c.must(n.Stop())
+	c.must(n.Start())
+	c.must(n.AwaitReady(formLimit))
+	inStatus(t, n, "cannot serve web: this node can only serve with active: one", true)
+	c.served(nil)
 }
 
 // A running service changes to one active node and back, beside one that stays with equal peers.
@@ -318,7 +405,9 @@ func TestAServiceChangesToOneActiveNodeAndBack(t *testing.T) {
 	command(t, n1, "service", "set", "db", "active=all", "mac_mode=multicast", "--yes")
 	c.holders(c.Nodes...)
 	whole(t, c.Lab, formLimit)
-	t.Log(command(t, n1, "service", "set", "db", "active=one", "--yes"))
+	if said := command(t, n1, "service", "set", "db", "active=one", "--yes"); !strings.Contains(said, "all open connections are reset") {
+		t.Errorf("the plan says:\n%s", said)
+	}
 	c.healthy()
 	var err error
 	c.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(c.vip, dbPort))

@@ -100,6 +100,26 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 	expect("a shutdown", runs(b.Name, "standby", next.Name, "active")...)
 }
 
+// A server that does not stop must not keep the address from the next node for ever.
+func TestAMoveGoesOnAtTheHooksTimeoutR4(t *testing.T) {
+	t.Parallel()
+	c := newOneActive(t, lab.Options{Nodes: 3}, serviceAddr)
+	lines := c.withRoleHook()
+	for _, n := range c.Nodes {
+		n.Config.HookTimeout = lab.Duration(2 * time.Second)
+	}
+	a := c.start()
+	b := c.others(a)[0]
+	lines(runs(a.Name, "active", b.Name, "standby", c.others(a)[1].Name, "standby")...)
+	c.setFile(a, "hold-standby", true)
+	command(t, b, "move", "db", b.Name)
+	want := append(runs(a.Name, "standby")[:1], runs(b.Name, "active")...)
+	if got := lines(want...); !slices.Equal(got, want) {
+		t.Errorf("the hooks say %q", got)
+	}
+	inStatus(t, b, "hook on_role failed for db as standby", true)
+}
+
 func TestTheRoleHookFollowsFaultsR2R3R5(t *testing.T) {
 	t.Parallel()
 	c := newOneActive(t, lab.Options{Nodes: 3, Apart: true}, serviceAddr)
@@ -132,8 +152,5 @@ func TestTheRoleHookFollowsFaultsR2R3R5(t *testing.T) {
 	for _, n := range c.Nodes {
 		c.must(n.Flush())
 	}
-	began := time.Now()
-	active := c.start()
-	lines(runs(active.Name, "active")...)
-	t.Logf("served again after %v", time.Since(began))
+	lines(runs(c.start().Name, "active")...)
 }

@@ -130,8 +130,8 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		return ""
 	}
 	me.started = true
-	if st.Services["db"].Map.At(0).Owner != n.name || n.world.air.survive {
-		return "" // this process was stopped on its way here
+	if n.world.air.survive || st.Services["db"].Map.At(0).Owner != n.name {
+		return "" // it may claim, or was stopped on its way here
 	}
 	for _, other := range n.world.all() {
 		if o := ws.nodes[other.i]; other != n && (o.started || o.holds) && !n.world.wasDead(other, st) {

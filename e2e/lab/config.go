@@ -27,6 +27,7 @@ type Config struct {
 	// Mature and Round are text, so that "0s" can be written.
 	Mature        string             `yaml:"mature,omitempty"`
 	Round         string             `yaml:"round,omitempty"`
+	HookTimeout   Duration           `yaml:"hook_timeout,omitempty"`
 	MovesPerRound int                `yaml:"moves_per_round,omitempty"`
 	Services      map[string]Service `yaml:"services,omitempty"`
 }

@@ -32,7 +32,7 @@ func newOwner() (o owner, err error) {
 // enter has a command run in the user namespace, if there is one.
 func (o owner) enter(c Command) Command {
 	if o.user != nil && c.Path != "" {
-		user := fmt.Sprintf("--user=/proc/%d/fd/%d", os.Getpid(), o.user.Fd())
+		user := fmt.Sprintf("-U/proc/%d/fd/%d", os.Getpid(), o.user.Fd())
 		c.Path, c.Args = "nsenter", append([]string{user, "--preserve-credentials", c.Path}, c.Args...)
 	}
 	return c

@@ -146,7 +146,13 @@ func examples() map[string]spec.Ruleset {
 	pair6.Relay = pair.Relay
 	kept, kept6 := nfttest.Web(false, hashmode.Range(0, 7), hashmode.Set{}, hashmode.Range(10, 11)), nfttest.Web(true, hashmode.Range(4, 7), hashmode.Set{}, hashmode.Set{})
 	kept.Successor, kept.RepeatUDP, kept.UDPTimeout, kept6.Successor = hashmode.Range(10, 13), true, 2*time.Second, hashmode.Range(0, 1)
+	active, standby := nfttest.Unicast(false), nfttest.Unicast(true)
+	for _, s := range []*spec.Service{&active, &standby} {
+		s.Single, s.Hash.Buckets, s.Own, s.Relay.Sole = true, 1, hashmode.Range(0, 0), nil
+	}
+	standby.Own, standby.Absent, standby.Relay.Entry = hashmode.Set{}, true, false
 	return map[string]spec.Ruleset{
+		"single":   {Index: 22, Services: []spec.Service{active, standby}},
 		"keep":     {Index: 21, QueuePackets: true, KeepSYNs: 2000, Services: []spec.Service{kept, kept6}},
 		"pair":     {Index: 20, Services: []spec.Service{pair, pair6}},
 		"unicast":  {Index: 18, Services: []spec.Service{nfttest.Unicast(false), nfttest.Unicast(true)}},

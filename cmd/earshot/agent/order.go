@@ -22,7 +22,9 @@ func (n *node) stopBeforeServers(ctx context.Context) error {
 		for _, s := range n.store.Newest().Services {
 			services = append(services, s.Definition)
 		}
-		return units.Sockets(slices.DeleteFunc(services, func(d cluster.Definition) bool { return !d.Allows(n.cfg.Node) }))
+		// systemd would not stop a server for on_role while the agent, which waits for that, is ordered before it.
+		hooked := n.coordinator.RoleTime() > 0
+		return units.Sockets(slices.DeleteFunc(services, func(d cluster.Definition) bool { return !d.Allows(n.cfg.Node) || hooked && d.OneActive() }))
 	}, n.log)
 	return nil
 }

@@ -1,11 +1,14 @@
 package config
 
 import (
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
 
 	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/health"
+	"earshot/coordinator/hook"
 	"earshot/raftstore/cluster"
 )
 
@@ -42,4 +45,18 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 	d.Drain, _ = time.ParseDuration(usual("drain"))
 	d.Buckets, _ = strconv.Atoi(usual("buckets"))
 	return d
+}
+
+// StartedByRole reports whether the service's server may be one that on_role starts and stops.
+func (c Config) StartedByRole(d cluster.Definition) bool {
+	return d.OneActive() && len(c.Hooks.Commands[hook.Names()["on_role"]]) > 0
+}
+
+// refuseCheckOfVIP finds a check that would test the active node from all nodes, and could never pass without one.
+func (v value) refuseCheckOfVIP(s *service) {
+	for _, c := range s.check {
+		if host, err := netip.ParseAddr(c.Server()); err == nil && host == s.Address.Addr() && s.OneActive() {
+			v.advise("test 127.0.0.1 or "+health.ThisNode, "tests %s, but with active: one a standby does not have that address", host)
+		}
+	}
 }

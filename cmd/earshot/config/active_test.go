@@ -14,7 +14,7 @@ func TestKeysOfPeersAreErrorsBesideOneActiveNodeO6(t *testing.T) {
 	for _, rest := range []string{
 		"hash: sourceip", "prefix: 24", "buckets: 1", "mac_mode: unicast", "mac: '01:00:5e:01:02:03'", "drain: 0s", "on_fail: cut", "fallback: keep",
 		"move_when: idle", "balance: load", "local_clients: redirect", "check: 'tcp://127.0.0.1:1', fallback_check: 'tcp://127.0.0.1:2'",
-		"}, web: {address: 192.0.2.20, interface: eth9, ports: [80]",
+		"check: 'tcp://192.0.2.20:5432'", "}, web: {address: 192.0.2.20, interface: eth9, ports: [80]",
 	} {
 		if _, _, err := newLoader("f").onlyServices([]byte(db + rest + "}}")); err == nil || !strings.Contains(err.Error(), "active: one") {
 			t.Errorf("%s: %v", rest, err)

@@ -139,7 +139,7 @@ func serviceKeys() []key[service] {
 		{name: "prefer", kind: list, effect: api.AfterReload,
 			set: func(s *service, v value) { s.prefer = v.prefer(s.Buckets) }},
 		{name: "check", kind: checks, effect: api.AfterReload,
-			set: func(s *service, v value) { s.check = v.checks() }},
+			set: func(s *service, v value) { s.check = v.checks(); v.refuseCheckOfVIP(s) }},
 		{name: "fallback_check", kind: checks, effect: api.AfterReload,
 			set: func(s *service, v value) { s.fallbackCheck = v.fallbackChecks(s.check) }},
 	}...)

@@ -13,6 +13,11 @@ import (
 
 func oneActive(s api.ServiceStatus) bool { return s.Active == cluster.ActiveOne }
 
+// changesNode reports that a service is between two active nodes.
+func changesNode(s api.ServiceStatus) bool {
+	return slices.ContainsFunc(s.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping })
+}
+
 // roles writes the table of such a service. In a large cluster it sums up the standbys without news.
 func (r *statusText) roles(s api.ServiceStatus, ports string) {
 	r.line("")

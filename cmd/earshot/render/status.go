@@ -67,6 +67,8 @@ func (r *statusText) summary(warnings int) {
 		state = r.paint(red, "NO QUORUM")
 	case warnings > 0:
 		state = r.paint(yellow, Plural(warnings, "warning"))
+	case slices.ContainsFunc(r.Services, changesNode):
+		state = r.paint(yellow, "the active node changes")
 	}
 	if outage := outages[r.Cluster.Served]; outage != "" && (r.Cluster.Quorum || r.Cluster.Survivor != "") {
 		state = r.paint(red, outage) + ", " + state

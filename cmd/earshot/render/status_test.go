@@ -138,6 +138,8 @@ func TestStatusText(t *testing.T) {
 		{"out-pretty", nodeOut(), pretty},
 		{"ill", nodeIll(), plain},
 		{"refused", nodesRefuse(), plain},
+		{"one-active", withRoles(api.RoleActive, api.RoleStandby), plain},
+		{"one-active-moves", withRoles(api.RoleStopping, api.RoleStarting), plain},
 		{"leader-lost", leaderLost(), plain},
 		{"majority-lost", majorityLost(), plain},
 		{"failed", nodeFailed(), plain},

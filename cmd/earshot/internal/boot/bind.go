@@ -25,7 +25,7 @@ func (m machine) binds() (findings []spec.Finding) {
 		i := slices.IndexFunc(m.sockets, func(s units.Socket) bool {
 			return s.Address.Addr() == vip && s.Serves(d) && !s.FreeBind && !m.followsAddresses(s)
 		})
-		if i < 0 {
+		if i < 0 || m.cfg.StartedByRole(d) {
 			continue
 		}
 		why := key + " is off"

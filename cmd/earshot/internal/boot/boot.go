@@ -13,6 +13,7 @@ import (
 	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // Check looks at a node with the services of cfg.
@@ -60,7 +61,9 @@ func (m machine) units(ctx context.Context) []spec.Finding {
 	if !m.startedBy(agent) {
 		return nil
 	}
-	servers, err := m.Servers(ctx, m.sockets)
+	servers, err := m.Servers(ctx, slices.DeleteFunc(slices.Clone(m.sockets), func(s units.Socket) bool { // the boot does not start these
+		return slices.ContainsFunc(m.cfg.Services, func(d cluster.Definition) bool { return m.cfg.StartedByRole(d) && s.Serves(d) })
+	}))
 	if err != nil {
 		return unknown(err)
 	}

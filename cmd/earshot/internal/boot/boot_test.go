@@ -11,6 +11,8 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/units"
+	"earshot/coordinator/event"
+	"earshot/coordinator/hook"
 	"earshot/raftstore/cluster"
 )
 
@@ -82,11 +84,13 @@ func TestAServerThatIsBoundToTheVirtualIP(t *testing.T) {
 	for _, c := range []struct {
 		vip, bound string
 		free       bool
+		byRole     bool // on_role starts it when the address is there
 		files      files
 		want       string
 	}{
 		{vip: "192.0.2.1", bound: "0.0.0.0"},
 		{vip: "192.0.2.1", free: true},
+		{vip: "192.0.2.1", byRole: true},
 		{vip: "192.0.2.1", want: "net.ipv4.ip_nonlocal_bind is off"},
 		{vip: "2001:db8::1", files: files{v4: "1", "/etc/sysctl.d/a.conf": set}, want: "net.ipv6.ip_nonlocal_bind is off"},
 		{vip: "2001:db8::1", files: files{v6: "1", "/usr/lib/sysctl.d/a.conf": "-net/ipv6/ip_nonlocal_bind = 1"}},
@@ -106,6 +110,9 @@ func TestAServerThatIsBoundToTheVirtualIP(t *testing.T) {
 		m := machine{
 			Systemd: units.Systemd{Root: t.TempDir()}, system: true, sockets: []units.Socket{socket},
 			cfg: config.Config{Services: []cluster.Definition{{Address: netip.PrefixFrom(vip, 24)}}},
+		}
+		if c.byRole {
+			m.cfg.Services[0].Active, m.cfg.Hooks.Commands = cluster.ActiveOne, map[event.Type][]string{hook.Names()["on_role"]: {"role"}}
 		}
 		all := files{"/run/systemd/system/a": "", "/proc/1/cgroup": "0::/init.scope"}
 		maps.Copy(all, c.files)
