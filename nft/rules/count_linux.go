@@ -80,6 +80,7 @@ func reasonOf(comment string) spec.Reason {
 		{"foreign bucket", spec.Foreign},
 		{"SYN-ACK: another node's bucket", spec.Foreign},
 		{"sent from another node's bucket", spec.Foreign},
+		{"another node is active", spec.Foreign},
 		{"heard by the service's interface, too", spec.Foreign},
 		{"no lease", spec.NoLease},
 		{"inherit: ", spec.OldFlow},
