@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // keptQueue has the packets that a kernel keeps for a failover (rule K2). The lock of traffic guards it.
@@ -27,6 +28,12 @@ type failovers struct {
 type acceptance struct {
 	delivery
 	index uint64
+}
+
+// diedIn reports whether a state has the death of the node since then. It may be forgotten already.
+func (a acceptance) diedIn(st *cluster.State) bool {
+	n, known := st.Nodes[a.node.name]
+	return !known || n.Changed > a.index
 }
 
 // keep does with a packet that would be dropped what the rules of package nft do. The caller holds the lock.
@@ -58,7 +65,7 @@ func (v *traffic) opens(n *node, p packet) bool {
 	}
 	first, answered := f.first[p.flow]
 	t := v.table(n)
-	switch died := t.claims || answered && t.state.Nodes[first.node.name].Changed > first.index; {
+	switch died := t.claims || answered && first.diedIn(t.state); {
 	case !answered:
 		f.first[p.flow] = acceptance{delivery{n, time.Now()}, t.index(n)}
 	case !p.released || first.node == n:

@@ -72,7 +72,7 @@ func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
 	if p.Kind != spec.KeptDatagram {
 		l.connections.add(f, o)
 	}
-	if p.Kind != spec.KeptFastOpen {
+	if p.Kind != spec.KeptFastOpen && (own || !l.view.othersDrain(l.node, p.Service, p.Bucket)) {
 		r.packets = append(r.packets, packet{p.ID, p.Kind == spec.KeptDatagram, f, o})
 		l.mayRelease = l.mayRelease || own
 	}

@@ -145,6 +145,24 @@ func TestASYNThatAThirdNodeMayHaveAnsweredNeverPassesK4(t *testing.T) {
 	}
 }
 
+// A former owner answers until it has released the bucket. Its drain ends, and then the owner dies.
+func TestASYNThatAFormerOwnerMayHaveAnsweredNeverPassesK4(t *testing.T) {
+	st, l, now := shared(t, 3, 1), newLedger("n0", time.Second), time.Now()
+	syn, theirs := synTo(st, "n1")
+	moving, err := st.Apply(st.Index+1, 1, cluster.Command{Assign: &cluster.Assign{
+		Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n2"}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.follow(viewOf(moving, hashmode.Set{}))
+	l.hear(syn, now)
+	l.follow(viewOf(moving.WithFailed("n2"), theirs))
+	if ids := l.release(now); len(ids) > 0 {
+		t.Errorf("released %v", ids)
+	}
+}
+
 // One of two nodes may itself be the one that is cut off.
 func TestANodeOnGuardResetsNothingK5(t *testing.T) {
 	st, l := shared(t, 2, 1), newLedger("n0", time.Second)

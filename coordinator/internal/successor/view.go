@@ -2,6 +2,7 @@ package successor
 
 import (
 	"net/netip"
+	"slices"
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -51,6 +52,11 @@ func (v *view) ownerOf(self, service string, b hashmode.Bucket) life {
 		name = v.state.Services[service].Map.At(b).Owner
 	}
 	return life{name, v.state.Nodes[name].Changed}
+}
+
+// othersDrain reports whether a bucket has another former owner than this node. That one answers until its release.
+func (v *view) othersDrain(self, service string, b hashmode.Bucket) bool {
+	return slices.ContainsFunc(v.state.Services[service].Map.At(b).FormerOwners, func(former string) bool { return former != self })
 }
 
 // ended reports whether the log has the death of another node, or this one claims its buckets.
