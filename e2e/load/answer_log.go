@@ -26,6 +26,7 @@ type exchange struct {
 	firstReplies map[string]time.Time // when each node replied first
 	sequences    map[uint32]bool      // of the SYN-ACKs
 	senders      map[string]bool      // nodes that sent any frame
+	closed       bool                 // the client has sent a FIN or a RST
 }
 
 // answerLog has the questions of one client and their replies. It is not safe for concurrent use.
@@ -63,6 +64,12 @@ func (l *answerLog) addSent(f frame) {
 	switch {
 	case f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN:
 		key.id = uint64(f.sequence)
+	case f.proto == TCP && f.flags&(flagFIN|flagRST) != 0:
+		key.id = 0
+		if key.id = l.current[key]; l.exchanges[key] != nil && len(l.exchanges[key].replies) > 0 {
+			l.exchanges[key].closed = true
+		}
+		return
 	case f.proto == Datagram, f.proto == Echo && f.request:
 	default:
 		return
@@ -98,8 +105,9 @@ func (l *answerLog) addReceived(f frame, node string) {
 		return
 	}
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
-	if synAck && f.acked == uint32(key.id) && len(x.replies) == 0 {
-		return // a tickle (rule K5) does not acknowledge the SYN, so a client that still connects ignores it
+	// A tickle (rule K5) does not acknowledge the SYN. It can only reset an open connection of another node.
+	if synAck && f.acked == uint32(key.id) && (len(x.replies) == 0 || x.closed || x.replies[node] > 0) {
+		return
 	}
 	x.senders[node] = true
 	if synAck {

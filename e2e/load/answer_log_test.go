@@ -46,6 +46,12 @@ func b2u(b bool) uint64 {
 func TestSecondAnswers(t *testing.T) {
 	const synAck = flagSYN | flagACK
 	udp := asks(Datagram, 0, 1)
+	syn, taken, fin := asks(TCP, flagSYN, 1), answers("n1", TCP, synAck, 7), asks(TCP, flagFIN|flagACK, 2)
+	tickle := func(node string) frame {
+		f := answers(node, TCP, synAck, 9)
+		f.acked = 1
+		return f
+	}
 	for name, c := range map[string]struct {
 		proto                           Proto
 		frames                          []frame
@@ -72,6 +78,11 @@ func TestSecondAnswers(t *testing.T) {
 		"two asked, two told":   {Datagram, []frame{udp, asks(Datagram, 0, 2), answers("n1", Datagram, 0, 1), answers("n2", Datagram, 0, 2)}, 2, 0, 0, 0},
 		"echo answered twice":   {Echo, []frame{asks(Echo, 0, 1), answers("n1", Echo, 0, 1), answers("n2", Echo, 0, 1)}, 1, 0, 1, 0},
 		"what nobody asked for": {TCP, []frame{answers("n1", TCP, synAck, 7)}, 0, 0, 0, 0},
+
+		"tickle of a living node's connection": {TCP, []frame{syn, taken, tickle("n2")}, 1, 0, 1, 0},
+		"tickle of an own connection":          {TCP, []frame{syn, taken, tickle("n1")}, 1, 0, 0, 0},
+		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2")}, 1, 0, 0, 0},
+		"a closed connection is taken again":   {TCP, []frame{syn, taken, fin, answers("n1", TCP, synAck, 9)}, 1, 0, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			names := map[[6]byte]string{}
