@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"reflect"
 	"testing"
+	"time"
 
 	"earshot/hashmode"
 )
@@ -20,6 +21,7 @@ func TestChangedComparesEveryField(t *testing.T) {
 		reflect.TypeFor[hashmode.Set]():     hashmode.NewSet(7),
 		reflect.TypeFor[Relay]():            Relay{Self: NodeMAC{2}},
 		reflect.TypeFor[bool]():             true,
+		reflect.TypeFor[time.Duration]():    time.Second,
 	}
 	before := Ruleset{Index: 1, Services: []Service{{Name: "a"}, {Name: "b"}}}
 	if changed, ok := before.Changed(before); !ok || len(changed) > 0 {
@@ -34,7 +36,7 @@ func TestChangedComparesEveryField(t *testing.T) {
 			t.Errorf("%s has changed, and it says %v, %v", field.Name, changed, ok)
 		}
 	}
-	for _, now := range []Ruleset{{Services: before.Services, QueuePackets: true}, {Services: before.Services[:1]}} {
+	for _, now := range []Ruleset{{Services: before.Services, QueuePackets: true}, {Services: before.Services, KeepSYNs: 1}, {Services: before.Services[:1]}} {
 		if _, ok := now.Changed(before); ok {
 			t.Errorf("only buckets have changed in %+v", now)
 		}
