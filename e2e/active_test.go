@@ -269,13 +269,14 @@ func TestOneOfTwoNodesIsActiveO5(t *testing.T) {
 				if nodes == 2 {
 					c.must(lab.Armed(t.Context(), c.Nodes))
 				}
-				began, resets := time.Now(), c.watch.Resets()
+				began := time.Now()
+				c.served(nil)
 				c.must(active.Stop())
 				c.must(active.Start())
 				c.must(active.AwaitReady(formLimit))
 				c.healthy()
-				if got := c.watch.Answers().Since(began).Turns(); !slices.Equal(got, []string{active.Name}) || c.watch.Resets() != resets {
-					t.Errorf("during a restart %v have served, and %d connections were reset", got, c.watch.Resets()-resets)
+				if got := c.watch.Answers().Since(began).Turns(); !slices.Equal(got, []string{active.Name}) || c.watch.ResetsSince(began) > 0 {
+					t.Errorf("during a restart %v have served, and %d connections were reset", got, c.watch.ResetsSince(began))
 				}
 				var next *lab.Node
 				if round < 2 {

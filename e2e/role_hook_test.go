@@ -84,14 +84,14 @@ func TestTheRoleHookStopsBeforeItStartsR1R2R4(t *testing.T) {
 	expect("there and back", runs(b.Name, "standby", a.Name, "active", a.Name, "standby", b.Name, "active")...)
 
 	c.served(a)
-	resets := c.watch.Resets()
+	restarts := time.Now()
 	for n, role := range map[*lab.Node]string{a: "standby", b: "active"} {
 		c.must(n.Stop())
 		c.must(n.Start())
 		expect("a restart", runs(n.Name, role)...)
 		c.healthy()
 	}
-	if c.watch.Resets() != resets {
+	if c.watch.ResetsSince(restarts) > 0 {
 		t.Error("a restart has reset connections")
 	}
 

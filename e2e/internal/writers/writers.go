@@ -40,7 +40,7 @@ type Watch struct {
 
 	mu      sync.Mutex
 	answers Answers
-	resets  int
+	resets  []time.Time // when the request was sent that failed
 }
 
 // Start starts a server on each node. The lab's first client is the usual one, and the next ones stick to a node each.
@@ -131,7 +131,7 @@ func (w *Watch) talk(c net.Conn, a Answer, answered *atomic.Int64, replaced func
 		if err == nil {
 			w.answers = append(w.answers, a)
 		} else if w.ctx.Err() == nil {
-			w.resets++
+			w.resets = append(w.resets, a.Sent)
 		}
 		w.mu.Unlock()
 		if err != nil || lab.Wait(w.ctx, every) != nil {
@@ -154,7 +154,20 @@ func (w *Watch) Answers() Answers {
 func (w *Watch) Resets() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.resets
+	return len(w.resets)
+}
+
+// ResetsSince is how many requests have failed that were sent from a time on. It leaves out the connections of an
+// earlier failover, which learn of their end only at a retransmission, seconds later.
+func (w *Watch) ResetsSince(began time.Time) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, sent := range w.resets {
+		if !sent.Before(began) {
+			n++
+		}
+	}
+	return n
 }
 
 // Stop ends servers and clients, and returns all answers.
