@@ -313,6 +313,8 @@ func forget(w *world, n *node, length time.Duration) func() {
 		}
 		if forgotten || !shrunk {
 			n.wipe()
+		} else {
+			n.maybeForgotten.Store(true)
 		}
 		n.start()
 		w.active.Add(-1)

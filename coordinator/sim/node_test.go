@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -33,6 +34,8 @@ type node struct {
 	// shutsDown: its machine does. interrupted: it has been without a lease since, so its drain may have given up.
 	shutsDown, interrupted atomic.Bool
 	servedDB               atomic.Uint64 // the last map by which it has
+	// maybeForgotten: a forget has timed out, and may still be committed.
+	maybeForgotten atomic.Bool
 
 	mu   sync.Mutex
 	proc *process
@@ -151,6 +154,9 @@ func (n *node) supervise(ctx context.Context, p *process) {
 		return
 	}
 	n.world.log.note(n, "ended: %v", err)
+	if errors.Is(err, raftstore.ErrForgotten) && n.maybeForgotten.Swap(false) {
+		n.wipe() // the operator does what the error says
+	}
 	n.world.after(time.Second, func() {
 		if n.wants(p) {
 			n.start()
