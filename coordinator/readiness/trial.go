@@ -29,6 +29,11 @@ const noResult = "its health check gives no result in time"
 func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (t Trial) {
 	n.mu.Lock()
 	t.Fails = merged(n.handshakes, n.noRoute, n.unreachable)[d.Name]
+	// One active node needs no flooding and no relay, so that change may be the cure.
+	doubt := ""
+	if was, known := n.cfg.Store.State().Services[d.Name]; t.Fails != "" && known && !was.OneActive() && d.OneActive() {
+		doubt, t.Fails = "with equal peers, "+t.Fails, merged(n.noRoute, n.linkDown)[d.Name]
+	}
 	n.mu.Unlock()
 	n.stored.mu.Lock()
 	from := n.stored.origins.Counts(d)
@@ -42,6 +47,9 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 		t.Fails = onlyInFiles
 	default:
 		t.Fails, t.Unknown = n.tryStored(ctx, d, hasAddress)
+	}
+	if t.Fails == "" && t.Unknown == "" {
+		t.Unknown = doubt
 	}
 	return t
 }
