@@ -60,6 +60,13 @@ func (d *draft) activateOne(neighbors map[netip.Addr][]*service) {
 			}
 		}
 	}
+	for _, s := range d.services { // a sync group's script may serve both kinds
+		if s.writer == "" {
+			for _, r := range s.scripts {
+				delete(moved, remark{file: r.file, span: r.span, what: r.what})
+			}
+		}
+	}
 	// The readers have written what these scripts mean for equal peers.
 	d.notes.list = slices.DeleteFunc(d.notes.list, func(r remark) bool { return moved[remark{file: r.file, span: r.span, what: r.what}] })
 }
