@@ -282,16 +282,22 @@ func (c *campaign) rest(ctx context.Context) error {
 	return errors.Join(lab.Armed(ctx, c.Nodes), lab.Wait(ctx, 2*c.o.lease))
 }
 
-// findLoss returns an error if a command that succeeded is lost (I5).
+// findLoss returns an error if a command that succeeded is lost (I5). The status shows a pin only while its node
+// has the bucket, which may still be on its way back. A lost pin never shows again.
 func (c *campaign) findLoss(ctx context.Context) error {
-	s, err := c.status(ctx, c.Nodes[0])
-	if err != nil {
-		return err
+	var lost error
+	err := lab.Poll(ctx, wholeLimit, func() error {
+		s, err := c.status(ctx, c.Nodes[0])
+		if err != nil {
+			return err
+		}
+		lost = c.operator.lost(s)
+		return lost
+	})
+	if err != nil && lost != nil {
+		return fmt.Errorf("%w: %w", errViolation, lost)
 	}
-	if err := c.operator.lost(s); err != nil {
-		return fmt.Errorf("%w: %w", errViolation, err)
-	}
-	return nil
+	return err
 }
 
 // explain adds to an error the seed, the last faults and the ends of the logs.

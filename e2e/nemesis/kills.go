@@ -119,7 +119,6 @@ func (p *operator) count(err error, w *setting) {
 // lost returns an error if the status contradicts a command that succeeded.
 func (p *operator) lost(s api.Status) error {
 	pins := make([]string, len(p.pins))
-	var idle []string // the status shows only the pins of buckets that a node has
 	for _, v := range s.Services {
 		if v.Name != web {
 			continue
@@ -132,14 +131,10 @@ func (p *operator) lost(s api.Status) error {
 			for b := range set.All() {
 				pins[b] = n.Name
 			}
-			if n.Own == "" {
-				idle = append(idle, n.Name)
-			}
 		}
 	}
-	hidden := func(b int) bool { return pins[b] == "" && slices.ContainsFunc(idle, p.pins[b].allows) }
 	for b := range pins {
-		if w := &p.pins[b]; !w.allows(pins[b]) && !hidden(b) {
+		if w := &p.pins[b]; !w.allows(pins[b]) {
 			return fmt.Errorf("bucket %d is pinned to %q; the last success set %q, later commands tried %q:\n  %s", b, pins[b], w.sure, w.maybe, strings.Join(w.story, "\n  "))
 		}
 	}
@@ -149,9 +144,7 @@ func (p *operator) lost(s api.Status) error {
 		return fmt.Errorf("%s is %s; the last success set %q, later commands tried %q:\n  %s", last.Name, state, p.out.sure, p.out.maybe, strings.Join(p.out.story, "\n  "))
 	}
 	for b := range pins {
-		if !hidden(b) {
-			p.pins[b].found(pins[b])
-		}
+		p.pins[b].found(pins[b])
 	}
 	p.out.found(state)
 	return nil
