@@ -34,9 +34,9 @@ func PlanChange(st *cluster.State, c cluster.ServiceChange, kernel Kernel) (api.
 		p = keepShared(st, p, sharedSet(*c.Was, *c.Definition))
 	}
 	if known && c.Reseed != 0 && c.Reseed != have.Seed {
-		p, i := withChangeOf(p, have.Definition)
+		var i int
+		p, i = withChangeOf(p, have.Definition)
 		p.Changes[i].Reseed = c.Reseed
-		return judged(st, p, kernel), nil
 	}
 	return judged(st, p, kernel), nil
 }
