@@ -69,13 +69,20 @@ func (t *Table) end(all []sockets.Connection, shared addresses, translated trans
 		return 0, nil
 	}
 	local := t.localClients()
+	return t.destroy(all, translated, func(_ sockets.Connection, flow tuple) bool {
+		service, bucket, ours := shared.bucketOf(unix.IPPROTO_TCP, flow)
+		return ours && buckets[service].Has(bucket) && !local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface)
+	})
+}
+
+// destroy ends the sockets that are chosen, and counts them. flow is a socket's tuple as its client sees it.
+func (t *Table) destroy(all []sockets.Connection, translated translations, chosen func(s sockets.Connection, flow tuple) bool) (ended int, err error) {
 	for _, s := range all {
 		flow, ok := translated[endsOf(s)]
 		if !ok {
 			flow = endsOf(s)
 		}
-		service, bucket, ours := shared.bucketOf(unix.IPPROTO_TCP, flow)
-		if !ours || !buckets[service].Has(bucket) || local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface) {
+		if !chosen(s, flow) {
 			continue
 		}
 		switch err := t.ns.Do(s.Destroy); {

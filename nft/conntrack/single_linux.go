@@ -1,11 +1,6 @@
 package conntrack
 
 import (
-	"errors"
-	"fmt"
-
-	"golang.org/x/sys/unix"
-
 	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
@@ -19,19 +14,7 @@ func (t *Table) resetSingle(s spec.Service, open []sockets.Connection) (ended in
 			return 0, err
 		}
 	}
-	for _, c := range open {
-		if c.Local.Addr() != s.Address && translated[endsOf(c)].server.Addr() != s.Address {
-			continue
-		}
-		switch err := t.ns.Do(c.Destroy); {
-		case errors.Is(err, unix.ENOENT): // it has ended meanwhile
-		case errors.Is(err, unix.EOPNOTSUPP):
-			return ended, cannotReset(err)
-		case err != nil:
-			return ended, fmt.Errorf("reset connection of %s: %w", c.Peer, err)
-		default:
-			ended++
-		}
-	}
-	return ended, nil
+	return t.destroy(open, translated, func(c sockets.Connection, flow tuple) bool {
+		return c.Local.Addr() == s.Address || flow.server.Addr() == s.Address
+	})
 }
