@@ -105,8 +105,8 @@ func (l *answerLog) addReceived(f frame, node string) {
 		return
 	}
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
-	// A tickle (rule K5) does not acknowledge the SYN. It can only reset an open connection of another node.
-	if synAck && f.acked == uint32(key.id) && (len(x.replies) == 0 || x.closed || x.replies[node] > 0) {
+	// A tickle (rule K5) does not acknowledge the SYN. It does nothing to a client that still connects, or has closed.
+	if synAck && f.acked == uint32(key.id) && (len(x.replies) == 0 || x.closed) {
 		return
 	}
 	x.senders[node] = true

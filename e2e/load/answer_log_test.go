@@ -80,7 +80,7 @@ func TestSecondAnswers(t *testing.T) {
 		"what nobody asked for": {TCP, []frame{answers("n1", TCP, synAck, 7)}, 0, 0, 0, 0},
 
 		"tickle of a living node's connection": {TCP, []frame{syn, taken, tickle("n2")}, 1, 0, 1, 0},
-		"tickle of an own connection":          {TCP, []frame{syn, taken, tickle("n1")}, 1, 0, 0, 0},
+		"tickle of an own connection":          {TCP, []frame{syn, taken, tickle("n1")}, 1, 0, 1, 0},
 		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2")}, 1, 0, 0, 0},
 		"a closed connection is taken again":   {TCP, []frame{syn, taken, fin, answers("n1", TCP, synAck, 9)}, 1, 0, 1, 0},
 	} {
