@@ -144,8 +144,9 @@ func (l *ledger) expire(now time.Time) (last uint32, some bool) {
 }
 
 // release returns the packets that may pass, the oldest first. Call it while the node has a lease.
+// On guard they wait: the guard would take them for clients that the node hears now (rule S17).
 func (l *ledger) release(now time.Time) (ids []uint32) {
-	if !l.mayRelease {
+	if !l.mayRelease || l.view.guarded {
 		return nil
 	}
 	l.mayRelease = false

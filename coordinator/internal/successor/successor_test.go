@@ -196,3 +196,19 @@ func TestConnectionsAreLimited(t *testing.T) {
 		t.Error("a recent connection is not taken once, and by its own SYN alone")
 	}
 }
+
+// The guard would take a released SYN for a client that is heard now, and end although the node is cut off.
+func TestANodeOnGuardReleasesNothingK4(t *testing.T) {
+	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
+	syn, _ := synTo(st, "n1")
+	l.follow(viewOf(st, hashmode.Set{}))
+	l.hear(syn, now)
+	for _, guarded := range []bool{true, false} {
+		v := viewOf(st, hashmode.Range(0, 1023))
+		v.claim, v.guarded = true, guarded
+		l.follow(v)
+		if ids := l.release(now); (len(ids) == 0) != guarded {
+			t.Errorf("on guard %v: %v", guarded, ids)
+		}
+	}
+}
