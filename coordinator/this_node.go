@@ -110,6 +110,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		n.handshakes = handshake.New(handshake.Config{
 			Node: cfg.Node, State: servedStore{store, n}.State, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
 			Answers: n.Answers, Alone: n.Alone, Peers: peers, Log: log,
+			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
 		})
 	}
 	n.addWatchers()

@@ -198,3 +198,17 @@ func TestWhoKeepsAskingH7(t *testing.T) {
 		}
 	}
 }
+
+func TestReleasedSYNsAreNoSamplesH1(t *testing.T) {
+	var r replays
+	all := samples{}
+	for i, c := range []struct {
+		released uint64
+		samples  int
+	}{{0, 1}, {12, 1}, {12, 1}, {12, 2}} {
+		syn := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: client(1, i), Server: netip.AddrPortFrom(vip, 80)}}
+		if r.leaveOut(all, all.sight(time.Now(), []spec.Sighting{syn}), c.released); len(all) != c.samples {
+			t.Errorf("step %d: %d samples, want %d", i, len(all), c.samples)
+		}
+	}
+}

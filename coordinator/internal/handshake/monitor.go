@@ -33,8 +33,10 @@ type Config struct {
 	Ready     Readiness
 	// Answers reports that the node has a lease, and Alone that the other one of two does not run.
 	Answers, Alone func() bool
-	Peers          protocol.Peers
-	Log            *slog.Logger
+	// Released counts the kept packets that the node has let pass (rule K4).
+	Released func() uint64
+	Peers    protocol.Peers
+	Log      *slog.Logger
 }
 
 // Network is the kernel and the clients' segment.
@@ -86,6 +88,7 @@ type Monitor struct {
 	// Only Run uses these.
 	samples samples
 	stepped time.Time
+	replays replays
 	given   map[string]string // to the readiness
 	work    sync.WaitGroup
 }
@@ -123,6 +126,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		sightings, questions = nil, nil
 	}
 	fresh := m.samples.sight(now, sightings)
+	m.replays.leaveOut(m.samples, fresh, m.Released())
 	ended := m.lookUp(now)
 	notReady, _ := m.Ready.NotReady()
 	alone := m.Alone()

@@ -92,3 +92,20 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step) (e
 	}
 	return ended
 }
+
+// replays keeps released SYNs out of the samples. Their clients reset a handshake that the dead node has completed,
+// which says nothing about this one (rule H1).
+type replays struct {
+	count  uint64
+	recent bool // the count rose in the last step, perhaps before the kernel had the packets
+}
+
+// leaveOut drops the fresh samples of a step in which the count has risen, and those of the next one.
+func (r *replays) leaveOut(all samples, fresh []spec.Sighting, count uint64) {
+	if rose := count != r.count; rose || r.recent {
+		for _, seen := range fresh {
+			delete(all, seen.Flow)
+		}
+		r.count, r.recent = count, rose
+	}
+}
