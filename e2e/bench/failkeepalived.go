@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"earshot/e2e/bench/process"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 
@@ -125,15 +126,39 @@ func hasShared(device string) (bool, error) {
 
 // kill first ends the process that speaks VRRP, because its parent would start it again.
 func (s *vrrpSite) kill(n *lab.Node) error {
-	text, err := os.ReadFile(n.Path("vrrp.pid"))
-	if err != nil {
-		return err
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	pid, err := vrrpProcess(n)
 	if err != nil {
 		return err
 	}
 	return errors.Join(unix.Kill(pid, unix.SIGKILL), s.running[n.Name].Kill(), s.servers.Stop(n))
+}
+
+func vrrpProcess(n *lab.Node) (pid int, err error) {
+	text, err := os.ReadFile(n.Path("vrrp.pid"))
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(strings.TrimSpace(string(text)))
+}
+
+// taken is what each node's keepalived has taken since its start: the parent, and the child that speaks VRRP.
+func (s *vrrpSite) taken() (all []process.Usage, err error) {
+	for _, n := range s.Nodes {
+		pid, err := vrrpProcess(n)
+		if err != nil {
+			return nil, err
+		}
+		child, childErr := process.UsageOf(pid)
+		parent, err := process.UsageOf(s.running[n.Name].Pid())
+		if err := errors.Join(childErr, err); err != nil {
+			return nil, fmt.Errorf("keepalived of %s: %w", n.Name, err)
+		}
+		all = append(all, process.Usage{
+			At: child.At, CPU: child.CPU + parent.CPU, Threads: child.Threads + parent.Threads, RSS: child.RSS + parent.RSS,
+			PSS: child.PSS + parent.PSS, Switches: child.Switches + parent.Switches, Written: child.Written + parent.Written,
+		})
+	}
+	return all, nil
 }
 
 // forget removes the shared address.

@@ -33,6 +33,7 @@ const (
 	wayNothing     = "no rules"
 	wayConntrack   = "connection tracking alone"
 	wayEarshot     = "Earshot"
+	wayNoKeeping   = "Earshot, keep_syns: 0"
 	wayAgent       = "Earshot while its agent listens"
 	wayCard        = "Earshot, frames of a card"
 	wayXDP         = "the same with xdp: true"
@@ -46,6 +47,7 @@ const (
 	frameDevice = "eth1"
 	frameSeed   = 0x6ea45407
 	framePort   = 80
+	frameBudget = 2000 // the default of keep_syns
 )
 
 // frameWay is a node with one kind of rules.
@@ -55,6 +57,7 @@ type frameWay struct {
 	rules    func(context.Context, *lab.Namespace) error
 	to       []netip.AddrPort  // the servers of the clients
 	services []specpkg.Service // of Earshot
+	keepSYNs int               // its budget
 	card     bool              // the frames come as from a network card
 	// owns reports whether the node answers a client. Without it, all frames are of each kind.
 	owns  func(from, to netip.AddrPort) bool
@@ -81,6 +84,7 @@ func frameWays() []*frameWay {
 		{name: wayXDPDrop, card: true, rules: byXDP(xdpDrop), to: one, kinds: foreign},
 		{name: wayIngressDrop, rules: dropAtIngress, to: one, kinds: foreign},
 		earshotWay(wayEarshot, 1, 1),
+		withoutKeeping(earshotWay(wayNoKeeping, 1, 1)),
 		withAgent(earshotWay(wayAgent, 1, 1)),
 		ofCard(earshotWay(wayCard, 1, 1), false),
 		ofCard(earshotWay(wayXDP, 1, 1), true),
@@ -98,13 +102,17 @@ func frameWays() []*frameWay {
 // earshotWay has services, each with an address and ports of its own.
 func earshotWay(name string, services, ports int) *frameWay {
 	spec := hashmode.Spec{Mode: hashmode.SourceIPSourcePort, Buckets: buckets, Seed: frameSeed}
-	own := thirdOf(spec.Buckets)
-	w := &frameWay{name: name, base: wayIngressDrop, owns: func(from, _ netip.AddrPort) bool { return own.Has(spec.Bucket(from, framePort)) }}
+	own := thirdOf(spec.Buckets, 0)
+	w := &frameWay{
+		name: name, base: wayIngressDrop, keepSYNs: frameBudget,
+		owns: func(from, _ netip.AddrPort) bool { return own.Has(spec.Bucket(from, framePort)) },
+	}
 	var all []specpkg.Service
 	mac, _ := net.ParseMAC(clusterMAC)
 	for addr := shared; len(all) < services; addr = addr.Next() {
 		s := specpkg.Service{
 			Name: fmt.Sprint(service, len(all)), Address: addr, Interface: frameDevice, MAC: mac, Hash: spec, Own: own,
+			Successor: thirdOf(spec.Buckets, 1),
 		}
 		for port := uint16(framePort); len(s.Ports) < ports; port++ {
 			s.Ports = append(s.Ports, specpkg.Port{Protocol: specpkg.TCP, Number: port})
@@ -113,6 +121,11 @@ func earshotWay(name string, services, ports int) *frameWay {
 		all = append(all, s)
 	}
 	w.rules, w.services = w.earshotRules(false), all
+	return w
+}
+
+func withoutKeeping(w *frameWay) *frameWay {
+	w.keepSYNs = 0
 	return w
 }
 
@@ -143,9 +156,9 @@ func ofCard(w *frameWay, xdp bool) *frameWay {
 	return w
 }
 
-func thirdOf(buckets int) hashmode.Set {
+func thirdOf(buckets, first int) hashmode.Set {
 	var s hashmode.Set
-	for b := 0; b < buckets; b += frameNodes {
+	for b := first; b < buckets; b += frameNodes {
 		s.Add(hashmode.Bucket(b))
 	}
 	return s
@@ -195,7 +208,8 @@ func (w *frameWay) earshotRules(xdp bool) func(context.Context, *lab.Namespace) 
 			if xdp {
 				w.plane.UseXDP()
 			}
-			err = errors.Join(w.plane.Apply(specpkg.Ruleset{Index: 1, Services: w.services}), w.renewLease())
+			rs := specpkg.Ruleset{Index: 1, Services: w.services, QueuePackets: w.keepSYNs > 0, KeepSYNs: w.keepSYNs}
+			err = errors.Join(w.plane.Apply(rs), w.renewLease())
 			if !xdp || err != nil {
 				return err
 			}

@@ -24,14 +24,14 @@ const (
 	// leaders still commit for some seconds that nodes are reliable.
 	restFor     = 3 * time.Second
 	idleRestFor = 15 * time.Second
-	idleLimit   = 10 * time.Minute
+	idleLimit   = 12 * time.Minute
 )
 
 func idlePart() part {
 	return part{
 		name:    "idle",
-		doc:     "what an agent without traffic takes, beside the latest release",
-		prepare: needLatestRelease,
+		doc:     "what an agent without traffic takes, beside the latest release and keepalived",
+		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log) },
 		run:     measureIdle,
 		limit:   func(options) time.Duration { return idleLimit },
 	}
@@ -43,6 +43,13 @@ type idleState struct {
 	env             []string // of the agents
 	scraped         bool     // metrics are read once in each span
 	leader, follows spent
+}
+
+func (s *idleState) of(leader bool) *spent {
+	if leader {
+		return &s.leader
+	}
+	return &s.follows
 }
 
 // spent is what agents took while they led, or while they did not.
@@ -91,7 +98,45 @@ func measureIdle(ctx context.Context, r *environment) (t table, err error) {
 	if err := measure(r, pages, &idleState{name: "with metrics that are read", scraped: true}); err != nil {
 		return t, err
 	}
-	return idleTable(all)
+	vrrp, err := r.idleKeepalived(ctx)
+	if err != nil && !errors.Is(err, errNoKeepalived) {
+		return t, fmt.Errorf("keepalived: %w", err)
+	}
+	if vrrp != nil {
+		return idleTable(append(all, vrrp))
+	}
+	t, err = idleTable(all)
+	t.Notes = append(t.Notes, "SKIPPED: keepalived is not installed, so there is no comparison with it.")
+	return t, err
+}
+
+// idleKeepalived counts the master as the leader.
+func (r *environment) idleKeepalived(ctx context.Context) (_ *idleState, err error) {
+	s, err := r.vrrpSite(nodes, 0, quickAdvert)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	if err := s.settle(ctx); err != nil {
+		return nil, err
+	}
+	before, err := s.taken()
+	if err := errors.Join(err, lab.Wait(ctx, idleRounds*idleSpan)); err != nil {
+		return nil, err
+	}
+	after, err := s.taken()
+	if err != nil {
+		return nil, err
+	}
+	master, err := s.master()
+	if err != nil {
+		return nil, err
+	}
+	state := &idleState{name: fmt.Sprintf("keepalived, adverts every %v", quickAdvert)}
+	for i, n := range s.Nodes {
+		state.of(n == master).add(before[i], after[i])
+	}
+	return state, nil
 }
 
 func (c *cluster) measureIdle(ctx context.Context, s *idleState) error {
@@ -162,11 +207,7 @@ func (c *cluster) measureRound(ctx context.Context, s *idleState) error {
 		return nil
 	}
 	for i, n := range c.Nodes {
-		if n.Name == leader {
-			s.leader.add(before[i], after[i])
-		} else {
-			s.follows.add(before[i], after[i])
-		}
+		s.of(n.Name == leader).add(before[i], after[i])
 	}
 	return nil
 }
@@ -182,6 +223,7 @@ func idleTable(all []*idleState) (table, error) {
 		Notes: []string{
 			fmt.Sprintf("%d nodes, one service of %d buckets, lease %v; each row is over %v.", nodes, buckets, lease, idleRounds*idleSpan),
 			fmt.Sprintf("Metrics are read every %v.", idleSpan),
+			"keepalived is its two processes together. Its master counts as the leader.",
 			"PSS divides the pages that the agents share on this machine. On a machine of its own, an agent needs the RSS.",
 		},
 	}
