@@ -26,10 +26,12 @@ const mostHeard = 500
 // own large transactions. The generation tells whether another program has written meanwhile.
 func (t *Tables) commit(have, want contents, rules bool, transact func() error) error {
 	var away *listener
+	var before uint32
 	if differences(have, want) > mostHeard {
 		away = t.listener.Load()
 	}
 	if away != nil {
+		before = t.generation() // what came earlier was heard
 		_ = away.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
 	}
 	err := transact()
@@ -40,25 +42,34 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 		return err
 	}
 	// It may have failed because of what another program has written meanwhile.
-	t.committed(err == nil && (rules || !have.equal(want)))
-	if away != nil && t.seen == 0 {
+	changes, now := err == nil && (rules || !have.equal(want)), t.generation()
+	t.seen = undisturbed(t.seen, now, changes) // with 0, the next Read reads everything
+	if away != nil && undisturbed(before, now, changes) == 0 {
 		away.missed()
 	}
 	return err
 }
 
-// committed follows the generation of the rules over a transaction of ours, which the kernel does not
-// count if it changes nothing. If another process has written meanwhile, the next Read reads everything.
-func (t *Tables) committed(changes bool) {
-	if changes && t.seen != 0 {
-		t.seen++
+// undisturbed returns the generation now if only a transaction of ours has come since the one before, and otherwise 0.
+// The kernel does not count one that changes nothing.
+func undisturbed(before, now uint32, changes bool) uint32 {
+	want := before
+	if changes {
+		want++
 	}
+	if before == 0 || now != want {
+		return 0
+	}
+	return now
+}
+
+// generation is that of the kernel's rules, or 0.
+func (t *Tables) generation() (id uint32) {
 	_ = t.conn.Read(func(*nftables.Conn) error {
-		if t.lists.Generation() != t.seen {
-			t.seen = 0
-		}
+		id = t.lists.Generation()
 		return nil
 	})
+	return id
 }
 
 // rewrite writes the rules anew. rs and by are those of the tables.

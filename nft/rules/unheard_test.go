@@ -32,6 +32,9 @@ func TestLargeChangesGoUnheard(t *testing.T) {
 		nfttest.Must(t, err)
 		t.Cleanup(func() { nfttest.Must(t, others.CloseLasting()) })
 	})
+	// What was written before the change has been heard. To compare all rules for it would delay a handoff.
+	others.AddTable(&nftables.Table{Name: "earlier", Family: nftables.TableFamilyINet})
+	nfttest.Must(t, others.Flush())
 	missed := 0
 	stop, err := tables.Listen(socket, func() { missed++ })
 	nfttest.Must(t, err)
