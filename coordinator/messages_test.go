@@ -21,6 +21,7 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathProbe, protocol.Probe{}),
 		formattest.Line(t, protocol.PathProbe+" answer", protocol.ProbeAnswer{}),
 		formattest.Line(t, protocol.PathApplied, protocol.AppliedNews{}),
+		formattest.Line(t, protocol.PathStatus, protocol.StatusRequest{}),
 		formattest.Line(t, protocol.PathStatus+" answer", api.Status{}),
 		formattest.Line(t, protocol.PathFlows+" answer", protocol.FlowsAnswer{}),
 		formattest.Line(t, protocol.PathFlowOwner, protocol.FlowOwnerRequest{}),

@@ -38,11 +38,11 @@ func (s *server) peerAPI() http.Handler {
 	mux.Handle("POST "+protocol.PathForget, api.ServeChange(s.tooOldToLead, func(ctx context.Context, r protocol.ForgetRequest) (struct{}, error) {
 		return struct{}{}, s.leader.Forget(ctx, r.Node)
 	}))
-	mux.Handle("POST "+protocol.PathStatus, api.Serve(func(ctx context.Context, _ struct{}) (api.Status, error) {
+	mux.Handle("POST "+protocol.PathStatus, api.Serve(func(ctx context.Context, r protocol.StatusRequest) (api.Status, error) {
 		if !s.store.Leadership().Self {
 			return api.Status{}, protocol.ErrNotLeader
 		}
-		return s.reporter.LeaderStatus(ctx), nil
+		return s.reporterFor(r.NoFlows).LeaderStatus(ctx), nil
 	}))
 	mux.Handle("POST "+pathSummary, api.Serve(s.summary()))
 	mux.Handle("POST "+protocol.PathFlows, api.Serve(func(context.Context, struct{}) (protocol.FlowsAnswer, error) {

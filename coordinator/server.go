@@ -39,11 +39,13 @@ var errNoFile = errors.New("this agent has no config file to read again")
 // controlAPI answers commands on the control socket.
 func (s *server) controlAPI() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /v1/status", api.Serve(func(ctx context.Context, _ struct{}) (api.Status, error) {
-		ctx, cancel := context.WithTimeout(ctx, commandTimeout)
-		defer cancel()
-		return s.reporter.Status(ctx), nil
-	}))
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
+		api.Serve(func(ctx context.Context, _ struct{}) (api.Status, error) {
+			ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+			defer cancel()
+			return s.reporterFor(r.URL.Query().Get("flows") == "false").Status(ctx), nil
+		})(w, r)
+	})
 	mux.HandleFunc("GET /v1/which", func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		api.Serve(func(ctx context.Context, _ struct{}) (api.Which, error) {

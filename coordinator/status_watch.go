@@ -29,7 +29,7 @@ func (c *Coordinator) WatchStatus(ctx context.Context, show func(api.Status)) {
 	changed, cancel := c.node.store.Changed()
 	defer cancel()
 	peers := &summaryPeers{Peers: c.node.peers}
-	reporter := withoutFlows(c.server.reporter)
+	reporter := c.server.reporterFor(true)
 	reporter.Client = leader.NewClient(c.node.leader, peers)
 	for settling := true; ; {
 		peers.costly = false
@@ -85,29 +85,13 @@ func (s *server) summary() func(context.Context, struct{}) (api.Status, error) {
 			return api.Status{}, protocol.ErrNotLeader
 		}
 		if time.Since(made) > summaryPace/2 {
-			last = withoutFlows(s.reporter).LeaderStatus(context.WithoutCancel(ctx))
+			last = s.reporterFor(true).LeaderStatus(context.WithoutCancel(ctx))
 			last.Services, made = nil, time.Now()
 		}
 		return last, nil
 	}
 }
 
-// withoutFlows returns a reporter that has no node count its flows, which reads all of connection tracking.
-func withoutFlows(r status.Reporter) status.Reporter {
-	r.Node, r.Peers = noFlows{Node: r.Node}, noFlows{Peers: r.Peers}
-	return r
-}
-
-type noFlows struct {
-	status.Node
-	protocol.Peers
-}
-
-func (noFlows) Flows() (protocol.FlowsAnswer, error) { return protocol.FlowsAnswer{}, nil }
-
-func (n noFlows) Call(ctx context.Context, address, path string, request, answer any) error {
-	if path == protocol.PathFlows {
-		return nil
-	}
-	return n.Peers.Call(ctx, address, path, request, answer)
+func (s *server) reporterFor(noFlows bool) status.Reporter {
+	return status.Reporter{Config: s.reporter.Config, NoFlows: noFlows}
 }

@@ -3,6 +3,9 @@ package coordinator
 import (
 	"context"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,6 +62,35 @@ func TestWatchingTheStatusIsCheap(t *testing.T) {
 				if count > most[path] || shown < most[pathSummary]/2 {
 					t.Errorf("old leader %v: shown %d times, and asked %v", old, shown, peers.asked)
 				}
+			}
+		}
+	})
+}
+
+// A status without flows waits for no count, whether a command or another node asks for it.
+func TestAStatusWithoutFlows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := perform(t, 3, 30, plan.Damping{})
+		defer p.stop()
+		time.Sleep(time.Second)
+		const countTime = 300 * time.Millisecond
+		p.kernel.SetCountTime(countTime)
+		control, peer := p.c.server.controlAPI(), p.c.server.peerAPI()
+		for _, c := range []struct {
+			routes               http.Handler
+			method, target, body string
+			counts               bool
+		}{
+			{control, http.MethodGet, "/v1/status?flows=false", "", false},
+			{control, http.MethodGet, "/v1/status", "", true},
+			{peer, http.MethodPost, protocol.PathStatus, `{"no_flows":true}`, false},
+			{peer, http.MethodPost, protocol.PathStatus, `{}`, true},
+		} {
+			time.Sleep(time.Minute) // the last count gets old
+			answer, began := httptest.NewRecorder(), time.Now()
+			c.routes.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), c.method, c.target, strings.NewReader(c.body)))
+			if took := time.Since(began); took >= countTime != c.counts || !strings.Contains(answer.Body.String(), `"services":[{`) {
+				t.Errorf("%s %s took %v: %s", c.target, c.body, took, answer.Body)
 			}
 		}
 	})

@@ -25,7 +25,7 @@ share of the clients again. Open flows stay on their nodes.`,
 			return err
 		}
 		fmt.Fprintf(a.stdout, "%s is in\n", node)
-		s, _ := c.Status(cmd.Context()) // without it there is nothing to add
+		s, _ := c.StatusWithoutFlows(cmd.Context()) // without it there is nothing to add
 		if slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() }) {
 			fmt.Fprintf(a.stdout, "note: %s is down, and gets clients when its agent runs\n", node)
 			return nil

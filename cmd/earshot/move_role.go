@@ -18,7 +18,7 @@ const rolePatience = 10 * time.Second
 
 // moveRole makes a node the active one of a service. Without a node it takes the pin away.
 func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string) error {
-	s, err := c.Status(ctx)
+	s, err := c.StatusWithoutFlows(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string)
 func (a *app) awaitRole(ctx context.Context, c *api.Client, service, node string) error {
 	began, told := time.Now(), false
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
-		s, _ := c.Status(ctx) // an election may be under way
+		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
 		v, _ := serviceIn(s, service)
 		if v.ActiveNode == node {
 			return nil

@@ -35,9 +35,13 @@ watching. "earshot in" brings the node back.`,
 			return err
 		}
 		fmt.Fprintf(a.stdout, "%s is out\n", node)
-		warned := false
+		// The buckets move in this moment, and a count of flows would delay the SYNs that wait.
+		ask, warned := c.StatusWithoutFlows, false
+		if wait {
+			ask = c.Status
+		}
 		status := func(ctx context.Context) (api.Status, error) {
-			s, err := c.Status(ctx)
+			s, err := ask(ctx)
 			for _, service := range s.Services {
 				if !warned && render.OnlyFailing(s, service, node) {
 					fmt.Fprintf(a.stderr, "warning: no other node is ready for %s, so its clients fail; `earshot in %s` brings the node back\n", service.Name, node)

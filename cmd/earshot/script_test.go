@@ -58,7 +58,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 // startAgent starts a fake agent at the script's socket, which answers with files of the
 // script. "agent STATUS.json..." gives the next status at each request, and then always the
 // last one. While there is a file refuse.json, it refuses all other requests with it. It
-// writes the requests to a file of that name.
+// writes the requests to a file of that name, and makes the file counted at a status with flows.
 func startAgent(ts *testscript.TestScript, _ bool, args []string) {
 	a := &scriptAgent{dir: ts.Getenv("WORK"), statuses: args}
 	listener, err := net.Listen("unix", ts.Getenv(config.EnvSocket))
@@ -82,9 +82,12 @@ type scriptAgent struct {
 
 func (a *scriptAgent) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
+		if r.URL.Query().Get("flows") != "false" {
+			_ = os.WriteFile(filepath.Join(a.dir, "counted"), nil, 0o600)
+		}
 		a.file(w, a.statuses[0])
 		if len(a.statuses) > 1 {
 			a.statuses = a.statuses[1:]

@@ -64,6 +64,12 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return ask[Status](ctx, c, http.MethodGet, "/v1/status", nil)
 }
 
+// StatusWithoutFlows is Status with all numbers of flows left at 0, so that no node lists conntrack for it. An agent of
+// 0.3.0 or earlier counts all the same.
+func (c *Client) StatusWithoutFlows(ctx context.Context) (Status, error) {
+	return ask[Status](ctx, c, http.MethodGet, "/v1/status?flows=false", nil)
+}
+
 // Which asks which node answers a client, "192.0.2.7" or "192.0.2.7:4711". The port of the service,
 // "tcp/443", is needed only if the hash mode has it and the service has several ports.
 func (c *Client) Which(ctx context.Context, service, client, port string) (Which, error) {

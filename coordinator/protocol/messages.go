@@ -184,6 +184,11 @@ type FlowList struct {
 	Flows []byte `json:"flows,omitempty"`
 }
 
+// StatusRequest asks the leader for the status. A leader of 0.3.0 or earlier has the flows counted in any case.
+type StatusRequest struct {
+	NoFlows bool `json:"no_flows,omitempty"`
+}
+
 // FlowsAnswer has a node's flows, by service.
 type FlowsAnswer struct {
 	Services map[string]FlowsOf `json:"services"`

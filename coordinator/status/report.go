@@ -62,7 +62,11 @@ type Node interface {
 }
 
 // Reporter finds out how the cluster is.
-type Reporter struct{ Config }
+type Reporter struct {
+	Config
+	// NoFlows has no node count its flows, which reads all of conntrack.
+	NoFlows bool
+}
 
 // flowsTimeout is how long a status waits for the nodes to count their flows.
 const flowsTimeout = time.Second
@@ -75,7 +79,7 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 	asking, cancel := context.WithTimeout(ctx, flowsTimeout+max(2*r.Timing.Lease, time.Second))
 	defer cancel()
 	var s api.Status
-	err := r.Client.Ask(asking, protocol.PathStatus, struct{}{}, &s, func() error {
+	err := r.Client.Ask(asking, protocol.PathStatus, protocol.StatusRequest{NoFlows: r.NoFlows}, &s, func() error {
 		s = r.LeaderStatus(ctx)
 		return nil
 	})
@@ -154,6 +158,9 @@ func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
 // flows asks every node with a lease for its flows, by node and service. Nodes that do not answer
 // in time have nil.
 func (r Reporter) flows(ctx context.Context, nodes map[string]leader.NodeReport) map[string]map[string]protocol.FlowsOf {
+	if r.NoFlows {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, flowsTimeout)
 	defer cancel()
 	st := r.Store.State()

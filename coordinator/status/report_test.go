@@ -29,7 +29,7 @@ func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
 		}
 		log := slog.New(slog.DiscardHandler)
 		none := leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: cluster.NewState()}, Log: log})
-		r := Reporter{Config{
+		r := Reporter{Config: Config{
 			Name: "a", Timing: timing, Node: &slowNode{}, Store: started{still{h.State}}, Progress: protocol.NewProgressBoard(),
 			Leader: none, Client: leader.NewClient(none, nil), Log: log,
 		}}
