@@ -118,9 +118,15 @@ func (c *cluster) even(s api.Status) error {
 	if err := c.shared(s, nil); err != nil {
 		return err
 	}
-	for _, n := range s.Services[0].Nodes {
-		if n.Drain != "" {
-			return fmt.Errorf("%s drains %s", n.Name, n.Drain)
+	return noDrains(s)
+}
+
+func noDrains(s api.Status) error {
+	for _, v := range s.Services {
+		for _, n := range v.Nodes {
+			if n.Drain != "" {
+				return fmt.Errorf("%s drains %s", n.Name, n.Drain)
+			}
 		}
 	}
 	return nil

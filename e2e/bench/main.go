@@ -164,7 +164,8 @@ type part struct {
 // and add it here.
 func parts() []part {
 	return []part{startPart(), idlePart(), firewallPart(), framesPart(), relayPart(), throughputPart(), nflogPart(), unicastPart(),
-		failoverPart(), connectsPart(), keepingPart(), entryPart(), crashPart(), pairPart(), disksPart(), cutOffPart(), activePart(), movesPart(), scalePart(), sizesPart()}
+		failoverPart(), connectsPart(), keepingPart(), entryPart(), crashPart(), pairPart(), disksPart(), cutOffPart(), activePart(), movesPart(),
+		handoffPart(), scalePart(), sizesPart()}
 }
 
 // choose returns the parts with these names, or all parts if there are no names.
