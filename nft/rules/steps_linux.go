@@ -31,7 +31,7 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 		away = t.listener.Load()
 	}
 	if away != nil {
-		before = t.generation() // what came earlier was heard
+		before = t.generation()                           // what came earlier was heard
 		_ = away.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
 	}
 	err := transact()
