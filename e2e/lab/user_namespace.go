@@ -33,7 +33,7 @@ func newOwner() (o owner, err error) {
 func (o owner) enter(c Command) Command {
 	if o.user != nil && c.Path != "" {
 		user := fmt.Sprintf("-U/proc/%d/fd/%d", os.Getpid(), o.user.Fd())
-		c.Path, c.Args = "nsenter", append([]string{user, "--preserve-credentials", c.Path}, c.Args...)
+		c.Path, c.Args = "nsenter", append([]string{user, "--preserve-credentials", "--", c.Path}, c.Args...)
 	}
 	return c
 }
