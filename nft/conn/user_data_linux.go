@@ -31,6 +31,14 @@ func (t *NFTables) TransactWith(userData map[string][]byte, fill func(c *nftable
 			messages[i].Data = AppendAttribute(m.Data, unix.NFTA_SET_USERDATA, data...)
 		}
 	}
+	return t.sendBatch(messages)
+}
+
+// AwaitCommit waits until a transaction that another program has begun is complete. An empty
+// transaction takes the same lock in the kernel, and does not raise the generation.
+func (t *NFTables) AwaitCommit() error { return t.sendBatch(nil) }
+
+func (t *NFTables) sendBatch(messages []netlink.Message) error {
 	messages = slices.Concat([]netlink.Message{batchMark(unix.NFNL_MSG_BATCH_BEGIN)}, messages, []netlink.Message{batchMark(unix.NFNL_MSG_BATCH_END)})
 	return t.Read(func(*nftables.Conn) error { return exchange(t.socket, messages, t.timeout) })
 }

@@ -31,7 +31,10 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 		away = t.listener.Load()
 	}
 	if away != nil {
-		before = t.generation()                           // what came earlier was heard
+		// A commit raises the generation first, and sends its messages last.
+		if before = t.generation(); t.conn.AwaitCommit() != nil {
+			before = 0
+		}
 		_ = away.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
 	}
 	err := transact()

@@ -1,7 +1,10 @@
 package rules
 
 import (
+	"errors"
+	"runtime"
 	"testing"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -12,10 +15,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// The agent does not listen to its own large transactions. It learns all the same if another program
-// has written meanwhile.
-func TestLargeChangesGoUnheard(t *testing.T) {
-	t.Parallel()
+// besideOthers returns tables with a large service, a socket to listen on, and the connection of another program.
+func besideOthers(t *testing.T) (*Tables, spec.Service, *netlink.Conn, *nftables.Conn) {
+	t.Helper()
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
@@ -32,6 +34,14 @@ func TestLargeChangesGoUnheard(t *testing.T) {
 		nfttest.Must(t, err)
 		t.Cleanup(func() { nfttest.Must(t, others.CloseLasting()) })
 	})
+	return tables, s, socket, others
+}
+
+// The agent does not listen to its own large transactions. It learns all the same if another program
+// has written meanwhile.
+func TestLargeChangesGoUnheard(t *testing.T) {
+	t.Parallel()
+	tables, s, socket, others := besideOthers(t)
 	// What was written before the change has been heard. To compare all rules for it would delay a handoff.
 	others.AddTable(&nftables.Table{Name: "earlier", Family: nftables.TableFamilyINet})
 	nfttest.Must(t, others.Flush())
@@ -77,5 +87,43 @@ func TestLargeChangesGoUnheard(t *testing.T) {
 	})
 	if err == nil || missed != 2 {
 		t.Errorf("told %d times in all, although the tables are gone (%v)", missed, err)
+	}
+}
+
+// The kernel raises the generation first, and sends its messages at the end of a commit. A large change
+// that begins in between must not leave the other program's write unnoticed.
+func TestACommitUnderWayIsHeard(t *testing.T) {
+	t.Parallel()
+	tables, s, socket, others := besideOthers(t)
+	table := others.AddTable(&nftables.Table{Name: "theirs", Family: nftables.TableFamilyINet})
+	set := &nftables.Set{Table: table, Name: "ports", KeyType: nftables.TypeInetService}
+	nfttest.Must(t, others.AddSet(set, nil))
+	for high := range byte(100) {
+		var ports []nftables.SetElement
+		for low := range byte(200) {
+			ports = append(ports, nftables.SetElement{Key: []byte{high, low}})
+		}
+		nfttest.Must(t, others.SetAddElements(set, ports))
+		nfttest.Must(t, others.Flush())
+	}
+	missed := false
+	stop, err := tables.Listen(socket, func() { missed = true })
+	nfttest.Must(t, err)
+	defer stop()
+
+	before, done := tables.generation(), make(chan error, 1)
+	others.FlushSet(set) // a message about each element makes this commit long
+	go func() { done <- others.Flush() }()
+	for tables.generation() == before && len(done) == 0 {
+		runtime.Gosched()
+	}
+	s.Own = hashmode.Range(0, 2*mostHeard-1)
+	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
+	nfttest.Must(t, <-done)
+
+	nfttest.Must(t, socket.SetReadDeadline(time.Now().Add(5*time.Second)))
+	// An overflow of the socket has the agent compare its rules, too.
+	if _, err := socket.Receive(); err != nil && !errors.Is(err, unix.ENOBUFS) && !missed {
+		t.Errorf("the other program's write went unnoticed: %v", err)
 	}
 }
