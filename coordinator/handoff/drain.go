@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/absence"
+	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -120,7 +121,15 @@ func (d *drainer) flowsLost(st *cluster.State, service string) bool {
 	self := st.Nodes[d.Node]
 	why, notReady := self.NotReady[service]
 	fails := notReady && why != cluster.NotInNodes && !absence.Planned(why)
-	return self.DropFlows || fails && st.Services[service].OnFail == cluster.OnFailCut || d.Readiness.FlowsLost(service)
+	return self.DropFlows || fails && st.Services[service].OnFail == cluster.OnFailCut ||
+		d.Readiness.FlowsLost(service) && !d.mayBeRepaired(service)
+}
+
+// mayBeRepaired reports that the node counts as unreachable, but has released buckets only a moment ago. If its port
+// was repaired just before, they have new connections, and the segment test is about to say so (rule N8).
+func (d *drainer) mayBeRepaired(service string) bool {
+	since, released := d.Readiness.UnreachableSince(service), d.progress.lastRelease()
+	return !since.IsZero() && time.Since(released) < segment.RepairTime(d.Timing.Lease, released.Sub(since))
 }
 
 // giveUp ends the drains whose flows are lost, or get no time at all, without counting these.

@@ -237,6 +237,13 @@ func (n *Node) Unreachable(service string) bool {
 	return n.unreachable[service] != ""
 }
 
+// UnreachableSince is when that began, or zero.
+func (n *Node) UnreachableSince(service string) time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.since[service]
+}
+
 // FlowsLost reports that the node's flows of the service are lost: none of their packets has
 // reached it for some time, or will reach it any more.
 func (n *Node) FlowsLost(service string) bool {

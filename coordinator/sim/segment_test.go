@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -222,4 +223,37 @@ func TestALeaderThatHasNotReadItsLogIsNotHealthy(t *testing.T) {
 			w.checker.fail("healthy, and no client is served: %+v", s)
 		}
 	})
+}
+
+// Hung disks delay the move away from a node that is cut off. Its port is repaired just before, so it accepts
+// connections while it still counts as cut off. The check of I3 in traffic.follow sees if it gives one up.
+func TestARepairBeforeALateMoveCostsNoConnectionN8(t *testing.T) {
+	type schedule struct {
+		fault func(*world, *node, time.Duration) func()
+		lasts time.Duration
+	}
+	const short, long = 2500 * time.Millisecond, 5100 * time.Millisecond
+	for _, s := range testenv.Repeats(schedule{filtered, short}, schedule{wrongVLAN, long}, schedule{sendsNothing, short}, schedule{sendsNothing, long}) {
+		withServers(t, unchanged, func(w *world) {
+			w.checker.expect("several faults", 0)
+			n := w.followers()[0]
+			buckets := w.owned(n)
+			var resumes []func()
+			for _, each := range w.all() {
+				resumes = append(resumes, each.disk.stall())
+			}
+			repair := s.fault(w, n, 0)
+			time.Sleep(s.lasts)
+			n.kernel.takeTime(15 * time.Millisecond) // so the repair comes between the move and the release
+			for _, resume := range resumes {
+				resume()
+			}
+			w.within(5*time.Second, "the move", func() bool {
+				return !n.running().store.State().Services["web"].Map.Any(func(s cluster.Slot) bool { return s.Owner == n.name })
+			})
+			repair()
+			w.connect(buckets, 3*time.Second)
+			time.Sleep(3 * time.Second)
+		})
+	}
 }

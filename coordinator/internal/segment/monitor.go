@@ -7,7 +7,7 @@
 // one node asks the gateway for all, because they may be cut off together.
 //
 // A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
-// and the status warns. docs/protocol.md has the rules N1 to N7, and U10.
+// and the status warns. docs/protocol.md has the rules N1 to N8, and U10.
 package segment
 
 import (
@@ -169,6 +169,16 @@ func (p pace) slow() time.Duration { return 5 * p.interval }
 
 // stale is the age at which a report is dropped.
 func (p pace) stale() time.Duration { return 3 * p.slow() }
+
+// RepairTime is how long a node may take to notice the end of a fault of some age: a beacon, the peer's
+// report of it, and the next decision.
+func RepairTime(lease, age time.Duration) time.Duration {
+	p := paceOf(lease)
+	if age < quickCalls*p.interval {
+		return 3 * p.interval
+	}
+	return 3*p.interval + p.slow()
+}
 
 // minSent is how many beacons in a row must be lost. At 1 % loss that happens once in 10^8 windows.
 const minSent = 4
