@@ -18,6 +18,8 @@ import (
 const (
 	connectRate = 300 // a second, and as many datagrams
 	idleCount   = 60
+	// connectRuns does not follow -runs: a rare slow connect shows only in many power losses.
+	connectRuns = 20
 	// Connects count from connectsBefore the power loss until connectsAfter it.
 	connectsBefore = 700 * time.Millisecond
 	connectsAfter  = 1300 * time.Millisecond
@@ -29,7 +31,7 @@ func connectsPart() part {
 		doc:     "what new connections, idle ones and DNS queries feel of a power loss",
 		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log) },
 		run:     measureConnects,
-		limit:   func(o options) time.Duration { return time.Duration(o.runs+1) * failoverLimit },
+		limit:   func(options) time.Duration { return connectRuns * failoverLimit },
 	}
 }
 
@@ -114,7 +116,7 @@ func (r *environment) feelEarshot(ctx context.Context, f *feeling, count int, su
 }
 
 func (r *environment) feelOften(ctx context.Context, f *feeling, s failoverSite, leader func(run int) bool, ready func() error) error {
-	for run := range r.runs {
+	for run := range connectRuns {
 		if err := errors.Join(s.settle(ctx), ready()); err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	leases "earshot/coordinator/lease"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -159,8 +161,16 @@ func (r *environment) flood(ctx context.Context) (_ []figure, err error) {
 	if err != nil {
 		return nil, err
 	}
-	sent, err := spoof(ctx, c.Clients[0], floodRate, floodSpan, nfttest.Packet{To: netip.AddrPortFrom(shared, 80), Protocol: nfttest.TCP, Flags: nfttest.SYN})
-	if err != nil {
+	// A sender's thread carries each frame through all nodes, so one alone may not reach the rate.
+	var senders errgroup.Group
+	var sent [2]int
+	for i := range sent {
+		senders.Go(func() (err error) {
+			sent[i], err = spoof(ctx, c.Clients[0], byte(i), floodRate/len(sent))
+			return err
+		})
+	}
+	if err := senders.Wait(); err != nil {
 		return nil, err
 	}
 	after, err := c.taken()
@@ -173,7 +183,7 @@ func (r *environment) flood(ctx context.Context) (_ []figure, err error) {
 		cpu = max(cpu, figure(100*(after[i].CPU-before[i].CPU).Seconds()/after[i].At.Sub(before[i].At).Seconds()))
 		memory = max(memory, mebibytes(after[i].RSS)-mebibytes(before[i].RSS))
 	}
-	return []figure{figure(float64(sent) / floodSpan.Seconds()), lost, cpu, memory}, nil
+	return []figure{figure(float64(sent[0]+sent[1]) / floodSpan.Seconds()), lost, cpu, memory}, nil
 }
 
 // drainDNS is the time that `earshot out --wait` takes while queries come.
@@ -214,8 +224,8 @@ func (r *environment) drainDNS(ctx context.Context, short bool) (took time.Durat
 	return took, errors.Join(err, stopErr)
 }
 
-// spoof sends a packet at a rate, each time from another address and port. The nodes have no route to these.
-func spoof(ctx context.Context, from *lab.Client, rate int, span time.Duration, p nfttest.Packet) (sent int, err error) {
+// spoof sends SYNs at a rate for floodSpan, each from another address and port. The nodes have no route to these.
+func spoof(ctx context.Context, from *lab.Client, sender byte, rate int) (sent int, err error) {
 	var injector *load.Injector
 	if err := from.Do(func() (err error) {
 		injector, err = load.NewInjector(from.Port.Device)
@@ -224,11 +234,12 @@ func spoof(ctx context.Context, from *lab.Client, rate int, span time.Duration, 
 		return 0, err
 	}
 	defer injector.Close()
+	p := nfttest.Packet{To: netip.AddrPortFrom(shared, 80), Protocol: nfttest.TCP, Flags: nfttest.SYN}
 	frames := make([][]byte, rate/1000)
-	for began := time.Now(); time.Since(began) < span; sent += len(frames) {
+	for began := time.Now(); time.Since(began) < floodSpan; sent += len(frames) {
 		for i := range frames {
 			n := uint32(sent + i)
-			p.From = netip.AddrPortFrom(netip.AddrFrom4([4]byte{198, 18, byte(n >> 8), byte(n)}), uint16(1024+n>>16))
+			p.From = netip.AddrPortFrom(netip.AddrFrom4([4]byte{198, 18 + sender, byte(n >> 8), byte(n)}), uint16(1024+n>>16))
 			frames[i] = append(load.CardHeader(false), p.Frames(from.Port.MAC, spec.DefaultMAC(shared))[0]...)
 		}
 		due := began.Add(time.Duration(sent) * time.Second / time.Duration(rate))

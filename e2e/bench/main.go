@@ -81,7 +81,7 @@ func parse(args []string, w io.Writer) (options, error) {
 	flags.StringVar(&o.bin, "bin", "", "the earshot `program`; it is built from this module by default")
 	flags.StringVar(&o.dir, "dir", "/var/tmp", "`directory` on the disk that the nodes' data is to lie on")
 	flags.BoolVar(&o.json, "json", false, "print one JSON object instead of tables")
-	flags.IntVar(&o.runs, "runs", defaultRuns, "how often each thing happens in the failover, connects, entry, crash, pair, disks, cutoff and active parts")
+	flags.IntVar(&o.runs, "runs", defaultRuns, "how often each thing happens in the failover, entry, crash, pair, disks, cutoff and active parts")
 	flags.Usage = func() {
 		fmt.Fprintln(w, "usage: bench [flags] [part ...]\n\nparts (default: all):")
 		for _, p := range parts() {
