@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"maps"
 	"math/rand/v2"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vishvananda/netlink"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
@@ -67,6 +70,29 @@ func TestANodeWhoseClientsFailGivesThemUp(t *testing.T) {
 		s.yields(run, name, s.Nodes[1])
 	}
 	neverGaveUp(t, s.Nodes[0], s.Nodes[2])
+}
+
+// A firewall's reload may flush conntrack. The handshakes before it have completed all the same.
+func TestAFlushOfConntrackMovesNoBucketH1(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	const rate = 90 // each node's sample is full
+	s := newRoutedSite(t, lab.Options{Nodes: 3}, web("sourceip-sourceport", "tcp/80"))
+	client := s.Clients[0]
+	run, err := load.Start(client.Namespace, load.Plan{
+		Kind: load.HTTP, Target: netip.AddrPortFrom(s.vip, webPort), Sources: client.SourceList(12), Rate: rate,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = run.Stop() }()
+	flush := func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) }
+	for range 3 {
+		if err := errors.Join(s.Nodes[1].Do(flush), run.AwaitMore(4*rate, moveLimit)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	neverGaveUp(t, s.Nodes...)
 }
 
 // Test handshakes take another way in each of these.

@@ -142,6 +142,22 @@ func TestWhatASampleCountsForH1(t *testing.T) {
 	}
 }
 
+func TestAnEntryThatHasGoneIsNoDropH1(t *testing.T) {
+	for _, c := range []struct{ first, second, want spec.Step }{
+		{spec.StepComplete, spec.StepDropped, spec.StepComplete},
+		{spec.StepNoReply, spec.StepDropped, spec.StepNoReply}, // a datagram that asks for no reply
+		{spec.StepDropped, spec.StepComplete, spec.StepComplete},
+		{spec.StepDropped, spec.StepDropped, spec.StepDropped},
+	} {
+		all, flows := samples{}, []spec.Flow{{Protocol: spec.UDP, Client: client(1, 0), Server: netip.AddrPortFrom(vip, 53)}}
+		all.sight(epoch, []spec.Sighting{{Flow: flows[0]}})
+		all.judge(epoch, flows, []spec.Step{c.first})
+		if got := all.judge(epoch.Add(patience), flows, []spec.Step{c.second}); len(got) != 1 || got[0].step != c.want {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
 func TestWhichPortsGetATestHandshake(t *testing.T) {
 	ftp := newService(spec.Service{Ports: []spec.Port{{Protocol: spec.TCP, Number: 2121}, {Protocol: spec.TCP, Number: 40000, Last: 40100}}}, &address{})
 	all := newService(spec.Service{}, &address{})

@@ -15,10 +15,11 @@ const patience = 1200 * time.Millisecond
 type sample struct {
 	began    time.Time
 	refusal  spec.Step
-	repeated bool // its SYN
-	due      bool // for a look into conntrack before its time is over
-	told     bool // its result
-	final    bool // which no later packet changes
+	found    spec.Step // in conntrack
+	repeated bool      // its SYN
+	due      bool      // for a look into conntrack before its time is over
+	told     bool      // its result
+	final    bool      // which no later packet changes
 }
 
 // A result says how the handshake of a sample has ended.
@@ -72,7 +73,11 @@ func (all samples) due(now time.Time) (flows []spec.Flow) {
 func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step) (ended []result) {
 	for i, f := range flows {
 		s := all[f]
-		r := result{Flow: f, began: s.began, step: steps[i], proven: s.repeated}
+		// An entry that has gone since the last look was flushed or has expired. Its packet was not dropped.
+		if s.found == "" || steps[i] != spec.StepDropped {
+			s.found = steps[i]
+		}
+		r := result{Flow: f, began: s.began, step: s.found, proven: s.repeated}
 		late := now.Sub(s.began) >= patience
 		switch s.due = false; {
 		case r.step == spec.StepComplete && s.refusal == spec.StepNoACK:
