@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -109,8 +110,11 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 	if port != (switchPort{blocked: port.blocked, smallMTU: port.smallMTU}) || w.checker.leaseLeft(p.node.i) == 0 {
 		return all
 	}
-	if s.steps == nil || len(s.steps) > 1000 {
+	if s.steps == nil {
 		s.steps = map[spec.Flow]spec.Step{}
+	}
+	if len(s.steps) > 1000 { // the newest ones will still be looked up
+		maps.DeleteFunc(s.steps, func(f spec.Flow, _ spec.Step) bool { return s.serial-f.Client.Port() > 500 })
 	}
 	st, open := p.store.State(), w.checker.mask(p.node.i)
 	total := h.rate + h.flood + h.scan

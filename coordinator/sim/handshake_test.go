@@ -232,7 +232,8 @@ func TestFloodsScansAndLossMoveNothingH1H2(t *testing.T) {
 					w.checker.fail("the verdict is %s: %q", s.Cluster.Served, s.Warnings)
 				}
 				w.handshakes.change(func(h *handshakes) {
-					if h.wholes > 7*len(w.all()) { // each is a line in a server's log
+					// Each is a line in a server's log. A pause that doubles from 10 s allows six, and a node has two servers.
+					if h.wholes > 6*2*len(w.all()) {
 						w.checker.fail("%d whole test handshakes", h.wholes)
 					}
 				})
