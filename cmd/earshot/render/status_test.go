@@ -8,6 +8,7 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 )
 
@@ -69,6 +70,17 @@ func nodeIll() api.Status {
 	s.Nodes[2].Problems = []string{"cannot serve web: " + why}
 	s.Services[1].Nodes[2].Unfit = why
 	s.Warnings = []string{"n3: " + s.Nodes[2].Problems[0]}
+	return s
+}
+
+// inTheManual is the example of operations.md, which explains every column.
+func inTheManual() api.Status {
+	s := nodeIll()
+	web := s.Services[1].Nodes
+	web[1].Waiting, web[2].Drain, web[2].Flows = "", "", 0
+	for i, rate := range []float64{12, 14, 0} {
+		web[i].Inherit, web[i].Traffic = "", &protocol.Rates{Connections: rate}
+	}
 	return s
 }
 
@@ -137,6 +149,7 @@ func TestStatusText(t *testing.T) {
 		{"out", nodeOut(), plain},
 		{"out-pretty", nodeOut(), pretty},
 		{"ill", nodeIll(), plain},
+		{"manual", inTheManual(), plain},
 		{"refused", nodesRefuse(), plain},
 		{"one-active", withRoles(api.RoleActive, api.RoleStandby), plain},
 		{"one-active-moves", withRoles(api.RoleStopping, api.RoleStarting), plain},
