@@ -42,7 +42,8 @@ func FailedStep(step spec.Step) string {
 // node on which it does not.
 func Handshakes(reports []Report) (findings []Finding) {
 	type tested struct {
-		node string
+		node     string
+		filtered bool
 		Handshake
 	}
 	var ports [][2]string
@@ -53,7 +54,7 @@ func Handshakes(reports []Report) (findings []Finding) {
 			if results[key] == nil {
 				ports = append(ports, key)
 			}
-			results[key] = append(results[key], tested{r.Node, h})
+			results[key] = append(results[key], tested{r.Node, r.filtered(h), h})
 		}
 	}
 	for _, key := range ports {
@@ -68,12 +69,22 @@ func Handshakes(reports []Report) (findings []Finding) {
 				What: fmt.Sprintf("%s: another node completes a handshake with each node (%s)", key[1], strings.Join(passed, ", "))})
 		}
 		for _, h := range results[key] {
-			if h.Step != spec.StepComplete && (h.Named || len(passed) > 0) { // a port that is closed everywhere is none of the service
+			if h.Step != spec.StepComplete && !h.filtered && (h.Named || len(passed) > 0) { // a port that is closed everywhere is none of the service
 				findings = append(findings, h.finding(h.node, len(passed) > 0))
 			}
 		}
 	}
 	return findings
+}
+
+// filtered reports that the switch does not deliver the cluster MAC from the handshake's client. That has a finding
+// of its own, and advice on firewalls would mislead.
+func (r Report) filtered(h Handshake) bool {
+	return slices.ContainsFunc(r.Heard, func(heard spec.TestResult) bool {
+		frames := heard.From[h.From]
+		return frames.Broadcast > 0 && frames.Cluster == 0 && r.relayOf(heard.Address) == nil &&
+			slices.Contains(strings.Split(heard.Service, ", "), h.Service)
+	})
 }
 
 func (h Handshake) finding(node string, passesElsewhere bool) Finding {

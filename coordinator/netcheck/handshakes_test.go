@@ -43,3 +43,25 @@ func TestWhatAFailedHandshakeMeans(t *testing.T) {
 		}
 	}
 }
+
+func TestAFilteredClusterMACIsNoFaultOfAFirewall(t *testing.T) {
+	for _, c := range []struct {
+		services string
+		frames   spec.TestCounts
+		findings int
+	}{
+		{"echo, web", spec.TestCounts{Broadcast: 3}, 0},
+		{"echo, web", spec.TestCounts{Broadcast: 3, Cluster: 3}, 1},
+		{"echo, web", spec.TestCounts{}, 1}, // a firewall may drop the test frames, too
+		{"web2", spec.TestCounts{Broadcast: 3}, 1},
+	} {
+		got := Handshakes([]Report{{
+			Node:       "n1",
+			Heard:      []spec.TestResult{{Service: c.services, From: map[string]spec.TestCounts{"n2": c.frames}}},
+			Handshakes: []Handshake{{Service: "web", From: "n2", Step: spec.StepNoReply, Named: true, Serves: true}},
+		}})
+		if len(got) != c.findings {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
