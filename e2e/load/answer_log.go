@@ -235,13 +235,19 @@ func (v Answers) Waited(limit time.Duration) string {
 		quantile(v.Waits, 0.5), quantile(v.Waits, 0.99), quantile(v.Waits, 1), late, limit)
 }
 
-// nodeFor is the one node that answered the newest question of these ports.
+// nodeFor is the one node that answered the newest question of these ports. A successor's SYN-ACK only
+// resets what the dead node has accepted (rule K4).
 func (l *answerLog) nodeFor(proto Proto, client, server netip.AddrPort) (string, bool) {
 	key := questionKey{proto: proto, client: client, server: server}
 	key.id = l.current[key]
 	x := l.exchanges[key]
-	if x == nil || len(x.replies) != 1 {
+	if x == nil || len(x.replies) != 1 && !(proto == TCP && l.afterDeaths(x)) {
 		return "", false
 	}
-	return join(x.replies), true
+	return x.repliers()[0], true
+}
+
+// repliers are the nodes that replied, the earliest first.
+func (x *exchange) repliers() []string {
+	return slices.SortedFunc(maps.Keys(x.firstReplies), func(a, b string) int { return x.firstReplies[a].Compare(x.firstReplies[b]) })
 }

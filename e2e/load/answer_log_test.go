@@ -149,6 +149,9 @@ func TestASecondSYNACKNeedsADeath(t *testing.T) {
 		if v := l.answers(TCP); v.AfterDeath != want || len(v.Twice) != 1-want {
 			t.Errorf("with the log %q: %+v", log, v)
 		}
+		if who, _ := l.nodeFor(TCP, first.dst, first.src); who != []string{"", "n1"}[want] {
+			t.Errorf("with the log %q the connection is that of %q", log, who)
+		}
 	}
 }
 

@@ -240,6 +240,7 @@ func (w *Capture) Refuses(node string, refuses bool) error {
 }
 
 // Answerer is the node that answered a client's question, found by its MAC. For ICMP, ports are 0.
+// It knows the deaths up to the last call of Answers.
 func (w *Capture) Answerer(proto Proto, client, server netip.AddrPort) (string, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"maps"
 	"regexp"
 	"slices"
 	"time"
@@ -46,7 +45,7 @@ func (d deaths) between(node string, from, to time.Time) bool {
 
 // afterDeaths reports whether each node that answered a SYN did so once, and after the death of the one before (rule K4).
 func (l *answerLog) afterDeaths(x *exchange) bool {
-	nodes := slices.SortedFunc(maps.Keys(x.firstReplies), func(a, b string) int { return x.firstReplies[a].Compare(x.firstReplies[b]) })
+	nodes := x.repliers()
 	for i := 1; i < len(nodes); i++ {
 		dead, from, to := nodes[i-1], x.firstReplies[nodes[i-1]], x.firstReplies[nodes[i]]
 		if !l.declared.between(dead, from, to) && !l.claimed.between(dead, from, to.Add(claimLogged)) {
