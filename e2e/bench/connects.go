@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
@@ -162,7 +164,13 @@ func (f *feeling) powerLoss(ctx context.Context, s failoverSite, n *lab.Node) er
 	stopping.Wait()
 	f.add(records[0].Since(began.Add(-connectsBefore)), records[1].Since(began.Add(-connectsBefore)))
 	f.addIdle(idle, n.Name, began)
-	return errors.Join(errs[0], errs[1], s.forget(n), n.Port.Replug(), s.start(n))
+	return errors.Join(errs[0], errs[1], s.forget(n), forgetFlows(ctx, n), n.Port.Replug(), s.start(n))
+}
+
+// forgetFlows does what a reboot would. A later drain would wait for the idle connections that the node had.
+func forgetFlows(ctx context.Context, n *lab.Node) error {
+	return errors.Join(command(ctx, n.Namespace, "ss", "", "--kill", "--tcp", "src", shared.String()),
+		n.Do(func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) }))
 }
 
 func (f *feeling) add(connections, datagrams load.Records) {
