@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -143,6 +144,27 @@ func TestAFormerOwnerIsASuccessorK2(t *testing.T) {
 			w.checker.fail("K2: %d of %d SYNs were not answered", lost, len(calls))
 		}
 		w.resetExactly(append(old, calls...), next)
+	})
+}
+
+// At a death, a draining bucket goes back to its former owner. After the drain it may go to another node, which must
+// know the connections from the time of the drain.
+func TestConnectionsFromTheTimeOfADrainAreResetK1K5(t *testing.T) {
+	withSuccessors(t, 3, func(w *world) {
+		heir, former, dead := w.all()[0], w.all()[1], w.all()[2]
+		bucket := slices.Collect(w.owned(former).All())[0]
+		w.connect(hashmode.NewSet(bucket), 5*time.Second)
+		w.operator.pin(w.leader(), int(bucket), dead)
+		time.Sleep(3 * time.Second)
+		idle, draining := w.callAll("web", hashmode.NewSet(bucket), plain), w.draining(former)
+		w.within(time.Minute, "the end of the drain", func() bool { return w.draining(former).Empty() })
+		time.Sleep(4 * w.timing.Lease)
+		losesPower(dead)
+		time.Sleep(4 * w.timing.Lease)
+		if !draining.Has(bucket) || !w.owned(heir).Has(bucket) || w.unanswered(idle) > 0 {
+			w.checker.fail("the script did not work: %s drained %v, and %s has %v", former.name, draining, heir.name, w.owned(heir))
+		}
+		w.resetExactly(idle, dead)
 	})
 }
 

@@ -118,6 +118,24 @@ func (s *State) WithFailed(node string) *State {
 	return c
 }
 
+// Drained returns the state as if all drains had ended, or nil if there is none.
+func (s *State) Drained() *State {
+	var drained *State
+	for name, v := range s.Services {
+		if !v.Map.Any(func(slot Slot) bool { return len(slot.FormerOwners) > 0 }) {
+			continue
+		}
+		if drained == nil {
+			drained = s.clone()
+		}
+		drained.editSlots(name, v.Map.Buckets(), func(slot Slot) Slot {
+			slot.FormerOwners = nil
+			return slot
+		})
+	}
+	return drained
+}
+
 // Recovered returns the state of a cluster that goes on with one surviving node. The other nodes
 // stay, without their server ids, until the leader declares them dead.
 func (s *State) Recovered(survivor, id, address string) *State {

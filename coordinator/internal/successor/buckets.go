@@ -34,6 +34,17 @@ func bucketsOf(st *cluster.State, node string, rest func(took time.Duration)) bu
 	if !st.Nodes[node].In() {
 		return all
 	}
+	all.addInherited(st, node, rest)
+	// A draining bucket would go back to its former owner, but its new connections outlast the drain. So the node
+	// that is the successor afterwards must hear them, too.
+	if later := st.Drained(); later != nil {
+		all.addInherited(later, node, rest)
+	}
+	return all
+}
+
+// addInherited adds what the plans for the deaths of the others give a node.
+func (b buckets) addInherited(st *cluster.State, node string, rest func(took time.Duration)) {
 	for name, n := range st.Nodes {
 		if name == node || n.Failed || n.Witness {
 			continue
@@ -49,11 +60,10 @@ func bucketsOf(st *cluster.State, node string, rest func(took time.Duration)) bu
 			set, _ := hashmode.ParseSet(m.Buckets, hashmode.MaxBuckets) // the plan wrote the text
 			// A plan also moves buckets that are about to move anyway.
 			if set = v.Map.Where(set, func(slot cluster.Slot) bool { return slot.Owner == name }); !set.Empty() {
-				all[layoutOf(v)] = all[layoutOf(v)].Union(set)
+				b[layoutOf(v)] = b[layoutOf(v)].Union(set)
 			}
 		}
 	}
-	return all
 }
 
 // towards returns buckets between these and the wanted ones, which differ from these by up to so many.
