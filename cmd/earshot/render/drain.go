@@ -36,7 +36,14 @@ type DrainWatch struct {
 
 	shown string // the last line; without the times if lines stay
 	most  int    // the highest number of flows
-	left  remaining
+	// stakes has, by service, the last look before the drain timeout. Later looks may still show its flows, or not.
+	stakes map[string]stake
+}
+
+// A stake is the flows that a drain drops unless they finish before its timeout.
+type stake struct {
+	flows   int
+	timeout time.Time
 }
 
 // Run returns nil when the node has nothing left.
@@ -54,6 +61,9 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 		var left remaining
 		if err == nil {
 			left, err = remainingOf(s, d.Node)
+		}
+		if err == nil {
+			d.count(left)
 		}
 		switch {
 		case errors.Is(err, errGone), err != nil && time.Now().After(patience):
@@ -78,7 +88,6 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 			return nil
 		case err == nil:
 			patience = time.Now().Add(drainPatience)
-			d.most, d.left = max(d.most, left.flows), left
 			d.show(strings.Join(left.services, "; "), strings.Join(left.times, ", "))
 		}
 		select {
@@ -88,8 +97,22 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 	}
 }
 
+// count takes in a look. What a timeout has dropped stays.
+func (d *DrainWatch) count(left remaining) {
+	for service, before := range d.stakes {
+		if !time.Now().Before(before.timeout) {
+			left.stakes[service] = before
+		}
+	}
+	d.most, d.stakes = max(d.most, left.flows), left.stakes
+}
+
 // fate says what happened to the flows.
 func (d *DrainWatch) fate(s api.Status) string {
+	dropped := 0
+	for _, at := range d.stakes {
+		dropped += at.flows
+	}
 	switch {
 	case d.most == 0 && slices.ContainsFunc(s.Services, oneActive): // connections were reset, perhaps before the first look
 		return "it is active for no service"
@@ -97,9 +120,8 @@ func (d *DrainWatch) fate(s api.Status) string {
 		return "it had no flows"
 	case d.Dropped:
 		return Plural(d.most, "flow") + " dropped"
-	case d.left.flows > 0 && d.left.limit > 0 && d.left.limit < 2*drainInterval:
-		finished := Plural(d.most-d.left.flows, "flow")
-		return fmt.Sprintf("%s finished, %d dropped at the drain timeout", finished, d.left.flows)
+	case dropped > 0:
+		return fmt.Sprintf("%s finished, %d dropped at the drain timeout", Plural(max(d.most-dropped, 0), "flow"), dropped)
 	}
 	return Plural(d.most, "flow") + " finished, none dropped"
 }
@@ -132,10 +154,10 @@ var errGone = errors.New("cannot drain")
 
 // remaining is what a node still has.
 type remaining struct {
-	services []string      // in words
-	times    []string      // in words
-	flows    int           // of all services that drain
-	limit    time.Duration // until the last drain ends
+	services []string // in words
+	times    []string // in words
+	flows    int      // of all services that drain
+	stakes   map[string]stake
 }
 
 // remainingOf returns what a node that is out still has.
@@ -151,8 +173,8 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 	case s.Nodes[i].State == api.StateIn: // or this agent has not heard of the command yet
 		return remaining{}, fmt.Errorf("%s is in: somebody has brought it back", node)
 	}
-	var r remaining
-	var oldest int64
+	r := remaining{stakes: map[string]stake{}}
+	var oldest, limit int64
 	for _, service := range s.Services {
 		for _, n := range service.Nodes {
 			text := describeShare(n)
@@ -168,15 +190,17 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 				continue
 			}
 			r.flows += n.Flows + n.Closing
-			r.limit = max(r.limit, time.Duration(n.DrainLeftMS)*time.Millisecond)
-			oldest = max(oldest, n.OldestMS)
+			oldest, limit = max(oldest, n.OldestMS), max(limit, n.DrainLeftMS)
+			if n.DrainLeftMS > 0 {
+				r.stakes[service.Name] = stake{n.Flows + n.Closing, time.Now().Add(time.Duration(n.DrainLeftMS) * time.Millisecond)}
+			}
 		}
 	}
 	if oldest > 0 {
 		r.times = append(r.times, "the oldest is "+roughly(oldest)+" old")
 	}
-	if r.limit > 0 {
-		r.times = append(r.times, roughly(r.limit.Milliseconds())+" until the drain timeout")
+	if limit > 0 {
+		r.times = append(r.times, roughly(limit)+" until the drain timeout")
 	}
 	return r, nil
 }

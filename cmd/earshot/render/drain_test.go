@@ -89,17 +89,45 @@ func TestDrainWatchIsPatient(t *testing.T) {
 	})
 }
 
+// One service drops its flows at a short drain timeout, and those of another one finish later.
+func TestEachServiceHasItsOwnDrainTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		looks := [][2]api.ShareStatus{
+			{{Drain: "1", Flows: 2, DrainLeftMS: 300}, {Drain: "1", Flows: 3, DrainLeftMS: 60_000}},
+			{{}, {Drain: "1", Flows: 3, DrainLeftMS: 59_500}},
+			{},
+		}
+		ask := func(context.Context) (api.Status, error) {
+			s := withState(api.StateOut)
+			s.Services = nil
+			for i, share := range looks[0] {
+				share.Name = "n2"
+				s.Services = append(s.Services, api.ServiceStatus{Name: []string{"dns", "web"}[i], Nodes: []api.ShareStatus{share}})
+			}
+			looks = looks[1:]
+			return s, nil
+		}
+		var out bytes.Buffer
+		d := DrainWatch{Node: "n2", W: &out, Ask: ask}
+		if err := d.Run(t.Context()); err != nil || !strings.Contains(out.String(), "3 flows finished, 2 dropped at the drain timeout") {
+			t.Errorf("%v, got\n%s", err, &out)
+		}
+	})
+}
+
 func TestWhatBecameOfTheFlows(t *testing.T) {
 	for name, tc := range map[string]struct {
 		looks []api.ShareStatus
 		cut   bool
 		want  string
 	}{
-		"they ended":           {[]api.ShareStatus{{Drain: "1", Flows: 3, Closing: 1, DrainLeftMS: 60_000, OldestMS: 7_200_000}, {Drain: "1", Closing: 1, DrainLeftMS: 59_000}}, false, "web: 1 bucket to drain, 3 flows left and 1 closing (the oldest is 2h0m old, 1m until the drain timeout)\nweb: 1 bucket to drain, 0 flows left and 1 closing (59s until the drain timeout)\nn2 has drained: 4 flows finished, none dropped. You can switch it off.\n"},
-		"the limit was over":   {[]api.ShareStatus{{Drain: "1", Flows: 3, DrainLeftMS: 1_400}, {Drain: "1", Flows: 3, DrainLeftMS: 900}, {Drain: "1", Flows: 2, DrainLeftMS: 400}}, false, "web: 1 bucket to drain, 3 flows left (1s until the drain timeout)\nweb: 1 bucket to drain, 2 flows left (0s until the drain timeout)\nn2 has drained: 1 flow finished, 2 dropped at the drain timeout. You can switch it off.\n"},
-		"nobody waits":         {[]api.ShareStatus{{Drain: "1", Flows: 3}}, true, "web: 1 bucket to drain, 3 flows left\nn2 has drained: 3 flows dropped. You can switch it off.\n"},
-		"there were none":      {[]api.ShareStatus{{Drain: "1"}}, false, "web: 1 bucket to drain, 0 flows left\nn2 has drained: it had no flows. You can switch it off.\n"},
-		"nothing to be waited": {nil, false, "n2 has drained: it had no flows. You can switch it off.\n"},
+		"they ended":              {[]api.ShareStatus{{Drain: "1", Flows: 3, Closing: 1, DrainLeftMS: 60_000, OldestMS: 7_200_000}, {Drain: "1", Closing: 1, DrainLeftMS: 59_000}}, false, "web: 1 bucket to drain, 3 flows left and 1 closing (the oldest is 2h0m old, 1m until the drain timeout)\nweb: 1 bucket to drain, 0 flows left and 1 closing (59s until the drain timeout)\nn2 has drained: 4 flows finished, none dropped. You can switch it off.\n"},
+		"the limit was over":      {[]api.ShareStatus{{Drain: "1", Flows: 3, DrainLeftMS: 1_400}, {Drain: "1", Flows: 3, DrainLeftMS: 900}, {Drain: "1", Flows: 2, DrainLeftMS: 400}}, false, "web: 1 bucket to drain, 3 flows left (1s until the drain timeout)\nweb: 1 bucket to drain, 2 flows left (0s until the drain timeout)\nn2 has drained: 1 flow finished, 2 dropped at the drain timeout. You can switch it off.\n"},
+		"its end was seen late":   {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 400}, {Drain: "1", Flows: 2}, {Drain: "1"}}, false, "web: 1 bucket to drain, 2 flows left (0s until the drain timeout)\nweb: 1 bucket to drain, 0 flows left\nn2 has drained: 0 flows finished, 2 dropped at the drain timeout. You can switch it off.\n"},
+		"they ended just in time": {[]api.ShareStatus{{Drain: "1", Flows: 2, DrainLeftMS: 900}}, false, "web: 1 bucket to drain, 2 flows left (1s until the drain timeout)\nn2 has drained: 2 flows finished, none dropped. You can switch it off.\n"},
+		"nobody waits":            {[]api.ShareStatus{{Drain: "1", Flows: 3}}, true, "web: 1 bucket to drain, 3 flows left\nn2 has drained: 3 flows dropped. You can switch it off.\n"},
+		"there were none":         {[]api.ShareStatus{{Drain: "1"}}, false, "web: 1 bucket to drain, 0 flows left\nn2 has drained: it had no flows. You can switch it off.\n"},
+		"nothing to be waited":    {nil, false, "n2 has drained: it had no flows. You can switch it off.\n"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ask := func(context.Context) (api.Status, error) {
