@@ -31,9 +31,16 @@ func connectsPart() part {
 	return part{
 		name:    "connects",
 		doc:     "what new connections, idle ones and DNS queries feel of a power loss",
-		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log) },
+		prepare: func(log io.Writer) { needLatestRelease(log); needKeepalived(log); needSS(log) },
 		run:     measureConnects,
 		limit:   func(options) time.Duration { return connectRuns * failoverLimit },
+	}
+}
+
+// needSS installs the program of forgetFlows.
+func needSS(log io.Writer) {
+	if err := lab.Need(log, map[string]string{"ss": "iproute2"}); err != nil {
+		fmt.Fprintf(log, "bench: WARNING: the part connects will fail, because ss cannot be installed: %v\n", err)
 	}
 }
 
