@@ -66,3 +66,37 @@ func TestLargeServicesChangeTheirHashInSteps(t *testing.T) {
 		}
 	}
 }
+
+// A step that has more elements than one transaction takes would make the clients of its services wait.
+func TestASuccessorsBucketsMakeNoStepTooLarge(t *testing.T) {
+	var before, rs Ruleset
+	for i := range 9 {
+		s := Service{
+			Name: fmt.Sprint("web", i), Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Interface: "eth1",
+			MAC: net.HardwareAddr{1, 0, 0x5e, 0, 2, byte(i)}, Hash: hashmode.Spec{Mode: hashmode.SourceIP, Buckets: 1024, Seed: 1},
+			Own: hashmode.Range(0, 340), Successor: hashmode.Range(341, 681),
+		}
+		before.Services = append(before.Services, s)
+		s.Hash.Mode, s.Successor = hashmode.SourceIPSourcePort, hashmode.Set{}
+		s.Own, s.TakingOver, s.Draining = hashmode.Set{}, s.Own, hashmode.Range(341, 1023)
+		rs.Services = append(rs.Services, s)
+	}
+	rehashes := 0
+	for _, now := range append(rs.Steps(before), rs) {
+		elements := 0
+		for i, s := range now.Services {
+			if b := before.Services[i]; s.Hash != b.Hash {
+				for _, v := range []Service{b, s} {
+					elements += v.Own.Len() + 2*v.Heard().Len() + v.Successor.Len()
+				}
+			}
+		}
+		if elements > MostRehashed {
+			t.Errorf("a step has %d elements", elements)
+		}
+		before, rehashes = now, rehashes+min(elements, 1)
+	}
+	if rehashes != 3 {
+		t.Errorf("the rules are rewritten %d times, and 3 times without a successor", rehashes)
+	}
+}
