@@ -118,6 +118,14 @@ func TestANewEntryIsAnEventAndAMetric(t *testing.T) {
 	startAgents(t, l)
 	makeEntry(t, l.Nodes[0])
 	pageHas(t, l, n, "/metrics", http.StatusOK, `earshot_entry{service="web"} 0`)
+	// Events may miss a state that lasts for a moment. One of a later change shows that n2 has seen this one.
+	command(t, n, "service", "set", "web", "drain=9m", "--yes")
+	lab.Eventually(t, moveLimit, "n2 has seen the change", func() error {
+		if !strings.Contains(n.Log(), "event=change") {
+			return errors.New("its log has no such event")
+		}
+		return nil
+	})
 	makeEntry(t, n)
 	pageHas(t, l, n, "/metrics", http.StatusOK, `earshot_entry{service="web"} 1`)
 	want := "n2 is the entry node of " + serviceAddr.String()
