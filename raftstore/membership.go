@@ -21,6 +21,10 @@ import (
 const (
 	// retryPause is the pause of a node that is no member, or that the cluster does not know.
 	retryPause = 100 * time.Millisecond
+	// A node asks quickJoins members at once, and each further one after joinPace. Without a leader all nodes ask
+	// all members, and the TLS handshakes of a large cluster would leave no CPU time for the election.
+	quickJoins = 5
+	joinPace   = 500 * time.Millisecond
 	// wrongKeyLimit is how long a node tries when all others have another key.
 	wrongKeyLimit = 3 * time.Second
 	// longestRestart is how long the cluster may wait for a node that restarts: a restart lease of
@@ -160,7 +164,14 @@ func (s *Store) join(ctx context.Context, members []string) error {
 	}
 	r := s.ownJoin()
 	var err error
-	for _, address := range members {
+	for i, address := range members {
+		if i >= quickJoins {
+			select {
+			case <-ctx.Done():
+				return err
+			case <-time.After(joinPace):
+			}
+		}
 		err = s.sendJoin(ctx, address, r, false)
 		s.refusal.Store(new(err)) // a copy: the next attempt writes err while others read this
 		if err == nil || isRefusal(err) {

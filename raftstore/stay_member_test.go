@@ -3,6 +3,9 @@ package raftstore
 import (
 	"slices"
 	"testing"
+	"time"
+
+	"earshot/raftstore/transport"
 )
 
 // The leader, Raft's servers, the state and `peers` name the same nodes.
@@ -11,4 +14,28 @@ func TestARejoinAsksEachMemberOnce(t *testing.T) {
 	if want := []string{"c:1", "a:1", "d:1"}; !slices.Equal(got, want) {
 		t.Errorf("asks %q, want %q", got, want)
 	}
+}
+
+// All nodes of a cluster without a leader ask at the same time, each with a TLS handshake for each member.
+func TestJoinRequestsToManyMembersArePaced(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := newNode(t, transport.GenerateKey(), "n1", freeAddress(t)).start()
+		settle(t, []*node{n})
+		for size, want := range map[int]time.Duration{5: 0, 63: 29 * time.Second} {
+			var down []string
+			for range size {
+				down = append(down, freeAddress(t))
+			}
+			began := time.Now()
+			if err := n.join(t.Context(), down); err == nil {
+				t.Fatal("joined through members that are down")
+			}
+			if took := time.Since(began).Round(retryPause); took != want {
+				t.Errorf("asked %d members in %v, want %v", size, took, want)
+			}
+			if err := n.join(t.Context(), append(down, n.options.Listen)); err != nil {
+				t.Errorf("the member after %d that are down: %v", size, err)
+			}
+		}
+	})
 }
