@@ -279,6 +279,25 @@ func TestALargeClusterFormsWithOnePlan(t *testing.T) {
 	})
 }
 
+// Each join takes longer than the one before, because all nodes apply it.
+func TestSlowJoinsOfALargeClusterShareOnePlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := coordtest.NewHistory(t)
+		h.Join("a", 1)
+		h.Define("web", 64)
+		p := performWith(t, h, someDamping(), func(hashmode.Bucket) float64 { return 0 })
+		defer p.stop()
+		for i := 2; i <= 32; i++ {
+			p.join(fmt.Sprint("n", i))
+			time.Sleep(200*time.Millisecond + time.Duration(i)*40*time.Millisecond)
+		}
+		p.hasBuckets("n4", false)
+		time.Sleep(time.Second)
+		p.hasBuckets("n4", true)
+		p.hasBuckets("n32", true)
+	})
+}
+
 // Without probations, too, the nodes of a new cluster get their shares at once.
 func TestFormationWithoutProbations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -164,14 +164,17 @@ func (f formation) gathers(now time.Time, st *cluster.State) bool {
 
 // A new cluster of more than fewNodes evens out its shares only when no node has joined for joinPause. Otherwise each
 // join moves buckets from all nodes, and each of these ends its drain by an entry that delays the next joins.
+// All nodes apply a join, so the pause grows with a large cluster: to 4 s for 64 nodes.
 const (
-	fewNodes  = 3
-	joinPause = time.Second
+	fewNodes         = 3
+	joinPause        = time.Second
+	joinPausePerNode = joinPause / 16
 )
 
 // budget is what the plan may move while the cluster forms, beside buckets without an owner.
 func (f formation) budget(now time.Time) plan.MoveBudget {
-	if until := f.joined.Add(joinPause); f.nodes > fewNodes && now.Before(until) {
+	pause := max(joinPause, time.Duration(f.nodes)*joinPausePerNode)
+	if until := f.joined.Add(pause); f.nodes > fewNodes && now.Before(until) {
 		return plan.MoveBudget{Until: until}
 	}
 	return plan.MoveBudget{Even: true}
