@@ -120,18 +120,13 @@ func (s *State) WithFailed(node string) *State {
 
 // Drained returns the state as if all drains had ended, or nil if there is none.
 func (s *State) Drained() *State {
-	var drained *State
-	for name, v := range s.Services {
-		if !v.Map.Any(func(slot Slot) bool { return len(slot.FormerOwners) > 0 }) {
-			continue
-		}
-		if drained == nil {
-			drained = s.clone()
-		}
-		drained.editSlots(name, v.Map.Buckets(), func(slot Slot) Slot {
-			slot.FormerOwners = nil
-			return slot
-		})
+	drained, some := s.clone(), false
+	drained.editAllSlots(func(slot Slot) bool { return len(slot.FormerOwners) > 0 }, func(slot Slot) Slot {
+		slot.FormerOwners, some = nil, true
+		return slot
+	})
+	if !some {
+		return nil
 	}
 	return drained
 }
