@@ -89,11 +89,11 @@ func (r *environment) scaleTo(ctx context.Context, size int) (line row, err erro
 	asked := c.Nodes[0]
 	var leader string
 	if err := lab.Poll(ctx, scaleLimit, func() error {
-		// For a status, the agent asks every node. That is much work for this machine.
+		// To count flows, each agent would walk the conntrack table that all namespaces share.
 		if err := lab.Wait(ctx, scaleLook); err != nil {
 			return err
 		}
-		s, err := asked.API.Status(ctx)
+		s, err := asked.API.StatusWithoutFlows(ctx)
 		if err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (c *cluster) killOne(ctx context.Context, asked *lab.Node, leader string) (
 		return 0, err
 	}
 	err := lab.Poll(ctx, scaleLimit, func() error {
-		s, err := asked.API.Status(ctx)
+		s, err := asked.API.StatusWithoutFlows(ctx)
 		if err != nil {
 			return err
 		}
