@@ -128,7 +128,7 @@ func (a *injection) moveByHand() error {
 		}
 	}
 	for b := first; b <= first+4; b++ {
-		a.operator.pins[b].found("")
+		a.operator.pins[b].replaced("")
 	}
 	return nil
 }

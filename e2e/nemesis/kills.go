@@ -60,6 +60,12 @@ func (w *setting) found(value string) {
 	w.sure, w.maybe = value, nil
 }
 
+// replaced notes that a fault's own command has set the value. A command that is late may still change it.
+func (w *setting) replaced(value string) {
+	w.sure = value
+	w.found(value)
+}
+
 // operator gives commands and remembers which of them succeeded.
 type operator struct {
 	*testCluster

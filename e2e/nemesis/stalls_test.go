@@ -40,3 +40,14 @@ func TestSettings(t *testing.T) {
 		t.Error("an attempt that failed is still allowed")
 	}
 }
+
+func TestAMoveByHandReplacesAPinBesideALateCommand(t *testing.T) {
+	w := setting{sure: "n1"}
+	w.attempt("n2", "n1")
+	w.replaced("")
+	for value, want := range map[string]bool{"": true, "n2": true, "n1": false} {
+		if w.allows(value) != want {
+			t.Errorf("%q allowed: %v", value, !want)
+		}
+	}
+}
