@@ -26,7 +26,6 @@ type exchange struct {
 	firstReplies map[string]time.Time // when each node replied first
 	sequences    map[uint32]bool      // of the SYN-ACKs
 	senders      map[string]bool      // nodes that sent any frame
-	closed       bool                 // the client has sent a FIN or a RST
 }
 
 // answerLog has the questions of one client and their replies. It is not safe for concurrent use.
@@ -64,12 +63,6 @@ func (l *answerLog) addSent(f frame) {
 	switch {
 	case f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN:
 		key.id = uint64(f.sequence)
-	case f.proto == TCP && f.flags&(flagFIN|flagRST) != 0:
-		key.id = 0
-		if key.id = l.current[key]; l.exchanges[key] != nil && len(l.exchanges[key].replies) > 0 {
-			l.exchanges[key].closed = true
-		}
-		return
 	case f.proto == Datagram, f.proto == Echo && f.request:
 	default:
 		return
@@ -105,8 +98,8 @@ func (l *answerLog) addReceived(f frame, node string) {
 		return
 	}
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
-	// A tickle (rule K5) does not acknowledge the SYN. It does nothing to a client that still connects, or has closed.
-	if synAck && f.acked == uint32(key.id) && (len(x.replies) == 0 || x.closed) {
+	// A tickle (rule K5) does not acknowledge the SYN. It does nothing to a client that still connects.
+	if synAck && f.acked == uint32(key.id) && len(x.replies) == 0 {
 		return
 	}
 	x.senders[node] = true

@@ -22,7 +22,6 @@ const (
 )
 
 const (
-	flagFIN = 1 << 0
 	flagSYN = 1 << 1
 	flagRST = 1 << 2
 	flagACK = 1 << 4

@@ -33,10 +33,11 @@ type read struct {
 	packets []packet
 }
 
-// A packet is a SYN or a datagram that may yet be released.
+// A packet is a SYN or a datagram whose fate is open.
 type packet struct {
 	id       uint32
 	datagram bool
+	mayPass  bool
 	flow     flow
 	opening
 }
@@ -72,10 +73,9 @@ func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
 	if p.Kind != spec.KeptDatagram {
 		l.connections.add(f, o)
 	}
-	if p.Kind != spec.KeptFastOpen && (own || !l.view.othersDrain(l.node, p.Service, p.Bucket)) {
-		r.packets = append(r.packets, packet{p.ID, p.Kind == spec.KeptDatagram, f, o})
-		l.mayRelease = l.mayRelease || own
-	}
+	mayPass := p.Kind != spec.KeptFastOpen && (own || !l.view.othersDrain(l.node, p.Service, p.Bucket))
+	r.packets = append(r.packets, packet{p.ID, p.Kind == spec.KeptDatagram, mayPass, f, o})
+	l.mayRelease = l.mayRelease || own
 }
 
 // follow takes in what the kernel has.
@@ -87,7 +87,13 @@ func (l *ledger) follow(v *view) {
 	l.view = v
 	full := max(len(l.layouts.all), len(l.lives.all)) > math.MaxUint16/2 // one view adds far fewer
 	for i := range l.reads {
-		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool { return full || l.wentElsewhere(p) })
+		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool {
+			gone := full || l.wentElsewhere(p)
+			if gone && !p.datagram { // the next owner may answer this SYN or its repetition (rule K5)
+				l.connections.take(p.flow, p.seq)
+			}
+			return gone
+		})
 	}
 	if full {
 		l.connections, l.layouts, l.lives = connections{}, numbers[layout]{}, numbers[life]{}
@@ -156,6 +162,7 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			switch {
 			case fate == undecided:
 				return false
+			case !p.mayPass:
 			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
 			case fate != forgotten && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
 				ids = append(ids, p.id)

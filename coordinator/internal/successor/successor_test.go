@@ -212,3 +212,33 @@ func TestANodeOnGuardReleasesNothingK4(t *testing.T) {
 		}
 	}
 }
+
+// n2 dies while n1 drains its buckets, so no kept SYN passes. The new owner answers the SYNs that clients repeat, and
+// this node does not hear these connections end. Only the older ones are surely the dead node's.
+func TestAConnectionThatALivingNodeMayHaveGetsNoTickleK5(t *testing.T) {
+	for _, heir := range []string{"n0", "n1"} {
+		st, l, now := shared(t, 3, 1), newLedger("n0", time.Second), time.Now()
+		old, theirs := synTo(st, "n1")
+		recent := old
+		recent.ID, recent.Seq, recent.Flow.Client = 8, 1, netip.MustParseAddrPort("10.0.0.2:1")
+		to := func(node string) []cluster.Move {
+			return []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: node}}
+		}
+		commit := func(c cluster.Command) {
+			var err error
+			if st, err = st.Apply(st.Index+1, 1, c); err != nil {
+				t.Fatal(err)
+			}
+			l.follow(viewOf(st, hashmode.Set{}))
+		}
+		commit(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: to("n2")}})
+		l.hear(old, now.Add(-time.Minute))
+		l.hear(recent, now)
+		l.expire(now)
+		commit(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n2", Term: 1, Epoch: st.Epoch, Moves: to(heir)}})
+		l.follow(viewOf(st, theirs))
+		if ids, lost := l.release(now), l.lost(10); len(ids) > 0 || len(lost) != 1 || lost[0].Seq != old.Seq {
+			t.Errorf("%s takes over: released %v, tickled %v", heir, ids, lost)
+		}
+	}
+}
