@@ -236,3 +236,39 @@ func TestThreeNodesShrinkToOne(t *testing.T) {
 		return nil
 	})
 }
+
+// A new owner still asks about each flow (rule P24) when its buckets are moved back, to a node whose disk hangs.
+// It goes on asking and serving until that node has the map.
+func TestBucketsMoveBackToANodeWhoseDiskHangs(t *testing.T) {
+	longTest(t)
+	c := newDiskCluster(t, 3)
+	leader, follower := c.roles()
+	moveAll := func(to *lab.Node) { command(t, leader, "move", "web", "0-1023", to.Name) }
+	moveAll(follower)
+	sharesBecome(t, leader, follower.Name, func(own int) bool { return own == 1024 })
+	lab.Eventually(t, time.Minute, "the end of all drains", func() error {
+		if said := command(t, leader, "status"); strings.Contains(said, "draining") {
+			return errors.New(said)
+		}
+		return nil
+	})
+	w := watch(t, c.Lab)
+	before := len(leader.Log())
+	moveAll(leader)
+	lab.Eventually(t, moveLimit, "the release", func() error {
+		if !strings.Contains(leader.Log()[before:], "took over 1024 buckets of web") {
+			return errors.New("the leader has not taken over")
+		}
+		return nil
+	})
+	c.spoil([]*lab.Node{follower}, hang)
+	moveAll(follower)
+	c.serve(6)
+	if v := answeredOnce(t, w, load.TCP); len(v.Repeated) > 0 {
+		t.Errorf("clients had to repeat their SYNs: %q", v.Repeated)
+	}
+	answeredOnce(t, w, load.Datagram)
+	c.spoil(c.Nodes, (*faultydisk.Disk).Repair)
+	command(t, leader, "move", "--unpin", "web", "0-1023")
+	c.unharmed()
+}
