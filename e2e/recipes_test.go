@@ -29,6 +29,8 @@ type recipe struct {
 	clients func(t *testing.T, l *lab.Lab, machines ...*machine) visit
 	// log is the server's log, and noise what health checks must not put there.
 	log, noise string
+	// joinNoise is how often the test handshake of `earshot join` puts it there: a connection without a request.
+	joinNoise int
 }
 
 func always(v visit) func(*testing.T, *lab.Lab, ...*machine) visit {
@@ -73,7 +75,7 @@ func recipes() map[string]recipe {
 			heading: "Postfix", long: true, tools: []string{"postfix"},
 			prepare: "mkdir /var/spool/postfix; install -d -o postfix /var/lib/postfix; postconf myhostname=relay.example.org maillog_file=/var/log/mail.log; postfix check",
 			unit:    `"$(postconf -h daemon_directory)/master" -d`, port: 25,
-			clients: always(relaysMail), log: "/var/log/mail.log", noise: "lost connection",
+			clients: always(relaysMail), log: "/var/log/mail.log", noise: "lost connection", joinNoise: 1,
 		},
 		"syslog": {
 			heading: "Syslog", long: true, tools: []string{"rsyslogd"},
@@ -226,7 +228,7 @@ func (r recipe) run(t *testing.T) {
 	}
 	awaitShares(t, "joined", n1, n2)
 	for _, m := range []*machine{n1, n2} {
-		if log := m.file(r.log); r.log != "" && strings.Contains(log, r.noise) {
+		if log := m.file(r.log); r.log != "" && strings.Count(log, r.noise) > r.joinNoise {
 			t.Errorf("the health checks are in the log of %s:\n%s", m.Name, log)
 		}
 	}
