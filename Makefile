@@ -111,7 +111,7 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 15 minu
 	$(NEED_ROOT)
 	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(E2E_PARALLEL) -timeout 40m $(TESTFLAGS) ./e2e/machines'
 
-stories: ## run all tests, also the long ones: an hour, on an idle machine
+stories: ## run all tests, also the long ones: 75 minutes, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
 	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -timeout=30m $(TESTFLAGS)' \

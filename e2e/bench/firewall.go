@@ -34,7 +34,7 @@ func firewallPart() part {
 	return part{
 		name:    "firewall",
 		doc:     fmt.Sprintf("a node and a firewall with %d networks, beside the latest release", networks),
-		prepare: needLatestRelease,
+		prepare: func(log io.Writer) { needLatestRelease(log); needRuleTools(log) },
 		run:     measureFirewall,
 		limit:   func(options) time.Duration { return 2 * time.Minute },
 	}

@@ -25,9 +25,10 @@ const (
 
 func framesPart() part {
 	return part{
-		name: "frames",
-		doc:  "time in the kernel per frame, compared with xt_cluster and Pacemaker's rules",
-		run:  measureFrames,
+		name:    "frames",
+		doc:     "time in the kernel per frame, compared with xt_cluster and Pacemaker's rules",
+		prepare: needRuleTools,
+		run:     measureFrames,
 		// It takes ten seconds, and more on a busy machine without a realtime priority.
 		limit: func(options) time.Duration { return time.Minute },
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -286,6 +287,13 @@ func command(ctx context.Context, n *lab.Namespace, program, stdin string, args 
 		err = fmt.Errorf("%s: %w: %s %s: %s", n.Name, errNoRules, program, strings.Join(args, " "), lab.LastLine([]byte(r.Stderr)))
 	}
 	return err
+}
+
+// needRuleTools installs the programs that load the peers' rules.
+func needRuleTools(log io.Writer) {
+	if err := lab.Need(log, map[string]string{"nft": "nftables", "iptables-legacy": "iptables"}); err != nil {
+		fmt.Fprintf(log, "bench: WARNING: no comparison with other rulesets, because nft or iptables cannot be installed: %v\n", err)
+	}
 }
 
 // sharedHere gives the node the shared address.

@@ -26,10 +26,11 @@ const (
 
 func relayPart() part {
 	return part{
-		name:  "relay",
-		doc:   "time in the kernel for a frame that mac_mode unicast relays, compared with DNAT",
-		run:   measureRelay,
-		limit: func(options) time.Duration { return time.Minute },
+		name:    "relay",
+		doc:     "time in the kernel for a frame that mac_mode unicast relays, compared with DNAT",
+		prepare: needRuleTools,
+		run:     measureRelay,
+		limit:   func(options) time.Duration { return time.Minute },
 	}
 }
 

@@ -89,10 +89,10 @@ func (r *environment) scaleTo(ctx context.Context, size int) (line row, err erro
 	asked := c.Nodes[0]
 	var leader string
 	if err := lab.Poll(ctx, scaleLimit, func() error {
-		// To count flows, each agent would walk the conntrack table that all namespaces share.
 		if err := lab.Wait(ctx, scaleLook); err != nil {
 			return err
 		}
+		// To count flows, each agent would walk the conntrack table that all namespaces share.
 		s, err := asked.API.StatusWithoutFlows(ctx)
 		if err != nil {
 			return err

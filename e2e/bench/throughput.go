@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/netip"
 	"slices"
@@ -25,7 +26,7 @@ func throughputPart() part {
 	return part{
 		name:    "throughput",
 		doc:     "requests/s through the virtual IP, to one node and through HAProxy",
-		prepare: needServers,
+		prepare: func(log io.Writer) { needServers(log); needRuleTools(log) },
 		run:     measureThroughput,
 	}
 }

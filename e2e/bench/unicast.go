@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"time"
 
@@ -23,7 +24,7 @@ func unicastPart() part {
 	return part{
 		name:    "unicast",
 		doc:     "CPU time of all machines with mac_mode unicast, multicast, kernel DNAT and HAProxy in TCP mode",
-		prepare: needServers,
+		prepare: func(log io.Writer) { needServers(log); needRuleTools(log) },
 		run:     measureUnicast,
 		limit:   func(options) time.Duration { return 3 * time.Minute },
 	}
