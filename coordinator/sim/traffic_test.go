@@ -273,7 +273,8 @@ func (v *traffic) accept(n *node, p packet) {
 	for i, other := range v.tables {
 		o := v.world.all()[i]
 		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p.service, p.bucket) && v.reaches(o) {
-			if !p.tcp() && v.world.air.excuses(now, v.world.timing.Renew*5/4) {
+			// A claimant may release a SYN that its peer has answered. opens judges that (rule K4).
+			if (!p.tcp() || p.released && t.claims) && v.world.air.excuses(now, v.world.timing.Renew*5/4) {
 				continue // one of two nodes had the flow before it was cut off, and has not heard a beacon yet
 			}
 			v.world.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
