@@ -27,7 +27,7 @@ type ears struct {
 	counted  time.Time // when a beacon that named one of ours last came from the clients' network
 	came     time.Time // when any beacon last came
 	strange  time.Time // the first beacon since then that named none of ours
-	reply    bool      // such a beacon is to be answered at once, or none could leave: the next step sends one
+	reply    bool      // such a beacon or the end of a silence is to be answered at once, or none could leave: the next step sends one
 	claims   time.Time // when the other node last said that it claims; zero: it does not
 	answers  time.Time // when the other node last said that it answers; zero: it does not
 	bothLead time.Time // when the other node last said that it leads although it knew that this one does
@@ -165,6 +165,8 @@ func when(is bool, now time.Time) time.Time {
 
 // hearWord takes in any other sign that the other node's agent ran at that time.
 func (e *ears) hearWord(at time.Time) {
+	// This ends the fast beacons, but only a beacon ends a split brain (rule S4).
+	e.reply = e.reply || e.silence(at) >= e.silent()
 	e.word, e.byTCP = protocol.Latest(e.word, at), protocol.Latest(e.byTCP, at)
 }
 

@@ -166,6 +166,19 @@ func TestACallReplacesNoBeaconS4(t *testing.T) {
 	p.want("spoke", p.a.spoke, spoke)
 }
 
+// When a partition heals, TCP may be faster than a beacon. It ends the fast beacons, but no split brain.
+func TestTheEndOfASilenceBringsABeaconS4(t *testing.T) {
+	p := newPair(t)
+	old := p.now
+	p.a.hearWord(old)
+	p.want("a beacon for an ordinary word", p.a.reply, false)
+	p.pass(p.a.silent())
+	p.a.hearWord(old)
+	p.want("a beacon for an old word", p.a.reply, false)
+	p.a.hearWord(p.now)
+	p.want("a beacon for the first word after T", p.a.reply, true)
+}
+
 // What the other node heard T - L ago ends before it may claim, also if all is lost after that.
 func TestWhenANodeMayBeginS9(t *testing.T) {
 	p := newPair(t)
