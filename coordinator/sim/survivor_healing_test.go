@@ -74,6 +74,28 @@ func TestHalvesHealAfterTheVoterRestartedS13(t *testing.T) {
 	}
 }
 
+// The voter's agent restarts without cables, and cannot lead because its disk is full. Its kernel serves by the restart
+// lease and the old map. The other node has reached clients and goes on, so that lease must end.
+func TestARestartLeaseGivesWayS18(t *testing.T) {
+	once(t, 2, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		heal := cutOff(w, other, 0) // so the voter keeps its vote when it stops, and beacons still pass (rule S7)
+		time.Sleep(2 * w.timing.Lease)
+		voter.stop()
+		plugIn := unplug(w, voter, 0)
+		heal()
+		defer fullDisk(voter.disk)()
+		voter.start()
+		time.Sleep(4 * w.timing.Lease)
+		if w.splitBrain() == 0 {
+			w.checker.fail("the voter has no restart lease")
+		}
+		plugIn()
+		w.judgeHealing()
+		w.wantServes("having reached clients", other, everything)
+	})
+}
+
 // A partition heals, but the first beacons are lost. The first one that arrives ends the split brain.
 func TestLostBeaconsDelayTheEndOfASplitBrain(t *testing.T) {
 	once(t, 2, func(w *world) {

@@ -58,13 +58,13 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	twoLead := !elected.IsZero() && s.ears.second && s.ears.within(now, s.ears.bothLead)
 	s.mu.Unlock()
 	switch {
+	case givesWay && s.Lease.Answers(now): // also by the restart lease of the process before
+		s.Log.Warn("this node was cut off, and its peer has served the clients: it stops serving, so that their connections go on")
+		s.note("cannot end the lease", s.Lease.Revoke())
 	case left == 0 && !sure:
 		s.call(ctx)
 	case left > 0 && twoLead: // after `earshot recover`, the old cluster may still have a node
 		s.Log.Warn("split brain: another node is leader, too; this node stops serving")
-		s.note("cannot end the lease", s.Lease.Revoke())
-	case left > 0 && givesWay:
-		s.Log.Warn("this node was cut off, and its peer has served the clients: it stops serving, so that their connections go on")
 		s.note("cannot end the lease", s.Lease.Revoke())
 	case left > 0 && cutOff:
 		s.Log.Warn("this node reaches neither clients nor its peer: it stops serving, so that the peer can take over")
