@@ -244,3 +244,18 @@ func TestALinkThatOnlySendsOpensSoonS19(t *testing.T) {
 	sends := fault{name: "link only sends", do: lateOneWay(getsNothing, cutIn)}
 	voterReturnsAfter(t, sends, moments(500*time.Millisecond, 580*time.Millisecond, 5*time.Millisecond))
 }
+
+// The voter's link only sends, and opens when the other node has heard clients, but does not claim yet. The voter gives
+// way. That must last until its grants have expired and its death is committed.
+func TestTheVoterGivesWayToANodeThatDoesNotClaimS18(t *testing.T) {
+	sends := fault{name: "link only sends", do: func(w *world, n *node, length time.Duration) func() {
+		opens := lateOneWay(getsNothing, cutIn)(w, n, length)
+		return func() { // while the voter writes, the other node gets a lease and stops telling its reach
+			w.after(w.timing.Lease/2, slowDisk(w.timing.Lease/2)(n.disk))
+			opens()
+		}
+	}}
+	for _, length := range moments(800*time.Millisecond, 1200*time.Millisecond, 40*time.Millisecond) {
+		t.Run(length.String(), func(t *testing.T) { voterReturnsAfter(t, sends, []time.Duration{length}) })
+	}
+}

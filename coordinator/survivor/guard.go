@@ -92,10 +92,12 @@ func (s *Survivor) meeting(now time.Time, v *view) {
 	if a.even = !met.IsZero() && (a.even || leads && own == reachNone && other == reachNone); a.even {
 		s.owed = s.taken
 	}
+	// The other node tells its reach only until it has a lease, and this one's grants may take longer to expire.
+	a.commits = leads && a.gaveWay && !met.IsZero() && !v.state.Nodes[s.Node].Failed && (a.commits || other.outranks(own))
 	owed, claiming := s.owed, s.claiming
 	unsettled := s.ears.echo.Before(met.Add(-s.ears.lost())) || s.ears.otherClaims(now) // TCP may be faster than a beacon
 	// Until the other node has a lease again, it may yet be declared dead.
-	unsettled = unsettled || a.even && s.ears.answers.IsZero()
+	unsettled = unsettled || a.commits || a.even && s.ears.answers.IsZero()
 	s.mu.Unlock()
 	switch {
 	case met.IsZero(), claiming, other.outranks(own):
@@ -136,7 +138,7 @@ func (s *Survivor) Owed() *cluster.State {
 func (s *Survivor) givesWay(now time.Time) bool {
 	a := &s.ears.alone
 	if !s.ears.outranked(now, s.reach()) {
-		return false
+		return a.commits
 	}
 	// That lasts when the log has the other node back.
 	a.gaveWay = a.gaveWay || s.ears.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed

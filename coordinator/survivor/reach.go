@@ -37,6 +37,8 @@ type solitude struct {
 	even bool
 	// gaveWay: this node has let the other one have all buckets.
 	gaveWay bool
+	// commits: this node leads and gave way, and the log does not have its death yet.
+	commits bool
 }
 
 // The times of these rules, in beacon intervals.
