@@ -99,7 +99,7 @@ func (n *thisNode) changeable() error {
 // blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has
 // the only vote, so no other node can move its buckets, and while it runs the other one does not claim.
 func (n *thisNode) blocksOtherNode() bool {
-	if n.survivor == nil || !n.store.Armed() || n.Alone() || n.Claimant() != "" {
+	if n.survivor == nil || !n.survivor.OtherWouldClaim() || n.Alone() || n.Claimant() != "" {
 		return false
 	}
 	if !slices.ContainsFunc(cluster.Voters(n.store.Servers()), func(s cluster.Server) bool { return s.ID == n.store.ServerID() }) {

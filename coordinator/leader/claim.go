@@ -23,7 +23,7 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 	if claimant == "" {
 		return false
 	}
-	for {
+	for l.claimant() == claimant { // a write may outlast the claim
 		c, needed := plan.EnterClaim(l.store.State(), claimant, l.term)
 		if !needed {
 			return true
@@ -35,6 +35,7 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			return true
 		}
 	}
+	return true
 }
 
 // claimant names the node whose claim counts. If this node answers clients, the other one will yield.
@@ -73,6 +74,16 @@ func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expi
 	}
 	d, e.declaredDead = death{node: n.Name, again: e.declaredDead}, true
 	return d, protocol.Latest(now, e.asked.Add(t.deadAfter(n))), nil
+}
+
+// holdsBack notes that the node leaves its grants unused because of a claim. That time does not count for rule P5: if
+// the claim ends before the log has it, only this node can serve.
+func (t *leaseTable) holdsBack(now time.Time, node string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.nodes[node]; e != nil {
+		e.noLeaseSince = now
+	}
 }
 
 // giveBack undoes the moves of a death that cost no client anything yet, when the other one of two nodes is back

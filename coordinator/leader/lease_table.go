@@ -130,6 +130,9 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	} else if err != nil {
 		return protocol.Grant{}, err
 	}
+	if r.NoLease && r.Node == l.quorum.node && l.claimant() != "" {
+		l.leases.holdsBack(time.Now(), r.Node)
+	}
 	bound, err := l.leases.grant(came, time.Now(), term, l.store, r)
 	if err != nil {
 		return protocol.Grant{}, err

@@ -251,11 +251,71 @@ func TestTheVoterGivesWayToANodeThatDoesNotClaimS18(t *testing.T) {
 	sends := fault{name: "link only sends", do: func(w *world, n *node, length time.Duration) func() {
 		opens := lateOneWay(getsNothing, cutIn)(w, n, length)
 		return func() { // while the voter writes, the other node gets a lease and stops telling its reach
+			n.disk.set(func(d *disk) { d.steady = true }) // the next test has the write that outlasts the meeting
 			w.after(w.timing.Lease/2, slowDisk(w.timing.Lease/2)(n.disk))
 			opens()
 		}
 	}}
 	for _, length := range moments(800*time.Millisecond, 1200*time.Millisecond, 40*time.Millisecond) {
 		t.Run(length.String(), func(t *testing.T) { voterReturnsAfter(t, sends, []time.Duration{length}) })
+	}
+}
+
+// The same, but the voter's disk takes no write, so the other node gets no bucket. The voter must serve again, and go
+// on when the disk is back.
+func TestAVoterThatCannotCommitServesAgainS18(t *testing.T) {
+	meetWithoutADisk(t, func(w *world, voter *node, opens func(), fails diskFault) {
+		repair := fails(voter.disk)
+		opens()
+		w.servedWithin(20*w.timing.Renew + w.timing.Lease)
+		time.Sleep(4 * w.timing.Lease)
+		served := w.serves(voter) != 0 // not if the other node has claimed in time
+		repair()
+		for end := time.Now().Add(2 * w.timing.Lease); served && time.Now().Before(end) && w.checker.ok(); time.Sleep(5 * time.Millisecond) {
+			if w.serves(voter) == 0 {
+				w.checker.fail("S12: %s stops serving for a claim that has ended", voter.name)
+			}
+		}
+	})
+}
+
+// The disk fails a little later, at the entry with the voter's death. That may yet be committed, so the voter must not
+// serve (rule P4). Its agent ends, and the other node claims.
+func TestAVoterThatCannotCommitItsDeathEndsS18(t *testing.T) {
+	meetWithoutADisk(t, func(w *world, voter *node, opens func(), fails diskFault) {
+		opens()
+		time.Sleep(w.timing.Lease / 2)
+		defer fails(voter.disk)()
+		w.servedWithin(12 * time.Second) // 10 L, the next look at the disk, 5 s for the agent to end, and T
+	})
+}
+
+// meetWithoutADisk has the voter's link only send until the other node has heard clients. Then meet repairs it.
+func meetWithoutADisk(t *testing.T, meet func(w *world, voter *node, opens func(), fails diskFault)) {
+	t.Helper()
+	s := setting{seed: 4, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, debug: option[bool]("debug")}
+	for _, disk := range []struct {
+		name  string
+		fails diskFault
+	}{{"hung disk", hungDisk}, {"full disk", fullDisk}} {
+		for _, length := range moments(800*time.Millisecond, 1200*time.Millisecond, 160*time.Millisecond) {
+			t.Run(fmt.Sprint(disk.name, " after ", length), func(t *testing.T) {
+				o := bubble(t, s, func(w *world) {
+					if !w.startCluster() {
+						return
+					}
+					time.Sleep(12*w.timing.Lease + w.faultRandom.upTo(w.timing.Lease))
+					voter := w.leader()
+					w.checker.expect("link only sends, "+disk.name, 0)
+					opens := lateOneWay(getsNothing, cutIn)(w, voter, length)
+					time.Sleep(length)
+					meet(w, voter, opens, disk.fails)
+					w.settle(disk.name, time.Minute)
+				})
+				if o.violation != "" {
+					t.Fatalf("%s\n%s", o.violation, o.story)
+				}
+			})
+		}
 	}
 }

@@ -166,6 +166,15 @@ func (s *Survivor) Alone() bool {
 	return s.ears.silence(time.Now()) >= s.ears.silent()
 }
 
+// OtherWouldClaim reports whether beacons come through, so that the other node would take over (rule S7). This node's
+// disk learns that only with a lease, and while it can write.
+func (s *Survivor) OtherWouldClaim() bool {
+	armed := s.Store.Armed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return armed || s.ears.hears(time.Now())
+}
+
 func (s *Survivor) claims() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
