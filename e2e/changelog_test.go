@@ -1,0 +1,52 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"earshot/internal/release"
+)
+
+// releasedCommands returns the commands of a release's program.
+func releasedCommands(t *testing.T, commit string) []string {
+	t.Helper()
+	// Help has another layout in each release, and completion has the same in all.
+	out, err := exec.CommandContext(t.Context(), releasedProgram(t, commit), "__complete", "").Output()
+	if err != nil {
+		t.Fatalf("list the commands of %s: %v", commit, err)
+	}
+	var commands []string
+	for _, match := range regexp.MustCompile(`(?m)^([a-z]+)\t`).FindAllStringSubmatch(string(out), -1) {
+		commands = append(commands, match[1])
+	}
+	if len(commands) == 0 {
+		t.Fatalf("%s lists no command:\n%s", commit, out)
+	}
+	return commands
+}
+
+// Operators of a mixed cluster look up in the changelog what their oldest node can do.
+func TestTheChangelogHasEachCommandInTheReleaseThatBroughtIt(t *testing.T) {
+	t.Parallel()
+	changelog, err := os.ReadFile("../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := map[string]bool{"help": true, "completion": true} // these come from cobra
+	for _, commit := range release.All() {
+		_, section, found := strings.Cut(string(changelog), " ("+commit+")\n")
+		if !found {
+			t.Fatalf("no heading of the changelog ends with (%s)", commit)
+		}
+		section, _, _ = strings.Cut(section, "\n## ")
+		for _, command := range releasedCommands(t, commit) {
+			if !known[command] && !regexp.MustCompile("`earshot "+command+"[ `]").MatchString(section) {
+				t.Errorf("release %s brought `earshot %s`, and its section does not name it", commit, command)
+			}
+			known[command] = true
+		}
+	}
+}
