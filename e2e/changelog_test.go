@@ -13,7 +13,7 @@ import (
 // releasedCommands returns the commands of a release's program.
 func releasedCommands(t *testing.T, commit string) []string {
 	t.Helper()
-	// Help has another layout in each release, and completion has the same in all.
+	// The layout of help differs between releases. That of completion does not.
 	out, err := exec.CommandContext(t.Context(), releasedProgram(t, commit), "__complete", "").Output()
 	if err != nil {
 		t.Fatalf("list the commands of %s: %v", commit, err)
