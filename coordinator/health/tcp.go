@@ -16,7 +16,9 @@ import (
 func dialer() *net.Dialer {
 	return &net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, sockets.CheckPriority) // the agent may; a user's trial may not
+			// As a constant it overflows an int of 32 bits.
+			priority := uint32(sockets.CheckPriority)
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)) // the agent may; a user's trial may not
 		})
 	}}
 }
