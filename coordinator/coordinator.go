@@ -143,6 +143,11 @@ func (c *Coordinator) Admit(_ context.Context, j cluster.Join) (settled func(err
 	}, nil
 }
 
+// ConfirmedBy implements raftstore.Coordinator.
+func (c *Coordinator) ConfirmedBy(term uint64, voters []cluster.Server) error {
+	return c.node.leader.ConfirmedBy(term, voters)
+}
+
 // Reload reads the config file again and puts into effect what needs no restart. If the file has an
 // error, everything stays as it is.
 func (c *Coordinator) Reload() (api.Reloaded, error) {

@@ -111,8 +111,8 @@ func (s *Store) callRaft(ctx context.Context, call func(*runningRaft) error) err
 // outcome says what an error of Raft's means for the proposer.
 func outcome(err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, errors.Is(err, errUnconfirmed):
+		return err
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return fmt.Errorf("%w: %w", cluster.ErrNotLeader, err)
 	case errors.Is(err, raft.ErrEnqueueTimeout):

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,7 +45,7 @@ func (s *Store) Vote(ctx context.Context, server cluster.Server, vote bool) erro
 		if vote {
 			return s.addServer(ctx, server)
 		}
-		return s.changeServer(ctx, "take the vote of server "+server.Addr, func(r *raft.Raft, timeout time.Duration) raft.Future {
+		return s.changeServer(ctx, "take the vote of server "+server.Addr, server, func(r *raft.Raft, timeout time.Duration) raft.Future {
 			return r.DemoteVoter(raft.ServerID(server.ID), 0, timeout)
 		})
 	})
@@ -72,7 +73,7 @@ func (s *Store) unlessAdmitting(f func() error) error {
 // addServer adds a server to the Raft cluster, or gives a known one another address.
 func (s *Store) addServer(ctx context.Context, server cluster.Server) error {
 	id, address := raft.ServerID(server.ID), raft.ServerAddress(server.Addr)
-	return s.changeServer(ctx, "add server "+server.Addr, func(r *raft.Raft, timeout time.Duration) raft.Future {
+	return s.changeServer(ctx, "add server "+server.Addr, server, func(r *raft.Raft, timeout time.Duration) raft.Future {
 		if server.Voter {
 			return r.AddVoter(id, address, 0, timeout)
 		}
@@ -81,16 +82,46 @@ func (s *Store) addServer(ctx context.Context, server cluster.Server) error {
 }
 
 func (s *Store) removeServer(ctx context.Context, id string) error {
-	return s.changeServer(ctx, "remove server "+id, func(r *raft.Raft, timeout time.Duration) raft.Future {
+	return s.changeServer(ctx, "remove server "+id, cluster.Server{ID: id}, func(r *raft.Raft, timeout time.Duration) raft.Future {
 		return r.RemoveServer(raft.ServerID(id), 0, timeout)
 	})
 }
 
-// changeServer makes one change to the servers of the Raft cluster. what is for the error.
-func (s *Store) changeServer(ctx context.Context, what string, change func(*raft.Raft, time.Duration) raft.Future) error {
-	err := s.callRaft(ctx, func(r *runningRaft) error { return change(r.raft, enqueueTimeout(ctx)).Error() })
+// changeServer makes one change to the servers of the Raft cluster, after which a server is as given. what is for
+// the error.
+func (s *Store) changeServer(ctx context.Context, what string, server cluster.Server, change func(*raft.Raft, time.Duration) raft.Future) error {
+	err := s.callRaft(ctx, func(r *runningRaft) error {
+		// Raft may be busy with the disk or an earlier change. The confirmation must not grow old meanwhile.
+		for ctx.Err() == nil {
+			if err := s.confirmVotersWith(server); err != nil {
+				return fmt.Errorf("%w: %w", errUnconfirmed, err)
+			}
+			soon, cancel := context.WithTimeout(ctx, s.options.Lease/4)
+			err := change(r.raft, enqueueTimeout(soon)).Error()
+			if cancel(); !errors.Is(err, raft.ErrEnqueueTimeout) {
+				return err
+			}
+		}
+		return raft.ErrEnqueueTimeout
+	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
+}
+
+var errUnconfirmed = errors.New("the voters would have no quorum after this change")
+
+// confirmVotersWith asks the voters that a change of this server would leave. Raft goes by them before the change is
+// committed, so without their majority nobody could take it back (rule P38).
+func (s *Store) confirmVotersWith(server cluster.Server) error {
+	before := cluster.Voters(s.Servers())
+	after := slices.DeleteFunc(slices.Clone(before), func(v cluster.Server) bool { return v.ID == server.ID })
+	if server.Voter {
+		after = append(after, server)
+	}
+	if s.agent == nil || len(after) == len(before) {
+		return nil
+	}
+	return s.agent.ConfirmedBy(s.Leadership().Term, after)
 }

@@ -72,3 +72,41 @@ func TestANodeThatMissedAVoteElectsItsOwner(t *testing.T) {
 		testenv.Eventually(t, "a leader", func() bool { return voter.Leadership().Self })
 	})
 }
+
+// Each way to change the voters asks those that it would leave, and does nothing without their majority.
+func TestEveryChangeOfVotersIsConfirmedP38(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes, _ := newCluster(t, 3)
+		var asked []cluster.Server
+		for _, n := range nodes {
+			n.stop()
+			n.agent.confirms = func(voters []cluster.Server) error { asked = voters; return errors.New("1 of 2") }
+			n.start()
+		}
+		leader := settle(t, nodes)
+		other, before := follower(nodes, leader), leader.Servers()
+		voter := cluster.Server{ID: other.ServerID(), Addr: other.addr(), Voter: true}
+		spare := cluster.Server{ID: "id9", Addr: at(9), Voter: true}
+		without := slices.DeleteFunc(slices.Clone(before), func(s cluster.Server) bool { return s == voter })
+		for name, c := range map[string]struct {
+			change func() error
+			leaves []cluster.Server
+		}{
+			"demote": {func() error { return leader.Vote(t.Context(), voter, false) }, without},
+			"expel":  {func() error { return leader.Expel(t.Context(), voter.ID) }, without},
+			"replace": {func() error {
+				return leader.replaceServers(t.Context(), admission{remove: []string{voter.ID}}, joinRequest{})
+			}, without},
+			"promote": {func() error { return leader.Vote(t.Context(), spare, true) }, append(slices.Clone(before), spare)},
+		} {
+			asked = nil
+			err := c.change()
+			if !errors.Is(err, errUnconfirmed) || errors.Is(err, cluster.ErrOutcomeUnknown) || !slices.Equal(asked, c.leaves) || !slices.Equal(leader.Servers(), before) {
+				t.Errorf("%s: %v, asked %v, servers %v", name, err, asked, leader.Servers())
+			}
+		}
+		if err := leader.addServer(t.Context(), cluster.Server{ID: spare.ID, Addr: spare.Addr}); err != nil {
+			t.Errorf("a server without a vote: %v", err)
+		}
+	})
+}

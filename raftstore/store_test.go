@@ -71,6 +71,8 @@ func TestMain(m *testing.M) {
 type testAgent struct {
 	api     http.Handler
 	refuses error // what Admit returns
+	// confirms is ConfirmedBy. Nil: all voters confirm.
+	confirms func(voters []cluster.Server) error
 }
 
 func (a testAgent) PeerAPI() http.Handler {
@@ -82,6 +84,13 @@ func (a testAgent) PeerAPI() http.Handler {
 
 func (a testAgent) Admit(context.Context, cluster.Join) (func(error), error) {
 	return func(error) {}, a.refuses
+}
+
+func (a testAgent) ConfirmedBy(_ uint64, voters []cluster.Server) error {
+	if a.confirms == nil {
+		return nil
+	}
+	return a.confirms(voters)
 }
 
 func (a testAgent) Confirm(uint64, string) bool { return true }

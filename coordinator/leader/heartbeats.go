@@ -110,6 +110,14 @@ func (h *heartbeats) follower(id string) *follower {
 	return f
 }
 
+// answeredSince reports whether a server has answered a heartbeat that began after that time.
+func (h *heartbeats) answeredSince(id string, since time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := h.followers[id]
+	return f != nil && f.asked.After(since)
+}
+
 // keep keeps a grant for the next heartbeat.
 func (h *heartbeats) keep(term uint64, server string, g protocol.HeartbeatGrant) {
 	h.mu.Lock()

@@ -141,7 +141,10 @@ func New(c Config) *Leader {
 	l.SetDamping(c.Damping)
 	l.leases.timing = c.Timing
 	l.states.begin()
-	l.voters = voterManager{store: c.Store, timing: c.Timing, leases: &l.leases, log: c.Log, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	l.voters = voterManager{
+		store: c.Store, timing: c.Timing, leases: &l.leases, beats: &l.quorum.heartbeats, log: c.Log,
+		wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+	}
 	return l
 }
 

@@ -77,15 +77,22 @@ func (q *quorum) send(r *round) {
 		q.next = nil
 	}
 	q.mu.Unlock()
-	r.err = q.ask(protocol.Probe{Term: r.term}, func(protocol.ProbeAnswer) error { return nil })
+	r.err = q.ask(q.store.Servers(), protocol.Probe{Term: r.term}, anyAnswer)
 	close(r.done)
+}
+
+func anyAnswer(protocol.ProbeAnswer) error { return nil }
+
+// ConfirmedBy returns nil when a majority of these voters know of no later term (rule P38).
+func (l *Leader) ConfirmedBy(term uint64, voters []cluster.Server) error {
+	return l.quorum.ask(voters, protocol.Probe{Term: term}, anyAnswer)
 }
 
 // lastAnswer returns a time after which no majority confirmed a leader of an earlier term: no lease
 // was asked for later (rule P6). If the voters have changed since, the majorities of then and now
 // may have no voter in common, so the time of that change counts, too.
 func (q *quorum) lastAnswer(term uint64) (last time.Time, err error) {
-	err = q.ask(protocol.Probe{Term: term, Before: true}, func(a protocol.ProbeAnswer) error {
+	err = q.ask(q.store.Servers(), protocol.Probe{Term: term, Before: true}, func(a protocol.ProbeAnswer) error {
 		if a.Before == nil {
 			return errNotTold
 		}
@@ -114,15 +121,14 @@ func (q *quorum) votersSince() time.Time {
 	return q.since
 }
 
-// ask probes all voters and gives their answers to take. It returns when take has accepted those of
+// ask probes the voters among the servers and gives their answers to take. It returns when take has accepted those of
 // a majority. The other answers are read all the same, because an abandoned call costs its
 // connection.
-func (q *quorum) ask(p protocol.Probe, take func(protocol.ProbeAnswer) error) error {
+func (q *quorum) ask(servers []cluster.Server, p protocol.Probe, take func(protocol.ProbeAnswer) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), q.timing.Lease/2)
 	p.Nonce, p.Leader = q.nonce.Add(1), q.node
 	var asking sync.WaitGroup
 	voters := 0
-	servers := q.store.Servers()
 	type result struct {
 		protocol.ProbeAnswer
 		err error

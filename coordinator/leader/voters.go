@@ -17,6 +17,7 @@ type voterManager struct {
 	store  Store
 	timing protocol.Timing
 	leases *leaseTable
+	beats  *heartbeats
 	log    *slog.Logger
 	wake   chan struct{} // a change may be due
 
@@ -140,8 +141,10 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 				since = now
 			}
 			absent[s.ID] = since
+			// A node whose Raft answers has only lost its lease, and its vote still helps.
+			switchedOff := p.Out && !v.beats.answeredSince(s.ID, now.Add(-v.timing.Lease/2))
 			// By then a join of the server, which may be under way, is over, too.
-			p.Gone = p.Out || now.Sub(since) >= v.timing.VoterGone()
+			p.Gone = switchedOff || now.Sub(since) >= v.timing.VoterGone()
 		}
 		all = append(all, p)
 	}

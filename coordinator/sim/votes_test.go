@@ -1,0 +1,41 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// A follower that is out stands still, and the other one dies just before it is declared dead. If it lost its vote,
+// the leader and the dead node would be the voters: two of three nodes would run without a quorum.
+func TestALeaderDoesNotDemoteItsQuorumP38(t *testing.T) {
+	for _, pause := range moments(300*time.Millisecond, 400*time.Millisecond, 10*time.Millisecond) {
+		once(t, 3, func(w *world) {
+			out, dying := w.followers()[0], w.followers()[1]
+			w.takeOut(out)
+			w.settle("out", time.Minute)
+			w.after(pause, out.running().freeze())
+			time.Sleep(250 * time.Millisecond)
+			dying.kill()
+			time.Sleep(10 * w.timing.Lease)
+			w.within(10*w.timing.Lease, "two of three nodes serve all", func() bool { return w.checker.findGaps() == 0 })
+			dying.start()
+		})
+	}
+}
+
+// A node that is out has no lease, but its Raft answers. Its vote lets the cluster survive a death.
+func TestANodeThatAnswersKeepsItsVote(t *testing.T) {
+	once(t, 3, func(w *world) {
+		leader, out := w.leader(), w.followers()[0]
+		w.takeOut(out)
+		w.settle("out", time.Minute)
+		defer kernelRefuses(w, out, 0)()
+		w.operator.pinAll(leader) // a map that it cannot follow
+		store := leader.running().store
+		w.within(20*w.timing.Lease, "it is declared dead", func() bool { return store.State().Nodes[out.name].Failed })
+		time.Sleep(10 * w.timing.Lease)
+		if votes := voters(store.Servers()); votes != 3 {
+			w.checker.fail("%d nodes vote", votes)
+		}
+	})
+}
