@@ -130,7 +130,7 @@ func (a *applier) bring(st *cluster.State) error {
 	a.announcer.note(st, want) // before a lease may come, with which the node announces
 	a.progress.mapApplied(st.Index)
 	if changes {
-		a.progress.releasedUnder(st.Epoch, releasedBy(st, a.Node, a.opened), opened.outdated(st) || closes(opened, a.opened))
+		a.progress.releasedUnder(st, releasedBy(st, a.Node, a.opened), opened.outdated(st) || closes(opened, a.opened))
 	}
 	a.drains.closed(ended)
 	if newAddress(before, want) {

@@ -124,7 +124,7 @@ func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy b
 	for _, move := range moves {
 		given.add(move.Service, bucketsOf(move))
 	}
-	defer m.progress.withhold(st.Epoch)()
+	defer m.progress.withhold(st.Epoch, given)()
 	m.Log.Info("handing over idle buckets", "epoch", st.Epoch, "moves", moves)
 	if !m.commit(ctx, cluster.Command{HandOver: &cluster.HandOver{Node: m.Node, Epoch: st.Epoch, Moves: moves}}) {
 		return

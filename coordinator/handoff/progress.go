@@ -30,13 +30,14 @@ type progress struct {
 	covered  protocol.Progress // the target when it began
 	untold   bool              // a bucket was closed that is not told as released
 	lastTold time.Time         // when one was last
-	// withheld: what is released under a state after that epoch is not told yet.
+	// withheld: some of what is released under a state after that epoch is not told yet.
 	withheld *withheld
 }
 
 // withheld are releases that wait (rule P32).
 type withheld struct {
 	epoch  uint64
+	given  bucketSets // the buckets for which they wait
 	all    protocol.Progress
 	closes bool
 }
@@ -145,22 +146,26 @@ func (p *progress) released(all protocol.Progress, closes bool) {
 	}
 }
 
-// releasedUnder is released for the map of an epoch, unless that is withheld.
-func (p *progress) releasedUnder(epoch uint64, all protocol.Progress, closes bool) {
+// releasedUnder is released for the map of a state, without what is withheld.
+func (p *progress) releasedUnder(st *cluster.State, all protocol.Progress, closes bool) {
 	p.mu.Lock()
-	if w := p.withheld; w != nil && epoch > w.epoch {
+	w := p.withheld
+	withholds := w != nil && st.Epoch > w.epoch
+	if withholds {
 		w.all, w.closes = w.all.Max(all), w.closes || closes
-		p.mu.Unlock()
-		return
 	}
 	p.mu.Unlock()
+	if withholds {
+		// Other handoffs go on: their nodes may withhold, too, until this one has released.
+		all = releasedBeside(st, p.Node, all, w.given)
+	}
 	p.released(all, closes)
 }
 
-// withhold delays the releases of all states after an epoch, until its result is called. To release late
-// is always safe.
-func (p *progress) withhold(epoch uint64) (release func()) {
-	w := &withheld{epoch: epoch}
+// withhold delays the release of buckets that are given away after an epoch, until its result is called. To release
+// late is always safe.
+func (p *progress) withhold(epoch uint64, given bucketSets) (release func()) {
+	w := &withheld{epoch: epoch, given: given}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.withheld = w

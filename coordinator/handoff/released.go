@@ -51,3 +51,22 @@ func releasedBy(st *cluster.State, node string, o openBuckets) protocol.Progress
 	released.ReleasedLater = slices.SortedFunc(maps.Keys(later), protocol.Handoff.Compare)
 	return released
 }
+
+// releasedBeside is the part of a node's releases that concerns none of some buckets. It names each handoff, because
+// an index would stand for all earlier ones.
+func releasedBeside(st *cluster.State, node string, all protocol.Progress, buckets bucketSets) protocol.Progress {
+	released := map[protocol.Handoff]bool{}
+	for _, v := range st.Services {
+		for run := range v.Map.Runs() {
+			if slices.Contains(run.FormerOwners, node) && hasReleased(node, all, run.Slot) {
+				released[protocol.HandoffOf(run.Slot)] = true
+			}
+		}
+	}
+	for name, v := range st.Services {
+		for run := range v.Map.Of(buckets[name]) {
+			delete(released, protocol.HandoffOf(run.Slot))
+		}
+	}
+	return protocol.Progress{ReleasedLater: slices.SortedFunc(maps.Keys(released), protocol.Handoff.Compare)}
+}
