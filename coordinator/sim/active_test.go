@@ -51,7 +51,7 @@ func (ws *writers) serve(n *node) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := n.world
-	if ws.nodes[n.i].stale && !w.air.survive {
+	if ws.nodes[n.i].stale && !w.excusedIf(w.air.survive, splitWriters) {
 		w.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
 	}
 	for i := range ws.nodes {
@@ -130,22 +130,18 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		return ""
 	}
 	me.started = true
-	if n.world.air.survive || st.Services["db"].Map.At(0).Owner != n.name {
-		return "" // it may claim, or was stopped on its way here
-	}
 	for _, other := range n.world.all() {
-		if o := ws.nodes[other.i]; other != n && (o.started || o.holds) && !n.world.wasDead(other, st) {
+		switch o := ws.nodes[other.i]; {
+		case other == n || !o.started && !o.holds:
+		case declaredDead(st, other, other.servedDB.Load()):
+			n.world.excuse(deadRole)
+		case n.world.air.survive || st.Services["db"].Map.At(0).Owner != n.name:
+			n.world.excuse(splitRole) // it may claim, or was stopped on its way here
+		default:
 			return fmt.Sprintf("R4: %s starts its server, and %s has not stopped: %+v", n.name, other.name, o)
 		}
 	}
 	return ""
-}
-
-// wasDead reports whether a node has lost db by its death: it was declared dead, or replaced, after its kernel's last
-// map with that bucket.
-func (w *world) wasDead(n *node, st *cluster.State) bool {
-	self, member := st.Nodes[n.name]
-	return !member || self.Failed || self.Changed > n.servedDB.Load()
 }
 
 // unsettled says what is not as it must be at rest.

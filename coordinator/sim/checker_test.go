@@ -121,7 +121,7 @@ func (j *checker) update(i int, change func(*opening)) {
 	}
 	for other := range j.openings {
 		p := &j.openings[other]
-		if both := p.mask & o.mask; other != i && both != 0 && now.Before(p.until) && !j.world.air.excuses(now, j.world.healsIn) {
+		if both := p.mask & o.mask; other != i && both != 0 && now.Before(p.until) && !j.world.excusedIf(j.world.air.excuses(now, j.world.healsIn), splitBuckets) {
 			j.violate("I1: %s and %s both open buckets %016x (leases %v and %v, maps %d and %d)",
 				j.world.machines[i].name, j.world.machines[other].name, both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
 		}

@@ -14,8 +14,8 @@
 //   - I2: no bucket is without an opener for longer than the bound after one fault, while a
 //     majority of the voters lives and a node can take the bucket. After several faults at once,
 //     the cluster must come to rest again.
-//   - I3, in one run of four, in which clients send packets: no drain ends while a connection lasts,
-//     unless the drain is cut short or the node was dead.
+//   - I3, where clients send packets: no kernel gives up a connection that lasts, or resets another
+//     node's, without an excuse. excuses_test.go lists those of all checkers.
 //   - I4: no kernel goes back to an older map under a lease.
 //   - I5: acknowledged commands are in every node's state when the cluster is at rest, and all
 //     states of one index are equal.
@@ -28,7 +28,8 @@
 // delay messages there is no bound: it counts from their repair. For a node that does not come back from
 // its restart, a part of the restart lease comes on top: it ends earlier than it is waited for.
 //
-// One cluster of four has a witness. In one of four, clients send packets. There, a bucket whose
+// One cluster of four has a witness. Clients send packets in campaigns and hunts, and in one script of four.
+// There, a bucket whose
 // flows are still asked about (P24) does not count as open, and the bounds of I2 are a lease longer
 // for the fault, and for each command that may move the bucket again.
 //

@@ -302,6 +302,21 @@ func TestSessionsKeepTheirBucketsP32(t *testing.T) {
 	})
 }
 
+// Two nodes swap buckets, and clients connect at the last moment. Each takes its bucket back, and needs the other's
+// release for that.
+func TestNodesThatTakeBackDoNotWaitForEachOtherP32(t *testing.T) {
+	withServers(t, whenIdle, func(w *world) {
+		a, b := w.all()[0], w.all()[1]
+		w.checker.expect("swaps", 2*w.timing.Lease)
+		for range 12 {
+			w.settle("a swap", time.Minute)
+			w.moveOne(a, b) // b has one too many then, and gives one to a
+			time.Sleep(2 * time.Second)
+			a, b = b, a
+		}
+	})
+}
+
 // A bucket with a session moves when the drain time is over, and at once if the server fails.
 func TestBusyBucketsMoveAtTheLimitP32(t *testing.T) {
 	withServers(t, whenIdle, func(w *world) {
@@ -325,11 +340,7 @@ func TestRandomFaultsWithServersThatFail(t *testing.T) {
 	if !testing.Short() {
 		rounds = 12
 	}
-	withServers(t, func(d *cluster.Definition) {
-		if d.OnFail = cluster.OnFailMoveUDP; d.Name == "web" {
-			whenIdle(d)
-		}
-	}, func(w *world) {
+	withServers(t, withChecks, func(w *world) {
 		w.timers.Go(w.traffic.run)
 		for range rounds {
 			n := w.pickNode()

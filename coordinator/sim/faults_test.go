@@ -80,9 +80,11 @@ func faults() []fault {
 // number of elections and renewals in a row, so their bound counts from their repair.
 func (f fault) boundFor(w *world, length time.Duration) time.Duration {
 	if f.name == "lossy links" || f.name == "slow links" {
+		w.excuse(boundFromRepair)
 		return length + bounded(4)(w)
 	}
 	if f.name == "dead uplink" { // no node can serve before its repair
+		w.excuse(boundFromRepair)
 		return 4*length + f.bound(w)
 	}
 	return f.bound(w)

@@ -232,6 +232,7 @@ func (k kernelPort) install(ends time.Time, restarts bool) {
 		defer n.world.fabric.change(func() { n.world.fabric.kernels[n.i].restarts = restarts })
 	}
 	k.restarts = restarts
+	n.wiped.Store(false)
 	n.world.checker.update(n.i, func(o *opening) {
 		if !time.Now().Before(o.until) {
 			n.world.log.note(n, "lease for %v after none, map %d", time.Until(ends), k.index)

@@ -36,6 +36,10 @@ type node struct {
 	servedDB               atomic.Uint64 // the last map by which it has
 	// maybeForgotten: a forget has timed out, and may still be committed.
 	maybeForgotten atomic.Bool
+	// struck: it has been the victim of a fault since the cluster was at rest.
+	struck atomic.Bool
+	// wiped: its disk was emptied, and it has got no lease since.
+	wiped atomic.Bool
 
 	mu   sync.Mutex
 	proc *process
@@ -215,5 +219,6 @@ func (n *node) end(limit time.Duration, prepare func(*coordinator.Coordinator, c
 
 // wipe empties the disk of a node that does not run.
 func (n *node) wipe() {
+	n.wiped.Store(true)
 	n.disk.set(func(d *disk) { d.on = newContent() })
 }

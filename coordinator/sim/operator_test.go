@@ -181,13 +181,12 @@ func (o *operator) compare(what, is string) string {
 		return ""
 	}
 	if o.mayBeForgotten(what, want) && (is == "" || is == "false") {
+		o.world.excuse(nodeForgotten)
 		*want = wanted{acked: is}
 		return ""
 	}
-	for _, m := range want.maybe {
-		if m == is {
-			return ""
-		}
+	if o.world.excusedIf(slices.Contains(want.maybe, is), outcomeUnknown) {
+		return ""
 	}
 	return fmt.Sprintf("%s is %q, acknowledged was %q (unknown: %q)", what, is, want.acked, want.maybe)
 }

@@ -37,6 +37,7 @@ func trace(t *testing.T, seed uint64) string {
 		w.log.trace = sum
 		w.run(20 * time.Second)
 	})
+	o.report(t)
 	return fmt.Sprintf("seed %d has %d faults and the trace %x\n", seed, o.faults, sum.Sum64())
 }
 

@@ -35,6 +35,9 @@ func (w *world) chosenFaults() []fault {
 	if w.unicast {
 		all = unicastFaults(all)
 	}
+	if w.checks {
+		all = append(all, slices.Repeat([]fault{{"server fails", bounded(1), lasting(serverFails)}}, 3)...)
+	}
 	if w.one {
 		all = activeFaults(all)
 	}
@@ -60,6 +63,7 @@ func (w *world) oneFault() bool {
 			time.Sleep(12*w.timing.Lease - time.Since(p.started))
 		}
 	}
+	w.calmDown()
 	if !w.settle("rest", 60*time.Second+60*w.timing.Lease) {
 		return false
 	}
@@ -69,6 +73,7 @@ func (w *world) oneFault() bool {
 	for range w.faultRandom.below(3) {
 		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
 		w.checker.allow(w.timing.AskNewBuckets) // a bucket that moves again is asked about anew
+		w.excuse(movedAgain)
 		w.operator.command(true)
 	}
 	time.Sleep(w.faultRandom.upTo(w.timing.Lease / 4))
@@ -81,6 +86,7 @@ func (w *world) severalFaults() bool {
 	all := w.chosenFaults()
 	for range 3 + w.faultRandom.below(12) {
 		w.begin(all[w.faultRandom.below(len(all))], w.pickNode(), w.length())
+		w.excuse(severalAtOnce)
 		if w.faultRandom.chance(0.3) {
 			w.operator.command(false)
 		}
@@ -97,7 +103,8 @@ func (w *world) severalFaults() bool {
 func (w *world) killAll() bool {
 	w.checker.expect("all killed", 0)
 	w.log.fault("kill everything")
-	w.faults++
+	w.countFault(w.all()...)
+	w.excuse(severalAtOnce)
 	for _, n := range w.all() {
 		n.kill()
 		if w.faultRandom.chance(0.5) {
@@ -111,10 +118,27 @@ func (w *world) killAll() bool {
 	return w.recover("all killed")
 }
 
+// calmDown says that earlier faults excuse nothing from here on.
+func (w *world) calmDown() {
+	w.calm.Store(true)
+	for _, n := range w.all() {
+		n.struck.Store(false)
+	}
+}
+
+// countFault tells the checkers which nodes a fault is about to hit.
+func (w *world) countFault(victims ...*node) {
+	w.faults++
+	w.calm.Store(false)
+	for _, n := range victims {
+		n.struck.Store(true)
+	}
+}
+
 // begin makes a fault, and ends it when its time is over.
 func (w *world) begin(f fault, victim *node, length time.Duration) {
 	synctest.Wait()
-	w.faults++
+	w.countFault(victim)
 	role := "a follower"
 	if victim == w.leader() {
 		role = "the leader"
@@ -154,6 +178,7 @@ func (w *world) join() bool {
 
 // run makes faults for so much simulated time.
 func (w *world) run(until time.Duration) {
+	w.randomFaults = true
 	if !w.startCluster() {
 		return
 	}
@@ -163,7 +188,7 @@ func (w *world) run(until time.Duration) {
 			w.join()
 		case x < 0.03:
 			w.killAll()
-		case x < 0.3:
+		case x < 0.3, w.quorumLoss == cluster.QuorumLossFence && len(w.all()) == 2: // the bounds need a quorum
 			w.severalFaults()
 		default:
 			w.oneFault()

@@ -258,7 +258,7 @@ func (w *world) judgeStatus() {
 		if w.handshakes.anyBlocked() {
 			patience = 9
 		}
-		if times++; w.checker.failingFor() >= 5*step && (times > patience || w.checker.oneFault()) && !w.over() {
+		if times++; w.checker.failingFor() >= 5*step && !w.over() && !w.excusedIf(times <= patience && !w.checker.oneFault(), statusLate) {
 			w.checker.fail("%s says healthy, and clients have failed for %v", leader.name, w.checker.failingFor())
 		}
 	}

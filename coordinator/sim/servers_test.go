@@ -53,8 +53,10 @@ func (v *traffic) configure(n *node, cfg *coordinator.Config) {
 	if v.servers.define == nil {
 		return
 	}
-	for i := range cfg.Services {
-		v.servers.define(&cfg.Services[i])
+	for _, all := range [][]cluster.Definition{cfg.Services, cfg.Initial} {
+		for i := range all {
+			v.servers.define(&all[i])
+		}
 	}
 	cfg.Health = serverCheck{v, n}
 }
@@ -67,6 +69,19 @@ func (v *traffic) setServer(n *node, closed, failing bool) {
 	s.closed, s.failing = closed, failing
 	v.world.log.note(n, "server: closed %v, failing %v", closed, failing)
 	protocol.Signal(s.changed)
+}
+
+// withChecks gives the services the keys that go by their servers' checks and flows.
+func withChecks(d *cluster.Definition) {
+	if d.OnFail = cluster.OnFailMoveUDP; d.Name == "web" {
+		whenIdle(d)
+	}
+}
+
+// serverFails is a server that ends or hangs.
+func serverFails(w *world, n *node, _ time.Duration) func() {
+	w.traffic.setServer(n, w.faultRandom.chance(0.5), true)
+	return func() { w.traffic.setServer(n, false, false) }
 }
 
 // deliver gives a packet to a node's server. It checks that no other server got the same datagram (rule
@@ -97,8 +112,9 @@ func (v *traffic) deliverData(n *node, p packet) {
 		case !t.flows[p.control].alive(time.Now()):
 		case other == n:
 			v.servers.data++
-		case !t.limited[id].IsZero() && time.Since(t.limited[id]) >= v.world.drain-v.world.timing.Lease: // at the limit
-		case t.limited[id].IsZero() && t.metLimit(t.flows[p.control]):
+		case !t.limited[id].IsZero() && time.Since(t.limited[id]) >= v.world.drain-v.world.timing.Lease,
+			t.limited[id].IsZero() && t.metLimit(t.flows[p.control]):
+			v.world.excuse(sessionLimit)
 		default:
 			v.world.checker.fail("P32: %s gets a data connection in %s/%d, and %s has the session", n.name, p.service, p.bucket, other.name)
 		}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"earshot/internal/testenv"
 )
 
 // tally has the sums of a campaign's runs.
@@ -15,6 +17,7 @@ type tally struct {
 	mu    sync.Mutex
 	lines map[time.Duration]*tallyLine
 	worst map[string]worst
+	found findings
 }
 
 // tallyLine is all runs with one lease.
@@ -37,6 +40,7 @@ func (t *tally) add(o outcome) {
 		l = &tallyLine{}
 		t.lines[o.lease] = l
 	}
+	t.found.add(o.findings())
 	l.runs++
 	l.faults += o.faults
 	l.acks += o.acks
@@ -69,9 +73,35 @@ func (t *tally) log(to *testing.T) {
 		w := t.worst[name]
 		to.Logf("longest without an opener, %-20s %.2f L (lease %v, %d nodes, seed %d)", name+":", w.leases, w.of.lease, w.of.nodes, w.of.seed)
 	}
+	t.found.report(to)
 }
 
 func (l *tallyLine) String() string {
 	return fmt.Sprintf("%3d runs, %6.2f simulated hours, %5d faults, %5d acknowledged, %v of processor time",
 		l.runs, l.simulated.Hours(), l.faults, l.acks, l.took.Round(100*time.Millisecond))
+}
+
+// findings are the sums that every run of random faults prints.
+type findings struct {
+	Clusters, Faults, Violations int
+	Coverage                     coverage
+}
+
+func (o outcome) findings() findings {
+	return findings{Clusters: 1, Faults: o.faults, Violations: min(len(o.violation), 1), Coverage: o.coverage}
+}
+
+func (f *findings) add(more findings) {
+	f.Clusters += more.Clusters
+	f.Faults += more.Faults
+	f.Violations += more.Violations
+	f.Coverage.add(more.Coverage)
+}
+
+// report prints them. A run without a flow has shown nothing, and fails.
+func (f findings) report(t testing.TB) {
+	testenv.Report(fmt.Sprintf("%s: %d clusters, %d faults, %d violations, %v", t.Name(), f.Clusters, f.Faults, f.Violations, f.Coverage))
+	if f.Coverage.Flows == 0 {
+		t.Error("no flow was judged")
+	}
 }

@@ -84,6 +84,8 @@ type flow struct {
 	began time.Time
 	index uint64 // the kernel's map then
 	seen  time.Time
+
+	drained, lost bool // as the checker has counted it
 }
 
 // udpTimeout is half of conntrack's. A drain without a limit waits for it, and a run for the drain.
@@ -273,9 +275,8 @@ func (v *traffic) accept(n *node, p packet) {
 	for i, other := range v.tables {
 		o := v.world.all()[i]
 		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p.service, p.bucket) && v.reaches(o) {
-			// A claimant may release a SYN that its peer has answered. opens judges that (rule K4).
-			if (!p.tcp() || p.released && t.claims) && v.world.air.excuses(now, v.world.timing.Renew*5/4) {
-				continue // one of two nodes had the flow before it was cut off, and has not heard a beacon yet
+			if v.world.excusedIf(v.mayAnswerTwice(t, other, p), splitFlow) {
+				continue
 			}
 			v.world.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
 		}
@@ -286,10 +287,23 @@ func (v *traffic) accept(n *node, p packet) {
 	f, known := t.flows[p.flow]
 	if !known || !f.alive(now) {
 		f = flow{packet: p, began: now, index: t.index(n)}
+		v.world.count(func(c *coverage) { c.Flows++ })
 	}
 	f.seen = now
 	t.flows[p.flow] = f
 	v.deliver(n, p)
+}
+
+// mayAnswerTwice reports whether one of two nodes may answer a flow that the other one has.
+func (v *traffic) mayAnswerTwice(t, other *table, p packet) bool {
+	w, now := v.world, time.Now()
+	if w.randomFaults && (t.claims || other.claims) {
+		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
+		return w.air.excuses(now, w.healsIn)
+	}
+	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
+	// that its peer has answered: opens judges that (rule K4).
+	return (!p.tcp() || p.released && t.claims) && w.air.excuses(now, w.timing.Renew*5/4)
 }
 
 func (t *table) index(n *node) uint64 { return n.world.checker.mapOf(n.i) }
@@ -305,26 +319,17 @@ func (j *checker) mapOf(i int) uint64 {
 func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t, now, self := v.table(n), time.Now(), st.Nodes[n.name]
+	t := v.table(n)
+	before := &table{sets: t.sets, claims: t.claims}
 	t.noteLimits(n, st)
 	t.keeps, t.claims, t.state = rs.KeepSYNs > 0, rs.Claim, st
 	v.sendLate(n, t, rs)
-	before := table{sets: t.sets}
 	t.sets = map[string]spec.Service{}
 	for _, s := range rs.Services {
 		t.sets[s.Name] = s
 	}
-	excused := v.world.air.isolates(n) || self.DropFlows || self.Failed || v.world.operator.mayDropFlows(n) || n.interrupted.Load()
-	for key, f := range t.flows {
-		switch {
-		case !f.alive(now):
-			delete(t.flows, key)
-		case !f.tcp() || excused || self.Changed > f.index || t.carrierChanged.After(f.began) || !v.reaches(n):
-		case t.metLimit(f):
-		case before.answers(f.service, f.bucket) && !t.answers(f.service, f.bucket):
-			v.world.checker.fail("I3: %s gives up %s/%d by map %d though %v has %v to go there", n.name, f.service, f.bucket, rs.Index, f.flow, f.began.Add(f.life).Sub(now))
-		}
-	}
+	v.judgeGivenUp(n, before)
+	v.judgeResets(n)
 }
 
 // noteLimits notes the buckets to which the drain time applies: those of a node that is out or cannot
@@ -372,7 +377,7 @@ func (v *traffic) sendLate(n *node, t *table, rs spec.Ruleset) {
 func (v *traffic) restart(n *node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.table(n)
+	v.judgePowerLoss(n)
 	v.tables[n.i] = newTable()
 }
 

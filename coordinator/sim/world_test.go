@@ -22,6 +22,7 @@ type world struct {
 	random       *random // for the models
 	faultRandom  *random // for the schedule
 	checker      *checker
+	counter      counter
 	log          *eventLog
 	network      *network
 	air          air
@@ -35,6 +36,8 @@ type world struct {
 	sendsPackets bool          // packets are sent
 	drain        time.Duration // the limit of a drain
 	logLevel     slog.Level
+	randomFaults bool        // no script makes the faults
+	calm         atomic.Bool // no random fault has begun since the cluster was at rest
 
 	machines  []*node
 	first     int  // nodes that form the cluster
@@ -57,6 +60,8 @@ type setting struct {
 	debug     bool
 	until     time.Duration
 	noClients bool // no client sends anything
+	clients   bool // they do. With neither, the seed decides
+	checks    bool // servers fail, and the services have on_fail: move_udp and move_when: idle
 	unicast   bool // the mac_mode of all services
 	one       bool // there is also a service with one active node
 	// joined: the cluster is made by init and join, so no config has a service of its own.
@@ -73,7 +78,7 @@ func newWorld(s setting) *world {
 	if err != nil {
 		panic(err)
 	}
-	clients := s.seed%4 == 1 && !s.noClients
+	clients := (s.clients || s.seed%4 == 1) && !s.noClients
 	if !clients {
 		timing.AskNewBuckets = 0 // without packets there is nothing to ask about
 	}
@@ -92,6 +97,9 @@ func newWorld(s setting) *world {
 	w.traffic, w.sendsPackets, w.drain = &traffic{world: w, random: newRandom(s.seed, 3)}, clients, 5*time.Second
 	if clients { // UDP flows last as long as the drain
 		w.drain = min(w.drain, 7*w.timing.Lease)
+	}
+	if s.checks {
+		w.traffic.servers.define = withChecks
 	}
 	for i := range s.nodes {
 		w.add(s.seed%4 == 3 && i == s.nodes-1 && s.nodes > 2) // I2 needs a second node that serves
@@ -225,6 +233,7 @@ func (w *world) settle(after string, limit time.Duration) bool {
 		synctest.Wait()
 		why := w.unsettled()
 		if why == "" {
+			w.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
 		}
 		if strings.HasSuffix(why, awaitsTrial) && time.Since(began) < lastTrial {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"earshot/internal/testenv"
 )
 
 // A binary is the compiled tests of a package.
@@ -102,6 +104,8 @@ func (j job) runSeed(ctx context.Context, seed uint64, binaries []*binary) (repl
 			if name, ok := strings.CutPrefix(line, "bubble: "); ok {
 				name, _, _ = strings.Cut(strings.TrimSpace(name), "/")
 				bubbles = append(bubbles, name)
+			} else if testenv.IsReport(line) {
+				fmt.Fprint(j.out, line)
 			} else if line != "\n" {
 				failed.read(line)
 				output.WriteString(line)

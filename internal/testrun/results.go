@@ -87,6 +87,9 @@ func (r *results) add(e event) {
 		r.builds[e.ImportPath] += e.Output
 	case "run", "output":
 		r.running[key] = append(r.running[key], e.Output...)
+		if testenv.IsReport(e.Output) && !r.quiet {
+			fmt.Fprint(r.out, e.Output)
+		}
 	case "pass", "fail", "skip":
 		output := string(r.running[key])
 		delete(r.running, key)

@@ -94,3 +94,11 @@ func TestAStepRunsBesideTheNext(t *testing.T) {
 		t.Errorf("%d steps failed, or the output of the first is lost", len(r.failed))
 	}
 }
+
+func TestTheReportOfATestThatPassesIsShown(t *testing.T) {
+	var out bytes.Buffer
+	newResults(&out).addLine([]byte(`{"Action":"output","Package":"p","Test":"TestA","Output":":: 7 flows judged\n"}`))
+	if out.String() != ":: 7 flows judged\n" {
+		t.Errorf("shown: %q", &out)
+	}
+}
