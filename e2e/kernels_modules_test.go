@@ -165,3 +165,11 @@ func unloadModule(module string) error {
 	}
 	return nil
 }
+
+func TestProgramsInALabCannotLoadTheBridgeFilter(t *testing.T) {
+	inGuest(t)
+	out, err := exec.Command("modprobe", "br_netfilter").CombinedOutput()
+	if _, missing := os.Stat("/sys/module/br_netfilter"); missing == nil || !strings.Contains(string(out), "install command") {
+		t.Errorf("modprobe: %v: %s", err, out)
+	}
+}

@@ -22,14 +22,19 @@ import (
 	"earshot/nft/spec"
 )
 
+// loadBridgeFilter loads br_netfilter in a guest of make kernels. On a host it would send the frames of all bridges
+// through the firewall, so there the tests run only if it is loaded already.
+func loadBridgeFilter(t *testing.T) {
+	if testenv.InGuest() {
+		nfttest.Must(t, exec.Command("modprobe", "br_netfilter").Run())
+	}
+}
+
 // The interface of the service is a bridge of this machine, with a guest on one port and the other
 // nodes on the other. Frames of the guest must reach the other nodes. Where they do not, Probe says
 // so and names the fix.
 func TestGuestsOnABridge(t *testing.T) {
-	// Nothing loads this module on demand. It may be built in or missing, so the setting below decides.
-	if modprobe, err := testenv.Find("modprobe"); err == nil {
-		_ = exec.Command(modprobe, "br_netfilter").Run()
-	}
+	loadBridgeFilter(t)
 	for name, tc := range map[string]struct {
 		stealth bool
 		filters string // bridge-nf-call-iptables

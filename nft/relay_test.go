@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -382,9 +380,7 @@ func TestRelayBehindXDP(t *testing.T) {
 // comes later relays, too.
 func TestRelayOnABridge(t *testing.T) {
 	t.Parallel()
-	if modprobe, err := testenv.Find("modprobe"); err == nil {
-		_ = exec.Command(modprobe, "br_netfilter").Run() // it may be built in or missing, so the setting decides
-	}
+	loadBridgeFilter(t)
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
 		s.Interface = "br0"

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/release"
+	"earshot/internal/testenv"
 )
 
 // DefaultBin is the path of the earshot program, from the module's root.
@@ -22,7 +23,7 @@ const DefaultBin = "bin/earshot"
 func Build(path string) error {
 	// The tests of several packages build the same file. The second one must find it up to date, and
 	// not replace it while the first one runs it.
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := testenv.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
 	dir, err := os.Open(filepath.Dir(path))

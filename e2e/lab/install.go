@@ -58,21 +58,42 @@ func aptInstall(names []string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), installLimit)
 	defer cancel()
 	install := append([]string{"install", "-y", "-q", "--no-install-recommends"}, names...)
-	if aptGet(ctx, install...) == nil {
-		return nil
+	download := func() error {
+		return runApt(exec.CommandContext(ctx, "apt-get", append(install, "--download-only")...))
 	}
-	if err := aptGet(ctx, "update", "-q"); err != nil {
-		return err
+	if download() != nil {
+		if err := runApt(exec.CommandContext(ctx, "apt-get", "update", "-q")); err != nil {
+			return err
+		}
+		if err := download(); err != nil {
+			return err
+		}
 	}
-	return aptGet(ctx, install...)
+	return runApt(isolated(ctx, "apt-get", install...))
 }
 
-func aptGet(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, "apt-get", args...)
+// isolated is a command that reaches nothing that runs on the host: no systemd or D-Bus, process, network, kernel
+// setting or module. The scripts of packages would use them all.
+func isolated(ctx context.Context, name string, args ...string) *exec.Cmd {
+	const script = `set -e
+mount --make-rprivate /
+mount -t proc -o ro proc /proc
+for dir in /run /sys /boot /lib/modules /tmp; do [ ! -d $dir ] || mount -t tmpfs -o mode=$(stat -Lc %a $dir) tmpfs $dir; done
+mkdir /run/lock
+cd /
+TMPDIR=/tmp "$@"`
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", script, "sh", name}, args...)...)
+	cmd.SysProcAttr = &unix.SysProcAttr{
+		Cloneflags: unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWUTS,
+		Pdeathsig:  unix.SIGKILL, // as process 1 it ignores ^C
+	}
+	return cmd
+}
+
+func runApt(cmd *exec.Cmd) error {
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive")
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("apt-get %s: %w: %s", args[0], err, LastLine(out))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("apt-get: %w: %s", err, LastLine(out))
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package lab
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 )
@@ -34,5 +35,31 @@ func TestPackagesLeaveNoTrace(t *testing.T) {
 	}
 	if _, err := os.Stat(shared); err != nil {
 		t.Error(err)
+	}
+}
+
+// The lab's own namespaces stand for the host here.
+func TestPackageScriptsDoNotReachTheHost(t *testing.T) {
+	if err := os.MkdirAll("/run/systemd/system", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll("/run/systemd") }) // it ends with the namespace anyway
+	shares := func(kind string) string {
+		own, err := os.Readlink("/proc/thread-self/ns/" + kind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return `"$(readlink /proc/self/ns/` + kind + `)" = "` + own + `"`
+	}
+	for what, reached := range map[string]string{
+		"systemd": "-d /run/systemd/system", "sysctl": "-w /proc/sys/net/ipv4/ip_forward", "sysfs": "-d /sys/module",
+		"processes": shares("pid"), "network": shares("net"),
+	} {
+		script := "if [ " + reached + " ]; then echo yes; else echo no; fi"
+		plain, _ := exec.Command("sh", "-c", script).CombinedOutput()
+		got, err := isolated(t.Context(), "sh", "-c", script).CombinedOutput()
+		if string(plain) != "yes\n" || string(got) != "no\n" {
+			t.Errorf("a script reaches %s: %q (%v), and without isolation %q", what, got, err, plain)
+		}
 	}
 }

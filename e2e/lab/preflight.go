@@ -28,7 +28,7 @@ const exitNoRules = 3
 func preflight(agents bool) error {
 	root := os.Geteuid() == 0
 	if agents && !root && testing.Testing() {
-		return errors.New("they need root: run sudo make test, or make unit without root")
+		return errors.New("they need root: run sudo make integration, or make test without root")
 	}
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Args[0] = rolePrefix + roleTry

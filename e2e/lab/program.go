@@ -139,7 +139,16 @@ func mountOwn() error {
 	if err := os.Mkdir(tmp, 0o755); err != nil {
 		return err
 	}
-	return os.Setenv("TMPDIR", tmp)
+	return errors.Join(os.Setenv("TMPDIR", tmp), forbidBridgeFilter())
+}
+
+// forbidBridgeFilter keeps firewalls and container engines in the lab from loading br_netfilter. It would send the
+// frames of the host's bridges through the host's firewall.
+func forbidBridgeFilter() error {
+	if err := os.Mkdir("/run/modprobe.d", 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile("/run/modprobe.d/earshot-lab.conf", []byte("install br_netfilter /bin/false\n"), 0o644)
 }
 
 // exitStatus turns the result of Wait into an exit status of a shell.

@@ -20,6 +20,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"earshot/internal/testenv"
 )
 
 func main() {
@@ -60,9 +62,10 @@ func (r *results) readLogs(paths []string) error {
 }
 
 func (r *results) runSteps(path string, steps []string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := testenv.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
+	os.Remove(path) // it may be root's
 	log, err := os.Create(path)
 	if err != nil {
 		return err
