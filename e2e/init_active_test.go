@@ -111,7 +111,7 @@ func TestServiceAddSetsTheKeysForDNSAndNTP(t *testing.T) {
 	t.Parallel()
 	l := newEmptyLab(t, lab.Options{Nodes: 2})
 	current := l.Nodes[1].Bin()
-	l.Nodes[1].SetBin(releasedProgram(t, release.Latest))
+	l.Nodes[1].SetBin(releasedProgram(t, release.Third))
 	n1, n2 := newMachine(t, l.Nodes[0]), newMachine(t, l.Nodes[1])
 	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80"))
 	mustSay(t, n1.sh("earshot service add "+serviceAddr.String()+" 53 --yes"), "a node is too old for udp_repeat", "applied")

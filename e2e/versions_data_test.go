@@ -16,12 +16,12 @@ import (
 	"earshot/internal/release"
 )
 
-// An agent starts with a whole data directory of the latest release. It has the rotated key and the
+// An agent starts with a whole data directory of 0.3.0 or a later release. It has the rotated key and the
 // events, and after a recovery it has every service.
-func TestADataDirectoryOfTheLatestReleaseOpensWhole(t *testing.T) {
+func TestADataDirectoryOfAReleaseOpensWhole(t *testing.T) {
 	t.Parallel()
-	recordings, err := filepath.Glob("../raftstore/testdata/release-" + release.Latest + "*")
-	if err != nil || len(recordings) == 0 {
+	recordings, err := filepath.Glob("../raftstore/testdata/release-*-format-*")
+	if err != nil || !strings.Contains(strings.Join(recordings, " "), release.Latest) {
 		t.Fatalf("release %s has no recording (docs/contributing.md): %v", release.Latest, err)
 	}
 	for _, recording := range recordings {

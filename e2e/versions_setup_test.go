@@ -42,7 +42,7 @@ func TestRollingUpgradeAfterInitAndJoin(t *testing.T) {
 	for _, commit := range release.All()[1:] { // the first release has no `init`
 		for _, size := range []int{2, 4} {
 			t.Run(fmt.Sprintf("%s/%d nodes", commit, size), func(t *testing.T) {
-				if commit == release.Latest {
+				if commit != release.Second {
 					t.Parallel()
 				} else {
 					longTest(t)

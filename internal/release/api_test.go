@@ -44,6 +44,9 @@ func installAPIDiff(t *testing.T, root string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
+	if err := testenv.MkdirAll(dir); err != nil {
+		t.Fatal(err)
+	}
 	cmd := exec.Command("go", "install", "golang.org/x/exp/cmd/apidiff@"+apidiffVersion)
 	cmd.Env = append(os.Environ(), "GOBIN="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -52,14 +55,20 @@ func installAPIDiff(t *testing.T, root string) string {
 	return path
 }
 
-// Go programs that compile with the latest release compile with this version.
+// Go programs that compile with 0.3.0 or a later release compile with this version.
 func TestNoExportedNameIsGoneOrChanged(t *testing.T) {
 	root, err := Root()
 	if err != nil {
 		t.Fatal(err)
 	}
 	apidiff := installAPIDiff(t, root)
-	released, err := Derive(Latest, "api-"+Latest+"-"+apidiffVersion, func(output string) *exec.Cmd {
+	for _, commit := range All()[slices.Index(All(), Third):] {
+		t.Run(commit, func(t *testing.T) { compareAPI(t, apidiff, root, commit) })
+	}
+}
+
+func compareAPI(t *testing.T, apidiff, root, commit string) {
+	released, err := Derive(commit, "api-"+commit+"-"+apidiffVersion, func(output string) *exec.Cmd {
 		return exec.Command(apidiff, "-m", "-w", output, "earshot")
 	})
 	if errors.Is(err, ErrNoHistory) {
@@ -76,7 +85,7 @@ func TestNoExportedNameIsGoneOrChanged(t *testing.T) {
 		t.Fatalf("apidiff: %v\n%s", err, &stderr)
 	}
 	if lines := breaks(string(report)); len(lines) > 0 {
-		t.Errorf("exported names of release %s are gone or changed:\n%s", Latest, strings.Join(lines, "\n"))
+		t.Errorf("exported names of release %s are gone or changed:\n%s", commit, strings.Join(lines, "\n"))
 	}
 }
 

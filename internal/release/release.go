@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"earshot/internal/testenv"
 )
 
 // The commits of the releases.
@@ -15,14 +17,15 @@ const (
 	First  = "d316618"
 	Second = "07c8e8b"
 	Third  = "12bdaf1"
+	Fourth = "72d0f63a"
 
-	// Latest is the release whose exported Go names must stay.
-	Latest = Third
+	// Latest is the release from which users upgrade.
+	Latest = Fourth
 )
 
 // All lists the releases, the oldest first. Their agents work in one cluster with those of every
 // later version.
-func All() []string { return []string{First, Second, Third} }
+func All() []string { return []string{First, Second, Third, Fourth} }
 
 // ErrNoHistory is the error for a shallow clone, or an archive of the source.
 var ErrNoHistory = errors.New("not in this checkout's Git history")
@@ -63,7 +66,7 @@ func Derive(commit, name string, command func(output string) *exec.Cmd) (path st
 	if err := unpack(root, commit, source); err != nil {
 		return "", err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := testenv.MkdirAll(filepath.Dir(path)); err != nil {
 		return "", err
 	}
 	// Tests of other packages may want the same file at the same time, and must not see half of it.
