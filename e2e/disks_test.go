@@ -1,3 +1,6 @@
+// The FUSE library does not compile for 32-bit ARM.
+//go:build !arm
+
 package e2e
 
 import (

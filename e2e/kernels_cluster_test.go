@@ -87,7 +87,7 @@ func TestLeaseExpiresAndOthersTakeOver(t *testing.T) {
 	leader := l.Node(ask(t, l.Nodes[0]).Cluster.Leader)
 	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *lab.Node) bool { return n == leader })
 	p := lightLoad(l, load.UDP, serviceAddr)
-	p.Rate, p.Timeout = 100, guestLease
+	p.Rate, p.Timeout = 100, guestLease()
 	run := generate(t, l, p)
 	lab.Eventually(t, moveLimit, "the leader answers", func() error {
 		if s := run.Records().Summary(); s.Nodes[leader.Name] == 0 {
@@ -99,7 +99,7 @@ func TestLeaseExpiresAndOthersTakeOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	// This is the promise itself, and no guess about speed. The kernel counts in ticks of 4 ms.
-	leaseEnd := time.Now().Add(guestLease + 8*time.Millisecond)
+	leaseEnd := time.Now().Add(guestLease() + 8*time.Millisecond)
 	sharedBy(t, others...)
 	servedBy(t, l, serviceAddr, others...)
 	awaitFlows(t, run)

@@ -12,7 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -20,16 +20,22 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/testenv"
 )
 
 // guestLease is the product's default. A guest's clock counts instructions, so a busy host costs no
 // lease.
-const guestLease = 300 * time.Millisecond
+func guestLease() time.Duration {
+	if runtime.GOARCH == "arm" {
+		return time.Second // as docs/limits.md says for slow machines: three agents share one 32-bit CPU
+	}
+	return 300 * time.Millisecond
+}
 
 // inGuest ends a test that was started on a real machine.
 func inGuest(t *testing.T) {
 	t.Helper()
-	if options, _ := os.ReadFile("/proc/cmdline"); !strings.Contains(string(options), "earshot_guest") {
+	if !testenv.InGuest() {
 		t.Fatal("this test changes the kernel that it runs on: start it with make kernels")
 	}
 }
@@ -38,7 +44,7 @@ func inGuest(t *testing.T) {
 func guestLab(t *testing.T, nodes int, services map[string]lab.Service) *lab.Lab {
 	t.Helper()
 	inGuest(t)
-	return newLab(t, lab.Options{Nodes: nodes, Services: services, Lease: guestLease, Mature: "0s"})
+	return newLab(t, lab.Options{Nodes: nodes, Services: services, Lease: guestLease(), Mature: "0s"})
 }
 
 // guestService has the TCP and the UDP server at one address.

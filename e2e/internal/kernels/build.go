@@ -29,7 +29,7 @@ func build(ctx context.Context, arch string, boots []boot, work string) (string,
 		append([]string{"test", "-c", "-vet=off", "-tags=kernels", "-ldflags=-s -w", "-o", dir}, packages...),
 	} {
 		cmd := exec.CommandContext(ctx, "go", args...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch, "GOAMD64=v1", "GOARM64=v8.0")
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+machineOf(arch).goarch, "GOARM=6", "GOAMD64=v1", "GOARM64=v8.0")
 		if _, err := output(cmd); err != nil {
 			return "", err
 		}

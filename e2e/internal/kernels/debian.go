@@ -33,13 +33,14 @@ func download(ctx context.Context, k kernel, source, dir string) ([]string, erro
 	if _, err := apt("apt-get", "update", "--error-on=any"); err != nil {
 		return nil, fmt.Errorf("%w\nhint: if %s does not have %s, name another mirror with -source", err, source, k.suite)
 	}
-	meta, err := apt("apt-cache", "depends", "linux-image-"+k.arch)
+	flavour := machineOf(k.arch).flavour
+	meta, err := apt("apt-cache", "depends", "linux-image-"+flavour)
 	if err != nil {
 		return nil, err
 	}
 	image := regexp.MustCompile(`Depends: (linux-image-\S+)`).FindStringSubmatch(meta)
 	if image == nil {
-		return nil, fmt.Errorf("linux-image-%s of %s depends on no kernel:\n%s", k.arch, k.suite, meta)
+		return nil, fmt.Errorf("linux-image-%s of %s depends on no kernel:\n%s", flavour, k.suite, meta)
 	}
 	if _, err := apt("apt-get", append([]string{"install", "-y", "--download-only", "--no-install-recommends"}, guestPackages()...)...); err != nil {
 		return nil, err

@@ -28,14 +28,20 @@ type machine struct {
 	qemu, from string // the program and its package
 	board, cpu string
 	console    string
+	goarch     string
+	flavour    string // of Debian's kernel
 }
 
+// machineOf takes Debian's name of the architecture.
 func machineOf(arch string) machine {
-	if arch == "arm64" {
+	switch arch {
+	case "arm64":
 		// Not "max": pointer authentication is very slow in emulation.
-		return machine{"qemu-system-aarch64", "qemu-system-arm", "virt", "cortex-a72", "ttyAMA0"}
+		return machine{"qemu-system-aarch64", "qemu-system-arm", "virt", "cortex-a72", "ttyAMA0", arch, arch}
+	case "armhf":
+		return machine{"qemu-system-arm", "qemu-system-arm", "virt,highmem=off", "cortex-a15", "ttyAMA0", "arm", "armmp"}
 	}
-	return machine{"qemu-system-x86_64", "qemu-system-x86", "q35", "qemu64", "ttyS0"}
+	return machine{"qemu-system-x86_64", "qemu-system-x86", "q35", "qemu64", "ttyS0", arch, arch}
 }
 
 // kernelOptions leave out what is slow in emulation and does not concern networking. With fixed

@@ -17,11 +17,15 @@ func kernels() []kernel {
 		{"6.12", "trixie", "amd64"},
 		{"6.1", "bookworm", "amd64"},
 		{"6.12-arm64", "trixie", "arm64"},
+		{shortOnly, "bookworm", "armhf"},
 	}
 }
 
 // shortKernel is the kernel of a short run.
 const shortKernel = "6.1"
+
+// shortOnly is the kernel that gets only the main job: the tests of a short run.
+const shortOnly = "6.1-armhf"
 
 // test is a Go test of this module.
 type test struct {
@@ -84,7 +88,9 @@ func tests() []test {
 		{pkg: "nft", name: "TestRelayGoesByTheMap"},
 		{pkg: "nft", name: "TestRelayTrustsItsMapOnlyUnderAnOrdinaryLease", except: arm},
 		{pkg: "nft", name: "TestNodeAsksFromItsOwnAddress", except: arm},
+		{pkg: "e2e", name: "TestProgramsInALabCannotLoadTheBridgeFilter", except: arm}, // before the tests that do
 		{pkg: "nft", name: "TestRelayOnABridge", except: arm},
+		{pkg: "nft", name: "TestGuestsOnABridge", except: arm},
 		{pkg: "nft", name: "TestSavedRelayRulesLoad"},
 		{pkg: "nft/rules", name: "TestPortRanges"},
 		{pkg: "nft/rules", name: "TestListingLoadsAfterAnyRenewal", skips: needs516},
@@ -126,7 +132,7 @@ func plan(o options) ([]boot, error) {
 			continue
 		}
 		for _, k := range selected {
-			if slices.Contains(t.except, k.name) {
+			if slices.Contains(t.except, k.name) || k.name == shortOnly && !t.short {
 				continue
 			}
 			i := slices.IndexFunc(boots, func(b boot) bool { return b.kernel == k && b.options == t.options })
