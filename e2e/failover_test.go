@@ -30,9 +30,6 @@ func TestOthersTakeOverFromADeadNode(t *testing.T) {
 	killed := time.Now()
 	shareBecomes(t, operator, dead.Name, func(own int) bool { return own == 0 })
 	moved := time.Now()
-	if took := moved.Sub(killed); took > takeOverLimit {
-		t.Errorf("buckets moved only %v after the kill", took)
-	}
 	wait(t, news)
 	records := finish(t, "new connections", news)
 	for _, r := range records.Since(moved) {

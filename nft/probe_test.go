@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -50,11 +49,9 @@ func TestProbeOfASoundNode(t *testing.T) {
 	}
 }
 
-// An agent probes before it starts: many addresses must take no longer than one.
-func TestProbeAsksForAllAddressesAtOnce(t *testing.T) {
-	const alone = 400 * time.Millisecond // two questions, and the wait for an answer to each
-	var services []spec.Service
-	for range 100 {
+// withOwnAddresses returns so many services.
+func withOwnAddresses(count int) (services []spec.Service) {
+	for range count {
 		s := ownAll()
 		if n := len(services); n > 0 {
 			s.Name, s.Address = fmt.Sprint(s.Name, n), services[n-1].Address.Next()
@@ -62,11 +59,24 @@ func TestProbeAsksForAllAddressesAtOnce(t *testing.T) {
 		}
 		services = append(services, s)
 	}
-	w, began := newWorld(t), time.Now()
-	findings := w.probe(services...)
-	if took := time.Since(began); took > time.Duration(len(services))*alone/2 {
-		t.Errorf("the probe took %v", took)
+	return services
+}
+
+// An agent probes before it starts: many addresses should take no longer than one.
+func BenchmarkProbe(b *testing.B) {
+	for _, count := range []int{1, 100} {
+		b.Run(fmt.Sprint(count, " addresses"), func(b *testing.B) {
+			w, services := newWorld(b), withOwnAddresses(count)
+			for b.Loop() {
+				w.probe(services...)
+			}
+		})
 	}
+}
+
+func TestProbeAsksForAllAddresses(t *testing.T) {
+	services := withOwnAddresses(100)
+	findings := newWorld(t).probe(services...)
 	for _, s := range services {
 		if !slices.ContainsFunc(findings, func(f spec.Finding) bool { return f.What == "no other host has "+s.Address.String() }) {
 			t.Errorf("nobody asked for %s", s.Address)

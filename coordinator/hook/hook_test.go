@@ -15,6 +15,7 @@ import (
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/subprocess"
+	"earshot/internal/testenv"
 )
 
 // patience is long, because the machine may be busy with other tests.
@@ -175,11 +176,13 @@ func TestOrder(t *testing.T) {
 }
 
 func TestHookThatHangsIsKilled(t *testing.T) {
-	s := newStage(t, 300*time.Millisecond, map[event.Type]string{event.Gain: `echo begun; echo $EARSHOT_BUCKETS >>"$1/gain"; sleep 1000`})
-	s.tell(gain("n1", "0"), gain("n1", "1"))
-	s.eventually("the second began", func() bool { return s.file("gain") == "0\n1\n" })
-	s.eventually("the log says so", func() bool {
-		return strings.Contains(s.log.String(), "hook=on_gain") && strings.Contains(s.log.String(), "timed out after 300ms") && strings.Contains(s.log.String(), "output=begun")
+	testenv.WithGrowingTimeout(t, "both hooks begin, and the log has the first one's output", func(timeout time.Duration) bool {
+		s := newStage(t, timeout, map[event.Type]string{event.Gain: `echo begun; echo $EARSHOT_BUCKETS >>"$1/gain"; sleep 1000`})
+		s.tell(gain("n1", "0"), gain("n1", "1"))
+		s.eventually("the log says so", func() bool {
+			return strings.Contains(s.log.String(), "hook=on_gain") && strings.Count(s.log.String(), "timed out after "+timeout.String()) == 2
+		})
+		return s.file("gain") == "0\n1\n" && strings.Contains(s.log.String(), "output=begun")
 	})
 }
 

@@ -136,13 +136,17 @@ func TestProgramOutOfTimeIsKilledWithItsChildren(t *testing.T) {
 	for way, r := range runners() {
 		t.Run(way, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "pid")
-			_, err := r.Run(t.Context(), Command{
-				Args:    []string{"sh", "-c", `sleep 1000 & echo $! > "$1"; wait`, "sh", file},
-				Timeout: time.Second,
+			testenv.WithGrowingTimeout(t, "the program starts a child", func(timeout time.Duration) bool {
+				_, err := r.Run(t.Context(), Command{
+					Args:    []string{"sh", "-c", `sleep 1000 & echo $! > "$1"; wait`, "sh", file},
+					Timeout: timeout,
+				})
+				if !errors.Is(err, errTimeout) || !strings.Contains(err.Error(), "sh: timed out after "+timeout.String()) {
+					t.Fatalf("got %v", err)
+				}
+				pid, _ := os.ReadFile(file)
+				return len(pid) > 0
 			})
-			if !errors.Is(err, errTimeout) || !strings.Contains(err.Error(), "sh: timed out after 1s") {
-				t.Fatalf("got %v", err)
-			}
 			child := pidIn(t, file)
 			testenv.Eventually(t, "the child's child is gone", func() bool { return gone(child) })
 		})
@@ -186,10 +190,13 @@ func TestDaemonIsNotWaitedFor(t *testing.T) {
 
 func TestEndlessOutputEndsInTimeAndIsBounded(t *testing.T) {
 	r := NewRunner()
-	got, err := r.Run(t.Context(), Command{Args: []string{"yes"}, Timeout: time.Second, MaxOutput: 1000})
-	if !errors.Is(err, errTimeout) || len(got.Output) != 1000 || !got.Cut {
-		t.Errorf("got %d bytes, cut %v, error %v", len(got.Output), got.Cut, err)
-	}
+	testenv.WithGrowingTimeout(t, "the program writes", func(timeout time.Duration) bool {
+		got, err := r.Run(t.Context(), Command{Args: []string{"yes"}, Timeout: timeout, MaxOutput: 1000})
+		if !errors.Is(err, errTimeout) || len(got.Output) > 0 && (len(got.Output) != 1000 || !got.Cut) {
+			t.Fatalf("got %d bytes, cut %v, error %v", len(got.Output), got.Cut, err)
+		}
+		return len(got.Output) > 0
+	})
 }
 
 func TestCancelledProgramIsKilled(t *testing.T) {

@@ -143,6 +143,7 @@ func TestAskersShareAnAnswer(t *testing.T) {
 	gone, leave := context.WithCancel(t.Context())
 	defer leave()
 	var asking sync.WaitGroup
+	began := time.Now()
 	for i := range 50 {
 		asking.Go(func() {
 			r := httptest.NewRequest("GET", "http://localhost/status.json", nil)
@@ -159,7 +160,7 @@ func TestAskersShareAnAnswer(t *testing.T) {
 		asking.Go(func() { ask(pages, "GET", "localhost", "/metrics", "192.0.2.7:99") })
 	}
 	asking.Wait()
-	if n.statuses.Load() > 3 || n.scrapes.Load() > 3 { // more than one only on a machine that hangs
+	if most := 1 + int32(time.Since(began)/time.Second); n.statuses.Load() > most || n.scrapes.Load() > most {
 		t.Errorf("%d statuses and %d scrapes", n.statuses.Load(), n.scrapes.Load())
 	}
 }

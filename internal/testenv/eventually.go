@@ -17,3 +17,14 @@ func Eventually(t testing.TB, what string, met func() bool) {
 		}
 	}
 }
+
+// WithGrowingTimeout is for a program that must get somewhere before a timeout ends it. It calls try with twice the
+// timeout until that reports success, so the machine's speed decides nothing.
+func WithGrowingTimeout(t testing.TB, what string, try func(timeout time.Duration) bool) {
+	t.Helper()
+	timeout := 100 * time.Millisecond
+	Eventually(t, what, func() bool {
+		timeout *= 2
+		return try(timeout)
+	})
+}

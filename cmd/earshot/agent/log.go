@@ -66,15 +66,19 @@ func (l *Log) put(line []byte) bool {
 	return true
 }
 
-// hasRoom waits for the reader, but not again while it hangs.
-func (l *Log) hasRoom() bool {
-	wait := logWait
+// patience is how long to wait for the reader: not again while it hangs.
+func (l *Log) patience() time.Duration {
 	if l.lost > 0 {
-		wait = 0
+		return 0
 	}
+	return logWait
+}
+
+// hasRoom waits for the reader.
+func (l *Log) hasRoom() bool {
 	for {
 		fds := []unix.PollFd{{Fd: int32(l.file.Fd()), Events: unix.POLLOUT}}
-		n, err := unix.Poll(fds, int(wait.Milliseconds()))
+		n, err := unix.Poll(fds, int(l.patience().Milliseconds()))
 		if !errors.Is(err, unix.EINTR) {
 			return err == nil && n > 0
 		}

@@ -5,7 +5,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 )
 
 // A reader that hangs costs lines, not time. When it goes on, it learns how many.
@@ -18,14 +17,13 @@ func TestALogWhoseReaderHangs(t *testing.T) {
 	log := OpenLog(writer, func(lost int) []byte { return fmt.Appendf(nil, "%d lost\n", lost) })
 	line := []byte(strings.Repeat("x", 999) + "\n")
 	const lines = 10_000 // many times what a pipe holds
-	began := time.Now()
 	for range lines {
 		if n, err := log.Write(line); n != len(line) || err != nil {
 			t.Fatal(n, err)
 		}
 	}
-	if took := time.Since(began); took > lines*logWait/2 {
-		t.Errorf("the writer waited for %v", took)
+	if wait := log.patience(); wait > 0 {
+		t.Errorf("each further line waits for %v", wait)
 	}
 	read := make([]byte, 1<<20)
 	n, err := reader.Read(read)
@@ -43,5 +41,18 @@ func TestALogWhoseReaderHangs(t *testing.T) {
 	reader.Close()
 	if _, err := log.Write(line); err != nil { // Go would end the process by SIGPIPE for descriptor 2
 		t.Error(err)
+	}
+}
+
+// A line should cost far less than logWait.
+func BenchmarkALogWhoseReaderHangs(b *testing.B) {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer reader.Close()
+	log, line := OpenLog(writer, func(int) []byte { return []byte("lost\n") }), make([]byte, 1000)
+	for b.Loop() {
+		_, _ = log.Write(line) // it never fails
 	}
 }
