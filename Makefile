@@ -1,4 +1,4 @@
-# make demo and make test need Go, Linux and root, nothing else. See docs/contributing.md.
+# make test needs Go and Linux, and make demo also root. See docs/contributing.md.
 
 # sudo may not look where Go is.
 GO      ?= $(shell command -v go || echo /usr/local/go/bin/go)
@@ -8,10 +8,19 @@ TESTFLAGS ?=
 # Pinned here and not a tool of go.mod, to which it would add 200 lines.
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
-.PHONY: build install uninstall packages help unit test tests sweep race machines stories kernels demo bench soak lint clean
+# All targets compile as the packages do, so they share Go's cache, also between checkouts. Only make build needs DWARF.
+export CGO_ENABLED ?= $(if $(filter -race,$(TESTFLAGS)),1,0)
+export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(shell GOTOOLCHAIN=local $(GO) env GOFLAGS 2>/dev/null)
 
-build: ## make bin/earshot (the default)
-	$(GO) build -trimpath -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
+.PHONY: build bin install uninstall packages help unit test tests integration sweep race machines stories kernels demo bench soak lint ci-tools clean
+
+build: bin ## make bin/earshot (the default)
+	$(GO) build -gcflags=all= -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
+
+# Also under sudo, the directories belong to the checkout's owner, who can then replace root's files in them.
+bin:
+	@mkdir -p bin/man bin/here
+	@test "$$(id -u)" != 0 || chown -Rf --reference=. bin || true
 
 PREFIX  ?= /usr/local
 VERSION ?= $(shell cmd/earshot/package/version "$$(git describe --tags --always 2>/dev/null || echo devel)")
@@ -25,13 +34,14 @@ HERE     = env -u GOOS -u GOARCH -u GOARM CGO_ENABLED=0
 # Without DESTDIR this machine's systemd is told.
 SYSTEMD  = $(if $(DESTDIR),,$(wildcard /run/systemd/system))
 
-install: ## install the program, its unit, manual pages and completion (PREFIX, DESTDIR)
+install: bin ## install the program, its unit, manual pages and completion (PREFIX, DESTDIR)
 	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=$(VCS) -ldflags='-s -w -buildid=' -o $(BINDIR)/earshot.new ./cmd/earshot
 	mv $(BINDIR)/earshot.new $(BINDIR)/earshot
 	mkdir -p $(UNITDIR) $(ZSHDIR) $(SHARE)/man/man5 $(SHARE)/man/man8 $(SHARE)/doc/earshot \
 	  $(SHARE)/bash-completion/completions $(SHARE)/fish/vendor_completions.d
 	sed 's,/usr/local/bin/,$(PREFIX)/bin/,' docs/earshot.service >$(UNITDIR)/earshot.service
 	$(HERE) $(GO) build -trimpath -buildvcs=false -tags manual -ldflags='-s -w -buildid=' -o bin/here/earshot ./cmd/earshot
+	rm -f bin/man/*
 	bin/here/earshot manual bin/man docs/config.md $(VERSION)
 	for page in bin/man/*.[58]; do gzip -9nc $$page >$(SHARE)/man/man$${page##*.}/$${page##*/}.gz || exit 1; done
 	bin/here/earshot completion bash >$(SHARE)/bash-completion/completions/earshot
@@ -50,11 +60,11 @@ uninstall: ## remove what install brought; config, key and state stay
 	  $(SHARE)/man/man5/earshot.yaml.5.gz $(SHARE)/man/man8/earshot.8.gz $(SHARE)/man/man8/earshot-*.8.gz \
 	  $(SHARE)/bash-completion/completions/earshot $(SHARE)/fish/vendor_completions.d/earshot.fish
 
-packages: ## build deb and rpm packages for amd64, arm64 and armhf (VERSION)
+packages: bin ## build deb and rpm packages for amd64, arm64 and armhf (VERSION)
 	cmd/earshot/package/build $(VERSION)
 
 help: ## list the targets
-	@sed -n 's/^\([a-z]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 10
+	@sed -n 's/^\([a-z]*\):.* ## \(.*\)/\1	\2/p' $(MAKEFILE_LIST) | expand -t 13
 
 # Every tier runs all its steps, also after a failure, and ends with a summary. Its log stays in LOGS.
 LOGS    ?= bin/test-logs
@@ -73,36 +83,55 @@ BUBBLES  = $(shell $(GO) list -f '{{.ImportPath}} {{.Name}} {{.TestImports}} {{.
              grep testing/synctest | grep -Ev '^[^ ]* main |^earshot/e2e' | cut -d' ' -f1)
 SEED    ?= 1
 SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
-NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make unit" >&2; exit 1; }
+NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make test" >&2; exit 1; }
+
+# These repeat a schedule on several clusters. make test runs one of them, and make integration all.
+REPEATS  = earshot/coordinator/sim earshot/coordinator
+# A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
+MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
+             -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
+LEFT_OUT = echo "Left out: a drain and a failover on the real kernel. They need root: sudo make test"
 
 # Most tests wait for elections and leases, so more of them run at a time than there are cores.
-unit: ## run the tests that need no root and install nothing: a minute
+unit: ## run the unit tests alone
 	@$(TESTRUN) \
 	  '$(SEEDED) $(filter $(BUBBLES),$(UNIT)) -json -vet=off -p=2 -parallel=32 -timeout=10m $(TESTFLAGS) &' \
 	  '$(GOTEST) -p 3 -parallel 32 -timeout 10m $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT))'
 
-test: ## run all tests but the long ones, as root: about 11 minutes
-	$(NEED_ROOT)
-	@$(GO) run ./e2e/withtools $(TESTRUN) \
-	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
-	  '$(GO) vet -tags kernels,machines,manual ./...' \
-	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -short -p=2 -parallel=8 -timeout=15m $(TESTFLAGS) &' \
-	  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(BUBBLES),$(NOT_E2E))' \
-	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
+# The simulation takes longest, so it starts first.
+test: ## run the unit tests and the short simulation; as root also a drain and a failover: 3 minutes
+	@$(TESTRUN) \
+	  'SIMSWEEP=$(SEED) $(SEEDED) earshot/coordinator/sim $(filter $(BUBBLES),$(UNIT)) -json -vet=off -count=1 -short -p=2 -parallel=8 -timeout=1h $(TESTFLAGS) &' \
+	  '$(GOTEST) -count=1 -short -p 2 -parallel 8 -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT)) &' \
+	  '$(if $(filter 0,$(shell id -u)),$(MAIN_JOB),$(LEFT_OUT))'
 
 tests: test
 
-SEEDS    ?= 200
-PACKAGES ?= $(BUBBLES)
-sweep: ## run the simulated tests under many seeds: SEEDS=200 or SEEDS=41-60, PACKAGES, TESTFLAGS
-	@$(GO) run ./internal/seeded -sweep $(SEEDS) $(PACKAGES) -short $(TESTFLAGS)
+# The simulation has its own clock, so it can take the CPU time that the end-to-end tests leave.
+integration: ## run vet, and the short tests of kernel, clusters and releases, as root
+	$(NEED_ROOT)
+	@$(GO) run ./e2e/withtools $(TESTRUN) \
+	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
+	  '$(GO) vet -tags kernels,machines,manual ./... &' \
+	  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) $(REPEATS),$(NOT_E2E))' \
+	  'nice -n 19 $(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=1 -timeout=1h $(TESTFLAGS) &' \
+	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
+
+sweep: MINUTES ?= 10
+sweep: ## hunt with random faults and new seeds for MINUTES=10; with SEEDS=200 or 41-60, run the simulated tests under these
+ifeq ($(SEEDS)$(PACKAGES)$(findstring -run,$(TESTFLAGS)),)
+	@$(GO) run ./internal/seeded -seed $(if $(filter file,$(origin SEED)),$$(date +%s),$(SEED)) ./coordinator/sim \
+	  -vet=off -count=1 -timeout=0 -v -run '^TestHunt$$' -sim.minutes=$(MINUTES) $(TESTFLAGS)
+else
+	@$(GO) run ./internal/seeded -sweep $(or $(SEEDS),200) $(or $(PACKAGES),$(BUBBLES)) -short $(TESTFLAGS)
+endif
 
 # The lab fails a test if an agent reports a data race.
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
-	  '$(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
-	  '$(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
+	  'CGO_ENABLED=1 $(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
+	  'CGO_ENABLED=1 $(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
 
 # Each test has machines of its own, and waits for a place for them.
@@ -124,17 +153,20 @@ demo: ## show three nodes and a client on this machine: under a minute
 bench: ## measure start, idle agents, frames, requests, failover and moves: most of an hour
 	@$(GO) run ./e2e/bench
 
-kernels: ## run tests on Debian's 5.10, 6.1, 6.12 and an arm64 kernel in QEMU: up to 20 minutes (KERNELFLAGS=-h)
+kernels: ## run tests on Debian's 5.10, 6.1, 6.12, arm64 and armhf kernels in QEMU: up to 20 minutes (KERNELFLAGS=-h)
 	@$(GO) run ./e2e/internal/kernels $(KERNELFLAGS)
 
 HOURS   ?= 100
-MINUTES ?= 60
+soak: MINUTES ?= 60
 soak: ## random faults: HOURS=100 simulated hours, then MINUTES=60 on the real kernel
 	$(SEEDED) ./coordinator/sim -count=1 -timeout=0 -v -run Soak -sim.hours=$(HOURS)
 	$(GO) run ./e2e/nemesis -minutes $(MINUTES)
 
 lint: ## run the linter
 	$(GO) run $(GOLANGCI) run
+
+ci-tools: bin
+	$(GO) build -buildvcs=false -o bin/ ./internal/testrun ./e2e/withtools
 
 clean: ## remove bin/
 	rm -rf bin

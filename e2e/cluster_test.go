@@ -65,7 +65,7 @@ func newEmptyLab(t *testing.T, o lab.Options) *lab.Lab {
 	}
 	o.Bin = bin
 	if o.Lease == 0 {
-		o.Lease = testLease
+		o.Lease = *labLease
 	}
 	if o.Clients == 0 {
 		o.Clients = 1

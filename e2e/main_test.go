@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"errors"
+	"flag"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"earshot/e2e/load"
 	"earshot/internal/release"
 )
+
+var labLease = flag.Duration("lease", testLease, "the lease of tests that name none")
 
 func TestMain(m *testing.M) {
 	os.Exit(lab.Program{Before: build, Run: m.Run, Roles: load.Roles()}.Main())

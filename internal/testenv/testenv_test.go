@@ -41,6 +41,6 @@ func TestToolNamesWhatToDo(t *testing.T) {
 
 func TestTiersIncludeTheOnesBefore(t *testing.T) {
 	if test, ci := Packages(Test), Packages(CI); test["chromium"] != "" || ci["chromium"] == "" || ci["nft"] != "nftables" {
-		t.Errorf("make test installs %v, and in CI %v", test, ci)
+		t.Errorf("make integration installs %v, and in CI %v", test, ci)
 	}
 }

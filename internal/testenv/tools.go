@@ -4,9 +4,9 @@ package testenv
 type Tier int
 
 const (
-	// Test is `make test`. It installs on every run, so keep this tier small.
+	// Test is `make integration`. It installs on every run, so keep this tier small.
 	Test Tier = iota
-	// CI is `make test` with CI=true: large packages that short tests need.
+	// CI is `make integration` with CI=true: large packages that short tests need.
 	CI
 	// Long is `make stories`.
 	Long
