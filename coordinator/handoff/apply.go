@@ -145,6 +145,9 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	if a.last.Index == 0 {
 		a.cleaner.begin(drained, a.opened.open)
 	}
+	if a.opened.index < st.Nodes[a.Node].Changed {
+		a.cleaner.died(drained)
+	}
 	a.cleaner.await(want, a.Timing.Lease/4)
 	changed := changedBuckets(a.last, want)
 	a.writing.Store(int64(changed))

@@ -68,6 +68,22 @@ func (c *conntrackCleaner) begin(now spec.Ruleset, opened bucketSets) {
 	}))
 }
 
+// died says that the node has been dead since the kernel's last ruleset. Its flows have gone on at other nodes, also
+// in buckets that are back already, which the kernel never sees go.
+func (c *conntrackCleaner) died(now spec.Ruleset) {
+	c.lose(now, setsOf(now, func(s spec.Service) hashmode.Set {
+		if c.had == nil { // an earlier process wrote that ruleset
+			return sharedIn(s)
+		}
+		return sharedIn(s).Intersect(c.had[s.Name])
+	}))
+}
+
+// sharedIn are the buckets of a service in which both this node and others may have flows.
+func sharedIn(s spec.Service) hashmode.Set {
+	return hashmode.UnionOf(s.TakingOver, s.TakenOver, s.Draining)
+}
+
 // applied says that the kernel has a ruleset.
 func (c *conntrackCleaner) applied(now spec.Ruleset) {
 	has := setsOf(now, roleIn)
@@ -91,7 +107,7 @@ func (c *conntrackCleaner) lose(now spec.Ruleset, lost bucketSets) {
 	}
 }
 
-// await waits until all buckets are clean that the ruleset takes over, but no longer than limit.
+// await waits until all buckets are clean that the ruleset takes over or drains, but no longer than limit.
 func (c *conntrackCleaner) await(now spec.Ruleset, limit time.Duration) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -108,17 +124,16 @@ func (c *conntrackCleaner) await(now spec.Ruleset, limit time.Duration) {
 	}
 }
 
-// pending reports whether the ruleset takes a bucket over that is not clean. The channel is closed
+// pending reports whether the ruleset takes over or drains a bucket that is not clean. The channel is closed
 // when that may have changed.
 func (c *conntrackCleaner) pending(now spec.Ruleset) (done <-chan struct{}, due bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range now.Services {
-		if s.TakingOver.Empty() && s.TakenOver.Empty() {
+		if s.TakingOver.Empty() && s.TakenOver.Empty() && s.Draining.Empty() {
 			continue
 		}
-		takes := s.TakingOver.Union(s.TakenOver)
-		due = due || !takes.Intersect(c.due[s.Name].Union(c.doing[s.Name])).Empty()
+		due = due || !sharedIn(s).Intersect(c.due[s.Name].Union(c.doing[s.Name])).Empty()
 	}
 	return c.done, due
 }

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // rememberingKernel says when it was told to forget flows.
@@ -184,4 +186,41 @@ func TestCleanupIsTriedAgainAndNotWaitedForWithoutEnd(t *testing.T) {
 			t.Fatalf("cleaned up after two tries that failed: %v", k.forgot())
 		}
 	})
+}
+
+// A node dies and gets its buckets back before its kernel has had a map without them. Their UDP flows have gone on
+// at the other node, so conntrack must forget them before the next map.
+func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			h, k := coordtest.NewHistory(t), &rememberingKernel{}
+			h.Join("a", 1)
+			h.Define("web", 4)
+			h.Replan()
+			h.Join("b", 1)
+			start := func() *Node {
+				n := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
+				n.applier.opened.index = k.Index
+				runCleaner(t, &n.cleaner)
+				return n
+			}
+			n := start()
+			if err := n.applier.apply(); err != nil {
+				t.Fatal(err)
+			}
+			h.Die("a")
+			h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "a", Term: coordtest.Term}})
+			h.Pin("0-3", "a")
+			h.Pin("2-3", "b") // these drain here
+			if restarts {
+				n = start()
+			}
+			if err := n.applier.apply(); err != nil {
+				t.Fatal(err)
+			}
+			if got := hashmode.UnionOf(k.forgot()...); got.String() != "0-3" {
+				t.Errorf("with a restart: %v: cleaned up %q", restarts, got)
+			}
+		})
+	}
 }
