@@ -258,6 +258,7 @@ func restartFails(w *world, n *node, length time.Duration) func() {
 
 // mayShrink reports whether one disk may have the only vote, because a node was taken out and has failed.
 func (w *world) mayShrink() bool {
+	known := false // only an agent that runs can tell
 	for _, n := range w.all() {
 		p := n.running()
 		if p == nil {
@@ -271,8 +272,9 @@ func (w *world) mayShrink() bool {
 		if voters(p.store.Servers()) < 3 {
 			return true
 		}
+		known = true
 	}
-	return false
+	return !known
 }
 
 // wipe empties one disk. No cluster survives the loss of a majority of them.
