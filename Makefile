@@ -85,7 +85,7 @@ SEED    ?= 1
 SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make test" >&2; exit 1; }
 
-# These repeat a schedule on several clusters. make test runs one of them, and make integration all.
+# These repeat a schedule on several clusters. make test and make race run one of them, and make integration all.
 REPEATS  = earshot/coordinator/sim earshot/coordinator
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
 MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
@@ -130,7 +130,7 @@ endif
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
-	  'CGO_ENABLED=1 $(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
+	  'CGO_ENABLED=1 SIMSWEEP=$(SEED) $(GOTEST) -race -count=1 -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
 	  'CGO_ENABLED=1 $(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
 
