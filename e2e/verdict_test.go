@@ -14,6 +14,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/release"
 )
 
 // The one server of web1 and web2 fails its check on all nodes. Every report says that no client is served, and each
@@ -137,7 +138,7 @@ func TestANewEntryIsAnEventAndAMetric(t *testing.T) {
 	})
 }
 
-// Agents of a release send warnings as plain strings. Each is a warning of its own, whichever version leads.
+// Agents before 0.4.0 send warnings as plain strings. Each is a warning of its own, whichever version leads.
 func TestWarningsOfOlderAgents(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, l *lab.Lab, old, current string) {
@@ -152,13 +153,17 @@ func TestWarningsOfOlderAgents(t *testing.T) {
 		}
 		behind.Config.Services = services
 		install(t, l, behind, old)
+		plain, served := old != releasedProgram(t, release.Fourth), api.ServedAll
+		if plain {
+			served = api.ServedUnknown
+		}
 		lab.Eventually(t, moveLimit, "two warnings with codes", func() error {
 			s, err := l.Nodes[0].API.Status(t.Context())
-			untyped := slices.DeleteFunc(s.Details, func(w api.Warning) bool {
-				return w.Code != "untyped" || w.Node != behind.Name || !slices.Contains(s.Warnings, w.Text)
+			its := slices.DeleteFunc(s.Details, func(w api.Warning) bool {
+				return (w.Code == "untyped") != plain || w.Node != behind.Name || !slices.Contains(s.Warnings, w.Text)
 			})
-			if err != nil || len(untyped) != 2 || s.Cluster.Served != api.ServedUnknown {
-				return fmt.Errorf("%q, %+v, %+v: %w", s.Warnings, untyped, s.Cluster, err)
+			if err != nil || len(its) != 2 || s.Cluster.Served != served {
+				return fmt.Errorf("%q, %+v, %+v: %w", s.Warnings, its, s.Cluster, err)
 			}
 			return nil
 		})

@@ -89,6 +89,9 @@ func TestPlan(t *testing.T) {
 	want := 0
 	for _, selected := range tests() {
 		want += len(kernels()) - len(selected.except)
+		if !selected.short {
+			want-- // on shortOnly
+		}
 	}
 	if err != nil || planned != want {
 		t.Errorf("want %d tests in all, got %d, %v", want, planned, err)
