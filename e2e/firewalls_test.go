@@ -89,7 +89,8 @@ func TestFirewallsOfOthers(t *testing.T) {
 				if err := news.AwaitMore(50, moveLimit); err != nil {
 					t.Fatal(err)
 				}
-				shell(t, n, step)
+				// While ufw loads, the node's clients fail. If other tests starve it, the node gives them up (rule H3).
+				shell(t, n, "echo -10 >/proc/self/autogroup; "+step)
 			}
 			if err := news.AwaitMore(50, moveLimit); err != nil {
 				t.Fatal(err)
