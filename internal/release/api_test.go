@@ -62,12 +62,18 @@ func TestNoExportedNameIsGoneOrChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	apidiff := installAPIDiff(t, root)
+	current := filepath.Join(t.TempDir(), "api") // it takes long to read, so all comparisons share it
+	write := exec.Command(apidiff, "-m", "-w", current, "earshot")
+	write.Dir = root
+	if out, err := write.CombinedOutput(); err != nil {
+		t.Fatalf("apidiff: %v\n%s", err, out)
+	}
 	for _, commit := range All()[slices.Index(All(), Third):] {
-		t.Run(commit, func(t *testing.T) { compareAPI(t, apidiff, root, commit) })
+		t.Run(commit, func(t *testing.T) { compareAPI(t, apidiff, current, commit) })
 	}
 }
 
-func compareAPI(t *testing.T, apidiff, root, commit string) {
+func compareAPI(t *testing.T, apidiff, current, commit string) {
 	released, err := Derive(commit, "api-"+commit+"-"+apidiffVersion, func(output string) *exec.Cmd {
 		return exec.Command(apidiff, "-m", "-w", output, "earshot")
 	})
@@ -78,8 +84,8 @@ func compareAPI(t *testing.T, apidiff, root, commit string) {
 		t.Fatal(err)
 	}
 	var stderr bytes.Buffer
-	cmd := exec.Command(apidiff, "-m", "-incompatible", released, "earshot")
-	cmd.Dir, cmd.Stderr = root, &stderr
+	cmd := exec.Command(apidiff, "-m", "-incompatible", released, current)
+	cmd.Stderr = &stderr
 	report, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("apidiff: %v\n%s", err, &stderr)
