@@ -41,7 +41,7 @@ func hunted(number uint64) setting {
 // a panic costs only that one. One thread for each is also faster than threads that share a process.
 func TestHunt(t *testing.T) {
 	minutes := option[float64]("minutes")
-	if minutes == 0 {
+	if minutes < 0 {
 		t.Skip("runs on request: make sweep")
 	}
 	fmt.Printf("hunting for %v minutes on %d cores: %s\n", minutes, runtime.GOMAXPROCS(0), testCommand())
