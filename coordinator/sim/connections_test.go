@@ -74,7 +74,7 @@ func (v *traffic) excuseFor(n *node, f flow, by *table, claimed bool) excuse {
 		return drainLimit
 	case n.interrupted.Load():
 		return shutdownCutShort
-	case w.calm.Load():
+	case w.isCalm():
 		return noExcuse
 	case claimed:
 		return claimEnded

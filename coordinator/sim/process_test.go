@@ -161,6 +161,7 @@ func (p *process) alive() bool {
 
 // sleep waits, and reports whether the process lives then.
 func (p *process) sleep(d time.Duration) bool {
+	p.node.world.noteDelay(d)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -126,6 +126,18 @@ func (w *world) calmDown() {
 	}
 }
 
+// noteDelay notes that a process waits for so long. A slow write outlasts the repair of its disk.
+func (w *world) noteDelay(d time.Duration) {
+	if d > w.timing.Lease/4 {
+		w.delayed.Store(max(w.delayed.Load(), time.Now().Add(d).UnixNano()))
+	}
+}
+
+// isCalm reports whether no fault can be the cause of a death. A node that was refused for a delay dies a lease later.
+func (w *world) isCalm() bool {
+	return w.calm.Load() && time.Since(time.Unix(0, w.delayed.Load())) > 2*w.timing.Lease
+}
+
 // countFault tells the checkers which nodes a fault is about to hit.
 func (w *world) countFault(victims ...*node) {
 	w.faults++

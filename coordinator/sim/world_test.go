@@ -47,6 +47,7 @@ type world struct {
 	faults    int
 	active    atomic.Int32 // faults that still last
 	clock     atomic.Int64 // the bubble's time, seen from outside
+	delayed   atomic.Int64 // until when the last long delay of a disk, a kernel or a proposal lasts
 
 	mu    sync.Mutex
 	ended chan struct{}
