@@ -70,8 +70,8 @@ help: ## list the targets
 LOGS    ?= bin/test-logs
 TESTRUN  = $(GO) run ./internal/testrun -log $(LOGS)/$@.json
 GOTEST   = $(GO) test -json -vet=off
-# How many end-to-end tests run at a time. Each has a cluster of its own.
-E2E_PARALLEL ?= 4
+# How many end-to-end tests run at a time. Each has a cluster of its own, and four of them overload two cores.
+E2E_PARALLEL ?= $(if $(filter 1 2,$(shell nproc)),3,4)
 # The unit tier leaves out what needs the kernel (it imports nfttest), Git's history, or minutes of CPU time.
 UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
              grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/release)[ /]' | cut -d' ' -f1)
@@ -117,7 +117,7 @@ integration: ## run vet, and the short tests of kernel, clusters and releases, a
 	  '$(GO) vet -tags kernels,machines,manual ./... &' \
 	  '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -skip="$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &' \
 	  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) $(REPEATS),$(NOT_E2E))' \
-	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 20m $(TESTFLAGS) ./e2e/...'
+	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 30m $(TESTFLAGS) ./e2e/...'
 
 sweep: MINUTES ?= 10
 sweep: ## hunt with random faults and new seeds for MINUTES=10; with SEEDS=200 or 41-60, run the simulated tests under these

@@ -78,7 +78,13 @@ func install(t *testing.T, l *lab.Lab, n *lab.Node, bin string) {
 // buckets by hand, and no connection breaks.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, rollingUpgrade)
+	// One after another: the load of all at once starves their clients on two cores.
+	for _, commit := range release.All() {
+		t.Run(commit, func(t *testing.T) {
+			l, old, current := newClusterOf(t, commit)
+			rollingUpgrade(t, l, old, current)
+		})
+	}
 }
 
 func rollingUpgrade(t *testing.T, l *lab.Lab, old, current string) {
