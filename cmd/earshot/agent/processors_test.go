@@ -12,6 +12,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/internal/testenv"
 )
 
 // An agent has one processor while it has little to do, and all of them when it works.
@@ -66,6 +70,9 @@ func TestWorkTakesProcessorTime(t *testing.T) {
 }
 
 func TestTheKernelMayMergeTimers(t *testing.T) {
+	if !testenv.Capable(unix.CAP_SYS_NICE) {
+		t.Skip("the timer slack of another thread needs CAP_SYS_NICE")
+	}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	relaxTimers(300*time.Millisecond, log)
 	defer relaxTimers(50*time.Microsecond*slackInLease, log) // the kernel's own value
