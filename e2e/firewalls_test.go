@@ -75,8 +75,11 @@ func firewalls() []firewall {
 func TestFirewallsOfOthers(t *testing.T) {
 	t.Parallel()
 	// ufw drops everything until its rules are loaded, for seconds on a busy machine.
-	l := newCluster(t, lab.Options{Nodes: 3, Lease: 5 * time.Second, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
+	l := newLab(t, lab.Options{Nodes: 3, Lease: 5 * time.Second, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Node("n2")
+	// So does firewalld. The node's clients really fail meanwhile, and it would give them up for 30 s (rule H3).
+	n.Config.WatchHandshakes = false
+	startAgents(t, l)
 	if err := n.OwnFolders(); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +92,7 @@ func TestFirewallsOfOthers(t *testing.T) {
 				if err := news.AwaitMore(50, moveLimit); err != nil {
 					t.Fatal(err)
 				}
-				// While ufw loads, the node's clients fail. If other tests starve it, the node gives them up (rule H3).
+				// If other tests starve it, that outlasts the lease.
 				shell(t, n, "echo -10 >/proc/self/autogroup; "+step)
 			}
 			if err := news.AwaitMore(50, moveLimit); err != nil {

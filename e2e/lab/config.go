@@ -9,21 +9,22 @@ import (
 // Config is an agent's config file. Fields with a zero value are left out, so that the agent's
 // defaults apply.
 type Config struct {
-	Node     string            `yaml:"node,omitempty"`
-	Listen   string            `yaml:"listen,omitempty"`
-	Peers    []string          `yaml:"peers,omitempty,flow"`
-	Form     any               `yaml:"form,omitempty"`
-	KeyFile  string            `yaml:"key_file,omitempty"`
-	DataDir  string            `yaml:"data_dir,omitempty"`
-	Socket   string            `yaml:"socket,omitempty"`
-	HTTP     string            `yaml:"http,omitempty"`
-	Lease    Duration          `yaml:"lease,omitempty"`
-	Role     string            `yaml:"role,omitempty"`
-	Weight   string            `yaml:"weight,omitempty"`
-	Hooks    map[string]string `yaml:"hooks,omitempty"`
-	Watch    bool              `yaml:"watch_config,omitempty"`
-	KeepSYNs string            `yaml:"keep_syns,omitempty"`
-	XDP      bool              `yaml:"xdp,omitempty"`
+	Node            string            `yaml:"node,omitempty"`
+	Listen          string            `yaml:"listen,omitempty"`
+	Peers           []string          `yaml:"peers,omitempty,flow"`
+	Form            any               `yaml:"form,omitempty"`
+	KeyFile         string            `yaml:"key_file,omitempty"`
+	DataDir         string            `yaml:"data_dir,omitempty"`
+	Socket          string            `yaml:"socket,omitempty"`
+	HTTP            string            `yaml:"http,omitempty"`
+	Lease           Duration          `yaml:"lease,omitempty"`
+	Role            string            `yaml:"role,omitempty"`
+	Weight          string            `yaml:"weight,omitempty"`
+	Hooks           map[string]string `yaml:"hooks,omitempty"`
+	Watch           bool              `yaml:"watch_config,omitempty"`
+	WatchHandshakes any               `yaml:"watch_handshakes,omitempty"`
+	KeepSYNs        string            `yaml:"keep_syns,omitempty"`
+	XDP             bool              `yaml:"xdp,omitempty"`
 	// Mature and Round are text, so that "0s" can be written.
 	Mature        string             `yaml:"mature,omitempty"`
 	Round         string             `yaml:"round,omitempty"`
@@ -45,6 +46,7 @@ type Service struct {
 	MAC           string   `yaml:"mac,omitempty"`
 	MACMode       string   `yaml:"mac_mode,omitempty"`
 	Drain         Duration `yaml:"drain,omitempty"`
+	Grace         string   `yaml:"grace,omitempty"` // text, so that "0s" can be written
 	OnFail        string   `yaml:"on_fail,omitempty"`
 	MoveWhen      string   `yaml:"move_when,omitempty"`
 	QuorumLoss    string   `yaml:"quorum_loss,omitempty"`
