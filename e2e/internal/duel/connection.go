@@ -1,0 +1,127 @@
+package duel
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// connection talks to a server of package load, which echoes each byte.
+type connection struct {
+	socket *os.File
+	source netip.Addr
+	node   string
+	busy   bool
+
+	mu   sync.Mutex
+	seen history
+}
+
+// history is what has happened to a connection.
+type history struct {
+	pending  time.Time // when the request was sent that has no answer yet
+	answered time.Time // when the last request was sent that has one
+	stall    time.Duration
+	ended    time.Time
+	err      error
+}
+
+// connect returns when the server has said its name. Unlike Namespace.Dial, it holds no thread while it
+// waits, as hundreds do in an outage, and the connection sends no keepalives that would find a dead node.
+func (s *Site) connect(source netip.Addr, limit time.Duration) (*connection, error) {
+	family := unix.AF_INET
+	if source.Is6() {
+		family = unix.AF_INET6
+	}
+	var fd int
+	err := s.Clients[0].Do(func() (err error) {
+		fd, err = unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err = unix.Bind(fd, sockaddr(source, 0)); err == nil {
+		err = unix.Connect(fd, sockaddr(s.address, port))
+	}
+	c := &connection{socket: os.NewFile(uintptr(fd), source.String()), source: source}
+	if err == nil || errors.Is(err, unix.EINPROGRESS) {
+		err = c.greet(limit)
+	}
+	if err != nil {
+		c.socket.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func sockaddr(a netip.Addr, port int) unix.Sockaddr {
+	if a.Is4() {
+		return &unix.SockaddrInet4{Addr: a.As4(), Port: port}
+	}
+	return &unix.SockaddrInet6{Addr: a.As16(), Port: port}
+}
+
+func (c *connection) greet(limit time.Duration) error {
+	if err := c.socket.SetDeadline(time.Now().Add(limit)); err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(c.socket, "echo"); err != nil {
+		return err
+	}
+	line, err := bufio.NewReader(c.socket).ReadString('\n')
+	c.node = strings.TrimSpace(line)
+	return errors.Join(err, c.socket.SetDeadline(time.Time{}))
+}
+
+// read notes the answers until the connection ends.
+func (c *connection) read() {
+	for c.history().err == nil {
+		_, err := c.socket.Read(make([]byte, 1))
+		c.mu.Lock()
+		if !c.seen.pending.IsZero() && err == nil {
+			c.seen.stall = max(c.seen.stall, time.Since(c.seen.pending))
+			c.seen.answered, c.seen.pending = c.seen.pending, time.Time{}
+		}
+		c.seen.end(err)
+		c.mu.Unlock()
+	}
+}
+
+// end keeps the first error. The kernel reports a reset to either the reader or the writer, so that one counts also later.
+func (h *history) end(err error) {
+	if err != nil && (h.err == nil || errors.Is(err, unix.ECONNRESET)) {
+		h.ended, h.err = time.Now(), err
+	}
+}
+
+// ask sends a request, unless one is under way.
+func (c *connection) ask() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.seen.err == nil && c.seen.pending.IsZero() {
+		c.seen.pending = time.Now()
+		_, err := c.socket.WriteString("?")
+		c.seen.end(err)
+	}
+}
+
+func (c *connection) history() history {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.seen
+}
+
+func (c *connection) String() string {
+	if c.busy {
+		return fmt.Sprintf("busy, from %s to %s", c.source, c.node)
+	}
+	return fmt.Sprintf("idle, from %s to %s", c.source, c.node)
+}

@@ -1,0 +1,139 @@
+package duel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/e2e/lab"
+)
+
+const (
+	// Watched is how long the clients go on after machines are lost.
+	Watched = 10 * time.Second
+	// quietFor is how long quiet clients stay so: after 15 s they answer the servers' keepalives.
+	quietFor = 13 * time.Second
+	// answerLimit is the least time that the last request of a connection gets.
+	answerLimit = 2 * time.Second
+)
+
+// Result is what the clients noticed of one disturbance.
+type Result struct {
+	Victim  string
+	Exposed int      // open connections of the victim
+	Broken  []string // open connections that did not answer a request in the end
+	// Unserved is the time in which the average client's new connection got no prompt answer.
+	Unserved time.Duration
+	Stall    time.Duration // the longest wait of a busy connection, unless it ended by an error
+	Connect  time.Duration // the slowest new connection, until its first answer or its failure
+	// Stood are the busy connections that got no answer in the second half of KillAgents.
+	Stood int
+	// Idle and Busy are the victim's connections after it lost its power.
+	Idle, Busy Resets
+}
+
+// Resets says how many connections were reset, and how long after the power loss the last one was.
+type Resets struct {
+	Count, Of int
+	Last      time.Duration
+}
+
+func (r Resets) String() string {
+	return fmt.Sprintf("%d of %d within %.2f s", r.Count, r.Of, r.Last.Seconds())
+}
+
+func (r Result) String() string {
+	text := fmt.Sprintf("%s had %d connections; %d of %d broken, %.1f s unserved, longest stall %.2f s, slowest connect %.2f s",
+		r.Victim, r.Exposed, len(r.Broken), Connections, r.Unserved.Seconds(), r.Stall.Seconds(), r.Connect.Seconds())
+	if r.Idle.Of > 0 {
+		text += fmt.Sprintf("; reset: idle %v, busy %v", r.Idle, r.Busy)
+	}
+	return text
+}
+
+// round is one disturbance of one site.
+type round struct {
+	*Site
+	victim  *lab.Node
+	clients *clients
+	died    time.Time // when the victim lost its power
+	result  Result
+}
+
+// Suffer makes the site whole, gives it new clients and disturbs it. After an error the site is of no further use.
+func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
+	err := errors.Join(each(s.Nodes, s.powerOn), s.settle(ctx))
+	if err != nil {
+		return Result{}, fmt.Errorf("before the disturbance: %w", err)
+	}
+	r := &round{Site: s}
+	if r.clients, err = s.startClients(ctx); err != nil {
+		return Result{}, err
+	}
+	err = r.play(ctx, d)
+	r.clients.close()
+	r.result.Unserved, r.result.Connect = r.clients.unserved, r.clients.slowest
+	return r.result, errors.Join(err, context.Cause(ctx))
+}
+
+func (r *round) play(ctx context.Context, d Disturbance) (err error) {
+	// Each client comes once before, so that the disturbance meets traffic.
+	if err := lab.Wait(ctx, NewEvery); err != nil {
+		return err
+	}
+	if r.victim, err = r.agents.victim(ctx, d.follower); err != nil {
+		return err
+	}
+	r.result.Victim = r.victim.Name
+	r.result.Exposed = r.clients.count(func(c *connection) bool { return c.node == r.victim.Name })
+	began := time.Now()
+	if err := d.do(ctx, r); err != nil {
+		return err
+	}
+	limit := answerLimit + r.options.Patience
+	if r.died.IsZero() {
+		if !d.stays {
+			err = r.settle(ctx)
+		}
+		limit += time.Since(began) // TCP doubles its timeout, so it may wait as long again
+	} else {
+		err = lab.Wait(ctx, Watched)
+		patience := r.options.Patience
+		if r.options.Quiet {
+			patience = min(patience, quietFor-Watched)
+		}
+		_ = lab.Poll(ctx, patience, r.countResets) // a missing reset is a result
+	}
+	if err != nil {
+		return fmt.Errorf("after the disturbance: %w", err)
+	}
+	r.clients.cancel()
+	r.result.Broken = r.clients.check(ctx, limit)
+	r.result.Stall = r.clients.longestStall()
+	return nil
+}
+
+// countResets must come before the last request, which would provoke a reset.
+func (r *round) countResets() (err error) {
+	r.result.Idle, r.result.Busy = Resets{}, Resets{}
+	for _, c := range r.clients.open {
+		if c.node != r.victim.Name {
+			continue
+		}
+		resets := &r.result.Idle
+		if c.busy {
+			resets = &r.result.Busy
+		}
+		resets.Of++
+		if h := c.history(); errors.Is(h.err, unix.ECONNRESET) {
+			resets.Count++
+			resets.Last = max(resets.Last, h.ended.Sub(r.died))
+		} else {
+			err = errors.New("a connection is not reset")
+		}
+	}
+	return err
+}
