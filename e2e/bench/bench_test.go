@@ -29,7 +29,7 @@ func TestParts(t *testing.T) {
 	if chosen, err := choose(parts(), []string{"idle", "start"}); err != nil || len(chosen) != 2 || chosen[0].name != "idle" {
 		t.Errorf("%v, %v", chosen, err)
 	}
-	if _, err := choose(parts(), []string{"no"}); err == nil || !strings.Contains(err.Error(), `unknown part "no" (use start`) {
+	if _, err := choose(parts(), []string{"no"}); err == nil || !strings.Contains(err.Error(), `unknown part "no" (use duel`) {
 		t.Error(err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
 	"earshot/hashmode"
 	"earshot/internal/release"
@@ -36,6 +37,7 @@ type environment struct {
 	log io.Writer // progress, for people
 	// runs of each failure in the failover and pair parts
 	runs int
+	rows []duel.Disturbance // of the duel
 }
 
 // released is the name of the latest release in tables.

@@ -24,6 +24,7 @@ import (
 	"strings"
 	"time"
 
+	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 )
@@ -41,6 +42,7 @@ type options struct {
 	dir   string
 	json  bool
 	runs  int // in the failover part
+	rows  []duel.Disturbance
 	parts []part
 }
 
@@ -75,13 +77,17 @@ func start(args []string) int {
 
 // parse reads the command line. It writes errors to w.
 func parse(args []string, w io.Writer) (options, error) {
-	var o options
+	o := options{rows: duel.All()}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(w)
 	flags.StringVar(&o.bin, "bin", "", "the earshot `program`; it is built from this module by default")
 	flags.StringVar(&o.dir, "dir", "/var/tmp", "`directory` on the disk that the nodes' data is to lie on")
 	flags.BoolVar(&o.json, "json", false, "print one JSON object instead of tables")
 	flags.IntVar(&o.runs, "runs", defaultRuns, "how often each thing happens in the failover, entry, crash, pair, disks, cutoff and active parts")
+	flags.Func("rows", "run only the rows of the duel that match this `regexp`", func(pattern string) (err error) {
+		o.rows, err = duelRows(pattern)
+		return err
+	})
 	flags.Usage = func() {
 		fmt.Fprintln(w, "usage: bench [flags] [part ...]\n\nparts (default: all):")
 		for _, p := range parts() {
@@ -117,7 +123,7 @@ func (o options) limit() time.Duration {
 }
 
 func run(ctx context.Context, o options, bin string) (err error) {
-	r := &environment{bin: bin, log: os.Stderr, runs: o.runs}
+	r := &environment{bin: bin, log: os.Stderr, runs: o.runs, rows: o.rows}
 	if r.dir, err = os.MkdirTemp(o.dir, "earshot-bench-"); err != nil {
 		return err
 	}
@@ -163,7 +169,7 @@ type part struct {
 // parts are all parts in the order in which they run. To add one, write a function that returns it
 // and add it here.
 func parts() []part {
-	return []part{startPart(), idlePart(), firewallPart(), framesPart(), relayPart(), throughputPart(), nflogPart(), unicastPart(),
+	return []part{duelPart(), startPart(), idlePart(), firewallPart(), framesPart(), relayPart(), throughputPart(), nflogPart(), unicastPart(),
 		failoverPart(), connectsPart(), keepingPart(), entryPart(), crashPart(), pairPart(), disksPart(), cutOffPart(), activePart(), movesPart(),
 		handoffPart(), scalePart(), sizesPart()}
 }

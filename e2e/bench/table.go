@@ -19,6 +19,8 @@ type table struct {
 	// Notes explain the figures, and say what is missing.
 	Notes   []string `json:"notes,omitempty"`
 	Seconds float64  `json:"seconds"` // time of the measurement
+	// text replaces the usual layout for people, if there are too many columns for it.
+	text []string
 }
 
 type column struct {
@@ -100,6 +102,9 @@ func (p textPrinter) table(t table) {
 
 // lines formats the table.
 func (t table) lines() []string {
+	if t.text != nil {
+		return t.text
+	}
 	cells := [][]string{{""}}
 	for _, c := range t.Columns {
 		cells[0] = append(cells[0], strings.TrimSpace(c.Name+" "+c.Unit))
