@@ -1,0 +1,169 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/features"
+
+	"earshot/e2e/internal/duel"
+	"earshot/internal/testenv"
+)
+
+// duelCase is a site from init and join, and what happens to it: with -short, and else.
+type duelCase struct {
+	name        string
+	site        duel.Options
+	short, full []duel.Disturbance
+}
+
+func inTurn(d ...duel.Disturbance) []duel.Disturbance { return d }
+
+// ofEither lets each disturbance hit the leader, and then another node.
+func ofEither(each ...duel.Disturbance) (both []duel.Disturbance) {
+	for _, d := range each {
+		both = append(both, d, d.OfFollower())
+	}
+	return both
+}
+
+// While all machines stay on, no open connection breaks.
+func TestAHiccupBreaksNoConnection(t *testing.T) {
+	const s = time.Second
+	all := func(more ...duel.Disturbance) []duel.Disturbance {
+		return append(append(ofEither(
+			duel.Stun(s/5), duel.Stun(s/2), duel.Stun(2*s), duel.Stun(5*s), duel.Stall(s/2), duel.Stall(2*s), duel.Stall(5*s),
+			duel.Flap(s/5), duel.Flap(2*s), duel.Flap(5*s), duel.FlushInDrain()), more...),
+			duel.StunAll(2*s), duel.StallAll(2*s), duel.Loss(20, 8*s), duel.BlockTCP(6*s), duel.BlockAgents(6*s),
+			duel.BadConfig(14*s), duel.ReloadFirewalls())
+	}
+	some := append(ofEither(duel.Stun(2*s)), duel.Stall(2*s), duel.Flap(2*s).OfFollower())
+	runDuels(t, noneBroken, []duelCase{
+		{"2 nodes", duel.Options{Nodes: 2}, append(ofEither(duel.Stun(s)), duel.Flap(s)), all()},
+		{"3 nodes", duel.Options{Nodes: 3}, inTurn(duel.Stun(s), duel.Stall(s).OfFollower(), duel.FlushInDrain()), all(ofEither(duel.Isolate(5 * s))...)},
+		{"IPv6 on 2", duel.Options{Nodes: 2, IPv6: true}, nil, some},
+		{"IPv6 on 3", duel.Options{Nodes: 3, IPv6: true}, nil, some},
+		{"stealth", duel.Options{Nodes: 3, MACMode: "stealth"}, nil, some},
+		{"unicast on 2", duel.Options{Nodes: 2, MACMode: "unicast"}, nil, some},
+		{"unicast on 3", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, some},
+		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, some},
+		{"containers", duel.Options{Nodes: 3, Containers: true}, nil, some},
+	})
+}
+
+// Open connections need no agent, not even if their clients have to ask for the MAC again.
+func TestOpenConnectionsGoOnWithoutAgents(t *testing.T) {
+	brief, long := inTurn(duel.KillAgents(8*time.Second)), inTurn(duel.KillAgents(30*time.Second))
+	runDuels(t, func(t *testing.T, r duel.Result) {
+		noneBroken(t, r)
+		if r.Stood > 0 {
+			t.Errorf("%d busy connections stood still", r.Stood)
+		}
+	}, []duelCase{
+		{"2 nodes", duel.Options{Nodes: 2}, nil, long},
+		{"3 nodes", duel.Options{Nodes: 3}, brief, long},
+		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, brief},
+		{"stealth", duel.Options{Nodes: 3, MACMode: "stealth"}, nil, brief},
+		{"unicast", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, brief},
+		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, brief},
+		{"containers", duel.Options{Nodes: 3, Containers: true}, nil, brief},
+	})
+}
+
+// A dead node's clients are told, also those that only read. The other connections go on.
+func TestAPowerLossResetsTheNodesConnections(t *testing.T) {
+	either := ofEither(duel.PowerLoss())
+	runDuels(t, func(t *testing.T, r duel.Result) {
+		if r.Idle.Count+r.Busy.Count < r.Exposed {
+			t.Errorf("not all connections were reset: idle %v, busy %v", r.Idle, r.Busy)
+		}
+		if len(r.Broken) != r.Exposed {
+			t.Errorf("%s had %d connections, but %d broke:\n%s", r.Victim, r.Exposed, len(r.Broken), strings.Join(r.Broken, "\n"))
+		}
+	}, []duelCase{
+		{"2 nodes", duel.Options{Nodes: 2}, nil, either},
+		{"3 nodes", duel.Options{Nodes: 3}, inTurn(duel.PowerLoss()), either},
+		{"quiet on 2", duel.Options{Nodes: 2, Quiet: true}, inTurn(duel.PowerLoss()), either},
+	})
+}
+
+func noneBroken(t *testing.T, r duel.Result) {
+	t.Helper()
+	if len(r.Broken) > 0 {
+		t.Errorf("%d connections broke:\n%s", len(r.Broken), strings.Join(r.Broken, "\n"))
+	}
+}
+
+// runDuels has a subtest for each site, and below it one for each disturbance.
+func runDuels(t *testing.T, judge func(*testing.T, duel.Result), cases []duelCase) {
+	full := inFull(t)
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			if c.short == nil {
+				longTest(t)
+			}
+			t.Parallel() // the sites mostly wait
+			disturbances := c.short
+			if full {
+				disturbances = c.full
+			}
+			site, usable := newDuelSite(t, c.site), true
+			for i := 0; usable && i < len(disturbances); i++ {
+				t.Run(disturbances[i].Name, func(t *testing.T) {
+					logsIfFailed(t, site)
+					r, err := site.Suffer(t.Context(), disturbances[i])
+					if usable = err == nil; !usable {
+						t.Fatal(err)
+					}
+					t.Log(r)
+					if r.Exposed == 0 {
+						t.Errorf("%s had no connections, so this shows nothing", r.Victim)
+					}
+					judge(t, r)
+				})
+			}
+		})
+	}
+}
+
+func newDuelSite(t *testing.T, o duel.Options) *duel.Site {
+	t.Helper()
+	testenv.Tool(t, "nft")
+	testenv.Tool(t, "ip")
+	if err := features.HaveProgramType(ebpf.XDP); o.XDP && err != nil {
+		t.Skip("this machine runs no XDP programs:", err)
+	}
+	bin, err := binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Bin, o.Patience = bin, 10*time.Second
+	site, err := duel.New(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := site.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	if o.XDP && xdpProgram(t, site.Nodes[0]) == 0 {
+		t.Fatalf("there is no XDP program%s", site.LogTails(10))
+	}
+	return site
+}
+
+// logsIfFailed shows what the agents log from now on. Earlier disturbances would bury it.
+func logsIfFailed(t *testing.T, site *duel.Site) {
+	for _, n := range site.Nodes {
+		before := n.Log()
+		t.Cleanup(func() {
+			if t.Failed() {
+				counters, err := n.Counters()
+				t.Logf("rules of %s: %v\n%slog of %s:\n%s", n.Name, err, counters, n.Name, strings.TrimPrefix(n.Log(), before))
+			}
+		})
+	}
+}
