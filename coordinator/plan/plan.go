@@ -192,18 +192,19 @@ func (p *servicePlan) collectExcess(buckets hashmode.Set) {
 	if p.left == 0 || !slices.ContainsFunc(p.state.NodeNames(), func(node string) bool { return excess(node) > 0 }) {
 		return
 	}
-	// First come those in which a node that is short of buckets still has flows.
-	var wanted, rest []cluster.Run
+	// First come those that a node which is short of buckets had to give up, then those in which one still has flows.
+	var home, wanted, rest []cluster.Run
 	for run := range p.service.Map.Of(buckets) {
-		if p.shortFormerOwner(run) != "" {
+		switch {
+		case p.short(run.Home) > 0:
+			home = append(home, run)
+		case p.shortFormerOwner(run) != "":
 			wanted = append(wanted, run)
-		} else {
+		default:
 			rest = append(rest, run)
 		}
 	}
-	slices.Reverse(wanted)
-	slices.Reverse(rest)
-	for _, run := range append(wanted, rest...) {
+	for _, run := range slices.Backward(slices.Concat(rest, wanted, home)) {
 		p.move(run, excess(p.owner(run)), "")
 	}
 }
@@ -240,7 +241,10 @@ func (p *servicePlan) short(node string) int {
 
 // shortFormerOwner is a former owner of the run that is short of buckets, or empty.
 func (p *servicePlan) shortFormerOwner(run cluster.Run) string {
-	for _, former := range run.FormerOwners {
+	if p.short(run.Home) > 0 {
+		return run.Home
+	}
+	for _, former := range slices.Concat(run.FormerOwners, run.Fenced) {
 		if p.short(former) > 0 {
 			return former
 		}

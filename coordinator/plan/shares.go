@@ -56,7 +56,7 @@ func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
 	slices.Sort(sharers)
 	target := p.sharesByLoad(pool, sharers)
 	if target == nil {
-		d := division{weight: map[string]int{}, have: p.have, least: pinned, most: most, extra: p.extraByLoad()}
+		d := division{weight: map[string]int{}, have: p.haveAtHome(), least: pinned, most: most, extra: p.extraByLoad()}
 		for _, node := range sharers {
 			d.weight[node] = p.weight(node)
 		}
@@ -64,6 +64,19 @@ func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
 	}
 	maps.Copy(target, fixed)
 	return target
+}
+
+// haveAtHome counts the nodes' buckets as if all had returned to their homes. So rounding gives a node that is back the
+// very share that it had (rule G5).
+func (p *servicePlan) haveAtHome() map[string]int {
+	have := maps.Clone(p.have)
+	for run := range p.service.Map.Runs() {
+		if run.Home != "" && slices.Contains(p.receivers, run.Home) {
+			have[p.owner(run)] -= run.Len()
+			have[run.Home] += run.Len()
+		}
+	}
+	return have
 }
 
 // sharesByLoad returns the shares that the moves by load have made, if the nodes and their weights

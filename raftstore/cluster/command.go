@@ -29,6 +29,7 @@ type Command struct {
 	HandOver       *HandOver       `json:"hand_over,omitempty"`
 	TakeBack       *TakeBack       `json:"take_back,omitempty"`
 	SetMACs        *SetMACs        `json:"macs,omitempty"`
+	KeepFlows      *KeepFlows      `json:"keep_flows,omitempty"`
 }
 
 // NoOp changes nothing. A leader commits one when its term begins, and then knows every earlier
@@ -118,6 +119,8 @@ func (s *State) apply(index, term uint64, c Command) (bool, error) {
 		return s.takeBack(index, *c.TakeBack)
 	case c.SetMACs != nil:
 		return s.setMACs(*c.SetMACs)
+	case c.KeepFlows != nil:
+		return s.keepFlows(*c.KeepFlows)
 	}
 	return false, fmt.Errorf("apply: %w: it is empty", ErrCommand)
 }

@@ -25,8 +25,11 @@ func (s *State) nodeDead(index, term uint64, c NodeDead) (bool, error) {
 	if err := s.move(index, c.Moves); err != nil {
 		return false, err
 	}
-	s.editAllSlots(func(slot Slot) bool { return slices.Contains(slot.FormerOwners, c.Node) },
-		func(slot Slot) Slot { return slot.without(c.Node) })
+	for name, v := range s.Services {
+		if drains := v.Map.Where(v.Map.Buckets(), func(slot Slot) bool { return slices.Contains(slot.FormerOwners, c.Node) }); !drains.Empty() {
+			s.editSlots(name, drains, func(slot Slot) Slot { return v.afterDeath(slot, c.Node) })
+		}
+	}
 	return true, nil
 }
 
@@ -83,12 +86,15 @@ func (s *State) forget(index, term uint64, c Forget) (bool, error) {
 		return false, err
 	}
 	named := func(slot Slot) bool {
-		return slot.Owner == c.Node || slot.Pin == c.Node || slices.Contains(slot.FormerOwners, c.Node)
+		return slot.Names(c.Node) || slot.Pin == c.Node || slot.Home == c.Node
 	}
 	s.editAllSlots(named, func(slot Slot) Slot {
 		slot = slot.without(c.Node)
 		if slot.Owner == c.Node {
 			slot.Owner, slot.MovedAt = "", index
+		}
+		if slot.Home == c.Node {
+			slot.Home = ""
 		}
 		if slot.Pin == c.Node {
 			slot.Pin = ""

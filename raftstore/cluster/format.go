@@ -20,12 +20,13 @@ import (
 //	          mac_mode unicast
 //	format 8: the main service of an address, another seed, esp and gre
 //	format 9: one active node, udp_repeat, udp_timeout
+//	format 10: grace
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 9
+	CommandFormat = 10
 	// snapshotFormat is the newest format of states that this program reads.
-	snapshotFormat = 9
+	snapshotFormat = 10
 )
 
 // Format is the oldest format that has the command.
@@ -37,6 +38,8 @@ func (c Command) Format() int {
 		return c.Define.Definition.format()
 	case c.ChangeServices != nil:
 		return c.ChangeServices.format()
+	case c.KeepFlows != nil, c.EndDrain != nil && c.EndDrain.Died > 0:
+		return 10
 	case c.SetMACs != nil:
 		return 7
 	case c.HandOver != nil, c.TakeBack != nil:
@@ -104,6 +107,7 @@ func (s *State) Format() int {
 	}
 	for _, v := range s.Services {
 		format = max(format, v.Definition.format(), since(8, v.Main))
+		format = max(format, since(10, v.Map.Any(func(slot Slot) bool { return len(slot.Fenced) > 0 || slot.Home != "" })))
 		if v.ChecksSince > 0 || v.Relay != (Relay{}) {
 			format = max(format, 7)
 		}

@@ -46,6 +46,8 @@ var keys = []Key{
 	{Name: "mac_mode", OfPeers: true, Default: "multicast", Shared: MACModeUnicast, word: func(d *Definition) *string { return &d.MACMode },
 		format: func(d Definition) int { return since(7, d.MACMode == MACModeUnicast) }},
 	{Name: "drain", OfPeers: true, Default: "10m", value: func(d Definition) any { return d.Drain }},
+	{Name: "grace", OfPeers: true, Default: DefaultGrace.String(), Rare: true, value: func(d Definition) any { return max(d.Grace, 0) },
+		format: func(d Definition) int { return since(10, d.Grace != 0) }},
 	{Name: "on_fail", OfPeers: true, Default: OnFailMoveUDP, word: func(d *Definition) *string { return &d.OnFail }},
 	{Name: "quorum_loss", Default: QuorumLossSurvive, word: func(d *Definition) *string { return &d.QuorumLoss },
 		format: func(d Definition) int { return since(5, d.QuorumLoss == QuorumLossSurvive) }},

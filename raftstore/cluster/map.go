@@ -31,6 +31,11 @@ type Slot struct {
 	MovedAt uint64 `json:"since"`
 	// FormerOwners names, sorted, the other nodes that may still have flows (rule P12).
 	FormerOwners []string `json:"from,omitempty"`
+	// Fenced names, sorted, the former owners that have only TCP connections left, because they were declared dead.
+	// Nobody waits for them or asks them, but the owner resets nothing (rule G1).
+	Fenced []string `json:"fenced,omitempty"`
+	// Home names the node that had to give the bucket up. It gets it back before any other (rule G5).
+	Home string `json:"home,omitempty"`
 	// Pin names the node to which the operator has moved the bucket by hand.
 	Pin string `json:"pin,omitempty"`
 }
@@ -178,7 +183,8 @@ func (m Map) replace(buckets hashmode.Set, runs func(first, last hashmode.Bucket
 func (r Run) Len() int { return int(r.Last-r.First) + 1 }
 
 func (s Slot) equal(t Slot) bool {
-	return s.Owner == t.Owner && s.MovedAt == t.MovedAt && s.Pin == t.Pin && slices.Equal(s.FormerOwners, t.FormerOwners)
+	return s.Owner == t.Owner && s.MovedAt == t.MovedAt && s.Pin == t.Pin && s.Home == t.Home &&
+		slices.Equal(s.FormerOwners, t.FormerOwners) && slices.Equal(s.Fenced, t.Fenced)
 }
 
 // moved returns the slot after a move to the node at the index. The old owner becomes a former one.
@@ -191,18 +197,26 @@ func (s Slot) moved(to string, index uint64) Slot {
 		former = append(former, s.Owner)
 	}
 	slices.Sort(former)
-	return Slot{Owner: to, MovedAt: index, FormerOwners: slices.Compact(former), Pin: s.Pin}.without(to)
+	if s.Owner, s.MovedAt, s.FormerOwners = to, index, slices.Compact(former); s.Home == to {
+		s.Home = ""
+	}
+	return s.without(to)
 }
 
-// without returns the slot without the node among its former owners.
+// without returns the slot without the node among its former owners, fenced or not.
 func (s Slot) without(node string) Slot {
-	if slices.Contains(s.FormerOwners, node) {
-		s.FormerOwners = slices.DeleteFunc(slices.Clone(s.FormerOwners), func(n string) bool { return n == node })
-	}
-	if len(s.FormerOwners) == 0 {
-		s.FormerOwners = nil // as in a state from a snapshot
-	}
+	s.FormerOwners, s.Fenced = except(s.FormerOwners, node), except(s.Fenced, node)
 	return s
+}
+
+func except(nodes []string, node string) []string {
+	if slices.Contains(nodes, node) {
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return n == node })
+	}
+	if len(nodes) == 0 {
+		return nil // as in a state from a snapshot
+	}
+	return nodes
 }
 
 // storedRun is a run in JSON.

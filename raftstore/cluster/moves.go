@@ -70,12 +70,15 @@ func (s *State) move(index uint64, moves []Move) error {
 	}
 	done := map[string]hashmode.Set{}
 	for i, m := range slices.Backward(moves) { // the last move of a bucket counts
+		v := s.Services[m.Service]
 		s.editSlots(m.Service, buckets[i].Minus(done[m.Service]), func(slot Slot) Slot {
+			if slot.Owner == m.To {
+				return slot
+			}
+			slot.Home = s.homeOf(v, slot)
 			after := slot.moved(m.To, index)
-			// A dead node keeps its buckets while no other can have them. It is no former owner
-			// then: the new owner would wait for it for ever.
-			if s.Nodes[slot.Owner].Failed {
-				after = after.without(slot.Owner)
+			if s.Nodes[slot.Owner].Failed { // it has kept its buckets while no other node could have them
+				after = v.afterDeath(after, slot.Owner)
 			}
 			return after
 		})
@@ -140,11 +143,14 @@ type EndDrain struct {
 	Buckets string `json:"buckets"`
 	// Seen is the index of the state in which the node looked.
 	Seen uint64 `json:"seen"`
+	// Died is set if the owner ends the grace of a silent node: the index of its death. After the node's return, the
+	// command does nothing (rule G3).
+	Died uint64 `json:"died,omitempty"`
 }
 
 func (s *State) endDrain(c EndDrain) (bool, error) {
 	buckets, err := s.buckets(c.Service, c.Buckets)
-	if err != nil {
+	if err != nil || c.Died > 0 && s.Nodes[c.Node].Changed != c.Died {
 		return false, err
 	}
 	changed := false
@@ -153,7 +159,7 @@ func (s *State) endDrain(c EndDrain) (bool, error) {
 			return slot
 		}
 		after := slot.without(c.Node)
-		changed = changed || len(after.FormerOwners) != len(slot.FormerOwners)
+		changed = changed || !after.equal(slot)
 		return after
 	})
 	return changed, nil

@@ -57,18 +57,28 @@ func isRange(port string) bool {
 
 // mayHaveFlows names, sorted, the living nodes that may have flows of any service of the address.
 func (s *State) mayHaveFlows(services map[string]Service, addr netip.Addr) []string {
+	return s.named(atAddress(services, addr), false)
+}
+
+// inGrace names, sorted, the failed nodes that may still have TCP connections to the address.
+func (s *State) inGrace(services map[string]Service, addr netip.Addr) []string {
+	return s.named(slices.DeleteFunc(atAddress(services, addr), func(v Service) bool { return v.Grace <= 0 }), true)
+}
+
+// named lists the failed or the living nodes that a slot of the services names.
+func (s *State) named(services []Service, failed bool) []string {
 	nodes := map[string]bool{}
-	for _, v := range atAddress(services, addr) {
+	for _, v := range services {
 		for r := range v.Map.Runs() {
 			nodes[r.Owner] = true
-			for _, node := range r.FormerOwners {
+			for _, node := range slices.Concat(r.FormerOwners, r.Fenced) {
 				nodes[node] = true
 			}
 		}
 	}
 	maps.DeleteFunc(nodes, func(node string, _ bool) bool {
 		n, ok := s.Nodes[node]
-		return !ok || n.Failed
+		return !ok || n.Failed != failed
 	})
 	return slices.Sorted(maps.Keys(nodes))
 }
@@ -76,16 +86,19 @@ func (s *State) mayHaveFlows(services map[string]Service, addr netip.Addr) []str
 // remap returns the map of a service whose packets change their buckets. The shares stay as they
 // are, as far as the number of buckets allows. Every other node that may have flows becomes a
 // former owner of each bucket.
-func (s Service) remap(before Service, index uint64, mayHaveFlows []string) Map {
+func (s Service) remap(before Service, index uint64, mayHaveFlows, fenced []string) Map {
+	if s.Grace <= 0 {
+		fenced = nil
+	}
 	if before.Map.Len() == 0 {
 		before.Map = withoutOwner(s.Buckets)
 	}
 	sameHash := s.Spec() == before.Spec()
 	var next Map
 	for r := range before.Map.Runs() {
-		slot := Slot{Owner: r.Owner, MovedAt: index, FormerOwners: mayHaveFlows}.without(r.Owner)
+		slot := Slot{Owner: r.Owner, MovedAt: index, FormerOwners: mayHaveFlows, Fenced: fenced}.without(r.Owner)
 		if sameHash { // otherwise the bucket has other clients
-			slot.Pin = r.Pin
+			slot.Pin, slot.Home = r.Pin, r.Home
 		}
 		// The run ends at the same part of the map as before.
 		end := (int(r.Last+1)*s.Buckets + before.Map.Len() - 1) / before.Map.Len()

@@ -67,6 +67,8 @@ type Definition struct {
 	Drain      time.Duration `json:"drain"`
 	OnFail     string        `json:"on_fail"`
 	QuorumLoss string        `json:"quorum_loss"`
+	// Grace is how long a silent node keeps its open TCP connections. In a config file, see NoGrace.
+	Grace time.Duration `json:"grace,omitempty"`
 	// Balance is BalanceLoad, or empty for BalanceEven.
 	Balance string `json:"balance,omitempty"`
 	// Fallback is FallbackRefuse, or empty for FallbackKeep.
@@ -203,6 +205,8 @@ func (d Definition) checkValues() error {
 		return fmt.Errorf("mac %q is not a MAC address", d.MAC)
 	case slices.ContainsFunc(d.Ports, hashmode.Portless) && d.Hash.SourcePort():
 		return fmt.Errorf("esp and gre have no ports, so they need hash: %s or %s", hashmode.SourceIP, hashmode.SourceNet)
+	case d.Grace < NoGrace || d.Grace > MaxGrace:
+		return fmt.Errorf("grace: %v is out of range (0s to %v)", d.Grace, MaxGrace)
 	case d.CheckUDPTimeout() != nil:
 		return fmt.Errorf("udp_timeout: %w", d.CheckUDPTimeout())
 	case len(d.Checks) > MaxChecks || len(d.FallbackChecks) > MaxChecks:

@@ -121,8 +121,8 @@ func (s *State) WithFailed(node string) *State {
 // Drained returns the state as if all drains had ended, or nil if there is none.
 func (s *State) Drained() *State {
 	drained, some := s.clone(), false
-	drained.editAllSlots(func(slot Slot) bool { return len(slot.FormerOwners) > 0 }, func(slot Slot) Slot {
-		slot.FormerOwners, some = nil, true
+	drained.editAllSlots(func(slot Slot) bool { return len(slot.FormerOwners)+len(slot.Fenced) > 0 }, func(slot Slot) Slot {
+		slot.FormerOwners, slot.Fenced, some = nil, nil, true
 		return slot
 	})
 	if !some {

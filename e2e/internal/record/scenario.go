@@ -37,6 +37,7 @@ func scenario() []step {
 		{5, "give it another seed", cluster.reseed},
 		{6, "let a service repeat datagrams", cluster.repeatUDP},
 		{6, "make n2 its active node", cluster.moveActive},
+		{7, "give a service a grace that outlasts the recording", cluster.lengthenGrace},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
 		{2, "n1 goes out and in", cluster.outAndIn},
@@ -202,6 +203,10 @@ func (c cluster) moveActive() error { return c.command("move", "db", "0", "n2") 
 
 func (c cluster) repeatUDP() error {
 	return c.command("service", "set", "access", "udp_repeat=true", "udp_timeout=2s", "--yes")
+}
+
+func (c cluster) lengthenGrace() error {
+	return c.command("service", "set", "api", "grace=1h", "--yes")
 }
 
 func (c cluster) reseed() error { return c.command("service", "set", "access", "seed=7", "--yes") }
