@@ -303,6 +303,6 @@ func (p *Plane) WithdrawUnused() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	keep := slices.DeleteFunc(slices.Clone(p.addresses.Wanted()), func(a spec.Address) bool { return left == 0 || !p.tables.Hears(a) })
+	keep := slices.DeleteFunc(slices.Clone(p.addresses.Wanted()), func(a spec.Address) bool { return left == 0 && !a.Grace() || !p.tables.Hears(a) })
 	return p.addresses.Keep(keep)
 }

@@ -22,11 +22,7 @@ func (p *Plane) Successor() Successor { return Successor{p.queue.Kept(), p} }
 // Tickle has the clients of connections send an ACK. It leaves out connections that this node has: the client has
 // used the port again. interfaces are those of the virtual IPs.
 func (s Successor) Tickle(all []spec.Tickle, interfaces map[netip.Addr]string) error {
-	flows := make([]spec.Flow, len(all))
-	for i, t := range all {
-		flows[i] = t.Flow
-	}
-	here, err := s.plane.flows.Has(flows)
+	here, err := s.plane.flows.BeforeTickles(all)
 	if err != nil {
 		return fmt.Errorf("look up connections: %w", err)
 	}

@@ -91,6 +91,7 @@ func (p *Plane) guardLeftovers() {
 func (p *Plane) lookForMissing(ctx context.Context, tell func()) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
+	flows := restorer{plane: p}
 	for missing := ""; ; {
 		select {
 		case <-ctx.Done():
@@ -102,6 +103,7 @@ func (p *Plane) lookForMissing(ctx context.Context, tell func()) {
 		if missing = p.addresses.Missing(); missing != "" && missing != before {
 			tell()
 		}
+		flows.look()
 	}
 }
 

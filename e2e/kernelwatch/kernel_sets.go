@@ -35,11 +35,12 @@ func newKernelSets(jiffy time.Duration) *kernelSets {
 	return &kernelSets{timeline: newTimeline(), jiffy: jiffy, states: map[Bucket]uint32{}, touched: map[Bucket]bool{}}
 }
 
-// States of buckets in the map "web_states". A node accepts new flows in the first two. In the third
+// States of buckets in the map "web_states". A node accepts new flows in the first three. In the last
 // it is taking the bucket over.
 const (
 	stateOwn     = 0xea450001
 	stateInherit = 0xea450002
+	stateSpare   = 0xea450006
 	stateTake    = 0xea450003
 )
 
@@ -52,7 +53,7 @@ func (s *kernelSets) apply(changes []change, at bracket) {
 		s.change(c, at)
 	}
 	for p := range s.touched {
-		s.setOpen(p, at, s.states[p] == stateOwn || s.states[p] == stateInherit)
+		s.setOpen(p, at, s.states[p] == stateOwn || s.states[p] == stateInherit || s.states[p] == stateSpare)
 		s.setTakingOver(p, at, s.states[p] == stateTake)
 	}
 	clear(s.touched)

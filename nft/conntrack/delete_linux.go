@@ -33,8 +33,8 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 		return err
 	}
 	away := map[string]hashmode.Set{}
-	for _, s := range services { // a bucket that is back may have new connections
-		away[s.Name] = buckets[s.Name].Minus(s.Opening())
+	for _, s := range services { // a bucket that is back may have new connections, and in a fenced one the ACK may yet come
+		away[s.Name] = buckets[s.Name].Minus(s.Opening()).Minus(s.Fenced)
 	}
 	if socketErr == nil {
 		_, socketErr = t.end(halfOpen, shared, translated, away)

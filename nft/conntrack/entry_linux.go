@@ -33,12 +33,13 @@ const (
 	attrSource4, attrDest4 = 1, 2
 	attrSource6, attrDest6 = 3, 4
 
-	attrProtoNumber           = 1
-	attrSourcePort            = 2
-	attrDestPort              = 3
-	attrICMPID                = 4 // type and code follow
-	attrICMP6ID               = 7
-	attrInfoTCP, attrTCPState = 1, 1
+	attrProtoNumber               = 1
+	attrSourcePort                = 2
+	attrDestPort                  = 3
+	attrICMPID                    = 4 // type and code follow
+	attrICMP6ID                   = 7
+	attrInfoTCP, attrTCPState     = 1, 1
+	attrTCPOriginal, attrTCPReply = 4, 5 // flags
 
 	attrStart = 1
 
@@ -58,9 +59,10 @@ const (
 
 // Bits in the status of an entry (enum ip_conntrack_status).
 const (
-	statusReplied = 1 << 1
-	statusAssured = 1 << 2  // of TCP: the handshake is complete
-	statusOffload = 1 << 14 // the flow is in a flowtable
+	statusReplied   = 1 << 1
+	statusAssured   = 1 << 2 // of TCP: the handshake is complete
+	statusConfirmed = 1 << 3
+	statusOffload   = 1 << 14 // the flow is in a flowtable
 )
 
 // A tuple is one direction of a flow. Ports are 0 if the protocol has none.

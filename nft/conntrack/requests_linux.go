@@ -108,13 +108,15 @@ func familyOf(f spec.Flow) uint8 {
 }
 
 // appendTuple appends a flow as the original tuple of an entry.
-func appendTuple(m []byte, f spec.Flow) []byte {
+func appendTuple(m []byte, f spec.Flow) []byte { return appendDirection(m, attrOriginal, f) }
+
+func appendDirection(m []byte, direction uint16, f spec.Flow) []byte {
 	source, dest := uint16(attrSource4), uint16(attrDest4)
 	if f.Client.Addr().Is6() {
 		source, dest = attrSource6, attrDest6
 	}
 	whole := len(m)
-	m = conn.StartNested(m, attrOriginal)
+	m = conn.StartNested(m, direction)
 	part := len(m)
 	m = conn.StartNested(m, attrTupleIP)
 	m = conn.AppendAttribute(m, source, f.Client.Addr().AsSlice()...)

@@ -33,7 +33,28 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	if err := t.list(func(e entry, _ []byte) { translated.note(e) }); err != nil {
 		return 0, err
 	}
-	return t.end(open, shared, translated, map[string]hashmode.Set{service: buckets})
+	ended, err := t.end(open, shared, translated, map[string]hashmode.Set{service: buckets})
+	if slices.ContainsFunc(services, func(s spec.Service) bool { return s.Name == service && s.Grace }) {
+		err = errors.Join(err, t.forgetForwarded(open, shared, translated, service, buckets))
+	}
+	return ended, err
+}
+
+// forgetForwarded deletes the entries of connections to containers. Conntrack would list them for days, and each later
+// drain would wait for them (rule G4).
+func (t *Table) forgetForwarded(open []sockets.Connection, shared addresses, translated translations, service string, buckets hashmode.Set) error {
+	for _, s := range open {
+		delete(translated, endsOf(s))
+	}
+	var gone []spec.Flow
+	local := t.localClients()
+	for _, flow := range translated {
+		name, bucket, _ := shared.bucketOf(unix.IPPROTO_TCP, flow)
+		if name == service && buckets.Has(bucket) && !local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface) {
+			gone = append(gone, spec.Flow{Protocol: spec.TCP, Client: flow.client, Server: flow.server})
+		}
+	}
+	return t.Remove(gone)
 }
 
 // CanReset returns an UnsupportedError if the kernel cannot end connections. It asks the kernel to end

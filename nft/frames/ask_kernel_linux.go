@@ -146,6 +146,10 @@ func (b *beacons) hearKernel(q *question, data []byte) {
 	if mac := p.claim(data); !p.ours(mac) || bytes.Equal(mac, self[:]) {
 		return
 	}
+	// A switch may flood the reply to a client, and with a grace that needs no lease (rule G2).
+	if to := data[:len(self)]; to[0]&1 == 0 && !bytes.Equal(to, self[:]) && !bytes.Equal(to, q.ifi.HardwareAddr) {
+		return
+	}
 	b.mu.Lock()
 	b.answer = q.cache.hear() || b.answer
 	b.mu.Unlock()

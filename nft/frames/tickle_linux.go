@@ -11,8 +11,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// A Tickler sends the segments of rule K5. They are routed like a server's, and meet the same rules, so they leave
-// only under a lease and from a bucket of this node.
+// A Tickler sends the segments of rule K5. They are routed like a server's, and meet the same rules.
 type Tickler struct {
 	sockets map[bool]int // of IPv6 and of IPv4
 }
@@ -42,15 +41,22 @@ func (t *Tickler) Close() {
 	}
 }
 
-// Send sends a SYN-ACK. A NAT lets that pass whatever its numbers are, and would drop a bare ACK. It acknowledges
-// less than the client's SYN, so a client that is still connecting cannot take it for the answer. via is the index
-// of an interface or a VRF for the route, or 0.
-func (t *Tickler) Send(tickle spec.Tickle, via int) error {
+// Send sends a bare ACK and a SYN-ACK, because each passes firewalls that drop the other: pf the first, and Linux's NAT
+// the second. The ACK also has conntrack here expect the client's reply. The SYN-ACK acknowledges less than the client's
+// SYN, so a client that is still connecting cannot take it for the answer. via is the index of an interface or a VRF for
+// the route, or 0.
+func (t *Tickler) Send(tickle spec.Tickle, via int) (err error) {
 	const ttl = 64
 	server, client := tickle.Flow.Server, tickle.Flow.Client
-	packet := tcpSegment{flags: tcpSYN | tcpACK, seq: rand.Uint32(), ack: tickle.Seq}.packet(ttl, server, client)
 	to, route := destination(server.Addr(), client.Addr(), via)
-	return unix.Sendmsg(t.sockets[client.Addr().Is6()], packet, route, to, 0)
+	send := func(s tcpSegment) error {
+		return unix.Sendmsg(t.sockets[client.Addr().Is6()], s.packet(ttl, server, client), route, to, 0)
+	}
+	seq := rand.Uint32()
+	if !tickle.Probe {
+		err = send(tcpSegment{flags: tcpACK, seq: seq, ack: tickle.Seq + 1})
+	}
+	return errors.Join(err, send(tcpSegment{flags: tcpSYN | tcpACK, seq: seq, ack: tickle.Seq}))
 }
 
 // destination also names the source for the route, because the kernel does not read the packet's for that.

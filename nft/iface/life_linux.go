@@ -16,7 +16,7 @@ const lifeAfterLease = 30 * time.Second
 // Renew keeps the shared addresses alive until ctx ends. One that cannot be renewed ends after its
 // life, and counts as removed by others.
 func (s *Addresses) Renew(ctx context.Context) {
-	due := time.NewTicker(min(s.life, lifeAfterLease) / 3)
+	due := time.NewTicker(min(s.life, lifeAfterLease) / 6) // what is left when the agent dies is what its connections get
 	defer due.Stop()
 	for {
 		s.renewAll()

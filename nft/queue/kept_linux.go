@@ -100,6 +100,9 @@ func (k *Kept) Read(take func(spec.KeptPacket)) error {
 
 func keptPacket(p packet, byAddr addresses) spec.KeptPacket {
 	h, ok := readHead(p.payload)
+	if p.leaves {
+		h = h.turned()
+	}
 	to, known := byAddr[h.flow.Server.Addr()]
 	if !ok || !known {
 		return spec.KeptPacket{ID: p.id}
@@ -107,7 +110,7 @@ func keptPacket(p packet, byAddr addresses) spec.KeptPacket {
 	service, hash := to.Decider(uint8(h.protocol), h.serverPort())
 	kept := spec.KeptPacket{ID: p.id, Service: service.Name, Bucket: hash.Bucket(h.flow.Client, h.serverPort()), Flow: h.flow}
 	switch {
-	case h.protocol == spec.UDP && service.RepeatUDP:
+	case p.leaves, h.protocol == spec.UDP && service.RepeatUDP:
 		kept.Kind = spec.KeptDatagram
 	case h.protocol != spec.TCP:
 	case !h.opens:

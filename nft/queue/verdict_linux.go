@@ -133,7 +133,7 @@ type buckets struct {
 	heard   hashmode.Set // this node may have flows
 }
 
-func bucketsOf(s spec.Service) buckets { return buckets{s.Opening(), s.Heard()} }
+func bucketsOf(s spec.Service) buckets { return buckets{s.Opening(), s.Heard().Minus(s.Fenced)} }
 
 // within returns the buckets that are still the service's.
 func (b buckets) within(s spec.Service) buckets {
@@ -143,7 +143,7 @@ func (b buckets) within(s spec.Service) buckets {
 		}
 		return set.Intersect(limit)
 	}
-	return buckets{part(b.opening, s.Opening()), part(b.heard, s.Heard())}
+	return buckets{part(b.opening, s.Opening()), part(b.heard, s.Heard().Minus(s.Fenced))}
 }
 
 // sameBuckets reports whether packets to an address come into the same buckets under a ruleset as

@@ -132,8 +132,10 @@ const (
 // bareSYN matches a segment that opens a connection (rule P17).
 func bareSYN() clause { return tcpFlags("== syn", equal(flagSYN)) }
 
-// bareACK matches a segment that neither opens nor ends a connection.
-func bareACK() clause { return tcpFlags("== ack", equal(flagACK)) }
+// plainACK matches a segment that neither opens nor resets a connection.
+func plainACK() clause {
+	return clause{"tcp flags & (syn | rst | ack) == ack", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST | flagACK), equal(flagACK)}}
+}
 
 // isSYNACK matches the answer to a bare SYN, and notSYNACK all other segments.
 func isSYNACK() clause { return tcpFlags("== syn | ack", equal(flagSYN|flagACK)) }

@@ -73,7 +73,7 @@ func changesOf(rs spec.Ruleset) contents {
 func (c contents) fill(rs spec.Ruleset) {
 	for _, s := range rs.Services {
 		c.fillRelay(s)
-		drained := s.Draining
+		own, drained := s.Own.Minus(s.Spared), s.Draining.Minus(s.Fenced)
 		if rs.QueuePackets {
 			c.buckets[inState(s.Name, stateTake)] = s.TakingOver
 		} else {
@@ -89,10 +89,12 @@ func (c contents) fill(rs spec.Ruleset) {
 		if s.CountNew {
 			c.buckets[setID{family: inet, name: setNew(s.Name)}] = s.Opening()
 		}
-		c.buckets[inState(s.Name, stateOwn)] = s.Own
+		c.buckets[inState(s.Name, stateOwn)] = own
+		c.buckets[inState(s.Name, stateSpare)] = s.Spared
+		c.buckets[inState(s.Name, stateFenced)] = s.Fenced
 		c.buckets[inState(s.Name, stateInherit)] = s.TakenOver
 		c.buckets[inState(s.Name, stateDrain)] = drained
-		c.buckets[setID{family: inet, name: setOwn(s.Name), bitmap: inBitmap(s)}] = s.Own
+		c.buckets[setID{family: inet, name: setOwn(s.Name), bitmap: inBitmap(s)}] = own
 		c.buckets[setID{family: netdev, name: setHeard(s.Name), bitmap: inBitmap(s)}] = s.Heard()
 		if rs.Keeps(s) {
 			c.buckets[setID{family: netdev, name: setSuccessor(s.Name), bitmap: inBitmap(s)}] = s.Successor
@@ -302,10 +304,10 @@ func (c contents) closeAfter(before contents, services []spec.Service) {
 			continue
 		}
 		var open hashmode.Set
-		for _, st := range []state{stateOwn, stateInherit, stateTake, stateClosing} {
+		for _, st := range []state{stateOwn, stateSpare, stateInherit, stateTake, stateClosing} {
 			open = open.Union(before.buckets[inState(s.Name, st)])
 		}
-		now, drained := s.Draining.Intersect(open), inState(s.Name, stateDrain)
+		now, drained := s.Draining.Minus(s.Fenced).Intersect(open), inState(s.Name, stateDrain)
 		c.buckets[inState(s.Name, stateClosing)], c.buckets[drained] = now, c.buckets[drained].Minus(now)
 	}
 }

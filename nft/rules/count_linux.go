@@ -86,6 +86,7 @@ func reasonOf(comment string) spec.Reason {
 		{"inherit: ", spec.OldFlow},
 		{"take: ", spec.OldFlow},
 		{"drain: ", spec.OldFlow},
+		{"doubt: ", spec.OldFlow},
 		{"half open here", spec.OldFlow},
 		{"of a flow that a peer has", spec.OldFlow},
 		{"sent to a client that a peer has", spec.OldFlow},

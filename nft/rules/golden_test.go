@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "write the golden files")
 // textOf writes the tables for a ruleset as nft would read them.
 func textOf(t *testing.T, rs spec.Ruleset, q spec.QueueKind, egress bool) string {
 	t.Helper()
-	tables, err := render(rs, means{queue: q, egress: egress, log: true, sample: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}, links: exampleLinks()})
+	tables, err := render(rs, means{lease: 300 * time.Millisecond, queue: q, egress: egress, log: true, sample: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}, links: exampleLinks()})
 	nfttest.Must(t, err)
 	rs.QueuePackets = rs.QueuePackets && q != spec.QueueNone
 	contents := contentsOf(rs, nil)
@@ -85,7 +85,7 @@ func elementsOf(f nftables.TableFamily, s set, c contents) []string {
 			all = append(all, fmt.Sprintf("%s . %d", spec.Protocol(e.key[0]), binary.BigEndian.Uint16([]byte(e.key[4:]))))
 		}
 	}
-	for _, st := range []state{0, stateOwn, stateInherit, stateTake, stateDrain, stateClosing} {
+	for _, st := range []state{0, stateOwn, stateInherit, stateTake, stateDrain, stateClosing, stateSpare, stateFenced} {
 		if b := c.buckets[setID{family: f, name: s.name, state: st, bitmap: s.key.Bytes == 2}]; !b.Empty() && st == 0 {
 			all = append(all, b.String())
 		} else if !b.Empty() {
@@ -151,7 +151,10 @@ func examples() map[string]spec.Ruleset {
 		s.Single, s.Hash.Buckets, s.Own, s.Relay.Sole = true, 1, hashmode.Range(0, 0), nil
 	}
 	standby.Own, standby.Absent, standby.Relay.Entry = hashmode.Set{}, true, false
+	grace, grace6 := kept, nfttest.Unicast(true)
+	grace.Grace, grace.Spared, grace.Fenced, grace6.Grace = true, hashmode.Range(6, 7), hashmode.Range(11, 11), true
 	return map[string]spec.Ruleset{
+		"grace":    {Index: 23, QueuePackets: true, KeepSYNs: 2000, Services: []spec.Service{grace, tls, grace6}},
 		"single":   {Index: 22, Services: []spec.Service{active, standby}},
 		"keep":     {Index: 21, QueuePackets: true, KeepSYNs: 2000, Services: []spec.Service{kept, kept6}},
 		"pair":     {Index: 20, Services: []spec.Service{pair, pair6}},
@@ -197,7 +200,7 @@ func TestNoQueueHoldsNothing(t *testing.T) {
 }
 
 func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
-	got, path := textOf(t, rs, q, name == "egress"), "testdata/"+name+".golden"
+	got, path := textOf(t, rs, q, name == "egress" || name == "grace"), "testdata/"+name+".golden"
 	if *update {
 		nfttest.Must(t, os.MkdirAll("testdata", 0o755))
 		nfttest.Must(t, os.WriteFile(path, []byte(got), 0o644))
@@ -208,7 +211,7 @@ func golden(t *testing.T, name string, rs spec.Ruleset, q spec.QueueKind) {
 		t.Errorf("ruleset differs from %s:\n%s", path, got)
 	}
 	slices.Reverse(rs.Services)
-	if textOf(t, rs, q, name == "egress") != string(want) {
+	if textOf(t, rs, q, name == "egress" || name == "grace") != string(want) {
 		t.Error("the order of the services changes the ruleset")
 	}
 }

@@ -248,6 +248,7 @@ func (l *KernelLease) EndLease() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.slots.known, l.timeout = false, 0
+	l.ends.Store(nil)
 	err := l.conn.Transact(func(c *nftables.Conn) error {
 		for _, f := range []nftables.TableFamily{netdev, inet} {
 			c.FlushSet(&nftables.Set{Table: tableOf(f), Name: setLease})

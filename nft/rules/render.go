@@ -117,6 +117,7 @@ type means struct {
 	egress   bool            // rules are also needed where frames leave an interface
 	log      bool            // the agent can read what rules log
 	sample   bool            // and the kernel has what samples handshakes
+	lease    time.Duration   // its usual length
 	renewals []time.Duration // lengths to which packets can renew the lease
 	timeouts timeouts        // of connections in conntrack, or nil
 	filling  map[string]bool // services whose sets do not have all buckets yet

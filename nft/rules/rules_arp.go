@@ -47,7 +47,11 @@ func questionChain(ifname string, all []spec.Address) chain {
 		if a.Interface != ifname || a.Addr.Is6() {
 			continue
 		}
-		rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), jump(chainLease)))
+		if a.Grace() { // clients need the answer for their open connections (rule G2)
+			rules = append(rules, when(isARP(), arpTarget(a.Addr), arpSource(netip.IPv4Unspecified()), jump(chainLease)).because(whyProbe))
+		} else {
+			rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), jump(chainLease)))
+		}
 		if a.Relay().Unicast {
 			rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), jump(chainEntry(a.Addr))))
 		}

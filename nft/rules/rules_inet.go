@@ -42,7 +42,7 @@ func inetTable(all []spec.Address, by means) table {
 	for _, a := range all {
 		t.chains = append(t.chains, packetChains(a, by, !straight)...)
 	}
-	t.chains = append(t.chains, errorChain(), aloneChain(), stateChain(queues))
+	t.chains = append(t.chains, errorChain(), aloneChain(), stateChain(queues, len(withGrace(all)) > 0))
 	if queues {
 		t.chains = append(t.chains, inheritQueueChain(), takeChain())
 	} else {
@@ -60,6 +60,7 @@ func inetTable(all []spec.Address, by means) table {
 		t.chains = append(t.chains, answerChains(a, by, !straight)...)
 	}
 	t.addTraffic(all, by)
+	t.addGrace(all, by)
 	return t
 }
 
@@ -99,6 +100,8 @@ const (
 	stateTake          // to be taken over
 	stateDrain         // given away
 	stateClosing       // given away just now
+	stateSpare         // own, but nothing is reset
+	stateFenced        // only TCP drains
 )
 
 // String writes the state as nft writes a priority.
@@ -120,7 +123,7 @@ func byState(s spec.Service, by means, hash hashmode.Spec, client end) []rule {
 
 // stateChain goes on with the rules for the state of a packet. It returns for packets of other
 // nodes' buckets.
-func stateChain(queues bool) chain {
+func stateChain(queues, grace bool) chain {
 	rules := []rule{when(hasState(stateOwn), setState(0), accept()).because("own bucket: everything is answered")}
 	on := func(s state, to, why string) { rules = append(rules, when(hasState(s), goTo(to)).because(why)) }
 	on(stateInherit, chainInherit, "taken over, former owners may have flows left")
@@ -129,6 +132,9 @@ func stateChain(queues bool) chain {
 	}
 	on(stateDrain, chainDrain, "given away, flows are left here")
 	on(stateClosing, chainClosing, "given away just now")
+	if grace {
+		rules = append(rules, graceStates()...)
+	}
 	return chain{name: chainState, rules: rules}
 }
 
@@ -165,7 +171,7 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	if by.timeouts != nil {
 		rules = append(rules, when(forgetSoon()))
 	}
-	rules = append(rules, when(inNot(a.Interface), goTo(chainAlone)), when(jump(chainLease)), when(icmpError(a.Addr.Is6()), goTo(chainError)))
+	rules = append(rules, when(inNot(a.Interface), goTo(chainAlone)), when(jump(leaseIn(a))), when(icmpError(a.Addr.Is6()), goTo(chainError)))
 	if a.Addr.Is6() {
 		rules = append(rules, when(neighbour(), accept()))
 	}
@@ -243,7 +249,7 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 		rules = append(rules, knownRule(a))
 	}
 	rules = append(rules, when(forwarded(), ctStatusNoDNAT(), accept()).because("another node's answer"))
-	rules = append(append(rules, guestRules(a)...), when(jump(chainLease)))
+	rules = append(append(rules, guestRules(a)...), when(jump(leaseOut(a))))
 	if a.Single() {
 		return []chain{{name: chainFrom(a.Addr), rules: append(rules, singleAnswers(a, by)...)}}
 	}

@@ -81,7 +81,8 @@ func keepFrameChain(by means) chain {
 // keepChain queues packets. It has the budget again: those of draining buckets, and those that come without a lease,
 // have not been counted yet.
 func keepChain(by means) chain {
-	rules := budgetRules(by.keepSYNs, protocolIn(setReading), setState(0), counter(), toQueue(by.queue, spec.KeepQueueNumber))
+	queue := []clause{protocolIn(setReading), setState(0), counter(), toQueue(by.queue, spec.KeepQueueNumber)}
+	rules := append(budgetRules(by.keepSYNs, queue...), when(append([]clause{leaves(), within(uint32(by.keepSYNs))}, queue...)...))
 	for i := range rules {
 		rules[i].comment = fmt.Sprintf("%squeue %d", whyKept, spec.KeepQueueNumber)
 	}
@@ -106,10 +107,14 @@ func serviceRules(s spec.Service, by means) []rule {
 		for _, kind := range keptKinds(s, l4protocol()) {
 			unknown := ctStatusUnconfirmed()
 			if len(kind) > 1 { // conntrack has no entry, and so no status, for a stray FIN
-				unknown = ct("state invalid,new", expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitNEW)
+				unknown = ctUnknown()
 			}
 			draining = append(draining, kept("drain: for the successor", slices.Concat([]clause{hasState(stateDrain)}, kind, []clause{unknown})...))
 			rules = append(rules, kept("foreign bucket: for the successor", kind...))
+		}
+		if s.Grace && s.Has(spec.TCP) {
+			draining = append(draining, kept("drain: for the successor", hasState(stateFenced), isTCP(), opensOrEnds(), ctUnknown()),
+				kept("inherit: needs no tickle", hasState(stateSpare), isTCP(), anyFlag("fin | rst", flagFIN|flagRST), ctUnknown()))
 		}
 		rules = slices.Insert(rules, 2, draining...) // the packet has its state
 	}
@@ -118,6 +123,10 @@ func serviceRules(s spec.Service, by means) []rule {
 
 func kept(comment string, clauses ...clause) rule {
 	return when(append(slices.Clip(clauses), counter(), goTo(chainKeep))...).because(comment)
+}
+
+func ctUnknown() clause {
+	return ct("state invalid,new", expr.CtKeySTATE, expr.CtStateBitINVALID|expr.CtStateBitNEW)
 }
 
 func ctStatusUnconfirmed() clause {
@@ -144,6 +153,7 @@ func (t *table) keepUnleased(all []spec.Address, by means) {
 	}
 	lease := &t.chains[slices.IndexFunc(t.chains, func(ch chain) bool { return ch.name == chainLease })]
 	comesIn := meta("oif 0", expr.MetaKeyOIF, equal(host32(0)...))
-	lease.rules = slices.Insert(lease.rules, len(lease.rules)-1, when(comesIn, jump(chainUnleased)))
+	lease.rules = slices.Insert(lease.rules, len(lease.rules)-1, when(comesIn, jump(chainUnleased)),
+		kept(why, leaves(), isTCP(), isSYNACK())) // the lease has ended just after its SYN
 	t.chains = append(t.chains, chain{name: chainUnleased, rules: rules}, keepChain(by))
 }

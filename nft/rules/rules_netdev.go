@@ -15,7 +15,9 @@ import (
 func netdevTable(all []spec.Address, by means) table {
 	t := table{family: netdev, sets: fixedSets()}
 	var interfaces []string
+	fences := map[netip.Addr]string{}
 	for _, a := range all {
+		fences[a.Addr] = leaseOut(a)
 		for _, s := range a.Services {
 			t.sets = append(append(t.sets, heardSet(s)), portSets(s)...)
 			if by.keeps(s) {
@@ -29,9 +31,12 @@ func netdevTable(all []spec.Address, by means) table {
 		here := slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return a.Interface != ifname })
 		t.addIngress(ifname, here, by)
 		if by.egress {
-			rules := t.byAddress(mapFrom+"_"+identifier(ifname), source(), here, func(netip.Addr) string { return chainLease })
+			rules := t.byAddress(mapFrom+"_"+identifier(ifname), source(), here, func(a netip.Addr) string { return fences[a] })
 			t.hook(chainEgress(ifname), hook{"egress", *nftables.ChainHookEgress, 500, ifname}, rules)
 		}
+	}
+	if by.egress {
+		t.addEgressGrace(all)
 	}
 	if by.keepsAny(all) {
 		t.chains = append(t.chains, keepFrameChain(by))

@@ -83,7 +83,8 @@ func (t *table) addRelay(r relay, by means) {
 			t.sets = append(t.sets, relayMap(s), quickSet(setLocal(s.Name), s, "concern this node alone"), entrySet(s))
 		}
 		if a.Relay().Unicast {
-			t.chains = append(t.chains, entryChain(a))
+			entry := t.withEntryGrace(a, entryChain(a))
+			t.chains = append(t.chains, entry)
 		}
 	}
 	if r.addresses = slices.DeleteFunc(r.addresses, spec.Address.Single); by.cannotRelay || len(r.addresses) == 0 {

@@ -81,7 +81,7 @@ func inheritChain() chain {
 func knownHere() []rule {
 	return []rule{
 		when(ctStatusAssured(), accept()),
-		dropped("half open here: another node may have it", isTCP(), bareACK(), ctStatusConfirmed()),
+		dropped("half open here: another node may have it", isTCP(), plainACK(), ctStatusConfirmed()),
 		when(ctStatusConfirmed(), accept()),
 	}
 }

@@ -23,6 +23,11 @@ type Address struct {
 // Single reports whether one node at a time has the address.
 func (a Address) Single() bool { return len(a.Services) > 0 && a.Services[0].Single }
 
+// Grace reports whether some connections to the address need no lease.
+func (a Address) Grace() bool {
+	return slices.ContainsFunc(a.Services, func(s Service) bool { return s.Grace })
+}
+
 // Absent reports whether that is not this node.
 func (a Address) Absent() bool { return a.Single() && a.Services[0].Absent }
 

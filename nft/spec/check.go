@@ -76,6 +76,9 @@ func (s Service) checkBuckets() error {
 	if all.Len() != s.Own.Len()+s.TakenOver.Len()+s.Draining.Len()+s.TakingOver.Len() {
 		return fmt.Errorf("%w: a bucket is in two of own, inherit, drain and take", errInvalid)
 	}
+	if !s.Spared.Within(s.Own) || !s.Fenced.Within(s.Draining) {
+		return fmt.Errorf("%w: a spared bucket is not own, or a fenced one does not drain", errInvalid)
+	}
 	for _, last := range all.Union(s.Successor).Ranges() {
 		if int(last) >= s.Hash.Buckets {
 			return fmt.Errorf("%w: bucket %d of %d", errInvalid, last, s.Hash.Buckets)

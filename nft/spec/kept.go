@@ -36,11 +36,13 @@ const (
 	KeptSYN                      // it opens a connection, and nothing more
 	KeptFastOpen                 // a SYN with data or a Fast Open cookie: a server accepts it before the handshake ends
 	KeptEnd                      // a FIN or a RST
-	KeptDatagram                 // of a service with RepeatUDP
+	KeptDatagram                 // of a service with RepeatUDP, or a SYN-ACK of this node: it may pass twice
 )
 
 // A Tickle makes the client of a lost connection send an ACK, which the bucket's owner answers with a reset (rule K5).
 type Tickle struct {
 	Flow Flow
 	Seq  uint32 // of the client's SYN
+	// Probe only asks for the ACK. The connection may live on another node, so conntrack must not learn it.
+	Probe bool
 }

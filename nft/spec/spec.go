@@ -10,8 +10,8 @@
 //	Draining    go on with the flows that this node has: the bucket has a new owner
 //	no set      drop: another node answers
 //
-// A node without a lease drops all of them. In the kernel, a service named web has the states of its
-// buckets in the map web_states.
+// A node without a lease drops all of them, but for the open TCP connections of a service with a grace.
+// In the kernel, a service named web has the states of its buckets in the map web_states.
 //
 // Then read on:
 //
@@ -83,6 +83,11 @@ type Service struct {
 	TakenOver hashmode.Set
 	// Draining has buckets that went to another node. Only flows that this node knows are answered.
 	Draining hashmode.Set
+	// Spared are those of Own in which another node may have TCP connections, so none is reset. Fenced are those of
+	// Draining in which this node has only TCP connections (rule G1).
+	Spared, Fenced hashmode.Set
+	// Grace lets open TCP connections go on without a lease (rule G2).
+	Grace bool
 	// Successor has buckets that come to this node if their owner dies (rule K1). It opens none of them.
 	Successor hashmode.Set
 
@@ -152,9 +157,9 @@ func (rs Ruleset) Changed(before Ruleset) (changed []Service, ok bool) {
 		case s.Name != b.Name, s.Address != b.Address, s.Interface != b.Interface, !bytes.Equal(s.MAC, b.MAC), s.Hash != b.Hash,
 			!slices.Equal(s.Ports, b.Ports), s.MayRefuse != b.MayRefuse, s.CountNew != b.CountNew,
 			s.RedirectTo != b.RedirectTo, s.MayRedirect != b.MayRedirect, s.ClosesOthers != b.ClosesOthers, s.Main != b.Main, !s.Relay.sameRules(b.Relay),
-			s.Single != b.Single, s.Absent != b.Absent, s.RepeatUDP != b.RepeatUDP, s.UDPTimeout != b.UDPTimeout:
+			s.Single != b.Single, s.Absent != b.Absent, s.RepeatUDP != b.RepeatUDP, s.UDPTimeout != b.UDPTimeout, s.Grace != b.Grace:
 			return nil, false
-		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay), !s.Successor.Equal(b.Successor),
+		case s.Refuse != b.Refuse, !s.Relay.sameSets(b.Relay), !s.Successor.Equal(b.Successor), !s.Spared.Equal(b.Spared), !s.Fenced.Equal(b.Fenced),
 			!s.Own.Equal(b.Own), !s.TakenOver.Equal(b.TakenOver), !s.TakingOver.Equal(b.TakingOver), !s.Draining.Equal(b.Draining):
 			changed = append(changed, s)
 		}
@@ -168,7 +173,7 @@ func (rs Ruleset) Structure() string {
 	fmt.Fprintf(&out, "hold %v, keep %d\n", rs.QueuePackets, rs.KeepSYNs)
 	for _, s := range rs.Services {
 		fmt.Fprintf(&out, "%s %s %s %s %v %v %v %v\n", s.Name, s.Address, s.Interface, s.MAC, s.Hash, s.Ports, s.MayRefuse, s.CountNew)
-		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers, s.RepeatUDP, s.UDPTimeout)
+		fmt.Fprintln(&out, s.RedirectTo, s.MayRedirect, s.ClosesOthers, s.RepeatUDP, s.UDPTimeout, s.Grace)
 		if s.Main {
 			fmt.Fprintln(&out, "main")
 		}

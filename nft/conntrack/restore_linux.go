@@ -1,0 +1,96 @@
+package conntrack
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/hashmode"
+	"earshot/internal/sockets"
+	"earshot/nft/conn"
+	"earshot/nft/spec"
+)
+
+// Restore gives conntrack the TCP connections in some buckets that have a socket and no complete entry, as after a
+// flush (rule G8). It returns their number.
+func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set) (restored int, err error) {
+	shared, err := spec.ByAddress(services)
+	if err != nil {
+		return 0, err
+	}
+	open, err := t.sockets(sockets.Established | sockets.Closing)
+	if err != nil {
+		return 0, err
+	}
+	var flows []spec.Flow
+	for _, s := range open {
+		if service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsOf(s)); ours && buckets[service].Has(bucket) {
+			flows = append(flows, spec.Flow{Protocol: spec.TCP, Client: s.Peer, Server: s.Local})
+		}
+	}
+	for some := range slices.Chunk(flows, atOnce) {
+		if err := t.lists.use(func(c *conn.Netfilter) error {
+			n, err := restore(c, some)
+			restored += n
+			return err
+		}); err != nil {
+			return restored, fmt.Errorf("restore conntrack entries: %w", err)
+		}
+	}
+	return restored, nil
+}
+
+func restore(c *conn.Netfilter, flows []spec.Flow) (restored int, err error) {
+	status := make([]uint64, len(flows))
+	if err := find(c, flows, func(i int, e entry) { status[i] = e.status }); err != nil {
+		return 0, err
+	}
+	var m []byte
+	missing := 0
+	for i, f := range flows {
+		if status[i]&statusAssured == 0 {
+			m = appendEstablished(m, uint32(missing), f, uint32(status[i]))
+			missing++
+		}
+	}
+	if missing == 0 {
+		return 0, nil
+	}
+	err = c.Converse(m, missing, func(_ int, _ uint16, body []byte) error {
+		switch err := conn.ErrorOf(body); {
+		case err == nil:
+			restored++
+		case !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.EBUSY): // it is known by another port, or has just changed
+			return err
+		}
+		return nil
+	})
+	return restored, err
+}
+
+// appendEstablished appends a message that makes or completes the entry of an open connection.
+func appendEstablished(m []byte, seq uint32, f spec.Flow, status uint32) []byte {
+	const (
+		seconds   = 3600 // the next packet brings the usual timeout
+		beLiberal = 0x08 // the windows are not known
+	)
+	start := len(m)
+	m = conn.StartMessage(m, messageEntry, unix.NLM_F_CREATE|unix.NLM_F_ACK, seq, familyOf(f), 0)
+	m = appendDirection(appendTuple(m, f), attrReply, spec.Flow{Protocol: f.Protocol, Client: f.Server, Server: f.Client})
+	m = conn.AppendAttribute(m, attrTimeout, binary.BigEndian.AppendUint32(nil, seconds)...)
+	m = conn.AppendAttribute(m, attrStatus, binary.BigEndian.AppendUint32(nil, status|statusReplied|statusAssured|statusConfirmed)...)
+	info := len(m)
+	m = conn.StartNested(m, attrProtoInfo)
+	tcp := len(m)
+	m = conn.StartNested(m, attrInfoTCP)
+	m = conn.AppendAttribute(m, attrTCPState, stateEstablished)
+	m = conn.AppendAttribute(m, attrTCPOriginal, beLiberal, beLiberal)
+	m = conn.AppendAttribute(m, attrTCPReply, beLiberal, beLiberal)
+	conn.EndNested(m, tcp)
+	conn.EndNested(m, info)
+	conn.EndMessage(m, start)
+	return m
+}

@@ -1,0 +1,304 @@
+package nft
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"earshot/hashmode"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// graced is Web with a grace, and with all buckets in one state.
+func graced(v6 bool, state string) spec.Service {
+	var none hashmode.Set
+	s := nfttest.Web(v6, none, none, none)
+	switch s.Grace = true; state {
+	case "own":
+		s.Own = all16()
+	case "spared":
+		s.Own, s.Spared = all16(), all16()
+	case "inherit":
+		s.TakenOver = all16()
+	case "drain":
+		s.Draining = all16()
+	case "fenced":
+		s.Draining, s.Fenced = all16(), all16()
+	}
+	return s
+}
+
+// A connected pair has both ends of a connection to the shared address.
+type connected struct{ client, server net.Conn }
+
+// connected also leaves the listener open. It is bound to the shared address.
+func (w *world) connected(v6 bool) (c connected) {
+	at := netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String()
+	var listener net.Listener
+	var err error
+	w.Node.Do(func() { listener, err = net.Listen("tcp", at) })
+	nfttest.Must(w.T, err)
+	w.Client.Do(func() { c.client, err = net.DialTimeout("tcp", at, time.Minute) })
+	nfttest.Must(w.T, err)
+	c.server, err = listener.Accept()
+	nfttest.Must(w.T, err)
+	w.T.Cleanup(func() { c.client.Close(); c.server.Close(); listener.Close() })
+	return c
+}
+
+// talk has the client speak first.
+func (c connected) talk(t *testing.T) {
+	t.Helper()
+	for _, way := range [][2]net.Conn{{c.client, c.server}, {c.server, c.client}} {
+		_, err := way[0].Write([]byte("x"))
+		nfttest.Must(t, errors.Join(err, way[1].SetReadDeadline(time.Now().Add(20*time.Second))))
+		_, err = io.ReadFull(way[1], make([]byte, 1))
+		nfttest.Must(t, err)
+	}
+}
+
+func (c connected) flow() spec.Flow {
+	return spec.Flow{Protocol: spec.TCP, Client: netip.MustParseAddrPort(c.client.LocalAddr().String()), Server: netip.MustParseAddrPort(c.client.RemoteAddr().String())}
+}
+
+// forgetNeighbours has both hosts ask for each other's MAC again.
+func (w *world) forgetNeighbours() {
+	for _, host := range []*nfttest.Namespace{w.Node, w.Client} {
+		host.Do(func() {
+			all, err := netlink.NeighList(0, netlink.FAMILY_ALL)
+			nfttest.Must(w.T, err)
+			for _, n := range all {
+				_ = netlink.NeighDel(&n) // some are the kernel's own
+			}
+		})
+	}
+}
+
+func TestOpenConnectionsNeedNoLeaseG2(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p, o, s := w.plane(), w.Observer(), graced(v6, "own")
+		w.forward(v6, true) // with the egress rules
+		leased(t, p, 1, s)
+		c, from := w.connected(v6), nfttest.ClientOf(v6, s.Hash, 3, 0)
+		data := w.Handshake(o, from)
+		o.Passed(nfttest.UDPTo(from, 80))
+		nfttest.Must(t, p.EndLease())
+
+		if data.From, data.To = data.To, data.From; o.Passed(nfttest.TooBig(nfttest.ClientAddr(v6), data)) != 1 {
+			t.Error("an ICMP error about an open connection is dropped")
+		}
+		wire, stranger := w.listen(v6), nfttest.ClientOf(v6, s.Hash, 4, 0)
+		for _, packet := range []nfttest.Packet{
+			nfttest.TCPTo80(stranger, nfttest.SYN), nfttest.TCPTo80(stranger, nfttest.ACK), nfttest.TCPTo80(from, nfttest.SYN),
+			nfttest.UDPTo(from, 80), nfttest.Echo(from, s.Address, 1, 1),
+		} {
+			if o.Passed(packet) != 0 {
+				t.Errorf("%+v passes without a lease", packet)
+			}
+		}
+		w.Probe(s.Address)
+		if w.speak(v6); len(wire.answers()) > 0 {
+			t.Error("a peer's probe is answered, or a datagram leaves")
+		}
+		w.forgetNeighbours()
+		c.talk(t)
+	})
+}
+
+// Whichever service is the main one, its grace is not the other's.
+func TestEachServiceOfAnAddressHasItsOwnGraceG2(t *testing.T) {
+	t.Parallel()
+	for _, grace := range []bool{false, true} {
+		for _, main := range []bool{false, true} {
+			w := newWorld(t)
+			p, o, s, other := w.plane(), w.Observer(), graced(false, "own"), graced(false, "own")
+			s.Grace, s.Main = grace, main
+			other.Name, other.Ports, other.Grace = "mail", []spec.Port{{Protocol: spec.TCP, Number: 25}}, !grace
+			w.Serve()
+			leased(t, p, 1, s, other)
+			data := w.Handshake(o, nfttest.ClientOf(false, s.Hash, 3, 0))
+			if nfttest.Must(t, p.EndLease()); (o.Passed(data) == 1) != grace {
+				t.Errorf("grace %v, main %v: the other service decides", grace, main)
+			}
+		}
+	}
+}
+
+func TestAnEntryWithoutALeaseAnswersTheSecondQuestionG2(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		s := nfttest.Unicast(v6)
+		s.Grace, s.Relay.Entry = true, true
+		r := newRelayWorld(t, s)
+		r.awaitAnswers()
+		nfttest.Must(t, r.p.EndLease())
+		if client := r.question(macOf(77)); r.told(client) != "" || r.told(client, client) == "" {
+			t.Error("a client's first question is answered, or its next one is not")
+		}
+		if peer := r.question(macOf(2)); r.told(peer, peer) != "" {
+			t.Error("a peer is answered, and takes that for a lease")
+		}
+	})
+}
+
+func TestSparedAndFencedBucketsG1(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		for _, state := range []string{"spared", "fenced"} {
+			w := newWorld(t)
+			p, o := w.plane(), w.Observer()
+			w.Serve()
+			leased(t, p, 1, graced(v6, "own"))
+			client := func(i int) netip.AddrPort { return nfttest.ClientOf(v6, ownAll().Hash, 3, i) }
+			open, foreignFIN := w.Handshake(o, client(0)), w.HalfOpen(o, client(1))
+			foreignFIN.Flags, foreignFIN.Ack = nfttest.FIN|nfttest.ACK, foreignFIN.Ack-1<<30
+			o.Passed(nfttest.UDPTo(client(0), 80))
+			nfttest.Must(t, p.Apply(nfttest.WithQueue(2, graced(v6, state))))
+			spared := state == "spared"
+			for name, c := range map[string]struct {
+				packet nfttest.Packet
+				passes bool
+			}{
+				"an open connection":                 {open, true},
+				"another node's connection":          {nfttest.TCPTo80(client(2), nfttest.ACK), false},
+				"its FIN, after a released SYN here": {foreignFIN, false},
+				"a SYN":                              {nfttest.TCPTo80(client(3), nfttest.SYN), spared},
+				"an old UDP flow":                    {nfttest.UDPTo(client(0), 80), spared},
+				"a new UDP flow":                     {nfttest.UDPTo(client(4), 80), spared},
+			} {
+				if passes := o.Passed(c.packet) == 1; passes != c.passes {
+					t.Errorf("%s: %s: passes is %v", state, name, passes)
+				}
+			}
+			name := graced(v6, state).Name
+			if found, err := w.plane().OpenBuckets([]string{name}); err != nil || found[name].Empty() == spared {
+				t.Errorf("%s: the next agent finds %v open, %v", state, found, err)
+			}
+		}
+	})
+}
+
+// lose has the node forget a connection without a word.
+func (w *world) lose(p *Plane, c connected) {
+	raw, err := c.server.(*net.TCPConn).SyscallConn()
+	nfttest.Must(w.T, err)
+	const repair = 19 // TCP_REPAIR
+	nfttest.Must(w.T, raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, repair, 1) }))
+	nfttest.Must(w.T, errors.Join(err, c.server.Close(), p.RemoveFlows([]spec.Flow{c.flow()})))
+}
+
+func (c connected) awaitReset(t *testing.T) {
+	t.Helper()
+	nfttest.Must(t, c.client.SetReadDeadline(time.Now().Add(20*time.Second)))
+	if _, err := c.client.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Fatalf("no reset: %v", err)
+	}
+}
+
+func TestAnUnknownConnectionIsResetOnlyAfterALeaseG7(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		leased(t, p, 1, graced(v6, "own"))
+		c := w.connected(v6)
+		w.lose(p, c)
+		sent := time.Now()
+		_, err := c.client.Write([]byte("x"))
+		nfttest.Must(t, err)
+		if c.awaitReset(t); time.Since(sent) < 270*time.Millisecond {
+			t.Errorf("reset after %v, within the lease that a paused node may have left", time.Since(sent))
+		}
+	})
+}
+
+func TestATicklePassesStrictFirewallsK5(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p, s := w.plane(), graced(v6, "own")
+		leased(t, p, 1, s)
+		c := w.connected(v6)
+		w.lose(p, c)
+		for host, rule := range map[*nfttest.Namespace]string{
+			w.Node:   "ct state new tcp flags & syn == 0 drop",
+			w.Client: "tcp flags & syn != 0 drop", // as pf does outside of the window
+		} {
+			_, err := host.NFT("table inet strict {\nchain input {\ntype filter hook input priority 0\n"+rule+"\n}\n}\n", "-f", "-")
+			nfttest.Must(t, err)
+		}
+		nfttest.Must(t, p.Successor().Tickle([]spec.Tickle{{Flow: c.flow()}}, map[netip.Addr]string{s.Address: s.Interface}))
+		c.awaitReset(t)
+	})
+}
+
+func TestAFlushOfConntrackStopsNoConnectionG8(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		leased(t, p, 1, graced(v6, "own"))
+		c := w.connected(v6)
+		for i, state := range []string{"drain", "inherit", "fenced", "spared", "own"} {
+			if leased(t, p, uint64(2+i), graced(v6, state)); state == "own" {
+				nfttest.Must(t, p.EndLease())
+			}
+			w.Node.Do(func() { nfttest.Must(t, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
+			nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()})) // the library flushes only IPv4
+			(&restorer{plane: p}).look()
+			c.talk(t)
+		}
+	})
+}
+
+// The lease ends between a request and its reply.
+func TestARequestAtTheEndOfTheLeaseGetsItsReplyG2(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w, s := newSuccessorWorld(t, 2000), graced(v6, "own")
+		s.Ports = append(s.Ports, spec.Port{Protocol: spec.UDP, Number: 53})
+		from := nfttest.ClientOf(v6, s.Hash, 3, 0)
+		for _, s.RepeatUDP = range []bool{false, true} {
+			w.has(s)
+			leaseLong(t, w.plane)
+			w.Node.Do(func() {
+				server, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(nfttest.ToShared(from, 53)))
+				nfttest.Must(t, err)
+				defer server.Close()
+				w.seen.Passed(nfttest.UDPTo(from, 53))
+				nfttest.Must(t, w.plane.EndLease())
+				if _, err := server.WriteToUDPAddrPort([]byte("x"), from); errors.Is(err, os.ErrPermission) == s.RepeatUDP {
+					t.Errorf("udp_repeat %v: the reply: %v", s.RepeatUDP, err)
+				}
+			})
+		}
+		leaseLong(t, w.plane)
+		ack := w.HalfOpen(w.seen, from)
+		nfttest.Must(t, w.plane.EndLease())
+		var kept spec.KeptPacket
+		nfttest.Eventually(t, "the next SYN-ACK is kept", func() bool {
+			nfttest.Must(t, w.queue.Read(func(k spec.KeptPacket) { kept = k }))
+			return kept.Flow == ack.Flow() && kept.Kind == spec.KeptDatagram
+		})
+		leaseLong(t, w.plane)
+		w.seen.Passed(ack) // so the kernel sends no other one
+		wire, _ := w.Raw()
+		nfttest.Must(t, errors.Join(w.queue.Release([]uint32{kept.ID}), wire.SetReadDeadline(time.Now().Add(20*time.Second))))
+		for frame := make([]byte, 2000); !bytes.Contains(frame, binary.BigEndian.AppendUint32(nil, ack.Ack-1)); {
+			_, _, err := wire.ReadFrom(frame)
+			nfttest.Must(t, err)
+		}
+	})
+}
