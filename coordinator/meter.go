@@ -111,7 +111,12 @@ func (m *meter) aboutMachine(t *metrics.Text) {
 }
 
 func (m *meter) aboutCluster(t *metrics.Text, st *cluster.State) {
-	t.Counter("leader_changes_total", "New leaders that the node has seen.").Set(float64(m.observer.Counts().Leaders))
+	counts := m.observer.Counts()
+	t.Counter("leader_changes_total", "New leaders that the node has seen.").Set(float64(counts.Leaders))
+	t.Counter("hiccups_total", "How often the node has seen a member fail and return within its grace.")
+	for _, name := range st.NodeNames() {
+		t.Set(float64(counts.Hiccups[name]), "member", name)
+	}
 	states := map[string]int{}
 	failedServers := map[string]bool{}
 	for _, n := range st.Nodes {

@@ -113,7 +113,7 @@ func isDrained(st *cluster.State, node string) bool {
 		return n.Witness
 	}
 	for _, v := range st.Services {
-		if v.Map.Any(func(s cluster.Slot) bool { return s.Owner == node || slices.Contains(s.FormerOwners, node) }) {
+		if v.Map.Any(func(s cluster.Slot) bool { return s.Names(node) }) {
 			return false
 		}
 	}

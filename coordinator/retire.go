@@ -83,7 +83,7 @@ func (c *Coordinator) drain(ctx context.Context) {
 		st := c.node.store.State()
 		return !slices.ContainsFunc(c.drainable(st), func(name string) bool {
 			return st.Services[name].Map.Any(func(s cluster.Slot) bool {
-				return s.Owner == c.node.cfg.Node || slices.Contains(s.FormerOwners, c.node.cfg.Node)
+				return s.Names(c.node.cfg.Node)
 			})
 		})
 	}

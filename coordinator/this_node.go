@@ -90,6 +90,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
+		Heard: n.lastBeacon,
 	})
 	n.handoff.SetInitial(cfg.Initial)
 	wire := cfg.Wire
@@ -175,6 +176,13 @@ func (n *thisNode) confirm(term uint64, server string) bool {
 	}
 	_, err := n.voter.Answer(protocol.Probe{Term: term, Leader: leader})
 	return err == nil
+}
+
+func (n *thisNode) lastBeacon(serverID string) time.Time {
+	if n.segment == nil {
+		return time.Time{}
+	}
+	return n.segment.LastBeacon(serverID)
 }
 
 // Applied is the index of the newest map in this node's kernel.

@@ -83,6 +83,7 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	}
 	r.add(checkHost(cfg))
 	r.add(unchecked(cfg, stored))
+	r.add(withoutGrace(ctx, cfg))
 	if !cfg.Witness { // a witness needs nothing in the kernel
 		r.add(a.kernel.Probe(cfg.Services))
 		r.add(setup.Inspect(ctx, cfg.Services))

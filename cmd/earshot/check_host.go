@@ -106,6 +106,25 @@ func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
 	return findings
 }
 
+// withoutGrace finds the cluster's services whose connections a hiccup would break. A file that says 0s means it.
+func withoutGrace(ctx context.Context, cfg config.Config) (findings []spec.Finding) {
+	have, err := api.NewClient(cfg.Socket).Services(ctx)
+	if err != nil {
+		return nil // another finding says that no agent answers
+	}
+	for _, d := range have.Services {
+		chosen := slices.ContainsFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == d.Name && e.Grace == cluster.NoGrace })
+		tcp := len(d.Ports) == 0 || slices.ContainsFunc(d.Ports, func(port string) bool { return strings.HasPrefix(port, "tcp/") })
+		if d.Grace == 0 && tcp && !chosen && !d.OneActive() {
+			findings = append(findings, spec.Finding{
+				Service: d.Name, What: "grace is 0s: a node that stands still for one lease loses its connections", Severity: spec.Warn,
+				Fix: fmt.Sprintf("earshot service set %s grace=%v", d.Name, cluster.DefaultGrace),
+			})
+		}
+	}
+	return findings
+}
+
 // founderFinding warns of a node that would found a second cluster if it lost its disk.
 func founderFinding(cfg config.Config, s api.Status) []netcheck.Finding {
 	if !cfg.Form || nodesNamed(cfg) != 1 || len(s.Nodes) < 2 {

@@ -175,7 +175,7 @@ func TestDerive(t *testing.T) {
 
 // The types are a promise to programs.
 func TestTypesAreStable(t *testing.T) {
-	want := "[join leave fail stop back out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained entry active standby repair warning cleared reload missed]"
+	want := "[join leave fail stop back hiccup out in sick well leader quorum no_quorum lease no_lease survive survived define change remove gain lose drain drained entry active standby repair warning cleared reload missed]"
 	if got := fmt.Sprint(Types()); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -24,6 +24,8 @@ const (
 	// Fail: the leader has declared the node dead. Back: the node was heard again.
 	Fail Type = "fail"
 	Back Type = "back"
+	// Hiccup: the node is back within its grace, and has kept its connections. It follows Back.
+	Hiccup Type = "hiccup"
 	// Stop: the node is gone, because its machine was shut down or its agent stopped. Back follows it, too.
 	Stop Type = "stop"
 	// Out and In: the operator has taken the node out, or brought it in.
@@ -85,7 +87,7 @@ const (
 // Types lists all types that listeners get, in the order of the documentation.
 func Types() []Type {
 	return []Type{
-		Join, Leave, Fail, Stop, Back, Out, In, Sick, Well, Leader,
+		Join, Leave, Fail, Stop, Back, Hiccup, Out, In, Sick, Well, Leader,
 		Quorum, NoQuorum, Lease, NoLease, Survive, Survived,
 		Define, Change, Remove, Gain, Lose, Drain, Drained, Entry, Active, Standby,
 		Repair, Warning, Cleared, Reload, Missed,
@@ -122,6 +124,8 @@ type Event struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Missed is the number of events that are missing here.
 	Missed uint64 `json:"missed,omitempty"`
+	// SilentMS is the length of a hiccup.
+	SilentMS int64 `json:"silent_ms,omitempty"`
 	// Code, Severity and Subject are those of the warning that has come or gone.
 	Code     string `json:"code,omitempty"`
 	Severity string `json:"severity,omitempty"`

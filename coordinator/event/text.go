@@ -14,6 +14,7 @@ var texts = map[Type]string{
 	Fail:     "{node} failed",
 	Stop:     "{node} stopped",
 	Back:     "{node} is back",
+	Hiccup:   "{node} had a hiccup",
 	Out:      "{node} was taken out",
 	In:       "{node} was brought back in",
 	Sick:     "{node} cannot serve {service}",

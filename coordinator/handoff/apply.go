@@ -20,6 +20,7 @@ type applier struct {
 	progress   *progress
 	cleaner    *conntrackCleaner
 	drains     *drainer
+	graces     *graces
 	newBuckets newBuckets
 	departing  departing
 	entries    entries
@@ -28,7 +29,7 @@ type applier struct {
 	posts      posts
 
 	drifted chan struct{} // another program changed our tables
-	moved   chan struct{} // a service has another interface, or a post another stage
+	moved   chan struct{} // a service has another interface, a post another stage, or a grace is over
 	claims  chan claim
 	claimed *cluster.State // the node answers every client by this state; nil: it follows the map
 
@@ -94,7 +95,7 @@ func (a *applier) bring(st *cluster.State) error {
 	if !a.told || st.Epoch != a.epoch {
 		a.findPlaces(st)
 	}
-	drained := desired(st, a.Node, knowledge{
+	drained := desired(a.graces.withClaimed(st), a.Node, knowledge{
 		progress: known, opened: a.opened, interfaces: a.ownInterfaces(), places: a.places.known(),
 		macs: a.readMACs(st), entry: a.entries.look(st, a.Node, known),
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
@@ -165,10 +166,22 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	}
 	a.slow.Store(time.Since(began) > protocol.SlowMap(a.Timing.Lease)+protocol.WriteTime(changed))
 	a.cleaner.applied(drained)
+	a.noteLosses(st, drained)
 	next := openedBy(want)
 	next.answered, next.slots = a.opened.answered, a.opened.slotsIn(st, a.Node, want)
 	a.last, a.epoch, a.told, a.opened = want, st.Epoch, true, next
 	return nil
+}
+
+// noteLosses finds the services in which another node has ended this one's grace (rule G4). Call it before a.last changes.
+func (a *applier) noteLosses(st *cluster.State, drained spec.Ruleset) {
+	self, had := st.Nodes[a.Node], setsOf(a.last, spec.Service.Heard)
+	unknown := a.last.Index == 0 && a.opened.index > 0 && (self.Failed || a.opened.index < self.Changed) // what an earlier process had
+	for _, s := range drained.Services {
+		if s.Grace && (unknown || !had[s.Name].Within(s.Heard())) {
+			a.drains.lost(s.Name)
+		}
+	}
 }
 
 // publish lets other goroutines see what the kernel does under a state since began.

@@ -62,6 +62,7 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 			a.distrust()
 		case asked = <-a.claims:
 			a.claimed, a.told = asked.state, false
+			a.graces.setClaim(asked.state)
 		}
 		err := a.apply()
 		if asked.done != nil {
@@ -85,13 +86,16 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 
 // start reads what an earlier process of this agent left in the kernel.
 func (a *applier) start() error {
-	index, _, err := a.Kernel.MapIndex()
+	index, found, err := a.Kernel.MapIndex()
 	if err != nil {
 		return fmt.Errorf("read the kernel's map: %w", err)
 	}
 	left, err := a.Kernel.LeaseLeft()
 	if err != nil {
 		return fmt.Errorf("read the kernel's lease: %w", err)
+	}
+	if found && index == 0 { // a claim
+		a.graces.accepted()
 	}
 	a.progress.applied.Store(index)
 	a.opened.index, a.opened.answered = index, left > 0

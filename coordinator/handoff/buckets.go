@@ -122,7 +122,8 @@ func changedBuckets(before, now spec.Ruleset) (n int) {
 		if b.Hash != s.Hash {
 			b = spec.Service{}
 		}
-		for _, role := range [][2]hashmode.Set{{b.Own, s.Own}, {b.TakenOver, s.TakenOver}, {b.TakingOver, s.TakingOver}, {b.Draining, s.Draining}} {
+		for _, role := range [][2]hashmode.Set{{b.Own, s.Own}, {b.TakenOver, s.TakenOver}, {b.TakingOver, s.TakingOver}, {b.Draining, s.Draining},
+			{b.Spared.Intersect(s.Own), s.Spared.Intersect(b.Own)}} {
 			if !role[0].Equal(role[1]) {
 				n += role[0].Minus(role[1]).Len() + role[1].Minus(role[0]).Len()
 			}

@@ -38,17 +38,24 @@ func (a *applier) answerAll() error {
 	want := a.byMap(a.claimed)
 	want.Claim = true
 	for i, s := range want.Services {
-		s.Draining, s.TakenOver, s.TakingOver, s.Own = hashmode.Set{}, hashmode.Set{}, hashmode.Set{}, hashmode.Set{}
+		var none hashmode.Set
+		had := s.Heard()
+		s.Draining, s.TakenOver, s.TakingOver, s.Own, s.Spared, s.Fenced = none, none, none, none, none, none
 		s.RedirectTo = netip.Addr{} // that node is silent
 		if v := a.claimed.Services[s.Name]; v.QuorumLoss == cluster.QuorumLossSurvive && v.Allows(a.Node) {
 			s.Own = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
+		} else if s.Grace {
+			s.Draining, s.Fenced = had, had
+		}
+		if s.Grace && a.graces.spares(s.Name) { // all buckets: the map may be old
+			s.Spared = s.Own
 		}
 		if s.Single {
 			if notReady, _ := a.Readiness.NotReady(); notReady[s.Name] != "" { // no leader enters that (rule O4)
 				s.Own = hashmode.Set{}
 			}
 		} else if s.Relay.Unicast { // rule U8
-			s.Relay.Entry, s.Relay.Sole = !s.Own.Empty(), map[spec.NodeMAC]hashmode.Set{s.Relay.Self: s.Own}
+			s.Relay.Entry, s.Relay.Sole = !s.Own.Empty(), map[spec.NodeMAC]hashmode.Set{s.Relay.Self: s.Own.Minus(s.Spared)}
 		}
 		want.Services[i] = s
 	}
@@ -61,6 +68,9 @@ func (a *applier) answerAll() error {
 		return err
 	}
 	entered()
+	if !a.guard.active() || !want.QueuePackets {
+		a.graces.accepted()
+	}
 	if a.opened.open == nil { // what an earlier process opened is not to be seen any more
 		a.opened = openBuckets{}
 		a.progress.applied.Store(0)

@@ -56,15 +56,15 @@ func newConntrackCleaner(kernel Kernel, log *slog.Logger) conntrackCleaner {
 	}
 }
 
-// roleIn are the buckets of a service in which the node has a role.
-func roleIn(s spec.Service) hashmode.Set { return s.Heard() }
+// roleIn are the buckets of a service in which the node may have flows of any protocol.
+func roleIn(s spec.Service) hashmode.Set { return s.Heard().Minus(s.Fenced) }
 
 // begin says that the kernel is to have the first ruleset of this process. What an earlier process
 // had is not known, only in which buckets the kernel accepted new flows.
 func (c *conntrackCleaner) begin(now spec.Ruleset, opened bucketSets) {
 	c.lose(now, setsOf(now, func(s spec.Service) hashmode.Set {
 		all := hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
-		return all.Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining).Minus(s.TakingOver.Intersect(opened[s.Name]))
+		return all.Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining.Minus(s.Fenced)).Minus(s.TakingOver.Intersect(opened[s.Name]))
 	}))
 }
 
@@ -81,7 +81,7 @@ func (c *conntrackCleaner) died(now spec.Ruleset) {
 
 // sharedIn are the buckets of a service in which both this node and others may have flows.
 func sharedIn(s spec.Service) hashmode.Set {
-	return hashmode.UnionOf(s.TakingOver, s.TakenOver, s.Draining)
+	return hashmode.UnionOf(s.TakingOver, s.TakenOver, s.Draining.Minus(s.Fenced))
 }
 
 // applied says that the kernel has a ruleset.

@@ -60,6 +60,7 @@ func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 		s := KernelService(v.Definition, v.Spec())
 		s.Interface, s.Main = interfaces[v.Address.Addr()], v.Main
 		s.Own, s.Draining = share[Own], share[Draining]
+		s = withGrace(s, v, self)
 		s.TakenOver = share[TakenOver].Minus(fresh)
 		s.TakingOver = hashmode.UnionOf(share[TakingOver], fresh)
 		s.Relay = relayOf(st, v, node, k.macs[s.Address])
@@ -75,6 +76,21 @@ func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
 		rs.Services = onlyHeld(st, node, rs.Services)
 	}
 	return rs
+}
+
+// withGrace adds the buckets in which fenced nodes keep their TCP connections (rule G1).
+func withGrace(s spec.Service, v cluster.Service, self cluster.Node) spec.Service {
+	fenced := v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
+		return slices.Contains(slot.Fenced, self.Name) || self.Failed && slot.Owner == self.Name
+	})
+	if !s.Grace { // it was taken away a moment ago
+		s.Draining = s.Draining.Minus(fenced)
+		return s
+	}
+	s.Draining, s.Fenced = s.Draining.Union(fenced), fenced
+	// A bucket stays own until its next owner has the map, and that may be the fenced node.
+	s.Spared = v.Map.Where(s.Own, func(slot cluster.Slot) bool { return len(slot.Fenced) > 0 || slot.Owner != self.Name })
+	return s
 }
 
 // onlyHeld leaves out the virtual IPs that no service gives to the node, once their buckets have drained.
@@ -98,7 +114,7 @@ func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 		Name: d.Name, Address: d.Address.Addr(), Interface: d.Interface, MAC: d.HardwareAddr(), Hash: hash,
 		MayRefuse: d.Fallback == cluster.FallbackRefuse && !d.OneActive(), CountNew: d.Balance == cluster.BalanceLoad,
 		Relay:  spec.Relay{Unicast: d.MACMode == cluster.MACModeUnicast},
-		Single: d.OneActive(), RepeatUDP: d.UDPRepeat, UDPTimeout: d.UDPTimeout,
+		Single: d.OneActive(), RepeatUDP: d.UDPRepeat, UDPTimeout: d.UDPTimeout, Grace: d.Grace > 0,
 		MayRedirect: d.LocalClients == cluster.LocalClientsRedirect, ClosesOthers: d.OtherPorts == cluster.OtherPortsClosed,
 	}
 	for _, text := range d.Ports {

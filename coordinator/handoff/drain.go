@@ -29,10 +29,12 @@ type drainer struct {
 	ends     *drainEnds
 	limits   *drainLimits
 	udp      *udpMover
+	graces   *graces
 	wake     chan struct{}
 
-	mu  sync.Mutex
-	cut map[string]uint64 // connections that were reset, by service
+	mu    sync.Mutex
+	cut   map[string]uint64 // connections that were reset, by service
+	stale map[string]bool   // see lost
 }
 
 // drain is what a drainer remembers of a bucket.
@@ -86,6 +88,9 @@ func (d *drainer) run(ctx context.Context) error {
 		}
 		if next := d.finish(ctx); !next.IsZero() {
 			due.Reset(time.Until(next))
+		}
+		if d.dropStale() {
+			due.Reset(gracePoll)
 		}
 	}
 }
@@ -165,7 +170,7 @@ func (d *drainer) count(memory bucketsBy[drain]) bucketsBy[drain] {
 	st, released := d.Store.State(), d.progress.own().Released
 	rs := d.byMap(st)
 	var next bucketsBy[drain]
-	if setsOf(rs, func(s spec.Service) hashmode.Set { return s.Draining }).any() {
+	if !st.Nodes[d.Node].Failed && setsOf(rs, func(s spec.Service) hashmode.Set { return s.Draining }).any() {
 		next = bucketsBy[drain]{}
 		flows, err := d.Kernel.Flows(rs.Services)
 		if err != nil {

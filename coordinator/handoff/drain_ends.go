@@ -183,7 +183,7 @@ func without(rs spec.Ruleset, ended bucketSets) spec.Ruleset {
 		if s.Draining.Empty() {
 			continue
 		}
-		rs.Services[i].Draining = s.Draining.Minus(ended[s.Name])
+		rs.Services[i].Draining, rs.Services[i].Fenced = s.Draining.Minus(ended[s.Name]), s.Fenced.Minus(ended[s.Name])
 	}
 	return rs
 }

@@ -2,6 +2,8 @@ package handoff
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"earshot/hashmode"
@@ -25,10 +27,12 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 			return time.Time{}
 		}
 		for service, buckets := range open {
-			// An unreachable node cannot tell its clients. A client that sends nothing meanwhile
+			// An unreachable node cannot tell its clients. Without a grace, one that sends nothing meanwhile
 			// can go on when the link is back.
-			if !d.Readiness.Unreachable(service) {
-				d.resetIn(d.byMap(d.Store.State()).Services, service, buckets)
+			if st := d.Store.State(); !d.Readiness.Unreachable(service) {
+				d.resetIn(d.byMap(st).Services, service, buckets)
+			} else if st.Services[service].Grace > 0 {
+				d.lost(service)
 			}
 		}
 		d.ends.raise(closed, endClosed, endReset)
@@ -62,13 +66,47 @@ func (d *drainer) resetIn(services []spec.Service, service string, buckets hashm
 
 // tellEnd tells the leader, and reports whether it could. If not, the next look tries again.
 func (d *drainer) tellEnd(ctx context.Context, service string, buckets hashmode.Set, seen uint64) bool {
+	return d.commit(ctx, cluster.Command{EndDrain: &cluster.EndDrain{Node: d.Node, Service: service, Buckets: buckets.String(), Seen: seen}})
+}
+
+// commit reports whether the leader has committed a command about a drain.
+func (s *shared) commit(ctx context.Context, c cluster.Command) bool {
 	ctx, cancel := context.WithTimeout(ctx, drainPoll)
 	defer cancel()
-	err := d.Leader.Execute(ctx, cluster.Command{EndDrain: &cluster.EndDrain{
-		Node: d.Node, Service: service, Buckets: buckets.String(), Seen: seen,
-	}})
+	err := s.Leader.Execute(ctx, c)
 	if err != nil {
-		d.Log.Debug("end of drain not committed", "service", service, "error", err)
+		s.Log.Debug("change of a drain not committed", "error", err)
 	}
 	return err == nil
+}
+
+// lost says that other nodes have reset connections of a service while this one was away.
+func (d *drainer) lost(service string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.stale[service] = true
+	d.lookNow()
+}
+
+// dropStale ends these connections here, too: a later drain would wait for them (rule G4). It waits for a lease, which
+// shows that the map is no old one, and until the clients can be told. It reports whether some are left.
+func (d *drainer) dropStale() (waits bool) {
+	d.mu.Lock()
+	stale := slices.Collect(maps.Keys(d.stale))
+	d.mu.Unlock()
+	for _, service := range stale {
+		if d.Lease.Left(time.Now()) == 0 || d.graces.beyondMap() || d.Readiness.Unreachable(service) {
+			waits = true
+			continue
+		}
+		d.mu.Lock()
+		delete(d.stale, service)
+		d.mu.Unlock()
+		st := d.Store.State()
+		m := st.Services[service].Map
+		if foreign := m.Where(m.Buckets(), func(slot cluster.Slot) bool { return !slot.Names(d.Node) }); !foreign.Empty() {
+			d.resetIn(d.byMap(st).Services, service, foreign)
+		}
+	}
+	return waits
 }

@@ -35,11 +35,11 @@ func (l *drainLimits) follow(st *cluster.State, now time.Time) {
 	for name, v := range st.Services {
 		// A node has flows to finish in buckets that it gave away, and in those that wait until they are idle.
 		keeps, leaves := st.MovesWhenIdle(name, l.node), !st.Eligible(name)[l.node]
-		if self := st.Nodes[l.node]; self.NotReady[name] == absence.Stopped && !self.Out {
+		if self := st.Nodes[l.node]; (self.Failed || self.NotReady[name] == absence.Stopped) && !self.Out {
 			leaves = false // its agent may be back in a moment
 		}
 		held := v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
-			return hasRole(slot, l.node) && (keeps || slot.Owner != l.node)
+			return slot.Names(l.node) && (keeps || slot.Owner != l.node)
 		})
 		if held.Empty() {
 			continue

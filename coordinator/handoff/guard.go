@@ -44,8 +44,9 @@ func (n *Node) Guard(on, apart, passes bool) {
 func (n *Node) Held() <-chan struct{} { return n.shared.guard.held }
 
 // Guarded reports whether the kernel is on guard.
-func (n *Node) Guarded() bool {
-	g := &n.shared.guard
+func (n *Node) Guarded() bool { return n.shared.guard.active() }
+
+func (g *guard) active() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.on || g.applied
@@ -76,7 +77,7 @@ func (g *guard) over(rs spec.Ruleset) (_ spec.Ruleset, done func()) {
 		} else { // a failover must not wait for the client's second SYN
 			s.TakenOver = s.TakenOver.Union(s.Own)
 		}
-		s.Own = hashmode.Set{}
+		s.Own, s.Spared = hashmode.Set{}, hashmode.Set{}
 		rs.Services[i] = s
 	}
 	return rs, done

@@ -14,6 +14,8 @@
 //     none of them has its flow. After a lease, it accepts new TCP connections without asking.
 //  5. The drain ends when the former owner has no flow of the bucket any more (rule P16). If an
 //     operator or a failed check started it, it ends at the service's limit, too (rule P30).
+//
+// With a grace, a node that is declared dead goes to step 5 at once, with its TCP connections alone (rule G1).
 package handoff
 
 import (
@@ -48,7 +50,9 @@ type Config struct {
 	Leader    Leader
 	Successor *successor.Successor // keeps SYNs for failovers; may be nil
 	Work      func()               // is called before many buckets change; may be nil
-	Log       *slog.Logger
+	// Heard is when the last beacon of a server came; may be nil.
+	Heard func(serverID string) time.Time
+	Log   *slog.Logger
 }
 
 // Store is the replicated state.
@@ -88,6 +92,7 @@ type Node struct {
 	cleaner   conntrackCleaner
 	queue     packetQueue
 	drains    drainer
+	graces    graces
 	counter   flowCounter
 	udp       udpMover
 	idle      idleMover
@@ -112,19 +117,20 @@ func New(c Config) *Node {
 	g.changed, g.held, g.queue = make(chan struct{}, 1), make(chan struct{}, 1), n.queue.wake
 	n.drains = drainer{
 		shared: n.shared, progress: &n.progress, ends: newDrainEnds(), wake: make(chan struct{}, 1),
-		limits: &drainLimits{node: c.Node}, udp: &n.udp, cut: map[string]uint64{},
+		limits: &drainLimits{node: c.Node}, udp: &n.udp, graces: &n.graces, cut: map[string]uint64{}, stale: map[string]bool{},
 	}
 	n.udp = udpMover{shared: n.shared, progress: &n.progress, wake: make(chan struct{}, 1)}
 	n.idle = idleMover{shared: n.shared, applier: &n.applier, progress: &n.progress, limits: n.drains.limits}
 	n.announcer = announcer{shared: n.shared, wake: make(chan struct{}, 1)}
 	n.applier = applier{
-		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains, announcer: &n.announcer,
+		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains, graces: &n.graces, announcer: &n.announcer,
 		wakeQueue:  n.queue.wake,
 		departing:  departing{queue: &n.queue, moment: c.Timing.Lease / 4},
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
 		drifted: make(chan struct{}, 1), moved: make(chan struct{}, 1), claims: make(chan claim),
 	}
+	n.graces = graces{shared: n.shared, wake: make(chan struct{}, 1), rewrite: n.applier.moved}
 	n.applier.posts = posts{wake: make(chan struct{}, 1), all: map[string]*post{}}
 	n.posts = postKeeper{shared: n.shared, applier: &n.applier, drains: &n.drains}
 	n.counter = flowCounter{shared: n.shared, drains: &n.drains, turn: make(chan struct{}, 1)}
@@ -144,6 +150,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.queue.read(ctx) })
 	g.Go(func() error { return n.queue.run(ctx) })
 	g.Go(func() error { return n.drains.run(ctx) })
+	g.Go(func() error { return n.graces.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
 	g.Go(func() error { return n.posts.run(ctx) })
@@ -191,6 +198,7 @@ func (n *Node) GiveUpFlows() {
 // Announce tells the network where the shared addresses are. The node has just got its lease.
 func (n *Node) Announce() {
 	n.shared.Successor.Leased()
+	n.drains.lookNow()
 	n.applier.announce()
 	protocol.Signal(n.applier.posts.wake)
 }

@@ -19,7 +19,7 @@ func relayOf(st *cluster.State, v cluster.Service, node string, self spec.NodeMA
 	}
 	// A node without the address has no rules for it, and might route a copy back.
 	holds := func(name string) bool {
-		return v.Allows(name) || v.Map.Any(func(slot cluster.Slot) bool { return hasRole(slot, name) })
+		return v.Allows(name) || v.Map.Any(func(slot cluster.Slot) bool { return slot.Names(name) })
 	}
 	macs := map[string]spec.NodeMAC{}
 	for name, n := range st.Nodes {
@@ -50,7 +50,7 @@ func relaysByMap(n cluster.Node) bool { return !n.Failed && !n.Witness && !n.Res
 func soleBuckets(st *cluster.State, m cluster.Map, macs map[string]spec.NodeMAC) map[spec.NodeMAC]hashmode.Set {
 	all := map[spec.NodeMAC]hashmode.Set{}
 	for run := range m.Runs() {
-		if mac, known := macs[run.Owner]; known && !st.Nodes[run.Owner].Failed && len(run.FormerOwners) == 0 {
+		if mac, known := macs[run.Owner]; known && !st.Nodes[run.Owner].Failed && len(run.FormerOwners)+len(run.Fenced) == 0 {
 			sole := all[mac]
 			sole.AddRange(run.First, run.Last)
 			all[mac] = sole

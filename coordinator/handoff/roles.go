@@ -28,7 +28,7 @@ type Share [Draining + 1]hashmode.Set
 // only rises.
 func roleOf(slot cluster.Slot, node string, known protocol.ProgressOfAll) Role {
 	switch {
-	case slot.Owner != node && slices.Contains(slot.FormerOwners, node):
+	case slot.Owner != node && slot.Names(node):
 		return Draining
 	case slot.Owner != node:
 		return none
@@ -62,7 +62,7 @@ func Shares(m cluster.Map, known protocol.ProgressOfAll) map[string]Share {
 	}
 	for run := range m.Runs() {
 		add(run.Owner, roleOf(run.Slot, run.Owner, known), run)
-		for _, former := range run.FormerOwners {
+		for _, former := range slices.Concat(run.FormerOwners, run.Fenced) {
 			if former != run.Owner {
 				add(former, Draining, run)
 			}

@@ -11,8 +11,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// flowsLostAfter is how long a service must be unreachable before its flows are lost. A link goes
-// down for a second or so when its settings change, or when a switch looks for loops. That costs
+// flowsLostAfter is how long a service without a grace must be unreachable before its flows are lost.
+// A link goes down for a second or so when its settings change, or when a switch looks for loops. That costs
 // no TCP connection anything.
 const flowsLostAfter = 2 * time.Second
 
@@ -247,10 +247,15 @@ func (n *Node) UnreachableSince(service string) time.Time {
 // FlowsLost reports that the node's flows of the service are lost: none of their packets has
 // reached it for some time, or will reach it any more.
 func (n *Node) FlowsLost(service string) bool {
+	grace := n.cfg.Store.State().Services[service].Grace
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	limit := max(grace, flowsLostAfter)
+	if n.cutOff[service] != "" { // the segment test notices a repair late
+		limit = grace + flowsLostAfter
+	}
 	began, unreachable := n.since[service]
-	return n.flowsLost || unreachable && time.Since(began) >= flowsLostAfter
+	return n.flowsLost || unreachable && time.Since(began) >= limit
 }
 
 // GiveUpFlows says that all flows of this node are lost.

@@ -9,7 +9,7 @@ import (
 
 // filled returns the services of a file with a value for quorum_loss. If the file has none, a service
 // keeps that of the cluster. A new one gets "survive", unless a node has too old a version for it.
-// It fills in on_fail, too, and leaves out the health checks while a node is too old for them.
+// It fills in on_fail and grace, too, and leaves out the health checks while a node is too old for them.
 func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 	all := slices.Clone(file)
 	checks := storesChecks(st)
@@ -24,7 +24,7 @@ func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 			d.Managed = have.Managed
 		}
 		d.OnFail = cmp.Or(d.OnFail, defaultOnFail(st, have.OnFail))
-		d.MAC = keptMAC(d, have.MAC)
+		d.MAC, d.Grace = keptMAC(d, have.MAC), graceOf(st, d)
 		switch {
 		case d.QuorumLoss != "":
 		case known:

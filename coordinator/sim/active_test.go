@@ -82,9 +82,15 @@ func (ws *writers) follow(n *node, rs spec.Ruleset) {
 }
 
 // ResetFlows knows only the connections of db. It takes as long as a large table may.
-func (k kernelPort) ResetFlows(_ []spec.Service, service string, _ hashmode.Set) (int, error) {
+func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	n := k.node()
-	if service != "db" {
+	if v := n.world.traffic; service != "db" {
+		if !k.pass() {
+			return 0, errGone
+		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.judgeClosed(n, service, buckets)
 		return 0, nil
 	}
 	if !k.pass() || !k.sleep(n.world.random.around(5*time.Millisecond)) || !k.pass() {

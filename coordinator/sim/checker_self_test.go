@@ -6,29 +6,36 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/raftstore/cluster"
 )
 
 // The product declares the node dead in each case. Only the checker knows what has happened to it.
 func TestTheCheckerDecidesWhetherANodeHasFailed(t *testing.T) {
+	const lease = 300 * time.Millisecond
 	for name, c := range map[string]struct {
-		fault  func(*world, *node, time.Duration) func()
-		victim int // the follower that the checker is told of; -1 for none
-		want   excuse
+		fault func(*world, *node, time.Duration) func()
+		grace time.Duration
+		told  bool // the checker knows of a fault
+		want  excuse
 	}{
-		"power loss":           {reboot, 0, machineOff},
-		"pause":                {stop, 0, falseDeath},
-		"another node's fault": {stop, 1, bystandersDeath},
-		"no fault":             {stop, -1, noExcuse},
+		"power loss": {reboot, 0, true, machineOff},
+		"long pause": {stop, 2 * lease, true, graceOver},
+		"no grace":   {stop, cluster.NoGrace, true, withoutGrace},
+		"no fault":   {stop, cluster.NoGrace, false, noExcuse},
+		"false death": {func(w *world, n *node, d time.Duration) func() {
+			w.grace = cluster.DefaultGrace // only the checker has it
+			return stop(w, n, d)
+		}, cluster.NoGrace, true, noExcuse},
 	} {
-		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
+		o := bubble(t, setting{nodes: 3, lease: lease, grace: c.grace}, func(w *world) {
 			w.startCluster()
-			time.Sleep(12 * w.timing.Lease)
+			time.Sleep(12 * lease)
 			w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
-			if w.calmDown(); c.victim >= 0 {
-				w.countFault(w.followers()[c.victim])
+			if w.calmDown(); c.told {
+				w.countFault()
 			}
 			defer c.fault(w, w.followers()[0], 0)()
-			time.Sleep(4 * w.timing.Lease)
+			time.Sleep(5 * lease)
 		})
 		if strings.HasPrefix(o.violation, "I3") != (c.want == noExcuse) || o.coverage.Flows != webBuckets {
 			t.Errorf("%s: violation %q, %d flows", name, o.violation, o.coverage.Flows)

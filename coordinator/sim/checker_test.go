@@ -19,6 +19,7 @@ type opening struct {
 	index       uint64
 	unreachable bool   // no client can reach it
 	hidden      uint64 // the buckets whose frames are not relayed to it
+	outage      outage
 }
 
 // offered are the buckets in which a client that sends now is served.
@@ -115,6 +116,7 @@ func (j *checker) update(i int, change func(*opening)) {
 	}
 	j.noteOpen(now)
 	o := &j.openings[i]
+	o.noteOutage(j.world, now)
 	change(o)
 	if o.mask|o.guarded == 0 || !now.Before(o.until) {
 		return

@@ -3,6 +3,8 @@ package sim
 import (
 	"time"
 
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -15,8 +17,8 @@ func (v *traffic) judgeGivenUp(n *node, before *table) {
 		switch {
 		case !f.alive(now):
 			delete(t.flows, key)
-		case before.answers(f.service, f.bucket) && !t.answers(f.service, f.bucket):
-			v.lose(n, f, n, before.claims)
+		case before.answers(f.packet) && !t.answers(f.packet):
+			v.lose(n, f, n)
 		case f.tcp() && !f.drained && t.sets[f.service].Draining.Has(f.bucket):
 			f.drained = true
 			t.flows[key] = f
@@ -28,37 +30,67 @@ func (v *traffic) judgeGivenUp(n *node, before *table) {
 // judgeResets judges the connections of other nodes that a kernel resets, because their buckets are its own. A node
 // that was declared dead may learn of that only after they would have ended.
 func (v *traffic) judgeResets(by *node) {
-	if !v.reaches(by) {
-		return
-	}
-	own, now := v.table(by).sets, time.Now()
 	for i, t := range v.tables {
-		for _, f := range t.flows {
-			if i != by.i && f.tcp() && f.alive(now) && own[f.service].Own.Has(f.bucket) && t.answers(f.service, f.bucket) {
-				v.lose(v.world.all()[i], f, by, t.claims)
+		n := v.world.all()[i]
+		for key, f := range t.flows {
+			if m := v.table(by).state.Services[f.service].Map; f.claimed && by != n && int(f.bucket) < m.Len() {
+				f.logged = f.logged || !t.claims && m.At(f.bucket).Names(n.name)
+				t.flows[key] = f
+			}
+			switch {
+			case !v.resets(by, n, f):
+			case f.claimed && v.table(by).sets[f.service].Grace: // the log has one lease to learn of it (rules G6, G7)
+				time.AfterFunc(v.world.timing.Lease, func() {
+					v.mu.Lock()
+					defer v.mu.Unlock()
+					if f := v.table(n).flows[key]; v.resets(by, n, f) {
+						v.lose(n, f, by)
+					}
+				})
+			default:
+				v.lose(n, f, by)
 			}
 		}
 	}
 }
 
-// lose demands an excuse for a flow of n that the rules of a node have cut.
-func (v *traffic) lose(n *node, f flow, by *node, claimed bool) {
+// resets reports whether a kernel answers a connection of n with a reset.
+func (v *traffic) resets(by, n *node, f flow) bool {
+	if by == n || !f.tcp() || f.lost || !f.alive(time.Now()) {
+		return false
+	}
+	s := v.table(by).sets[f.service]
+	return s.Own.Has(f.bucket) && !s.Spared.Has(f.bucket) && v.table(n).answers(f.packet) && v.reaches(by)
+}
+
+// judgeClosed judges the connections that an agent resets on its own node.
+func (v *traffic) judgeClosed(n *node, service string, buckets hashmode.Set) {
+	for key, f := range v.table(n).flows {
+		if f.tcp() && f.service == service && buckets.Has(f.bucket) && f.alive(time.Now()) {
+			v.lose(n, f, n)
+			delete(v.table(n).flows, key)
+		}
+	}
+}
+
+// lose demands an excuse for a flow of n that a node has cut.
+func (v *traffic) lose(n *node, f flow, by *node) {
 	if f.lost {
 		return
 	}
 	f.lost = true
 	v.table(n).flows[f.flow] = f
-	if e := v.excuseFor(n, f, v.table(by), claimed); !v.world.excusedIf(e != noExcuse, e) {
-		v.world.checker.fail("I3: map %d of %s cuts %v in %s/%d, which has %v to go on %s",
-			v.table(by).index(by), by.name, f.flow, f.service, f.bucket, time.Until(f.began.Add(f.life)), n.name)
+	if e := v.excuseFor(n, f, by); !v.world.excusedIf(e != noExcuse, e) {
+		v.world.checker.fail("I3: map %d of %s cuts %v in %s/%d, which began %v ago on %s",
+			v.table(by).index(by), by.name, f.flow, f.service, f.bucket, time.Since(f.began), n.name)
 	}
 }
 
-// excuseFor says why a node may lose a flow. The model decides whether the node has really failed: its disk or port has, or
-// its machine went off (see restart). Any other death is false, and without a fault it is no excuse at all.
-func (v *traffic) excuseFor(n *node, f flow, by *table, claimed bool) excuse {
-	w, t := v.world, v.table(n)
-	hears, _ := v.kernelOf(n)
+// excuseFor says why a node may lose a flow. The model decides whether the node has really failed, and for how long.
+// With a grace, it is no excuse that the cluster has declared it dead.
+func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
+	w, t, rules := v.world, v.table(n), v.table(by)
+	away := w.checker.outageOf(n.i)
 	switch {
 	case !f.tcp():
 		return udpMoved
@@ -66,24 +98,64 @@ func (v *traffic) excuseFor(n *node, f flow, by *table, claimed bool) excuse {
 		return activeMoved
 	case n.wiped.Load():
 		return diskLost
-	case !hears || w.air.isolates(n) || t.carrierChanged.After(f.began):
-		return portFailed
-	case w.operator.mayDropFlows(n) || by.state.Nodes[n.name].DropFlows:
+	case w.air.isolates(n) || t.relayChanged.After(f.began):
+		return relayFailed
+	case w.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || rules.state.Nodes[n.name].Name == "" && by != n:
 		return toldToDrop
 	case t.metLimit(f):
 		return drainLimit
 	case n.interrupted.Load():
 		return shutdownCutShort
+	case w.grace > 0 && away.tooLong.After(f.began):
+		return graceOver
+	case w.grace <= 0 && away.unreachable.After(f.began):
+		return withoutGrace
 	case w.isCalm():
 		return noExcuse
-	case claimed:
-		return claimEnded
-	case !by.claims && !declaredDead(by.state, n, f.index):
-		return noExcuse
-	case n.struck.Load():
-		return falseDeath
+	case w.grace <= 0 && (f.claimed || rules.claims || declaredDead(rules.state, n, f.index)):
+		return withoutGrace
+	case f.claimed && by != n && !f.logged:
+		return claimUnknown
 	}
-	return bystandersDeath
+	return noExcuse
+}
+
+// An outage is a time in which a node lacks its lease or its port, or of two nodes its peer.
+type outage struct {
+	from, to    time.Time
+	looked      time.Time
+	unreachable time.Time // when it last lacked its port
+	tooLong     time.Time // when one had last outlasted the grace
+}
+
+// sameOutage joins faults that follow each other before the cluster can have noticed the repair.
+const sameOutage = 2 * time.Second
+
+// noteOutage accounts for the time since the last look. The caller holds the checker's lock.
+func (o *opening) noteOutage(w *world, now time.Time) {
+	a := &o.outage
+	began := a.looked
+	if a.looked = now; o.unreachable {
+		a.unreachable = now
+	} else if !w.air.excuses(now, 0) {
+		began = protocol.Latest(began, o.until)
+	}
+	if !began.Before(now) {
+		return
+	}
+	if began.Sub(a.to) > sameOutage {
+		a.from = began
+	}
+	if a.to = now; now.Sub(a.from) >= w.grace-w.timing.Lease { // its return must still be committed
+		a.tooLong = now
+	}
+}
+
+func (j *checker) outageOf(i int) outage {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.openings[i].noteOutage(j.world, time.Now())
+	return j.openings[i].outage
 }
 
 // declaredDead reports whether the cluster has declared a node dead, or replaced it, after the map of that index.

@@ -59,7 +59,7 @@ func (w *world) owned(n *node) hashmode.Set {
 }
 
 func (w *world) draining(n *node) hashmode.Set {
-	return w.webBucketsWhere(func(s cluster.Slot) bool { return slices.Contains(s.FormerOwners, n.name) })
+	return w.webBucketsWhere(func(s cluster.Slot) bool { return s.Owner != n.name && s.Names(n.name) })
 }
 
 // connect opens a connection in each of some buckets.

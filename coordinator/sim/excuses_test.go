@@ -19,13 +19,13 @@ const (
 	trialAwaited
 	machineOff
 	diskLost
-	portFailed
+	relayFailed
 	toldToDrop
 	drainLimit
 	shutdownCutShort
-	falseDeath
-	bystandersDeath
-	claimEnded
+	withoutGrace
+	graceOver
+	claimUnknown
 	udpMoved
 	activeMoved
 	outcomeUnknown
@@ -48,13 +48,13 @@ var excuseTexts = [excuseCount]string{
 	trialAwaited:     "I2: the cluster comes to rest late, because a node waits for a trial",
 	machineOff:       "I3: the connection's machine went off",
 	diskLost:         "I3: its disk was lost",
-	portFailed:       "I3: its port to the clients failed",
-	toldToDrop:       "I3: the operator dropped its flows",
+	relayFailed:      "I3: the relay could not reach its node",
+	toldToDrop:       "I3: the operator dropped its flows, or forgot its node",
 	drainLimit:       "I3: its drain reached the limit",
 	shutdownCutShort: "I3: it lost its lease during a shutdown",
-	falseDeath:       "I3: false death: a fault hit the node, but its machine stayed on",
-	bystandersDeath:  "I3: false death: the faults hit other nodes",
-	claimEnded:       "I3: one of two nodes gave up its claim",
+	withoutGrace:     "I3: its node lost the lease or the port, and the service has grace: 0s",
+	graceOver:        "I3: its node was away for longer than the grace",
+	claimUnknown:     "I3: it began in a claim, and a fault kept that from the log for over a lease",
 	udpMoved:         "I3: a UDP flow left its node",
 	activeMoved:      "I3: the active node changed, which is a cut (I8)",
 	outcomeUnknown:   "I5: a value at rest is from a command of unknown outcome",

@@ -77,7 +77,7 @@ func (k kernelPort) Decide(decisions []spec.Decision) error {
 		case d.Verdict == spec.Pass && v.reaches(n) && (s.Own.Has(p.bucket) || s.TakenOver.Has(p.bucket) || s.TakingOver.Has(p.bucket)):
 			v.passed++
 			v.accept(n, p)
-		case d.Verdict != spec.Drop && d.Verdict != spec.PeerOwns && !p.tcp() && v.reaches(n) && s.Heard().Has(p.bucket) && t.flows[p.flow].alive(time.Now()):
+		case d.Verdict != spec.Drop && d.Verdict != spec.PeerOwns && !p.tcp() && v.reaches(n) && t.answers(p) && t.flows[p.flow].alive(time.Now()):
 			v.accept(n, p)
 		}
 	}

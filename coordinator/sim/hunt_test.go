@@ -34,6 +34,7 @@ func hunted(number uint64) setting {
 	sites := huntedSites()
 	s := sites[number%uint64(len(sites))]
 	s.seed, s.lease, s.clients, s.joined = number, 300*time.Millisecond, true, number/4%2 == 1
+	s.grace = [5]time.Duration{2: 2 * s.lease, 4: cluster.NoGrace}[number%5] // few faults outlast the default
 	return s
 }
 

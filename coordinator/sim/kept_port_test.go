@@ -75,6 +75,8 @@ func (v *traffic) opens(n *node, p packet) bool {
 		v.world.checker.fail("K3: %s and %s both run the request in the SYN of %v", first.node.name, n.name, p.flow)
 	case !died && !v.world.excusedIf(v.world.air.excuses(time.Now(), spec.LongestKept), splitReset):
 		v.world.checker.fail("K4: %s answers the kept SYN of %v, and %s has not died since it did", n.name, p.flow, first.node.name)
+	case t.sets[p.service].Spared.Has(p.bucket): // and none is sent (rule G1)
+		return false
 	default:
 		f.resets[p.flow] = time.Now()
 		return false
@@ -147,12 +149,12 @@ func (k keptPort) Tickle(all []spec.Tickle, _ map[netip.Addr]string) error {
 			flow := tickle.Flow
 			flow.Server = modelServer
 			first, answered := v.failovers.first[flow]
-			if !answered || !v.reaches(k.node) {
+			if !answered || tickle.Probe || !v.reaches(k.node) {
 				continue
 			}
 			v.failovers.resets[flow] = now
 			t := v.table(first.node)
-			if f := t.flows[flow]; first.node != k.node && f.alive(now) && t.answers(f.service, f.bucket) && v.reaches(first.node) &&
+			if f := t.flows[flow]; first.node != k.node && f.alive(now) && !f.lost && t.answers(f.packet) && v.reaches(first.node) &&
 				!v.world.excusedIf(v.world.air.excuses(now, v.world.healsIn), splitReset) {
 				v.world.checker.fail("K5: %s resets %v, which %s serves", k.node.name, flow, first.node.name)
 			}

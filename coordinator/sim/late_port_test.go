@@ -81,7 +81,7 @@ func (c *connections) send() {
 	if !v.reaches(other) {
 		return
 	}
-	for b := range v.table(other).sets["web"].Own.All() {
+	for b := range v.table(other).sets["web"].Own.Minus(v.table(other).sets["web"].Spared).All() {
 		if p, has := c.all[b]; has && w.fabric.receivers(p)(other) {
 			w.checker.fail("S17: %s resets a connection of %s in web/%d", other.name, c.node.name, b)
 		}
@@ -95,7 +95,7 @@ func (c *connections) close() {
 	defer v.mu.Unlock()
 	t := v.table(c.node)
 	for b, p := range c.all {
-		if !t.answers("web", b) || !v.reaches(c.node) {
+		if !t.answers(p) || !v.reaches(c.node) {
 			v.world.checker.fail("S18: the connection of %s in web/%d gets no answer", c.node.name, b)
 		}
 		delete(t.flows, p.flow)

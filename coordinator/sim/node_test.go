@@ -36,8 +36,6 @@ type node struct {
 	servedDB               atomic.Uint64 // the last map by which it has
 	// maybeForgotten: a forget has timed out, and may still be committed.
 	maybeForgotten atomic.Bool
-	// struck: it has been the victim of a fault since the cluster was at rest.
-	struck atomic.Bool
 	// wiped: its disk was emptied, and it has got no lease since.
 	wiped atomic.Bool
 
@@ -77,7 +75,7 @@ func services(w *world) []cluster.Definition {
 	one := func(name, address string, buckets int) cluster.Definition {
 		return cluster.Definition{
 			Name: name, Address: netip.MustParsePrefix(address), Interface: "eth1", Hash: hashmode.SourceIP,
-			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: mode, Drain: w.drain,
+			Buckets: buckets, MAC: "01:00:5e:00:02:14", MACMode: mode, Drain: w.drain, Grace: w.grace,
 			OnFail: "drain", QuorumLoss: w.quorumLoss, UDPRepeat: name == "dns" && w.seed%4 == 1,
 		}
 	}

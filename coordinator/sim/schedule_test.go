@@ -103,7 +103,7 @@ func (w *world) severalFaults() bool {
 func (w *world) killAll() bool {
 	w.checker.expect("all killed", 0)
 	w.log.fault("kill everything")
-	w.countFault(w.all()...)
+	w.countFault()
 	w.excuse(severalAtOnce)
 	for _, n := range w.all() {
 		n.kill()
@@ -119,12 +119,7 @@ func (w *world) killAll() bool {
 }
 
 // calmDown says that earlier faults excuse nothing from here on.
-func (w *world) calmDown() {
-	w.calm.Store(true)
-	for _, n := range w.all() {
-		n.struck.Store(false)
-	}
-}
+func (w *world) calmDown() { w.calm.Store(true) }
 
 // noteDelay notes that a process waits for so long. A slow write outlasts the repair of its disk.
 func (w *world) noteDelay(d time.Duration) {
@@ -138,19 +133,16 @@ func (w *world) isCalm() bool {
 	return w.calm.Load() && time.Since(time.Unix(0, w.delayed.Load())) > 2*w.timing.Lease
 }
 
-// countFault tells the checkers which nodes a fault is about to hit.
-func (w *world) countFault(victims ...*node) {
+// countFault tells the checkers that a fault is about to come.
+func (w *world) countFault() {
 	w.faults++
 	w.calm.Store(false)
-	for _, n := range victims {
-		n.struck.Store(true)
-	}
 }
 
 // begin makes a fault, and ends it when its time is over.
 func (w *world) begin(f fault, victim *node, length time.Duration) {
 	synctest.Wait()
-	w.countFault(victim)
+	w.countFault()
 	role := "a follower"
 	if victim == w.leader() {
 		role = "the leader"

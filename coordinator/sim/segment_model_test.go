@@ -42,7 +42,6 @@ func (w *world) changePort(n *node, change func(*switchPort)) {
 	var now switchPort
 	w.air.change(func(a *air) { change(&a.ports[n.i]); now = a.ports[n.i] })
 	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
-	w.traffic.carrierChanged(n)
 	w.fabric.refresh()
 }
 

@@ -66,6 +66,7 @@ func TestASlowNodeComesToRestP5(t *testing.T) {
 					slow, store := w.followers()[0], w.leader().running().store
 					w.outpace(slow, takes)
 					w.checker.expect("at rest", w.timing.Lease/10)
+					time.Sleep(w.grace) // its end is a change
 					before := store.State().Epoch
 					time.Sleep(25 * time.Second)
 					if w.checker.findGaps(); store.State().Epoch != before || w.checker.mask(slow.i) != 0 || !w.tooSlow(slow) {

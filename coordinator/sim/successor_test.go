@@ -15,7 +15,7 @@ import (
 func withSuccessors(t *testing.T, nodes int, play func(w *world)) {
 	t.Helper()
 	for _, seed := range testenv.Repeats[uint64](1, 5) { // those of runs with clients
-		s := setting{seed: seed, nodes: nodes, lease: 300 * time.Millisecond}
+		s := setting{seed: seed, nodes: nodes, lease: 300 * time.Millisecond, grace: map[uint64]time.Duration{1: cluster.NoGrace}[seed]}
 		if nodes == 2 {
 			s.quorumLoss = cluster.QuorumLossSurvive
 		}
@@ -90,6 +90,7 @@ func (w *world) unanswered(calls []call) (n int) {
 
 // resetExactly demands that the connections of one node were reset, and no others.
 func (w *world) resetExactly(calls []call, dead *node) {
+	time.Sleep(w.grace)
 	for _, c := range calls {
 		if first, reset := w.felt(c); first.node != nil && (first.node == dead) == reset.IsZero() {
 			w.checker.fail("K5: %v in bucket %d was answered by %s, and reset is %v", c.flow, c.bucket, first.node.name, !reset.IsZero())

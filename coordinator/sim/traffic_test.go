@@ -50,19 +50,19 @@ func (p packet) tcp() bool { return p.flow.Protocol == spec.TCP }
 
 // table is one kernel's conntrack, with its rules and its packet queue. It outlives processes.
 type table struct {
-	sets           map[string]spec.Service
-	flows          map[spec.Flow]flow
-	peerOwned      map[spec.Flow]time.Time
-	waiting        map[spec.PacketID]packet
-	queue          chan spec.QueuedPacket // nil while no process reads it
-	kept           *keptQueue             // nil while no process reads it
-	keeps, claims  bool                   // as the ruleset says
-	state          *cluster.State         // that the ruleset was made from
-	last           spec.PacketID
-	read           spec.PacketID          // the newest that its process has read
-	carrierChanged time.Time              // when the carrier came or went
-	limited        map[bucketOf]time.Time // since when an operator or a failed check wants the bucket to leave
-	expired        map[bucketOf]time.Time // when that had last been so for the drain time
+	sets          map[string]spec.Service
+	flows         map[spec.Flow]flow
+	peerOwned     map[spec.Flow]time.Time
+	waiting       map[spec.PacketID]packet
+	queue         chan spec.QueuedPacket // nil while no process reads it
+	kept          *keptQueue             // nil while no process reads it
+	keeps, claims bool                   // as the ruleset says
+	state         *cluster.State         // that the ruleset was made from
+	last          spec.PacketID
+	read          spec.PacketID          // the newest that its process has read
+	relayChanged  time.Time              // when the way of relayed frames last did
+	limited       map[bucketOf]time.Time // since when an operator or a failed check wants the bucket to leave
+	expired       map[bucketOf]time.Time // when that had last been so for the drain time
 }
 
 func newTable() *table {
@@ -86,6 +86,8 @@ type flow struct {
 	seen  time.Time
 
 	drained, lost bool // as the checker has counted it
+	// claimed: it began in a claim. logged: since the end of that, the peer has had a map that knows of it.
+	claimed, logged bool
 }
 
 // udpTimeout is half of conntrack's. A drain without a limit waits for it, and a run for the drain.
@@ -236,7 +238,7 @@ func (v *traffic) verdictOf(t *table, p packet) verdict {
 	case s.Own.Has(p.bucket):
 		return accepted
 	case s.Draining.Has(p.bucket):
-		if known && !p.tcp() {
+		if known && !p.tcp() && !s.Fenced.Has(p.bucket) {
 			return accepted
 		}
 	case s.TakenOver.Has(p.bucket), s.TakingOver.Has(p.bucket):
@@ -263,10 +265,10 @@ func (v *traffic) queue(t *table, p packet) {
 	}
 }
 
-// answers reports whether the node answers at least the flows that it knows in a bucket.
-func (t *table) answers(service string, b hashmode.Bucket) bool {
-	s := t.sets[service]
-	return s.Own.Has(b) || s.TakenOver.Has(b) || s.Draining.Has(b) || s.TakingOver.Has(b)
+// answers reports whether the node answers a packet if it knows its flow.
+func (t *table) answers(p packet) bool {
+	s, b := t.sets[p.service], p.bucket
+	return s.Own.Has(b) || s.TakenOver.Has(b) || s.TakingOver.Has(b) || s.Draining.Has(b) && (p.tcp() || !s.Fenced.Has(b))
 }
 
 // accept adds a flow that a node answers. The caller holds the lock.
@@ -274,7 +276,10 @@ func (v *traffic) accept(n *node, p packet) {
 	now, t := time.Now(), v.table(n)
 	for i, other := range v.tables {
 		o := v.world.all()[i]
-		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p.service, p.bucket) && v.reaches(o) {
+		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p) && v.reaches(o) {
+			if p.tcp() && p.released && t.sets[p.service].Spared.Has(p.bucket) {
+				continue // the client ignores the second SYN-ACK, and opens judges it
+			}
 			if v.world.excusedIf(v.mayAnswerTwice(t, other, p), splitFlow) {
 				continue
 			}
@@ -286,7 +291,7 @@ func (v *traffic) accept(n *node, p packet) {
 	}
 	f, known := t.flows[p.flow]
 	if !known || !f.alive(now) {
-		f = flow{packet: p, began: now, index: t.index(n)}
+		f = flow{packet: p, began: now, index: t.index(n), claimed: t.claims}
 		v.world.count(func(c *coverage) { c.Flows++ })
 	}
 	f.seen = now
@@ -320,7 +325,7 @@ func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t := v.table(n)
-	before := &table{sets: t.sets, claims: t.claims}
+	before := &table{sets: t.sets}
 	t.noteLimits(n, st)
 	t.keeps, t.claims, t.state = rs.KeepSYNs > 0, rs.Claim, st
 	v.sendLate(n, t, rs)
@@ -343,7 +348,9 @@ func (t *table) noteLimits(n *node, st *cluster.State) {
 			if was && now.Sub(since) >= n.world.drain/2 { // the kernel may have got that map late
 				t.expired[id] = now
 			}
-			switch is := !st.Nodes[n.name].Serves(name) || slot.Pin != "" && slot.Pin != n.name; {
+			self := st.Nodes[n.name]
+			self.Failed = false // that limits no drain
+			switch is := !self.Serves(name) || slot.Pin != "" && slot.Pin != n.name; {
 			case !is:
 				delete(t.limited, id)
 			case !was:
@@ -381,9 +388,9 @@ func (v *traffic) restart(n *node) {
 	v.tables[n.i] = newTable()
 }
 
-// carrierChanged notes that a node's interface has lost its carrier, or got it back.
-func (v *traffic) carrierChanged(n *node) {
+// relayChanged notes that relayed frames have lost their way to a node, or have it again.
+func (v *traffic) relayChanged(n *node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.table(n).carrierChanged = time.Now()
+	v.table(n).relayChanged = time.Now()
 }

@@ -34,8 +34,8 @@ func (w *world) isolate(n, other *node, agents bool) (repair func()) {
 	set := func(by int) {
 		w.air.change(func(a *air) { a.isolated[n.i][other.i] += by; a.isolated[other.i][n.i] += by })
 		w.fabric.refresh()
-		w.traffic.carrierChanged(n) // flows may be lost, as with any fault of a port
-		w.traffic.carrierChanged(other)
+		w.traffic.relayChanged(n) // flows may be lost, as with any fault of a port
+		w.traffic.relayChanged(other)
 		if agents {
 			w.cut(n, other, by)
 			w.cut(other, n, by)
@@ -65,7 +65,7 @@ func macChanges(w *world, n *node, _ time.Duration) func() {
 		})
 	}
 	w.fabric.change(func() { w.fabric.kernels[n.i].cards++ })
-	w.traffic.carrierChanged(n) // its flows are lost if no leader commits the MAC in time
+	w.traffic.relayChanged(n) // its flows are lost if no leader commits the MAC in time
 	n.kernel.mu.Lock()
 	changed := n.kernel.watcher
 	n.kernel.mu.Unlock()

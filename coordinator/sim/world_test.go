@@ -71,10 +71,13 @@ type setting struct {
 	commanded bool
 	// quorumLoss is that of all services; empty: fence.
 	quorumLoss string
+	// grace is that of all services, as a config file has it.
+	grace time.Duration
 }
 
 func newWorld(s setting) *world {
 	s.quorumLoss = cmp.Or(s.quorumLoss, cluster.QuorumLossFence)
+	s.grace = cmp.Or(s.grace, cluster.DefaultGrace)
 	timing, err := protocol.NewTiming(s.lease, jiffy, 10*time.Second)
 	if err != nil {
 		panic(err)
@@ -344,8 +347,8 @@ func unowned(st *cluster.State) string {
 			if !st.Nodes[slot.Owner].Serves(name) {
 				return fmt.Sprintf("%s/%d is owned by %q, which does not serve", name, b, slot.Owner)
 			}
-			if len(slot.FormerOwners) > 0 {
-				return fmt.Sprintf("%s/%d of %s is still draining at %v", name, b, slot.Owner, slot.FormerOwners)
+			if len(slot.FormerOwners)+len(slot.Fenced) > 0 {
+				return fmt.Sprintf("%s/%d of %s is still draining at %v %v", name, b, slot.Owner, slot.FormerOwners, slot.Fenced)
 			}
 		}
 	}

@@ -12,6 +12,8 @@ type Counts struct {
 	Leaders uint64 // new ones
 	// Gained and Lost are this node's buckets, by service.
 	Gained, Lost map[string]uint64
+	// Hiccups are by node.
+	Hiccups map[string]uint64
 }
 
 // counter counts events.
@@ -24,10 +26,12 @@ func (c *counter) add(node string, events []event.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.counts.Gained == nil {
-		c.counts.Gained, c.counts.Lost = map[string]uint64{}, map[string]uint64{}
+		c.counts.Gained, c.counts.Lost, c.counts.Hiccups = map[string]uint64{}, map[string]uint64{}, map[string]uint64{}
 	}
 	for _, e := range events {
 		switch {
+		case e.Type == event.Hiccup:
+			c.counts.Hiccups[e.Node]++
 		case e.Type == event.Leader:
 			c.counts.Leaders++
 		case e.Type == event.Active && e.Node == node: // the only bucket
@@ -47,6 +51,6 @@ func (o *Observer) Counts() Counts {
 	o.counter.mu.Lock()
 	defer o.counter.mu.Unlock()
 	all := o.counter.counts
-	all.Gained, all.Lost = maps.Clone(all.Gained), maps.Clone(all.Lost)
+	all.Gained, all.Lost, all.Hiccups = maps.Clone(all.Gained), maps.Clone(all.Lost), maps.Clone(all.Hiccups)
 	return all
 }

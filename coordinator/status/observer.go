@@ -20,13 +20,14 @@ type Observer struct {
 	counter counter
 
 	// All below is used by Run alone.
-	began  bool // what was seen until then is history, read from the log
-	last   event.View
-	mapped mapped
+	began   bool // what was seen until then is history, read from the log
+	last    event.View
+	mapped  mapped
+	hiccups hiccups
 }
 
 // NewObserver returns an Observer that has seen nothing yet.
-func NewObserver(c Config) *Observer { return &Observer{Config: c} }
+func NewObserver(c Config) *Observer { return &Observer{Config: c, hiccups: hiccups{}} }
 
 // pauseFactor bounds the part of a processor that the Observer takes: after each look it pauses for
 // as many times what the look took, but for a lease at most. What comes and goes meanwhile is not
@@ -85,7 +86,7 @@ func (o *Observer) look(now time.Time) {
 	if next.Leader == "" {
 		next.Leader = o.last.Leader // mostly it is seen again a moment later, which is no news
 	}
-	events := event.Derive(o.last, next)
+	events := append(event.Derive(o.last, next), o.hiccups.look(now, o.mapped.state, next, o.Timing.Lease)...)
 	o.last = next
 	for _, e := range events {
 		o.Log.Log(context.Background(), o.levelOf(e), e.Summary(), attributes(e)...)

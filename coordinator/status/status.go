@@ -91,9 +91,7 @@ func StateOf(st *cluster.State, n cluster.Node) string {
 		return api.StateIn
 	}
 	for _, v := range st.Services {
-		if v.Map.Any(func(slot cluster.Slot) bool {
-			return slot.Owner == n.Name || slices.Contains(slot.FormerOwners, n.Name)
-		}) {
+		if v.Map.Any(func(slot cluster.Slot) bool { return slot.Names(n.Name) }) {
 			return api.StateDraining
 		}
 	}

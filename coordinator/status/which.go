@@ -34,7 +34,7 @@ func Which(st *cluster.State, service, client, port string) (api.Which, error) {
 	slot := v.Map.At(b)
 	return api.Which{
 		Service: service, Client: client, Bucket: uint32(b),
-		Node: slot.Owner, From: append([]string{}, slot.FormerOwners...),
+		Node: slot.Owner, From: append(append([]string{}, slot.FormerOwners...), slot.Fenced...),
 	}, nil
 }
 

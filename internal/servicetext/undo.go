@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"earshot/raftstore/cluster"
 )
@@ -50,8 +51,8 @@ func add(d cluster.Definition) []string {
 	values := Values(d)
 	words := slices.Concat([]string{"earshot", "service", "add", d.Address.String()}, d.Ports,
 		[]string{"--name", d.Name, "--interface", d.Interface, "--check", values["check"]})
-	// Zero is not the default of drain, and move_when follows from the ports: both are always named.
-	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, MoveWhen: "?"}
+	// Zero is not the default of drain or grace, and move_when follows from the ports: these are always named.
+	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, Grace: d.Grace + time.Second, MoveWhen: "?"}
 	for _, key := range Changed(said, d) {
 		if cluster.KeyOf(key).Applies(d) {
 			words = append(words, key+"="+values[key])

@@ -23,7 +23,7 @@ func TestKeysOfPeersAreErrorsBesideOneActiveNodeO6(t *testing.T) {
 }
 
 func TestOneActiveNodeIsFencedUnlessToldO5(t *testing.T) {
-	d, _, _ := ParseService("db", []string{"address: 192.0.2.20", "interface: eth9", "quorum_loss: survive", "on_fail: cut", "drain: 0s", "mac_mode: stealth"})
+	d, _, _ := ParseService("db", []string{"address: 192.0.2.20", "interface: eth9", "quorum_loss: survive", "on_fail: cut", "drain: 0s", "grace: 0s", "mac_mode: stealth"})
 	for _, step := range [][2]string{
 		{"active=one", "fence"}, {"quorum_loss=survive", "survive"}, {"ports=5432", "survive"}, {"quorum_loss=", "fence"},
 		{"quorum_loss=survive", "survive"}, {"active=all", "survive"},

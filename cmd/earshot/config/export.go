@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"slices"
@@ -18,6 +19,7 @@ func Export(all []cluster.Definition) []string {
 	lines := []string{"services:"}
 	for _, d := range all {
 		lines = append(lines, "  "+servicetext.YAML(d.Name)+":")
+		d.Grace = cmp.Or(d.Grace, cluster.NoGrace) // a restore must not add one
 		for _, line := range exactLines(d) {
 			lines = append(lines, "    "+line)
 		}
@@ -31,6 +33,9 @@ func Export(all []cluster.Definition) []string {
 // exactLines are StoredLines, and the keys that are otherwise left to the node or to the cluster.
 func exactLines(d cluster.Definition) []string {
 	lines := StoredLines(d)
+	if d.Grace == cluster.DefaultGrace {
+		lines = append(lines, "grace: "+d.Grace.String())
+	}
 	for _, line := range []string{"interface: " + servicetext.YAML(d.Interface), "on_fail: " + d.OnFail, "quorum_loss: " + d.QuorumLoss} {
 		if key, _, _ := strings.Cut(line, ":"); !slices.Contains(lines, line) && cluster.KeyOf(key).Applies(d) {
 			lines = append(lines, line)

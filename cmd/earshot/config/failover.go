@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -34,4 +35,12 @@ func (v value) udpTimeout(d cluster.Definition) time.Duration {
 		v.refuse("%v", err)
 	}
 	return d.UDPTimeout
+}
+
+// grace is 0 if the file leaves it to the cluster.
+func (v value) grace() time.Duration {
+	if !v.given() {
+		return 0
+	}
+	return cmp.Or(v.between(0, cluster.MaxGrace), cluster.NoGrace)
 }

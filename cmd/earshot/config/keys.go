@@ -117,6 +117,7 @@ func serviceKeys() []key[service] {
 		ofCluster("mac_mode", word, func(s *service, v value) { s.MACMode = v.oneOf(macMulticast, macStealth, cluster.MACModeUnicast) }),
 		ofCluster("mac", text, func(s *service, v value) { s.MAC = v.mac(s.Address, s.MACMode) }),
 		ofCluster("drain", duration, func(s *service, v value) { s.Drain = v.drain() }),
+		{name: "grace", kind: duration, effect: api.AfterApply, set: func(s *service, v value) { s.Grace = v.grace() }},
 		leftToCluster("on_fail", func(s *service, v value) { s.OnFail = v.onFail() }),
 		leftToCluster("quorum_loss", func(s *service, v value) { s.QuorumLoss = v.quorumLoss() }),
 		ofCluster("udp_repeat", truth, func(s *service, v value) { s.UDPRepeat = v.truth() }),

@@ -19,7 +19,7 @@ var samples = map[string][]string{
 	"drain": {"drain=0s"}, "on_fail": {"on_fail=cut"}, "quorum_loss": {"quorum_loss=fence"}, "balance": {"balance=load"},
 	"fallback": {"fallback=refuse"}, "move_when": {"move_when=idle"}, "nodes": {"nodes=[all]"},
 	"local_clients": {"local_clients=redirect"}, "other_ports": {"other_ports=closed"}, "active": {"active=one"},
-	"udp_repeat": {"udp_repeat=yes"}, "udp_timeout": {"udp_repeat=true", "udp_timeout=2s"},
+	"grace": {"grace=0s"}, "udp_repeat": {"udp_repeat=yes"}, "udp_timeout": {"udp_repeat=true", "udp_timeout=2s"},
 	"check":          {"check=[tcp://127.0.0.1:80, {socket: tcp/80}]"},
 	"fallback_check": {"check=http://127.0.0.1/", "fallback_check=tcp://this-node:80"},
 }
@@ -70,7 +70,7 @@ func roundTrip(t *testing.T, settings []string) {
 		}
 	}
 	fresh, _, _ := ParseService("web", []string{"address: 192.0.2.20", "interface: eth9", "ports: 80"})
-	was := set(fresh, "on_fail=", "quorum_loss=")
+	was := set(fresh, "on_fail=", "quorum_loss=", "grace=")
 	is := set(was, settings...)
 	if len(servicetext.Changed(was, is)) == 0 {
 		t.Fatal("the plan shows no change")

@@ -21,7 +21,7 @@ func Lines(d cluster.Definition, checks, fallbackChecks []health.Spec) []string 
 	}
 	lines := []string{"address: " + d.Address.String()}
 	for _, k := range cluster.Keys() {
-		usual := servicetext.IsDefault(k, d) || k.Name == "mac" && d.MAC == usualMAC.String()
+		usual := servicetext.IsDefault(k, d) || k.Name == "mac" && d.MAC == usualMAC.String() || k.Name == "grace" && d.Grace == 0
 		if k.Name != "address" && !strings.HasSuffix(k.Name, "check") && !usual && k.Applies(d) {
 			lines = append(lines, k.Name+": "+servicetext.YAML(k.Of(d)))
 		}

@@ -98,10 +98,11 @@ type Monitor struct {
 
 	mu       sync.Mutex // guards what follows; whoever has it calls nothing that blocks
 	paths    map[netip.Addr]*path
-	peers    map[string]*peer  // the other living nodes that serve clients, by name
-	names    map[string]string // of these, by server id
-	number   uint32            // of the last beacon
-	relayed  [][]byte          // messages for the survivor
+	peers    map[string]*peer      // the other living nodes that serve clients, by name
+	names    map[string]string     // of these, by server id
+	last     map[string]lastBeacon // of all nodes, by server id
+	number   uint32                // of the last beacon
+	relayed  [][]byte              // messages for the survivor
 	warnings []warning.Warning
 
 	// Only Run uses these.

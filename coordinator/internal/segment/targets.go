@@ -89,7 +89,10 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 	defer m.mu.Unlock()
 	before := m.peers
 	m.peers, m.names = map[string]*peer{}, map[string]string{}
+	last := m.last
+	m.last = map[string]lastBeacon{}
 	for name, n := range st.Nodes {
+		m.last[n.ServerID] = last[n.ServerID]
 		if name == m.Node || n.Witness || n.Failed {
 			continue
 		}

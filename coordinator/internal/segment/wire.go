@@ -37,6 +37,19 @@ func (m *Monitor) Beacons() [][]byte {
 	return all
 }
 
+type lastBeacon struct {
+	mark
+	came time.Time
+}
+
+// LastBeacon is when a node was last heard on the clients' network, also one that counts as failed (rule G3).
+func (m *Monitor) LastBeacon(serverID string) time.Time {
+	m.read()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.last[serverID].came
+}
+
 // sendDue sends a beacon, unless the survivor has just done so.
 func (m *Monitor) sendDue(p *path) {
 	m.mu.Lock()
@@ -114,6 +127,9 @@ func (m *Monitor) read() {
 func (m *Monitor) hear(message []byte, relayed bool) {
 	for _, key := range m.Keys.Or(m.Key) {
 		b, ok := decode(message, key)
+		if last, member := m.last[b.server]; ok && member && b.newer(last.mark) {
+			m.last[b.server] = lastBeacon{b.mark, time.Now()}
+		}
 		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && p.unicast == relayed {
 			p.hear(time.Now(), name, b, m.pace)
 		}

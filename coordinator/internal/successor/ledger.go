@@ -23,6 +23,9 @@ type ledger struct {
 	layouts numbers[layout]
 	lives   numbers[life]
 
+	repeats []repeat // the next one first
+	probed  time.Time
+
 	mayRelease, mayTickle bool // a look could find something
 }
 
@@ -96,7 +99,7 @@ func (l *ledger) follow(v *view) {
 		})
 	}
 	if full {
-		l.connections, l.layouts, l.lives = connections{}, numbers[layout]{}, numbers[life]{}
+		l.repeats, l.connections, l.layouts, l.lives = nil, connections{}, numbers[layout]{}, numbers[life]{}
 	}
 }
 
@@ -156,6 +159,7 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 		return nil
 	}
 	l.mayRelease = false
+	var spared []packet
 	for i, r := range l.reads {
 		l.reads[i].packets = slices.DeleteFunc(r.packets, func(p packet) bool {
 			fate := l.fateOf(p.flow, p.opening)
@@ -165,32 +169,15 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			case !p.mayPass:
 			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
 			case fate != forgotten && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
-				ids = append(ids, p.id)
+				if ids = append(ids, p.id); !p.datagram && fate == orphaned && l.spared(p.flow, p.opening) {
+					spared = append(spared, p)
+				}
 			}
 			return true
 		})
 	}
+	for _, p := range spared { // if their node has answered them, this one's SYN-ACK resets nothing yet
+		l.connections.add(p.flow, p.opening)
+	}
 	return ids
-}
-
-// lost returns up to so many connections of dead nodes, and forgets them (rule K5). Call it after release: the answer to
-// a released SYN resets an older connection, too. On guard, the node resets nothing (rule S17).
-func (l *ledger) lost(most int) (all []spec.Tickle) {
-	if !l.mayTickle || l.view.guarded {
-		return nil
-	}
-	for f, o := range l.connections.all() {
-		fate := l.fateOf(f, o)
-		if fate != undecided {
-			l.connections.remove(f)
-		}
-		if fate != orphaned {
-			continue
-		}
-		if all = append(all, spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq}); len(all) == most {
-			return all
-		}
-	}
-	l.mayTickle = false
-	return all
 }

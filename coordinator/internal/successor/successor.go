@@ -227,11 +227,12 @@ func (s *Successor) settle(l *ledger) (more bool, err error) {
 			return false, err
 		}
 	}
-	lost := l.lost(tickleBatch)
-	if len(lost) == 0 {
+	lost := l.lost(now, tickleBatch)
+	all := slices.Concat(lost, l.again(now, tickleBatch-len(lost)), l.probes(now))
+	if len(all) == 0 {
 		return false, nil
 	}
-	if err := s.Kernel.Tickle(lost, l.view.interfaces()); err != nil {
+	if err := s.Kernel.Tickle(all, l.view.interfaces()); err != nil {
 		s.Log.Warn("cannot reset connections of a dead node: their clients notice when they send", "error", err)
 	} else {
 		s.tickled.Add(uint64(len(lost)))

@@ -173,9 +173,36 @@ func TestANodeOnGuardResetsNothingK5(t *testing.T) {
 		v := viewOf(st, theirs)
 		v.claim, v.guarded = true, guarded
 		l.follow(v)
-		if lost := l.lost(10); (len(lost) == 0) != guarded {
-			t.Errorf("on guard %v: %v", guarded, lost)
+		probes := l.probes(time.Now())
+		if lost := l.lost(time.Now(), 10); (len(lost) == 0) != guarded || (len(probes) == 1 && probes[0].Probe) != guarded {
+			t.Errorf("on guard %v: %v, probes %v", guarded, lost, probes)
 		}
+	}
+}
+
+// The SYN was released during the grace, and that has reset nothing.
+func TestTicklesWaitForTheGraceAndAreRepeatedK5(t *testing.T) {
+	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
+	syn, theirs := synTo(st, "n1")
+	l.follow(viewOf(st, hashmode.Set{}))
+	l.hear(syn, now)
+	v := viewOf(st.WithFailed("n1"), theirs)
+	s := v.services[syn.Service]
+	s.Spared = theirs
+	v.services[syn.Service] = s
+	l.follow(v)
+	if ids, lost := l.release(now), l.lost(now, 10); len(ids) != 1 || len(lost) > 0 {
+		t.Fatalf("in the grace: released %v, tickled %v", ids, lost)
+	}
+	l.follow(viewOf(st.WithFailed("n1"), theirs))
+	var sent []time.Duration
+	for after := time.Duration(0); after < time.Minute; after += idlePoll {
+		for range append(l.lost(now.Add(after), 10), l.again(now.Add(after), 10)...) {
+			sent = append(sent, after)
+		}
+	}
+	if fmt.Sprint(sent) != "[0s 1s 2s 3s]" {
+		t.Errorf("tickled after %v", sent)
 	}
 }
 
@@ -237,7 +264,7 @@ func TestAConnectionThatALivingNodeMayHaveGetsNoTickleK5(t *testing.T) {
 		l.expire(now)
 		commit(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n2", Term: 1, Epoch: st.Epoch, Moves: to(heir)}})
 		l.follow(viewOf(st, theirs))
-		if ids, lost := l.release(now), l.lost(10); len(ids) > 0 || len(lost) != 1 || lost[0].Seq != old.Seq {
+		if ids, lost := l.release(now), l.lost(now, 10); len(ids) > 0 || len(lost) != 1 || lost[0].Seq != old.Seq {
 			t.Errorf("%s takes over: released %v, tickled %v", heir, ids, lost)
 		}
 	}

@@ -65,10 +65,10 @@ func (v *view) ended(l life) bool {
 	return v.claim || !known || n.Failed || n.Changed != l.changed
 }
 
-// gains reports whether the node has own buckets that it had not in another view.
+// gains reports whether the node resets unknown connections in buckets in which it did not in another view.
 func (v *view) gains(before *view) bool {
 	for name, s := range v.services {
-		if !s.Own.Within(before.services[name].Own) {
+		if b := before.services[name]; !s.Own.Minus(s.Spared).Within(b.Own.Minus(b.Spared)) {
 			return true
 		}
 	}

@@ -1,0 +1,140 @@
+package handoff
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+// graces ends the drains of silent nodes, which cannot do that themselves (rule G3). Each owner decides about its own
+// buckets: it hears the beacons on their network, and no election restarts its clock.
+type graces struct {
+	*shared
+	wake    chan struct{}
+	rewrite chan struct{} // wakes the applier
+
+	mu     sync.Mutex
+	silent map[string]silence
+	claim  *cluster.State  // by which this node claims; nil if it does not
+	over   map[string]bool // the services whose grace has ended in a claim, until the log has that
+	// unlogged: the node has accepted connections in a claim, and the log may not say so (rule G6).
+	unlogged bool
+}
+
+// A silence begins when this node learns of a death, or claims.
+type silence struct {
+	died  uint64
+	since time.Time
+}
+
+// gracePoll is the time between two looks while a grace runs.
+const gracePoll = 100 * time.Millisecond
+
+// run works until ctx ends.
+func (g *graces) run(ctx context.Context) error {
+	changed, cancel := g.Store.Changed()
+	defer cancel()
+	var poll <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-g.wake:
+		case <-poll:
+		}
+		due, waits := g.look()
+		for _, c := range due {
+			if !g.commit(ctx, c) {
+				break
+			}
+		}
+		if poll = nil; waits {
+			poll = time.After(gracePoll)
+		}
+		if len(due) > 0 { // the state here may lag behind the commit
+			protocol.Pause(ctx, gracePoll)
+		}
+	}
+}
+
+// look returns the commands that are due, and whether there may be more without any news.
+func (g *graces) look() (due []cluster.Command, waits bool) {
+	// A node that is cut off or on guard may be the silent one itself.
+	leased := g.Lease.Left(time.Now()) > 0
+	sure := leased && !g.guard.active()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.claim != nil {
+		return nil, g.lookInClaim(sure)
+	}
+	st := g.Store.State()
+	g.noteDeaths(st)
+	if g.unlogged {
+		if keep, next := keepFlows(st, g.Node); next != st {
+			due = append(due, keep)
+		} else if leased { // otherwise the log may be an old one
+			g.unlogged = false
+		}
+	}
+	for name, v := range st.Services {
+		fenced := fencedIn(v.Map, g.Node)
+		if len(fenced) == 0 {
+			delete(g.over, name)
+		}
+		for node, buckets := range fenced {
+			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
+			switch {
+			case g.over[name], v.Grace <= 0:
+			case n.Failed && (n.DropFlows || sure && g.expired(v, n)):
+				end.Died = n.Changed
+			default:
+				waits = waits || n.Failed
+				continue
+			}
+			end.Buckets = buckets.String()
+			due = append(due, cluster.Command{EndDrain: &end})
+		}
+	}
+	return due, waits || g.unlogged || len(due) > 0
+}
+
+// noteDeaths keeps a silence for each failed node. The caller holds the lock.
+func (g *graces) noteDeaths(st *cluster.State) {
+	before := g.silent
+	g.silent = map[string]silence{}
+	for name, n := range st.Nodes {
+		if !n.Failed {
+			continue
+		}
+		if g.silent[name] = before[name]; before[name].died != n.Changed {
+			g.silent[name] = silence{n.Changed, time.Now()}
+		}
+	}
+}
+
+// expired reports whether a node's grace is over. Its beacons renew it, up to the drain time. The caller holds the lock.
+func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
+	age := time.Since(g.silent[n.Name].since)
+	return age >= v.Grace && (age >= v.Drain || g.Heard == nil || time.Since(g.Heard(n.ServerID)) >= v.Grace)
+}
+
+// fencedIn has the buckets of an owner by the nodes that are fenced there.
+func fencedIn(m cluster.Map, owner string) map[string]hashmode.Set {
+	all := map[string]hashmode.Set{}
+	for run := range m.Runs() {
+		if run.Owner != owner {
+			continue
+		}
+		for _, node := range run.Fenced {
+			some := all[node]
+			some.AddRange(run.First, run.Last)
+			all[node] = some
+		}
+	}
+	return all
+}

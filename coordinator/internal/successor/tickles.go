@@ -1,0 +1,93 @@
+package successor
+
+import (
+	"time"
+
+	"earshot/hashmode"
+	"earshot/nft/spec"
+)
+
+const (
+	// A tickle may be lost, and a client limits its replies in each second. So it is sent several times (rule K5).
+	tickleTimes = 4
+	tickleEvery = time.Second
+	// mostProbes is how many clients a node on guard asks for a sign of life in that time.
+	mostProbes = 8
+)
+
+// A repeat is a tickle that is to be sent again.
+type repeat struct {
+	flow flow
+	opening
+	due  time.Time
+	sent int
+}
+
+// spared reports whether the connection's node may still be in its grace (rule G1).
+func (l *ledger) spared(f flow, o opening) bool {
+	return l.view.services[l.layouts.all[f.layout].service].Spared.Has(hashmode.Bucket(o.bucket))
+}
+
+func (l *ledger) tickleOf(f flow, o opening) spec.Tickle {
+	return spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq}
+}
+
+// lost returns up to so many connections of dead nodes, and forgets them (rule K5). Call it after release: the answer to
+// a released SYN resets an older connection, too. On guard, the node resets nothing (rule S17).
+func (l *ledger) lost(now time.Time, most int) (all []spec.Tickle) {
+	if !l.mayTickle || l.view.guarded {
+		return nil
+	}
+	for f, o := range l.connections.all() {
+		fate := l.fateOf(f, o)
+		if fate == undecided || l.spared(f, o) {
+			continue
+		}
+		if l.connections.remove(f); fate != orphaned {
+			continue
+		}
+		l.repeats = append(l.repeats, repeat{f, o, now.Add(tickleEvery), 1})
+		if all = append(all, l.tickleOf(f, o)); len(all) == most {
+			return all
+		}
+	}
+	l.mayTickle = false
+	return all
+}
+
+// again returns up to so many tickles that are due once more, as far as their buckets are still this node's alone.
+func (l *ledger) again(now time.Time, most int) (all []spec.Tickle) {
+	for !l.view.guarded && len(all) < most && len(l.repeats) > 0 && !now.Before(l.repeats[0].due) {
+		r := l.repeats[0]
+		if l.repeats = l.repeats[1:]; l.fateOf(r.flow, r.opening) != orphaned || l.spared(r.flow, r.opening) {
+			continue
+		}
+		all = append(all, l.tickleOf(r.flow, r.opening))
+		if r.sent, r.due = r.sent+1, now.Add(tickleEvery); r.sent < tickleTimes {
+			l.repeats = append(l.repeats, r)
+		}
+	}
+	if len(l.repeats) == 0 {
+		l.repeats = nil // it may have been large
+	}
+	return all
+}
+
+// probes returns a few of those connections while the node is on guard. If all clients only read, their replies are
+// the only sign that it reaches any (rule S17).
+func (l *ledger) probes(now time.Time) (all []spec.Tickle) {
+	if !l.view.guarded || now.Sub(l.probed) < tickleEvery {
+		return nil
+	}
+	for f, o := range l.connections.all() {
+		if l.fateOf(f, o) != orphaned {
+			continue
+		}
+		probe := l.tickleOf(f, o)
+		probe.Probe, l.probed = true, now
+		if all = append(all, probe); len(all) == mostProbes {
+			break
+		}
+	}
+	return all
+}
