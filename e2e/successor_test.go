@@ -28,7 +28,12 @@ func newPowerLoss(t *testing.T, nodes int, at netip.Addr, service func(*lab.Serv
 	s := web("sourceip-sourceport", "tcp/80", "tcp/22", "udp/7000")
 	s.Address, s.QuorumLoss, s.UDPRepeat = at.String(), "survive", true
 	service(&s)
-	l := newLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": s}})
+	l := newEmptyLab(t, lab.Options{Nodes: nodes, Services: map[string]lab.Service{"web": s}})
+	// The servers take some time, so that a lease ends between a request and its reply.
+	servers := load.NewServers(load.Service{HTTP: []string{":80"}, UDP: []string{":7000"}, Talk: []string{":22"}, Delay: 8 * time.Millisecond})
+	if err := servers.Start(l.Nodes...); err != nil {
+		t.Fatal(err)
+	}
 	for _, n := range l.Nodes {
 		node(n)
 	}
@@ -74,7 +79,10 @@ func (p powerLoss) hits(dead *lab.Node) felt {
 	p.t.Cleanup(idle.Close)
 	p.must(p.from.SendSYNsOnce())
 	start := func(kind load.Kind, port uint16) *load.Run {
-		run, err := load.Start(p.from, load.Plan{Kind: kind, Target: netip.AddrPortFrom(p.at, port), Sources: p.sources, Rate: 100, Elastic: true, Linger: 1})
+		run, err := load.Start(p.from, load.Plan{
+			Kind: kind, Target: netip.AddrPortFrom(p.at, port), Sources: p.sources, Rate: 100, Elastic: true, Linger: 1,
+			Timeout: 12 * time.Second, // a request that the dead node has accepted is reset after the grace
+		})
 		p.must(err)
 		return run
 	}
@@ -88,7 +96,7 @@ func (p powerLoss) hits(dead *lab.Node) felt {
 	return felt{finish(p.t, "connections", connections), finish(p.t, "datagrams", datagrams), idle, over}
 }
 
-// costsNothing demands that only those connections failed that the dead node had accepted, and all of them at once.
+// costsNothing demands that only those connections failed that the dead node had accepted, and all of them by a reset.
 func (p powerLoss) costsNothing(f felt, dead *lab.Node) {
 	p.t.Helper()
 	noFailure(p.t, "connections", slices.DeleteFunc(f.connections, func(r load.Record) bool { return r.Failure == load.Reset && r.Opened > 0 }))

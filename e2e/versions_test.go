@@ -105,6 +105,15 @@ func rollingUpgrade(t *testing.T, l *lab.Lab, old, current string) {
 		command(t, operator, "move", "web", "0-9", step.node.Name)
 		lab.Eventually(t, moveLimit, "move by hand", func() error { return ownedBy(operator, "web", 10, step.node.Name) })
 	}
+	// The services have kept their grace of 0s. One can be set when the last node is upgraded.
+	if old == releasedProgram(t, release.Fourth) {
+		install(t, l, l.Nodes[1], current)
+		if report, _ := runCheck(t, l.Nodes[0]); !report.says("warn", "grace is 0s") {
+			t.Errorf("check: %+v", report.Findings)
+		}
+		command(t, l.Nodes[0], "service", "set", "web", "grace=6s", "--yes")
+		whole(t, l, moveLimit)
+	}
 	noFailure(t, "new connections", finish(t, "new connections", news))
 	noFailure(t, "open connections", finish(t, "open connections", open))
 	if v := answeredOnce(t, w, load.TCP); v.Unanswered > 0 {

@@ -17,6 +17,7 @@ import (
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
+	"earshot/nft/sysctl"
 )
 
 // graced is Web with a grace, and with all buckets in one state.
@@ -301,4 +302,28 @@ func TestARequestAtTheEndOfTheLeaseGetsItsReplyG2(t *testing.T) {
 			nfttest.Must(t, err)
 		}
 	})
+}
+
+func TestAResetForgetsConnectionsToContainersG4(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	p, s := w.plane(), graced(false, "own")
+	w.container(false).Do(func() {
+		listener, err := net.Listen("tcp", ":80")
+		nfttest.Must(t, err)
+		t.Cleanup(func() { listener.Close() })
+	})
+	w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/ip_forward", 1)) })
+	_, err := w.Node.NFT("table ip engine {\nchain ports {\ntype nat hook prerouting priority -100\ntcp dport 80 dnat to 172.17.0.2\n}\n}\n", "-f", "-")
+	nfttest.Must(t, err)
+	leased(t, p, 1, s)
+	o := w.Observer()
+	for b := range hashmode.Bucket(2) {
+		w.Handshake(o, nfttest.ClientOf(false, s.Hash, b, 0))
+	}
+	_, err = p.ResetFlows([]spec.Service{s}, s.Name, hashmode.NewSet(0))
+	nfttest.Must(t, err)
+	if flows, err := p.Flows([]spec.Service{s}); err != nil || flows[s.Name][0].Active != 0 || flows[s.Name][1].Active != 1 {
+		t.Errorf("a drain would wait for %v, %v", flows, err)
+	}
 }

@@ -99,7 +99,9 @@ func (r *environment) feelEarshot(ctx context.Context, f *feeling, count int, su
 	defer c.closeWith(&err)
 	for _, n := range c.Nodes {
 		v := n.Config.Services[service]
-		v.UDPRepeat = successors
+		if v.UDPRepeat = successors; successors {
+			v.Grace = "0s" // a run is shorter than the default, which the duel measures
+		}
 		n.Config.Services = map[string]lab.Service{service: v}
 		if err := n.Sysctl("net/netfilter/nf_conntrack_udp_timeout", "2"); err != nil { // a node's return would take 30 s
 			return err

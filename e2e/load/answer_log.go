@@ -99,11 +99,12 @@ func (l *answerLog) addReceived(f frame, node string) {
 	}
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
 	// A tickle (rule K5) does not acknowledge the SYN. It does nothing to a client that still connects.
-	if synAck && f.acked == uint32(key.id) && len(x.replies) == 0 {
+	tickle := synAck && f.acked == uint32(key.id)
+	if tickle && len(x.replies) == 0 {
 		return
 	}
 	x.senders[node] = true
-	if synAck {
+	if synAck && !tickle {
 		x.sequences[f.sequence] = true
 	}
 	if f.proto != TCP || synAck || f.flags&flagRST != 0 && len(x.replies) == 0 && !l.refusing[node] {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
@@ -96,7 +97,7 @@ func listenEcho(address string) ([]udpSocket, error) {
 }
 
 // echo answers until the socket is closed.
-func echo(conn udpSocket, name string) error {
+func echo(conn udpSocket, name string, delay time.Duration) error {
 	buf := make([]byte, 1<<16)
 	for {
 		n, at, from, err := conn.read(buf)
@@ -107,6 +108,10 @@ func echo(conn udpSocket, name string) error {
 			continue
 		}
 		answer := append(buf[:echoHead:echoHead], name...)
+		if delay > 0 {
+			time.AfterFunc(delay, func() { _ = conn.write(answer, at, from) }) // as below
+			continue
+		}
 		if err := conn.write(answer, at, from); errors.Is(err, net.ErrClosed) {
 			return err
 		} // the client notices a lost answer

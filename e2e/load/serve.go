@@ -26,7 +26,8 @@ type Service struct {
 	UDP  []string // addresses for datagrams, ":7000"
 	// Alive is the file that is served as /alive.html. If it is empty, the page always exists.
 	Alive string
-	Talk  []string // addresses for Interactive, Download and HalfClosed, ":22"
+	Talk  []string      // addresses for Interactive, Download and HalfClosed, ":22"
+	Delay time.Duration // before each answer to / and to a datagram
 }
 
 type Server struct{ *child }
@@ -83,7 +84,7 @@ func serve(s Service, parent io.Reader, out *json.Encoder) error {
 			return err
 		}
 		for _, conn := range conns {
-			group.Go(func() error { return echo(conn, s.Name) })
+			group.Go(func() error { return echo(conn, s.Name, s.Delay) })
 			context.AfterFunc(ctx, func() { _ = conn.Close() })
 		}
 	}
@@ -107,6 +108,9 @@ func handler(s Service) http.Handler {
 	name := s.Name
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		if s.Delay > 0 {
+			<-time.After(s.Delay)
+		}
 		w.Header().Set(nodeHeader, name)
 		fmt.Fprintln(w, name)
 	})
