@@ -149,7 +149,8 @@ func (k keptPort) Tickle(all []spec.Tickle, _ map[netip.Addr]string) error {
 			flow := tickle.Flow
 			flow.Server = modelServer
 			first, answered := v.failovers.first[flow]
-			if !answered || tickle.Probe || !v.reaches(k.node) {
+			here := v.table(k.node).flows[flow].alive(now) // package nft leaves these out
+			if !answered || here || tickle.Probe || !v.reaches(k.node) {
 				continue
 			}
 			v.failovers.resets[flow] = now
