@@ -93,7 +93,7 @@ func TestStatusGoesWithoutALongCount(t *testing.T) {
 		p.kernel.SetCountTime(take)
 		defer time.Sleep(2 * take) // the bubble waits for no count
 		asked := time.Now()
-		told := p.c.server.reporter.Status(t.Context())
+		told := p.c.server.Reporter.Status(t.Context())
 		if took := time.Since(asked); took > 2*time.Second || !told.Cluster.Quorum {
 			t.Errorf("the leader told %+v after %v", told.Cluster, took)
 		}
@@ -103,7 +103,7 @@ func TestStatusGoesWithoutALongCount(t *testing.T) {
 		follower := New(Config{Node: "b", Timing: p.timing}, &coordtest.Store{
 			History: coordtest.NewHistory(t), Lead: cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"},
 		}, &coordtest.ModelKernel{}, leaderOnly{p.c}, slog.New(slog.DiscardHandler))
-		if told := follower.server.reporter.Status(t.Context()); !told.Cluster.Quorum || told.Cluster.Leader != "a" {
+		if told := follower.server.Reporter.Status(t.Context()); !told.Cluster.Quorum || told.Cluster.Leader != "a" {
 			t.Errorf("a follower told %+v, %q", told.Cluster, told.Warnings)
 		}
 	})
@@ -117,7 +117,7 @@ func (l leaderOnly) Call(ctx context.Context, _, path string, _, answer any) err
 		return errors.New("not asked for here: " + path)
 	}
 	told := make(chan api.Status, 1)
-	go func() { told <- l.server.reporter.Status(ctx) }()
+	go func() { told <- l.server.Reporter.Status(ctx) }()
 	select {
 	case *answer.(*api.Status) = <-told:
 		return nil

@@ -38,7 +38,7 @@ func (p relayPeers) Call(ctx context.Context, addr, _ string, request, answer an
 	if addr != "b:7440" {
 		return p.other
 	}
-	found, err := p.b.server.canRelay(ctx, request.([]cluster.Definition))
+	found, err := p.b.server.CanRelay(ctx, request.([]cluster.Definition))
 	data, _ := json.Marshal(found)
 	return errors.Join(err, json.Unmarshal(data, answer))
 }
@@ -57,11 +57,11 @@ func TestAChangeToUnicastAsksAllNodes(t *testing.T) {
 	} {
 		all, test := examined(t, &modelWire{})
 		a := all["a"].server
-		all["b"].server.cfg.NetworkTest, a.peers = cannotRelay{test, tt.bond}, relayPeers{all["b"], tt.d}
-		was := a.store.State().Services["web"].Definition
+		all["b"].server.NetworkTest, a.Peers = cannotRelay{test, tt.bond}, relayPeers{all["b"], tt.d}
+		was := a.Store.State().Services["web"].Definition
 		is := was
 		is.MACMode, is.Nodes = cluster.MACModeUnicast, tt.nodes
-		p := a.askedAll(t.Context(), api.ApplyPlan{Changes: []cluster.ServiceChange{{Service: "web", Was: &was, Definition: &is}}})
+		p := a.AskCanRelay(t.Context(), api.ApplyPlan{Changes: []cluster.ServiceChange{{Service: "web", Was: &was, Definition: &is}}})
 		if !strings.HasPrefix(p.Refused, tt.want) || (p.Refused == "") != (tt.want == "") || (p.Hint == "") != (tt.want == "") {
 			t.Errorf("%s: refused %q, with the hint %q", name, p.Refused, p.Hint)
 		}

@@ -191,7 +191,7 @@ func TestApplyTellsOfAnInterfaceThatIsNotThere(t *testing.T) {
 	mail, web := coordtest.Definition("mail", 4), coordtest.Definition("web", 8)
 	mail.Interface, web.Interface = "eht1", "eht1"
 	r.next.Services = []cluster.Definition{mail, web} // web is there already
-	p, err := r.server.planApply(t.Context(), api.ApplyRequest{})
+	p, err := r.server.PlanApply(t.Context(), api.ApplyRequest{})
 	if err != nil || len(p.Unserved) != 1 || p.Unserved["mail"] != errNoNIC.Error() {
 		t.Errorf("got %+v, %v", p, err)
 	}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"earshot/coordinator/api"
@@ -15,6 +16,7 @@ import (
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
+	"earshot/coordinator/services"
 	"earshot/coordinator/subprocess"
 	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
@@ -22,6 +24,7 @@ import (
 	"earshot/nft/spec"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
 )
 
 // Config is what a Coordinator must know of its node.
@@ -165,4 +168,19 @@ type NetworkTest interface {
 	// others have said since the last call.
 	Greet(services []spec.Service, node, serverID string) error
 	Greetings() []spec.Greeting
+}
+
+// Keys has the cluster key and rotates it. See raftstore.Keys.
+type Keys interface {
+	Current() transport.Key
+	Settled(ctx context.Context) (id string, err error)
+	Rotate(ctx context.Context) (replaces string, err error)
+	Problems() []string
+}
+
+// all are the services that the file can define in the cluster.
+func (s Settings) all() []cluster.Definition { return slices.Concat(s.Services, s.Initial) }
+
+func (s Settings) file() services.File {
+	return services.File{Services: s.Services, Initial: s.Initial}
 }

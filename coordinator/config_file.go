@@ -107,3 +107,9 @@ func (f *fileState) hasPage() bool {
 	defer f.mu.Unlock()
 	return f.now.HTTP != nil
 }
+
+func (f *fileState) httpNames() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.HTTPNames
+}

@@ -1,6 +1,5 @@
 // Package coordinator is one node's part in the cluster. It joins the parts of the protocol, each of
-// which is a package below this one, and serves the two APIs: that of the other nodes, and that of
-// the control socket. DESIGN.md says which part calls which.
+// which is a package below this one. DESIGN.md says which part calls which.
 package coordinator
 
 import (
@@ -22,7 +21,8 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/idle"
+	"earshot/coordinator/internal/handlers"
+	"earshot/coordinator/internal/meter"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
@@ -31,19 +31,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-const (
-	// maxIdle is how many connections to the control socket may be without a request, and idleTime for how long.
-	maxIdle  = 64
-	idleTime = 5 * time.Second
-)
-
 // Coordinator is one node's part in the cluster.
 type Coordinator struct {
 	node      *thisNode
 	events    event.Hub
 	hooks     *hook.Hooks
-	check     *networkCheck
-	server    *server
+	server    *handlers.Server
+	meter     *meter.Meter
 	observer  *status.Observer
 	proposer  *services.Proposer
 	pages     http.Handler
@@ -53,7 +47,7 @@ type Coordinator struct {
 // New joins the parts. Nothing runs before Run.
 func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog.Logger) *Coordinator {
 	node := newThisNode(cfg, store, kernel, peers, log)
-	c := &Coordinator{node: node, check: &networkCheck{thisNode: node}}
+	c := &Coordinator{node: node}
 	c.events.Record(node.history)
 	c.hooks = hook.New(cfg.Node, cfg.Socket, cfg.Children, log)
 	c.hooks.Set(cfg.Hooks)
@@ -64,16 +58,34 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
 	}
 	c.observer = status.NewObserver(reports)
-	c.server = &server{
-		thisNode: node, reporter: status.Reporter{Config: reports}, reloader: c, check: c.check, events: &c.events,
+	c.server = &handlers.Server{
+		Node: cfg.Node, Witness: cfg.Witness, Timing: cfg.Timing, Store: store, Kernel: kernel, NetworkTest: cfg.NetworkTest,
+		Keys: cfg.Keys, Inviter: cfg.Inviter, Peers: peers, Log: log,
+		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
+		Handoff: node.handoff, Survivor: node.survivor, Segment: node.segment, Handshakes: node.handshakes, Traffic: node.traffic,
+		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
+		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed,
+	}
+	c.meter = &meter.Meter{
+		Node: cfg.Node, Version: cfg.Version, Witness: cfg.Witness, Checked: cfg.Health != nil, Timing: cfg.Timing,
+		Store: store, Kernel: kernel, Log: log,
+		Progress: node.progress, Holder: node.holder, Readiness: node.ready, Handoff: node.handoff, Successor: node.successor,
+		Segment: node.segment, Traffic: node.traffic, Others: node.others, Commits: node.commits, Events: node.history,
+		Observer: c.observer, Reporter: c.server.Reporter, ConfigOK: node.configOK, HTTPNames: node.file.httpNames,
 	}
 	c.proposer = services.NewProposer(cfg.Node, cfg.all(), store, node.client, log)
-	c.pages = web.Pages(cfg.Node, &site{meter: meter{thisNode: node, observer: c.observer, reporter: c.server.reporter}}, cfg.Page)
+	c.pages = web.Pages(cfg.Node, c.meter, cfg.Page)
 	return c
 }
 
 // PeerAPI answers the other nodes' agents.
-func (c *Coordinator) PeerAPI() http.Handler { return c.server.peerAPI() }
+func (c *Coordinator) PeerAPI() http.Handler { return c.server.PeerAPI() }
+
+// WatchStatus calls show with the status, soon after each change and every few seconds, until ctx ends.
+// The status may lack services and flows, so that it costs next to nothing.
+func (c *Coordinator) WatchStatus(ctx context.Context, show func(api.Status)) {
+	c.server.WatchStatus(ctx, show)
+}
 
 // Run takes part in the cluster until ctx ends, and serves the control socket's API on control. It
 // calls ready when the kernel has the newest map.
@@ -83,10 +95,6 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 		return err
 	}
 	defer hooked.Close()
-	server := &http.Server{
-		Handler: c.server.controlAPI(), ReadHeaderTimeout: idleTime, IdleTimeout: idleTime,
-		ConnState: idle.New(maxIdle, 0).Note, ConnContext: withConn,
-	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.node.handoff.Run(ctx, ready) })
 	g.Go(func() error { return c.node.holder.Run(ctx) })
@@ -109,19 +117,10 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.proposer.Run(ctx) })
 	g.Go(func() error { return c.observer.Run(ctx) })
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
-	g.Go(func() error { return c.check.listen(ctx) })
+	g.Go(func() error { return c.node.hearInterfaces(ctx) })
 	g.Go(func() error { return c.node.others.Run(ctx) })
 	g.Go(func() error { return c.node.web.Run(ctx, c.pages) })
-	g.Go(func() error {
-		if err := server.Serve(control); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve the control socket: %w", err)
-		}
-		return nil
-	})
-	g.Go(func() error {
-		<-ctx.Done()
-		return server.Close()
-	})
+	g.Go(func() error { return c.server.Serve(ctx, control) })
 	return g.Wait()
 }
 
@@ -153,7 +152,7 @@ func (c *Coordinator) ConfirmedBy(term uint64, voters []cluster.Server) error {
 func (c *Coordinator) Reload() (api.Reloaded, error) {
 	n := c.node
 	if n.cfg.File == nil {
-		return api.Reloaded{}, errNoFile
+		return api.Reloaded{}, handlers.ErrNoFile
 	}
 	c.reloading.Lock()
 	defer c.reloading.Unlock()

@@ -173,7 +173,7 @@ func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 			p.revive("b")
 			came := time.Now()
 			time.Sleep(500 * time.Millisecond)
-			s := p.c.server.reporter.Status(t.Context())
+			s := p.c.server.Reporter.Status(t.Context())
 			n, share := s.Nodes[1], s.Services[0].Nodes[1]
 			if left := time.Duration(n.HeldMS) * time.Millisecond; left < hold-time.Second || left > hold {
 				t.Errorf("failure %d: held for %v more, not for %v", i+1, left, hold)
@@ -223,7 +223,7 @@ func TestOperatorBringsAHeldNodeIn(t *testing.T) {
 		p.revive("b")
 		time.Sleep(2 * time.Second)
 		p.hasBuckets("b", false)
-		if _, err := p.c.server.setOut(t.Context(), api.WishRequest{Node: "b"}); err != nil {
+		if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "b"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -362,7 +362,7 @@ func TestNothingIsEvenedOutWhileANodeIsSilent(t *testing.T) {
 		defer p.stop()
 		time.Sleep(startGrace*p.timing.Lease + 5*time.Second)
 		p.join("d")
-		if _, err := p.c.server.setOut(t.Context(), api.WishRequest{Node: "d"}); err != nil {
+		if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "d"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(500 * time.Millisecond)

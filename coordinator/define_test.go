@@ -45,7 +45,7 @@ func testHangingLeader(t *testing.T, path string) {
 		r := newReader(t)
 		peers := &hangingPeers{path: path}
 		r.Coordinator = New(r.cfg, &coordtest.Store{History: r.History, Lead: cluster.Leadership{Addr: "b:7440"}}, &coordtest.ModelKernel{}, peers, slog.New(slog.DiscardHandler))
-		if _, err := r.server.setOut(t.Context(), api.WishRequest{Node: "a"}); err != nil || peers.calls.Load() != 3 {
+		if _, err := r.server.SetOut(t.Context(), api.WishRequest{Node: "a"}); err != nil || peers.calls.Load() != 3 {
 			t.Errorf("error %v after %d tries", err, peers.calls.Load())
 		}
 	})

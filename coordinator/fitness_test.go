@@ -232,7 +232,7 @@ func TestStatusSaysWhyANodeDoesNotServe(t *testing.T) {
 		defer s.stop()
 		doc.say(ill)
 		time.Sleep(100 * time.Millisecond)
-		got := s.server.reporter.Status(t.Context())
+		got := s.server.Reporter.Status(t.Context())
 		if why := got.Services[0].Nodes[0].Unfit; why != "connection refused" {
 			t.Errorf("%+v", got.Services[0].Nodes[0])
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/handlers"
 )
 
 // The agent stood still while an operator gave a command and gave it up. It does nothing when it wakes up.
@@ -26,13 +27,13 @@ func TestACommandThatWasGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer agent.Close()
-	ctx := withConn(t.Context(), agent)
-	if err := stillWanted(ctx); err != nil {
+	ctx := handlers.WithConn(t.Context(), agent)
+	if _, err := c.server.SetOut(ctx, api.WishRequest{Node: "c", Out: true}); err != nil {
 		t.Errorf("while the client waits: %v", err)
 	}
 	before := store.State()
 	client.Close()
-	if _, err := c.server.setOut(ctx, api.WishRequest{Node: "b", Out: true}); !errors.Is(err, errClientGone) || store.State() != before {
+	if _, err := c.server.SetOut(ctx, api.WishRequest{Node: "b", Out: true}); !errors.Is(err, handlers.ErrClientGone) || store.State() != before {
 		t.Errorf("when it is gone: %v", err)
 	}
 }

@@ -118,7 +118,7 @@ func TestLeaderEvensOutASkewedLoad(t *testing.T) {
 			t.Errorf("another leader moves %v", evenings(after))
 		}
 		for _, out := range []bool{true, false} {
-			if _, err := p.c.server.setOut(t.Context(), api.WishRequest{Node: "c", Out: out}); err != nil {
+			if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "c", Out: out}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Minute)

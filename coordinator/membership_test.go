@@ -27,15 +27,15 @@ func TestForgetIsRefusedUntilTheNodeIsDead(t *testing.T) {
 		s, _ := silentB(t)
 		defer s.stop()
 		time.Sleep(time.Second)
-		_, err := s.server.forget(t.Context(), api.ForgetRequest{Node: "b"})
+		_, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"})
 		if !errors.Is(err, cluster.ErrAlive) || !strings.Contains(api.HintFor(err), "stop its agent first") {
 			t.Fatalf("forget one that is not judged yet: %v", err)
 		}
-		if _, err := s.server.forget(t.Context(), api.ForgetRequest{Node: "c"}); !errors.Is(err, cluster.ErrUnknownNode) {
+		if _, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "c"}); !errors.Is(err, cluster.ErrUnknownNode) {
 			t.Fatalf("forget nobody: %v", err)
 		}
 		time.Sleep(5 * time.Second)
-		if _, err := s.server.forget(t.Context(), api.ForgetRequest{Node: "b"}); err != nil {
+		if _, err := s.server.Forget(t.Context(), api.ForgetRequest{Node: "b"}); err != nil {
 			t.Fatal(err)
 		}
 		st := s.store.State()

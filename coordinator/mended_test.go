@@ -108,7 +108,7 @@ func warnsOf(t *testing.T, want string, change func(*coordtest.ModelKernel)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := lone(t)
 		defer s.stop()
-		warnings := func() string { return strings.Join(s.server.reporter.Status(t.Context()).Warnings, "\n") }
+		warnings := func() string { return strings.Join(s.server.Reporter.Status(t.Context()).Warnings, "\n") }
 		if got := warnings(); strings.Contains(got, want) {
 			t.Fatalf("warnings without a cause: %v", got)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/coordinator/internal/handlers"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
@@ -27,10 +28,10 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, protocol.PathFlowOwner, protocol.FlowOwnerRequest{}),
 		formattest.Line(t, protocol.PathFlowOwner+" answer", protocol.FlowOwnerAnswer{}),
 		formattest.Line(t, protocol.PathFlowList, protocol.FlowList{}),
-		formattest.Line(t, protocol.PathExchange, testRequest{}),
+		formattest.Line(t, protocol.PathExchange, handlers.TestRequest{}),
 		formattest.Line(t, protocol.PathExchange+" answer", api.Examination{}.Reports),
-		formattest.Line(t, pathCanRelay, []cluster.Definition{}),
-		formattest.Line(t, pathCanRelay+" answer", []netcheck.Finding{}),
+		formattest.Line(t, handlers.PathCanRelay, []cluster.Definition{}),
+		formattest.Line(t, handlers.PathCanRelay+" answer", []netcheck.Finding{}),
 		formattest.Line(t, handshake.ReportPath, handshake.Request{}),
 		formattest.Line(t, handshake.ReportPath+" answer", handshake.Report{}),
 		formattest.Line(t, handshake.ClientPath+" answer", spec.TestClient{}),

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"log/slog"
 	"net/netip"
 	"os"
 	"regexp"
@@ -29,8 +30,7 @@ func measured(t *testing.T, kernel *coordtest.ModelKernel) string {
 		s := runSparing(t, h, kernel, &physician{verdict: well})
 		defer s.stop()
 		time.Sleep(time.Second)
-		m := meter{thisNode: s.thisNode, observer: s.observer, reporter: s.server.reporter}
-		text = string(m.page(time.Now()))
+		text = string(s.meter.Metrics())
 	})
 	return text
 }
@@ -105,7 +105,7 @@ func TestAnAskerLearnsWhoAnswersIt(t *testing.T) {
 	h.Define("other", 4)
 	h.Change("other", func(d *cluster.Definition) { d.Hash = hashmode.SourceIPSourcePort })
 	h.Replan()
-	s := &site{meter: meter{thisNode: &thisNode{store: coordtest.NewStore(h)}}}
+	s := New(Config{Node: "a"}, coordtest.NewStore(h), nil, nil, slog.New(slog.DiscardHandler)).meter
 	you := s.Which(netip.MustParseAddr("192.0.2.7"))
 	if w := you["web"]; w.Node != "a" || w.Bucket == nil || w.Client != "192.0.2.7" {
 		t.Errorf("web: %+v", w)

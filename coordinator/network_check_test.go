@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/handlers"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
@@ -77,11 +78,11 @@ func (p modelPeers) Call(ctx context.Context, addr, path string, request, answer
 	if err != nil {
 		return err
 	}
-	var r testRequest
+	var r handlers.TestRequest
 	if err := json.Unmarshal(data, &r); err != nil {
 		return err
 	}
-	report, err := c.check.takePart(ctx, r)
+	report, err := c.server.TakePart(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func TestExamine(t *testing.T) {
 	wire := &modelWire{heard: map[string]map[uint64][]string{}}
 	all, b := examined(t, wire)
 	b.findings = []spec.Finding{{Severity: spec.OK, What: "fine"}, {Severity: spec.Warn, What: "rp_filter is 1", Fix: "sysctl", Err: errors.New("why")}}
-	e, err := all["a"].check.examine(t.Context(), struct{}{})
+	e, err := all["a"].server.Examine(t.Context(), struct{}{})
 	if err != nil || e.Node != "a" || len(e.Reports) != 3 {
 		t.Fatalf("%+v, %v", e, err)
 	}
@@ -160,11 +161,11 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 		wire := &modelWire{heard: map[string]map[uint64][]string{}, hold: make(chan struct{})}
 		all, _ := examined(t, wire)
 		takePart := func() error {
-			_, err := all["b"].check.takePart(t.Context(), testRequest{Nonce: 1, Window: time.Second})
+			_, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1, Window: time.Second})
 			return err
 		}
 		var tests sync.WaitGroup
-		for range testsAtOnce {
+		for range handlers.TestsAtOnce {
 			tests.Go(func() {
 				if err := takePart(); err != nil {
 					t.Error(err)
@@ -172,7 +173,7 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if err := takePart(); !errors.Is(err, errBusy) {
+		if err := takePart(); !errors.Is(err, handlers.ErrBusy) {
 			t.Errorf("one too many: %v", err)
 		}
 		close(wire.hold)
@@ -180,7 +181,7 @@ func TestNetworkTestsAreLimited(t *testing.T) {
 		if err := takePart(); err != nil {
 			t.Errorf("afterwards: %v", err)
 		}
-		if _, err := all["b"].check.takePart(t.Context(), testRequest{Nonce: 1}); err == nil {
+		if _, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1}); err == nil {
 			t.Error("no window taken")
 		}
 	})
@@ -192,7 +193,7 @@ func TestListensOnTheInterfacesOfTheServices(t *testing.T) {
 		all, b := examined(t, &modelWire{})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- all["b"].check.listen(ctx) }()
+		go func() { done <- all["b"].node.hearInterfaces(ctx) }()
 		synctest.Wait()
 		if !slices.Equal(b.interfaces, []string{"eth1"}) {
 			t.Errorf("listens on %v", b.interfaces)
@@ -201,8 +202,8 @@ func TestListensOnTheInterfacesOfTheServices(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		all["b"].node.cfg.NetworkTest = nil
-		if _, err := all["b"].check.takePart(t.Context(), testRequest{Nonce: 1, Window: time.Second}); !errors.Is(err, errWitness) {
+		all["b"].server.NetworkTest = nil
+		if _, err := all["b"].server.TakePart(t.Context(), handlers.TestRequest{Nonce: 1, Window: time.Second}); !errors.Is(err, handlers.ErrWitness) {
 			t.Errorf("on a witness: %v", err)
 		}
 	})

@@ -46,18 +46,18 @@ func TestRequestsOfANewerVersionChangeNothing(t *testing.T) {
 		handler    http.Handler
 		path, body string
 	}{
-		{c.server.peerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true,"only_service":"web"}}`},
-		{c.server.peerAPI(), protocol.PathPropose, `{"v":4,"pin":{"service":"web","buckets":"0-3","node":"b","until":1}}`},
-		{c.server.peerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true}}`}, // it means something else there
-		{c.server.peerAPI(), protocol.PathPropose2, `{"v":99,"wish":{"node":"b","out":true}}`},
-		{c.server.peerAPI(), protocol.PathPropose, `{"v":99,"sing":{}}`},
-		{c.server.peerAPI(), protocol.PathForget, `{"node":"b","if_failed_since":"1h"}`},
-		{c.server.controlAPI(), "/v1/wish", `{"node":"b","out":true,"only_service":"web"}`},
-		{c.server.controlAPI(), "/v1/move", `{"service":"web","buckets":"0-3","node":"b","for":"10m"}`},
-		{c.server.controlAPI(), "/v1/forget", `{"node":"b","if_failed_since":"1h"}`},
-		{c.server.controlAPI(), "/v1/apply", `{"changes":[{"service":"web","only_if":"idle"}]}`},
-		{c.server.controlAPI(), "/v1/apply/plan", `{"only":["web"]}`},
-		{c.server.controlAPI(), "/v1/reload", `{"only":["web"]}`},
+		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true,"only_service":"web"}}`},
+		{c.server.PeerAPI(), protocol.PathPropose, `{"v":4,"pin":{"service":"web","buckets":"0-3","node":"b","until":1}}`},
+		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"wish":{"node":"b","out":true}}`}, // it means something else there
+		{c.server.PeerAPI(), protocol.PathPropose2, `{"v":99,"wish":{"node":"b","out":true}}`},
+		{c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"sing":{}}`},
+		{c.server.PeerAPI(), protocol.PathForget, `{"node":"b","if_failed_since":"1h"}`},
+		{c.server.ControlAPI(), "/v1/wish", `{"node":"b","out":true,"only_service":"web"}`},
+		{c.server.ControlAPI(), "/v1/move", `{"service":"web","buckets":"0-3","node":"b","for":"10m"}`},
+		{c.server.ControlAPI(), "/v1/forget", `{"node":"b","if_failed_since":"1h"}`},
+		{c.server.ControlAPI(), "/v1/apply", `{"changes":[{"service":"web","only_if":"idle"}]}`},
+		{c.server.ControlAPI(), "/v1/apply/plan", `{"only":["web"]}`},
+		{c.server.ControlAPI(), "/v1/reload", `{"only":["web"]}`},
 	} {
 		before := store.State()
 		status, answer := newerAsks(t, r.handler, r.path, r.body)
@@ -69,10 +69,10 @@ func TestRequestsOfANewerVersionChangeNothing(t *testing.T) {
 		}
 	}
 	store.Lead = cluster.Leadership{Term: coordtest.Term, Addr: "b:7440", ServerID: "id-b"}
-	if _, answer := newerAsks(t, c.server.peerAPI(), protocol.PathPropose, `{"v":99,"sing":{}}`); !strings.Contains(answer, `"no_leader":true`) {
+	if _, answer := newerAsks(t, c.server.PeerAPI(), protocol.PathPropose, `{"v":99,"sing":{}}`); !strings.Contains(answer, `"no_leader":true`) {
 		t.Errorf("a node that does not lead any more answers %s: the sender must ask the new leader", answer)
 	}
-	if _, answer := newerAsks(t, c.server.controlAPI(), "/v1/wish", `{"sing":1}`); !strings.Contains(answer, "the agent of a runs an older version") {
+	if _, answer := newerAsks(t, c.server.ControlAPI(), "/v1/wish", `{"sing":1}`); !strings.Contains(answer, "the agent of a runs an older version") {
 		t.Errorf("an agent that does not lead answers %s", answer)
 	}
 }
@@ -82,7 +82,7 @@ func TestRenewalsOfANewerVersionAreAnswered(t *testing.T) {
 	c, store := threeNodes(t)
 	store.Lead = cluster.Leadership{}
 	for _, path := range []string{protocol.PathRenew, protocol.PathProbe, protocol.PathApplied} {
-		if _, answer := newerAsks(t, c.server.peerAPI(), path, `{"node":"b","mood":"good"}`); strings.Contains(answer, "older version") {
+		if _, answer := newerAsks(t, c.server.PeerAPI(), path, `{"node":"b","mood":"good"}`); strings.Contains(answer, "older version") {
 			t.Errorf("%s: %s", path, answer)
 		}
 	}

@@ -123,7 +123,7 @@ func TestEventStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := New(Config{Node: "a", Timing: timing}, coordtest.NewStore(coordtest.NewHistory(t)), &coordtest.ModelKernel{}, coordtest.NoPeers{}, slog.New(slog.DiscardHandler))
-	server := httptest.NewServer(c.server.controlAPI())
+	server := httptest.NewServer(c.server.ControlAPI())
 	defer server.Close()
 	resp, err := http.Get(server.URL + "/v1/events")
 	if err != nil {

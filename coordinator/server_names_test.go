@@ -18,10 +18,10 @@ func TestHugeNamesAreRefusedAtOnce(t *testing.T) {
 		defer s.stop()
 		time.Sleep(time.Second)
 		huge := strings.Repeat("x", 900_000)
-		if _, err := s.server.setOut(t.Context(), api.WishRequest{Node: huge, Out: true}); !errors.Is(err, cluster.ErrUnknownNode) || len(err.Error()) > 100 {
+		if _, err := s.server.SetOut(t.Context(), api.WishRequest{Node: huge, Out: true}); !errors.Is(err, cluster.ErrUnknownNode) || len(err.Error()) > 100 {
 			t.Errorf("out: %.200v", err)
 		}
-		if _, err := s.server.move(t.Context(), api.MoveRequest{Service: huge, Buckets: "1", Node: "a"}); !errors.Is(err, cluster.ErrUnknownService) || len(err.Error()) > 100 {
+		if _, err := s.server.Move(t.Context(), api.MoveRequest{Service: huge, Buckets: "1", Node: "a"}); !errors.Is(err, cluster.ErrUnknownService) || len(err.Error()) > 100 {
 			t.Errorf("move: %.200v", err)
 		}
 	})

@@ -127,10 +127,10 @@ func TestBadConfigChangesNothing(t *testing.T) {
 		t.Fatalf("services are now %+v", got)
 	}
 	var refusal *api.RemoteError
-	if _, err := r.server.reload(t.Context(), struct{}{}); !errors.As(err, &refusal) || !refusal.Misuse || refusal.Hint == "" {
+	if _, err := r.server.Reload(t.Context(), struct{}{}); !errors.As(err, &refusal) || !refusal.Misuse || refusal.Hint == "" {
 		t.Errorf("the operator is told %+v", err)
 	}
-	if _, err := r.server.planApply(t.Context(), api.ApplyRequest{}); !errors.As(err, &refusal) || !refusal.Misuse {
+	if _, err := r.server.PlanApply(t.Context(), api.ApplyRequest{}); !errors.As(err, &refusal) || !refusal.Misuse {
 		t.Errorf("apply says %v", err)
 	}
 	r.next, r.err = good, nil
@@ -200,7 +200,7 @@ func testApply(t *testing.T) {
 	time.Sleep(time.Second) // it leads
 	plan := func(prune bool) api.ApplyPlan {
 		t.Helper()
-		p, err := r.server.planApply(t.Context(), api.ApplyRequest{Prune: prune})
+		p, err := r.server.PlanApply(t.Context(), api.ApplyRequest{Prune: prune})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -229,24 +229,24 @@ func testApply(t *testing.T) {
 	if got := r.store.State().ServiceNames(); len(got) != 2 {
 		t.Fatalf("a plan has changed the services to %q", got)
 	}
-	if _, err := r.server.apply(t.Context(), cluster.ChangeServices{Changes: p.Changes}); err != nil {
+	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes}); err != nil {
 		t.Fatal(err)
 	}
 	if got := r.store.State().ServiceNames(); !reflect.DeepEqual(got, []string{"dns1", "web"}) || r.store.State().Services["web"].Map.Len() != 8 {
 		t.Fatalf("services are now %q", got)
 	}
 	// An answer that was lost makes the agent try again: it is done already.
-	if _, err := r.server.apply(t.Context(), cluster.ChangeServices{Changes: p.Changes}); err != nil {
+	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: p.Changes}); err != nil {
 		t.Errorf("the second try: %v", err)
 	}
 	// Somebody else was quicker with something else.
 	r.next.Services = []cluster.Definition{coordtest.Definition("dns1", 2), coordtest.Definition("web", 16)}
 	late := plan(false)
 	r.next.Services = []cluster.Definition{coordtest.Definition("dns1", 2), coordtest.Definition("web", 32)}
-	if _, err := r.server.apply(t.Context(), cluster.ChangeServices{Changes: plan(false).Changes}); err != nil {
+	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: plan(false).Changes}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.server.apply(t.Context(), cluster.ChangeServices{Changes: late.Changes}); !errors.Is(err, cluster.ErrServiceChanged) {
+	if _, err := r.server.Apply(t.Context(), cluster.ChangeServices{Changes: late.Changes}); !errors.Is(err, cluster.ErrServiceChanged) {
 		t.Errorf("a plan that is out of date: %v", err)
 	}
 }
@@ -256,13 +256,13 @@ func TestApplySaysWhyNot(t *testing.T) {
 	old := coordtest.Definition("web", 4)
 	old.MAC = "01:00:5e:00:00:99"
 	r.next.Services = []cluster.Definition{old}
-	p, err := r.server.planApply(t.Context(), api.ApplyRequest{})
+	p, err := r.server.PlanApply(t.Context(), api.ApplyRequest{})
 	if err != nil || !strings.Contains(p.Refused, "mac 01:00:5e:00:02:14 to 01:00:5e:00:00:99") || p.Hint == "" {
 		t.Errorf("%+v, %v", p, err)
 	}
 	// The only member reads format 1, by what the state says of it.
 	r.next.Services = []cluster.Definition{coordtest.Definition("web", 8)}
-	p, err = r.server.planApply(t.Context(), api.ApplyRequest{})
+	p, err = r.server.PlanApply(t.Context(), api.ApplyRequest{})
 	if err != nil || !strings.Contains(p.Refused, "a reads commands up to format") || !strings.Contains(p.Hint, "upgrade") {
 		t.Errorf("%+v, %v", p, err)
 	}

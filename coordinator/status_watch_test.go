@@ -12,6 +12,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/handlers"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -26,7 +27,7 @@ type countingLeader struct {
 
 func (l *countingLeader) Call(ctx context.Context, _, path string, _, answer any) (err error) {
 	l.asked[path]++
-	if l.old && path == pathSummary {
+	if l.old && path == handlers.PathSummary {
 		return protocol.ErrOldVersion
 	}
 	*answer.(*api.Status), err = l.summary(ctx, struct{}{})
@@ -41,11 +42,11 @@ func TestWatchingTheStatusIsCheap(t *testing.T) {
 		time.Sleep(time.Second)
 		p.kernel.SetCountTime(time.Minute)
 		defer time.Sleep(2 * time.Minute) // the bubble waits for no count
-		summary, began := p.c.server.summary(), time.Now()
+		summary, began := p.c.server.Summary(), time.Now()
 		if s, err := summary(t.Context(), struct{}{}); err != nil || len(s.Nodes) != 3 || time.Since(began) >= time.Second {
 			t.Errorf("the summary after %v: %+v, %v", time.Since(began), s, err)
 		}
-		for old, most := range map[bool]map[string]int{false: {pathSummary: 26}, true: {pathSummary: 4, protocol.PathStatus: 4}} {
+		for old, most := range map[bool]map[string]int{false: {handlers.PathSummary: 26}, true: {handlers.PathSummary: 4, protocol.PathStatus: 4}} {
 			peers := &countingLeader{summary: summary, old: old, asked: map[string]int{}}
 			follower := New(Config{Node: "b", Timing: p.timing}, &coordtest.Store{
 				History: coordtest.NewHistory(t), Lead: cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"},
@@ -59,7 +60,7 @@ func TestWatchingTheStatusIsCheap(t *testing.T) {
 			})
 			cancel()
 			for path, count := range peers.asked {
-				if count > most[path] || shown < most[pathSummary]/2 {
+				if count > most[path] || shown < most[handlers.PathSummary]/2 {
 					t.Errorf("old leader %v: shown %d times, and asked %v", old, shown, peers.asked)
 				}
 			}
@@ -75,7 +76,7 @@ func TestAStatusWithoutFlows(t *testing.T) {
 		time.Sleep(time.Second)
 		const countTime = 300 * time.Millisecond
 		p.kernel.SetCountTime(countTime)
-		control, peer := p.c.server.controlAPI(), p.c.server.peerAPI()
+		control, peer := p.c.server.ControlAPI(), p.c.server.PeerAPI()
 		for _, c := range []struct {
 			routes               http.Handler
 			method, target, body string

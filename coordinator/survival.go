@@ -1,12 +1,10 @@
 package coordinator
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"earshot/coordinator/api"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/survivor"
 	"earshot/nft/spec"
@@ -81,19 +79,6 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 		return "", since
 	}
 	return st.Other(n.cfg.Node).Name, since
-}
-
-// changeable refuses an operator's command while this node answers for all: only the silent node can
-// change the cluster's log.
-func (n *thisNode) changeable() error {
-	silent, _ := n.Survives()
-	if silent == "" {
-		return nil
-	}
-	return &api.RemoteError{
-		Message: fmt.Sprintf("%s has the only vote and is unreachable: %s serves all clients, and nothing can be changed until %s is back", silent, n.cfg.Node, silent),
-		Hint:    fmt.Sprintf("start %s again; if it never comes back, see `earshot recover`", silent),
-	}
 }
 
 // blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has

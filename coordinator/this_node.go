@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -128,6 +129,20 @@ func (n *thisNode) addWatchers() {
 	n.others = &watch.OtherClusters{
 		Node: n.cfg.Node, Store: n.store, Network: n.cfg.NetworkTest, Answers: n.Answers, Services: n.handoff.Services, Log: n.log,
 	}
+}
+
+// historyFile is the name of the event history in the data directory.
+const historyFile = "events.jsonl"
+
+// newHistory returns a history that begins with the start of this agent.
+func newHistory(cfg Config, log *slog.Logger) *event.History {
+	path := ""
+	if cfg.DataDir != "" {
+		path = filepath.Join(cfg.DataDir, historyFile)
+	}
+	h := event.NewHistory(path, log)
+	h.Add(event.Event{Time: time.Now(), Type: event.Start, By: cfg.Node, Node: cfg.Node, Reason: "version " + cfg.Version})
+	return h
 }
 
 // timedStore measures how long commits take.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/absence"
+	"earshot/coordinator/internal/active"
 	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/services"
 	"earshot/internal/warning"
@@ -18,7 +19,7 @@ func (n *thisNode) warnings() []warning.Warning {
 	all := n.handoff.Warnings()
 	notReady, byCheck := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) && !isReplica(st, service, byCheck) {
+		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) && !active.IsReplica(st, service, byCheck) {
 			all = append(all, warning.Unfit(service, why))
 		}
 	}
@@ -60,9 +61,6 @@ func (n *thisNode) warnings() []warning.Warning {
 	return append(all, n.file.differences(n.cfg.Node, st)...)
 }
 
-// isReplica reports that this node fails a check that only the active node needs to pass, and another one does (rule O4).
-// byCheck is the second result of NotReady.
-func isReplica(st *cluster.State, service string, byCheck map[string]bool) bool {
-	_, fails := byCheck[service]
-	return fails && st.Services[service].OneActive() && !st.RejectsFlows(service)
+func (n *thisNode) configOK() bool {
+	return len(n.file.warnings()) == 0 && (n.cfg.Witness || len(n.file.differences(n.cfg.Node, n.store.State())) == 0)
 }

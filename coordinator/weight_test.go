@@ -54,7 +54,7 @@ func TestWeightIsFollowed(t *testing.T) {
 		committed := func(want int, problem string) {
 			t.Helper()
 			time.Sleep(time.Second + timing.Lease)
-			s := c.server.reporter.Status(ctx)
+			s := c.server.Reporter.Status(ctx)
 			if got := s.Nodes[0].Weight; got != want {
 				t.Errorf("weight %d, not %d", got, want)
 			}

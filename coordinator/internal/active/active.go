@@ -34,3 +34,10 @@ func Node(st *cluster.State, service string) string {
 func Stops(v cluster.Service, node string) bool {
 	return v.OneActive() && slices.Contains(v.Map.At(0).FormerOwners, node)
 }
+
+// IsReplica reports that this node fails a check that only the active node needs to pass, and another one does (rule O4).
+// byCheck is the second result of NotReady.
+func IsReplica(st *cluster.State, service string, byCheck map[string]bool) bool {
+	_, fails := byCheck[service]
+	return fails && st.Services[service].OneActive() && !st.RejectsFlows(service)
+}

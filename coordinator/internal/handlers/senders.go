@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -28,26 +28,26 @@ type senderWatch interface {
 }
 
 // askSenders asks a node who sends to its own MAC. An older agent knows of nobody.
-func (s *server) askSenders(ctx context.Context, r api.SendersRequest) (found []api.Sender, err error) {
-	n, known := s.store.State().Nodes[r.Node]
+func (s *Server) askSenders(ctx context.Context, r api.SendersRequest) (found []api.Sender, err error) {
+	n, known := s.Store.State().Nodes[r.Node]
 	switch {
 	case !known:
 		return nil, fmt.Errorf("%w %.40q", cluster.ErrUnknownNode, r.Node)
-	case r.Node == s.cfg.Node:
+	case r.Node == s.Node:
 		return s.senders(ctx, struct{}{})
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if err = s.peers.Call(ctx, n.Listen, pathSenders, struct{}{}, &found); errors.Is(err, protocol.ErrOldVersion) {
+	if err = s.Peers.Call(ctx, n.Listen, pathSenders, struct{}{}, &found); errors.Is(err, protocol.ErrOldVersion) {
 		return nil, nil
 	}
 	return found, err
 }
 
 // senders answers pathSenders.
-func (s *server) senders(ctx context.Context, _ struct{}) (all []api.Sender, _ error) {
-	watch, sees := s.cfg.NetworkTest.(senderWatch)
-	addresses, _ := spec.Addresses(s.handoff.Services()) // the cluster has accepted them
+func (s *Server) senders(ctx context.Context, _ struct{}) (all []api.Sender, _ error) {
+	watch, sees := s.NetworkTest.(senderWatch)
+	addresses, _ := spec.Addresses(s.Handoff.Services()) // the cluster has accepted them
 	if addresses = slices.DeleteFunc(addresses, func(a spec.Address) bool { return !a.Relay().On() || a.Single() }); !sees || len(addresses) == 0 {
 		return nil, nil
 	}

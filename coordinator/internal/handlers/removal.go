@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -15,14 +15,14 @@ import (
 
 // A node removes itself from the cluster by the same steps as an operator would, so any leader can do its
 // part. It is drained first. It hands over the leadership, lets its lease expire, and asks the leader to
-// forget it. Its Raft keeps voting until then. If a step fails, it is a member that is out, as before.
+// Forget it. Its Raft keeps voting until then. If a step fails, it is a member that is out, as before.
 
 // removalTimeout limits the removal of a drained node, beside some leases.
 const removalTimeout = 15 * time.Second
 
 // planLeave says whether this node can leave.
-func (s *server) planLeave(ctx context.Context, _ struct{}) (api.LeavePlan, error) {
-	if s.cfg.Removed == nil {
+func (s *Server) planLeave(ctx context.Context, _ struct{}) (api.LeavePlan, error) {
+	if s.Removed == nil {
 		return api.LeavePlan{}, errors.New("this agent cannot leave its cluster")
 	}
 	if err := s.changeable(); err != nil {
@@ -31,20 +31,20 @@ func (s *server) planLeave(ctx context.Context, _ struct{}) (api.LeavePlan, erro
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	// After a restart or an election, it takes a moment until there is a leader and a state.
-	member := func() bool { _, is := s.store.State().Nodes[s.cfg.Node]; return is }
-	if !protocol.Await(ctx, s.cfg.Timing.Renew, func() bool { return s.reporter.Status(ctx).Cluster.Quorum && member() }) {
+	member := func() bool { _, is := s.Store.State().Nodes[s.Node]; return is }
+	if !protocol.Await(ctx, s.Timing.Renew, func() bool { return s.Reporter.Status(ctx).Cluster.Quorum && member() }) {
 		return api.LeavePlan{}, &api.RemoteError{
-			Message: s.cfg.Node + " cannot leave: it is not part of a cluster with a quorum", Hint: api.HintFor(protocol.ErrNoLeader),
+			Message: s.Node + " cannot leave: it is not part of a cluster with a quorum", Hint: api.HintFor(protocol.ErrNoLeader),
 		}
 	}
-	st := s.store.State()
-	others := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return name == s.cfg.Node })
-	return api.LeavePlan{Node: s.cfg.Node, Others: others, Drained: isDrained(st, s.cfg.Node)},
-		checkRemoval(st, s.store.Servers(), s.cfg.Node)
+	st := s.Store.State()
+	others := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return name == s.Node })
+	return api.LeavePlan{Node: s.Node, Others: others, Drained: isDrained(st, s.Node)},
+		checkRemoval(st, s.Store.Servers(), s.Node)
 }
 
 // leave removes this node from the cluster and ends the agent.
-func (s *server) leave(ctx context.Context, _ struct{}) (struct{}, error) {
+func (s *Server) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 	if err := stillWanted(ctx); err != nil {
 		return struct{}{}, err
 	}
@@ -54,29 +54,29 @@ func (s *server) leave(ctx context.Context, _ struct{}) (struct{}, error) {
 		return struct{}{}, err
 	}
 	// It goes on if the command is interrupted: the next one has less to do.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout+10*s.cfg.Timing.Lease)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout+10*s.Timing.Lease)
 	defer cancel()
-	s.log.Info("leaving the cluster")
+	s.Log.Info("leaving the cluster")
 	err := s.removalStep(ctx)
-	for err != nil && protocol.Pause(ctx, s.cfg.Timing.Renew) {
+	for err != nil && protocol.Pause(ctx, s.Timing.Renew) {
 		err = s.removalStep(ctx)
 	}
 	if err != nil {
-		s.holder.Suspend(false)
-		s.leader.Stay()
-		s.log.Warn("cannot leave the cluster", "error", err)
+		s.Holder.Suspend(false)
+		s.Leader.Stay()
+		s.Log.Warn("cannot leave the cluster", "error", err)
 		return struct{}{}, &api.RemoteError{
-			Message: fmt.Sprintf("%s has not left: %v", s.cfg.Node, err),
-			Hint:    fmt.Sprintf("run `earshot leave` again, or `earshot in %s` to stay", s.cfg.Node),
+			Message: fmt.Sprintf("%s has not left: %v", s.Node, err),
+			Hint:    fmt.Sprintf("run `earshot leave` again, or `earshot in %s` to stay", s.Node),
 		}
 	}
-	return struct{}{}, s.cfg.Removed()
+	return struct{}{}, s.Removed()
 }
 
 // removalStep does what is due. It returns nil when the node is removed.
-func (s *server) removalStep(ctx context.Context) error {
-	st, servers := s.store.State(), s.store.Servers()
-	self, member := st.Nodes[s.cfg.Node]
+func (s *Server) removalStep(ctx context.Context) error {
+	st, servers := s.Store.State(), s.Store.Servers()
+	self, member := st.Nodes[s.Node]
 	if !member {
 		return nil // the leader's answer was lost
 	}
@@ -87,15 +87,15 @@ func (s *server) removalStep(ctx context.Context) error {
 	case wait != nil:
 	case !isDrained(st, self.Name):
 		wait = errors.New("it is not drained")
-	case s.store.Leadership().Self:
-		s.holder.Suspend(false)
-		if wait = s.leader.GiveUpLead(ctx); wait == nil {
+	case s.Store.Leadership().Self:
+		s.Holder.Suspend(false)
+		if wait = s.Leader.GiveUpLead(ctx); wait == nil {
 			wait = errors.New("it is still the leader")
 		}
 	case votes && len(voters) <= 2:
 		wait = errors.New("the leader has not taken its vote yet")
 	}
-	s.holder.Suspend(wait == nil)
+	s.Holder.Suspend(wait == nil)
 	if wait != nil {
 		return wait
 	}
@@ -104,7 +104,7 @@ func (s *server) removalStep(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	return s.client.Ask(ctx, protocol.PathForget, protocol.ForgetRequest{Node: self.Name}, nil, func() error { return protocol.ErrNotLeader })
+	return s.Client.Ask(ctx, protocol.PathForget, protocol.ForgetRequest{Node: self.Name}, nil, func() error { return protocol.ErrNotLeader })
 }
 
 // isDrained reports whether no client depends on a node.

@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errClientGone: nobody waits for the answer to a command.
-var errClientGone = errors.New("the command was given up before the agent read it")
+// ErrClientGone: nobody waits for the answer to a command.
+var ErrClientGone = errors.New("the command was given up before the agent read it")
 
 type connKey struct{}
 
-// withConn has a request's context know its connection. It is the server's ConnContext.
-func withConn(ctx context.Context, conn net.Conn) context.Context {
+// WithConn has a request's context know its connection. It is the server's ConnContext.
+func WithConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
 }
 
@@ -28,7 +28,7 @@ func stillWanted(ctx context.Context) error {
 	}
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return errClientGone
+		return ErrClientGone
 	}
 	gone := false
 	err = raw.Control(func(fd uintptr) {
@@ -37,7 +37,7 @@ func stillWanted(ctx context.Context) error {
 		gone = err == nil && poll[0].Revents != 0
 	})
 	if gone || err != nil {
-		return errClientGone
+		return ErrClientGone
 	}
 	return nil
 }

@@ -1,31 +1,74 @@
-package coordinator
+// Package meter has the metrics of a node, and what else its web pages tell. For the metrics it asks no other node.
+package meter
 
 import (
+	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
+	"earshot/coordinator/internal/active"
+	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/successor"
+	"earshot/coordinator/internal/watch"
+	"earshot/coordinator/lease"
 	"earshot/coordinator/metrics"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness"
 	"earshot/coordinator/status"
 	"earshot/hashmode"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
+	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
 
-// meter writes the metrics of this node. It asks no other node, so each node tells of itself and of
-// its copy of the state alone.
-type meter struct {
-	*thisNode
-	observer *status.Observer
-	reporter status.Reporter
+// A Meter has the parts of a node that are measured. It is the web.Site of the node.
+type Meter struct {
+	Node, Version string
+	Witness       bool
+	Checked       bool // the node can have health checks
+	Timing        protocol.Timing
+	Store         Store
+	Kernel        Kernel // nil on a witness
+	Log           *slog.Logger
+
+	Progress  *protocol.ProgressBoard
+	Holder    *lease.Holder
+	Readiness *readiness.Node
+	Handoff   *handoff.Node
+	Successor *successor.Successor
+	Segment   *segment.Monitor
+	Traffic   *watch.Traffic
+	Others    *watch.OtherClusters
+	Commits   *metrics.Histogram
+	Events    *event.History
+	Observer  *status.Observer
+	Reporter  status.Reporter
+
+	// ConfigOK reports that the config file is valid, loaded, and matches the cluster.
+	ConfigOK  func() bool
+	HTTPNames func() []string
 
 	mu        sync.Mutex // guards packets
 	packetsAt time.Time
 	packets   map[spec.Packets]uint64
+}
+
+// Store is the replicated state.
+type Store interface {
+	status.Store
+	Disk() raftstore.DiskState
+}
+
+// Kernel is this node's kernel.
+type Kernel interface {
+	AddressConflicts() []spec.Conflict
+	Packets() (map[spec.Packets]uint64, error)
 }
 
 // packetsEvery is the least time between two readings of the rules' counters: the kernel lists all
@@ -33,17 +76,17 @@ type meter struct {
 const packetsEvery = 5 * time.Second
 
 // served is the state by which this node serves clients. On a survivor the log lags behind it.
-func (m *meter) served() *cluster.State { return servedStore{m.store, m.thisNode}.State() }
+func (m *Meter) served() *cluster.State { return m.Reporter.Store.State() }
 
 // stopped reports whether nobody serves a service because this node is a survivor and the service
 // does not want one. The served state does not show that: it gives the survivor all buckets.
-func (m *meter) stopped(v cluster.Service) bool {
-	silent, _ := m.Survives()
+func (m *Meter) stopped(v cluster.Service) bool {
+	silent, _ := m.Reporter.Node.Survives()
 	return silent != "" && v.QuorumLoss != cluster.QuorumLossSurvive
 }
 
 // page has all metrics.
-func (m *meter) page(now time.Time) []byte {
+func (m *Meter) page(now time.Time) []byte {
 	var t metrics.Text
 	st := m.served()
 	m.aboutNode(&t, st, now)
@@ -51,7 +94,7 @@ func (m *meter) page(now time.Time) []byte {
 	m.aboutMachine(&t)
 	m.aboutCluster(&t, st)
 	m.aboutBuckets(&t, st)
-	m.aboutClients(&t, m.reporter.Local())
+	m.aboutClients(&t, m.Reporter.Local())
 	m.aboutFlows(&t)
 	m.aboutPackets(&t, now)
 	m.aboutTraffic(&t, st)
@@ -59,59 +102,55 @@ func (m *meter) page(now time.Time) []byte {
 	t.Process()
 	page, err := t.Encode()
 	if err != nil {
-		m.log.Warn("some metrics are left out", "error", err)
+		m.Log.Warn("some metrics are left out", "error", err)
 	}
 	return page
 }
 
-func (m *meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
+func (m *Meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	role := api.RoleNode
-	if m.cfg.Witness {
+	if m.Witness {
 		role = api.RoleWitness
 	}
-	granted, answers, _ := m.LeaseStatus(now)
-	t.Gauge("build_info", "The version of the agent.").Set(1, "version", m.cfg.Version, "goversion", runtime.Version())
-	t.Gauge("node_info", "The name and the role of the node.").Set(1, "node", m.cfg.Node, "role", role)
-	t.Gauge("answering", "1 while the node has a lease and serves its buckets.").SetBool(answers && !m.cfg.Witness)
+	granted, answers, _ := m.Reporter.Node.LeaseStatus(now)
+	t.Gauge("build_info", "The version of the agent.").Set(1, "version", m.Version, "goversion", runtime.Version())
+	t.Gauge("node_info", "The name and the role of the node.").Set(1, "node", m.Node, "role", role)
+	t.Gauge("answering", "1 while the node has a lease and serves its buckets.").SetBool(answers && !m.Witness)
 	t.Gauge("quorum", "1 while a leader with quorum grants leases to the node.").SetBool(granted)
-	silent, _ := m.Survives()
+	silent, _ := m.Reporter.Node.Survives()
 	t.Gauge("survivor", "1 while one of two nodes serves all buckets, because its peer is unreachable.").SetBool(silent != "")
-	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.store.Leadership().Self)
-	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.cfg.Node].Out)
-	warnings := len(m.warnings())
+	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.Store.Leadership().Self)
+	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.Node].Out)
+	warnings := len(m.Reporter.Node.Report().Warnings)
 	if silent != "" { // the status has that as a warning
 		warnings++
 	}
-	fileProblems := m.file.warnings()
-	if !m.cfg.Witness {
-		fileProblems = append(fileProblems, m.file.differences(m.cfg.Node, m.store.State())...)
-	}
-	t.Gauge("config_ok", "1 while the config file is valid, loaded, and matches the cluster.").SetBool(len(fileProblems) == 0)
+	t.Gauge("config_ok", "1 while the config file is valid, loaded, and matches the cluster.").SetBool(m.ConfigOK())
 	t.Gauge("warnings", "Warnings of the node about itself, as in the status.").Set(float64(warnings))
-	t.Counter("repairs_total", "Repairs of rules or addresses that another program had changed.").Set(float64(m.Repairs()))
+	t.Counter("repairs_total", "Repairs of rules or addresses that another program had changed.").Set(float64(m.Reporter.Node.Repairs()))
 }
 
-func (m *meter) aboutLease(t *metrics.Text, now time.Time) {
-	margins := m.holder.Margins(now)
-	t.Gauge("lease_seconds", "The configured lease.").SetTime(m.cfg.Timing.Lease)
+func (m *Meter) aboutLease(t *metrics.Text, now time.Time) {
+	margins := m.Holder.Margins(now)
+	t.Gauge("lease_seconds", "The configured lease.").SetTime(m.Timing.Lease)
 	t.Histogram("lease_remaining_ratio", "The part of the lease that was left at each renewal.", margins.Left)
 	t.Counter("lease_losses_total", "How often the lease ran out.").Set(float64(margins.Losses))
 	t.Counter("silent_seconds_total", "How long the node was without a lease after it had one.").SetTime(margins.Silent)
 }
 
-func (m *meter) aboutMachine(t *metrics.Text) {
-	disk := m.store.Disk()
+func (m *Meter) aboutMachine(t *metrics.Text) {
+	disk := m.Store.Disk()
 	t.Gauge("disk_write_seconds", "How long a write to the data directory takes: the last one, or the one that is still waiting.").SetTime(disk.WriteTime())
 	t.Gauge("disk_full", "1 while a write to the data directory waits for free space.").SetBool(disk.Full)
 	faults := 0
-	if m.segment != nil {
-		faults = len(m.segment.Warnings())
+	if m.Segment != nil {
+		faults = len(m.Segment.Warnings())
 	}
 	t.Gauge("segment_faults", "Faults of the clients' segment for which no buckets move.").Set(float64(faults))
 }
 
-func (m *meter) aboutCluster(t *metrics.Text, st *cluster.State) {
-	counts := m.observer.Counts()
+func (m *Meter) aboutCluster(t *metrics.Text, st *cluster.State) {
+	counts := m.Observer.Counts()
 	t.Counter("leader_changes_total", "New leaders that the node has seen.").Set(float64(counts.Leaders))
 	t.Counter("hiccups_total", "How often the node has seen a member fail and return within its grace.")
 	for _, name := range st.NodeNames() {
@@ -127,7 +166,7 @@ func (m *meter) aboutCluster(t *metrics.Text, st *cluster.State) {
 	for _, state := range []string{api.StateIn, api.StateOut, api.StateDraining, api.StateFailed, api.StateStopped} {
 		t.Set(float64(states[state]), "state", state)
 	}
-	voters, failed := cluster.Voters(m.store.Servers()), 0
+	voters, failed := cluster.Voters(m.Store.Servers()), 0
 	for _, s := range voters {
 		if failedServers[s.ID] {
 			failed++
@@ -137,19 +176,19 @@ func (m *meter) aboutCluster(t *metrics.Text, st *cluster.State) {
 	t.Gauge("voters_failed", "Nodes that vote and have failed.").Set(float64(failed))
 	t.Gauge("map_epoch", "The version of the map that the node knows.").Set(float64(st.Epoch))
 	t.Gauge("raft_applied_index", "The newest log entry that the node has applied.").Set(float64(st.Index))
-	t.Histogram("raft_commit_seconds", "How long commits took while the node led.", m.commits)
+	t.Histogram("raft_commit_seconds", "How long commits took while the node led.", m.Commits)
 }
 
-func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
+func (m *Meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 	names := st.ServiceNames()
 	t.Gauge("service_buckets", "Buckets of the service.")
 	for _, name := range names {
 		t.Set(float64(st.Services[name].Map.Len()), "service", name)
 	}
 	t.Gauge("buckets", "Buckets of the node by what it does with them: own; inherit, former owners may have flows there; waiting for a release; drain, given away.")
-	known := m.progress.All()
+	known := m.Progress.All()
 	for _, name := range names {
-		share := handoff.Shares(st.Services[name].Map, known)[m.cfg.Node]
+		share := handoff.Shares(st.Services[name].Map, known)[m.Node]
 		if m.stopped(st.Services[name]) {
 			share = handoff.Share{}
 		}
@@ -160,7 +199,7 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 			t.Set(float64(share[one.role].Len()), "service", name, "state", one.state)
 		}
 	}
-	counts := m.observer.Counts()
+	counts := m.Observer.Counts()
 	t.Counter("buckets_gained_total", "Buckets that the node has started to serve.")
 	for _, name := range names {
 		t.Set(float64(counts.Gained[name]), "service", name)
@@ -169,12 +208,12 @@ func (m *meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 	for _, name := range names {
 		t.Set(float64(counts.Lost[name]), "service", name)
 	}
-	t.Histogram("map_install_seconds", "How long the node took to bring a new map into its kernel.", m.handoff.InstallTimes())
-	t.Histogram("handoff_seconds", "How long new clients of a moved bucket waited until the node served them.", m.handoff.TakeoverTimes())
+	t.Histogram("map_install_seconds", "How long the node took to bring a new map into its kernel.", m.Handoff.InstallTimes())
+	t.Histogram("handoff_seconds", "How long new clients of a moved bucket waited until the node served them.", m.Handoff.TakeoverTimes())
 }
 
 // aboutClients writes the verdicts and the warnings.
-func (m *meter) aboutClients(t *metrics.Text, s api.Status) {
+func (m *Meter) aboutClients(t *metrics.Text, s api.Status) {
 	t.Gauge("clients_served", "1 for the verdict on the clients of the service: all, some or none are served, or that is unknown.")
 	for _, v := range s.Services {
 		for _, verdict := range []string{api.ServedAll, api.ServedSome, api.ServedNone, api.ServedUnknown} {
@@ -188,11 +227,11 @@ func (m *meter) aboutClients(t *metrics.Text, s api.Status) {
 	}
 	t.Gauge("entry", "1 while the node receives the frames of the unicast service, and relays them.")
 	for _, v := range s.Services {
-		t.SetBool(v.Entry == m.cfg.Node, "service", v.Name)
+		t.SetBool(v.Entry == m.Node, "service", v.Name)
 	}
 	count := map[string]int{}
 	for _, w := range s.Details {
-		if w.Node == "" || w.Node == m.cfg.Node {
+		if w.Node == "" || w.Node == m.Node {
 			count[w.Code]++
 		}
 	}
@@ -202,13 +241,13 @@ func (m *meter) aboutClients(t *metrics.Text, s api.Status) {
 	}
 }
 
-func (m *meter) aboutFlows(t *metrics.Text) {
-	measured, err := m.handoff.Measure()
+func (m *Meter) aboutFlows(t *metrics.Text) {
+	measured, err := m.Handoff.Measure()
 	if err != nil {
-		m.log.Debug("flows not measured", "error", err)
+		m.Log.Debug("flows not measured", "error", err)
 		return
 	}
-	names := m.store.State().ServiceNames()
+	names := m.Store.State().ServiceNames()
 	t.Gauge("flows", "Open flows.")
 	for _, name := range names {
 		t.Set(float64(measured[name].Open), "service", name)
@@ -224,15 +263,15 @@ func (m *meter) aboutFlows(t *metrics.Text) {
 }
 
 // aboutPackets writes what the rules have counted.
-func (m *meter) aboutPackets(t *metrics.Text, now time.Time) {
-	if m.kernel == nil {
+func (m *Meter) aboutPackets(t *metrics.Text, now time.Time) {
+	if m.Kernel == nil {
 		return
 	}
 	m.mu.Lock()
 	if now.Sub(m.packetsAt) >= packetsEvery {
-		found, err := m.kernel.Packets()
+		found, err := m.Kernel.Packets()
 		if err != nil {
-			m.log.Debug("packets not counted", "error", err)
+			m.Log.Debug("packets not counted", "error", err)
 		} else {
 			m.packets, m.packetsAt = found, now
 		}
@@ -259,19 +298,19 @@ func (m *meter) aboutPackets(t *metrics.Text, now time.Time) {
 	t.Set(float64(packets[spec.Packets{Reason: spec.Relayed}]), "to", "owner")
 	t.Set(float64(packets[spec.Packets{Reason: spec.Copied}]), "to", "all")
 	t.Counter("frames_held_total", "Packets that have waited for the agent's decision.").Set(float64(queued))
-	released, tickled := m.successor.Counts()
+	released, tickled := m.Successor.Counts()
 	t.Counter("frames_kept_total", "Packets that this node has kept for a failover.").Set(float64(packets[spec.Packets{Reason: spec.Kept}]))
 	t.Counter("frames_released_total", "Kept packets that this node has served after a failover.").Set(float64(released))
 	t.Counter("connections_tickled_total", "Connections of dead nodes whose clients this node has made ask for a reset.").Set(float64(tickled))
 }
 
-func (m *meter) aboutTraffic(t *metrics.Text, st *cluster.State) {
-	if m.kernel == nil {
+func (m *Meter) aboutTraffic(t *metrics.Text, st *cluster.State) {
+	if m.Kernel == nil {
 		return
 	}
-	sums, err := m.traffic.Sums()
+	sums, err := m.Traffic.Sums()
 	if err != nil {
-		m.log.Debug("traffic not counted", "error", err)
+		m.Log.Debug("traffic not counted", "error", err)
 		return
 	}
 	names := st.ServiceNames()
@@ -291,19 +330,19 @@ func (m *meter) aboutTraffic(t *metrics.Text, st *cluster.State) {
 	}
 }
 
-func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
-	if m.kernel == nil {
+func (m *Meter) aboutServers(t *metrics.Text, st *cluster.State) {
+	if m.Kernel == nil {
 		return
 	}
 	names := st.ServiceNames()
-	notReady, byCheck := m.ready.NotReady()
+	notReady, byCheck := m.Readiness.NotReady()
 	t.Gauge("serving", "1 while the node can serve the service.")
 	for _, name := range names {
-		if notReady[name] != cluster.NotInNodes && !isReplica(st, name, byCheck) { // an alert would take these for faults
+		if notReady[name] != cluster.NotInNodes && !active.IsReplica(st, name, byCheck) { // an alert would take these for faults
 			t.SetBool(notReady[name] == "", "service", name)
 		}
 	}
-	conflicts, others := m.kernel.AddressConflicts(), m.others.At(st)
+	conflicts, others := m.Kernel.AddressConflicts(), m.Others.At(st)
 	t.Gauge("address_conflicts", "Hosts outside the cluster that have the address of the service.")
 	for _, name := range names {
 		address := st.Services[name].Address.Addr()
@@ -315,10 +354,10 @@ func (m *meter) aboutServers(t *metrics.Text, st *cluster.State) {
 		}
 		t.Set(float64(n), "service", name)
 	}
-	if m.cfg.Health == nil {
+	if !m.Checked {
 		return
 	}
-	checks := m.ready.Measure()
+	checks := m.Readiness.Measure()
 	names = slices.DeleteFunc(names, func(name string) bool { _, has := checks[name]; return !has })
 	t.Gauge("check_seconds", "How long the last attempt of a health check took.")
 	for _, name := range names {

@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"cmp"
@@ -38,7 +38,7 @@ type nodeTrial struct {
 }
 
 // tried adds to a plan which nodes would serve its services.
-func (s *server) tried(ctx context.Context, p api.ApplyPlan, err error) (api.ApplyPlan, error) {
+func (s *Server) tried(ctx context.Context, p api.ApplyPlan, err error) (api.ApplyPlan, error) {
 	if err != nil {
 		return p, err
 	}
@@ -48,19 +48,19 @@ func (s *server) tried(ctx context.Context, p api.ApplyPlan, err error) (api.App
 			wanted = append(wanted, *c.Definition)
 		}
 	}
-	if p = s.askedAll(ctx, p); p.Refused != "" || len(wanted) == 0 {
+	if p = s.AskCanRelay(ctx, p); p.Refused != "" || len(wanted) == 0 {
 		return p, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTime+time.Second)
 	defer cancel()
-	st := s.store.State()
+	st := s.Store.State()
 	asked := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return st.Nodes[name].Witness || st.Nodes[name].Failed })
 	replies := map[string]protocol.Reply[map[string]nodeTrial]{}
 	for _, r := range protocol.AskAll(ctx, asked, func(name string) (found map[string]nodeTrial, err error) {
-		if name == s.cfg.Node {
+		if name == s.Node {
 			return s.try(ctx, wanted)
 		}
-		err = s.peers.Call(ctx, st.Nodes[name].Listen, pathTry, wanted, &found)
+		err = s.Peers.Call(ctx, st.Nodes[name].Listen, pathTry, wanted, &found)
 		return found, err
 	}) {
 		replies[r.Node] = r
@@ -116,14 +116,14 @@ func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceCha
 }
 
 // try answers pathTry.
-func (s *server) try(ctx context.Context, wanted []cluster.Definition) (map[string]nodeTrial, error) {
+func (s *Server) try(ctx context.Context, wanted []cluster.Definition) (map[string]nodeTrial, error) {
 	ctx, cancel := context.WithTimeout(ctx, trialTime)
 	defer cancel()
-	st, places := s.store.State(), map[netip.Addr]string{}
-	for _, v := range s.handoff.Services() {
+	st, places := s.Store.State(), map[netip.Addr]string{}
+	for _, v := range s.Handoff.Services() {
 		places[v.Address] = v.Interface
 	}
-	for _, d := range s.file.services().Services {
+	for _, d := range s.File().Services {
 		places[d.Address.Addr()] = cmp.Or(places[d.Address.Addr()], d.Interface)
 	}
 	found := make([]nodeTrial, len(wanted))
@@ -131,21 +131,21 @@ func (s *server) try(ctx context.Context, wanted []cluster.Definition) (map[stri
 	trying.SetLimit(trialsAtOnce)
 	for i, d := range wanted {
 		trying.Go(func() error {
-			if found[i].OwnHost = ownHost(st, d); s.cfg.Witness || !d.Allows(s.cfg.Node) {
+			if found[i].OwnHost = ownHost(st, d); s.Witness || !d.Allows(s.Node) {
 				return nil
 			}
 			iface := places[d.Address.Addr()]
 			if iface == "" {
-				iface = cmp.Or(s.kernel.InterfaceFor(d.Address.Addr(), d.Interface), d.Interface)
+				iface = cmp.Or(s.Kernel.InterfaceFor(d.Address.Addr(), d.Interface), d.Interface)
 			}
-			holds := slices.ContainsFunc(st.At(d.Address.Addr()), func(v cluster.Service) bool { return v.Allows(s.cfg.Node) })
-			switch connected, err := s.kernel.Carrier(iface); {
+			holds := slices.ContainsFunc(st.At(d.Address.Addr()), func(v cluster.Service) bool { return v.Allows(s.Node) })
+			switch connected, err := s.Kernel.Carrier(iface); {
 			case err != nil:
 				found[i].Fails = err.Error()
 			case !connected:
 				found[i].Fails = fmt.Sprintf("interface %s has no carrier", iface)
 			default:
-				found[i].Trial = s.ready.Try(ctx, d, holds)
+				found[i].Trial = s.Ready.Try(ctx, d, holds)
 			}
 			return nil
 		})

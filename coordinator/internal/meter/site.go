@@ -1,4 +1,4 @@
-package coordinator
+package meter
 
 import (
 	"context"
@@ -10,22 +10,20 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/active"
 	"earshot/coordinator/status"
 	"earshot/coordinator/web"
 )
 
-// site is what the web pages tell of this node.
-type site struct{ meter }
-
 // Status asks all nodes how the cluster is.
-func (s *site) Status(ctx context.Context) api.Status { return s.reporter.Status(ctx) }
+func (m *Meter) Status(ctx context.Context) api.Status { return m.Reporter.Status(ctx) }
 
 // Metrics are those of this node.
-func (s *site) Metrics() []byte { return s.page(time.Now()) }
+func (m *Meter) Metrics() []byte { return m.page(time.Now()) }
 
 // Answers returns nil if this node has a lease, else why it has none.
-func (s *site) Answers() error {
-	_, answers, reason := s.LeaseStatus(time.Now())
+func (m *Meter) Answers() error {
+	_, answers, reason := m.Reporter.Node.LeaseStatus(time.Now())
 	switch {
 	case answers:
 		return nil
@@ -36,29 +34,29 @@ func (s *site) Answers() error {
 }
 
 // Ready returns nil if this node takes new clients of all services, else why not.
-func (s *site) Ready() error {
-	if err := s.Answers(); err != nil || s.cfg.Witness {
+func (m *Meter) Ready() error {
+	if err := m.Answers(); err != nil || m.Witness {
 		return err
 	}
-	st := s.served()
-	if st.Nodes[s.cfg.Node].Out {
+	st := m.served()
+	if st.Nodes[m.Node].Out {
 		return errors.New("this node is out: `earshot in` brings it back")
 	}
 	// The log also has a node that waits out its probation, the node's own checks are more recent.
 	reasons := map[string]string{}
-	if silent, _ := s.Survives(); silent == "" {
-		maps.Copy(reasons, st.Nodes[s.cfg.Node].NotReady)
+	if silent, _ := m.Reporter.Node.Survives(); silent == "" {
+		maps.Copy(reasons, st.Nodes[m.Node].NotReady)
 	}
-	own, byCheck := s.ready.NotReady()
+	own, byCheck := m.Readiness.NotReady()
 	maps.Copy(reasons, own)
 	var all []error
 	for _, name := range st.ServiceNames() {
-		if !st.Services[name].Allows(s.cfg.Node) || isReplica(st, name, byCheck) {
+		if !st.Services[name].Allows(m.Node) || active.IsReplica(st, name, byCheck) {
 			continue
 		}
 		if why, found := reasons[name]; found {
 			all = append(all, fmt.Errorf("cannot serve %s: %s", name, why))
-		} else if s.stopped(st.Services[name]) {
+		} else if m.stopped(st.Services[name]) {
 			all = append(all, fmt.Errorf("cannot serve %s: it has quorum_loss: fence, and there is no quorum", name))
 		}
 	}
@@ -66,17 +64,13 @@ func (s *site) Ready() error {
 }
 
 // Names are those of the config file, as it was last read.
-func (s *site) Names() []string {
-	s.file.mu.Lock()
-	defer s.file.mu.Unlock()
-	return s.file.now.HTTPNames
-}
+func (m *Meter) Names() []string { return m.HTTPNames() }
 
 // Exposed reports whether an address is a virtual IP. A port that a service lists by its number does not
 // count: the operator wants clients to reach it.
-func (s *site) Exposed(local netip.AddrPort) bool {
+func (m *Meter) Exposed(local netip.AddrPort) bool {
 	exposed := false
-	for _, v := range s.store.State().Services {
+	for _, v := range m.Store.State().Services {
 		if v.Address.Addr() == local.Addr() {
 			if slices.Contains(v.Ports, fmt.Sprintf("tcp/%d", local.Port())) {
 				return false
@@ -89,8 +83,8 @@ func (s *site) Exposed(local netip.AddrPort) bool {
 
 // Which says by service which node answers a client. Services that the client cannot reach are left
 // out, for example those of IPv6 if it has an IPv4 address.
-func (s *site) Which(client netip.Addr) map[string]web.You {
-	st, all := s.served(), map[string]web.You{}
+func (m *Meter) Which(client netip.Addr) map[string]web.You {
+	st, all := m.served(), map[string]web.You{}
 	for name, v := range st.Services {
 		if v.Address.Addr().Is4() != client.Is4() {
 			continue
@@ -104,4 +98,12 @@ func (s *site) Which(client netip.Addr) map[string]web.You {
 		all[name] = you
 	}
 	return all
+}
+
+// pageEvents is how many events the page gets. It sums up those that concern many services.
+const pageEvents = 1000
+
+// History has the latest events, and the traffic of the last minutes.
+func (m *Meter) History() web.History {
+	return web.History{Events: m.Events.Latest(pageEvents), Charts: m.Traffic.Charts()}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// pathSummary asks the leader for its status without services. No node counts flows for it.
-	pathSummary = "/v1/summary"
+	// PathSummary asks the leader for its status without services. No node counts flows for it.
+	PathSummary = "/v1/summary"
 	// summaryPace is the shortest time between two summaries, and summaryIdle the time without a change
 	// of the state: the nodes' problems are not in it.
 	summaryPace = time.Second
@@ -23,21 +23,20 @@ const (
 	costlyIdle = time.Minute
 )
 
-// WatchStatus calls show with the status, soon after each change and every few seconds, until ctx ends.
-// The status may lack services and flows, so that it costs next to nothing.
-func (c *Coordinator) WatchStatus(ctx context.Context, show func(api.Status)) {
-	changed, cancel := c.node.store.Changed()
+// WatchStatus implements the method of the Coordinator.
+func (s *Server) WatchStatus(ctx context.Context, show func(api.Status)) {
+	changed, cancel := s.Store.Changed()
 	defer cancel()
-	peers := &summaryPeers{Peers: c.node.peers}
-	reporter := c.server.reporterFor(true)
-	reporter.Client = leader.NewClient(c.node.leader, peers)
+	peers := &summaryPeers{Peers: s.Peers}
+	reporter := s.reporterFor(true)
+	reporter.Client = leader.NewClient(s.Leader, peers)
 	for settling := true; ; {
 		peers.costly = false
-		s := reporter.Status(ctx)
+		now := reporter.Status(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		show(s)
+		show(now)
 		idle := summaryIdle
 		switch {
 		case settling: // leases follow a change of the state
@@ -66,22 +65,22 @@ type summaryPeers struct {
 }
 
 func (p *summaryPeers) Call(ctx context.Context, address, path string, request, answer any) error {
-	err := p.Peers.Call(ctx, address, pathSummary, request, answer)
+	err := p.Peers.Call(ctx, address, PathSummary, request, answer)
 	if p.costly = errors.Is(err, protocol.ErrOldVersion); p.costly {
 		return p.Peers.Call(ctx, address, path, request, answer)
 	}
 	return err
 }
 
-// summary returns the handler of pathSummary. All nodes ask after a change, and get the same answer.
-func (s *server) summary() func(context.Context, struct{}) (api.Status, error) {
+// Summary returns the handler of PathSummary. All nodes ask after a change, and get the same answer.
+func (s *Server) Summary() func(context.Context, struct{}) (api.Status, error) {
 	var mu sync.Mutex
 	var last api.Status
 	var made time.Time
 	return func(ctx context.Context, _ struct{}) (api.Status, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if !s.store.Leadership().Self {
+		if !s.Store.Leadership().Self {
 			return api.Status{}, protocol.ErrNotLeader
 		}
 		if time.Since(made) > summaryPace/2 {
@@ -92,6 +91,6 @@ func (s *server) summary() func(context.Context, struct{}) (api.Status, error) {
 	}
 }
 
-func (s *server) reporterFor(noFlows bool) status.Reporter {
-	return status.Reporter{Config: s.reporter.Config, NoFlows: noFlows}
+func (s *Server) reporterFor(noFlows bool) status.Reporter {
+	return status.Reporter{Config: s.Reporter.Config, NoFlows: noFlows}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -19,11 +19,11 @@ import (
 // A node that cannot relay serves no unicast service. Its connections would break with the change of the
 // mode, and the cause is mostly the same on all nodes. So each is asked first.
 
-const pathCanRelay = "/v1/can-relay"
+const PathCanRelay = "/v1/can-relay"
 
-// askedAll refuses a plan that makes a service unicast although one of its nodes cannot relay. An older
+// AskCanRelay refuses a plan that makes a service unicast although one of its nodes cannot relay. An older
 // agent cannot be asked.
-func (s *server) askedAll(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
+func (s *Server) AskCanRelay(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
 	var unicast []cluster.Definition
 	for _, c := range p.Changes {
 		if d := c.Definition; d != nil && relays(d) && (c.Was == nil || !relays(c.Was)) {
@@ -35,16 +35,16 @@ func (s *server) askedAll(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	st := s.store.State()
+	st := s.Store.State()
 	names := slices.DeleteFunc(st.NodeNames(), func(name string) bool {
 		return st.Nodes[name].Witness || st.Nodes[name].Failed || !slices.ContainsFunc(unicast, func(d cluster.Definition) bool { return d.Allows(name) })
 	})
 	var why []string
 	for _, reply := range protocol.AskAll(ctx, names, func(name string) (found []netcheck.Finding, err error) {
-		if name == s.cfg.Node {
-			return s.canRelay(ctx, unicast)
+		if name == s.Node {
+			return s.CanRelay(ctx, unicast)
 		}
-		err = s.peers.Call(ctx, st.Nodes[name].Listen, pathCanRelay, unicast, &found)
+		err = s.Peers.Call(ctx, st.Nodes[name].Listen, PathCanRelay, unicast, &found)
 		return found, err
 	}) {
 		switch {
@@ -61,15 +61,15 @@ func (s *server) askedAll(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
 
 func relays(d *cluster.Definition) bool { return d.MACMode == cluster.MACModeUnicast && !d.OneActive() }
 
-// canRelay lists the faults that this node would have with unicast services, and has not without that mode.
-func (s *server) canRelay(_ context.Context, wanted []cluster.Definition) (faults []netcheck.Finding, _ error) {
-	if s.cfg.NetworkTest == nil {
+// CanRelay lists the faults that this node would have with unicast services, and has not without that mode.
+func (s *Server) CanRelay(_ context.Context, wanted []cluster.Definition) (faults []netcheck.Finding, _ error) {
+	if s.NetworkTest == nil {
 		return nil, nil
 	}
-	have := s.handoff.Services()
+	have := s.Handoff.Services()
 	var with, without []spec.Service
 	for _, d := range wanted {
-		if !d.Allows(s.cfg.Node) {
+		if !d.Allows(s.Node) {
 			continue
 		}
 		v := handoff.KernelService(d, hashmode.Spec{Mode: d.Hash, Buckets: d.Buckets, Seed: 1, Prefix: d.Prefix})
@@ -81,7 +81,7 @@ func (s *server) canRelay(_ context.Context, wanted []cluster.Definition) (fault
 		without = append(without, v)
 	}
 	failures := func(services []spec.Service) []spec.Finding {
-		return slices.DeleteFunc(s.cfg.NetworkTest.Probe(services), func(f spec.Finding) bool { return f.Severity != spec.Fail })
+		return slices.DeleteFunc(s.NetworkTest.Probe(services), func(f spec.Finding) bool { return f.Severity != spec.Fail })
 	}
 	found := failures(with)
 	if len(found) == 0 {

@@ -1,9 +1,8 @@
-package coordinator
+package handlers
 
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
@@ -12,9 +11,9 @@ import (
 )
 
 // listServices returns the definitions that this node has of the cluster.
-func (s *server) listServices(context.Context, struct{}) (api.Services, error) {
-	st := s.store.State()
-	if _, member := st.Nodes[s.cfg.Node]; !member {
+func (s *Server) listServices(context.Context, struct{}) (api.Services, error) {
+	st := s.Store.State()
+	if _, member := st.Nodes[s.Node]; !member {
 		return api.Services{}, &api.RemoteError{Message: "this node is in no cluster yet", Hint: "`earshot status` says what it waits for"}
 	}
 	all := api.Services{Services: []cluster.Definition{}, InFile: []string{}, Interfaces: map[string]string{}}
@@ -22,11 +21,11 @@ func (s *server) listServices(context.Context, struct{}) (api.Services, error) {
 	for _, name := range st.ServiceNames() {
 		all.Services = append(all.Services, inEffect[name])
 	}
-	for _, d := range s.file.services().Services {
+	for _, d := range s.File().Services {
 		all.InFile = append(all.InFile, d.Name)
 	}
-	for _, v := range s.handoff.Services() {
-		if !s.cfg.Witness && st.Services[v.Name].Allows(s.cfg.Node) {
+	for _, v := range s.Handoff.Services() {
+		if !s.Witness && st.Services[v.Name].Allows(s.Node) {
 			all.Interfaces[v.Name] = v.Interface
 		}
 	}
@@ -40,20 +39,20 @@ type planRequest struct {
 }
 
 // planChange says what a command's change of services would do.
-func (s *server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, error) {
+func (s *Server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, error) {
 	if r.Set != nil {
-		if s.cfg.Witness {
+		if s.Witness {
 			return api.ApplyPlan{}, protocol.ErrWitnessApplies
 		}
-		p, err := services.PlanSet(s.store.State(), *r.Set, s.kernel)
+		p, err := services.PlanSet(s.Store.State(), *r.Set, s.Kernel)
 		return s.tried(ctx, p, err)
 	}
 	c := r.ServiceChange
 	var kernel services.Kernel
-	if !s.cfg.Witness && c.Definition != nil && c.Definition.Allows(s.cfg.Node) {
-		kernel = s.kernel
+	if !s.Witness && c.Definition != nil && c.Definition.Allows(s.Node) {
+		kernel = s.Kernel
 	}
-	p, err := services.PlanChange(s.store.State(), c, kernel)
+	p, err := services.PlanChange(s.Store.State(), c, kernel)
 	if errors.Is(err, cluster.ErrCommand) {
 		err = &api.RemoteError{Message: err.Error(), Misuse: true}
 	}
@@ -62,15 +61,8 @@ func (s *server) planChange(ctx context.Context, r planRequest) (api.ApplyPlan, 
 
 // awaitApplied waits until this node's own state has a change, so that the operator's next command
 // sees it. A node whose disk is slow answers all the same.
-func (s *server) awaitApplied(ctx context.Context, r cluster.ChangeServices) {
+func (s *Server) awaitApplied(ctx context.Context, r cluster.ChangeServices) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	protocol.Await(ctx, s.cfg.Timing.Gather, func() bool { return services.Applied(s.store.State(), r) })
-}
-
-// all are the services that the file can define in the cluster.
-func (s Settings) all() []cluster.Definition { return slices.Concat(s.Services, s.Initial) }
-
-func (s Settings) file() services.File {
-	return services.File{Services: s.Services, Initial: s.Initial}
+	protocol.Await(ctx, s.Timing.Gather, func() bool { return services.Applied(s.Store.State(), r) })
 }

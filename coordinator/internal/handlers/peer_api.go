@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -12,95 +12,95 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// peerAPI answers other nodes' agents. They have proved that they know the cluster key.
-func (s *server) peerAPI() http.Handler {
+// PeerAPI answers other nodes' agents. They have proved that they know the cluster key.
+func (s *Server) PeerAPI() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("POST "+protocol.PathRenew, api.Serve(s.leader.Grant))
+	mux.Handle("POST "+protocol.PathRenew, api.Serve(s.Leader.Grant))
 	mux.Handle("POST "+protocol.PathProbe, api.Serve(func(_ context.Context, p protocol.Probe) (protocol.ProbeAnswer, error) {
-		return s.voter.Answer(p)
+		return s.Voter.Answer(p)
 	}))
 	mux.Handle("POST "+protocol.PathDisk, api.Serve(func(ctx context.Context, _ struct{}) (struct{}, error) {
-		return struct{}{}, s.store.TestDisk(ctx)
+		return struct{}{}, s.Store.TestDisk(ctx)
 	}))
 	mux.Handle("POST "+protocol.PathApplied, api.Serve(func(_ context.Context, news protocol.AppliedNews) (struct{}, error) {
-		s.progress.Learn(protocol.ProgressOfAll{news.Node: news.Progress})
+		s.Progress.Learn(protocol.ProgressOfAll{news.Node: news.Progress})
 		return struct{}{}, nil
 	}))
 	mux.Handle("POST "+protocol.PathFlowOwner, api.Serve(func(_ context.Context, r protocol.FlowOwnerRequest) (protocol.FlowOwnerAnswer, error) {
-		mine, err := s.handoff.HasFlows(r.Flows)
-		return protocol.FlowOwnerAnswer{Mine: mine, Uncut: s.handoff.Uncut()}, err
+		mine, err := s.Handoff.HasFlows(r.Flows)
+		return protocol.FlowOwnerAnswer{Mine: mine, Uncut: s.Handoff.Uncut()}, err
 	}))
-	mux.Handle("POST "+protocol.PathFlowList, api.Serve(s.handoff.TakeFlowList))
-	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.handoff.AskAgain))
+	mux.Handle("POST "+protocol.PathFlowList, api.Serve(s.Handoff.TakeFlowList))
+	mux.Handle("POST "+protocol.PathAskAgain, api.Serve(s.Handoff.AskAgain))
 	mux.Handle("POST "+protocol.PathPropose, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathPropose2, api.ServeChange(s.tooOldToLead, s.propose))
 	mux.Handle("POST "+protocol.PathProposeFenced, api.ServeChange(s.tooOldToLead, s.proposeFenced))
 	mux.Handle("POST "+protocol.PathForget, api.ServeChange(s.tooOldToLead, func(ctx context.Context, r protocol.ForgetRequest) (struct{}, error) {
-		return struct{}{}, s.leader.Forget(ctx, r.Node)
+		return struct{}{}, s.Leader.Forget(ctx, r.Node)
 	}))
 	mux.Handle("POST "+protocol.PathStatus, api.Serve(func(ctx context.Context, r protocol.StatusRequest) (api.Status, error) {
-		if !s.store.Leadership().Self {
+		if !s.Store.Leadership().Self {
 			return api.Status{}, protocol.ErrNotLeader
 		}
 		return s.reporterFor(r.NoFlows).LeaderStatus(ctx), nil
 	}))
-	mux.Handle("POST "+pathSummary, api.Serve(s.summary()))
+	mux.Handle("POST "+PathSummary, api.Serve(s.Summary()))
 	mux.Handle("POST "+protocol.PathFlows, api.Serve(func(context.Context, struct{}) (protocol.FlowsAnswer, error) {
-		return s.Flows()
+		return s.Reporter.Node.Flows()
 	}))
-	mux.Handle("POST "+protocol.PathTraffic, api.Serve(s.traffic.Exchange))
+	mux.Handle("POST "+protocol.PathTraffic, api.Serve(s.Traffic.Exchange))
 	mux.Handle("POST "+protocol.PathLoad, api.Serve(func(context.Context, struct{}) (protocol.LoadAnswer, error) {
 		return s.Load()
 	}))
-	mux.Handle("POST "+protocol.PathExchange, api.Serve(s.check.takePart))
-	mux.Handle("POST "+pathCanRelay, api.Serve(s.canRelay))
+	mux.Handle("POST "+protocol.PathExchange, api.Serve(s.TakePart))
+	mux.Handle("POST "+PathCanRelay, api.Serve(s.CanRelay))
 	mux.Handle("POST "+pathTry, api.Serve(s.try))
 	mux.Handle("POST "+pathSenders, api.Serve(s.senders))
-	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.store.State, s.peers)))
-	if s.segment != nil {
-		mux.Handle("POST "+segment.Path, api.Serve(s.segment.Answer))
+	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.Store.State, s.Peers)))
+	if s.Segment != nil {
+		mux.Handle("POST "+segment.Path, api.Serve(s.Segment.Answer))
 	}
-	if h := s.handshakes; h != nil {
+	if h := s.Handshakes; h != nil {
 		mux.Handle("POST "+handshake.ReportPath, api.Serve(h.Answer))
 		mux.Handle("POST "+handshake.SurveyPath, api.Serve(h.BusyPorts))
 		mux.Handle("POST "+handshake.ClientPath, api.Serve(h.Client))
 		mux.Handle("POST "+handshake.TestPath, api.Serve(h.Connect))
 	}
-	if s.survivor == nil {
+	if s.Survivor == nil {
 		return mux
 	}
-	mux.Handle("POST "+protocol.PathBeacon, api.Serve(s.survivor.Answer))
+	mux.Handle("POST "+protocol.PathBeacon, api.Serve(s.Survivor.Answer))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.survivor.Hear()
+		s.Survivor.Hear()
 		mux.ServeHTTP(w, r)
 	})
 }
 
 // tooOldToLead refuses a request of a newer node, unless another node leads by now.
-func (s *server) tooOldToLead(unknown error) error {
-	if !s.store.Leadership().Self {
+func (s *Server) tooOldToLead(unknown error) error {
+	if !s.Store.Leadership().Self {
 		return protocol.ErrNotLeader
 	}
 	return s.tooOld(unknown)
 }
 
 // propose commits another node's command.
-func (s *server) propose(ctx context.Context, c cluster.Command) (struct{}, error) {
+func (s *Server) propose(ctx context.Context, c cluster.Command) (struct{}, error) {
 	if err := s.readable(c); err != nil {
 		return struct{}{}, err
 	}
-	return s.leader.Propose(ctx, c)
+	return s.Leader.Propose(ctx, c)
 }
 
 // proposeFenced commits a command of another node's operator.
-func (s *server) proposeFenced(ctx context.Context, c protocol.FencedCommand) (protocol.FencedAnswer, error) {
+func (s *Server) proposeFenced(ctx context.Context, c protocol.FencedCommand) (protocol.FencedAnswer, error) {
 	if err := s.readable(c.Command); err != nil {
 		return protocol.FencedAnswer{}, err
 	}
-	return s.leader.ProposeFenced(ctx, c)
+	return s.Leader.ProposeFenced(ctx, c)
 }
 
-func (s *server) readable(c cluster.Command) error {
+func (s *Server) readable(c cluster.Command) error {
 	if c.Version > cluster.CommandFormat {
 		return s.tooOldToLead(fmt.Errorf("it reads format %d, not %d", cluster.CommandFormat, c.Version))
 	}

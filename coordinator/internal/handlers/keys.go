@@ -1,4 +1,4 @@
-package coordinator
+package handlers
 
 import (
 	"context"
@@ -11,35 +11,26 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore"
-	"earshot/raftstore/transport"
 )
-
-// Keys has the cluster key and rotates it. See raftstore.Keys.
-type Keys interface {
-	Current() transport.Key
-	Settled(ctx context.Context) (id string, err error)
-	Rotate(ctx context.Context) (replaces string, err error)
-	Problems() []string
-}
 
 var errNoKeys = errors.New("this agent has no cluster key")
 
 // showKey gives the key to a program on this machine.
-func (s *server) showKey(ctx context.Context, _ struct{}) (api.ClusterKey, error) {
-	if s.cfg.Keys == nil {
+func (s *Server) showKey(ctx context.Context, _ struct{}) (api.ClusterKey, error) {
+	if s.Keys == nil {
 		return api.ClusterKey{}, errNoKeys
 	}
-	key := s.cfg.Keys.Current()
-	s.log.Info("giving the cluster key to a local program", append(caller(ctx), "key_id", key.ID())...)
+	key := s.Keys.Current()
+	s.Log.Info("giving the cluster key to a local program", append(caller(ctx), "key_id", key.ID())...)
 	return api.ClusterKey{ID: key.ID(), Key: key.Text()}, nil
 }
 
 // keyState asks all members for their keys.
-func (s *server) keyState(ctx context.Context, _ struct{}) (api.KeyState, error) {
-	if s.cfg.Keys == nil {
+func (s *Server) keyState(ctx context.Context, _ struct{}) (api.KeyState, error) {
+	if s.Keys == nil {
 		return api.KeyState{}, errNoKeys
 	}
-	id, err := s.cfg.Keys.Settled(ctx)
+	id, err := s.Keys.Settled(ctx)
 	if err != nil {
 		return api.KeyState{Waits: err.Error(), Rotating: errors.Is(err, raftstore.ErrRotating)}, nil
 	}
@@ -47,17 +38,17 @@ func (s *server) keyState(ctx context.Context, _ struct{}) (api.KeyState, error)
 }
 
 // rotateKey begins a rotation.
-func (s *server) rotateKey(ctx context.Context, _ struct{}) (api.Rotation, error) {
-	if s.cfg.Keys == nil {
+func (s *Server) rotateKey(ctx context.Context, _ struct{}) (api.Rotation, error) {
+	if s.Keys == nil {
 		return api.Rotation{}, errNoKeys
 	}
 	if err := errors.Join(stillWanted(ctx), s.changeable()); err != nil {
 		return api.Rotation{}, err
 	}
 	began := time.Now()
-	replaces, err := s.cfg.Keys.Rotate(ctx)
-	for err != nil && time.Since(began) < rotationPatience(err) && protocol.Pause(ctx, s.cfg.Timing.Renew) {
-		replaces, err = s.cfg.Keys.Rotate(ctx)
+	replaces, err := s.Keys.Rotate(ctx)
+	for err != nil && time.Since(began) < rotationPatience(err) && protocol.Pause(ctx, s.Timing.Renew) {
+		replaces, err = s.Keys.Rotate(ctx)
 	}
 	if err == nil {
 		return api.Rotation{Replaces: replaces}, nil

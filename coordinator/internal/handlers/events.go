@@ -1,46 +1,21 @@
-package coordinator
+package handlers
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/http"
-	"path/filepath"
 	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/coordinator/web"
 )
-
-// historyFile is the name of the event history in the data directory.
-const historyFile = "events.jsonl"
 
 // loadTimeout is how long a request for the history waits for the file to be read.
 const loadTimeout = 5 * time.Second
 
-// newHistory returns a history that begins with the start of this agent.
-func newHistory(cfg Config, log *slog.Logger) *event.History {
-	path := ""
-	if cfg.DataDir != "" {
-		path = filepath.Join(cfg.DataDir, historyFile)
-	}
-	h := event.NewHistory(path, log)
-	h.Add(event.Event{Time: time.Now(), Type: event.Start, By: cfg.Node, Node: cfg.Node, Reason: "version " + cfg.Version})
-	return h
-}
-
-// pageEvents is how many events the page gets. It sums up those that concern many services.
-const pageEvents = 1000
-
-// History has the latest events, and the traffic of the last minutes.
-func (s *site) History() web.History {
-	return web.History{Events: s.history.Latest(pageEvents), Charts: s.traffic.Charts()}
-}
-
 // streamHistory writes the recorded events as lines of JSON, and on request the new ones after them.
-func (s *server) streamHistory(w http.ResponseWriter, r *http.Request) {
+func (s *Server) streamHistory(w http.ResponseWriter, r *http.Request) {
 	since, err := time.Parse(time.RFC3339, r.URL.Query().Get("since"))
 	if err != nil {
 		api.WriteError(w, &api.RemoteError{Message: fmt.Sprintf("since: %.40q is not a time in RFC 3339 format", r.URL.Query().Get("since")), Misuse: true})
@@ -48,7 +23,7 @@ func (s *server) streamHistory(w http.ResponseWriter, r *http.Request) {
 	}
 	var listener *event.Listener
 	if r.URL.Query().Get("follow") == "true" { // before the history is read, so that no event is in neither
-		if listener, err = s.events.Listen(); err != nil {
+		if listener, err = s.Events.Listen(); err != nil {
 			api.WriteError(w, err)
 			return
 		}
@@ -56,7 +31,7 @@ func (s *server) streamHistory(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), loadTimeout)
 	defer cancel()
-	past := s.history.Since(ctx, since)
+	past := s.History.Since(ctx, since)
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header()[api.NoteHeader] = past.Notes
 	enc := json.NewEncoder(w)
@@ -72,8 +47,39 @@ func (s *server) streamHistory(w http.ResponseWriter, r *http.Request) {
 		case <-listener.Wake():
 		}
 		for _, e := range listener.Take() {
-			e.By = s.cfg.Node // an event of the type Missed has none
+			e.By = s.Node // an event of the type Missed has none
 			if e.Seq > past.LastSeq && enc.Encode(e) != nil {
+				return
+			}
+		}
+	}
+}
+
+// streamEvents writes each event as a line of JSON until the client is gone.
+func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) {
+	listener, err := s.Events.Listen()
+	if err != nil {
+		api.WriteError(w, err)
+		return
+	}
+	defer listener.Close()
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	out := http.NewResponseController(w)
+	enc := json.NewEncoder(w)
+	for {
+		if out.Flush() != nil { // at once, because the client waits for the headers
+			return
+		}
+		select {
+		case <-r.Context().Done():
+			return
+		case <-listener.Wake():
+		}
+		for _, e := range listener.Take() {
+			if e.By == "" { // it says that events were missed
+				e.By = s.Node
+			}
+			if enc.Encode(e) != nil {
 				return
 			}
 		}

@@ -1,0 +1,48 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// interfacesEvery is the time between two looks for services on further interfaces.
+const interfacesEvery = 2 * time.Second
+
+// hearInterfaces hears beacons and queriers on the services' interfaces until ctx ends. One of two nodes needs
+// them before it has applied any state: it may have to start alone.
+func (n *thisNode) hearInterfaces(ctx context.Context) error {
+	if n.cfg.NetworkTest == nil {
+		return nil
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	heard := map[string]bool{}
+	hear := func(ifname string) {
+		if ifname != "" && !heard[ifname] {
+			heard[ifname] = true
+			g.Go(func() error { return n.cfg.NetworkTest.Run(ctx, []string{ifname}) })
+		}
+	}
+	for _, d := range n.cfg.Services {
+		hear(d.Interface)
+	}
+	for seen := uint64(0); ; {
+		select {
+		case <-ctx.Done():
+			return g.Wait()
+		case <-n.learned:
+			_, addresses := n.survivor.Known()
+			for _, a := range addresses {
+				hear(a.Interface)
+			}
+		case <-time.After(interfacesEvery):
+		}
+		if epoch := n.store.State().Epoch; epoch != seen {
+			seen = epoch
+			for _, s := range n.handoff.Services() {
+				hear(s.Interface)
+			}
+		}
+	}
+}

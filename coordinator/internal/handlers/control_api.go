@@ -1,0 +1,191 @@
+package handlers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
+	"earshot/coordinator/services"
+	"earshot/coordinator/status"
+	"earshot/raftstore/cluster"
+)
+
+// commandTimeout is how long an operator's command waits for a leader.
+const commandTimeout = 5 * time.Second
+
+// ErrNoFile: the agent was started without a config file.
+var ErrNoFile = errors.New("this agent has no config file to read again")
+
+// ControlAPI answers commands on the control socket.
+func (s *Server) ControlAPI() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
+		api.Serve(func(ctx context.Context, _ struct{}) (api.Status, error) {
+			ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+			defer cancel()
+			return s.reporterFor(r.URL.Query().Get("flows") == "false").Status(ctx), nil
+		})(w, r)
+	})
+	mux.HandleFunc("GET /v1/which", func(w http.ResponseWriter, r *http.Request) {
+		q := r.URL.Query()
+		api.Serve(func(ctx context.Context, _ struct{}) (api.Which, error) {
+			return s.which(ctx, q.Get("service"), q.Get("client"), q.Get("port"))
+		})(w, r)
+	})
+	mux.HandleFunc("GET /v1/events", s.streamEvents)
+	mux.HandleFunc("GET /v1/history", s.streamHistory)
+	mux.Handle("POST /v1/reload", api.ServeChange(s.tooOld, s.Reload))
+	mux.Handle("POST /v1/apply/plan", api.ServeChange(s.tooOld, s.PlanApply))
+	mux.Handle("POST /v1/apply", api.ServeChange(s.tooOld, s.Apply))
+	mux.Handle("GET /v1/services", api.Serve(s.listServices))
+	mux.Handle("POST /v1/services/plan", api.ServeChange(s.tooOld, s.planChange))
+	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.SetOut))
+	mux.Handle("POST /v1/senders", api.Serve(s.askSenders))
+	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.Move))
+	mux.Handle("POST /v1/forget", api.ServeChange(s.tooOld, s.Forget))
+	mux.Handle("POST /v1/invite", api.ServeChange(s.tooOld, s.invite))
+	mux.Handle("POST /v1/leave/plan", api.ServeChange(s.tooOld, s.planLeave))
+	mux.Handle("POST /v1/leave", api.ServeChange(s.tooOld, s.leave))
+	mux.Handle("GET /v1/key", api.Serve(s.showKey))
+	mux.Handle("GET /v1/key/state", api.Serve(s.keyState))
+	mux.Handle("POST /v1/key/rotate", api.ServeChange(s.tooOld, s.rotateKey))
+	mux.Handle("POST /v1/examine", api.Serve(s.Examine))
+	return mux
+}
+
+// which says which node answers a client. That may be none, whatever the map says.
+func (s *Server) which(ctx context.Context, service, client, port string) (api.Which, error) {
+	w, err := status.Which(s.Reporter.Store.State(), service, client, port)
+	if err != nil {
+		return w, err
+	}
+	if granted, _, _ := s.Reporter.Node.LeaseStatus(time.Now()); granted { // scripts ask for many clients, and a status counts all flows
+		return status.Judged(w, s.Reporter.Local()), nil
+	}
+	return status.Judged(w, s.Reporter.Status(ctx)), nil
+}
+
+// tooOld refuses a request of a newer version on the control socket. That happens between the
+// installation of a program and the restart of the agent.
+func (s *Server) tooOld(unknown error) error {
+	who := "agent of"
+	if s.Store.Leadership().Self {
+		who = "leader"
+	}
+	return fmt.Errorf("the %s %s %w (%w)", who, s.Node, protocol.ErrOldVersion, unknown)
+}
+
+// execute has the leader commit an operator's command.
+func (s *Server) execute(ctx context.Context, cmd cluster.Command) error {
+	if err := errors.Join(stillWanted(ctx), s.changeable(), checkNames(cmd)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	return s.Client.ExecuteInOrder(ctx, cmd)
+}
+
+// changeable refuses an operator's command while this node answers for all: only the silent node can
+// change the cluster's log.
+func (s *Server) changeable() error {
+	silent, _ := s.Reporter.Node.Survives()
+	if silent == "" {
+		return nil
+	}
+	return &api.RemoteError{
+		Message: fmt.Sprintf("%s has the only vote and is unreachable: %s serves all clients, and nothing can be changed until %s is back", silent, s.Node, silent),
+		Hint:    fmt.Sprintf("start %s again; if it never comes back, see `earshot recover`", silent),
+	}
+}
+
+// longestName is longer than any name of a node or a service.
+const longestName = 255
+
+// checkNames refuses names that nothing can have. The leader would refuse them too, but only after the
+// command has gone into the log of every node.
+func checkNames(cmd cluster.Command) error {
+	var node, service string
+	if cmd.SetOut != nil {
+		node = cmd.SetOut.Node
+	}
+	if cmd.Pin != nil {
+		node, service = cmd.Pin.Node, cmd.Pin.Service
+	}
+	switch {
+	case len(node) > longestName:
+		return fmt.Errorf("%w %.20q…: the name is too long", cluster.ErrUnknownNode, node)
+	case len(service) > longestName:
+		return fmt.Errorf("%w %.20q…: the name is too long", cluster.ErrUnknownService, service)
+	}
+	return nil
+}
+
+// SetOut takes a node out or brings it in.
+func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]string, error) {
+	if r.Node == "" {
+		r.Node = s.Node
+	}
+	err := s.execute(ctx, cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: r.Out, DropFlows: r.Cut}})
+	return map[string]string{"node": r.Node}, err
+}
+
+// Move pins buckets to a node.
+func (s *Server) Move(ctx context.Context, r api.MoveRequest) (struct{}, error) {
+	return struct{}{}, s.execute(ctx, cluster.Command{Pin: &cluster.Pin{Service: r.Service, Buckets: r.Buckets, Node: r.Node}})
+}
+
+// Forget takes a failed node out of the cluster for good.
+func (s *Server) Forget(ctx context.Context, r api.ForgetRequest) (struct{}, error) {
+	if err := errors.Join(stillWanted(ctx), s.changeable()); err != nil {
+		return struct{}{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	return struct{}{}, s.Client.Forget(ctx, r.Node)
+}
+
+// invite gives out a code for another machine.
+func (s *Server) invite(_ context.Context, r api.InviteRequest) (api.Invitation, error) {
+	if s.Inviter == nil {
+		return api.Invitation{}, errors.New("this agent cannot invite machines")
+	}
+	if err := s.changeable(); err != nil { // the machine would wait for the missing voter
+		return api.Invitation{}, err
+	}
+	return s.Inviter.Invite(r)
+}
+
+// Reload reads the config file again.
+func (s *Server) Reload(context.Context, struct{}) (api.Reloaded, error) {
+	changes, err := s.ReloadFile()
+	if err != nil {
+		err = &api.RemoteError{Message: err.Error(), Hint: "nothing was changed; fix the file and run it again", Misuse: !errors.Is(err, ErrNoFile)}
+	}
+	return changes, err
+}
+
+// PlanApply says what `earshot apply` would change. It reads the config file again first.
+func (s *Server) PlanApply(ctx context.Context, r api.ApplyRequest) (api.ApplyPlan, error) {
+	if s.Witness {
+		return api.ApplyPlan{}, protocol.ErrWitnessApplies
+	}
+	if _, err := s.Reload(ctx, struct{}{}); err != nil {
+		return api.ApplyPlan{}, err
+	}
+	return s.tried(ctx, services.PlanFile(s.Store.State(), s.File(), r.Prune, s.Kernel), nil)
+}
+
+// Apply changes the cluster's services.
+func (s *Server) Apply(ctx context.Context, r cluster.ChangeServices) (struct{}, error) {
+	err := s.execute(ctx, cluster.Command{ChangeServices: &r})
+	if err != nil && !services.Applied(s.Store.State(), r) { // the answer to an earlier try may have been lost
+		return struct{}{}, err
+	}
+	s.Log.Info("services changed", "changes", r.String())
+	s.awaitApplied(ctx, r)
+	return struct{}{}, nil
+}

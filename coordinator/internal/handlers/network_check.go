@@ -1,0 +1,147 @@
+package handlers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/netcheck"
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+const (
+	// testWindow is how long all nodes send and listen. The request takes much less to reach them.
+	testWindow = 1200 * time.Millisecond
+	// probeTimeout is how long a node may take beyond that, to check itself.
+	probeTimeout = 8 * time.Second
+	// handshakesTimeout is how long it makes test handshakes.
+	handshakesTimeout = 5 * time.Second
+	// TestsAtOnce is how many tests a node takes part in at the same time.
+	TestsAtOnce = 4
+)
+
+// TestRequest asks a node to take part in a test.
+type TestRequest struct {
+	Nonce  uint64        `json:"nonce"`
+	Window time.Duration `json:"window"`
+}
+
+var (
+	ErrBusy    = errors.New("too many network checks are running on this node")
+	ErrWitness = errors.New("a witness takes part in no network test")
+)
+
+// Examine has all living nodes send test frames to the cluster MACs, and listen for each other's,
+// at the same time.
+func (s *Server) Examine(ctx context.Context, _ struct{}) (api.Examination, error) {
+	ctx, cancel := context.WithTimeout(ctx, testWindow+probeTimeout)
+	defer cancel()
+	request := TestRequest{Nonce: rand.Uint64(), Window: testWindow}
+	st := s.Store.State()
+	names := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return st.Nodes[name].Witness || st.Nodes[name].Failed })
+	e := api.Examination{Node: s.Node}
+	for _, reply := range protocol.AskAll(ctx, names, func(name string) (r netcheck.Report, err error) {
+		if name == s.Node {
+			return s.TakePart(ctx, request)
+		}
+		err = s.Peers.Call(ctx, st.Nodes[name].Listen, protocol.PathExchange, request, &r)
+		return r, err
+	}) {
+		report := reply.Answer
+		report.Node = reply.Node
+		if reply.Err != nil {
+			report.Error = reply.Err.Error()
+		}
+		e.Reports = append(e.Reports, report)
+	}
+	return e, nil
+}
+
+// TakePart is this node's part in a test.
+func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, error) {
+	if s.NetworkTest == nil {
+		return netcheck.Report{}, ErrWitness
+	}
+	defer s.tests.Add(-1)
+	if s.tests.Add(1) > TestsAtOnce {
+		return netcheck.Report{}, ErrBusy
+	}
+	s.Resources.Look() // the command reads the status afterwards
+	report := netcheck.Report{Node: s.Node}
+	if r.Window <= 0 {
+		return report, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}
+	}
+	var links sync.WaitGroup
+	links.Go(func() { report.Links = s.tryLinks(ctx) })
+	if s.Handshakes != nil {
+		limited, cancel := context.WithTimeout(ctx, handshakesTimeout)
+		defer cancel()
+		links.Go(func() { report.Handshakes = s.Handshakes.TestAll(limited) })
+	}
+	services := s.Handoff.Services()
+	report.Problems = s.Reporter.Node.Report().Problems
+	shared := slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return s.Single }) // the others need no flooding and no relay
+	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
+	report.Relayed = s.relayResults(shared)
+	report.Findings = s.roleFindings()
+	links.Wait()
+	for _, f := range s.NetworkTest.Probe(services) {
+		if f.Severity != spec.OK {
+			report.Findings = append(report.Findings, netcheck.FromKernel(f))
+		}
+	}
+	return report, nil
+}
+
+// tryLinks connects to all other nodes, the witnesses and the dead ones, too.
+func (s *Server) tryLinks(ctx context.Context) []netcheck.Link {
+	st := s.Store.State()
+	names := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return name == s.Node })
+	var links []netcheck.Link
+	for _, reply := range protocol.AskAll(ctx, names, func(name string) (struct{}, error) {
+		return struct{}{}, s.Store.Reach(ctx, st.Nodes[name].Listen)
+	}) {
+		n := st.Nodes[reply.Node]
+		l := netcheck.Link{To: n.Name, Address: n.Listen, Failed: n.Failed}
+		if reply.Err != nil {
+			l.Error = reply.Err.Error()
+		}
+		links = append(links, l)
+	}
+	return links
+}
+
+// roleFindings name the services whose check may wait for the server that on_role would start.
+func (s *Server) roleFindings() (all []netcheck.Finding) {
+	st := s.Store.State()
+	_, byCheck := s.Ready.NotReady()
+	for _, name := range st.ServiceNames() {
+		if _, fails := byCheck[name]; fails && st.Services[name].OneActive() && st.RejectsFlows(name) && s.Hooks.HasRole() {
+			all = append(all, netcheck.FromKernel(spec.Finding{
+				Service: name, Severity: spec.Warn, What: "no node passes its check, so on_role makes none active",
+				Fix: "use a check that passes on a standby: one of the server that on_role starts never does",
+			}))
+		}
+	}
+	return all
+}
+
+// relayResults has what the running test of the segment knows of each unicast address of the services.
+func (s *Server) relayResults(services []spec.Service) (all []netcheck.RelayResult) {
+	if s.Segment == nil {
+		return nil
+	}
+	known := s.Segment.Relayed()
+	for _, v := range services {
+		if v.Relay.Unicast && !slices.ContainsFunc(all, func(r netcheck.RelayResult) bool { return r.Address == v.Address }) {
+			all = append(all, netcheck.RelayResult{Address: v.Address, Hears: known[v.Address].Hears, Misses: known[v.Address].Misses})
+		}
+	}
+	return all
+}
