@@ -26,6 +26,7 @@ type exchange struct {
 	firstReplies map[string]time.Time // when each node replied first
 	sequences    map[uint32]bool      // of the SYN-ACKs
 	senders      map[string]bool      // nodes that sent any frame
+	ended        bool                 // by a FIN or a reset
 }
 
 // answerLog has the questions of one client and their replies. It is not safe for concurrent use.
@@ -65,6 +66,10 @@ func (l *answerLog) addSent(f frame) {
 		key.id = uint64(f.sequence)
 	case f.proto == Datagram, f.proto == Echo && f.request:
 	default:
+		key.id = 0
+		if key.id = l.current[key]; l.exchanges[key] != nil && f.flags&(flagFIN|flagRST) != 0 {
+			l.exchanges[key].ended = true
+		}
 		return
 	}
 	x := l.exchanges[key]
@@ -104,7 +109,8 @@ func (l *answerLog) addReceived(f frame, node string) {
 		return
 	}
 	x.senders[node] = true
-	if synAck && !tickle {
+	// A successor does not know who has accepted a SYN that it released. It may tickle what has ended meanwhile.
+	if x.ended = x.ended || f.flags&(flagFIN|flagRST) != 0; synAck && !(tickle && x.ended) {
 		x.sequences[f.sequence] = true
 	}
 	if f.proto != TCP || synAck || f.flags&flagRST != 0 && len(x.replies) == 0 && !l.refusing[node] {

@@ -44,7 +44,7 @@ func b2u(b bool) uint64 {
 
 // Second answers are told from repetitions that only look like one.
 func TestSecondAnswers(t *testing.T) {
-	const synAck, flagFIN = flagSYN | flagACK, 1
+	const synAck = flagSYN | flagACK
 	udp := asks(Datagram, 0, 1)
 	syn, taken, fin := asks(TCP, flagSYN, 1), answers("n1", TCP, synAck, 7), asks(TCP, flagFIN|flagACK, 2)
 	tickle := func(node string) frame {
@@ -81,6 +81,7 @@ func TestSecondAnswers(t *testing.T) {
 
 		"tickle of a living node's connection": {TCP, []frame{syn, taken, tickle("n2")}, 1, 0, 1, 0},
 		"tickle of an own connection":          {TCP, []frame{syn, taken, tickle("n1")}, 1, 0, 1, 0},
+		"tickle of an own closed connection":   {TCP, []frame{syn, taken, fin, tickle("n1")}, 1, 0, 0, 0},
 		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2")}, 1, 0, 1, 0},
 		"a closed connection is taken again":   {TCP, []frame{syn, taken, fin, answers("n1", TCP, synAck, 9)}, 1, 0, 1, 0},
 	} {

@@ -22,6 +22,7 @@ const (
 )
 
 const (
+	flagFIN = 0x01
 	flagSYN = 1 << 1
 	flagRST = 1 << 2
 	flagACK = 1 << 4
