@@ -8,6 +8,7 @@ import (
 	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -33,7 +34,7 @@ func (c *Coordinator) Retire(ctx context.Context) {
 // nodes. The kernel keeps the open ones under a restart lease, in case the agent is started again. Run must
 // be running.
 func (c *Coordinator) Stop(ctx context.Context) {
-	c.node.log.Info("stopping: moving this node's buckets to the other nodes", "reason", absence.Stopped)
+	c.node.log.Info("stopping: moving this node's buckets to the other nodes", "reason", cause.StopText)
 	c.node.ready.Stop()
 	if c.node.cfg.Timing.RestartLease == 0 {
 		c.drain(ctx)

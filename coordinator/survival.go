@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/survivor"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -105,8 +106,8 @@ func (n *thisNode) blocksOtherNode() bool {
 
 // failsAny reports whether a node cannot serve a service that it is meant to serve.
 func failsAny(n cluster.Node) bool {
-	for _, why := range n.NotReady {
-		if why != cluster.NotInNodes {
+	for service := range n.NotReady {
+		if n.Cause(service) != cause.NotInNodes {
 			return true
 		}
 	}

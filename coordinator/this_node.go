@@ -172,7 +172,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Node: n.cfg.Node, ServerID: n.store.ServerID(), Process: n.process, Number: number,
 		Version: n.cfg.Version, Lease: n.cfg.Timing.Lease, Progress: n.handoff.Progress(),
 		Problems: warning.Texts(warnings), Tags: warning.Tags(warnings),
-		NotReady: notReady, FallbackReady: fallback, Queue: n.cfg.Load.RunQueue(time.Now()),
+		NotReady: notReady, FallbackReady: fallback, HoldDowns: n.ready.HoldDowns(), Queue: n.cfg.Load.RunQueue(time.Now()),
 		Foreign:  n.foreign.Report(),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},

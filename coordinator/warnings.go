@@ -5,12 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/services"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
-	"earshot/raftstore/cluster"
 )
 
 // warnings say what is wrong with this node. Each renewal of the lease asks, so nothing here may wait or be slow.
@@ -19,7 +18,7 @@ func (n *thisNode) warnings() []warning.Warning {
 	all := n.handoff.Warnings()
 	notReady, byCheck := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		if why := notReady[service]; why != cluster.NotInNodes && !absence.Planned(why) && !active.IsReplica(st, service, byCheck) {
+		if why := notReady[service]; cause.Of(why, false).Row().Fault && !active.IsReplica(st, service, byCheck) {
 			all = append(all, warning.Unfit(service, why))
 		}
 	}

@@ -15,7 +15,8 @@ func (a *app) inCommand() *cobra.Command {
 		Use:   "in [NODE]",
 		Short: "Bring a node back in (default: this one)",
 		Long: `Bring a node back in that was taken out. Without NODE it is this node. It gets its
-share of the clients again. Open flows stay on their nodes.`,
+share of the clients again. Open flows stay on their nodes. It also ends the node's
+probation and hold-downs, so run it after a repair.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
@@ -32,7 +33,7 @@ share of the clients again. Open flows stay on their nodes.`,
 		}
 		for _, service := range s.Services {
 			for _, share := range service.Nodes {
-				if share.Name == node && share.Unfit != "" {
+				if share.Name == node && share.Unfit != "" && share.HeldUntil == "" { // a wait has just been ended
 					fmt.Fprintf(a.stdout, "note: %s gets no clients of %s yet: %s\n", node, service.Name, share.Unfit)
 				}
 			}

@@ -123,15 +123,15 @@ func (d *derivation) nodes() {
 		}
 		d.addTurn(was.Failed, is.Failed, gone, Event{Type: Back, Node: name})
 		d.addTurn(was.Out, is.Out, Event{Type: Out, Node: name}, Event{Type: In, Node: name})
-		d.readiness(name, was.NotReady, is.NotReady)
+		d.readiness(name, was, is)
 	}
 }
 
-func (d *derivation) readiness(node string, was, is map[string]string) {
-	for _, service := range allKeys(was, is) {
-		before, wasNotReady := was[service]
-		reason, notReady := is[service]
-		wasNotReady, notReady = wasNotReady && isFault(before), notReady && isFault(reason)
+func (d *derivation) readiness(node string, was, is cluster.Node) {
+	for _, service := range allKeys(was.NotReady, is.NotReady) {
+		before, wasNotReady := was.NotReady[service]
+		reason, notReady := is.NotReady[service]
+		wasNotReady, notReady = wasNotReady && !was.Cause(service).Row().Defined, notReady && !is.Cause(service).Row().Defined
 		switch {
 		case notReady && (!wasNotReady || reason != before):
 			d.add(Event{Type: Sick, Node: node, Service: service, Reason: reason})
@@ -139,11 +139,6 @@ func (d *derivation) readiness(node string, was, is map[string]string) {
 			d.add(Event{Type: Well, Node: node, Service: service})
 		}
 	}
-}
-
-// isFault is false for the reasons that follow from a service's definition. They must start no hook.
-func isFault(reason string) bool {
-	return reason != cluster.NotInNodes && reason != cluster.AwaitsCheck
 }
 
 // shares lists all losses before all gains, in the order in which they happen.

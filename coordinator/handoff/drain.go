@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -123,11 +123,13 @@ func (d *drainer) follow() {
 // them. The operator says so (earshot out --now), or the service's on_fail, or no packet of the
 // flows reaches this node.
 func (d *drainer) flowsLost(st *cluster.State, service string) bool {
-	self := st.Nodes[d.Node]
-	why, notReady := self.NotReady[service]
-	fails := notReady && why != cluster.NotInNodes && !absence.Planned(why)
-	return self.DropFlows || fails && st.Services[service].OnFail == cluster.OnFailCut ||
+	return st.Nodes[d.Node].DropFlows || st.Services[service].OnFail == cluster.OnFailCut && d.serverFails(st, service) ||
 		d.Readiness.FlowsLost(service) && !d.mayBeRepaired(service)
+}
+
+// serverFails reports that on_fail decides about the node's flows. The log has one cause, which may hide the check.
+func (s *shared) serverFails(st *cluster.State, service string) bool {
+	return st.Nodes[s.Node].Cause(service).Row().Fault && s.Readiness.FlowsAre(service, cause.OnFail)
 }
 
 // mayBeRepaired reports that the node counts as unreachable, but has released buckets only a moment ago. If its port

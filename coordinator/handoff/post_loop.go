@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -17,10 +18,6 @@ type RoleHook interface {
 	Role(ctx context.Context, service string, active bool) (ok bool)
 	HasRole() bool
 }
-
-// A node whose hook has failed to make it active is not ready for firstBar, and twice as long after each further
-// failure. The leader's probation comes on top, but only while another node can serve.
-const firstBar, mostDoublings = 2 * time.Second, 5
 
 // postKeeper does for the posts what takes time.
 type postKeeper struct {
@@ -178,7 +175,6 @@ func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
 			return
 		case <-p.hook:
 		case <-unbar:
-			k.Readiness.SetRoleFailed(service, false)
 			protocol.Signal(k.applier.moved)
 		}
 	}
@@ -191,19 +187,15 @@ func (k *postKeeper) noteRun(service string, p *post, told role, ok bool) (bar t
 	if p.told = told; p.role.turn == 0 { // the service has changed to active: all meanwhile
 		p.told = role{}
 	}
+	ps.mu.Unlock()
 	switch {
 	case told.active && ok:
-		p.failures = 0
+		k.Readiness.SetRoleFailed(service, false)
 	case told.active:
-		bar = firstBar << min(p.failures, mostDoublings)
-		p.failures, p.barred = p.failures+1, time.Now().Add(bar)
-	}
-	ps.mu.Unlock()
-	protocol.Signal(p.work)
-	if bar > 0 {
-		k.Readiness.SetRoleFailed(service, true)
+		bar = k.Readiness.HoldDown(service, cause.Role, cause.RoleText, false)
 		protocol.Signal(k.applier.moved)
 	}
+	protocol.Signal(p.work)
 	return bar
 }
 

@@ -3,11 +3,12 @@ package handoff
 import (
 	"slices"
 	"sync"
-	"time"
 
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/protocol"
+	"earshot/coordinator/readiness"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -28,10 +29,8 @@ const (
 type post struct {
 	work, hook chan struct{} // wake the goroutines
 	place
-	role     role
-	told     role      // what the last run of the hook that has ended was told
-	failures int       // of the hook, in a row
-	barred   time.Time // the node is not ready until then (rule R5)
+	role role
+	told role // what the last run of the hook that has ended was told
 }
 
 // place is what the applier knows of a post.
@@ -62,6 +61,7 @@ type posts struct {
 
 // A turn is what the applier goes by.
 type turn struct {
+	ready  *readiness.Node
 	state  *cluster.State
 	node   string
 	opened openBuckets
@@ -90,7 +90,7 @@ func (ps *posts) over(rs spec.Ruleset, t turn) (_ spec.Ruleset, done func()) {
 		}
 		was, wanted := t.firstPlace(s.Name), !s.Own.Empty() && !ps.resigned
 		if p := ps.all[s.Name]; p != nil && !p.gone {
-			was, wanted = p.place, wanted && !time.Now().Before(p.barred)
+			was, wanted = p.place, wanted && !t.ready.Has(s.Name, cause.Role)
 		}
 		now := t.next(was, s.Name, wanted, rs.Claim)
 		if now.stage != serving {
@@ -189,5 +189,5 @@ func (p *post) stopped() bool { return p.stage == idle && !p.role.active && p.to
 // overPosts is posts.over for the applier.
 func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
 	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
-	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased})
+	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased, ready: a.Readiness})
 }

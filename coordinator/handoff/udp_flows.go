@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -105,8 +104,7 @@ func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 		draining.add(name, v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
 			return slices.Contains(slot.FormerOwners, m.Node) && hasReleased(m.Node, own, slot)
 		}))
-		self := st.Nodes[m.Node]
-		if _, checkFails := self.FallbackReady[name]; checkFails && !absence.Planned(self.NotReady[name]) && !st.Eligible(name)[m.Node] {
+		if m.serverFails(st, name) && !st.Eligible(name)[m.Node] {
 			failing.add(name, draining[name])
 		}
 	}

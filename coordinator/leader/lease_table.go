@@ -69,6 +69,7 @@ type nodeLease struct {
 	tags       []warning.Tag
 	notReady   map[string]string
 	fallback   map[string]bool
+	holdDowns  map[string]time.Duration
 	knows      uint64 // the index of the state that these two are about
 	settings   *protocol.NodeSettings
 	macs       map[string]string
@@ -249,6 +250,7 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 	e.lag.hear(now, r, newest, st)
 	if newest {
 		e.version, e.problems, e.tags, e.notReady, e.fallback = r.Version, r.Problems, r.Tags, r.NotReady, r.FallbackReady
+		e.holdDowns = r.HoldDowns
 		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
 		e.leaving, e.covered = r.Leaving, r.Covered
 		e.number, e.macs, e.knows = r.Number, r.MACs, r.Knows

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -68,7 +67,7 @@ func served(st *cluster.State, service string) bool {
 func (p *probation) readiness(now time.Time, st *cluster.State, n cluster.Node, notReady map[string]string, fallback map[string]bool, d plan.Damping) (map[string]string, map[string]bool) {
 	waiting := map[string]string{}
 	for service, why := range n.NotReady {
-		if _, still := notReady[service]; !still && !absence.Planned(why) && why != cluster.AwaitsCheck && now.Before(p.serviceEnd(st, n, service, d)) {
+		if _, still := notReady[service]; !still && n.Cause(service).Row().Probation && now.Before(p.serviceEnd(st, n, service, d)) {
 			waiting[service] = why
 		}
 	}

@@ -22,6 +22,8 @@ type NodeReport struct {
 	// Probation has, by service, until when the node gets no buckets of it; "" stands for all
 	// services.
 	Probation map[string]time.Time
+	// HeldDown has the services among these for which the node itself waits, with the time left.
+	HeldDown map[string]time.Duration
 }
 
 func (r *NodeReport) warn(more ...warning.Warning) {
@@ -63,7 +65,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 	for n, e := range t.entries(st) {
 		r := NodeReport{
 			LeaseLeft: max(e.until.Add(-margin).Sub(now), 0), Version: e.version,
-			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{},
+			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{}, HeldDown: e.holdDowns,
 		}
 		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
 			r.warn(e.warnings()...)
@@ -78,6 +80,8 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 			for service := range n.NotReady {
 				if _, still := e.notReady[service]; !still {
 					r.Probation[service] = e.probation.serviceEnd(st, n, service, d)
+				} else if left := e.holdDowns[service]; left > 0 {
+					r.Probation[service] = now.Add(left)
 				}
 			}
 		}

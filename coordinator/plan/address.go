@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -42,10 +43,10 @@ func KeepAddresses(st *cluster.State, c cluster.ChangeServices) cluster.ChangeSe
 // nobody would answer ping at an address that serves clients.
 func NewMains(st *cluster.State) (names []string) {
 	for _, there := range st.Addresses() {
-		if len(there) < 2 || len(st.Eligible(there[0].Name)) > 0 || anyNodeHas(st, there[0], cluster.AwaitsCheck) {
+		if len(there) < 2 || len(st.Eligible(there[0].Name)) > 0 || anyNodeHas(st, there[0], cause.AwaitsCheck) {
 			continue
 		}
-		if i := slices.IndexFunc(there, func(v cluster.Service) bool { return len(st.Eligible(v.Name)) > 0 && anyNodeHas(st, v, "") }); i >= 0 {
+		if i := slices.IndexFunc(there, func(v cluster.Service) bool { return len(st.Eligible(v.Name)) > 0 && anyNodeHas(st, v, cause.None) }); i >= 0 {
 			names = append(names, there[i].Name)
 		}
 	}
@@ -53,10 +54,10 @@ func NewMains(st *cluster.State) (names []string) {
 	return names
 }
 
-// anyNodeHas reports whether a node that takes part has the given reason not to serve a service; "" for none.
-func anyNodeHas(st *cluster.State, v cluster.Service, reason string) bool {
+// anyNodeHas reports whether a node that takes part has the given cause not to serve a service.
+func anyNodeHas(st *cluster.State, v cluster.Service, c cause.Cause) bool {
 	for _, n := range st.Nodes {
-		if n.In() && n.NotReady[v.Name] == reason {
+		if n.In() && n.Cause(v.Name) == c {
 			return true
 		}
 	}

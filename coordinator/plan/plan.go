@@ -16,7 +16,6 @@ import (
 	"cmp"
 	"slices"
 
-	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
@@ -48,7 +47,7 @@ func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []
 // evensOut reports whether even shares help a service's clients. They do while all nodes fail their checks, too:
 // else the last one to fail would carry the load that was too much for all (rule P36).
 func evensOut(st *cluster.State, service string, takers []string) bool {
-	leaves := func(node string) bool { return absence.Planned(st.Nodes[node].NotReady[service]) }
+	leaves := func(node string) bool { return st.Nodes[node].Cause(service).Row().Planned }
 	return !st.RejectsFlows(service) && !slices.ContainsFunc(takers, leaves)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -71,6 +72,8 @@ type Renewal struct {
 	// FallbackReady has the services among these that the node checks for a fallback. True: it can
 	// answer in need, if no node can serve the service.
 	FallbackReady map[string]bool `json:"spare,omitempty"`
+	// HoldDowns has, by service, the time until the node tries again.
+	HoldDowns map[string]time.Duration `json:"hold_downs,omitempty"`
 	// Knows is the index of a state whose services NotReady covers; 0 from an older version.
 	Knows uint64 `json:"knows,omitempty"`
 	// Settings is nil from an older version.
@@ -243,7 +246,7 @@ type LoadAnswer struct {
 
 // Shutdown is the reason for which a node cannot serve while its machine shuts down. It is over
 // when the node is heard again.
-const Shutdown = "its machine is shutting down"
+const Shutdown = cause.ShutdownText
 
 // NodeSettings are the settings of a node's own config that the plan goes by.
 type NodeSettings struct {

@@ -7,11 +7,9 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/origin"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
-
-// onlyInFiles is why a node cannot serve a service whose health check it does not have.
-const onlyInFiles = "its health check is not stored in the cluster (a program, a file, a password or one node's address): add the service to this node's config"
 
 // clusterChecks runs the health checks that the cluster stores, for the services that this node's
 // config file does not have.
@@ -89,7 +87,7 @@ func (c *clusterChecks) follow(st *cluster.State) {
 			c.barred[name] = cluster.NotInNodes
 		case from == origin.File:
 		case from == origin.Nowhere:
-			c.barred[name] = onlyInFiles
+			c.barred[name] = cause.LocalCheckText
 		default:
 			check, why := c.runnable(st, v.Checks)
 			if why != "" {
@@ -126,7 +124,7 @@ func (c *clusterChecks) runnable(st *cluster.State, stored []cluster.Check) ([]h
 	for i, s := range specs {
 		specs[i] = s.On(st.Nodes[c.node].Address())
 		if s.WhyLocal() != "" || len(specs[i].Problems()) > 0 {
-			return nil, "this agent cannot run the health check that the cluster stores: see `earshot service list`"
+			return nil, cause.OddCheckText
 		}
 	}
 	return specs, ""

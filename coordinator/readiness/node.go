@@ -65,17 +65,11 @@ type Node struct {
 	weight weight
 	stored *clusterChecks
 
-	mu          sync.Mutex
-	linkDown    map[string]string // why, by service; these six maps are never written to
-	cutOff      map[string]string // by the segment test
-	unreachable map[string]string // both together
-	noRoute     map[string]string
-	handshakes  map[string]string
-	roleFailed  map[string]string
-	since       map[string]time.Time // the service is unreachable
-	leaving     string               // why this node is to get no new flows any more; empty while it stays
-	flowsLost   bool
-	told        time.Time // when the last change was
+	mu        sync.Mutex
+	found     map[string]*conditions // by service
+	leaving   string                 // why this node is to get no new flows any more; empty while it stays
+	flowsLost bool
+	told      time.Time // when the last change was
 	// started: it is known whether the kernel was answering clients when this process, or its
 	// newest health checks, began. That is answering.
 	started, answering bool
@@ -83,7 +77,7 @@ type Node struct {
 
 // New returns the readiness of this node. Nothing runs before Run.
 func New(c Config) *Node {
-	n := &Node{cfg: c, stored: newClusterChecks(c)}
+	n := &Node{cfg: c, stored: newClusterChecks(c), found: map[string]*conditions{}}
 	n.weight = weight{store: c.Store, lease: c.Lease, log: c.Log, wake: make(chan struct{}, 1)}
 	n.weight.follow(c.Weight)
 	return n

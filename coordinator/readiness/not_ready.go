@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/health"
-	"earshot/coordinator/internal/absence"
-	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -16,9 +15,6 @@ import (
 // no TCP connection anything.
 const flowsLostAfter = 2 * time.Second
 
-// unchecked is why a server is not ready before its first check has passed.
-const unchecked = "its check has not passed yet"
-
 // NotReady says, by service, why this node cannot serve it. fallback has those of these services
 // that the node can still answer for if no node serves them: true if it passes the check for that
 // case.
@@ -26,59 +22,56 @@ const unchecked = "its check has not passed yet"
 // A check that has no result yet changes nothing if the kernel is answering clients: a node whose
 // agent restarts keeps its buckets. Otherwise the check has to pass first.
 func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) {
-	reasons, fallback = n.unfit()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for service, why := range n.handshakes { // last: any other reason is nearer to the cause
-		reasons[service] = cmp.Or(reasons[service], why)
-	}
-	return reasons, fallback
-}
-
-// unfit is NotReady without the watch over handshakes.
-func (n *Node) unfit() (reasons map[string]string, fallback map[string]bool) {
 	// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
 	st, verdicts, fallbacks, barred := n.verdicts()
 	n.mu.Lock()
-	reasons, keeps, leaving := maps.Clone(n.unreachable), !n.started || n.answering, n.leaving
-	noRoute, roleFailed := n.noRoute, n.roleFailed
-	n.mu.Unlock()
-	if reasons == nil {
-		reasons = map[string]string{}
-	}
-	for service, why := range noRoute {
-		reasons[service] = cmp.Or(reasons[service], why)
-	}
-	maps.Copy(reasons, roleFailed)
+	defer n.mu.Unlock()
+	reasons, fallback = map[string]string{}, map[string]bool{}
 	maps.Copy(reasons, barred)
-	if n.cfg.Health == nil && len(verdicts) == 0 && leaving == "" {
-		return reasons, nil
-	}
-	fallback = map[string]bool{}
-	for service, v := range verdicts {
-		why, fails := v.Reason, v.State == health.Failing
-		if v.State == health.Unknown {
-			self := st.Nodes[n.cfg.Node]
-			why, fails = self.NotReady[service]
-			switch {
-			case reasons[service] != "":
-			case why == cluster.AwaitsCheck, absence.Planned(why): // the wait for the first result is no failure
-				reasons[service] = why
-				if passes, known := self.FallbackReady[service]; known {
-					fallback[service] = passes
-				}
-			case !keeps:
-				why, fails = unchecked, true
+	addFound := func(before cause.Cause) {
+		for service, all := range n.found {
+			if why := all.first(func(c cause.Cause) bool { return c < before }); why != "" {
+				reasons[service] = cmp.Or(reasons[service], why)
 			}
 		}
-		if _, known := reasons[service]; fails && !known {
-			reasons[service], fallback[service] = why, standsIn(st, service, v, fallbacks)
+	}
+	addFound(cause.Check)
+	self := st.Nodes[n.cfg.Node]
+	for service, v := range verdicts {
+		why, logged := v.Reason, self.Cause(service)
+		switch {
+		case reasons[service] != "", v.State == health.Passing:
+			continue
+		case v.State == health.Failing:
+		case logged == cause.AwaitsCheck, logged.Row().Planned: // the wait for the first result is no failure
+			reasons[service] = self.NotReady[service]
+			if passes, known := self.FallbackReady[service]; known {
+				fallback[service] = passes
+			}
+			continue
+		case n.started && !n.answering:
+			why = cause.UncheckedText
+		case logged == cause.None:
+			continue
+		default:
+			why = self.NotReady[service]
 		}
+		reasons[service], fallback[service] = why, standsIn(st, service, v, fallbacks)
 	}
-	if leaving != "" {
-		markLeaving(st, leaving, reasons, fallback)
+	if n.leaving != "" {
+		markLeaving(st, n.leaving, reasons, fallback)
 	}
+	addFound(cause.None)
 	return reasons, fallback
+}
+
+// FlowsAre reports whether any cause holds that gives the flows of a service this fate.
+func (n *Node) FlowsAre(service string, fate cause.Flows) bool {
+	_, verdicts, _, _ := n.verdicts()
+	gives := func(c cause.Cause) bool { return c.Row().Flows == fate }
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return verdicts[service].State == health.Failing && gives(cause.Check) || n.found[service].first(gives) != ""
 }
 
 // standsIn reports whether a node whose check fails is among the first to serve while all fail. A fallback check
@@ -94,12 +87,12 @@ func standsIn(st *cluster.State, service string, v health.Verdict, fallbacks map
 // node stays a fallback: if all agents stop, none may refuse clients.
 func markLeaving(st *cluster.State, leaving string, reasons map[string]string, fallback map[string]bool) {
 	for service := range st.Services {
-		switch why := reasons[service]; {
-		case why == cluster.NotInNodes:
+		switch other, c := cause.Of(reasons[service], false), cause.Of(leaving, false); {
+		case other == cause.NotInNodes:
 			continue
-		case leaving == protocol.Shutdown:
+		case c == cause.Shutdown:
 			delete(fallback, service)
-		case why == "":
+		case other == cause.None:
 			fallback[service] = true
 		}
 		reasons[service] = leaving
@@ -132,91 +125,6 @@ func (n *Node) SetAnswering(answering bool) {
 	n.started, n.answering = true, answering
 }
 
-// SetUnreachable takes in which services this node's interfaces or rules cannot serve, and why.
-func (n *Node) SetUnreachable(reasons map[string]string) {
-	n.setNetwork(func() { n.linkDown = reasons })
-}
-
-// SetSegment takes in the verdicts of the segment test, as reasons by service. No client reaches a
-// node that is cut off. One without a default route, or that only some nodes cannot relay to, keeps its flows.
-func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
-	n.setNetwork(func() { n.cutOff, n.noRoute = cutOff, noRoute })
-}
-
-// SetHandshakes takes in the services whose handshakes fail here and complete on other nodes. Their flows drain.
-func (n *Node) SetHandshakes(reasons map[string]string) {
-	n.setNetwork(func() { n.handshakes = reasons })
-}
-
-// cannotStart is why a node is not ready after its hook could not make it active.
-const cannotStart = "its hook on_role failed to make it active"
-
-// SetRoleFailed takes in whether the node waits because of that (rule R5).
-func (n *Node) SetRoleFailed(service string, failed bool) {
-	n.mu.Lock()
-	next := merged(n.roleFailed, map[string]string{service: cannotStart})
-	if !failed {
-		delete(next, service)
-	}
-	n.roleFailed = next
-	n.mu.Unlock()
-	n.changed(time.Now())
-}
-
-// LinkDown reports that SetUnreachable has named the service.
-func (n *Node) LinkDown(service string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.linkDown[service] != ""
-}
-
-// cutOffFor is how long a node has been cut off at least when the segment test finds it.
-const cutOffFor = 1500 * time.Millisecond
-
-// merged has the reasons of all maps, and those of the last where several have one.
-func merged(each ...map[string]string) map[string]string {
-	all := map[string]string{}
-	for _, reasons := range each {
-		maps.Copy(all, reasons)
-	}
-	return all
-}
-
-// setNetwork changes the facts about the network under the lock, and tells of what is new.
-func (n *Node) setNetwork(change func()) {
-	now := time.Now()
-	n.mu.Lock()
-	before := merged(n.handshakes, n.noRoute, n.unreachable)
-	change()
-	n.unreachable = merged(n.cutOff, n.linkDown)
-	since := map[string]time.Time{}
-	for service := range n.unreachable {
-		switch began, known := n.since[service]; {
-		case known:
-			since[service] = began
-		case n.cutOff[service] != "":
-			since[service] = now.Add(-cutOffFor)
-		default:
-			since[service] = now
-		}
-	}
-	n.since = since
-	reasons := merged(n.handshakes, n.noRoute, n.unreachable)
-	n.mu.Unlock()
-	if maps.Equal(before, reasons) {
-		return
-	}
-	for service := range n.cfg.Store.State().Services {
-		switch was, is := before[service], reasons[service]; {
-		case is != "" && is != was:
-			n.cfg.Log.Warn("cannot serve", "service", service, "reason", is)
-		case is == "" && was != "":
-			n.cfg.Log.Info("can serve again", "service", service)
-		}
-	}
-	n.changed(now)
-}
-
 // changed has the leader told at once. If that was done a moment ago, the next renewal tells it.
 func (n *Node) changed(now time.Time) {
 	n.mu.Lock()
@@ -230,32 +138,17 @@ func (n *Node) changed(now time.Time) {
 	}
 }
 
-// Unreachable reports that no packet of the service's clients can reach this node.
-func (n *Node) Unreachable(service string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.unreachable[service] != ""
-}
-
-// UnreachableSince is when that began, or zero.
-func (n *Node) UnreachableSince(service string) time.Time {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.since[service]
-}
-
 // FlowsLost reports that the node's flows of the service are lost: none of their packets has
 // reached it for some time, or will reach it any more.
 func (n *Node) FlowsLost(service string) bool {
 	grace := n.cfg.Store.State().Services[service].Grace
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	limit := max(grace, flowsLostAfter)
-	if n.cutOff[service] != "" { // the segment test notices a repair late
+	began, limit := n.UnreachableSince(service), max(grace, flowsLostAfter)
+	if n.Has(service, cause.CutOff) { // the segment test notices a repair late
 		limit = grace + flowsLostAfter
 	}
-	began, unreachable := n.since[service]
-	return n.flowsLost || unreachable && time.Since(began) >= limit
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.flowsLost || !began.IsZero() && time.Since(began) >= limit
 }
 
 // GiveUpFlows says that all flows of this node are lost.
@@ -266,10 +159,10 @@ func (n *Node) GiveUpFlows() {
 }
 
 // Retire says that this node serves nothing from now on, because its machine shuts down.
-func (n *Node) Retire() { n.leave(protocol.Shutdown) }
+func (n *Node) Retire() { n.leave(cause.ShutdownText) }
 
 // Stop says that this node is to get no new flows, because its agent is stopped.
-func (n *Node) Stop() { n.leave(absence.Stopped) }
+func (n *Node) Stop() { n.leave(cause.StopText) }
 
 func (n *Node) leave(why string) {
 	n.mu.Lock()

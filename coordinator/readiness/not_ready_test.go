@@ -2,11 +2,13 @@ package readiness
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
+	"earshot/internal/cause"
 )
 
 // verdict is a health check that has one verdict about the service web. asked is called with each
@@ -33,7 +35,7 @@ type renewals int
 func (r *renewals) RenewNow() { *r++ }
 
 func newNode(t *testing.T) *Node {
-	return New(Config{Node: "a", Store: coordtest.NewStore(coordtest.NewHistory(t)), Lease: new(renewals), Pace: 50 * time.Millisecond})
+	return New(Config{Node: "a", Store: coordtest.NewStore(coordtest.NewHistory(t)), Lease: new(renewals), Pace: 50 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
 }
 
 // A reload replaces the health checks while a renewal is written. The new ones have no verdict yet,
@@ -70,8 +72,40 @@ func TestAnUnreachableNodeIsNoFallback(t *testing.T) {
 	if _, fallback := n.NotReady(); !fallback["web"] {
 		t.Errorf("passes the lighter check: %v", fallback)
 	}
-	n.unreachable = map[string]string{"web": "no carrier"}
+	n.SetUnreachable(map[string]string{"web": "no carrier"})
 	if reasons, fallback := n.NotReady(); reasons["web"] != "no carrier" || len(fallback) != 0 {
 		t.Errorf("unreachable: %v, %v", reasons, fallback)
+	}
+}
+
+func TestOnFailCountsOnlyWhileTheCheckFails(t *testing.T) {
+	n := newNode(t)
+	n.SetAnswering(false)
+	n.HoldDown("web", cause.Handshakes, "handshakes on tcp/80 fail", false)
+	n.SetSegment(nil, map[string]string{"web": cause.RouteText})
+	for _, state := range []health.State{health.Unknown, health.Passing, health.Failing} {
+		n.cfg.Health = verdict{Verdict: health.Verdict{State: state, Reason: "refused"}}
+		if reasons, _ := n.NotReady(); reasons["web"] != cause.RouteText || n.FlowsAre("web", cause.OnFail) != (state == health.Failing) {
+			t.Errorf("the check is %v: %v, and on_fail counts: %t", state, reasons, n.FlowsAre("web", cause.OnFail))
+		}
+	}
+}
+
+func TestAnOperatorEndsEveryHoldDownAndNothingElse(t *testing.T) {
+	for c := range cause.None {
+		n, ladder := newNode(t), c.Row().HoldDown
+		if ladder.First == 0 {
+			continue
+		}
+		n.SetUnreachable(map[string]string{"mail": "no carrier"})
+		n.HoldDown("web", c, "it fails", false)
+		n.EndHoldDown("web", c, false)
+		if wait := n.HoldDown("web", c, "it fails", false); wait != ladder.After(1) || len(n.HoldDowns()) != 1 {
+			t.Errorf("%s: a relapse waits %v, and the leader learns %v", c.Row().Code, wait, n.HoldDowns())
+		}
+		n.EndHoldDowns()
+		if reasons, _ := n.NotReady(); len(reasons) != 1 || reasons["mail"] == "" || n.HoldDown("web", c, "it fails", false) != ladder.First {
+			t.Errorf("%s: %v, or the relapses still count", c.Row().Code, reasons)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/origin"
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -28,11 +29,12 @@ const noResult = "its health check gives no result in time"
 // whether the virtual IP is on this node.
 func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (t Trial) {
 	n.mu.Lock()
-	t.Fails = merged(n.handshakes, n.noRoute, n.unreachable)[d.Name]
+	found := n.found[d.Name]
+	t.Fails = found.first(func(c cause.Cause) bool { return c != cause.Role })
 	// One active node needs no flooding and no relay, so that change may be the cure.
 	doubt := ""
 	if was, known := n.cfg.Store.State().Services[d.Name]; t.Fails != "" && known && !was.OneActive() && d.OneActive() {
-		doubt, t.Fails = "with equal peers, "+t.Fails, merged(n.noRoute, n.linkDown)[d.Name]
+		doubt, t.Fails = "with equal peers, "+t.Fails, found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU })
 	}
 	n.mu.Unlock()
 	n.stored.mu.Lock()
@@ -44,7 +46,7 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	case from.Checks == origin.File:
 		t.Fails, t.Unknown = n.awaitVerdict(ctx, d.Name)
 	case from.Checks == origin.Nowhere:
-		t.Fails = onlyInFiles
+		t.Fails = cause.LocalCheckText
 	default:
 		t.Fails, t.Unknown = n.tryStored(ctx, d, hasAddress)
 	}

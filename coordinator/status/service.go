@@ -8,6 +8,7 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/internal/absence"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -49,12 +50,12 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Name: node, Own: own.String(), Inherit: share[handoff.TakenOver].String(), Waiting: share[handoff.TakingOver].String(),
 		Drain: share[handoff.Draining].String(), Pinned: pinned.String(), Unfit: n.NotReady[v.Name], Flows: flows.Active,
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
-		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n),
+		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n), Cause: n.Cause(v.Name).Row().Code,
 	}
 	if counts, asked := f.flows[node]; asked && counts == nil {
 		s.Uncounted = true
 	}
-	if s.Unfit == cluster.NotInNodes { // that is no fault; Why tells it
+	if n.Cause(v.Name) == cause.NotInNodes { // that is no fault; Why tells it
 		s.Unfit = ""
 	}
 	service := "" // the node as a whole is on probation, or only with this service
@@ -62,7 +63,9 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		service = v.Name
 	}
 	s.HeldUntil, s.HeldMS = f.probation(node, service)
-	if s.Own == "" {
+	if n.In() && service != "" && f.nodes[node].HeldDown[service] > 0 {
+		s.Why = fmt.Sprintf("it cannot serve: %s. After a repair, `earshot in %s` ends this hold-down", n.NotReady[service], node)
+	} else if s.Own == "" {
 		s.Why = whyNone(n, v.Name, s.HeldUntil != "")
 	}
 	return s
@@ -108,7 +111,7 @@ func whyNone(n cluster.Node, service string, onProbation bool) string {
 		return "it has failed"
 	case n.Out:
 		return "it is out"
-	case why == cluster.NotInNodes:
+	case n.Cause(service) == cause.NotInNodes:
 		return why
 	case notReady && onProbation:
 		return fmt.Sprintf("it can serve again after %s of this service (%s)", recentFailures(n.Failures[service]), why)

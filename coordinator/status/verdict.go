@@ -6,6 +6,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 )
 
@@ -35,7 +36,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		}
 	}
 	for _, n := range v.Nodes {
-		if n.Own == "" || !isFault(n.Unfit) {
+		if n.Own == "" || !cause.Of(n.Unfit, false).Row().Fault {
 			continue
 		}
 		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback {

@@ -8,8 +8,8 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -74,7 +74,7 @@ func TestVerdicts(t *testing.T) {
 			v.Checks = []cluster.Check{{Kind: "http"}}
 			h.State.Services["web"] = v
 		}, "none 0-3 [no_ready_node]"},
-		{"all agents are stopped", fail(absence.Stopped, false, "a", "b", "c"), "all  []"},
+		{"all agents are stopped", fail(cause.StopText, false, "a", "b", "c"), "all  []"},
 		{"refused", func(h *coordtest.History, _ *facts) {
 			h.Change("web", func(d *cluster.Definition) { d.Fallback = cluster.FallbackRefuse })
 			failing(h, "refused", false, "a", "b", "c")

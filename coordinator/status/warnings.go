@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/absence"
 	"earshot/coordinator/leader"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -60,8 +59,8 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 	var all []warning.Warning
 	entries, faulty := st.Entries(), map[string]bool{}
 	for _, n := range st.Nodes {
-		for service, why := range n.NotReady {
-			faulty[service] = faulty[service] || isFault(why)
+		for service := range n.NotReady {
+			faulty[service] = faulty[service] || n.Cause(service).Row().Fault
 		}
 	}
 	for _, name := range st.ServiceNames() {
@@ -83,9 +82,9 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 		case lacksEntry(v, entries):
 			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
 		case !faulty[name]: // the usual case
-		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) && !passesFallback(v, n) }):
+		case stuck(st, name, func(n cluster.Node) bool { return n.Cause(name).Row().Fault && !passesFallback(v, n) }):
 			all = append(all, warning.NoReadyNode.Of(name, "service %s: no node can serve it: its clients go to nodes that are not ready", name))
-		case stuck(st, name, func(n cluster.Node) bool { return isFault(n.NotReady[name]) }):
+		case stuck(st, name, func(n cluster.Node) bool { return n.Cause(name).Row().Fault }):
 			all = append(all, warning.FallbackOnly.Of(name, "service %s: no node passes its check: its clients go to those that still respond", name))
 		}
 	}
@@ -133,11 +132,6 @@ func stuck(st *cluster.State, service string, bad func(cluster.Node) bool) bool 
 		n, known := st.Nodes[slot.Owner]
 		return known && !n.Failed && !bad(n)
 	})
-}
-
-// isFault reports whether a reason why a node gets no buckets would fail the clients of those that it has.
-func isFault(why string) bool {
-	return why != "" && why != cluster.NotInNodes && !absence.Planned(why)
 }
 
 // passesFallback reports whether a node that is not ready passes a fallback check, or may. The state ranks a

@@ -4,16 +4,24 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+
+	"earshot/internal/cause"
 )
 
 // Two reasons in Node.NotReady follow from a service's definition. They are entered together with
 // the definition, so no plan can give a node buckets before the node has seen it.
 const (
 	// NotInNodes: the service names its nodes, and this is none of them.
-	NotInNodes = "it is not among the service's nodes"
+	NotInNodes = cause.NotInNodesText
 	// AwaitsCheck: the node has no result of the service's health check yet.
-	AwaitsCheck = "waiting for the first health check"
+	AwaitsCheck = cause.AwaitsCheckText
 )
+
+// Cause is why the node cannot serve a service.
+func (n Node) Cause(service string) cause.Cause {
+	_, checked := n.FallbackReady[service]
+	return cause.Of(n.NotReady[service], checked)
+}
 
 // Allows reports whether the definition lets a node serve the service.
 func (d Definition) Allows(node string) bool {
@@ -41,7 +49,7 @@ func (n Node) admitted(d Definition, fresh bool) Node {
 		return n.withReason(d.Name, NotInNodes)
 	case fresh && d.Checked():
 		return n.withReason(d.Name, AwaitsCheck)
-	case n.NotReady[d.Name] == NotInNodes:
+	case n.Cause(d.Name) == cause.NotInNodes:
 		return n.withReason(d.Name, "")
 	}
 	return n
@@ -86,7 +94,7 @@ func (s *State) Readiness(report SetReadiness, index uint64) SetReadiness {
 				maps.Copy(fallback, n.FallbackReady)
 				n.FallbackReady = fallback
 			}
-		case n.NotReady[name] == NotInNodes:
+		case n.Cause(name) == cause.NotInNodes:
 			n = n.withReason(name, "")
 		}
 	}
@@ -96,7 +104,7 @@ func (s *State) Readiness(report SetReadiness, index uint64) SetReadiness {
 // awaitsCheck reports whether a node that takes part has no result of the service's check yet.
 func (s *State) awaitsCheck(service string) bool {
 	for _, n := range s.Nodes {
-		if n.In() && n.NotReady[service] == AwaitsCheck {
+		if n.In() && n.Cause(service) == cause.AwaitsCheck {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"earshot/coordinator/api"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -87,7 +88,7 @@ func (r *statusText) standbyNotes(shares []share) (lines []string) {
 	for _, s := range shares {
 		for _, line := range r.withoutBuckets([]share{s}) {
 			head, why, _ := strings.Cut(line, ": ")
-			if s.Unfit == "" && s.HeldUntil == "" && s.Why != cluster.NotInNodes { // it can, if no other one does
+			if s.Unfit == "" && s.HeldUntil == "" && cause.Of(s.Why, false) != cause.NotInNodes { // it can, if no other one does
 				head = s.Name + " is not preferred"
 			}
 			if why = strings.TrimPrefix(why, "it cannot serve: "); why != "" {

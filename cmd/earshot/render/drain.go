@@ -13,7 +13,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
-	"earshot/raftstore/cluster"
+	"earshot/internal/cause"
 )
 
 const (
@@ -236,7 +236,7 @@ func describeShare(n api.ShareStatus) string {
 // successors are the shares of the other nodes that are in, and among the service's nodes.
 func successors(s api.Status, service api.ServiceStatus, node string) []api.ShareStatus {
 	return slices.DeleteFunc(slices.Clone(service.Nodes), func(share api.ShareStatus) bool {
-		return share.Name == node || share.Why == cluster.NotInNodes || !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool {
+		return share.Name == node || cause.Of(share.Why, false) == cause.NotInNodes || !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool {
 			return n.Name == share.Name && n.State == api.StateIn && n.Role != api.RoleWitness
 		})
 	})

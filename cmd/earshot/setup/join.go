@@ -22,6 +22,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
@@ -318,7 +319,7 @@ func (m Machine) sayWhatIsMissing(s api.Status) {
 		for _, n := range v.Nodes {
 			switch {
 			case n.Name != m.Node || n.Unfit == "":
-			case n.Unfit == cluster.AwaitsCheck: // nothing is wrong, so there is nothing to warn of
+			case cause.Of(n.Unfit, false) == cause.AwaitsCheck: // nothing is wrong, so there is nothing to warn of
 				m.say("service", "%s: %s", v.Name, n.Unfit)
 			case v.ActiveNode != "": // as a replica
 				m.say("service", "%s: %s is active, and this node cannot be yet: %s", v.Name, v.ActiveNode, n.Unfit)

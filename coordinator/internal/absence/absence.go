@@ -9,21 +9,13 @@ import (
 	"maps"
 	"slices"
 
-	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
 
-// Stopped is the reason of a node whose agent was stopped while its machine runs on. The agent may be back
-// within the restart lease, so the node keeps all its flows.
-const Stopped = "its agent was stopped"
-
-// Planned reports whether a reason for which a node cannot serve is that of a planned absence.
-func Planned(why string) bool { return why == protocol.Shutdown || why == Stopped }
-
 // Reason is why the node is away on purpose, or is about to be. It is empty for any other node.
 func Reason(n cluster.Node) string {
-	for _, why := range n.NotReady {
-		if Planned(why) {
+	for service, why := range n.NotReady {
+		if n.Cause(service).Row().Planned {
 			return why
 		}
 	}
@@ -49,7 +41,7 @@ func Pardon(n cluster.Node, term uint64) (c cluster.EndProbation, needed bool) {
 // End returns the command that ends the node's planned absence. Its other reasons stay.
 func End(n cluster.Node) cluster.SetReadiness {
 	c := cluster.SetReadiness{Node: n.Name, NotReady: maps.Clone(n.NotReady), FallbackReady: maps.Clone(n.FallbackReady)}
-	maps.DeleteFunc(c.NotReady, func(_, why string) bool { return Planned(why) })
-	maps.DeleteFunc(c.FallbackReady, func(service string, _ bool) bool { return Planned(n.NotReady[service]) })
+	maps.DeleteFunc(c.NotReady, func(service, _ string) bool { return n.Cause(service).Row().Planned })
+	maps.DeleteFunc(c.FallbackReady, func(service string, _ bool) bool { return n.Cause(service).Row().Planned })
 	return c
 }

@@ -4,7 +4,7 @@ package active
 import (
 	"slices"
 
-	"earshot/coordinator/internal/absence"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -12,10 +12,10 @@ import (
 // leave goes on until it has a successor.
 func May(st *cluster.State, node, service string) bool {
 	n := st.Nodes[node]
-	why, notReady := n.NotReady[service]
+	why := n.Cause(service)
 	passes, checked := n.FallbackReady[service]
-	leaves := why == cluster.NotInNodes || absence.Planned(why) && (passes || !checked)
-	return n.Name != "" && !n.Failed && (!notReady || leaves) && !st.RejectsFlows(service)
+	leaves := why == cause.NotInNodes || why.Row().Planned && (passes || !checked)
+	return n.Name != "" && !n.Failed && (why == cause.None || leaves) && !st.RejectsFlows(service)
 }
 
 // Node is the active node. It is empty during a move, while no node can serve, and for any other kind of service.

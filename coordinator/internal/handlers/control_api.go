@@ -130,6 +130,17 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 		r.Node = s.Node
 	}
 	err := s.execute(ctx, cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: r.Out, DropFlows: r.Cut}})
+	switch n := s.Store.State().Nodes[r.Node]; {
+	case err != nil, r.Out:
+	case r.Node == s.Node:
+		s.Ready.EndHoldDowns()
+	case !n.Failed && len(n.NotReady) > 0:
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if err := s.Peers.Call(ctx, n.Listen, pathEndHoldDowns, struct{}{}, &struct{}{}); err != nil { // the node is in all the same
+			s.Log.Warn("cannot end the hold-downs of a node: a restart of its agent does", "node", r.Node, "error", err)
+		}
+	}
 	return map[string]string{"node": r.Node}, err
 }
 

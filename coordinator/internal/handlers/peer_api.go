@@ -12,6 +12,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
+const pathEndHoldDowns = "/v1/end-hold-downs"
+
 // PeerAPI answers other nodes' agents. They have proved that they know the cluster key.
 func (s *Server) PeerAPI() http.Handler {
 	mux := http.NewServeMux()
@@ -54,6 +56,10 @@ func (s *Server) PeerAPI() http.Handler {
 	}))
 	mux.Handle("POST "+protocol.PathExchange, api.Serve(s.TakePart))
 	mux.Handle("POST "+PathCanRelay, api.Serve(s.CanRelay))
+	mux.Handle("POST "+pathEndHoldDowns, api.Serve(func(context.Context, struct{}) (struct{}, error) {
+		s.Ready.EndHoldDowns()
+		return struct{}{}, nil
+	}))
 	mux.Handle("POST "+pathTry, api.Serve(s.try))
 	mux.Handle("POST "+pathSenders, api.Serve(s.senders))
 	mux.Handle("POST "+segment.ViaPath, api.Serve(segment.Via(s.Store.State, s.Peers)))

@@ -338,7 +338,7 @@ func (m *Meter) aboutServers(t *metrics.Text, st *cluster.State) {
 	notReady, byCheck := m.Readiness.NotReady()
 	t.Gauge("serving", "1 while the node can serve the service.")
 	for _, name := range names {
-		if notReady[name] != cluster.NotInNodes && !active.IsReplica(st, name, byCheck) { // an alert would take these for faults
+		if st.Services[name].Allows(m.Node) && !active.IsReplica(st, name, byCheck) { // an alert would take these for faults
 			t.SetBool(notReady[name] == "", "service", name)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/coordinator/netcheck"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 )
 
@@ -107,7 +108,7 @@ func (p *path) settle(v verdict, lost []string) {
 	switch {
 	case v == fine:
 		p.reason = ""
-	case before != fine && (p.reason == "" || (v == routeLost) != (p.reason == noRoute(p.Addr))):
+	case before != fine && (p.reason == "" || (v == routeLost) != (p.cause() == cause.Route)):
 		p.reason = p.describe(v, lost)
 	}
 }
@@ -139,15 +140,14 @@ func (p *path) describe(v verdict, lost []string) string {
 	case mute:
 		return fmt.Sprintf("no other node receives what its interface %s sends", p.Interface) + cure
 	}
-	return noRoute(p.Addr)
+	if p.Addr.Is6() {
+		return cause.Route6Text
+	}
+	return cause.RouteText
 }
 
-func noRoute(a netip.Addr) string {
-	if a.Is6() {
-		return "it has no IPv6 default route, but other nodes have one: see `ip -6 route`"
-	}
-	return "it has no default route, but other nodes have one: see `ip route`"
-}
+// cause is that of the verdict in effect.
+func (p *path) cause() cause.Cause { return cause.Of(p.reason, false) }
 
 // warnings describe the faults of a path for which no node gives up its buckets.
 func (p *path) warnings(self side, others []side) []warning.Warning {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 )
 
@@ -103,7 +104,7 @@ func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 // pathReport describes a path. The caller holds the lock.
 func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
 	r := PathReport{
-		Sending: p.sending(now, m.pace), CutOff: p.reason != "" && p.reason != noRoute(p.Addr),
+		Sending: p.sending(now, m.pace), CutOff: p.reason != "" && p.cause() != cause.Route,
 		Route: p.route == routePresent, Gateway: p.outside.gateway, Clients: p.outside.clients,
 	}
 	for name, h := range p.heard {

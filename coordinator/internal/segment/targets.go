@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -118,7 +119,7 @@ func (m *Monitor) keepPaths(targets []target) {
 		p := before[t.Addr]
 		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast || p.Single() != t.Single() {
 			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]hearing{}}
-			p.hadRoute = m.state.Nodes[m.Node].NotReady[t.services[0]] == noRoute(t.Addr) // before a restart
+			p.hadRoute = m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route // before a restart
 		} else {
 			delete(before, t.Addr)
 		}

@@ -1,0 +1,195 @@
+package readiness
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"earshot/internal/cause"
+)
+
+// conditions are what other parts have found of one service. The health checks keep their verdicts themselves.
+type conditions struct {
+	of          [cause.None]condition
+	unreachable time.Time // since when a cause holds under which flows are lost
+}
+
+type condition struct {
+	text     string    // empty if the cause does not hold
+	until    time.Time // the end of its hold-down; zero without one
+	relapses int
+}
+
+func (c condition) holds() bool {
+	return c.text != "" && (c.until.IsZero() || time.Now().Before(c.until))
+}
+
+// first returns the sentence of the first wanted cause that holds, or "".
+func (all *conditions) first(wanted func(cause.Cause) bool) string {
+	for c := range cause.None {
+		if all != nil && all.of[c].holds() && wanted(c) {
+			return all.of[c].text
+		}
+	}
+	return ""
+}
+
+func anyCause(cause.Cause) bool { return true }
+
+func losesFlows(c cause.Cause) bool { return c.Row().Flows == cause.Lost }
+
+// cutOffFor is how long a node has been cut off at least when the segment test finds it.
+const cutOffFor = 1500 * time.Millisecond
+
+// change edits the conditions of a service, and tells of what is new.
+func (n *Node) change(service string, edit func(*conditions)) {
+	now := time.Now()
+	n.mu.Lock()
+	all := cmp.Or(n.found[service], &conditions{})
+	was := all.first(anyCause)
+	switch edit(all); {
+	case all.first(losesFlows) == "":
+		all.unreachable = time.Time{}
+	case all.unreachable.IsZero() && all.of[cause.CutOff].holds():
+		all.unreachable = now.Add(-cutOffFor)
+	case all.unreachable.IsZero():
+		all.unreachable = now
+	}
+	if n.found[service] = all; *all == (conditions{}) {
+		delete(n.found, service)
+	}
+	is := all.first(anyCause)
+	n.mu.Unlock()
+	switch is {
+	case was:
+		return
+	case "":
+		n.cfg.Log.Info("can serve again", "service", service)
+	default:
+		n.cfg.Log.Warn("cannot serve", "service", service, "reason", is)
+	}
+	n.changed(now)
+}
+
+// changeAll is change for each service that has conditions, or one of the reasons.
+func (n *Node) changeAll(edit func(service string, all *conditions), reasons ...map[string]string) {
+	n.mu.Lock()
+	services := slices.Collect(maps.Keys(n.found))
+	n.mu.Unlock()
+	for _, some := range reasons {
+		services = slices.AppendSeq(services, maps.Keys(some))
+	}
+	slices.Sort(services)
+	for _, service := range slices.Compact(services) {
+		n.change(service, func(all *conditions) { edit(service, all) })
+	}
+}
+
+// SetUnreachable takes in which services this node's interfaces or rules cannot serve, and why.
+func (n *Node) SetUnreachable(reasons map[string]string) {
+	n.changeAll(func(service string, all *conditions) { all.of[cause.Link].text = reasons[service] }, reasons)
+}
+
+// SetSegment takes in the verdicts of the segment test, as reasons by service. No client reaches a
+// node that is cut off. One without a default route, or that only some nodes cannot relay to, keeps its flows.
+func (n *Node) SetSegment(cutOff, noRoute map[string]string) {
+	n.changeAll(func(service string, all *conditions) {
+		c := cause.Of(noRoute[service], false)
+		if c != cause.Relay && c != cause.MTU {
+			c = cause.Route
+		}
+		all.of[cause.Route].text, all.of[cause.Relay].text, all.of[cause.MTU].text = "", "", ""
+		all.of[cause.CutOff].text, all.of[c].text = cutOff[service], noRoute[service]
+	}, cutOff, noRoute)
+}
+
+// SetHandshakes takes in the services whose handshakes fail here and complete on other nodes. Their flows drain.
+func (n *Node) SetHandshakes(reasons map[string]string) {
+	n.changeAll(func(service string, all *conditions) { all.of[cause.Handshakes] = condition{text: reasons[service]} }, reasons)
+}
+
+// SetRoleFailed takes in whether the hook on_role has failed to make the node active (rule R5).
+func (n *Node) SetRoleFailed(service string, failed bool) {
+	n.change(service, func(all *conditions) {
+		if all.of[cause.Role] = (condition{}); failed {
+			all.of[cause.Role].text = cause.RoleText
+		}
+	})
+}
+
+// relapseWithin is how long after a hold-down a failure counts as the same one.
+const relapseWithin = 10 * time.Minute
+
+// HoldDown has a cause hold for the time that it returns. longest is for a caller that will see the repair itself.
+func (n *Node) HoldDown(service string, c cause.Cause, text string, longest bool) (wait time.Duration) {
+	n.change(service, func(all *conditions) {
+		one, ladder := &all.of[c], c.Row().HoldDown
+		if one.relapses++; time.Since(one.until) > relapseWithin {
+			one.relapses = 0
+		}
+		if wait = ladder.After(one.relapses); longest {
+			wait = ladder.Longest
+		}
+		one.text, one.until = text, time.Now().Add(wait)
+	})
+	return wait
+}
+
+// EndHoldDown ends one early. Unless the fault is known to be repaired, the next failure is a relapse.
+func (n *Node) EndHoldDown(service string, c cause.Cause, repaired bool) {
+	n.change(service, func(all *conditions) {
+		if all.of[c].text, all.of[c].until = "", time.Now(); repaired {
+			all.of[c] = condition{}
+		}
+	})
+}
+
+// EndHoldDowns ends all of them, because the operator trusts the node.
+func (n *Node) EndHoldDowns() {
+	n.changeAll(func(_ string, all *conditions) {
+		for c, one := range all.of {
+			if !one.until.IsZero() {
+				all.of[c] = condition{}
+			}
+		}
+	})
+}
+
+// HoldDowns has the time that is left, by service.
+func (n *Node) HoldDowns() map[string]time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	left := map[string]time.Duration{}
+	for service, all := range n.found {
+		for _, one := range all.of {
+			if rest := time.Until(one.until); rest > left[service] {
+				left[service] = rest
+			}
+		}
+	}
+	return left
+}
+
+// Has reports whether a cause holds that another part has found.
+func (n *Node) Has(service string, c cause.Cause) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.found[service] != nil && n.found[service].of[c].holds()
+}
+
+// LinkDown reports that SetUnreachable has named the service.
+func (n *Node) LinkDown(service string) bool { return n.Has(service, cause.Link) }
+
+// Unreachable reports that no packet of the service's clients can reach this node.
+func (n *Node) Unreachable(service string) bool { return !n.UnreachableSince(service).IsZero() }
+
+// UnreachableSince is when that began, or zero.
+func (n *Node) UnreachableSince(service string) (since time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if all := n.found[service]; all != nil {
+		return all.unreachable
+	}
+	return since
+}

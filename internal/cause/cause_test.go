@@ -1,0 +1,68 @@
+package cause
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+var update = flag.Bool("update", false, "write the table into the manual")
+
+// The sentences are those that releases send and store. Never change one.
+func TestReleasedSentencesKeepTheirCauses(t *testing.T) {
+	golden, err := os.ReadFile("testdata/released.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := map[Cause]bool{}
+	for line := range strings.Lines(string(golden)) {
+		code, sentence, _ := strings.Cut(strings.TrimSpace(line), " ")
+		// A restarted agent repeats any stored sentence as if its check had found it.
+		for _, checked := range []bool{code == "check", code != "link"} {
+			got := Of(sentence, checked)
+			if seen[got] = true; got.Row().Code != code {
+				t.Errorf("%q is %s, want %s", sentence, got.Row().Code, code)
+			}
+		}
+	}
+	if len(seen) != int(None) || Of("", true) != None {
+		t.Errorf("the sentences have %d of %d causes", len(seen), None)
+	}
+}
+
+func TestAHoldDownGrowsUpToItsLimit(t *testing.T) {
+	for relapses, want := range map[int]time.Duration{0: 30 * time.Second, 1: 2 * time.Minute, 3: 15 * time.Minute, 1000: 15 * time.Minute} {
+		if got := Handshakes.Row().HoldDown.After(relapses); got != want {
+			t.Errorf("%d relapses: %v, want %v", relapses, got, want)
+		}
+	}
+}
+
+func TestTheManualHasTheTable(t *testing.T) {
+	const file, mark = "../../docs/warnings.md", "<!-- Generated: go test ./internal/cause -update -->\n\n"
+	page, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := "| cause | meaning | a fault | open flows | when it ends |\n| --- | --- | --- | --- | --- |"
+	for c := range None {
+		r := c.Row()
+		wait := map[bool]string{true: "probation", false: "back at once"}[r.Probation]
+		if l := r.HoldDown; l.First > 0 {
+			wait = fmt.Sprintf("hold-down of %.0f s, × %d at each relapse, up to %.0f s; %s", l.First.Seconds(), l.Factor, l.Longest.Seconds(), wait)
+		}
+		want += fmt.Sprintf("\n| `%s` | %s | %s | %s | %s |", r.Code, r.Meaning, map[bool]string{true: "yes", false: "no"}[r.Fault], r.Flows, wait)
+	}
+	before, rest, _ := strings.Cut(string(page), mark)
+	got, after, _ := strings.Cut(rest, "\n\n")
+	if *update {
+		if err := os.WriteFile(file, []byte(before+mark+want+"\n\n"+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if got != want {
+		t.Errorf("%s differs from the table: go test ./internal/cause -update", file)
+	}
+}
