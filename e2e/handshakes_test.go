@@ -49,12 +49,11 @@ func (s routedSite) yields(run *load.Run, name string, n *lab.Node) {
 	last := slices.MaxFunc(failures, func(a, b load.Record) int { return a.Start.Compare(b.Start) })
 	s.t.Logf("%s: %d connections failed, the last one began after %v", name, len(failures), last.Start.Sub(began).Round(time.Millisecond))
 	s.says(api.ServedAll, "cannot_serve", n.Name)
-	if repair(); c.routed { // a restart spares the wait for the next trial
-		if err := n.Stop(); err != nil {
-			s.t.Fatal(err)
-		}
-		if err := n.Start(); err != nil {
-			s.t.Fatal(err)
+	if repair(); c.routed { // no test handshake can show the repair
+		mustSay(s.t, strings.Join(strings.Fields(command(s.t, s.Nodes[0], "status")), " "), n.Name+" gets no buckets until", "`earshot in "+n.Name+"` ends this hold-down")
+		command(s.t, s.Nodes[0], "in", n.Name)
+		if took := s.says(api.ServedAll, "", ""); took > 15*time.Second {
+			s.t.Errorf("the hold-down of 30 s has gone on for %v", took)
 		}
 	}
 	whole(s.t, s.Lab, formLimit)
@@ -244,7 +243,7 @@ func TestAUDPServerThatRepliesFromItsOwnAddressIsNamed(t *testing.T) {
 	for _, n := range s.Nodes {
 		echoOnAllAddresses(t, n.Namespace, ":1194")
 	}
-	s.start(load.Plan{Kind: load.UDP, Target: netip.AddrPortFrom(s.vip, 1194), Timeout: time.Second})
+	s.start(load.Plan{Kind: load.UDP, Target: netip.AddrPortFrom(s.vip, 1194), Timeout: time.Second, Count: 1})
 	s.says(api.ServedUnknown, "wrong_source", "its server on udp/1194 replies from the node's own address")
 	neverGaveUp(t, s.Nodes...)
 }
@@ -329,4 +328,22 @@ func (s routedSite) syns(scan bool) (frames [][]byte) {
 		frames = append(frames, p.Frames(host.Port.MAC, mac)[0])
 	}
 	return frames
+}
+
+// The server is well, so on_fail has no say.
+func TestOnFailCutSparesAHealthyServer(t *testing.T) {
+	t.Parallel()
+	service := web("sourceip", "tcp/80")
+	service.OnFail = "cut"
+	s := newRoutedSite(t, lab.Options{Nodes: 2}, service)
+	open, run := s.start(load.Plan{Kind: load.KeepAlive, Target: netip.AddrPortFrom(s.vip, webPort)}), s.clients()
+	drop, _ := filter("inet", "fault", "type filter hook input priority 0", "tcp dport 80 tcp flags syn drop")
+	shell(t, s.Nodes[1], drop)
+	givesUp(t, s.Lab, s.Nodes[1], noSYNACK)
+	s.served(run)
+	records, err := open.Stop()
+	if err != nil {
+		t.Fatal(err)
+	}
+	noFailure(t, "open connections", records)
 }

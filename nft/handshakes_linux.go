@@ -2,7 +2,9 @@ package nft
 
 import (
 	"errors"
+	"math"
 	"net/netip"
+	"time"
 
 	"earshot/internal/sockets"
 	"earshot/nft/spec"
@@ -46,4 +48,30 @@ func (t NetworkTest) Listening(addr netip.Addr) (queued map[uint16]int, err erro
 		return err
 	})
 	return queued, err
+}
+
+// HalfOpen reports that a server of this machine still waits for the client's ACK.
+func (t NetworkTest) HalfOpen(f spec.Flow) (waits bool) {
+	_ = t.plane.ns.Do(func() error { // in doubt the client is served
+		waits = sockets.StateOf(f.Server, f.Client) == sockets.HalfOpen
+		return nil
+	})
+	return waits
+}
+
+// OpenConnections has the hosts that are connected to a server of this machine, and how long ago each has acknowledged data.
+func (t NetworkTest) OpenConnections(server netip.AddrPort) map[netip.Addr]time.Duration {
+	hosts := map[netip.Addr]time.Duration{}
+	_ = t.plane.ns.Do(func() error { // without sock_diag, only handshakes count
+		return sockets.Query{States: sockets.Established, Port: server.Port(), Data: true}.Each(func(c sockets.Connection) {
+			host, idle := c.Peer.Addr(), c.Data.SinceOut
+			if c.Unsent > 0 { // what it sends may be lost
+				idle = math.MaxInt64
+			}
+			if least, known := hosts[host]; c.Local == server && host != server.Addr() && (!known || idle < least) {
+				hosts[host] = idle
+			}
+		})
+	})
+	return hosts
 }

@@ -175,6 +175,7 @@ func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
 			return
 		case <-p.hook:
 		case <-unbar:
+			k.Readiness.EndHoldDown(service, cause.Role, false)
 			protocol.Signal(k.applier.moved)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 // conditions are what other parts have found of one service. The health checks keep their verdicts themselves.
 type conditions struct {
 	of          [cause.None]condition
+	logged      string
 	unreachable time.Time // since when a cause holds under which flows are lost
 }
 
@@ -47,7 +48,6 @@ func (n *Node) change(service string, edit func(*conditions)) {
 	now := time.Now()
 	n.mu.Lock()
 	all := cmp.Or(n.found[service], &conditions{})
-	was := all.first(anyCause)
 	switch edit(all); {
 	case all.first(losesFlows) == "":
 		all.unreachable = time.Time{}
@@ -56,10 +56,10 @@ func (n *Node) change(service string, edit func(*conditions)) {
 	case all.unreachable.IsZero():
 		all.unreachable = now
 	}
-	if n.found[service] = all; *all == (conditions{}) {
+	was, is := all.logged, all.first(anyCause)
+	if n.found[service], all.logged = all, is; *all == (conditions{}) {
 		delete(n.found, service)
 	}
-	is := all.first(anyCause)
 	n.mu.Unlock()
 	switch is {
 	case was:
@@ -136,11 +136,13 @@ func (n *Node) HoldDown(service string, c cause.Cause, text string, longest bool
 	return wait
 }
 
-// EndHoldDown ends one early. Unless the fault is known to be repaired, the next failure is a relapse.
+// EndHoldDown ends one, or tells of its end. Unless the fault is known to be repaired, the next failure is a relapse.
 func (n *Node) EndHoldDown(service string, c cause.Cause, repaired bool) {
 	n.change(service, func(all *conditions) {
-		if all.of[c].text, all.of[c].until = "", time.Now(); repaired {
-			all.of[c] = condition{}
+		if one := &all.of[c]; repaired {
+			*one = condition{}
+		} else if one.holds() {
+			one.until = time.Now()
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // A blockage keeps the handshakes of a node from completing. Beacons pass it, and the agent is told nothing.
@@ -27,12 +28,14 @@ type handshakes struct {
 	clients int
 	flood   int     // spoofed SYNs a second
 	scan    int     // SYNs a second of one host that never answers
+	banned  int     // SYNs a second of hosts that some nodes reject, and the others drop
 	loss    float64 // of the clients' frames
 
 	blocked  [mostNodes][]*blockage
 	expected map[uint16]*node // by the source port of a test handshake
-	asker    bool             // the gateway refuses the cluster MAC
-	straysTo *node            // the gateway sends to this node's MAC
+	testSYNs [mostNodes][]spec.Sighting
+	asker    bool  // the gateway refuses the cluster MAC
+	straysTo *node // the gateway sends to this node's MAC
 
 	tried, failed int // connections of real clients
 	tests, wholes int
@@ -86,6 +89,7 @@ type sampler struct {
 	steps   map[spec.Flow]spec.Step
 	repeats []repeat
 	asked   time.Time
+	turn    map[string]int // of the clients, by service
 }
 
 type repeat struct {
@@ -103,7 +107,9 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 	for len(s.repeats) > 0 && !now.Before(s.repeats[0].at) {
 		all, s.repeats = append(all, s.repeats[0].Sighting), s.repeats[1:]
 	}
-	if h.rate+h.flood+h.scan == 0 || h.asker {
+	all, h.testSYNs[p.node.i] = append(all, h.testSYNs[p.node.i]...), nil
+	total := h.rate + h.flood + h.scan + h.banned
+	if total == 0 || h.asker {
 		return all
 	}
 	port, _ := p.port()
@@ -111,25 +117,29 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 		return all
 	}
 	if s.steps == nil {
-		s.steps = map[spec.Flow]spec.Step{}
+		s.steps, s.turn = map[spec.Flow]spec.Step{}, map[string]int{}
 	}
 	if len(s.steps) > 1000 { // the newest ones will still be looked up
 		maps.DeleteFunc(s.steps, func(f spec.Flow, _ spec.Step) bool { return s.serial-f.Client.Port() > 500 })
 	}
 	st, open := p.store.State(), w.checker.mask(p.node.i)
-	total := h.rate + h.flood + h.scan
 	for _, name := range st.ServiceNames() {
 		buckets, left, sampled := setOf(name, open), int(since*spec.SampleRate/time.Second), map[netip.Addr]bool{}
 		server := netip.AddrPortFrom(st.Services[name].Address.Addr(), 80)
 		for n := int(float64(total)*since.Seconds() + w.random.float()); n > 0 && left > 0; n-- {
-			kind, client := w.random.below(total), w.random.below(max(h.clients, 1))
-			real := kind < h.rate
-			if kind >= h.rate+h.flood {
-				client = 255
-			} else if !real {
+			kind, client := w.random.below(total), 255
+			real, banned := kind < h.rate, kind >= total-h.banned
+			switch {
+			case real:
+				s.turn[name]++
+				client = s.turn[name] % h.clients
+			case banned:
+				client = 200 + w.random.below(4*mostNodes)
+			case kind < h.rate+h.flood:
 				client = 256 + w.random.below(60000)
 			}
 			addr := netip.AddrFrom4([4]byte{198, 19, byte(client >> 8), byte(client)})
+			addr = inBucket(st.Services[name], addr, client*7)
 			if h.straysTo != nil && h.straysTo != p.node && len(h.blocked[p.node.i]) == 0 || !buckets.Has(hashmode.Bucket(client*7%st.Services[name].Map.Len())) {
 				continue
 			}
@@ -138,7 +148,7 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 			if h.straysTo == p.node {
 				seen.To = [6]byte{2, 0, 0, 0, 0, byte(p.node.i)}
 			}
-			if more := h.connect(p, seen, real); len(more) > 0 && !sampled[addr] {
+			if more := h.connect(p, seen, real, banned); len(more) > 0 && !sampled[addr] {
 				all, sampled[addr], left = append(all, more...), true, left-1
 			}
 		}
@@ -146,8 +156,22 @@ func (p *wirePort) Sightings() (all []spec.Sighting) {
 	return all
 }
 
+// inBucket varies an address until it hashes to a bucket, so that each bucket has clients.
+func inBucket(v cluster.Service, addr netip.Addr, bucket int) netip.Addr {
+	for a := addr.As4(); a[1] < 255; a[1]++ {
+		if int(v.Spec().Bucket(netip.AddrPortFrom(netip.AddrFrom4(a), 0), 80)) == bucket%v.Map.Len() {
+			return netip.AddrFrom4(a)
+		}
+	}
+	return addr
+}
+
+func (p *wirePort) HalfOpen(spec.Flow) bool { return true }
+
+func (p *wirePort) OpenConnections(netip.AddrPort) map[netip.Addr]time.Duration { return nil }
+
 // connect decides how a connection goes, and returns what the rules log at once. The caller holds the lock.
-func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real bool) []spec.Sighting {
+func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real, banned bool) []spec.Sighting {
 	s, b := &p.sampler, blockage{step: spec.StepComplete}
 	if all := h.blocked[p.node.i]; len(all) > 0 {
 		b = *all[0]
@@ -160,6 +184,10 @@ func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real bool) []spec.S
 		h.failed++
 	case real && p.node.world.random.chance(2*h.loss):
 		b.step = spec.StepNoACK
+	case banned && p.node.i%2 == 1:
+		b.step = spec.StepUnreachable
+	case banned && b.step == spec.StepComplete:
+		b.step = spec.StepDropped
 	case !real && b.step == spec.StepComplete:
 		b.step = spec.StepNoACK
 	}
@@ -170,7 +198,7 @@ func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real bool) []spec.S
 	case b.step == spec.StepReset || b.step == spec.StepUnreachable:
 		s.steps[syn.Flow], syn.Refusal = spec.StepDropped, b.step
 		logged = append(logged, syn)
-	case b.step != spec.StepComplete && real && !b.acksOnly:
+	case b.step != spec.StepComplete && (real || banned) && !b.acksOnly:
 		s.repeats = append(s.repeats, repeat{time.Now().Add(time.Second), syn})
 	}
 	return logged
@@ -235,7 +263,7 @@ func (p *wirePort) ExpectHandshake(_ spec.Address, client netip.AddrPort) error 
 }
 
 // TestHandshake takes as long as the real one if it fails.
-func (p *wirePort) TestHandshake(_ spec.Address, test spec.HandshakeTest) (spec.Step, error) {
+func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error) {
 	if !p.pass() {
 		return "", errGone
 	}
@@ -262,6 +290,12 @@ func (p *wirePort) TestHandshake(_ spec.Address, test spec.HandshakeTest) (spec.
 	}
 	if w.checker.leaseLeft(to.i) == 0 || !passes {
 		step = spec.StepNoReply
+	} else {
+		w.handshakes.change(func(h *handshakes) {
+			if !slices.ContainsFunc(h.blocked[to.i], func(b *blockage) bool { return b.unseen }) {
+				h.testSYNs[to.i] = append(h.testSYNs[to.i], spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)}, Test: true})
+			}
+		})
 	}
 	if (step == spec.StepNoReply || step == spec.StepNoACK) && !p.sleep(450*time.Millisecond) {
 		return "", errGone

@@ -34,7 +34,7 @@ func withClients(t *testing.T, nodes int, play func(w *world)) {
 	}
 	o := bubble(t, s, func(w *world) {
 		if w.startCluster() {
-			w.handshakes.change(func(h *handshakes) { h.rate, h.clients = 20, 24 })
+			w.handshakes.change(func(h *handshakes) { h.rate, h.banned, h.clients = 20, 10, 24 })
 			time.Sleep(3 * time.Second)
 			play(w)
 		}
@@ -221,6 +221,7 @@ func TestFloodsScansAndLossMoveNothingH1H2(t *testing.T) {
 		"a slow flood":           func(h *handshakes) { h.flood = 20 },
 		"a scan":                 func(h *handshakes) { h.scan = 100 },
 		"a scan without clients": func(h *handshakes) { h.scan, h.rate = 100, 0 },
+		"only banned hosts":      func(h *handshakes) { h.rate, h.banned = 0, 40 },
 		"loss":                   func(h *handshakes) { h.loss = 0.05 },
 	}
 	for _, name := range testenv.Repeats(slices.Sorted(maps.Keys(noises))...) {
@@ -304,7 +305,7 @@ func TestTheFirstClientsOfANodeFailH1(t *testing.T) {
 			n := w.pickNode()
 			w.checker.expect("firewall", 0)
 			defer block(blockages["a firewall drops"])(w, n, 0)()
-			w.handshakes.change(func(h *handshakes) { h.rate, h.clients = 20, 24 })
+			w.handshakes.change(func(h *handshakes) { h.rate, h.banned, h.clients = 20, 10, 24 })
 			w.within(noticeBound, "it gives its buckets up", func() bool { return w.owned(n).Empty() })
 		})
 		o.report(t)

@@ -92,13 +92,13 @@ func lasting(do func(*world, *node, time.Duration) func()) func(*world, *node, t
 // amidClients lets a fault meet clients, and last longer by the time that the agents take to find it.
 func amidClients(longer time.Duration, do func(*world, *node, time.Duration) func()) func(*world, *node, time.Duration) func() {
 	return func(w *world, n *node, length time.Duration) func() {
-		w.handshakes.change(func(h *handshakes) { h.rate, h.clients = h.rate+40, 2*webBuckets })
+		w.handshakes.change(func(h *handshakes) { h.rate, h.banned, h.clients = h.rate+40, h.banned+10, 2*webBuckets })
 		repair := do(w, n, length)
 		return func() {
 			w.active.Add(1)
 			w.after(longer, func() {
 				repair()
-				w.handshakes.change(func(h *handshakes) { h.rate -= 40 })
+				w.handshakes.change(func(h *handshakes) { h.rate, h.banned = h.rate-40, h.banned-10 })
 				w.active.Add(-1)
 			})
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"syscall"
 	"time"
@@ -77,6 +78,20 @@ func (q Query) Each(take func(Connection)) error {
 		return fmt.Errorf("list sockets: %w", err)
 	}
 	return nil
+}
+
+// StateOf returns the state of one TCP connection, or 0 if there is none. The kernel lists no other socket for it.
+func StateOf(local, peer netip.AddrPort) (state States) {
+	id, family := ofPort(local.Port()), uint8(unix.AF_INET)
+	if local.Addr().Is6() {
+		family = unix.AF_INET6
+	}
+	binary.BigEndian.PutUint16(id[2:], peer.Port())
+	copy(id[4:], local.Addr().AsSlice())
+	copy(id[20:], peer.Addr().AsSlice())
+	native.PutUint64(id[40:], math.MaxUint64) // INET_DIAG_NOCOOKIE
+	_ = ask(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_ACK, request(family, unix.IPPROTO_TCP, ^States(0), id), func(m []byte) { state = 1 << m[1] })
+	return state &^ listening
 }
 
 // Destroy ends the connection with a reset. The cookie in its id protects a later one with the same

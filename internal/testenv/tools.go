@@ -38,6 +38,8 @@ func tools() map[string]tool {
 		"promtool":        {"prometheus", CI},
 
 		"node":                  {"nodejs", Long},
+		"fail2ban-server":       {"fail2ban", Long},
+		"mptcpize":              {"mptcpize", Long},
 		"haproxy":               {"haproxy", Long},
 		"dig":                   {"bind9-dnsutils", Long},
 		"curl":                  {"curl", Long},

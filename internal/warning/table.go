@@ -47,11 +47,11 @@ var (
 		"The node's server is too slow for its health check, but works for its clients. It keeps them, because their load would overload the next node.",
 		"Give the server more workers, limit the requests of a single client, or add a node. If only this node is slow, take it out with `earshot out`.")
 	HandshakesFail = row("handshakes_fail", Service, Critical, SomeClients,
-		"Most clients of a port do not complete their handshakes with the node. No other node does better, so nothing moves.",
+		"The clients of a port do not complete their handshakes with the node. No other node does better, so nothing moves.",
 		"The warning names the step that fails and its likely causes. `earshot check` tests each port of each node over the wire.")
 	HandshakesUnfinished = row("handshakes_unfinished", Service, Warn, MaybeClients,
-		"The node's SYN-ACKs get no ACK, and nobody tries again. That is a SYN flood, which may hide clients that are served, or a firewall that drops the ACKs.",
-		"Try the service from a client. If that works, filter the flood upstream and keep `net.ipv4.tcp_syncookies` on. Otherwise run `earshot check`.")
+		"All sampled handshakes of a port fail, but the node may still serve its wanted clients. That is a SYN flood, banned hosts on a quiet site, or a fault.",
+		"Try the service from a client. If that works, filter a flood upstream and keep `net.ipv4.tcp_syncookies` on. Otherwise run `earshot check`.")
 	WrongSource = row("wrong_source", Service, Critical, MaybeClients,
 		"A UDP server replies from the node's own address in place of the virtual IP. Most clients and all NAT routers drop such replies.",
 		"Bind the server to the virtual IP, or turn on its option for hosts with several addresses, such as OpenVPN's `multihome`.")

@@ -62,6 +62,12 @@ func parseSighting(frame []byte) (s spec.Sighting, ok bool) {
 	if _, body, _ := parseIP(frame[14:]); ok && s.Protocol == spec.TCP && s.Refusal == "" && len(body) > tcpFlagsAt && body[tcpFlagsAt]&tcpACK != 0 {
 		s.Client, s.Server, s.Refusal = s.Server, s.Client, spec.StepNoACK
 	}
+	if ttlAt := 14 + 8; ok && s.Protocol == spec.TCP && s.Refusal == "" {
+		if s.Client.Addr().Is6() {
+			ttlAt = 14 + 7
+		}
+		s.Test = frame[ttlAt] == spec.HandshakeTTL
+	}
 	return s, ok
 }
 

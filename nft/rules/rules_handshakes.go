@@ -48,6 +48,11 @@ func repeatRule(v6 bool) rule {
 	return when(isIP(inet, v6), isTCP(), bareSYN(), isSampled(source(), v6), jump(chainSighting))
 }
 
+// testSYNRule logs that a test handshake has come this far, so that clients would, too. Only an expected one does.
+func testSYNRule(v6 bool) rule {
+	return when(isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL), isTCP(), bareSYN(), toAgent())
+}
+
 // sampleRules are for the first packet of a flow. Local clients say nothing about the network.
 func sampleRules(s spec.Service) []rule {
 	v6 := s.Address.Is6()

@@ -91,10 +91,11 @@ func sentRules(a spec.Address, at ...clause) (rules []rule) {
 // of a failed node send. That is no connection.
 func openedChain(s spec.Service, by means) chain {
 	v6 := s.Address.Is6()
-	rules := append([]rule{when(notTCP(), ctStatusConfirmed(), accept())}, testHandshakeRules(v6)...)
+	rules := []rule{when(notTCP(), ctStatusConfirmed(), accept())}
 	if by.sample {
-		rules = append(rules, repeatRule(v6))
+		rules = append(rules, testSYNRule(v6), repeatRule(v6))
 	}
+	rules = append(rules, testHandshakeRules(v6)...)
 	rules = append(rules, when(ctStatusConfirmed(), accept()))
 	if by.sample {
 		rules = append(rules, sampleRules(s)...)

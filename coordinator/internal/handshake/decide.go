@@ -1,274 +1,181 @@
 package handshake
 
 import (
+	"cmp"
 	"context"
+	"net/netip"
+	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 )
 
-// A yield is a service that the node has given up.
+// A yield is a service that the node has given up. The readiness keeps its hold-down (rule H5).
 type yield struct {
-	reason string // its words stay, because each change is an entry in the log
-	port   spec.Port
-	step   spec.Step
-	// shown: a test handshake fails here and passes elsewhere. So the next one that passes shows the repair.
-	shown  bool
-	tested bool      // since the failure began
-	until  time.Time // then clients try it
-}
-
-const (
-	// A node without a test that shows its fault lets clients try after firstTrial, and four times as late after each
-	// relapse. Each trial fails clients for two or three seconds (rule H5).
-	firstTrial, lastTrial = 30 * time.Second, 15 * time.Minute
-	// relapseWithin is how long after a return a failure counts as the same one.
-	relapseWithin = 10 * time.Minute
-	// retest is the least time between two test handshakes of a port.
-	retest = 2 * time.Second
-
-	// A port is quiet after quietGaps of its usual gaps without a SYN-ACK, within these limits (rule H4).
-	quietGaps                   = 6
-	shortestQuiet, longestQuiet = 1200 * time.Millisecond, time.Minute
-	// idleTestPause is the time between two tests of a port that only other nodes' clients use.
-	idleTestPause = time.Minute
-	// The pause after a whole test doubles: servers log a connection without a request, and MySQL locks a host out
-	// after a hundred.
-	firstWholePause, longestWholePause = 10 * time.Second, time.Hour
-)
-
-// An inquiry is what a port needs that takes time: the peers' reports, and test handshakes.
-type inquiry struct {
-	service string
-	port    *port
-	run     run
-	crowded bool
-	test    bool // make one if the reports do not decide
-	whole   bool
-	// learn: clients are served. The test only shows whether a failing one will mean anything.
-	learn bool
-	alone bool // no peer needs a test
-}
-
-// A finding is the result of an inquiry.
-type finding struct {
-	test   spec.Step // "" if none was made
-	better bool      // a peer is
-	queued bool
+	port spec.Port
+	step spec.Step
+	// testFails: so the next test handshake that passes shows the repair. Otherwise only clients can.
+	testFails bool
+	tested    bool // since the failure began
 }
 
 // decide begins what a service needs next. The caller holds the lock.
 func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone bool) {
-	y := s.yield
-	if y != nil && (alone || len(m.refuges(s.name, true)) == 0 || !now.Before(y.until)) {
-		s.takeBack(now, true)
+	if s.yield != nil && (alone || len(m.readyPeers(s.name, true)) == 0 || !m.Ready.Has(s.name, cause.Handshakes)) {
+		m.endYield(s, false)
 	}
-	if s.inquiring || now.Before(s.next) || m.inquiries == maxInquiries {
-		return
-	}
-	if y = s.yield; y != nil && (y.shown || !y.tested) {
-		q := inquiry{service: s.name, port: s.port(y.port), test: true, whole: y.step == spec.StepNoACK, alone: y.shown}
-		m.begin(s, func() func() {
-			found := m.inquire(ctx, q)
-			return func() { s.retested(time.Now(), y, found) }
+	switch {
+	case s.inquiring || m.inquiries == maxInquiries:
+	case s.yield != nil && !now.Before(s.nextLook):
+		s.nextLook = now.Add(retest)
+		m.lookForRepair(ctx, s, s.yield)
+	case s.yield == nil && !s.ownsSince.IsZero():
+		// A new fault goes before a known one, and then the port that has waited longest for a test.
+		ports := s.allPorts()
+		slices.SortStableFunc(ports, func(a, b *port) int {
+			return cmp.Or(a.nextVerdict.Compare(b.nextVerdict), a.test.at.Compare(b.test.at))
 		})
-	} else if y != nil {
-		m.begin(s, func() func() {
-			troubled := m.allTroubled(ctx, s.name, y.port)
-			return func() { s.compared(time.Now(), y, troubled) }
-		})
-	} else if q, needed := s.needs(now); needed {
-		m.begin(s, func() func() {
-			found := m.inquire(ctx, q)
-			return func() { s.conclude(time.Now(), q, found) }
-		})
+		for _, p := range ports {
+			if m.examine(ctx, now, s, p); s.inquiring {
+				return
+			}
+		}
 	}
 }
 
-// begin does some work for a service, and then what that returns under the lock. The caller holds the lock.
-func (m *Monitor) begin(s *service, work func() (then func())) {
+// inquire does some work for a service. The next step calls its result under the lock, with the newest samples. The
+// caller holds the lock.
+func (m *Monitor) inquire(s *service, work func() (result func(now time.Time))) {
 	s.inquiring = true
 	m.inquiries++
 	m.work.Go(func() {
-		then := work()
+		result := work()
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		s.inquiring = false
-		m.inquiries--
-		then()
+		m.results = append(m.results, func(now time.Time) {
+			s.inquiring = false
+			if m.inquiries--; m.services[s.name] == s {
+				result(now)
+			}
+		})
 	})
 }
 
-// needs returns the inquiry of the port that needs one most.
-func (s *service) needs(now time.Time) (most inquiry, needed bool) {
-	if s.since.IsZero() {
-		return most, false
-	}
-	for _, p := range s.allPorts() {
-		r := p.outcomes.run(now)
-		q := inquiry{service: s.name, port: p, run: r, crowded: p.outcomes.crowded(now)}
-		if !r.sure() {
-			p.sure = time.Time{}
-		} else if p.sure.IsZero() {
-			p.sure = now
-		}
-		suspect := r.lead >= suspectLead && !r.completes
-		if q.whole = suspect && r.step == spec.StepNoACK; s.testable(p.Port) {
-			q.learn = r.lead == 0 && p.tested.IsZero() && !p.served.IsZero()
-			q.test = q.learn || p.wantsTest(now, s.since, suspect, q.whole)
-		}
-		if (q.test || r.sure()) && (!needed || q.urgency() > most.urgency()) {
-			most, needed = q, true
-		}
-	}
-	return most, needed
-}
-
-// urgency puts a port with a new fault before one whose fault is known.
-func (q inquiry) urgency() int {
-	if q.port.fault != nil {
-		return -1
-	}
-	return q.run.lead
-}
-
-// wantsTest reports whether a test handshake is due. While there is no news, it is repeated seldom.
-func (p *port) wantsTest(now, since time.Time, suspect, whole bool) bool {
-	pause := retest
+// examine compares a suspect port with the peers, or makes the test handshake that is due.
+func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *port) {
+	e := p.evidence(now, s.ownsSince, nil)
+	calibrate := e.failures == 0 && p.needsCalibration(now)
+	due, whole := p.wantsTest(now, s.ownsSince, e.run)
 	switch {
-	case whole && now.Before(p.wholeAfter):
-		return false
-	case suspect, p.fault != nil && p.fault.byTest:
-	case !p.quiet(now, since):
-		return false
-	case !p.hadClients():
-		pause = idleTestPause
-	}
-	return now.Sub(p.tested) >= pause
-}
-
-// hadClients reports that the last test has not explained the port's present silence.
-func (p *port) hadClients() bool { return p.answered.After(p.tested.Add(-shortestQuiet)) }
-
-// quiet reports that clients have stopped coming, or come only to other nodes. A firewall in front of the node
-// leaves nothing to sample (rule H4).
-func (p *port) quiet(now, since time.Time) bool {
-	last := protocol.Latest(p.answered, since)
-	expected := now.Sub(p.busy) < 2*slowSurvey || p.testWorks && p.hadClients()
-	return expected && now.Sub(last) > min(max(quietGaps*p.gap, shortestQuiet), longestQuiet)
-}
-
-// inquire compares this node with some peers: by their samples, or else by test handshakes (rule H3).
-func (m *Monitor) inquire(ctx context.Context, q inquiry) (f finding) {
-	at, peers := q.port.Port, m.somePeers(q.service)
-	if q.run.lead >= suspectLead {
-		f.queued = m.queued(q.service, at)
-	}
-	if q.run.sure() && !f.queued {
-		for _, r := range m.reports(ctx, peers, Request{Service: q.service, Port: at.String(), Since: time.Since(q.run.since)}) {
-			f.better = f.better || !r.Troubled && q.run.beatenBy(r, q.crowded)
-		}
-	}
-	if f.better && (q.run.step == spec.StepReset || q.run.step == spec.StepUnreachable) { // a refused test takes no time
-		f.test = m.test(ctx, q.service, at, false, false)
-	}
-	if f.better || !q.test {
-		return f
-	}
-	if f.test = m.test(ctx, q.service, at, q.whole, false); !fails(f.test) || q.learn || q.alone {
-		return f
-	}
-	// A full queue goes with the load, which would overload the next node. The health check knows busy from hung.
-	if f.queued = m.queued(q.service, at); f.queued {
-		return f
-	}
-	request := Request{Service: q.service, Port: at.String(), Test: true, Whole: q.whole, Direct: m.isEntry(q.service)}
-	for _, r := range m.reports(ctx, peers, request) {
-		f.better = f.better || !r.Troubled && r.Test == spec.StepComplete
-	}
-	return f
-}
-
-func fails(test spec.Step) bool { return test != "" && test != spec.StepComplete }
-
-// conclude takes in what an inquiry has found.
-func (s *service) conclude(now time.Time, q inquiry, f finding) {
-	p := q.port
-	if q.test {
-		p.noteTest(now, f.test, q.whole)
-	}
-	if s.next = now.Add(busyStep); p.fault != nil {
-		s.next = now.Add(retest)
-	}
-	switch byTest := fails(f.test) && !q.learn; {
-	case s.since.IsZero(), byTest && q.run.lead < suspectLead && now.Sub(p.answered) < shortestQuiet: // things have changed meanwhile
-	case f.better && byTest && (p.testWorks || !q.run.sure()):
-		s.giveUp(now, yield{port: p.Port, step: f.test, shown: true, tested: true})
-	case f.better:
-		s.giveUp(now, yield{port: p.Port, step: q.run.step})
-	case q.run.sure() && now.Sub(p.sure) < retest && !byTest: // a peer may yet show that it does better
-	case q.run.sure() && (!q.run.doubtful() || now.Sub(p.served) > spec.SampleTime && !(byTest && p.testWorks)):
-		p.fault = &fault{step: q.run.step, doubtful: q.run.doubtful(), queued: f.queued, all: !s.servedSince(q.run.since)}
-	case byTest && p.testWorks:
-		p.fault = &fault{step: f.test, byTest: true, queued: f.queued, all: !s.servedSince(p.served)}
-	}
-}
-
-func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
-	if p.tested = now; step == "" {
+	case !e.suspect || e.provesService():
+		m.conclude(now, s, p, e, comparison{})
+	case now.Before(p.nextVerdict):
+	case e.test != testSaysNothing && now.Sub(p.test.at) > retest/2: // the fault may be over
+		due = true
+	default:
+		c := comparison{crowded: p.outcomes.crowded(now), entry: m.state.Entries()[s.at.Addr] == m.Node}
+		server := netip.AddrPortFrom(s.at.Addr, p.Number)
+		m.inquire(s, func() func(time.Time) {
+			c = m.compare(ctx, s.name, p.Port, server, e, c)
+			return func(now time.Time) {
+				if p.nextVerdict = now.Add(min(busyStep+now.Sub(cmp.Or(p.suspectSince, now))/4, retest)); !s.ownsSince.IsZero() {
+					m.conclude(now, s, p, p.evidence(now, s.ownsSince, c.open), c)
+				}
+			}
+		})
 		return
 	}
-	p.testFails = fails(step)
-	p.testWorks = p.testWorks || !p.testFails
-	if whole && !p.testFails {
-		p.wholePause = min(max(2*p.wholePause, firstWholePause), longestWholePause)
-		p.wholeAfter = now.Add(p.wholePause)
+	if !s.testable(p.Port) || !due && !calibrate {
+		return
+	}
+	m.inquire(s, func() func(time.Time) {
+		step := m.test(ctx, s.name, p.Port, whole, false)
+		return func(ended time.Time) {
+			p.noteTest(ended, step, whole)
+			p.test.arrived, p.test.unwanted = p.lastTestSYN.After(now), p.test.unwanted || calibrate && fails(step) && !p.test.hasPassed
+		}
+	})
+}
+
+// compare completes a comparison.
+func (m *Monitor) compare(ctx context.Context, service string, at spec.Port, server netip.AddrPort, e evidence, c comparison) comparison {
+	if at.Protocol == spec.TCP {
+		waiting, _ := m.Network.Listening(server.Addr()) // unknown counts as none
+		c.queued, c.open = waiting[at.Number] > 0, m.Network.OpenConnections(server)
+	}
+	// A full queue goes with the load, which would overload the next node. The health check knows busy from hung.
+	if c.queued {
+		return c
+	}
+	// If all clients pause, the peers' last ones come a moment after this node's.
+	q := Request{Service: service, Port: at.String(), Since: e.silence - shortestQuiet/2, Direct: c.entry}
+	if q.Test, q.Whole = e.test != testSaysNothing, e.step == spec.StepNoACK; e.failures > 0 {
+		q.Since = time.Since(e.first)
+	}
+	c.peers = m.reports(ctx, m.somePeers(service), q)
+	return c
+}
+
+// conclude acts on the verdict. A fault stays until a client is served, or nothing fails any more.
+func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c comparison) {
+	step, tested := e.step, e.test != testSaysNothing
+	if tested && e.proven == 0 {
+		step = p.test.step
+	}
+	if e.suspect {
+		p.suspectSince = cmp.Or(p.suspectSince, now)
+	}
+	switch v := e.judge(c, p.test.hasPassed); {
+	case v == yields:
+		s.reset()
+		s.yield = &yield{port: p.Port, step: step, testFails: tested && (p.test.hasPassed || !e.sure()), tested: tested}
+		m.holdDown(s)
+	case v == outage:
+		p.fault = &fault{step: step, found: now, queued: c.queued, all: !s.servedSince(protocol.Latest(p.lastServed, e.first))}
+	case v == inDoubt && now.Sub(p.suspectSince) >= window: // mostly the next client ends a doubt
+		p.fault = &fault{step: step, found: now, doubtful: true}
+	case p.fault != nil && p.fault.step == spec.StepWrongSource && now.Sub(p.fault.found) < proofLasts: // a tunnel tries seldom
+	case v == serves && e.suspect:
+		p.fault = nil
+	case e.failures == 0 && !tested:
+		p.fault, p.suspectSince, p.nextVerdict = nil, time.Time{}, time.Time{}
 	}
 }
 
-// giveUp begins a yield. Even one that tests can end has a last trial: the repair may admit clients alone.
-func (s *service) giveUp(now time.Time, y yield) {
-	if s.relapses++; !s.onTrial || now.Sub(s.returned) > relapseWithin {
-		s.relapses = 0
-	}
-	wait := firstTrial
-	for range s.relapses {
-		wait = min(4*wait, lastTrial)
-	}
-	if y.shown {
-		wait = lastTrial
-	}
-	y.reason, y.until = describe(s.at.Addr, y.port, y.step), now.Add(wait)
-	s.reset()
-	s.yield = &y
+// holdDown tells the readiness of a yield. Even one that a test can end has a limit: the repair may admit clients alone.
+func (m *Monitor) holdDown(s *service) {
+	m.Ready.HoldDown(s.name, cause.Handshakes, describe(s.at.Addr, s.yield.port, s.yield.step), s.yield.testFails)
 }
 
-// takeBack ends a yield. Clients have gone on failing until the buckets had moved, and that must not count again.
-func (s *service) takeBack(now time.Time, onTrial bool) {
-	s.reset()
-	s.returned, s.onTrial = now, onTrial
+func (m *Monitor) endYield(s *service, repaired bool) {
+	if s.yield != nil {
+		m.Ready.EndHoldDown(s.name, cause.Handshakes, repaired)
+		s.resume(time.Now())
+	}
 }
 
-// retested ends a yield whose test passes again. The first test after a verdict of the sample tells whether tests
-// show the fault at all.
-func (s *service) retested(now time.Time, y *yield, f finding) {
-	s.next = now.Add(retest)
-	p := s.port(y.port)
-	p.noteTest(now, f.test, false)
-	switch {
-	case s.yield != y:
-	case y.shown && f.test == spec.StepComplete:
-		s.takeBack(now, false)
-	case !y.tested && fails(f.test) && (p.testWorks || f.better):
-		y.shown, y.until = true, now.Add(lastTrial)
-	}
-	y.tested = true
-}
-
-// compared ends the wait for a trial if clients fail on the peers: this node may have been repaired (rule H5).
-func (s *service) compared(now time.Time, y *yield, peersTroubled bool) {
-	if s.next = now.Add(retest); s.yield == y && peersTroubled {
-		s.takeBack(now, true)
-	}
+// lookForRepair ends a yield whose test passes again. Without such a test it ends when clients fail on the peers, too.
+func (m *Monitor) lookForRepair(ctx context.Context, s *service, y *yield) {
+	byTest := y.testFails || !y.tested
+	m.inquire(s, func() func(time.Time) {
+		var step spec.Step
+		if byTest {
+			step = m.test(ctx, s.name, y.port, y.step == spec.StepNoACK, false)
+		}
+		peersFail := !byTest && m.allTroubled(ctx, s.name, y.port)
+		return func(now time.Time) {
+			p := s.port(y.port)
+			p.noteTest(now, step, false)
+			switch y.tested = true; {
+			case s.yield != y:
+			case peersFail, y.testFails && step == spec.StepComplete:
+				m.endYield(s, !peersFail)
+			case !y.testFails && fails(step) && p.test.hasPassed:
+				y.testFails = true
+				m.holdDown(s)
+			}
+		}
+	})
 }

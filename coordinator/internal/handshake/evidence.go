@@ -1,140 +1,163 @@
 package handshake
 
 import (
-	"math"
 	"net/netip"
 	"slices"
 	"time"
 
+	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
 )
 
-// An outcome is a sample as it counts for a port.
-type outcome struct {
-	client netip.AddrPort
-	began  time.Time
-	step   spec.Step
-	kind   kind
-}
+// Anybody can fail a handshake, and a firewall may want that. So failures are only a suspicion. A client that was
+// served is proof of service until it fails itself, or stays away (rule H2).
 
-type kind int
+// A testResult is what the last test handshake says of a port.
+type testResult int
 
 const (
-	completed kind = iota
-	failed
-	// silent: a stranger has not answered the SYN-ACK, nor tried again. So does a spoofed address.
-	silent
+	testSaysNothing testResult = iota // it has passed, is old, or is not admitted
+	testFailsHere                     // it has reached this node, so clients that fail are in the sample
+	testIsLost                        // it has not, so they are not
 )
 
 const (
-	// window is how long an outcome counts, and maxOutcomes how many a port keeps.
-	window      = 15 * time.Second
-	maxOutcomes = 64
-
-	// suspectLead is the lead from which a test handshake is made. From sureLead on, with so many clients, the sample
-	// alone is proof. If one handshake in ten fails, chance gives such a lead once in 40 million.
-	suspectLead, sureLead, sureClients = 3, 8, 3
-	// chance is how seldom a peer's own rate of failures may give this node's lead.
-	chance = 1e-7
+	// shortestFault is how long clients must fail. A server or a firewall restarts in less.
+	shortestFault = 1500 * time.Millisecond
+	// A served client's proof holds for proofLasts against other served clients or a test, and always against strangers.
+	proofLasts = 3 * time.Minute
+	// Served clients stay away if so many visits, or so many hosts, came in as long a time before their silence.
+	missedVisits, missedHosts = 8, 20
 )
 
-// outcomes are the newest of a port, in the order of their results.
-type outcomes []outcome
+// evidence is all that is known for and against a port.
+type evidence struct {
+	run
+	test    testResult
+	silence time.Duration // since a client was served, or could come
+	suspect bool
 
-// add replaces the former result of the same sample.
-func (all outcomes) add(o outcome) outcomes {
-	all = slices.DeleteFunc(all, func(was outcome) bool { return was.client == o.client && was.began.Equal(o.began) })
-	return append(all[max(len(all)+1-maxOutcomes, 0):], o)
+	lostClients   int // were served, and fail in the run
+	servedClients int // were served, and have not failed since
+	// Of the latter, those that were to be expected again by now.
+	expectedVisits, expectedHosts int
+	// Hosts that have an open connection and have not failed; those among them that have got data during the run.
+	connected, receiving int
 }
 
-// A run is the newest part of the outcomes in which failures lead by the most.
-type run struct {
-	lead      int       // failures minus completions
-	since     time.Time // the first failure began
-	step      spec.Step // of the newest failure
-	failing   int       // clients
-	served    int       // clients with a completion
-	proven    int       // the part of the lead that is not silent
-	completes bool      // any
+// evidence takes the open connections, if they are known: by host, how long ago it has acknowledged data.
+func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Duration) (e evidence) {
+	e.run, e.silence = p.run(now), now.Sub(protocol.Latest(p.lastServed, ownsSince))
+	if t := p.test; fails(t.step) && !t.unwanted && now.Sub(t.at) < 2*retest {
+		if e.test = testFailsHere; !t.arrived && now.Sub(p.lastSYNACK) >= shortestQuiet {
+			e.test = testIsLost
+		}
+	}
+	over := e.step != spec.StepNoACK && p.lastSYNACK.After(e.last)
+	lasting := e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
+	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
+	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || lasting && (e.test == testFailsHere || e.sure() && goesOn)
+	if e.suspect || e.failures >= suspectFailures {
+		e.countClients(p, now, ownsSince, open)
+	}
+	return e
 }
 
-// run counts back from the newest outcome (rule H2). A few hosts can leave any number of handshakes silent, so those
-// count only after the last completion, and once for each host: three times, if the port has no completion at all.
-func (all outcomes) run(now time.Time) (best run) {
-	if len(all) == 0 {
-		return best
+func (e *evidence) countClients(p *port, now, ownsSince time.Time, open map[netip.Addr]time.Duration) {
+	for host := range e.byHost {
+		if _, connected := open[host]; connected || p.hasServed(host) {
+			e.lostClients++
+		}
 	}
-	var r run
-	failing, served, perHost := map[netip.Addr]int{}, map[netip.Addr]bool{}, 1
-	if good, _ := all.tally(time.Time{}); good == 0 {
-		perHost = 3
-	}
-	for _, o := range slices.Backward(all) {
-		host := o.client.Addr()
-		switch {
-		case now.Sub(o.began) > window, o.kind == silent && (r.completes || failing[host] >= perHost):
+	for host, idle := range open {
+		if _, failing := p.failingSince[host]; failing {
 			continue
-		case o.kind == completed:
-			r.lead, r.proven, r.completes, served[host] = r.lead-1, r.proven-1, true, true
-		default:
-			r.lead, failing[host] = r.lead+1, failing[host]+1
-			if o.kind == failed {
-				r.proven++
-			}
-			if r.step == "" || o.kind == failed && r.proven == 1 {
-				r.step = o.step
-			}
 		}
-		if o.kind != completed && (r.since.IsZero() || o.began.Before(r.since)) {
-			r.since = o.began
-		}
-		if r.failing, r.served = len(failing), len(served); r.lead > best.lead {
-			best = r
-		}
-		if r.lead <= -suspectLead { // the fault is over, however long it was
-			break
+		if e.connected++; idle < e.silence/2 && idle < now.Sub(e.first)/2 { // the fault may have begun a little later
+			e.receiving++
 		}
 	}
-	return best
-}
-
-// sure reports that most clients fail, whatever a test handshake says.
-func (r run) sure() bool {
-	return r.lead >= sureLead && r.failing >= sureClients && r.failing > r.served
-}
-
-// doubtful reports that the run is mostly silence, which a SYN flood has, too.
-func (r run) doubtful() bool { return r.proven < sureLead }
-
-// tally counts the outcomes since a time.
-func (all outcomes) tally(since time.Time) (good, bad int) {
-	for _, o := range all {
-		switch {
-		case o.began.Before(since):
-		case o.kind == completed:
-			good++
-		default:
-			bad++
+	var expectedFrom time.Time
+	served, expected := map[netip.Addr]bool{}, map[netip.Addr]bool{}
+	for _, v := range slices.Backward(p.visits) {
+		host := v.client.Addr()
+		if _, failing := p.failingSince[host]; failing || v.moved {
+			continue
+		}
+		if expectedFrom.IsZero() {
+			expectedFrom = v.at.Add(-now.Sub(protocol.Latest(v.at, ownsSince)))
+		}
+		if v.at.After(expectedFrom) {
+			e.expectedVisits, expected[host] = e.expectedVisits+1, true
+		}
+		if now.Sub(v.at) < proofLasts || e.lostClients == 0 && e.test == testSaysNothing {
+			served[host] = true
 		}
 	}
-	return good, bad
+	e.servedClients, e.expectedHosts = len(served), len(expected)
 }
 
-// calm reports that a fault is over: most of the newest handshakes complete, or nobody tries any more.
-func (all outcomes) calm(now time.Time) bool {
-	good, bad := all[max(len(all)-2*suspectLead, 0):].tally(now.Add(-window))
-	return good > bad || bad == 0
+// provesService reports that the node serves its wanted clients, as far as anybody can tell.
+func (e evidence) provesService() bool {
+	open, gone := e.connected, e.expectedHosts >= missedHosts
+	if e.lostClients > 0 { // a fault leaves connections open, too
+		open = e.receiving
+	}
+	switch e.test {
+	case testIsLost:
+		return e.servedClients > 0 && e.expectedVisits < missedVisits
+	case testFailsHere:
+		return !gone && e.lostClients == 0 && e.servedClients+open > 0
+	}
+	return open > 0 || e.servedClients > 0 && !gone
 }
 
-// crowded reports that the sample is at its limit. A flood may then hide the clients.
-func (all outcomes) crowded(now time.Time) bool {
-	good, bad := all.tally(now.Add(-patience - time.Second))
-	return good+bad >= spec.SampleRate*3/4
+// A comparison is what takes time to find out about a suspect port.
+type comparison struct {
+	peers   []Report
+	open    map[netip.Addr]time.Duration
+	queued  bool // connections wait for the server
+	crowded bool // this node's sample is full
+	entry   bool // this node relays the frames of the peers' clients
 }
 
-// beatenBy reports that a peer did so much better in the time of the run that it is no chance (rule H3). A flood
-// or a lossy network makes all nodes look alike. A flood that is aimed at one node fills that node's sample alone.
-func (r run) beatenBy(peer Report, crowded bool) bool {
-	odds := float64(peer.Failed+1) / float64(peer.Completed+1)
-	return r.sure() && math.Pow(odds, float64(r.lead)) < chance && (!r.doubtful() || !crowded || peer.Crowded)
+// A verdict says what follows for a port.
+type verdict int
+
+const (
+	serves  verdict = iota
+	inDoubt         // a warning that is not critical
+	outage          // a critical one
+	yields          // a peer is better
+)
+
+// judge is rule H3. hasPassed: a test handshake with this port has.
+func (e evidence) judge(c comparison, hasPassed bool) verdict {
+	tested := e.test != testSaysNothing
+	fine := func(peer Report) bool { return !peer.Troubled && (!tested || peer.Test == spec.StepComplete) }
+	better := func(peer Report) bool {
+		if tested && fine(peer) && (e.failures >= suspectFailures || peer.Completed >= sureClients || c.entry) {
+			return true
+		}
+		// Only a test tells a server that is gone from one that restarts.
+		return !peer.Troubled && (tested || e.step != spec.StepReset) && e.beatenBy(peer, c.crowded)
+	}
+	lost := e.lostClients >= sureClients && !e.doubtful()
+	switch proof := e.provesService(); {
+	case !e.suspect, proof && !lost && e.test != testFailsHere && !(e.sure() && e.doubtful()):
+		return serves
+	case proof:
+		return inDoubt
+	case slices.ContainsFunc(c.peers, better):
+		return yields
+	case e.step == spec.StepWrongSource, lost && e.silence > proofLasts:
+		return outage
+	case slices.ContainsFunc(c.peers, fine), e.lostClients == 0 && e.receiving > 0:
+		return inDoubt
+	case lost, tested && (hasPassed || !e.doubtful()), c.queued && !e.doubtful():
+		return outage
+	case e.failures == 0: // no node admits tests
+		return serves
+	}
+	return inDoubt
 }

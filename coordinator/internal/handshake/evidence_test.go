@@ -2,6 +2,7 @@ package handshake
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,44 +19,75 @@ func client(host byte, port int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{198, 51, 100, host}), uint16(1024+port))
 }
 
-// story reads outcomes, the oldest first: a digit is a completion of that host, a small letter a failure, and a
-// capital one silence.
-func story(text string) (all outcomes) {
+// story reads outcomes, five a second up to the epoch: a digit or a sign is a completion of that host, a small letter a
+// failure of the host with its place in the alphabet, and a capital one silence. A dot is a pause of 10 s.
+func story(text string) *port {
+	p, at := &port{}, epoch.Add(-time.Duration(len(text)+49*strings.Count(text, "."))*busyStep)
 	for i, c := range []byte(text) {
-		o := outcome{client: client(c, i), began: epoch, kind: silent, step: spec.StepNoACK}
-		if c <= '9' {
-			o.kind = completed
-		} else if c >= 'a' {
-			o.kind, o.step = failed, spec.StepReset
+		at = at.Add(busyStep)
+		switch {
+		case c == '.':
+			at = at.Add(49 * busyStep)
+		case c < 'A':
+			p.noteSYNACK(at)
+			p.note(outcome{client(c-'0', i), at, spec.StepComplete, completed})
+		case c >= 'a':
+			p.note(outcome{client(c-'a'+1, i), at, spec.StepDropped, failed})
+		default:
+			p.note(outcome{client(c, i), at, spec.StepNoACK, silent})
 		}
-		all = all.add(o)
 	}
-	return all
+	return p
 }
 
-func TestTheLeadOfFailuresH2(t *testing.T) {
-	for text, want := range map[string]struct {
-		lead           int
-		sure, doubtful bool
-	}{
-		"123123":                   {0, false, true},
-		"123123abcabcab":           {8, true, false},
-		"123123abcabca":            {7, false, true},
-		"aaaaaaaaaaaa":             {12, false, false}, // one host
-		"abc1abc1abc1abc":          {9, true, false},   // most, not all
-		"abcabcabcabc123":          {0, false, true},   // it is over
-		"ab1ab2ab3ab4ab5ab6ab7cab": {10, false, false}, // more clients complete than fail
-		"1ABCDEFGH":                {8, true, true},
-		"ABCDEFG1H":                {1, false, true},
-		"1ABCABCABC":               {3, false, true}, // a few hosts that never answer
-		"ABCABCABCABC":             {9, true, true},  // and nobody has ever got through
-	} {
-		if r := story(text).run(epoch); r.lead != want.lead || r.sure() != want.sure || r.doubtful() != want.doubtful {
-			t.Errorf("%s: %+v, sure %t, doubtful %t", text, r, r.sure(), r.doubtful())
-		}
+func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
+	const lost, strangers, crowd = "abcabcabcabc", "xyzxyzxyzxyz", "!#$%&'()*+,-/123456789"
+	minutes := strings.Repeat(".", 20)
+	passes, failsHere := testRecord{}, testRecord{at: epoch, step: spec.StepNoReply, arrived: true, hasPassed: true}
+	isLost, banned := failsHere, failsHere
+	isLost.arrived, banned.unwanted = false, true
+	busy, idle, alike := Report{Completed: 20, Test: spec.StepComplete}, Report{Test: spec.StepComplete}, Report{Troubled: true}
+	open := func(idle time.Duration) map[netip.Addr]time.Duration {
+		return map[netip.Addr]time.Duration{client(9, 0).Addr(): idle}
 	}
-	if r := story("abcabcabc").run(epoch.Add(window + time.Second)); r.lead != 0 {
-		t.Errorf("old failures lead by %d", r.lead)
+	for name, c := range map[string]struct {
+		story string
+		test  testRecord
+		peer  Report
+		open  map[netip.Addr]time.Duration
+		want  verdict
+	}{
+		"all served clients fail":                  {"123" + lost, passes, busy, nil, yields},
+		"and do so on all nodes":                   {"123" + lost, passes, alike, nil, outage},
+		"and the peer has no client":               {"123" + lost, passes, idle, nil, inDoubt},
+		"for a moment":                             {"123abcabc", failsHere, busy, nil, serves},
+		"a while ago":                              {"123" + lost + ".", passes, busy, nil, serves},
+		"and then one is served":                   {"123" + lost + "1", passes, busy, nil, serves},
+		"bans, and one other client before":        {"9" + strings.Repeat("123", 200) + lost, passes, busy, nil, inDoubt},
+		"and that one came minutes ago":            {"9" + minutes + "123" + lost, passes, busy, nil, yields},
+		"and it gets data":                         {"9" + minutes + "123" + lost, passes, busy, open(0), inDoubt},
+		"and its connection stands still":          {"9" + minutes + "123" + lost, passes, busy, open(3 * time.Second), yields},
+		"and the port is closed for tests, too":    {"9123" + lost, failsHere, idle, nil, yields},
+		"which were never admitted":                {"9123" + lost, banned, busy, nil, inDoubt},
+		"bans from before the last client":         {"123abc9" + minutes + lost, failsHere, busy, nil, serves},
+		"strangers, minutes after the last client": {"9" + minutes + strangers, passes, busy, nil, serves},
+		"strangers beside an idle connection":      {strangers, passes, busy, open(time.Hour), serves},
+		"strangers and tests":                      {"9" + strangers, failsHere, busy, nil, inDoubt},
+		"strangers on a node that never served":    {strangers, passes, busy, nil, yields},
+		"strangers in place of a crowd":            {crowd + strangers + strangers, passes, busy, nil, yields},
+		"a flood":                                  {"1ABCDEFGHIJKL", passes, busy, nil, inDoubt},
+		"the peer is banned, and clients pause":    {"123123123.", failsHere, busy, nil, serves},
+		"nothing arrives":                          {"123123123.", isLost, busy, nil, yields},
+		"nor on the peer":                          {"123123123.", isLost, Report{Test: spec.StepNoReply}, nil, outage},
+		"tests are lost, and all clients pause":    {"123123123.", isLost, idle, nil, inDoubt},
+		"tests are lost between two rare clients":  {"1.2.3.", isLost, busy, nil, serves},
+	} {
+		p := story(c.story)
+		p.test = c.test
+		e := p.evidence(epoch, epoch.Add(-time.Hour), c.open)
+		if got := e.judge(comparison{peers: []Report{c.peer}}, c.test.hasPassed); got != c.want {
+			t.Errorf("%s: verdict %d, want %d: %+v", name, got, c.want, e)
+		}
 	}
 }
 
@@ -81,13 +113,16 @@ func TestWhichPeerIsBetterH3(t *testing.T) {
 	}
 }
 
+// deferred is a host that sends its request late, to a server with TCP_DEFER_ACCEPT.
+const deferred = 4
+
 // counted takes one flow through its time. later are the packets that are logged a second after its first.
 func counted(s *service, f spec.Flow, step spec.Step, later ...spec.Step) string {
 	all, now := samples{}, epoch
 	look := func(sightings ...spec.Sighting) {
 		all.sight(now, sightings)
 		if len(all.due(now)) > 0 {
-			for _, r := range all.judge(now, []spec.Flow{f}, []spec.Step{step}) {
+			for _, r := range all.judge(now, []spec.Flow{f}, []spec.Step{step}, func(f spec.Flow) bool { return f.Client.Addr() != client(deferred, 0).Addr() }) {
 				s.record(r)
 			}
 		}
@@ -132,6 +167,7 @@ func TestWhatASampleCountsForH1(t *testing.T) {
 		{spec.TCP, known, 80, spec.StepAborted, nil, "nothing"},
 		{spec.TCP, 3, 80, spec.StepComplete, []spec.Step{spec.StepReset}, "completed"}, // the server has ended it
 		{spec.TCP, 2, 80, spec.StepComplete, []spec.Step{spec.StepNoACK}, "failed no_ack"},
+		{spec.TCP, deferred, 80, spec.StepComplete, []spec.Step{spec.StepNoACK}, "completed"},
 		{spec.UDP, 2, 1194, spec.StepWrongSource, nil, "failed wrong_source"},
 		{spec.UDP, known, 1194, spec.StepNoReply, nil, "nothing"},
 	} {
@@ -151,8 +187,8 @@ func TestAnEntryThatHasGoneIsNoDropH1(t *testing.T) {
 	} {
 		all, flows := samples{}, []spec.Flow{{Protocol: spec.UDP, Client: client(1, 0), Server: netip.AddrPortFrom(vip, 53)}}
 		all.sight(epoch, []spec.Sighting{{Flow: flows[0]}})
-		all.judge(epoch, flows, []spec.Step{c.first})
-		if got := all.judge(epoch.Add(patience), flows, []spec.Step{c.second}); len(got) != 1 || got[0].step != c.want {
+		all.judge(epoch, flows, []spec.Step{c.first}, nil)
+		if got := all.judge(epoch.Add(patience), flows, []spec.Step{c.second}, nil); len(got) != 1 || got[0].step != c.want {
 			t.Errorf("%+v: %+v", c, got)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -48,6 +49,10 @@ type Network interface {
 	Steps(flows []spec.Flow) ([]spec.Step, error)
 	// Listening has the TCP ports with a server, and how many connections wait for each.
 	Listening(addr netip.Addr) (queued map[uint16]int, err error)
+	// HalfOpen reports that a server of this machine still waits for the client's ACK.
+	HalfOpen(f spec.Flow) bool
+	// OpenConnections has the hosts that are connected to a server, and how long ago each has acknowledged data.
+	OpenConnections(server netip.AddrPort) map[netip.Addr]time.Duration
 	GatewayOf(a spec.Address) netip.Addr
 
 	// TestClient and TestHandshake are the client's part in a test handshake, and ExpectHandshake the server's.
@@ -59,8 +64,9 @@ type Network interface {
 // Readiness knows which services this node can serve.
 type Readiness interface {
 	NotReady() (reasons map[string]string, fallback map[string]bool)
-	// SetHandshakes takes the services that the node gives up, with the reasons.
-	SetHandshakes(reasons map[string]string)
+	Has(service string, c cause.Cause) bool
+	HoldDown(service string, c cause.Cause, text string, longest bool) time.Duration
+	EndHoldDown(service string, c cause.Cause, repaired bool)
 }
 
 const (
@@ -81,6 +87,7 @@ type Monitor struct {
 	addresses map[netip.Addr]*address
 	services  map[string]*service
 	inquiries int
+	results   []func(now time.Time) // of inquiries that have ended
 	survey    survey
 	tests     uint16 // counts test handshakes, for their ports
 	warnings  []warning.Warning
@@ -89,7 +96,6 @@ type Monitor struct {
 	samples samples
 	stepped time.Time
 	replays replays
-	given   map[string]string // to the readiness
 	work    sync.WaitGroup
 }
 
@@ -117,6 +123,10 @@ func (m *Monitor) Warnings() []warning.Warning {
 // step reports whether the next one should come soon.
 func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.follow()
+	m.mu.Lock()
+	results := m.results // before the sightings, which then have the SYNs of these tests
+	m.results = nil
+	m.mu.Unlock()
 	sightings, questions := m.Network.Sightings(), m.Network.Questions()
 	now := time.Now()
 	// Without a lease clients fail, and that is known. The others have forgotten nothing meanwhile.
@@ -134,19 +144,24 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 
 	m.mu.Lock()
 	m.takeIn(now, fresh, ended, questions)
-	reasons := map[string]string{}
+	for _, seen := range sightings {
+		if s := m.serviceOf(seen.Flow); seen.Test && s != nil && s.ports[portOf(seen.Flow)] != nil {
+			s.ports[portOf(seen.Flow)].lastTestSYN = now
+		}
+	}
+	for _, result := range results {
+		result(now)
+	}
 	var warnings []warning.Warning
 	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
-		if why := notReady[name]; why != "" && why != m.given[name] {
-			s.reset() // a health check or the segment test knows more
+		if cause.Of(notReady[name], false) < cause.Handshakes { // a health check or the segment test knows more
+			m.endYield(s, true)
+			s.reset()
 			continue
 		}
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
-		if s.yield != nil {
-			reasons[name] = s.yield.reason
-		}
 		warnings = append(warnings, s.warnings()...)
 		busy = busy || s.yield != nil || s.inquiring || s.expectsClients(now)
 	}
@@ -154,10 +169,6 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.surveyIfDue(ctx, now)
 	m.mu.Unlock()
 
-	if !maps.Equal(reasons, m.given) {
-		m.given = reasons
-		m.Ready.SetHandshakes(reasons)
-	}
 	return busy || len(m.samples) > 0
 }
 
@@ -173,7 +184,7 @@ func (m *Monitor) lookUp(now time.Time) []result {
 		clear(m.samples)
 		return nil
 	}
-	return m.samples.judge(now, flows, steps)
+	return m.samples.judge(now, flows, steps, m.Network.HalfOpen)
 }
 
 // takeIn gives the services and addresses what the step has found. The caller holds the lock.
@@ -189,14 +200,22 @@ func (m *Monitor) takeIn(now time.Time, fresh []spec.Sighting, ended []result, q
 		}
 	}
 	for _, r := range ended {
-		if a := m.addresses[r.Server.Addr()]; a != nil {
-			decider, _ := a.Decider(uint8(r.Protocol), r.Server.Port())
-			if s := m.services[decider.Name]; s != nil {
-				s.record(r)
-			}
+		if s := m.serviceOf(r.Flow); s != nil {
+			s.record(r)
 		}
 	}
 }
+
+func (m *Monitor) serviceOf(f spec.Flow) *service {
+	a := m.addresses[f.Server.Addr()]
+	if a == nil {
+		return nil
+	}
+	decider, _ := a.Decider(uint8(f.Protocol), f.Server.Port())
+	return m.services[decider.Name]
+}
+
+func portOf(f spec.Flow) spec.Port { return spec.Port{Protocol: f.Protocol, Number: f.Server.Port()} }
 
 // follow makes addresses and services match the newest state. A service whose address or ports have changed
 // begins anew.
@@ -227,10 +246,14 @@ func (m *Monitor) follow() {
 			if s == nil || s.at != a || !slices.Equal(s.named, v.Ports) {
 				s = newService(v, a)
 			}
-			buckets := st.Services[v.Name].Map
-			s.owns = buckets.Any(func(slot cluster.Slot) bool { return slot.Owner == m.Node })
-			a.shared = a.shared || buckets.Any(func(slot cluster.Slot) bool { return slot.Owner != m.Node })
+			s.followMap(st.Services[v.Name], m.Node)
+			a.shared = a.shared || st.Services[v.Name].Map.Any(func(slot cluster.Slot) bool { return slot.Owner != m.Node })
 			services[v.Name] = s
+		}
+	}
+	for name, was := range m.services {
+		if services[name] != was {
+			m.endYield(was, true)
 		}
 	}
 	m.state, m.addresses, m.services = st, addresses, services

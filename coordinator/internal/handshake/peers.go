@@ -51,9 +51,13 @@ func (m *Monitor) Answer(ctx context.Context, q Request) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	if q.Test {
+	if r, err = m.report(q, at); err == nil && q.Test && !r.Troubled {
 		r.Test = m.test(ctx, q.Service, at, q.Whole, q.Direct)
 	}
+	return r, err
+}
+
+func (m *Monitor) report(q Request, at spec.Port) (r Report, _ error) {
 	notReady, _ := m.Ready.NotReady()
 	now := time.Now()
 	m.mu.Lock()
@@ -109,9 +113,9 @@ func (m *Monitor) others() (all []cluster.Node) {
 	return all
 }
 
-// refuges are the other nodes that serve a service. The kernel of one that restarts does, but takes no buckets. The
+// readyPeers are the other nodes that serve a service. The kernel of one that restarts does, but takes no buckets. The
 // caller holds the lock.
-func (m *Monitor) refuges(service string, restarting bool) []cluster.Node {
+func (m *Monitor) readyPeers(service string, restarting bool) []cluster.Node {
 	return slices.DeleteFunc(m.others(), func(n cluster.Node) bool { return !n.Serves(service) || n.Restarting() && !restarting })
 }
 
@@ -119,7 +123,7 @@ func (m *Monitor) refuges(service string, restarting bool) []cluster.Node {
 func (m *Monitor) somePeers(service string) (listen []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all := m.refuges(service, false)
+	all := m.readyPeers(service, false)
 	for _, n := range all[:min(len(all), maxPeers)] {
 		listen = append(listen, n.Listen)
 	}
@@ -145,7 +149,7 @@ func (m *Monitor) BusyPorts(context.Context, struct{}) (map[string][]string, err
 	defer m.mu.Unlock()
 	for name, s := range m.services {
 		for _, p := range s.allPorts() {
-			if time.Since(p.served) < slowSurvey {
+			if time.Since(p.lastServed) < slowSurvey {
 				all[name] = append(all[name], p.String())
 			}
 		}
@@ -158,10 +162,10 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 	due := false
 	for _, s := range m.services {
 		pause := slowSurvey
-		if now.Sub(protocol.Latest(s.since, s.missed)) < slowSurvey && !s.servedSince(s.since) {
+		if now.Sub(protocol.Latest(s.ownsSince, s.lastOtherPort)) < slowSurvey && !s.servedSince(s.ownsSince) {
 			pause = quickSurvey
 		}
-		due = due || !s.since.IsZero() && now.Sub(m.survey.last) >= pause
+		due = due || !s.ownsSince.IsZero() && now.Sub(m.survey.last) >= pause
 	}
 	if !due || m.survey.open {
 		return
@@ -183,7 +187,7 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 		for name, ports := range busy {
 			for _, text := range ports {
 				if at, err := spec.ParsePort(text); err == nil && m.services[name] != nil && m.services[name].has(at) {
-					m.services[name].port(at).busy = time.Now()
+					m.services[name].port(at).busyOnPeer = time.Now()
 				}
 			}
 		}

@@ -11,14 +11,18 @@ import (
 // patience is how long a handshake may take. A client repeats a lost SYN after a second, and a server its SYN-ACK.
 const patience = 1200 * time.Millisecond
 
+// roundTrip is how long most clients take for a reply.
+const roundTrip = 350 * time.Millisecond
+
 // A sample is a flow that the rules have logged.
 type sample struct {
 	began    time.Time
 	refusal  spec.Step
+	refused  time.Time
 	found    spec.Step // in conntrack
 	repeated bool      // its SYN
 	due      bool      // for a look into conntrack before its time is over
-	told     bool      // its result
+	reported bool      // its result
 	final    bool      // which no later packet changes
 }
 
@@ -46,11 +50,12 @@ func (all samples) sight(now time.Time, sightings []spec.Sighting) (fresh []spec
 	maps.DeleteFunc(all, func(_ spec.Flow, s *sample) bool { return now.Sub(s.began) > spec.SampleTime })
 	for _, seen := range sightings {
 		switch s := all[seen.Flow]; {
+		case seen.Test:
 		case s == nil && seen.Refusal == "":
 			all[seen.Flow], fresh = &sample{began: now, due: true}, append(fresh, seen)
 		case s == nil:
 		case seen.Refusal != "":
-			s.refusal, s.due = seen.Refusal, true
+			s.refusal, s.refused, s.due = seen.Refusal, now, true
 		case now.Sub(s.began) >= busyStep: // a network may double a frame
 			s.repeated, s.due = true, true
 		}
@@ -61,7 +66,7 @@ func (all samples) sight(now time.Time, sightings []spec.Sighting) (fresh []spec
 // due lists the flows to look up: each when it is new, after news, and when its time is over.
 func (all samples) due(now time.Time) (flows []spec.Flow) {
 	for f, s := range all {
-		if !s.final && (s.due || !s.told && now.Sub(s.began) >= patience) {
+		if !s.final && (s.due || !s.reported && now.Sub(s.began) >= patience) {
 			flows = append(flows, f)
 		}
 	}
@@ -70,7 +75,7 @@ func (all samples) due(now time.Time) (flows []spec.Flow) {
 }
 
 // judge takes in what conntrack says, and returns the new results. One without proof may get it later.
-func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step) (ended []result) {
+func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, halfOpen func(spec.Flow) bool) (ended []result) {
 	for i, f := range flows {
 		s := all[f]
 		// An entry that has gone since the last look was flushed or has expired. Its packet was not dropped.
@@ -80,7 +85,11 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step) (e
 		r := result{Flow: f, began: s.began, step: s.found, proven: s.repeated}
 		late := now.Sub(s.began) >= patience
 		switch s.due = false; {
-		case r.step == spec.StepComplete && s.refusal == spec.StepNoACK:
+		// A server with TCP_DEFER_ACCEPT repeats its SYN-ACK, too. But it takes the ACK for that one.
+		case s.refusal == spec.StepNoACK && now.Sub(s.refused) < roundTrip:
+			s.due = true
+			continue
+		case r.step == spec.StepComplete && s.refusal == spec.StepNoACK && halfOpen(f):
 			r.step, r.proven = s.refusal, true
 		case r.step == spec.StepComplete, r.step == spec.StepAborted:
 			r.proven, s.final = false, late
@@ -90,8 +99,8 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step) (e
 			r.step, r.proven = s.refusal, true
 		}
 		s.final = s.final || r.proven
-		s.told = s.final || late
-		if r.early = !s.told; s.told || r.answered() {
+		s.reported = s.final || late
+		if r.early = !s.reported; s.reported || r.answered() {
 			ended = append(ended, r)
 		}
 	}

@@ -163,21 +163,6 @@ func (m *Monitor) sourcePort() uint16 {
 	return uint16(first+place*perNode) + m.tests%perNode
 }
 
-func (m *Monitor) isEntry(service string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.state.Entries()[m.state.Services[service].Address.Addr()] == m.Node
-}
-
-// queued reports that connections wait for the server of a port.
-func (m *Monitor) queued(service string, at spec.Port) bool {
-	if at.Protocol != spec.TCP {
-		return false
-	}
-	waiting, _ := m.Network.Listening(m.State().Services[service].Address.Addr()) // unknown counts as none
-	return waiting[at.Number] > 0
-}
-
 // checksAtOnce is how many ports TestAll tests at a time, and maxChecked how many of a service.
 const checksAtOnce, maxChecked = 8, 16
 
@@ -236,8 +221,8 @@ func (m *Monitor) portsOf(service string, listening map[uint16]int, ready bool) 
 			Service: service, Port: at.String(), Named: slices.Contains(s.named, at), Listens: listens,
 			Serves: (ready || s.yield != nil) && m.state.Nodes[m.Node].In(),
 		}
-		if p := s.ports[at]; p != nil && !p.served.IsZero() {
-			h.ClientsPass = p.fault == nil && s.yield == nil && (!p.testWorks || time.Since(p.served) < 2*patience)
+		if p := s.ports[at]; p != nil && !p.lastServed.IsZero() {
+			h.ClientsPass = p.fault == nil && s.yield == nil && (!p.test.hasPassed || time.Since(p.lastServed) < 2*patience)
 		}
 		all = append(all, h)
 	}

@@ -38,9 +38,11 @@ func causes(addr netip.Addr, at spec.Port, step spec.Step) string {
 
 func (f fault) warning(s *service, at spec.Port) warning.Warning {
 	switch {
-	case f.doubtful:
+	case f.doubtful && f.step == spec.StepNoACK:
 		return warning.HandshakesUnfinished.Of(s.name, "service %s: no sampled handshake on %s gets its ACK: this is a SYN flood, or else %s",
 			s.name, at, causes(s.at.Addr, at, f.step))
+	case f.doubtful:
+		return warning.HandshakesUnfinished.Of(s.name, "service %s: unless these are banned hosts, %s", s.name, describe(s.at.Addr, at, f.step))
 	case f.queued:
 		return warning.HandshakesFail.Of(s.name, "service %s: handshakes on %s fail, because its server accepts connections too slowly", s.name, at)
 	case f.step == spec.StepWrongSource:

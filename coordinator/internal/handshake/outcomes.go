@@ -1,0 +1,118 @@
+package handshake
+
+import (
+	"math"
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+// An outcome is a sample as it counts for a port.
+type outcome struct {
+	client netip.AddrPort
+	began  time.Time
+	step   spec.Step
+	kind   kind
+}
+
+type kind int
+
+const (
+	completed kind = iota
+	failed
+	// silent: a stranger has not answered the SYN-ACK, nor tried again. So does a spoofed address.
+	silent
+)
+
+const (
+	// window is how long an outcome counts, and maxOutcomes how many a port keeps.
+	window      = 15 * time.Second
+	maxOutcomes = 64
+
+	// From suspectFailures in a row on, a test handshake is made. sureFailures of sureClients need none.
+	suspectFailures, sureFailures, sureClients = 3, 8, 3
+	// chance is how seldom a peer's own rate of failures may give this node's run.
+	chance = 1e-7
+)
+
+// outcomes are the newest of a port, in the order of their results.
+type outcomes []outcome
+
+// add replaces the former result of the same sample.
+func (all outcomes) add(o outcome) outcomes {
+	all = slices.DeleteFunc(all, func(was outcome) bool { return was.client == o.client && was.began.Equal(o.began) })
+	return append(all[max(len(all)+1-maxOutcomes, 0):], o)
+}
+
+// A run has the failures since a client was last served, without those of unwanted hosts.
+type run struct {
+	failures    int
+	proven      int // of these, the ones that are not silent
+	byHost      map[netip.Addr]int
+	first, last time.Time // when one began
+	step        spec.Step // of the newest
+}
+
+// run counts the silent handshakes of a host once, because a few hosts can leave any number: three times, if the port
+// has never served a client.
+func (p *port) run(now time.Time) (r run) {
+	silentPerHost := 1
+	if p.lastServed.IsZero() {
+		silentPerHost = 3
+	}
+	for _, o := range slices.Backward(p.outcomes) {
+		host := o.client.Addr()
+		if o.kind == completed || o.began.Before(p.lastServed) || now.Sub(o.began) > window || p.unwanted(host) || o.kind == silent && r.byHost[host] >= silentPerHost {
+			continue
+		}
+		if r.failures == 0 {
+			r.byHost, r.first, r.step = map[netip.Addr]int{}, o.began, o.step
+		}
+		if o.began.Before(r.first) {
+			r.first = o.began
+		}
+		r.failures, r.last = r.failures+1, protocol.Latest(r.last, o.began)
+		if r.byHost[host]++; o.kind == failed {
+			if r.proven++; r.proven == 1 {
+				r.step = o.step
+			}
+		}
+	}
+	return r
+}
+
+// sure reports that the run is no chance, and not the matter of one host.
+func (r run) sure() bool { return r.failures >= sureFailures && len(r.byHost) >= sureClients }
+
+// doubtful reports that the run is mostly silence, which a SYN flood has, too.
+func (r run) doubtful() bool { return r.proven < sureFailures }
+
+// tally counts the outcomes since a time.
+func (all outcomes) tally(since time.Time) (good, bad int) {
+	for _, o := range all {
+		switch {
+		case o.began.Before(since):
+		case o.kind == completed:
+			good++
+		default:
+			bad++
+		}
+	}
+	return good, bad
+}
+
+// crowded reports that the sample is at its limit. A flood may then hide the clients.
+func (all outcomes) crowded(now time.Time) bool {
+	good, bad := all.tally(now.Add(-patience - time.Second))
+	return good+bad >= spec.SampleRate*3/4
+}
+
+// beatenBy reports that a peer did so much better in the time of the run that it is no chance (rule H3). A flood
+// or a lossy network makes all nodes look alike. A flood that is aimed at one node fills that node's sample alone.
+func (r run) beatenBy(peer Report, crowded bool) bool {
+	odds := float64(peer.Failed+1) / float64(peer.Completed+1)
+	return r.sure() && peer.Completed >= sureFailures-1 && math.Pow(odds, float64(r.failures)) < chance && (!r.doubtful() || !crowded || peer.Crowded)
+}

@@ -1,0 +1,173 @@
+package handshake
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+// A port is one that clients use. On others, only scanners fail. Its methods read no clock.
+type port struct {
+	spec.Port
+	outcomes     outcomes
+	visits       []visit                  // the oldest first
+	failingSince map[netip.Addr]time.Time // hosts whose last handshake has failed
+	lastServed   time.Time
+	lastSYNACK   time.Time
+	usualGap     time.Duration // between two SYN-ACKs
+	busyOnPeer   time.Time     // a peer has last told of completions
+	lastTestSYN  time.Time
+	suspectSince time.Time
+	nextVerdict  time.Time // the peers are asked less often while a suspicion lasts
+	test         testRecord
+	fault        *fault
+}
+
+// A visit is a handshake that has completed.
+type visit struct {
+	client netip.AddrPort
+	at     time.Time
+	moved  bool // another node has its bucket, so the client cannot come again
+}
+
+// A testRecord is what test handshakes have shown of a port.
+type testRecord struct {
+	at        time.Time
+	step      spec.Step // of the last one
+	arrived   bool      // its SYN, at this node's rules
+	hasPassed bool      // some test has
+	unwanted  bool      // tests fail while clients are served, so a firewall does not admit the nodes
+
+	wholePause time.Duration // after a whole test that passed
+	nextWhole  time.Time
+}
+
+const (
+	maxVisits  = 512
+	maxFailing = 1024
+
+	// retest is the usual time between two test handshakes of a port. A server that restarts is asked more often.
+	retest, retestReset = 2 * time.Second, 300 * time.Millisecond
+	// idleTestPause is that time while there is no news.
+	idleTestPause = time.Minute
+	// A port is quiet after quietGaps of its usual gaps without a SYN-ACK, within these limits (rule H4).
+	quietGaps                   = 6
+	shortestQuiet, longestQuiet = 1200 * time.Millisecond, time.Minute
+	// The pause after a whole test doubles: servers log a connection without a request, and MySQL locks a host out
+	// after a hundred.
+	firstWholePause, longestWholePause = 10 * time.Second, time.Hour
+)
+
+func (p *port) noteSYNACK(at time.Time) {
+	if !p.lastSYNACK.IsZero() {
+		p.usualGap += (min(at.Sub(p.lastSYNACK), longestQuiet) - p.usualGap) / 8
+	}
+	p.lastSYNACK = at
+}
+
+// note takes in the outcome of a sample.
+func (p *port) note(o outcome) {
+	host := o.client.Addr()
+	since, failing := p.failingSince[host]
+	switch {
+	case o.kind == completed:
+		if !o.began.Before(since) {
+			delete(p.failingSince, host)
+		}
+		p.noteVisit(visit{client: o.client, at: o.began})
+	case p.unwanted(host):
+		return
+	case !failing:
+		if p.failingSince == nil || len(p.failingSince) >= maxFailing {
+			p.failingSince = map[netip.Addr]time.Time{}
+		}
+		p.failingSince[host] = o.began
+	}
+	p.outcomes = p.outcomes.add(o)
+}
+
+// noteVisit keeps only a few visits of each host, so that a busy one cannot push out the others.
+func (p *port) noteVisit(v visit) {
+	same := 0
+	for i, was := range slices.Backward(p.visits) {
+		if was.client.Addr() == v.client.Addr() {
+			same++
+		}
+		if same == missedVisits || i == 0 && len(p.visits) == maxVisits {
+			p.visits = slices.Delete(p.visits, i, i+1)
+			break
+		}
+	}
+	p.visits, p.lastServed = append(p.visits, v), protocol.Latest(p.lastServed, v.at)
+	p.fault, p.suspectSince = nil, time.Time{}
+	if fails(p.test.step) && !p.test.unwanted && v.at.After(p.test.at) { // the next test tells if it was a repair
+		p.test = testRecord{unwanted: true}
+	}
+}
+
+func (p *port) hasServed(host netip.Addr) bool {
+	return slices.ContainsFunc(p.visits, func(v visit) bool { return v.client.Addr() == host })
+}
+
+// unwanted reports that another client has been served since the host began to fail.
+func (p *port) unwanted(host netip.Addr) bool {
+	since, failing := p.failingSince[host]
+	return failing && since.Before(p.lastServed)
+}
+
+// noteTest takes in the result of a test handshake, which is "" if none could be made.
+func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
+	t := &p.test
+	if t.at, t.step = now, step; step != spec.StepComplete {
+		return
+	}
+	t.hasPassed, t.unwanted = true, false
+	if whole {
+		t.wholePause = min(max(2*t.wholePause, firstWholePause), longestWholePause)
+		t.nextWhole = now.Add(t.wholePause)
+	}
+	// A reset says that no server listens, and one does.
+	p.outcomes = slices.DeleteFunc(p.outcomes, func(o outcome) bool {
+		if o.step == spec.StepReset {
+			delete(p.failingSince, o.client.Addr())
+		}
+		return o.step == spec.StepReset
+	})
+}
+
+// needsCalibration reports that clients are served, so that a test would show whether a firewall admits the nodes.
+func (p *port) needsCalibration(now time.Time) bool {
+	return now.Sub(p.lastServed) < spec.SampleTime && now.Sub(p.test.at) >= idleTestPause
+}
+
+// wantsTest reports whether a test handshake is due, and whether a whole one.
+func (p *port) wantsTest(now, ownsSince time.Time, r run) (due, whole bool) {
+	pause, suspect := retest, r.failures >= suspectFailures
+	switch whole = suspect && r.step == spec.StepNoACK; {
+	case whole && now.Before(p.test.nextWhole):
+		return false, false
+	case suspect && r.step == spec.StepReset && p.fault == nil && !p.test.unwanted:
+		pause = retestReset
+	case suspect, fails(p.test.step) && p.test.hasPassed:
+	case !p.quiet(now, ownsSince):
+		return false, false
+	case !p.hadClients():
+		pause = idleTestPause
+	}
+	return now.Sub(p.test.at) >= pause, whole
+}
+
+// hadClients reports that the last test has not explained the port's present silence.
+func (p *port) hadClients() bool { return p.lastSYNACK.After(p.test.at.Add(-shortestQuiet)) }
+
+// quiet reports that clients have stopped coming, or come only to other nodes. A firewall in front of the node
+// leaves nothing to sample (rule H4).
+func (p *port) quiet(now, ownsSince time.Time) bool {
+	expected := now.Sub(p.busyOnPeer) < 2*slowSurvey || p.test.hasPassed && p.hadClients()
+	return expected && now.Sub(protocol.Latest(p.lastSYNACK, ownsSince)) > min(max(quietGaps*p.usualGap, shortestQuiet), longestQuiet)
+}
+
+func fails(test spec.Step) bool { return test != "" && test != spec.StepComplete }
