@@ -8,6 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/services"
+	"earshot/internal/secret"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -49,11 +50,11 @@ func (f *fileState) warnings() []warning.Warning {
 	defer f.mu.Unlock()
 	var all []warning.Warning
 	if f.err != nil {
-		line, _, more := strings.Cut(f.err.Error(), "\n")
+		line, _, more := strings.Cut(secret.Error(f.err), "\n")
 		if more {
 			line += " …"
 		}
-		all = append(all, warning.ConfigInvalid.New("config file has an error; the previous config stays active: %s", line))
+		all = append(all, warning.ConfigInvalid.New("config file has an error; the previous config stays active: %s; `earshot check` there has the details", line))
 	}
 	if len(f.restart) > 0 {
 		all = append(all, warning.RestartNeeded.New("config file has changed: restart the agent to put %s into effect", strings.Join(f.restart, ", ")))

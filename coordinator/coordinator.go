@@ -27,6 +27,7 @@ import (
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
 	"earshot/coordinator/web"
+	"earshot/internal/secret"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -158,7 +159,7 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 	defer c.reloading.Unlock()
 	next, err := n.cfg.File.Read()
 	if err != nil {
-		n.log.Error("config file has an error: the previous config stays active", "error", err)
+		n.log.Error("config file has an error: the previous config stays active", "error", secret.Error(err))
 		n.file.reject(err)
 		return api.Reloaded{}, err
 	}

@@ -18,6 +18,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"earshot/internal/secret"
 )
 
 // Bounds in bytes.
@@ -114,10 +116,10 @@ func inTime(ctx context.Context, err error) error {
 	return err
 }
 
-// shorten makes a reason one short line.
+// shorten makes a reason one short line, without the secrets of URLs.
 func shorten(reason string) string {
 	line := []rune{}
-	for _, r := range reason {
+	for _, r := range secret.URLs(reason) {
 		if r < ' ' || r == 0x7f || r == '\uFFFD' {
 			r = ' '
 		}

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"earshot/internal/secret"
 )
 
 // errNoProcess is also for a zombie.
@@ -84,7 +86,7 @@ func processProbe(name string) probe {
 				return inTime(ctx, ctx.Err())
 			}
 		}
-		return fmt.Errorf("%s %w", name, errNoProcess)
+		return fmt.Errorf("%s %w", secret.Program(name), errNoProcess)
 	}
 }
 

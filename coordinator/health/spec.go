@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"earshot/coordinator/subprocess"
+	"earshot/internal/secret"
 )
 
 // Spec is a check as the config has it. A field's zero value stands for its default.
@@ -66,7 +67,7 @@ func (s Spec) Try(ctx context.Context) error { return s.try(ctx, Service{}) }
 // TryAt is Try for the check of a service. Its error names the check, as a verdict does.
 func (s Spec) TryAt(ctx context.Context, service Service) error {
 	if err := s.try(ctx, service); err != nil {
-		return errors.New(shorten(fmt.Sprintf("%s %s: %v", s.Kind, s.what(), err)))
+		return errors.New(shorten(fmt.Sprintf("%s: %v", s.Label(), err)))
 	}
 	return nil
 }
@@ -90,7 +91,7 @@ func (s Spec) try(ctx context.Context, service Service) error {
 
 // newCheck returns the check of a Spec, or all faults of the Spec.
 func newCheck(s Spec, runner *subprocess.Runner) (*check, []Problem) {
-	c := &check{name: strings.TrimSpace(string(s.Kind) + " " + s.what())}
+	c := &check{name: s.Label()}
 	b := &builder{spec: s, runner: runner, check: c}
 	c.interval = b.duration("interval", s.Interval, defaultEvery, minInterval)
 	c.timeout = b.duration("timeout", s.Timeout, defaultEvery, time.Millisecond)
@@ -105,11 +106,13 @@ func newCheck(s Spec, runner *subprocess.Runner) (*check, []Problem) {
 	return c, nil
 }
 
-func (s Spec) what() string {
-	if len(s.Command) > 0 {
-		return strings.Join(s.Command, " ")
+// Label names the check without its secrets.
+func (s Spec) Label() string {
+	what := secret.URLs(s.Target)
+	if s.Kind == kindExec || s.Kind == kindProcess {
+		what = secret.Program(s.Target + strings.Join(s.Command, " "))
 	}
-	return s.Target
+	return strings.TrimSpace(string(s.Kind) + " " + what)
 }
 
 // builder collects the faults of a Spec while it makes the check.

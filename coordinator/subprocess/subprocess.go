@@ -19,6 +19,8 @@ import (
 	"syscall"
 	"time"
 
+	"earshot/internal/secret"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -91,7 +93,7 @@ func (r *Runner) Run(ctx context.Context, c Command) (Result, error) {
 	if len(c.Args) == 0 || c.Args[0] == "" {
 		return Result{Exit: -1}, fmt.Errorf("%w: no program is named", errStart)
 	}
-	name := c.Args[0]
+	name := secret.Program(c.Args[0])
 	if r.stuck.Load() >= maxStuck {
 		return Result{Exit: -1}, fmt.Errorf("%w: %s is not started", errBusy, name)
 	}

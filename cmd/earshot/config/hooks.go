@@ -7,6 +7,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/subprocess"
+	"earshot/internal/secret"
 )
 
 // hooks reads the commands that run on events.
@@ -30,7 +31,7 @@ func (v value) command() []string {
 		return nil
 	}
 	if _, err := exec.LookPath(args[0]); err != nil {
-		v.warn("cannot run %s: %v", args[0], errors.Unwrap(err))
+		v.warn("cannot run %s: %v", secret.Program(args[0]), errors.Unwrap(err))
 	}
 	return args
 }

@@ -70,7 +70,7 @@ func (w Weight) Read() (int, error) {
 	}
 	n, err := parseWeight(strings.TrimSpace(string(data)))
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w", w.file, err)
+		return 0, fmt.Errorf("%s: its content is not a weight (0 to %d)", w.file, cluster.MaxWeight) // the wrong file may have a secret
 	}
 	return n, nil
 }
