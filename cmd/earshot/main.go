@@ -55,7 +55,7 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	cobra.EnableCommandSorting = false // they stand in the order in which one needs them
 	group("Set up a cluster:", a.initCommand(), a.joinCommand(), a.inviteCommand(), a.checkCommand(), a.importCommand(), a.keygenCommand())
-	group("Look at the cluster:", a.statusCommand(), a.whichCommand(), a.eventsCommand())
+	group("Look at the cluster:", a.statusCommand(), a.whichCommand(), a.eventsCommand(), a.reportCommand())
 	group("Change the cluster:", a.outCommand(), a.inCommand(), a.moveCommand(), a.serviceCommand(), a.applyCommand(), a.forgetCommand(), a.keyCommand())
 	group("Manage this machine's part:", a.agentCommand(), a.reloadCommand(), a.leaveCommand(), a.flushCommand(), a.recoverCommand())
 	root.AddCommand(a.versionCommand(), a.completionCommand())

@@ -119,6 +119,11 @@ func (c *Client) Examine(ctx context.Context) (Examination, error) {
 	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", struct{}{})
 }
 
+// Stacks returns those of the agent's goroutines.
+func (c *Client) Stacks(ctx context.Context) (string, error) {
+	return ask[string](ctx, c, http.MethodGet, "/v1/stacks", nil)
+}
+
 // ask returns the agent's answer to a request.
 func ask[Answer any](ctx context.Context, c *Client, method, path string, body any) (answer Answer, err error) {
 	resp, err := c.send(ctx, method, path, body)

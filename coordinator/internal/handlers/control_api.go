@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime/pprof"
+	"strings"
 	"time"
 
 	"earshot/coordinator/api"
@@ -54,7 +56,15 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.Handle("GET /v1/key/state", api.Serve(s.keyState))
 	mux.Handle("POST /v1/key/rotate", api.ServeChange(s.tooOld, s.rotateKey))
 	mux.Handle("POST /v1/examine", api.Serve(s.Examine))
+	mux.Handle("GET /v1/stacks", api.Serve(stacks))
 	return mux
+}
+
+// stacks has the profile's form: a traceback would have the arguments of functions, and so bytes of keys.
+func stacks(context.Context, struct{}) (string, error) {
+	var text strings.Builder
+	err := pprof.Lookup("goroutine").WriteTo(&text, 1)
+	return text.String(), err
 }
 
 // which says which node answers a client. That may be none, whatever the map says.

@@ -1,0 +1,111 @@
+package e2e
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"earshot/e2e/lab"
+	"earshot/internal/testenv"
+)
+
+// reportOf returns the files of a node's report by name.
+func reportOf(t *testing.T, n *lab.Node) map[string]string {
+	t.Helper()
+	packed, err := gzip.NewReader(strings.NewReader(command(t, n, "report", "--config", n.ConfigFile(), "-")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, archive := map[string]string{}, tar.NewReader(packed)
+	for h, err := archive.Next(); !errors.Is(err, io.EOF); h, err = archive.Next() {
+		text, unread := io.ReadAll(archive)
+		if err := errors.Join(err, unread); err != nil {
+			t.Fatal(err)
+		}
+		files[filepath.Base(h.Name)] = string(text)
+	}
+	return files
+}
+
+// n2 has secrets in checks and hooks that fail, and then a typo beside one.
+func TestNoSecretLeavesItsNode(t *testing.T) {
+	t.Parallel()
+	testenv.Tool(t, "nft")
+	const mark = "hunter2"
+	checks := []map[string]any{
+		{"http": "http://mon:hunter2@127.0.0.1:1/?token=hunter2"}, {"exec": "false -phunter2"}, {"exec": []string{"mysqladmin -phunter2"}},
+		{"exec": "PGPASSWORD=hunter2 psql"}, {"process": "server --token hunter2"},
+	}
+	services := map[string]lab.Service{}
+	for i := range checks {
+		services[fmt.Sprint("s", i)] = web("sourceip", fmt.Sprint("tcp/", 80+i))
+	}
+	l := newLab(t, lab.Options{Nodes: 2, Services: services})
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	n1.Config.HTTP, n2.Config.HTTP = ":7441", ":7441"
+	startAgents(t, l)
+	n2.Config.Services = maps.Clone(n2.Config.Services)
+	for i, check := range checks {
+		s := n2.Config.Services[fmt.Sprint("s", i)]
+		s.Check = check
+		n2.Config.Services[fmt.Sprint("s", i)] = s
+	}
+	n2.Config.Hooks = map[string]any{"on_sick": []string{"curl -u hunter2"}, "on_warning": []string{"sh", "-c", "env >>" + n2.Path("env") + "; exit 1", mark}}
+	if err := n2.WriteConfig(); err != nil {
+		t.Fatal(err)
+	}
+	command(t, n2, "reload")
+	for i := range checks {
+		awaitWarning(t, n1, fmt.Sprint("n2: cannot serve s", i), true)
+	}
+	awaitWarning(t, n1, "hook on_sick failed", true)
+	files := reportOf(t, n2)
+	for name, words := range map[string]string{
+		"versions.txt": "Linux", "status.json": "cannot serve", "services.json": "s0", "check.txt": "n2", "events.jsonl": `"sick"`,
+		"config.txt": "exec false [hidden]", "rules.txt": "table inet earshot", "stacks.txt": "lease.(*Holder).Run",
+	} {
+		mustSay(t, files[name], words)
+	}
+
+	checks[0]["http"] = "https://mon:hunter2@127.0.0.1/"
+	if err := n2.WriteConfig(); err != nil {
+		t.Fatal(err)
+	}
+	if r, _ := n2.Run("reload"); !strings.Contains(r.Stderr, "does not begin with http://") {
+		t.Errorf("the operator is told: %+v", r)
+	}
+	for _, n := range l.Nodes {
+		lab.Eventually(t, moveLimit, "the page and the hook have the error", func() (err error) {
+			env, _ := os.ReadFile(n2.Path("env")) // the hook may not have run yet
+			_, page, err := get(t.Context(), l.Clients[0].Namespace, "http://"+n.Port.Addr.String()+":7441/")
+			if files["page, hook and log of "+n.Name] = page + string(env) + n.Log(); !strings.Contains(page, "services.s0.check.http") || !bytes.Contains(env, []byte("config_invalid")) {
+				return fmt.Errorf("not yet: %w", err)
+			}
+			return nil
+		})
+	}
+	if err := n2.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	alone := reportOf(t, n2)
+	mustSay(t, alone["missing.txt"]+alone["events.jsonl"]+alone["config.txt"], "no status.json", `"start"`, "# errors at", "node: n2")
+	if files["the report without an agent"] = fmt.Sprint(alone); !json.Valid([]byte(files["status.json"])) {
+		t.Errorf("the status is no JSON: %s", files["status.json"])
+	}
+	for name, text := range files {
+		for line := range strings.Lines(text) {
+			if strings.Contains(line, mark) {
+				t.Errorf("%s: %s", name, line)
+			}
+		}
+	}
+}
