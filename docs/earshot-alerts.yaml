@@ -2,7 +2,28 @@
 # "page" means that clients get no answer, or soon will not. "warn" can wait until the morning.
 groups:
   - name: earshot
+    interval: 15s
     rules:
+      - alert: EarshotOutage
+        # Each node knows only of its own clients, so `some` may be all. The state of a node that is cut off is stale.
+        expr: >-
+          max by (job, service) (earshot_clients_served{verdict=~"none|some"}
+            unless on (job, instance) (earshot_quorum == 0 unless earshot_survivor == 1)) == 1
+        for: 15s
+        labels: {severity: page}
+        annotations:
+          summary: Clients of {{ $labels.service }} are not served.
+          next_step: "`earshot status` says which, and why."
+      - alert: EarshotCritical
+        # Not for a node that is cut off while others serve.
+        expr: >-
+          max by (job, code) (earshot_warnings_by_code{severity="critical"}
+            unless on (job, instance) ((earshot_quorum == 0 unless earshot_survivor == 1) and on (job) earshot_answering == 1)) > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }} has the critical warning {{ $labels.code }}."
+          next_step: "`earshot status` has its text, and `earshot help {{ $labels.code }}` the remedy."
       - alert: EarshotClusterDown
         # The series of dead agents vanish, so no other rule sees this.
         expr: max by (job) (up{job=~"earshot.*"}) == 0
@@ -47,12 +68,10 @@ groups:
           summary: No node can serve {{ $labels.service }}.
           next_step: "`earshot status` has each node's reason."
       - alert: EarshotSilent
-        # Not for a node that is cut off while the others have taken over: EarshotNodeFailed warns of that.
+        # Not for a node that is cut off or waits to join while others serve.
         expr: >-
           earshot_answering == 0 and on (job, instance) earshot_node_info{role="node"}
-          unless on (job, instance) (
-            earshot_quorum == 0 and on (job) (earshot_members{state=~"failed|stopped"} > 0 and on (job, instance) earshot_answering == 1)
-          )
+          unless on (job, instance) (earshot_quorum == 0 and on (job) earshot_answering == 1)
         for: 1m
         labels: {severity: page}
         annotations:
@@ -65,6 +84,16 @@ groups:
         annotations:
           summary: A machine outside the cluster has the address of {{ $labels.service }}.
           next_step: "`earshot status` names its MAC address."
+      - alert: EarshotWarning
+        # The codes that are left out have rules of their own.
+        expr: >-
+          max by (job, code) (earshot_warnings_by_code{severity="warning",
+            code!~"survivor|node_failed|no_spare_voter|cannot_serve|disk_(slow|hung|full)|config_invalid|restart_needed|service_differs|.*frames_lost|relay_lost|route_lost|gateway_silent"}) > 0
+        for: 10m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.job }} has the warning {{ $labels.code }}."
+          next_step: "`earshot status` has its text, and `earshot help {{ $labels.code }}` the remedy."
       - alert: EarshotDown
         expr: up{job=~"earshot.*"} == 0
         for: 10m

@@ -53,7 +53,7 @@ func hurried(t *testing.T) string {
 		t.Fatal(err)
 	}
 	for _, r := range [][2]string{
-		{`for: (30s|1m)\b`, "for: 3s"}, {`for: (5|10)m\b`, "for: 20s"}, {`\[10m\]`, "[1m]"}, {`\[1h\]`, "[1m]"},
+		{`interval: 15s`, "interval: 1s"}, {`for: (15s|30s|1m)\b`, "for: 3s"}, {`for: (5|10)m\b`, "for: 20s"}, {`\[10m\]`, "[1m]"}, {`\[1h\]`, "[1m]"},
 	} {
 		rules = regexp.MustCompile(r[0]).ReplaceAll(rules, []byte(r[1]))
 	}
@@ -66,15 +66,20 @@ func hurried(t *testing.T) string {
 
 func startPrometheus(t *testing.T, l *lab.Lab) *prometheus {
 	t.Helper()
+	return startPrometheusWith(t, l, "1s", hurried(t))
+}
+
+func startPrometheusWith(t *testing.T, l *lab.Lab, interval, rules string) *prometheus {
+	t.Helper()
 	program, dir := testenv.Tool(t, "prometheus"), t.TempDir()
 	var targets []string
 	for _, n := range l.Nodes {
 		targets = append(targets, n.Port.Addr.String()+":7441")
 	}
-	config := fmt.Sprintf(`global: {scrape_interval: 1s, evaluation_interval: 1s}
+	config := fmt.Sprintf(`global: {scrape_interval: %s}
 rule_files: [%s]
 scrape_configs: [{job_name: earshot, static_configs: [{targets: [%q]}]}]
-`, hurried(t), strings.Join(targets, `", "`))
+`, interval, rules, strings.Join(targets, `", "`))
 	file := filepath.Join(dir, "prometheus.yaml")
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(config, `\"`, `"`)), 0o644); err != nil {
 		t.Fatal(err)
@@ -305,7 +310,7 @@ func TestEveryAlertFires(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	fires("RepairedAgain", "LeaseNarrow", "NobodyServes", "CannotServe", "ConfigDiffers", "AddressConflict")
+	fires("RepairedAgain", "LeaseNarrow", "NobodyServes", "CannotServe", "ConfigDiffers", "AddressConflict", "Outage", "Critical")
 
 	for _, name := range []string{"n1", "n2"} {
 		if _, err := n3.Command("out", name); err != nil {
@@ -319,7 +324,7 @@ func TestEveryAlertFires(t *testing.T) {
 	if err := n2.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	fires("NoQuorum", "Silent")
+	fires("NoQuorum", "Silent", "Warning")
 	if err := n1.Kill(); err != nil {
 		t.Fatal(err)
 	}

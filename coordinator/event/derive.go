@@ -43,7 +43,7 @@ type derivation struct {
 }
 
 func (d *derivation) add(e Event) {
-	e.By, e.Epoch = d.after.Self, d.after.Epoch
+	e.By, e.Epoch, e.Reason = d.after.Self, d.after.Epoch, plain(e.Reason)
 	d.events = append(d.events, e)
 }
 

@@ -2,6 +2,7 @@ package event
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -78,4 +79,17 @@ func plural(n uint64, thing string) string {
 		return "1 " + thing
 	}
 	return fmt.Sprintf("%d %ss", n, thing)
+}
+
+var (
+	goRequest = regexp.MustCompile(`(?:ask peer: )?(?:Post|Get) "https?://([^/"]*)[^"]*": (?:(?:dial|read|write) tcp \S+ )?`)
+	goCall    = regexp.MustCompile(`\b(?:(?:dial|read|write) (?:tcp|udp)[46]? (?:\S+->)?|net/http: |http2: )`)
+	goWords   = strings.NewReplacer("context deadline exceeded", "no answer in time", "i/o timeout", "no answer in time", "context canceled", "given up",
+		": connect: ", ": ", ": read: ", ": ", ": write: ", ": ", "unexpected EOF", "connection closed", ": EOF", ": connection closed",
+		"use of closed network connection", "connection closed")
+)
+
+// plain rewords the errors of Go's library in a reason. It goes by the text, because peers send no more.
+func plain(reason string) string {
+	return goWords.Replace(goCall.ReplaceAllString(goRequest.ReplaceAllString(reason, "$1: "), ""))
 }

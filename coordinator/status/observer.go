@@ -86,6 +86,9 @@ func (o *Observer) look(now time.Time) {
 	if next.Leader == "" {
 		next.Leader = o.last.Leader // mostly it is seen again a moment later, which is no news
 	}
+	if len(o.last.Details) > 0 && len(o.Leader.Report()) == 0 { // a former leader cannot tell that other nodes' warnings are over
+		o.last.Details = slices.DeleteFunc(o.last.Details, func(w warning.Warning) bool { return w.Node != "" && w.Node != o.Name })
+	}
 	events := append(event.Derive(o.last, next), o.hiccups.look(now, o.mapped.state, next, o.Timing.Lease)...)
 	o.last = next
 	for _, e := range events {

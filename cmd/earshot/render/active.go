@@ -107,14 +107,14 @@ func (p *page) roleSection(s api.ServiceStatus) serviceData {
 	if text := p.noneActive(s); text != "" {
 		d.NoneActive = "N" + text[1:]
 	}
-	if !p.Cluster.Quorum {
-		d.LastKnownBy = p.Cluster.Node
-	}
 	t := pageTable{Name: "Roles in " + s.Name, Head: []string{"Node", "Role", "Open flows", "New conn/s", "In", "Out"}}
 	colors := map[string]string{}
 	for i, n := range shares {
 		colors[n.Name] = fmt.Sprintf("n%d", i%8)
 		word, c := n.role()
+		if c == green && (p.stale() || s.Verdict.Fails()) {
+			c = ""
+		}
 		connections, in, out := traffic(n.Traffic)
 		t.Rows = append(t.Rows, pageRow{Node: n.Name, Color: colors[n.Name], Note: n.pin(), quiet: n.Role == api.RoleStandby,
 			Cells: []pageCell{{word, tones(c)}, {Value: flowsOf(n.ShareStatus)}, {Value: connections}, {Value: in}, {Value: out}}})

@@ -24,6 +24,7 @@ type pageData struct {
 	Style               template.CSS
 	Script              template.JS
 	Mark, Verdict, Tone string
+	Stale               bool // no node is known to serve by this state
 	Cluster             api.ClusterStatus
 	NodeCount           int
 	Time                string
@@ -38,15 +39,16 @@ type warningRow struct{ Text, Code, Remedy, Tone string }
 
 type serviceData struct {
 	api.ServiceStatus
-	LastKnownBy string // this node, if it has no quorum and its state may be stale
-	You         web.You
-	Bars        []shareBar
-	Lost        int // buckets whose clients are not served
-	Chart       *chartData
-	Shares      foldingTable
-	Notes       []string
-	OneActive   bool
-	NoneActive  string // why
+	Served, Tone string // the verdict
+	LastKnownBy  string // this node, if it has no quorum and its state may be stale
+	You          web.You
+	Bars         []shareBar
+	Lost         int // buckets whose clients are not served
+	Chart        *chartData
+	Shares       foldingTable
+	Notes        []string
+	OneActive    bool
+	NoneActive   string // why
 }
 
 // shareBar is one node's part of the bar that shows all shares side by side.
@@ -83,22 +85,43 @@ type pageCell struct {
 func (p *page) data(now time.Time) pageData {
 	d := pageData{
 		Style: template.CSS(pageStyle), Script: template.JS(pageScript), // our own files
-		Cluster: p.Cluster, NodeCount: len(p.Nodes), Time: now.Format(time.TimeOnly), Nodes: p.members(),
+		Cluster: p.Cluster, NodeCount: len(p.Nodes), Time: now.Format(time.TimeOnly), Nodes: p.members(), Stale: p.stale(),
 	}
 	d.Mark, d.Verdict, d.Tone = p.verdict()
 	d.Warnings, d.Next = p.warningList()
 	d.Events, d.OlderEvents = eventRows(p.past.Events, now)
 	for _, s := range p.Services {
-		d.Services = append(d.Services, p.section(s))
+		card := p.section(s)
+		if card.Served, card.Tone = p.served(s.Verdict); p.stale() {
+			card.LastKnownBy, card.You = p.Cluster.Node, web.You{}
+		}
+		d.Services = append(d.Services, card)
 	}
 	return d
+}
+
+func (p *page) stale() bool { return !p.Cluster.Quorum && p.Cluster.Survivor == "" }
+
+// served words the verdict of a service.
+func (p *page) served(v api.Verdict) (text, tone string) {
+	switch {
+	case p.stale():
+		return "This node serves no new clients", "bad"
+	case v.Served == api.ServedAll:
+		return "All clients are served", "good"
+	case v.Served == api.ServedNone:
+		return "No clients are served", "bad"
+	case v.Served == api.ServedSome:
+		return "Some clients are not served", "bad"
+	}
+	return "Clients may be affected", "warn"
 }
 
 // verdict says whether all is well, with a mark for the title and a class.
 func (p *page) verdict() (mark, text, tone string) {
 	warnings := len(p.together(p.Details))
 	switch {
-	case !p.Cluster.Quorum && p.Cluster.Survivor == "":
+	case p.stale():
 		return p.withoutQuorum()
 	case p.Cluster.Served == api.ServedNone:
 		return "!! ", "No clients are served", "bad"
@@ -207,12 +230,7 @@ func (p *page) section(s api.ServiceStatus) serviceData {
 	}
 	shares := p.sharesOf(s)
 	lost := p.unserved(s)
-	d := serviceData{ServiceStatus: s, Lost: lost.Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}
-	if p.Cluster.Quorum {
-		d.You = p.you[s.Name]
-	} else { // nobody may answer at all
-		d.LastKnownBy = p.Cluster.Node
-	}
+	d := serviceData{ServiceStatus: s, You: p.you[s.Name], Lost: lost.Len(), Notes: append(p.withoutBuckets(shares), p.moves(shares)...)}
 	t := pageTable{Name: "Shares of " + s.Name, Head: []string{"Node", "Share", "Buckets", "Open flows", "New conn/s", "In", "Out"}}
 	colors := map[string]string{}
 	x := 0

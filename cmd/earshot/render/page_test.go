@@ -146,3 +146,19 @@ func TestThePolicyHasTheHashesOfStyleAndScript(t *testing.T) {
 		}
 	}
 }
+
+func TestEachCardHasItsVerdict(t *testing.T) {
+	s := api.Status{Cluster: api.ClusterStatus{Node: "n1", Survivor: "n1", Served: api.ServedSome}, Services: []api.ServiceStatus{
+		{Name: "db", Active: "one", ActiveNode: "n1", Verdict: api.Verdict{Served: api.ServedNone}}, {Name: "web", Verdict: api.Verdict{Served: api.ServedAll}},
+	}}
+	for survivor, want := range map[string]string{"n1": "bad No clients are served, good All clients are served, ", "": strings.Repeat("bad This node serves no new clients, ", 2)} {
+		s.Cluster.Survivor = survivor
+		d, got := (&page{statusText: &statusText{Status: s}}).data(time.Now()), ""
+		for _, card := range d.Services {
+			got += card.Tone + " " + card.Served + ", "
+		}
+		if got != want || d.Stale != (survivor == "") {
+			t.Errorf("survivor %q: %s stale: %t", survivor, got, d.Stale)
+		}
+	}
+}
