@@ -139,7 +139,7 @@ var (
 		"Small frames pass between the nodes, and frames of the interface's MTU do not. Clients connect, and large requests or replies hang.",
 		"Raise the MTU of the nodes' switch ports and of the links between their switches, or lower the interface's: `ip link set dev INTERFACE mtu 1500`.")
 	FramesLost = row("frames_lost", Interface, Warn, MaybeClients,
-		"Other nodes' frames to the cluster MAC do not arrive, so those of clients may not either. No node is better off, so nothing moves.",
+		"Other nodes' frames to the cluster MAC do not arrive, or not all of them, so those of clients may not either. No node is better off, so nothing moves.",
 		"`earshot check` names the reason, which is mostly IGMP snooping or a switch that drops unknown multicast. `mac_mode: unicast` needs no multicast.")
 	RelayLost = row("relay_lost", Interface, Warn, MaybeClients,
 		"Frames of a service with `mac_mode: unicast` do not pass between the nodes.",

@@ -21,6 +21,7 @@ type assigned struct {
 	netlink.Addr
 	ip     netip.Addr
 	ifname string
+	unused bool // its interface is down or a dummy, as kube-ipvs0 is
 	marked bool // with metricMark
 }
 
@@ -76,16 +77,18 @@ func (s *Addresses) listOnce() ([]netlink.Link, []assigned, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("list interfaces: %w", err)
 	}
-	names := map[int]string{}
+	names, unused := map[int]string{}, map[int]bool{}
 	for _, l := range links {
 		names[l.Attrs().Index] = l.Attrs().Name
+		flags := l.Attrs().RawFlags
+		unused[l.Attrs().Index] = flags&unix.IFF_UP == 0 || flags&unix.IFF_NOARP != 0 && flags&unix.IFF_BROADCAST != 0
 	}
 	all, err := s.dump()
 	if err != nil {
 		return nil, nil, fmt.Errorf("list addresses: %w", err)
 	}
 	for i := range all {
-		all[i].ifname = names[all[i].LinkIndex]
+		all[i].ifname, all[i].unused = names[all[i].LinkIndex], unused[all[i].LinkIndex]
 	}
 	return links, all, nil
 }
@@ -150,7 +153,7 @@ func (s *Addresses) OwnAddresses(services []spec.Service) (map[string]error, err
 
 func ownAddress(addr netip.Addr, all []assigned) (assigned, error) {
 	for _, a := range all {
-		if a.ip == addr && !a.shared() {
+		if ones, bits := a.Mask.Size(); a.ip == addr && !a.shared() && !(a.unused && ones == bits) {
 			return a, fmt.Errorf("%w: %s on %s", spec.ErrOwnAddress, a.IPNet, a.ifname)
 		}
 	}

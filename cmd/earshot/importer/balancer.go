@@ -80,7 +80,7 @@ func (s *service) balancedWriter(scheduler string, servers int, checks []string)
 	case scheduler == "fo":
 		s.suspectWriter("the scheduler fo sent all clients to one server")
 	case s.isDataStore() && servers < 2:
-		s.suspectWriter("its port is that of a database, and one server had all clients")
+		s.suspectWriter("its port is that of a database or a broker, and one server had all clients")
 	case selectsWriter.MatchString(strings.Join(checks, " ")):
 		s.suspectWriter("its check seems to select a primary")
 	}

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"earshot/cmd/earshot/internal/stateful"
 )
 
 // This file has what makes an address unfit for sharing: a single writer, or routing.
@@ -32,14 +34,10 @@ func (s *service) isDataStore() bool {
 	return slices.ContainsFunc(s.portNames(), isDataPort)
 }
 
-// isDataPort reports the port of a database or a file server.
-func isDataPort(port string) bool {
-	return isDiskPort(port) || slices.Contains(strings.Fields("tcp/1433 tcp/1521 tcp/3306 tcp/3307 tcp/5432 tcp/5433 tcp/6379 tcp/6432 tcp/27017"), port)
-}
+// isDataPort reports the port of a database, a file server or a broker.
+func isDataPort(port string) bool { return stateful.At(port).Kind != stateful.None }
 
-func isDiskPort(port string) bool {
-	return slices.Contains(strings.Fields("tcp/445 tcp/2049 udp/2049 tcp/3260"), port)
-}
+func isDiskPort(port string) bool { return stateful.At(port).Kind == stateful.Disk }
 
 // refuseWriter refuses an address that is known to go with a disk, in whatever file.
 func (d *draft) refuseWriter(at *line, address, data string) {

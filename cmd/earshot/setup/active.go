@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
@@ -21,37 +22,22 @@ func (d draft) oneActive() bool {
 	return typed.Word(value) == cluster.ActiveOne
 }
 
-// databaseOf names the database that usually has one of the ports, or is "".
-func databaseOf(ports []string) string {
-	names := map[string]string{
-		"tcp/1433": "SQL Server", "tcp/1521": "Oracle", "tcp/3306": "MySQL", "tcp/5432": "PostgreSQL", "tcp/6379": "Redis", "tcp/27017": "MongoDB",
-	}
-	for _, port := range ports {
-		if names[port] != "" {
-			return names[port]
-		}
-	}
-	return ""
-}
-
-func isSIP(port string) bool { return port == "udp/5060" || port == "tcp/5060" || port == "tcp/5061" }
-
 // adviseActive is for a new service, whose checks are chosen unless the operator has given them. members counts the
 // cluster's nodes and witnesses, and how says how to get one active node.
 func (m Machine) adviseActive(d draft, service cluster.Definition, chosen bool, members int, how string) {
-	database := databaseOf(d.ports)
+	server := stateful.At(d.ports...)
 	switch {
 	case service.OneActive():
-		if database != "" && chosen {
-			m.note("a replica of "+database+" can become the active node, too",
+		if server.Kind == stateful.Database && chosen {
+			m.note("a replica of "+server.Name+" can become the active node, too",
 				"set a check that only the primary passes, or have the hook on_role start the server: docs/recipes.md has both")
 		}
 		m.adviseWitness(service, members)
 	case d.sets("active"):
-	case database != "":
-		m.note("all nodes will serve clients, but "+database+" usually has one writer", "unless all nodes may write at once, "+how)
-	case slices.ContainsFunc(d.ports, isSIP):
-		m.note("all nodes will serve clients, but a SIP server usually knows only its own registrations and calls", "unless the servers share those, "+how)
+	case server.Kind == stateful.Database, server.Kind == stateful.Disk:
+		m.note("all nodes will serve clients, but "+server.Name+" usually has one writer", "unless all nodes may write at once, "+how)
+	case server.Kind == stateful.Broker:
+		m.note("all nodes will serve clients, but "+server.Name+" usually knows only its own "+server.Knows, "unless the servers share those, "+how)
 	}
 }
 

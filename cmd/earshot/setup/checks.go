@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -147,11 +148,17 @@ func try(ctx context.Context, c health.Spec) error {
 
 // sayChecks reports what is checked on each port, and what is not.
 func (m Machine) sayChecks(choices []choice) {
+	asksDNS := false
 	for _, c := range choices {
 		what := "check"
 		if len(c.checks) == 0 {
 			what = "unchecked"
 		}
 		m.say(what, "%s: %s", c.port, c.about)
+		asksDNS = asksDNS || slices.ContainsFunc(c.checks, func(s health.Spec) bool { return s.Kind == "dns" })
+	}
+	if asksDNS {
+		m.note("the DNS check asks for localhost, so it misses a dead upstream server",
+			"if each node forwards to a resolver of its own, check that one, too: docs/recipes.md has the command")
 	}
 }

@@ -167,6 +167,9 @@ func (p *path) warnings(self side, others []side) []warning.Warning {
 	} else if len(missed) > 0 {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s to the cluster MAC do not arrive on %s, so clients may not reach every node: run `earshot check`",
 			netcheck.Names(missed), p.Interface)))
+	} else if !p.Single() && p.lossy() {
+		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("some frames to the cluster MAC are lost on %s, so clients have to repeat theirs: on Wi-Fi or with storm control, run `%s`",
+			p.Interface, netcheck.UnicastCommand(p.services[0]))))
 	}
 	// A peer with a route that takes no buckets is out or not ready.
 	expected := p.hadRoute || p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.Route })

@@ -23,6 +23,8 @@ const (
 	fullModulus = 32
 	// fullLost is how many in a row must be lost. At 5 % loss that happens once in 64 million.
 	fullLost = 6
+	// A link is lossy after lossyGaps gaps in their numbers, and until soundAfter have come in a row.
+	lossyGaps, soundAfter = 4, 20
 )
 
 func (s size) flags() (flags byte) {
@@ -39,16 +41,22 @@ func sizeOf(flags byte) size { return size{full: flags&2 != 0, gets: flags&4 != 
 
 // fullHearing is what came of a peer's full beacons.
 type fullHearing struct {
-	got      bool  // the last one, or one before it that is not fullLost ago
-	lost     bool  // so many since then
-	last     uint8 // the number of the last one that came, or from which they are counted
-	peerGets bool
+	got          bool  // the last one, or one before it that is not fullLost ago
+	lost         bool  // so many since then
+	last         uint8 // the number of the last one that came, or from which they are counted
+	peerGets     bool
+	gaps, inARow int
 }
 
 // note takes in a beacon. The count begins anew if none has come for a while, or the peer's has.
 func (h fullHearing) note(s size, anew bool) fullHearing {
 	switch h.peerGets = s.gets; {
 	case s.full:
+		if h.inARow++; !anew && (s.sent-h.last)%fullModulus > 1 {
+			h.gaps, h.inARow = h.gaps+1, 0
+		} else if h.inARow >= soundAfter {
+			h.gaps = 0
+		}
 		h.got, h.lost, h.last = true, false, s.sent
 	case anew:
 		h.last = s.sent
@@ -83,6 +91,16 @@ func (p *path) size() size {
 		s.gets = s.gets || h.full.got
 	}
 	return s
+}
+
+// lossy reports that full beacons of some peer keep getting lost.
+func (p *path) lossy() bool {
+	for _, h := range p.heard {
+		if h.full.gaps >= lossyGaps {
+			return true
+		}
+	}
+	return false
 }
 
 // fullLostFrom names the peers of whose beacons only the small ones come.
