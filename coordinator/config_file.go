@@ -54,7 +54,7 @@ func (f *fileState) warnings() []warning.Warning {
 		if more {
 			line += " …"
 		}
-		all = append(all, warning.ConfigInvalid.New("config file has an error; the previous config stays active: %s; `earshot check` there has the details", line))
+		all = append(all, warning.ConfigInvalid.New("config file has an error; the previous config stays active: %s", line))
 	}
 	if len(f.restart) > 0 {
 		all = append(all, warning.RestartNeeded.New("config file has changed: restart the agent to put %s into effect", strings.Join(f.restart, ", ")))

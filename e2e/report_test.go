@@ -59,7 +59,7 @@ func TestNoSecretLeavesItsNode(t *testing.T) {
 		s.Check = check
 		n2.Config.Services[fmt.Sprint("s", i)] = s
 	}
-	n2.Config.Hooks = map[string]any{"on_sick": []string{"curl -u hunter2"}, "on_warning": []string{"sh", "-c", "env >>" + n2.Path("env") + "; exit 1", mark}}
+	n2.Config.Hooks = map[string]string{"on_sick": "'curl -u hunter2'", "on_warning": "sh -c 'env >>" + n2.Path("env") + "; exit 1' hunter2"}
 	if err := n2.WriteConfig(); err != nil {
 		t.Fatal(err)
 	}

@@ -29,13 +29,13 @@ func TestLossOfMulticastFramesIsAWarning(t *testing.T) {
 	t.Logf("warned after %v", took.Round(time.Second))
 }
 
-// kube-proxy in IPVS mode puts each Service's address on an interface that is down.
+// kube-proxy in IPVS mode puts each Service's address on an interface that is down. Its strictARP sets arp_ignore.
 func TestACopyOfTheAddressOnAnUnusedInterfaceIsNoConflict(t *testing.T) {
 	t.Parallel()
 	testenv.Tool(t, "ip")
 	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	for _, n := range l.Nodes {
-		shell(t, n, "ip link add kube-ipvs0 type veth && ip address add "+serviceAddr.String()+"/32 dev kube-ipvs0")
+		shell(t, n, "echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore && ip link add kube-ipvs0 type veth && ip address add "+serviceAddr.String()+"/32 dev kube-ipvs0")
 	}
 	startAgents(t, l)
 	allServed(t, "with the copy", visitorsOf(l), getsPage(webPort, "n"))

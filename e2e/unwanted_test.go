@@ -74,8 +74,8 @@ func addressesOf(hosts []visitor) (all []string) {
 	return all
 }
 
-// inTurn has one host after another visit, and returns when ctx and the visits have ended.
-func inTurn(ctx context.Context, hosts []visitor, pause time.Duration, use func(visitor)) {
+// visitInTurn has one host after another visit, and returns when ctx and the visits have ended.
+func visitInTurn(ctx context.Context, hosts []visitor, pause time.Duration, use func(visitor)) {
 	var visits sync.WaitGroup
 	defer visits.Wait()
 	for i := 0; i == 0 || lab.Wait(ctx, pause) == nil; i++ {
@@ -90,7 +90,7 @@ func (s *webSite) keepTrying(hosts []visitor, pause time.Duration, use visit) {
 	var trying sync.WaitGroup
 	s.t.Cleanup(trying.Wait)
 	trying.Go(func() {
-		inTurn(s.t.Context(), hosts, pause, func(v visitor) {
+		visitInTurn(s.t.Context(), hosts, pause, func(v visitor) {
 			if use(v) != nil {
 				failures.Add(1)
 			}
@@ -297,7 +297,7 @@ func (site everydaySite) run(s *webSite, pause time.Duration) {
 	} else {
 		served(errors.Join(use(s.wanted()[0]), use(s.wanted()[1]))) // the site is not new
 		clients.Go(func() {
-			inTurn(ctx, s.wanted(), pause, func(v visitor) {
+			visitInTurn(ctx, s.wanted(), pause, func(v visitor) {
 				if !site.pauses || pause > time.Second || time.Since(began)%(8*time.Second) < 4*time.Second {
 					served(use(v))
 				}
@@ -318,7 +318,7 @@ func TestRestartsOfAServerMoveNothingH2(t *testing.T) {
 	var others sync.WaitGroup
 	defer others.Wait()
 	defer stop()
-	others.Go(func() { inTurn(ctx, s.strangers("n1", 12), 50*time.Millisecond, func(v visitor) { _ = page(v) }) })
+	others.Go(func() { visitInTurn(ctx, s.strangers("n1", 12), 50*time.Millisecond, func(v visitor) { _ = page(v) }) })
 	allServed(t, "at first", s.wanted(), page)
 	for i := 0; lab.Wait(ctx, 2*time.Second) == nil && i < 3; i++ {
 		s.n2.stopServer()

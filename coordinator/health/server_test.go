@@ -141,7 +141,7 @@ func judges(t *testing.T, s Spec, want string) {
 	t.Helper()
 	got := once(t, s)
 	if want == "" && got != "" || want != "" && !strings.Contains(got, want) {
-		t.Errorf("%s %s: %q, not %q", s.Kind, s.what(), got, want)
+		t.Errorf("%s %s: %q, not %q", s.Kind, s.Label(), got, want)
 	}
 }
 

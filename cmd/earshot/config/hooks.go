@@ -31,7 +31,10 @@ func (v value) command() []string {
 		return nil
 	}
 	if _, err := exec.LookPath(args[0]); err != nil {
-		v.warn("cannot run %s: %v", secret.Program(args[0]), errors.Unwrap(err))
+		for errors.Unwrap(err) != nil { // the outer ones quote the word
+			err = errors.Unwrap(err)
+		}
+		v.warn("cannot run %s: %v", secret.Program(args[0]), err)
 	}
 	return args
 }

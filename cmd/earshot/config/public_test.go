@@ -13,7 +13,9 @@ func TestNoKeyGivesASecretAway(t *testing.T) {
 	const service = "services:\n  web:\n    address: 192.0.2.20/24\n    "
 	places := []string{"%s", "%s: 1", service + "check: {tcp: 'a:1', %s}"}
 	for _, k := range nodeKeys() {
-		places = append(places, k.name+": %s")
+		if k.name != "peers" && k.name != "http_names" { // any word is a valid host name
+			places = append(places, k.name+": %s")
+		}
 	}
 	for _, k := range hookKeys() {
 		places = append(places, "hooks:\n  "+k.name+": %s")

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"earshot/cmd/earshot/typed"
+	"earshot/internal/secret"
 	"earshot/raftstore/cluster"
 )
 
@@ -69,8 +70,11 @@ func (w Weight) Read() (int, error) {
 		return 0, fmt.Errorf("%s holds more than %d bytes, not a weight alone", w.file, maxWeightFile)
 	}
 	n, err := parseWeight(strings.TrimSpace(string(data)))
+	if err != nil && len(data) > len("1000\r\n") { // the wrong file may have a password
+		_, err = parseWeight(secret.Hidden)
+	}
 	if err != nil {
-		return 0, fmt.Errorf("%s: its content is not a weight (0 to %d)", w.file, cluster.MaxWeight) // the wrong file may have a secret
+		return 0, fmt.Errorf("%s: %w", w.file, err)
 	}
 	return n, nil
 }

@@ -105,6 +105,7 @@ func New(c Config) *Monitor { return &Monitor{Config: c, samples: samples{}} }
 // Run watches until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
 	defer m.work.Wait()
+	m.stepped = time.Now()
 	for pause := idleStep; protocol.Pause(ctx, pause); {
 		if pause = idleStep; m.step(ctx) {
 			pause = busyStep
