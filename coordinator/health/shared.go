@@ -30,6 +30,9 @@ func (s Spec) On(node netip.Addr) Spec {
 		before = strings.Index(*place, "@")
 	}
 	at := before + strings.Index(strings.ToLower((*place)[before:]), ThisNode)
+	if at < before || at+len(ThisNode) > len(*place) { // it is equal only by Unicode's case folding
+		return s
+	}
 	*place = (*place)[:at] + host + (*place)[at+len(ThisNode):]
 	return s
 }

@@ -13,6 +13,7 @@ func TestThisNodeStandsOnlyForTheHost(t *testing.T) {
 		{{Kind: kindHTTP, Target: "http://this-node:x@this-node/"}, {Kind: kindHTTP, Target: "http://this-node:x@[2001:db8::1]/"}},
 		{{Kind: kindHTTP, Target: "http://this-node.example/"}, {Kind: kindHTTP, Target: "http://this-node.example/"}},
 		{{Kind: kindBanner, Target: "smtp", Address: "this-node"}, {Kind: kindBanner, Target: "smtp", Address: "[2001:db8::1]"}},
+		{{Kind: kindTCP, Target: "thiſ-node:8080"}, {Kind: kindTCP, Target: "thiſ-node:8080"}},
 		{{Kind: kindDNS, Target: "this-node", Name: "a"}, {Kind: kindDNS, Target: "[2001:db8::1]", Name: "a"}},
 	} {
 		if got := pair[0].On(node); !reflect.DeepEqual(got, pair[1]) || len(got.Problems()) > 0 {
