@@ -219,6 +219,9 @@ func everydaySites() map[string]everydaySite {
 			for _, addr := range addressesOf(s.strangers("n2", 3)) {
 				shellBy(s.t, s.Clients[0].Run, "ip mptcp endpoint add "+addr+" subflow")
 			}
+			var others sync.WaitGroup // n1 is the busier node
+			s.t.Cleanup(others.Wait)
+			others.Go(func() { visitInTurn(s.t.Context(), s.strangers("n1", 12), often, func(v visitor) { _ = byMPTCP(v) }) })
 			lab.Eventually(s.t, time.Minute, "n2 resets subflows", func() error {
 				if out, code := s.n2.try("nstat -as MPTcpExtMPJoinNoTokenFound | grep MPJoin"); code != 0 {
 					return errors.New(out)

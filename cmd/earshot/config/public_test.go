@@ -21,7 +21,9 @@ func TestNoKeyGivesASecretAway(t *testing.T) {
 		places = append(places, "hooks:\n  "+k.name+": %s")
 	}
 	for _, k := range serviceKeys() {
-		places = append(places, service+k.name+": %s")
+		if k.name != "nodes" { // the same
+			places = append(places, service+k.name+": %s")
+		}
 	}
 	for _, k := range checkKeys() {
 		places = append(places, service+"check: {"+k.name+": %s}", service+"check: {tcp: 'a:1'}\n    fallback_check: [{http: 'http://a/', "+k.name+": %s}]")

@@ -141,6 +141,8 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 		p.fault = nil
 	case e.failures == 0 && !tested:
 		p.fault, p.suspectSince, p.nextVerdict = nil, time.Time{}, time.Time{}
+	case p.fault != nil && !p.fault.doubtful && !e.suspect && !tested && e.lostClients == 0: // only strangers still fail
+		p.fault = nil
 	}
 }
 

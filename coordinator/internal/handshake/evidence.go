@@ -95,6 +95,9 @@ func (e *evidence) countClients(p *port, now, ownsSince time.Time, open map[neti
 		}
 	}
 	e.servedClients, e.expectedHosts = len(served), len(expected)
+	if now.Sub(p.forgotten) < proofLasts {
+		e.servedClients++
+	}
 }
 
 // provesService reports that the node serves its wanted clients, as far as anybody can tell.
@@ -109,7 +112,8 @@ func (e evidence) provesService() bool {
 	case testFailsHere:
 		return !gone && e.lostClients == 0 && e.servedClients+open > 0
 	}
-	return open > 0 || e.servedClients > 0 && !gone
+	// Outsiders can come in crowds, get banned, or withhold the ACK. They cannot make a SYN that was admitted go unanswered.
+	return open > 0 || e.servedClients > 0 && !(gone && e.step == spec.StepNoReply)
 }
 
 // A comparison is what takes time to find out about a suspect port.
@@ -144,7 +148,7 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 	}
 	lost := e.lostClients >= sureClients && !e.doubtful()
 	switch proof := e.provesService(); {
-	case !e.suspect, proof && !lost && e.test != testFailsHere && !(e.sure() && e.doubtful()):
+	case !e.suspect, proof && !lost && e.test != testFailsHere && e.step != spec.StepNoACK:
 		return serves
 	case proof:
 		return inDoubt

@@ -74,7 +74,8 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		"strangers beside an idle connection":      {strangers, passes, busy, open(time.Hour), serves},
 		"strangers and tests":                      {"9" + strangers, failsHere, busy, nil, inDoubt},
 		"strangers on a node that never served":    {strangers, passes, busy, nil, yields},
-		"strangers in place of a crowd":            {crowd + strangers + strangers, passes, busy, nil, yields},
+		"a crowd gets banned":                      {crowd + strangers + lost, passes, busy, nil, inDoubt},
+		"a crowd stays away, and tests fail":       {crowd + strangers + strangers, failsHere, busy, nil, yields},
 		"a flood":                                  {"1ABCDEFGHIJKL", passes, busy, nil, inDoubt},
 		"the peer is banned, and clients pause":    {"123123123.", failsHere, busy, nil, serves},
 		"nothing arrives":                          {"123123123.", isLost, busy, nil, yields},
@@ -88,6 +89,18 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		if got := e.judge(comparison{peers: []Report{c.peer}}, c.test.hasPassed); got != c.want {
 			t.Errorf("%s: verdict %d, want %d: %+v", name, got, c.want, e)
 		}
+	}
+}
+
+func TestABotnetPushesNoProofOutH2(t *testing.T) {
+	p := story("9")
+	for _, kind := range []kind{completed, failed} {
+		for i := range 2 * maxVisits {
+			p.note(outcome{client(byte(100+i%100), i), epoch, spec.StepDropped, kind})
+		}
+	}
+	if e := p.evidence(epoch.Add(shortestFault), epoch, nil); e.lostClients == 0 || !e.provesService() || len(p.visits) > maxVisits {
+		t.Errorf("%d visits: %+v", len(p.visits), e)
 	}
 }
 

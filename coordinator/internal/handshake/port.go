@@ -14,6 +14,7 @@ type port struct {
 	spec.Port
 	outcomes     outcomes
 	visits       []visit                  // the oldest first
+	forgotten    time.Time                // the last visit of a host for which they had no room
 	failingSince map[netip.Addr]time.Time // hosts whose last handshake has failed
 	lastServed   time.Time
 	lastSYNACK   time.Time
@@ -97,7 +98,9 @@ func (p *port) noteVisit(v visit) {
 			same++
 		}
 		if same == missedVisits || i == 0 && len(p.visits) == maxVisits {
-			p.visits = slices.Delete(p.visits, i, i+1)
+			if p.visits = slices.Delete(p.visits, i, i+1); !p.hasServed(was.client.Addr()) {
+				p.forgotten = was.at
+			}
 			break
 		}
 	}
