@@ -146,6 +146,8 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		// Only a test tells a server that is gone from one that restarts.
 		return !peer.Troubled && (tested || e.step != spec.StepReset) && e.beatenBy(peer, c.crowded)
 	}
+	serving := func(peer Report) bool { return peer.Completed > 0 || peer.Failed == 0 }
+	admitted := (e.step == spec.StepNoACK || e.step == spec.StepNoReply) && !e.doubtful() // by the firewall, so they are wanted
 	lost := e.lostClients >= sureClients && !e.doubtful()
 	switch proof := e.provesService(); {
 	case !e.suspect, proof && !lost && e.test != testFailsHere && e.step != spec.StepNoACK:
@@ -154,7 +156,7 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		return inDoubt
 	case slices.ContainsFunc(c.peers, better):
 		return yields
-	case e.step == spec.StepWrongSource, lost && e.silence > proofLasts:
+	case e.step == spec.StepWrongSource, lost && e.silence > proofLasts, admitted && !slices.ContainsFunc(c.peers, serving):
 		return outage
 	case slices.ContainsFunc(c.peers, fine), e.lostClients == 0 && e.receiving > 0:
 		return inDoubt
