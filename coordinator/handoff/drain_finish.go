@@ -69,9 +69,12 @@ func (d *drainer) tellEnd(ctx context.Context, service string, buckets hashmode.
 	return d.commit(ctx, cluster.Command{EndDrain: &cluster.EndDrain{Node: d.Node, Service: service, Buckets: buckets.String(), Seen: seen}})
 }
 
+// commitTime allows for slow disks. Each repetition is another entry there, behind which plans and commands wait.
+const commitTime = 5 * time.Second
+
 // commit reports whether the leader has committed a command about a drain.
 func (s *shared) commit(ctx context.Context, c cluster.Command) bool {
-	ctx, cancel := context.WithTimeout(ctx, drainPoll)
+	ctx, cancel := context.WithTimeout(ctx, commitTime)
 	defer cancel()
 	err := s.Leader.Execute(ctx, c)
 	if err != nil {
