@@ -105,6 +105,9 @@ func (b *browser) call(method string, params map[string]any) json.RawMessage {
 			b.hosts[u.Host] = true
 		}
 		if m.ID == b.calls {
+			if m.Error != nil && strings.Contains(m.Error.Message, "navigated") && method == "Runtime.evaluate" {
+				return json.RawMessage("{}") // the page is being loaded again, and shows nothing
+			}
 			if m.Error != nil {
 				b.t.Fatalf("%s: %s", method, m.Error.Message)
 			}

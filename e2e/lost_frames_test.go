@@ -116,7 +116,11 @@ func TestInitIsNotFooledByARouter(t *testing.T) {
 			if text := types(t, n, 0, "init", serviceAddr.String(), "80"); strings.Contains(text, "web has mac_mode: unicast") != c.unicast {
 				t.Errorf("want unicast %t:\n%s", c.unicast, text)
 			}
-			routedSite{l, t, r, serviceAddr}.clients()
+			s := routedSite{Lab: l, t: t, router: r, vip: serviceAddr}
+			for i := range r.Sources6 {
+				s.sources = append(s.sources, r.Source(i))
+			}
+			s.clients()
 		})
 	}
 }

@@ -23,9 +23,10 @@ var siteLease = flag.Duration("handshakes.lease", 0, "the lease of clusters behi
 // A routedSite is a cluster whose clients are behind its default gateway.
 type routedSite struct {
 	*lab.Lab
-	t      *testing.T
-	router *lab.Router
-	vip    netip.Addr
+	t       *testing.T
+	router  *lab.Router
+	vip     netip.Addr
+	sources []netip.Addr
 }
 
 // newRoutedSite has one service, web. change may alter it and the nodes' configs.
@@ -47,7 +48,22 @@ func newRoutedSite(t *testing.T, o lab.Options, service lab.Service, change ...f
 	}
 	startAgents(t, s.Lab)
 	awaitFirstMoves(t, s.Lab)
+	if s.sources = s.router.Sources6; s.vip.Is4() {
+		s.sources = s.evenSources(len(s.sources))
+	}
 	return s
+}
+
+// evenSources gives each node as many clients. By chance one could get fewer than the three that a verdict needs (rule H2).
+func (s routedSite) evenSources(count int) (all []netip.Addr) {
+	owners, service := ownersOf(s.t, s.Nodes[0], "web"), ask(s.t, s.Nodes[0]).service("web")
+	nodes, has := len(slices.Compact(slices.Sorted(slices.Values(owners)))), map[string]int{}
+	for i := 0; len(all) < count; i++ {
+		if node := service.expect(owners, netip.AddrPortFrom(s.router.Source(i), 0), webPort); has[node]*nodes < count {
+			all, has[node] = append(all, s.router.Source(i)), has[node]+1
+		}
+	}
+	return all
 }
 
 // siteRate is how many connections the clients of a site open in a second.
@@ -63,13 +79,7 @@ func (s routedSite) clients() *load.Run {
 
 func (s routedSite) start(p load.Plan) *load.Run {
 	s.t.Helper()
-	p.Rate, p.Sources = siteRate, s.router.Sources6
-	if s.vip.Is4() {
-		p.Sources = nil
-		for i := range s.router.Sources6 {
-			p.Sources = append(p.Sources, s.router.Source(i))
-		}
-	}
+	p.Rate, p.Sources = siteRate, s.sources
 	run, err := load.Start(s.router.Far, p)
 	if err != nil {
 		s.t.Fatal(err)
