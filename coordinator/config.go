@@ -9,6 +9,7 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handshake"
+	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/leader"
@@ -125,6 +126,7 @@ type Store interface {
 	handoff.Store
 	readiness.Store
 	survivor.Store
+	promise.Store
 	lease.VoterStore
 	// Reach returns why this node cannot connect to the one at an address.
 	Reach(ctx context.Context, address string) error

@@ -103,6 +103,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.ready.Run(ctx) })
 	if c.node.segment != nil {
 		g.Go(func() error { return c.node.segment.Run(ctx) })
+		g.Go(func() error { return c.node.promises.Run(ctx) })
 	}
 	if c.node.handshakes != nil {
 		g.Go(func() error { return c.node.handshakes.Run(ctx) })

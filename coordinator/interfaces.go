@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,6 +34,9 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 			return g.Wait()
 		case <-n.learned:
 			_, addresses := n.survivor.Known()
+			if more := n.beaconsAt.Load(); more != nil {
+				addresses = slices.Concat(addresses, *more)
+			}
 			for _, a := range addresses {
 				hear(a.Interface)
 			}

@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handshake"
+	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/internal/watch"
@@ -23,6 +24,7 @@ import (
 	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
 	"earshot/internal/warning"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -44,10 +46,12 @@ type thisNode struct {
 	ready      *readiness.Node
 	handoff    *handoff.Node
 	successor  *successor.Successor
-	survivor   *survivor.Survivor // nil on a witness
-	segment    *segment.Monitor   // nil on a witness
-	handshakes *handshake.Monitor // nil on a witness, and with watch_handshakes: false
-	learned    chan struct{}      // the survivor may know of other virtual IPs
+	survivor   *survivor.Survivor             // nil on a witness
+	segment    *segment.Monitor               // nil on a witness
+	promises   *promise.Exchange              // nil on a witness
+	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel
+	handshakes *handshake.Monitor             // nil on a witness, and with watch_handshakes: false
+	learned    chan struct{}                  // beacons may be needed for other virtual IPs
 	prefer     atomic.Pointer[map[string]string]
 	file       *fileState
 	disk       *watch.Disk
@@ -100,12 +104,14 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Network: cfg.Segment,
 			Kernel: n.handoff, Ready: n.ready, Peers: peers, Log: log,
 		})
+		n.addPromises()
 		wire = sharedBeacons{cfg.Wire, n.segment}
 	}
 	if cfg.Wire != nil {
 		n.survivor = survivor.New(survivor.Config{
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
+			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
 		})
 	}
 	if cfg.Handshakes != nil {
@@ -224,13 +230,15 @@ func (n *thisNode) FollowLeader(lead cluster.Leadership, ready bool, nodes int) 
 func (n *thisNode) Answers() bool { return n.holder.Left(time.Now()) > 0 }
 
 // MayBegin reports whether this node may begin to answer, as far as the other one of two goes.
-func (n *thisNode) MayBegin() bool { return n.survivor == nil || n.survivor.MayBegin() }
+func (n *thisNode) MayBegin() bool {
+	return (n.survivor == nil || n.survivor.MayBegin()) && (n.promises == nil || n.promises.Noticed())
+}
 
 // Alone reports whether this is one of two nodes, and the other one does not run.
 func (n *thisNode) Alone() bool { return n.survivor != nil && n.survivor.Alone() }
 
 // OfTwo reports whether one of two nodes answers for both if the other one is silent.
-func (n *thisNode) OfTwo() bool { return n.survivor != nil && n.store.State().Survives() }
+func (n *thisNode) OfTwo() bool { return n.survivor != nil && n.store.State().OfTwo(n.cfg.Node) }
 
 // Claimant names the one of two nodes that answers for all without a leader; empty for none.
 func (n *thisNode) Claimant() string {

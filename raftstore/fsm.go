@@ -27,6 +27,11 @@ func (f fsm) Apply(entry *raft.Log) any {
 	}
 	s.applying.Lock()
 	defer s.applying.Unlock()
+	if s.ahead && entry.Index <= s.State().Index {
+		s.ahead = entry.Index < s.State().Index
+		return nil
+	}
+	s.applied.Store(&position{entry.Index, entry.Term})
 	// A command that cannot be read changes nothing, on any node, but it has an index.
 	next, applied := s.State().Apply(entry.Index, entry.Term, command)
 	s.publish(next)
@@ -40,6 +45,11 @@ func (f fsm) Apply(entry *raft.Log) any {
 func (f fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.store.Halted(); err != nil {
 		return nil, err // Raft would think that the state has later entries, too
+	}
+	f.store.applying.Lock()
+	defer f.store.applying.Unlock()
+	if f.store.ahead { // Raft would give it an index that is too low
+		return nil, raft.ErrNothingNewToSnapshot
 	}
 	return &snapshot{f.store.State()}, nil
 }
@@ -60,6 +70,10 @@ func (f fsm) Restore(source io.ReadCloser) error {
 	f.store.halted.Store(nil)
 	f.store.summed.Store(nil)
 	f.store.logs.restored(state.Index)
+	f.store.promises.restored()
+	f.store.applying.Lock()
+	defer f.store.applying.Unlock()
+	f.store.ahead = false
 	f.store.publish(state)
 	return nil
 }

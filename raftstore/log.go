@@ -38,6 +38,8 @@ type logStore struct {
 	change atomic.Uint64
 	// used says that the log has ever had an entry, or there is a snapshot.
 	used atomic.Bool
+	// truncations counts how often a leader has replaced its end.
+	truncations atomic.Uint64
 }
 
 // newLogStore returns the log in inner, which may have entries already.
@@ -149,6 +151,7 @@ func (l *logStore) DeleteRange(first, last uint64) error {
 	if last < end || first > l.newest.Load() {
 		return nil
 	}
+	defer l.truncations.Add(1)
 	return l.scan(first - 1)
 }
 

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -20,9 +21,19 @@ func (s *Store) ConfirmVote(ctx context.Context) error {
 	if s.confirmed.Swap(true) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.options.Lease)
+	asking, cancel := context.WithTimeout(ctx, s.options.Lease)
 	defer cancel()
-	return s.askForgotten(ctx, func(cluster.Node) bool { return true })
+	var comparing sync.WaitGroup
+	for _, server := range s.Servers() {
+		comparing.Go(func() {
+			if server.ID != s.ServerID() && errors.Is(s.compareLogs(asking, server.ID, server.Addr), ErrRolledBack) {
+				<-ctx.Done() // Run ends, and no lease may rest on this log
+			}
+		})
+	}
+	err := s.askForgotten(asking, func(cluster.Node) bool { return true })
+	comparing.Wait()
+	return cmp.Or(err, ctx.Err())
 }
 
 // askForgotten asks nodes whether they know this one, if it has the only vote.

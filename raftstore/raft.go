@@ -67,6 +67,7 @@ func (s *Store) startRaft() error {
 	s.state.Store(cluster.NewState()) // Raft repeats all commands on the disk
 	r := &runningRaft{transport: s.network.NewTransport(newRaftLog(s.log))}
 	r.transport.SetWriteTime(func() time.Duration { return s.Disk().WriteTime() })
+	r.transport.SetApproval(s.approve)
 	r.transport.Start(s.agent)
 	if err := s.newRaft(r); err != nil {
 		r.transport.Stop(nil)
@@ -101,7 +102,7 @@ func (s *Store) newRaft(r *runningRaft) (err error) {
 			err = fmt.Errorf("%v", p)
 		}
 	}()
-	logs, err := raft.NewLogCache(logCache, s.logs)
+	logs, err := raft.NewLogCache(logCache, promisingLog{s.logs, s})
 	if err != nil {
 		return err
 	}

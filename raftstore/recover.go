@@ -154,32 +154,36 @@ func (r *Recovery) Commit(backup, address string) error {
 	id := newServerID()
 	state := r.State.Recovered(r.disk.record().Name, id, address)
 	state.Index = r.Index + recoveryGap
-	_, encoder := raft.NewInmemTransport(raft.ServerAddress(address)) // it only encodes addresses
-	sink, err := r.disk.snapshots.Create(snapshotVersion, state.Index, r.Term, onlyServer(id, address), state.Index, encoder)
-	if err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
-	}
-	if err := (&snapshot{state}).Persist(sink); err != nil {
+	if err := r.disk.writeSnapshot(state, r.Term, onlyServer(id, address)); err != nil {
 		return err
 	}
 	if err := r.disk.update(func(rec *record) { rec.ServerID = id }); err != nil {
 		return err
 	}
-	return r.deleteLog()
+	return r.disk.deleteLog()
 }
 
 // deleteLog deletes the log, because the snapshot has all of it.
-func (r *Recovery) deleteLog() error {
-	first, err := r.disk.db.FirstIndex()
+func (d *disk) deleteLog() error {
+	first, err := d.db.FirstIndex()
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	last, err := r.disk.db.LastIndex()
+	last, err := d.db.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
-	if err := r.disk.db.DeleteRange(first, last); err != nil {
+	if err := d.db.DeleteRange(first, last); err != nil {
 		return fmt.Errorf("delete log: %w", err)
 	}
 	return nil
+}
+
+func (d *disk) writeSnapshot(state *cluster.State, term uint64, servers raft.Configuration) error {
+	_, encoder := raft.NewInmemTransport("") // it only encodes addresses
+	sink, err := d.snapshots.Create(snapshotVersion, state.Index, term, servers, state.Index, encoder)
+	if err != nil {
+		return fmt.Errorf("write snapshot: %w", err)
+	}
+	return (&snapshot{state}).Persist(sink)
 }

@@ -51,25 +51,38 @@ func (s *Store) LeaderHeard() time.Time {
 // know which of them are committed until it hears the leader. The leader of two has the only vote,
 // so it has committed whatever it sent.
 func (s *Store) Newest() *cluster.State {
-	st := s.State()
-	last := s.LastCommand()
-	if known := s.newest.Load(); known != nil && known.Index >= max(last, st.Index) {
-		return known
+	truncations, st, last := s.logs.truncations.Load(), s.State(), s.LastCommand()
+	if known := s.newest.Load(); known != nil && known.truncations == truncations && known.Index >= max(last, st.Index) {
+		return known.State
 	}
+	if st = s.replay(st, last); st.Index < s.State().Index { // a snapshot has just replaced the log
+		return s.State()
+	}
+	s.newest.Store(&loggedState{st, truncations})
+	return st
+}
+
+// loggedState is a result of Newest. It holds until the log's end is replaced.
+type loggedState struct {
+	*cluster.State
+	truncations uint64
+}
+
+// replay returns the state after the log's commands up to an index. It stops at one that it cannot read.
+func (s *Store) replay(st *cluster.State, last uint64) *cluster.State {
 	for index := st.Index + 1; index <= last; index++ {
 		var entry raft.Log
 		if err := s.logs.GetLog(index, &entry); err != nil {
-			return s.State() // a snapshot has just replaced it
+			break
 		}
 		if !isCommand(&entry) {
 			continue
 		}
 		c, err := cluster.DecodeCommand(entry.Data)
 		if err != nil {
-			return st
+			break
 		}
 		st, _ = st.Apply(entry.Index, entry.Term, c) // a refused one changes nothing
 	}
-	s.newest.Store(st)
 	return st
 }

@@ -55,6 +55,8 @@ type ClusterStatus struct {
 	// vote, is silent; empty while none does. SurvivorSince is when that began, as RFC 3339.
 	Survivor      string `json:"survivor,omitempty"`
 	SurvivorSince string `json:"survivor_since,omitempty"`
+	// Frozen: this node has no leader, and serves by the last bucket map and its peers' promises.
+	Frozen bool `json:"frozen,omitempty"`
 	// Node is the node that was asked.
 	Node string `json:"node"`
 	// LeaseMS is the configured lease, in milliseconds.

@@ -153,3 +153,12 @@ func (l IdleListener) Close() error {
 
 // Addr is no address.
 func (l IdleListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+// Promise gives none.
+func (s *Store) Promise(cluster.Node, uint64) bool { return false }
+
+// Applied names no entry.
+func (s *Store) Applied() (index, term uint64) { return 0, 0 }
+
+// CatchUp has nothing to apply.
+func (s *Store) CatchUp(_, _ uint64) {}

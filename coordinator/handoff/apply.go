@@ -194,7 +194,7 @@ func (a *applier) publish(st *cluster.State, began time.Time) {
 // is missing, say, applies the map all the same. It answers nobody for that service, and the
 // leader gives its buckets to other nodes.
 func (a *applier) tell(st *cluster.State, want spec.Ruleset) error {
-	want = a.Successor.Over(st, want)
+	want, fenced := a.fence.over(st, a.Successor.Over(st, want))
 	guarded, done := a.guard.over(want)
 	err := a.Kernel.Apply(guarded)
 	var partial *spec.PartialError
@@ -202,6 +202,7 @@ func (a *applier) tell(st *cluster.State, want spec.Ruleset) error {
 		return fmt.Errorf("apply map %d: %w", want.Index, err)
 	}
 	done()
+	fenced()
 	a.Successor.Follow(st, want, guarded.Guarded)
 	unsupported := map[string]string{}
 	if partial != nil {

@@ -38,14 +38,10 @@ func (a *applier) answerAll() error {
 	want := a.byMap(a.claimed)
 	want.Claim = true
 	for i, s := range want.Services {
-		var none hashmode.Set
-		had := s.Heard()
-		s.Draining, s.TakenOver, s.TakingOver, s.Own, s.Spared, s.Fenced = none, none, none, none, none, none
+		s = unleased(s)
 		s.RedirectTo = netip.Addr{} // that node is silent
-		if v := a.claimed.Services[s.Name]; v.QuorumLoss == cluster.QuorumLossSurvive && v.Allows(a.Node) {
-			s.Own = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
-		} else if s.Grace {
-			s.Draining, s.Fenced = had, had
+		if v := a.claimed.Services[s.Name]; a.claimed.Claimable(v) && v.Allows(a.Node) {
+			s.Own, s.Draining, s.Fenced = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1)), hashmode.Set{}, hashmode.Set{}
 		}
 		if s.Grace && a.graces.spares(s.Name) { // all buckets: the map may be old
 			s.Spared = s.Own

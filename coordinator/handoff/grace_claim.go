@@ -30,7 +30,7 @@ func (g *graces) setClaim(claim *cluster.State) {
 func (g *graces) lookInClaim(sure bool) (waits bool) {
 	for name, v := range g.claim.Services {
 		switch {
-		case v.Grace <= 0 || v.QuorumLoss != cluster.QuorumLossSurvive || g.over[name]:
+		case v.Grace <= 0 || !g.claim.Claimable(v) || g.over[name]:
 		case sure && g.expired(v, g.claim.Other(g.Node)):
 			g.over[name] = true
 			protocol.Signal(g.rewrite)

@@ -42,7 +42,7 @@ func (k *postKeeper) run(ctx context.Context) error {
 		}
 		ps.mu.Lock()
 		for name, p := range ps.all {
-			if left == 0 && p.role.active { // the applier may be stuck
+			if (left == 0 || k.fence.closes(k.Store.State().Services[name])) && p.role.active { // the applier may be stuck
 				p.set(false)
 			}
 			if !started[p] {

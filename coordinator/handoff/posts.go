@@ -67,6 +67,7 @@ type turn struct {
 	opened openBuckets
 	before spec.Ruleset // the last one
 	leased bool
+	fenced func(cluster.Service) bool
 }
 
 // soleShare is what is left of a share if only one node may have flows. A new owner waits until there is no
@@ -129,7 +130,7 @@ func (t turn) next(p place, service string, wanted, claim bool) place {
 	case p.stage == idle && wanted:
 		p.stage = serving
 	}
-	p.holds = t.leased && (p.stage == serving || p.stage == closed && p.holds) // rule O1
+	p.holds = t.leased && !t.fenced(v) && (p.stage == serving || p.stage == closed && p.holds) // rule O1
 	p.claimed, p.allowed, p.gone, p.former = claim, v.Allows(t.node), false, 0
 	if !claim && active.Stops(v, t.node) {
 		p.former = t.state.Index
@@ -189,5 +190,5 @@ func (p *post) stopped() bool { return p.stage == idle && !p.role.active && p.to
 // overPosts is posts.over for the applier.
 func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
 	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
-	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased, ready: a.Readiness})
+	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased, fenced: a.fence.closes, ready: a.Readiness})
 }

@@ -20,6 +20,7 @@ type shared struct {
 	entry      atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
 	places     places
 	guard      guard
+	fence      fence
 }
 
 // ownInterfaces are this node's own interfaces by service, as its config file names them. The map

@@ -20,7 +20,7 @@ var errClaimOver = errors.New("the claim has ended")
 // else is decided meanwhile.
 func (l *Leader) enterClaim(ctx context.Context) bool {
 	claimant := l.claimant()
-	if claimant == "" {
+	if l.leases.claimed.Store(claimant != ""); claimant == "" {
 		return false
 	}
 	for l.claimant() == claimant { // a write may outlast the claim

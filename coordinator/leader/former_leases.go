@@ -59,7 +59,11 @@ func (t *leaseTable) heardBy(n cluster.Node) time.Time {
 		asked = t.formerAnswered
 	}
 	by := protocol.Latest(t.noDeathBefore, asked.Add(t.deadAfter(n)))
-	if e := t.nodes[n.Name]; e == nil || !e.hadLease {
+	e := t.nodes[n.Name]
+	if e != nil {
+		by = protocol.Latest(by, e.promised)
+	}
+	if e == nil || !e.hadLease {
 		return protocol.Latest(by, t.starting)
 	}
 	return by

@@ -250,6 +250,7 @@ func (l *Leader) step(ctx context.Context) error {
 		l.commitDeaths(ctx, now)
 	}
 	l.commitNews(ctx, now)
+	l.commitPair(ctx)
 	l.commitSettings(ctx, now)
 	l.commitMACs(ctx, now)
 	l.endProbations(ctx, now)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -24,7 +25,8 @@ var (
 // leaseTable has the leases of all nodes in one term. Its lock makes a grant and a declaration of
 // death exclude each other (rule P4). All times are by this node's clock.
 type leaseTable struct {
-	timing protocol.Timing
+	timing  protocol.Timing
+	claimed atomic.Bool // one of two nodes answers for both
 
 	mu      sync.Mutex
 	term    uint64 // 0: this node does not lead
@@ -45,6 +47,7 @@ type nodeLease struct {
 	serverID string
 	asked    time.Time // when the newest request came in that was granted
 	until    time.Time // the node may have a lease until then
+	promised time.Time // the same for one that beacons have brought
 
 	declaredDead   bool
 	replaced       bool   // declared dead because another server gets its name
@@ -124,6 +127,9 @@ type stateLog interface {
 func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protocol.Grant, error) {
 	if r.Claims && !l.store.State().ClaimEntered(r.Node) {
 		return protocol.Grant{}, errClaims
+	}
+	if l.store.State().Pair.Excludes(r.Node) && (!l.node.Answers() || l.claimant() != "") {
+		return protocol.Grant{}, errPairUnsettled
 	}
 	if err := l.states.check(l.store.Digest(), r); errors.Is(err, errOutvoted) {
 		l.outvoted.Store(true)

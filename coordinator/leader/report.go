@@ -70,6 +70,9 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
 			r.warn(e.warnings()...)
 		}
+		if now.Before(e.promised) || t.claimed.Load() && st.ClaimEntered(n.Name) {
+			t.noteUnreached(now, n, e, &r)
+		}
 		if now.Before(e.until) && t.keptOut(st, n, e) {
 			r.warn(warning.TooSlow.New("%s", tooSlowProblem(t.leaseOf(n))))
 		}

@@ -54,7 +54,7 @@ func (h *Holder) Claim(until time.Time) error {
 		return err
 	}
 	begins := !time.Now().Before(h.until)
-	h.until, h.lost = until, false
+	h.until, h.lost, h.promised = until, false, false
 	if begins {
 		h.node.Announce()
 	}

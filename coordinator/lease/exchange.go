@@ -52,6 +52,7 @@ func (h *Holder) takeGrants(ctx context.Context) {
 		case l := <-h.exchange.granted:
 			h.take(l)
 			h.logLoss(time.Now()) // the kernel may lack the map for it
+			h.noteOverdue()
 			protocol.Signal(h.postponed)
 			protocol.Signal(h.Renewed)
 		}

@@ -56,6 +56,8 @@ type Holder struct {
 	// Renewed signals when a heartbeat has brought a lease. What is to be done from time to time can be
 	// done then: the process is awake.
 	Renewed chan struct{}
+	// Overdue signals when a renewal is late.
+	Overdue chan struct{}
 
 	timing   protocol.Timing
 	kernel   Kernel
@@ -94,6 +96,9 @@ type Holder struct {
 	claiming   bool      // the node answers without a leader, or is about to
 	goesOn     bool      // the kernel has had a leader's lease from this process, and no claim since
 	margins    margins
+
+	promised     bool // see PromisedFrom
+	grantedUntil time.Time
 }
 
 // lease is a grant. It counts from when its request was sent (rule P1).
@@ -152,7 +157,7 @@ func NewHolder(timing protocol.Timing, kernel Kernel, leader Leader, node Node, 
 		timing: timing, kernel: kernel, leader: leader, node: node, progress: progress, log: log,
 		news: make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
 		exchange: exchange{granted: make(chan lease, 1)}, postponed: make(chan struct{}, 1),
-		Renewed: make(chan struct{}, 1), uncovered: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		Renewed: make(chan struct{}, 1), Overdue: make(chan struct{}, 1), uncovered: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		margins: margins{left: metrics.NewHistogram(0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9)},
 	}
 }
@@ -200,6 +205,7 @@ func (h *Holder) Run(ctx context.Context) error {
 			continue
 		case <-time.After(wait): // a new timer: the process wakes up for one that was put off
 			h.logLoss(time.Now())
+			h.noteOverdue()
 		case <-h.newLeader:
 			// Requests that the former leader has not answered do not count.
 			open = make(chan struct{}, renewalsAtOnce)
@@ -329,6 +335,7 @@ func (h *Holder) install(applied uint64) {
 	}
 	h.margins.renewed(before, time.Now(), h.timing.HoldFor(h.timing.Lease))
 	h.until, h.inherited, h.restarting, h.lost, h.goesOn = longest.until, time.Time{}, false, false, true
+	h.promised = false
 	h.waiting = slices.DeleteFunc(h.waiting, func(l lease) bool { return !l.until.After(h.until) })
 	if !time.Now().Before(before) {
 		h.log.Info("lease gained: this node answers for its buckets", "map", applied)
@@ -344,7 +351,7 @@ func (h *Holder) replaces(l lease) bool {
 	if h.restarting && l.until.Before(h.restartEnd) {
 		return h.node.HasMap() && !l.quorumEnds && !h.newest.quorumEnds && !l.sent.Before(h.coveredAt)
 	}
-	return l.until.After(h.until)
+	return l.until.After(h.until) || h.promised && time.Until(l.until) > h.timing.Lease/2
 }
 
 // Granted reports whether this process has put a lease into the kernel.

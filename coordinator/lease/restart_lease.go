@@ -110,7 +110,7 @@ func (h *Holder) installRestartLease(until time.Time) error {
 	if err := install(until); err != nil {
 		return fmt.Errorf("install a restart lease: %w", err)
 	}
-	h.until, h.restarting, h.restartEnd, h.coveredAt = until, true, until, time.Now()
+	h.until, h.restarting, h.restartEnd, h.coveredAt, h.promised = until, true, until, time.Now(), false
 	return nil
 }
 

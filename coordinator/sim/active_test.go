@@ -51,7 +51,7 @@ func (ws *writers) serve(n *node) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := n.world
-	if ws.nodes[n.i].stale && !w.excusedIf(w.air.survive, splitWriters) {
+	if ws.nodes[n.i].stale && !w.excusedIf(w.twoSurvive(), splitWriters) {
 		w.checker.violate("I8: %s serves a connection of db again, and another node has served meanwhile", n.name)
 	}
 	for i := range ws.nodes {
@@ -141,7 +141,7 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		case other == n || !o.started && !o.holds:
 		case declaredDead(st, other, other.servedDB.Load()):
 			n.world.excuse(deadRole)
-		case n.world.air.survive || st.Services["db"].Map.At(0).Owner != n.name:
+		case n.world.twoSurvive() || st.Services["db"].Map.At(0).Owner != n.name:
 			n.world.excuse(splitRole) // it may claim, or was stopped on its way here
 		default:
 			return fmt.Sprintf("R4: %s starts its server, and %s has not stopped: %+v", n.name, other.name, o)

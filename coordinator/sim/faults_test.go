@@ -79,7 +79,8 @@ func faults() []fault {
 // boundFor is the bound of a fault that lasts so long. Links that lose or delay messages can spoil any
 // number of elections and renewals in a row, so their bound counts from their repair.
 func (f fault) boundFor(w *world, length time.Duration) time.Duration {
-	if f.name == "lossy links" || f.name == "slow links" {
+	// Without TCP, a fenced service and a move that has just begun wait, too.
+	if f.name == "lossy links" || f.name == "slow links" || f.name == noTCP {
 		w.excuse(boundFromRepair)
 		return length + bounded(4)(w)
 	}

@@ -85,7 +85,7 @@ func TestALateNodeDropsItsConnectionsG3G4(t *testing.T) {
 func TestBeaconsRenewTheGraceUpToTheDrainTimeG3(t *testing.T) {
 	withConnections(t, func(w *world, n *node) {
 		if len(w.all()) == 2 {
-			n = w.followers()[0] // the voter needs no peer
+			return // the voter promises its peer a lease (rule Q6)
 		}
 		had := w.owned(n).Len()
 		defer cutOff(w, n, 0)()

@@ -19,9 +19,7 @@ import (
 func huntedSites() (all []setting) {
 	for _, s := range []setting{{}, {unicast: true}, {one: true}, {checks: true}} {
 		for _, s.nodes = range []int{2, 3, 5} {
-			if s.quorumLoss = cluster.QuorumLossFence; s.nodes == 2 {
-				s.quorumLoss = cluster.QuorumLossSurvive
-			}
+			s.quorumLoss = cluster.QuorumLossSurvive
 			all = append(all, s)
 		}
 	}
@@ -34,6 +32,10 @@ func hunted(number uint64) setting {
 	sites := huntedSites()
 	s := sites[number%uint64(len(sites))]
 	s.seed, s.lease, s.clients, s.joined = number, 300*time.Millisecond, true, number/4%2 == 1
+	if s.nodes > 2 && number%3 == 0 {
+		s.quorumLoss = cluster.QuorumLossFence
+	}
+	s.fencedDB = s.nodes > 2 && number%3 == 1
 	s.grace = [5]time.Duration{2: 2 * s.lease, 4: cluster.NoGrace}[number%5] // few faults outlast the default
 	return s
 }

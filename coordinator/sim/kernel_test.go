@@ -128,6 +128,7 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 	before := k.index
 	k.index, k.ok, k.claims = rs.Index, true, rs.Claim
 	if rs.Claim {
+		k.node().world.air.change(func(a *air) { a.survive = true }) // the last two of more nodes have that exception, too
 		k.index = 0
 	}
 	mask := maskOf(rs)

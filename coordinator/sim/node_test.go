@@ -84,7 +84,9 @@ func services(w *world) []cluster.Definition {
 	}
 	all := []cluster.Definition{one("web", "192.0.2.20/24", webBuckets), one("dns", "192.0.2.21/24", dnsBuckets)}
 	if w.one {
-		all = append(all, oneActive(all[0]))
+		if all = append(all, oneActive(all[0])); w.fencedDB {
+			all[2].QuorumLoss = cluster.QuorumLossFence
+		}
 	}
 	return all
 }

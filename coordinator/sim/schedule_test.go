@@ -188,10 +188,12 @@ func (w *world) run(until time.Duration) {
 	}
 	for time.Since(w.log.began) < until && w.checker.ok() {
 		switch x := w.faultRandom.float(); {
-		case x < 0.01 && w.quorumLoss == cluster.QuorumLossFence && len(w.all()) < min(mostNodes, w.first+2):
+		case x < 0.01 && !w.twoSurvive() && len(w.all()) < min(mostNodes, w.first+2):
 			w.join()
 		case x < 0.03:
 			w.killAll()
+		case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3:
+			w.faultsOfTheLastTwo()
 		case x < 0.3, w.quorumLoss == cluster.QuorumLossFence && len(w.all()) == 2: // the bounds need a quorum
 			w.severalFaults()
 		default:

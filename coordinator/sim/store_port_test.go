@@ -118,3 +118,11 @@ func (s storePort) Resign() {
 func (s storePort) SetWeight(weight int) { s.store.SetWeight(weight) }
 
 func (s storePort) Halted() error { return s.store.Halted() }
+
+func (s storePort) Promise(n cluster.Node, voters uint64) bool {
+	return s.pass() && s.store.Promise(n, voters)
+}
+
+func (s storePort) Applied() (index, term uint64) { return s.store.Applied() }
+
+func (s storePort) CatchUp(index, term uint64) { s.store.CatchUp(index, term) }

@@ -74,7 +74,7 @@ func TestHalvesHealAfterTheVoterRestartedS13(t *testing.T) {
 	}
 }
 
-// The voter's agent restarts without cables, and cannot lead because its disk is full. Its kernel serves by the restart
+// The voter's agent restarts behind a dead port, and cannot lead because its disk is full. Its kernel serves by the restart
 // lease and the old map. The other node has reached clients and goes on, so that lease must end.
 func TestARestartLeaseGivesWayS18(t *testing.T) {
 	once(t, 2, func(w *world) {
@@ -82,7 +82,7 @@ func TestARestartLeaseGivesWayS18(t *testing.T) {
 		heal := cutOff(w, other, 0) // so the voter keeps its vote when it stops, and beacons still pass (rule S7)
 		time.Sleep(2 * w.timing.Lease)
 		voter.stop()
-		plugIn := unplug(w, voter, 0)
+		plugIn := late(wrongVLAN)(w, voter, 0)
 		heal()
 		defer fullDisk(voter.disk)()
 		voter.start()
@@ -131,5 +131,20 @@ func TestANodeWithoutCablesFallsSilentS16(t *testing.T) {
 				return
 			}
 		}
+	})
+}
+
+// The same without cables. The node knows that, and ends the lease that it has inherited.
+func TestAnInheritedLeaseEndsWithoutCablesS16(t *testing.T) {
+	once(t, 2, func(w *world) {
+		voter := w.leader()
+		defer cutOff(w, voter, 0)()
+		time.Sleep(2 * w.timing.Lease)
+		voter.stop()
+		defer unplug(w, voter, 0)()
+		defer fullDisk(voter.disk)()
+		voter.start()
+		time.Sleep(2 * w.timing.Lease)
+		w.wantServes("without cables", voter, 0)
 	})
 }

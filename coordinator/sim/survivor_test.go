@@ -38,11 +38,11 @@ func twoOfAKind(t *testing.T, joined bool, play func(w *world)) {
 
 // faultKinds are the faults of a run. Two nodes have one disk with a vote, which must not be lost.
 func (w *world) faultKinds() []fault {
-	if w.quorumLoss == cluster.QuorumLossFence {
-		return faults()
+	if !w.twoSurvive() {
+		return append(faults(), w.controlFaults()...)
 	}
 	all := slices.DeleteFunc(faults(), func(f fault) bool { return f.name == "wipe" || f.name == "forget" })
-	return append(all,
+	return append(append(all, w.controlFaults()...),
 		fault{"cable cut", bounded(4), cableCut},
 		fault{"port opens late", segmentBound, lasting(late(wrongVLAN))},
 		fault{"power lost", bounded(4), reboot},

@@ -55,7 +55,7 @@ func (a *air) isolates(n *node) bool {
 
 // macChanges is a bond that takes the MAC of another card, say.
 func macChanges(w *world, n *node, _ time.Duration) func() {
-	if w.quorumLoss == cluster.QuorumLossSurvive {
+	if w.twoSurvive() {
 		// Until the state has the MAC, the other node's beacons are lost.
 		w.air.change(func(a *air) { a.newMACs++ })
 		w.timers.Go(func() {

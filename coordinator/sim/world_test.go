@@ -65,6 +65,7 @@ type setting struct {
 	checks    bool // servers fail, and the services have on_fail: move_udp and move_when: idle
 	unicast   bool // the mac_mode of all services
 	one       bool // there is also a service with one active node
+	fencedDB  bool // that one has quorum_loss: fence in any case
 	// joined: the cluster is made by init and join, so no config has a service of its own.
 	joined bool
 	// commanded: the cluster begins with one small service, and commands make the others.
@@ -74,6 +75,8 @@ type setting struct {
 	// grace is that of all services, as a config file has it.
 	grace time.Duration
 }
+
+func (s setting) twoSurvive() bool { return s.nodes == 2 && s.quorumLoss == cluster.QuorumLossSurvive }
 
 func newWorld(s setting) *world {
 	s.quorumLoss = cmp.Or(s.quorumLoss, cluster.QuorumLossFence)
@@ -93,7 +96,7 @@ func newWorld(s setting) *world {
 	if s.debug {
 		w.logLevel = slog.LevelDebug
 	}
-	w.healsIn, w.air.survive = timing.Lease, s.quorumLoss == cluster.QuorumLossSurvive
+	w.healsIn, w.air.survive = timing.Lease, s.twoSurvive()
 	w.checker = newChecker(w)
 	w.network = newNetwork(w)
 	w.fabric = fabric{world: w, neighbor: map[string]destination{}}
@@ -237,6 +240,7 @@ func (w *world) settle(after string, limit time.Duration) bool {
 		synctest.Wait()
 		why := w.unsettled()
 		if why == "" {
+			w.air.change(func(a *air) { a.survive = w.twoSurvive() })
 			w.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
 		}

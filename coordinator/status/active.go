@@ -6,9 +6,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// activeNode is the one that serves a service with one active node, or empty. alone: one of two nodes answers for both.
-func activeNode(st *cluster.State, v cluster.Service, alone bool) string {
-	if fenced(v, alone) {
+// activeNode is the one that serves a service with one active node, or empty.
+func activeNode(st *cluster.State, v cluster.Service, m mode) string {
+	if m.fences(st, v) {
 		return ""
 	}
 	return active.Node(st, v.Name)
@@ -16,7 +16,7 @@ func activeNode(st *cluster.State, v cluster.Service, alone bool) string {
 
 // withRoles gives the nodes of such a service their roles.
 func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStatus {
-	s.Active, s.ActiveNode = v.Active, activeNode(f.state, v, f.alone)
+	s.Active, s.ActiveNode = v.Active, activeNode(f.state, v, f.mode)
 	slot := v.Map.At(0)
 	for i := range s.Nodes {
 		share := &s.Nodes[i]

@@ -73,7 +73,7 @@ func (o *Observer) look(now time.Time) {
 		return
 	}
 	silent, _ := o.Node.Survives()
-	next := o.view(silent != "")
+	next := o.view(o.mode())
 	next.Quorum, next.Lease, next.Silent = granted, answers, silent
 	if reason != nil {
 		next.WhyNoLease = reason.Error()
@@ -128,17 +128,17 @@ func attributes(e event.Event) []any {
 }
 
 // view is the cluster as this node knows it now.
-func (o *Observer) view(alone bool) event.View {
+func (o *Observer) view(by mode) event.View {
 	st := o.Store.State()
 	// A node that gives up its claim after a boot has not applied its log yet. That removes no node and no service.
 	if seen := o.mapped.state; seen != nil && st.Index < seen.Index {
 		st = seen
 	}
-	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.alone != alone {
-		o.mapped = readMap(st, o.Progress.All(), alone)
-		o.mapped.alone, o.mapped.warnings = alone, serviceWarnings(st, alone)
-	} else if alone { // the node's readiness changes without a new epoch
-		o.mapped.warnings = serviceWarnings(st, alone)
+	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.mode != by {
+		o.mapped = readMap(st, o.Progress.All(), by)
+		o.mapped.mode, o.mapped.warnings = by, serviceWarnings(st, by)
+	} else if by == byClaim { // the node's readiness changes without a new epoch
+		o.mapped.warnings = serviceWarnings(st, by)
 	}
 	return event.View{
 		Self: o.Name, Epoch: st.Epoch, Nodes: st.Nodes, Services: o.mapped.services,
@@ -166,12 +166,12 @@ type mapped struct {
 	services map[string]event.Service
 	entries  map[string]string
 	warnings []warning.Warning // of the services
-	alone    bool
+	mode     mode
 	waiting  bool // some owner waits for a release, so its share can change without a new map
 }
 
 // readMap reads the map. A failed node has no share, whatever the map says.
-func readMap(st *cluster.State, known protocol.ProgressOfAll, alone bool) mapped {
+func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapped {
 	m := mapped{state: st, services: map[string]event.Service{}, entries: map[string]string{}}
 	for address, node := range st.Entries() {
 		m.entries[address.String()] = node
@@ -186,7 +186,7 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll, alone bool) mapped
 			}
 			share := shares[node]
 			if v.OneActive() {
-				if share = (handoff.Share{}); node == activeNode(st, v, alone) {
+				if share = (handoff.Share{}); node == activeNode(st, v, by) {
 					share[handoff.Own] = everyBucket(1)
 				}
 			}

@@ -27,11 +27,11 @@ func TestGainWaitsForTheRelease(t *testing.T) {
 	h.Define("web", 4)
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-3", Node: "a"}})
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-1", Node: "b"}})
-	given := readMap(h.State, protocol.ProgressOfAll{}, false)
+	given := readMap(h.State, protocol.ProgressOfAll{}, byLeader)
 	if share := given.services["web"].Shares["b"]; !share.Open.Empty() || !given.waiting {
 		t.Errorf("b opens %s before a's release", share.Open)
 	}
-	taken := readMap(h.State, protocol.ProgressOfAll{"a": {Applied: h.State.Index, Released: h.State.Index}}, false)
+	taken := readMap(h.State, protocol.ProgressOfAll{"a": {Applied: h.State.Index, Released: h.State.Index}}, byLeader)
 	if share := taken.services["web"].Shares["b"]; share.Open.String() != "0-1" || taken.waiting {
 		t.Errorf("b opens %q after a's release, waiting %v", share.Open, taken.waiting)
 	}
@@ -191,9 +191,11 @@ func TestALogThatIsNotAppliedYetRemovesNothing(t *testing.T) {
 		Name: "a", Node: &slowNode{}, Store: store, Progress: protocol.NewProgressBoard(), Log: log,
 		Leader: leader.New(leader.Config{Name: "a", Store: noLeader{state: h.State}, Log: log}),
 	})
-	o.view(true)
+	o.view(byClaim)
 	store.state = cluster.NewState()
-	if v := o.view(false); len(v.Nodes) != 1 || len(v.Services) != 1 {
+	if v := o.view(byLeader); len(v.Nodes) != 1 || len(v.Services) != 1 {
 		t.Errorf("the view has the nodes %v and the services %v", v.Nodes, v.Services)
 	}
 }
+
+func (*slowNode) Promised() (map[string]bool, bool) { return nil, false }

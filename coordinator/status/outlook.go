@@ -93,7 +93,7 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 		t = trouble(api.NoQuorum, "if their addresses have changed, too: write all new addresses into `peers` on every node, and restart the agents; otherwise start them",
 			"this node's address has changed from %s to %s, and %d of %d voters are unreachable at their known addresses", o.Former, o.Listen, len(missing), voters)
 	case voters-len(missing) < cluster.Majority(voters):
-		t = trouble(api.NoQuorum, "start them; if they are permanently lost: earshot recover", "%d of %d voters are missing", len(missing), voters)
+		t = trouble(api.NoQuorum, "start them; if they are permanently lost, this node serves alone after: systemctl stop earshot && earshot recover && systemctl start earshot", "%d of %d voters are missing", len(missing), voters)
 	case now.Sub(o.Since) < startTime:
 		t = trouble(api.Starting, "", "this node has just started, or lost its leader, and looks for one")
 	case led:

@@ -59,6 +59,9 @@ type Node interface {
 	// Survives names the silent one of two nodes, and says since when this one answers for both. The
 	// name is empty while it does not.
 	Survives() (silent string, since time.Time)
+	// Promised reports whether this node serves by its peers' promises. It has the other servers that serve, and for each
+	// whether its clients fail.
+	Promised() (faulty map[string]bool, promised bool)
 }
 
 // Reporter finds out how the cluster is.
@@ -75,6 +78,9 @@ const flowsTimeout = time.Second
 func (r Reporter) Status(ctx context.Context) api.Status {
 	if silent, _ := r.Node.Survives(); silent != "" {
 		return r.Local()
+	}
+	if peers, promised := r.Node.Promised(); promised {
+		return r.frozen(peers, r.Store.Outlook(ctx))
 	}
 	asking, cancel := context.WithTimeout(ctx, flowsTimeout+max(2*r.Timing.Lease, time.Second))
 	defer cancel()
@@ -107,8 +113,11 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 // Local is the cluster as this node knows it without asking another. It lacks flows, and the other nodes' leases
 // and warnings.
 func (r Reporter) Local() api.Status {
+	if peers, promised := r.Node.Promised(); promised {
+		return r.frozen(peers, raftstore.Outlook{})
+	}
 	silent, since := r.Node.Survives()
-	s, all := r.build(facts{state: r.Store.State(), nodes: r.own(), alone: silent != ""})
+	s, all := r.build(facts{state: r.Store.State(), nodes: r.own(), mode: r.mode()})
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":

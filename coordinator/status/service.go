@@ -20,7 +20,7 @@ func (f facts) service(name string) api.ServiceStatus {
 		Balance: cluster.BalanceEven, Refuses: f.state.RejectsFlows(name), Ownerless: Ownerless(f.state, name).String(),
 	}
 	s.MACMode, s.Entry = v.MACMode, f.entries[v.Address.Addr()]
-	if fenced(v, f.alone) || lacksEntry(v, f.entries) { // the map does not show that
+	if f.mode.fences(f.state, v) || lacksEntry(v, f.entries) { // the map does not show that
 		s.Ownerless = everyBucket(s.Buckets).String()
 	}
 	if v.Balance != "" {
@@ -80,11 +80,6 @@ func Ownerless(st *cluster.State, service string) hashmode.Set {
 		}
 	}
 	return set
-}
-
-// fenced reports that one of two nodes answers for both, and the service does not want that.
-func fenced(v cluster.Service, alone bool) bool {
-	return alone && v.QuorumLoss != cluster.QuorumLossSurvive
 }
 
 // lacksEntry reports that no node receives the frames of a unicast service.

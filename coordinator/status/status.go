@@ -25,7 +25,7 @@ type facts struct {
 	// flows are by node and service.
 	flows   map[string]map[string]protocol.FlowsOf
 	entries map[netip.Addr]string // of the state
-	alone   bool                  // one of two nodes answers for both
+	mode    mode
 }
 
 func (f facts) status() api.Status {
@@ -46,7 +46,7 @@ func (f facts) status() api.Status {
 
 // warnings are those of the status that come as events, too.
 func (f facts) warnings(s api.Status) []warning.Warning {
-	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), voteWarning(s), serviceWarnings(f.state, f.alone))
+	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), voteWarning(s), serviceWarnings(f.state, f.mode))
 }
 
 func (f facts) node(name string) api.NodeStatus {

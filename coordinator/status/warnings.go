@@ -54,8 +54,7 @@ func noLease(node string) warning.Warning {
 }
 
 // serviceWarnings say why clients of the services are not served, as far as the state tells.
-// alone: one of two nodes answers for both.
-func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
+func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 	var all []warning.Warning
 	entries, faulty := st.Entries(), map[string]bool{}
 	for _, n := range st.Nodes {
@@ -77,7 +76,9 @@ func serviceWarnings(st *cluster.State, alone bool) []warning.Warning {
 		case st.RejectsFlows(name):
 			all = append(all, refusing(name))
 		case ownerless.Len() == v.Map.Len():
-		case fenced(v, alone):
+		case m.fences(st, v) && v.QuorumLoss == cluster.QuorumLossSurvive:
+			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has one active node, and there is no quorum", name))
+		case m.fences(st, v):
 			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has quorum_loss: fence, and there is no quorum", name))
 		case lacksEntry(v, entries):
 			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
@@ -177,8 +178,11 @@ func voteWarning(s api.Status) []warning.Warning {
 	living := len(voters) - len(failed) - stopped
 	var w warning.Warning
 	switch {
-	case len(voters) == 0, len(s.Nodes) == 1, s.Cluster.Survives:
+	case len(voters) == 0, len(s.Nodes) == 1, s.Cluster.Survives && len(s.Nodes) == 2:
 		return nil
+	case s.Cluster.Survives:
+		w = warning.OnlyVote.New("%s has the only vote: if that node fails, only services with equal peers and quorum_loss: survive fail over; start %s again, or `earshot forget` one that never comes back",
+			voters[0], strings.Join(dead, ", "))
 	case len(voters) == 1 && len(s.Nodes) > 2 && len(dead) > 0:
 		w = warning.OnlyVote.New("%s has the only vote: if that node fails, the others stop serving, too; start %s again, or `earshot forget` one that never comes back",
 			voters[0], strings.Join(dead, ", "))

@@ -31,6 +31,7 @@ type flags struct {
 	answers bool // the node answers clients by a lease from a leader
 	claims  bool // it answers for all, without a leader
 	leads   bool // it leads
+	fit     bool // it could take over all clients (rule S21)
 	reach   reach
 }
 
@@ -39,6 +40,7 @@ const (
 	beaconSize    = 1 + 1 + 8 + 4 + 8 + 4
 	signatureSize = 16
 	reachBit      = 3 // and the next one
+	fitBit        = 5
 )
 
 var errBeacon = errors.New("not a beacon of the other node")
@@ -46,7 +48,7 @@ var errBeacon = errors.New("not a beacon of the other node")
 // encode returns the message, signed by its sender. A later version may only add to it.
 func (b beacon) encode(key []byte, sender string) []byte {
 	m := []byte{beaconVersion, byte(b.reach) << reachBit}
-	for i, is := range []bool{b.answers, b.claims, b.leads} {
+	for i, is := range []bool{b.answers, b.claims, b.leads, fitBit: b.fit} {
 		if is {
 			m[1] |= 1 << i
 		}
@@ -69,7 +71,7 @@ func decode(m, key []byte, sender string) (b beacon, err error) {
 	}
 	order := binary.BigEndian
 	b.answers, b.claims, b.leads = m[1]&1 != 0, m[1]&2 != 0, m[1]&4 != 0
-	b.reach = reach(m[1] >> reachBit & 3)
+	b.reach, b.fit = reach(m[1]>>reachBit&3), m[1]>>fitBit&1 != 0
 	b.process, b.number = order.Uint64(m[2:]), order.Uint32(m[10:])
 	b.heard = mark{order.Uint64(m[14:]), order.Uint32(m[22:])}
 	return b, nil

@@ -14,9 +14,10 @@ import (
 func (s *Survivor) step(ctx context.Context) time.Duration {
 	now := time.Now()
 	s.mu.Lock()
-	s.ears.wake(now)
+	s.monitor.wake(now)
 	s.mu.Unlock()
 	s.listen()
+	s.judgeFitness(now)
 	s.watch(now)
 	switch {
 	case s.withdraws:
@@ -32,11 +33,11 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	}
 	s.askKernel(now)
 	s.mu.Lock()
-	every := s.ears.speaksEvery(now)
-	due, reply, judged := every-time.Since(s.ears.spoke), s.ears.reply, s.ears.nextJudgement(now)
+	every := s.monitor.beaconInterval(now)
+	due, reply, judged := every-time.Since(s.monitor.lastSent), s.monitor.reply, s.monitor.nextJudgement(now)
 	s.mu.Unlock()
 	if reply || due <= 0 {
-		s.speak()
+		s.sendBeacon()
 		due = every
 	}
 	for _, next := range []time.Duration{s.untilQuestion(), judged} {
@@ -50,25 +51,28 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 // follows is the step of a node that does not claim.
 func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	elected, left := s.elected(), s.Lease.Left(now)
+	serves := s.Lease.Answers(now) // also by the restart lease of the process before
 	s.mu.Lock()
-	sure, hears := s.ears.sure(now, elected), s.ears.hears(now)
-	cutOff, givesWay := s.ears.cutOff(now), s.givesWay(now)
+	sure, hears := s.monitor.sure(now, elected), s.monitor.hears(now)
+	cutOff, givesWay, aside := s.monitor.cutOff(now), s.givesWay(now), s.standsAside(now)
 	// A restart lease outlasts a leader that has died, so it does not show that only the beacons are lost.
-	judges := hears || !elected.IsZero() || now.Sub(s.ears.word) < s.Timing.Lease
-	twoLead := !elected.IsZero() && s.ears.second && s.ears.within(now, s.ears.bothLead)
+	judges := hears || !elected.IsZero() || now.Sub(s.monitor.lastSignOfLife) < s.Timing.Lease
+	twoLead := !elected.IsZero() && s.monitor.second && s.monitor.within(now, s.monitor.bothLead)
 	s.mu.Unlock()
 	switch {
-	case givesWay && s.Lease.Answers(now): // also by the restart lease of the process before
+	case serves && aside:
+		s.note("cannot end the lease", s.Lease.Revoke())
+	case serves && givesWay:
 		s.Log.Warn("this node was cut off, and its peer has served the clients: it stops serving, so that their connections go on")
 		s.note("cannot end the lease", s.Lease.Revoke())
-	case left == 0 && !sure:
-		s.call(ctx)
-	case left > 0 && twoLead: // after `earshot recover`, the old cluster may still have a node
+	case serves && twoLead: // after `earshot recover`, the old cluster may still have a node
 		s.Log.Warn("split brain: another node is leader, too; this node stops serving")
 		s.note("cannot end the lease", s.Lease.Revoke())
-	case left > 0 && cutOff:
+	case serves && cutOff:
 		s.Log.Warn("this node reaches neither clients nor its peer: it stops serving, so that the peer can take over")
 		s.note("cannot end the lease", s.Lease.Revoke())
+	case left == 0 && !sure && !aside:
+		s.call(ctx)
 	case left > 0 && judges:
 		s.arm(hears)
 	}
@@ -110,13 +114,15 @@ func (s *Survivor) note(what string, err error) {
 
 // mayClaim reports whether nothing speaks against a claim (rules S7, S8, S15 and S18).
 func (s *Survivor) mayClaim(now time.Time) bool {
-	if s.Store.Leadership().Self || !s.Store.Armed() || s.Lease.Left(now) > 0 || !s.canServe() {
+	if s.Store.Leadership().Self || !s.Store.Armed() || s.Lease.Left(now) > 0 || !s.canServe() || s.pairEnded() {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ears.silence(now) >= s.ears.silent() && s.ears.kernelSilent(now) && !s.ears.outranked(now, s.reach())
+	return s.monitor.silence(now) >= s.monitor.silent() && s.monitor.kernelSilent(now) && !s.monitor.outranked(now, s.reach())
 }
+
+func (s *Survivor) pairEnded() bool { return s.PairEnded != nil && s.PairEnded(s.seen.Load().state) }
 
 // canServe reports whether this node takes part, and can serve a service that wants a survivor.
 func (s *Survivor) canServe() bool {
@@ -126,7 +132,7 @@ func (s *Survivor) canServe() bool {
 	}
 	notReady, _ := s.Ready.NotReady()
 	for name, v := range st.Services {
-		if _, not := notReady[name]; !not && v.QuorumLoss == cluster.QuorumLossSurvive {
+		if _, not := notReady[name]; !not && st.Claimable(v) {
 			return true
 		}
 	}
@@ -140,7 +146,7 @@ func (s *Survivor) claim(ctx context.Context, now time.Time) {
 		return
 	}
 	s.setClaiming(true)
-	s.speak()
+	s.sendBeacon()
 	if err := s.Kernel.AnswerAll(ctx, s.seen.Load().state); err != nil {
 		s.note("cannot take over from the peer", err)
 		s.withdraw(ctx)
@@ -150,7 +156,7 @@ func (s *Survivor) claim(ctx context.Context, now time.Time) {
 func (s *Survivor) setClaiming(claims bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.claiming, s.served, s.ears.answered = claims, nil, time.Time{}
+	s.claiming, s.served, s.monitor.answered = claims, nil, time.Time{}
 }
 
 // entered is the state as if the node's claim were entered.
@@ -172,7 +178,7 @@ func entered(st *cluster.State, node string) *cluster.State {
 // goOn renews the claim, or ends it. Its lease counts from now, before this judgement.
 func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 	s.mu.Lock()
-	yields, answers := s.ears.yields(now, s.reach()), s.served != nil
+	yields, answers := s.monitor.yields(now, s.reach()) || s.standsAside(now), s.served != nil
 	s.mu.Unlock()
 	st := s.Store.State()
 	switch {
@@ -180,7 +186,7 @@ func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 		s.Log.Warn("the claim expired: this node probes its peer again before it takes over")
 		s.begin()
 		s.withdraw(ctx)
-	case yields, !answers && !s.mayClaim(now):
+	case yields, s.pairEnded(), !answers && !s.mayClaim(now):
 		s.withdraw(ctx)
 	case st.ClaimEntered(s.Node) && s.Lease.GrantWaits(st.Index):
 		s.enter(ctx)
@@ -190,7 +196,7 @@ func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 }
 
 func (s *Survivor) renew(now time.Time, begins bool) {
-	s.speak()
+	s.sendBeacon()
 	if err := s.Lease.Claim(now.Add(s.Timing.HoldFor(s.Timing.Lease))); err != nil {
 		s.note("cannot renew the claim", err)
 		return
@@ -239,21 +245,21 @@ func (s *Survivor) endClaim() {
 	s.withdraws = false
 	s.setClaiming(false)
 	s.Lease.EndClaim()
-	s.speak()
+	s.sendBeacon()
 }
 
 // askKernel asks the other kernel whether it answers, if that is due (rule S15).
 func (s *Survivor) askKernel(now time.Time) {
 	every := s.asksEvery(now)
 	s.mu.Lock()
-	due, lasting := every > 0 && now.Sub(s.ears.asked) >= every, s.ears.lasting(now, s.claiming)
+	due, lasting := every > 0 && now.Sub(s.monitor.asked) >= every, s.monitor.lasting(now, s.claiming)
 	if due {
-		s.ears.ask(now)
+		s.monitor.ask(now)
 		// A beacon goes with a claimant's question, so that an agent tells its reach when its kernel answers.
-		s.ears.reply = s.ears.reply || s.claiming
+		s.monitor.reply = s.monitor.reply || s.claiming
 	}
 	if every == 0 {
-		s.ears.rest()
+		s.monitor.rest()
 	}
 	s.mu.Unlock()
 	if !due {
@@ -274,7 +280,7 @@ func (s *Survivor) asksEvery(now time.Time) time.Duration {
 	leads := s.Store.Leadership().Self
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ears.asksEvery(now, s.claiming, leads)
+	return s.monitor.asksEvery(now, s.claiming, leads)
 }
 
 // untilQuestion is when the next question is due; 0 for never.
@@ -286,5 +292,5 @@ func (s *Survivor) untilQuestion() time.Duration {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(every-now.Sub(s.ears.asked), time.Millisecond)
+	return max(every-now.Sub(s.monitor.asked), time.Millisecond)
 }

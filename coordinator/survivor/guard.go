@@ -16,11 +16,11 @@ func (s *Survivor) watch(now time.Time) {
 	// An open TCP connection goes on in one direction for a while. So a follower may read the entry that declares it
 	// dead, and only a lease shows that the leader has heard it. For a leader, see Answered.
 	if s.claiming {
-		s.ears.confirm(now)
+		s.monitor.confirm(now)
 	} else if left > 0 && !leads {
-		s.ears.confirm(now.Add(left - s.Timing.HoldFor(s.Timing.Lease)))
+		s.monitor.confirm(now.Add(left - s.Timing.HoldFor(s.Timing.Lease)))
 	}
-	apart := s.ears.apart(now)
+	apart := s.monitor.apart(now)
 	s.mu.Unlock()
 	clients := s.watchClients(apart)
 	v := s.seen.Load()
@@ -29,9 +29,9 @@ func (s *Survivor) watch(now time.Time) {
 	able := apart && (leads || s.Store.Armed()) && s.canServe()
 
 	s.mu.Lock()
-	s.ears.judgeReach(now, clients)
+	s.monitor.judgeReach(now, clients)
 	if apart {
-		s.able, s.owed = able, nil
+		s.able, s.owed = able && !s.standsAside(now), nil
 	}
 	s.mu.Unlock()
 	s.meeting(now, v)
@@ -39,10 +39,10 @@ func (s *Survivor) watch(now time.Time) {
 	s.mu.Lock()
 	// The kernel of an agent that restarts serves its own clients alone, and answers before any claim (rule S15).
 	was := s.guarded
-	s.guarded = s.ears.doubts(now) && !s.ends && (s.claiming || !other.Restarting() || !s.ears.alone.met.IsZero() && s.guarded)
+	s.guarded = s.monitor.doubts(now) && !s.ends && (s.claiming || !other.Restarting() || !s.monitor.alone.met.IsZero() && s.guarded)
 	// A claimant on guard may yet yield, and would lose the flows that it has accepted. The voter drains them.
-	guarded, passes, never := s.guarded, s.ears.passes(now) && !s.claiming, s.ears.alone.reach == reachNone
-	deaf := apart && s.ears.otherReach(now) == reachNone && now.Sub(s.announced) >= s.Timing.Lease
+	guarded, passes, never := s.guarded, s.monitor.passes(now) && !s.claiming, s.monitor.alone.reach == reachNone
+	deaf := apart && s.monitor.otherReach(now) == reachNone && now.Sub(s.announced) >= s.Timing.Lease
 	s.mu.Unlock()
 	s.Kernel.Guard(guarded, apart, passes)
 	if guarded && !was && never {
@@ -73,7 +73,7 @@ func (s *Survivor) watchClients(apart bool) bool {
 // reach is what this node tells of its reach. A low one is a promise that it is on guard, or serves nobody. The
 // caller holds the lock.
 func (s *Survivor) reach() reach {
-	if r := s.ears.alone.reach; s.able && (r == reachNow || s.guarded) {
+	if r := s.monitor.alone.reach; s.able && (r == reachNow || s.guarded) {
 		return r
 	}
 	return reachUntold
@@ -83,32 +83,32 @@ func (s *Survivor) reach() reach {
 func (s *Survivor) meeting(now time.Time, v *view) {
 	leads, leased := s.Store.Leadership().Self, s.Lease.Left(now) > 0
 	s.mu.Lock()
-	met, own, other := s.ears.alone.met, s.reach(), s.ears.otherReach(now)
+	met, own, other := s.monitor.alone.met, s.reach(), s.monitor.otherReach(now)
 	// The log may have the other node back before a beacon tells its reach.
-	if !s.ears.alone.lost.IsZero() && v.state.Other(s.Node).Failed {
+	if !s.monitor.alone.lost.IsZero() && v.state.Other(s.Node).Failed {
 		s.taken = v.whole
 	}
-	a := &s.ears.alone
+	a := &s.monitor.alone
 	if a.even = !met.IsZero() && (a.even || leads && own == reachNone && other == reachNone); a.even {
 		s.owed = s.taken
 	}
 	// The other node tells its reach only until it has a lease, and this one's grants may take longer to expire.
 	a.commits = leads && a.gaveWay && !met.IsZero() && !v.state.Nodes[s.Node].Failed && (a.commits || other.outranks(own))
 	owed, claiming := s.owed, s.claiming
-	unsettled := s.ears.echo.Before(met.Add(-s.ears.lost())) || s.ears.otherClaims(now) // TCP may be faster than a beacon
+	unsettled := s.monitor.lastAcked.Before(met.Add(-s.monitor.lost())) || s.monitor.otherClaims(now) // TCP may be faster than a beacon
 	// Until the other node has a lease again, it may yet be declared dead.
-	unsettled = unsettled || a.commits || a.even && s.ears.answers.IsZero()
+	unsettled = unsettled || a.commits || a.even && s.monitor.answers.IsZero()
 	s.mu.Unlock()
 	switch {
 	case met.IsZero(), claiming, other.outranks(own):
 		return
-	case now.Sub(met) >= s.ears.beacons(meetingLasts):
+	case now.Sub(met) >= s.monitor.beacons(meetingLasts):
 	case unsettled, own.outranks(other) && !leased, owed != nil && !s.repaid(owed, v.state):
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.alone, s.taken, s.owed = solitude{}, nil, nil
+	s.monitor.alone, s.taken, s.owed = solitude{}, nil, nil
 }
 
 // repaid reports whether the other node has its buckets again, and this node's kernel has closed them.
@@ -136,12 +136,12 @@ func (s *Survivor) Owed() *cluster.State {
 // givesWay reports whether the other node has reached clients that this one would take from it (rule S18). The
 // caller holds the lock.
 func (s *Survivor) givesWay(now time.Time) bool {
-	a := &s.ears.alone
-	if !s.ears.outranked(now, s.reach()) {
+	a := &s.monitor.alone
+	if !s.monitor.outranked(now, s.reach()) {
 		return a.commits
 	}
 	// That lasts when the log has the other node back.
-	a.gaveWay = a.gaveWay || s.ears.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed
+	a.gaveWay = a.gaveWay || s.monitor.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed
 	return a.gaveWay
 }
 

@@ -24,12 +24,12 @@ func (s *Survivor) listen() {
 	defer s.mu.Unlock()
 	for _, m := range s.Wire.Beacons() {
 		if b, err := s.fromOther(m); err == nil {
-			s.ears.hear(time.Now(), b, true, elected)
+			s.monitor.hear(time.Now(), b, true, elected)
 		}
 	}
-	s.ears.hearWord(heard)
+	s.monitor.noteSignOfLife(heard)
 	if s.Wire.KernelAnswered() {
-		s.ears.hearKernel(time.Now())
+		s.monitor.hearKernel(time.Now())
 	}
 }
 
@@ -44,20 +44,25 @@ func (s *Survivor) fromOther(message []byte) (b beacon, err error) {
 	return b, err
 }
 
-// speak sends a beacon to the clients' network.
-func (s *Survivor) speak() {
+// sendBeacon sends a beacon to the clients' network.
+func (s *Survivor) sendBeacon() {
+	leads := s.Store.Leadership().Self
 	s.mu.Lock()
-	s.ears.speak(time.Now())
+	s.monitor.noteSent(time.Now())
+	silent := leads && s.standsAside(time.Now()) && !s.peerHasTakenOver(time.Now())
 	s.mu.Unlock()
+	if silent {
+		return
+	}
 	err := s.Wire.SendBeacon(s.seen.Load().addresses, s.beacon())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		s.ears.mute = time.Time{}
+		s.monitor.sendFailsSince = time.Time{}
 		return
 	}
 	s.Log.Debug("cannot send a beacon", "error", err)
-	s.ears.cannotSpeak(time.Now())
+	s.monitor.noteSendFailure(time.Now())
 }
 
 // beacon is the next one, signed.
@@ -65,8 +70,8 @@ func (s *Survivor) beacon() []byte {
 	lead, answers := s.Store.Leadership().Self, s.Lease.Answers(time.Now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := flags{answers: answers && !s.claiming, claims: s.claiming, leads: lead, reach: s.reach()}
-	return s.ears.next(time.Now(), f).encode(s.Keys.Or(s.Key)[0], s.Node)
+	f := flags{answers: answers && !s.claiming, claims: s.claiming, leads: lead, fit: s.fit, reach: s.reach()}
+	return s.monitor.next(time.Now(), f).encode(s.Keys.Or(s.Key)[0], s.Node)
 }
 
 // BeforeRenewal sends a beacon, unless one was sent just before: the lease that the node asks for
@@ -77,10 +82,10 @@ func (s *Survivor) BeforeRenewal() (claims bool) {
 	}
 	s.listen()
 	s.mu.Lock()
-	spoke := s.ears.spoke
+	spoke := s.monitor.lastSent
 	s.mu.Unlock()
 	if time.Since(spoke) > s.Timing.Renew/2 {
-		s.speak()
+		s.sendBeacon()
 	}
 	return s.claims()
 }
@@ -89,15 +94,15 @@ func (s *Survivor) BeforeRenewal() (claims bool) {
 func (s *Survivor) Hear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.hearWord(time.Now())
+	s.monitor.noteSignOfLife(time.Now())
 }
 
 // Answered says that the other node's agent has answered what this one asked at that time.
 func (s *Survivor) Answered(asked time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.hearWord(time.Now())
-	s.ears.confirm(asked)
+	s.monitor.noteSignOfLife(time.Now())
+	s.monitor.confirm(asked)
 }
 
 // Answer answers a beacon that came from the other node's agent, and not by the clients' network.
@@ -116,7 +121,7 @@ func (s *Survivor) hearCall(m protocol.Beacon) error {
 	elected := s.elected()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.hear(time.Now(), b, false, elected)
+	s.monitor.hear(time.Now(), b, false, elected)
 	return nil
 }
 
@@ -143,7 +148,7 @@ func (s *Survivor) call(ctx context.Context) {
 // MayBegin reports whether this node may begin to answer, or judge the other one while it answers
 // nobody (rule S9).
 func (s *Survivor) MayBegin() bool {
-	if !s.Store.State().Survives() {
+	if !s.Store.State().OfTwo(s.Node) {
 		return true
 	}
 	s.listen()
@@ -151,7 +156,7 @@ func (s *Survivor) MayBegin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	return !s.claiming && !s.givesWay(now) && s.ears.sure(now, elected)
+	return !s.claiming && !s.standsAside(now) && !s.givesWay(now) && s.monitor.sure(now, elected)
 }
 
 // Alone reports whether this is one of two nodes, and the other one has been silent for so long that it
@@ -163,7 +168,7 @@ func (s *Survivor) Alone() bool {
 	s.listen()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ears.silence(time.Now()) >= s.ears.silent()
+	return s.monitor.silence(time.Now()) >= s.monitor.silent()
 }
 
 // OtherWouldClaim reports whether beacons come through, so that the other node would take over (rule S7). This node's
@@ -172,7 +177,7 @@ func (s *Survivor) OtherWouldClaim() bool {
 	armed := s.Store.Armed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return armed || s.ears.hears(time.Now())
+	return armed || s.monitor.hears(time.Now())
 }
 
 func (s *Survivor) claims() bool {
@@ -198,7 +203,7 @@ func (s *Survivor) Problem() string {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ears.hears(now) || !s.ears.within(now, s.ears.word) || now.Sub(s.ears.listens) < settles*s.Timing.Lease {
+	if s.monitor.hears(now) || !s.monitor.within(now, s.monitor.lastSignOfLife) || now.Sub(s.monitor.listeningSince) < settles*s.Timing.Lease {
 		return ""
 	}
 	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"
@@ -219,7 +224,7 @@ func (s *Survivor) Claimant() string {
 	switch {
 	case s.claiming:
 		return s.Node
-	case s.ears.otherClaims(time.Now()), s.givesWay(time.Now()):
+	case s.monitor.otherClaims(time.Now()), s.givesWay(time.Now()):
 		return v.state.Other(s.Node).Name
 	}
 	return ""

@@ -30,8 +30,8 @@ func (air) KernelAnswered() bool { return false }
 func TestAThirdNodeMakesNobodyDeafS5(t *testing.T) {
 	key := []byte("key")
 	s := &Survivor{Config: Config{Node: "a", Key: key, Timing: protocol.Timing{Lease: testLease}, Store: follower{}}}
-	s.ears = ears{lease: testLease, interval: interval, process: 7}
-	s.ears.begin(time.Now())
+	s.monitor = peerMonitor{lease: testLease, interval: interval, process: 7}
+	s.monitor.begin(time.Now())
 	two := cluster.NewState()
 	two.Nodes["a"], two.Nodes["b"] = cluster.Node{Name: "a"}, cluster.Node{Name: "b"}
 	s.seen.Store(&view{state: two, active: true})
@@ -40,7 +40,7 @@ func TestAThirdNodeMakesNobodyDeafS5(t *testing.T) {
 		beacon{process: 9, number: 5}.encode(key, "b"),
 	}}
 	s.listen()
-	if want := (mark{9, 5}); s.ears.read != want {
-		t.Errorf("the newest beacon is %v, want %v of the other node", s.ears.read, want)
+	if want := (mark{9, 5}); s.monitor.read != want {
+		t.Errorf("the newest beacon is %v, want %v of the other node", s.monitor.read, want)
 	}
 }

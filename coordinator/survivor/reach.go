@@ -62,34 +62,34 @@ const (
 	meetingLasts = 20
 )
 
-func (e *ears) beacons(n float64) time.Duration { return time.Duration(n * float64(e.interval)) }
+func (e *peerMonitor) beacons(n float64) time.Duration { return time.Duration(n * float64(e.interval)) }
 
 // contact is when the nodes last reached each other in both directions. A link may carry only one.
-func (e *ears) contact() time.Time {
-	return protocol.Latest(e.echo, protocol.Latest(e.talked, e.begun))
+func (e *peerMonitor) contact() time.Time {
+	return protocol.Latest(e.lastAcked, protocol.Latest(e.lastTCPExchange, e.begun))
 }
 
 // confirm has the words by TCP count as contact, up to that time.
-func (e *ears) confirm(until time.Time) {
-	if e.byTCP.Before(until) {
-		until = e.byTCP
+func (e *peerMonitor) confirm(until time.Time) {
+	if e.lastTCP.Before(until) {
+		until = e.lastTCP
 	}
-	e.talked = protocol.Latest(e.talked, until)
+	e.lastTCPExchange = protocol.Latest(e.lastTCPExchange, until)
 }
 
 // apart reports whether the node has no contact now.
-func (e *ears) apart(now time.Time) bool { return now.Sub(e.contact()) >= e.beacons(aloneAfter) }
+func (e *peerMonitor) apart(now time.Time) bool { return now.Sub(e.contact()) >= e.beacons(aloneAfter) }
 
 // hearReach takes in the reach of a beacon that counts.
-func (e *ears) hearReach(now time.Time, m mark, r reach) {
-	if e.teller = m; r != reachUntold {
-		e.reach, e.told = r, now
+func (e *peerMonitor) hearReach(now time.Time, m mark, r reach) {
+	if e.reachBeacon = m; r != reachUntold {
+		e.reach, e.reachHeard = r, now
 	}
 }
 
 // otherReach is what the other node has told lately.
-func (e *ears) otherReach(now time.Time) reach {
-	if now.Sub(e.told) >= e.lost() {
+func (e *peerMonitor) otherReach(now time.Time) reach {
+	if now.Sub(e.reachHeard) >= e.lost() {
 		return reachUntold
 	}
 	return e.reach
@@ -97,13 +97,13 @@ func (e *ears) otherReach(now time.Time) reach {
 
 // outranked reports whether the other node goes on, and not this one with its own reach. One that serves clients
 // need not have heard this one.
-func (e *ears) outranked(now time.Time, own reach) bool {
+func (e *peerMonitor) outranked(now time.Time, own reach) bool {
 	other := e.otherReach(now)
 	return other.outranks(own) && (other == reachNow || !e.apart(now))
 }
 
 // judgeReach takes in whether a client was heard since the last step.
-func (e *ears) judgeReach(now time.Time, clients bool) {
+func (e *peerMonitor) judgeReach(now time.Time, clients bool) {
 	a := &e.alone
 	if !e.apart(now) {
 		if a.first, a.outdone = (time.Time{}), (time.Time{}); !a.lost.IsZero() && a.met.IsZero() {
@@ -118,7 +118,7 @@ func (e *ears) judgeReach(now time.Time, clients bool) {
 	if clients {
 		a.last = now
 	}
-	if outdone := e.otherReach(now) == reachNow; !outdone || a.outdone.Before(e.listens) {
+	if outdone := e.otherReach(now) == reachNow; !outdone || a.outdone.Before(e.listeningSince) {
 		a.outdone = when(outdone, now)
 	}
 	switch {
@@ -130,7 +130,7 @@ func (e *ears) judgeReach(now time.Time, clients bool) {
 		}
 	case e.otherReach(now) == reachNow: // it serves them, and nothing leaves this node
 		a.first = time.Time{}
-	case a.first.IsZero(), a.first.Before(e.listens): // a node that was stopped has heard no beacon meanwhile
+	case a.first.IsZero(), a.first.Before(e.listeningSince): // a node that was stopped has heard no beacon meanwhile
 		if a.first = (time.Time{}); clients {
 			a.first, e.reply = now, true
 		}
@@ -139,8 +139,8 @@ func (e *ears) judgeReach(now time.Time, clients bool) {
 	}
 }
 
-func (e *ears) reachAfter(now time.Time) time.Duration {
-	if now.Sub(e.came) < e.lost() {
+func (e *peerMonitor) reachAfter(now time.Time) time.Duration {
+	if now.Sub(e.lastReceived) < e.lost() {
 		return max(e.beacons(oneWayAfter), e.alone.lost.Add(e.beacons(oneWayAlone)).Sub(e.alone.first))
 	}
 	return e.beacons(reachAfter)
@@ -148,25 +148,25 @@ func (e *ears) reachAfter(now time.Time) time.Duration {
 
 // unheard reports whether nothing leaves this node. The other one hears clients, and none of the beacons that this
 // one has sent since it knows that. When a partition heals, it hears the first.
-func (e *ears) unheard(now time.Time) bool {
+func (e *peerMonitor) unheard(now time.Time) bool {
 	since := e.alone.outdone
-	return !since.IsZero() && e.told.Sub(since) >= e.beacons(reachAfter) && now.Sub(e.contact()) >= e.silent()
+	return !since.IsZero() && e.reachHeard.Sub(since) >= e.beacons(reachAfter) && now.Sub(e.contact()) >= e.silent()
 }
 
 // doubts reports whether the node has been alone for so long that the other one may have its clients, and has
 // reached none.
-func (e *ears) doubts(now time.Time) bool {
+func (e *peerMonitor) doubts(now time.Time) bool {
 	a := e.alone
 	return !a.lost.IsZero() && a.reach != reachNow && now.Sub(a.lost) >= e.beacons(guardAfter)
 }
 
 // passes reports whether a node in doubt may accept new flows.
-func (e *ears) passes(now time.Time) bool {
+func (e *peerMonitor) passes(now time.Time) bool {
 	return !e.alone.first.IsZero() && now.Sub(e.alone.first) >= e.beacons(passAfter)
 }
 
 // nextJudgement is the time until one of these times is over; 0 if none runs.
-func (e *ears) nextJudgement(now time.Time) (next time.Duration) {
+func (e *peerMonitor) nextJudgement(now time.Time) (next time.Duration) {
 	soonest := func(from time.Time, after time.Duration) {
 		if left := from.Add(after).Sub(now); !from.IsZero() && left > 0 && (next == 0 || left < next) {
 			next = left

@@ -7,7 +7,7 @@
 //
 // Whether the other node lives shows on the clients' own network, because a client that reaches both
 // nodes must not get two answers. So the nodes send each other beacons there. docs/protocol.md has
-// the rules S4 to S19.
+// the rules S4 to S23.
 package survivor
 
 import (
@@ -36,7 +36,10 @@ type Config struct {
 	Ready  Readiness
 	// Learned is called when Known may have other addresses. It may be nil.
 	Learned func()
-	Log     *slog.Logger
+	// Failing reports that this node's clients fail, and PairEnded that a peer knows of the end of a state's pair. Both may be nil.
+	Failing   func() bool
+	PairEnded func(*cluster.State) bool
+	Log       *slog.Logger
 }
 
 // Store is the replicated state, and what the node remembers of the other one.
@@ -121,7 +124,7 @@ type Survivor struct {
 	trouble protocol.Trouble
 
 	mu       sync.Mutex // guards what follows; whoever has it calls no other part but the wire
-	ears     ears
+	monitor  peerMonitor
 	claiming bool           // this node claims, or is about to
 	served   *cluster.State // see Serves
 	since    time.Time
@@ -130,6 +133,9 @@ type Survivor struct {
 	ends     bool           // its agent does
 	taken    *cluster.State // the state from before the other node failed, while this one is alone
 	owed     *cluster.State // see Owed
+
+	fit, clientsFailed bool // see judgeFitness
+	stoodAside         time.Time
 
 	// All below is used by Run alone.
 	sought    time.Time // when the addresses were last looked up
@@ -155,7 +161,7 @@ type view struct {
 func New(c Config) *Survivor {
 	s := &Survivor{
 		Config: c, calling: make(chan struct{}, 1), arming: make(chan struct{}, 1),
-		ears: ears{lease: c.Timing.Lease, interval: c.Timing.Renew, process: uint64(c.Store.Process())},
+		monitor: peerMonitor{lease: c.Timing.Lease, interval: c.Timing.Renew, process: uint64(c.Store.Process())},
 	}
 	s.seen.Store(&view{state: cluster.NewState()})
 	return s
@@ -177,7 +183,7 @@ func (s *Survivor) Run(ctx context.Context) error {
 			}
 			timer.Reset(s.step(ctx))
 			s.mu.Lock()
-			alone := s.ears.alone
+			alone := s.monitor.alone
 			s.mu.Unlock()
 			if s.Lease.Left(time.Now()) > 0 && !s.claims() && alone.lost.IsZero() {
 				news = nil // the next step is soon enough, and an idle node wakes up half as often
@@ -224,8 +230,7 @@ func (s *Survivor) follow() (was, is bool) {
 	if was, is := before.state.Other(s.Node), st.Other(s.Node); was.Changed != is.Changed || was.Restarting() != is.Restarting() {
 		now.returned = time.Now()
 	}
-	_, member := st.Nodes[s.Node] // a node that joins reads of times before it came
-	now.active = member && st.Survives()
+	now.active = st.OfTwo(s.Node)
 	seeks := now.active && (st.Epoch != before.state.Epoch || !before.active || lost)
 	if seeks {
 		now.addresses, s.sought = s.Kernel.Addresses(st), time.Now()
@@ -245,7 +250,7 @@ const seekEvery = time.Second
 func (s *Survivor) lostAddresses() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.ears.mute.IsZero() && time.Since(s.sought) >= seekEvery
+	return !s.monitor.sendFailsSince.IsZero() && time.Since(s.sought) >= seekEvery
 }
 
 // Known is the state by which this node would take over, and its virtual IPs. Without a leader it is newer
@@ -257,20 +262,20 @@ func (s *Survivor) Known() (*cluster.State, []spec.Address) {
 	return nil, nil
 }
 
-// meet has the ears know nothing of the other node. The clock of the one before may have been ahead, and
+// meet has the monitor know nothing of the other node. The clock of the one before may have been ahead, and
 // its beacons would count as newer.
 func (s *Survivor) meet() {
 	s.begin()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.read, s.ears.begun, s.ears.alone, s.taken, s.owed = mark{}, time.Now(), solitude{}, nil, nil
+	s.monitor.read, s.monitor.begun, s.monitor.alone, s.taken, s.owed = mark{}, time.Now(), solitude{}, nil, nil
 }
 
-// begin has the ears listen anew.
+// begin has the monitor listen anew.
 func (s *Survivor) begin() {
 	other := s.seen.Load().state.Other(s.Node)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ears.begin(time.Now())
-	s.ears.second = other.Name < s.Node
+	s.monitor.begin(time.Now())
+	s.monitor.second = other.Name < s.Node
 }

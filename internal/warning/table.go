@@ -38,8 +38,8 @@ var (
 		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
 		"Start a node of any service at that address. Beside an agent of 0.3.0, the first of them by name must have one.")
 	Fenced = row("fenced", Service, Critical, AllClients,
-		"One of two nodes serves alone, but not this service, which has `quorum_loss: fence`.",
-		"Start the other node. If it is permanently lost, run `earshot recover`.")
+		"Nodes serve without a quorum, but not this service. It has `quorum_loss: fence`, or `active: one` on the last of three or more nodes.",
+		"Repair the network between the nodes, or start the missing node. If it is permanently lost, run `earshot recover`.")
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
 		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service.",
 		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
@@ -77,6 +77,9 @@ var (
 	Survivor = row("survivor", Cluster, Warn, NoClients,
 		"One of two nodes is unreachable. The other one has all buckets, and nothing can be changed.",
 		"Start the missing node. If it is permanently lost, run `earshot recover`.")
+	ControlPathBlocked = row("control_path_blocked", Cluster, Critical, NoClients,
+		"The nodes hear each other on the clients' network, and keep serving by the last bucket map. But they cannot follow a leader, mostly because TCP between them is blocked. Of three or more nodes, none can fail over.",
+		"Open TCP port 7440 between the nodes, or repair the network of `listen`. Do not run `earshot recover`, and do not restart all agents at once.")
 	NodeFailed = row("node_failed", Cluster, Warn, NoClients,
 		"Nodes did not renew their leases and were declared dead. Others take their clients.",
 		"Start the machine or its agent, and it returns by itself. `journalctl -u earshot` there may say what happened. Remove a node that never comes back with `earshot forget`.")

@@ -30,6 +30,7 @@ type Command struct {
 	TakeBack       *TakeBack       `json:"take_back,omitempty"`
 	SetMACs        *SetMACs        `json:"macs,omitempty"`
 	KeepFlows      *KeepFlows      `json:"keep_flows,omitempty"`
+	SetPair        *SetPair        `json:"pair,omitempty"`
 }
 
 // NoOp changes nothing. A leader commits one when its term begins, and then knows every earlier
@@ -74,6 +75,7 @@ func (s *State) Apply(index, term uint64, c Command) (*State, error) {
 	if changed {
 		next.Epoch++
 		next.settleRelays(index)
+		next.settlePair(index)
 	}
 	return next, err
 }
@@ -121,6 +123,8 @@ func (s *State) apply(index, term uint64, c Command) (bool, error) {
 		return s.setMACs(*c.SetMACs)
 	case c.KeepFlows != nil:
 		return s.keepFlows(*c.KeepFlows)
+	case c.SetPair != nil:
+		return s.setPair(index, *c.SetPair)
 	}
 	return false, fmt.Errorf("apply: %w: it is empty", ErrCommand)
 }

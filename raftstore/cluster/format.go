@@ -20,7 +20,7 @@ import (
 //	          mac_mode unicast
 //	format 8: the main service of an address, another seed, esp and gre
 //	format 9: one active node, udp_repeat, udp_timeout
-//	format 10: grace
+//	format 10: grace, the last two nodes as a pair
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
@@ -38,7 +38,7 @@ func (c Command) Format() int {
 		return c.Define.Definition.format()
 	case c.ChangeServices != nil:
 		return c.ChangeServices.format()
-	case c.KeepFlows != nil, c.EndDrain != nil && c.EndDrain.Died > 0:
+	case c.KeepFlows != nil, c.SetPair != nil, c.EndDrain != nil && c.EndDrain.Died > 0:
 		return 10
 	case c.SetMACs != nil:
 		return 7
@@ -118,7 +118,7 @@ func (s *State) Format() int {
 	for _, n := range s.Nodes {
 		format = max(format, n.format())
 	}
-	return format
+	return max(format, since(10, s.Pair.Since > 0))
 }
 
 // CheckReadable names the nodes that could not read the command. heard has, by server id, the

@@ -35,6 +35,7 @@ type State struct {
 	Removed map[string]bool `json:"removed,omitempty"`
 	// Formed reports that the cluster has formed. Nodes that join later begin on probation.
 	Formed bool `json:"formed,omitempty"`
+	Pair   Pair `json:"pair,omitzero"`
 }
 
 // NewState returns the state of a cluster without nodes and services.
@@ -136,6 +137,7 @@ func (s *State) Drained() *State {
 func (s *State) Recovered(survivor, id, address string) *State {
 	next := s.clone()
 	next.Epoch++
+	next.Pair = Pair{}
 	for name, n := range next.Nodes {
 		n.ServerID = ""
 		if name == survivor {

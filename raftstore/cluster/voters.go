@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 	"time"
 )
@@ -40,4 +42,13 @@ func ToleratedFailures(voters, living int) int { return living - Majority(voters
 // ones must be a majority without the new one, because it may not follow yet.
 func MayAddVoter(voters, living int) bool {
 	return voters < MaxVoters && (living == voters || living >= Majority(voters+1))
+}
+
+// VotersSum stands for the set of the voters among these servers.
+func VotersSum(servers []Server) (sum uint64) {
+	for _, s := range Voters(servers) {
+		hash := sha256.Sum256([]byte(s.ID))
+		sum += binary.BigEndian.Uint64(hash[:])
+	}
+	return sum
 }

@@ -77,6 +77,9 @@ func (t *Transport) sendEntries(id raft.ServerID, at raft.ServerAddress, q *raft
 	if t.muted.Load() {
 		return raft.ErrTransportShutdown
 	}
+	if err := t.approve(string(id), string(t.moved.find(id, at))); err != nil {
+		return err
+	}
 	return t.Network.AppendEntries(id, t.target(id, at), q, a)
 }
 

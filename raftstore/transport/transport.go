@@ -58,6 +58,7 @@ type Transport struct {
 	raft       atomic.Pointer[raft.Raft] // nil until Attach
 	muted      atomic.Bool
 	heartbeats Heartbeats // nil for a store alone
+	approve    func(id, address string) error
 	pace       pace
 
 	moved     movedAddresses
@@ -101,6 +102,7 @@ func NewTransport(network Network, lease time.Duration) *Transport {
 		pace:       pace{lease: lease, election: ElectionTimeout(lease)},
 	}
 	t.commits.sender = t
+	t.SetApproval(func(string, string) error { return nil })
 	t.slow.lease, t.slow.timer = lease, &t.pace
 	t.SetWriteTime(func() time.Duration { return 0 })
 	t.elections.first, t.elections.timer = ElectionTimeout(lease), t
@@ -112,6 +114,9 @@ func (t *Transport) Start(h Heartbeats) {
 	t.heartbeats = h
 	t.forwarding.Go(t.forward)
 }
+
+// SetApproval has Raft exchange no entries with a server for which the function returns an error. Call it before Start.
+func (t *Transport) SetApproval(approve func(id, address string) error) { t.approve = approve }
 
 // Attach must be called when Raft has started and RoleChanged is told of each change.
 func (t *Transport) Attach(r *raft.Raft) {
@@ -206,6 +211,12 @@ var errBusy = errors.New("the node waits for its disk")
 // enqueue gives a call to Raft's main goroutine. If that waits for the disk, the call fails before its sender
 // gives up. Otherwise each retry would leave a connection and a goroutine here.
 func (t *Transport) enqueue(call raft.RPC) {
+	if q, ok := call.Command.(*raft.AppendEntriesRequest); ok {
+		if err := t.approve(string(q.ID), string(t.DecodePeer(q.Addr))); err != nil {
+			call.Respond(nil, err)
+			return
+		}
+	}
 	limit := time.NewTimer(t.queueLimit)
 	defer limit.Stop()
 	select {

@@ -108,7 +108,7 @@ func (r *statusText) lease(n api.NodeStatus) string {
 		return "-"
 	case n.LeaseMS > 0:
 		return (time.Duration(n.LeaseMS) * time.Millisecond).String()
-	case !r.Cluster.Quorum && n.Name != r.Cluster.Node:
+	case !r.Cluster.Quorum && !r.Cluster.Frozen && n.Name != r.Cluster.Node:
 		return "?"
 	}
 	return "none"

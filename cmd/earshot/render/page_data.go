@@ -100,8 +100,6 @@ func (p *page) data(now time.Time) pageData {
 	return d
 }
 
-func (p *page) stale() bool { return !p.Cluster.Quorum && p.Cluster.Survivor == "" }
-
 // served words the verdict of a service.
 func (p *page) served(v api.Verdict) (text, tone string) {
 	switch {
@@ -129,6 +127,8 @@ func (p *page) verdict() (mark, text, tone string) {
 		return "!! ", "Some clients are not served", "bad"
 	case p.Cluster.Survivor != "":
 		return "! ", p.Cluster.Survivor + " serves alone: its peer is unreachable", "warn"
+	case p.Cluster.Frozen && p.Cluster.Served == api.ServedAll:
+		return "!! ", "All clients are served, but there is no quorum", "warn"
 	case p.Cluster.Served != api.ServedAll:
 		return "! ", "Clients may be affected. " + Plural(warnings, "warning"), "warn"
 	case warnings > 0:
@@ -160,7 +160,7 @@ func tones(c color) string { return map[color]string{red: "bad", yellow: "warn",
 // warningList returns the warnings, and the next step if this node has no leader.
 func (p *page) warningList() (rows []warningRow, next string) {
 	all := p.together(p.Details)
-	if t := p.Cluster.Trouble; t != nil {
+	if t := p.Cluster.Trouble; t != nil && p.stale() {
 		all, next = append(warning.Untyped.Each(t.Why), p.besideTrouble()...), t.Next
 	}
 	for _, w := range all {
@@ -184,7 +184,7 @@ func (p *page) members() foldingTable {
 	}
 	for _, n := range p.Nodes {
 		state, c := p.state(n)
-		if p.Cluster.Trouble != nil { // the states are those of before
+		if p.Cluster.Trouble != nil && p.stale() { // the states are those of before
 			state, c = p.contact(n)
 		}
 		cells := []pageCell{{state, tones(c)}, {Value: p.vote(n)}, {Value: n.Listen}}

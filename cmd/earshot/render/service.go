@@ -83,7 +83,7 @@ func (r *statusText) service(s api.ServiceStatus) {
 
 // unserved are the buckets whose clients fail. A node without a quorum shows the last state that it knew.
 func (r *statusText) unserved(s api.ServiceStatus) hashmode.Set {
-	if !r.Cluster.Quorum && r.Cluster.Survivor == "" {
+	if r.stale() {
 		return bucketsIn(s.Ownerless)
 	}
 	return bucketsIn(s.Verdict.Unserved)

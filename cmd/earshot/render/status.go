@@ -25,7 +25,7 @@ const crowd = 12
 // service with its shares.
 func Status(s api.Status, view View) string {
 	r := &statusText{Status: status.Complete(s), view: view}
-	if s.Cluster.Trouble != nil {
+	if s.Cluster.Trouble != nil && !s.Cluster.Frozen {
 		r.trouble(*s.Cluster.Trouble)
 		return r.out.String()
 	}
@@ -55,6 +55,11 @@ func (r *statusText) line(format string, args ...any) {
 	r.out.WriteByte('\n')
 }
 
+// stale reports that the node serves no new clients, so that what it knows may be old.
+func (r *statusText) stale() bool {
+	return !r.Cluster.Quorum && r.Cluster.Survivor == "" && !r.Cluster.Frozen
+}
+
 // outages has the word for each verdict under which clients fail.
 var outages = map[string]string{api.ServedNone: "OUTAGE", api.ServedSome: "PARTIAL OUTAGE"}
 
@@ -63,6 +68,8 @@ func (r *statusText) summary(warnings int) {
 	switch {
 	case r.Cluster.Survivor != "":
 		state = r.paint(red, r.Cluster.Survivor+" ALONE")
+	case r.Cluster.Frozen && r.Cluster.Served == api.ServedAll:
+		state = r.paint(red, "NO QUORUM") + ", all clients are served"
 	case !r.Cluster.Quorum:
 		state = r.paint(red, "NO QUORUM")
 	case warnings > 0:
@@ -70,7 +77,7 @@ func (r *statusText) summary(warnings int) {
 	case slices.ContainsFunc(r.Services, changesNode):
 		state = r.paint(yellow, "the active node changes")
 	}
-	if outage := outages[r.Cluster.Served]; outage != "" && (r.Cluster.Quorum || r.Cluster.Survivor != "") {
+	if outage := outages[r.Cluster.Served]; outage != "" && !r.stale() {
 		state = r.paint(red, outage) + ", " + state
 	}
 	leader := "no leader"

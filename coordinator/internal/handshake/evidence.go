@@ -116,6 +116,12 @@ func (e evidence) provesService() bool {
 	return open > 0 || e.servedClients > 0 && !(gone && e.step == spec.StepNoReply)
 }
 
+// losesClients is Monitor.Failing for one port.
+func (e evidence) losesClients() bool {
+	return e.proven > 0 && e.last.Sub(e.first) >= shortestFault/3 && e.lostClients > 0 ||
+		e.suspect && !e.doubtful() && (e.servedClients == 0 || e.expectedVisits >= missedVisits)
+}
+
 // A comparison is what takes time to find out about a suspect port.
 type comparison struct {
 	peers   []Report

@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/internal/active"
@@ -92,6 +93,8 @@ type Monitor struct {
 	tests     uint16 // counts test handshakes, for their ports
 	warnings  []warning.Warning
 
+	failing atomic.Bool // see Failing
+
 	// Only Run uses these.
 	samples samples
 	stepped time.Time
@@ -121,6 +124,10 @@ func (m *Monitor) Warnings() []warning.Warning {
 	return m.warnings
 }
 
+// Failing reports that clients fail who were served before. That is too little for a verdict, but enough for a node that
+// has lost its peer's TCP at the same time (rules Q6, S21).
+func (m *Monitor) Failing() bool { return m.failing.Load() }
+
 // step reports whether the next one should come soon.
 func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.follow()
@@ -144,6 +151,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	m.findGateways(now, questions)
 
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.takeIn(now, fresh, ended, questions)
 	for _, seen := range sightings {
 		if s := m.serviceOf(seen.Flow); seen.Test && s != nil && s.ports[portOf(seen.Flow)] != nil {
@@ -154,6 +162,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		result(now)
 	}
 	var warnings []warning.Warning
+	failing := false
 	for _, name := range slices.Sorted(maps.Keys(m.services)) {
 		s := m.services[name]
 		if cause.Of(notReady[name], false) < cause.Handshakes { // a health check or the segment test knows more
@@ -164,11 +173,12 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
 		warnings = append(warnings, s.warnings()...)
+		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.evidence(now, s.ownsSince, nil).losesClients() })
 		busy = busy || s.yield != nil || s.inquiring || s.expectsClients(now)
 	}
 	m.warnings = append(warnings, m.arrivalWarnings(now, blind)...)
 	m.surveyIfDue(ctx, now)
-	m.mu.Unlock()
+	m.failing.Store(failing)
 
 	return busy || len(m.samples) > 0
 }

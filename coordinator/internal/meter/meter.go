@@ -78,13 +78,6 @@ const packetsEvery = 5 * time.Second
 // served is the state by which this node serves clients. On a survivor the log lags behind it.
 func (m *Meter) served() *cluster.State { return m.Reporter.Store.State() }
 
-// stopped reports whether nobody serves a service because this node is a survivor and the service
-// does not want one. The served state does not show that: it gives the survivor all buckets.
-func (m *Meter) stopped(v cluster.Service) bool {
-	silent, _ := m.Reporter.Node.Survives()
-	return silent != "" && v.QuorumLoss != cluster.QuorumLossSurvive
-}
-
 // page has all metrics.
 func (m *Meter) page(now time.Time) []byte {
 	var t metrics.Text
@@ -122,7 +115,7 @@ func (m *Meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.Store.Leadership().Self)
 	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.Node].Out)
 	warnings := len(m.Reporter.Node.Report().Warnings)
-	if silent != "" { // the status has that as a warning
+	if _, promised := m.Reporter.Node.Promised(); promised || silent != "" { // the status has that as a warning
 		warnings++
 	}
 	t.Gauge("config_ok", "1 while the config file is valid, loaded, and matches the cluster.").SetBool(m.ConfigOK())
@@ -189,7 +182,7 @@ func (m *Meter) aboutBuckets(t *metrics.Text, st *cluster.State) {
 	known := m.Progress.All()
 	for _, name := range names {
 		share := handoff.Shares(st.Services[name].Map, known)[m.Node]
-		if m.stopped(st.Services[name]) {
+		if m.Reporter.Fenced(st.Services[name]) {
 			share = handoff.Share{}
 		}
 		for _, one := range []struct {

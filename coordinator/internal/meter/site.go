@@ -56,7 +56,7 @@ func (m *Meter) Ready() error {
 		}
 		if why, found := reasons[name]; found {
 			all = append(all, fmt.Errorf("cannot serve %s: %s", name, why))
-		} else if m.stopped(st.Services[name]) {
+		} else if m.Reporter.Fenced(st.Services[name]) {
 			all = append(all, fmt.Errorf("cannot serve %s: it has quorum_loss: fence, and there is no quorum", name))
 		}
 	}

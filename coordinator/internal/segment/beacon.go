@@ -14,6 +14,8 @@ type beacon struct {
 	mark
 	route bool // the sender has a default route
 	size  size
+	// promises is the message of package promise, or empty. It follows with a signature of its own.
+	promises string
 }
 
 // mark orders the beacons of a server, so that a recording proves nothing.
@@ -49,6 +51,10 @@ func (b beacon) encode(key, survivor []byte) []byte {
 	m = binary.BigEndian.AppendUint64(m, b.process)
 	m = binary.BigEndian.AppendUint32(m, b.number)
 	m = append(append(m, address[:]...), b.server...)
+	if m = append(m, sign(m[survivorSize:], key)...); b.promises == "" {
+		return m
+	}
+	m = append(append(m, byte(len(b.promises))), b.promises...)
 	return append(m, sign(m[survivorSize:], key)...)
 }
 
@@ -65,7 +71,19 @@ func decode(message, key []byte) (b beacon, ok bool) {
 	return beacon{
 		server: string(m[fixedSize:signed]), address: netip.AddrFrom16([16]byte(m[15:fixedSize])).Unmap(),
 		mark: mark{binary.BigEndian.Uint64(m[3:]), binary.BigEndian.Uint32(m[11:])}, route: m[1]&1 != 0, size: sizeOf(m[1]),
+		promises: promisesAt(m, signed+signatureSize, key),
 	}, true
+}
+
+func promisesAt(m []byte, at int, key []byte) string {
+	if len(m) <= at || m[at] == 0 {
+		return ""
+	}
+	end := at + 1 + int(m[at])
+	if len(m) < end+signatureSize || !hmac.Equal(sign(m[:end], key), m[end:end+signatureSize]) {
+		return ""
+	}
+	return string(m[at+1 : end])
 }
 
 func sign(m, key []byte) []byte {

@@ -34,7 +34,9 @@ type Config struct {
 	Kernel  Kernel
 	Ready   Readiness
 	Peers   protocol.Peers
-	Log     *slog.Logger
+	// Promises takes the messages of SendPromises, each once. It must not block, and may be nil.
+	Promises func(server string, message []byte)
+	Log      *slog.Logger
 }
 
 // Store is the replicated state.
@@ -117,7 +119,7 @@ type Monitor struct {
 func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
-		known: map[netip.Addr]uint64{},
+		known: map[netip.Addr]uint64{}, last: map[string]lastBeacon{},
 	}
 }
 

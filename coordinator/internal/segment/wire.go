@@ -37,6 +37,18 @@ func (m *Monitor) Beacons() [][]byte {
 	return all
 }
 
+// SendPromises sends a message of up to 255 bytes in a beacon to each network.
+func (m *Monitor) SendPromises(to []spec.Address, message []byte) {
+	for _, a := range spec.OnePerNetwork(to) {
+		b := m.nextBeacon(a)
+		b.promises = string(message)
+		_ = m.Network.SendBeacon([]spec.Address{a}, b.encode(m.Keys.Or(m.Key)[0], nil)) // the next one follows soon
+	}
+}
+
+// Poll gives Config.Promises all messages that have come by now.
+func (m *Monitor) Poll() { m.read() }
+
 type lastBeacon struct {
 	mark
 	came time.Time
@@ -127,10 +139,12 @@ func (m *Monitor) read() {
 func (m *Monitor) hear(message []byte, relayed bool) {
 	for _, key := range m.Keys.Or(m.Key) {
 		b, ok := decode(message, key)
-		if last, member := m.last[b.server]; ok && member && b.newer(last.mark) {
-			m.last[b.server] = lastBeacon{b.mark, time.Now()}
+		if ok && b.newer(m.last[b.server].mark) {
+			if m.last[b.server] = (lastBeacon{b.mark, time.Now()}); b.promises != "" && m.Promises != nil {
+				m.Promises(b.server, []byte(b.promises))
+			}
 		}
-		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && p.unicast == relayed {
+		if name, p := m.names[b.server], m.paths[b.address]; ok && name != "" && p != nil && p.unicast == relayed && b.promises == "" {
 			p.hear(time.Now(), name, b, m.pace)
 		}
 		if !ok && relayed {

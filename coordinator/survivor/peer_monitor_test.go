@@ -10,18 +10,18 @@ const (
 	interval  = testLease / 6
 )
 
-// pair are the ears of two nodes whose beacons the test carries.
+// pair are the monitor of two nodes whose beacons the test carries.
 type pair struct {
 	*testing.T
 	now     time.Time
-	a, b    *ears
+	a, b    *peerMonitor
 	elected time.Time // a leads since then
 }
 
 func newPair(t *testing.T) *pair {
 	p := &pair{T: t, now: time.Unix(1000, 0)}
-	p.a = &ears{lease: testLease, interval: interval, process: 7}
-	p.b = &ears{lease: testLease, interval: interval, process: 9, second: true}
+	p.a = &peerMonitor{lease: testLease, interval: interval, process: 7}
+	p.b = &peerMonitor{lease: testLease, interval: interval, process: 9, second: true}
 	p.a.begin(p.now)
 	p.b.begin(p.now)
 	return p
@@ -103,7 +103,7 @@ func TestRecordingCountsForAWhileOnlyS5(t *testing.T) {
 	p.talk(time.Second)
 	for range 40 {
 		p.pass(interval)
-		p.b.number++ // as if a node without ears went on sending
+		p.b.number++ // as if a node without peerMonitor went on sending
 		p.a.hear(p.now, beacon{process: 9, number: p.b.number, heard: mark{7, 1}}, true, p.elected)
 	}
 	if got := p.a.silence(p.now); got < p.a.silent() {
@@ -129,7 +129,7 @@ func TestSilenceCountsWhileTheLoopRunsS6(t *testing.T) {
 	p.want("silence when the loop runs again", p.a.silence(p.now), time.Duration(0))
 	p.pass(p.a.silent())
 	p.want("silence", p.a.silence(p.now), p.a.silent())
-	p.a.hearWord(p.now)
+	p.a.noteSignOfLife(p.now)
 	p.want("silence after another sign of life", p.a.silence(p.now), time.Duration(0))
 }
 
@@ -159,23 +159,23 @@ func TestAnOvertakenBeaconArmsS7(t *testing.T) {
 // A node that calls the other one all the time still speaks on the clients' network.
 func TestACallReplacesNoBeaconS4(t *testing.T) {
 	p := newPair(t)
-	p.a.speak(p.now)
+	p.a.noteSent(p.now)
 	spoke := p.now
 	p.pass(interval)
 	p.a.next(p.now, flags{})
-	p.want("spoke", p.a.spoke, spoke)
+	p.want("spoke", p.a.lastSent, spoke)
 }
 
 // When a partition heals, TCP may be faster than a beacon. It ends the fast beacons, but no split brain.
 func TestTheEndOfASilenceBringsABeaconS4(t *testing.T) {
 	p := newPair(t)
 	old := p.now
-	p.a.hearWord(old)
+	p.a.noteSignOfLife(old)
 	p.want("a beacon for an ordinary word", p.a.reply, false)
 	p.pass(p.a.silent())
-	p.a.hearWord(old)
+	p.a.noteSignOfLife(old)
 	p.want("a beacon for an old word", p.a.reply, false)
-	p.a.hearWord(p.now)
+	p.a.noteSignOfLife(p.now)
 	p.want("a beacon for the first word after T", p.a.reply, true)
 }
 
@@ -184,7 +184,7 @@ func TestWhenANodeMayBeginS9(t *testing.T) {
 	p := newPair(t)
 	p.want("sure after the start", p.a.sure(p.now, p.elected), false)
 	p.talk(time.Second)
-	heard := p.a.echo
+	heard := p.a.lastAcked
 	p.pass(4*interval - p.now.Sub(heard))
 	p.want("sure 4 B after the last word", p.a.sure(p.now, p.elected), true)
 	p.pass(time.Millisecond)

@@ -1,0 +1,167 @@
+// Package promise renews a node's lease while no leader does.
+//
+// A node's buckets go to others only by its release, or by an entry in the log that declares it dead. So it may serve
+// for as long as a majority of the voters has promised not to store such an entry. Requests and promises travel in the
+// beacons on the clients' network. docs/protocol.md has the rules Q1 to Q7.
+package promise
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"earshot/coordinator/lease"
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Config is what an Exchange works with.
+type Config struct {
+	Node   string
+	Timing protocol.Timing
+	Store  Store
+	Wire   Wire
+	Kernel Kernel
+	Lease  *lease.Holder
+	// Spare asks the only voter's lease table (rule Q6).
+	Spare func(cluster.Node) bool
+	// Claims is called before each request and promise. It reports whether this one of two nodes answers for both.
+	Claims func() bool
+	// Faulty reports whether clients of this node's buckets fail.
+	Faulty func() bool
+	// Listen says where beacons must be heard.
+	Listen func([]spec.Address)
+	Log    *slog.Logger
+}
+
+// Store is the replicated state, and the log that keeps this voter's promises.
+type Store interface {
+	State() *cluster.State
+	Newest() *cluster.State
+	Servers() []cluster.Server
+	ServerID() string
+	LastChange() uint64
+	Promise(n cluster.Node, voters uint64) bool
+	Applied() (index, term uint64)
+	CatchUp(index, term uint64)
+}
+
+// Wire is the clients' network. Poll has Hear called for what has come.
+type Wire interface {
+	SendPromises(to []spec.Address, message []byte)
+	Poll()
+}
+
+// Kernel has the rules of this node.
+type Kernel interface {
+	Addresses(st *cluster.State) []spec.Address
+	Applied() uint64
+	// Fence closes the services that need a quorum, or opens them. It reports whether the kernel has done so.
+	Fence(on bool) (done bool)
+}
+
+// An Exchange is this node's part.
+type Exchange struct {
+	Config
+	heard chan struct{}
+
+	mu       sync.Mutex
+	peers    map[string]*peer // by server id
+	requests []request        // this node's own, the oldest first
+	pair     uint64           // the newest that a peer has told
+	// The node has had a lease, or has sent beacons, without a break from one to the other.
+	noticeableFrom, noticeableUntil time.Time
+
+	// Only Run uses these.
+	sent      time.Time
+	addresses []spec.Address
+	sought    time.Time
+	logged    bool
+}
+
+// A peer is the last message of another node.
+type peer struct {
+	header
+	came     time.Time
+	promised time.Time // when the last request came that has got a promise
+}
+
+// New returns the Exchange of a node. Nothing runs before Run.
+func New(c Config) *Exchange {
+	return &Exchange{Config: c, heard: make(chan struct{}, 1), peers: map[string]*peer{}}
+}
+
+// Run takes part until ctx ends. It sleeps while the leader renews all leases.
+func (x *Exchange) Run(ctx context.Context) error {
+	for {
+		var due <-chan time.Time
+		if x.step() {
+			due = time.After(x.Timing.Renew / 3)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-due:
+		case <-x.heard:
+		case <-x.Lease.Overdue:
+		}
+	}
+}
+
+// Hear takes in a message.
+func (x *Exchange) Hear(server string, data []byte) {
+	m, ok := decode(data)
+	if !ok || server == x.Store.ServerID() {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.peers[server] == nil {
+		x.peers[server] = &peer{}
+	}
+	x.peers[server].header, x.peers[server].came, x.pair = m.header, time.Now(), max(x.pair, m.Pair)
+	for _, r := range x.requests {
+		r.note(server, m)
+	}
+	protocol.Signal(x.heard)
+}
+
+// Serving reports whether this node serves by promises alone. If so, it returns the other servers that do, and for each
+// whether its clients fail.
+func (x *Exchange) Serving() (faulty map[string]bool, serving bool) {
+	now := time.Now()
+	if from, promised := x.Lease.PromisedFrom(); !promised || now.Before(from) || x.Lease.Left(now) == 0 {
+		return nil, false
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	faulty = map[string]bool{}
+	for server, p := range x.peers {
+		if p.Serves && now.Sub(p.came) < p.Lease {
+			faulty[server] = p.Faulty
+		}
+	}
+	return faulty, true
+}
+
+// PairEnded reports whether a peer knows that the pair of this state is over (rule S23).
+func (x *Exchange) PairEnded(st *cluster.State) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return st.Pair.On() && x.pair > st.Pair.Since
+}
+
+// Noticed reports whether a node that still goes by an earlier pair has had a lease's time to notice this one (rule S23).
+func (x *Exchange) Noticed() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	st := x.Store.State()
+	for _, name := range st.Pair.Unaware {
+		if name != x.Node && (time.Since(x.noticeableUntil) > 2*x.Timing.Renew || time.Since(x.noticeableFrom) < st.Nodes[name].Lease+2*x.Timing.Renew) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,40 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"earshot/raftstore/cluster"
+)
+
+// errPairUnsettled refuses a third node. Its lease would make a claimant yield, and nobody would serve.
+var errPairUnsettled = errors.New("the two nodes that have served alone must first agree on a leader")
+
+// commitPair gives the last two nodes the rules of two, and notes who knows that a pair has ended (rule S23).
+func (l *Leader) commitPair(ctx context.Context) {
+	st := l.store.State()
+	pair := cluster.SetPair{Epoch: st.Epoch, Aware: l.leases.aware(st)}
+	if two := st.LastTwo(); slices.Contains(two, l.quorum.node) && l.votesAlone() && slices.ContainsFunc(slices.Collect(maps.Values(st.Services)), st.Claimable) {
+		pair.Nodes = two
+	}
+	c := cluster.Command{SetPair: &pair}
+	if len(pair.Nodes)+len(pair.Aware) == 0 || st.CheckReadable(c, nil) != nil {
+		return
+	}
+	if l.commit(ctx, c) == nil && len(pair.Nodes) > 0 {
+		l.log.Info("only two nodes are left: either takes over if the other one fails", "nodes", pair.Nodes)
+	}
+}
+
+func (l *Leader) votesAlone() bool { return len(cluster.Voters(l.store.Servers())) == 1 }
+
+// aware lists the nodes of an earlier pair that have applied its end.
+func (t *leaseTable) aware(st *cluster.State) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(st.Pair.Unaware), func(name string) bool {
+		return t.nodes[name] == nil || t.nodes[name].applied < st.Pair.Since
+	})
+}

@@ -1,0 +1,60 @@
+package lease
+
+import (
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// Without a leader, the promises of a majority renew the lease (rule Q1). Package promise collects them.
+
+// Ends returns the end of the newest grant, and that of the lease in the kernel.
+func (h *Holder) Ends() (grant, kernel time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.newest.until, protocol.Latest(h.until, h.inherited)
+}
+
+// GoesOn reports whether the kernel's map is known to be good for a lease, unless the node has died since (rule P3).
+func (h *Holder) GoesOn() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.goesOn
+}
+
+// TakePromised puts the lease into the kernel for which the node has asked at that time.
+func (h *Holder) TakePromised(asked time.Time) error {
+	may, until := h.mayHave(), asked.Add(h.timing.HoldFor(h.timing.Lease))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	before := protocol.Latest(h.until, h.inherited)
+	if !may || h.claiming || h.stopping || h.suspended.Load() || !until.After(before) {
+		return nil
+	}
+	if err := h.kernel.Lease(until); err != nil {
+		return err
+	}
+	if !h.promised {
+		h.promised, h.grantedUntil = true, before
+	}
+	h.margins.renewed(h.until, time.Now(), h.timing.HoldFor(h.timing.Lease))
+	h.until, h.inherited, h.restarting, h.lost, h.goesOn = until, time.Time{}, false, false, true
+	if !time.Now().Before(before) {
+		h.node.Announce()
+	}
+	return nil
+}
+
+// PromisedFrom reports whether the last lease came by promises, and when the one before them ends.
+func (h *Holder) PromisedFrom() (from time.Time, promised bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.grantedUntil, h.promised
+}
+
+// noteOverdue signals if promises may soon be needed.
+func (h *Holder) noteOverdue() {
+	if grant, kernel := h.Ends(); min(time.Until(grant), time.Until(kernel)) < h.timing.Lease*3/5 {
+		protocol.Signal(h.Overdue)
+	}
+}

@@ -1,0 +1,83 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/leader"
+	"earshot/internal/warning"
+	"earshot/raftstore"
+	"earshot/raftstore/cluster"
+)
+
+// A mode is the right by which a node serves.
+type mode int
+
+const (
+	byLeader mode = iota
+	byClaim
+	byPromises
+)
+
+func (c Config) mode() mode {
+	if silent, _ := c.Node.Survives(); silent != "" {
+		return byClaim
+	}
+	// The only voter is a quorum, so it goes on with all services.
+	if _, promised := c.Node.Promised(); promised && len(cluster.Voters(c.Store.Servers())) > 1 {
+		return byPromises
+	}
+	return byLeader
+}
+
+// fences reports whether nobody serves the service in this mode.
+func (m mode) fences(st *cluster.State, v cluster.Service) bool {
+	return m == byClaim && !st.Claimable(v) || m == byPromises && v.QuorumLoss != cluster.QuorumLossSurvive
+}
+
+// Fenced reports whether nobody serves a service, because it needs the quorum that this node does without.
+func (r Reporter) Fenced(v cluster.Service) bool { return r.mode().fences(r.Store.State(), v) }
+
+// frozen is the status of a node that serves by promises. Its peers' beacons tell whether they serve.
+func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status {
+	st, nodes := r.Store.State(), r.own()
+	var silent []warning.Warning
+	for _, name := range st.NodeNames() {
+		n := st.Nodes[name]
+		switch faulty, serves := peers[n.ServerID]; {
+		case name == r.Name || n.Witness || n.Failed:
+		case !serves:
+			silent = append(silent, noLease(name))
+		case faulty:
+			w := warning.ControlPathBlocked.New("it fails clients, and keeps its buckets: `earshot status` there has the reason")
+			w.Clients = warning.SomeClients
+			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2, Warnings: []warning.Warning{w}}
+		default:
+			nodes[name] = leader.NodeReport{LeaseLeft: n.Lease / 2}
+		}
+	}
+	s, all := r.build(facts{state: st, nodes: nodes, mode: r.mode()})
+	var blocked []string
+	for _, c := range o.Contacts {
+		i := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Listen == c.Address && n.Alive })
+		if i >= 0 && c.Err != nil {
+			blocked = append(blocked, fmt.Sprintf("to %s: %v", nameAt(s.Nodes, c.Address), c.Err))
+		} else if i >= 0 && c.Unreached != nil {
+			blocked = append(blocked, fmt.Sprintf("from %s: %v", c.Name, c.Unreached))
+		}
+	}
+	why := "the nodes serve by the last bucket map, but nothing can fail over or change"
+	if r.mode() == byLeader {
+		why = "both nodes serve their buckets, but this one can follow no change"
+	}
+	if len(blocked) > 0 {
+		why += ": TCP is blocked " + warning.Some(blocked, 4)
+	}
+	s.Cluster.Frozen = true
+	if !o.Since.IsZero() {
+		s.Cluster.Trouble = &api.Trouble{Kind: api.NoQuorum, Since: o.Since.Format(time.RFC3339), Why: []string{why}, Next: warning.ControlPathBlocked.Remedy}
+	}
+	return conclude(s, slices.Concat([]warning.Warning{warning.ControlPathBlocked.New("%s", why)}, silent, all))
+}

@@ -1,0 +1,63 @@
+package survivor
+
+import (
+	"time"
+
+	"earshot/internal/cause"
+)
+
+// Without TCP between them, one of two nodes ends up with all buckets. If it cannot serve them and the other one could,
+// it stands aside: it falls silent, as if it were dead (rule S21).
+
+// fitness reports whether this node could take over all clients, and whether it fails some, or should have none.
+func (s *Survivor) fitness() (fit, unfit bool) {
+	st := s.seen.Load().state
+	if st.Nodes[s.Node].Out || s.Failing != nil && s.Failing() {
+		return false, true
+	}
+	notReady, _ := s.Ready.NotReady()
+	indispensable := false
+	fit = s.Store.Armed()
+	for name, v := range st.Services {
+		if why := cause.Of(notReady[name], false); st.Claimable(v) {
+			fit, unfit = fit && why == cause.None, unfit || why.Row().Fault
+		} else if why == cause.None && !s.claims() {
+			indispensable = true
+		}
+	}
+	return fit, unfit && !indispensable
+}
+
+// judgeFitness decides whether the node stands aside.
+func (s *Survivor) judgeFitness(now time.Time) {
+	s.mu.Lock()
+	blocked := now.Sub(s.monitor.lastTCP) >= s.Timing.Lease
+	s.mu.Unlock()
+	var fit, unfit, hasAll bool
+	if blocked {
+		fit, unfit = s.fitness()
+		hasAll = s.Lease.Answers(now) && (s.claims() || s.Store.Leadership().Self && s.seen.Load().state.Other(s.Node).Failed)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !blocked:
+		s.stoodAside = time.Time{}
+	case unfit && hasAll && s.monitor.hears(now) && s.monitor.peerFit && !s.standsAside(now):
+		s.Log.Warn("this node cannot serve, and has no TCP connection to its peer: it stops serving, so that the peer can take over")
+		s.stoodAside, s.clientsFailed = now, s.Failing != nil && s.Failing()
+	}
+	// Only clients could show that their fault is over, so the node waits as by rule H5.
+	s.fit = fit && (!s.clientsFailed || now.Sub(s.stoodAside) > cause.Handshakes.Row().HoldDown.First)
+}
+
+// standsAside reports whether the other node still has time to take over. The caller holds the lock.
+func (s *Survivor) standsAside(now time.Time) bool {
+	return now.Sub(s.stoodAside) < 3*s.monitor.silent()
+}
+
+// peerHasTakenOver reports that the other node's claim has had time to begin: a sign of life before that would end it. The
+// caller holds the lock.
+func (s *Survivor) peerHasTakenOver(now time.Time) bool {
+	return s.monitor.otherClaims(now) && now.Sub(s.stoodAside) > 2*s.monitor.silent()
+}

@@ -1,0 +1,165 @@
+package raftstore
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/raftstore/cluster"
+)
+
+// A voter can promise a node that it will not help to give its buckets away for a lease. The log keeps that
+// promise: it delays each entry that could (rules Q2 to Q4).
+
+// everyNode stands for all names.
+const everyNode = ""
+
+// promises are those that this voter has given.
+type promises struct {
+	mu      sync.Mutex
+	until   map[string]time.Time // by node
+	writing []string             // the nodes that a write under way is about
+	// forgotten: the process before may have given some, and until does not have them yet.
+	forgotten bool
+	// Raft's view of the voters follows a moment after the log. voters is what the log has, or 0 if it has not
+	// changed them. truncated: it has just lost a change.
+	voters    uint64
+	truncated bool
+}
+
+// promiseLasts allows for a clock that runs faster than the node's.
+func promiseLasts(lease time.Duration) time.Duration { return lease + lease/50 }
+
+// Promise gives one to a node, and reports whether it could. The log must have the node alive, with the same server,
+// the same last change and at least that lease. voters is cluster.VotersSum of those that the node counts.
+func (s *Store) Promise(n cluster.Node, voters uint64) bool {
+	agrees := func() bool {
+		st := s.Newest()
+		logged := st.Nodes[n.Name]
+		return st.Index >= s.LastCommand() && s.votes() && cluster.VotersSum(s.Servers()) == voters &&
+			logged.ServerID == n.ServerID && logged.Changed == n.Changed && !logged.Failed && logged.Lease >= n.Lease
+	}
+	// A write may end between the first look and the promise. None can after it.
+	return agrees() && s.promises.give(n, voters) && agrees()
+}
+
+func (s *Store) votes() bool {
+	return slices.ContainsFunc(s.Servers(), func(v cluster.Server) bool { return v.Voter && v.ID == s.ServerID() })
+}
+
+func (p *promises) give(n cluster.Node, voters uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if slices.Contains(p.writing, n.Name) || slices.Contains(p.writing, everyNode) || p.truncated || p.voters != 0 && p.voters != voters {
+		return false
+	}
+	if until := time.Now().Add(promiseLasts(n.Lease)); until.After(p.until[n.Name]) {
+		p.until[n.Name] = until
+	}
+	return true
+}
+
+// restored says that a snapshot has replaced the log.
+func (p *promises) restored() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.voters, p.truncated = 0, false
+}
+
+// promisingLog is Raft's log, with the promises.
+type promisingLog struct {
+	*logStore
+	store *Store
+}
+
+// StoreLog implements raft.LogStore.
+func (l promisingLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (l promisingLog) StoreLogs(entries []*raft.Log) error {
+	var nodes []string
+	for _, entry := range entries {
+		nodes = append(nodes, l.endangered(entry)...)
+	}
+	l.awaitPromises(nodes)
+	err := l.logStore.StoreLogs(entries)
+	p := &l.store.promises
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, entry := range entries {
+		if entry.Type == raft.LogConfiguration {
+			p.voters = cluster.VotersSum(serversOf(raft.DecodeConfiguration(entry.Data)))
+		}
+	}
+	p.writing, p.truncated = nil, false
+	return err
+}
+
+// DeleteRange implements raft.LogStore. To take a change of the voters back changes them, too.
+func (l promisingLog) DeleteRange(first, last uint64) error {
+	if end, err := l.LastIndex(); err == nil && last >= end && first > l.store.State().Index && l.changesVoters(first, last) {
+		l.awaitPromises([]string{everyNode})
+		p := &l.store.promises
+		p.mu.Lock()
+		p.writing, p.voters, p.truncated = nil, 0, true
+		p.mu.Unlock()
+	}
+	return l.logStore.DeleteRange(first, last)
+}
+
+func (l promisingLog) changesVoters(first, last uint64) bool {
+	for index := first; index <= last; index++ {
+		if entry := (raft.Log{}); l.GetLog(index, &entry) != nil || entry.Type == raft.LogConfiguration {
+			return true
+		}
+	}
+	return false
+}
+
+// endangered names the nodes whose buckets an entry may give away without their release, or help to.
+func (l promisingLog) endangered(entry *raft.Log) []string {
+	if entry.Type == raft.LogConfiguration {
+		return []string{everyNode}
+	}
+	if !isCommand(entry) {
+		return nil
+	}
+	switch c, err := cluster.DecodeCommand(entry.Data); {
+	case err != nil:
+		return []string{everyNode}
+	case c.NodeDead != nil:
+		return []string{c.NodeDead.Node}
+	case c.Join != nil:
+		if n, known := l.store.Newest().Nodes[c.Join.Name]; known && n.ServerID != c.Join.ServerID {
+			return []string{n.Name}
+		}
+	}
+	return nil
+}
+
+// awaitPromises gives these nodes no further promise, and returns when theirs have expired.
+func (l promisingLog) awaitPromises(nodes []string) {
+	if len(nodes) == 0 {
+		return
+	}
+	s, p := l.store, &l.store.promises
+	members, voted := s.Newest().Nodes, s.raft() == nil || s.votes()
+	p.mu.Lock()
+	p.writing = nodes
+	for name, n := range members {
+		if until := s.began.Add(promiseLasts(n.Lease)); p.forgotten && voted && until.After(p.until[name]) {
+			p.until[name] = until
+		}
+	}
+	p.forgotten = false
+	var wait time.Duration
+	for name, until := range p.until {
+		if slices.Contains(nodes, name) || slices.Contains(nodes, everyNode) {
+			wait = max(wait, time.Until(until))
+		}
+	}
+	p.mu.Unlock()
+	<-time.After(wait)
+}
