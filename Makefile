@@ -12,7 +12,7 @@ GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 export CGO_ENABLED ?= $(if $(filter -race,$(TESTFLAGS)),1,0)
 export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(shell GOTOOLCHAIN=local $(GO) env GOFLAGS 2>/dev/null)
 
-.PHONY: build bin install uninstall packages help unit test tests integration sweep race machines stories kernels demo bench soak lint ci-tools clean
+.PHONY: build bin install uninstall packages help unit test tests integration sweep fuzz race machines stories kernels demo bench soak lint ci-tools clean
 
 build: bin ## make bin/earshot (the default)
 	$(GO) build -gcflags=all= -buildvcs=$(VCS) -o bin/earshot ./cmd/earshot
@@ -127,6 +127,15 @@ ifeq ($(SEEDS)$(PACKAGES)$(findstring -run,$(TESTFLAGS)),)
 else
 	@$(GO) run ./internal/seeded -sweep $(or $(SEEDS),200) $(or $(PACKAGES),$(BUBBLES)) -short $(TESTFLAGS)
 endif
+
+# Go fuzzes one target at a time, so they share the time.
+FUZZED = $(shell grep -roE --include='*_test.go' '^func Fuzz\w+' cmd coordinator hashmode internal nft raftstore | sed -E 's,/[^/]*:func ,:,' | sort)
+fuzz: MINUTES ?= 10
+fuzz: ## fuzz all parsers for MINUTES=10 in all
+	@each=$$(awk 'BEGIN { print int($(MINUTES) * 60 / $(words $(FUZZED))) + 1 }'); failed=0; for target in $(FUZZED); do \
+	  echo "== $$target"; \
+	  $(GO) test -vet=off -run='^$$' -fuzz="^$${target#*:}\$$" -fuzztime=$${each}s -fuzzminimizetime=2s $(TESTFLAGS) ./$${target%:*} || failed=1; \
+	done; exit $$failed
 
 # The lab fails a test if an agent reports a data race.
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc

@@ -61,6 +61,8 @@ type Config struct {
 	// Settings are those of the start. File is read again by a reload; nil: there is none.
 	Settings
 	File ConfigFile
+	// FileError is why the Settings are not those of the file; nil if they are.
+	FileError error
 	// Inviter lets other machines join. Nil: nobody can.
 	Inviter Inviter
 	// Socket is where hooks find the agent.

@@ -22,12 +22,15 @@ import (
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handlers"
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/meter"
+	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
 	"earshot/coordinator/web"
 	"earshot/internal/secret"
+	"earshot/internal/supervisor"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 )
@@ -101,27 +104,30 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.holder.Run(ctx) })
 	g.Go(func() error { return c.node.leader.Run(ctx) })
 	g.Go(func() error { return c.node.ready.Run(ctx) })
-	if c.node.segment != nil {
-		g.Go(func() error { return c.node.segment.Run(ctx) })
-		g.Go(func() error { return c.node.promises.Run(ctx) })
-	}
-	if c.node.handshakes != nil {
-		g.Go(func() error { return c.node.handshakes.Run(ctx) })
-	}
+	g.Go(func() error { return c.node.hearInterfaces(ctx) })
+	g.Go(func() error { return c.node.history.Run(ctx) })
+	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
 	if c.node.survivor != nil {
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
 	}
-	g.Go(func() error { return c.node.resources.Run(ctx) })
-	g.Go(func() error { return c.node.disk.Run(ctx) })
-	g.Go(func() error { return c.node.foreign.Run(ctx) })
-	g.Go(func() error { return c.node.traffic.Run(ctx) })
-	g.Go(func() error { return c.node.history.Run(ctx) })
-	g.Go(func() error { return c.proposer.Run(ctx) })
-	g.Go(func() error { return c.observer.Run(ctx) })
-	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
-	g.Go(func() error { return c.node.hearInterfaces(ctx) })
-	g.Go(func() error { return c.node.others.Run(ctx) })
-	g.Go(func() error { return c.node.web.Run(ctx, c.pages) })
+	side := func(part string, run func(context.Context) error) {
+		g.Go(func() error { return supervisor.Keep(ctx, part, run) })
+	}
+	if c.node.segment != nil {
+		g.Go(func() error { return c.node.promises.Run(ctx) })
+		side(segment.Part, c.node.segment.Run)
+	}
+	if c.node.handshakes != nil {
+		side(handshake.Part, c.node.handshakes.Run)
+	}
+	side("resource watch", c.node.resources.Run)
+	side("disk watch", c.node.disk.Run)
+	side("frame counter", c.node.foreign.Run)
+	side("traffic counter", c.node.traffic.Run)
+	side("watch for other clusters", c.node.others.Run)
+	side("service proposer", c.proposer.Run)
+	side("events", c.observer.Run)
+	side("status page", func(ctx context.Context) error { return c.node.web.Run(ctx, c.pages) })
 	g.Go(func() error { return c.server.Serve(ctx, control) })
 	return g.Wait()
 }

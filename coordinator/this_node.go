@@ -75,6 +75,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 		learned: make(chan struct{}, 1),
 	}
 	n.prefer.Store(&cfg.Prefer)
+	n.file.reject(cfg.FileError)
 	if n.cfg.Load == nil {
 		n.cfg.Load = readiness.NewMachineLoad(kernel)
 	}

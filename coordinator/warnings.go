@@ -9,11 +9,20 @@ import (
 	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/services"
 	"earshot/internal/cause"
+	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 )
 
 // warnings say what is wrong with this node. Each renewal of the lease asks, so nothing here may wait or be slow.
-func (n *thisNode) warnings() []warning.Warning {
+func (n *thisNode) warnings() (all []warning.Warning) {
+	_ = supervisor.Do("warnings", func() { all = n.warningsOfParts() })
+	if parts := supervisor.Crashed(); len(parts) > 0 {
+		all = append(all, warning.PartCrashed.New("a bug has crashed a part of its agent, which starts again: %s", warning.Some(parts, 8)))
+	}
+	return all
+}
+
+func (n *thisNode) warningsOfParts() []warning.Warning {
 	st := n.store.State()
 	all := n.handoff.Warnings()
 	notReady, byCheck := n.ready.NotReady()

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -139,7 +140,7 @@ func newDuelSite(t *testing.T, o duel.Options) *duel.Site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Bin, o.Patience = bin, 10*time.Second
+	o.Bin, o.Patience = cmp.Or(o.Bin, bin), 10*time.Second
 	site, err := duel.New(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

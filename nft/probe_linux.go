@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/conn"
 	"earshot/nft/frames"
 	"earshot/nft/spec"
@@ -57,7 +58,9 @@ func (p *Plane) probe(services []spec.Service, asked []netip.Addr, conntrack fun
 		found[i] = p.addresses.Probe(a)
 		failed := slices.ContainsFunc(found[i], func(f spec.Finding) bool { return f.Severity == spec.Fail })
 		if !failed && !slices.Contains(asked, a.Addr) {
-			asking.Go(func() { found[i] = append(found[i], frames.ProbeConflict(p.ns, a)) })
+			asking.Go(func() {
+				_ = supervisor.Do("network check", func() { found[i] = append(found[i], frames.ProbeConflict(p.ns, a)) })
+			})
 		}
 	}
 	findings := slices.Concat(probePrivilege(), p.tables.Probe(services), conntrack())

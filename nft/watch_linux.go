@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/conn"
 )
 
@@ -44,16 +45,19 @@ func (p *Plane) Watch(ctx context.Context, changed func()) error {
 	linkWatch := p.addresses.WatchLinks()
 	tell()
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return receive(ctx, rules, p.tables.Watch().Concerns, tell) })
+	watch := func(run func(context.Context) error) {
+		g.Go(func() error { return supervisor.Keep(ctx, "kernel watch", run) })
+	}
+	watch(func(ctx context.Context) error { return receive(ctx, rules, p.tables.Watch().Concerns, tell) })
 	linkNews := make(chan struct{}, 1)
-	g.Go(func() error {
+	watch(func(ctx context.Context) error {
 		return receive(ctx, links, func(m netlink.Message) bool { signal(linkNews); return linkWatch.Concerns(m) }, tell)
 	})
-	g.Go(func() error { p.watchRelay(ctx, linkNews, tell); return nil })
+	watch(func(ctx context.Context) error { p.watchRelay(ctx, linkNews, tell); return nil })
 	g.Go(func() error { p.taps.ReadLog(ctx); return nil })
 	g.Go(func() error { p.conflicts.Run(ctx); return nil })
 	g.Go(func() error { p.addresses.Renew(ctx); return nil })
-	g.Go(func() error { p.lookForMissing(ctx, tell); return nil })
+	watch(func(ctx context.Context) error { p.lookForMissing(ctx, tell); return nil })
 	for {
 		select {
 		case <-ctx.Done():
@@ -126,6 +130,7 @@ func (p *Plane) subscribe(family int, groups ...uint32) (c *netlink.Conn, err er
 
 // receive tells of the messages that matter, until ctx is done. Lost messages may have been such.
 func receive(ctx context.Context, c *netlink.Conn, matters func(netlink.Message) bool, tell func()) error {
+	_ = c.SetReadDeadline(time.Time{})                                                // an earlier run may have set one
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) }) // ends Receive
 	defer stop()
 	for {

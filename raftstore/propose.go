@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/supervisor"
 	"earshot/raftstore/cluster"
 )
 
@@ -24,6 +25,10 @@ func (s *Store) Propose(ctx context.Context, c cluster.Command) (uint64, error) 
 	}
 	data, err := c.Encode()
 	if err != nil {
+		return 0, fmt.Errorf("propose: %w", err)
+	}
+	// In the log, a command that panics would end every agent at every start.
+	if err := supervisor.Do(supervisor.CommandTrial, func() { s.tryCommand(data) }); err != nil {
 		return 0, fmt.Errorf("propose: %w", err)
 	}
 	if err := ctx.Err(); err != nil {
@@ -47,6 +52,12 @@ func (s *Store) Propose(ctx context.Context, c cluster.Command) (uint64, error) 
 	}
 	applied, _ := future.Response().(error)
 	return future.Index(), applied
+}
+
+// tryCommand applies a command to a copy of the state. A refusal says nothing: other commands may come first.
+func (s *Store) tryCommand(data []byte) {
+	c, _ := cluster.DecodeCommand(data)
+	_, _ = s.State().Apply(s.LastCommand()+1, s.Term(), c)
 }
 
 // enqueue puts a command into Raft's queue, unless its proposer has given up. A goroutine that was

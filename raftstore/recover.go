@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ type Recovery struct {
 	State       *cluster.State   // with all commands in the node's log
 	Servers     []cluster.Server // of the old Raft cluster
 	Index, Term uint64           // of the last log entry
+	Skipped     []uint64         // entries that crash this program
 
 	disk *disk
 	dir  string
@@ -95,10 +97,20 @@ func (r *Recovery) readLog() error {
 			if errors.Is(err, cluster.ErrVersion) {
 				return fmt.Errorf("read log entry %d: %w", index, err)
 			}
-			r.State, _ = r.State.Apply(entry.Index, entry.Term, c) // a refused one changes nothing
+			r.apply(entry, c)
 		}
 	}
 	return nil
+}
+
+// apply skips a command that panics: that may be why the cluster is recovered.
+func (r *Recovery) apply(entry raft.Log, c cluster.Command) {
+	defer func() {
+		if recover() != nil {
+			r.Skipped = append(r.Skipped, entry.Index)
+		}
+	}()
+	r.State, _ = r.State.Apply(entry.Index, entry.Term, c) // a refused one changes nothing
 }
 
 // readSnapshot reads the newest snapshot that can be read. The log reaches back to the one before.
@@ -148,7 +160,12 @@ func (r *Recovery) Commit(backup, address string) error {
 	if err := os.CopyFS(backup, os.DirFS(r.dir)); err != nil {
 		return fmt.Errorf("copy data directory to %s: %w", backup, err)
 	}
-	if err := os.Chmod(filepath.Join(backup, keysFile), 0o600); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := filepath.WalkDir(backup, func(path string, file fs.DirEntry, err error) error {
+		if err != nil || !file.Type().IsRegular() {
+			return err
+		}
+		return os.Chmod(path, 0o600) // some have keys
+	}); err != nil {
 		return fmt.Errorf("copy data directory to %s: %w", backup, err)
 	}
 	id := newServerID()

@@ -11,12 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"earshot/cmd/earshot/agent"
-	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/typed"
+	"earshot/internal/supervisor"
 )
 
 func (a *app) agentCommand() *cobra.Command {
 	var file, format, level string
+	var lastGood bool
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Run this machine as a node of the cluster",
@@ -33,7 +34,8 @@ other nodes wait for it as long as restart_lease says. To stop a node for longer
 			}
 			a.understood = true
 			defer func() { agent.NotifyEnd(logger, err) }()
-			cfg, err := config.Load(file)
+			supervisor.Start(logger)
+			cfg, err := agent.LoadConfig(file, lastGood)
 			if err != nil {
 				return err
 			}
@@ -46,6 +48,7 @@ other nodes wait for it as long as restart_lease says. To stop a node for longer
 		},
 	}
 	a.configFlag(cmd, &file)
+	cmd.Flags().BoolVar(&lastGood, "last-good", false, "if the config or key file has an error, start with the last ones that worked")
 	cmd.Flags().StringVar(&format, "log-format", "text", "text or json")
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
 	fixedCompletion(cmd, "log-format", "text", "json")

@@ -25,6 +25,7 @@ import (
 func (a *app) recoverCommand() *cobra.Command {
 	var file string
 	var yes bool
+	var drop []string
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from permanent loss of quorum",
@@ -37,18 +38,19 @@ will do, and asks before it does so.`,
 	}
 	a.configFlag(cmd, &file)
 	yesFlag(cmd, &yes)
+	cmd.Flags().StringSliceVar(&drop, "drop-service", nil, "remove this `service`, if its definition keeps the agents from starting")
 	cmd.RunE = a.does(func(*cobra.Command, []string) error {
 		cfg, err := config.Load(file)
 		if err != nil {
 			return err
 		}
-		return a.recover(cfg, yes, time.Now())
+		return a.recover(cfg, yes, time.Now(), drop...)
 	})
 	return cmd
 }
 
 // recover explains the recovery, asks, and carries it out.
-func (a *app) recover(cfg config.Config, yes bool, now time.Time) (err error) {
+func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string) (err error) {
 	address, err := cfg.ResolveListen()
 	if err != nil {
 		return err
@@ -66,7 +68,20 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time) (err error) {
 		return hint.Add(err, "start the agent of this node; if most voters are lost all the same, stop the other agents first")
 	}
 	backup := cfg.DataDir + ".before-recover-" + now.UTC().Format("20060102T150405Z")
+	for _, name := range drop {
+		rest, err := r.State.WithoutService(name)
+		if err != nil {
+			return hint.Add(hint.Misuse(err), "the services are: "+describeServices(r.State))
+		}
+		r.State = rest
+	}
 	describeRecovery(a.stdout, cfg, r, backup)
+	if len(drop) > 0 {
+		fmt.Fprintf(a.stdout, "It also removes these services for good: %s\n", strings.Join(drop, ", "))
+	}
+	if len(r.Skipped) > 0 {
+		fmt.Fprintf(a.stdout, "It skips these entries of the log, which crash this program: %v\n", r.Skipped)
+	}
 	if !yes {
 		if err := a.confirm("Go on?"); err != nil {
 			return err

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"earshot/internal/supervisor"
 )
 
 const (
@@ -51,7 +53,6 @@ type entry struct {
 func NewHistory(path string, log *slog.Logger) *History {
 	h := &History{log: log, added: make(chan struct{}, 1), loaded: make(chan struct{})}
 	if path == "" {
-		close(h.loaded)
 	} else {
 		h.file = &historyFile{path: path}
 	}
@@ -150,8 +151,8 @@ func (h *History) Run(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		h.load()
-		h.keepSaving(ctx)
+		_ = supervisor.Do("event history", h.load)
+		supervisor.Loop(ctx, "event history", h.keepSaving)
 	}()
 	<-ctx.Done()
 	select {
@@ -163,6 +164,7 @@ func (h *History) Run(ctx context.Context) error {
 
 // load puts the events of the file before those that came meanwhile.
 func (h *History) load() {
+	defer close(h.loaded)
 	old, damaged, err := h.file.read()
 	h.mu.Lock()
 	for _, e := range old {
@@ -171,7 +173,6 @@ func (h *History) load() {
 	h.entries = append(old, h.entries...)
 	h.trim()
 	h.mu.Unlock()
-	close(h.loaded)
 	switch {
 	case err != nil:
 		h.log.Warn("cannot read the event history", "error", err)

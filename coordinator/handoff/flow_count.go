@@ -7,6 +7,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -83,8 +84,9 @@ func (c *flowCounter) forStatus() (counts flowCounts, err error) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		counts, err := c.count(forPeople)
-		done <- result{counts, err}
+		r := result{err: supervisor.ErrPanic}
+		_ = supervisor.Do("flow counter", func() { r.counts, r.err = c.count(forPeople) })
+		done <- r
 	}()
 	var slow <-chan time.Time
 	last := c.last.Load()

@@ -130,7 +130,7 @@ func (t turn) next(p place, service string, wanted, claim bool) place {
 	case p.stage == idle && wanted:
 		p.stage = serving
 	}
-	p.holds = t.leased && !t.fenced(v) && (p.stage == serving || p.stage == closed && p.holds) // rule O1
+	p.holds = t.leased && (t.fenced == nil || !t.fenced(v)) && (p.stage == serving || p.stage == closed && p.holds) // rule O1
 	p.claimed, p.allowed, p.gone, p.former = claim, v.Allows(t.node), false, 0
 	if !claim && active.Stops(v, t.node) {
 		p.former = t.state.Index

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"earshot/internal/secret"
+	"earshot/internal/supervisor"
 )
 
 // Bounds in bytes.
@@ -53,6 +54,9 @@ func (c *check) served() Service {
 // probe asks once. It returns why the server fails, or nil.
 type probe func(ctx context.Context) error
 
+// part names the checks for the supervisor.
+const part = "health check"
+
 var errHangs = errors.New("does not end")
 
 // attempts makes the attempts of one check, one at a time.
@@ -77,7 +81,9 @@ func (a *attempts) once(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		err = a.check.probe(ctx)
+		if crash := supervisor.Do(part, func() { err = a.check.probe(ctx) }); crash != nil {
+			err = crash
+		}
 	}()
 	select {
 	case <-done:

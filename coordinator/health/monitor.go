@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/subprocess"
+	"earshot/internal/supervisor"
 )
 
 // Monitor runs the checks of services and keeps a verdict of each service.
@@ -112,7 +113,10 @@ func (m *Monitor) Run(ctx context.Context, changed func()) error {
 		ctx, stop := context.WithCancel(ctx)
 		s.stop = stop
 		for i, check := range s.checks {
-			watching.Go(func() { m.watch(ctx, s, i, check) })
+			watching.Go(func() {
+				var v Verdict // a bug in the check says nothing about the server
+				supervisor.Loop(ctx, part, func(ctx context.Context) { m.watch(ctx, s, i, check, &v) })
+			})
 		}
 	}
 	for _, s := range m.services {
@@ -129,12 +133,11 @@ func (m *Monitor) Run(ctx context.Context, changed func()) error {
 
 // watch repeats a check at even intervals, however long an attempt takes. Attempts never
 // overlap.
-func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check) {
+func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v *Verdict) {
 	ticker := time.NewTicker(check.interval)
 	defer ticker.Stop()
 	asked := attempts{check: check}
 	began := time.Now()
-	var v Verdict
 	lenient, excuses := patience{passed: began}, 0
 	for early := false; ; {
 		started := time.Now()
@@ -154,9 +157,9 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check) {
 		if excuses >= check.rules.fall {
 			m.noteBusy(s, check)
 		}
-		if answer == nil || !early { // early attempts do not hasten a failure
-			v = v.next(answer, time.Since(began), check.rules)
-			m.enter(s, i, v)
+		if (answer == nil || !early) && !errors.Is(raw, supervisor.ErrPanic) { // early attempts do not hasten a failure
+			*v = v.next(answer, time.Since(began), check.rules)
+			m.enter(s, i, *v)
 		}
 		if v.State == Failing {
 			lenient.failed(answer)

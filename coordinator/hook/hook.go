@@ -18,6 +18,7 @@ import (
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/subprocess"
+	"earshot/internal/supervisor"
 )
 
 const (
@@ -146,7 +147,14 @@ func (h *Hooks) next(ctx context.Context, t event.Type) (event.Event, Config, fa
 }
 
 // run returns why the program has failed, or "".
-func (h *Hooks) run(ctx context.Context, c Config, e event.Event) string {
+func (h *Hooks) run(ctx context.Context, c Config, e event.Event) (why string) {
+	if err := supervisor.Do("hook", func() { why = h.runProgram(ctx, c, e) }); err != nil {
+		return err.Error()
+	}
+	return why
+}
+
+func (h *Hooks) runProgram(ctx context.Context, c Config, e event.Event) string {
 	stdin, err := json.Marshal(e)
 	if err != nil {
 		h.log.Error("cannot run hook", "hook", configKey(e.Type), "error", err)

@@ -1,6 +1,10 @@
 package protocol
 
-import "context"
+import (
+	"context"
+
+	"earshot/internal/supervisor"
+)
 
 // Peers sends requests to other nodes' agents.
 type Peers interface {
@@ -27,8 +31,9 @@ func AskAll[Answer any](ctx context.Context, nodes []string, ask func(node strin
 	for i, node := range nodes {
 		replies[i] = Reply[Answer]{Node: node, Err: context.DeadlineExceeded}
 		go func() {
-			answer, err := ask(node)
-			answers <- numbered{i, Reply[Answer]{node, answer, err}}
+			r := Reply[Answer]{Node: node, Err: supervisor.ErrPanic}
+			_ = supervisor.Do("request to all nodes", func() { r.Answer, r.Err = ask(node) })
+			answers <- numbered{i, r}
 		}()
 	}
 	for range nodes {

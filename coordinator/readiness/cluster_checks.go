@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
@@ -8,6 +9,7 @@ import (
 	"earshot/coordinator/internal/origin"
 	"earshot/hashmode"
 	"earshot/internal/cause"
+	"earshot/internal/supervisor"
 	"earshot/raftstore/cluster"
 )
 
@@ -22,6 +24,7 @@ type clusterChecks struct {
 	file     []cluster.Definition
 	origins  origin.Files
 	followed *cluster.State
+	specs    map[string]specs
 	defined  map[string]cluster.Service // in the last state that was followed
 	passed   map[string]bool            // the service's last result was a pass, or it had no check
 	barred   map[string]string          // why the node cannot serve, whatever a check says; never written to
@@ -30,6 +33,7 @@ type clusterChecks struct {
 func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
 		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
+		specs: map[string]specs{},
 	}
 	c.setFile(cfg.File)
 	return c
@@ -89,17 +93,31 @@ func (c *clusterChecks) follow(st *cluster.State) {
 		case from == origin.Nowhere:
 			c.barred[name] = cause.LocalCheckText
 		default:
-			check, why := c.runnable(st, v.Checks)
-			if why != "" {
-				c.barred[name] = why
-				continue
+			if supervisor.Do("health check", func() { c.read(st, v) }) != nil && c.specs[name].checks == nil && v.OneActive() && len(v.Checks) > 0 {
+				c.barred[name] = cause.OddCheckText // it may be a replica. All others go on with the checks that they had
 			}
-			checks[name], c.passed[name] = check, passed[name] || len(check) == 0
-			fallbacks[name], _ = c.runnable(st, v.FallbackChecks) // without it the node is no fallback
+			if c.barred[name] == "" {
+				checks[name], fallbacks[name] = c.specs[name].checks, c.specs[name].fallbacks
+				c.passed[name] = passed[name] || len(checks[name]) == 0
+			}
 		}
 	}
+	maps.DeleteFunc(c.specs, func(name string, _ specs) bool { _, runs := checks[name]; return !runs })
 	// Both take them: runnable has left out what they would refuse.
 	_, _ = c.checks.Set(checks), c.fallbacks.Set(fallbacks)
+}
+
+// specs are the stored checks of a service, as this node runs them.
+type specs struct{ checks, fallbacks []health.Spec }
+
+// read takes in those of a state. The caller holds the lock.
+func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
+	checks, why := c.runnable(st, v.Checks)
+	if c.specs[v.Name] = (specs{checks: checks}); why != "" {
+		c.barred[v.Name] = why
+	}
+	fallbacks, _ := c.runnable(st, v.FallbackChecks) // without them the node is no fallback
+	c.specs[v.Name] = specs{checks, fallbacks}
 }
 
 // verdicts leaves out a service whose check was replaced and has no result yet, if the former one

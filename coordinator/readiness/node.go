@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"earshot/coordinator/health"
+	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
@@ -91,7 +92,7 @@ func (n *Node) Run(ctx context.Context) error {
 			g.Go(func() error { return h.Run(ctx, func() { n.changed(time.Now()) }) })
 		}
 	}
-	g.Go(func() error { return n.weight.run(ctx) })
+	g.Go(func() error { return supervisor.Keep(ctx, "weight", n.weight.run) })
 	return g.Wait()
 }
 

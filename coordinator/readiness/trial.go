@@ -19,6 +19,8 @@ type Trial struct {
 	// Fails is why the node could not serve. Unknown is why that cannot be told.
 	Fails   string `json:"fails,omitempty"`
 	Unknown string `json:"unknown,omitempty"`
+	// FallbackFails is why it could not stand in while all nodes fail.
+	FallbackFails string `json:"fallback_fails,omitempty"`
 	// OwnChecks: the node goes by other health checks, those of its config file.
 	OwnChecks bool `json:"own_checks,omitempty"`
 }
@@ -48,7 +50,8 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	case from.Checks == origin.Nowhere:
 		t.Fails = cause.LocalCheckText
 	default:
-		t.Fails, t.Unknown = n.tryStored(ctx, d, hasAddress)
+		t.Fails, t.Unknown = n.tryStored(ctx, d, d.Checks, hasAddress)
+		t.FallbackFails, _ = n.tryStored(ctx, d, d.FallbackChecks, hasAddress)
 	}
 	if t.Fails == "" && t.Unknown == "" {
 		t.Unknown = doubt
@@ -71,8 +74,8 @@ func (n *Node) awaitVerdict(ctx context.Context, service string) (fails, unknown
 	return v.Reason, ""
 }
 
-func (n *Node) tryStored(ctx context.Context, d cluster.Definition, hasAddress bool) (fails, unknown string) {
-	specs, why := n.stored.runnable(n.cfg.Store.State(), d.Checks)
+func (n *Node) tryStored(ctx context.Context, d cluster.Definition, checks []cluster.Check, hasAddress bool) (fails, unknown string) {
+	specs, why := n.stored.runnable(n.cfg.Store.State(), checks)
 	if why != "" {
 		return why, ""
 	}

@@ -82,7 +82,7 @@ func TestVerdicts(t *testing.T) {
 		{"an owner is dead", func(h *coordtest.History, _ *facts) { strand(h, "b") }, "some 2-3 [node_failed no_owner]"},
 		{"a survivor fences it", func(h *coordtest.History, f *facts) {
 			h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossFence })
-			f.alone = true
+			f.mode = byClaim
 		}, "none 0-3 [fenced]"},
 		{"no entry", func(h *coordtest.History, _ *facts) {
 			h.Define("admin", 4) // it has no owner

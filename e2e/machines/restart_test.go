@@ -84,3 +84,16 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestATypoAndARestartOnAllNodes(t *testing.T) {
+	t.Parallel()
+	l := Start(t, Options{Nodes: 3})
+	l.Form(Joined)
+	clients := l.Load(Traffic{Open: true})
+	l.RunAll("echo 'wieght: 2' >>/etc/earshot/earshot.yaml && systemctl restart earshot")
+	l.Each(func(m *Machine) { m.Await("earshot status | grep '/etc/earshot/earshot.yaml:[0-9]'") })
+	l.Lasts(12 * time.Second) // longer than the restart lease
+	if seen := clients.Stop(); !seen.Unnoticed() {
+		t.Error(seen)
+	}
+}

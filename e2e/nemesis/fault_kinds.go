@@ -64,6 +64,16 @@ func (a *injection) sever(n *lab.Node) error {
 	return a.healAfter(a.Sever(n.Cluster, other.Cluster), 3*time.Second)
 }
 
+// severAll is a dead management network.
+func (a *injection) severAll() (err error) {
+	for i, n := range a.Nodes {
+		for _, other := range a.Nodes[:i] {
+			err = errors.Join(err, a.Sever(n.Cluster, other.Cluster))
+		}
+	}
+	return a.healAfter(err, 3*time.Second)
+}
+
 func (a *injection) linkDown(n *lab.Node) error        { return a.unplug(n.Cluster) }
 func (a *injection) serviceLinkDown(n *lab.Node) error { return a.unplug(n.Port) }
 

@@ -49,6 +49,7 @@ func faults(nodes int) []fault {
 		return append(all, pairFaults()...)
 	}
 	return append(all,
+		fault{name: "sever-all", weight: 3, inject: (*injection).severAll},
 		fault{name: "sever", weight: 3, inject: onNode((*injection).sever)},
 		fault{name: "scatter", weight: 2, losesQuorum: true, inject: (*injection).scatter},
 	)

@@ -163,6 +163,9 @@ var (
 	MapNotApplied = row("map_not_applied", Node, Critical, MaybeClients,
 		"The kernel refuses the rules or addresses of the newest bucket map.",
 		"Run `earshot check` on the node: it names missing kernel modules and permissions. The agent keeps trying.")
+	PartCrashed = row("part_crashed", Node, Warn, NoClients,
+		"A bug has crashed a side part of the agent within the last hour, such as a health check or a hook. The node serves on, and the part starts again. A check keeps its last result meanwhile.",
+		"Undo the last change of the service or config, if it began with one. Send us the output of `earshot report`, which has the stack trace.")
 	QueueFailed = row("queue_failed", Node, Warn, NoClients,
 		"The agent cannot use the kernel's packet queue, so new flows wait while buckets move.",
 		"Run `earshot check` on the node. The module `nfnetlink_queue` may be missing, or another program may have the queue.")
@@ -201,7 +204,7 @@ var (
 // A node's config.
 var (
 	ConfigInvalid = row("config_invalid", Node, Warn, NoClients,
-		"The config file had an error at the last reload. The previous config stays active, but the agent would not start again.",
+		"The config file had an error at the last start or reload. The previous config stays active. Without `--last-good`, the agent would not start again.",
 		"Fix the file and run `earshot reload`, which lists all errors.")
 	RestartNeeded = row("restart_needed", Node, Warn, NoClients,
 		"The config file has changes that take effect only after a restart.",

@@ -74,14 +74,14 @@ func (b *beacons) hear(frame []byte) {
 	if !ok {
 		return
 	}
+	defer b.signal()
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.learn(frame, message)
 	if len(b.waiting) == maxBeacons { // the newest ones show who is heard
 		b.waiting = b.waiting[1:]
 	}
 	b.waiting = append(b.waiting, bytes.Clone(message[:min(len(message), logCopied)]))
-	b.mu.Unlock()
-	b.signal()
 }
 
 func (b *beacons) signal() {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -62,7 +63,9 @@ func (w *ConflictWatcher) Run(ctx context.Context) {
 			if stops[at] == nil {
 				duty, stop := context.WithCancel(ctx)
 				stops[at] = stop
-				listeners.Go(func() { again(duty, func() { w.listen(duty, a) }) })
+				listeners.Go(func() {
+					again(duty, func() { _ = supervisor.Do("conflict watch", func() { w.listen(duty, a) }) })
+				})
 			}
 		}
 		for at, stop := range stops {
@@ -71,7 +74,7 @@ func (w *ConflictWatcher) Run(ctx context.Context) {
 				delete(stops, at)
 			}
 		}
-		w.forget(watched)
+		_ = supervisor.Do("conflict watch", func() { w.forget(watched) })
 		select {
 		case <-ctx.Done():
 			return

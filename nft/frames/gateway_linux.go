@@ -12,6 +12,7 @@ import (
 	"github.com/mdlayher/ethernet"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
@@ -35,7 +36,9 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses
 	}
 	var asking sync.WaitGroup
 	if !s.Relay().Unicast {
-		asking.Go(func() { refuses = s.refusesClusterMAC(ns) })
+		asking.Go(func() {
+			_ = supervisor.Do("network check", func() { refuses = s.refusesClusterMAC(ns) })
+		})
 	}
 	_ = ns.Do(func() error {
 		pings = answersPing(s.gateway.String(), s.Interface)

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"earshot/internal/supervisor"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -44,7 +46,7 @@ func (r *reader) read(fd int) error {
 		case err != nil:
 			return err
 		default:
-			r.take(r.buf[:n])
+			_ = supervisor.Do("frame reader", func() { r.take(r.buf[:n]) }) // it costs that frame
 		}
 	}
 }

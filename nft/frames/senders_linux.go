@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -49,9 +50,11 @@ func firstSender(ctx context.Context, a spec.Address) (spec.RelayUser, error) {
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
 		go func() {
-			if mac, is := firstStranger(conn, relay); is {
-				heard <- mac
-			}
+			_ = supervisor.Do("network check", func() {
+				if mac, is := firstStranger(conn, relay); is {
+					heard <- mac
+				}
+			})
 		}()
 	}
 	select {

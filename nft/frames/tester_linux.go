@@ -12,6 +12,7 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -95,7 +96,9 @@ func (t *Tester) Exchange(ctx context.Context, q spec.TestRequest) []spec.TestRe
 	results := make([]spec.TestResult, len(shared))
 	var exchanges sync.WaitGroup
 	for i, a := range shared {
-		exchanges.Go(func() { results[i] = t.exchange(ctx, q, a) })
+		exchanges.Go(func() {
+			_ = supervisor.Do("network check", func() { results[i] = t.exchange(ctx, q, a) })
+		})
 	}
 	exchanges.Wait()
 	return results
@@ -129,9 +132,13 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 		return err
 	}
 	var receiving sync.WaitGroup
-	receiving.Go(func() { r.Senders = s.receive(q, r.From) })
+	receiving.Go(func() {
+		_ = supervisor.Do("network check", func() { r.Senders = s.receive(q, r.From) })
+	})
 	if s.gateway.IsValid() {
-		receiving.Go(func() { r.Gateway, r.GatewayPings, r.GatewayRefuses = s.askGateway(t.taps.ns) })
+		receiving.Go(func() {
+			_ = supervisor.Do("network check", func() { r.Gateway, r.GatewayPings, r.GatewayRefuses = s.askGateway(t.taps.ns) })
+		})
 	}
 	err = s.send(ctx, q, until)
 	receiving.Wait()

@@ -147,3 +147,15 @@ func (s *State) Recovered(survivor, id, address string) *State {
 	}
 	return next
 }
+
+// WithoutService is for a recovery. It reads nothing of the service, whose definition may crash this program.
+func (s *State) WithoutService(name string) (*State, error) {
+	if _, err := s.service(name); err != nil {
+		return nil, err
+	}
+	next := s.clone()
+	delete(next.Services, name)
+	next.Removed = map[string]bool{name: true}
+	maps.Copy(next.Removed, s.Removed)
+	return next, nil
+}

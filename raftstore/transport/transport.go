@@ -212,7 +212,7 @@ var errBusy = errors.New("the node waits for its disk")
 // gives up. Otherwise each retry would leave a connection and a goroutine here.
 func (t *Transport) enqueue(call raft.RPC) {
 	if q, ok := call.Command.(*raft.AppendEntriesRequest); ok {
-		if err := t.approve(string(q.ID), string(t.DecodePeer(q.Addr))); err != nil {
+		if err := t.approve(string(q.ID), string(q.Addr)); err != nil {
 			call.Respond(nil, err)
 			return
 		}

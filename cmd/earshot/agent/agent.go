@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"earshot/cmd/earshot/config"
+	"earshot/raftstore"
 )
 
 var (
@@ -48,13 +49,22 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 // in the kernel.
 func serve(ctx context.Context, cfg config.Config, words LastWords, log *slog.Logger, opened chan<- struct{}, ready func()) error {
 	prepare := sync.OnceFunc(func() { prepareProcess(cfg.Lease, log) })
-	n, err := openPatiently(ctx, words, log, func() (*node, error) { return open(ctx, cfg, prepare, log) })
-	if err != nil {
-		return err
+	ready = sync.OnceFunc(ready)
+	for first := true; ; first = false {
+		n, err := openPatiently(ctx, words, log, func() (*node, error) {
+			return openOrLastGood(cfg, func(cfg config.Config) (*node, error) { return open(ctx, cfg, prepare, log) })
+		})
+		if err != nil {
+			return err
+		}
+		if first {
+			close(opened)
+		}
+		err = n.run(ctx, ready)
+		if n.close(); !errors.Is(err, raftstore.ErrRolledBack) || !first {
+			return err
+		}
 	}
-	defer n.close()
-	close(opened)
-	return n.run(ctx, ready)
 }
 
 // supervise ends the context of run at the first signal. It returns at the second one

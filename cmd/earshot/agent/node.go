@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,6 +19,7 @@ import (
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/subprocess"
+	"earshot/internal/supervisor"
 	"earshot/nft/conn"
 	"earshot/nft/spec"
 	"earshot/raftstore"
@@ -37,14 +39,16 @@ type node struct {
 	store       *raftstore.Store
 	programs    *subprocess.Runner
 	coordinator *coordinator.Coordinator
-	work        chan struct{}           // signals that much work begins
+	work        chan struct{}          // signals that much work begins
+	good        atomic.Pointer[string] // the last config that has worked
+	goodChanged chan struct{}
 	left        context.CancelCauseFunc // ends the parts with an error; set by run
 }
 
 // open makes the parts and joins them. Only run starts them. It calls prepare before the steps
 // that must be fast.
 func open(ctx context.Context, cfg config.Config, prepare func(), log *slog.Logger) (_ *node, err error) {
-	n := &node{cfg: cfg, log: log, programs: subprocess.NewRunner(), work: make(chan struct{}, 1)}
+	n := &node{cfg: cfg, log: log, programs: subprocess.NewRunner(), work: make(chan struct{}, 1), goodChanged: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
 			n.close()
@@ -60,7 +64,7 @@ func open(ctx context.Context, cfg config.Config, prepare func(), log *slog.Logg
 		return nil, err
 	}
 	missing := err
-	key, err := config.ReadKey(cfg.KeyFile)
+	key, err := readKey(cfg, log)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +98,7 @@ func open(ctx context.Context, cfg config.Config, prepare func(), log *slog.Logg
 func (n *node) join(timing protocol.Timing) error {
 	file := &configFile{
 		checks: health.NewMonitor(n.programs, n.log), fallbacks: health.NewMonitor(n.programs, n.log),
-		last: n.cfg, own: cluster.Node{Listen: n.listen}.Address(), log: n.log,
+		last: n.cfg, own: cluster.Node{Listen: n.listen}.Address(), log: n.log, worked: n.worked,
 	}
 	if err := file.setChecks(); err != nil {
 		return err
@@ -106,7 +110,7 @@ func (n *node) join(timing protocol.Timing) error {
 		Node: n.cfg.Node, Version: version, Timing: timing, Witness: n.cfg.Witness,
 		Health: file.checks, Fallback: file.fallbacks,
 		Inviter: inviter{cfg: n.cfg, store: n.store}, Keys: n.store.Keys(), KeyFile: n.checkKeyFile, Removed: n.removed,
-		Settings: settings, File: file, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
+		Settings: settings, File: file, FileError: n.cfg.Fault, Socket: n.cfg.Socket, DataDir: n.cfg.DataDir, Children: n.programs,
 		KeepSYNs: n.cfg.KeepSYNs, Page: render.Page{}, Work: func() { protocol.Signal(n.work) },
 	}
 	n.kernel.networks(&own, n.store.Keys(), !n.cfg.IgnoreHandshakes)
@@ -132,13 +136,19 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 	g.Go(func() error { return n.store.Run(running, n.coordinator) })
 	ready := sync.OnceFunc(func() {
 		n.log.Info("ready")
+		if n.good.Load() == nil { // no reload has come first
+			n.worked(n.cfg)
+		}
 		whenReady()
 	})
 	g.Go(func() error { return n.coordinator.Run(running, n.control, ready) })
-	g.Go(func() error { return n.showStatus(running) })
 	g.Go(func() error { return n.reloadOnSignal(running) })
-	g.Go(func() error { return n.stopBeforeServers(running) })
-	g.Go(func() error { return fitProcessors(running, processorTime, n.work) })
+	for part, run := range map[string]func(context.Context) error{
+		"status line": n.showStatus, "stop order": n.stopBeforeServers, "last good config": n.keepLastGood,
+		"thread limit": func(ctx context.Context) error { return fitProcessors(ctx, processorTime, n.work) },
+	} {
+		g.Go(func() error { return supervisor.Keep(running, part, run) })
+	}
 	if n.listen != n.cfg.Listen { // that names an interface
 		g.Go(func() error { return awaitMove(running, n.listen, n.cfg.ResolveListen) })
 	}

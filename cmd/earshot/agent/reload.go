@@ -16,6 +16,7 @@ import (
 	"earshot/coordinator"
 	"earshot/coordinator/health"
 	"earshot/internal/sandbox"
+	"earshot/internal/supervisor"
 	"earshot/raftstore/transport"
 )
 
@@ -24,12 +25,13 @@ type configFile struct {
 	checks, fallbacks *health.Monitor
 	last              config.Config // as it was read last
 	own               netip.Addr    // for which health.ThisNode stands
+	worked            func(config.Config)
 	log               *slog.Logger
 }
 
 // Read reads the file again.
 func (f *configFile) Read() (coordinator.Settings, error) {
-	next, err := config.Load(f.last.File)
+	next, err := loadConfig(f.last.File)
 	if err != nil {
 		return coordinator.Settings{}, err
 	}
@@ -41,12 +43,18 @@ func (f *configFile) Read() (coordinator.Settings, error) {
 func (f *configFile) StartChecks() {
 	if err := f.setChecks(); err != nil {
 		f.log.Error("health checks stay as they were", "error", err)
+	} else if f.worked != nil {
+		f.worked(f.last)
 	}
 }
 
 func (f *configFile) setChecks() error {
 	cfg, _ := f.last.ByHand()
-	return errors.Join(f.checks.Set(f.here(cfg.Checks)), f.fallbacks.Set(f.here(cfg.FallbackChecks)))
+	err := supervisor.ErrPanic
+	_ = supervisor.Do("health check", func() {
+		err = errors.Join(f.checks.Set(f.here(cfg.Checks)), f.fallbacks.Set(f.here(cfg.FallbackChecks)))
+	})
+	return err
 }
 
 // here are health checks as this node runs them.
@@ -116,7 +124,9 @@ func (n *node) reloadOnSignal(ctx context.Context) error {
 }
 
 // reload needs no result: the log and the status show errors.
-func (n *node) reload() { _, _ = n.coordinator.Reload() }
+func (n *node) reload() {
+	_ = supervisor.Do("config reader", func() { _, _ = n.coordinator.Reload() })
+}
 
 // checkKeyFile says why the next start would not find the cluster's key.
 func (n *node) checkKeyFile() error {

@@ -53,7 +53,7 @@ func (r Removal) Seal() error { return r.mark(setup.LeftMark) }
 // Erase deletes what the node had of the cluster. No agent may run.
 func (r Removal) Erase() error {
 	startsIn(r.DataDir).end()
-	return errors.Join(raftstore.Erase(r.DataDir), os.RemoveAll(r.path(forgottenMark)))
+	return errors.Join(raftstore.Erase(r.DataDir), os.RemoveAll(r.path(forgottenMark)), os.RemoveAll(r.path(lastGoodFile)))
 }
 
 // guard runs an agent, unless the node has left, and notes if the cluster has forgotten it.

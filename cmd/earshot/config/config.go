@@ -28,6 +28,11 @@ const (
 type Config struct {
 	// File is where the configuration was read from.
 	File string
+	// Text is the content of that file. Only LoadWithText sets it, also after an error.
+	Text string
+	// LastGood is the agent's flag. Fault is why the file was not used, if this is the last good config.
+	LastGood bool
+	Fault    error
 
 	Node string
 	// Listen is "192.168.56.11:7440" or "eth1:7440"; ResolveListen gives the address.
@@ -82,11 +87,20 @@ type Config struct {
 // Load reads the file and the environment. All faults are reported at once, as an
 // Error.
 func Load(file string) (Config, error) {
+	cfg, err := LoadWithText(file)
+	cfg.Text = ""
+	return cfg, err
+}
+
+// LoadWithText is Load for a caller that keeps a copy of the file.
+func LoadWithText(file string) (Config, error) {
 	data, err := readLimited(file)
 	if err != nil {
 		return Config{}, missing(file, err)
 	}
-	return Parse(file, data)
+	cfg, err := Parse(file, data)
+	cfg.Text = string(data)
+	return cfg, err
 }
 
 // Parse reads a config that is, or will be, in a file, with the environment.

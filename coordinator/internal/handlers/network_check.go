@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -78,11 +79,15 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 		return report, &api.RemoteError{Message: fmt.Sprintf("window %v: must be positive", r.Window), Misuse: true}
 	}
 	var links sync.WaitGroup
-	links.Go(func() { report.Links = s.tryLinks(ctx) })
+	links.Go(func() {
+		_ = supervisor.Do("network check", func() { report.Links = s.tryLinks(ctx) })
+	})
 	if s.Handshakes != nil {
 		limited, cancel := context.WithTimeout(ctx, handshakesTimeout)
 		defer cancel()
-		links.Go(func() { report.Handshakes = s.Handshakes.TestAll(limited) })
+		links.Go(func() {
+			_ = supervisor.Do("network check", func() { report.Handshakes = s.Handshakes.TestAll(limited) })
+		})
 	}
 	services := s.Handoff.Services()
 	report.Problems = s.Reporter.Node.Report().Problems

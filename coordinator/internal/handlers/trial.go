@@ -15,9 +15,11 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
+	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/services"
+	"earshot/internal/supervisor"
 	"earshot/raftstore/cluster"
 )
 
@@ -35,6 +37,8 @@ type nodeTrial struct {
 	readiness.Trial
 	// OwnHost is an address of this machine that the checks would have all nodes test.
 	OwnHost string `json:"own_host,omitempty"`
+	// Crashed: the definition has made the trial panic.
+	Crashed bool `json:"crashed,omitempty"`
 }
 
 // tried adds to a plan which nodes would serve its services.
@@ -84,6 +88,12 @@ func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceCha
 		if found.OwnHost != "" {
 			return shown, services.OneNodesCheck(c.Service, name, found.OwnHost)
 		}
+		if found.Crashed {
+			return shown, fmt.Errorf("nothing changed: %s cannot try service %s: %w", name, c.Service, supervisor.ErrPanic)
+		}
+		if found.FallbackFails != "" && found.Fails == "" {
+			shown.Notes = append(shown.Notes, fmt.Sprintf("the fallback check fails on %s: %s", name, found.FallbackFails))
+		}
 		if n.Witness || !c.Definition.Allows(name) {
 			continue
 		}
@@ -131,21 +141,9 @@ func (s *Server) try(ctx context.Context, wanted []cluster.Definition) (map[stri
 	trying.SetLimit(trialsAtOnce)
 	for i, d := range wanted {
 		trying.Go(func() error {
-			if found[i].OwnHost = ownHost(st, d); s.Witness || !d.Allows(s.Node) {
-				return nil
-			}
-			iface := places[d.Address.Addr()]
-			if iface == "" {
-				iface = cmp.Or(s.Kernel.InterfaceFor(d.Address.Addr(), d.Interface), d.Interface)
-			}
-			holds := slices.ContainsFunc(st.At(d.Address.Addr()), func(v cluster.Service) bool { return v.Allows(s.Node) })
-			switch connected, err := s.Kernel.Carrier(iface); {
-			case err != nil:
-				found[i].Fails = err.Error()
-			case !connected:
-				found[i].Fails = fmt.Sprintf("interface %s has no carrier", iface)
-			default:
-				found[i].Trial = s.Ready.Try(ctx, d, holds)
+			found[i].Crashed = supervisor.Do("trial", func() { found[i] = s.tryOne(ctx, st, d, places[d.Address.Addr()]) }) != nil
+			if found[i].Crashed {
+				found[i].Fails = supervisor.ErrPanic.Error() // for an older agent that asks
 			}
 			return nil
 		})
@@ -156,6 +154,33 @@ func (s *Server) try(ctx context.Context, wanted []cluster.Definition) (map[stri
 		all[d.Name] = found[i]
 	}
 	return all, nil
+}
+
+// tryOne takes a definition through all that the node would do with it, short of the kernel. iface may be empty.
+func (s *Server) tryOne(ctx context.Context, st *cluster.State, d cluster.Definition, iface string) (found nodeTrial) {
+	if found.OwnHost = ownHost(st, d); s.Witness || !d.Allows(s.Node) {
+		return found
+	}
+	if iface == "" {
+		iface = cmp.Or(s.Kernel.InterfaceFor(d.Address.Addr(), d.Interface), d.Interface)
+	}
+	// Only a panic counts here: the leader judges the change beside the other services.
+	alone := cluster.NewState()
+	alone.Nodes = st.Nodes
+	if after, err := alone.After(cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: d.Name, Definition: &d, Seed: 1}}}); err == nil {
+		plan.Plan(after, nil, plan.MoveBudget{Even: true})
+		s.Handoff.Addresses(after)
+	}
+	holds := slices.ContainsFunc(st.At(d.Address.Addr()), func(v cluster.Service) bool { return v.Allows(s.Node) })
+	switch connected, err := s.Kernel.Carrier(iface); {
+	case err != nil:
+		found.Fails = err.Error()
+	case !connected:
+		found.Fails = fmt.Sprintf("interface %s has no carrier", iface)
+	default:
+		found.Trial = s.Ready.Try(ctx, d, holds)
+	}
+	return found
 }
 
 // ownHost returns an address of this machine that a new health check tests, or "". Only the machine knows all of its

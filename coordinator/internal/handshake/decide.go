@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -51,7 +52,8 @@ func (m *Monitor) inquire(s *service, work func() (result func(now time.Time))) 
 	s.inquiring = true
 	m.inquiries++
 	m.work.Go(func() {
-		result := work()
+		result := func(time.Time) {}
+		_ = supervisor.Do(Part, func() { result = work() })
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.results = append(m.results, func(now time.Time) {

@@ -79,6 +79,9 @@ const (
 	maxInquiries = 4
 )
 
+// Part names the watch for the supervisor.
+const Part = "handshake watch"
+
 // A Monitor is this node's part in the watch.
 type Monitor struct {
 	Config
@@ -108,6 +111,14 @@ func New(c Config) *Monitor { return &Monitor{Config: c, samples: samples{}} }
 // Run watches until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
 	defer m.work.Wait()
+	defer m.failing.Store(false)
+	m.mu.Lock()
+	m.results, m.inquiries, m.survey.open = nil, 0, false // a panic may have lost some
+	for _, s := range m.services {
+		s.inquiring = false
+	}
+	m.mu.Unlock()
+	clear(m.samples)
 	m.stepped = time.Now()
 	for pause := idleStep; protocol.Pause(ctx, pause); {
 		if pause = idleStep; m.step(ctx) {

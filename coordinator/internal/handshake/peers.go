@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -184,12 +185,17 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.survey.open = false
-		for name, ports := range busy {
-			for _, text := range ports {
-				if at, err := spec.ParsePort(text); err == nil && m.services[name] != nil && m.services[name].has(at) {
-					m.services[name].port(at).busyOnPeer = time.Now()
-				}
+		_ = supervisor.Do(Part, func() { m.noteBusy(busy) })
+	})
+}
+
+// noteBusy takes in the ports on which a peer has clients. The caller holds the lock.
+func (m *Monitor) noteBusy(busy map[string][]string) {
+	for name, ports := range busy {
+		for _, text := range ports {
+			if at, err := spec.ParsePort(text); err == nil && m.services[name] != nil && m.services[name].has(at) {
+				m.services[name].port(at).busyOnPeer = time.Now()
 			}
 		}
-	})
+	}
 }

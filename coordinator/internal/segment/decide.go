@@ -12,12 +12,13 @@ import (
 	"earshot/internal/warning"
 )
 
-// decide judges all paths, and tells the readiness.
-func (m *Monitor) decide(paths []*path, peers []peer) {
-	cutOff, draining := map[string]string{}, map[string]string{}
+// decide judges all paths. It returns why the node cannot serve, by service.
+func (m *Monitor) decide(paths []*path, peers []peer) (cutOff, draining map[string]string) {
+	cutOff, draining = map[string]string{}, map[string]string{}
 	var warnings []warning.Warning
 	now := time.Now()
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, p := range paths {
 		self, others := sideOf(m.Node, m.pathReport(now, p), now, now), sidesOf(now, p.Addr, peers)
 		v, services := m.weigh(p, self, others, peers)
@@ -42,8 +43,7 @@ func (m *Monitor) decide(paths []*path, peers []peer) {
 	}
 	warning.Sort(warnings)
 	m.warnings = slices.CompactFunc(warnings, func(a, b warning.Warning) bool { return a.Text == b.Text })
-	m.mu.Unlock()
-	m.Ready.SetSegment(cutOff, draining)
+	return cutOff, draining
 }
 
 // sidesOf has the peers that test the address.

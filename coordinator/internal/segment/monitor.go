@@ -93,6 +93,9 @@ type Readiness interface {
 	SetSegment(cutOff, noRoute map[string]string)
 }
 
+// Part names the test for the supervisor.
+const Part = "segment test"
+
 // A Monitor is this node's part in the test.
 type Monitor struct {
 	Config
@@ -143,7 +146,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		}
 		m.askGateways(paths)
 		m.ask(ctx)
-		m.decide(paths, peers)
+		m.Ready.SetSegment(m.decide(paths, peers))
 	}
 	return nil
 }

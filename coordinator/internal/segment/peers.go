@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"earshot/internal/cause"
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -150,7 +151,13 @@ func (m *Monitor) ask(ctx context.Context) {
 			open++
 			p.calling = true
 			listen, via := p.listen, m.third(name, p.calls)
-			m.calls.Go(func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) })
+			m.calls.Go(func() {
+				if supervisor.Do(Part, func() { m.call(ctx, name, p, listen, via, Request{Node: m.Node, Unheard: unheard}) }) != nil {
+					m.mu.Lock()
+					defer m.mu.Unlock()
+					p.calling = false
+				}
+			})
 		}
 	}
 }

@@ -111,8 +111,15 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 
 // keepPaths has one path for each target.
 func (m *Monitor) keepPaths(targets []target) {
-	unknown := m.Kernel.NewMACs()
+	for _, gone := range m.replacePaths(targets, m.Kernel.NewMACs()) {
+		m.unwatch(gone)
+	}
+}
+
+// replacePaths returns the paths that have no target any more. unknown are this node's MACs that the state lacks.
+func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[netip.Addr]*path {
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	before := m.paths
 	m.paths = make(map[netip.Addr]*path, len(targets))
 	for _, t := range targets {
@@ -130,10 +137,7 @@ func (m *Monitor) keepPaths(targets []target) {
 		}
 		p.Address, p.services, p.addresses, m.paths[t.Addr] = t.Address, t.services, t.addresses, p
 	}
-	m.mu.Unlock()
-	for _, gone := range before {
-		m.unwatch(gone)
-	}
+	return before
 }
 
 // allPaths lists the paths by address.

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
 
@@ -128,10 +129,10 @@ func (m *Monitor) read() {
 		if len(message) > 0 && message[0] != 0 && len(m.relayed) < maxRelayed {
 			m.relayed = append(m.relayed, message)
 		}
-		m.hear(message, false)
+		_ = supervisor.Do(Part, func() { m.hear(message, false) })
 	}
 	for _, message := range m.Network.RelayTests() {
-		m.hear(message, true)
+		_ = supervisor.Do(Part, func() { m.hear(message, true) })
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -148,7 +149,7 @@ func (s *Successor) Run(ctx context.Context) error {
 	}
 	var planning sync.WaitGroup
 	defer planning.Wait()
-	planning.Go(func() { s.planBuckets(ctx) })
+	planning.Go(func() { supervisor.Loop(ctx, "successor", s.planBuckets) })
 	tried := sync.OnceFunc(func() { close(s.tried) })
 	for first := true; ; first = false {
 		err := s.Kernel.Open(s.Budget)
@@ -156,7 +157,9 @@ func (s *Successor) Run(ctx context.Context) error {
 		tried()
 		if err == nil {
 			s.trouble.Note(nil)
-			err = s.keep(ctx)
+			if crash := supervisor.Do("successor", func() { err = s.keep(ctx) }); crash != nil {
+				err = crash // to close the queue drops its packets
+			}
 			s.setOpen(false, ctx.Err() == nil)
 			s.Kernel.Close()
 		}

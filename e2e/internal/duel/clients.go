@@ -36,6 +36,7 @@ type clients struct {
 	mu       sync.Mutex
 	unserved time.Duration
 	slowest  time.Duration
+	failed   int
 }
 
 // startClients returns when all lasting connections are open.
@@ -84,6 +85,9 @@ func (all *clients) work(ctx context.Context, s *Site) {
 			all.slowest = max(all.slowest, took)
 			if err != nil || took > Prompt {
 				all.unserved += tick
+			}
+			if err != nil {
+				all.failed++
 			}
 		})
 	}

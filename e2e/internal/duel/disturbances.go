@@ -30,8 +30,8 @@ func All() []Disturbance {
 		{Name: "no disturbance", do: func(context.Context, *round) error { return nil }},
 		Stun(s / 5), Stun(s / 2), Stun(s / 2).OfFollower(), Stun(2 * s), Stun(5 * s), Stun(5 * s).OfFollower(), StunAll(2 * s),
 		Stall(2 * s), Flap(s / 5), Flap(2 * s), Flap(5 * s), Loss(20, 8*s), BlockTCP(6 * s), BlockAgents(6 * s), Isolate(5 * s),
-		StallAll(2 * s), KillAgents(30 * s), BadConfig(14 * s), FlushInDrain(), ReloadFirewalls(),
-		PowerLoss(), PowerLoss().OfFollower(), twoDie(), oneOutOneDies(), oneBoots(),
+		StallAll(2 * s), KillAgents(30 * s), BadConfig(14 * s), DropInput(10 * s), FlushInDrain(), ReloadFirewalls(),
+		PowerLoss(), PowerLoss().OfFollower(), twoDie(), OneOutOneDies(), OneOutOneDies().OfFollower(), oneBoots(),
 	}
 }
 
@@ -111,6 +111,19 @@ func dropping(what string, d time.Duration, rules string) Disturbance {
 	})
 }
 
+// DropInput is a firewall that was flushed with the policy drop.
+func DropInput(d time.Duration) Disturbance {
+	return lasting("one drops all input", d, func(ctx context.Context, r *round) error {
+		const table = "table inet duel { chain in { type filter hook input priority 0; policy drop; }; }"
+		return errors.Join(nft(ctx, r.victim.Namespace, table), lab.Wait(ctx, d), nft(ctx, r.victim.Namespace, "delete table inet duel"))
+	})
+}
+
+// Custom is a disturbance that a test makes itself.
+func Custom(name string, do func() error) Disturbance {
+	return Disturbance{Name: name, do: func(context.Context, *round) error { return do() }}
+}
+
 // Isolate loses the frames between one node and the others. Of two nodes, both then serve all clients.
 func Isolate(d time.Duration) Disturbance {
 	isolate := lasting("one reaches clients but no peer", d, func(ctx context.Context, r *round) error {
@@ -175,7 +188,8 @@ func twoDie() Disturbance {
 	}}
 }
 
-func oneOutOneDies() Disturbance {
+// OneOutOneDies is a power loss during maintenance.
+func OneOutOneDies() Disturbance {
 	return Disturbance{Name: "one is out and shut down, another dies", Nodes: 3, do: func(ctx context.Context, r *round) error {
 		const apart = 3 * time.Second // so that these are two events for the cluster
 		out := r.after(r.victim)

@@ -122,7 +122,7 @@ func (e earshot) takesPart(ctx context.Context, n *lab.Node) error {
 	case self.Alive && (self.State != "in" || self.HeldMS > 0 || held):
 		_, err := n.Command("in")
 		return errors.Join(errors.New("it is out or on probation"), err)
-	case !self.Alive || self.LeaseMS <= 0 || self.Restarting || !self.Voter && len(e.Nodes) == 3:
+	case !self.Alive || self.LeaseMS <= 0 || self.Restarting || !self.Voter && len(e.Nodes)%2 == 1:
 		return fmt.Errorf("it is not back: %+v", self)
 	case share < 0.99/float64(len(e.Nodes)):
 		return fmt.Errorf("it has %.0f %% of the buckets", 100*share)
@@ -196,7 +196,11 @@ func (earshot) shutDown(n *lab.Node) error {
 }
 
 func (earshot) start(n *lab.Node) error {
-	if err := n.StartAgent(); err != nil {
+	var args []string
+	if help, err := n.Type("agent", "--help"); err == nil && strings.Contains(help.Stdout, "--last-good") { // as its unit has it
+		args = []string{"--last-good"}
+	}
+	if err := n.StartAgent(args...); err != nil {
 		return err
 	}
 	// The socket may lie in the node's own /run.

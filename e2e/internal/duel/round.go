@@ -27,6 +27,7 @@ type Result struct {
 	Broken  []string // open connections that did not answer a request in the end
 	// Unserved is the time in which the average client's new connection got no prompt answer.
 	Unserved time.Duration
+	Failed   int           // new connections without an answer within ConnectLimit
 	Stall    time.Duration // the longest wait of a busy connection, unless it ended by an error
 	Connect  time.Duration // the slowest new connection, until its first answer or its failure
 	// Stood are the busy connections that got no answer in the second half of KillAgents.
@@ -46,8 +47,8 @@ func (r Resets) String() string {
 }
 
 func (r Result) String() string {
-	text := fmt.Sprintf("%s had %d connections; %d of %d broken, %.1f s unserved, longest stall %.2f s, slowest connect %.2f s",
-		r.Victim, r.Exposed, len(r.Broken), Connections, r.Unserved.Seconds(), r.Stall.Seconds(), r.Connect.Seconds())
+	text := fmt.Sprintf("%s had %d connections; %d of %d broken, %d failed, %.1f s unserved, longest stall %.2f s, slowest connect %.2f s",
+		r.Victim, r.Exposed, len(r.Broken), Connections, r.Failed, r.Unserved.Seconds(), r.Stall.Seconds(), r.Connect.Seconds())
 	if r.Idle.Of > 0 {
 		text += fmt.Sprintf("; reset: idle %v, busy %v", r.Idle, r.Busy)
 	}
@@ -75,7 +76,7 @@ func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
 	}
 	err = r.play(ctx, d)
 	r.clients.close()
-	r.result.Unserved, r.result.Connect = r.clients.unserved, r.clients.slowest
+	r.result.Unserved, r.result.Connect, r.result.Failed = r.clients.unserved, r.clients.slowest, r.clients.failed
 	return r.result, errors.Join(err, context.Cause(ctx))
 }
 

@@ -1,0 +1,261 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/lease"
+	"earshot/e2e/internal/duel"
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/supervisor"
+	"earshot/internal/testenv"
+)
+
+func noneFailed(t *testing.T, r duel.Result) {
+	t.Helper()
+	if r.Failed > 0 {
+		t.Errorf("%d new connections failed", r.Failed)
+	}
+}
+
+func unharmed(t *testing.T, r duel.Result) {
+	t.Helper()
+	noneBroken(t, r)
+	noneFailed(t, r)
+}
+
+func TestTroubleInTheControlPlaneIsNoOutage(t *testing.T) {
+	brief, long := inTurn(duel.BlockTCP(6*time.Second)), inTurn(duel.BlockAgents(2*time.Minute), duel.BadConfig(14*time.Second))
+	runDuels(t, unharmed, []duelCase{
+		{"2 nodes", duel.Options{Nodes: 2}, nil, long},
+		{"3 nodes", duel.Options{Nodes: 3}, nil, long},
+		{"5 nodes", duel.Options{Nodes: 5}, nil, long},
+		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, brief},
+		{"unicast", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, brief},
+		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, brief},
+	})
+}
+
+func TestTheLastTwoOfThreeNodesFailOverS23(t *testing.T) {
+	runDuels(t, noneFailed, []duelCase{{"3 nodes", duel.Options{Nodes: 3}, nil, ofEither(duel.OneOutOneDies())}})
+}
+
+// statusSays waits until a node's status has all these texts, however its lines are wrapped.
+func statusSays(t *testing.T, n *lab.Node, texts ...string) {
+	t.Helper()
+	lab.Eventually(t, formLimit, "the status of "+n.Name, func() error {
+		r, err := n.Run("status")
+		for _, text := range texts {
+			if !strings.Contains(strings.Join(strings.Fields(r.Stdout), " "), text) {
+				return errors.Join(fmt.Errorf("it lacks %q:\n%s%s", text, r.Stdout, r.Stderr), err)
+			}
+		}
+		return nil
+	})
+}
+
+// servedSoon waits until a round of clients is served, and returns how long that took.
+func servedSoon(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) time.Duration {
+	t.Helper()
+	return lab.Eventually(t, formLimit, "all clients are served", func() error {
+		plan := oneRequestEach(l, proto, port)
+		plan.Timeout = time.Second / 2
+		records, err := generate(t, l, plan).Wait()
+		if failed := records.Failed(); len(failed) > 0 {
+			return fmt.Errorf("%d fail", len(failed))
+		}
+		return err
+	})
+}
+
+func TestTheManagementNetworkDiesQ1Q5Q7(t *testing.T) {
+	t.Parallel()
+	fenced := web("sourceip", fmt.Sprint("udp/", echoPort))
+	fenced.QuorumLoss = "fence"
+	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80"), "echo": fenced}})
+	awaitFirstMoves(t, l)
+	for _, n := range l.Nodes {
+		mustDo(t, n.Cluster.Unplug())
+	}
+	for _, n := range l.Nodes[:2] {
+		statusSays(t, n, "NO QUORUM", "nothing can fail over or change", "to n3 (192.168.57.13:7440)", "service echo: no node serves it")
+		mustDo(t, errors.Join(n.Kill(), n.Flush(), n.Start()))
+		servedSoon(t, l, load.HTTP, webPort)
+	}
+	if text := command(t, l.Nodes[2], "status", "web"); !strings.HasPrefix(text, "NO QUORUM, all clients are served") {
+		t.Errorf("status of the service that survives:\n%s", text)
+	}
+	plan := oneRequestEach(l, load.UDP, echoPort)
+	plan.Timeout = time.Second / 2
+	if records, _ := generate(t, l, plan).Wait(); len(records.Failed()) < len(records) {
+		t.Error("the service with quorum_loss: fence is served without a quorum")
+	}
+	for _, n := range l.Nodes {
+		mustDo(t, n.Cluster.Replug())
+	}
+	whole(t, l, formLimit)
+	servedSoon(t, l, load.UDP, echoPort)
+}
+
+func TestOneOfTwoNodesDropsAllInputS21(t *testing.T) {
+	for i, c := range []struct {
+		voter bool
+		proto load.Kind
+		port  uint16
+	}{{true, load.HTTP, webPort}, {false, load.UDP, echoPort}, {false, load.HTTP, webPort}, {true, load.UDP, echoPort}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			if i > 1 {
+				longTest(t)
+			}
+			t.Parallel()
+			l := newCluster(t, lab.Options{Nodes: 2, Services: webAndEcho("sourceip"), Lease: 300 * time.Millisecond})
+			awaitFirstMoves(t, l)
+			lab.Eventually(t, formLimit, "both are armed", func() error { return lab.Armed(t.Context(), l.Nodes) })
+			broken := l.Nodes[0]
+			if (ask(t, broken).Cluster.Leader == broken.Name) != c.voter {
+				broken = l.Nodes[1]
+			}
+			servedSoon(t, l, c.proto, c.port)
+			const rules = "table inet f { chain in { type filter hook input priority 0; policy drop; }; }"
+			r, err := broken.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rules}})
+			if err != nil || r.Code != 0 {
+				t.Fatal(err, r.Stderr)
+			}
+			t.Log("served after", servedSoon(t, l, c.proto, c.port))
+		})
+	}
+}
+
+func TestTheVoterBootsFromASnapshotS22(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 2, Services: webAndEcho("sourceip")})
+	for i, voteMoves := range []bool{false, true} {
+		voter, snapshot, address := l.Node(ask(t, l.Nodes[0]).Cluster.Leader), t.TempDir(), fmt.Sprint("192.168.56.3", i)
+		mustDo(t, errors.Join(voter.Pause(), os.CopyFS(snapshot, os.DirFS(voter.Config.DataDir)), voter.Resume()))
+		if whole(t, l, formLimit); voteMoves {
+			mustDo(t, errors.Join(voter.Stop(), voter.Start()))
+			whole(t, l, formLimit)
+		}
+		command(t, voter, "service", "add", address, "80", "--name", fmt.Sprint("new", i), "check=none", "--yes")
+		mustDo(t, errors.Join(voter.Kill(), voter.Flush(), voter.Wipe(), os.CopyFS(voter.Config.DataDir, os.DirFS(snapshot)), voter.Start()))
+		for _, n := range l.Nodes {
+			statusSays(t, n, "healthy", address)
+			mustDo(t, errors.Join(n.Kill(), n.Start()))
+			statusSays(t, n, "healthy", address)
+		}
+		command(t, voter, "service", "remove", fmt.Sprint("new", i), "--yes")
+	}
+	servedSoon(t, l, load.HTTP, webPort)
+}
+
+func TestAMemberStartsWithItsLastGoodFiles(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 1, Services: webAndEcho("sourceip")})
+	n := l.Nodes[0]
+	restart := func() { mustDo(t, errors.Join(n.Stop(), n.StartAgent("--config", n.ConfigFile(), "--last-good"))) }
+	restart()
+	lab.Eventually(t, formLimit, "a copy that is as private as the key", func() error {
+		file, err := os.Stat(filepath.Join(n.Config.DataDir, "last-good.json"))
+		if err == nil && file.Mode() != 0o600 {
+			return fmt.Errorf("it has the mode %v", file.Mode())
+		}
+		return err
+	})
+	good, err := os.ReadFile(n.ConfigFile())
+	mustDo(t, errors.Join(err, os.WriteFile(n.Config.KeyFile, []byte("{{ key }}"), 0o600)))
+	for _, typo := range [][2]string{{"node: n1", "node: m1"}, {"listen: 192", "listen: 193"}, {"data_dir:", "data_dri:"}, {"services:", "services: ["}, {"listen:", "wieght: 2\nlisten:"}} {
+		mustDo(t, os.WriteFile(n.ConfigFile(), []byte(strings.Replace(string(good), typo[0], typo[1], 1)), 0o600))
+		restart()
+		statusSays(t, n, "[config_invalid]", "[key_file_stale]", n.ConfigFile())
+		servedSoon(t, l, load.HTTP, webPort)
+	}
+	statusSays(t, n, n.ConfigFile()+":2")
+	if r, err := n.Run("agent", "--config", n.ConfigFile()); r.Code != 2 {
+		t.Errorf("without the flag: %+v, %v", r, err)
+	}
+}
+
+func TestRecoverDropsAService(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+	n := l.Nodes[0]
+	command(t, n, "service", "add", "192.168.56.30", "80", "--name", "odd", "check=none", "--yes")
+	if plan := command(t, n, "service", "set", "odd", "check=tcp://127.0.0.1:80", "fallback_check=tcp://127.0.0.1:1", "--dry-run"); !strings.Contains(plan, "the fallback check fails on n1") {
+		t.Errorf("the trial leaves a key out:\n%s", plan)
+	}
+	mustDo(t, n.Kill())
+	if text := refusedCommand(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "od"); !strings.Contains(text, "odd 192.168.56.30") {
+		t.Errorf("a wrong name:\n%s", text)
+	}
+	command(t, n, "recover", "--config", n.ConfigFile(), "--yes", "--drop-service", "odd")
+	mustDo(t, n.Start())
+	if statusSays(t, n, "healthy"); len(ask(t, n).Services) != 1 {
+		t.Error("the service is still there")
+	}
+}
+
+func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
+	t.Parallel()
+	usual, err := binary()
+	mustDo(t, err)
+	bin, trigger := usual+"-panics", usual+"-panics.now" // the nodes have a /run of their own, which hides t.TempDir
+	t.Cleanup(func() { _, _ = os.Remove(bin), os.Remove(trigger) })
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", bin, "-ldflags=-X earshot/internal/supervisor.panicFile="+trigger, "earshot/cmd/earshot").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	site := newDuelSite(t, duel.Options{Nodes: 3, Bin: bin})
+	logsIfFailed(t, site)
+	for _, n := range site.Nodes {
+		config := n.Path("etc/earshot/earshot.yaml")
+		text, err := os.ReadFile(config)
+		mustDo(t, errors.Join(err, os.WriteFile(config, append(text, "hooks: {on_reload: /bin/true}\n"...), 0o644)))
+		command(t, n, "reload")
+	}
+	before := map[*lab.Node]string{}
+	r, err := site.Suffer(t.Context(), duel.Custom("panics", func() error {
+		for _, n := range site.Nodes {
+			before[n] = n.Log()
+		}
+		for _, part := range [][]string{{"hook", "reload"}, {"trial", "service", "set", "service", "drain=1m", "--yes"}, {"network check", "check"}} {
+			mustDo(t, os.WriteFile(trigger, []byte(part[0]), 0o644))
+			for _, n := range site.Nodes {
+				if _, err := n.Command(part[1:]...); err == nil && part[0] == "trial" {
+					t.Error("a change is made although its trial has crashed")
+				}
+				statusSays(t, n, "[part_crashed]", part[0])
+			}
+		}
+		mustDo(t, os.WriteFile(trigger, nil, 0o644))
+		for _, n := range site.Nodes {
+			for _, part := range []string{`"health check"`, `"segment test"`, `"handshake watch"`, `"frame reader"`, `"kernel watch"`, `"conflict watch"`, "successor", "events"} {
+				lab.Eventually(t, formLimit, "a stack trace of "+part, func() error {
+					if !strings.Contains(n.Log(), "part="+part) {
+						return errors.New("the log has none")
+					}
+					return nil
+				})
+			}
+		}
+		return os.Remove(trigger)
+	}))
+	mustDo(t, err)
+	unharmed(t, r)
+	for _, n := range site.Nodes {
+		log := strings.TrimPrefix(n.Log(), before[n])
+		if t.Logf("%s: %d parts crashed, %d leases lost", n.Name, strings.Count(log, "has crashed, and starts again"), strings.Count(log, lease.LogLost)); strings.Contains(log, "msg=ready") {
+			t.Errorf("the agent of %s has ended", n.Name)
+		}
+	}
+	mustDo(t, os.WriteFile(trigger, []byte(supervisor.CommandTrial), 0o644))
+	if _, err := site.Nodes[0].Command("move", "service", "0", "n2"); err == nil || !strings.Contains(err.Error(), "internal error") {
+		t.Errorf("a command that panics is not refused: %v", err)
+	}
+}
+

@@ -1,0 +1,49 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestAPartStartsAgainAfterAPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		Start(slog.New(slog.NewTextHandler(&log, nil)))
+		defer Start(nil)
+		began, runs := time.Now(), []context.Context{}
+		err := Keep(t.Context(), "watcher", func(ctx context.Context) error {
+			if runs = append(runs, ctx); len(runs) < 4 {
+				panic("a bug")
+			}
+			if runs[0].Err() == nil {
+				t.Error("the goroutines of the first run go on")
+			}
+			return io.EOF
+		})
+		if !errors.Is(err, io.EOF) || time.Since(began) != 3*restartPause || !slices.Equal(Crashed(), []string{"watcher"}) {
+			t.Errorf("%v after %v, crashed: %v", err, time.Since(began), Crashed())
+		}
+		if strings.Count(log.String(), "a bug") != 1 || !strings.Contains(log.String(), "supervisor_test.go") {
+			t.Errorf("want one stack trace:\n%s", &log)
+		}
+		if time.Sleep(warnFor); len(Crashed()) > 0 {
+			t.Error("the warning stays")
+		}
+	})
+}
+
+func TestOutsideTheAgentAPanicIsNotHidden(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("no panic")
+		}
+	}()
+	_ = Do("check", func() { panic("a bug") })
+}
