@@ -47,6 +47,11 @@ func TestTheLastTwoOfThreeNodesFailOverS23(t *testing.T) {
 	runDuels(t, noneFailed, []duelCase{{"3 nodes", duel.Options{Nodes: 3}, nil, ofEither(duel.OneOutOneDies())}})
 }
 
+// The node's own connections cannot go on meanwhile, but they outlast it.
+func TestAFirewallThatDropsAllBreaksNoConnectionS21(t *testing.T) {
+	runDuels(t, noneBroken, []duelCase{{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(duel.DropInput(10 * time.Second))}})
+}
+
 // statusSays waits until a node's status has all these texts, however its lines are wrapped.
 func statusSays(t *testing.T, n *lab.Node, texts ...string) {
 	t.Helper()
@@ -61,10 +66,10 @@ func statusSays(t *testing.T, n *lab.Node, texts ...string) {
 	})
 }
 
-// servedSoon waits until a round of clients is served, and returns how long that took.
-func servedSoon(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) time.Duration {
+// servedSoon waits until a round of clients is served.
+func servedSoon(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) {
 	t.Helper()
-	return lab.Eventually(t, formLimit, "all clients are served", func() error {
+	lab.Eventually(t, formLimit, "all clients are served", func() error {
 		plan := oneRequestEach(l, proto, port)
 		plan.Timeout = time.Second / 2
 		records, err := generate(t, l, plan).Wait()
@@ -128,7 +133,7 @@ func TestOneOfTwoNodesDropsAllInputS21(t *testing.T) {
 			if err != nil || r.Code != 0 {
 				t.Fatal(err, r.Stderr)
 			}
-			t.Log("served after", servedSoon(t, l, c.proto, c.port))
+			servedSoon(t, l, c.proto, c.port)
 		})
 	}
 }
@@ -210,6 +215,9 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", bin, "-ldflags=-X earshot/internal/supervisor.panicFile="+trigger, "earshot/cmd/earshot").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	crash := func(part string) {
+		mustDo(t, os.WriteFile(trigger+".new", []byte(part), 0o644), os.Rename(trigger+".new", trigger))
+	}
 	site := newDuelSite(t, duel.Options{Nodes: 3, Bin: bin})
 	logsIfFailed(t, site)
 	for _, n := range site.Nodes {
@@ -224,15 +232,15 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 			before[n] = n.Log()
 		}
 		for _, part := range [][]string{{"hook", "reload"}, {"trial", "service", "set", "service", "drain=1m", "--yes"}, {"network check", "check"}} {
-			mustDo(t, os.WriteFile(trigger, []byte(part[0]), 0o644))
+			crash(part[0])
 			for _, n := range site.Nodes {
-				if _, err := n.Command(part[1:]...); err == nil && part[0] == "trial" {
+				if r, _ := n.Type(part[1:]...); r.Code == 0 && part[0] == "trial" {
 					t.Error("a change is made although its trial has crashed")
 				}
 				statusSays(t, n, "[part_crashed]", part[0])
 			}
 		}
-		mustDo(t, os.WriteFile(trigger, nil, 0o644))
+		crash("")
 		for _, n := range site.Nodes {
 			for _, part := range []string{`"health check"`, `"segment test"`, `"handshake watch"`, `"frame reader"`, `"kernel watch"`, `"conflict watch"`, "successor", "events"} {
 				lab.Eventually(t, formLimit, "a stack trace of "+part, func() error {
@@ -253,7 +261,7 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 			t.Errorf("the agent of %s has ended", n.Name)
 		}
 	}
-	mustDo(t, os.WriteFile(trigger, []byte(supervisor.CommandTrial), 0o644))
+	crash(supervisor.CommandTrial)
 	if _, err := site.Nodes[0].Command("move", "service", "0", "n2"); err == nil || !strings.Contains(err.Error(), "internal error") {
 		t.Errorf("a command that panics is not refused: %v", err)
 	}

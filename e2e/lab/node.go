@@ -215,11 +215,21 @@ func (n *Node) Stop() error {
 // that.
 func (n *Node) ShutDown() error {
 	const stopping = "#!/bin/sh\ntest \"$*\" = is-system-running && echo stopping\nexit 1\n"
-	bin := n.Path("bin")
-	if err := errors.Join(os.MkdirAll(bin, 0o755), os.WriteFile(filepath.Join(bin, "systemctl"), []byte(stopping), 0o755)); err != nil {
+	if !n.Running() {
+		return nil
+	}
+	root, err := os.OpenRoot(fmt.Sprintf("/proc/%d/root", n.agent.Pid())) // the node may have a /run of its own
+	if err != nil {
 		return err
 	}
-	return errors.Join(n.Stop(), os.RemoveAll(bin))
+	defer root.Close()
+	bin := "." + n.Path("bin")
+	if err := errors.Join(root.MkdirAll(bin, 0o755), root.WriteFile(filepath.Join(bin, "systemctl"), []byte(stopping), 0o755)); err != nil {
+		return err
+	}
+	err = n.Stop()
+	_ = root.RemoveAll(bin) // that view may have ended with the agent
+	return errors.Join(err, os.RemoveAll(n.Path("bin")))
 }
 
 // Kill ends the agent by SIGKILL.
