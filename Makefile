@@ -76,7 +76,7 @@ E2E_PARALLEL ?= $(if $(filter 1 2,$(shell nproc)),3,4)
 UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
              grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/release)[ /]' | cut -d' ' -f1)
 # These start no goroutine, and their long computations are ten times slower under the race detector.
-PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/cmd/earshot/importer
+PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/coordinator/internal/promise earshot/cmd/earshot/importer
 NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
 # These have tests in bubbles, which SEED decides. The program's own package is left out: its tests run it.
 BUBBLES  = $(shell $(GO) list -f '{{.ImportPath}} {{.Name}} {{.TestImports}} {{.XTestImports}}' ./... | \

@@ -54,6 +54,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	c := &Coordinator{node: node}
 	c.events.Record(node.history)
 	c.hooks = hook.New(cfg.Node, cfg.Socket, cfg.Children, log)
+	c.hooks.Patient = node.hasRoleBy
 	c.hooks.Set(cfg.Hooks)
 	node.hooks = c.hooks
 	node.handoff.OnRole(cmp.Or[handoff.RoleHook](cfg.RoleHook, c.hooks), store.Newest)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
 	"earshot/coordinator/survivor"
 	"earshot/internal/cause"
 	"earshot/nft/spec"
@@ -36,10 +38,20 @@ type servedStore struct {
 func (s servedStore) State() *cluster.State {
 	if s.node.survivor != nil {
 		if st, _ := s.node.survivor.Serves(); st != nil {
-			return s.withOwnReadiness(st)
+			return s.withOwnReadiness(s.withOwnRoles(st))
 		}
 	}
 	return s.Store.State()
+}
+
+// withOwnRoles enters those that the claim has taken since it began.
+func (s servedStore) withOwnRoles(st *cluster.State) *cluster.State {
+	for _, service := range protocol.Claimed(s.node.handoff.Roles()) {
+		if c, needed := plan.EnterRoles(st, s.node.cfg.Node, []string{service}); needed {
+			st, _ = st.Apply(st.Index, 0, c) // a refused one changes nothing
+		}
+	}
+	return st
 }
 
 // withOwnReadiness enters what this node can serve now. No leader does that while it answers for all.

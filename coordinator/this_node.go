@@ -184,6 +184,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
 		Claims:   claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.disk.SlowWrite(), MACs: n.handoff.NewMACs(), Knows: knows,
+		Roles: n.ready.WithDatabases(n.handoff.Roles()),
 	}
 }
 
@@ -280,7 +281,7 @@ func (n *thisNode) Report() leader.NodeReport {
 	warnings := n.warnings()
 	return leader.NodeReport{
 		LeaseLeft: n.holder.Left(time.Now()), Version: n.cfg.Version, Foreign: n.foreign.Report(),
-		Warnings: warnings, Problems: warning.Texts(warnings),
+		Warnings: warnings, Problems: warning.Texts(warnings), Roles: n.handoff.Roles(),
 	}
 }
 
@@ -304,4 +305,14 @@ func (n *thisNode) listen() string {
 		return ""
 	}
 	return n.store.State().Nodes[n.cfg.Node].Listen
+}
+
+// hasRoleBy is hook.Hooks.Patient.
+func (n *thisNode) hasRoleBy(service string) bool {
+	for name, v := range (knownStore{n.store, n}).State().Services {
+		if v.OneActive() && v.RoleBy != "" && (name == service || service == "") {
+			return true
+		}
+	}
+	return false
 }

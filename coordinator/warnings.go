@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/active"
 	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/services"
 	"earshot/internal/cause"
@@ -27,7 +26,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all := n.handoff.Warnings()
 	notReady, byCheck := n.ready.NotReady()
 	for _, service := range slices.Sorted(maps.Keys(notReady)) {
-		if why := notReady[service]; cause.Of(why, false).Row().Fault && !active.IsReplica(st, service, byCheck) {
+		if why := notReady[service]; cause.Of(why, false).Row().Fault && !n.ready.Excused(st, service, byCheck) {
 			all = append(all, warning.Unfit(service, why))
 		}
 	}

@@ -207,7 +207,7 @@ func TestRecoverDropsAService(t *testing.T) {
 }
 
 func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
-	t.Parallel()
+	longTest(t)
 	usual, err := binary()
 	mustDo(t, err)
 	bin, trigger := usual+"-panics", usual+"-panics.now" // the nodes have a /run of their own, which hides t.TempDir
@@ -234,7 +234,7 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 		for _, part := range [][]string{{"hook", "reload"}, {"trial", "service", "set", "service", "drain=1m", "--yes"}, {"network check", "check"}} {
 			crash(part[0])
 			for _, n := range site.Nodes {
-				if r, _ := n.Type(part[1:]...); r.Code == 0 && part[0] == "trial" {
+				if r, _ := n.Namespace.Run(t.Context(), lab.Command{Path: usual, Args: part[1:]}); r.Code == 0 && part[0] == "trial" {
 					t.Error("a change is made although its trial has crashed")
 				}
 				statusSays(t, n, "[part_crashed]", part[0])
@@ -266,4 +266,3 @@ func TestAPanicInEachSidePartCostsNoClient(t *testing.T) {
 		t.Errorf("a command that panics is not refused: %v", err)
 	}
 }
-

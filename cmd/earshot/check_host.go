@@ -10,6 +10,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
@@ -80,7 +81,11 @@ func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Confi
 func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
 	var findings []spec.Finding
 	for _, s := range cfg.Services {
-		if cfg.Witness || s.Checked() {
+		if f, due := undecidedRole(cfg, s, stored[s.Name]); due {
+			findings = append(findings, f)
+			continue // a check could keep the hook from ever starting the server
+		}
+		if cfg.Witness || s.Checked() || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
 			continue
 		}
 		check := "tcp://127.0.0.1:80"
@@ -104,6 +109,19 @@ func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
 		})
 	}
 	return findings
+}
+
+// undecidedRole finds a service with one active node that does not say who decides that, or does not know of its hook.
+func undecidedRole(cfg config.Config, s cluster.Definition, stored bool) (_ spec.Finding, due bool) {
+	by := stateful.RoleBy(s, cfg.Checks[s.Name], cfg.StartedByRole(s) && !s.Checked())
+	f := spec.Finding{
+		Service: s.Name, What: "role_by is not " + by + ": a dead server or a second primary may go unnoticed", Severity: spec.Warn,
+		Fix: "add `role_by: " + by + "` to the service, and run `earshot apply`",
+	}
+	if stored {
+		f.Fix = fmt.Sprintf("earshot service set %s role_by=%s", s.Name, by)
+	}
+	return f, !cfg.Witness && s.OneActive() && s.Follows == "" && (s.RoleBy == "" || s.RoleBy == cluster.RoleByEarshot && by == cluster.RoleByHook)
 }
 
 // withoutGrace finds the cluster's services whose connections a hiccup would break. A file that says 0s means it.

@@ -86,9 +86,15 @@ func apartFindings(s api.Status) (all []netcheck.Finding) {
 // trapFindings are warnings of the status that no test of the network or of this machine finds.
 func trapFindings(s api.Status) (all []netcheck.Finding) {
 	for _, w := range s.Details {
-		if w.Is(warning.KeyFileStale) || w.Is(warning.UnknownNodes) || w.Is(warning.OutsideNodes) {
+		if w.Is(warning.KeyFileStale) || w.Is(warning.UnknownNodes) || w.Is(warning.OutsideNodes) || endangersRole(s, w) {
 			all = append(all, netcheck.Finding{Severity: spec.Warn, What: w.Text, Mend: w.Remedy})
 		}
 	}
 	return all
+}
+
+// endangersRole reports whether a warning says that the failover of one active node may not work.
+func endangersRole(s api.Status, w api.Warning) bool {
+	v, _ := serviceIn(s, w.Service())
+	return w.Is(warning.FailoverAtRisk) || w.Is(warning.SecondPrimary) || w.Is(warning.CannotServe) && v.RoleBy != ""
 }

@@ -34,7 +34,7 @@ With active=one, one node serves at a time and the others stand by, as a databas
 		Args: cobra.ArbitraryArgs,
 	}
 	a.machineFlags(cmd, &m)
-	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail or service")
+	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail, db or service")
 	cmd.Flags().StringVar(&first.Interface, "interface", "", "the interface towards the clients; by default the one whose network has ADDRESS")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) moveCommand() *cobra.Command {
-	var unpin bool
+	var unpin, force bool
 	cmd := &cobra.Command{
 		Use:   "move SERVICE [BUCKETS] NODE",
 		Short: "Move buckets or the active role to a node, and pin them there",
@@ -42,12 +42,13 @@ node. After an outage, NODE takes the role back until you unpin the service.`,
 		ValidArgsFunction: a.completeMove,
 	}
 	cmd.Flags().BoolVar(&unpin, "unpin", false, "let the cluster move the buckets again (without NODE)")
+	cmd.Flags().BoolVar(&force, "force", false, "with one active node: do not wait for the old server to stop, and accept a second primary")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		if len(args) == 1 {
-			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), "")
+			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), "", false)
 		}
 		if len(args) == 2 && !unpin {
-			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), typed.Word(args[1]))
+			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), typed.Word(args[1]), force)
 		}
 		// Only the agent knows how many buckets the service has.
 		buckets, err := typed.Buckets(args[1], hashmode.MaxBuckets)
@@ -57,7 +58,7 @@ node. After an outage, NODE takes the role back until you unpin the service.`,
 		if buckets.Empty() {
 			return hint.Misusef("no buckets are named (write them as in 7 or 0-63,100)")
 		}
-		request := api.MoveRequest{Service: typed.Word(args[0]), Buckets: buckets.String()}
+		request := api.MoveRequest{Service: typed.Word(args[0]), Buckets: buckets.String(), Force: force}
 		if !unpin {
 			request.Node = typed.Word(args[2])
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,11 +14,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// rolePatience is how long a node may take to become active, while it does not wait for the former one's hook.
+// rolePatience is how long a node may take to become active, while it waits for no hook.
 const rolePatience = 10 * time.Second
 
 // moveRole makes a node the active one of a service. Without a node it takes the pin away.
-func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string) error {
+func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string, force bool) error {
 	s, err := c.StatusWithoutFlows(ctx)
 	if err != nil {
 		return err
@@ -31,39 +32,68 @@ func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string)
 	} else if !known && !s.Cluster.Quorum { // the service may be of either kind
 		return hint.Add(fmt.Errorf("this node has no quorum, and knows no service %s", service), "see `earshot status`")
 	}
-	if err := c.Move(ctx, api.MoveRequest{Service: service, Buckets: "0", Node: node}); err != nil {
+	request := api.MoveRequest{Service: service, Buckets: "0", Node: node, Force: force}
+	if v, _ := serviceIn(s, service); v.Follows != "" {
+		request.Service = v.Follows
+	}
+	if err := c.Move(ctx, request); err != nil {
 		return err
 	}
 	if node == "" {
 		fmt.Fprintf(a.stdout, "%s: unpinned\n", service)
 		return nil
 	}
-	if err := a.awaitRole(ctx, c, service, node); err != nil {
-		return hint.Add(err, "see `earshot status`; `earshot move --unpin "+service+"` takes the pin away")
+	if err := a.awaitRole(ctx, c, request); err != nil {
+		return hint.Add(err, cmp.Or(hint.Of(err), "see `earshot status`; `earshot move --unpin "+service+"` takes the pin away"))
 	}
 	fmt.Fprintf(a.stdout, "%s: %s is active, and pinned\n", service, node)
 	return nil
 }
 
-func (a *app) awaitRole(ctx context.Context, c *api.Client, service, node string) error {
-	began, told := time.Now(), false
+func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest) error {
+	began, said := time.Now(), ""
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
 		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
-		v, _ := serviceIn(s, service)
-		if v.ActiveNode == node {
+		v, _ := serviceIn(s, r.Service)
+		if v.ActiveNode == r.Node {
 			return nil
 		}
-		i := slices.IndexFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping })
-		if i < 0 || !s.Cluster.Quorum {
+		waits, err := roleProgress(v, r)
+		if err != nil {
+			return err
+		}
+		if waits == "" || !s.Cluster.Quorum {
 			continue
 		}
 		deadline = time.Now().Add(rolePatience) // hook_timeout limits this wait
-		if !told && time.Since(began) > time.Second {
-			told = true
-			fmt.Fprintf(a.stdout, "%s: waiting until %s has stopped\n", service, v.Nodes[i].Name)
+		if r.Force && slices.ContainsFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping }) {
+			_ = c.Move(ctx, r) // only a node that has begun to stop can be told
+			protocol.Pause(ctx, time.Second/4)
+		}
+		if waits != said && time.Since(began) > time.Second {
+			said = waits
+			fmt.Fprintf(a.stdout, "%s: waiting until %s\n", r.Service, waits)
 		}
 	}
-	return fmt.Errorf("%s is pinned to %s, which has not become active", service, node)
+	return fmt.Errorf("%s is pinned to %s, which has not become active", r.Service, r.Node)
+}
+
+// roleProgress says what a move waits for, or why it has failed.
+func roleProgress(v api.ServiceStatus, r api.MoveRequest) (waits string, _ error) {
+	for _, n := range v.Nodes {
+		switch {
+		case n.StopFails && !r.Force:
+			return "", hint.Add(fmt.Errorf("on_role has failed to stop %s on %s, so no node is active. It is tried again, and %s starts when it succeeds", v.Name, n.Name, r.Node),
+				fmt.Sprintf("`earshot move %s %s` goes back; with --force, %s starts beside that server", v.Name, n.Name, r.Node))
+		case n.Name == r.Node && n.Unfit != "" && v.RoleBy != "":
+			return "", fmt.Errorf("%s is pinned to %s, which cannot serve: %s", v.Name, n.Name, n.Unfit)
+		case n.Role == api.RoleStopping:
+			waits = n.Name + " has stopped"
+		case n.Role == api.RoleStarting && n.Name == r.Node:
+			waits = cmp.Or(waits, n.Name+" has started")
+		}
+	}
+	return waits, nil
 }
 
 func serviceIn(s api.Status, name string) (_ api.ServiceStatus, known bool) {

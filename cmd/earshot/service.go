@@ -86,7 +86,7 @@ a program, look at a file or a process, or have a password belong in each node's
 		Args: needs("ADDRESS"),
 	}
 	flags.addTo(cmd)
-	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail or service")
+	cmd.Flags().StringVar(&first.Name, "name", "", "the name of the service; by default web, dns, mail, db or service")
 	cmd.Flags().StringVar(&first.Interface, "interface", "", "the interface towards the clients; by default the one whose network has ADDRESS")
 	cmd.Flags().StringArrayVar(&checks, "check", nil, "a health `check` as in the config file, or none; can be repeated")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {

@@ -97,6 +97,8 @@ type MoveRequest struct {
 	Service string `json:"service"`
 	Buckets string `json:"buckets"`
 	Node    string `json:"node"`
+	// Force waits for no server to stop, and accepts a second primary.
+	Force bool `json:"force,omitempty"`
 }
 
 // Move pins buckets to a node, or unpins them.

@@ -32,6 +32,10 @@ func HintFor(err error) string {
 		return "bring another node in first, or stop the agent: systemctl stop earshot"
 	case errors.Is(err, plan.ErrOnlyNode):
 		return "bring another of its nodes in first, or give it more: earshot service set SERVICE nodes=..."
+	case errors.Is(err, plan.ErrOnlyServer):
+		return "switch the database over first, or repair a standby; to end the service, stop the agent: systemctl stop earshot"
+	case errors.Is(err, cluster.ErrSecondPrimary):
+		return "make it a replica; if its data is the right one, add --force"
 	case errors.Is(err, plan.ErrNodeAddress):
 		return "choose an address that no machine has: all nodes share it"
 	case errors.Is(err, cluster.ErrUnknownNode), errors.Is(err, cluster.ErrUnknownService):

@@ -168,6 +168,9 @@ type ServiceStatus struct {
 	// Active is "one" if one node at a time serves, and ActiveNode is that node. There is none during a move.
 	Active     string `json:"active,omitempty"`
 	ActiveNode string `json:"active_node,omitempty"`
+	// RoleBy and Follows are the keys of such a service.
+	RoleBy  string `json:"role_by,omitempty"`
+	Follows string `json:"follows,omitempty"`
 	// Verdict says whether its clients are served.
 	Verdict Verdict `json:"verdict,omitzero"`
 }
@@ -210,6 +213,8 @@ type ShareStatus struct {
 	Why string `json:"why,omitempty"`
 	// Role is one of the words below, in a service with one active node. A node that cannot take part has none.
 	Role string `json:"role,omitempty"`
+	// StopFails: it is stopping, and its hook has failed to stop the server.
+	StopFails bool `json:"stop_fails,omitempty"`
 }
 
 // The roles in a service with one active node.
@@ -217,7 +222,7 @@ const (
 	RoleActive   = "active"
 	RoleStandby  = "standby"
 	RoleStopping = "stopping" // it was active, and the next one waits for it
-	RoleStarting = "starting" // it is the next one
+	RoleStarting = "starting" // it is the next one, or its server starts
 )
 
 // Which says which node answers a client.

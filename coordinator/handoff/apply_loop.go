@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
+
+	"earshot/nft/spec"
 )
 
 const (
@@ -108,6 +111,9 @@ func (a *applier) untilNext(err error) time.Duration {
 	var wait time.Duration
 	if next := a.newBuckets.next(); !next.IsZero() {
 		wait = max(time.Until(next), time.Nanosecond)
+	}
+	if a.claimed != nil && slices.ContainsFunc(a.last.Services, func(s spec.Service) bool { return s.Single }) {
+		wait = serverPoll // no entry of the log tells of a promotion
 	}
 	if a.departing.waits {
 		wait = departingLook

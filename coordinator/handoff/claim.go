@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"reflect"
+	"slices"
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -47,7 +48,7 @@ func (a *applier) answerAll() error {
 			s.Spared = s.Own
 		}
 		if s.Single {
-			if notReady, _ := a.Readiness.NotReady(); notReady[s.Name] != "" { // no leader enters that (rule O4)
+			if !a.claimsRole(s.Name) {
 				s.Own = hashmode.Set{}
 			}
 		} else if s.Relay.Unicast { // rule U8
@@ -75,6 +76,24 @@ func (a *applier) answerAll() error {
 	a.announcer.note(a.claimed, want)
 	a.last, a.told = want, true
 	return nil
+}
+
+// claimsRole reports whether a claim makes this node the active one. No leader applies rules O4 and O7 to O9 meanwhile.
+func (a *applier) claimsRole(service string) bool {
+	lead := a.claimed.Lead(service)
+	notReady, _ := a.Readiness.NotReady()
+	ready := notReady[lead.Name] == "" && (notReady[service] == "" || lead.EarshotDecides())
+	a.posts.mu.Lock()
+	p := a.posts.all[lead.Name]
+	has := lead.Map.At(0).Owner == a.Node || p != nil && p.taken
+	a.posts.mu.Unlock()
+	switch st := a.Store.State(); {
+	case lead.RoleBy == "", has:
+		return ready || lead.EarshotDecides()
+	case st.Index > a.claimed.Index && st.ClaimEntered(a.Node): // the leader is back, and decides
+		return false
+	}
+	return ready && !slices.Contains(lead.Barred, a.Node) && (lead.Grace <= 0 || !a.graces.spares(lead.Name))
 }
 
 // Addresses are the shared addresses of a state, also those that only other nodes have.

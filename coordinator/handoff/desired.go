@@ -114,7 +114,7 @@ func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 		Name: d.Name, Address: d.Address.Addr(), Interface: d.Interface, MAC: d.HardwareAddr(), Hash: hash,
 		MayRefuse: d.Fallback == cluster.FallbackRefuse && !d.OneActive(), CountNew: d.Balance == cluster.BalanceLoad,
 		Relay:  spec.Relay{Unicast: d.MACMode == cluster.MACModeUnicast},
-		Single: d.OneActive(), RepeatUDP: d.UDPRepeat, UDPTimeout: d.UDPTimeout, Grace: d.Grace > 0,
+		Single: d.OneActive(), RepeatUDP: d.UDPRepeat, UDPTimeout: d.UDPTimeout, Grace: d.FlowGrace() > 0,
 		MayRedirect: d.LocalClients == cluster.LocalClientsRedirect, ClosesOthers: d.OtherPorts == cluster.OtherPortsClosed,
 	}
 	for _, text := range d.Ports {

@@ -31,7 +31,7 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 			// can go on when the link is back.
 			if st := d.Store.State(); !d.Readiness.Unreachable(service) {
 				d.resetIn(d.byMap(st).Services, service, buckets)
-			} else if st.Services[service].Grace > 0 {
+			} else if st.Services[service].FlowGrace() > 0 {
 				d.lost(service)
 			}
 		}

@@ -242,7 +242,7 @@ func (n *Node) Problems() []string { return warning.Texts(n.Warnings()) }
 
 // Warnings are the same with their codes.
 func (n *Node) Warnings() []warning.Warning {
-	var all []warning.Warning
+	all := n.serverWarnings()
 	if err := n.applier.trouble.Err(); err != nil {
 		all = append(all, warning.MapNotApplied.New("%v", err))
 	}

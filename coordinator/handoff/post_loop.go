@@ -7,7 +7,6 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
-	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -17,6 +16,8 @@ type RoleHook interface {
 	// Role returns when the program has ended, and says whether it has succeeded. Without a program it has.
 	Role(ctx context.Context, service string, active bool) (ok bool)
 	HasRole() bool
+	// Limit is how long a server may take to start.
+	Limit(service string) time.Duration
 }
 
 // postKeeper does for the posts what takes time.
@@ -43,7 +44,7 @@ func (k *postKeeper) run(ctx context.Context) error {
 		ps.mu.Lock()
 		for name, p := range ps.all {
 			if (left == 0 || k.fence.closes(k.Store.State().Services[name])) && p.role.active { // the applier may be stuck
-				p.set(false)
+				p.lapse()
 			}
 			if !started[p] {
 				started[p] = true
@@ -91,8 +92,8 @@ func (k *postKeeper) standByUnmapped() {
 	for name, v := range st.Services {
 		if v.OneActive() && v.Allows(k.Node) && ps.all[name] == nil {
 			p := ps.post(name)
-			p.allowed = true
-			p.set(false)
+			p.allowed, p.follows, p.patience = true, v.Follows != "", patienceFor(v, k.Timing.Lease)
+			p.lapse()
 		}
 	}
 }
@@ -151,67 +152,21 @@ func (k *postKeeper) resetAll(service string, at stage) bool {
 	return true
 }
 
-// tellRoles runs the hook until it has been told the present role (rule R1).
-func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
-	ps := &k.applier.posts
-	var unbar <-chan time.Time
-	for {
-		ps.mu.Lock()
-		now, due := p.role, p.role != p.told
-		concerned := p.allowed || p.role.active || p.told.active
-		ps.mu.Unlock()
-		if due {
-			ok := k.hook == nil || !concerned || k.hook.Role(ctx, service, now.active)
-			if ctx.Err() != nil {
-				return
-			}
-			if bar := k.noteRun(service, p, now, ok); bar > 0 {
-				unbar = time.After(bar)
-			}
-			continue
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.hook:
-		case <-unbar:
-			k.Readiness.EndHoldDown(service, cause.Role, false)
-			protocol.Signal(k.applier.moved)
-		}
-	}
-}
-
-// noteRun takes in the result of a run. It returns for how long the node is not ready because of it (rule R5).
-func (k *postKeeper) noteRun(service string, p *post, told role, ok bool) (bar time.Duration) {
-	ps := &k.applier.posts
-	ps.mu.Lock()
-	if p.told = told; p.role.turn == 0 { // the service has changed to active: all meanwhile
-		p.told = role{}
-	}
-	ps.mu.Unlock()
-	switch {
-	case told.active && ok:
-		k.Readiness.SetRoleFailed(service, false)
-	case told.active:
-		bar = k.Readiness.HoldDown(service, cause.Role, cause.RoleText, false)
-		protocol.Signal(k.applier.moved)
-	}
-	protocol.Signal(p.work)
-	return bar
-}
-
 // OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
 func (n *Node) OnRole(hook RoleHook, newest func() *cluster.State) {
 	n.posts.hook, n.posts.newest = hook, newest
+	n.shared.Readiness.SetHook(hook.HasRole())
 }
 
 // TellRoles has the hook run for each service again, because it is another program.
 func (n *Node) TellRoles() {
+	n.shared.Readiness.SetHook(n.posts.hook.HasRole())
 	ps := &n.applier.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.all {
 		if p.role.turn > 0 && !p.gone {
+			p.repeats = p.repeats || p.role.active && p.told == p.role
 			p.role.turn++
 			protocol.Signal(p.hook)
 		}
@@ -224,6 +179,11 @@ func (n *Node) Resign() {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.resigned = n.posts.hook != nil && n.posts.hook.HasRole()
+	for _, p := range ps.all {
+		if ps.resigned && !p.lapsed.IsZero() {
+			p.set(false)
+		}
+	}
 	protocol.Signal(n.applier.moved)
 }
 
@@ -233,7 +193,7 @@ func (n *Node) Resigned() bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.all {
-		if ps.resigned && (p.role.active || p.told != p.role) {
+		if ps.resigned && (p.role.active || p.told != p.role && !p.waived && (p.former > 0 || !p.stopFails)) {
 			return false
 		}
 	}

@@ -3,6 +3,7 @@ package handoff
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/protocol"
@@ -31,6 +32,7 @@ type post struct {
 	place
 	role role
 	told role // what the last run of the hook that has ended was told
+	server
 }
 
 // place is what the applier knows of a post.
@@ -41,6 +43,10 @@ type place struct {
 	former  uint64 // the index of a state in which the node is a former owner; 0 if it is none
 	allowed bool   // by the service's nodes
 	gone    bool   // the last ruleset lacks the service
+	watched bool   // it has role_by: hook
+	follows bool   // another service has the role
+	// patience is how long the server runs on without a lease; 0 for a service without role_by (rule R6).
+	patience time.Duration
 }
 
 // role is active or standby. turn counts its changes, and is 0 while it is not known. So the hook runs again if
@@ -67,6 +73,7 @@ type turn struct {
 	opened openBuckets
 	before spec.Ruleset // the last one
 	leased bool
+	lease  time.Duration
 	fenced func(cluster.Service) bool
 }
 
@@ -91,10 +98,10 @@ func (ps *posts) over(rs spec.Ruleset, t turn) (_ spec.Ruleset, done func()) {
 		}
 		was, wanted := t.firstPlace(s.Name), !s.Own.Empty() && !ps.resigned
 		if p := ps.all[s.Name]; p != nil && !p.gone {
-			was, wanted = p.place, wanted && !t.ready.Has(s.Name, cause.Role)
+			was, wanted = p.place, wanted && !t.ready.Has(t.state.Lead(s.Name).Name, cause.Role)
 		}
 		now := t.next(was, s.Name, wanted, rs.Claim)
-		if now.stage != serving {
+		if now.stage != serving || !wanted {
 			s.Own = hashmode.Set{}
 		}
 		s.Absent, s.Relay.Entry = !now.holds, now.stage == serving && now.holds
@@ -122,15 +129,20 @@ func (t turn) next(p place, service string, wanted, claim bool) place {
 	// After a death, or if the kernel has missed two moves, another node may have served in between.
 	unbroken := claim || p.claimed ||
 		t.opened.numbersHold(v) && t.opened.index >= t.state.Nodes[t.node].Changed
+	// With role_by, a node that is silent keeps all until another one has the role (rule R6).
+	keeps := v.RoleBy != "" && v.Map.At(0).Owner == t.node && v.Map.At(0).MovedAt <= t.opened.index && t.opened.numbersHold(v)
+	rests := keeps && t.state.Nodes[t.node].Failed && !claim
 	switch {
-	case p.stage == serving && !(wanted && unbroken):
+	case p.stage == serving && !rests && !(wanted && (unbroken || keeps)):
 		p.stage = closed
 	case p.stage == reset:
 		p.stage = released
-	case p.stage == idle && wanted:
+	case p.stage == idle && wanted && (claim || !active.Waits(t.state, service)):
 		p.stage = serving
 	}
-	p.holds = t.leased && (t.fenced == nil || !t.fenced(v)) && (p.stage == serving || p.stage == closed && p.holds) // rule O1
+	leased := t.leased && !rests && (t.fenced == nil || !t.fenced(v))
+	p.holds = leased && (p.stage == serving || p.stage == closed && p.holds) // rule O1
+	p.watched, p.follows, p.patience = v.RoleBy == cluster.RoleByHook, v.Follows != "", patienceFor(v, t.lease)
 	p.claimed, p.allowed, p.gone, p.former = claim, v.Allows(t.node), false, 0
 	if !claim && active.Stops(v, t.node) {
 		p.former = t.state.Index
@@ -145,7 +157,7 @@ func (ps *posts) enter(places map[string]place, t turn) {
 	for name, p := range ps.all {
 		if _, stays := places[name]; !stays {
 			v, defined := t.state.Services[name]
-			places[name] = place{stage: idle, gone: true, allowed: p.allowed}
+			places[name] = place{stage: idle, gone: true, allowed: p.allowed, follows: p.follows}
 			if defined && !v.OneActive() { // all nodes serve from now on, so nothing is to be stopped
 				p.role, p.told = role{}, role{}
 			}
@@ -153,6 +165,9 @@ func (ps *posts) enter(places map[string]place, t turn) {
 	}
 	for name, now := range places {
 		p := ps.post(name)
+		if p.gone && now.stage == serving { // the process before has left it open
+			p.repeats = true
+		}
 		if p.stage > now.stage && now.stage != serving && !p.gone { // a step has ended meanwhile
 			now.stage = p.stage
 		}
@@ -161,9 +176,17 @@ func (ps *posts) enter(places map[string]place, t turn) {
 			protocol.Signal(p.work)
 			protocol.Signal(p.hook)
 		}
-		if !now.gone || p.role.turn > 0 {
-			p.set(now.stage == serving && now.holds) // rule R3
+		switch {
+		case now.gone && p.role.turn == 0:
+		case now.stage == serving && now.holds: // rule R3
+			p.set(true)
+			p.taken = now.claimed
+		case now.stage == serving, p.role.turn == 0 && !t.leased:
+			p.lapse()
+		default:
+			p.set(false)
 		}
+		p.taken = p.taken && now.claimed
 	}
 }
 
@@ -178,6 +201,7 @@ func (ps *posts) post(service string) *post {
 
 // set changes the role. The caller holds the lock.
 func (p *post) set(is bool) {
+	p.lapsed, p.repeats = time.Time{}, p.repeats && is
 	if p.role.turn == 0 || p.role.active != is {
 		p.role = role{is, p.role.turn + 1}
 		protocol.Signal(p.hook)
@@ -185,10 +209,12 @@ func (p *post) set(is bool) {
 }
 
 // stopped reports that nothing of the service is left on this node (rule R4). The caller holds the lock.
-func (p *post) stopped() bool { return p.stage == idle && !p.role.active && p.told == p.role }
+func (p *post) stopped() bool {
+	return p.stage == idle && !p.role.active && p.lapsed.IsZero() && (p.told == p.role || p.waived)
+}
 
 // overPosts is posts.over for the applier.
 func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
 	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
-	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased, fenced: a.fence.closes, ready: a.Readiness})
+	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased, lease: a.Timing.Lease, fenced: a.fence.closes, ready: a.Readiness})
 }

@@ -1,6 +1,9 @@
 package health
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Measured is what the checks of one service have found so far.
 type Measured struct {
@@ -8,16 +11,21 @@ type Measured struct {
 	Failures uint64        // attempts that failed
 	// Busy: the check would have failed lately, but the server was at work for its clients.
 	Busy bool
+	// Passes is how often each of the checks has passed, at least.
+	Passes uint64
 }
 
 // measure notes one attempt of a check.
-func (m *Monitor) measure(s *service, took time.Duration, failed bool) {
+func (m *Monitor) measure(s *service, i int, took time.Duration, failed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.measured.Took = took
 	if failed {
 		s.measured.Failures++
+		return
 	}
+	s.passes[i]++
+	s.measured.Passes = slices.Min(s.passes)
 }
 
 // noteBusy notes that a check would fail without its excuses. That lasts, so that a server at its limit is

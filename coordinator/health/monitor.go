@@ -21,6 +21,7 @@ type Monitor struct {
 
 	mu       sync.Mutex
 	services map[string]*service // those with checks
+	paused   map[string]bool
 	located  map[string]Service
 	// Nil unless Run runs.
 	start   func(*service)
@@ -35,6 +36,7 @@ type service struct {
 	stop     func()    // nil before the checks run
 	verdicts []Verdict // of each check
 	verdict  Verdict   // of all checks
+	passes   []uint64  // of each check
 	measured Measured
 	busyTill time.Time
 }
@@ -52,7 +54,7 @@ func (m *Monitor) Set(specs map[string][]Spec) error {
 		if len(list) == 0 {
 			continue
 		}
-		s := &service{name: name, specs: list, verdicts: make([]Verdict, len(list))}
+		s := &service{name: name, specs: list, verdicts: make([]Verdict, len(list)), passes: make([]uint64, len(list))}
 		for _, spec := range list {
 			check, faults := newCheck(spec, m.runner)
 			if len(faults) > 0 {
@@ -92,6 +94,21 @@ func (m *Monitor) replace(next map[string]*service) {
 	}
 }
 
+// Pause names the services whose servers are not meant to run. Their checks rest, and begin without a verdict after that.
+func (m *Monitor) Pause(services map[string]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.paused = services
+	for name, s := range m.services {
+		if services[name] && s.stop != nil {
+			s.stop()
+			m.services[name] = &service{name: name, specs: s.specs, checks: s.checks, verdicts: make([]Verdict, len(s.checks)), passes: s.passes, measured: s.measured}
+		} else if s.stop == nil && m.start != nil {
+			m.start(s)
+		}
+	}
+}
+
 // Verdicts returns what is known of each service with checks.
 func (m *Monitor) Verdicts() map[string]Verdict {
 	m.mu.Lock()
@@ -110,6 +127,9 @@ func (m *Monitor) Run(ctx context.Context, changed func()) error {
 	m.mu.Lock()
 	m.changed = changed
 	m.start = func(s *service) {
+		if m.paused[s.name] {
+			return
+		}
 		ctx, stop := context.WithCancel(ctx)
 		s.stop = stop
 		for i, check := range s.checks {
@@ -153,7 +173,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		if excuses++; !excused {
 			excuses = 0
 		}
-		m.measure(s, took, answer != nil)
+		m.measure(s, i, took, answer != nil)
 		if excuses >= check.rules.fall {
 			m.noteBusy(s, check)
 		}

@@ -37,10 +37,15 @@ type Config struct {
 	Commands map[event.Type][]string
 	// Timeout is how long one program may run.
 	Timeout time.Duration
+	// DefaultChosen: the config itself says DefaultTimeout.
+	DefaultChosen bool
 }
 
 // Hooks runs the programs.
 type Hooks struct {
+	// Patient reports whether a service has role_by, and for "" whether any has. It may be nil.
+	Patient func(service string) bool
+
 	node, socket string
 	runner       *subprocess.Runner
 	log          *slog.Logger
@@ -188,6 +193,9 @@ func (h *Hooks) runProgram(ctx context.Context, c Config, e event.Event) string 
 		words = append(words, "hint", hint)
 	}
 	h.log.Error("hook failed", words...)
+	if e.Type == role { // a reload would hide a server that still runs
+		hint = cmp.Or(hint, fmt.Sprintf("see `journalctl -u earshot`; hook_timeout gives it %v", c.Timeout))
+	}
 	return why + "; " + cmp.Or(hint, "see `journalctl -u earshot`, and clear this with `earshot reload`")
 }
 

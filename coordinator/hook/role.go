@@ -25,6 +25,7 @@ func (h *Hooks) Role(ctx context.Context, service string, active bool) bool {
 	if active {
 		e.Role = string(event.Active)
 	}
+	c.Timeout = h.Limit(service)
 	why := h.run(ctx, c, e)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -50,10 +51,21 @@ func (h *Hooks) RoleIs(other Config) bool {
 
 // RoleTime is how long it may take until on_role has been told a new role: the run before must end, too.
 func (h *Hooks) RoleTime() time.Duration {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.config.Commands[role]) == 0 {
+	if !h.HasRole() {
 		return 0
 	}
-	return 2 * h.config.Timeout
+	return 2 * h.Limit("")
+}
+
+// serverTimeout is what systemd gives a server by default.
+const serverTimeout = 90 * time.Second
+
+// Limit is how long a service's server may take to start or to stop.
+func (h *Hooks) Limit(service string) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.config.Timeout == DefaultTimeout && !h.config.DefaultChosen && h.Patient != nil && h.Patient(service) {
+		return serverTimeout
+	}
+	return h.config.Timeout
 }

@@ -21,10 +21,14 @@ var errClaimOver = errors.New("the claim has ended")
 func (l *Leader) enterClaim(ctx context.Context) bool {
 	claimant := l.claimant()
 	if l.leases.claimed.Store(claimant != ""); claimant == "" {
+		l.taken.Store(nil)
 		return false
 	}
 	for l.claimant() == claimant { // a write may outlast the claim
 		c, needed := plan.EnterClaim(l.store.State(), claimant, l.term)
+		if taken := l.taken.Load(); !needed && taken != nil {
+			c, needed = plan.EnterRoles(l.store.State(), claimant, *taken)
+		}
 		if !needed {
 			return true
 		}

@@ -114,9 +114,10 @@ type Leader struct {
 	// outvoted: this node's state is wrong. The next leader will see that, too.
 	outvoted   atomic.Bool
 	wake       chan struct{}
-	beats      chan struct{} // nodes have answered heartbeats
-	committing chan struct{} // the loop has begun to wait for a commit
-	doubted    atomic.Bool   // a command was not committed in time: see proveCommit
+	beats      chan struct{}            // nodes have answered heartbeats
+	committing chan struct{}            // the loop has begun to wait for a commit
+	doubted    atomic.Bool              // a command was not committed in time: see proveCommit
+	taken      atomic.Pointer[[]string] // the roles that a claimant has named last
 	// installing is the index of a full plan until all nodes have it; 0 for none.
 	installing atomic.Uint64
 
@@ -126,6 +127,7 @@ type Leader struct {
 	asking    sync.WaitGroup // askFormerVoters
 	disturbed time.Time      // the last election or death
 	formation formation
+	roles     roles
 	moves     moves
 }
 
@@ -224,6 +226,7 @@ func (l *Leader) step(ctx context.Context) error {
 			l.term = 0
 		}
 		l.leases.endBefore(lead.Term)
+		l.roles.noteDeaths(now, l.store.State())
 		return nil
 	}
 	if lead.Term != l.term {
@@ -251,6 +254,7 @@ func (l *Leader) step(ctx context.Context) error {
 	}
 	l.commitNews(ctx, now)
 	l.commitPair(ctx)
+	l.commitRoles(ctx, now)
 	l.commitSettings(ctx, now)
 	l.commitMACs(ctx, now)
 	l.endProbations(ctx, now)

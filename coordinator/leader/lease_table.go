@@ -73,6 +73,7 @@ type nodeLease struct {
 	notReady   map[string]string
 	fallback   map[string]bool
 	holdDowns  map[string]time.Duration
+	roles      map[string]protocol.Role
 	knows      uint64 // the index of the state that these two are about
 	settings   *protocol.NodeSettings
 	macs       map[string]string
@@ -125,7 +126,7 @@ type stateLog interface {
 // grant grants a lease for a request that came at the given time. A majority has confirmed this
 // leader for it.
 func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protocol.Grant, error) {
-	if r.Claims && !l.store.State().ClaimEntered(r.Node) {
+	if r.Claims && !l.claimEntered(r) {
 		return protocol.Grant{}, errClaims
 	}
 	if l.store.State().Pair.Excludes(r.Node) && (!l.node.Answers() || l.claimant() != "") {
@@ -256,7 +257,7 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 	e.lag.hear(now, r, newest, st)
 	if newest {
 		e.version, e.problems, e.tags, e.notReady, e.fallback = r.Version, r.Problems, r.Tags, r.NotReady, r.FallbackReady
-		e.holdDowns = r.HoldDowns
+		e.holdDowns, e.roles = r.HoldDowns, r.Roles
 		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
 		e.leaving, e.covered = r.Leaving, r.Covered
 		e.number, e.macs, e.knows = r.Number, r.MACs, r.Knows

@@ -48,7 +48,8 @@ func (p *probation) end(n cluster.Node, d plan.Damping) time.Time {
 
 // serviceEnd is when the node may serve a service again that it could not serve.
 func (p *probation) serviceEnd(st *cluster.State, n cluster.Node, service string, d plan.Damping) time.Time {
-	return p.reliableSince(service).Add(d.ServiceProbationAfter(n.Failures[service], !served(st, service)))
+	// A promotion is no recovery, and must not wait.
+	return p.reliableSince(service).Add(d.ServiceProbationAfter(n.Failures[service], !served(st, service) || st.Services[service].FollowsPrimary()))
 }
 
 // served reports whether any node can take buckets of the service.

@@ -24,6 +24,7 @@ type NodeReport struct {
 	Probation map[string]time.Time
 	// HeldDown has the services among these for which the node itself waits, with the time left.
 	HeldDown map[string]time.Duration
+	Roles    map[string]protocol.Role
 }
 
 func (r *NodeReport) warn(more ...warning.Warning) {
@@ -65,7 +66,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 	for n, e := range t.entries(st) {
 		r := NodeReport{
 			LeaseLeft: max(e.until.Add(-margin).Sub(now), 0), Version: e.version,
-			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{}, HeldDown: e.holdDowns,
+			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{}, HeldDown: e.holdDowns, Roles: e.roles,
 		}
 		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
 			r.warn(e.warnings()...)

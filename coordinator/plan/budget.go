@@ -20,6 +20,8 @@ type MoveBudget struct {
 	// byLoad has, by service, the buckets that moved lately because of the load. LoadMoves leaves
 	// them where they are.
 	byLoad map[string]hashmode.Set
+	// graceOver names the services that need not wait for their silent active node any longer.
+	graceOver []string
 	// Until is when the budget may grow; zero for never.
 	Until time.Time
 }

@@ -34,7 +34,7 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 func GiveBack(before, st *cluster.State, node string) (moves []cluster.Move) {
 	for _, name := range st.ServiceNames() {
 		was, is := before.Services[name], st.Services[name]
-		if !slices.Contains(takers(st, name), node) || was.Remapped != is.Remapped || was.Map.Len() != is.Map.Len() {
+		if is.Follows != "" || !slices.Contains(takers(st, name), node) || was.Remapped != is.Remapped || was.Map.Len() != is.Map.Len() {
 			continue
 		}
 		had := was.Map.Where(was.Map.Buckets(), func(slot cluster.Slot) bool { return slot.Owner == node })

@@ -33,7 +33,7 @@ func CheckOut(st *cluster.State, node string) error {
 	if len(needs) > 0 {
 		return fmt.Errorf("take out %s: service %s: %w", node, strings.Join(needs, ", "), ErrOnlyNode)
 	}
-	return nil
+	return checkRolesWithout(st, node)
 }
 
 // CheckAddresses refuses a new service at the address of a member. That node could not come back.

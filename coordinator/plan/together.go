@@ -29,6 +29,7 @@ func together(st *cluster.State) (groups [][]string) {
 		v := st.Services[name]
 		i, known := places[hash{v.Address.Addr(), v.Spec()}]
 		switch {
+		case v.Follows != "": // the state moves it with its lead
 		case !known:
 			places[hash{v.Address.Addr(), v.Spec()}], groups = len(groups), append(groups, []string{name})
 		case v.Main:
@@ -48,7 +49,7 @@ func planTogether(st *cluster.State, group []string, busy map[string]hashmode.Se
 	}
 	for _, name := range group {
 		nodes := takers(st, name)
-		if len(nodes) == 0 {
+		if len(nodes) == 0 || InGrace(st, st.Services[name]) && !slices.Contains(budget.graceOver, name) {
 			continue // the owners keep their buckets
 		}
 		budget, stay := budget, busy[name]

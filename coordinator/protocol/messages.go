@@ -2,6 +2,8 @@
 package protocol
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"earshot/hashmode"
@@ -101,6 +103,25 @@ type Renewal struct {
 	Disk time.Duration `json:"disk,omitempty"`
 	// MACs are those of the node that its state lacks, by relayed address.
 	MACs map[string]string `json:"macs,omitempty"`
+	// Roles has the services with one active node and role_by.
+	Roles map[string]Role `json:"roles,omitempty"`
+}
+
+// Role is a node's part in such a service.
+type Role struct {
+	// Pending: its server is not known to run yet, or any more. StopFails: the hook has failed to stop it.
+	Pending   bool `json:"pending,omitempty"`
+	StopFails bool `json:"stop_fails,omitempty"`
+	// Claimed: it has become active by a claim.
+	Claimed bool `json:"claimed,omitempty"`
+	// Passes counts the checks that its database has passed; 0 unless that is a primary.
+	Passes  uint64 `json:"passes,omitempty"`
+	Replica bool   `json:"replica,omitempty"`
+}
+
+// Claimed names the roles that the node has taken by a claim.
+func Claimed(roles map[string]Role) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(roles)), func(name string) bool { return !roles[name].Claimed })
 }
 
 // ForeignFrames are what a node hears of other nodes' clients.

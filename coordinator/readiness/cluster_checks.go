@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -18,11 +19,14 @@ import (
 type clusterChecks struct {
 	node              string
 	checks, fallbacks *health.Monitor
-	others            []Health // they run the file's checks
+	listeners         *health.Monitor // see listenerCheck
+	others            []Health        // they run the file's checks
 
 	mu       sync.Mutex
 	file     []cluster.Definition
 	origins  origin.Files
+	hasHook  bool
+	started  map[string]bool // by that hook
 	followed *cluster.State
 	specs    map[string]specs
 	defined  map[string]cluster.Service // in the last state that was followed
@@ -33,7 +37,7 @@ type clusterChecks struct {
 func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
 		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
-		specs: map[string]specs{},
+		specs: map[string]specs{}, started: map[string]bool{}, listeners: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
 	}
 	c.setFile(cfg.File)
 	return c
@@ -55,7 +59,7 @@ func (c *clusterChecks) locate() {
 	for name, v := range c.defined {
 		services[name] = located(v.Definition)
 	}
-	for _, h := range append([]Health{c.checks, c.fallbacks}, c.others...) {
+	for _, h := range append([]Health{c.checks, c.fallbacks, c.listeners}, c.others...) {
 		if m, real := h.(*health.Monitor); real {
 			m.Locate(services)
 		}
@@ -85,6 +89,7 @@ func (c *clusterChecks) follow(st *cluster.State) {
 	c.followed, c.barred, c.passed = st, map[string]string{}, map[string]bool{}
 	c.defined = st.Services
 	c.locate()
+	c.followRoles(st)
 	for name, v := range st.Services {
 		switch from := c.origins.Counts(v.Definition).Checks; {
 		case !v.Allows(c.node):

@@ -87,7 +87,7 @@ func New(c Config) *Node {
 // Run checks this node's servers and follows its weight until ctx ends.
 func (n *Node) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for _, h := range []Health{n.cfg.Health, n.cfg.Fallback, n.stored.checks, n.stored.fallbacks} {
+	for _, h := range []Health{n.cfg.Health, n.cfg.Fallback, n.stored.checks, n.stored.fallbacks, n.stored.listeners} {
 		if h != nil {
 			g.Go(func() error { return h.Run(ctx, func() { n.changed(time.Now()) }) })
 		}
@@ -114,8 +114,9 @@ func (n *Node) Measure() map[string]health.Measured {
 	return all
 }
 
-// Warnings name the services whose servers pass their checks only because they are busy.
+// Warnings name the services whose servers pass their checks only because they are busy, and the faults of roles.
 func (n *Node) Warnings() (all []warning.Warning) {
+	all = n.roleWarnings()
 	for service, m := range n.Measure() {
 		if m.Busy {
 			all = append(all, warning.ServerBusy.Of(service, "its server for %s is overloaded: clients wait", service))

@@ -104,17 +104,24 @@ func markLeaving(st *cluster.State, leaving string, reasons map[string]string, f
 func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]health.Verdict, barred map[string]string) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
-	if st = n.cfg.Store.State(); !n.cfg.Witness {
-		n.stored.follow(st)
-	}
-	verdicts, fallbacks = n.stored.verdicts(st), n.stored.fallbacks.Verdicts()
-	if n.cfg.Health != nil {
-		maps.Copy(verdicts, n.cfg.Health.Verdicts())
-	}
+	st, verdicts = n.allVerdicts()
+	maps.DeleteFunc(verdicts, func(name string, _ health.Verdict) bool { return n.stored.startedByHook(st.Services[name]) }) // see Server
+	fallbacks = n.stored.fallbacks.Verdicts()
 	if n.cfg.Fallback != nil {
 		maps.Copy(fallbacks, n.cfg.Fallback.Verdicts())
 	}
 	return st, verdicts, fallbacks, n.stored.barred
+}
+
+// allVerdicts are those of the main checks. The caller holds the lock of the stored ones.
+func (n *Node) allVerdicts() (st *cluster.State, verdicts map[string]health.Verdict) {
+	if st = n.cfg.Store.State(); !n.cfg.Witness {
+		n.stored.follow(st)
+	}
+	if verdicts = n.stored.verdicts(st); n.cfg.Health != nil {
+		maps.Copy(verdicts, n.cfg.Health.Verdicts())
+	}
+	return st, verdicts
 }
 
 // SetAnswering says whether the kernel was answering clients when this process, or its newest
@@ -141,7 +148,7 @@ func (n *Node) changed(now time.Time) {
 // FlowsLost reports that the node's flows of the service are lost: none of their packets has
 // reached it for some time, or will reach it any more.
 func (n *Node) FlowsLost(service string) bool {
-	grace := n.cfg.Store.State().Services[service].Grace
+	grace := n.cfg.Store.State().Services[service].FlowGrace()
 	began, limit := n.UnreachableSince(service), max(grace, flowsLostAfter)
 	if n.Has(service, cause.CutOff) { // the segment test notices a repair late
 		limit = grace + flowsLostAfter

@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/active"
 	"earshot/coordinator/internal/origin"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
@@ -40,11 +42,18 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	}
 	n.mu.Unlock()
 	n.stored.mu.Lock()
-	from := n.stored.origins.Counts(d)
+	from, lead := n.stored.origins.Counts(d), cmp.Or(d.Follows, d.Name)
+	by := cluster.Service{Definition: d}
+	if d.Follows != "" {
+		by = n.cfg.Store.State().Services[lead]
+	}
+	standsBy := n.stored.startedByHook(by) && active.Node(n.cfg.Store.State(), lead) != n.cfg.Node
 	n.stored.mu.Unlock()
 	t.OwnChecks = from.Checks == origin.File && (from.InFile.LocalCheck != d.LocalCheck || !slices.Equal(from.InFile.Checks, d.Checks))
 	switch {
 	case t.Fails != "":
+	case standsBy && d.Checked():
+		t.Unknown = "its server runs only while it is active"
 	case from.Checks == origin.File:
 		t.Fails, t.Unknown = n.awaitVerdict(ctx, d.Name)
 	case from.Checks == origin.Nowhere:

@@ -12,9 +12,9 @@ func graceOf(st *cluster.State, d cluster.Definition) time.Duration {
 	have, known := st.Services[d.Name]
 	usual := cluster.Command{Define: &cluster.Define{Definition: cluster.Definition{Grace: cluster.DefaultGrace}}}
 	switch {
-	case d.Grace != 0, d.OneActive():
+	case d.Grace != 0, d.OneActive() && (!have.OneActive() || d.RoleBy == ""):
 		return max(d.Grace, 0)
-	case known && !have.OneActive():
+	case known && have.OneActive() == d.OneActive():
 		return have.Grace
 	case st.CheckReadable(usual, nil) != nil:
 		return 0

@@ -35,6 +35,9 @@ func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 				d.QuorumLoss = cluster.QuorumLossFence
 			}
 		}
+		if lead, follows := st.Services[d.Follows]; follows { // as the state will have it
+			d = d.WithRoleOf(lead.Definition)
+		}
 		all[i] = d
 	}
 	return all

@@ -23,6 +23,7 @@ const dbBucket = 1 << (webBuckets + dnsBuckets)
 
 func oneActive(like cluster.Definition) cluster.Definition {
 	like.Name, like.Address, like.Active = "db", netip.MustParsePrefix("192.0.2.22/24"), cluster.ActiveOne
+	like.Grace = 0
 	return like.Settled()
 }
 
@@ -44,6 +45,7 @@ type writer struct {
 	agent     *process // the newest
 	hook      *process // whose run is under way
 	told      string   // by the last run of the newest agent
+	temper
 }
 
 // serve notes that a kernel accepts the clients of db. The caller holds the checker's lock.
@@ -84,7 +86,7 @@ func (ws *writers) follow(n *node, rs spec.Ruleset) {
 // ResetFlows knows only the connections of db. It takes as long as a large table may.
 func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	n := k.node()
-	if v := n.world.traffic; service != "db" {
+	if v := n.world.traffic; service != "db" && service != "db6" {
 		if !k.pass() {
 			return 0, errGone
 		}
@@ -96,6 +98,9 @@ func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmod
 	if !k.pass() || !k.sleep(n.world.random.around(5*time.Millisecond)) || !k.pass() {
 		return 0, errGone
 	}
+	if service == "db6" {
+		return 0, nil
+	}
 	open := n.world.checker.mask(n.i)&dbBucket != 0
 	n.world.writers.change(n, func(w *writer) { w.connected, w.stale = open, false })
 	return 0, nil
@@ -105,6 +110,8 @@ func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmod
 type roleHook struct{ *process }
 
 func (roleHook) HasRole() bool { return true }
+
+func (roleHook) Limit(string) time.Duration { return 2 * time.Second }
 
 func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 	if !h.pass() {
@@ -116,11 +123,20 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 	if why := w.writers.begin(h.process, active); why != "" {
 		w.checker.fail("%s", why)
 	}
-	if !h.sleep(w.random.upTo(w.timing.Lease / 10)) { // it ends with the agent
+	var mood temper
+	w.writers.change(n, func(me *writer) { mood = me.temper })
+	if !h.sleep(mood.slow + w.random.upTo(w.timing.Lease/10)) { // it ends with the agent
 		return false
 	}
-	w.writers.change(n, func(me *writer) { me.hook, me.started, me.told = nil, active, role; w.writers.hooks++ })
-	return true
+	failover := h.store.State().Nodes[n.name].Cause("db").Row().Fault
+	ok := true
+	w.writers.change(n, func(me *writer) {
+		ok = active || !me.stubborn || !me.started
+		me.hook, me.started, me.told = nil, active || !ok, role
+		me.crashed, me.failed = false, !ok && (me.failed || failover)
+		w.writers.hooks++
+	})
+	return ok
 }
 
 // begin notes the start of a run, and says which rule it breaks. Only a node that was declared dead may still run its server.
@@ -141,6 +157,8 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		case other == n || !o.started && !o.holds:
 		case declaredDead(st, other, other.servedDB.Load()):
 			n.world.excuse(deadRole)
+		case o.failed && !o.holds:
+			n.world.excuse(failedStop)
 		case n.world.twoSurvive() || st.Services["db"].Map.At(0).Owner != n.name:
 			n.world.excuse(splitRole) // it may claim, or was stopped on its way here
 		default:
@@ -159,6 +177,9 @@ func (ws *writers) unsettled(w *world, st *cluster.State) string {
 	defer ws.mu.Unlock()
 	for _, n := range w.all() {
 		me, active := ws.nodes[n.i], st.Services["db"].Map.At(0).Owner == n.name
+		if open := w.roles() && st.Services["db6"].Map.At(0).Owner == n.name; w.roles() && (open != active || me.crashed) {
+			return fmt.Sprintf("db6 is on %s: %v, and %+v", n.name, open, me)
+		}
 		if !n.witness && (me.holds != active || me.connected != active || me.started != active || me.told == "") {
 			return fmt.Sprintf("db is active on %s: %v, but %+v", n.name, active, me)
 		}

@@ -58,6 +58,9 @@ func placeOf(service string) int {
 	if len(service) == 1 {
 		return int(service[0]-'a') * fewBuckets
 	}
+	if service == "db6" {
+		return placeOf("db") + 1
+	}
 	if service == "db" {
 		return webBuckets + dnsBuckets
 	}
@@ -89,7 +92,7 @@ func maskWhere(rs spec.Ruleset, buckets func(spec.Service) hashmode.Set) uint64 
 
 // setOf has the buckets of one service that are in a mask.
 func setOf(name string, mask uint64) hashmode.Set {
-	first, count := placeOf(name), cmp.Or(map[string]int{"web": webBuckets, "dns": dnsBuckets, "db": 1}[name], fewBuckets)
+	first, count := placeOf(name), cmp.Or(map[string]int{"web": webBuckets, "dns": dnsBuckets, "db": 1, "db6": 1}[name], fewBuckets)
 	set := hashmode.Set{}
 	for b := range count {
 		if mask&(1<<(first+b)) != 0 {
@@ -123,7 +126,7 @@ func (j *checker) update(i int, change func(*opening)) {
 	}
 	for other := range j.openings {
 		p := &j.openings[other]
-		if both := p.mask & o.mask; other != i && both != 0 && now.Before(p.until) && !j.world.excusedIf(j.world.air.excuses(now, j.world.healsIn), splitBuckets) {
+		if both := byRole(j.world, p.mask) & o.mask; other != i && both != 0 && now.Before(p.until) && !j.world.excusedIf(j.world.air.excuses(now, j.world.healsIn), splitBuckets) {
 			j.violate("I1: %s and %s both open buckets %016x (leases %v and %v, maps %d and %d)",
 				j.world.machines[i].name, j.world.machines[other].name, both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
 		}

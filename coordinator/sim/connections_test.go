@@ -94,7 +94,7 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 	switch {
 	case !f.tcp():
 		return udpMoved
-	case f.service == "db":
+	case f.service == "db", f.service == "db6":
 		return activeMoved
 	case n.wiped.Load():
 		return diskLost

@@ -33,6 +33,7 @@ const (
 	splitWriters
 	splitRole
 	deadRole
+	failedStop
 	splitReset
 	sessionLimit
 	statusLate
@@ -62,6 +63,7 @@ var excuseTexts = [excuseCount]string{
 	splitWriters:     "I8: a stale connection is served, with survive",
 	splitRole:        "R4: two servers run, with survive or after a late hook",
 	deadRole:         "R4: two servers run, one on a node that was declared dead",
+	failedStop:       "R8: two servers run, because one refused to stop in a failover",
 	splitReset:       "K4, K5: a second SYN-ACK, in or just after a partition",
 	sessionLimit:     "P32: a session loses its bucket at the limit",
 	statusLate:       "status: healthy for some seconds of an outage, amid several faults",

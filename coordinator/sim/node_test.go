@@ -88,6 +88,9 @@ func services(w *world) []cluster.Definition {
 			all[2].QuorumLoss = cluster.QuorumLossFence
 		}
 	}
+	if w.roles() {
+		all = append(all[:2], withRole(w, all[2])...)
+	}
 	return all
 }
 

@@ -38,6 +38,9 @@ func (w *world) chosenFaults() []fault {
 	if w.checks {
 		all = append(all, slices.Repeat([]fault{{"server fails", bounded(1), lasting(serverFails)}}, 3)...)
 	}
+	if w.roles() {
+		all = append(all, serverFaults()...)
+	}
 	if w.one {
 		all = activeFaults(all)
 	}

@@ -149,7 +149,7 @@ func (c serverCheck) Verdicts() map[string]health.Verdict {
 	if c.server().failing {
 		v = health.Verdict{State: health.Failing, Reason: "no answer"}
 	}
-	return map[string]health.Verdict{"web": v, "dns": v, "db": v}
+	return map[string]health.Verdict{"web": v, "dns": v, "db": c.node.world.writers.verdict(c.node, v)}
 }
 
 func (serverCheck) Measure() map[string]health.Measured { return nil }

@@ -206,7 +206,7 @@ func (w *world) startCluster() bool {
 	for _, n := range w.all() {
 		w.after(w.faultRandom.upTo(2*time.Second), n.start)
 	}
-	if w.checker.require(everything); w.one {
+	if w.checker.require(everything); w.one && !w.roles() { // a server may take any time. unsettled wants it at rest
 		w.checker.require(everything | dbBucket)
 	}
 	w.timers.Go(w.judgeStatus)

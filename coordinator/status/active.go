@@ -1,8 +1,11 @@
 package status
 
 import (
+	"slices"
+
 	"earshot/coordinator/api"
 	"earshot/coordinator/internal/active"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -17,23 +20,46 @@ func activeNode(st *cluster.State, v cluster.Service, m mode) string {
 // withRoles gives the nodes of such a service their roles.
 func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStatus {
 	s.Active, s.ActiveNode = v.Active, activeNode(f.state, v, f.mode)
-	slot := v.Map.At(0)
+	slot, lead := v.Map.At(0), f.state.Lead(v.Name).Name
+	starts := s.ActiveNode != "" && f.nodes[s.ActiveNode].Roles[lead].Pending
+	if s.RoleBy, s.Follows = v.RoleBy, v.Follows; starts {
+		s.ActiveNode = ""
+	}
 	for i := range s.Nodes {
 		share := &s.Nodes[i]
 		switch n := f.state.Nodes[share.Name]; {
 		case n.Name == s.ActiveNode:
 			share.Role = api.RoleActive
 		case active.Stops(v, n.Name):
-			share.Role = api.RoleStopping
+			share.Role, share.StopFails = api.RoleStopping, f.nodes[n.Name].Roles[lead].StopFails
+		case n.Out && v.RoleBy != "" && n.Name != slot.Owner:
 		case n.Failed || n.Witness || !v.Allows(n.Name):
-		case n.Name == slot.Owner && len(slot.FormerOwners) > 0 && active.May(f.state, n.Name, v.Name):
+		case n.Name == slot.Owner && (starts || len(slot.FormerOwners) > 0) && active.May(f.state, n.Name, v.Name):
 			share.Role, share.Waiting, share.Inherit = api.RoleStarting, share.Own, ""
 		default:
 			share.Role = api.RoleStandby
+		}
+		if slices.Contains(f.state.Lead(v.Name).Barred, share.Name) && share.Unfit == "" && share.Role != "" {
+			share.Unfit, share.Why = cluster.ErrSecondPrimary.Error(), cluster.ErrSecondPrimary.Error()
 		}
 		if share.Role != api.RoleActive && share.Why == "" { // an owner that may not serve
 			share.Why = whyNone(f.state.Nodes[share.Name], v.Name, share.HeldUntil != "")
 		}
 	}
 	return s
+}
+
+// standbyWarning says why no standby would take over, unless each warns of that itself.
+func standbyWarning(st *cluster.State, v cluster.Service) []warning.Warning {
+	if !v.OneActive() || v.RoleBy == "" || v.Follows != "" || len(st.Nodes) < 2 {
+		return nil
+	}
+	able := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return !st.Nodes[name].In() || !v.Allows(name) })
+	switch {
+	case len(able) < 2:
+		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s has no standby: no other of its nodes is in", v.Name)}
+	case len(st.Nodes) == 2 && st.Survives() && !st.Claimable(v): // otherwise only_vote says so
+		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s stops if the voter fails: add a witness, or set quorum_loss=survive", v.Name)}
+	}
+	return nil
 }

@@ -69,7 +69,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 		} else if !ownerless.Empty() {
 			all = append(all, noOwner(name, ownerless.String()))
 		}
-		all = append(all, nodesWarnings(st, v)...)
+		all = append(append(all, nodesWarnings(st, v)...), standbyWarning(st, v)...)
 		switch {
 		case st.RejectsFlows(name) && v.OneActive():
 			all = append(all, warning.Refusing.Of(name, "service %s: no node can serve it, so none is active", name))

@@ -39,6 +39,8 @@ type Service struct {
 	Address       string   `yaml:"address,omitempty"`
 	Interface     string   `yaml:"interface,omitempty"`
 	Active        string   `yaml:"active,omitempty"`
+	RoleBy        string   `yaml:"role_by,omitempty"`
+	Follows       string   `yaml:"follows,omitempty"`
 	Hash          string   `yaml:"hash,omitempty"`
 	Prefix        int      `yaml:"prefix,omitempty"`
 	Ports         []string `yaml:"ports,omitempty,flow"`

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
@@ -75,12 +76,7 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 	n1.Boot()
 	w.Await(query(n1.Addr, "select sum(n) from log") + " | grep -x 3")
 	w.Await(query(VIP, "select sum(n) from log") + " | grep -x 7")
-	n2.AwaitStatus("n1 is back, and passes its check", func(s api.Status) error {
-		if !s.Nodes[0].Alive || s.Services[0].Nodes[0].Unfit != "" {
-			return fmt.Errorf("%+v, %+v", s.Nodes[0], s.Services[0].Nodes[0])
-		}
-		return nil
-	})
+	n2.Await("earshot status | grep second_primary")
 	n2.Run("systemctl stop 'postgresql@*'")
 	n2.Await("! ip address | grep " + VIP + " && earshot status | grep OUTAGE")
 	if out, err := w.Try(query(VIP, "select sum(n) from log")); err == nil {
@@ -127,9 +123,17 @@ func TestTheRecipeForRedis(t *testing.T) {
 		servedBy(n2)
 		awaitActive(n2)
 	})
+	l.Step("Redis dies for good", func(t *testing.T) {
+		n2.Run("echo nonsense >>/etc/redis/redis.conf; kill -9 $(systemctl show -P MainPID redis-server)")
+		began := time.Now()
+		w.Await(cli + "-h " + VIP + " ping | grep PONG")
+		t.Logf("served again after %v", time.Since(began))
+		n2.Run("sed -i '$d' /etc/redis/redis.conf; systemctl reset-failed; earshot in")
+		awaitActive(n1)
+	})
 	l.Step("a power loss", func(*testing.T) {
-		n2.CutPower()
-		servedBy(n1)
+		n1.CutPower()
+		servedBy(n2)
 	})
 	for _, m := range r.each {
 		setupLacks(t, m.Journal("--unit=earshot"), "hook_failed")
@@ -220,3 +224,95 @@ func TestTheRecipeForAFloatingIP(t *testing.T) {
 		servedBy(n1)
 	})
 }
+
+func TestTheRecipeForAPair(t *testing.T) {
+	t.Parallel()
+	l, r, n1, n2, client := recipeLab(t)
+	r.follow("recipes.md#An active/passive pair")
+	servedBy := func(m *Machine) { client.Await("curl -sm 1 http://" + VIP + " | grep -x " + m.Name) }
+	healthy := func() {
+		for _, m := range r.each {
+			m.Await("earshot status | grep '^healthy: 2 nodes' && earshot check")
+		}
+	}
+	for _, turn := range [][2]*Machine{{n1, n2}, {n2, n1}} {
+		healthy()
+		servedBy(turn[0])
+		turn[0].CutPower()
+		servedBy(turn[1])
+		turn[0].Boot()
+	}
+	l.Step("a hook is added later, and the agent is stopped", func(t *testing.T) {
+		healthy()
+		const ordered = "systemctl show -P After earshot | grep nginx"
+		n1.Await(ordered)
+		n1.Run("earshot service set web role_by=hook --yes")
+		for _, m := range r.each {
+			m.write("/usr/local/sbin/role", "#!/bin/sh\ncase $EARSHOT_ROLE in active) systemctl start nginx;; *) systemctl stop nginx; esac\n", 0o755)
+			m.Run("echo 'hooks: {on_role: /usr/local/sbin/role}' >>/etc/earshot/earshot.yaml && earshot reload")
+			m.Await("! " + ordered)
+		}
+		n2.Await("! pidof nginx")
+		healthy()
+		began := time.Now()
+		n1.Run("systemctl stop earshot && ! pidof nginx")
+		t.Logf("the stop takes %v", time.Since(began))
+		servedBy(n2)
+	})
+}
+
+func TestTheRecipeForPatroni(t *testing.T) {
+	t.Parallel()
+	l, r, _, _, n3 := recipeLab(t)
+	r.each, r.machines["n3"] = l.Nodes, n3
+	const ctl = "patronictl -c /etc/patroni/config.yml "
+	member := func(role string) *Machine {
+		return r.machines[strings.TrimSpace(n3.Await("curl -s localhost:8008/cluster | grep -o 'n[1-3]., .role.: ."+role+"' | grep -o '^n.'"))]
+	}
+	r.hands = map[string]func(){"Patroni has a primary and two replicas": func() {
+		for _, m := range l.Nodes {
+			m.Await("curl -f localhost:8008/health")
+		}
+	}}
+	r.follow("recipes.md#Patroni")
+	query := func(host, sql string) string {
+		return "psql 'host=" + host + " user=postgres password=secret connect_timeout=2' -qAtc '" + sql + "'"
+	}
+	healthy := func(primary *Machine) {
+		n3.Await("earshot status | grep '^healthy: 3 nodes' && earshot status | grep '^" + primary.Name + " *active'")
+	}
+	healthy(member("leader"))
+	n3.Await(query(VIP, "create table log (n int)"))
+	for range 3 {
+		old, next := member("leader"), member("sync_standby")
+		old.Run("! earshot out && " + query(VIP, "insert into log values (1)"))
+		next.Write("/root/lag.py", promotionLag)
+		l.Logf("the address follows the promotion after %s", next.Run(ctl+"switchover --force --candidate "+next.Name+" >/dev/null & python3 /root/lag.py; wait"))
+		healthy(next)
+	}
+	primary, replica := member("leader"), member("sync_standby")
+	primary.AwaitStatus("only the replicas share their address", func(s api.Status) error {
+		for _, n := range s.Services[1].Nodes {
+			if (n.Own == "") != (n.Name == primary.Name) {
+				return fmt.Errorf("%+v", n)
+			}
+		}
+		return nil
+	})
+	replica.Await(query("192.168.56.21", "select pg_is_in_recovery()") + " | grep -x t")
+	primary.CutPower()
+	replica.Await(query(VIP, "insert into log values (1) returning (select sum(n) from log)") + " | grep -x 3")
+}
+
+// promotionLag prints the time from Patroni's first answer as the primary until this machine has the virtual IP.
+const promotionLag = `import socket, time, urllib.request
+def until(attempt):
+    for _ in range(1500):
+        try:
+            attempt()
+            return time.time()
+        except OSError:
+            time.sleep(0.02)
+promoted = until(lambda: urllib.request.urlopen("http://127.0.0.1:8008/primary").read())
+print("%.2f s" % (until(lambda: socket.socket().bind(("` + VIP + `", 0))) - promoted))
+`

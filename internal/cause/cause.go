@@ -75,7 +75,7 @@ var table = [None + 1]Row{
 	Stop:       {Code: "stop", Meaning: "The agent is stopped", Planned: true, Flows: Stay},
 	NoCheck:    {Code: "no_check", Meaning: "The node lacks the health check, or cannot run it", Fault: true, Flows: Drain, Probation: true},
 	Role: {
-		Code: "role", Meaning: "The hook `on_role` has failed", Fault: true, Flows: AreDone, Probation: true,
+		Code: "role", Meaning: "The hook `on_role` has failed, or the server that it started", Fault: true, Flows: AreDone, Probation: true,
 		HoldDown: Ladder{2 * time.Second, 64 * time.Second, 2},
 	},
 	Link:        {Code: "link", Meaning: "The interface is down or missing, or the kernel refuses the service", Fault: true, Flows: Lost, Probation: true},

@@ -10,6 +10,7 @@ const (
 	LocalCheckText  = "its health check is not stored in the cluster (a program, a file, a password or one node's address): add the service to this node's config"
 	OddCheckText    = "this agent cannot run the health check that the cluster stores: see `earshot service list`"
 	RoleText        = "its hook on_role failed to make it active"
+	ServerText      = "the server that on_role started has failed: " // the check's reason follows
 	RouteText       = "it has no default route, but other nodes have one: see `ip route`"
 	Route6Text      = "it has no IPv6 default route, but other nodes have one: see `ip -6 route`"
 	AwaitsCheckText = "waiting for the first health check"
@@ -31,6 +32,8 @@ func Of(sentence string, checked bool) Cause {
 		return c
 	case begins("handshakes on "), begins("datagrams to "), begins("its server on "):
 		return Handshakes
+	case begins(ServerText):
+		return Role
 	case begins("relayed frames "):
 		return Relay
 	case begins("full-size frames "):

@@ -38,7 +38,7 @@ func Undo(was, is *cluster.Definition) []string {
 	changed := Changed(*was, *is)
 	for _, k := range cluster.Keys() {
 		// A change of active gives these keys their defaults.
-		reset := was.Active != is.Active && (k.OfPeers || k.Name == "quorum_loss") && !IsDefault(k, *was) && k.Name != "mac"
+		reset := was.Active != is.Active && (k.OfPeers || k.OfRole && k.Name != "nodes") && !IsDefault(k, *was) && k.Name != "mac"
 		if k.Applies(*was) && (reset || slices.Contains(changed, k.Name)) {
 			words = append(words, k.Name+"="+values[k.Name])
 		}
@@ -53,6 +53,9 @@ func add(d cluster.Definition) []string {
 		[]string{"--name", d.Name, "--interface", d.Interface, "--check", values["check"]})
 	// Zero is not the default of drain or grace, and move_when follows from the ports: these are always named.
 	said := cluster.Definition{Address: d.Address, Ports: d.Ports, Checks: d.Checks, Drain: -1, Grace: d.Grace + time.Second, MoveWhen: "?"}
+	if d.OneActive() {
+		said.RoleBy, said.Grace = "?", 0
+	}
 	for _, key := range Changed(said, d) {
 		if cluster.KeyOf(key).Applies(d) {
 			words = append(words, key+"="+values[key])

@@ -43,6 +43,12 @@ var (
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
 		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service.",
 		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
+	SecondPrimary = row("second_primary", Service, Critical, NoClients,
+		"The node's database passes the check of a primary, but another one has been the primary meanwhile. It may lack writes, so it gets no clients, also if the other one fails.",
+		"Make it a replica, and it can take over again. If its data is the right one: `earshot move SERVICE NODE --force`.")
+	FailoverAtRisk = row("failover_at_risk", Service, Warn, NoClients,
+		"The service has one active node, and a standby may be unable to take over.",
+		"The warning has the reason. Repair the standby, bring one in, or add a witness.")
 	ServerBusy = row("server_busy", Service, Warn, MaybeClients,
 		"The node's server is too slow for its health check, but works for its clients. It keeps them, because their load would overload the next node.",
 		"Give the server more workers, limit the requests of a single client, or add a node. If only this node is slow, take it out with `earshot out`.")

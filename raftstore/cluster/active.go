@@ -23,18 +23,23 @@ func (d Definition) Settled() Definition {
 	}
 	d.Hash, d.Prefix, d.Buckets, d.MACMode = hashmode.SourceIP, 0, 1, MACModeUnicast
 	d.Drain, d.OnFail, d.Fallback, d.FallbackChecks = 0, OnFailCut, FallbackRefuse, nil
-	d.Balance, d.MoveWhen, d.LocalClients, d.UDPRepeat, d.Grace = "", "", "", false, 0
+	d.Balance, d.MoveWhen, d.LocalClients, d.UDPRepeat = "", "", "", false
 	d.QuorumLoss = cmp.Or(d.QuorumLoss, QuorumLossFence)
 	return d
 }
 
 // Applies reports whether the key can be given for the service.
-func (k Key) Applies(d Definition) bool { return !k.OfPeers || !d.OneActive() }
+func (k Key) Applies(d Definition) bool {
+	return !(k.OfPeers && d.OneActive()) && !(k.OfRole && d.Follows != "")
+}
 
 // DefaultFor is the key's default in the service.
 func (k Key) DefaultFor(d Definition) string {
 	if k.Name == "quorum_loss" && d.OneActive() {
 		return QuorumLossFence
+	}
+	if k.Name == "grace" && d.OneActive() {
+		return "0s"
 	}
 	return k.Default
 }
@@ -43,5 +48,5 @@ func (d Definition) checkActive() error {
 	if diffs := d.Differences(d.Settled()); len(diffs) > 0 {
 		return fmt.Errorf("active: one does not go with %s", diffs[0])
 	}
-	return nil
+	return d.checkRole()
 }

@@ -31,6 +31,7 @@ type Command struct {
 	SetMACs        *SetMACs        `json:"macs,omitempty"`
 	KeepFlows      *KeepFlows      `json:"keep_flows,omitempty"`
 	SetPair        *SetPair        `json:"pair,omitempty"`
+	SetRole        *SetRole        `json:"role,omitempty"`
 }
 
 // NoOp changes nothing. A leader commits one when its term begins, and then knows every earlier
@@ -68,12 +69,16 @@ func DecodeCommand(data []byte) (Command, error) {
 func (s *State) Apply(index, term uint64, c Command) (*State, error) {
 	next := s.clone()
 	changed, err := next.apply(index, term, c)
+	if err == nil && (c.Define != nil || c.ChangeServices != nil) {
+		err = next.checkLeads()
+	}
 	if err != nil {
 		next, changed = s.clone(), false
 	}
 	next.Index = index
 	if changed {
 		next.Epoch++
+		next.settleRoles(index, s)
 		next.settleRelays(index)
 		next.settlePair(index)
 	}
@@ -123,6 +128,8 @@ func (s *State) apply(index, term uint64, c Command) (bool, error) {
 		return s.setMACs(*c.SetMACs)
 	case c.KeepFlows != nil:
 		return s.keepFlows(*c.KeepFlows)
+	case c.SetRole != nil:
+		return s.setRole(index, *c.SetRole)
 	case c.SetPair != nil:
 		return s.setPair(index, *c.SetPair)
 	}

@@ -1,5 +1,7 @@
 package cluster
 
+import "cmp"
+
 // QueuesPackets reports whether nodes queue the packets that they cannot decide about alone, and
 // ask the others about them (rule P24). All nodes must do the same: otherwise two nodes could
 // answer one flow, or none.
@@ -16,14 +18,19 @@ func (s *State) QueuesPackets() bool {
 // it. If no node does, they are those that pass the fallback check, and else all that can answer:
 // an answer from a node that is not ready is better than none.
 func (s *State) Eligible(service string) map[string]bool {
-	nodes, _ := s.eligible(service)
+	v := s.Lead(service)
+	nodes, rank := s.eligible(cmp.Or(v.Name, service))
+	if v.OneActive() {
+		return s.candidates(v, nodes, rank)
+	}
 	return nodes
 }
 
 // RejectsFlows reports whether the nodes reject new flows of the service, because no node can serve
 // it and its config wants that.
 func (s *State) RejectsFlows(service string) bool {
-	return s.Services[service].Fallback == FallbackRefuse && s.noneServes(service)
+	v := s.Services[service]
+	return v.Fallback == FallbackRefuse && !v.EarshotDecides() && s.noneServes(service)
 }
 
 // noneServes reports that no node serves the service, and none passes the fallback check.

@@ -20,7 +20,7 @@ import (
 //	          mac_mode unicast
 //	format 8: the main service of an address, another seed, esp and gre
 //	format 9: one active node, udp_repeat, udp_timeout
-//	format 10: grace, the last two nodes as a pair
+//	format 10: grace, the last two nodes as a pair, role_by, follows
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
@@ -38,7 +38,7 @@ func (c Command) Format() int {
 		return c.Define.Definition.format()
 	case c.ChangeServices != nil:
 		return c.ChangeServices.format()
-	case c.KeepFlows != nil, c.SetPair != nil, c.EndDrain != nil && c.EndDrain.Died > 0:
+	case c.KeepFlows != nil, c.SetPair != nil, c.SetRole != nil, c.Pin != nil && c.Pin.Force, c.EndDrain != nil && c.EndDrain.Died > 0:
 		return 10
 	case c.SetMACs != nil:
 		return 7

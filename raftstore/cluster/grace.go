@@ -31,7 +31,7 @@ func (s Slot) fence(node string) Slot {
 
 // afterDeath returns the slot without a dead former owner: the owner would wait for its release for ever.
 func (v Service) afterDeath(slot Slot, node string) Slot {
-	if v.Grace > 0 {
+	if v.FlowGrace() > 0 {
 		return slot.fence(node)
 	}
 	return slot.without(node)
@@ -39,7 +39,7 @@ func (v Service) afterDeath(slot Slot, node string) Slot {
 
 // homeOf is the Home of a bucket that leaves its owner. A node that is still away keeps its earlier right (rule G5).
 func (s *State) homeOf(v Service, slot Slot) string {
-	if v.Grace <= 0 {
+	if v.FlowGrace() <= 0 {
 		return ""
 	}
 	home, known := s.Nodes[slot.Home]
@@ -60,7 +60,7 @@ func (s *State) keepFlows(c KeepFlows) (changed bool, err error) {
 	}
 	for name, v := range s.Services {
 		others := v.Map.Where(v.Map.Buckets(), func(slot Slot) bool { return !slot.Names(c.Node) })
-		if v.Grace > 0 && v.QuorumLoss == QuorumLossSurvive && v.Allows(c.Node) && !others.Empty() {
+		if v.FlowGrace() > 0 && v.QuorumLoss == QuorumLossSurvive && v.Allows(c.Node) && !others.Empty() {
 			s.editSlots(name, others, func(slot Slot) Slot { return slot.fence(c.Node) })
 			changed = true
 		}

@@ -24,6 +24,8 @@ type Key struct {
 	Rare bool
 	// OfPeers keys say how equal peers share clients. With `active: one` they have fixed values.
 	OfPeers bool
+	// OfRole keys are those of the service that this one follows, if it does.
+	OfRole bool
 
 	word   func(*Definition) *string // for a key whose value is a word
 	value  func(Definition) any      // for any other
@@ -34,6 +36,10 @@ type Key struct {
 var keys = []Key{
 	{Name: "address", value: func(d Definition) any { return d.Address.Addr() }}, // the length of its network changes nothing
 	switchOf(9, Key{Name: "active", Default: ActiveAll, Other: ActiveOne, Rare: true}, func(d *Definition) *string { return &d.Active }),
+	{Name: "follows", None: "none", Rare: true, word: func(d *Definition) *string { return &d.Follows },
+		format: func(d Definition) int { return since(10, d.Follows != "") }},
+	{Name: "role_by", OfRole: true, None: "none", Rare: true, word: func(d *Definition) *string { return &d.RoleBy },
+		format: func(d Definition) int { return since(10, d.RoleBy != "") }},
 	{Name: "hash", OfPeers: true, Default: string(hashmode.SourceIP), value: func(d Definition) any { return d.Hash },
 		format: func(d Definition) int { return since(3, d.Hash == hashmode.SourceNet) }},
 	{Name: "prefix", OfPeers: true, None: "none", Rare: true, value: func(d Definition) any { return d.Prefix }},
@@ -46,10 +52,10 @@ var keys = []Key{
 	{Name: "mac_mode", OfPeers: true, Default: "multicast", Shared: MACModeUnicast, word: func(d *Definition) *string { return &d.MACMode },
 		format: func(d Definition) int { return since(7, d.MACMode == MACModeUnicast) }},
 	{Name: "drain", OfPeers: true, Default: "10m", value: func(d Definition) any { return d.Drain }},
-	{Name: "grace", OfPeers: true, Default: DefaultGrace.String(), Rare: true, value: func(d Definition) any { return max(d.Grace, 0) },
+	{Name: "grace", OfRole: true, Default: DefaultGrace.String(), Rare: true, value: func(d Definition) any { return max(d.Grace, 0) },
 		format: func(d Definition) int { return since(10, d.Grace != 0) }},
 	{Name: "on_fail", OfPeers: true, Default: OnFailMoveUDP, word: func(d *Definition) *string { return &d.OnFail }},
-	{Name: "quorum_loss", Default: QuorumLossSurvive, word: func(d *Definition) *string { return &d.QuorumLoss },
+	{Name: "quorum_loss", OfRole: true, Default: QuorumLossSurvive, word: func(d *Definition) *string { return &d.QuorumLoss },
 		format: func(d Definition) int { return since(5, d.QuorumLoss == QuorumLossSurvive) }},
 	switchOf(3, Key{Name: "balance", OfPeers: true, Default: BalanceEven, Other: BalanceLoad}, func(d *Definition) *string { return &d.Balance }),
 	switchOf(3, Key{Name: "fallback", OfPeers: true, Default: FallbackKeep, Other: FallbackRefuse}, func(d *Definition) *string { return &d.Fallback }),
@@ -58,7 +64,7 @@ var keys = []Key{
 		format: func(d Definition) int { return since(9, d.UDPRepeat) }},
 	{Name: "udp_timeout", Default: "0s", Rare: true, value: func(d Definition) any { return d.UDPTimeout },
 		format: func(d Definition) int { return since(9, d.UDPTimeout != 0) }},
-	{Name: "nodes", None: "all", Rare: true, value: func(d Definition) any { return d.Nodes },
+	{Name: "nodes", OfRole: true, None: "all", Rare: true, value: func(d Definition) any { return d.Nodes },
 		format: func(d Definition) int { return since(7, len(d.Nodes) > 0) }},
 	switchOf(7, Key{Name: "local_clients", OfPeers: true, Default: LocalClientsLocal, Other: LocalClientsRedirect, Rare: true},
 		func(d *Definition) *string { return &d.LocalClients }),

@@ -110,11 +110,17 @@ type Pin struct {
 	Service string `json:"service"`
 	Buckets string `json:"buckets"`
 	Node    string `json:"node"`
+	// Force lets a second primary have the clients.
+	Force bool `json:"force,omitempty"`
 }
 
 func (s *State) pin(index uint64, c Pin) (bool, error) {
 	buckets, err := s.buckets(c.Service, c.Buckets)
 	if err != nil {
+		return false, err
+	}
+	c.Service = s.Lead(c.Service).Name
+	if err := s.choosePrimary(index, c); err != nil {
 		return false, err
 	}
 	if c.Node != "" {

@@ -62,7 +62,7 @@ func (s *State) mayHaveFlows(services map[string]Service, addr netip.Addr) []str
 
 // inGrace names, sorted, the failed nodes that may still have TCP connections to the address.
 func (s *State) inGrace(services map[string]Service, addr netip.Addr) []string {
-	return s.named(slices.DeleteFunc(atAddress(services, addr), func(v Service) bool { return v.Grace <= 0 }), true)
+	return s.named(slices.DeleteFunc(atAddress(services, addr), func(v Service) bool { return v.FlowGrace() <= 0 }), true)
 }
 
 // named lists the failed or the living nodes that a slot of the services names.
@@ -87,7 +87,7 @@ func (s *State) named(services []Service, failed bool) []string {
 // are, as far as the number of buckets allows. Every other node that may have flows becomes a
 // former owner of each bucket.
 func (s Service) remap(before Service, index uint64, mayHaveFlows, fenced []string) Map {
-	if s.Grace <= 0 {
+	if s.FlowGrace() <= 0 {
 		fenced = nil
 	}
 	if before.Map.Len() == 0 {

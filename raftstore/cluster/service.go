@@ -33,6 +33,8 @@ type Service struct {
 	Relay Relay `json:"relay,omitzero"`
 	// Main: this is the main service of its address, although another one comes first by name.
 	Main bool `json:"main,omitempty"`
+	// Barred are the nodes whose database may have other data than the active one, sorted (rule O8).
+	Barred []string `json:"barred,omitempty"`
 }
 
 // Share is a node's part of a service.
@@ -87,6 +89,10 @@ type Definition struct {
 	OtherPorts string `json:"other_ports,omitempty"`
 	// Active is ActiveOne, or empty for ActiveAll.
 	Active string `json:"active,omitempty"`
+	// RoleBy says who decides which node is active. It is empty in a service that has never been told.
+	RoleBy string `json:"role_by,omitempty"`
+	// Follows names the service whose role this one shares.
+	Follows string `json:"follows,omitempty"`
 	// Checks and FallbackChecks are the health checks of nodes whose config file lacks the service.
 	Checks         []Check `json:"check,omitempty"`
 	FallbackChecks []Check `json:"fallback_check,omitempty"`
@@ -147,7 +153,9 @@ func (d Definition) HardwareAddr() net.HardwareAddr {
 
 // Differences lists, in words, the keys that differ in two definitions of a service.
 func (d Definition) Differences(e Definition) []string {
-	e.Interface = d.Interface
+	if e.Interface = d.Interface; d.Follows != "" && d.Follows == e.Follows {
+		e = e.WithRoleOf(d)
+	}
 	if reflect.DeepEqual(d, e) {
 		return nil // the usual case, which each renewal of a lease asks for
 	}

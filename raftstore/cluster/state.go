@@ -153,6 +153,9 @@ func (s *State) WithoutService(name string) (*State, error) {
 	if _, err := s.service(name); err != nil {
 		return nil, err
 	}
+	if group := s.Group(name); group[0] == name && len(group) > 1 {
+		return nil, fmt.Errorf("%w: %s follows %s: name that one first", ErrDefinition, group[1], name)
+	}
 	next := s.clone()
 	delete(next.Services, name)
 	next.Removed = map[string]bool{name: true}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"earshot/cmd/earshot/internal/units"
@@ -17,15 +16,21 @@ func (n *node) stopBeforeServers(ctx context.Context) error {
 	if n.cfg.Witness {
 		return nil
 	}
-	n.systemd().Keep(ctx, func() ([]units.Socket, error) {
-		var services []cluster.Definition
+	services := func(hooked bool) (some []cluster.Definition) {
 		for _, s := range n.store.Newest().Services {
-			services = append(services, s.Definition)
+			if s.Allows(n.cfg.Node) && hooked == (s.OneActive() && n.coordinator.RoleTime() > 0) {
+				some = append(some, s.Definition)
+			}
 		}
-		// systemd would not stop a server for on_role while the agent, which waits for that, is ordered before it.
-		hooked := n.coordinator.RoleTime() > 0
-		return units.Sockets(slices.DeleteFunc(services, func(d cluster.Definition) bool { return !d.Allows(n.cfg.Node) || hooked && d.OneActive() }))
-	}, n.log)
+		return some
+	}
+	systemd := n.systemd()
+	systemd.Hooked = func() ([]units.Socket, bool) {
+		hooked := services(true)
+		sockets, _ := units.Sockets(hooked) // the other list has the same error
+		return sockets, len(hooked) > 0
+	}
+	systemd.Keep(ctx, func() ([]units.Socket, error) { return units.Sockets(services(false)) }, n.log)
 	return nil
 }
 

@@ -16,7 +16,11 @@ import (
 func besideActive(k key[service]) key[service] {
 	set, row := k.set, cluster.KeyOf(k.name)
 	k.set = func(s *service, v value) {
-		if !row.Applies(s.Definition) && v.loader.viper.Get(v.key) != nil {
+		switch {
+		case row.Applies(s.Definition) || v.loader.viper.Get(v.key) == nil:
+		case row.OfRole:
+			v.advise("set it there", "is that of %s, which this service follows", s.Follows)
+		default:
 			v.advise("leave it out, or use active: all", "is for nodes that share the clients, but the service has active: one")
 		}
 		set(s, v)
@@ -33,15 +37,24 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 		_, value, _ := CutSetting(settings[i])
 		one = typed.Word(value) == cluster.ActiveOne
 	}
+	for _, s := range settings {
+		if key, value, _ := CutSetting(s); key == "follows" {
+			if d.Follows = typed.Word(value); d.Follows == cluster.KeyOf(key).None {
+				d.Follows = ""
+			}
+			one = one || d.Follows != ""
+		}
+	}
 	switch {
 	case one == d.OneActive():
 		return d
 	case one:
-		d.Active, d.QuorumLoss = cluster.ActiveOne, ""
+		d.Active, d.QuorumLoss, d.Grace = cluster.ActiveOne, "", 0
 		return d.Settled()
 	}
 	usual := func(key string) string { return cluster.KeyOf(key).Default }
 	d.Active, d.Fallback, d.OnFail, d.QuorumLoss = "", "", usual("on_fail"), usual("quorum_loss")
+	d.RoleBy, d.Follows, d.Grace = "", "", 0
 	d.Drain, _ = time.ParseDuration(usual("drain"))
 	d.Buckets, _ = strconv.Atoi(usual("buckets"))
 	return d
@@ -49,7 +62,7 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 
 // StartedByRole reports whether the service's server may be one that on_role starts and stops.
 func (c Config) StartedByRole(d cluster.Definition) bool {
-	return d.OneActive() && len(c.Hooks.Commands[hook.Names()["on_role"]]) > 0
+	return d.RoleBy == cluster.RoleByHook || d.OneActive() && len(c.Hooks.Commands[hook.Names()["on_role"]]) > 0
 }
 
 // refuseCheckOfVIP finds a check that would test the active node from all nodes, and could never pass without one.
@@ -59,4 +72,24 @@ func (v value) refuseCheckOfVIP(s *service) {
 			v.advise("test 127.0.0.1 or "+health.ThisNode, "tests %s, but with active: one a standby does not have that address", host)
 		}
 	}
+}
+
+// follows also stands for active: one.
+func (v value) follows(s *service) {
+	if s.Follows = v.text(); s.Follows == "" {
+		return
+	}
+	if err := CheckServiceName(s.Follows); err != nil {
+		v.loader.reject(v.key, err)
+	}
+	if v.loader.viper.Get(serviceKey(s.Name, "active")) == nil {
+		s.Active = cluster.ActiveOne
+	}
+}
+
+func (v value) roleBy() string {
+	if !v.given() {
+		return ""
+	}
+	return v.oneOf(cluster.RoleByEarshot, cluster.RoleByHook, cluster.RoleByDatabase)
 }

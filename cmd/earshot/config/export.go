@@ -33,7 +33,7 @@ func Export(all []cluster.Definition) []string {
 // exactLines are StoredLines, and the keys that are otherwise left to the node or to the cluster.
 func exactLines(d cluster.Definition) []string {
 	lines := StoredLines(d)
-	if d.Grace == cluster.DefaultGrace {
+	if d.Grace == cluster.DefaultGrace && !d.OneActive() {
 		lines = append(lines, "grace: "+d.Grace.String())
 	}
 	for _, line := range []string{"interface: " + servicetext.YAML(d.Interface), "on_fail: " + d.OnFail, "quorum_loss: " + d.QuorumLoss} {

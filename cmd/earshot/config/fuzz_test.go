@@ -1,11 +1,12 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
 
-// What the parser accepts of a service, the cluster accepts, too.
+// A service that is accepted can be written and read again, as `service set` does.
 func FuzzDefinition(f *testing.F) {
 	for _, more := range []string{
 		"ports: [80, udp/53, 5000-5010]", "active: one", "hash: sourcenet\nprefix: 24\nnodes: [n1]", "grace: 3s\ndrain: 1m",
@@ -18,10 +19,10 @@ func FuzzDefinition(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := d.Settled().Check(nil); err != nil {
-			t.Errorf("the cluster refuses it: %v", err)
+		again, _, err := Change(d, nil)
+		if d.Check(nil) == nil && (err != nil || again.Address != d.Address || !slices.Equal(again.Checks, d.Checks) || !slices.Equal(again.Ports, d.Ports)) {
+			t.Errorf("%+v comes back as %+v: %v", d, again, err)
 		}
-		StoredLines(d)
 	})
 }
 

@@ -61,7 +61,10 @@ func nodeKeys() []key[Config] {
 		{name: "http_names", kind: list, effect: api.AfterReload,
 			set: func(c *Config, v value) { c.HTTPNames = v.httpNames() }},
 		{name: "hook_timeout", kind: duration, fallback: hook.DefaultTimeout.String(), effect: api.AfterReload,
-			set: func(c *Config, v value) { c.Hooks.Timeout = v.between(100*time.Millisecond, 10*time.Minute) }},
+			set: func(c *Config, v value) {
+				c.Hooks.Timeout = v.between(100*time.Millisecond, 10*time.Minute)
+				c.Hooks.DefaultChosen = c.Hooks.Timeout == hook.DefaultTimeout && v.loader.viper.Get(v.key) != nil
+			}},
 		{name: "hooks", kind: hooks, effect: api.AfterReload,
 			set: func(c *Config, v value) { v.hooks(&c.Hooks) }},
 		{name: "mature", kind: duration, fallback: "5s", effect: api.AfterReload,
@@ -110,6 +113,8 @@ func serviceKeys() []key[service] {
 		{name: "interface", kind: text, effect: api.AfterReload,
 			set: func(s *service, v value) { s.Interface = v.interfaceName(s.Address.Addr()) }},
 		ofCluster("active", word, func(s *service, v value) { s.Active = v.unless(cluster.ActiveAll, cluster.ActiveOne) }),
+		ofCluster("follows", word, func(s *service, v value) { v.follows(s) }),
+		ofCluster("role_by", word, func(s *service, v value) { s.RoleBy = v.roleBy() }),
 		ofCluster("hash", word, func(s *service, v value) { s.Hash = v.hash() }),
 		ofCluster("prefix", number, func(s *service, v value) { s.Prefix = v.prefix(s.Address.Addr(), s.Hash) }),
 		ofCluster("ports", ports, func(s *service, v value) { s.Ports = v.ports() }),

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type vip struct {
 	writer  string  // why one machine at a time has to serve it, also behind a load balancer
 	alone   bool    // nothing says that its servers can run on all machines
 	scripts []remark
+	group   string // the addresses that have the same one moved together
+	started bool   // the old cluster started its server
 }
 
 // combine joins what the readers have found, also across formats.
@@ -157,6 +160,8 @@ func (s *service) complete(v *vip) {
 func (s *service) runsWith(v *vip) {
 	if s.draft.spend(len(v.context) + 64*len(v.scripts)) {
 		s.suspectWriter(v.writer)
+		s.group, s.started = cmp.Or(s.group, v.group), s.started || v.started
+		s.promoted = s.promoted || v.writer != ""
 		s.disk, s.scripts = s.disk || disk.MatchString(v.context), append(s.scripts, v.scripts...)
 	}
 }

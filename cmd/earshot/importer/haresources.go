@@ -44,7 +44,7 @@ func (d *draft) resourceGroup(l *line) {
 		return
 	}
 	d.note(l.useWords(0, len(l.words)), clean(l.key()), "no node is preferred: add the own addresses of these and the others to peers")
-	with := vip{at: l, context: strings.Join(scripts, " ")}
+	with := vip{at: l, context: strings.Join(scripts, " "), group: "heartbeat " + addresses[0]}
 	for _, w := range scripts {
 		why := "not imported: start it on every node at boot"
 		switch script, arguments, _ := strings.Cut(w, "::"); script {
@@ -56,7 +56,7 @@ func (d *draft) resourceGroup(l *line) {
 			why = "not imported. " + noGateway
 			d.routes(l, arguments)
 		default:
-			with.scripts = append(with.scripts, remarkAt(l, clean(w), startedByRole))
+			with.scripts, with.started = append(with.scripts, remarkAt(l, clean(w), startedByRole)), true
 		}
 		d.note(l, clean(w), why)
 	}

@@ -93,6 +93,7 @@ func Import(files []File, as string) (config string, refused []error, err error)
 	}
 	d.spent = 0 // the notes of examine must not be lost
 	if d.examine(); len(d.services) > 0 {
+		d.assignRoles()
 		return d.text(found), d.refused, nil
 	}
 	if len(d.missing) > 0 || len(d.refused) == 0 {

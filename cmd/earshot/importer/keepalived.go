@@ -57,7 +57,7 @@ func (k *keepalived) define(l *line) {
 	case "static_routes":
 		k.sources(l)
 	case "vrrp_sync_group":
-		k.note(l.useWords(0, 2), l.String(), "services fail over on their own: a client may reach different nodes at different addresses")
+		k.note(l.useWords(0, 2), l.String(), "services without follows fail over on their own: a client may reach different nodes at different addresses")
 		members := l.body // old versions had no inner block
 		if groups := l.all("group"); len(groups) > 0 {
 			members = groups[0].useWords(0, 1).body
@@ -102,6 +102,7 @@ func (k *keepalived) instance(l *line) {
 				continue
 			}
 			v := &vip{at: a, name: l.word(1), address: ip, length: length, iface: cmp.Or(iface, k.iface), nodes: nodes, context: tracked.context, scripts: tracked.scripts}
+			v.group = blocks[len(blocks)-1].key() + " " + blocks[len(blocks)-1].word(1)
 			if i := slices.Index(a.words, "dev"); i > 0 && a.word(i+1) != "" {
 				v.iface = a.useWords(i, 2).word(i + 1)
 			}

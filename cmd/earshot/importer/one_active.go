@@ -13,8 +13,6 @@ import (
 // This file gives a single writer its key, active: one.
 
 const (
-	whichIsActive = "TODO: any node that passes the check can be active. Beside running replicas, only the primary may pass. " +
-		"If on_role starts the server, a standby must pass. Two nodes need a witness (docs/active-one.md)"
 	inRoleHook = "TODO: not imported. Write a hook on_role (docs/active-one.md) that "
 	// startedByRole is for what ran on the machine with the address.
 	startedByRole = inRoleHook + "starts this when EARSHOT_ROLE is active and stops it for standby, unless it can run on all nodes"
@@ -43,7 +41,15 @@ func (s *service) suspectWriter(sign string) {
 
 // activateOne gives each single writer one active node, or comments it out where that is no cure.
 func (d *draft) activateOne(neighbors map[netip.Addr][]*service) {
-	moved := map[remark]bool{}
+	moved, writers := map[remark]bool{}, map[string]bool{}
+	for _, s := range d.services {
+		writers[s.group] = writers[s.group] || s.writer != "" && s.group != "" && !s.direct
+	}
+	for _, s := range d.services {
+		if writers[s.group] && !s.direct {
+			s.suspectWriter("it moved together with a single writer")
+		}
+	}
 	for _, s := range d.services {
 		if s.writer == "" {
 			continue
@@ -88,7 +94,6 @@ func (s *service) activateOne() {
 	s.keys = slices.DeleteFunc(s.keys, func(k [2]string) bool { return cluster.KeyOf(k[0]).OfPeers })
 	s.set(s.from, "active", cluster.ActiveOne)
 	s.note(s.from, "", "one node serves at a time, because "+s.writer+". Remove active only if all nodes may write at once")
-	s.note(s.from, "", whichIsActive)
 	for _, p := range s.ports { // a standby cannot connect to an address that nobody has
 		if i := slices.Index(s.checks, "{"+tcpTest(s.address.String(), fmt.Sprint(p.First))+"}"); i >= 0 {
 			s.checks[i] = fmt.Sprintf("{socket: tcp/%d}", p.First)

@@ -273,6 +273,8 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 	if v.shared {
 		v.keys = [][2]string{{"hash", quoted(cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort)))}}
 		v.keys = append(v.keys, p.clusterMAC(r.at, r.param("mac"))...)
+	} else {
+		v.group, v.started = "pacemaker "+p.set(r.name), len(with.scripts) > 0
 	}
 	if with.writer != nil {
 		v.writer = "it goes with " + clean(with.writer.name) + ", which has a single writer"

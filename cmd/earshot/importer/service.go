@@ -39,9 +39,12 @@ type service struct {
 	ftp    bool   // it is FTP, whatever its port
 	doubt  string // why it is commented out
 
-	writer  string   // why one machine at a time has to serve it
-	disk    bool     // a disk seems to move with the address
-	scripts []remark // what ran when the address moved, with the notes for one active node
+	writer   string   // why one machine at a time has to serve it
+	disk     bool     // a disk seems to move with the address
+	scripts  []remark // what ran when the address moved, with the notes for one active node
+	group    string   // see vip
+	started  bool     // see vip
+	promoted bool     // another cluster manager decides where the writer runs
 }
 
 // add adds a service. If one has the same address and ports, that one is returned: the files of

@@ -16,13 +16,13 @@ func oneActive(s api.ServiceStatus) bool { return s.Active == cluster.ActiveOne 
 
 // changesNode reports that a service is between two active nodes.
 func changesNode(s api.ServiceStatus) bool {
-	return slices.ContainsFunc(s.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping })
+	return slices.ContainsFunc(s.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping || n.Role == api.RoleStarting })
 }
 
 // roles writes the table of such a service. In a large cluster it sums up the standbys without news.
 func (r *statusText) roles(s api.ServiceStatus, ports string) {
 	r.line("")
-	r.line("%s  %s  %s  one active node", r.paint(bold, s.Name), s.Address, ports)
+	r.line("%s  %s  %s  one active node%s", r.paint(bold, s.Name), s.Address, ports, chosenBy(s))
 	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %5s  %6s", r.nameWidth(), "NODE", "ROLE", "FLOWS", "CONN/S")))
 	shares, rest := r.sharesOf(s), 0
 	for _, n := range shares {
@@ -45,6 +45,13 @@ func (r *statusText) roles(s api.ServiceStatus, ports string) {
 			r.line("  %s", r.paint(dim, l))
 		}
 	}
+}
+
+func chosenBy(s api.ServiceStatus) string {
+	if s.Follows != "" {
+		return ", that of " + s.Follows
+	}
+	return map[string]string{cluster.RoleByHook: ", started by on_role", cluster.RoleByDatabase: ", the primary"}[s.RoleBy]
 }
 
 func (s share) role() (string, color) {
@@ -73,7 +80,9 @@ func (r *statusText) noneActive(s api.ServiceStatus) string {
 			return "no node is active until " + n.Name + " has stopped"
 		}
 	}
-	switch {
+	switch i := slices.IndexFunc(s.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStarting }); {
+	case i >= 0:
+		return "no node is active until " + s.Nodes[i].Name + " has started"
 	case s.Refuses:
 		return "no node is active: none can serve it"
 	case s.ActiveNode == "":

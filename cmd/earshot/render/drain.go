@@ -246,7 +246,8 @@ func successors(s api.Status, service api.ServiceStatus, node string) []api.Shar
 func OnlyFailing(s api.Status, service api.ServiceStatus, node string) bool {
 	ready := func(share api.ShareStatus) bool { return share.Unfit == "" }
 	others := successors(s, service, node)
-	return len(others) > 0 && !slices.ContainsFunc(others, ready) &&
+	gone := slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() })
+	return !gone && len(others) > 0 && !slices.ContainsFunc(others, ready) &&
 		slices.ContainsFunc(service.Nodes, func(share api.ShareStatus) bool { return share.Name == node && ready(share) })
 }
 

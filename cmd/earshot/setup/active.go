@@ -2,13 +2,17 @@ package setup
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
+	"net/netip"
 	"slices"
 
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/api"
+	"earshot/coordinator/health"
 	"earshot/coordinator/netcheck"
+	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -19,26 +23,85 @@ const addActive = "add active=one to this command"
 
 func (d draft) oneActive() bool {
 	value, _ := d.setting("active")
-	return typed.Word(value) == cluster.ActiveOne
+	return typed.Word(value) == cluster.ActiveOne || d.sets("follows")
 }
 
 // adviseActive is for a new service, whose checks are chosen unless the operator has given them. members counts the
 // cluster's nodes and witnesses, and how says how to get one active node.
 func (m Machine) adviseActive(d draft, service cluster.Definition, chosen bool, members int, how string) {
 	server := stateful.At(d.ports...)
+	m.sayRole(service)
 	switch {
+	case service.Follows != "":
 	case service.OneActive():
-		if server.Kind == stateful.Database && chosen {
+		if server.Kind == stateful.Database && chosen && service.RoleBy != cluster.RoleByHook {
 			m.note("a replica of "+server.Name+" can become the active node, too",
-				"set a check that only the primary passes, or have the hook on_role start the server: docs/recipes.md has both")
+				"set a check that only the primary passes, with role_by=database, or have the hook on_role start the server, with role_by=hook: docs/recipes.md has both")
 		}
 		m.adviseWitness(service, members)
-	case d.sets("active"):
+	case d.sets("active"), service.RoleBy != "":
 	case server.Kind == stateful.Database, server.Kind == stateful.Disk:
 		m.note("all nodes will serve clients, but "+server.Name+" usually has one writer", "unless all nodes may write at once, "+how)
 	case server.Kind == stateful.Broker:
 		m.note("all nodes will serve clients, but "+server.Name+" usually knows only its own "+server.Knows, "unless the servers share those, "+how)
 	}
+}
+
+// roleBy is the operator's value, or a guess.
+func (d draft) roleBy(service cluster.Definition) string {
+	if d.sets("role_by") || service.Follows != "" {
+		return service.RoleBy
+	}
+	single, _ := singlePorts(d.ports)
+	runs := len(single) == 0 || slices.ContainsFunc(single, func(p hashmode.Ports) bool {
+		sockets, _ := health.Listeners(p.Protocol, p.First)
+		return len(sockets) > 0
+	})
+	return stateful.RoleBy(service, nil, !runs && !service.Checked())
+}
+
+func (m Machine) sayRole(service cluster.Definition) {
+	meaning := map[string]string{
+		cluster.RoleByEarshot:  "the server runs on all nodes, and Earshot picks one",
+		cluster.RoleByHook:     "the hook on_role starts the server on the active node",
+		cluster.RoleByDatabase: "the check tells the primary from its replicas",
+	}
+	if service.Follows != "" {
+		m.say("role", "it moves together with %s", service.Follows)
+	} else if service.RoleBy != "" {
+		m.say("role", "role_by=%s: %s", service.RoleBy, meaning[service.RoleBy])
+	}
+}
+
+// offerFollows is for a further address of a server that has one active node.
+func (m Machine) offerFollows(d draft, have []cluster.Definition, checks []string) {
+	for _, other := range have {
+		same := slices.Equal(slices.Sorted(slices.Values(other.Ports)), slices.Sorted(slices.Values(d.ports)))
+		ofReplicas := other.FollowsPrimary() && !d.oneActive() && (len(checks) > 0 || d.sets("check"))
+		if same && other.OneActive() && other.Follows == "" && other.Address.Addr() != d.address.Addr() && !d.sets("follows") && !ofReplicas {
+			m.note(other.Name+" has the same ports, and the two addresses may go to different nodes", "if one server has both, add follows="+other.Name+" to this command")
+			return
+		}
+	}
+}
+
+// followerName is the first free one after that of the lead.
+func followerName(lead string, address netip.Addr, have []cluster.Definition) string {
+	for i := 2; ; i++ {
+		name := fmt.Sprintf("%.20s-%d", lead, i)
+		if !slices.ContainsFunc(have, func(d cluster.Definition) bool { return d.Name == name && d.Address.Addr() != address }) {
+			return name
+		}
+	}
+}
+
+// sayStarted is for the first node, which may be a replica.
+func (m Machine) sayStarted(service cluster.Definition) {
+	if service.FollowsPrimary() {
+		m.say("started", "%s: %s has %s while its database is the primary", unit, m.Node, service.Address.Addr())
+		return
+	}
+	m.say("started", "%s: %s answers at %s", unit, m.Node, service.Address.Addr())
 }
 
 // adviseWitness says what rule O5 means for two nodes.

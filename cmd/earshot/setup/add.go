@@ -34,6 +34,11 @@ type NewService struct {
 // Draft prepares a further service as Init does the first one. checks replace those that it would
 // choose, and "none" leaves the service without. settings are other keys, as "KEY=VALUE".
 func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, checks, settings []string) (NewService, error) {
+	first.Ports = slices.Concat(first.Ports, settings)
+	first, settings, err := first.withSettingsApart()
+	if err != nil {
+		return NewService{}, err
+	}
 	d, err := first.draft()
 	if err != nil {
 		return NewService{}, err
@@ -43,6 +48,10 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	if err != nil {
 		return NewService{}, err
 	}
+	if lead, follows := d.setting("follows"); follows && first.Name == "" {
+		d.name = followerName(typed.Word(lead), d.address.Addr(), have.Services)
+	}
+	m.offerFollows(d, have.Services, checks)
 	vip, ports := d.address.Addr(), slices.Sorted(slices.Values(d.ports))
 	var beside *cluster.Definition // another service of the address
 	for _, other := range have.Services {
@@ -63,7 +72,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	status, _ := agent.Status(ctx) // it only refines the draft
 	d.own = cmp.Or(ownAddress(status), d.own)
 	s := NewService{m: m, draft: d}
-	if len(checks) == 0 {
+	if len(checks) == 0 && !d.sets("follows") { // the lead has those of the server
 		s.choices = chooseChecks(ctx, vip, d.ports)
 	}
 	var inherited []string
@@ -87,6 +96,10 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	if s.Definition, err = m.withSettings(s.Definition, checks, settings); err != nil {
 		return NewService{}, err
+	}
+	if s.Definition.RoleBy = d.roleBy(s.Definition); !d.sets("role_by") && s.Definition.RoleBy != "" && tooNew(ctx, agent, s.Definition, "role_by") {
+		m.note("a node is too old for role_by", "after the upgrade: sudo earshot service set "+d.name+" role_by="+s.Definition.RoleBy)
+		s.Definition.RoleBy = ""
 	}
 	if beside == nil {
 		err = m.checkFree(s.Definition)

@@ -13,6 +13,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
 	"earshot/coordinator/health"
 	"earshot/hashmode"
@@ -155,7 +156,7 @@ func (m Machine) found(ctx context.Context, d draft) error {
 		advise(choices)
 		return nil
 	}
-	m.say("started", "%s: %s answers at %s", unit, m.Node, d.address.Addr())
+	m.sayStarted(cfg.Services[0])
 	m.inspect(ctx, text)
 	d.unicast = !d.sets("mac_mode") && !d.oneActive() && m.chooseMACMode(ctx, d, choices)
 	if more, err := m.addChecks(ctx, d, choices); err != nil {
@@ -346,6 +347,9 @@ func serviceName(ports []string) string {
 		if len(ports) > 0 && slices.Contains(numbers, ports[0]) {
 			return name
 		}
+	}
+	if len(ports) > 0 && stateful.At(ports[0]).Kind == stateful.Database {
+		return "db"
 	}
 	return "service"
 }

@@ -298,6 +298,8 @@ func (m Machine) welcomed(ctx context.Context, witness bool) {
 	switch {
 	case witness:
 		m.say("started", "%s: %s votes", unit, m.Node)
+	case of == 0 && slices.ContainsFunc(s.Services, func(v api.ServiceStatus) bool { return v.RoleBy == cluster.RoleByDatabase }):
+		m.say("started", "%s: %s is a member, and is active while its database is the primary", unit, m.Node)
 	case of == 0 && len(s.Services) > 0:
 		m.say("started", "%s: %s is a member, and stands by", unit, m.Node)
 		m.sayWhatIsMissing(s)

@@ -65,6 +65,9 @@ func (m Machine) settled(d draft, choices []choice) (draft, error) {
 	if !service.Allows(m.Node) {
 		return d, hint.Add(hint.Misusef("nodes: lacks %s, so no node would serve %s", m.Node, d.name), "add it, or set the key when the others have joined")
 	}
+	if by := d.roleBy(service); by != service.RoleBy {
+		service.RoleBy, d.settings = by, append(d.settings, "role_by="+by)
+	}
 	d.given = slices.DeleteFunc(config.StoredLines(service), func(line string) bool { return !d.sets(keyOf(line)) })
 	return d, nil
 }

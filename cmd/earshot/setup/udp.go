@@ -35,12 +35,14 @@ func (d draft) hasOldNodes(ctx context.Context, agent *api.Client, inherited []s
 		return false
 	}
 	service, err := d.definition(nil, inherited...)
-	if err != nil {
-		return false
-	}
-	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: d.name, Definition: &service})
+	return err == nil && tooNew(ctx, agent, service, "udp_")
+}
+
+// tooNew reports whether a node is too old for a new service, which has a key that begins so.
+func tooNew(ctx context.Context, agent *api.Client, service cluster.Definition, key string) bool {
+	plan, err := agent.PlanChange(ctx, cluster.ServiceChange{Service: service.Name, Definition: &service})
 	if err != nil { // this node's agent may be the old one
-		return strings.Contains(err.Error(), "udp_")
+		return strings.Contains(err.Error(), key)
 	}
 	return strings.Contains(plan.Refused, cluster.ErrOldNode.Error())
 }

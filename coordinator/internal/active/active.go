@@ -13,6 +13,12 @@ import (
 func May(st *cluster.State, node, service string) bool {
 	n := st.Nodes[node]
 	why := n.Cause(service)
+	switch lead := st.Lead(service); {
+	case lead.EarshotDecides(): // rule O7
+		return n.Name != "" && !n.Failed && n.Cause(lead.Name) != cause.Role
+	case lead.Name != service && lead.Name != "" && !May(st, node, lead.Name):
+		return false
+	}
 	passes, checked := n.FallbackReady[service]
 	leaves := why == cause.NotInNodes || why.Row().Planned && (passes || !checked)
 	return n.Name != "" && !n.Failed && (why == cause.None || leaves) && !st.RejectsFlows(service)
@@ -35,9 +41,7 @@ func Stops(v cluster.Service, node string) bool {
 	return v.OneActive() && slices.Contains(v.Map.At(0).FormerOwners, node)
 }
 
-// IsReplica reports that this node fails a check that only the active node needs to pass, and another one does (rule O4).
-// byCheck is the second result of NotReady.
-func IsReplica(st *cluster.State, service string, byCheck map[string]bool) bool {
-	_, fails := byCheck[service]
-	return fails && st.Services[service].OneActive() && !st.RejectsFlows(service)
+// Waits reports whether any address of the service's role has a node that has yet to stop (rule O10).
+func Waits(st *cluster.State, service string) bool {
+	return slices.ContainsFunc(st.Group(service), func(name string) bool { return len(st.Services[name].Map.At(0).FormerOwners) > 0 })
 }

@@ -144,7 +144,7 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 	case err != nil, r.Out:
 	case r.Node == s.Node:
 		s.Ready.EndHoldDowns()
-	case !n.Failed && len(n.NotReady) > 0:
+	case !n.Failed && (len(n.NotReady) > 0 || len(s.Handoff.Roles()) > 0 || s.Witness):
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if err := s.Peers.Call(ctx, n.Listen, pathEndHoldDowns, struct{}{}, &struct{}{}); err != nil { // the node is in all the same
@@ -156,7 +156,20 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 
 // Move pins buckets to a node.
 func (s *Server) Move(ctx context.Context, r api.MoveRequest) (struct{}, error) {
-	return struct{}{}, s.execute(ctx, cluster.Command{Pin: &cluster.Pin{Service: r.Service, Buckets: r.Buckets, Node: r.Node}})
+	err := s.execute(ctx, cluster.Command{Pin: &cluster.Pin{Service: r.Service, Buckets: r.Buckets, Node: r.Node, Force: r.Force}})
+	st := s.Store.State()
+	if lead := st.Lead(r.Service); err == nil && r.Force && lead.OneActive() {
+		ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+		defer cancel()
+		for _, name := range lead.Map.At(0).FormerOwners {
+			if name == s.Node {
+				s.Handoff.WaiveStop(lead.Name)
+			} else {
+				err = errors.Join(err, s.Peers.Call(ctx, st.Nodes[name].Listen, pathWaiveStop, lead.Name, &struct{}{}))
+			}
+		}
+	}
+	return struct{}{}, err
 }
 
 // Forget takes a failed node out of the cluster for good.

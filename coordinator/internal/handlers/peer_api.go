@@ -14,6 +14,9 @@ import (
 
 const pathEndHoldDowns = "/v1/end-hold-downs"
 
+// pathWaiveStop is for `earshot move --force`.
+const pathWaiveStop = "/v1/waive-stop"
+
 // PeerAPI answers other nodes' agents. They have proved that they know the cluster key.
 func (s *Server) PeerAPI() http.Handler {
 	mux := http.NewServeMux()
@@ -58,6 +61,10 @@ func (s *Server) PeerAPI() http.Handler {
 	mux.Handle("POST "+PathCanRelay, api.Serve(s.CanRelay))
 	mux.Handle("POST "+pathEndHoldDowns, api.Serve(func(context.Context, struct{}) (struct{}, error) {
 		s.Ready.EndHoldDowns()
+		return struct{}{}, nil
+	}))
+	mux.Handle("POST "+pathWaiveStop, api.Serve(func(_ context.Context, service string) (struct{}, error) {
+		s.Handoff.WaiveStop(service)
 		return struct{}{}, nil
 	}))
 	mux.Handle("POST "+pathTry, api.Serve(s.try))

@@ -11,7 +11,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
-	"earshot/coordinator/internal/active"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/internal/watch"
@@ -331,7 +330,7 @@ func (m *Meter) aboutServers(t *metrics.Text, st *cluster.State) {
 	notReady, byCheck := m.Readiness.NotReady()
 	t.Gauge("serving", "1 while the node can serve the service.")
 	for _, name := range names {
-		if st.Services[name].Allows(m.Node) && !active.IsReplica(st, name, byCheck) { // an alert would take these for faults
+		if st.Services[name].Allows(m.Node) && !m.Readiness.Excused(st, name, byCheck) { // an alert would take these for faults
 			t.SetBool(notReady[name] == "", "service", name)
 		}
 	}

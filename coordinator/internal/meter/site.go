@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/active"
 	"earshot/coordinator/status"
 	"earshot/coordinator/web"
 )
@@ -51,7 +50,7 @@ func (m *Meter) Ready() error {
 	maps.Copy(reasons, own)
 	var all []error
 	for _, name := range st.ServiceNames() {
-		if !st.Services[name].Allows(m.Node) || active.IsReplica(st, name, byCheck) {
+		if !st.Services[name].Allows(m.Node) || m.Readiness.Excused(st, name, byCheck) {
 			continue
 		}
 		if why, found := reasons[name]; found {

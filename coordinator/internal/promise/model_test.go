@@ -165,7 +165,7 @@ func explore(entries uint8, without string) (states int, violation *model) {
 
 func TestNoDeathIsCommittedDuringAPromisedLeaseQ2Q3Q4(t *testing.T) {
 	rules := []string{"a death waits", "a restart waits", "the asking node's lease", "the same last change"}
-	for _, entries := range testenv.Repeats[uint8](2, 3) {
+	for _, entries := range []uint8{2, 3}[:len(testenv.Repeats(2, 3))] { // the second takes a minute
 		states, violation := explore(entries, "")
 		if t.Logf("%d entries: %d states", entries, states); violation != nil {
 			t.Fatalf("split brain: %+v", *violation)

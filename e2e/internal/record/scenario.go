@@ -37,6 +37,7 @@ func scenario() []step {
 		{5, "give it another seed", cluster.reseed},
 		{6, "let a service repeat datagrams", cluster.repeatUDP},
 		{6, "make n2 its active node", cluster.moveActive},
+		{7, "let an address follow its role", cluster.addFollower},
 		{7, "give a service a grace that outlasts the recording", cluster.lengthenGrace},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
@@ -200,6 +201,11 @@ func (c cluster) addOneActive() error {
 }
 
 func (c cluster) moveActive() error { return c.command("move", "db", "0", "n2") }
+
+func (c cluster) addFollower() error {
+	return errors.Join(c.command("service", "set", "db", "role_by=earshot", "grace=2s", "--yes"),
+		c.command("service", "add", "192.168.56.29", "5432", "follows=db", "--yes"))
+}
 
 func (c cluster) repeatUDP() error {
 	return c.command("service", "set", "access", "udp_repeat=true", "udp_timeout=2s", "--yes")

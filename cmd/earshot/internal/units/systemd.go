@@ -17,6 +17,8 @@ const Agent = "earshot.service"
 
 // Systemd is the system's service manager.
 type Systemd struct {
+	// Hooked returns the sockets of the servers that on_role stops, and whether it stops any. It may be nil.
+	Hooked func() (sockets []Socket, hooks bool)
 	// Ctl runs systemctl, and returns its output.
 	Ctl func(ctx context.Context, args ...string) (string, error)
 	// Root is put before each path. It is empty outside of tests.

@@ -1,0 +1,243 @@
+package handoff
+
+import (
+	"context"
+	"time"
+
+	"earshot/coordinator/health"
+	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+// With role_by, a role is a state that the node must reach, and not one run of the hook (rules R6 to R8).
+
+// server is what a post knows of the server behind it. The lock of the posts guards it.
+type server struct {
+	lapsed    time.Time // the node has had no lease since then, and nobody is known to have taken over
+	repeats   bool      // the server runs already, so the next run of the hook only confirms that
+	up        bool      // the hook has ended, and the server has passed its check
+	fails     string    // why it fails that check while it stays active
+	stopFails bool
+	waived    bool // the next node need not wait for the stop
+	taken     bool // it has been active in the present claim
+}
+
+// patienceFor outlasts a claim and a restart of the agent.
+func patienceFor(v cluster.Service, lease time.Duration) time.Duration {
+	if v.RoleBy == "" {
+		return 0
+	}
+	return v.Grace + 3*lease + time.Second
+}
+
+// lapse says that the node cannot serve for lack of a lease. The caller holds the lock.
+func (p *post) lapse() {
+	switch {
+	case p.patience == 0 || p.role.turn > 0 && !p.role.active:
+		p.set(false)
+	case p.lapsed.IsZero():
+		p.lapsed = time.Now()
+		protocol.Signal(p.hook)
+	}
+}
+
+// serverPoll is the time between two looks at the verdict on a server.
+const serverPoll = 100 * time.Millisecond
+
+// A roleTeller runs the hook of one post.
+type roleTeller struct {
+	*postKeeper
+	service string
+	post    *post
+
+	started  time.Time // when the run began that has started the server; zero while none should run
+	passed   bool      // its check, since then
+	hooked   bool      // the hook has last been told that the node is active
+	failures int       // of the stop
+	retry    time.Time // of the stop
+	unbar    <-chan time.Time
+}
+
+// tellRoles runs the hook until the node has reached its present role (rule R1).
+func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
+	t := &roleTeller{postKeeper: k, service: service, post: p}
+	for {
+		var due <-chan time.Time
+		if again := t.step(ctx); again {
+			due = time.After(serverPoll)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.hook:
+		case <-due:
+		case <-t.unbar:
+			k.Readiness.EndHoldDown(service, cause.Role, false)
+			protocol.Signal(k.applier.moved)
+		}
+	}
+}
+
+// edit changes the post, and returns a copy. It tells the leader what is new.
+func (t *roleTeller) edit(change func(*post)) post {
+	ps := &t.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	before := t.post.server
+	if change(t.post); t.post.patience > 0 && t.post.server != before {
+		t.Lease.RenewNow()
+	}
+	return *t.post
+}
+
+// step reports whether the next one must come without any news.
+func (t *roleTeller) step(ctx context.Context) (again bool) {
+	p := t.edit(func(p *post) {
+		if !p.lapsed.IsZero() && time.Since(p.lapsed) >= p.patience {
+			p.set(false)
+		}
+	})
+	switch {
+	case p.role != p.told && p.role.active:
+		t.start(ctx, p)
+	case p.role != p.told && !time.Now().Before(t.retry):
+		t.stop(ctx, p)
+	case p.role.active && !t.started.IsZero() && p.patience > 0 && !p.follows:
+		t.watch()
+		return p.watched || !p.lapsed.IsZero()
+	default:
+		return p.role != p.told || !p.lapsed.IsZero()
+	}
+	protocol.Signal(p.work)
+	protocol.Signal(p.hook)
+	return false
+}
+
+// run tells the hook. An address that follows another one has no runs of its own, but for a last stop.
+func (t *roleTeller) run(ctx context.Context, p post) (ok bool) {
+	concerned := (p.allowed || p.role.active || p.told.active) && (!p.follows || t.hooked && !p.role.active)
+	if t.hook == nil || !concerned {
+		return true
+	}
+	ok = t.hook.Role(ctx, t.service, p.role.active) && ctx.Err() == nil
+	t.hooked = p.role.active || t.hooked && !ok
+	return ok
+}
+
+func (t *roleTeller) noteTold(told role) {
+	t.edit(func(p *post) {
+		if p.told = told; p.role.turn == 0 { // the service has changed to active: all meanwhile
+			p.told = role{}
+		}
+	})
+}
+
+func (t *roleTeller) start(ctx context.Context, p post) {
+	repeats := p.repeats && p.patience > 0
+	t.started, t.failures, t.retry = time.Now(), 0, time.Time{}
+	t.edit(func(p *post) { p.up, p.stopFails, p.waived = repeats, false, false })
+	ok := t.run(ctx, p)
+	if ctx.Err() != nil {
+		return
+	}
+	t.noteTold(p.role)
+	if t.passed = !ok; !ok && !repeats { // after a failed repetition, only the check counts, and at once
+		t.giveUp(cause.RoleText)
+		return
+	}
+	if t.Readiness.SetStarted(t.service, true); p.patience == 0 {
+		t.Readiness.SetRoleFailed(t.service, false)
+	}
+}
+
+func (t *roleTeller) stop(ctx context.Context, p post) {
+	t.started = time.Time{}
+	t.Readiness.SetStarted(t.service, false)
+	t.edit(func(p *post) { p.up, p.fails = false, "" })
+	failover := t.Readiness.Has(t.service, cause.Role) || t.Store.State().Nodes[t.Node].Cause(t.service).Row().Fault
+	switch ok := t.run(ctx, p); {
+	case ctx.Err() != nil:
+	case ok || p.patience == 0:
+		t.edit(func(p *post) { p.stopFails = false })
+		t.noteTold(p.role)
+	default: // only a planned move waits for the next try
+		t.retry, t.failures = time.Now().Add(cause.Role.Row().HoldDown.After(t.failures)), t.failures+1
+		t.edit(func(p *post) { p.stopFails, p.waived = true, p.waived || failover })
+	}
+}
+
+// watch judges a server that should run.
+func (t *roleTeller) watch() {
+	v, guessed := t.Readiness.Server(t.service)
+	fails := ""
+	switch {
+	case v.State == health.Passing:
+		t.passed = true
+		t.Readiness.SetRoleFailed(t.service, false)
+	case v.State == health.Unknown, !t.passed && time.Since(t.started) < t.hook.Limit(t.service):
+		return
+	case guessed && !t.passed, v.Alive && !t.hasStandby(): // the first may be in a container
+		fails = v.Reason
+	default:
+		t.giveUp(cause.ServerText + v.Reason)
+		return
+	}
+	t.edit(func(p *post) { p.up, p.fails = true, fails })
+}
+
+func (t *roleTeller) hasStandby() bool {
+	st := t.Store.State()
+	for name, n := range st.Nodes {
+		if name != t.Node && n.Serves(t.service) {
+			return !t.edit(func(*post) {}).claimed
+		}
+	}
+	return false
+}
+
+// giveUp has the node wait, so that another one tries (rule R5).
+func (t *roleTeller) giveUp(why string) {
+	t.started, t.unbar = time.Time{}, time.After(t.Readiness.HoldDown(t.service, cause.Role, why, false))
+	protocol.Signal(t.applier.moved)
+}
+
+// Roles has this node's part in the services with role_by.
+func (n *Node) Roles() map[string]protocol.Role {
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[string]protocol.Role{}
+	for name, p := range ps.all {
+		if p.patience > 0 && !p.follows {
+			all[name] = protocol.Role{Pending: !p.repeats && !(p.up && p.role.active), StopFails: p.stopFails, Claimed: p.taken}
+		}
+	}
+	return all
+}
+
+// WaiveStop lets the next node start although this one has not stopped its server. Its address goes first all the same.
+func (n *Node) WaiveStop(service string) {
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if p := ps.all[service]; p != nil && !p.role.active {
+		p.waived = true
+		protocol.Signal(p.work)
+	}
+}
+
+// serverWarnings name the servers that stay active although they fail.
+func (n *Node) serverWarnings() (all []warning.Warning) {
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, p := range ps.all {
+		if p.fails != "" {
+			all = append(all, warning.FallbackOnly.Of(name, "its server for %s fails its check, and stays active: %s", name, p.fails))
+		}
+	}
+	warning.Sort(all)
+	return all
+}

@@ -1,0 +1,247 @@
+package e2e
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/internal/writers"
+	"earshot/e2e/lab"
+)
+
+// newRoles is newOneActive with role_by. With a hook, the file "primary" stands for the server: on_role makes and removes it.
+func newRoles(t *testing.T, nodes int, by string, change func(*lab.Service)) (c *oneActive, lines func(last ...string) []string) {
+	t.Helper()
+	c = newOneActive(t, lab.Options{Nodes: nodes}, serviceAddr)
+	if by == "hook" {
+		lines = c.withRoleHook()
+	}
+	for i, n := range c.Nodes {
+		db := n.Config.Services["db"]
+		if db.RoleBy = by; change != nil {
+			change(&db)
+		}
+		n.Config.Services["db"] = db
+		if c.setFile(n, "primary", by == "earshot" || by == "database" && i == 0); by == "hook" {
+			script, err := os.ReadFile(n.Path("role"))
+			mustDo(t, err, os.WriteFile(n.Path("role"), fmt.Appendf(script, " && case $EARSHOT_ROLE in active) touch %s;; *) rm -f %[1]s; esac", n.Path("primary")), 0o644))
+		}
+	}
+	return c, lines
+}
+
+func (c *oneActive) runsServer(n *lab.Node) bool {
+	_, err := os.Stat(n.Path("primary"))
+	return err == nil
+}
+
+// undisturbed fails unless only this node has served since then, and has reset nothing.
+func (c *oneActive) undisturbed(n *lab.Node, since time.Time) {
+	c.t.Helper()
+	c.served(nil)
+	if got := c.watch.Answers().Since(since).Turns(); !slices.Equal(got, []string{n.Name}) || c.watch.ResetsSince(since) > 0 {
+		c.t.Errorf("%v have served, and %d connections were reset", got, c.watch.ResetsSince(since))
+	}
+}
+
+func (c *oneActive) refuses(n *lab.Node, why string, args ...string) {
+	c.t.Helper()
+	if text := refusedCommand(c.t, n, args...); !strings.Contains(text, why) {
+		c.t.Errorf("%q says:\n%s", args, text)
+	}
+}
+
+// The check fails on each standby, and that keeps none from taking over.
+func TestADeadServerOfTheHookFailsOverR7(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 3, "hook", nil)
+	first := c.start()
+	c.replaced(first, "the server dies", func() error { return os.Remove(first.Path("primary")) })
+	statusSays(t, first, "[failover_at_risk]", "earshot in "+first.Name)
+	command(t, c.others(first)[0], "in", first.Name)
+	c.healthy()
+}
+
+func TestAMoveWaitsForBothServersR7R8(t *testing.T) {
+	t.Parallel()
+	c, lines := newRoles(t, 3, "hook", nil)
+	a := c.start()
+	b := c.others(a)[0]
+	c.setFile(a, "fail-standby", true)
+	c.setFile(b, "hold-active", true)
+	c.refuses(b, "has failed to stop db on "+a.Name, "move", "db", b.Name)
+	if got := lines(runs(a.Name, "standby")...); slices.Contains(got, b.Name+" db active begins") {
+		t.Errorf("two servers: %q", got)
+	}
+	c.holders()
+	c.setFile(a, "fail-standby", false)
+	if statusSays(t, a, "until "+b.Name+" has started"); c.runsServer(a) {
+		t.Error("the stop was not repeated")
+	}
+	c.setFile(b, "hold-active", false)
+	c.healthy()
+
+	c.setFile(b, "fail-standby", true)
+	if command(t, a, "move", "db", a.Name, "--force"); !c.runsServer(a) || !c.runsServer(b) {
+		t.Error("a forced move has not started the next server beside the old one")
+	}
+	c.holders(a)
+}
+
+func TestAServerMayTakeTwelveSecondsToStartR7(t *testing.T) {
+	longTest(t)
+	c, _ := newRoles(t, 3, "hook", nil)
+	b := c.others(c.start())[0]
+	script, err := os.ReadFile(b.Path("role"))
+	mustDo(t, err, os.WriteFile(b.Path("role"), append([]byte("sleep 12\n"), script...), 0o644))
+	if said := command(t, b, "move", "db", b.Name); !c.runsServer(b) || !strings.Contains(said, "waiting until "+b.Name+" has started") {
+		t.Errorf("move has not waited:\n%s", said)
+	}
+	c.healthy()
+}
+
+func TestAWorkingServerIsNotStoppedR6(t *testing.T) {
+	t.Parallel()
+	c, lines := newRoles(t, 2, "hook", func(db *lab.Service) { db.QuorumLoss = "survive" })
+	c.start()
+	singleVote(t, c.Lab)
+	voter, active := leaderOf(t, c.Lab)
+	command(t, voter, "move", "db", active.Name)
+	c.served(voter)
+	lines(runs(active.Name, "active")...)
+	began := time.Now()
+
+	c.setFile(active, "fail-active", true) // a provider's token has expired
+	mustDo(t, active.Stop(), active.Start())
+	statusSays(t, voter, "[hook_failed]")
+	c.undisturbed(active, began)
+
+	c.must(lab.Armed(t.Context(), c.Nodes))
+	losesPower(t, c.Lab, voter)
+	statusSays(t, active, "ALONE")
+	c.undisturbed(active, began)
+	hasPower(t, c.Lab, voter)
+	statusSays(t, voter, voter.Name+" standby", active.Name+" active")
+	if c.undisturbed(active, began); slices.Contains(lines(), active.Name+" db standby begins") {
+		t.Error("the server was stopped")
+	}
+}
+
+func TestADeadStandbyIsAWarningO7(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 3, "earshot", nil)
+	active, began := c.start(), time.Now()
+	for _, n := range c.others(active) {
+		c.setFile(n, "primary", false)
+	}
+	lab.Eventually(t, formLimit, "both standbys are unfit", func() error {
+		for _, n := range ask(t, active).Services[0].Nodes {
+			if n.Name != active.Name && n.Unfit == "" {
+				return fmt.Errorf("%+v", n)
+			}
+		}
+		return nil
+	})
+	statusSays(t, active, "[cannot_serve]")
+	c.refuses(active, "no other node can serve it", "out", "--wait")
+	c.setFile(active, "primary", false)
+	statusSays(t, active, "no node can serve it")
+	c.undisturbed(active, began)
+}
+
+func TestASecondPrimaryGetsNoClientO8(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 3, "database", nil)
+	old, promoted := c.start(), c.Nodes[1]
+	command(t, old, "move", "db", old.Name)
+	c.refuses(old, "switch the database over first", "out", "--wait")
+	losesPower(t, c.Lab, old)
+	c.setFile(promoted, "primary", true)
+	c.served(old)
+	began := time.Now()
+	hasPower(t, c.Lab, old)
+	statusSays(t, promoted, "[second_primary]")
+	c.setFile(promoted, "primary", false)
+	statusSays(t, promoted, "OUTAGE")
+	c.holders()
+	c.refuses(promoted, "--force", "move", "db", old.Name)
+	c.setFile(promoted, "primary", true)
+	if c.served(nil); !slices.Equal(c.watch.Answers().Since(began).Turns(), []string{promoted.Name}) {
+		t.Errorf("%v have served", c.watch.Answers().Since(began).Turns())
+	}
+	c.replaced(promoted, "the operator's word", c.does(old, "move", "db", old.Name, "--force"))
+	c.setFile(promoted, "primary", false)
+	c.healthy()
+}
+
+func TestAGraceDelaysTheTakeoverO9(t *testing.T) {
+	longTest(t)
+	for _, nodes := range []int{2, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			c, lines := newRoles(t, nodes, "hook", func(db *lab.Service) { db.Grace, db.QuorumLoss = "4s", "survive" })
+			c.start()
+			for _, n := range c.Nodes { // one of them leads
+				command(t, n, "move", "db", n.Name)
+				if c.healthy(); nodes == 2 {
+					c.must(lab.Armed(t.Context(), c.Nodes))
+				}
+				c.served(nil)
+				lines()
+				began := time.Now()
+				c.must(n.Pause())
+				time.Sleep(2 * time.Second) // the fault
+				c.must(n.Resume())
+				c.healthy()
+				if c.undisturbed(n, began); len(lines()) > 0 {
+					t.Errorf("a pause of %s has run the hook", n.Name)
+				}
+			}
+			last := c.Nodes[nodes-1]
+			c.replaced(last, "power loss", func() error { losesPower(t, c.Lab, last); return nil })
+		})
+	}
+}
+
+func TestAddressesOfOneRoleMoveTogetherO10(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 3, "earshot", nil)
+	six := &oneActive{Lab: c.Lab, t: t, vip: netip.MustParseAddr("fd00:38::20")}
+	for _, n := range c.Nodes {
+		n.Config.Services["a6"] = lab.Service{
+			Address: six.vip.String(), Interface: "eth1", Follows: "db", Ports: []string{fmt.Sprint(dbPort + 1)},
+			Check: map[string]any{"file": n.Path("six"), "interval": "50ms", "fall": 1, "rise": 1},
+		}
+		c.setFile(n, "six", true)
+	}
+	var err error
+	six.watch, err = writers.Start(c.Lab, netip.AddrPortFrom(six.vip, dbPort+1))
+	c.must(err)
+	t.Cleanup(func() { six.watch.Stop() })
+	together := func(n *lab.Node) *lab.Node {
+		t.Helper()
+		c.holders(n)
+		if six.holders(n); six.served(nil) != n {
+			t.Errorf("%s does not serve both", n.Name)
+		}
+		return n
+	}
+	first := together(c.start())
+	second := together(c.replaced(first, "a fault of the other address", func() error { return os.Remove(first.Path("six")) }))
+	c.setFile(first, "six", true)
+	c.healthy()
+
+	add := []string{"service", "add", secondAddr.String(), fmt.Sprint(dbPort), "--check", "none"}
+	if said := command(t, first, append(add, "active=one", "--dry-run")...); !strings.Contains(said, "follows=db") {
+		t.Errorf("service add does not offer it:\n%s", said)
+	}
+	began, third := time.Now(), &oneActive{Lab: c.Lab, t: t, vip: secondAddr}
+	command(t, first, append(add, "follows=db", "name=more", "--yes")...)
+	third.holders(second)
+	c.undisturbed(second, began)
+	third.holders(together(c.replaced(second, "a move", c.does(first, "move", "more", first.Name))))
+	third.holders(together(c.replaced(first, "a partition", func() error { return c.Isolate(first) })))
+}
