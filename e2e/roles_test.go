@@ -200,7 +200,10 @@ func TestAGraceDelaysTheTakeoverO9(t *testing.T) {
 					t.Errorf("a pause of %s has run the hook", n.Name)
 				}
 			}
-			last := c.Nodes[nodes-1]
+			last, _ := leaderOf(t, c.Lab) // of two nodes, the other one has to claim
+			if command(t, last, "move", "db", last.Name); nodes == 2 {
+				c.must(lab.Armed(t.Context(), c.Nodes))
+			}
 			c.replaced(last, "power loss", func() error { losesPower(t, c.Lab, last); return nil })
 		})
 	}

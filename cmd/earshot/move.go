@@ -50,6 +50,9 @@ node. After an outage, NODE takes the role back until you unpin the service.`,
 		if len(args) == 2 && !unpin {
 			return a.moveRole(cmd.Context(), c, typed.Word(args[0]), typed.Word(args[1]), force)
 		}
+		if force {
+			return hint.Misusef("--force is for one active node: earshot move SERVICE NODE --force")
+		}
 		// Only the agent knows how many buckets the service has.
 		buckets, err := typed.Buckets(args[1], hashmode.MaxBuckets)
 		if err != nil {
@@ -58,7 +61,7 @@ node. After an outage, NODE takes the role back until you unpin the service.`,
 		if buckets.Empty() {
 			return hint.Misusef("no buckets are named (write them as in 7 or 0-63,100)")
 		}
-		request := api.MoveRequest{Service: typed.Word(args[0]), Buckets: buckets.String(), Force: force}
+		request := api.MoveRequest{Service: typed.Word(args[0]), Buckets: buckets.String()}
 		if !unpin {
 			request.Node = typed.Word(args[2])
 		}

@@ -32,25 +32,29 @@ func (a *app) moveRole(ctx context.Context, c *api.Client, service, node string,
 	} else if !known && !s.Cluster.Quorum { // the service may be of either kind
 		return hint.Add(fmt.Errorf("this node has no quorum, and knows no service %s", service), "see `earshot status`")
 	}
-	request := api.MoveRequest{Service: service, Buckets: "0", Node: node, Force: force}
+	request := api.MoveRequest{Service: service, Buckets: "0", Node: node}
 	if v, _ := serviceIn(s, service); v.Follows != "" {
 		request.Service = v.Follows
 	}
-	if err := c.Move(ctx, request); err != nil {
+	move := c.Move
+	if force {
+		move = c.ForceMove
+	}
+	if err := move(ctx, request); err != nil {
 		return err
 	}
 	if node == "" {
 		fmt.Fprintf(a.stdout, "%s: unpinned\n", service)
 		return nil
 	}
-	if err := a.awaitRole(ctx, c, request); err != nil {
+	if err := a.awaitRole(ctx, c, request, force); err != nil {
 		return hint.Add(err, cmp.Or(hint.Of(err), "see `earshot status`; `earshot move --unpin "+service+"` takes the pin away"))
 	}
 	fmt.Fprintf(a.stdout, "%s: %s is active, and pinned\n", service, node)
 	return nil
 }
 
-func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest) error {
+func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, force bool) error {
 	began, said := time.Now(), ""
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
 		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
@@ -58,7 +62,7 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest) e
 		if v.ActiveNode == r.Node {
 			return nil
 		}
-		waits, err := roleProgress(v, r)
+		waits, err := roleProgress(v, r, force)
 		if err != nil {
 			return err
 		}
@@ -66,8 +70,8 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest) e
 			continue
 		}
 		deadline = time.Now().Add(rolePatience) // hook_timeout limits this wait
-		if r.Force && slices.ContainsFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping }) {
-			_ = c.Move(ctx, r) // only a node that has begun to stop can be told
+		if force && slices.ContainsFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping }) {
+			_ = c.ForceMove(ctx, r) // only a node that has begun to stop can be told
 			protocol.Pause(ctx, time.Second/4)
 		}
 		if waits != said && time.Since(began) > time.Second {
@@ -79,10 +83,10 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest) e
 }
 
 // roleProgress says what a move waits for, or why it has failed.
-func roleProgress(v api.ServiceStatus, r api.MoveRequest) (waits string, _ error) {
+func roleProgress(v api.ServiceStatus, r api.MoveRequest, force bool) (waits string, _ error) {
 	for _, n := range v.Nodes {
 		switch {
-		case n.StopFails && !r.Force:
+		case n.StopFails && !force:
 			return "", hint.Add(fmt.Errorf("on_role has failed to stop %s on %s, so no node is active. It is tried again, and %s starts when it succeeds", v.Name, n.Name, r.Node),
 				fmt.Sprintf("`earshot move %s %s` goes back; with --force, %s starts beside that server", v.Name, n.Name, r.Node))
 		case n.Name == r.Node && n.Unfit != "" && v.RoleBy != "":

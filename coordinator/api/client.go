@@ -97,13 +97,16 @@ type MoveRequest struct {
 	Service string `json:"service"`
 	Buckets string `json:"buckets"`
 	Node    string `json:"node"`
-	// Force waits for no server to stop, and accepts a second primary.
-	Force bool `json:"force,omitempty"`
 }
 
 // Move pins buckets to a node, or unpins them.
 func (c *Client) Move(ctx context.Context, r MoveRequest) error {
 	return c.do(ctx, "/v1/move", r)
+}
+
+// ForceMove is a Move of one active node that waits for no server to stop, and accepts a second primary.
+func (c *Client) ForceMove(ctx context.Context, r MoveRequest) error {
+	return c.do(ctx, "/v1/move/force", r)
 }
 
 // ForgetRequest asks to take a failed node out of the cluster for good.

@@ -28,10 +28,11 @@ type applier struct {
 	wakeQueue  chan struct{}
 	posts      posts
 
-	drifted chan struct{} // another program changed our tables
-	moved   chan struct{} // a service has another interface, a post another stage, or a grace is over
-	claims  chan claim
-	claimed *cluster.State // the node answers every client by this state; nil: it follows the map
+	drifted   chan struct{} // another program changed our tables
+	moved     chan struct{} // a service has another interface, a post another stage, or a grace is over
+	claims    chan claim
+	claimed   *cluster.State // the node answers every client by this state; nil: it follows the map
+	claimedAt time.Time
 
 	told   bool         // the kernel has last, as far as we know
 	last   spec.Ruleset // what the kernel was told last

@@ -64,6 +64,9 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case <-compare.C:
 			a.distrust()
 		case asked = <-a.claims:
+			if a.claimed == nil {
+				a.claimedAt = time.Now()
+			}
 			a.claimed, a.told = asked.state, false
 			a.graces.setClaim(asked.state)
 		}

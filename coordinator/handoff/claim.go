@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"time"
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -93,7 +94,7 @@ func (a *applier) claimsRole(service string) bool {
 	case st.Index > a.claimed.Index && st.ClaimEntered(a.Node): // the leader is back, and decides
 		return false
 	}
-	return ready && !slices.Contains(lead.Barred, a.Node) && (lead.Grace <= 0 || !a.graces.spares(lead.Name))
+	return ready && !slices.Contains(lead.Barred, a.Node) && time.Since(a.claimedAt) >= lead.Grace
 }
 
 // Addresses are the shared addresses of a state, also those that only other nodes have.

@@ -28,7 +28,7 @@ func checked(services map[string][]*check) map[string]*service {
 		if len(checks) == 0 {
 			continue
 		}
-		s := &service{name: name, checks: checks, verdicts: make([]Verdict, len(checks))}
+		s := &service{name: name, checks: checks, verdicts: make([]Verdict, len(checks)), passes: make([]uint64, len(checks))}
 		for _, c := range checks {
 			s.specs = append(s.specs, Spec{Target: fmt.Sprintf("%p", c)})
 		}

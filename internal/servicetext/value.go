@@ -38,7 +38,7 @@ func Values(d cluster.Definition) map[string]string {
 // IsDefault reports whether a definition has a key's default, or no value for it.
 func IsDefault(k cluster.Key, d cluster.Definition) bool {
 	if have, isTime := k.Of(d).(time.Duration); isTime {
-		usual, _ := time.ParseDuration(k.Default) // without one it is 0
+		usual, _ := time.ParseDuration(k.DefaultFor(d)) // without one it is 0
 		return have == usual
 	}
 	text := fmt.Sprint(k.Of(d))

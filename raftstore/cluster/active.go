@@ -24,6 +24,9 @@ func (d Definition) Settled() Definition {
 	d.Hash, d.Prefix, d.Buckets, d.MACMode = hashmode.SourceIP, 0, 1, MACModeUnicast
 	d.Drain, d.OnFail, d.Fallback, d.FallbackChecks = 0, OnFailCut, FallbackRefuse, nil
 	d.Balance, d.MoveWhen, d.LocalClients, d.UDPRepeat = "", "", "", false
+	if d.RoleBy == "" { // it can have no grace, so "0s" says nothing
+		d.Grace = max(d.Grace, 0)
+	}
 	d.QuorumLoss = cmp.Or(d.QuorumLoss, QuorumLossFence)
 	return d
 }

@@ -106,7 +106,7 @@ func (s *State) Format() int {
 		format = 3
 	}
 	for _, v := range s.Services {
-		format = max(format, v.Definition.format(), since(8, v.Main))
+		format = max(format, v.Definition.format(), since(8, v.Main), since(10, len(v.Barred) > 0))
 		format = max(format, since(10, v.Map.Any(func(slot Slot) bool { return len(slot.Fenced) > 0 || slot.Home != "" })))
 		if v.ChecksSince > 0 || v.Relay != (Relay{}) {
 			format = max(format, 7)
@@ -118,7 +118,7 @@ func (s *State) Format() int {
 	for _, n := range s.Nodes {
 		format = max(format, n.format())
 	}
-	return max(format, since(10, s.Pair.Since > 0))
+	return max(format, since(10, s.Pair.Since > 0 || len(s.Pair.Nodes)+len(s.Pair.Unaware) > 0))
 }
 
 // CheckReadable names the nodes that could not read the command. heard has, by server id, the

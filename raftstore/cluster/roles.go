@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -69,10 +70,10 @@ func (s *State) Lead(service string) Service {
 
 // Group names the services that share a role with this one, and itself.
 func (s *State) Group(service string) []string {
-	lead := s.Lead(service).Name
+	lead := cmp.Or(s.Lead(service).Name, service)
 	group := []string{lead}
 	for name, v := range s.Services {
-		if v.Follows == lead && lead != "" {
+		if v.Follows == lead {
 			group = append(group, name)
 		}
 	}

@@ -20,7 +20,7 @@ func Export(all []cluster.Definition) []string {
 	for _, d := range all {
 		lines = append(lines, "  "+servicetext.YAML(d.Name)+":")
 		d.Grace = cmp.Or(d.Grace, cluster.NoGrace) // a restore must not add one
-		for _, line := range exactLines(d) {
+		for _, line := range exactLines(d.Settled()) {
 			lines = append(lines, "    "+line)
 		}
 		if d.LocalCheck {

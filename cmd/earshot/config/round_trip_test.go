@@ -19,6 +19,7 @@ var samples = map[string][]string{
 	"drain": {"drain=0s"}, "on_fail": {"on_fail=cut"}, "quorum_loss": {"quorum_loss=fence"}, "balance": {"balance=load"},
 	"fallback": {"fallback=refuse"}, "move_when": {"move_when=idle"}, "nodes": {"nodes=[all]"},
 	"local_clients": {"local_clients=redirect"}, "other_ports": {"other_ports=closed"}, "active": {"active=one"},
+	"role_by": {"active=one", "role_by=hook", "grace=6s"}, "follows": {"follows=db"},
 	"grace": {"grace=0s"}, "udp_repeat": {"udp_repeat=yes"}, "udp_timeout": {"udp_repeat=true", "udp_timeout=2s"},
 	"check":          {"check=[tcp://127.0.0.1:80, {socket: tcp/80}]"},
 	"fallback_check": {"check=http://127.0.0.1/", "fallback_check=tcp://this-node:80"},

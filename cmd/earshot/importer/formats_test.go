@@ -269,8 +269,13 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 			"stop. It may run twice in a row\n    #   f1.conf:7  notify_backup /bin/down\n    #   f1.conf:8  notify_fault /bin/broken\n",
 			"for one role\n    #   f1.conf:9  notify /bin/any\n"), in("every node is active")},
 		row{"scripts of equal peers", in(instance("notify_master /bin/up")), in("every node is active"), in(one, "EARSHOT_ROLE")},
-		row{"a script of a writer and of equal peers", in("vrrp_sync_group G {\n group {\n VI\n mysql\n }\n notify_master /bin/up\n}\n" + instance("") +
-			"vrrp_instance mysql {\n interface eth0\n virtual_ipaddress {\n 10.77.0.51/24\n }\n}\n"), in(one, "EARSHOT_ROLE", "every node is active"), nil},
+		row{"a sync group with a writer", in("vrrp_sync_group G {\n group {\n VI\n mysql\n }\n notify_master /bin/up\n}\n" + instance("") +
+			"vrrp_instance mysql {\n interface eth0\n virtual_ipaddress {\n 10.77.0.51/24\n }\n}\n"), in(one, "EARSHOT_ROLE", "follows: vi"), in("every node is active")},
+		row{"two addresses of an instance", in("vrrp_instance mysql {\n interface eth0\n virtual_ipaddress {\n 10.77.0.51/24\n 10.77.0.52/24\n }\n}\n"),
+			in("role_by: earshot", "follows: mysql\n"), nil},
+		row{"a group of Pacemaker", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\nprimitive a nginx\ngroup g ip ip2 a\n"),
+			in("role_by: hook", "follows: ip\n"), nil},
+		row{"addresses that moved apart", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\n"), in(one), in("follows")},
 		row{"what heartbeat started", in("n1 10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
 		row{"what Pacemaker started", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive a asterisk\ngroup g ip a\n"),
 			in(one, "all nodes\n    #   f1.conf:2  primitive a asterisk"), in("at boot")},

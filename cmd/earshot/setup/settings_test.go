@@ -43,7 +43,7 @@ func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 		"udp/53 udp/514":             "dns ports: [udp/514, udp/53]",
 		"udp/53-54":                  "service ports: [udp/53-54]",
 		"tcp/53":                     "dns ports: [tcp/53]",
-		"udp/53 21 Active=One":       "dns active: one; ports: [tcp/21, udp/53]",
+		"udp/53 21 Active=One":       "dns active: one; role_by: hook; ports: [tcp/21, udp/53]",
 		"21 move_when=now":           "service ports: [tcp/21]",
 		"check=none nodes=n2,n1":     "service nodes: [n1, n2]",
 		"25 check=socket://tcp/2525": "mail ports: [tcp/25]; check: [{socket: tcp/2525}]",

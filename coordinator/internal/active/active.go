@@ -43,5 +43,7 @@ func Stops(v cluster.Service, node string) bool {
 
 // Waits reports whether any address of the service's role has a node that has yet to stop (rule O10).
 func Waits(st *cluster.State, service string) bool {
-	return slices.ContainsFunc(st.Group(service), func(name string) bool { return len(st.Services[name].Map.At(0).FormerOwners) > 0 })
+	return slices.ContainsFunc(st.Group(service), func(name string) bool {
+		return st.Services[name].Map.Any(func(slot cluster.Slot) bool { return len(slot.FormerOwners) > 0 })
+	})
 }

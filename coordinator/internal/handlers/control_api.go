@@ -48,6 +48,7 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.SetOut))
 	mux.Handle("POST /v1/senders", api.Serve(s.askSenders))
 	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.Move))
+	mux.Handle("POST /v1/move/force", api.ServeChange(s.tooOld, s.forceMove))
 	mux.Handle("POST /v1/forget", api.ServeChange(s.tooOld, s.Forget))
 	mux.Handle("POST /v1/invite", api.ServeChange(s.tooOld, s.invite))
 	mux.Handle("POST /v1/leave/plan", api.ServeChange(s.tooOld, s.planLeave))
@@ -156,9 +157,13 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 
 // Move pins buckets to a node.
 func (s *Server) Move(ctx context.Context, r api.MoveRequest) (struct{}, error) {
-	err := s.execute(ctx, cluster.Command{Pin: &cluster.Pin{Service: r.Service, Buckets: r.Buckets, Node: r.Node, Force: r.Force}})
+	return struct{}{}, s.execute(ctx, cluster.Command{Pin: &cluster.Pin{Service: r.Service, Buckets: r.Buckets, Node: r.Node}})
+}
+
+func (s *Server) forceMove(ctx context.Context, r api.MoveRequest) (struct{}, error) {
+	err := s.execute(ctx, cluster.Command{Pin: &cluster.Pin{Service: r.Service, Buckets: r.Buckets, Node: r.Node, Force: true}})
 	st := s.Store.State()
-	if lead := st.Lead(r.Service); err == nil && r.Force && lead.OneActive() {
+	if lead := st.Lead(r.Service); err == nil && lead.OneActive() {
 		ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 		defer cancel()
 		for _, name := range lead.Map.At(0).FormerOwners {
