@@ -76,7 +76,9 @@ func (d *drainer) run(ctx context.Context) error {
 		case began := <-poll:
 			d.follow()
 			now := [2]uint64{d.Store.State().Epoch, d.progress.own().Released}
-			if !began.Before(rested) && (d.limits.any() || now != counted || !began.Before(relaxed)) {
+			if began.Before(rested) {
+				d.giveUp(true)
+			} else if d.limits.any() || now != counted || !began.Before(relaxed) {
 				counted = now
 				memory = d.count(memory)
 				relaxed = began.Add(pollAfter(memory, began))
@@ -115,7 +117,7 @@ func (d *drainer) follow() {
 	if d.progress.own().Released > 0 { // the log has caught up with the kernel
 		d.limits.follow(d.Store.State(), time.Now())
 	}
-	d.giveUp()
+	d.giveUp(false)
 	d.udp.lookNow()
 }
 
@@ -139,13 +141,14 @@ func (d *drainer) mayBeRepaired(service string) bool {
 	return !since.IsZero() && time.Since(released) < segment.RepairTime(d.Timing.Lease, released.Sub(since))
 }
 
-// giveUp ends the drains whose flows are lost, or get no time at all, without counting these.
-func (d *drainer) giveUp() {
+// giveUp ends the drains whose flows are lost, or get no time at all, without counting these. While counts are resting,
+// it also ends those at their limit.
+func (d *drainer) giveUp(resting bool) {
 	st, released := d.Store.State(), d.progress.own().Released
 	due := d.askedUntil()
 	for name, v := range st.Services {
 		lost := d.flowsLost(st, name)
-		if v.OneActive() || !lost && v.Drain > 0 { // the former has no drain: see posts.go
+		if v.OneActive() || !lost && v.Drain > 0 && !resting { // the former has no drain: see posts.go
 			continue
 		}
 		ending := shareOf(v.Map, d.Node, nil)[Draining]

@@ -52,7 +52,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
 		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n), Cause: n.Cause(v.Name).Row().Code,
 	}
-	if counts, asked := f.flows[node]; asked && counts == nil {
+	if counts, asked := f.flows[node]; counts == nil && (asked || f.flows != nil && !n.Witness && (!n.Failed || s.Drain != "")) {
 		s.Uncounted = true
 	}
 	if n.Cause(v.Name) == cause.NotInNodes { // that is no fault; Why tells it

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"net/netip"
 	"syscall"
@@ -94,21 +95,61 @@ func StateOf(local, peer netip.AddrPort) (state States) {
 	return state &^ listening
 }
 
-// Destroy ends the connection with a reset. The cookie in its id protects a later one with the same
-// addresses. The error is ENOENT if it is gone, and EOPNOTSUPP if the kernel ends no connections.
-func (c Connection) Destroy() error {
-	family := max(c.family, unix.AF_INET) // the zero value is a connection that cannot exist
-	return ask(unix.SOCK_DESTROY, unix.NLM_F_ACK, request(family, unix.IPPROTO_TCP, ^States(0), c.id), func([]byte) {})
+// ID names one socket. Its cookie protects a later one with the same addresses. The zero value cannot exist.
+type ID struct {
+	family uint8
+	id     [idSize]byte
+}
+
+// Ends are those of the socket.
+func (s ID) Ends() (local, peer netip.AddrPort) {
+	m := [idAt + idSize]byte{s.family}
+	copy(m[idAt:], s.id[:])
+	return end(m[:], 0), end(m[:], 1)
+}
+
+// Destroy ends connections with a reset, and counts those that were still there. The error is EOPNOTSUPP if the kernel
+// ends no connections.
+func Destroy(all iter.Seq[ID]) (ended int, err error) {
+	d, err := dial()
+	if err != nil {
+		return 0, err
+	}
+	defer unix.Close(d.fd)
+	for s := range all {
+		err := d.ask(unix.SOCK_DESTROY, unix.NLM_F_ACK, request(max(s.family, unix.AF_INET), unix.IPPROTO_TCP, ^States(0), s.id), func([]byte) {})
+		if err == nil {
+			ended++
+		} else if !errors.Is(err, unix.ENOENT) {
+			return ended, err
+		}
+	}
+	return ended, nil
+}
+
+// diag is a socket for requests.
+type diag struct {
+	fd  int
+	buf []byte
+}
+
+func dial() (diag, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	return diag{fd, make([]byte, 8<<10)}, err // the kernel sends no more at once to a reader with this buffer
 }
 
 // ask sends a request and calls take with each socket of the reply.
 func ask(kind, flags uint16, body []byte, take func(message []byte)) error {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	d, err := dial()
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd)
-	buf := make([]byte, 8<<10) // the kernel sends no more at once to a reader with this buffer
+	defer unix.Close(d.fd)
+	return d.ask(kind, flags, body, take)
+}
+
+func (d diag) ask(kind, flags uint16, body []byte, take func(message []byte)) error {
+	fd, buf := d.fd, d.buf
 	size := unix.NLMSG_HDRLEN + copy(buf[unix.NLMSG_HDRLEN:], body)
 	native.PutUint32(buf, uint32(size))
 	native.PutUint16(buf[4:], kind)
@@ -182,7 +223,7 @@ func readListener(m []byte) Listener {
 func readConnection(m []byte) Connection {
 	c := Connection{
 		Local: end(m, 0), Peer: end(m, 1), State: 1 << m[1], Held: native.Uint32(m[inodeAt:]) != 0,
-		Unread: native.Uint32(m[unreadAt:]), Unsent: native.Uint32(m[unsentAt:]), family: m[0], id: [idSize]byte(m[idAt:]),
+		Unread: native.Uint32(m[unreadAt:]), Unsent: native.Uint32(m[unsentAt:]), ID: ID{m[0], [idSize]byte(m[idAt:])},
 	}
 	millis := func(b []byte) time.Duration { return time.Duration(native.Uint32(b)) * time.Millisecond }
 	if info := attribute(m, diagInfo); len(info) >= segmentsOutAt+4 {

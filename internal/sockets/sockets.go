@@ -125,8 +125,7 @@ type Connection struct {
 	// Data is filled in only on request.
 	Data Data
 
-	family uint8
-	id     [idSize]byte
+	ID ID
 }
 
 // Data says what has passed through a connection.

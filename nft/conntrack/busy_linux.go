@@ -17,41 +17,14 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 	if err != nil {
 		return nil, err
 	}
-	c := counter{shared: shared}
-	if err := t.list(func(e entry, _ []byte) {
-		if e.protocol == unix.IPPROTO_TCP {
-			c.add(e)
-		}
-	}); err != nil {
-		return nil, err
-	}
-	busy := map[tuple]bool{} // by the ends as the socket has them
-	err = t.ns.Do(func() error {
-		return sockets.Query{States: sockets.Open &^ sockets.HalfOpen, Data: true}.Each(func(c sockets.Connection) { busy[endsOf(c)] = isBusy(c, quiet) })
-	})
-	if err != nil {
-		return nil, err
-	}
-	counts := map[string]int{}
-	count := func(flow tuple) {
-		if service, _, ours := c.shared.bucketOf(unix.IPPROTO_TCP, flow); ours {
+	counts, query := map[string]int{}, sockets.Query{States: sockets.Open &^ sockets.HalfOpen, Data: true}
+	err = t.eachConnection(shared, query, func(entry) {}, func(flow tuple, listed listing, s sockets.Connection) {
+		unseen := s.State == 0 && listed.state == stateEstablished && listed.forwarded
+		if service, _, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, flow); ours && (unseen || isBusy(s, quiet)) {
 			counts[service]++
 		}
-	}
-	for _, e := range c.open {
-		local := e.socket()
-		works, seen := busy[local]
-		if works || !seen && e.state == stateEstablished && local.server.Addr() != e.original.server.Addr() {
-			count(e.original)
-		}
-		delete(busy, local)
-	}
-	for ends, works := range busy { // conntrack does not list them
-		if works {
-			count(ends)
-		}
-	}
-	return counts, nil
+	})
+	return counts, err
 }
 
 func isBusy(c sockets.Connection, quiet time.Duration) bool {

@@ -20,6 +20,7 @@ type localClients struct {
 type segment struct {
 	index    int // of the interface
 	networks []netlink.Addr
+	local    map[[16]byte]bool // the answers so far: a client often has many connections
 }
 
 func (t *Table) localClients() localClients {
@@ -48,6 +49,16 @@ func guestsAmong(links []netlink.Link) map[int]bool {
 // clients, too, may leave by another interface than the service's: through a router, or because
 // both hosts are in a second network.
 func (l localClients) has(client netip.Addr, ifname string) bool {
+	s := l.segment(ifname)
+	is, known := s.local[client.As16()]
+	if !known {
+		is = l.byRoute(client, s)
+		s.local[client.As16()] = is
+	}
+	return is
+}
+
+func (l localClients) byRoute(client netip.Addr, s segment) bool {
 	routes, err := l.links.RouteGet(client.AsSlice())
 	if err != nil || len(routes) == 0 {
 		return false
@@ -56,7 +67,6 @@ func (l localClients) has(client netip.Addr, ifname string) bool {
 	if route.Type == unix.RTN_LOCAL {
 		return true
 	}
-	s := l.segment(ifname)
 	return l.guests[route.LinkIndex] && route.LinkIndex != s.index && route.Gw == nil && route.Via == nil &&
 		!slices.ContainsFunc(s.networks, func(a netlink.Addr) bool { return a.Contains(client.AsSlice()) })
 }
@@ -70,6 +80,7 @@ func (l localClients) segment(ifname string) segment {
 		networks, _ := l.links.AddrList(link, netlink.FAMILY_ALL) // none if it cannot be read
 		s = segment{index: link.Attrs().Index, networks: networks}
 	}
+	s.local = map[[16]byte]bool{}
 	l.segments[ifname] = s
 	return s
 }

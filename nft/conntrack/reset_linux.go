@@ -42,9 +42,9 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 
 // forgetForwarded deletes the entries of connections to containers. Conntrack would list them for days, and each later
 // drain would wait for them (rule G4).
-func (t *Table) forgetForwarded(open []sockets.Connection, shared addresses, translated translations, service string, buckets hashmode.Set) error {
+func (t *Table) forgetForwarded(open []sockets.ID, shared addresses, translated translations, service string, buckets hashmode.Set) error {
 	for _, s := range open {
-		delete(translated, endsOf(s))
+		delete(translated, endsByID(s))
 	}
 	var gone []spec.Flow
 	local := t.localClients()
@@ -60,12 +60,9 @@ func (t *Table) forgetForwarded(open []sockets.Connection, shared addresses, tra
 // CanReset returns an UnsupportedError if the kernel cannot end connections. It asks the kernel to end
 // one that cannot exist, from port 0 to port 0.
 func (t *Table) CanReset() error {
-	err := t.ns.Do(sockets.Connection{}.Destroy)
-	switch {
-	case errors.Is(err, unix.EOPNOTSUPP):
+	err := t.ns.Do(func() error { _, err := sockets.Destroy(slices.Values([]sockets.ID{{}})); return err })
+	if errors.Is(err, unix.EOPNOTSUPP) {
 		return cannotReset(err)
-	case errors.Is(err, unix.ENOENT):
-		return nil
 	}
 	return err
 }
@@ -84,37 +81,43 @@ func (t translations) note(e entry) {
 	}
 }
 
+// flowOf is a socket's tuple as its client sees it.
+func (t translations) flowOf(local tuple) tuple {
+	if flow, changed := t[local]; changed {
+		return flow
+	}
+	return local
+}
+
 // end ends those sockets that are in the buckets, which are by service name.
-func (t *Table) end(all []sockets.Connection, shared addresses, translated translations, buckets map[string]hashmode.Set) (ended int, err error) {
+func (t *Table) end(all []sockets.ID, shared addresses, translated translations, buckets map[string]hashmode.Set) (ended int, err error) {
 	if len(all) == 0 {
 		return 0, nil
 	}
 	local := t.localClients()
-	return t.destroy(all, translated, func(_ sockets.Connection, flow tuple) bool {
+	return t.destroy(all, translated, func(_ sockets.ID, flow tuple) bool {
 		service, bucket, ours := shared.bucketOf(unix.IPPROTO_TCP, flow)
 		return ours && buckets[service].Has(bucket) && !local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface)
 	})
 }
 
 // destroy ends the sockets that are chosen, and counts them. flow is a socket's tuple as its client sees it.
-func (t *Table) destroy(all []sockets.Connection, translated translations, chosen func(s sockets.Connection, flow tuple) bool) (ended int, err error) {
-	for _, s := range all {
-		flow, ok := translated[endsOf(s)]
-		if !ok {
-			flow = endsOf(s)
-		}
-		if !chosen(s, flow) {
-			continue
-		}
-		switch err := t.ns.Do(s.Destroy); {
-		case errors.Is(err, unix.ENOENT): // it has ended meanwhile
-		case errors.Is(err, unix.EOPNOTSUPP):
-			return ended, cannotReset(err)
-		case err != nil:
-			return ended, fmt.Errorf("reset connection of %s: %w", flow.client, err)
-		default:
-			ended++
-		}
+func (t *Table) destroy(all []sockets.ID, translated translations, chosen func(s sockets.ID, flow tuple) bool) (ended int, err error) {
+	err = t.ns.Do(func() (err error) {
+		ended, err = sockets.Destroy(func(yield func(sockets.ID) bool) {
+			for _, s := range all {
+				if chosen(s, translated.flowOf(endsByID(s))) && !yield(s) {
+					return
+				}
+			}
+		})
+		return err
+	})
+	switch {
+	case errors.Is(err, unix.EOPNOTSUPP):
+		return ended, cannotReset(err)
+	case err != nil:
+		return ended, fmt.Errorf("reset connections: %w", err)
 	}
 	return ended, nil
 }

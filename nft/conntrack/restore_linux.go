@@ -25,13 +25,15 @@ func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set
 	if err != nil {
 		return 0, err
 	}
-	var flows []spec.Flow
-	for _, s := range open {
-		if service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsOf(s)); ours && buckets[service].Has(bucket) {
-			flows = append(flows, spec.Flow{Protocol: spec.TCP, Client: s.Peer, Server: s.Local})
+	open = slices.DeleteFunc(open, func(s sockets.ID) bool {
+		service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsByID(s))
+		return !ours || !buckets[service].Has(bucket)
+	})
+	for ids := range slices.Chunk(open, atOnce) {
+		some := make([]spec.Flow, len(ids))
+		for i, s := range ids {
+			some[i] = spec.Flow{Protocol: spec.TCP, Client: endsByID(s).client, Server: endsByID(s).server}
 		}
-	}
-	for some := range slices.Chunk(flows, atOnce) {
 		if err := t.lists.use(func(c *conn.Netfilter) error {
 			n, err := restore(c, some)
 			restored += n

@@ -7,14 +7,14 @@ import (
 
 // resetSingle ends all connections at an address with one active node. Local clients are no exception: they
 // would go on with a server that is no longer the active one.
-func (t *Table) resetSingle(s spec.Service, open []sockets.Connection) (ended int, err error) {
+func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (ended int, err error) {
 	translated := translations{}
 	if !s.Absent && len(open) > 0 { // conntrack may take long to list, and the first pass has done that
 		if err := t.list(func(e entry, _ []byte) { translated.note(e) }); err != nil {
 			return 0, err
 		}
 	}
-	return t.destroy(open, translated, func(c sockets.Connection, flow tuple) bool {
-		return c.Local.Addr() == s.Address || flow.server.Addr() == s.Address
+	return t.destroy(open, translated, func(c sockets.ID, flow tuple) bool {
+		return endsByID(c).server.Addr() == s.Address || flow.server.Addr() == s.Address
 	})
 }

@@ -18,13 +18,13 @@ func TestSocketsOfBothFamilies(t *testing.T) {
 		want[tuple{client: client, server: netip.AddrPortFrom(nfttest.NodeAddr(v6), 80)}] = v6
 	}
 	nfttest.Eventually(t, "both connections", func() bool {
-		open, err := w.table.sockets(sockets.Open)
+		open, err := w.table.sockets(sockets.Open &^ sockets.HalfOpen)
 		nfttest.Must(t, err)
 		found := 0
 		for _, s := range open {
-			if _, ours := want[endsOf(s)]; !ours {
-				t.Errorf("a socket of %v in state %d", endsOf(s), s.State)
-			} else if s.State == sockets.Established {
+			if _, ours := want[endsByID(s)]; !ours {
+				t.Errorf("a socket of %v", endsByID(s))
+			} else {
 				found++
 			}
 		}

@@ -100,7 +100,7 @@ func (d *DrainWatch) Run(ctx context.Context) error {
 // count takes in a look. What a timeout has dropped stays.
 func (d *DrainWatch) count(left remaining) {
 	for service, before := range d.stakes {
-		if !time.Now().Before(before.timeout) {
+		if left.uncounted || !time.Now().Before(before.timeout) {
 			left.stakes[service] = before
 		}
 	}
@@ -154,10 +154,11 @@ var errGone = errors.New("cannot drain")
 
 // remaining is what a node still has.
 type remaining struct {
-	services []string // in words
-	times    []string // in words
-	flows    int      // of all services that drain
-	stakes   map[string]stake
+	services  []string // in words
+	times     []string // in words
+	flows     int      // of all services that drain
+	stakes    map[string]stake
+	uncounted bool
 }
 
 // remainingOf returns what a node that is out still has.
@@ -191,6 +192,7 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 			}
 			r.flows += n.Flows + n.Closing
 			oldest, limit = max(oldest, n.OldestMS), max(limit, n.DrainLeftMS)
+			r.uncounted = r.uncounted || n.Uncounted
 			if n.DrainLeftMS > 0 {
 				r.stakes[service.Name] = stake{n.Flows + n.Closing, time.Now().Add(time.Duration(n.DrainLeftMS) * time.Millisecond)}
 			}
@@ -209,6 +211,9 @@ func remainingOf(s api.Status, node string) (remaining, error) {
 func describeShare(n api.ShareStatus) string {
 	switch n.Role {
 	case api.RoleActive, api.RoleStopping, api.RoleStarting:
+		if n.Uncounted {
+			return "it is " + n.Role
+		}
 		return "it is " + n.Role + ", " + Plural(n.Flows, "flow") + " to reset"
 	case api.RoleStandby: // it may keep the bucket while no node can serve
 		return ""

@@ -1,0 +1,71 @@
+package conntrack
+
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/internal/sockets"
+)
+
+// ends is a socket's tuple. A node may have 100,000 of them, so it is small and has no pointer.
+type ends struct {
+	client, server         [16]byte
+	clientPort, serverPort uint16
+}
+
+func (t tuple) ends() ends {
+	return ends{t.client.Addr().As16(), t.server.Addr().As16(), t.client.Port(), t.server.Port()}
+}
+
+func addrPort(addr [16]byte, port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom16(addr).Unmap(), port)
+}
+
+func (e ends) tuple() tuple {
+	return tuple{addrPort(e.client, e.clientPort), addrPort(e.server, e.serverPort)}
+}
+
+// listing is what conntrack says of an open TCP connection. It is zero for one that it does not list.
+type listing struct {
+	began     int64 // in nanoseconds of Unix time, or 0
+	state     uint8
+	forwarded bool // to another address, as for a container
+}
+
+// eachConnection joins conntrack's open TCP connections with the sockets. take gets each once, as its client sees it; a
+// missing socket has no state. other gets the entries of other protocols.
+func (t *Table) eachConnection(shared addresses, q sockets.Query, other func(entry), take func(tuple, listing, sockets.Connection)) error {
+	open, translated := map[ends]listing{}, translations{}
+	// Conntrack comes first, so that a connection which begins in between has a socket.
+	if err := t.list(func(e entry, _ []byte) {
+		_, to := shared[shared.fromClient(e).server.Addr()]
+		_, by := shared[e.reply.client.Addr()]
+		switch {
+		case !to && !by: // most flows of a router
+		case e.protocol != unix.IPPROTO_TCP:
+			other(e)
+		case e.state == 0 || e.state == stateTimeWait || e.state == stateClose: // a socket may still be there
+		default:
+			translated.note(e)
+			listed := listing{state: e.state, forwarded: e.socket().server.Addr() != e.original.server.Addr()}
+			if !e.began.IsZero() {
+				listed.began = e.began.UnixNano()
+			}
+			open[e.socket().ends()] = listed
+		}
+	}); err != nil {
+		return err
+	}
+	if err := t.eachSocket(q, func(s sockets.Connection) {
+		local := endsOf(s)
+		take(translated.flowOf(local), open[local.ends()], s)
+		delete(open, local.ends())
+	}); err != nil {
+		return err
+	}
+	for local, listed := range open {
+		take(translated.flowOf(local.tuple()), listed, sockets.Connection{})
+	}
+	return nil
+}
