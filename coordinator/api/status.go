@@ -171,6 +171,8 @@ type ServiceStatus struct {
 	// RoleBy and Follows are the keys of such a service.
 	RoleBy  string `json:"role_by,omitempty"`
 	Follows string `json:"follows,omitempty"`
+	// Uneven is a note for people: one node has far more than its share of new connections.
+	Uneven string `json:"uneven,omitempty"`
 	// Verdict says whether its clients are served.
 	Verdict Verdict `json:"verdict,omitzero"`
 }
@@ -196,7 +198,7 @@ type ShareStatus struct {
 	PassesFallback bool `json:"passes_fallback,omitempty"`
 	// Flows counts the node's open flows of this service, without closing ones.
 	Flows int `json:"flows"`
-	// Uncounted: the node has a lease, but did not count its flows in time. Flows and Closing are 0 then.
+	// Uncounted: the node may have flows, but did not count them in time, or lacks a lease. Flows and Closing are 0 then.
 	Uncounted bool `json:"uncounted,omitempty"`
 	// Closing counts TCP connections of which one side has sent its FIN.
 	Closing int `json:"closing"`

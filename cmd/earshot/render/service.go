@@ -74,7 +74,11 @@ func (r *statusText) service(s api.ServiceStatus) {
 	if s.Refuses {
 		r.line("  %s", r.paint(red, "no node can serve it: new flows are refused"))
 	}
-	for _, text := range append(r.withoutBuckets(shares), r.moves(shares)...) {
+	notes := append(r.withoutBuckets(shares), r.moves(shares)...)
+	if s.Uneven != "" {
+		notes = append(notes, s.Uneven)
+	}
+	for _, text := range notes {
 		for _, l := range wrap(text, 76) {
 			r.line("  %s", r.paint(yellow, l))
 		}

@@ -29,7 +29,11 @@ func (s *Server) ControlAPI() http.Handler {
 		api.Serve(func(ctx context.Context, _ struct{}) (api.Status, error) {
 			ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 			defer cancel()
-			return s.reporterFor(r.URL.Query().Get("flows") == "false").Status(ctx), nil
+			all := s.reporterFor(r.URL.Query().Get("flows") == "false").Status(ctx)
+			for i, v := range all.Services {
+				all.Services[i].Uneven = s.Traffic.Uneven(v.Name)
+			}
+			return all, nil
 		})(w, r)
 	})
 	mux.HandleFunc("GET /v1/which", func(w http.ResponseWriter, r *http.Request) {

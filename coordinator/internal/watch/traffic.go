@@ -32,6 +32,7 @@ type Traffic struct {
 
 	counters trafficRates
 	chart    trafficChart
+	uneven   unevenLoad
 }
 
 // Sums are the kernel's counters, by service.
@@ -59,6 +60,7 @@ func (t *Traffic) Run(ctx context.Context) error {
 		if shown || had || len(own) > 0 {
 			news = t.report(ctx, news)
 		}
+		t.uneven.note(time.Now(), t.State(), news)
 		steps := 1 + int(time.Since(next)/trafficStep) // more than one if the process was stopped
 		if shown {
 			t.chart.advance(steps, news, t.State())
