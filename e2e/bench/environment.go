@@ -38,6 +38,7 @@ type environment struct {
 	// runs of each failure in the failover and pair parts
 	runs int
 	rows []duel.Disturbance // of the duel
+	plot string             // the file for the plot of capacity
 }
 
 // released is the name of the latest release in tables.

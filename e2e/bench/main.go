@@ -40,6 +40,7 @@ func main() { os.Exit(start(os.Args[1:])) }
 type options struct {
 	bin   string
 	dir   string
+	plot  string
 	json  bool
 	runs  int // in the failover part
 	rows  []duel.Disturbance
@@ -82,6 +83,7 @@ func parse(args []string, w io.Writer) (options, error) {
 	flags.SetOutput(w)
 	flags.StringVar(&o.bin, "bin", "", "the earshot `program`; it is built from this module by default")
 	flags.StringVar(&o.dir, "dir", "/var/tmp", "`directory` on the disk that the nodes' data is to lie on")
+	flags.StringVar(&o.plot, "plot", "", "write the plot of the capacity part to this `file`, such as docs/capacity.svg")
 	flags.BoolVar(&o.json, "json", false, "print one JSON object instead of tables")
 	flags.IntVar(&o.runs, "runs", defaultRuns, "how often each thing happens in the failover, entry, crash, pair, disks, cutoff and active parts")
 	flags.Func("rows", "run only the rows of the duel that match this `regexp`", func(pattern string) (err error) {
@@ -123,7 +125,7 @@ func (o options) limit() time.Duration {
 }
 
 func run(ctx context.Context, o options, bin string) (err error) {
-	r := &environment{bin: bin, log: os.Stderr, runs: o.runs, rows: o.rows}
+	r := &environment{bin: bin, log: os.Stderr, runs: o.runs, rows: o.rows, plot: o.plot}
 	if r.dir, err = os.MkdirTemp(o.dir, "earshot-bench-"); err != nil {
 		return err
 	}
@@ -169,7 +171,7 @@ type part struct {
 // parts are all parts in the order in which they run. To add one, write a function that returns it
 // and add it here.
 func parts() []part {
-	return []part{duelPart(), startPart(), idlePart(), firewallPart(), framesPart(), relayPart(), throughputPart(), nflogPart(), unicastPart(),
+	return []part{duelPart(), capacityPart(), startPart(), idlePart(), restPart(), crowdPart(), firewallPart(), framesPart(), relayPart(), throughputPart(), nflogPart(), unicastPart(),
 		failoverPart(), connectsPart(), keepingPart(), entryPart(), crashPart(), pairPart(), disksPart(), cutOffPart(), activePart(), movesPart(),
 		handoffPart(), scalePart(), sizesPart()}
 }

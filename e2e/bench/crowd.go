@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/e2e/lab"
+	"earshot/hashmode"
+)
+
+const crowd, crowdClients, crowdDrain = 100_000, 20_000, 40 * time.Second
+
+func crowdPart() part {
+	return part{
+		name: "crowd", doc: "one node has 100,000 connections, which are counted, outlast a hiccup, and are drained", run: measureCrowd,
+		limit: func(options) time.Duration { return 3 * time.Minute },
+	}
+}
+
+func measureCrowd(ctx context.Context, r *environment) (t table, err error) {
+	c, err := r.cluster(hashmode.SourceIP, 1, "tcp/80")
+	if err != nil {
+		return t, err
+	}
+	defer c.closeWith(&err)
+	for _, n := range c.Nodes {
+		v := n.Config.Services[service]
+		v.Drain = lab.Duration(crowdDrain)
+		n.Config.Services[service] = v
+	}
+	if _, err := c.form(ctx); err != nil {
+		return t, err
+	}
+	n := c.Nodes[0]
+	// The server accepts nothing, and the clients leave in silence, so neither needs 100,000 descriptors.
+	if err := n.Sysctl("net/core/somaxconn", fmt.Sprint(2*crowd)); err != nil {
+		return t, err
+	}
+	var server int
+	if err := n.Do(func() (err error) {
+		server, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		return errors.Join(err, unix.Bind(server, &unix.SockaddrInet4{Port: 80}), unix.Listen(server, 2*crowd))
+	}); err != nil {
+		return t, err
+	}
+	defer unix.Close(server)
+	if err := c.gather(ctx, n); err != nil {
+		return t, err
+	}
+	lost := len(c.leasesLost())
+	if err := c.countsCrowd(ctx); err != nil {
+		return t, err
+	}
+	lost = len(c.leasesLost()) - lost
+	if err := errors.Join(n.Pause(), lab.Wait(ctx, 2*time.Second), n.Resume(), c.ownsAll(ctx), c.countsCrowd(ctx)); err != nil {
+		return t, fmt.Errorf("after a hiccup: %w", err)
+	}
+	lost -= len(c.leasesLost())
+	began := time.Now()
+	out, err := n.Namespace.Run(ctx, lab.Command{Path: n.Bin(), Args: []string{"out", "--wait"}, Env: []string{"EARSHOT_SOCKET=" + n.Path("sock")}})
+	took := time.Since(began)
+	if err != nil || out.Code != 0 || !strings.Contains(n.Log(), fmt.Sprint("connections=", crowd)) {
+		return t, errors.Join(err, fmt.Errorf("earshot out has not reset all: %s%s", out.Stdout, out.Stderr))
+	}
+	peak, err := peakMemory(n.Agent().Pid())
+	t.Columns = []column{{Name: "peak RSS", Unit: "MiB"}, {Name: "leases lost"}, {Name: fmt.Sprintf("the end of drain: %v", crowdDrain), Unit: "s", digits: 1}}
+	t.Rows = []row{{Name: "this program", Values: []figure{peak, figure(lost + len(c.leasesLost())), figure(took.Seconds())}}}
+	t.Notes = []string{fmt.Sprintf("%d clients. Leases are those of all nodes during the count and the drain. The hiccup stops the agent for 2 s.", crowdClients)}
+	return t, err
+}
+
+// gather gives all buckets and the crowd to a node.
+func (c *cluster) gather(ctx context.Context, n *lab.Node) error {
+	if _, err := n.Command("move", service, fmt.Sprint("0-", buckets-1), n.Name); err != nil {
+		return err
+	}
+	if err := c.ownsAll(ctx); err != nil {
+		return err
+	}
+	return c.Clients[0].Do(func() (err error) {
+		for i := 0; i < crowd && err == nil; i++ {
+			err = errors.Join(ctx.Err(), connectAndLeave(c.Clients[0].Source(i%crowdClients), 20_000+i/crowdClients))
+		}
+		return err
+	})
+}
+
+func connectAndLeave(from netip.Addr, port int) error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return errors.Join(unix.Bind(fd, &unix.SockaddrInet4{Addr: from.As4(), Port: port}), unix.Connect(fd, &unix.SockaddrInet4{Addr: shared.As4(), Port: 80}),
+		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, 1))
+}
+
+func (c *cluster) ownsAll(ctx context.Context) error {
+	return lab.Poll(ctx, time.Minute, func() error {
+		s, err := c.Nodes[0].API.StatusWithoutFlows(ctx)
+		if err != nil || !s.Cluster.Quorum || s.Services[0].Nodes[0].Own != fmt.Sprint("0-", buckets-1) {
+			return errors.Join(err, errors.New("the first node lacks buckets"))
+		}
+		return noDrains(s)
+	})
+}
+
+func (c *cluster) countsCrowd(ctx context.Context) error {
+	return lab.Poll(ctx, time.Minute, func() error {
+		s, err := c.Nodes[0].API.Status(ctx)
+		if err == nil && s.Services[0].Nodes[0].Flows != crowd {
+			err = errors.Join(fmt.Errorf("the status has %d flows", s.Services[0].Nodes[0].Flows), lab.Wait(ctx, time.Second))
+		}
+		return err
+	})
+}
+
+func peakMemory(pid int) (figure, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, after, _ := strings.Cut(string(text), "VmHWM:")
+	var kib uint64
+	_, unread := fmt.Sscan(after, &kib)
+	return mebibytes(kib << 10), errors.Join(err, unread)
+}
