@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"earshot/internal/grid"
+
 	"golang.org/x/sync/errgroup"
 )
 
@@ -40,7 +42,7 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 			for _, a := range addresses {
 				hear(a.Interface)
 			}
-		case <-time.After(interfacesEvery):
+		case <-time.After(grid.Near(interfacesEvery)):
 		}
 		if epoch := n.store.State().Epoch; epoch != seen {
 			seen = epoch

@@ -10,12 +10,13 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/grid"
 	"earshot/internal/supervisor"
 	"earshot/nft/conn"
 )
 
 // lookEvery is the time between two looks for changes that the kernel does not report.
-const lookEvery = 500 * time.Millisecond
+const lookEvery = 400 * time.Millisecond
 
 // Watch calls changed when somebody else may have changed what Apply made: our tables, the shared
 // addresses with their MACs and settings, or their interfaces. The next Apply then compares
@@ -93,14 +94,12 @@ func (p *Plane) guardLeftovers() {
 // lookForMissing tells once of each loss that the kernel does not report. The next Apply may be
 // unable to repair it.
 func (p *Plane) lookForMissing(ctx context.Context, tell func()) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	flows := restorer{plane: p}
 	for missing := ""; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(grid.Near(lookEvery)):
 		}
 		p.gates.Renew()
 		before := missing

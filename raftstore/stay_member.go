@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/internal/grid"
 	"earshot/raftstore/cluster"
 )
 
@@ -96,7 +97,7 @@ func (s *Store) waitForCheck(ctx context.Context, known bool, changed <-chan str
 	if known {
 		pause, changed = checkPause, nil
 	}
-	next := time.After(pause)
+	next := time.After(grid.Near(pause))
 	for {
 		select {
 		case <-ctx.Done():

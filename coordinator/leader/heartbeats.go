@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +44,52 @@ func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message 
 	if _, err := l.voter.Answer(protocol.Probe{Term: term, Leader: l.quorum.node}); err != nil {
 		return
 	}
+	l.keepGrants(term, confirmed)
+	if r.Node != "" && !slices.ContainsFunc(confirmed, func(f follower) bool { return f.request.ServerID == server }) {
+		protocol.Signal(l.unconfirmed)
+	}
+	protocol.Signal(l.beats)
+}
+
+// confirmRequests is for nodes that make no majority with the leader. The next heartbeats would confirm their requests
+// too late: they have sent new ones by then. All requests of a beat share one round of probes.
+func (l *Leader) confirmRequests(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-l.unconfirmed:
+		}
+		if !protocol.Pause(ctx, l.quorum.gatherTime()) {
+			return nil
+		}
+		select {
+		case <-l.unconfirmed: // this round is for those, too
+		default:
+		}
+		term, asked := l.store.Leadership().Term, time.Now()
+		if l.leases.readyIn(term) && l.ConfirmedBy(term, l.store.Servers()) == nil {
+			l.keepGrants(term, l.quorum.heartbeats.takeRequests(term, asked))
+		}
+	}
+}
+
+// takeRequests returns the followers whose requests had come before a round of probes began (rule P2).
+func (h *heartbeats) takeRequests(term uint64, asked time.Time) (confirmed []follower) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, f := range h.followers {
+		if h.term == term && f.request != nil && f.came.Before(asked) {
+			confirmed = append(confirmed, *f)
+			f.request = nil
+		}
+	}
+	return confirmed
+}
+
+// keepGrants has the next heartbeats answer requests that are confirmed.
+func (l *Leader) keepGrants(term uint64, confirmed []follower) {
+	h := &l.quorum.heartbeats
 	for _, f := range confirmed {
 		g, err := l.grant(f.came, term, *f.request)
 		if err != nil {
@@ -49,7 +97,6 @@ func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message 
 		}
 		h.keep(term, f.request.ServerID, protocol.HeartbeatGrant{Process: f.request.Process, Number: f.request.Number, Grant: g})
 	}
-	protocol.Signal(l.beats)
 }
 
 // Ask takes in this node's own request for a lease. The next heartbeats confirm it.

@@ -112,12 +112,13 @@ type Leader struct {
 	loads   loadSurvey
 	damping atomic.Pointer[plan.Damping]
 	// outvoted: this node's state is wrong. The next leader will see that, too.
-	outvoted   atomic.Bool
-	wake       chan struct{}
-	beats      chan struct{}            // nodes have answered heartbeats
-	committing chan struct{}            // the loop has begun to wait for a commit
-	doubted    atomic.Bool              // a command was not committed in time: see proveCommit
-	taken      atomic.Pointer[[]string] // the roles that a claimant has named last
+	outvoted    atomic.Bool
+	wake        chan struct{}
+	beats       chan struct{}            // nodes have answered heartbeats
+	unconfirmed chan struct{}            // one of these answers has a request that needs probes
+	committing  chan struct{}            // the loop has begun to wait for a commit
+	doubted     atomic.Bool              // a command was not committed in time: see proveCommit
+	taken       atomic.Pointer[[]string] // the roles that a claimant has named last
 	// installing is the index of a full plan until all nodes have it; 0 for none.
 	installing atomic.Uint64
 
@@ -135,7 +136,7 @@ type Leader struct {
 func New(c Config) *Leader {
 	l := &Leader{
 		timing: c.Timing, store: c.Store, node: c.Node, voter: c.Voter, progress: c.Progress, log: c.Log,
-		started: time.Now(), fence: newFence(), wake: make(chan struct{}, 1), beats: make(chan struct{}, 1),
+		started: time.Now(), fence: newFence(), wake: make(chan struct{}, 1), beats: make(chan struct{}, 1), unconfirmed: make(chan struct{}, 1),
 		committing: make(chan struct{}, 1),
 		quorum:     quorum{node: c.Name, timing: c.Timing, store: c.Store, peers: c.Peers, voter: c.Voter},
 		loads:      loadSurvey{node: c.Name, store: c.Store, peers: c.Peers, own: c.Node, log: c.Log},
@@ -160,6 +161,7 @@ func (l *Leader) Run(ctx context.Context) error {
 	// These wait for commits and for other nodes. A death must not wait for them.
 	g.Go(func() error { return l.voters.run(ctx) })
 	g.Go(func() error { return l.loads.run(ctx) })
+	g.Go(func() error { return l.confirmRequests(ctx) })
 	g.Go(func() error {
 		l.watchCommits(ctx)
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
 	"earshot/raftstore/cluster"
 )
 
@@ -38,7 +39,7 @@ func (v *voterManager) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-v.wake:
-		case <-time.After(v.interval()):
+		case <-time.After(grid.Near(v.interval())):
 		}
 		// Between two changes the number of voters may be even, so the second follows at once.
 		if v.step(ctx, time.Now()) {

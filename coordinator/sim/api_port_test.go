@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/protocol"
 )
 
 type handler = http.Handler
@@ -33,6 +34,9 @@ func (a apiPort) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body.Close()
 	}
 	w := a.node.world
+	if r.URL.Path == protocol.PathRenew {
+		w.renewals.Add(1)
+	}
 	target := w.at(r.URL.Host)
 	if target == nil {
 		return nil, errUnreachable

@@ -17,6 +17,7 @@ import (
 
 // world is one cluster and all that surrounds it.
 type world struct {
+	renewals atomic.Int64 // that no heartbeat has carried
 	setting
 	timing       protocol.Timing
 	random       *random // for the models

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"earshot/internal/grid"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
@@ -53,8 +54,6 @@ func (w *ConflictWatcher) Run(ctx context.Context) {
 	var listeners sync.WaitGroup
 	defer listeners.Wait()
 	stops := map[place]context.CancelFunc{}
-	tick := time.NewTicker(listenAgain)
-	defer tick.Stop()
 	for {
 		watched := map[place]bool{}
 		for _, a := range w.addresses.Wanted() {
@@ -78,7 +77,7 @@ func (w *ConflictWatcher) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(grid.Near(listenAgain)):
 		}
 	}
 }

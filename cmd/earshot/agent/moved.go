@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"earshot/internal/grid"
 )
 
 // addressInterval is the time between two looks at this node's own address.
@@ -17,7 +19,7 @@ func awaitMove(ctx context.Context, listen string, resolve func() (string, error
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(addressInterval):
+		case <-time.After(grid.Near(addressInterval)):
 		}
 		if now, err := resolve(); err == nil && now != listen && !isOwn(listen) {
 			return fmt.Errorf("this node's address has changed from %s to %s: it starts again", listen, now)

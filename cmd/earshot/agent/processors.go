@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"time"
 
+	"earshot/internal/grid"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -26,20 +28,17 @@ func fitProcessors(ctx context.Context, taken func() time.Duration, work <-chan 
 		return nil
 	}
 	defer runtime.SetDefaultGOMAXPROCS()
-	tick := time.NewTicker(loadInterval)
-	defer tick.Stop()
 	used, at := taken(), time.Now()
 	for one := false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(grid.Near(loadInterval)):
 		case <-work:
 			if one {
 				runtime.SetDefaultGOMAXPROCS()
 				one = false
 			}
-			tick.Reset(loadInterval)
 			used, at = taken(), time.Now()
 			continue
 		}

@@ -20,6 +20,7 @@ import (
 	"earshot/coordinator/internal/active"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
+	"earshot/internal/grid"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -120,7 +121,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	m.mu.Unlock()
 	clear(m.samples)
 	m.stepped = time.Now()
-	for pause := idleStep; protocol.Pause(ctx, pause); {
+	for pause := idleStep; protocol.Pause(ctx, grid.Near(pause)); {
 		if pause = idleStep; m.step(ctx) {
 			pause = busyStep
 		}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -130,7 +131,7 @@ func New(c Config) *Monitor {
 func (m *Monitor) Run(ctx context.Context) error {
 	defer m.keepPaths(nil)
 	defer m.calls.Wait()
-	for protocol.Pause(ctx, m.pace.interval) {
+	for protocol.Pause(ctx, grid.Near(m.pace.interval)) {
 		m.follow()
 		paths := m.allPaths()
 		// The reports are older than the observations that they are compared with.

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -28,7 +29,7 @@ import (
 const (
 	// Packets matter only at a takeover, so they are read in batches.
 	busyPoll = 100 * time.Millisecond
-	idlePoll = 250 * time.Millisecond
+	idlePoll = 200 * time.Millisecond
 	// Each tickle brings a client back at once. So they go at a pace that servers can take: 10,000 a second.
 	tickleBatch = 100
 	ticklePause = 10 * time.Millisecond
@@ -209,7 +210,7 @@ func (s *Successor) keep(ctx context.Context) error {
 		if more {
 			wait = ticklePause
 		}
-		timer.Reset(wait)
+		timer.Reset(grid.Near(wait))
 	}
 }
 

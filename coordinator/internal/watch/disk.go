@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
 	"earshot/internal/warning"
 	"earshot/raftstore"
 )
@@ -63,7 +64,7 @@ var errDiskBlocks = errors.New("this node has the only vote, cannot serve, and c
 // and the warning would stay for that long.
 func (w *Disk) Run(ctx context.Context) error {
 	var tested time.Time
-	for protocol.Pause(ctx, max(diskInterval, w.Lease)) {
+	for protocol.Pause(ctx, grid.Near(max(diskInterval, w.Lease))) {
 		d := w.Store.Disk()
 		if d.Waiting > max(10*w.Lease, 3*time.Second) && w.BlocksOther() {
 			return errDiskBlocks

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -53,7 +54,7 @@ func (s *OtherClusters) Run(ctx context.Context) error {
 	if s.Network == nil {
 		return nil
 	}
-	for protocol.Pause(ctx, greetEvery) {
+	for protocol.Pause(ctx, grid.Near(greetEvery)) {
 		s.note(time.Now(), s.Store.State(), s.Network.Greetings())
 		if !s.Answers() {
 			continue

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore"
@@ -40,7 +41,7 @@ const resourcesInterval = 5 * time.Second
 func (r *Resources) Run(ctx context.Context) error {
 	for {
 		r.Look()
-		if !protocol.Pause(ctx, resourcesInterval) {
+		if !protocol.Pause(ctx, grid.Near(resourcesInterval)) {
 			return nil
 		}
 	}
