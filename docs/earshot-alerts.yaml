@@ -33,7 +33,7 @@ groups:
           summary: Prometheus reaches no agent of {{ $labels.job }}.
           next_step: "Start the nodes. If they run, see `journalctl -u earshot` and `http` in their configs."
       - alert: EarshotNoQuorum
-        expr: max by (job) (earshot_quorum) == 0 unless max by (job) (earshot_answering) == 1
+        expr: max by (job) (earshot_quorum) == 0 unless max by (job) (earshot_survivor) == 1 unless max by (job) (earshot_answering) == 1
         for: 30s
         labels: {severity: page}
         annotations:

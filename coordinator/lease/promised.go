@@ -15,6 +15,9 @@ func (h *Holder) Ends() (grant, kernel time.Time) {
 	return h.newest.until, protocol.Latest(h.until, h.inherited)
 }
 
+// Suspended reports whether the node lets its lease expire.
+func (h *Holder) Suspended() bool { return h.suspended.Load() }
+
 // GoesOn reports whether the kernel's map is known to be good for a lease, unless the node has died since (rule P3).
 func (h *Holder) GoesOn() bool {
 	h.mu.Lock()

@@ -55,7 +55,7 @@ func (x *Exchange) step() (again bool) {
 	}
 	if time.Since(x.sent) >= pause {
 		m := message{header: x.header(), promised: x.promise(peers, leaderless)}
-		if leaderless && left < x.Timing.Lease {
+		if leaderless && left < x.Timing.Lease && !x.Lease.Suspended() { // promises would keep it from leaving
 			x.ask(&m.header)
 		}
 		if leaderless || left <= 0 || len(m.promised) > 0 {
