@@ -111,7 +111,10 @@ func rollingUpgrade(t *testing.T, l *lab.Lab, old, current string) {
 		if report, _ := runCheck(t, l.Nodes[0]); !report.says("warn", "grace is 0s") {
 			t.Errorf("check: %+v", report.Findings)
 		}
-		command(t, l.Nodes[0], "service", "set", "web", "grace=6s", "--yes")
+		lab.Eventually(t, moveLimit, "the cluster has learned of the upgrade", func() error {
+			_, err := l.Nodes[0].Command("service", "set", "web", "grace=6s", "--yes")
+			return err
+		})
 		whole(t, l, moveLimit)
 	}
 	noFailure(t, "new connections", finish(t, "new connections", news))
