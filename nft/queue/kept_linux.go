@@ -31,11 +31,11 @@ type Kept struct {
 	queue *Queue
 	fd    int // -1 while it is closed
 	most  int // packets in the kernel
-	buf   []byte
+	batch *batch
 }
 
 // Kept returns the second queue. It is not open yet.
-func (q *Queue) Kept() *Kept { return &Kept{queue: q, fd: -1, buf: make([]byte, 4096)} }
+func (q *Queue) Kept() *Kept { return &Kept{queue: q, fd: -1, batch: newBatch()} }
 
 // Open binds the queue, with room for a budget of so many SYNs a second.
 func (k *Kept) Open(syns int) error {
@@ -75,8 +75,17 @@ func (k *Kept) Read(take func(spec.KeptPacket)) error {
 	k.queue.mu.Lock()
 	byAddr := k.queue.byAddr // it is replaced, and never changed
 	k.queue.mu.Unlock()
-	for range k.most {
-		n, err := unix.Read(k.fd, k.buf)
+	one := func(h unix.NlMsghdr, body []byte) bool {
+		if h.Type != messagePacket { // an error about a packet that is gone
+			return true
+		}
+		if p, ok := readPacket(conn.AttributesOf(body)); ok {
+			take(keptPacket(p, byAddr))
+		}
+		return true
+	}
+	for range 1 + k.most/readAtOnce {
+		err := k.batch.read(k.fd, func(datagram []byte) { conn.EachMessage(datagram, one) })
 		switch {
 		case errors.Is(err, unix.EAGAIN):
 			return nil
@@ -85,15 +94,6 @@ func (k *Kept) Read(take func(spec.KeptPacket)) error {
 		case err != nil:
 			return fmt.Errorf("read queue %d: %w", spec.KeepQueueNumber, err)
 		}
-		conn.EachMessage(k.buf[:n], func(h unix.NlMsghdr, body []byte) bool {
-			if h.Type != messagePacket { // an error about a packet that is gone
-				return true
-			}
-			if p, ok := readPacket(conn.AttributesOf(body)); ok {
-				take(keptPacket(p, byAddr))
-			}
-			return true
-		})
 	}
 	return nil
 }
