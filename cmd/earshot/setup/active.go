@@ -34,7 +34,7 @@ func (m Machine) adviseActive(d draft, service cluster.Definition, chosen bool, 
 	switch {
 	case service.Follows != "":
 	case service.OneActive():
-		if server.Kind == stateful.Database && chosen && service.RoleBy != cluster.RoleByHook {
+		if server.Kind == stateful.Database && chosen && (service.RoleBy != cluster.RoleByHook || !d.sets("role_by")) {
 			m.note("a replica of "+server.Name+" can become the active node, too",
 				"set a check that only the primary passes, with role_by=database, or have the hook on_role start the server, with role_by=hook: docs/recipes.md has both")
 		}
