@@ -145,7 +145,7 @@ func TestLdirectord(t *testing.T) {
 		{"a pattern that Earshot refuses", in(director("80", `receive="a(?=b)"`)), in("because Earshot refuses it", "has no health check", shared), nil},
 		{"a fallback server", in(director("80", "fallback=127.0.0.1:80 gate")), in("fallback: refuse"), in("does not know")},
 		{"a weaker check", in(director("389", "login=\"cn=x\"\npasswd=\"sesame\"")), in("only tests that the port", "does not use it"), in("sesame")},
-		{"with heartbeat", in(director("80", ""), "n1 10.77.0.50/24/eth3 ldirectord::f1.conf\n"), in(shared+"/24", "interface: eth3", "tcp/80"), in("!", "one machine")},
+		{"with heartbeat", in(director("80", ""), "n1 IPaddr::10.77.0.50/24/eth3 ldirectord::f1.conf\n"), in(shared+"/24", "interface: eth3", "tcp/80"), in("!", "one machine")},
 	})
 }
 
@@ -216,8 +216,8 @@ func TestOtherFormats(t *testing.T) {
 		{"a deleted rule", in(strings.Replace(rule, "-A", "-D", 1)), nil, in(shared)},
 		{"overlapping ports", in(rule + " -p tcp --dport 80:90\n" + rule + " -p tcp --dport 85:"), in("[tcp/80-65535]"), nil},
 		{"an interface without a length", in("n1 IPaddr::10.77.0.50/eth2/10.77.0.255\n"), in(shared, "interface: eth2"), nil},
-		{"a broadcast address is no interface", in("n1 10.77.0.50/24/10.77.0.255\n"), in("interface: eth0 "), nil},
-		{"ha.cf", in("n1 10.77.0.50\n", "ucast eth0 10.77.0.2\nping 10.77.0.254\n"), in(shared), in("address: 10.77.0.2")},
+		{"a broadcast address is no interface", in("n1 IPaddr::10.77.0.50/24/10.77.0.255\n"), in("interface: eth0 "), nil},
+		{"ha.cf", in("n1 IPaddr::10.77.0.50\n", "ucast eth0 10.77.0.2\nping 10.77.0.254\n"), in(shared), in("address: 10.77.0.2")},
 	})
 }
 
@@ -229,7 +229,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		<constraints><rsc_colocation score="INFINITY"><resource_set><resource_ref id="c"/><resource_ref id="m"/></resource_set></rsc_colocation></constraints>`
 	var rows []row
 	for name, files := range map[string][]string{
-		"a database in heartbeat":   in("n1 10.77.0.50 mysqld\n"),
+		"a database in heartbeat":   in("n1 IPaddr::10.77.0.50 mysqld\n"),
 		"an address of one machine": in("primitive ip IPaddr2 params ip=10.77.0.50\n"),
 		"FTP":                       in(virtual("21", "lb_algo fo", "")),
 		"a database on one machine": in(clonedIP + "primitive m systemd:mariadb\ncolocation a inf: m ips\n"),
@@ -248,8 +248,8 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		rows = append(rows, row{name, files, in(shared, one, "Two nodes need a witness"), in("local_clients", "all nodes serve it:", "Earshot refuses", "!")})
 	}
 	for name, files := range map[string][]string{
-		"a disk in heartbeat":        in("n1 10.77.0.50 drbddisk::r0\n"),
-		"a disk, and a director":     in("n1 10.77.0.50 drbddisk::r0\n", director("80", "")),
+		"a disk in heartbeat":        in("n1 IPaddr::10.77.0.50 drbddisk::r0\n"),
+		"a disk, and a director":     in("n1 IPaddr::10.77.0.50 drbddisk::r0\n", director("80", "")),
 		"a disk in the group":        in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n" + disk + "group g fs ip\n"),
 		"a disk, by two constraints": in(clonedIP + disk + "primitive w apache\ncolocation a inf: w ips\ncolocation b inf: w fs\n"),
 		"a database before its disk": in("primitive m systemd:mariadb\n" + clonedIP + disk + "colocation a inf: m ips\ncolocation b inf: m fs\n"),
@@ -276,7 +276,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		row{"a group of Pacemaker", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\nprimitive a nginx\ngroup g ip ip2 a\n"),
 			in("role_by: hook", "follows: ip\n"), nil},
 		row{"addresses that moved apart", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\n"), in(one), in("follows")},
-		row{"what heartbeat started", in("n1 10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
+		row{"what heartbeat started", in("n1 IPaddr::10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
 		row{"what Pacemaker started", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive a asterisk\ngroup g ip a\n"),
 			in(one, "all nodes\n    #   f1.conf:2  primitive a asterisk"), in("at boot")},
 		row{"a standby has no address to test", in(listen("3306", "stick-table type ip size 1\n stick on dst", "")), in("check: {socket: tcp/3306}"), nil},
@@ -296,7 +296,7 @@ func TestAVirtualIPIsNoGateway(t *testing.T) {
 		"conntrackd":        in(instance(`notify_master "/etc/conntrackd/primary-backup.sh primary"`)),
 		"SNAT":              in("-A INPUT -d 10.77.0.50 -j CLUSTERIP\n-A POSTROUTING -j SNAT --to-source 10.77.0.50\n"),
 		"HAProxy's source":  in(listen("80", "", "source 10.77.0.50")),
-		"IPsrcaddr":         in("n1 10.77.0.50 IPsrcaddr::10.77.0.50\n"),
+		"IPsrcaddr":         in("n1 IPaddr::10.77.0.50 IPsrcaddr::10.77.0.50\n"),
 		"a Route resource":  in(clonedIP + "primitive r Route params source=10.77.0.50\n"),
 		"Wackamole":         in("VirtualInterfaces {\n { eth0:10.77.0.50/24 eth1:10.78.0.50/24 }\n}\n"),
 	} {

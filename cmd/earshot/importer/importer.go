@@ -12,6 +12,7 @@ package importer
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,7 +53,7 @@ func kinds() []kind {
 		{"crm", `primitive[ \t]+\S+[ \t]+\S`, readCRM, pacemaker},
 		{"wackamole", `(?i:VirtualInterfaces?|VIFS?)\s*\{`, readWackamole, "kill the daemons wackamole and spread"},
 		{"clusterip", `.*(-j|--jump)\s+(\\\s+)?CLUSTERIP`, readClusterIP, "iptables -D …, with each CLUSTERIP rule, and ip addr del for its address"},
-		{"haresources", `\w[\w.-]*([ \t]+(\\\n[ \t]*)?[^\s#{}=]+)*?[ \t]+(\\\n[ \t]*)?((IPaddr2?::)?\d+\.\d+\.\d+\.\d+([/ \t][^{\n]*)?$|(IPaddr2?|IPv6addr)::)`,
+		{"haresources", `\w[\w.-]*([ \t]+(\\\n[ \t]*)?[^\s#{}=]+)*?[ \t]+(\\\n[ \t]*)?(IPaddr2?|IPv6addr)::`,
 			readHaresources, "systemctl disable --now heartbeat"},
 	}
 }
@@ -134,9 +135,6 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 	}
 	pcs := regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
 	xtCluster := regexp.MustCompile(`(?m)^[^#\n]*\s(-m|--match)\s+cluster\s`)
-	if slices.ContainsFunc(files, func(f File) bool { return include.MatchString(f.Text) }) {
-		signs = signs[:len(signs)-1] // an included line with an address looks like one of haresources
-	}
 	byKind := map[string][]File{}
 	var waiting []File
 	name := ""
@@ -150,6 +148,8 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 		}
 		if i := slices.IndexFunc(signs, func(sign *regexp.Regexp) bool { return sign.MatchString(f.Text) }); i >= 0 {
 			name = all[i].name
+		} else if strings.Contains(filepath.Base(f.Name), "haresources") { // many formats have a word and an address
+			name = "haresources"
 		}
 		if waiting = append(waiting, f); name != "" {
 			byKind[name], waiting = append(byKind[name], waiting...), nil

@@ -120,3 +120,20 @@ func FuzzImport(f *testing.F) {
 		}
 	})
 }
+
+func TestAWordAndAnAddressAreNoFormat(t *testing.T) {
+	const ucarp = "iface eth0 inet static\n address 10.0.0.1/24\n gateway 10.0.0.254\n ucarp-vip 10.0.0.20\n"
+	if text, _, err := Import([]File{{"interfaces", ucarp}}, ""); err == nil || !strings.Contains(hint.Of(err), "--as keepalived") {
+		t.Errorf("ucarp: %v\n%s", err, text)
+	}
+	if text, _, err := Import([]File{{"/etc/ha.d/haresources", "n1 10.0.0.20 httpd\n"}}, ""); !strings.Contains(text, "address: 10.0.0.20") {
+		t.Errorf("haresources: %v\n%s", err, text)
+	}
+}
+
+func TestAnOverwhelmingWeightMeansOneWriter(t *testing.T) {
+	text, _, err := Import([]File{{"f", "virtual=10.0.0.20:3306\n\treal=10.0.0.1:3306 gate 65535\n\treal=10.0.0.2:3306 gate 1\n"}}, "")
+	if !strings.Contains(text, "\n    active: one") || strings.Contains(text, "weight: 65535") {
+		t.Errorf("%v\n%s", err, text)
+	}
+}

@@ -34,6 +34,8 @@ type service struct {
 	nodes   []netip.Addr     // the machines that serve it, as far as the files name them
 	notes   notes
 
+	lightest, heaviest int // of the real servers' weights
+
 	direct bool   // the real servers behind a load balancer become the nodes
 	hashed bool   // the load balancer selected one by the client's address alone
 	ftp    bool   // it is FTP, whatever its port
