@@ -44,6 +44,8 @@ type packet struct {
 	ends     bool // it is a FIN
 	fastOpen bool // a SYN with data
 	released bool // a kernel has kept it
+	// amidClaim: the rules of a claim have accepted it. The claim may end before conntrack confirms the flow.
+	amidClaim bool
 }
 
 func (p packet) tcp() bool { return p.flow.Protocol == spec.TCP }
@@ -204,6 +206,7 @@ func (v *traffic) receive(n *node, p packet) {
 	case accepted:
 		// The rules have accepted it. Conntrack confirms the flow a little later.
 		_, known := t.flows[p.flow]
+		p.amidClaim = t.claims
 		time.AfterFunc(v.random.upTo(4*time.Millisecond), func() {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -302,7 +305,7 @@ func (v *traffic) accept(n *node, p packet) {
 // mayAnswerTwice reports whether one of two nodes may answer a flow that the other one has.
 func (v *traffic) mayAnswerTwice(t, other *table, p packet) bool {
 	w, now := v.world, time.Now()
-	if w.randomFaults && (t.claims || other.claims) {
+	if w.randomFaults && (t.claims || other.claims || p.amidClaim) {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
 		return w.air.excuses(now, w.healsIn)
 	}
