@@ -66,6 +66,16 @@ func TestADeadServerOfTheHookFailsOverR7(t *testing.T) {
 	c.healthy()
 }
 
+// Without role_by, a health check would keep the hook from starting any server.
+func TestCheckAdvisesRoleByAndNoHealthCheck(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 1, "hook", func(db *lab.Service) { db.RoleBy, db.Check, db.Initial = "", nil, true })
+	n := c.start()
+	said := command(t, n, "check", "--config", n.ConfigFile())
+	mustSay(t, said, "earshot service set db role_by=hook")
+	mustNotSay(t, said, "check=")
+}
+
 func TestAMoveWaitsForBothServersR7R8(t *testing.T) {
 	t.Parallel()
 	c, lines := newRoles(t, 3, "hook", nil)
@@ -165,6 +175,8 @@ func TestASecondPrimaryGetsNoClientO8(t *testing.T) {
 	began := time.Now()
 	hasPower(t, c.Lab, old)
 	statusSays(t, promoted, "[second_primary]")
+	c.setFile(c.Nodes[2], "primary", true) // this one has never been active
+	statusSays(t, promoted, "n3: its database is a second primary")
 	c.setFile(promoted, "primary", false)
 	statusSays(t, promoted, "OUTAGE")
 	c.holders()
@@ -175,6 +187,7 @@ func TestASecondPrimaryGetsNoClientO8(t *testing.T) {
 	}
 	c.replaced(promoted, "the operator's word", c.does(old, "move", "db", old.Name, "--force"))
 	c.setFile(promoted, "primary", false)
+	c.setFile(c.Nodes[2], "primary", false)
 	c.healthy()
 }
 
