@@ -111,6 +111,7 @@ func (r *environment) capacityOfEarshot(ctx context.Context, count int, set func
 				fmt.Fprint(r.log, text.Stdout)
 				advice, _, _ = strings.Cut(advice, "`")
 				_, err := c.Nodes[0].Command(append(strings.Fields(advice), "--yes")...)
+				goodput(true) // all buckets move meanwhile
 				set(earshotAdvised, goodput(true))
 				return err
 			}
