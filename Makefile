@@ -87,8 +87,8 @@ NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sud
 
 # These repeat a schedule on several clusters. make test and make race run one of them, and make integration all.
 REPEATS  = earshot/coordinator/sim earshot/coordinator
-# Their longest tests without repeats, which make test has run in full.
-UNREPEATED = TestOneActiveNodeUnderFaults|TestRandomFaultsOnEachSite|TestSequencesOfCommands|TestCampaign
+# Their longest tests, of which make test has run enough.
+UNREPEATED = TestOneActiveNodeUnderFaults|TestRandomFaultsOnEachSite|TestSequencesOfCommands|TestCampaign|TestAtRestHeartbeats
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
 MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
              -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
