@@ -122,9 +122,7 @@ func (x *Exchange) Hear(server string, data []byte) {
 		x.peers[server] = &peer{}
 	}
 	x.peers[server].header, x.peers[server].came, x.pair = m.header, time.Now(), max(x.pair, m.Pair)
-	for _, r := range x.requests {
-		r.note(server, m)
-	}
+	notePromises(x.requests, server, m)
 	protocol.Signal(x.heard)
 }
 

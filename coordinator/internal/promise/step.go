@@ -20,9 +20,19 @@ type request struct {
 	promised map[string]bool // by server id
 }
 
-func (r request) note(server string, m message) {
-	if slices.Contains(m.promised, r.number) && (r.maxEpoch == 0 || m.Epoch <= r.maxEpoch) {
-		r.promised[server] = true
+// notePromises counts a promise for its request, and for the earlier ones with the same terms, as a late answer to these.
+// Otherwise voters that answer in turns would never make a majority.
+func notePromises(requests []request, server string, m message) {
+	for i, answered := range requests {
+		if !slices.Contains(m.promised, answered.number) {
+			continue
+		}
+		for _, r := range requests[:i+1] {
+			same := r.self.Changed == answered.self.Changed && slices.Equal(r.voters, answered.voters)
+			if same && (r.maxEpoch == 0 || m.Epoch <= r.maxEpoch) {
+				r.promised[server] = true
+			}
+		}
 	}
 }
 
