@@ -73,6 +73,9 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		}
 		if now.Before(e.promised) || t.claimed.Load() && st.ClaimEntered(n.Name) {
 			t.noteUnreached(now, n, e, &r)
+		} else if now.Before(e.until) && !n.Restarting() && !n.Failed && !e.heard.IsZero() && now.Sub(e.heard) > 2*t.deadAfter(n) {
+			// Its claim has ended the restart in the log, but it may have got that lease.
+			r.warn(warning.Restarting.New("it is silent after it asked for a restart lease: there is no failover before `restart_lease` ends"))
 		}
 		if now.Before(e.until) && t.keptOut(st, n, e) {
 			r.warn(warning.TooSlow.New("%s", tooSlowProblem(t.leaseOf(n))))
