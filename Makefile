@@ -88,7 +88,7 @@ NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sud
 # These repeat a schedule on several clusters. make test and make race run one of them, and make integration all.
 REPEATS  = earshot/coordinator/sim earshot/coordinator
 # Their longest tests, of which make test has run enough.
-UNREPEATED = TestOneActiveNodeUnderFaults|TestRandomFaultsOnEachSite|TestSequencesOfCommands|TestCampaign|TestAtRestHeartbeats
+UNREPEATED = TestOneActiveNodeUnderFaults|TestRandomFaultsOnEachSite|TestSequencesOfCommands|TestCampaign|TestAtRestHeartbeats|TestServingNeedsNoDisk|TestNodesServeWithoutTCP
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
 MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
              -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
@@ -109,13 +109,14 @@ test: ## run the unit tests and the short simulation; as root also a drain and a
 
 tests: test
 
-# The end-to-end tests have real leases, so nothing runs beside them.
+# The end-to-end tests have real leases, so nothing runs beside them. A simulation uses one core, so it runs in two halves.
 integration: ## run vet, and the short tests of kernel, clusters and releases, as root
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
 	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
 	  '$(GO) vet -tags kernels,machines,manual ./... &' \
-	  '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -skip="$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &' \
+	  '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -run="^TestA" -skip="$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &' \
+	  '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -skip="^TestA|$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &' \
 	  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) $(REPEATS),$(NOT_E2E))' \
 	  '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 30m $(TESTFLAGS) ./e2e/...'
 
