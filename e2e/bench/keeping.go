@@ -20,10 +20,10 @@ import (
 )
 
 const (
+	// A shared processor changes its speed from second to second, so the sites take many short turns.
 	keepingRounds = 9
-	keepingSpan   = time.Second
-	// keptFor is longer than a successor keeps a packet: to drop it is part of the cost.
-	keptFor = 1600 * time.Millisecond
+	keepingTurns  = 12
+	keepingSpan   = 100 * time.Millisecond
 
 	floodRate = 50_000
 	// floodSpan lets a successor's table of connections fill up.
@@ -45,7 +45,7 @@ func measureKeeping(ctx context.Context, r *environment) (table, error) {
 	t := table{
 		Columns: []column{{Name: "this program", digits: 1}, {Name: "keep_syns: 0", digits: 1}, {Name: released, digits: 1}, {Name: "÷ " + released, digits: 2}},
 		Notes: []string{
-			fmt.Sprintf("CPU time: of the client, the bridge, three agents and their servers. Medians of %d rounds; ratios are calculated for each round. The budget is high enough for all SYNs.", keepingRounds),
+			fmt.Sprintf("CPU time: of the client, the bridge, three agents and their servers, also between turns. Medians of %d rounds of %d turns; ratios are calculated for each round. The budget is high enough for all SYNs.", keepingRounds, keepingTurns),
 			fmt.Sprintf("Flood: %d SYNs a second from random addresses for %v, at the default budget. The figures are those of the worst agent.", floodRate, floodSpan),
 			fmt.Sprintf("DNS: %d datagrams a second from new ports. This program's service has udp_timeout: 2s.", queryRate),
 		},
@@ -83,7 +83,7 @@ func keepingCost(ctx context.Context, r, old *environment) (rows []row, err erro
 	for _, way := range []struct {
 		*environment
 		budget string
-	}{{r, "20000"}, {r, "0"}, {old, ""}} {
+	}{{r, "20000"}, {r, "0"}, {old, "20000"}} {
 		c, buildErr := way.cluster(hashmode.SourceIPSourcePort, 2)
 		if buildErr != nil {
 			return nil, buildErr
@@ -100,15 +100,15 @@ func keepingCost(ctx context.Context, r, old *environment) (rows []row, err erro
 		}
 		sites = append(sites, &cpuSite{cluster: c, at: shared, took: map[string][]float64{}})
 	}
-	if err := lab.Poll(ctx, settleLimit, func() error { return lab.HaveSuccessors(sites[0].Nodes, service, buckets) }); err != nil {
+	if err := lab.Poll(ctx, settleLimit, func() error {
+		return errors.Join(lab.HaveSuccessors(sites[0].Nodes, service, buckets), lab.HaveSuccessors(sites[2].Nodes, service, buckets))
+	}); err != nil {
 		return nil, err
 	}
 	for _, w := range workloads()[:2] {
-		for round := range keepingRounds {
-			for i := range sites {
-				if err := sites[(i+round)%len(sites)].measureWithRest(ctx, w); err != nil {
-					return nil, err
-				}
+		for range keepingRounds {
+			if err := measureInTurns(ctx, sites, w); err != nil {
+				return nil, err
 			}
 		}
 		own, off, before := sites[0].took[w.name], sites[1].took[w.name], sites[2].took[w.name]
@@ -119,25 +119,26 @@ func keepingCost(ctx context.Context, r, old *environment) (rows []row, err erro
 	return rows, nil
 }
 
-// measureWithRest includes what the agents do after the load, and takes off what they need at rest.
-func (s *cpuSite) measureWithRest(ctx context.Context, w workload) error {
-	task := w.task
-	task.Target, task.Sources, task.Span = netip.AddrPortFrom(s.at, w.port), s.Clients[0].SourceList(connections), keepingSpan
-	after := keptFor
-	if task.Keepalive {
-		after = 0
+// measureInTurns is one round. It includes the time between a site's turns, in which its agents drop what they have kept.
+func measureInTurns(ctx context.Context, sites []*cpuSite, w workload) error {
+	before, clients := make([]time.Duration, len(sites)), make([]answers, len(sites))
+	for i, s := range sites {
+		before[i], _ = s.cpu()
 	}
-	before, _ := s.cpu()
-	a, err := task.playOn(ctx, s.Clients[0])
-	if err := errors.Join(err, lab.Wait(ctx, after)); err != nil {
-		return err
+	for turn := range keepingTurns * len(sites) {
+		i, task := (turn+turn/len(sites))%len(sites), w.task
+		s := sites[i]
+		task.Target, task.Sources, task.Span = netip.AddrPortFrom(s.at, w.port), s.Clients[0].SourceList(connections), keepingSpan
+		a, err := task.playOn(ctx, s.Clients[0])
+		if err != nil {
+			return err
+		}
+		clients[i].CPU, clients[i].Answered = clients[i].CPU+a.CPU, clients[i].Answered+a.Answered
 	}
-	loaded, _ := s.cpu()
-	if err := lab.Wait(ctx, after); err != nil {
-		return err
+	for i, s := range sites {
+		after, _ := s.cpu()
+		s.took[w.name] = append(s.took[w.name], float64((after-before[i]+clients[i].CPU).Microseconds())/float64(clients[i].Answered))
 	}
-	rested, _ := s.cpu()
-	s.took[w.name] = append(s.took[w.name], float64((loaded-before+a.CPU-(rested-loaded)).Microseconds())/float64(a.Answered))
 	return nil
 }
 
