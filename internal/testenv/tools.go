@@ -41,6 +41,7 @@ func tools() map[string]tool {
 		"fail2ban-server":       {"fail2ban", Long},
 		"mptcpize":              {"mptcpize", Long},
 		"haproxy":               {"haproxy", Long},
+		"redis-server":          {"redis-server", Long},
 		"dig":                   {"bind9-dnsutils", Long},
 		"curl":                  {"curl", Long},
 		"wrk":                   {"wrk", Long},

@@ -1,8 +1,6 @@
 package importer
 
 import (
-	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -31,19 +29,7 @@ func (s *service) realServer(at *line, host, port, weight string) {
 	if len(s.ports) == 1 && isPort(port) && !strings.HasSuffix(s.ports[0].String(), "/"+port) {
 		s.note(at, clean(host+" "+port), otherPort)
 	}
-	const heaviest, overwhelming = 1000, 100
-	w := number(weight, 1)
-	if w > 0 {
-		s.lightest, s.heaviest = min(cmp.Or(s.lightest, w), w), max(s.heaviest, w)
-	}
-	if s.isDataStore() && s.heaviest/overwhelming >= max(s.lightest, 1) {
-		s.suspectWriter("its port is that of a database or a broker, and weights sent nearly all clients to one server")
-	}
-	if w > heaviest {
-		s.note(at, clean(host), fmt.Sprintf("if the nodes' shares are to differ, scale the weights to at most %d, and write each into its node's file", heaviest))
-	} else if weight != "" && weight != "1" {
-		s.note(at, clean(host), fmt.Sprintf("write weight: %s into this node's file, if the nodes' shares are to differ", weight))
-	}
+	s.servers = append(s.servers, weighted{at: at, host: host, weight: number(weight, 1)})
 }
 
 // forwarding says what the real servers must change, by the director's method: NAT or DR.

@@ -111,6 +111,10 @@ func (p *pacemaker) walk(elements []*line, parent *resource) {
 					}
 				}
 			}
+		case "node":
+			p.addNode(l.attribute("uname"))
+		case "rsc_location":
+			p.cibLocation(l)
 		case "rsc_colocation":
 			p.colocation(l)
 		}

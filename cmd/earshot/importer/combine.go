@@ -26,11 +26,16 @@ type vip struct {
 	scripts []remark
 	group   string // the addresses that have the same one moved together
 	started bool   // the old cluster started its server
+
+	placement placement
 }
 
 // combine joins what the readers have found, also across formats.
 func (d *draft) combine() {
 	d.bindWildcards()
+	for _, s := range d.services {
+		s.weighWriter()
+	}
 	d.joinAffine()
 	balanced := d.byAddress()
 	for _, v := range d.vips {
@@ -52,9 +57,10 @@ func (d *draft) combine() {
 		if s.value("active") == "" {
 			s.keepFTPTogether(len(neighbors[s.address]) == 1)
 		}
-		if r := d.routing[s.address]; r != nil {
-			s.notes.add(*r)
-		}
+		s.doubtGateway()
+		s.doubtOwnAddress()
+		s.noteWeights()
+		s.noteLocalClients()
 		s.checkSubnet()
 		s.closeOtherPorts(neighbors[s.address])
 		s.noteChecks()
@@ -124,6 +130,7 @@ func (d *draft) bindWildcards() {
 // inherit copies all but the address from another service.
 func (s *service) inherit(w *service) {
 	s.name, s.keys, s.nodes, s.direct, s.doubt, s.writer = w.name, slices.Clone(w.keys), w.nodes, w.direct, w.doubt, w.writer
+	s.servers = slices.Clone(w.servers)
 	s.setChecks(w.from, w.checks...)
 	for _, r := range w.notes.list {
 		if s.draft.spend(len(r.what) + 1) {
@@ -134,6 +141,7 @@ func (s *service) inherit(w *service) {
 
 // complete adds to the service of a load balancer what the failover cluster says of its address.
 func (s *service) complete(v *vip) {
+	s.bound = false
 	s.place(v.at, v.iface, v.length)
 	s.runsWith(v)
 	if s.direct {
@@ -167,6 +175,7 @@ func (s *service) runsWith(v *vip) {
 }
 
 func (s *service) addNodes(v *vip) {
+	s.keepOff(v.placement)
 	for _, n := range v.nodes {
 		if !s.draft.spend(len(n.key())) {
 			return
@@ -211,7 +220,6 @@ func (d *draft) ownService(v *vip) {
 	s.note(v.at, "", oneMachine)
 	if len(s.checks) > 0 {
 		s.set(v.at, "local_clients", "redirect")
-		s.note(v.at, "", "programs on a backup reached the master at this address. With local_clients they reach a ready node's listen address while their own server fails")
 	}
 }
 

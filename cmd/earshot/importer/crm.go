@@ -31,6 +31,10 @@ func readCRM(d *draft, files []File) error {
 		switch l.key() {
 		case "group", "clone", "ms", "master":
 			p.crmNames(l, 2)
+		case "node":
+			p.crmNode(l)
+		case "location":
+			p.crmLocation(l)
 		case "colocation", "collocation":
 			names := p.crmNames(l.useWords(0, 2), 3)
 			if score := l.word(2); crmScore.MatchString(score) && !strings.HasPrefix(l.use(2), "-") {

@@ -19,6 +19,7 @@ type draft struct {
 	missing  []string // included files that were not given
 
 	exclusive map[netip.Addr]bool    // addresses that go with a single writer
+	machines  map[netip.Addr]bool    // own addresses of the old cluster's machines
 	routing   map[netip.Addr]*remark // where an address is used as a gateway or a source
 	behindNAT []netip.Addr           // real servers whose gateway was the director
 	reported  map[string]bool        // the texts of refused
@@ -28,7 +29,7 @@ type draft struct {
 
 func newDraft() *draft {
 	return &draft{
-		byPorts: map[string]*service{}, exclusive: map[netip.Addr]bool{},
+		byPorts: map[string]*service{}, exclusive: map[netip.Addr]bool{}, machines: map[netip.Addr]bool{},
 		routing: map[netip.Addr]*remark{}, reported: map[string]bool{},
 	}
 }

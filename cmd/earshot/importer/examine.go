@@ -3,6 +3,7 @@ package importer
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ func (d *draft) examine() {
 		}
 	}
 	accepted := map[netip.Addr][]*service{}
-	isNode := map[netip.Addr]bool{}
+	isNode := maps.Clone(d.machines)
 	for _, s := range d.services {
 		for _, ip := range s.nodes {
 			isNode[ip] = isNode[ip] || s.doubt == ""

@@ -53,7 +53,7 @@ func runRows(t *testing.T, rows []row) {
 			if err := accepted(t, completed(config)); config != "" && err != nil {
 				t.Errorf("the agent refuses it: %v", err)
 			}
-			if t.Failed() {
+			if acceptsAdvice(t, config); t.Failed() {
 				t.Log("\n" + all)
 			}
 		})
@@ -295,14 +295,16 @@ func TestAVirtualIPIsNoGateway(t *testing.T) {
 		"a router's number": in(strings.Replace(instance(""), ".50", ".254", 1)),
 		"conntrackd":        in(instance(`notify_master "/etc/conntrackd/primary-backup.sh primary"`)),
 		"SNAT":              in("-A INPUT -d 10.77.0.50 -j CLUSTERIP\n-A POSTROUTING -j SNAT --to-source 10.77.0.50\n"),
-		"HAProxy's source":  in(listen("80", "", "source 10.77.0.50")),
+		"a next hop":        in("static_routes {\n 0.0.0.0/0 via 10.77.0.50\n}\n" + instance("")),
 		"IPsrcaddr":         in("n1 IPaddr::10.77.0.50 IPsrcaddr::10.77.0.50\n"),
 		"a Route resource":  in(clonedIP + "primitive r Route params source=10.77.0.50\n"),
 		"Wackamole":         in("VirtualInterfaces {\n { eth0:10.77.0.50/24 eth1:10.78.0.50/24 }\n}\n"),
 	} {
-		rows = append(rows, row{name, files, in("    # " + noGateway), nil})
+		rows = append(rows, row{name, files, in("# " + noGateway), in(shared)})
 	}
 	runRows(t, append(rows,
+		row{"HAProxy's source", in(listen("80", "", "source 10.77.0.50")), in(shared, "    # "+noGateway), nil},
+		row{"a web server on two interfaces", in(script(`script "pidof nginx"`) + inner), in(shared), in("\n    address: 10.78.0.50")},
 		row{"behind NAT", in("virtual_server 10.78.0.50 80 {\n real_server 10.77.0.1 80 {\n}\n}\n" + instance("") + inner), in("no gateway"), in(shared)},
 		row{"a web server", in(script(`script "pidof nginx"`)), in(shared), in("gateway")},
 	))

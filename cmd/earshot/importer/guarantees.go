@@ -41,7 +41,7 @@ func (s *service) join(o *service) bool {
 	if err != nil || len(s.checks)+len(o.checks) > mostChecks {
 		return false
 	}
-	s.ports, s.ftp = ports, s.ftp || o.ftp
+	s.ports, s.ftp, s.servers = ports, s.ftp || o.ftp, append(s.servers, o.servers...)
 	for _, check := range o.checks {
 		if !slices.Contains(s.checks, check) {
 			s.checks = append(s.checks, check)
@@ -78,6 +78,12 @@ func (s *service) noteChecks() {
 	}
 	if s.direct && has("banner: mysql") {
 		s.note(s.from, "", "this check does not log in, so MySQL counts each one in Aborted_connects")
+	}
+}
+
+func (s *service) noteLocalClients() {
+	if s.value("local_clients") != "" {
+		s.note(s.from, "", "programs on each machine reached a working server at this address. With local_clients they reach a ready node's listen address while their own server fails")
 	}
 }
 

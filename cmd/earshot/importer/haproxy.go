@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/typed"
+	"earshot/raftstore/cluster"
 )
 
 const (
@@ -195,7 +196,7 @@ func (h *haproxy) obstacle(front, back *section, listeners []*listener) *line {
 
 // keep makes a service whose server is HAProxy itself.
 func (h *haproxy) keep(s *service, obstacle *line, back *section) {
-	h.proxies = true
+	h.proxies, s.bound = true, !s.address.IsUnspecified()
 	s.note(obstacle, obstacle.String(), keepHAProxy)
 	host := s.address.String() // HAProxy listens nowhere else
 	if s.address.IsUnspecified() {
@@ -211,13 +212,17 @@ func (h *haproxy) keep(s *service, obstacle *line, back *section) {
 		return
 	}
 	for _, l := range back.line.all("stick") {
-		s.note(l, l.String(), "each HAProxy has its own stick table, and all are active: synchronize them with a peers section")
+		s.note(l, l.String(), "each HAProxy has its own stick table, and all get clients. Synchronize them with a peers section")
 		if slices.Contains(l.words, "dst") || strings.HasPrefix(l.word(2), "int(") {
 			s.suspectWriter("a stick table sends all clients to one server, and each HAProxy may choose another")
 		}
 	}
-	if slices.ContainsFunc(back.servers, func(server haproxyServer) bool { return slices.Contains(server.line.words, "backup") }) {
-		s.note(back.line, "", "each HAProxy decides alone when to use a backup server, and all are active: for a moment they may differ")
+	usual := slices.DeleteFunc(slices.Clone(back.servers), func(server haproxyServer) bool { return slices.Contains(server.line.words, "backup") })
+	switch hasBackup := len(usual) < len(back.servers); {
+	case s.isDataStore() && (hasBackup && len(usual) <= 1 || back.balance.word(1) == "first"):
+		s.suspectWriter("HAProxy sends all clients of a database to one server, and each HAProxy may choose another")
+	case hasBackup:
+		s.note(back.line, "", "each HAProxy decides alone when to use a backup server, and all get clients. For a moment they may differ")
 	}
 }
 
@@ -230,6 +235,7 @@ func (h *haproxy) replace(s *service, front, back *section) {
 		s.realServer(server.line, server.host, server.port, server.weight)
 		if test, _ := back.test(server, port); test != "" {
 			s.setChecks(server.line, back.timing(server).check(test))
+			s.set(server.line, "local_clients", cluster.LocalClientsRedirect)
 		}
 		if server.cut {
 			s.set(server.line, "on_fail", "cut")

@@ -1,17 +1,19 @@
 package importer
 
 import (
-	"slices"
+	"regexp"
 	"strings"
 )
+
+// noNode matches the keys of ha.cf and of /etc/network/interfaces, which have addresses, too.
+var noNode = regexp.MustCompile(`^([um]cast|ping|ping_group|address|netmask|network|broadcast|gateway|dns-nameservers?|ucarp-\w+|(pre-|post-)?(up|down))$`)
 
 // readHaresources reads heartbeat's haresources: NODE RESOURCE…. A resource is an address, or a
 // script with arguments after "::". The resources of a line run on one machine.
 func readHaresources(d *draft, files []File) error {
 	lines := shellSyntax().lines(files...)
 	for _, l := range lines {
-		// These lines of ha.cf have addresses, too.
-		if len(l.words) > 1 && !slices.Contains([]string{"ucast", "mcast", "ping", "ping_group"}, l.key()) {
+		if len(l.words) > 1 && !noNode.MatchString(l.key()) {
 			d.resourceGroup(l)
 		}
 	}

@@ -40,20 +40,21 @@ type kind struct {
 	stop string // how to stop the old cluster
 }
 
+const stopPacemaker = "systemctl disable --now pacemaker corosync"
+
 // kinds are in the order in which they are read: load balancers before what moves their addresses.
 // A file is of the first kind whose sign it has.
 func kinds() []kind {
-	const pacemaker = "systemctl disable --now pacemaker corosync"
 	return []kind{
 		{"ldirectord", `virtual6?[ \t]*=`, readLdirectord, "systemctl disable --now ldirectord; ipvsadm --clear"},
 		{"keepalived", `(@\S+[ \t]+)?(vrrp_(instance|script|sync_group|track_process)|virtual_server(_group)?|global_defs)\b|include[rmwba]?[ \t]+[^\s;]+[ \t]*$`,
 			readKeepalived, "systemctl disable --now keepalived"},
-		{"haproxy", `(listen|frontend|backend)[ \t]+[^\s={;]+([ \t]+[^\s{;]+){0,2}[ \t]*(#.*)?$|(global|defaults)[ \t]*$`, readHAProxy, "systemctl disable --now haproxy"},
-		{"cib", `(<.*)?<(cib|configuration|resources|constraints|primitive|clone)[\s>]`, readCIB, pacemaker},
-		{"crm", `primitive[ \t]+\S+[ \t]+\S`, readCRM, pacemaker},
+		{"haproxy", `(listen|frontend|backend|defaults|peers|resolvers|userlist)[ \t]+[^\s={;]+([ \t]+[^\s{;]+){0,2}[ \t]*(#.*)?$|(global|defaults)[ \t]*$`, readHAProxy, "systemctl disable --now haproxy"},
+		{"cib", `(<.*)?<(cib|configuration|resources|constraints|primitive|clone)[\s>]`, readCIB, stopPacemaker},
+		{"crm", `primitive[ \t]+\S+[ \t]+\S|(co)?location[ \t].*(?i:inf|infinity):`, readCRM, stopPacemaker},
 		{"wackamole", `(?i:VirtualInterfaces?|VIFS?)\s*\{`, readWackamole, "kill the daemons wackamole and spread"},
 		{"clusterip", `.*(-j|--jump)\s+(\\\s+)?CLUSTERIP`, readClusterIP, "iptables -D …, with each CLUSTERIP rule, and ip addr del for its address"},
-		{"haresources", `\w[\w.-]*([ \t]+(\\\n[ \t]*)?[^\s#{}=]+)*?[ \t]+(\\\n[ \t]*)?(IPaddr2?|IPv6addr)::`,
+		{"haresources", `\w[\w.-]*([ \t]+(\\\n[ \t]*)?[^\s#{}=]+)*?[ \t]+(\\\n[ \t]*)?(IPaddr2?|IPv6addr)::|([ubm]cast|auto_failback)[ \t]`,
 			readHaresources, "systemctl disable --now heartbeat"},
 	}
 }
@@ -98,18 +99,18 @@ func Import(files []File, as string) (config string, refused []error, err error)
 		return d.text(found), d.refused, nil
 	}
 	if len(d.missing) > 0 || len(d.refused) == 0 {
-		d.refused = append(d.refused, d.nothingFound(files[0].Name))
+		d.refused = append(d.refused, d.nothingFound(files[0].Name, found[0].name))
 	}
 	return "", d.refused, nil
 }
 
 // nothingFound is the error for files without an address.
-func (d *draft) nothingFound(file string) error {
+func (d *draft) nothingFound(file, kind string) error {
 	if len(d.missing) > 0 {
 		return hint.Add(fmt.Errorf("%s: no virtual IP found, but it includes %s", file, clean(strings.Join(d.missing, " "))),
 			"name the included files, too: earshot import FILE FILE...")
 	}
-	err := fmt.Errorf("%s: nothing in it is for Earshot: no address that nodes can share", file)
+	err := fmt.Errorf("%s: nothing in it is for Earshot: no address that nodes can share (read as %s, one of %s)", file, kind, strings.Join(Kinds(), ", "))
 	if len(d.notes.list) == 0 {
 		return err
 	}
@@ -117,8 +118,7 @@ func (d *draft) nothingFound(file string) error {
 	return hint.Add(err, fmt.Sprintf("%s:%s (%s) is %s", clean(first.file), first.span, first.what, first.why))
 }
 
-// sortByKind returns the files of each kind. A file without the sign of any, such as one that another
-// includes, goes with the file before it.
+// sortByKind returns the files of each kind. It guesses none: many formats have a word and an address.
 func sortByKind(files []File, as string) (map[string][]File, error) {
 	if as != "" {
 		if !slices.Contains(Kinds(), as) {
@@ -136,8 +136,8 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 	pcs := regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
 	xtCluster := regexp.MustCompile(`(?m)^[^#\n]*\s(-m|--match)\s+cluster\s`)
 	byKind := map[string][]File{}
-	var waiting []File
-	name := ""
+	included := (&expansion{draft: newDraft(), files: files}).included()
+	statement := regexp.MustCompile(`(?m)^\s*[^#\s]`)
 	for _, f := range files {
 		if pcs.MatchString(f.Text) {
 			return nil, hint.Add(hint.Misusef("these are pcs commands, and no config"), "on a node of that cluster: pcs cluster cib | earshot import -")
@@ -146,17 +146,27 @@ func sortByKind(files []File, as string) (map[string][]File, error) {
 			return nil, hint.Add(hint.Misusef("%s: rules with the match cluster do not say which address and ports are shared", clean(f.Name)),
 				"if Pacemaker made them: pcs cluster cib | earshot import -; otherwise: earshot init ADDRESS PORT...")
 		}
-		if i := slices.IndexFunc(signs, func(sign *regexp.Regexp) bool { return sign.MatchString(f.Text) }); i >= 0 {
+		var name string
+		switch i := slices.IndexFunc(signs, func(sign *regexp.Regexp) bool { return sign.MatchString(f.Text) }); {
+		case i >= 0:
 			name = all[i].name
-		} else if strings.Contains(filepath.Base(f.Name), "haresources") { // many formats have a word and an address
+		case strings.Contains(filepath.Base(f.Name), "haresources"):
 			name = "haresources"
+		case included[f.Name]:
+			name = "keepalived"
+		case statement.MatchString(f.Text):
+			return nil, unknownFormat(clean(f.Name) + ": ")
+		default:
+			continue
 		}
-		if waiting = append(waiting, f); name != "" {
-			byKind[name], waiting = append(byKind[name], waiting...), nil
-		}
+		byKind[name] = append(byKind[name], f)
 	}
-	if name == "" {
-		return nil, hint.Add(hint.Misusef("no known config is in it"), "if it is one of these, name it: --as "+strings.Join(Kinds(), ", --as "))
+	if len(byKind) == 0 {
+		return nil, unknownFormat("")
 	}
 	return byKind, nil
+}
+
+func unknownFormat(where string) error {
+	return hint.Add(hint.Misusef("%sno known config is in it", where), "if it is one of these, name it: --as "+strings.Join(Kinds(), ", --as "))
 }

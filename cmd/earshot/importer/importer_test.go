@@ -63,6 +63,7 @@ func TestEachKindBecomesAConfig(t *testing.T) {
 			if err := accepted(t, completed(text)); err != nil {
 				t.Errorf("the agent refuses the completed config: %v\n%s", err, completed(text))
 			}
+			acceptsAdvice(t, text)
 			for _, r := range refused {
 				text += "! " + r.Error() + "\n"
 			}
@@ -121,8 +122,9 @@ func FuzzImport(f *testing.F) {
 	})
 }
 
+const ucarp = "iface eth0 inet static\n address 10.0.0.1/24\n gateway 10.0.0.254\n ucarp-vip 10.0.0.20\n"
+
 func TestAWordAndAnAddressAreNoFormat(t *testing.T) {
-	const ucarp = "iface eth0 inet static\n address 10.0.0.1/24\n gateway 10.0.0.254\n ucarp-vip 10.0.0.20\n"
 	if text, _, err := Import([]File{{"interfaces", ucarp}}, ""); err == nil || !strings.Contains(hint.Of(err), "--as keepalived") {
 		t.Errorf("ucarp: %v\n%s", err, text)
 	}

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -70,11 +71,11 @@ func (k *keepalived) define(l *line) {
 	}
 }
 
-// sources records the addresses that routes use as their source.
+// sources records the addresses that routes use as their source or next hop.
 func (k *keepalived) sources(routes *line) {
 	for _, r := range routes.body {
-		if i := slices.Index(r.words, "src"); i >= 0 {
-			k.routes(r, r.word(i+1))
+		for _, word := range []string{"src", "via", "gw"} {
+			k.routes(r, after(r, word))
 		}
 	}
 }
@@ -90,6 +91,11 @@ func (k *keepalived) instance(l *line) {
 	}
 	tracked := k.tracked(blocks)
 	nodes := vrrpNodes(l)
+	for _, n := range nodes {
+		if ip, err := netip.ParseAddr(n.key()); err == nil && !ip.IsUnspecified() {
+			k.machines[ip] = true
+		}
+	}
 	routing := l.all("virtual_routes", "virtual_rules")
 	for _, r := range routing {
 		k.sources(r)

@@ -62,14 +62,7 @@ func configIDs(files []File) []string {
 // expandKeepalived returns the statements of the files for one host.
 func (d *draft) expandKeepalived(files []File, host string) ([]*line, error) {
 	e := &expansion{draft: d, files: files, host: host, values: map[string]*parameter{}, read: map[string]bool{}}
-	included := map[string]bool{}
-	for _, f := range files {
-		for _, m := range include.FindAllStringSubmatch(f.Text, -1) {
-			for _, other := range e.matching(m[1]) {
-				included[other.Name] = true
-			}
-		}
-	}
+	included := e.included()
 	var all []*line
 	for _, late := range []bool{false, true} { // late: files whose include was never reached
 		for _, f := range files {
@@ -91,6 +84,19 @@ func (d *draft) expandKeepalived(files []File, host string) ([]*line, error) {
 		}
 	}
 	return all, nil
+}
+
+// included are the names of the files that another one includes.
+func (e *expansion) included() map[string]bool {
+	names := map[string]bool{}
+	for _, f := range e.files {
+		for _, m := range include.FindAllStringSubmatch(f.Text, -1) {
+			for _, other := range e.matching(m[1]) {
+				names[other.Name] = true
+			}
+		}
+	}
+	return names
 }
 
 // matching returns the given files that an include names. Their folders may differ from the

@@ -91,7 +91,7 @@ func (k *keepalived) reversed(l *line, i int, inherited bool) bool {
 		return inherited
 	}
 	if l.useWords(i, 2).word(i+1) != "0" {
-		k.note(l, l.String(), "checks have no weight: a node that fails one gives up all clients of the service")
+		k.note(l, l.String(), "checks have no weight. A node that fails one gives up all clients of the service")
 	}
 	if isOneOf("reverse", "noreverse", "no_reverse")(l.word(i + 2)) {
 		return l.use(i+2) == "reverse"

@@ -128,8 +128,8 @@ func (d *draft) ldirectord(l *line, defaults map[string]string) {
 	s.hashed = hashesSource(scheduler, false)
 	s.affinity(l, persistent || s.hashed, netmask)
 	if fallback := cmp.Or(own["fallback"], defaults["fallback"]); fallback != "" {
-		s.set(l, "fallback", "refuse")
-		s.note(l, clean("fallback="+fallback), fallbackNote)
+		standby, _ := cutPort(fallback)
+		s.fallbackServer(l, standby, clean("fallback="+fallback))
 	}
 	if cmp.Or(own["quiescent"], defaults["quiescent"]) == "no" {
 		s.set(l, "on_fail", "cut")

@@ -99,4 +99,9 @@ func (s *service) activateOne() {
 			s.checks[i] = fmt.Sprintf("{socket: tcp/%d}", p.First)
 		}
 	}
+	for i, check := range s.checks {
+		if strings.HasPrefix(check, "{http") {
+			s.checks[i] = replaceAddress(check, s.address.String(), loopback(s.address.String()))
+		}
+	}
 }

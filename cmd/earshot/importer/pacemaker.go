@@ -31,6 +31,8 @@ type pacemaker struct {
 	*draft
 	resources []*resource
 	byName    map[string]*resource
+	nodes     []string
+	bans      []ban
 	writer    *resource         // the first with a single writer
 	together  map[string]string // each name leads to another of its set; the last stands for the set
 }
@@ -142,6 +144,7 @@ type companions struct {
 	router  *resource
 	context []string
 	scripts []remark
+	bans    []ban
 }
 
 // addresses imports the address resources, and says what to do with the others.
@@ -154,6 +157,12 @@ func (p *pacemaker) addresses() {
 		}
 		if r.kind == "primitive" && !r.isAddress() {
 			p.otherResource(r, sets[p.set(r.name)])
+		}
+	}
+	for _, b := range p.bans {
+		if with := sets[p.set(b.resource)]; with != nil {
+			with.bans = append(with.bans, b)
+			p.explain(b.at, "this counts only for the nodes of an address that ran with the resource")
 		}
 	}
 	balanced := p.byAddress()
@@ -269,6 +278,7 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 		p.note(r.at, clean(r.name), "on lo it is the hidden address of an LVS real server: remove that resource, and name the interface towards the clients")
 	}
 	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several(), alone: true, scripts: with.scripts}
+	v.placement = placement{p.nodes, with.bans}
 	v.context = clean(r.name) + " " + strings.Join(with.context, " ")
 	if v.shared {
 		v.keys = [][2]string{{"hash", quoted(cmp.Or(r.param("clusterip_hash"), string(hashmode.SourceIPSourcePort)))}}
@@ -286,7 +296,7 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 	if with.writer == nil && p.writer != nil {
 		p.note(r.at, clean(r.name), "TODO: the cluster has data with a single writer. No constraint ties this address to it: check that its servers do not need it")
 	}
-	if with.web != nil {
+	if with.web != nil && with.writer == nil { // only the writer's check may select the active node
 		v.checks = []string{p.webCheck(with.web, ip)}
 	}
 	if with.router != nil {
@@ -316,7 +326,7 @@ func pacemakerWords() vocabulary {
 		explained("not imported: add the own addresses of these nodes to peers", "node").
 		explained("not imported: it configures Pacemaker itself", "property rsc_defaults op_defaults user role acl_target fencing_topology tag alert "+
 			"crm_config acls fencing-topology tags alerts status").
-		explained("not imported: every node serves, and starts its servers itself. For a preferred node, see weight in docs/config.md",
+		explained("not imported: any node may serve, and starts its servers itself. For a preferred node see weight in docs/config.md, and for some nodes alone see nodes",
 			"order location rsc_order rsc_location").
 		explained("not imported: Pacemaker has to keep it", "bundle rsc_ticket")
 }

@@ -34,10 +34,11 @@ type service struct {
 	nodes   []netip.Addr     // the machines that serve it, as far as the files name them
 	notes   notes
 
-	lightest, heaviest int // of the real servers' weights
+	servers []weighted // behind the load balancer
 
 	direct bool   // the real servers behind a load balancer become the nodes
 	hashed bool   // the load balancer selected one by the client's address alone
+	bound  bool   // only a bind of HAProxy names the address
 	ftp    bool   // it is FTP, whatever its port
 	doubt  string // why it is commented out
 
@@ -143,13 +144,13 @@ func (s *service) value(key string) string {
 
 // setChecks gives the service the checks of one server. Where servers differ, the first counts.
 func (s *service) setChecks(at *line, checks ...string) {
-	all := strings.Join(checks, ", ")
+	all := checksText(checks)
 	switch {
 	case !s.draft.spend(len(all)) || len(checks) == 0 || slices.Equal(s.checks, checks):
 	case len(s.checks) == 0:
 		s.checks = slices.Clone(checks)
 	default:
-		s.note(at, "check: "+clean(all), firstCounts)
+		s.note(at, "check: "+all, firstCounts)
 	}
 }
 

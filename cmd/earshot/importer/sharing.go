@@ -72,16 +72,37 @@ func (d *draft) findGateways(balanced map[netip.Addr][]*service) {
 			multihomed[v.at.file] = true
 		}
 	}
-	services, served := d.byAddress(), slices.Collect(maps.Keys(balanced))
+	served := slices.Collect(maps.Keys(balanced))
 	for _, v := range vips {
 		subnet := subnetOf(v.address, v.length)
 		behind := slices.ContainsFunc(d.behindNAT, subnet.Contains)
-		if behind || multihomed[v.at.file] || routerTool.MatchString(v.context) || looksLikeGateway(v.address, v.length) {
+		inner := behind && !slices.ContainsFunc(served, subnet.Contains) // clients are on the director's other side
+		hasServer := slices.ContainsFunc(v.checks, func(check string) bool { return !strings.Contains(check, "/operstate") })
+		if inner || (behind || multihomed[v.at.file]) && !hasServer || routerTool.MatchString(v.context) || looksLikeGateway(v.address, v.length) {
 			d.routes(v.at, v.address.String())
 		}
-		if s := services[v.address]; behind && s != nil && s[0].doubt == "" && !slices.ContainsFunc(served, subnet.Contains) {
-			s[0].doubt = "Not shared, because it seems to be the gateway of the real servers. Uncomment it only if clients connect to it:"
-		}
+	}
+}
+
+// doubtGateway comments out an address that seems to be for routing, unless its ports show that clients connect to it.
+func (s *service) doubtGateway() {
+	r := s.draft.routing[s.address]
+	if r == nil {
+		return
+	}
+	if s.notes.add(*r); len(s.ports) == 0 && s.doubt == "" {
+		s.doubt = "Not shared, because it seems to be a gateway or a source address. Uncomment it only if clients just connect to it:"
+	}
+}
+
+// doubtOwnAddress looks at an address on which a HAProxy listens that stays. Only the failover cluster knows whether it is virtual.
+func (s *service) doubtOwnAddress() {
+	switch {
+	case !s.bound || s.doubt != "":
+	case len(s.draft.vips) == 0:
+		s.note(s.from, "", "TODO: if a machine has this address as its own, write a free one here and in HAProxy's bind")
+	default:
+		s.doubt = "Not shared, because the old cluster did not move this address, so it may be a machine's own. Uncomment it only if it is a virtual IP:"
 	}
 }
 

@@ -131,6 +131,9 @@ func (d *draft) writeStop(out *strings.Builder, kinds []kind) {
 		if k.name == "haproxy" && d.proxies {
 			step = "keep HAProxy running on every node, without the sections that Earshot replaces"
 		}
+		if step == stopPacemaker && slices.ContainsFunc(d.services, func(s *service) bool { return s.promoted }) {
+			step = "keep Pacemaker running for the writer, without the resources that Earshot replaces"
+		}
 		steps = append(steps, step)
 	}
 	if len(d.vips) == 0 && slices.ContainsFunc(kinds, func(k kind) bool { return k.name == "haproxy" || k.name == "ldirectord" }) {
@@ -167,13 +170,16 @@ func (s *service) write(out *strings.Builder) {
 	for _, k := range s.keys {
 		fmt.Fprintf(out, "    %s: %s\n", k[0], k[1])
 	}
-	switch len(s.checks) {
-	case 0:
-	case 1:
-		fmt.Fprintf(out, "    check: %s\n", s.checks[0])
-	default:
-		fmt.Fprintf(out, "    check: [%s]\n", strings.Join(s.checks, ", "))
+	if len(s.checks) > 0 {
+		fmt.Fprintf(out, "    check: %s\n", checksText(s.checks))
 	}
+}
+
+func checksText(checks []string) string {
+	if len(checks) == 1 {
+		return checks[0]
+	}
+	return "[" + strings.Join(checks, ", ") + "]"
 }
 
 // write writes notes as comments: each reason, and below it the places that it is about. A note

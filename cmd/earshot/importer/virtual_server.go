@@ -129,8 +129,7 @@ func (k *keepalived) balance(s *service, l *line, port, method string) {
 	s.affinity(l, sticky, netmask)
 	if sorry := l.last("sorry_server"); sorry != nil {
 		sorry.settled = true
-		s.set(l, "fallback", "refuse")
-		s.note(sorry, sorry.String(), fallbackNote)
+		s.fallbackServer(sorry, sorry.word(1), sorry.String())
 	}
 	inherited, active := checker{port: port}.within(l), 0
 	for _, r := range l.all("real_server") {

@@ -66,7 +66,7 @@ func (k *keepalived) tests(l *line, c checker) []string {
 		}
 		test := k.commandTest(l, replaceAddress(command, c.server, host), false)
 		if strings.HasPrefix(test, "exec") && l.flag("misc_dynamic") {
-			k.note(l, "misc_dynamic", "the exit status does not set the node's weight: see weight: file:PATH in docs/config.md")
+			k.note(l, "misc_dynamic", "the exit status does not set the node's weight: see weight: file:/PATH in docs/config.md")
 			test += option("status", "0,2-255")
 		}
 		return []string{test}

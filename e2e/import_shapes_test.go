@@ -1,0 +1,251 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/lab"
+	"earshot/internal/testenv"
+)
+
+// A shape is a kind of old cluster. In its files, VIP is the virtual IP, and N1 and N2 are the machines with the server.
+type shape struct {
+	files  map[string]string
+	server oldServer
+	one    bool   // one node must have all clients
+	first  string // the one that must have them at the start
+	piped  bool   // as from iptables-save or pcs
+	short  bool
+}
+
+// An oldServer is a daemon that writes /run/server.pid, and tells its clients the name of its machine.
+type oldServer struct {
+	tools   []string
+	start   string
+	port    uint16
+	request string
+	answer  string // a regular expression whose group is the name
+	promote string // what the old cluster manager does to a replica
+}
+
+func nginxAt(port uint16) oldServer {
+	return oldServer{
+		tools: []string{"nginx"}, port: port, request: "GET / HTTP/1.0\r\n\r\n", answer: `(?s)^HTTP/1.\d 200 .*\n(n\d)$`,
+		start: fmt.Sprintf(`mkdir -p /var/log/nginx /var/lib/nginx
+echo 'pid /run/server.pid; master_process off; events {} http { server { listen %d; return 200 $hostname; } }' >/run/nginx.conf
+setsid -w nginx -c /run/nginx.conf`, port),
+	}
+}
+
+// Each of its clients writes.
+func redisWith(options string) oldServer {
+	return oldServer{
+		tools: []string{"redis-server"}, port: 6379, request: "INCR visits\r\nCONFIG GET dbfilename\r\nQUIT\r\n", answer: `(?s)^:\d+.*\n(n\d)\r`,
+		start: `setsid -w redis-server --daemonize yes --pidfile /run/server.pid --protected-mode no --dir /run --dbfilename $(hostname) ` + options,
+	}
+}
+
+func shapes() map[string]shape {
+	const (
+		vrrp = "vrrp_instance web {\n interface eth1\n virtual_ipaddress {\n VIP/24\n }\n%s}\n"
+		ip   = "primitive ip IPaddr2 params ip=VIP cidr_netmask=24\n"
+		lvs  = "virtual_server VIP 80 {\n lb_algo rr\n lb_kind DR\n delay_loop 1\n real_server N1 80 {\n TCP_CHECK {\n }\n }\n real_server N2 80 {\n TCP_CHECK {\n }\n }\n}\n"
+		cib  = `<cib><configuration><resources><clone id="all"><group id="site"><primitive id="ip" class="ocf" provider="heartbeat" type="IPaddr2">
+<instance_attributes id="a"><nvpair id="b" name="ip" value="VIP"/></instance_attributes></primitive>
+<primitive id="web" class="systemd" type="nginx"/></group></clone></resources></configuration></cib>`
+		api = "defaults\n mode tcp\nfrontend api\n bind *:6443\n default_backend api\nbackend api\n option tcp-check\n server a N1:6443 check\n server b N2:6443 check\n"
+	)
+	tracking := func(process string) string {
+		return fmt.Sprintf("vrrp_script alive {\n script \"killall -0 %s\"\n}\n"+vrrp, process, " track_script {\n alive\n }\n")
+	}
+	nginx, redis, proxy := nginxAt(80), redisWith(""), nginxAt(8080)
+	proxy.tools, proxy.port = append(proxy.tools, "haproxy"), 80
+	proxy.start += "; haproxy -D -p /run/server-proxy.pid -f /run/old/haproxy.cfg"
+	replicated := redisWith(`$([ $(hostname) = n2 ] || echo --replicaof N2 6379)`)
+	replicated.promote = "redis-cli replicaof no one"
+	type files = map[string]string
+	return map[string]shape{
+		"CLUSTERIP":           {server: nginx, piped: true, files: files{"rules": "-A INPUT -d VIP/32 -i eth1 -p tcp --dport 80 -j CLUSTERIP --new --hashmode sourceip --clustermac 01:00:5E:11:22:33\n"}},
+		"Wackamole":           {server: nginx, files: files{"wackamole.conf": "VirtualInterfaces {\n eth1:VIP/24\n}\n"}},
+		"VRRP":                {server: nginx, files: files{"keepalived.conf": tracking("nginx")}},
+		"VRRP for a writer":   {server: redis, one: true, files: files{"keepalived.conf": tracking("redis-server")}},
+		"LVS":                 {server: nginx, files: files{"keepalived.conf": fmt.Sprintf(vrrp, "") + lvs}},
+		"HAProxy is replaced": {server: nginxAt(6443), files: files{"keepalived.conf": tracking("haproxy"), "haproxy.cfg": api}},
+		"HAProxy alone":       {server: nginxAt(6443), files: files{"haproxy.cfg": api}},
+		"HAProxy stays": {server: proxy, files: files{
+			"keepalived.conf": tracking("haproxy"), "haproxy.cfg": "global\n maxconn 100\nlisten web\n mode http\n bind *:80\n server a 127.0.0.1:8080\n",
+		}},
+		"ldirectord": {server: nginx, files: files{
+			"haresources": "lb1 VIP/24/eth1 ldirectord\n", "ldirectord.cf": "virtual=VIP:80\n\treal=N1:80 gate\n\treal=N2:80 gate\n\trequest=\"/\"\n\treceive=\"n\"\n",
+		}},
+		"ldirectord for a writer": {server: redis, one: true, first: "n2", files: files{
+			"ldirectord.cf": "virtual=VIP:6379\n\treal=N1:6379 gate 1\n\treal=N2:6379 gate 65535\n\tchecktype=connect\n",
+		}},
+		"heartbeat":              {server: nginx, files: files{"haresources": "n1 VIP/24 nginx\n"}},
+		"heartbeat for a writer": {server: redis, one: true, files: files{"haresources": "n1 VIP/24 redis-server\n"}},
+		"Pacemaker's clone":      {server: nginx, piped: true, files: files{"cib.xml": cib}},
+		"Pacemaker's group":      {server: nginx, one: true, short: true, files: files{"crm": ip + "primitive web systemd:nginx\ngroup site ip web\n"}},
+		"Pacemaker's quorum node": {server: nginx, files: files{
+			"crm": "node 1: n1\nnode 2: n2\nnode 3: n3\n" + ip + "clone all ip\nlocation never all -inf: n3\n",
+		}},
+		"Pacemaker's promoted server": {server: replicated, one: true, first: "n2", files: files{
+			"crm": ip + "primitive db redis\nms primary db\ncolocation together inf: ip primary:Master\n",
+		}},
+	}
+}
+
+// An administrator does what the notes of an import say, and no more. Then all clients are served, also after a power loss.
+func TestWhatImportWritesServesClients(t *testing.T) {
+	t.Parallel()
+	for name, s := range shapes() {
+		t.Run(name, func(t *testing.T) {
+			if !s.short {
+				longTest(t)
+			}
+			t.Parallel()
+			for _, tool := range s.server.tools {
+				testenv.Tool(t, tool)
+			}
+			l := newEmptyLab(t, lab.Options{Nodes: 3})
+			machines := s.migrate(t, l)
+			lab.Eventually(t, time.Minute, "the cluster is healthy", func() error {
+				if status, _ := machines[0].try("earshot status"); !strings.HasPrefix(status, fmt.Sprintf("healthy: %d nodes", len(machines))) {
+					return errors.New(status)
+				}
+				return nil
+			})
+			serving := s.awaitServed(t, l, s.first)
+			lost, left := machines[0], machines[1]
+			if serving[0] == left.Name {
+				lost, left = left, lost
+			}
+			if len(machines) == 2 {
+				mustDo(t, lab.Armed(t.Context(), l.Nodes[:2]))
+			}
+			mustDo(t, lost.Port.Unplug())
+			lost.killAll()
+			left.sh(s.server.promote)
+			s.one = true
+			s.awaitServed(t, l, left.Name)
+		})
+	}
+}
+
+const stopOldServer = `for file in /run/server*.pid; do [ ! -e $file ] || { kill -9 $(cat $file); rm $file; }; done`
+
+// migrate starts the servers and the agents. A third machine takes part if the old config or a note asks for it.
+func (s shape) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
+	t.Helper()
+	addresses := strings.NewReplacer("VIP", serviceAddr.String(), "N1", l.Nodes[0].Port.Addr.String(), "N2", l.Nodes[1].Port.Addr.String())
+	for _, n := range l.Nodes {
+		m := newMachine(t, n)
+		m.sh("mkdir -p /run/old /etc/earshot")
+		for name, text := range s.files {
+			m.add("/run/old/"+name, addresses.Replace(text))
+		}
+		m.add("/run/role", "if [ $EARSHOT_ROLE = standby ]; then "+stopOldServer+"; elif [ ! -e /run/server.pid ]; then "+addresses.Replace(s.server.start)+"; fi")
+		t.Cleanup(func() { m.killAll(); m.try(stopOldServer) })
+		machines = append(machines, m)
+	}
+	command := "earshot import /run/old/*"
+	if s.piped {
+		command = "cat /run/old/* | earshot import -"
+	}
+	imported := machines[0].sh(command)
+	witness := strings.Contains(imported, "Two nodes need a witness")
+	if !witness && !strings.Contains(imported, "node 3: n3") {
+		machines = machines[:2]
+	}
+	machines[0].sh("earshot keygen /run/key")
+	for i, m := range machines {
+		config := completeTODOs(t, imported, m, machines)
+		if i == 2 && witness {
+			config += "role: witness\n"
+		}
+		if i < 2 && !strings.Contains(config, "\nhooks:") {
+			m.sh("EARSHOT_ROLE=active sh -e /run/role >/run/server.out 2>&1 || { cat /run/server.out; exit 1; }")
+		}
+		m.add("/etc/earshot/earshot.yaml", config)
+		m.add("/etc/earshot/key", machines[0].file("/run/key"))
+		m.sh("chmod 600 /etc/earshot/key; earshot check --config /etc/earshot/earshot.yaml")
+	}
+	for _, m := range machines {
+		m.sh("systemctl start earshot")
+	}
+	return machines
+}
+
+// completeTODOs returns the config of one machine. A TODO that it does not know fails the test.
+func completeTODOs(t *testing.T, config string, m *machine, all []*machine) string {
+	t.Helper()
+	var peers []string
+	for _, peer := range all {
+		peers = append(peers, peer.Port.Addr.String())
+	}
+	replace := func(pattern, with string) { config = regexp.MustCompile("(?m)"+pattern).ReplaceAllString(config, with) }
+	done := func(todo string) bool {
+		before := config
+		replace("TODO: "+todo, "")
+		return config != before
+	}
+	if done("write the virtual IP, and uncomment the service") {
+		replace(`^  # (\w+:|  )`, "  $1")
+		replace(`^services: \{\} .*`, "services:")
+		replace(`ADDRESS/24 +# TODO: the virtual IP.*`, serviceAddr.String()+"/24")
+	}
+	replace(`^listen: .*TODO: this node's own address.*`, "listen: "+m.Port.Addr.String())
+	replace(`^(# )?peers: .*TODO: .*all nodes$`, "peers: ["+strings.Join(peers, ", ")+"]")
+	replace(`interface: .*TODO: the interface towards the clients`, "interface: "+m.Port.Device)
+	if done("not imported. Write a hook on_role .* that starts this") {
+		config += "hooks: {on_role: sh -e /run/role}\n"
+	}
+	if done("remove only this address from Pacemaker, and give its service a check that passes where Pacemaker runs the writer") {
+		replace(`^    role_by: database$`, "$0\n    check: {exec: redis-cli role, expect: \"/^master/\"}")
+	}
+	const standby = "this server was a standby. Write weight: 0 into its node's file"
+	if done(standby + `\n.*  ` + m.Port.Addr.String() + "$") {
+		config += "weight: 0\n"
+	}
+	// These need nothing on this machine: there are no replicas, and Pacemaker had the host names.
+	done("(" + standby + "|any node that passes the check can be active|nodes lacks the machines)")
+	if open := regexp.MustCompile("TODO:.*").FindAllString(config, -1); open != nil {
+		t.Fatalf("the test cannot complete %q", open)
+	}
+	return config
+}
+
+// awaitServed waits until all clients are served, by both servers or by one. It returns their names.
+func (s shape) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string) {
+	t.Helper()
+	answer := regexp.MustCompile(s.server.answer)
+	ask := func(conn net.Conn) error {
+		_, sendErr := io.WriteString(conn, s.server.request)
+		text, err := io.ReadAll(conn)
+		name := answer.FindSubmatch(text)
+		if name == nil {
+			return errors.Join(fmt.Errorf("the answer is %q", text), sendErr, err)
+		}
+		names = append(names, string(name[1]))
+		return nil
+	}
+	lab.Eventually(t, time.Minute, "all clients are served", func() error {
+		names = nil
+		for _, v := range visitorsOf(l) {
+			if err := v.with("tcp", s.server.port, ask); err != nil {
+				return err
+			}
+		}
+		if names = slices.Compact(slices.Sorted(slices.Values(names))); (len(names) == 1) != s.one || by != "" && names[0] != by {
+			return fmt.Errorf("by %v", names)
+		}
+		return nil
+	})
+	return names
+}
