@@ -78,6 +78,8 @@ func isolated(ctx context.Context, name string, args ...string) *exec.Cmd {
 	const script = `set -e
 mount --make-rprivate /
 mount -t proc -o ro proc /proc
+# Postfix needs an interface that is up, and ip may not be installed yet.
+if mount -t sysfs sysfs /mnt; then echo 9 >/mnt/class/net/lo/flags || true; umount /mnt; fi
 for dir in /run /sys /boot /lib/modules /tmp; do [ ! -d $dir ] || mount -t tmpfs -o mode=$(stat -Lc %a $dir) tmpfs $dir; done
 mkdir /run/lock
 cd /
