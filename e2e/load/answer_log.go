@@ -109,8 +109,10 @@ func (l *answerLog) addReceived(f frame, node string) {
 		return
 	}
 	x.senders[node] = true
-	// A successor does not know who has accepted a SYN that it released. It may tickle what has ended meanwhile.
-	if x.ended = x.ended || f.flags&(flagFIN|flagRST) != 0; synAck && !(tickle && x.ended) {
+	// A successor does not know who has accepted a SYN that it released. It may tickle what has ended meanwhile,
+	// and after the grace it tickles what it has answered second.
+	again := len(x.replies) > 1 && x.replies[node] > 0
+	if x.ended = x.ended || f.flags&(flagFIN|flagRST) != 0; synAck && !(tickle && (x.ended || again)) {
 		x.sequences[f.sequence] = true
 	}
 	if f.proto != TCP || synAck || f.flags&flagRST != 0 && len(x.replies) == 0 && !l.refusing[node] {

@@ -147,6 +147,9 @@ func TestASecondSYNACKNeedsADeath(t *testing.T) {
 		l.add(asks(TCP, flagSYN, 1))
 		l.add(first)
 		l.add(second)
+		tickle := answers("n2", TCP, flagSYN|flagACK, 11)
+		tickle.acked = 1
+		l.add(tickle)
 		if v := l.answers(TCP); v.AfterDeath != want || len(v.Twice) != 1-want {
 			t.Errorf("with the log %q: %+v", log, v)
 		}
