@@ -183,9 +183,11 @@ func TestEveryRecipeHasATest(t *testing.T) {
 	for _, r := range recipes() {
 		tested = append(tested, r.heading)
 	}
-	withSystemd, err := os.ReadFile("machines/recipes_test.go")
-	if err != nil {
-		t.Fatal(err)
+	var withSystemd []byte
+	for _, file := range []string{"machines/recipes_test.go", "machines/lets_encrypt_test.go"} {
+		text, err := os.ReadFile(file)
+		mustDo(t, err)
+		withSystemd = append(withSystemd, text...)
 	}
 	for heading := range recipePage(t) {
 		if !slices.Contains(tested, heading) && !bytes.Contains(withSystemd, []byte(`"recipes.md#`+heading+`"`)) {

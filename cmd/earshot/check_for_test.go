@@ -104,7 +104,7 @@ func TestShared(t *testing.T) {
 	}
 }
 
-// docs/network.md shows what the command prints for the example configuration.
+// docs/network.md names each vendor. For those that were tried, it shows what the command prints for the example configuration.
 func TestNetworkPageShowsTheRecipes(t *testing.T) {
 	page, err := os.ReadFile("../../docs/network.md")
 	if err != nil {
@@ -118,7 +118,8 @@ func TestNetworkPageShowsTheRecipes(t *testing.T) {
 		var out bytes.Buffer
 		r.write(&out, sharedAddresses([]cluster.Definition{definition("web", "192.168.56.20/24", false)}))
 		_, commands, _ := strings.Cut(out.String(), "(service web)\n")
-		if !strings.Contains(string(page), "```\n"+commands+"```\n") || !strings.Contains(string(page), "`"+vendor+"`") {
+		tried := !strings.HasSuffix(r.about, "not tried)")
+		if strings.Contains(string(page), "```\n"+commands+"```\n") != tried || !strings.Contains(string(page), "`"+vendor+"`") {
 			t.Errorf("docs/network.md has not, for `%s`:\n```\n%s```", vendor, commands)
 		}
 	}

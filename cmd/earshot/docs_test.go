@@ -81,6 +81,24 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 	}
 }
 
+func TestTheReadmeLinksEachPage(t *testing.T) {
+	all := pages(t)
+	for file := range all {
+		if name, isPage := strings.CutPrefix(file, "../../docs/"); isPage && !strings.Contains(all["../../README.md"], "(docs/"+name+")") {
+			t.Errorf("no link to %s", name)
+		}
+	}
+}
+
+func TestOlderReleasesHaveOnePage(t *testing.T) {
+	version := regexp.MustCompile(`\s0\.[1-9]\d*\.0\b`)
+	for file, text := range pages(t) {
+		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md"}, filepath.Base(file)) && version.MatchString(text) {
+			t.Errorf("%s names %q: move that to upgrading.md", file, version.FindAllString(text, -1))
+		}
+	}
+}
+
 // code is what a page shows as code, one piece a line.
 func code(page string) []string {
 	var lines []string

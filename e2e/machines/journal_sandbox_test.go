@@ -68,7 +68,7 @@ func TestTheSandboxIsNamed(t *testing.T) {
 
 func sandboxIsNamed(t *testing.T, suite Suite) {
 	l, m, reload := sandboxedNode(t, suite)
-	const outside = "systemd-run --wait --pipe --quiet --collect "
+	const outside = "systemd-run --wait --quiet --collect "
 	dropIn := func(lines string) {
 		m.Write("/etc/systemd/system/earshot.service.d/test.conf", "[Service]\n"+lines+"\n")
 		m.Run("systemctl daemon-reload; systemctl restart --no-block earshot")

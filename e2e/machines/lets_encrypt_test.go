@@ -49,7 +49,7 @@ func TestTheLetsEncryptGuide(t *testing.T) {
 	}
 
 	r := reader{t: t, each: nodes}
-	r.follow("lets-encrypt.md")
+	r.follow("recipes.md#Let's Encrypt")
 
 	// serves waits until the machine presents the certificate that it has last got, and returns that.
 	serves := func(m *Machine, address string) (serial string) {

@@ -17,6 +17,7 @@ func TestTheReadme(t *testing.T) {
 	n1.Await("earshot status | grep '^healthy: 3 nodes'")
 	l.AwaitServed()
 	n1.Run("earshot check")
+	n1.Run("earshot which 192.0.2.7 | grep '^n[123] serves'")
 	if page := n1.Run("curl -fsS http://127.0.0.1:7441/"); !strings.Contains(page, "n3") {
 		t.Errorf("the status page lacks n3:\n%s", page)
 	}
@@ -36,4 +37,7 @@ func TestTheReadme(t *testing.T) {
 	n1.Await("earshot events --since 12h | grep 'n3 failed'")
 	l.Nodes[2].Boot()
 	l.AwaitServed()
+
+	l.Nodes[2].Run("earshot leave --yes")
+	l.AwaitServed(l.Nodes[:2]...)
 }

@@ -116,7 +116,7 @@ func (l limits) program(args []string, said string) string {
 	if limit == "" {
 		return ""
 	}
-	return intro + limit + ": to run the program outside it, put `systemd-run --wait --pipe --quiet --collect` before it"
+	return intro + limit + ": to run the program outside it, put `systemd-run --wait --quiet --collect` before it"
 }
 
 // limitIn returns the limit that a failed program has met, or "".

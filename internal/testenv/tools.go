@@ -42,6 +42,7 @@ func tools() map[string]tool {
 		"mptcpize":              {"mptcpize", Long},
 		"haproxy":               {"haproxy", Long},
 		"redis-server":          {"redis-server", Long},
+		"jq":                    {"jq", Long},
 		"dig":                   {"bind9-dnsutils", Long},
 		"curl":                  {"curl", Long},
 		"wrk":                   {"wrk", Long},

@@ -36,7 +36,7 @@ var (
 		"Start the servers, or repair what they all depend on. If they work, the check is wrong: `earshot service list` shows it.")
 	NoEntry = row("no_entry", Service, Critical, AllClients,
 		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
-		"Start a node of any service at that address. Beside an agent of 0.3.0, the first of them by name must have one.")
+		"Start a node of any service at that address. Beside an older agent, see docs/upgrading.md.")
 	Fenced = row("fenced", Service, Critical, AllClients,
 		"Nodes serve without a quorum, but not this service. It has `quorum_loss: fence`, or `active: one` on the last of three or more nodes.",
 		"Repair the network between the nodes, or start the missing node. If it is permanently lost, run `earshot recover`.")
@@ -234,5 +234,5 @@ var (
 
 // Untyped stands for the code that an older agent does not send.
 var Untyped = row("untyped", Node, Warn, MaybeClients,
-	"The warning comes from an agent of 0.3.0 or earlier, which sends only its text.",
+	"The warning comes from an older agent, which sends only its text.",
 	"Go by the text. Finish the upgrade to get codes.")

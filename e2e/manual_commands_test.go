@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/lab"
+	"earshot/internal/testenv"
+)
+
+// The pages without a test of their own show single commands. Each must succeed, in the page's order.
+func TestTheCommandsOfTheManualRun(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	testenv.Tool(t, "jq")
+	for page, before := range map[string]string{
+		"operations":      "earshot service add 192.168.56.22 80 name=db active=one quorum_loss=survive --yes",
+		"failover":        "earshot service add 192.168.56.21 53 --yes",
+		"active-one":      "earshot service remove web --yes",
+		"troubleshooting": "",
+		"monitoring":      "",
+	} {
+		t.Run(page, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, lab.Options{Nodes: 4})
+			n1 := newMachine(t, l.Nodes[0])
+			n2 := newMachine(t, l.Nodes[1])
+			n2.join(n1.sh("earshot init 192.168.56.20 80"))
+			awaitShares(t, "joined", n1, n2)
+			said := n1.sh(before)
+			for _, line := range commandsOf(t, page) {
+				switch {
+				case strings.HasPrefix(line, "earshot join "):
+					newMachine(t, l.Nodes[2]).join(said)
+				case strings.HasPrefix(line, "ssh n1 "):
+					newMachine(t, l.Nodes[3]).sh(`ssh() { shift; EARSHOT_SOCKET=` + n1.root + `/run/earshot.sock "$@"; }; ` + line)
+				case line == "earshot events" || strings.HasSuffix(line, "--follow"): // it runs until it is interrupted
+					n1.sh(`timeout 1 "$BIN"` + strings.TrimPrefix(line, "earshot") + ` || [ $? = 124 ]`)
+				case regexp.MustCompile(`^earshot (service (add|set|remove)|apply|key rotate)`).MatchString(line):
+					n1.sh("cd /run; " + line + " --yes")
+				case strings.HasPrefix(line, "earshot status"):
+					lab.Eventually(t, time.Minute, line, func() error {
+						if _, code := n1.try(line); code != 0 {
+							return errors.New(n1.sh("earshot status"))
+						}
+						return nil
+					})
+				default:
+					said = n1.sh("cd /run; " + line)
+				}
+			}
+		})
+	}
+}
+
+// commandsOf returns the earshot commands in the code blocks of a page, without sudo and comments.
+func commandsOf(t *testing.T, page string) (lines []string) {
+	t.Helper()
+	text, err := os.ReadFile("../docs/" + page + ".md")
+	mustDo(t, err)
+	command := regexp.MustCompile(`(?m)^(ssh n1 )?earshot [^#\n]*[^#\s]`)
+	for _, block := range regexp.MustCompile("(?s)```.*?```").FindAllString(string(text), -1) {
+		lines = append(lines, command.FindAllString(strings.ReplaceAll(block, "sudo ", ""), -1)...)
+	}
+	if len(lines) == 0 {
+		t.Fatalf("%s has no command", page)
+	}
+	return lines
+}
