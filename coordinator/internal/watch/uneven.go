@@ -36,7 +36,8 @@ func (u *unevenLoad) note(now time.Time, st *cluster.State, news protocol.Traffi
 	before := u.busiest
 	u.busiest = map[string]busiest{}
 	for name, v := range st.Services {
-		b, was := busiestOf(st, v, news), before[name]
+		was := before[name]
+		b := busiestOf(st, v, news, was.node)
 		if b.since = now; was.node != "" { // one calm moment does not end it
 			b.times, b.since = (b.times+3*was.times)/4, was.since
 		}
@@ -47,8 +48,8 @@ func (u *unevenLoad) note(now time.Time, st *cluster.State, news protocol.Traffi
 }
 
 // busiestOf compares each node's connections with its part of the buckets, or of the weights if that is more: pins and
-// weights are the operator's wish, and balance: load takes buckets from a busy node.
-func busiestOf(st *cluster.State, v cluster.Service, news protocol.TrafficNews) (b busiest) {
+// weights are the operator's wish, and balance: load takes buckets from a busy node. A watched node is the only one to count.
+func busiestOf(st *cluster.State, v cluster.Service, news protocol.TrafficNews, watched string) (b busiest) {
 	total, weights := 0.0, 0
 	for _, n := range news {
 		total += n.Connections[v.Name]
@@ -65,7 +66,7 @@ func busiestOf(st *cluster.State, v cluster.Service, news protocol.TrafficNews) 
 	}
 	for name := range nodes {
 		share := max(float64(owned[name])/float64(max(v.Map.Len(), 1)), float64(st.Nodes[name].Weight)/float64(max(weights, 1)))
-		if times := news[name].Connections[v.Name] / total / share; share > 0 && times > b.times {
+		if times := news[name].Connections[v.Name] / total / share; share > 0 && times > b.times && (watched == "" || name == watched) {
 			b = busiest{node: name, times: times}
 		}
 	}

@@ -36,5 +36,12 @@ func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
 		if got := u.text(now, v); !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: %q", name, got)
 		}
+		for range 3 {
+			now = now.Add(trafficStep)
+			u.note(now, st, protocol.TrafficNews{"b": {Connections: map[string]float64{"web": 100}}})
+		}
+		if got := u.text(now, v); got != "" {
+			t.Errorf("%s, and then a burst on b: %q", name, got)
+		}
 	}
 }
