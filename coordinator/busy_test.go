@@ -100,6 +100,9 @@ func TestStatusGoesWithoutALongCount(t *testing.T) {
 		if share := told.Services[0].Nodes[0]; !share.Uncounted {
 			t.Errorf("flows that were not counted are told as %+v", share)
 		}
+		if share := p.c.server.Reporter.Local().Services[0].Nodes[0]; !share.Uncounted {
+			t.Errorf("without a leader, they are told as %+v", share)
+		}
 		follower := New(Config{Node: "b", Timing: p.timing}, &coordtest.Store{
 			History: coordtest.NewHistory(t), Lead: cluster.Leadership{Term: coordtest.Term, Addr: "a:7440"},
 		}, &coordtest.ModelKernel{}, leaderOnly{p.c}, slog.New(slog.DiscardHandler))

@@ -159,6 +159,9 @@ func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 // build returns a status that conclude has yet to finish, and its warnings so far.
 func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
 	f.servers, f.progress = r.Store.Servers(), r.Progress.All()
+	if f.flows == nil && !r.NoFlows { // only a leader has the nodes count
+		f.flows = map[string]map[string]protocol.FlowsOf{}
+	}
 	s := f.status()
 	s.Cluster.Node, s.Cluster.LeaseMS = r.Name, r.Timing.Lease.Milliseconds()
 	return s, f.warnings(s)

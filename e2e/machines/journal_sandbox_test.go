@@ -146,7 +146,7 @@ func TestHooksSendMail(t *testing.T) {
 	})
 
 	l.Step("a reason stays text", func(t *testing.T) {
-		reload(`hooks: {on_warning: [systemd-run, --wait, --pipe, --quiet, sh, -c, 'echo "${EARSHOT_REASON}" >>/tmp/said']}` + "\n")
+		reload(`hooks: {on_warning: [systemd-run, --wait, --quiet, sh, -c, 'echo "${EARSHOT_REASON}" >>/tmp/said']}` + "\n")
 		m.Await("earshot events --since 1h | grep 'resolved.*nonsense'")
 		m.Append(Config, "lease: \"`echo ran`\"\n")
 		m.Run("! earshot reload")
