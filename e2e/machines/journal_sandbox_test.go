@@ -140,16 +140,18 @@ func TestHooksSendMail(t *testing.T) {
 
 	l.Step("the recipe", func(t *testing.T) {
 		reload(documentedBlock(t, "monitoring.md", "on_warning"))
-		m.Append(Config, "nonsense: 1\n")
+		m.Append(Config, "mature: nonsense\n")
 		m.Run("! earshot reload")
-		m.Await("grep '^Subject: Earshot on n1: warning' /var/mail/root && grep nonsense /var/mail/root")
+		m.Await("grep '^Subject: Earshot on n1: warning' /var/mail/root && grep mature /var/mail/root")
 	})
 
 	l.Step("a reason stays text", func(t *testing.T) {
-		reload(`hooks: {on_warning: [systemd-run, --wait, --quiet, sh, -c, 'echo "${EARSHOT_REASON}" >>/tmp/said']}` + "\n")
-		m.Await("earshot events --since 1h | grep 'resolved.*nonsense'")
-		m.Append(Config, "lease: \"`echo ran`\"\n")
-		m.Run("! earshot reload")
+		reload(`hooks: {on_warning: [systemd-run, --wait, --quiet, sh, -c, 'echo "${EARSHOT_REASON}" >>/tmp/said']}
+services: {s: {address: ` + VIP + `/24, ports: [8000], check: {exec: [sh, -c, '! cat /run/fault']}}}
+`)
+		m.Run("earshot apply --yes")
+		m.Await("earshot status | grep ^healthy")
+		m.Write("/run/fault", "`echo ran`\n")
 		m.Await("grep -F '`echo ran`' /tmp/said")
 	})
 }
