@@ -146,18 +146,16 @@ race: ## run the unit tier and a cluster of agents under the race detector, as r
 	  'CGO_ENABLED=1 $(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
 
-# Each test has machines of its own, and waits for a place for them.
-machines: E2E_PARALLEL = 100
-machines: ## run the deb on Debian machines with systemd, as root: up to 15 minutes
+machines: ## run the deb on Debian machines with systemd, as root: up to 45 minutes
 	$(NEED_ROOT)
-	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(E2E_PARALLEL) -timeout 40m $(TESTFLAGS) ./e2e/machines'
+	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(E2E_PARALLEL) -timeout 2h $(TESTFLAGS) ./e2e/machines'
 
-stories: ## run all tests, also the long ones: 75 minutes, on an idle machine
+stories: ## run all tests, also the long ones: two hours, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
 	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -timeout=30m $(TESTFLAGS)' \
 	  '$(GOTEST) -count=1 -timeout 30m $(TESTFLAGS) $(filter-out $(BUBBLES),$(NOT_E2E))' \
-	  '$(GOTEST) -count=1 -p 1 -parallel $(E2E_PARALLEL) -timeout 90m $(TESTFLAGS) ./e2e/...'
+	  '$(GOTEST) -count=1 -p 1 -parallel $(E2E_PARALLEL) -timeout 3h $(TESTFLAGS) ./e2e/...'
 
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo

@@ -19,7 +19,7 @@ func repack(admin *Machine, version, change, deb string) {
 // The fourth machine runs Ansible.
 func TestTheAnsibleGuide(t *testing.T) {
 	t.Parallel()
-	l := Start(t, Options{Nodes: 4, Bare: true, Busy: true})
+	l := Start(t, Options{Nodes: 4, Bare: true})
 	nodes, admin := l.Nodes[:3], l.Nodes[3]
 	admin.Run("mv " + admin.Put(Deb()) + " " + home + "/earshot.deb")
 	repack(admin, "90", "true", "earshot-new.deb")

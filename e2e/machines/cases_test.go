@@ -35,7 +35,7 @@ func onAllClusters(t *testing.T, test func(*Lab, Kind)) {
 	for nodes, joined := range map[int]Suite{3: Debian12, 2: Debian13} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			onBothKinds(t, Options{Nodes: nodes, Suite: joined, Busy: true}, test)
+			onBothKinds(t, Options{Nodes: nodes, Suite: joined}, test)
 		})
 	}
 }

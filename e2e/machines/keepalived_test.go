@@ -6,7 +6,7 @@ import "testing"
 
 func TestTheCutoverFromKeepalived(t *testing.T) {
 	t.Parallel()
-	l := Start(t, Options{Nodes: 2, Busy: true})
+	l := Start(t, Options{Nodes: 2})
 	n1, n2 := l.Nodes[0], l.Nodes[1]
 	l.Each(func(m *Machine) { aptInstall(m, "keepalived") })
 	traffic := Traffic{Open: true, Downloads: true}

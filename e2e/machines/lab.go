@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,15 +32,6 @@ type Options struct {
 	DHCP    bool
 	// Bare machines do not get the deb.
 	Bare bool
-	// Busy labs restart or reboot their nodes again and again, under load.
-	Busy bool
-}
-
-// places limit how many labs run at a time, by Options.Busy. All agents of the host compete at the highest priority,
-// so too many busy ones take each other's leases away.
-var places = map[bool]chan struct{}{
-	false: make(chan struct{}, max(3, runtime.NumCPU())),
-	true:  make(chan struct{}, max(3, runtime.NumCPU())),
 }
 
 // Lab is a switch with machines and two clients.
@@ -56,11 +46,9 @@ type Lab struct {
 	t *testing.T // of the running step
 }
 
-// Start waits for a place, boots machines and installs the deb. If the test fails, it prints their journals.
+// Start boots machines and installs the deb. If the test fails, it prints their journals.
 func Start(t *testing.T, o Options) *Lab {
 	t.Helper()
-	places[o.Busy] <- struct{}{}
-	t.Cleanup(func() { <-places[o.Busy] })
 	l := &Lab{
 		Suite: cmp.Or(Suite(os.Getenv(envSuite)), o.Suite, Debian12), Manager: cmp.Or(o.Manager, Networkd), DHCP: o.DHCP,
 		Wire: lab.Start(t, lab.Options{Clients: 2}), t: t,
