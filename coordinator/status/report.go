@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -117,7 +118,11 @@ func (r Reporter) Local() api.Status {
 		return r.frozen(peers, raftstore.Outlook{})
 	}
 	silent, since := r.Node.Survives()
-	s, all := r.build(facts{state: r.Store.State(), nodes: r.own(), mode: r.mode()})
+	st := r.Store.State()
+	if silent != "" {
+		st = afterGraces(st, time.Since(since))
+	}
+	s, all := r.build(facts{state: st, nodes: r.own(), mode: r.mode()})
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
@@ -132,6 +137,16 @@ func (r Reporter) Local() api.Status {
 		all = slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
 	}
 	return conclude(s, all)
+}
+
+// afterGraces is a survivor's state without its peer's drains, once they are over. It cannot write their end to the log.
+func afterGraces(st *cluster.State, alone time.Duration) *cluster.State {
+	for _, v := range st.Services {
+		if alone < v.Grace {
+			return st
+		}
+	}
+	return cmp.Or(st.Drained(), st)
 }
 
 // own has what this node knows of itself.
