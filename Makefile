@@ -163,7 +163,7 @@ demo: ## show three nodes and a client on this machine: under a minute
 bench: ## measure start, idle agents, frames, requests, failover and moves: most of an hour
 	@$(GO) run ./e2e/bench
 
-kernels: ## run tests on Debian's 5.10, 6.1, 6.12, arm64 and armhf kernels in QEMU: up to 20 minutes (KERNELFLAGS=-h)
+kernels: ## run tests on Debian's 5.10, 6.1, 6.12, arm64 and armhf kernels in QEMU: up to 35 minutes (KERNELFLAGS=-h)
 	@$(GO) run ./e2e/internal/kernels $(KERNELFLAGS)
 
 HOURS   ?= 100

@@ -171,10 +171,7 @@ func groupEnded(group int) error {
 
 // killAll kills the agent and the server.
 func (m *machine) killAll() {
-	if pid, err := strconv.Atoi(strings.TrimSpace(m.file("/run/agent.pid"))); err == nil {
-		_ = syscall.Kill(pid, syscall.SIGKILL)
-		_ = os.Remove(m.root + "/run/agent.pid")
-	}
+	m.KillUnit()
 	if m.server != nil && m.server.Alive() {
 		_ = syscall.Kill(-m.server.Pid(), syscall.SIGKILL)
 	}

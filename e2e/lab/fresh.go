@@ -1,10 +1,12 @@
 package lab
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -62,6 +64,7 @@ func (n *Node) Refresh() error {
 		if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, "mode=0755"); err != nil {
 			return fmt.Errorf("mount own /run: %w", err)
 		}
+		n.fresh = true
 		if err := os.MkdirAll("/run/systemd/system", 0o755); err != nil {
 			return err
 		}
@@ -69,6 +72,21 @@ func (n *Node) Refresh() error {
 			return err
 		}
 		return os.WriteFile("/run/systemctl", []byte(strings.Replace(standIn, "BIN", bin, 1)), 0o755)
+	})
+}
+
+// KillUnit kills the agent that the stand-in for systemd has started. It would outlive its lab.
+func (n *Node) KillUnit() {
+	if !n.fresh {
+		return
+	}
+	_ = n.onThread(func() error { // it fails if no agent runs
+		text, _ := os.ReadFile("/run/agent.pid")
+		pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+		if err != nil {
+			return err
+		}
+		return errors.Join(unix.Kill(pid, unix.SIGKILL), os.Remove("/run/agent.pid"))
 	})
 }
 

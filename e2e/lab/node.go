@@ -36,6 +36,7 @@ type Node struct {
 
 	dir   string // has all files of the node
 	bin   string
+	fresh bool // it has its own /run
 	agent *Process
 	ready net.PacketConn // receives the agent's sd_notify messages
 	began chan struct{}  // closed when it has said that it is ready
@@ -300,6 +301,7 @@ func Armed(ctx context.Context, pair []*Node) error {
 
 // close kills all processes of the node and removes its namespace.
 func (n *Node) close() error {
+	n.KillUnit()
 	n.closeReady()
 	n.Close()
 	if n.agent != nil {
