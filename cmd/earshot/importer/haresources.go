@@ -13,7 +13,7 @@ var noNode = regexp.MustCompile(`^([um]cast|ping|ping_group|address|netmask|netw
 func readHaresources(d *draft, files []File) error {
 	lines := shellSyntax().lines(files...)
 	for _, l := range lines {
-		if len(l.words) > 1 && !noNode.MatchString(l.key()) {
+		if len(l.words) > 1 && (!noNode.MatchString(l.key()) || strings.Contains(l.String(), " IPaddr")) {
 			d.resourceGroup(l)
 		}
 	}

@@ -13,6 +13,7 @@ func TestAFileOfNoSureFormatIsRefused(t *testing.T) {
 		{"beside heartbeat's", in("n1 IPaddr::10.77.0.50\n", ucarp), in("! f2.conf: no known config"), in("address:")},
 		{"before keepalived's", in(ucarp, instance("")), in("! f1.conf: no known config"), in("address:")},
 		{"included, after another format", in(instance("include f3.conf"), listen("80", "mode http", ""), "unicast_src_ip 10.77.0.7\n"), in("peers: [10.77.0.7]"), in("!")},
+		{"a node with the name of a key", in("gateway IPaddr::10.77.0.50\n"), in(shared), in("!")},
 		{"only comments", in(instance(""), "# empty\n\n"), in(shared), in("!")},
 		{"a part of HAProxy's", in(listen("80", "", ""), "resolvers dns\n nameserver a 10.77.0.53:53\n"), in(shared), in("!")},
 		{"constraints", in(plainIP, "location never ip -inf: q\n"), in(shared), in("!")},
