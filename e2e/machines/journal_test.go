@@ -70,7 +70,9 @@ func TestWhatSystemdShows(t *testing.T) {
 		n1.Run("systemctl restart earshot")
 	})
 
+	const lastGood = "/var/lib/earshot/last-good.json" // with it, the agent would start
 	l.Step("nor for the key", func(t *testing.T) {
+		n2.Write(lastGood, "")
 		n2.Write("/etc/systemd/system/earshot.service.d/key.conf", "[Service]\nEnvironment=EARSHOT_KEY_FILE=/run/key\n")
 		n2.Boot()
 		n2.Run("systemctl is-active earshot; test $(" + unitProperty("NRestarts") + ") = 0")
@@ -86,6 +88,7 @@ func TestWhatSystemdShows(t *testing.T) {
 		if said := strings.TrimSpace(n3.Run(unitProperty("StatusText"))); said != "" {
 			t.Errorf("the stopped unit says %q", said)
 		}
+		n3.Write(lastGood, "")
 		n3.Append(Config, "nonsense: 1\n")
 		n3.Run("! systemctl start earshot")
 		awaitUnitSays(n3, "ended: ", "nonsense")
