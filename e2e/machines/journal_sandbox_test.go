@@ -117,7 +117,7 @@ func sandboxIsNamed(t *testing.T, suite Suite) {
 	})
 
 	l.Step("files of the agent", func(t *testing.T) {
-		m.Run("cp -p /etc/earshot/key /root/key")
+		m.Run("cp -p /etc/earshot/key /root/key; systemctl stop earshot; rm /var/lib/earshot/last-good.json") // it has the key, too
 		dropIn("Environment=EARSHOT_KEY_FILE=/root/key")
 		awaitUnitSays(m, "cannot start yet", namesSandbox+"hides /root", "ProtectHome=no")
 		dropIn("Environment=EARSHOT_DATA_DIR=/srv/earshot")
