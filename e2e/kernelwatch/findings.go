@@ -71,6 +71,18 @@ func (r Record) Gaps(places []Bucket, within Interval, excused []Interval, take 
 	return all.sorted()
 }
 
+// TakesOverSince reports whether a node is still taking over a bucket that it got before a moment.
+func (r Record) TakesOverSince(at Moment) bool {
+	for _, t := range r {
+		for _, spans := range t.takingOver {
+			if slices.ContainsFunc(spans, func(s span) bool { return s.From.hi < at && s.To.hi == Never }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func Longer(list []Finding, bound time.Duration) []Finding {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.Length() <= bound })
 }

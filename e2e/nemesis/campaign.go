@@ -276,8 +276,15 @@ func (c *campaign) inject(f fault) error {
 // rest has two nodes hear each other before the next fault. An agent that starts takes longer with two than
 // with three, and what two faults in a row cost would add up.
 func (c *campaign) rest(ctx context.Context) error {
-	if len(c.Nodes) > 2 {
+	// Each new agent asks the former owners for another lease (rule P24). The bound of a takeover allows for one crash.
+	err := lab.Poll(ctx, wholeLimit, func() error {
+		if r, _ := c.monitor.Copy(); r.TakesOverSince(c.monitor.Now() - c.o.lease) {
+			return errors.New("a takeover does not end")
+		}
 		return nil
+	})
+	if err != nil || len(c.Nodes) > 2 {
+		return err
 	}
 	return errors.Join(lab.Armed(ctx, c.Nodes), lab.Wait(ctx, 2*c.o.lease))
 }
