@@ -168,8 +168,7 @@ func (s shape) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
 		config := completeTODOs(t, imported, m, machines)
 		if i == 2 && witness {
 			config += "role: witness\n"
-		}
-		if i < 2 && !strings.Contains(config, "\nhooks:") {
+		} else if !strings.Contains(config, "\nhooks:") {
 			m.sh("EARSHOT_ROLE=active sh -e /run/role >/run/server.out 2>&1 || { cat /run/server.out; exit 1; }")
 		}
 		m.add("/etc/earshot/earshot.yaml", config)
@@ -221,10 +220,13 @@ func completeTODOs(t *testing.T, config string, m *machine, all []*machine) stri
 	return config
 }
 
-// awaitServed waits until all clients are served, by both servers or by one. It returns their names.
+// awaitServed waits until all clients are served, by two servers or by one. It returns their names.
 func (s shape) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string) {
 	t.Helper()
-	answer := regexp.MustCompile(s.server.answer)
+	answer, want := regexp.MustCompile(s.server.answer), 2
+	if s.one {
+		want = 1
+	}
 	ask := func(conn net.Conn) error {
 		_, sendErr := io.WriteString(conn, s.server.request)
 		text, err := io.ReadAll(conn)
@@ -242,7 +244,7 @@ func (s shape) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string)
 				return err
 			}
 		}
-		if names = slices.Compact(slices.Sorted(slices.Values(names))); (len(names) == 1) != s.one || by != "" && names[0] != by {
+		if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) != want || by != "" && names[0] != by {
 			return fmt.Errorf("by %v", names)
 		}
 		return nil
