@@ -11,7 +11,7 @@ import (
 // pastRestartLease is longer than the default restart_lease, and the failover after it.
 const pastRestartLease = 12 * time.Second
 
-// The rows of "Restart, upgrade, reboot" in docs/operations.md that concern one node.
+// The rows of docs/failover.md about a restart, stop or reboot of one node.
 func TestOneNodeStops(t *testing.T) {
 	onAllClusters(t, func(l *Lab, kind Kind) {
 		l.Form(kind)
