@@ -120,7 +120,10 @@ func TestAWorkingServerIsNotStoppedR6(t *testing.T) {
 	c.start()
 	singleVote(t, c.Lab)
 	voter, active := leaderOf(t, c.Lab)
-	command(t, voter, "move", "db", active.Name)
+	lab.Eventually(t, formLimit, "the standby has reported its first check", func() error {
+		_, err := voter.Command("move", "db", active.Name)
+		return err
+	})
 	c.served(voter)
 	lines(runs(active.Name, "active")...)
 	began := time.Now()
