@@ -69,8 +69,12 @@ func statusSays(t *testing.T, n *lab.Node, texts ...string) {
 // servedSoon waits until a round of clients is served.
 func servedSoon(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) {
 	t.Helper()
+	planServedSoon(t, l, oneRequestEach(l, proto, port))
+}
+
+func planServedSoon(t *testing.T, l *lab.Lab, plan load.Plan) {
+	t.Helper()
 	lab.Eventually(t, formLimit, "all clients are served", func() error {
-		plan := oneRequestEach(l, proto, port)
 		plan.Timeout = time.Second / 2
 		records, err := generate(t, l, plan).Wait()
 		if failed := records.Failed(); len(failed) > 0 {
@@ -127,12 +131,17 @@ func TestOneOfTwoNodesDropsAllInputS21(t *testing.T) {
 			if (ask(t, broken).Cluster.Leader == broken.Name) != c.voter {
 				broken = l.Nodes[1]
 			}
-			servedSoon(t, l, c.proto, c.port)
+			plan := oneRequestEach(l, c.proto, c.port)
+			if c.proto == load.UDP { // a dropped datagram counts only if its client was sampled before, so few clients come for some seconds
+				plan.Sources, plan.Count, plan.Rate = plan.Sources[:30], 90, 20
+			}
+			planServedSoon(t, l, plan)
 			const rules = "table inet f { chain in { type filter hook input priority 0; policy drop; }; }"
 			r, err := broken.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rules}})
 			if err != nil || r.Code != 0 {
 				t.Fatal(err, r.Stderr)
 			}
+			planServedSoon(t, l, plan)
 			servedSoon(t, l, c.proto, c.port)
 		})
 	}
