@@ -123,6 +123,19 @@ func TestAServerWhoseOnlyWorkerHasARequestIsBusy(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+	for _, asksRole := range []bool{false, true} { // an excuse is no proof of a primary
+		synctest.Test(t, func(t *testing.T) {
+			c, _ := newCheck(spec, nil)
+			c.probe = func(context.Context) error { return standstill{} }
+			c.locate = func() Service { return Service{AsksRole: asksRole} }
+			m, _, stop := watched(map[string][]*check{"db": {c}})
+			defer stop()
+			after(3 * time.Second)
+			if got := m.Measure()["db"]; got.Failures > 0 || (got.Passes == 0) != asksRole {
+				t.Errorf("asks for the role: %v: %+v", asksRole, got)
+			}
+		})
+	}
 }
 
 func TestOnlySocketsOfTheVirtualIPCount(t *testing.T) {

@@ -49,8 +49,11 @@ func (p script) probe() probe {
 			said = err.Error()
 		case result.Signal != 0 || !p.statuses.have(result.Exit):
 			err = fmt.Errorf("%s: %s, not %s%s", p.args[0], result, p.statuses, firstLine(result.Output))
+			if result.Signal == 0 {
+				err = wrongAnswer{error: err, text: said}
+			}
 		default:
-			err = p.expect.in(result.Output, "its output")
+			err = p.expect.inAnswer(result.Output, "its output")
 		}
 		if err != nil {
 			return programFailure{err, p.args, said}

@@ -42,6 +42,15 @@ func (e expectation) in(answer []byte, where string) error {
 	return fmt.Errorf("%s does not contain %q", where, e.text)
 }
 
+// inAnswer is in for an answer that may tell a database's role.
+func (e expectation) inAnswer(answer []byte, where string) error {
+	err := e.in(answer, where)
+	if err != nil {
+		return wrongAnswer{error: err, text: string(answer), unmet: e}
+	}
+	return nil
+}
+
 var errTooLong = errors.New("is longer than")
 
 // readBounded reads all. It fails if there are more than most bytes.

@@ -24,7 +24,8 @@ func fileProbe(path string, expect expectation) probe {
 		info, err := os.Stat(path)
 		switch {
 		case errors.Is(err, os.ErrNotExist):
-			return missingFile{err, path}
+			// Without an expectation, the file is a flag that a database's manager sets on the primary.
+			return wrongAnswer{error: missingFile{err, path}, signal: expect.none()}
 		case err != nil:
 			return err
 		case expect.none():
@@ -42,6 +43,6 @@ func fileProbe(path string, expect expectation) probe {
 		if err != nil {
 			return err
 		}
-		return expect.in(content, path)
+		return expect.inAnswer(content, path)
 	}
 }

@@ -32,7 +32,7 @@ func (b *builder) http() probe {
 	if strings.ContainsAny(s.Host, " /\t\r\n") {
 		b.refuse("host", "%q is not a host", s.Host)
 	}
-	return httpQuestion{s, b.statuses("200-299", 599), b.expect()}.probe()
+	return httpQuestion{s, b.statuses("200-299", 599), b.expect(), b.check.served}.probe()
 }
 
 // httpQuestion is a request to an HTTP server, and the answer of a healthy one.
@@ -40,6 +40,7 @@ type httpQuestion struct {
 	Spec
 	statuses statuses
 	expect   expectation
+	served   func() Service
 }
 
 // probe opens a new connection each time: an old one does not show whether the server
@@ -51,19 +52,34 @@ func (q httpQuestion) probe() probe {
 		DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxHeader,
 	}}
 	return func(ctx context.Context) error {
-		request, err := http.NewRequestWithContext(ctx, q.Method, q.Target, http.NoBody)
-		if err != nil {
+		err := q.ask(ctx, client, q.Method)
+		bodiless := q.Method == http.MethodHead || q.Method == http.MethodOptions
+		roleUntold := bodiless && errors.As(err, &wrongAnswer{}) && q.served().AsksRole && !saysReplica(err)
+		if !roleUntold {
 			return err
 		}
-		request.Host = q.Host
-		request.Header.Set("User-Agent", "earshot-check")
-		answer, err := client.Do(request)
-		if err != nil {
-			return plainly(inTime(ctx, err))
+		// Patroni tells its role only in the body.
+		withBody := q.ask(ctx, client, http.MethodGet)
+		if saysReplica(withBody) {
+			return withBody
 		}
-		defer answer.Body.Close()
-		return q.judge(ctx, answer)
+		return err
 	}
+}
+
+func (q httpQuestion) ask(ctx context.Context, client *http.Client, method string) error {
+	request, err := http.NewRequestWithContext(ctx, method, q.Target, http.NoBody)
+	if err != nil {
+		return err
+	}
+	request.Host = q.Host
+	request.Header.Set("User-Agent", "earshot-check")
+	answer, err := client.Do(request)
+	if err != nil {
+		return plainly(inTime(ctx, err))
+	}
+	defer answer.Body.Close()
+	return q.judge(ctx, answer)
 }
 
 // plainly leaves out the URL, which is in the name of the check, and names of the library.
@@ -108,13 +124,24 @@ func (q httpQuestion) redirect(_ *http.Request, via []*http.Request) error {
 // judge reads the whole answer: a server may die while it sends one.
 func (q httpQuestion) judge(ctx context.Context, answer *http.Response) error {
 	if !q.statuses.have(answer.StatusCode) {
-		return fmt.Errorf("status is %d, not %s", answer.StatusCode, q.statuses)
+		return q.wrongStatus(answer)
 	}
 	body, err := readBounded(answer.Body, maxAnswer, "the answer")
 	if err != nil {
 		return inTime(ctx, err)
 	}
-	return q.expect.in(body, "the answer")
+	return q.expect.inAnswer(body, "the answer")
+}
+
+// wrongStatus waits for the body only if that may tell a role.
+func (q httpQuestion) wrongStatus(answer *http.Response) error {
+	err := fmt.Errorf("status is %d, not %s", answer.StatusCode, q.statuses)
+	if !q.served().AsksRole {
+		return err
+	}
+	body, _ := readBounded(answer.Body, maxContent, "the answer") // a broken body tells nothing
+	pgsqlchkStandby := answer.StatusCode == http.StatusPartialContent
+	return wrongAnswer{error: err, text: string(body), signal: pgsqlchkStandby}
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)

@@ -16,15 +16,16 @@ type Measured struct {
 }
 
 // measure notes one attempt of a check.
-func (m *Monitor) measure(s *service, i int, took time.Duration, failed bool) {
+func (m *Monitor) measure(s *service, i int, took time.Duration, failed, passed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.measured.Took = took
 	if failed {
 		s.measured.Failures++
-		return
 	}
-	s.passes[i]++
+	if passed {
+		s.passes[i]++
+	}
 	s.measured.Passes = slices.Min(s.passes)
 }
 

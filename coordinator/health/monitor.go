@@ -121,7 +121,7 @@ func (m *Monitor) Verdicts() map[string]Verdict {
 }
 
 // Run checks until ctx ends. It calls changed, from several goroutines, after each
-// change of a service's state.
+// change of a service's state, Alive or Replica.
 func (m *Monitor) Run(ctx context.Context, changed func()) error {
 	var watching sync.WaitGroup
 	m.mu.Lock()
@@ -173,14 +173,20 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		if excuses++; !excused {
 			excuses = 0
 		}
-		m.measure(s, i, took, answer != nil)
+		asksRole := check.served().AsksRole
+		passed := raw == nil || excused && !asksRole // a busy server has not told its role
+		m.measure(s, i, took, answer != nil, passed)
 		if excuses >= check.rules.fall {
 			m.noteBusy(s, check)
 		}
-		if (answer == nil || !early) && !errors.Is(raw, supervisor.ErrPanic) { // early attempts do not hasten a failure
+		// Early attempts do not hasten a failure.
+		counts := (answer == nil || !early) && !errors.Is(raw, supervisor.ErrPanic)
+		if asksRole && saysReplica(answer) {
+			*v = replicaVerdict(answer)
+		} else if counts || v.Replica {
 			*v = v.next(answer, time.Since(began), check.rules)
-			m.enter(s, i, *v)
 		}
+		m.enter(s, i, *v)
 		if v.State == Failing {
 			lenient.failed(answer)
 		}
@@ -216,16 +222,18 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	s.verdicts[i] = v
 	now, changed := all(s.verdicts), m.changed
 	// While the state stays, so does the reason: that of the first check to fail, or to find the server dead.
-	if m.services[s.name] != s || now.State == s.verdict.State && now.Alive == s.verdict.Alive || changed == nil {
+	if m.services[s.name] != s || now.sameKind(s.verdict) || changed == nil {
 		m.mu.Unlock()
 		return
 	}
 	s.verdict = now
 	m.mu.Unlock()
-	switch now.State {
-	case Failing:
+	switch {
+	case now.Replica:
+		m.log.Info("server is a replica", "service", s.name)
+	case now.State == Failing && now.Reason != promoted:
 		m.log.Warn("server fails its check", "service", s.name, "reason", now.Reason)
-	case Passing:
+	case now.State == Passing:
 		m.log.Info("server passes its check", "service", s.name)
 	}
 	changed()

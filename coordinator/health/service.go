@@ -7,6 +7,8 @@ type Service struct {
 	Address netip.Addr
 	// Has reports whether a port of "tcp" or "udp" is one of the service's.
 	Has func(network string, port uint16) bool
+	// AsksRole: the checks pass on a database's primary, and their answers may show a replica.
+	AsksRole bool
 }
 
 func (s Service) has(p port) bool { return s.Has != nil && s.Has(p.network, p.number) }

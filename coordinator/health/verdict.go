@@ -36,13 +36,30 @@ type Verdict struct {
 	Reason string
 	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
 	Alive bool
+	// Replica: in the latest attempt, a running database has answered that it is no primary. The
+	// state is then Failing, and Alive. It needs Service.AsksRole.
+	Replica bool
 
 	streak int // answers in a row that contradict State
 	other  int // failures in a row that contradict Alive
 }
 
+// promoted is the reason while a former replica waits for rise.
+const promoted = "it has answered as a primary, but not yet often enough"
+
+// replicaVerdict is the verdict after a replica's answer. That is no glitch, so it counts at once.
+func replicaVerdict(answer error) Verdict {
+	return Verdict{State: Failing, Reason: "it is a replica: " + reasonOf(answer), Alive: true, Replica: true}
+}
+
 // next returns the verdict after one more answer. age is the time since the first attempt.
 func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
+	if v.Replica {
+		v.Replica, v.Reason = false, promoted
+	}
+	if answer != nil && v.Reason == promoted {
+		return Verdict{State: Failing, Reason: reasonOf(answer), Alive: !dead(answer)}
+	}
 	if answer == nil {
 		if v.State == Failing && v.streak+1 < r.rise {
 			v.streak++
@@ -97,13 +114,19 @@ func reasonOf(answer error) string {
 	return shorten(answer.Error()) + "; " + hint
 }
 
+// sameKind reports whether two verdicts differ at most in which failure they name.
+func (v Verdict) sameKind(w Verdict) bool {
+	return v.State == w.State && v.Alive == w.Alive && v.Replica == w.Replica && (v.Reason == promoted) == (w.Reason == promoted)
+}
+
 // all returns the verdict of checks that must all pass.
 func all(verdicts []Verdict) Verdict {
 	sum := Verdict{State: Passing}
 	for _, v := range verdicts {
+		tellsMore := !v.Alive || v.Replica && !sum.Replica
 		switch {
-		case v.State == Failing && (sum.State != Failing || sum.Alive && !v.Alive):
-			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive}
+		case v.State == Failing && (sum.State != Failing || sum.Alive && tellsMore):
+			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica}
 		case v.State == Unknown && sum.State != Failing:
 			sum = Verdict{}
 		}
