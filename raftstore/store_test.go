@@ -72,7 +72,8 @@ func TestMain(m *testing.M) {
 // testAgent is the coordinator of a store under test.
 type testAgent struct {
 	api     http.Handler
-	refuses error // what Admit returns
+	refuses error        // what Admit returns
+	admits  func() error // if set, it decides in place of refuses
 	// confirms is ConfirmedBy. Nil: all voters confirm.
 	confirms func(voters []cluster.Server) error
 }
@@ -85,6 +86,9 @@ func (a testAgent) PeerAPI() http.Handler {
 }
 
 func (a testAgent) Admit(context.Context, cluster.Join) (func(error), error) {
+	if a.admits != nil {
+		return func(error) {}, a.admits()
+	}
 	return func(error) {}, a.refuses
 }
 
@@ -108,6 +112,7 @@ type node struct {
 	t       testing.TB
 	options Options
 	agent   testAgent
+	alone   bool // the store runs without the agent
 
 	*Store
 	cancel context.CancelFunc
@@ -139,7 +144,11 @@ func (n *node) start() *node {
 	n.Store, n.cancel, n.ended = s, cancel, make(chan struct{})
 	go func() {
 		defer close(n.ended)
-		err := s.Run(ctx, n.agent)
+		var agent Coordinator
+		if !n.alone {
+			agent = n.agent
+		}
+		err := s.Run(ctx, agent)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.err = err

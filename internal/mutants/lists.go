@@ -75,7 +75,7 @@ func readTargets(root string) (mutated, wider []target, err error) {
 }
 
 // selectPackages returns the directories that the arguments name, or all without arguments.
-func selectPackages(targets []target, args []string) (map[string]bool, error) {
+func selectPackages(root string, targets []target, args []string) (map[string]bool, error) {
 	if len(args) == 0 {
 		args = []string{"./..."}
 	}
@@ -85,7 +85,11 @@ func selectPackages(targets []target, args []string) (map[string]bool, error) {
 	}
 	selected := map[string]bool{}
 	for _, arg := range args {
-		name, tree := strings.CutSuffix(strings.TrimPrefix(filepath.Clean(arg), module), "...")
+		path, err := withinModule(root, arg)
+		if err != nil {
+			return nil, err
+		}
+		name, tree := strings.CutSuffix(path, "...")
 		found := false
 		for _, dir := range dirs {
 			if dir == name || tree && strings.HasPrefix(dir+"/", name) {
@@ -99,6 +103,22 @@ func selectPackages(targets []target, args []string) (map[string]bool, error) {
 		}
 	}
 	return selected, nil
+}
+
+// withinModule turns a directory or an import path into a path from the module's root.
+func withinModule(root, arg string) (string, error) {
+	if !filepath.IsAbs(arg) {
+		return strings.TrimPrefix(filepath.Clean(arg), module), nil
+	}
+	root, err := filepath.Abs(root)
+	if err != nil {
+		return "", err
+	}
+	path, err := filepath.Rel(root, arg)
+	if err != nil || !filepath.IsLocal(path) {
+		return "", fmt.Errorf("%s is outside of this checkout, %s", arg, root)
+	}
+	return path, nil
 }
 
 // addReasons gives the listed survivors their reasons. It fails for an entry that matches no mutant.

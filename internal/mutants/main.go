@@ -89,7 +89,7 @@ func (j job) run(ctx context.Context) (err error) {
 
 // prepare writes the source with the selected mutants into the workspace, and returns them.
 func (j job) prepare(ctx context.Context, w workspace, targets []target) ([]*mutant, error) {
-	selected, err := selectPackages(targets, j.packages)
+	selected, err := selectPackages(j.checkout, targets, j.packages)
 	if err != nil {
 		return nil, err
 	}

@@ -135,6 +135,20 @@ func TestBadInputGivesNoResult(t *testing.T) {
 	}
 }
 
+func TestWaysToNameAPackage(t *testing.T) {
+	targets := []target{{dir: "vote"}, {dir: "other"}}
+	for _, arg := range []string{"./vote/", module + "vote", "/src/vote", "/src/vote/..."} {
+		selected, err := selectPackages("/src", targets, []string{arg})
+		if err != nil || !selected["vote"] || selected["other"] {
+			t.Errorf("%s selects %v: %v", arg, selected, err)
+		}
+	}
+	_, err := selectPackages("/src", targets, []string{"/elsewhere/vote"})
+	if err == nil || !strings.Contains(err.Error(), "outside of this checkout") {
+		t.Errorf("a package of another checkout: %v", err)
+	}
+}
+
 func TestAnInterruptedRunLeavesNothing(t *testing.T) {
 	j, out := sample(t, map[string]string{
 		"vote/vote_test.go": sampleTest("TestHangs", `if !Wins(3, 5, false) { t.TempDir(); for {} }`),

@@ -97,7 +97,7 @@ func newSite(t *testing.T) *site {
 	log := slog.New(slog.DiscardHandler)
 	s.Exchange = New(Config{
 		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Log: log,
-		Lease:  lease.NewHolder(timing, &s.timer, nil, fakeNode{}, nil, log),
+		Lease:  lease.NewHolder(timing, &s.timer, nil, fakeNode{}, protocol.NewProgressBoard(), log),
 		Spare:  func(cluster.Node) bool { return !s.hasTCP },
 		Claims: func() bool { return s.claims },
 		Faulty: func() bool { return s.faulty },

@@ -1,0 +1,225 @@
+package handoff
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+const noVerdict spec.Verdict = -1
+
+// withQueue runs a subtest with a fake clock, and a datagram for bucket 0 that has just come.
+func withQueue(t *testing.T, name string, test func(*testing.T, *queueTest, *queuedPacket)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			p := spec.QueuedPacket{ID: 1, Service: "web", Flow: flowOf(spec.UDP, "192.0.2.1:1")}
+			test(t, newQueueTest(t), &queuedPacket{QueuedPacket: p, came: time.Now()})
+		})
+	})
+}
+
+// lookAt returns the verdict after one look at a packet.
+func (q *queueTest) lookAt(t *testing.T, p *queuedPacket) spec.Verdict {
+	q.waiting = []queuedPacket{*p}
+	q.look(t.Context())
+	synctest.Wait()
+	return q.after(0, p.ID)
+}
+
+func (q *queueTest) endDrain() {
+	q.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
+}
+
+type runningLease struct{ *surroundings }
+
+func (runningLease) Left(time.Time) time.Duration { return time.Second }
+
+// Node a has the flow, so PeerOwns shows that the guard has left the packet to the usual steps.
+func TestVerdictsOnGuardS17(t *testing.T) {
+	type change func(*queueTest, *queuedPacket)
+	lifted := func(ago time.Duration) change {
+		return func(q *queueTest, _ *queuedPacket) { q.guard.applied, q.guard.lifted = false, time.Now().Add(-ago) }
+	}
+	for name, c := range map[string]struct {
+		change change
+		want   spec.Verdict
+	}{
+		"the nodes are apart":    {func(*queueTest, *queuedPacket) {}, noVerdict},
+		"it has waited too long": {func(*queueTest, *queuedPacket) { time.Sleep(2 * queueLimit) }, spec.Drop},
+		"no lease":               {func(q *queueTest, _ *queuedPacket) { q.Lease, q.guard.passes = q.around, true }, spec.Drop},
+		"clients may pass":       {func(q *queueTest, _ *queuedPacket) { q.guard.passes = true }, spec.Pass},
+		"a server sends it":      {func(_ *queueTest, p *queuedPacket) { p.Leaves = true }, spec.Pass},
+		"the peer is back":       {func(q *queueTest, _ *queuedPacket) { q.guard.apart = false }, spec.Drop},
+		"the guard is ending":    {func(q *queueTest, _ *queuedPacket) { q.guard.on, q.guard.apart = false, false }, noVerdict},
+		"it has just ended":      {lifted(0), spec.Pass},
+		"it ended long ago":      {lifted(time.Second), spec.PeerOwns},
+		"a bucket that moves":    {func(q *queueTest, _ *queuedPacket) { q.guard.own = nil }, spec.PeerOwns},
+		"queued during a move":   {func(_ *queueTest, p *queuedPacket) { p.others = []string{"a"} }, spec.PeerOwns},
+	} {
+		withQueue(t, name, func(t *testing.T, q *queueTest, p *queuedPacket) {
+			q.Board.Learn(coordtest.Released("a", 1000))
+			q.theirs[p.Flow] = true
+			q.Lease = runningLease{q.around}
+			q.guard.on, q.guard.apart, q.guard.applied = true, true, true
+			q.guard.own = bucketSets{"web": hashmode.NewSet(0)}
+			c.change(q, p)
+			expect(t, "verdict", q.lookAt(t, p), c.want)
+		})
+	}
+}
+
+func TestVerdictsWithoutAQuestionP24(t *testing.T) {
+	withQueue(t, "a segment of no flow", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		p.Flow.Protocol = spec.TCP
+		expect(t, "verdict", q.lookAt(t, p), spec.Drop)
+	})
+	withQueue(t, "the bucket has gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		q.Pin("0", "a")
+		expect(t, "verdict", q.lookAt(t, p), spec.IfKnown)
+	})
+	withQueue(t, "nobody else had a role, so age does not matter", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		q.endDrain()
+		time.Sleep(2 * queueLimit)
+		expect(t, "verdict", q.lookAt(t, p), spec.Pass)
+	})
+}
+
+func TestAPacketRemembersWhoDidNotAnswerP24(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(*queueTest, *queuedPacket)
+		want spec.Verdict
+	}{
+		"it is nobody's":   {func(*queueTest, *queuedPacket) {}, spec.Pass},
+		"that node had it": {func(q *queueTest, p *queuedPacket) { q.theirs[p.Flow] = true }, spec.Drop},
+		"that node dies":   {func(q *queueTest, _ *queuedPacket) { q.Die("a") }, spec.Drop},
+		"it is too old":    {func(_ *queueTest, p *queuedPacket) { p.came = p.came.Add(-2 * queueLimit) }, spec.Drop},
+	} {
+		withQueue(t, name, func(t *testing.T, q *queueTest, p *queuedPacket) {
+			q.Board.Learn(coordtest.Released("a", 1000))
+			q.err = errors.New("nobody there")
+			for range 2 {
+				expect(t, "verdict without an answer", q.lookAt(t, p), noVerdict)
+				p = &q.waiting[0]
+			}
+			expect(t, "remembered", p.others, []string{"a"})
+			q.err, q.around.uncut = nil, true
+			q.endDrain()
+			q.followDeaths(q.State, time.Now())
+			c.then(q, p)
+			expect(t, "verdict", q.lookAt(t, p), c.want)
+		})
+	}
+}
+
+func TestABucketWaitsForItsOldestPacketP24(t *testing.T) {
+	withQueue(t, "of many", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		for id := range spec.PacketID(50) {
+			q.withoutVerdict[id+7] = *p
+		}
+		for range 10 { // a map's order is random
+			expect(t, "oldest", q.undecided().oldest[bucketOf(p.QueuedPacket)], 7)
+		}
+	})
+}
+
+func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
+	withQueue(t, "the first of two nodes says nothing of the flow", func(t *testing.T, _ *queueTest, p *queuedPacket) {
+		one := question{queuedPacket: *p, nodes: []string{"a", "c"}, late: true}
+		_, complete := one.verdict(map[string]answer{"a": {cut: true}, "c": {has: map[spec.Flow]bool{p.Flow: false}}})
+		expect(t, "complete", complete, false)
+	})
+	withQueue(t, "the service is gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		expect(t, "outdated", question{queuedPacket: *p, asOf: q.State}.outdatedBy(cluster.NewState()), true)
+	})
+	withQueue(t, "a short answer", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		q.around.hasFlows = func(string, []spec.Flow) ([]bool, error) { return nil, nil }
+		_, err := q.askNode(t.Context(), "a", []spec.Flow{p.Flow})
+		expect(t, "error", err, errShortAnswer)
+	})
+	withQueue(t, "only the first part tells of a cut", func(t *testing.T, q *queueTest, _ *queuedPacket) {
+		var flows []spec.Flow
+		for port := range askAtOnce + 1 {
+			flows = append(flows, flowOf(spec.UDP, fmt.Sprint("192.0.2.1:", port)))
+		}
+		q.asking = func() { q.around.uncut = q.asked > 1 }
+		said, err := q.askNode(t.Context(), "a", flows)
+		expect(t, "error", err, nil)
+		expect(t, "cut", said.cut, true)
+	})
+}
+
+func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
+	withQueue(t, "UDP flows of released buckets", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		running := q.State
+		q.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a", For: time.Minute, Process: 1}})
+		listed := question{queuedPacket: *p, nodes: []string{"a"}, asOf: q.State}
+		known := func(one question) bool {
+			_, known := q.lists.answer("a", one)
+			return known
+		}
+		expect(t, "without a list", known(listed), false)
+		list := flowList{released: q.State.Services["web"].Map.At(0).MovedAt - 1, prints: []uint32{fingerprint(p.Flow)}}
+		q.lists.put(q.State, "a", list)
+		expect(t, "before the release", known(listed), false)
+		list.released++
+		q.lists.put(q.State, "a", list)
+
+		other, syn, late, early := listed, listed, listed, listed
+		other.Flow = flowOf(spec.UDP, "192.0.2.2:1")
+		syn.Flow.Protocol = spec.TCP
+		late.late = true
+		early.asOf = running
+		expect(t, "after the drain", known(late), false)
+		expect(t, "while its agent runs", known(early), false)
+		q.theirs[syn.Flow], q.around.uncut = true, true
+		want := answer{has: map[spec.Flow]bool{listed.Flow: true, other.Flow: false, syn.Flow: true}, cut: true}
+		expect(t, "answer", q.askAll(t.Context(), []question{listed, other, syn})["a"], want)
+	})
+}
+
+func TestADeathShowsBetweenAnyTwoStatesP24(t *testing.T) {
+	dead := cluster.Node{Name: "a", Failed: true, Changed: 9}
+	expect(t, "the first state", hasDied(nil, dead), true)
+	last := cluster.NewState()
+	expect(t, "joined and died", hasDied(last, dead), true)
+	last.Nodes["a"] = cluster.Node{Name: "a", Failed: true, Changed: 5}
+	expect(t, "back, and dead again", hasDied(last, dead), true)
+	expect(t, "only back", hasDied(last, cluster.Node{Name: "a", Changed: 9}), false)
+}
+
+func TestADeadNodeMayHaveHadWhatMovedUnseenP24(t *testing.T) {
+	slot, moved := cluster.Slot{Owner: "b", MovedAt: 5}, cluster.Slot{Owner: "b", MovedAt: 7}
+	last := cluster.Service{Map: coordtest.MapOf(slot, slot)}
+	for want, now := range map[string]cluster.Service{
+		"":    last,
+		"1":   {Map: coordtest.MapOf(slot, moved)},
+		"0-1": {Map: last.Map, Remapped: 7},
+		"0-2": {Map: coordtest.MapOf(slot, slot, slot)},
+	} {
+		expect(t, "buckets", mayHaveHad([]string{"a"}, last, now).String(), want)
+	}
+}
+
+func TestWhichPacketsADeadNodeMayHaveAnsweredP24(t *testing.T) {
+	withQueue(t, "two deaths in a row", func(t *testing.T, q *queueTest, p *queuedPacket) {
+		var a afterDeath
+		q.Join("c", 1)
+		for _, name := range []string{"a", "c"} {
+			time.Sleep(time.Millisecond)
+			q.Die(name)
+			a.look(q.State, time.Now())
+			expect(t, "read before the death of "+name, a.mayHaveAnswered(q.State, *p, stepAsk, time.Now()), true)
+		}
+		expect(t, "judged while it waits", a.mayHaveAnswered(q.State, *p, stepWait, time.Now()), false)
+		p.came = time.Now()
+		a.index = q.State.Services["web"].Map.At(0).MovedAt
+		expect(t, "read later, and the death moved its bucket", a.mayHaveAnswered(q.State, *p, stepPass, time.Now()), true)
+	})
+}
