@@ -1,6 +1,7 @@
 package sockets
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -108,23 +109,34 @@ func (s ID) Ends() (local, peer netip.AddrPort) {
 	return end(m[:], 0), end(m[:], 1)
 }
 
-// Destroy ends connections with a reset, and counts those that were still there. The error is EOPNOTSUPP if the kernel
-// ends no connections.
+// Destroy ends connections with a reset, and counts those that were still there. It goes on after a failure, and
+// returns the first. The error is EOPNOTSUPP only if the kernel ends no connections at all.
 func Destroy(all iter.Seq[ID]) (ended int, err error) {
 	d, err := dial()
 	if err != nil {
 		return 0, err
 	}
 	defer unix.Close(d.fd)
+	canDestroy := !errors.Is(d.destroy(ID{}), unix.EOPNOTSUPP)
 	for s := range all {
-		err := d.ask(unix.SOCK_DESTROY, unix.NLM_F_ACK, request(max(s.family, unix.AF_INET), unix.IPPROTO_TCP, ^States(0), s.id), func([]byte) {})
-		if err == nil {
+		if !canDestroy {
+			return 0, unix.EOPNOTSUPP
+		}
+		switch failure := d.destroy(s); {
+		case failure == nil:
 			ended++
-		} else if !errors.Is(err, unix.ENOENT) {
-			return ended, err
+		case errors.Is(failure, unix.ENOENT):
+		case errors.Is(failure, unix.EOPNOTSUPP):
+			// Older kernels keep time-wait sockets, such as an orphan in FIN_WAIT2. Its server has closed it already.
+		default:
+			err = cmp.Or(err, failure)
 		}
 	}
-	return ended, nil
+	return ended, err
+}
+
+func (d diag) destroy(s ID) error {
+	return d.ask(unix.SOCK_DESTROY, unix.NLM_F_ACK, request(max(s.family, unix.AF_INET), unix.IPPROTO_TCP, ^States(0), s.id), func([]byte) {})
 }
 
 // diag is a socket for requests.

@@ -9,7 +9,6 @@ import (
 
 	"earshot/hashmode"
 	"earshot/internal/sockets"
-	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
 
@@ -28,10 +27,11 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 		return err
 	}
 	halfOpen, socketErr := t.sockets(sockets.HalfOpen)
-	translated, err := t.deleteEntries(shared, buckets)
+	gone, translated, err := t.entriesToDelete(shared, buckets)
 	if err != nil {
 		return err
 	}
+	err = deleteEach(&t.lists, gone, appendDelete)
 	away := map[string]hashmode.Set{}
 	for _, s := range services { // a bucket that is back may have new connections, and in a fenced one the ACK may yet come
 		away[s.Name] = buckets[s.Name].Minus(s.Opening()).Minus(s.Fenced)
@@ -40,12 +40,12 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 		_, socketErr = t.end(halfOpen, shared, translated, away)
 	}
 	if socketErr != nil && !errors.Is(socketErr, errors.ErrUnsupported) {
-		return fmt.Errorf("end half-open connections: %w", socketErr)
+		return errors.Join(err, fmt.Errorf("end half-open connections: %w", socketErr))
 	}
-	return nil
+	return err
 }
 
-func (t *Table) deleteEntries(shared addresses, buckets map[string]hashmode.Set) (translations, error) {
+func (t *Table) entriesToDelete(shared addresses, buckets map[string]hashmode.Set) ([][]byte, translations, error) {
 	translated := translations{}
 	ended := readEndedTimes(t.ns)
 	var gone [][]byte
@@ -58,10 +58,5 @@ func (t *Table) deleteEntries(shared addresses, buckets map[string]hashmode.Set)
 			gone = append(gone, slices.Clone(body))
 		}
 	})
-	for some := range slices.Chunk(gone, atOnce) {
-		if err == nil {
-			err = t.lists.use(func(c *conn.Netfilter) error { return remove(c, some) })
-		}
-	}
-	return translated, err
+	return gone, translated, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
 	"earshot/nft/nfttest"
@@ -40,7 +41,7 @@ func newTracked(t testing.TB) tracked {
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}}})
 		nfttest.Must(t, c.Flush())
 		nfttest.Must(t, os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_timestamp", []byte("1"), 0))
-		links, err := netlink.NewHandle()
+		links, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 		nfttest.Must(t, err)
 		t.Cleanup(links.Close)
 		w.table = New(ns, links)

@@ -3,6 +3,7 @@ package conntrack
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -68,18 +69,29 @@ func find(c *conn.Netfilter, flows []spec.Flow, take func(i int, e entry)) error
 	})
 }
 
-// remove deletes entries, given the bodies of their messages. Some may have ended since.
-func remove(c *conn.Netfilter, bodies [][]byte) error {
-	var m []byte
-	for i, body := range bodies {
-		m = appendDelete(m, uint32(i), body)
-	}
-	return c.Converse(m, len(bodies), func(_ int, kind uint16, body []byte) error {
-		if err := conn.ErrorOf(body); kind == unix.NLMSG_ERROR && err != nil && !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("delete conntrack entry: %w", err)
+// deleteEach sends a request to delete each item's entry, which may have ended since. If the kernel refuses one, it
+// goes on, and returns the first refusal.
+func deleteEach[T any](over *connection, items []T, appendRequest func(m []byte, seq uint32, item T) []byte) error {
+	var refusal error
+	note := func(_ int, kind uint16, body []byte) error {
+		err := conn.ErrorOf(body)
+		harmless := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EBUSY) // it has ended, or a flowtable has it
+		if kind == unix.NLMSG_ERROR && err != nil && !harmless && refusal == nil {
+			refusal = fmt.Errorf("delete conntrack entry: %w", err)
 		}
 		return nil
-	})
+	}
+	for some := range slices.Chunk(items, atOnce) {
+		var m []byte
+		for i, item := range some {
+			m = appendRequest(m, uint32(i), item)
+		}
+		err := over.use(func(c *conn.Netfilter) error { return c.Converse(m, len(some), note) })
+		if err != nil { // conntrack does not answer
+			return fmt.Errorf("delete conntrack entries: %w", err)
+		}
+	}
+	return refusal
 }
 
 // appendDelete appends a message that deletes an entry. The ID protects a later entry with the same

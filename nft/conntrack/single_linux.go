@@ -1,6 +1,8 @@
 package conntrack
 
 import (
+	"errors"
+
 	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
@@ -9,12 +11,13 @@ import (
 // would go on with a server that is no longer the active one.
 func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (ended int, err error) {
 	translated := translations{}
+	// Only translated connections need the list.
+	var listErr error
 	if !s.Absent && len(open) > 0 { // conntrack may take long to list, and the first pass has done that
-		if err := t.list(func(e entry, _ []byte) { translated.note(e) }); err != nil {
-			return 0, err
-		}
+		listErr = t.list(func(e entry, _ []byte) { translated.note(e) })
 	}
-	return t.destroy(open, translated, func(c sockets.ID, flow tuple) bool {
+	ended, err = t.destroy(open, translated, func(c sockets.ID, flow tuple) bool {
 		return endsByID(c).server.Addr() == s.Address || flow.server.Addr() == s.Address
 	})
+	return ended, errors.Join(listErr, err)
 }

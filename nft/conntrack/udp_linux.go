@@ -1,8 +1,6 @@
 package conntrack
 
 import (
-	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -84,24 +82,10 @@ func (t *Table) isLocal(addr netip.Addr) bool {
 // Remove deletes the entries of some flows. Older kernels refuse that for a flow in a flowtable, which
 // then stays.
 func (t *Table) Remove(flows []spec.Flow) error {
-	for some := range slices.Chunk(flows, atOnce) {
-		var m []byte
-		for i, f := range some {
-			start := len(m)
-			m = appendTuple(conn.StartMessage(m, messageDelete, unix.NLM_F_ACK, uint32(i), familyOf(f), 0), f)
-			conn.EndMessage(m, start)
-		}
-		err := t.lists.use(func(c *conn.Netfilter) error {
-			return c.Converse(m, len(some), func(_ int, kind uint16, body []byte) error {
-				if err := conn.ErrorOf(body); kind == unix.NLMSG_ERROR && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EBUSY) {
-					return err
-				}
-				return nil
-			})
-		})
-		if err != nil {
-			return fmt.Errorf("delete conntrack entries: %w", err)
-		}
-	}
-	return nil
+	return deleteEach(&t.lists, flows, func(m []byte, seq uint32, f spec.Flow) []byte {
+		start := len(m)
+		m = appendTuple(conn.StartMessage(m, messageDelete, unix.NLM_F_ACK, seq, familyOf(f), 0), f)
+		conn.EndMessage(m, start)
+		return m
+	})
 }

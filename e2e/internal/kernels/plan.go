@@ -86,6 +86,7 @@ func tests() []test {
 		{pkg: "nft", name: "TestExpiryIsSilence"},
 		{pkg: "nft", name: "TestRefusal"},
 		{pkg: "nft", name: "TestResetFlowsReachesClientsThatWait"},
+		{pkg: "nft/conntrack", name: "TestHalfClosedConnectionsStopNoReset", except: arm},
 		{pkg: "nft", name: "TestEndedConnectionsAreForgottenSoon"},
 		{pkg: "nft", name: "TestConnectionsInAFlowtableAreOpen"},
 		{pkg: "nft", name: "TestNothingLeavesPastTheLease", skips: needs516},

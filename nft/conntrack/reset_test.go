@@ -1,0 +1,89 @@
+package conntrack
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/hashmode"
+	"earshot/internal/sockets"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// A server's keep-alive timeout leaves orphans in FIN_WAIT2. Linux 5.10 refuses to destroy them, with the error
+// of a kernel that destroys nothing.
+func TestHalfClosedConnectionsStopNoReset(t *testing.T) {
+	const each = 20 // the kernel lists sockets in random order
+	w := newTracked(t)
+	at := netip.AddrPortFrom(nfttest.NodeAddr(false), 5432)
+	var listener net.Listener
+	var err error
+	w.Node.Do(func() { listener, err = net.Listen("tcp", at.String()) })
+	nfttest.Must(t, err)
+	defer listener.Close()
+	connect := func() (client, server net.Conn) {
+		w.Client.Do(func() { client, err = net.Dial("tcp", at.String()) })
+		nfttest.Must(t, err)
+		server, err = listener.Accept()
+		nfttest.Must(t, err)
+		t.Cleanup(func() {
+			client.Close()
+			server.Close()
+		})
+		return client, server
+	}
+	var idle []net.Conn
+	for range each {
+		client, _ := connect()
+		idle = append(idle, client)
+		_, server := connect()
+		server.Close()
+	}
+	nfttest.Eventually(t, "the orphans", func() bool {
+		orphans, err := w.table.sockets(sockets.FinWait2)
+		nfttest.Must(t, err)
+		return len(orphans) == each
+	})
+
+	service := nfttest.Web(false, hashmode.Range(0, 15), hashmode.Set{}, hashmode.Set{})
+	service.Address = at.Addr()
+	service.Ports = []spec.Port{{Protocol: spec.TCP, Number: at.Port()}}
+	ended, err := w.table.Reset([]spec.Service{service}, service.Name, hashmode.Range(0, 15))
+	if errors.Is(err, errors.ErrUnsupported) && errors.Is(w.table.CanReset(), errors.ErrUnsupported) {
+		t.Skip(err)
+	}
+	if err != nil || ended < each {
+		t.Fatalf("%d of %d are reset: %v", ended, each, err)
+	}
+	for _, client := range idle {
+		nfttest.Must(t, client.SetReadDeadline(time.Now().Add(time.Minute)))
+		_, err := client.Read(make([]byte, 1))
+		if !errors.Is(err, unix.ECONNRESET) {
+			t.Fatalf("a client gets no reset: %v", err)
+		}
+	}
+}
+
+func TestARefusedDeletionStopsNoOther(t *testing.T) {
+	w := newTracked(t)
+	server := netip.AddrPortFrom(nfttest.NodeAddr(false), 80)
+	flows := []spec.Flow{{Protocol: spec.TCP, Server: server}} // it has no client, so the kernel refuses it
+	for range 2 * atOnce {
+		client := netip.MustParseAddrPort(w.connect(false).LocalAddr().String())
+		flows = append(flows, spec.Flow{Protocol: spec.TCP, Client: client, Server: server})
+	}
+	deleted := time.Now()
+	err := w.table.Remove(flows)
+	left, _ := w.entries()
+	// A late segment makes a new entry.
+	left = slices.DeleteFunc(left, func(e entry) bool { return e.original.server != server || e.began.After(deleted) })
+	if err == nil || len(left) > 0 {
+		t.Errorf("%d entries are left: %v", len(left), err)
+	}
+}
