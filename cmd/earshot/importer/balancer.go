@@ -78,7 +78,7 @@ func (s *service) balancedWriter(scheduler string, servers int, checks []string)
 		s.suspectWriter("the scheduler fo sent all clients to one server")
 	case s.isDataStore() && servers < 2:
 		s.suspectWriter("its port is that of a database or a broker, and one server had all clients")
-	case selectsWriter.MatchString(strings.Join(checks, " ")):
+	case slices.ContainsFunc(checks, asksForPrimary):
 		s.suspectWriter("its check seems to select a primary")
 	}
 }

@@ -209,7 +209,7 @@ func (d *draft) ownService(v *vip) {
 	switch name := dataStore.FindString(v.context); {
 	case name != "":
 		s.suspectWriter("the old config names " + strings.Trim(clean(name), "_-/.: ") + " with it")
-	case selectsWriter.MatchString(strings.Join(v.checks, " ")):
+	case slices.ContainsFunc(v.checks, asksForPrimary):
 		s.suspectWriter("its check seems to select a primary")
 	case v.alone:
 		s.suspectWriter("one machine at a time had this address")

@@ -80,6 +80,8 @@ func virtual(port, body, check string) string {
 func TestKeepalived(t *testing.T) {
 	runRows(t, []row{
 		{"track_process", in("vrrp_track_process p {\n process /usr/sbin/nginx\n}\n" + instance("track_process {\n p\n}")), in("check: {process: nginx}"), in("not needed")},
+		{"Postfix's master is no primary", in(script(`script "killall -0 master"`)), in("process: master"), in("\n    role_by: database", "select a primary")},
+		{"a script that asks for the primary", in(script(`script "redis-cli role | grep master"`)), in("\n    role_by: database"), nil},
 		{"another interface", in(instance("track_interface {\n eth1\n}")), in(`file: "/sys/class/net/eth1/operstate"`), in("watches")},
 		{"the own interface", in(instance("track_interface {\n eth0\n}")), in("watches"), in("operstate")},
 		{"a script has its interval as timeout", in(script("script /bin/probe\n interval 5")), in("interval: 5s, timeout: 5s, fall: 1, rise: 1"), nil},

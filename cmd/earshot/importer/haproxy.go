@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
+	"earshot/coordinator/health"
 	"earshot/raftstore/cluster"
 )
 
@@ -175,6 +177,7 @@ func (h *haproxy) obstacle(front, back *section, listeners []*listener) *line {
 	if slices.ContainsFunc(ports, func(p string) bool { return !strings.HasPrefix(p, "tcp/") }) {
 		return listeners[0].at
 	}
+	page := health.Spec{Kind: "http", Target: back.request.page, Expect: back.request.expect}
 	isData := slices.ContainsFunc(ports, isDataPort)
 	for _, server := range back.servers {
 		_, obstacle := back.test(server, "1")
@@ -187,7 +190,7 @@ func (h *haproxy) obstacle(front, back *section, listeners []*listener) *line {
 		// A single writer: HAProxy finds it by a check, or there is no other.
 		case isData && len(back.servers) == 1:
 			return server.line
-		case server.checked && back.probe.word(1) == "httpchk" && (isData || server.checkPort == "8008" || selectsWriter.MatchString(back.request.page+" "+back.request.expect)):
+		case server.checked && back.probe.word(1) == "httpchk" && (isData || server.checkPort == "8008" || stateful.AsksForPrimary(page)):
 			return back.probe
 		}
 	}

@@ -2,7 +2,6 @@ package importer
 
 import (
 	"slices"
-	"strings"
 
 	"earshot/raftstore/cluster"
 )
@@ -40,7 +39,7 @@ func (d *draft) assignRoles() {
 
 func (s *service) roleBy() string {
 	switch {
-	case s.promoted || selectsWriter.MatchString(strings.Join(s.checks, " ")):
+	case s.promoted || slices.ContainsFunc(s.checks, asksForPrimary):
 		return cluster.RoleByDatabase
 	case s.started:
 		return cluster.RoleByHook

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"earshot/cmd/earshot/internal/stateful"
+	"earshot/coordinator/health"
 )
 
 // This file has what makes an address unfit for sharing: a single writer, or routing.
@@ -23,12 +26,27 @@ var (
 	// dataStore matches the names of servers that usually have one writer.
 	dataStore = regexp.MustCompile(`(?i)mysql|mariadb|postgres|pgsql|pgpool|pg_isready|patroni|repmgr|redis|keydb|valkey|mongo|oracle|oralsnr|mssql|sybase|drbd|iscsi|` +
 		`(^|[^a-z])(nfs(d|server)?|db2?|pg|smbd?|samba)([^a-z]|$)|\b(3306|5432|6379)\b`)
-	// selectsWriter matches checks that only the primary passes.
-	selectsWriter = regexp.MustCompile(`(?i)(^|[^a-z])(master|primary|leader|read.write|writ(er|able)|read.only)([^a-z]|$)`)
 	// routerTool matches programs that run on redundant routers and firewalls.
 	routerTool = regexp.MustCompile(`(?i)conntrackd|primary-backup|iptables|\bnft\b|snat|masquerade|ipsec|openvpn|gateway|(^|[^a-z])(gw|wan|route|router)([^a-z]|$)`)
 	ftpServer  = regexp.MustCompile(`(?i)ftpd`)
 )
+
+// asksForPrimary is stateful.AsksForPrimary for a check in YAML.
+func asksForPrimary(check string) bool {
+	if !stateful.NamesPrimary(check) { // to parse every check would slow down a large import
+		return false
+	}
+	var keys map[health.Kind]yaml.Node
+	_ = yaml.Unmarshal([]byte(check), &keys) // examine reports a broken check
+	return slices.ContainsFunc(health.Kinds(), func(kind health.Kind) bool {
+		target, found := keys[kind]
+		spec := health.Spec{Kind: kind, Target: target.Value, Expect: keys["expect"].Value}
+		for _, word := range target.Content {
+			spec.Command = append(spec.Command, word.Value)
+		}
+		return found && stateful.AsksForPrimary(spec)
+	})
+}
 
 func (s *service) isDataStore() bool {
 	return slices.ContainsFunc(s.portNames(), isDataPort)

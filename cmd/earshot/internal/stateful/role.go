@@ -1,7 +1,6 @@
 package stateful
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,16 +9,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// asksForRole matches checks that tell a primary from a replica.
-var asksForRole = regexp.MustCompile(`(?i)(^|[^a-z])(master|primary|leader|replica|recovery|read.write|writ(er|able)|read.only)([^a-z]|$)`)
-
 // RoleBy guesses who decides a service's role. own are the checks of a config file. hooked: the server seems to run only
 // where a hook starts it.
 func RoleBy(d cluster.Definition, own []health.Spec, hooked bool) string {
 	selects := slices.ContainsFunc(slices.Concat(own, readiness.CheckSpecs(d.Checks)), func(c health.Spec) bool {
 		// Patroni answers for the primary at /.
 		patroni := At(d.Ports...).Kind == Database && strings.HasSuffix(strings.TrimSuffix(c.Target, "/"), ":8008")
-		return patroni && c.Kind != "tcp" || asksForRole.MatchString(c.Target+" "+c.Expect+" "+strings.Join(c.Command, " "))
+		return patroni && c.Kind != "tcp" || AsksForPrimary(c) || asksForReplica(c)
 	})
 	switch {
 	case selects && (d.OneActive() || At(d.Ports...).Kind == Database):
