@@ -361,10 +361,35 @@ func (t *Tables) readBuckets(k kernel) error {
 	return nil
 }
 
+// readStates reads only the buckets of the inet table. Rules take far longer to read, and an agent that has crashed
+// must be back within the lease.
+func (t *Tables) readStates() (kernel, error) {
+	k := kernel{
+		tables:   map[nftables.TableFamily]kernelTable{},
+		contents: contents{map[setID]hashmode.Set{}, map[string]notes{}},
+	}
+	err := t.conn.Read(func(c *nftables.Conn) error {
+		tables, err := listOurs(c)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(tables, func(ours *nftables.Table) bool { return ours.Family == inet })
+		if i < 0 {
+			return nil
+		}
+		k.tables[inet], err = k.readTable(c, tables[i])
+		if err != nil {
+			return err
+		}
+		return t.readBuckets(k)
+	})
+	return k, err
+}
+
 // OpenBuckets returns the buckets of some services in which the kernel lets new flows in, with or
 // without a lease: those that the node owns or takes over.
 func (t *Tables) OpenBuckets(services []string) (map[string]hashmode.Set, error) {
-	k, err := t.readKernel(kernel{})
+	k, err := t.readStates()
 	if err != nil {
 		return nil, fmt.Errorf("read open buckets: %w", err)
 	}
