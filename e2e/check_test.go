@@ -149,10 +149,8 @@ func TestChecksAtOnce(t *testing.T) {
 	var commands errgroup.Group
 	for range 4 {
 		commands.Go(func() error {
-			return lab.Poll(t.Context(), snoopLimit, func() error { // test frames may be late on a busy machine
-				_, err := n.Command("check", "--config", n.ConfigFile())
-				return err
-			})
+			_, err := n.Command("check", "--config", n.ConfigFile())
+			return err
 		})
 	}
 	commands.Go(func() error {
