@@ -73,6 +73,10 @@ func TestEachTroubleHasItsWords(t *testing.T) {
 		}
 	}
 
+	if r, err := n3.Run("service", "list"); err != nil || !strings.Contains(r.Stdout, "web:") {
+		t.Errorf("the services of a node that is cut off: %v\n%s%s", err, r.Stdout, r.Stderr)
+	}
+
 	same, err := l.AddNode()
 	if err != nil {
 		t.Fatal(err)

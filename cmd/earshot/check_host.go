@@ -62,7 +62,7 @@ func checkHost(cfg config.Config) []spec.Finding {
 // its agent has from the cluster. stored names the ones that go by the cluster's definition.
 func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Config, stored map[string]bool) {
 	stored = cfg.Initial
-	if have, err := api.NewClient(cfg.Socket).Services(ctx); err == nil {
+	if have, err := api.NewClient(cfg.Socket).KnownServices(ctx); err == nil {
 		cfg, _ = cfg.ByHand()
 		stored = map[string]bool{}
 		for _, d := range have.Services {
@@ -126,7 +126,7 @@ func undecidedRole(cfg config.Config, s cluster.Definition, stored bool) (_ spec
 
 // withoutGrace finds the cluster's services whose connections a hiccup would break. A file that says 0s means it.
 func withoutGrace(ctx context.Context, cfg config.Config) (findings []spec.Finding) {
-	have, err := api.NewClient(cfg.Socket).Services(ctx)
+	have, err := api.NewClient(cfg.Socket).KnownServices(ctx)
 	if err != nil {
 		return nil // another finding says that no agent answers
 	}

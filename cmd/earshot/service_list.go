@@ -29,7 +29,7 @@ defaults are left out. "earshot status" shows which nodes serve them.`,
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md)")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		have, err := c.Services(cmd.Context())
+		have, err := c.KnownServices(cmd.Context())
 		if err != nil {
 			return err
 		}

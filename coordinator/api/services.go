@@ -21,6 +21,11 @@ func (c *Client) Services(ctx context.Context) (Services, error) {
 	return ask[Services](ctx, c, http.MethodGet, "/v1/services", nil)
 }
 
+// KnownServices is Services without the wait for an election. A node without a leader answers from its own log.
+func (c *Client) KnownServices(ctx context.Context) (Services, error) {
+	return ask[Services](ctx, c, http.MethodGet, "/v1/services?wait=false", nil)
+}
+
 // PlanChange asks what the change of one service would do. Apply carries the plan out.
 func (c *Client) PlanChange(ctx context.Context, change cluster.ServiceChange) (ApplyPlan, error) {
 	return ask[ApplyPlan](ctx, c, http.MethodPost, "/v1/services/plan", change)

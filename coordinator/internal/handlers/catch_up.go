@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -22,25 +23,44 @@ const (
 	pollPause = 50 * time.Millisecond
 )
 
+// errNewLeader means that the leader answers, and may not have applied its whole log yet.
+var errNewLeader = errors.New("the leader has granted no lease yet")
+
 // catchUp waits until this node's state has all that the leader's had when it was called.
 func (s *Server) catchUp(ctx context.Context) {
+	s.catchUpDespite(ctx, func(error) bool { return true })
+}
+
+// knownState is the state for a diagnosis, which must be quick on a node that is cut off. So it waits for no election.
+// Without a leader it goes by the whole log, as the status does: an agent that starts does not know what is committed.
+func (s *Server) knownState(ctx context.Context) *cluster.State {
+	answered := s.catchUpDespite(ctx, func(err error) bool { return errors.Is(err, errNewLeader) })
+	if !answered {
+		return s.Store.Newest()
+	}
+	return s.Store.State()
+}
+
+// catchUpDespite reports whether a leader has answered. An agent that starts asks again after a transient error.
+func (s *Server) catchUpDespite(ctx context.Context, transient func(error) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	epoch, known := s.leaderEpoch(ctx)
-	for !known && s.starting() && protocol.Pause(ctx, pollPause) {
-		epoch, known = s.leaderEpoch(ctx)
+	epoch, err := s.leaderEpoch(ctx)
+	for err != nil && transient(err) && s.starting() && protocol.Pause(ctx, pollPause) {
+		epoch, err = s.leaderEpoch(ctx)
 	}
-	if !known {
-		return
+	if err != nil {
+		return false
 	}
 	protocol.Await(ctx, pollPause, func() bool {
 		st := s.Store.State()
 		return st.Epoch >= epoch && !s.joining(st)
 	})
+	return true
 }
 
 // leaderEpoch asks for the status, because leaders of all releases answer that.
-func (s *Server) leaderEpoch(ctx context.Context) (epoch uint64, known bool) {
+func (s *Server) leaderEpoch(ctx context.Context) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*contactTimeout)
 	defer cancel()
 	var status api.Status
@@ -50,7 +70,10 @@ func (s *Server) leaderEpoch(ctx context.Context) (epoch uint64, known bool) {
 	})
 	// A new leader grants no lease before it has applied its whole log (rule P3).
 	hasGranted := slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Alive })
-	return status.Cluster.Epoch, err == nil && hasGranted
+	if err == nil && !hasGranted {
+		return 0, errNewLeader
+	}
+	return status.Cluster.Epoch, err
 }
 
 // starting reports whether this agent has just started.

@@ -48,7 +48,7 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.Handle("POST /v1/reload", api.ServeChange(s.tooOld, s.Reload))
 	mux.Handle("POST /v1/apply/plan", api.ServeChange(s.tooOld, s.PlanApply))
 	mux.Handle("POST /v1/apply", api.ServeChange(s.tooOld, s.Apply))
-	mux.Handle("GET /v1/services", api.Serve(s.listServices))
+	mux.HandleFunc("GET /v1/services", s.listServices)
 	mux.Handle("POST /v1/services/plan", api.ServeChange(s.tooOld, s.planChange))
 	mux.Handle("POST /v1/wish", api.ServeChange(s.tooOld, s.SetOut))
 	mux.Handle("POST /v1/senders", api.Serve(s.askSenders))

@@ -3,6 +3,7 @@ package handlers
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
@@ -11,9 +12,17 @@ import (
 )
 
 // listServices returns the definitions that this node has of the cluster.
-func (s *Server) listServices(ctx context.Context, _ struct{}) (api.Services, error) {
-	s.catchUp(ctx)
-	st := s.Store.State()
+func (s *Server) listServices(w http.ResponseWriter, r *http.Request) {
+	api.Serve(func(ctx context.Context, _ struct{}) (api.Services, error) {
+		if r.URL.Query().Get("wait") == "false" {
+			return s.servicesIn(s.knownState(ctx))
+		}
+		s.catchUp(ctx)
+		return s.servicesIn(s.Store.State())
+	})(w, r)
+}
+
+func (s *Server) servicesIn(st *cluster.State) (api.Services, error) {
 	if _, member := st.Nodes[s.Node]; !member {
 		return api.Services{}, &api.RemoteError{Message: "this node is in no cluster yet", Hint: "`earshot status` says what it waits for"}
 	}
@@ -25,9 +34,14 @@ func (s *Server) listServices(ctx context.Context, _ struct{}) (api.Services, er
 	for _, d := range s.File().Services {
 		all.InFile = append(all.InFile, d.Name)
 	}
-	for _, v := range s.Handoff.Services() {
-		if !s.Witness && st.Services[v.Name].Allows(s.Node) {
-			all.Interfaces[v.Name] = v.Interface
+	if s.Witness {
+		return all, nil
+	}
+	for _, a := range s.Handoff.Addresses(st) {
+		for _, v := range a.Services {
+			if st.Services[v.Name].Allows(s.Node) {
+				all.Interfaces[v.Name] = v.Interface
+			}
 		}
 	}
 	return all, nil
