@@ -27,6 +27,7 @@ func (c *Coordinator) Leave(ctx context.Context) {
 	if c.node.cfg.Timing.RestartLease > 0 {
 		c.awaitTakeovers(ctx)
 	}
+	c.node.handoff.KeepBuckets()
 	c.awaitReleases(ctx) // of buckets that were given away meanwhile
 	if c.node.cfg.Timing.RestartLease > 0 {
 		c.node.handoff.ListFlows(ctx)

@@ -96,11 +96,13 @@ func (a *applier) bring(st *cluster.State) error {
 	if !a.told || st.Epoch != a.epoch {
 		a.findPlaces(st)
 	}
+	busy, done := a.departing.kept(st, a.departing.look(st, a.Node, known, a.opened, now))
+	defer done()
 	drained := desired(a.graces.withClaimed(st), a.Node, knowledge{
 		progress: known, opened: a.opened, interfaces: a.ownInterfaces(), places: a.places.known(),
 		macs: a.readMACs(st), entry: a.entries.look(st, a.Node, known),
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
-		busy:  a.departing.look(st, a.Node, known, a.opened, now),
+		busy:  busy,
 	})
 	drained, entered := a.overPosts(st, drained)
 	ended, lost := a.drains.ends.of(st, a.Node)

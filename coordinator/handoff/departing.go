@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"sync/atomic"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -24,6 +25,24 @@ type departing struct {
 	moment  time.Duration
 	arrived bucketsBy[arrival]
 	waits   bool // there is such a bucket
+
+	agentEnds atomic.Bool // no bucket may close any more
+	closing   atomic.Bool // the applier writes a map that it began before that
+}
+
+// kept returns the buckets that the next map must not close. Call done when its releases are under way.
+func (d *departing) kept(st *cluster.State, busy bucketSets) (_ bucketSets, done func()) {
+	done = func() { d.closing.Store(false) }
+	d.closing.Store(true) // first, so that the ending agent cannot miss this map
+	if !d.agentEnds.Load() {
+		return busy, done
+	}
+	done()
+	all := bucketSets{}
+	for name, v := range st.Services {
+		all[name] = v.Map.Buckets()
+	}
+	return all, done
 }
 
 // undecidedPackets tells which queued packets have no verdict.

@@ -174,8 +174,12 @@ func (n *Node) SlowMaps() bool { return n.applier.slow.Load() }
 // HasMap reports whether this process has brought a map into the kernel.
 func (n *Node) HasMap() bool { return n.applier.published.Load() != nil }
 
-// Releasing reports whether a bucket was closed and its new owner does not know it yet.
-func (n *Node) Releasing() bool { return n.progress.pending() }
+// Releasing reports whether a bucket may have been closed and its new owner does not know it yet.
+func (n *Node) Releasing() bool { return n.applier.departing.closing.Load() || n.progress.pending() }
+
+// KeepBuckets has the kernel go on with each bucket that moves from here on. The agent is about to end, and could not
+// report its release. Nobody would serve it until the next agent runs.
+func (n *Node) KeepBuckets() { n.applier.departing.agentEnds.Store(true) }
 
 // Released reports whether no owner of a bucket waits for this node's release.
 func (n *Node) Released(slot cluster.Slot) bool {

@@ -152,3 +152,20 @@ func TestARestartBesideADeadNodeCostsNothingP33(t *testing.T) {
 		repair()
 	})
 }
+
+// The leader has accepted a move just before its owner began to restart, and the entry comes in the agent's last moment.
+func TestAnEndingAgentClosesNoBucket(t *testing.T) {
+	script(t, 3, func(w *world) {
+		leader, n := w.leader(), w.followers()[0]
+		for late := time.Duration(0); late < 20*time.Millisecond && w.checker.ok(); late += time.Millisecond {
+			w.checker.expect("a move beside a restart", bounded(1)(w))
+			w.operator.pin(leader, 0, n)
+			time.Sleep(2 * w.timing.Lease)
+			w.after(late, func() { w.operator.pin(leader, 0, leader) })
+			n.stop()
+			time.Sleep(4 * w.timing.Lease)
+			n.start()
+			w.settle("restart", time.Minute)
+		}
+	})
+}
