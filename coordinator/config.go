@@ -10,6 +10,7 @@ import (
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/promise"
+	"earshot/coordinator/internal/role"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/leader"
@@ -129,6 +130,7 @@ type Store interface {
 	readiness.Store
 	survivor.Store
 	promise.Store
+	role.Disk
 	lease.VoterStore
 	// Reach returns why this node cannot connect to the one at an address.
 	Reach(ctx context.Context, address string) error

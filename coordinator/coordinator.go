@@ -61,6 +61,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	reports := status.Config{
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
+		Reclaims: node.reclaims,
 	}
 	c.observer = status.NewObserver(reports)
 	c.server = &handlers.Server{
@@ -105,6 +106,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.holder.Run(ctx) })
 	g.Go(func() error { return c.node.leader.Run(ctx) })
 	g.Go(func() error { return c.node.ready.Run(ctx) })
+	g.Go(func() error { return c.node.ready.Memory().Run(ctx, c.node.store, c.node.log) })
 	g.Go(func() error { return c.node.hearInterfaces(ctx) })
 	g.Go(func() error { return c.node.history.Run(ctx) })
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })

@@ -94,6 +94,8 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 	return st.Other(n.cfg.Node).Name, since
 }
 
+func (n *thisNode) reclaims() bool { return n.survivor != nil && n.survivor.Reclaims() }
+
 // blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has
 // the only vote, so no other node can move its buckets, and while it runs the other one does not claim.
 func (n *thisNode) blocksOtherNode() bool {

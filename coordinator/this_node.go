@@ -13,6 +13,7 @@ import (
 	"earshot/coordinator/hook"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/promise"
+	"earshot/coordinator/internal/role"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/internal/watch"
@@ -88,7 +89,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.holder = lease.NewHolder(cfg.Timing, kernel, n.client, n, n.progress, log)
 	n.ready = readiness.New(readiness.Config{
 		Node: cfg.Node, Store: knownStore{store, n}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
-		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Log: log,
+		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Memory: role.Recall(store, log), Leased: n.Answers, Log: log,
 	})
 	n.successor = successor.New(successor.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
@@ -114,7 +115,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
 			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
-			Lapsed: n.handoff.CutRoles,
+			Lapsed: n.handoff.CutRoles, Roles: n.handoff,
 		})
 	}
 	if cfg.Handshakes != nil {

@@ -16,7 +16,12 @@ import (
 // newRoles is newOneActive with role_by. With a hook, the file "primary" stands for the server: on_role makes and removes it.
 func newRoles(t *testing.T, nodes int, by string, change func(*lab.Service)) (c *oneActive, lines func(last ...string) []string) {
 	t.Helper()
-	c = newOneActive(t, lab.Options{Nodes: nodes}, serviceAddr)
+	return newRolesIn(t, lab.Options{Nodes: nodes}, by, change)
+}
+
+func newRolesIn(t *testing.T, o lab.Options, by string, change func(*lab.Service)) (c *oneActive, lines func(last ...string) []string) {
+	t.Helper()
+	c = newOneActive(t, o, serviceAddr)
 	if by == "hook" {
 		lines = c.withRoleHook()
 	}

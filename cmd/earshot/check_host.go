@@ -179,8 +179,7 @@ func troubleFinding(t api.Trouble) netcheck.Finding {
 
 // voteFinding says whether the cluster can lose a node: by what the agent knows, or else by the config.
 func voteFinding(cfg config.Config, s *api.Status) []netcheck.Finding {
-	fenced := slices.ContainsFunc(cfg.Services, func(d cluster.Definition) bool { return d.QuorumLoss == cluster.QuorumLossFence })
-	what, warning := "peers names "+render.Plural(nodesNamed(cfg), "node"), status.SizeWarning(nodesNamed(cfg), fenced)
+	what, warning := "peers names "+render.Plural(nodesNamed(cfg), "node"), status.SizeWarningFor(nodesNamed(cfg), cfg.Services)
 	if s != nil {
 		what, warning = "the cluster has "+render.Plural(len(s.Nodes), "node"), status.VoteWarning(*s)
 	}

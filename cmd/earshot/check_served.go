@@ -96,5 +96,5 @@ func trapFindings(s api.Status) (all []netcheck.Finding) {
 // endangersRole reports whether a warning says that the failover of one active node may not work.
 func endangersRole(s api.Status, w api.Warning) bool {
 	v, _ := serviceIn(s, w.Service())
-	return w.Is(warning.FailoverAtRisk) || w.Is(warning.SecondPrimary) || w.Is(warning.CannotServe) && v.RoleBy != ""
+	return w.Is(warning.FailoverAtRisk) || w.Is(warning.SecondPrimary) || w.Is(warning.Barred) || w.Is(warning.CannotServe) && v.RoleBy != ""
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -70,12 +72,12 @@ func statusWithService(ctx context.Context, c *api.Client, service string) (s ap
 }
 
 func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, force bool) error {
-	began, said := time.Now(), ""
+	began, forced, said := time.Now(), time.Time{}, ""
 	for deadline := began.Add(rolePatience); time.Now().Before(deadline) && protocol.Pause(ctx, 50*time.Millisecond); {
 		s, _ := c.StatusWithoutFlows(ctx) // an election may be under way
 		v, _ := serviceIn(s, r.Service)
 		if v.ActiveNode == r.Node {
-			return nil
+			return serverFault(s, r)
 		}
 		waits, err := roleProgress(v, r, force)
 		if err != nil {
@@ -85,9 +87,9 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 			continue
 		}
 		deadline = time.Now().Add(rolePatience) // hook_timeout limits this wait
-		if force && slices.ContainsFunc(v.Nodes, func(n api.ShareStatus) bool { return n.Role == api.RoleStopping }) {
+		if force && time.Since(forced) > time.Second/4 {
 			_ = c.ForceMove(ctx, r) // only a node that has begun to stop can be told
-			protocol.Pause(ctx, time.Second/4)
+			forced = time.Now()
 		}
 		if waits != said && time.Since(began) > time.Second {
 			said = waits
@@ -95,6 +97,16 @@ func (a *app) awaitRole(ctx context.Context, c *api.Client, r api.MoveRequest, f
 		}
 	}
 	return fmt.Errorf("%s is pinned to %s, which has not become active", r.Service, r.Node)
+}
+
+// serverFault reports a server that fails its check on the new active node, and stays for lack of a better one.
+func serverFault(s api.Status, r api.MoveRequest) error {
+	for _, w := range s.Details {
+		if w.Is(warning.FallbackOnly) && w.Subject == r.Service && w.Node == r.Node {
+			return errors.New(w.Text)
+		}
+	}
+	return nil
 }
 
 // roleProgress says what a move waits for, or why it has failed.

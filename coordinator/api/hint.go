@@ -35,7 +35,7 @@ func HintFor(err error) string {
 	case errors.Is(err, plan.ErrOnlyServer):
 		return "switch the database over first, or repair a standby; to end the service, stop the agent: systemctl stop earshot"
 	case errors.Is(err, cluster.ErrSecondPrimary):
-		return "make it a replica; if its data is the right one, add --force"
+		return "compare the copies first: query the newest rows at each node's own address. If this node has the right data, add --force"
 	case errors.Is(err, plan.ErrNodeAddress):
 		return "choose an address that no machine has: all nodes share it"
 	case errors.Is(err, cluster.ErrUnknownNode), errors.Is(err, cluster.ErrUnknownService):

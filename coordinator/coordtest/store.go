@@ -111,6 +111,8 @@ func (s *Store) ConfirmVote(context.Context) error                { return nil }
 func (s *Store) Newest() *cluster.State                           { return s.State() }
 func (s *Store) LeaderHeard() time.Time                           { return time.Time{} }
 func (s *Store) Armed() bool                                      { return false }
+func (s *Store) Roles() []byte                                    { return nil }
+func (s *Store) SetRoles([]byte) error                            { return nil }
 func (s *Store) SetArmed(bool) error                              { return nil }
 func (s *Store) Copied(uint64) bool                               { return true }
 func (s *Store) Transfer(context.Context) error                   { return nil }

@@ -33,6 +33,9 @@ type applier struct {
 	claims    chan claim
 	claimed   *cluster.State // the node answers every client by this state; nil: it follows the map
 	claimedAt time.Time
+	// inherited has the roles that the claim of the process before has left open, each with the index of its state.
+	inherited map[string]uint64
+	newest    func() *cluster.State // with all commands in the log, committed or not
 
 	told   bool         // the kernel has last, as far as we know
 	last   spec.Ruleset // what the kernel was told last
@@ -129,6 +132,7 @@ func (a *applier) bring(st *cluster.State) error {
 		}
 	}
 	entered()
+	a.settleClaims(st)
 	a.opened.decidable = decidable // the news of a release alone changes no set
 	a.publish(st, now)
 	a.announcer.note(st, want) // before a lease may come, with which the node announces

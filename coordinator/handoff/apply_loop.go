@@ -102,6 +102,9 @@ func (a *applier) start() error {
 	}
 	if found && index == 0 { // a claim
 		a.graces.accepted()
+		if err := a.inheritClaim(); err != nil {
+			return fmt.Errorf("read the kernel's claim: %w", err)
+		}
 	}
 	a.progress.applied.Store(index)
 	a.opened.index, a.opened.answered = index, left > 0

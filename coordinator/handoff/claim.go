@@ -4,10 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"reflect"
-	"slices"
-	"time"
 
-	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -78,39 +75,6 @@ func (a *applier) answerAll() error {
 	a.announcer.note(a.claimed, want)
 	a.last, a.told = want, true
 	return nil
-}
-
-// claimsRole reports whether a claim makes this node the active one. No leader applies rules O4 and O7 to O9 meanwhile.
-func (a *applier) claimsRole(service string) bool {
-	lead := a.claimed.Lead(service)
-	notReady, _ := a.Readiness.NotReady()
-	ready := notReady[lead.Name] == "" && (notReady[service] == "" || lead.EarshotDecides())
-	a.posts.mu.Lock()
-	p := a.posts.all[lead.Name]
-	has := lead.Map.At(0).Owner == a.Node || p != nil && p.taken
-	a.posts.mu.Unlock()
-	switch st := a.Store.State(); {
-	case lead.RoleBy == "", has:
-		return ready || lead.EarshotDecides()
-	case st.Index > a.claimed.Index && st.ClaimEntered(a.Node): // the leader is back, and decides
-		return false
-	}
-	return ready && !slices.Contains(lead.Barred, a.Node) && time.Since(a.claimedAt) >= lead.Grace
-}
-
-// CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
-// so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
-func (n *Node) CutRoles(lapse time.Duration) {
-	st, ps := n.shared.Store.State(), &n.applier.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	for name, p := range ps.all {
-		lead := st.Lead(name)
-		if st.Claimable(lead) && lapse > lead.Grace {
-			p.outdated = true
-			protocol.Signal(n.applier.moved)
-		}
-	}
 }
 
 // Addresses are the shared addresses of a state, also those that only other nodes have.

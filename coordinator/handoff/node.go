@@ -129,6 +129,7 @@ func New(c Config) *Node {
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
 		drifted: make(chan struct{}, 1), moved: make(chan struct{}, 1), claims: make(chan claim),
+		newest: func() *cluster.State { return c.Store.State() },
 	}
 	n.graces = graces{shared: n.shared, wake: make(chan struct{}, 1), rewrite: n.applier.moved}
 	n.applier.posts = posts{wake: make(chan struct{}, 1), all: map[string]*post{}}

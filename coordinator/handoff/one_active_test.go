@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/role"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -75,16 +76,18 @@ func adminWaits(c *roleCase) { c.adminFormer = []string{"b"} }
 func givenAway(c *roleCase) {
 	c.slot = cluster.Slot{Owner: "b", FormerOwners: []string{"a"}, MovedAt: 8}
 }
-func movedBack(c *roleCase)  { c.slot.MovedAt = 8 }
-func wasDead(c *roleCase)    { c.self.Changed = 7 }
-func isDead(c *roleCase)     { c.self.Changed, c.self.Failed = 7, true }
-func demoted(c *roleCase)    { c.self.NotReady = map[string]string{"db": "read only"} }
-func claims(c *roleCase)     { c.claim = true }
-func logMoves(c *roleCase)   { c.state.Index++ }
-func noQuorum(c *roleCase)   { c.node.shared.fence.on = true }
-func resigned(c *roleCase)   { c.node.applier.posts.resigned = true }
-func hasPost(c *roleCase)    { c.node.applier.posts.post("db") }
-func hasTaken(c *roleCase)   { c.node.applier.posts.post("db").taken = true }
+func movedBack(c *roleCase) { c.slot.MovedAt = 8 }
+func wasDead(c *roleCase)   { c.self.Changed = 7 }
+func isDead(c *roleCase)    { c.self.Changed, c.self.Failed = 7, true }
+func demoted(c *roleCase)   { c.self.NotReady = map[string]string{"db": "read only"} }
+func claims(c *roleCase)    { c.claim = true }
+func logMoves(c *roleCase)  { c.state.Index++ }
+func noQuorum(c *roleCase)  { c.node.shared.fence.on = true }
+func resigned(c *roleCase)  { c.node.applier.posts.resigned = true }
+func hasPost(c *roleCase)   { c.node.applier.posts.post("db") }
+func hasTaken(c *roleCase) {
+	c.node.shared.memory().Change("db", func(r *role.Record) { r.ClaimedAt = 9 })
+}
 func dbFails(c *roleCase)    { c.node.shared.Readiness.SetRoleFailed("db", true) }
 func adminFails(c *roleCase) { c.node.shared.Readiness.SetRoleFailed("admin", true) }
 

@@ -26,7 +26,6 @@ type postKeeper struct {
 	applier *applier
 	drains  *drainer
 	hook    RoleHook
-	newest  func() *cluster.State // with all commands in the log, committed or not
 }
 
 // run gives each post its goroutines until ctx ends. It also has the applier look when the lease runs out.
@@ -86,13 +85,13 @@ func (k *postKeeper) standByUnmapped() {
 	if k.hook == nil || !k.hook.HasRole() || k.applier.published.Load() != nil {
 		return
 	}
-	st, ps := k.newest(), &k.applier.posts
+	st, ps := k.applier.newest(), &k.applier.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, v := range st.Services {
 		if v.OneActive() && v.Allows(k.Node) && ps.all[name] == nil {
 			p := ps.post(name)
-			p.allowed, p.follows, p.patience = true, v.Follows != "", patienceFor(v, k.Timing.Lease)
+			p.allowed, p.follows, p.patience = true, v.Follows != "", patienceFor(st, v, k.Timing.Lease)
 			p.lapse()
 		}
 	}
@@ -103,7 +102,7 @@ func (k *postKeeper) work(ctx context.Context, service string, p *post) {
 	ps := &k.applier.posts
 	for told := uint64(0); ; {
 		ps.mu.Lock()
-		at, stopped := p.place, p.stopped()
+		at, stopped, waits := p.place, p.stopped(), p.waitsFor(p.place)
 		ps.mu.Unlock()
 		done := true
 		switch {
@@ -118,6 +117,8 @@ func (k *postKeeper) work(ctx context.Context, service string, p *post) {
 				protocol.Signal(k.applier.moved)
 				continue
 			}
+		case waits && at.stage == idle:
+			k.awaitPredecessor(ctx, service, p, at.predecessor)
 		case stopped && at.former > told:
 			if done = k.drains.tellEnd(ctx, service, hashmode.Range(0, 0), at.former); done {
 				told = at.former
@@ -154,7 +155,7 @@ func (k *postKeeper) resetAll(service string, at stage) bool {
 
 // OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
 func (n *Node) OnRole(hook RoleHook, newest func() *cluster.State) {
-	n.posts.hook, n.posts.newest = hook, newest
+	n.posts.hook, n.applier.newest = hook, newest
 	n.shared.Readiness.SetHook(hook.HasRole())
 }
 

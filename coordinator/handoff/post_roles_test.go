@@ -7,6 +7,7 @@ import (
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 func TestAPostBeginsWithWhatTheKernelHasO2(t *testing.T) {
@@ -21,22 +22,22 @@ func TestAPostBeginsWithWhatTheKernelHasO2(t *testing.T) {
 // entering returns the post db after the kernel has taken a new place.
 func entering(p post, now place, leased bool) *post {
 	ps := posts{all: map[string]*post{"db": &p}}
-	ps.enter(map[string]place{"db": now}, turn{leased: leased})
+	ps.enter(map[string]place{"db": now}, turn{leased: leased, state: cluster.NewState()})
 	return &p
 }
 
 func TestTheRoleFollowsTheKernelR3R6(t *testing.T) {
-	unknown, isActive, standby := role{}, role{true, 1}, role{false, 1}
-	stops := role{false, 2}
+	unknown, isActive, standby := duty{}, duty{true, 1}, duty{false, 1}
+	stops := duty{false, 2}
 	open := place{stage: serving, holds: true, patience: time.Second}
 	silent := place{stage: serving, patience: time.Second}
 	shut := place{stage: closed, holds: true, patience: time.Second}
 	for name, c := range map[string]struct {
-		was, want      role
+		was, want      duty
 		now            place
 		leased, lapsed bool
 	}{
-		"it opens":                    {was: standby, now: open, leased: true, want: role{true, 2}},
+		"it opens":                    {was: standby, now: open, leased: true, want: duty{true, 2}},
 		"it stays open":               {was: isActive, now: open, leased: true, want: isActive},
 		"it closes":                   {was: isActive, now: shut, leased: true, want: stops},
 		"it closes without a lease":   {was: isActive, now: shut, want: stops},
@@ -74,11 +75,6 @@ func TestWhatAPostRemembersO2O11(t *testing.T) {
 	expect(t, "until it is stopped", entering(*inherited, shut, true).repeats, false)
 	expect(t, "a standby has not", entering(post{place: place{stage: idle}}, open, true).repeats, false)
 	expect(t, "nor a closed post", entering(fresh, place{stage: closed, patience: time.Second}, false).repeats, false)
-
-	taken := entering(post{}, place{stage: serving, holds: true, claimed: true}, true)
-	expect(t, "a claim takes the role", taken.taken, true)
-	expect(t, "until it ends", entering(*taken, shut, true).taken, false)
-	expect(t, "but not while closed", entering(post{}, place{stage: idle, claimed: true}, true).taken, false)
 }
 
 func TestAServerStopsWithItsPostUnlessAllNodesServe(t *testing.T) {
@@ -86,13 +82,13 @@ func TestAServerStopsWithItsPostUnlessAllNodesServe(t *testing.T) {
 	for name, c := range map[string]struct {
 		service string
 		steps   steps
-		want    role
+		want    duty
 	}{
-		"the service is removed": {"removed", nil, role{false, 2}},
-		"the ruleset lacks it":   {"db", nil, role{false, 2}},
-		"all nodes are active":   {"db", steps{allActive}, role{}},
+		"the service is removed": {"removed", nil, duty{false, 2}},
+		"the ruleset lacks it":   {"db", nil, duty{false, 2}},
+		"all nodes are active":   {"db", steps{allActive}, duty{}},
 	} {
-		p := &post{role: role{true, 1}}
+		p := &post{role: duty{true, 1}}
 		ps := posts{all: map[string]*post{c.service: p}}
 		ps.enter(map[string]place{}, c.steps.build(t).turn())
 		expect(t, name, p.role, c.want)

@@ -30,30 +30,36 @@ const (
 type post struct {
 	work, hook chan struct{} // wake the goroutines
 	place
-	role role
-	told role // what the last run of the hook that has ended was told
+	role duty
+	told duty // what the last run of the hook that has ended was told
 	// outdated: another node may have served since the post opened, although no map says so (rule O11).
-	outdated bool
+	outdated  bool
+	succeeded predecessor     // the last one that needs no more waiting
+	failedOn  map[string]bool // the nodes whose last server has failed
 	server
 }
 
 // place is what the applier knows of a post.
 type place struct {
 	stage   stage
-	holds   bool   // the node has the address
-	claimed bool   // the bucket is open by a claim
-	former  uint64 // the index of a state in which the node is a former owner; 0 if it is none
-	allowed bool   // by the service's nodes
-	gone    bool   // the last ruleset lacks the service
-	watched bool   // it has role_by: hook
-	follows bool   // another service has the role
+	holds   bool // the node has the address
+	claimed bool // the bucket is open by a claim
+	// claimedAt is the index of the state of the claim that has opened it, until the log has the role (rule O12).
+	claimedAt   uint64
+	wanted      bool // the node is to be active
+	predecessor predecessor
+	former      uint64 // the index of a state in which the node is a former owner; 0 if it is none
+	allowed     bool   // by the service's nodes
+	gone        bool   // the last ruleset lacks the service
+	watched     bool   // it has role_by: hook
+	follows     bool   // another service has the role
 	// patience is how long the server runs on without a lease; 0 for a service without role_by (rule R6).
 	patience time.Duration
 }
 
-// role is active or standby. turn counts its changes, and is 0 while it is not known. So the hook runs again if
+// A duty is the role active or standby. turn counts its changes, and is 0 while it is not known. So the hook runs again if
 // another node was active during its last run.
-type role struct {
+type duty struct {
 	active bool
 	turn   int
 }
@@ -69,14 +75,15 @@ type posts struct {
 
 // A turn is what the applier goes by.
 type turn struct {
-	ready  *readiness.Node
-	state  *cluster.State
-	node   string
-	opened openBuckets
-	before spec.Ruleset // the last one
-	leased bool
-	lease  time.Duration
-	fenced func(cluster.Service) bool
+	ready     *readiness.Node
+	state     *cluster.State
+	node      string
+	opened    openBuckets
+	before    spec.Ruleset // the last one
+	leased    bool
+	lease     time.Duration
+	fenced    func(cluster.Service) bool
+	inherited map[string]uint64 // see applier
 }
 
 // soleShare is what is left of a share if only one node may have flows. A new owner waits until there is no
@@ -104,6 +111,8 @@ func (ps *posts) over(rs spec.Ruleset, t turn) (_ spec.Ruleset, done func()) {
 			if p.outdated && was.stage == serving {
 				was.stage = closed
 			}
+			was.predecessor = t.predecessor(s.Name, was.predecessor)
+			wanted = wanted && (was.stage == serving || !p.waitsFor(was))
 		}
 		now := t.next(was, s.Name, wanted, rs.Claim)
 		if now.stage != serving || !wanted {
@@ -117,6 +126,9 @@ func (ps *posts) over(rs spec.Ruleset, t turn) (_ spec.Ruleset, done func()) {
 
 // firstPlace is that of a service which is new to this process, or had all nodes active.
 func (t turn) firstPlace(service string) place {
+	if index, open := t.inherited[service]; open {
+		return place{stage: serving, holds: true, claimedAt: index}
+	}
 	if !t.opened.open[service].Empty() {
 		return place{stage: serving, holds: true}
 	}
@@ -131,12 +143,16 @@ func (t turn) firstPlace(service string) place {
 // next is the place of a service under the new ruleset.
 func (t turn) next(p place, service string, wanted, claim bool) place {
 	v := t.state.Services[service]
+	self, lead := t.state.Nodes[t.node], t.state.Lead(service)
 	// After a death, or if the kernel has missed two moves, another node may have served in between.
-	unbroken := claim || p.claimed ||
-		t.opened.numbersHold(v) && t.opened.index >= t.state.Nodes[t.node].Changed
+	aliveSinceClaim := p.claimedAt > 0 && self.Changed <= p.claimedAt
+	aliveSinceMap := t.opened.numbersHold(v) && t.opened.index >= self.Changed
+	unbroken := claim || p.claimed || aliveSinceClaim || aliveSinceMap
 	// With role_by, a node that is silent keeps all until another one has the role (rule R6).
 	keeps := v.RoleBy != "" && v.Map.At(0).Owner == t.node && v.Map.At(0).MovedAt <= t.opened.index && t.opened.numbersHold(v)
-	rests := keeps && t.state.Nodes[t.node].Failed && !claim
+	// A starting agent applies states from before its claim first.
+	holdsClaim := aliveSinceClaim && (t.state.Index < p.claimedAt || t.ready.Memory().Of(lead.Name).Holds(lead))
+	rests := !claim && (keeps && self.Failed || holdsClaim)
 	switch {
 	case p.stage == serving && !rests && !(wanted && (unbroken || keeps)):
 		p.stage = closed
@@ -147,8 +163,15 @@ func (t turn) next(p place, service string, wanted, claim bool) place {
 	}
 	leased := t.leased && !rests && (t.fenced == nil || !t.fenced(v))
 	p.holds = leased && (p.stage == serving || p.stage == closed && p.holds) // rule O1
-	p.watched, p.follows, p.patience = v.RoleBy == cluster.RoleByHook, v.Follows != "", patienceFor(v, t.lease)
+	p.watched, p.follows, p.patience = v.RoleBy == cluster.RoleByHook, v.Follows != "", patienceFor(t.state, v, t.lease)
 	p.claimed, p.allowed, p.gone, p.former = claim, v.Allows(t.node), false, 0
+	p.wanted = wanted
+	switch {
+	case claim:
+		p.claimedAt = t.state.Index
+	case !holdsClaim:
+		p.claimedAt = 0
+	}
 	if !claim && active.Stops(v, t.node) {
 		p.former = t.state.Index
 	}
@@ -164,12 +187,14 @@ func (ps *posts) enter(places map[string]place, t turn) {
 			v, defined := t.state.Services[name]
 			places[name] = place{stage: idle, gone: true, allowed: p.allowed, follows: p.follows}
 			if defined && !v.OneActive() { // all nodes serve from now on, so nothing is to be stopped
-				p.role, p.told = role{}, role{}
+				p.role, p.told = duty{}, duty{}
 			}
 		}
 	}
 	for name, now := range places {
 		p := ps.post(name)
+		p.noteFailures(name, t)
+		delete(t.inherited, name)
 		if p.gone && now.stage == serving { // the process before has left it open
 			p.repeats = true
 		}
@@ -188,30 +213,47 @@ func (ps *posts) enter(places map[string]place, t turn) {
 		case now.gone && p.role.turn == 0:
 		case now.stage == serving && now.holds: // rule R3
 			p.set(true)
-			p.taken = now.claimed
+			if now.claimed {
+				t.noteClaimed(name)
+			}
 		case now.stage == serving, p.role.turn == 0 && !t.leased:
+			p.lapse()
+		case p.role.turn == 0 && now.wanted: // its server may run, and it is about to open
 			p.lapse()
 		default:
 			p.set(false)
 		}
-		p.taken = p.taken && now.claimed
 	}
 }
 
 // post returns that of a service, which may be new. The caller holds the lock.
 func (ps *posts) post(service string) *post {
 	if ps.all[service] == nil {
-		ps.all[service] = &post{work: make(chan struct{}, 1), hook: make(chan struct{}, 1), place: place{stage: reset, gone: true}}
+		ps.all[service] = &post{
+			work: make(chan struct{}, 1), hook: make(chan struct{}, 1),
+			place: place{stage: reset, gone: true}, failedOn: map[string]bool{},
+		}
 		protocol.Signal(ps.wake)
 	}
 	return ps.all[service]
+}
+
+// snapshot copies all posts.
+func (ps *posts) snapshot() map[string]post {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[string]post{}
+	for name, p := range ps.all {
+		all[name] = *p
+	}
+	return all
 }
 
 // set changes the role. The caller holds the lock.
 func (p *post) set(is bool) {
 	p.lapsed, p.repeats = time.Time{}, p.repeats && is
 	if p.role.turn == 0 || p.role.active != is {
-		p.role = role{is, p.role.turn + 1}
+		p.role = duty{is, p.role.turn + 1}
 		protocol.Signal(p.hook)
 	}
 }
@@ -224,5 +266,8 @@ func (p *post) stopped() bool {
 // overPosts is posts.over for the applier.
 func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
 	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
-	return a.posts.over(rs, turn{state: st, node: a.Node, opened: a.opened, before: a.last, leased: leased, lease: a.Timing.Lease, fenced: a.fence.closes, ready: a.Readiness})
+	return a.posts.over(rs, turn{
+		state: st, node: a.Node, opened: a.opened, before: a.last, inherited: a.inherited,
+		leased: leased, lease: a.Timing.Lease, fenced: a.fence.closes, ready: a.Readiness,
+	})
 }

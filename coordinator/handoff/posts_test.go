@@ -27,6 +27,7 @@ func TestStagesOfAPostO1O2(t *testing.T) {
 		"the address goes after the resets":          {was: place{stage: reset, holds: true}, wanted: true, kernelsMap: 5, want: place{stage: released}},
 		"it opens when nothing is left":              {was: place{stage: idle}, wanted: true, kernelsMap: 4, want: open},
 	} {
+		c.want.wanted = c.wanted
 		c.want.allowed = true
 		now := turn{state: st, node: "a", opened: openBuckets{index: c.kernelsMap}, leased: !c.unleased}
 		if got := now.next(c.was, "db", c.wanted, false); got != c.want {

@@ -4,10 +4,8 @@ import (
 	"context"
 	"time"
 
-	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
-	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -15,21 +13,25 @@ import (
 
 // server is what a post knows of the server behind it. The lock of the posts guards it.
 type server struct {
-	lapsed    time.Time // the node has had no lease since then, and nobody is known to have taken over
-	repeats   bool      // the server runs already, so the next run of the hook only confirms that
-	up        bool      // the hook has ended, and the server has passed its check
-	fails     string    // why it fails that check while it stays active
-	stopFails bool
-	waived    bool // the next node need not wait for the stop
-	taken     bool // it has been active in the present claim
+	lapsed      time.Time // the node has had no lease since then, and nobody is known to have taken over
+	repeats     bool      // the server runs already, so the next run of the hook only confirms that
+	up          bool      // the hook has ended, and the server has passed its check
+	fails       string    // why it fails that check while it stays active
+	stopFails   bool
+	waived      bool // the next node need not wait for the stop
+	startFailed bool // the last server that was given up had never come up
 }
 
-// patienceFor outlasts a claim and a restart of the agent.
-func patienceFor(v cluster.Service, lease time.Duration) time.Duration {
-	if v.RoleBy == "" {
+// patienceFor outlasts an election, a claim and a restart of the agent.
+func patienceFor(st *cluster.State, v cluster.Service, lease time.Duration) time.Duration {
+	recovery := 3*lease + time.Second
+	switch {
+	case v.RoleBy == "":
 		return 0
+	case len(st.Nodes) > 2: // a majority starts the next server after the grace
+		return max(v.Grace, recovery)
 	}
-	return v.Grace + 3*lease + time.Second
+	return v.Grace + recovery
 }
 
 // lapse says that the node cannot serve for lack of a lease. The caller holds the lock.
@@ -52,11 +54,12 @@ type roleTeller struct {
 	service string
 	post    *post
 
-	started  time.Time // when the run began that has started the server; zero while none should run
-	passed   bool      // its check, since then
-	hooked   bool      // the hook has last been told that the node is active
-	failures int       // of the stop
-	retry    time.Time // of the stop
+	started  time.Time       // when the run began that has started the server; zero while none should run
+	passed   map[string]bool // the checks of the role's services, since then
+	checks   bool            // they run
+	hooked   bool            // the hook has last been told that the node is active
+	failures int             // of the stop
+	retry    time.Time       // of the stop
 	unbar    <-chan time.Time
 }
 
@@ -105,7 +108,7 @@ func (t *roleTeller) step(ctx context.Context) (again bool) {
 	case p.role != p.told && !time.Now().Before(t.retry):
 		t.stop(ctx, p)
 	case p.role.active && !t.started.IsZero() && p.patience > 0 && !p.follows:
-		t.watch()
+		t.watch(p)
 		return p.watched || !p.lapsed.IsZero()
 	default:
 		return p.role != p.told || !p.lapsed.IsZero()
@@ -126,10 +129,10 @@ func (t *roleTeller) run(ctx context.Context, p post) (ok bool) {
 	return ok
 }
 
-func (t *roleTeller) noteTold(told role) {
+func (t *roleTeller) noteTold(told duty) {
 	t.edit(func(p *post) {
 		if p.told = told; p.role.turn == 0 { // the service has changed to active: all meanwhile
-			p.told = role{}
+			p.told = duty{}
 		}
 	})
 }
@@ -143,18 +146,20 @@ func (t *roleTeller) start(ctx context.Context, p post) {
 		return
 	}
 	t.noteTold(p.role)
-	if t.passed = !ok; !ok && !repeats { // after a failed repetition, only the check counts, and at once
+	if !ok && !repeats {
 		t.giveUp(cause.RoleText)
 		return
 	}
-	if t.Readiness.SetStarted(t.service, true); p.patience == 0 {
+	t.passed = map[string]bool{t.service: !ok} // after a failed repetition, only the check counts, and at once
+	t.setChecks(true)
+	if p.patience == 0 {
 		t.Readiness.SetRoleFailed(t.service, false)
 	}
 }
 
 func (t *roleTeller) stop(ctx context.Context, p post) {
 	t.started = time.Time{}
-	t.Readiness.SetStarted(t.service, false)
+	t.setChecks(false)
 	t.edit(func(p *post) { p.up, p.fails = false, "" })
 	failover := t.Readiness.Has(t.service, cause.Role) || t.Store.State().Nodes[t.Node].Cause(t.service).Row().Fault
 	switch ok := t.run(ctx, p); {
@@ -168,76 +173,36 @@ func (t *roleTeller) stop(ctx context.Context, p post) {
 	}
 }
 
-// watch judges a server that should run.
-func (t *roleTeller) watch() {
-	v, guessed := t.Readiness.Server(t.service)
-	fails := ""
-	switch {
-	case v.State == health.Passing:
-		t.passed = true
-		t.Readiness.SetRoleFailed(t.service, false)
-	case v.State == health.Unknown, !t.passed && time.Since(t.started) < t.hook.Limit(t.service):
-		return
-	case guessed && !t.passed, v.Alive && !t.hasStandby(): // the first may be in a container
-		fails = v.Reason
-	default:
-		t.giveUp(cause.ServerText + v.Reason)
-		return
-	}
-	t.edit(func(p *post) { p.up, p.fails = true, fails })
-}
-
-func (t *roleTeller) hasStandby() bool {
-	st := t.Store.State()
-	for name, n := range st.Nodes {
-		if name != t.Node && n.Serves(t.service) {
-			return !t.edit(func(*post) {}).claimed
-		}
-	}
-	return false
-}
-
-// giveUp has the node wait, so that another one tries (rule R5).
-func (t *roleTeller) giveUp(why string) {
-	t.started, t.unbar = time.Time{}, time.After(t.Readiness.HoldDown(t.service, cause.Role, why, false))
-	protocol.Signal(t.applier.moved)
-}
-
 // Roles has this node's part in the services with role_by.
 func (n *Node) Roles() map[string]protocol.Role {
-	ps := &n.applier.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
 	all := map[string]protocol.Role{}
-	for name, p := range ps.all {
+	for name, p := range n.applier.posts.snapshot() {
 		if p.patience > 0 && !p.follows {
-			all[name] = protocol.Role{Pending: !p.repeats && !(p.up && p.role.active), StopFails: p.stopFails, Claimed: p.taken}
+			all[name] = protocol.Role{
+				Pending: !p.repeats && !(p.up && p.role.active), StopFails: p.stopFails,
+				StartFailed: p.startFailed && n.shared.Readiness.RoleHasFailed(name),
+			}
 		}
+	}
+	for _, name := range n.ClaimedRoles() { // a starting agent has no post yet
+		r := all[name]
+		r.Claimed = true
+		all[name] = r
 	}
 	return all
 }
 
-// WaiveStop lets the next node start although this one has not stopped its server. Its address goes first all the same.
+// WaiveStop lets the next node start although the former one has not stopped its server. Its address goes first all the
+// same. Both nodes are told.
 func (n *Node) WaiveStop(service string) {
-	ps := &n.applier.posts
+	st, ps := n.shared.Store.State(), &n.applier.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if p := ps.all[service]; p != nil && !p.role.active {
-		p.waived = true
-		protocol.Signal(p.work)
-	}
-}
-
-// serverWarnings name the servers that stay active although they fail.
-func (n *Node) serverWarnings() (all []warning.Warning) {
-	ps := &n.applier.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	for name, p := range ps.all {
-		if p.fails != "" {
-			all = append(all, warning.FallbackOnly.Of(name, "its server for %s fails its check, and stays active: %s", name, p.fails))
+	for _, name := range st.Group(service) {
+		if p := ps.all[name]; p != nil && !p.role.active {
+			p.waived, p.succeeded = true, p.predecessor
+			protocol.Signal(p.work)
 		}
 	}
-	warning.Sort(all)
-	return all
+	protocol.Signal(n.applier.moved)
 }

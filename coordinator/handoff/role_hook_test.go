@@ -36,7 +36,7 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 			}
 			return c.succeeds
 		}), nil)
-		p := &post{place: place{stage: idle, allowed: true}, told: role{true, 1}, role: role{false, 2}}
+		p := &post{place: place{stage: idle, allowed: true}, told: duty{true, 1}, role: duty{false, 2}}
 		p.waived = c.forced
 		if !c.noRoleBy {
 			p.patience = time.Second

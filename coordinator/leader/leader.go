@@ -230,6 +230,7 @@ func (l *Leader) step(ctx context.Context) error {
 		}
 		l.leases.endBefore(lead.Term)
 		l.roles.noteDeaths(now, l.store.State())
+		l.roles.seats = nil
 		return nil
 	}
 	if lead.Term != l.term {

@@ -56,7 +56,7 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 	}
 	l.installing.Store(0)
 	budget, busy := l.moveBudget(now, st), handedOver(st, known)
-	planned := plan.Plan(st, busy, budget)
+	planned, all := l.roles.permitted(plan.Plan(st, busy, budget))
 	switch {
 	case len(planned) > 0:
 		l.log.Info("moving buckets", "epoch", st.Epoch, "moves", planned)
@@ -66,7 +66,10 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 			l.installing.Store(l.store.State().Index)
 			m.installedUntil = time.Now().Add(2 * l.timing.Lease)
 		}
-	case len(busy) == 0:
+	case len(busy) > 0:
+	case !all: // a report may change that without an entry
+		m.settled, m.settledUntil = st, now.Add(l.timing.Lease)
+	default:
 		m.settled, m.settledUntil = st, budget.Until
 	}
 }

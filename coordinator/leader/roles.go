@@ -3,25 +3,27 @@ package leader
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/role"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
 
-// roles is what the leader's loop remembers of the services with one active node.
+// roles is what the leader's loop remembers of the services with role_by.
 type roles struct {
 	deaths map[uint64]time.Time // when this node learned of each, by its index. An election must not restart a grace
-	rivals map[[2]string]rival  // by service and node
+	seats  map[seatID]seat
 }
 
-// A rival is a primary beside the active one. In a switchover both seem so for a moment.
-type rival struct {
-	since  time.Time
-	passes uint64 // of the active node, a lease later
+type seatID struct{ service, node string }
+
+// A seat is one node's part in one service, by the last step.
+type seat struct {
+	streak   role.Streak
+	standing role.Standing
 }
 
 func (r *roles) noteDeaths(now time.Time, st *cluster.State) {
@@ -34,63 +36,99 @@ func (r *roles) noteDeaths(now time.Time, st *cluster.State) {
 	}
 }
 
-// commitRoles ends graces (rule O9), and keeps the list of second primaries (rule O8).
-func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
-	st, before := l.store.State(), l.roles.rivals
-	l.roles.noteDeaths(now, st)
-	l.roles.rivals = map[[2]string]rival{}
-	var over []string
-	for name, v := range st.Services {
-		if plan.InGrace(st, v) && now.Sub(l.roles.deaths[st.Nodes[v.Map.At(0).Owner].Changed]) >= v.Grace {
-			over = append(over, name)
-		}
-		if !v.FollowsPrimary() {
-			continue
-		}
-		if c := l.roles.judge(now, l.timing.Lease, v, l.leases.rolesIn(now, name), before); len(c.Bar)+len(c.Clear) > 0 {
-			c.Epoch = l.store.State().Epoch
-			l.log.Info("roles of a database have changed", "service", name, "second_primaries", c.Bar, "replicas", c.Clear)
-			l.try(ctx, cluster.Command{SetRole: &c})
-		}
-	}
-	if len(over) == 0 {
-		return
-	}
-	if moves := plan.AfterGrace(st, over); len(moves) > 0 {
-		l.log.Warn("the active node's grace is over", "moves", moves)
-		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
-	}
+func (r *roles) graceOver(now time.Time, st *cluster.State, v cluster.Service) bool {
+	died := r.deaths[st.Nodes[v.Map.At(0).Owner].Changed]
+	return role.Awaited(st, v) && now.Sub(died) >= v.Grace
 }
 
-// judge bars a rival once the active node has passed a check that began after it.
-func (r *roles) judge(now time.Time, lease time.Duration, v cluster.Service, told map[string]protocol.Role, before map[[2]string]rival) cluster.SetRole {
-	c, owner := cluster.SetRole{Service: v.Name}, v.Map.At(0).Owner
-	for _, node := range slices.Sorted(maps.Keys(told)) {
-		switch barred, passes := slices.Contains(v.Barred, node), told[owner].Passes; {
-		case barred && told[node].Replica:
+// commitRoles has the log follow the role table: its bars (rule O8), and the end of a grace (rule O9).
+func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
+	before := l.roles.seats
+	l.roles.seats = map[seatID]seat{}
+	l.roles.noteDeaths(now, l.store.State())
+	var over []string
+	for name := range l.store.State().Services {
+		st := l.store.State() // each command needs the newest epoch
+		v := st.Services[name]
+		if !v.HasOwnRole() {
+			continue
+		}
+		if l.roles.graceOver(now, st, v) {
+			over = append(over, name)
+		}
+		l.commitBars(ctx, l.judge(now, st, v, before))
+	}
+	l.endGraces(ctx, over)
+}
+
+// judge gives each node its standing, and returns the bars that the log has otherwise.
+func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, before map[seatID]seat) cluster.SetRole {
+	c := cluster.SetRole{Service: v.Name, Epoch: st.Epoch}
+	reports := l.leases.rolesIn(now, v.Name)
+	passes := reports[v.Map.At(0).Owner].Passes
+	for _, node := range st.NodeNames() {
+		if st.Nodes[node].Witness {
+			continue
+		}
+		id := seatID{v.Name, node}
+		facts := reports.Facts(st, v, node, l.roles.graceOver(now, st, v))
+		sample := role.Sample{At: now, Answer: facts.Answer, Tenure: role.Tenure(v), Passes: passes}
+		var s seat
+		s.streak, facts.Lasting = before[id].streak.Next(sample, l.timing.Lease)
+		s.standing = role.Decide(facts)
+		l.roles.seats[id] = s
+		switch {
+		case s.standing.Barred() == facts.Barred:
+		case facts.Barred:
 			c.Clear = append(c.Clear, node)
-		case !barred && node != owner && told[node].Passes > 0 && passes > 0:
-			one := before[[2]string{v.Name, node}]
-			if one.since = cmp.Or(one.since, now); now.Sub(one.since) < lease || passes < one.passes {
-				one.passes = passes
-			}
-			if r.rivals[[2]string{v.Name, node}] = one; passes >= one.passes+2 {
-				c.Bar = append(c.Bar, node)
-			}
+		default:
+			c.Bar = append(c.Bar, node)
 		}
 	}
 	return c
 }
 
-// rolesIn is what the nodes that were just heard say of a service.
-func (t *leaseTable) rolesIn(now time.Time, service string) map[string]protocol.Role {
+func (l *Leader) commitBars(ctx context.Context, c cluster.SetRole) {
+	if len(c.Bar)+len(c.Clear) == 0 {
+		return
+	}
+	l.log.Info("roles of a database have changed", "service", c.Service, "barred", c.Bar, "cleared", c.Clear)
+	l.try(ctx, cluster.Command{SetRole: &c})
+}
+
+func (l *Leader) endGraces(ctx context.Context, services []string) {
+	if len(services) == 0 {
+		return
+	}
+	st := l.store.State()
+	moves, _ := l.roles.permitted(plan.AfterGrace(st, services))
+	if len(moves) > 0 {
+		l.log.Warn("the active node's grace is over", "moves", moves)
+		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
+	}
+}
+
+// permitted leaves out the moves to nodes that may not take a role. The plan knows only the log.
+func (r *roles) permitted(moves []cluster.Move) (_ []cluster.Move, all bool) {
+	planned := len(moves)
+	moves = slices.DeleteFunc(moves, func(m cluster.Move) bool {
+		s, judged := r.seats[seatID{m.Service, m.To}]
+		return judged && !s.standing.MayServe()
+	})
+	return moves, len(moves) == planned
+}
+
+// rolesIn is what the nodes have last said of a service.
+func (t *leaseTable) rolesIn(now time.Time, service string) role.Reports {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := map[string]protocol.Role{}
+	all := role.Reports{}
 	for name, e := range t.nodes {
-		if now.Sub(e.heard) < max(e.lease, t.timing.Lease) {
-			all[name] = e.roles[service]
+		r := e.roles[service]
+		if now.Sub(e.heard) >= max(e.lease, t.timing.Lease) {
+			r.Passes, r.Replica = 0, false
 		}
+		all[name] = r
 	}
 	return all
 }

@@ -25,41 +25,47 @@ func TestASecondPrimaryIsBarredAfterTwoChecksOfTheFirstO8(t *testing.T) {
 		"a replica":                     {ownerPasses: []uint64{5, 5, 6, 7}, other: replica},
 		"barred, and still a primary":   {ownerPasses: []uint64{5, 5, 6, 7}, other: primary, barred: b},
 		"barred, and down":              {ownerPasses: []uint64{5}, barred: b},
-		"barred, and a replica":         {ownerPasses: []uint64{5}, other: replica, barred: b, clear: b},
+		"barred, and briefly a replica": {ownerPasses: []uint64{5, 5, 6}, other: replica, barred: b},
+		"barred, and a replica of none": {ownerPasses: []uint64{0, 0, 0, 0}, other: replica, barred: b},
+		"barred, and a replica":         {ownerPasses: []uint64{5, 5, 6, 7}, other: replica, barred: b, clear: b},
 	} {
-		var r roles
-		var bar, cleared []string
-		now := time.Now()
-		for _, passes := range c.ownerPasses {
-			before := r.rivals
-			r.rivals = map[[2]string]rival{}
-			told := map[string]protocol.Role{"a": {Passes: passes}, "b": c.other}
-			command := r.judge(now, sceneLease, database(c.barred...), told, before)
-			bar = append(bar, command.Bar...)
-			cleared = append(cleared, command.Clear...)
-			now = now.Add(sceneLease / 2)
-		}
-		if !slices.Equal(bar, c.bar) || !slices.Equal(cleared, c.clear) {
-			t.Errorf("%s: bars %v and clears %v, want %v and %v", name, bar, cleared, c.bar, c.clear)
-		}
+		inScene(t, name, func(s *scene) {
+			var bar, cleared []string
+			s.roles.seats = map[seatID]seat{}
+			for _, passes := range c.ownerPasses {
+				s.report("a", protocol.Role{Passes: passes})
+				s.report("b", c.other)
+				command := s.judge(time.Now(), s.history.State, database(c.barred...), s.roles.seats)
+				bar = append(bar, command.Bar...)
+				cleared = append(cleared, command.Clear...)
+				time.Sleep(sceneLease / 2)
+			}
+			if !slices.Equal(bar, c.bar) || !slices.Equal(cleared, c.clear) {
+				s.t.Errorf("bars %v and clears %v, want %v and %v", bar, cleared, c.bar, c.clear)
+			}
+		})
 	}
+}
+
+// report has a node renew its lease with its part in db.
+func (s *scene) report(node string, part protocol.Role) {
+	r := s.request(node)
+	r.Roles = map[string]protocol.Role{"db": part}
+	s.wantError("grant", s.renew(r), nil)
 }
 
 func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
 	inScene(t, "a second primary", func(s *scene) {
 		s.history.State.Services["db"] = database()
 		for passes := range uint64(5) {
-			for _, node := range []string{"a", "b"} {
-				r := s.request(node)
-				r.Roles = map[string]protocol.Role{"db": {Passes: passes}}
-				s.wantError("grant", s.renew(r), nil)
-			}
+			s.report("a", protocol.Role{Passes: passes})
+			s.report("b", protocol.Role{Passes: passes})
 			s.commitRoles(s.t.Context(), time.Now())
 			time.Sleep(sceneLease / 2)
 		}
 		s.want("barred", slices.Contains(s.history.State.Services["db"].Barred, "b"), true)
 		time.Sleep(sceneLease)
-		s.want("reports of silent nodes", len(s.leases.rolesIn(time.Now(), "db")), 0)
+		s.want("a silent node", s.leases.rolesIn(time.Now(), "db")["b"], protocol.Role{})
 	})
 	inScene(t, "a dead owner", func(s *scene) {
 		db := database()
@@ -67,6 +73,7 @@ func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
 		s.history.State.Services["db"] = db
 		s.history.Die("a")
 		for _, owner := range []string{"a", "a", "b"} {
+			s.report("b", protocol.Role{Passes: 1})
 			s.commitRoles(s.t.Context(), time.Now())
 			s.want("owner", s.history.State.Services["db"].Map.At(0).Owner, owner)
 			time.Sleep(time.Second)

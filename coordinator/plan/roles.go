@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"earshot/coordinator/internal/role"
 	"earshot/raftstore/cluster"
 )
 
@@ -12,13 +13,7 @@ import (
 var ErrOnlyServer = errors.New("no other node can serve it, so its clients would fail")
 
 // InGrace reports whether a takeover would wait for the service's active node, which is silent (rule O9).
-func InGrace(st *cluster.State, v cluster.Service) bool {
-	if !v.OneActive() || v.Grace <= 0 {
-		return false
-	}
-	n := st.Nodes[v.Map.At(0).Owner]
-	return n.Failed && !n.Out && n.NotReady[v.Name] == ""
-}
+func InGrace(st *cluster.State, v cluster.Service) bool { return role.Awaited(st, v) }
 
 // AfterGrace returns the moves that are due when these services have waited long enough.
 func AfterGrace(st *cluster.State, services []string) []cluster.Move {

@@ -117,7 +117,15 @@ type Role struct {
 	// Passes counts the checks that its database has passed; 0 unless that is a primary.
 	Passes  uint64 `json:"passes,omitempty"`
 	Replica bool   `json:"replica,omitempty"`
+	// ReplicaIn and Trusted are its database's past: see role.Record.
+	ReplicaIn uint64 `json:"replica_in,omitempty"`
+	Trusted   bool   `json:"trusted,omitempty"`
+	// StartFailed: its server did not come up when it last had the role.
+	StartFailed bool `json:"start_failed,omitempty"`
 }
+
+// PathServerStopped asks a node whether on_role has stopped the server of a service. Older versions answer 404.
+const PathServerStopped = "/v1/server-stopped"
 
 // Claimed names the roles that the node has taken by a claim.
 func Claimed(roles map[string]Role) []string {

@@ -20,6 +20,7 @@ type clusterChecks struct {
 	node              string
 	checks, fallbacks *health.Monitor
 	listeners         *health.Monitor // see listenerCheck
+	connects          *health.Monitor // see connectCheck
 	others            []Health        // they run the file's checks
 
 	mu       sync.Mutex
@@ -27,6 +28,7 @@ type clusterChecks struct {
 	origins  origin.Files
 	hasHook  bool
 	started  map[string]bool // by that hook
+	sought   map[string]bool // by service since that start: true if no socket was found, false if one was
 	followed *cluster.State
 	specs    map[string]specs
 	defined  map[string]cluster.Service // in the last state that was followed
@@ -38,6 +40,7 @@ func newClusterChecks(cfg Config) *clusterChecks {
 	c := &clusterChecks{
 		node: cfg.Node, checks: health.NewMonitor(nil, cfg.Log), fallbacks: health.NewMonitor(nil, cfg.Log), others: []Health{cfg.Health, cfg.Fallback},
 		specs: map[string]specs{}, started: map[string]bool{}, listeners: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
+		sought: map[string]bool{}, connects: health.NewMonitor(nil, slog.New(slog.DiscardHandler)),
 	}
 	c.setFile(cfg.File)
 	return c
@@ -74,7 +77,7 @@ func located(d cluster.Definition) health.Service {
 		}
 		return all
 	})
-	return health.Service{Address: d.Address.Addr(), Has: func(network string, port uint16) bool {
+	return health.Service{Address: d.Address.Addr(), AsksRole: d.FollowsPrimary(), Has: func(network string, port uint16) bool {
 		return len(d.Ports) == 0 || slices.ContainsFunc(ports(), hashmode.Ports{Protocol: network, First: port, Last: port}.Meets)
 	}}
 }

@@ -14,6 +14,7 @@ type conditions struct {
 	of          [cause.None]condition
 	logged      string
 	unreachable time.Time // since when a cause holds under which flows are lost
+	absent      time.Time // and one for which isAbsence holds
 }
 
 type condition struct {
@@ -55,6 +56,10 @@ func (n *Node) change(service string, edit func(*conditions)) {
 		all.unreachable = now.Add(-cutOffFor)
 	case all.unreachable.IsZero():
 		all.unreachable = now
+	}
+	all.absent = cmp.Or(all.absent, now)
+	if all.first(isAbsence) == "" {
+		all.absent = time.Time{}
 	}
 	was, is := all.logged, all.first(anyCause)
 	if n.found[service], all.logged = all, is; *all == (conditions{}) {

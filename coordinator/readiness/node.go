@@ -7,6 +7,7 @@
 package readiness
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/role"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -37,7 +39,10 @@ type Config struct {
 	Weight func() (int, error)
 	// Pace is the least time between two renewals that are asked for because of a change.
 	Pace time.Duration
-	Log  *slog.Logger
+	// Memory has this node's past roles, and Leased reports whether it has a lease. Both may be nil.
+	Memory *role.Memory
+	Leased func() bool
+	Log    *slog.Logger
 }
 
 // Store is the replicated state.
@@ -78,6 +83,7 @@ type Node struct {
 
 // New returns the readiness of this node. Nothing runs before Run.
 func New(c Config) *Node {
+	c.Memory = cmp.Or(c.Memory, &role.Memory{})
 	n := &Node{cfg: c, stored: newClusterChecks(c), found: map[string]*conditions{}}
 	n.weight = weight{store: c.Store, lease: c.Lease, log: c.Log, wake: make(chan struct{}, 1)}
 	n.weight.follow(c.Weight)
@@ -87,7 +93,7 @@ func New(c Config) *Node {
 // Run checks this node's servers and follows its weight until ctx ends.
 func (n *Node) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for _, h := range []Health{n.cfg.Health, n.cfg.Fallback, n.stored.checks, n.stored.fallbacks, n.stored.listeners} {
+	for _, h := range []Health{n.cfg.Health, n.cfg.Fallback, n.stored.checks, n.stored.fallbacks, n.stored.listeners, n.stored.connects} {
 		if h != nil {
 			g.Go(func() error { return h.Run(ctx, func() { n.changed(time.Now()) }) })
 		}

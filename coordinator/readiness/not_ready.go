@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/role"
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
@@ -30,7 +31,9 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 	maps.Copy(reasons, barred)
 	addFound := func(before cause.Cause) {
 		for service, all := range n.found {
-			if why := all.first(func(c cause.Cause) bool { return c < before }); why != "" {
+			inGrace := n.inGrace(st, service)
+			reported := func(c cause.Cause) bool { return c < before && !(inGrace && isAbsence(c)) }
+			if why := all.first(reported); why != "" {
 				reasons[service] = cmp.Or(reasons[service], why)
 			}
 		}
@@ -42,6 +45,8 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 		switch {
 		case reasons[service] != "", v.State == health.Passing:
 			continue
+		case st.Services[service].FollowsPrimary() && n.answerOf(st.Services[service], v) == role.Replica:
+			why = cause.ReplicaText
 		case v.State == health.Failing:
 		case logged == cause.AwaitsCheck, logged.Row().Planned: // the wait for the first result is no failure
 			reasons[service] = self.NotReady[service]
@@ -106,6 +111,7 @@ func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]hea
 	defer n.stored.mu.Unlock()
 	st, verdicts = n.allVerdicts()
 	maps.DeleteFunc(verdicts, func(name string, _ health.Verdict) bool { return n.stored.startedByHook(st.Services[name]) }) // see Server
+	n.stored.addHookless(st, verdicts)
 	fallbacks = n.stored.fallbacks.Verdicts()
 	if n.cfg.Fallback != nil {
 		maps.Copy(fallbacks, n.cfg.Fallback.Verdicts())

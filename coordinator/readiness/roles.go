@@ -2,11 +2,10 @@ package readiness
 
 import (
 	"maps"
-	"slices"
+	"net"
 	"strings"
 
 	"earshot/coordinator/health"
-	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -24,6 +23,16 @@ func listenerCheck(d cluster.Definition) []health.Spec {
 	return nil
 }
 
+// connectCheck finds a server without a socket on this node, as in a container. It needs the virtual IP.
+func connectCheck(d cluster.Definition) []health.Spec {
+	for _, spec := range listenerCheck(d) {
+		if port, isTCP := strings.CutPrefix(spec.Target, "tcp/"); isTCP {
+			return []health.Spec{{Kind: "tcp", Target: net.JoinHostPort(d.Address.Addr().String(), port)}}
+		}
+	}
+	return nil
+}
+
 // startedByHook reports whether the service's server runs only on the active node. The caller holds the lock.
 func (c *clusterChecks) startedByHook(v cluster.Service) bool {
 	return c.hasHook && v.RoleBy == cluster.RoleByHook
@@ -31,10 +40,13 @@ func (c *clusterChecks) startedByHook(v cluster.Service) bool {
 
 // followRoles lets checks run only where a server should. The caller holds the lock.
 func (c *clusterChecks) followRoles(st *cluster.State) {
-	listeners, paused := map[string][]health.Spec{}, map[string]bool{}
+	listeners, connects, paused := map[string][]health.Spec{}, map[string][]health.Spec{}, map[string]bool{}
 	for name, v := range st.Services {
-		if v.Allows(c.node) && v.Follows == "" && (v.RoleBy == cluster.RoleByDatabase || c.startedByHook(v) && !v.Checked()) {
+		if v.Allows(c.node) && v.Follows == "" && (v.RoleBy == cluster.RoleByDatabase || v.RoleBy == cluster.RoleByHook) {
 			listeners[name] = listenerCheck(v.Definition)
+		}
+		if c.sought[name] {
+			connects[name] = connectCheck(v.Definition)
 		}
 		paused[name] = c.startedByHook(v) && !c.started[st.Lead(name).Name]
 	}
@@ -43,7 +55,32 @@ func (c *clusterChecks) followRoles(st *cluster.State) {
 			m.Pause(paused)
 		}
 	}
-	_ = c.listeners.Set(listeners) // the ports have been validated
+	_, _ = c.listeners.Set(listeners), c.connects.Set(connects) // the ports have been validated
+}
+
+// addHookless has the socket stand for a missing check where no hook could start the server. The caller holds the lock.
+func (c *clusterChecks) addHookless(st *cluster.State, verdicts map[string]health.Verdict) {
+	for name, socket := range c.listeners.Verdicts() {
+		_, checked := verdicts[name]
+		if v := st.Services[name]; v.RoleBy == cluster.RoleByHook && !c.hasHook && !checked && !v.Checked() {
+			verdicts[name] = socket
+		}
+	}
+}
+
+// port is the verdict on the first port of a server that the hook has started. The caller holds the lock.
+func (c *clusterChecks) port(st *cluster.State, service string) (_ health.Verdict, known bool) {
+	socket, known := c.listeners.Verdicts()[service]
+	missing, decided := c.sought[service]
+	found := socket.State == health.Passing
+	if found && (missing || !decided) || socket.State == health.Failing && !decided {
+		c.sought[service] = !found
+		c.followRoles(st)
+	}
+	if connect, runs := c.connects.Verdicts()[service]; runs && connect.State != health.Failing {
+		return connect, true
+	}
+	return socket, known
 }
 
 // SetHook says whether this node has the hook on_role.
@@ -58,63 +95,57 @@ func (n *Node) SetStarted(service string, started bool) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
 	n.stored.started[service] = started
+	delete(n.stored.sought, service)
 	n.stored.followRoles(n.cfg.Store.State())
 }
 
 // Server is the verdict on a server that the hook has started. Any other passes. guessed: the service has no check, so
-// the verdict is about a socket at its first port.
+// the verdict is about its first port.
 func (n *Node) Server(service string) (v health.Verdict, guessed bool) {
 	n.stored.mu.Lock()
 	defer n.stored.mu.Unlock()
-	st, verdicts := n.allVerdicts()
-	if v.State = health.Passing; !n.stored.startedByHook(st.Services[service]) {
+	st, v, checked := n.ofHook(service)
+	if checked {
 		return v, false
 	}
-	maps.Copy(verdicts, n.stored.checks.Verdicts()) // an earlier pass is of another server
-	if socket, has := n.stored.listeners.Verdicts()[service]; has {
-		v, guessed = socket, true
+	if n.stored.startedByHook(st.Services[service]) {
+		v, guessed = n.stored.port(st, service)
 	}
-	for _, name := range st.Group(service) {
-		if one, has := verdicts[name]; has && one.State != health.Passing && v.State != health.Failing {
-			v, guessed = one, false
-		}
+	if !guessed {
+		return health.Verdict{State: health.Passing}, false
 	}
-	return v, guessed
+	return v, true
 }
 
-// listens is true unless the server of a database is known to be gone.
-func (n *Node) listens(service string) bool {
-	v := n.stored.listeners.Verdicts()[service]
-	return v.State != health.Failing || v.Alive
+// Follower is the verdict on a further address of such a server.
+func (n *Node) Follower(service string) (v health.Verdict, checked bool) {
+	n.stored.mu.Lock()
+	defer n.stored.mu.Unlock()
+	_, v, checked = n.ofHook(service)
+	return v, checked
 }
 
-// Excused reports that this node fails a check only because its database has another role (rule O4). byCheck is the second
-// result of NotReady.
-func (n *Node) Excused(st *cluster.State, service string, byCheck map[string]bool) bool {
-	v := st.Services[service]
-	if _, fails := byCheck[service]; !fails || st.RejectsFlows(service) || v.RoleBy != cluster.RoleByDatabase {
-		return fails && v.OneActive() && v.RoleBy == "" && !st.RejectsFlows(service)
+// ofHook is the verdict of a service's own check, if the hook starts its server. The caller holds the lock of the stored ones.
+func (n *Node) ofHook(service string) (_ *cluster.State, v health.Verdict, checked bool) {
+	st, verdicts := n.allVerdicts()
+	if n.stored.startedByHook(st.Services[service]) {
+		maps.Copy(verdicts, n.stored.checks.Verdicts()) // an earlier pass is of another server
+		v, checked = verdicts[service]
 	}
-	_, verdicts, _, _ := n.verdicts()
-	return (verdicts[service].Alive || verdicts[service].State == health.Unknown) && n.listens(service)
+	return st, v, checked
 }
 
-// WithDatabases adds to this node's roles whether each database is a primary or a replica.
-func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol.Role {
-	if len(roles) == 0 {
-		return nil
+// Listens reports whether clients can connect to such a server, although it fails its check.
+func (n *Node) Listens(service string, check health.Verdict) bool {
+	if check.State != health.Failing {
+		return false
 	}
-	st, verdicts, _, _ := n.verdicts()
-	measured := n.Measure()
-	for name, r := range roles {
-		if v := verdicts[name]; st.Services[name].FollowsPrimary() && v.State == health.Passing {
-			r.Passes = measured[name].Passes
-		} else if st.Services[name].FollowsPrimary() { // a program fails alike for a replica and for no server
-			r.Replica = v.Alive && (!st.Services[name].LocalCheck || n.listens(name))
-		}
-		roles[name] = r
+	n.stored.mu.Lock()
+	defer n.stored.mu.Unlock()
+	if port, known := n.stored.port(n.cfg.Store.State(), service); known {
+		return port.State == health.Passing
 	}
-	return roles
+	return check.Alive
 }
 
 // roleWarnings say why a failover to this node would not work, or its own server does not.
@@ -122,13 +153,13 @@ func (n *Node) roleWarnings() (all []warning.Warning) {
 	n.stored.mu.Lock()
 	hasHook := n.stored.hasHook
 	n.stored.mu.Unlock()
-	for name, v := range n.cfg.Store.State().Services {
+	st := n.cfg.Store.State()
+	all = n.absenceWarnings(st)
+	for name, v := range st.Services {
 		if n.cfg.Witness || v.RoleBy == "" || v.Follows != "" || !v.Allows(n.cfg.Node) {
 			continue
 		}
-		if slices.Contains(v.Barred, n.cfg.Node) && n.WithDatabases(map[string]protocol.Role{name: {}})[name].Passes > 0 {
-			all = append(all, warning.SecondPrimary.Of(name, "its database is a second primary of %s, and gets no clients", name))
-		}
+		all = append(all, n.barWarning(st, v)...)
 		if v.RoleBy == cluster.RoleByHook && !hasHook {
 			all = append(all, warning.FailoverAtRisk.Of(name, "it has no hook on_role to start %s; if the server runs on all nodes: earshot service set %[1]s role_by=earshot", name))
 		}
@@ -137,6 +168,11 @@ func (n *Node) roleWarnings() (all []warning.Warning) {
 		}
 	}
 	return all
+}
+
+// RoleHasFailed reports whether the node has given the role up, and nothing has shown a repair since.
+func (n *Node) RoleHasFailed(service string) bool {
+	return n.Has(service, cause.Role) || n.pastRoleFailure(service) != ""
 }
 
 // pastRoleFailure is one whose hold-down is over, while nothing has shown a repair.

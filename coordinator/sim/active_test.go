@@ -41,13 +41,15 @@ type writers struct {
 }
 
 type writer struct {
-	connected bool     // it has connections
-	stale     bool     // and another node has served since one of them was opened
-	holds     bool     // the address
-	started   bool     // on_role has begun to start its server, and has not stopped it
-	agent     *process // the newest
-	hook      *process // whose run is under way
-	told      string   // by the last run of the newest agent
+	connected     bool     // it has connections
+	stale         bool     // and another node has served since one of them was opened
+	holds         bool     // the address
+	started       bool     // on_role has begun to start its server, and has not stopped it
+	agent         *process // the newest
+	hook          *process // whose run is under way
+	told          string   // by the last run of the newest agent
+	delays        bool     // its server is slow in that run, or has refused to stop
+	stops, resets int
 	temper
 }
 
@@ -87,9 +89,12 @@ func (ws *writers) change(n *node, do func(*writer)) {
 
 // reboot ends a node's server. If faults overlap, the next agent may run already, and that one's stays.
 func (ws *writers) reboot(n *node) {
+	var runs bool
 	ws.change(n, func(w *writer) {
-		w.connected, w.stale, w.holds, w.started = false, false, false, w.started && w.agent != nil && w.agent.alive()
+		runs = w.agent != nil && w.agent.alive()
+		w.connected, w.stale, w.holds, w.started = false, false, false, w.started && runs
 	})
+	n.world.database.change(n, func(s *dbServer) { s.off = !runs })
 }
 
 // follow takes in a kernel's new rules.
@@ -117,7 +122,7 @@ func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmod
 		return 0, nil
 	}
 	open := n.world.checker.mask(n.i)&dbBucket != 0
-	n.world.writers.change(n, func(w *writer) { w.connected, w.stale = open, false })
+	n.world.writers.change(n, func(w *writer) { w.connected, w.stale, w.resets = open, false, w.resets+1 })
 	return 0, nil
 }
 
@@ -139,7 +144,7 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 		w.checker.fail("%s", why)
 	}
 	var mood temper
-	w.writers.change(n, func(me *writer) { mood = me.temper })
+	w.writers.change(n, func(me *writer) { mood, me.delays = me.temper, me.slow > 0 })
 	if !h.sleep(mood.slow + w.random.upTo(w.timing.Lease/10)) { // it ends with the agent
 		return false
 	}
@@ -149,6 +154,7 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 		ok = active || !me.stubborn || !me.started
 		me.hook, me.started, me.told = nil, active || !ok, role
 		me.crashed, me.failed = false, !ok && (me.failed || failover)
+		me.delays = !ok
 		w.writers.hooks++
 	})
 	return ok
@@ -165,6 +171,7 @@ func (ws *writers) begin(p *process, active bool) (broken string) {
 		return fmt.Sprintf("R1: %s runs on_role twice at a time", n.name)
 	}
 	if me.hook = p; !active {
+		me.stops++
 		return ""
 	}
 	me.started = true
@@ -206,8 +213,11 @@ func (ws *writers) unsettled(w *world, st *cluster.State) string {
 }
 
 // activeFaults adds faults that move db. A firewall moves nothing, because no standby can show that it does better.
-func activeFaults(all []fault) []fault {
+func (w *world) activeFaults(all []fault) []fault {
 	all = slices.DeleteFunc(all, func(f fault) bool { return f.name == "mode changes" || strings.HasPrefix(f.name, "firewall") })
+	if w.manager != "" {
+		return append(all, databaseFaults()...)
+	}
 	moves := func(w *world, n *node, _ time.Duration) func() {
 		if leader := w.leader(); leader != nil {
 			w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: n.name}}, nil)
@@ -226,6 +236,10 @@ func (w *world) configureOne(p *process, cfg *coordinator.Config) {
 	if w.one && !p.node.witness {
 		cfg.Health, cfg.RoleHook = serverCheck{w.traffic, p.node}, roleHook{p}
 		w.writers.change(p.node, func(me *writer) { me.agent, me.told = p, "" })
+		if w.manager != "" {
+			cfg.Health = &databaseCheck{process: p}
+			w.database.change(p.node, func(s *dbServer) { s.off = false })
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ func (f fault) isOneOf(names ...string) bool { return slices.Contains(names, f.n
 // isEvent reports whether the fault ends by itself, whatever length it is given.
 func (f fault) isEvent() bool {
 	return f.isOneOf("restart", "leader hands over", "stop until the claim", "MAC changes", "mode changes", "db moves",
-		"held up", "servers are slow", "servers refuse to stop", "a server crashes")
+		"held up", "servers are slow", "servers refuse to stop", "a server crashes", "database switchover")
 }
 
 // disablesVoter reports whether the victim cannot lead its peer during the fault.
@@ -74,7 +74,7 @@ const mostCommands = 2
 // longLength is a random length that outlasts the bound of a fault. Only such a fault can show a late failover.
 // Two of three also outlast the grace that follows the failover.
 func (w *world) longLength(f fault) time.Duration {
-	bound := f.bound(w) + mostCommands*w.timing.AskNewBuckets
+	bound := f.bound(w) + mostCommands*w.timing.AskNewBuckets + w.roleDelay()
 	grace := max(w.grace, 0)
 	if w.faultRandom.below(3) == 0 {
 		grace = w.faultRandom.upTo(grace)

@@ -195,8 +195,12 @@ func (j *checker) measure(b int, gap time.Duration) {
 	}
 	gap = j.sinceRepair(b, gap)
 	j.worst[j.fault] = max(j.worst[j.fault], gap)
-	if gap > j.bound {
-		j.violate("I2: bucket %d had no opener for %v after %s; the bound is %v", b, gap, j.fault, j.bound)
+	bound := j.bound
+	if b == placeOf("db") {
+		bound += j.world.roleDelay()
+	}
+	if gap > bound {
+		j.violate("I2: bucket %d had no opener for %v after %s; the bound is %v", b, gap, j.fault, bound)
 	}
 }
 

@@ -38,6 +38,9 @@ const (
 	lateHook
 	deadRole
 	failedStop
+	promotionUnseen
+	voterAlone
+	primaryUnproven
 	splitReset
 	sessionLimit
 	statusLate
@@ -153,6 +156,18 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	failedStop: {
 		"R8: two servers run, because one refused to stop in a failover",
 		"unless the node has a fault or the move is forced",
+	},
+	promotionUnseen: {
+		"O8: a promoted replica lacks the writes of its first moments, or of a time with several faults",
+		"A bar needs a lease, two checks and a commit",
+	},
+	voterAlone: {
+		"O8: a primary of two nodes with survive lacks writes, amid several faults",
+		"A voter that starts alone cannot know",
+	},
+	primaryUnproven: {
+		"O8: a primary needs move --force after several promotions amid faults, or after the loss of its disk",
+		"If it is promoted before that",
 	},
 	splitReset: {
 		"K4, K5: a second SYN-ACK of a service with survive, in or just after a partition",

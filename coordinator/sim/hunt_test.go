@@ -23,6 +23,9 @@ func huntedSites() (all []setting) {
 			all = append(all, s)
 		}
 	}
+	for nodes := 2; nodes <= 5; nodes++ {
+		all = append(all, setting{nodes: nodes, one: true, manager: sentinel, quorumLoss: cluster.QuorumLossSurvive})
+	}
 	// The number of sites is odd, so each meets all that the seed decides: a witness, udp_repeat, init and join.
 	return append(all, setting{nodes: 2, one: true, quorumLoss: cluster.QuorumLossFence})
 }
@@ -37,6 +40,9 @@ func hunted(number uint64) setting {
 	s.fencedDB = s.asInit
 	if !s.asInit && s.nodes > 2 && number%7 < 4 {
 		s.quorumLoss = cluster.QuorumLossFence
+	}
+	if s.manager != "" {
+		s.manager = managers[number/3%3]
 	}
 	s.grace = [5]time.Duration{2: 2 * s.lease, 4: cluster.NoGrace}[number%5]
 	return s

@@ -90,6 +90,9 @@ func services(w *world) []cluster.Definition {
 	if w.asInit {
 		giveInitsKeys(all)
 	}
+	if w.manager != "" {
+		all[2].RoleBy, all[2].Grace = cluster.RoleByDatabase, w.roleGrace()
+	}
 	if w.roles() {
 		all = append(all[:2], withRole(w, all[2])...)
 	}
@@ -242,5 +245,6 @@ func (n *node) end(limit time.Duration, prepare func(*coordinator.Coordinator, c
 // wipe empties the disk of a node that does not run.
 func (n *node) wipe() {
 	n.wiped.Store(true)
+	n.world.database.change(n, func(*dbServer) { n.world.database.diskLost[n.i] = true })
 	n.disk.set(func(d *disk) { d.on = newContent() })
 }

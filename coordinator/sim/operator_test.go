@@ -55,7 +55,7 @@ func (o *operator) command(careful bool) {
 	var cmd cluster.Command
 	sets := map[string]string{}
 	switch kind := w.faultRandom.below(10); {
-	case kind < 3 && (!careful || w.in() > 2):
+	case kind < 3 && (!careful || w.in() > 2) && w.manager == "": // a manager would promote a node that is out
 		cmd.SetOut = &cluster.SetOut{Node: n.name, Out: true, DropFlows: w.faultRandom.chance(0.3)}
 		sets["out "+n.name] = "true"
 	case kind < 6:

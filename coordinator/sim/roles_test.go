@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math/bits"
 	"net/netip"
 	"slices"
@@ -11,10 +12,14 @@ import (
 )
 
 // roles reports whether db has role_by: hook, and the second address db6. That is so in half of the runs with db.
-func (s setting) roles() bool { return s.one && s.seed > 2 && bits.OnesCount64(s.seed)%2 == 0 }
+func (s setting) roles() bool {
+	return s.one && s.manager == "" && s.seed > 2 && bits.OnesCount64(s.seed)%2 == 0
+}
+
+func (s setting) roleGrace() time.Duration { return cmp.Or(s.dbGrace, time.Duration(s.seed%3)*s.lease) }
 
 func withRole(w *world, db cluster.Definition) []cluster.Definition {
-	db.RoleBy, db.Grace = cluster.RoleByHook, time.Duration(w.seed%3)*w.timing.Lease
+	db.RoleBy, db.Grace = cluster.RoleByHook, w.roleGrace()
 	db6 := db
 	db6.Name, db6.Address, db6.Follows = "db6", netip.MustParsePrefix("192.0.2.23/24"), "db"
 	return []cluster.Definition{db, db6}

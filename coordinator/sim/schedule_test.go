@@ -46,7 +46,7 @@ func (w *world) chosenFaults() []fault {
 		all = append(all, serverFaults()...)
 	}
 	if w.one {
-		all = activeFaults(all)
+		all = w.activeFaults(all)
 	}
 	return slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
 }
@@ -104,6 +104,7 @@ func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
 		w.excuse(boundFromRepair)
 		w.checker.waive(waiting)
 	}
+	w.hit.Store(f.hits(victim))
 	w.begin(f, victim, length)
 	for range w.faultRandom.below(mostCommands + 1) {
 		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
@@ -122,6 +123,7 @@ func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
 // severalFaults makes several faults at once. The cluster only has to recover from them.
 func (w *world) severalFaults() bool {
 	w.checker.expect("several faults", 0)
+	w.burst.Store(true)
 	all := w.chosenFaults()
 	for range 3 + w.faultRandom.below(12) {
 		w.begin(all[w.faultRandom.below(len(all))], w.pickNode(), w.length())
@@ -241,7 +243,7 @@ func (w *world) run(until time.Duration) {
 			w.join()
 		case x < 0.03:
 			w.killAll()
-		case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3:
+		case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3 && w.manager == "":
 			w.faultsOfTheLastTwo()
 		case x < 0.4:
 			w.severalFaults()

@@ -101,6 +101,13 @@ func (s storePort) SetArmed(armed bool) error {
 	return s.store.SetArmed(armed)
 }
 
+func (s storePort) Roles() []byte { return s.store.Roles() }
+
+func (s storePort) SetRoles(data []byte) error {
+	s.pass()
+	return s.store.SetRoles(data)
+}
+
 func (s storePort) Copied(index uint64) bool { return s.store.Copied(index) }
 
 func (s storePort) Disk() raftstore.DiskState { return s.store.Disk() }

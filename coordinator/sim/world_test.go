@@ -30,6 +30,7 @@ type world struct {
 	handshakes   handshakes
 	fabric       fabric
 	writers      writers
+	database     database
 	apart        bool          // the nodes do not hear each other on the air, and clients hear all
 	healsIn      time.Duration // how long two nodes may answer after the air has healed
 	operator     *operator
@@ -37,8 +38,10 @@ type world struct {
 	sendsPackets bool          // packets are sent
 	drain        time.Duration // the limit of a drain
 	logLevel     slog.Level
-	randomFaults bool        // no script makes the faults
-	calm         atomic.Bool // no random fault has begun since the cluster was at rest
+	randomFaults bool          // no script makes the faults
+	calm         atomic.Bool   // no random fault has begun since the cluster was at rest
+	burst        atomic.Bool   // several have, at once
+	hit          atomic.Uint64 // see fault.hits
 
 	machines  []*node
 	first     int  // nodes that form the cluster
@@ -76,6 +79,10 @@ type setting struct {
 	quorumLoss string
 	// grace is that of all services, as a config file has it.
 	grace time.Duration
+	// dbGrace is that of db with role_by: hook or database; 0: the seed decides.
+	dbGrace time.Duration
+	// manager makes db a database with role_by: database.
+	manager manager
 }
 
 func (s setting) twoSurvive() bool { return s.nodes == 2 && s.quorumLoss == cluster.QuorumLossSurvive }
@@ -107,6 +114,8 @@ func newWorld(s setting) *world {
 	if clients { // UDP flows last as long as the drain
 		w.drain = min(w.drain, 7*w.timing.Lease)
 	}
+	w.database.servers[0].primary = true
+	w.database.recovery = time.Duration(s.seed%4) * 500 * time.Millisecond
 	if s.checks {
 		w.traffic.servers.define = withChecks
 	}
@@ -208,8 +217,15 @@ func (w *world) startCluster() bool {
 	for _, n := range w.all() {
 		w.after(w.faultRandom.upTo(2*time.Second), n.start)
 	}
-	if w.checker.require(everything); w.one && !w.roles() { // a server may take any time. unsettled wants it at rest
+	w.checker.require(everything)
+	if w.one {
 		w.checker.require(everything | dbBucket)
+	}
+	if w.roles() {
+		w.timers.Go(w.watchHooks)
+	}
+	if w.manager != "" {
+		w.timers.Go(w.runDatabase)
 	}
 	w.timers.Go(w.judgeStatus)
 	w.timers.Go(w.fabric.run)
@@ -243,6 +259,8 @@ func (w *world) settle(after string, limit time.Duration) bool {
 		why := w.unsettled()
 		if why == "" {
 			w.air.change(func(a *air) { a.survive = w.twoSurvive() })
+			w.burst.Store(false)
+			w.database.rest()
 			w.excusedIf(time.Since(began) > limit, trialAwaited)
 			return true
 		}
@@ -292,7 +310,7 @@ func (w *world) unsettled() string {
 			return n.name + " is restarting"
 		case len(st.Nodes[n.name].NotReady) > 0 && strings.Contains(fmt.Sprint(st.Nodes[n.name].NotReady), "handshakes on"):
 			return n.name + awaitsTrial
-		case len(st.Nodes[n.name].NotReady) > 0:
+		case len(st.Nodes[n.name].NotReady) != w.replicasOn(n):
 			return n.name + " cannot serve"
 		}
 		if p.store.State().Epoch != st.Epoch {
@@ -315,11 +333,22 @@ func (w *world) unsettled() string {
 	if why := w.writers.unsettled(w, st); why != "" {
 		return why
 	}
+	if why := w.database.unsettled(w, st.Services["db"].Barred); w.manager != "" && why != "" {
+		return why
+	}
 	if why := w.operator.check(st); why != "" {
 		w.checker.fail("I5: %s", why)
 	}
 	w.compare(leader.name, st)
 	return ""
+}
+
+// replicasOn is how many services a node does not serve at rest.
+func (w *world) replicasOn(n *node) int {
+	if w.manager == "" || n.witness || w.database.server(n).primary {
+		return 0
+	}
+	return 1
 }
 
 func voters(servers []cluster.Server) (n int) {

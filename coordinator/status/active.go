@@ -59,7 +59,11 @@ func standbyWarning(st *cluster.State, v cluster.Service) []warning.Warning {
 	case len(able) < 2:
 		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s has no standby: no other of its nodes is in", v.Name)}
 	case len(st.Nodes) == 2 && st.Survives() && !st.Claimable(v): // otherwise only_vote says so
-		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s stops if the voter fails: add a witness, or set quorum_loss=survive", v.Name)}
+		advice := "add a witness, or set quorum_loss=survive"
+		if v.FollowsPrimary() { // a former primary that boots alone would serve old data
+			advice = "add a witness"
+		}
+		return []warning.Warning{warning.FailoverAtRisk.Of(v.Name, "service %s stops if the voter fails: %s", v.Name, advice)}
 	}
 	return nil
 }

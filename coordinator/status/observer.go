@@ -73,8 +73,13 @@ func (o *Observer) look(now time.Time) {
 		return
 	}
 	silent, _ := o.Node.Survives()
+	before := o.mapped
 	next := o.view(o.mode())
-	next.Quorum, next.Lease, next.Silent = granted, answers, silent
+	next.Silent = silent
+	if o.last.Silent != "" && o.Reclaims != nil && o.Reclaims() { // the log, in which the peer lives, is no news
+		next, o.mapped = o.last, before
+	}
+	next.Quorum, next.Lease = granted, answers
 	if reason != nil {
 		next.WhyNoLease = reason.Error()
 	}
@@ -209,6 +214,11 @@ func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 	known := o.Leader.Report() // of the other nodes, if this one leads
 	known[o.Name] = o.Node.Report()
 	s := api.Status{Cluster: api.ClusterStatus{Survives: st.Survives()}}
+	for _, v := range st.Services {
+		if v.FollowsPrimary() {
+			s.Services = append(s.Services, api.ServiceStatus{Active: v.Active, RoleBy: v.RoleBy})
+		}
+	}
 	names := st.NodeNames()
 	for _, name := range names {
 		n := api.NodeStatus{Name: name, Voter: voters[st.Nodes[name].ServerID], State: api.StateIn}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/active"
 	"earshot/coordinator/leader"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -70,6 +71,8 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 			all = append(all, noOwner(name, ownerless.String()))
 		}
 		all = append(append(all, nodesWarnings(st, v)...), standbyWarning(st, v)...)
+		closed := v.OneActive() && !active.May(st, v.Map.At(0).Owner, name)
+		hasFault := func(n cluster.Node) bool { return n.Cause(name).Row().Fault }
 		switch {
 		case st.RejectsFlows(name) && v.OneActive():
 			all = append(all, warning.Refusing.Of(name, "service %s: no node can serve it, so none is active", name))
@@ -83,9 +86,11 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 		case lacksEntry(v, entries):
 			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
 		case !faulty[name]: // the usual case
+		case closed && stuck(st, name, hasFault):
+			all = append(all, warning.NoReadyNode.Of(name, "service %s: no node can serve it, so none is active", name))
 		case stuck(st, name, func(n cluster.Node) bool { return n.Cause(name).Row().Fault && !passesFallback(v, n) }):
 			all = append(all, warning.NoReadyNode.Of(name, "service %s: no node can serve it: its clients go to nodes that are not ready", name))
-		case stuck(st, name, func(n cluster.Node) bool { return n.Cause(name).Row().Fault }):
+		case stuck(st, name, hasFault):
 			all = append(all, warning.FallbackOnly.Of(name, "service %s: no node passes its check: its clients go to those that still respond", name))
 		}
 	}
@@ -188,6 +193,8 @@ func voteWarning(s api.Status) []warning.Warning {
 			voters[0], strings.Join(dead, ", "))
 	case len(voters) == 1 && len(s.Nodes) > 2:
 		w = warning.OnlyVote.New("%s has the only vote: if that node fails, the others stop serving, too; another node gets a vote when it has been reliable for a while", voters[0])
+	case len(voters) == 1 && slices.ContainsFunc(s.Services, followsPrimary):
+		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVoteOfDatabase)
 	case len(voters) == 1:
 		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVote)
 	case len(failed) > 0 && living < cluster.Majority(len(voters)):
@@ -207,6 +214,23 @@ func voteWarning(s api.Status) []warning.Warning {
 }
 
 const onlyVote = "if that node fails, the others stop serving, too; quorum_loss: survive prevents that, and so does a third node or a small machine with role: witness"
+
+// onlyVoteOfDatabase does not offer survive: a former primary that boots alone would serve old data.
+const onlyVoteOfDatabase = "if that node fails, the others stop serving, too; a third node prevents that, and so does a small machine with role: witness"
+
+func followsPrimary(v api.ServiceStatus) bool {
+	return v.Active == cluster.ActiveOne && v.RoleBy == cluster.RoleByDatabase
+}
+
+// SizeWarningFor is SizeWarning for the services of a config.
+func SizeWarningFor(nodes int, services []cluster.Definition) string {
+	fenced := slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.QuorumLoss == cluster.QuorumLossFence })
+	text := SizeWarning(nodes, fenced)
+	if slices.ContainsFunc(services, cluster.Definition.FollowsPrimary) {
+		return strings.Replace(text, onlyVote, onlyVoteOfDatabase, 1)
+	}
+	return text
+}
 
 // SizeWarning says what is wrong with a number of nodes, all of them alive. fenced: one of two does not
 // answer for the other one.

@@ -20,6 +20,7 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	s.judgeFitness(now)
 	s.judgeLapse(now)
 	s.watch(now)
+	s.judgeRoles(now)
 	switch {
 	case s.withdraws:
 		s.withdraw(ctx)
@@ -113,14 +114,17 @@ func (s *Survivor) note(what string, err error) {
 	}
 }
 
-// mayClaim reports whether nothing speaks against a claim (rules S7, S8, S15 and S18).
+// mayClaim reports whether nothing speaks against a claim (rules S7, S8, S15, S18 and O12).
 func (s *Survivor) mayClaim(now time.Time) bool {
-	if s.Store.Leadership().Self || !s.Store.Armed() || s.Lease.Left(now) > 0 || !s.canServe() || s.pairEnded() {
+	if s.Store.Leadership().Self || !s.Store.Armed() || s.Lease.Left(now) > 0 || s.pairEnded() {
 		return false
 	}
+	canServe, holdsRoles := s.canServe(), s.holdsRoles()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.monitor.silence(now) >= s.monitor.silent() && s.monitor.kernelSilent(now) && !s.monitor.outranked(now, s.reach())
+	peerDead := s.monitor.silence(now) >= s.monitor.silent() && s.monitor.kernelSilent(now)
+	resumes := holdsRoles && s.monitor.peerWaits(now)
+	return (canServe && peerDead || resumes) && !s.monitor.outranked(now, s.reach())
 }
 
 func (s *Survivor) pairEnded() bool { return s.PairEnded != nil && s.PairEnded(s.seen.Load().state) }
@@ -185,15 +189,33 @@ func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 	switch {
 	case answers && s.Lease.Left(now) == 0:
 		s.Log.Warn("the claim expired: this node probes its peer again before it takes over")
+		s.noteExpiry(now)
 		s.begin()
 		s.withdraw(ctx)
-	case yields, s.pairEnded(), !answers && !s.mayClaim(now):
+	case yields, s.pairEnded():
+		s.yield(ctx, answers)
+	case !answers && !s.mayClaim(now):
 		s.withdraw(ctx)
 	case st.ClaimEntered(s.Node) && s.Lease.GrantWaits(st.Index):
 		s.enter(ctx)
 	case !answers || now.Sub(s.looked) >= s.Timing.Renew:
 		s.renew(now, !answers)
 	}
+}
+
+func (s *Survivor) noteExpiry(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.expired = now
+}
+
+// yield ends the claim for good.
+func (s *Survivor) yield(ctx context.Context, served bool) {
+	if served {
+		s.Log.Warn("the peer serves again: this node withdraws its claim")
+	}
+	s.yields = true
+	s.withdraw(ctx)
 }
 
 func (s *Survivor) renew(now time.Time, begins bool) {
@@ -236,14 +258,14 @@ func (s *Survivor) withdraw(ctx context.Context) {
 		s.note("cannot follow the map again", err)
 		return
 	}
-	if served, _ := s.Serves(); served != nil {
-		s.Log.Warn("the peer serves again: this node withdraws its claim")
+	if s.yields { // only here: until the kernel follows the map, the claim could take them again
+		s.yieldRoles()
 	}
 	s.endClaim()
 }
 
 func (s *Survivor) endClaim() {
-	s.withdraws = false
+	s.withdraws, s.yields = false, false
 	s.setClaiming(false)
 	s.Lease.EndClaim()
 	s.sendBeacon()

@@ -68,9 +68,10 @@ func (s *Survivor) sendBeacon() {
 // beacon is the next one, signed.
 func (s *Survivor) beacon() []byte {
 	lead, answers := s.Store.Leadership().Self, s.Lease.Answers(time.Now())
+	holdsRoles := s.holdsRoles()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := flags{answers: answers && !s.claiming, claims: s.claiming, leads: lead, fit: s.fit, reach: s.reach()}
+	f := flags{answers: answers && !s.claiming, claims: s.claiming || holdsRoles, leads: lead, fit: s.fit, reach: s.reach()}
 	return s.monitor.next(time.Now(), f).encode(s.Keys.Or(s.Key)[0], s.Node)
 }
 
@@ -78,7 +79,7 @@ func (s *Survivor) beacon() []byte {
 // must end before the other node may claim (rule S4). It reports whether this node claims.
 func (s *Survivor) BeforeRenewal() (claims bool) {
 	if !s.seen.Load().active {
-		return false
+		return s.holdsRoles()
 	}
 	s.listen()
 	s.mu.Lock()
@@ -87,7 +88,7 @@ func (s *Survivor) BeforeRenewal() (claims bool) {
 	if time.Since(spoke) > s.Timing.Renew/2 {
 		s.sendBeacon()
 	}
-	return s.claims()
+	return s.claims() || s.holdsRoles()
 }
 
 // Hear says that the other node's agent has sent something.
@@ -219,6 +220,7 @@ func (s *Survivor) Claimant() string {
 		return ""
 	}
 	s.listen()
+	holdsRoles := s.holdsRoles()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -226,6 +228,8 @@ func (s *Survivor) Claimant() string {
 		return s.Node
 	case s.monitor.otherClaims(time.Now()), s.givesWay(time.Now()):
 		return v.state.Other(s.Node).Name
+	case holdsRoles:
+		return s.Node
 	}
 	return ""
 }

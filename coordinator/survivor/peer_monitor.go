@@ -43,6 +43,7 @@ type peerMonitor struct {
 
 	leaseEnd    time.Time // when this node's last lease ends, or has ended
 	peerDecided time.Time // when the other node last served as leader or claimant (rule O11)
+	waitsSince  time.Time // see peerWaits
 
 	asked      time.Time // the last question to the other kernel (rule S15)
 	unanswered time.Time // the first one since its last answer
@@ -129,6 +130,7 @@ func (e *peerMonitor) hear(now time.Time, b beacon, wire bool, elected time.Time
 		return
 	}
 	e.read = m
+	e.noteWaiting(now, !at.IsZero() && !b.answers && !b.claims)
 	// Over a link that carries one direction, beacons name none of ours. Each counts once, so a recording ends.
 	if m.process == e.reachBeacon.process && m.newer(e.reachBeacon) {
 		e.hearReach(now, m, b.reach)

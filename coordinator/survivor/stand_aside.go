@@ -36,6 +36,7 @@ func (s *Survivor) judgeFitness(now time.Time) {
 	var fit, unfit, hasAll bool
 	if blocked {
 		fit, unfit = s.fitness()
+		unfit = unfit && !s.holdsPrimary() // the peer would serve old data
 		hasAll = s.Lease.Answers(now) && (s.claims() || s.Store.Leadership().Self && s.seen.Load().state.Other(s.Node).Failed)
 	}
 	s.mu.Lock()

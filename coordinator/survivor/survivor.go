@@ -41,6 +41,7 @@ type Config struct {
 	PairEnded func(*cluster.State) bool
 	// Lapsed is called when the peer has fallen silent, after it served for so long beyond this node's lease. It may be nil.
 	Lapsed func(time.Duration)
+	Roles  Roles // may be nil
 	Log    *slog.Logger
 }
 
@@ -130,6 +131,7 @@ type Survivor struct {
 	claiming bool           // this node claims, or is about to
 	served   *cluster.State // see Serves
 	since    time.Time
+	expired  time.Time      // when a claim was last found expired
 	able     bool           // the node could have taken over when it was last alone
 	guarded  bool           // its kernel is on guard, or about to be
 	ends     bool           // its agent does
@@ -145,6 +147,7 @@ type Survivor struct {
 	announced time.Time // when the addresses were last announced against the other node
 	looked    time.Time // the look at the clock from which the claim's lease counts
 	withdraws bool      // the claim is being given up
+	yields    bool      // and its roles, too
 	turn      int       // counts the questions to the other kernel
 	calling   chan struct{}
 	arming    chan struct{}

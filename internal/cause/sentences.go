@@ -14,12 +14,14 @@ const (
 	RouteText       = "it has no default route, but other nodes have one: see `ip route`"
 	Route6Text      = "it has no IPv6 default route, but other nodes have one: see `ip -6 route`"
 	AwaitsCheckText = "waiting for the first health check"
+	ReplicaText     = "its database is a replica"
 	UncheckedText   = "its check has not passed yet"
 )
 
 var sentences = map[string]Cause{
 	"": None, NotInNodesText: NotInNodes, ShutdownText: Shutdown, StopText: Stop, LocalCheckText: NoCheck, OddCheckText: NoCheck,
 	RoleText: Role, RouteText: Route, Route6Text: Route, AwaitsCheckText: AwaitsCheck, UncheckedText: Unchecked,
+	ReplicaText: Check,
 }
 
 // Of returns the cause of a sentence. Those of Check and Link are any error, so checked tells them apart: the node

@@ -45,7 +45,13 @@ var (
 		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
 	SecondPrimary = row("second_primary", Service, Critical, NoClients,
 		"The node's database passes the check of a primary, but another one has been the primary meanwhile. It may lack writes, so it gets no clients, also if the other one fails.",
-		"Make it a replica, and it can take over again. If its data is the right one: `earshot move SERVICE NODE --force`.")
+		"Compare the copies first: query the newest rows at each node's own address, and start a node that is off for that. Back up both. Then make the older copy a replica, which overwrites it. If this node has the right data: `earshot move SERVICE NODE --force`.")
+	Barred = row("barred", Service, Warn, NoClients,
+		"The node's database may lack writes: it has been the primary, or its role was unknown while the active node served. It would get no clients after a promotion.",
+		"It ends when the health check shows a replica beside the primary. A check that only fails cannot show that: let it print `replica` when the database says so.")
+	StopPending = row("stop_pending", Service, Warn, NoClients,
+		"The hook `on_role` has not stopped this node's server, and another node has the role. Two servers may run.",
+		"See this node's log for the hook, and stop the server by hand if it hangs.")
 	FailoverAtRisk = row("failover_at_risk", Service, Warn, NoClients,
 		"The service has one active node, and a standby may be unable to take over.",
 		"The warning has the reason. Repair the standby, bring one in, or add a witness.")
@@ -100,7 +106,7 @@ var (
 		"Wait. If the agent does not come back, `systemctl status earshot` on that node says why.")
 	OnlyVote = row("only_vote", Cluster, Warn, NoClients,
 		"One node has the only vote. If it fails, the others stop serving, too.",
-		"With two nodes, set `quorum_loss: survive`, or add a third node or a witness. With more, start the missing nodes: they get a vote when they have been reliable for a while.")
+		"With two nodes, add a third node or a witness. `quorum_loss: survive` also helps, but is unsafe with `role_by: database`. With more, start the missing nodes: they get a vote when they have been reliable for a while.")
 	NoSpareVoter = row("no_spare_voter", Cluster, Warn, NoClients,
 		"So many voters have failed that one more failure stops the cluster.",
 		"Start the failed nodes, or remove one that never comes back with `earshot forget`.")

@@ -29,6 +29,9 @@ func (d Definition) FollowsPrimary() bool {
 	return d.OneActive() && d.RoleBy == RoleByDatabase && d.Follows == ""
 }
 
+// HasOwnRole reports whether the service has one active node and role_by, and follows no other.
+func (d Definition) HasOwnRole() bool { return d.OneActive() && d.RoleBy != "" && d.Follows == "" }
+
 // FlowGrace is how long a silent node keeps its connections beside a new owner. With one active node it never does:
 // there the grace delays the takeover (rule O9).
 func (d Definition) FlowGrace() time.Duration {
@@ -92,7 +95,8 @@ func (s *State) checkLeads() error {
 	return nil
 }
 
-// candidates narrows the nodes of the best rank down to those that may become active.
+// candidates narrows the nodes of the best rank down to those that may become active. Every release must apply the log
+// alike, so this only enforces the bars that the leader has decided.
 func (s *State) candidates(v Service, nodes map[string]bool, rank int) map[string]bool {
 	owner := v.Map.At(0).Owner
 	if v.FollowsPrimary() { // neither a pin nor a weight takes the role from a primary
@@ -171,7 +175,7 @@ type SetRole struct {
 	Epoch   uint64 `json:"epoch"` // see NodeDead
 	// Active has become active by a claim.
 	Active string `json:"active,omitempty"`
-	// Bar are second primaries, and Clear are replicas.
+	// Bar may lack writes, and Clear do not.
 	Bar   []string `json:"bar,omitempty"`
 	Clear []string `json:"clear,omitempty"`
 }

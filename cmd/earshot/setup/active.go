@@ -109,6 +109,10 @@ func (m Machine) adviseWitness(service cluster.Definition, members int) {
 	const witness = "add a third node, or a witness on any small machine: `earshot invite`, then `earshot join --witness` there"
 	switch {
 	case members > 2:
+	case service.FollowsPrimary() && service.QuorumLoss == cluster.QuorumLossSurvive:
+		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active, and a former primary that boots alone serves old data", witness)
+	case service.FollowsPrimary():
+		m.note("of two nodes only one votes, and nobody serves "+service.Name+" while that one is down", witness)
 	case service.QuorumLoss == cluster.QuorumLossSurvive:
 		m.note("with two nodes and quorum_loss: survive, a partition between them makes both active", witness)
 	default:

@@ -215,7 +215,11 @@ func (s *Server) forceMove(ctx context.Context, r api.MoveRequest) (struct{}, er
 	if lead := st.Lead(r.Service); err == nil && lead.OneActive() {
 		ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 		defer cancel()
-		for _, name := range lead.Map.At(0).FormerOwners {
+		told := lead.Map.At(0).FormerOwners
+		if lead.RoleBy == cluster.RoleByHook { // it may wait for a former owner that the log has dropped
+			told = append([]string{lead.Map.At(0).Owner}, told...)
+		}
+		for _, name := range told {
 			if name == s.Node {
 				s.Handoff.WaiveStop(lead.Name)
 			} else {

@@ -1,0 +1,121 @@
+package handoff
+
+import (
+	"time"
+
+	"earshot/coordinator/internal/role"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// A claimant cannot write its roles to the log. It keeps them until the log has them or its peer serves, also while
+// the claim has lapsed or no agent runs (rule O12).
+
+// claimsRole reports whether a claim makes this node the active one.
+func (a *applier) claimsRole(service string) bool {
+	lead := a.claimed.Lead(service)
+	notReady, _ := a.Readiness.NotReady()
+	ready := notReady[lead.Name] == "" && (notReady[service] == "" || lead.EarshotDecides())
+	if lead.RoleBy == "" {
+		return ready
+	}
+	facts := role.Logged(a.claimed, lead, a.Node, false)
+	if ready {
+		facts.Answer = role.Primary
+	}
+	st := a.Store.State()
+	leaderDecides := st.Index > a.claimed.Index && st.ClaimEntered(a.Node)
+	switch {
+	case facts.Incumbent == role.Self, a.memory().Of(lead.Name).Holds(lead):
+		facts.Incumbent = role.Self
+	case leaderDecides:
+		return false
+	case time.Since(a.claimedAt) < lead.Grace:
+		facts.Incumbent = role.InGrace
+	default:
+		facts.Incumbent = role.Gone
+	}
+	return role.Decide(facts).MayServe()
+}
+
+func (s *shared) memory() *role.Memory { return s.Readiness.Memory() }
+
+// claimable reports whether a claim can take this service's own role from the peer.
+func claimable(st *cluster.State, v cluster.Service, node string) bool {
+	return st.OfTwo(node) && st.Claimable(v) && v.HasOwnRole() && v.Map.At(0).Owner != ""
+}
+
+// noteClaimed remembers a role that a claim has opened.
+func (t turn) noteClaimed(service string) {
+	v := t.state.Services[service]
+	if claimable(t.state, v, t.node) && v.Map.At(0).Owner != t.node {
+		t.ready.Memory().Change(service, func(r *role.Record) { r.ClaimedAt = t.state.Index })
+	}
+}
+
+// settleClaims forgets the claimed roles that the kernel's map has moved, or that no leader could enter.
+func (a *applier) settleClaims(st *cluster.State) {
+	for name, r := range a.memory().All() {
+		if r.ClaimedAt == 0 {
+			continue
+		}
+		newest := a.newest() // a starting agent applies old states first
+		moved := st.Index > r.ClaimedAt && !r.Holds(st.Services[name])
+		if moved || !claimable(newest, newest.Services[name], a.Node) {
+			a.forgetClaim(name)
+		}
+	}
+}
+
+func (a *applier) forgetClaim(service string) {
+	a.memory().Change(service, func(r *role.Record) { r.ClaimedAt = 0 })
+	protocol.Signal(a.moved)
+}
+
+// ClaimedRoles names the services whose role this node has taken without the log.
+func (n *Node) ClaimedRoles() (services []string) {
+	for name, r := range n.shared.memory().All() {
+		if r.ClaimedAt > 0 {
+			services = append(services, name)
+		}
+	}
+	return services
+}
+
+// YieldRoles gives them up, because the peer serves.
+func (n *Node) YieldRoles() {
+	for _, name := range n.ClaimedRoles() {
+		n.applier.forgetClaim(name)
+	}
+}
+
+// inheritClaim goes on with the roles that the claim of the process before has left open.
+func (a *applier) inheritClaim() error {
+	st := a.newest()
+	open, err := a.Kernel.OpenBuckets(st.ServiceNames())
+	if err != nil {
+		return err
+	}
+	a.inherited = map[string]uint64{}
+	for name, v := range st.Services {
+		if v.OneActive() && v.RoleBy != "" && !open[name].Empty() {
+			a.inherited[name] = st.Index
+		}
+	}
+	return nil
+}
+
+// CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
+// so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
+func (n *Node) CutRoles(lapse time.Duration) {
+	st, ps := n.shared.Store.State(), &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, p := range ps.all {
+		lead := st.Lead(name)
+		if st.Claimable(lead) && lapse > lead.Grace {
+			p.outdated = true
+			protocol.Signal(n.applier.moved)
+		}
+	}
+}

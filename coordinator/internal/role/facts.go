@@ -1,0 +1,86 @@
+package role
+
+import (
+	"slices"
+
+	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
+	"earshot/raftstore/cluster"
+)
+
+// Tenure names the time for which the incumbent has had the role.
+func Tenure(v cluster.Service) uint64 { return v.Map.At(0).MovedAt }
+
+// Logged returns the facts of a node as far as the log has them. graceOver says that a silent incumbent has had its time.
+func Logged(st *cluster.State, v cluster.Service, node string, graceOver bool) Facts {
+	f := Facts{ByDatabase: v.FollowsPrimary(), Barred: slices.Contains(v.Barred, node)}
+	switch owner := v.Map.At(0).Owner; {
+	case owner == node:
+		f.Incumbent = Self
+	case Awaited(st, v) && !graceOver:
+		f.Incumbent = InGrace
+	case owner != "" && st.Nodes[owner].Serves(v.Name):
+		f.Incumbent = Serving
+	default:
+		f.Incumbent = Gone
+	}
+	return f
+}
+
+// Awaited reports whether the incumbent has fallen silent while it served, and gets a grace.
+func Awaited(st *cluster.State, v cluster.Service) bool {
+	if !v.OneActive() || v.Grace <= 0 {
+		return false
+	}
+	n := st.Nodes[v.Map.At(0).Owner]
+	return n.Failed && !n.Out && n.NotReady[v.Name] == ""
+}
+
+// Reports has what each node has last said of a service. Those of silent nodes have no answer.
+type Reports map[string]protocol.Role
+
+// Answer is that of a node's database.
+func (all Reports) Answer(node string) Answer {
+	switch r := all[node]; {
+	case r.Passes > 0:
+		return Primary
+	case r.Replica:
+		return Replica
+	}
+	return Unknown
+}
+
+// Facts returns all facts of a node but Lasting.
+func (all Reports) Facts(st *cluster.State, v cluster.Service, node string, graceOver bool) Facts {
+	f, r := Logged(st, v, node, graceOver), all[node]
+	if !f.ByDatabase {
+		f.StartFailed = r.StartFailed
+		if st.Eligible(v.Name)[node] {
+			f.Answer = Primary
+		}
+		return f
+	}
+	// An agent of 0.5.0 calls most failures a replica, but never a trusted one.
+	incumbent := all[v.Map.At(0).Owner]
+	if f.Incumbent == Gone && incumbent.Replica && incumbent.Trusted {
+		f.Incumbent = Demoted
+	}
+	// A new leader has no report of a dead node.
+	logged := st.Nodes[node].NotReady[v.Name]
+	diedAsPrimary := st.Nodes[node].Failed && logged == ""
+	f.CanTell = r.ReplicaIn > 0 || logged == cause.ReplicaText || diedAsPrimary
+	f.Answer, f.Trusted = all.Answer(node), r.Trusted
+	f.Promoted = r.ReplicaIn == Tenure(v) && !all.contested(v, node)
+	return f
+}
+
+// contested reports whether another node is a primary with as good a right.
+func (all Reports) contested(v cluster.Service, node string) bool {
+	for other, r := range all {
+		entitled := r.ReplicaIn == Tenure(v) || !slices.Contains(v.Barred, other)
+		if other != node && all.Answer(other) == Primary && entitled {
+			return true
+		}
+	}
+	return false
+}

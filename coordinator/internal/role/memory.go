@@ -1,0 +1,100 @@
+package role
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// Disk keeps what only this node knows of its roles.
+type Disk interface {
+	Roles() []byte
+	SetRoles([]byte) error
+}
+
+// Memory has this node's records, by service. The zero value is empty.
+type Memory struct {
+	changed chan struct{}
+
+	mu      sync.Mutex
+	records map[string]Record
+}
+
+// Recall returns what earlier agents have saved. Without it, the node has no claim and has never been a replica.
+func Recall(disk Disk, log *slog.Logger) *Memory {
+	m := &Memory{changed: make(chan struct{}, 1)}
+	saved := disk.Roles()
+	if len(saved) == 0 {
+		return m
+	}
+	if err := json.Unmarshal(saved, &m.records); err != nil {
+		log.Warn("cannot read this node's saved roles", "error", err)
+		m.records = nil
+	}
+	return m
+}
+
+// Of returns the record of a service.
+func (m *Memory) Of(service string) Record {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.records[service]
+}
+
+// All returns a copy of all records.
+func (m *Memory) All() map[string]Record {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.records)
+}
+
+// Change edits the record of a service. It does not wait for the disk, because serving needs none.
+func (m *Memory) Change(service string, edit func(*Record)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.records[service]
+	edit(&r)
+	switch {
+	case r == m.records[service]:
+		return
+	case r == Record{}:
+		delete(m.records, service)
+	case m.records == nil:
+		m.records = map[string]Record{service: r}
+	default:
+		m.records[service] = r
+	}
+	protocol.Signal(m.changed)
+}
+
+// saveRetry is the pause after a failed write.
+const saveRetry = time.Second
+
+// Run saves each change until ctx ends.
+func (m *Memory) Run(ctx context.Context, disk Disk, log *slog.Logger) error {
+	var trouble protocol.Trouble
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-m.changed:
+		case <-retry:
+		}
+		data, _ := json.Marshal(m.All()) // numbers always encode
+		err := disk.SetRoles(data)
+		isNew := trouble.Note(err)
+		if err == nil {
+			continue
+		}
+		retry = time.After(saveRetry)
+		if isNew {
+			log.Warn("cannot save this node's roles", "error", err)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package readiness
+
+import (
+	"time"
+
+	"earshot/internal/cause"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+// Each move of a role resets all connections. So the active node reports a fault of its network only after the grace,
+// which it would also get if it were silent (rule O9).
+
+// isAbsence includes the default route, because that goes with its link.
+func isAbsence(c cause.Cause) bool { return c == cause.Link || c == cause.CutOff || c == cause.Route }
+
+// inGrace reports whether the node keeps an absence to itself. The caller holds the lock.
+func (n *Node) inGrace(st *cluster.State, service string) bool {
+	lead := st.Lead(service)
+	if !lead.OneActive() || isAbsence(st.Nodes[n.cfg.Node].Cause(service)) { // an earlier agent has reported it
+		return false
+	}
+	active := lead.Map.At(0).Owner == n.cfg.Node || n.cfg.Memory.Of(lead.Name).Holds(lead)
+	return active && time.Since(n.found[service].absent) < lead.Grace
+}
+
+// absenceWarnings keep the status from saying that clients are served meanwhile.
+func (n *Node) absenceWarnings(st *cluster.State) (all []warning.Warning) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for service, found := range n.found {
+		if n.inGrace(st, service) {
+			all = append(all, warning.Unfit(service, found.first(isAbsence)))
+		}
+	}
+	return all
+}

@@ -1,0 +1,108 @@
+package readiness
+
+import (
+	"fmt"
+	"slices"
+
+	"earshot/coordinator/health"
+	"earshot/coordinator/internal/role"
+	"earshot/coordinator/protocol"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+// Where the database decides, a check says primary, replica or unknown. The leader gets that with the node's record.
+
+// Memory is what this node remembers of its roles.
+func (n *Node) Memory() *role.Memory { return n.cfg.Memory }
+
+// listens is true unless the server of a database is known to be gone.
+func (n *Node) listens(service string) bool {
+	v := n.stored.listeners.Verdicts()[service]
+	return v.State != health.Failing || v.Alive
+}
+
+// answerOf reads the verdict on a database.
+func (n *Node) answerOf(v cluster.Service, verdict health.Verdict) role.Answer {
+	switch {
+	case verdict.State == health.Passing:
+		return role.Primary
+	case verdict.Replica && (!v.LocalCheck || n.listens(v.Name)): // a file outlasts its server
+		return role.Replica
+	}
+	return role.Unknown
+}
+
+// Excused reports that this node fails a check only because its database has another role (rule O4). byCheck is the second
+// result of NotReady.
+func (n *Node) Excused(st *cluster.State, service string, byCheck map[string]bool) bool {
+	v := st.Services[service]
+	if _, fails := byCheck[service]; !fails || st.RejectsFlows(service) || v.RoleBy != cluster.RoleByDatabase {
+		return fails && v.OneActive() && v.RoleBy == "" && !st.RejectsFlows(service)
+	}
+	_, verdicts, _, _ := n.verdicts()
+	return (verdicts[service].Alive || verdicts[service].State == health.Unknown) && n.listens(service)
+}
+
+// WithDatabases adds to this node's roles whether each database is a primary or a replica, and what it has been.
+func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol.Role {
+	if len(roles) == 0 {
+		return nil
+	}
+	current := n.cfg.Leased != nil && n.cfg.Leased() // before the state is read: a lease needs the newest map (rule P3)
+	st, verdicts, _, _ := n.verdicts()
+	measured := n.Measure()
+	for name, r := range roles {
+		v := st.Services[name]
+		if !v.FollowsPrimary() {
+			continue
+		}
+		answer := n.answerOf(v, verdicts[name])
+		n.cfg.Memory.Change(name, func(record *role.Record) {
+			switch {
+			case answer == role.Primary:
+				record.Trusted = false
+				r.Passes = measured[name].Passes
+			case answer == role.Replica && current:
+				record.NoteReplica(role.Logged(st, v, n.cfg.Node, false), role.Tenure(v))
+			}
+			r.Replica, r.ReplicaIn, r.Trusted = answer == role.Replica, record.ReplicaIn, record.Trusted
+		})
+		roles[name] = r
+	}
+	return roles
+}
+
+// barWarning says why this node's database gets no clients, and where the newer data is.
+func (n *Node) barWarning(st *cluster.State, v cluster.Service) []warning.Warning {
+	if !slices.Contains(v.Barred, n.cfg.Node) {
+		return nil
+	}
+	_, verdicts, _, _ := n.verdicts()
+	incumbent, data := v.Map.At(0).Owner, newerData(st, v)
+	promoted := incumbent != "" && n.cfg.Memory.Of(v.Name).ReplicaIn == role.Tenure(v)
+	var w warning.Warning
+	switch answer := n.answerOf(v, verdicts[v.Name]); {
+	case answer == role.Primary && promoted:
+		w = warning.SecondPrimary.Of(v.Name, "its database is a second primary of %s, and gets no clients until %s is a replica: %s", v.Name, incumbent, data)
+	case answer == role.Primary:
+		w = warning.SecondPrimary.Of(v.Name, "its database is a second primary of %s, and gets no clients: %s", v.Name, data)
+	case answer == role.Replica:
+		w = warning.Barred.Of(v.Name, "it cannot take %s over until its database has been a replica beside the primary: %s", v.Name, data)
+	default:
+		w = warning.Barred.Of(v.Name, "it cannot take %s over until its health check shows a replica: %s", v.Name, data)
+	}
+	return []warning.Warning{w}
+}
+
+// newerData says which copy has had the clients last.
+func newerData(st *cluster.State, v cluster.Service) string {
+	incumbent := v.Map.At(0).Owner
+	switch {
+	case incumbent == "":
+		return "the node with the newer data has left the cluster"
+	case st.Survives() && st.Claimable(v): // the log may lack a claim
+		return fmt.Sprintf("%s was active last, but with quorum_loss: survive either copy may have writes that the other lacks", incumbent)
+	}
+	return incumbent + " has the newer data"
+}

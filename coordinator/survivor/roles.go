@@ -1,0 +1,70 @@
+package survivor
+
+import (
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// A role that a claim has taken outlasts the claim. Until the log has it, the node goes on announcing a claim. So its
+// peer does not begin to serve (rule S9), and commits the role (rule S12). That is rule O12.
+
+// Roles are those that this node has taken without the log.
+type Roles interface {
+	ClaimedRoles() []string
+	YieldRoles()
+}
+
+func (s *Survivor) holdsRoles() bool { return s.Roles != nil && len(s.Roles.ClaimedRoles()) > 0 }
+
+// holdsPrimary reports whether the peer's copy of a database lacks this node's writes.
+func (s *Survivor) holdsPrimary() bool {
+	st := s.seen.Load().state
+	isDatabase := func(name string) bool { return st.Services[name].FollowsPrimary() }
+	return s.Roles != nil && slices.ContainsFunc(s.Roles.ClaimedRoles(), isDatabase)
+}
+
+func (s *Survivor) yieldRoles() {
+	if s.Roles != nil {
+		s.Roles.YieldRoles()
+	}
+}
+
+// judgeRoles gives the roles of a lapsed claim up where a running claim would yield.
+func (s *Survivor) judgeRoles(now time.Time) {
+	if !s.holdsRoles() {
+		return
+	}
+	s.mu.Lock()
+	yields := !s.claiming && s.monitor.yields(now, s.reach())
+	s.mu.Unlock()
+	if yields {
+		s.Log.Warn("the peer serves: this node gives up the roles of its last claim", "services", s.Roles.ClaimedRoles())
+		s.yieldRoles()
+	}
+}
+
+// noteWaiting takes in whether the peer's newest beacon has named one of ours, and says that it serves nobody.
+func (e *peerMonitor) noteWaiting(now time.Time, waits bool) {
+	switch {
+	case !waits:
+		e.waitsSince = time.Time{}
+	case e.waitsSince.IsZero(), now.Sub(e.lastAcked) >= e.lost():
+		e.waitsSince = now
+	}
+}
+
+// peerWaits reports whether the peer has heard this node for T, and has served nobody. If a claim was announced all
+// that time, the peer has no lease and takes none. Without TCP, nobody serves until that claim begins again.
+func (e *peerMonitor) peerWaits(now time.Time) bool {
+	since := protocol.Latest(e.waitsSince, e.listeningSince)
+	return !e.waitsSince.IsZero() && now.Sub(since) >= e.silent() && now.Sub(e.lastAcked) < e.lost()
+}
+
+// Reclaims reports whether this node's claim has expired, and the peer has given no sign of life since.
+func (s *Survivor) Reclaims() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.served == nil && s.monitor.lastSignOfLife.Before(s.expired)
+}

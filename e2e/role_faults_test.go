@@ -1,0 +1,167 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/lab"
+)
+
+// survivorOfTwo has the active voter lose its power, and returns when the other node serves.
+func (c *oneActive) survivorOfTwo(activate, promote func(*lab.Node)) (voter, survivor *lab.Node) {
+	c.t.Helper()
+	c.start()
+	singleVote(c.t, c.Lab)
+	voter, survivor = leaderOf(c.t, c.Lab)
+	activate(voter)
+	c.served(survivor)
+	c.healthy()
+	c.must(lab.Armed(c.t.Context(), c.Nodes))
+	losesPower(c.t, c.Lab, voter)
+	promote(survivor)
+	c.served(voter)
+	statusSays(c.t, survivor, "ALONE", survivor.Name+" active")
+	return voter, survivor
+}
+
+func (c *oneActive) logs(n *lab.Node, text string, times int) {
+	c.t.Helper()
+	lab.Eventually(c.t, moveLimit, n.Name+" logs "+text, func() error {
+		if got := strings.Count(n.Log(), text); got < times {
+			return fmt.Errorf("%d times", got)
+		}
+		return nil
+	})
+}
+
+func TestASurvivorKeepsItsServerO12(t *testing.T) {
+	t.Parallel()
+	c, lines := newRoles(t, 2, "hook", func(db *lab.Service) { db.QuorumLoss, db.Grace = "survive", "500ms" })
+	voter, survivor := c.survivorOfTwo(func(n *lab.Node) { command(t, n, "move", "db", n.Name) }, func(*lab.Node) {})
+	c.logs(survivor, "event=survive", 1)
+	lines()
+	began, logged := time.Now(), len(survivor.Log())
+
+	c.must(survivor.Pause())
+	time.Sleep(3 * time.Second) // the fault, which outlasts the patience of R6
+	c.must(survivor.Resume())
+	c.undisturbed(survivor, began)
+	mustNotSay(t, survivor.Log()[logged:], voter.Name+" is back", voter.Name+" failed", "the peer serves", "event=survived")
+
+	for _, end := range []func() error{survivor.Stop, survivor.Kill} {
+		mustDo(t, end(), survivor.Start())
+		statusSays(t, survivor, "ALONE", survivor.Name+" active")
+		c.undisturbed(survivor, began)
+	}
+	if got := lines(); slices.Contains(got, survivor.Name+" db standby begins") {
+		t.Errorf("the last server was stopped: %q", got)
+	}
+}
+
+func TestASurvivorIsThePrimaryAfterAPowerCutO12(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 2, "database", func(db *lab.Service) { db.QuorumLoss = "survive" })
+	promote := func(n *lab.Node) { c.setFile(n, "primary", true) }
+	voter, survivor := c.survivorOfTwo(func(n *lab.Node) {
+		c.setFile(c.others(n)[0], "primary", false)
+		promote(n)
+	}, promote)
+	began := time.Now()
+	losesPower(t, c.Lab, survivor)
+	c.setFile(survivor, "primary", false) // it recovers, so it begins no claim
+	hasPower(t, c.Lab, survivor)
+	statusSays(t, survivor, "cannot serve db")
+	hasPower(t, c.Lab, voter)
+	statusSays(t, voter, voter.Name+": its database is a second primary", "none is active")
+	promote(survivor)
+	c.served(voter)
+	if got := c.watch.Answers().Since(began).Turns(); slices.Contains(got, voter.Name) {
+		t.Errorf("%v have served", got)
+	}
+}
+
+// The service has no check. Its first port stands for the server, and only the first node has one.
+func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
+	t.Parallel()
+	const port = "7000"
+	c, _ := newRoles(t, 3, "hook", func(db *lab.Service) { db.Check, db.Ports = nil, []string{"tcp/" + port, fmt.Sprint("tcp/", dbPort)} })
+	good, broken, hookless := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	good.Config.Weight, broken.Config.HookTimeout, hookless.Config.Hooks = "2", lab.Duration(time.Second), nil
+	var server net.Listener
+	c.must(good.Do(func() (err error) {
+		server, err = net.Listen("tcp", ":"+port)
+		return err
+	}))
+	t.Cleanup(func() { _ = server.Close() })
+	c.must(c.StartAll())
+	statusSays(t, good, good.Name+" active", hookless.Name+": cannot serve db")
+	command(t, good, "in", broken.Name)
+
+	c.refuses(good, "cannot be given", "move", "db", hookless.Name)
+	c.refuses(good, "the server that on_role started has failed", "move", "db", broken.Name)
+	statusSays(t, good, good.Name+" active", broken.Name+": it may fail to take db over")
+	c.served(broken)
+	began := time.Now()
+	time.Sleep(3 * time.Second) // in which its pin must not take the role again
+	c.undisturbed(good, began)
+}
+
+// A server in a container has no socket at the service's port.
+func TestAServerBehindDNATComesUpR7(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 1, "hook", func(db *lab.Service) { db.Check, db.Ports = nil, []string{"tcp/7000", fmt.Sprint("tcp/", dbPort)} })
+	nftIn(t, c.Nodes[0], fmt.Sprintf("table ip engine { chain out { type nat hook output priority -100; tcp dport 7000 dnat to %s:%d; }; }", c.vip, dbPort))
+	c.start()
+}
+
+func TestAFaultOfAllNodesOnlyWarnsR7(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 2, "hook", nil)
+	for _, n := range c.Nodes {
+		n.Config.HookTimeout = lab.Duration(4 * time.Second) // longer than the other node's hold-down
+	}
+	first := c.start()
+	began := time.Now()
+	command(t, first, "service", "add", "fd00:38::20", "tcp/7001", "follows=db", "name=six", "check={socket: tcp/7001}", "--yes")
+	statusSays(t, first, "its server for six fails its check, and stays active")
+	c.undisturbed(first, began)
+
+	for _, n := range c.Nodes { // from here on the check is wrong, and the servers work
+		c.must(os.WriteFile(n.Path("role"), nil, 0o644))
+	}
+	second := c.replaced(first, "a wrong check", func() error { return os.Remove(first.Path("primary")) })
+	began = time.Now()
+	statusSays(t, first, second.Name+": its server for db fails its check, and stays active")
+	c.undisturbed(second, began)
+}
+
+func TestAGraceCoversTheLinkAndAMoveO9(t *testing.T) {
+	t.Parallel()
+	c, lines := newRolesIn(t, lab.Options{Nodes: 3, Apart: true}, "hook", func(db *lab.Service) { db.Grace = "4s" })
+	active := c.start()
+	next, began := c.others(active)[0], time.Now()
+	c.must(c.SetLink(active, false))
+	statusSays(t, next, active.Name+": cannot serve db", "OUTAGE")
+	c.must(c.SetLink(active, true))
+	c.healthy()
+	c.undisturbed(active, began)
+
+	lines()
+	c.setFile(active, "hold-standby", true)
+	command(t, next, "out", active.Name)
+	lines(active.Name + " db standby begins")
+	c.must(active.Pause())
+	c.logs(next, active.Name+" failed", 1)
+	c.must(active.Resume())
+	statusSays(t, next, "[stop_pending]")
+	if got := lines(); len(got) > 0 {
+		t.Errorf("before the old server has stopped: %q", got)
+	}
+	c.setFile(active, "hold-standby", false)
+	c.served(active)
+}
