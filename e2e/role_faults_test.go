@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
+	"earshot/internal/testenv"
 )
 
 // survivorOfTwo has the active voter lose its power, and returns when the other node serves.
@@ -115,7 +116,11 @@ func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
 func TestAServerBehindDNATComesUpR7(t *testing.T) {
 	t.Parallel()
 	c, _ := newRoles(t, 1, "hook", func(db *lab.Service) { db.Check, db.Ports = nil, []string{"tcp/7000", fmt.Sprint("tcp/", dbPort)} })
-	nftIn(t, c.Nodes[0], fmt.Sprintf("table ip engine { chain out { type nat hook output priority -100; tcp dport 7000 dnat to %s:%d; }; }", c.vip, dbPort))
+	rules := fmt.Sprintf("table ip engine { chain out { type nat hook output priority -100; tcp dport 7000 dnat to %s:%d; }; }", c.vip, dbPort)
+	r, err := c.Nodes[0].Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rules}})
+	if err != nil || r.Stderr != "" {
+		t.Fatal(err, r.Stderr)
+	}
 	c.start()
 }
 

@@ -70,15 +70,14 @@ func (all Reports) Facts(st *cluster.State, v cluster.Service, node string, grac
 	diedAsPrimary := st.Nodes[node].Failed && logged == ""
 	f.CanTell = r.ReplicaIn > 0 || logged == cause.ReplicaText || diedAsPrimary
 	f.Answer, f.Trusted = all.Answer(node), r.Trusted
-	f.Promoted = r.ReplicaIn == Tenure(v) && !all.contested(v, node)
+	f.Promoted = r.ReplicaIn == Tenure(v) && !all.contested(node)
 	return f
 }
 
-// contested reports whether another node is a primary with as good a right.
-func (all Reports) contested(v cluster.Service, node string) bool {
-	for other, r := range all {
-		entitled := r.ReplicaIn == Tenure(v) || !slices.Contains(v.Barred, other)
-		if other != node && all.Answer(other) == Primary && entitled {
+// contested reports whether another node is a primary. The incumbent may then have stepped down for that one.
+func (all Reports) contested(node string) bool {
+	for other := range all {
+		if other != node && all.Answer(other) == Primary {
 			return true
 		}
 	}

@@ -41,7 +41,7 @@ type Facts struct {
 	CanTell bool
 	// Trusted: it has been a replica without a bar, and no primary since.
 	Trusted bool
-	// Promoted: it has been a replica of the incumbent, and no other node contests its promotion.
+	// Promoted: it has been a replica of the incumbent, and no other node is a primary.
 	Promoted bool
 }
 
