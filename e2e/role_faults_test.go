@@ -170,3 +170,22 @@ func TestAGraceCoversTheLinkAndAMoveO9(t *testing.T) {
 	c.setFile(active, "hold-standby", false)
 	c.served(active)
 }
+
+// The node without a vote starts alone, and has applied no state. The client has the dead voter's MAC.
+func TestANodeThatStartsAloneAnnouncesItsAddress(t *testing.T) {
+	t.Parallel()
+	c, _ := newRoles(t, 2, "earshot", func(db *lab.Service) { db.QuorumLoss = "survive" })
+	c.start()
+	singleVote(t, c.Lab)
+	voter, other := leaderOf(t, c.Lab)
+	command(t, voter, "move", "db", voter.Name)
+	c.must(lab.Armed(t.Context(), c.Nodes))
+	c.must(c.Clients[0].Do(func() error { // only a gratuitous ARP changes its entry in time
+		return os.WriteFile("/proc/sys/net/ipv4/neigh/eth1/delay_first_probe_time", []byte("600"), 0o644)
+	}))
+	c.served(other)
+	c.must(other.Kill())
+	losesPower(t, c.Lab, voter)
+	c.must(other.Start())
+	c.served(voter)
+}

@@ -108,7 +108,7 @@ func (a *applier) inheritClaim() error {
 // CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
 // so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
 func (n *Node) CutRoles(lapse time.Duration) {
-	st, ps := n.shared.Store.State(), &n.applier.posts
+	st, ps := n.shared.served(), &n.applier.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, p := range ps.all {

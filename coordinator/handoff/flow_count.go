@@ -53,7 +53,7 @@ func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 	}
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
-	now, st := time.Now(), c.Store.State()
+	now, st := time.Now(), c.served()
 	if last := c.last.Load(); last != nil && (now.Before(last.until) || now.Sub(last.at) < maxAge && st.Epoch == last.epoch) {
 		return last.counts, nil
 	}
@@ -104,7 +104,7 @@ func (c *flowCounter) forStatus() (counts flowCounts, err error) {
 // awaitsRelease reports whether a new owner of any bucket does.
 func (c *flowCounter) awaitsRelease() bool {
 	known := c.Board.All()
-	for _, v := range c.Store.State().Services {
+	for _, v := range c.served().Services {
 		if v.Map.Any(func(slot cluster.Slot) bool { return !known.Released(slot) }) {
 			return true
 		}

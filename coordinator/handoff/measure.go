@@ -67,7 +67,7 @@ func (n *Node) Measure() (map[string]Measured, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, all := n.shared.Store.State(), map[string]Measured{}
+	st, all := n.shared.served(), map[string]Measured{}
 	for name, v := range st.Services {
 		m := Measured{Cut: n.drains.cutIn(name)}
 		for b, flows := range counts[name] {

@@ -234,7 +234,7 @@ func (n *Node) AskAgain(ctx context.Context, _ struct{}) (struct{}, error) {
 func (n *Node) Flows() (protocol.FlowsAnswer, error) { return n.counter.answer() }
 
 // Services are this node's services, without its part of their buckets.
-func (n *Node) Services() []spec.Service { return n.shared.byMap(n.shared.Store.State()).Services }
+func (n *Node) Services() []spec.Service { return n.shared.byMap(n.shared.served()).Services }
 
 // SetInterfaces takes in which interfaces this node's config file names for the services.
 func (n *Node) SetInterfaces(services []cluster.Definition) {

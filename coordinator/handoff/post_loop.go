@@ -145,7 +145,7 @@ func (k *postKeeper) resetAll(service string, at stage) bool {
 			return false
 		}
 	}
-	for _, s := range k.byMap(k.Store.State()).Services {
+	for _, s := range k.byMap(k.served()).Services {
 		if s.Absent = at == released; s.Name == service && s.Single {
 			k.drains.resetIn([]spec.Service{s}, service, hashmode.Range(0, 0))
 		}

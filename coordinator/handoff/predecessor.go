@@ -38,7 +38,7 @@ func (k *postKeeper) awaitPredecessor(ctx context.Context, service string, p *po
 	ps := &k.applier.posts
 	heard := time.Now()
 	for protocol.Pause(ctx, k.Timing.Renew) {
-		lead := k.Store.State().Lead(service)
+		lead := k.served().Lead(service)
 		stopped, err := k.askStopped(ctx, awaited.node, lead.Name)
 		if err == nil {
 			heard = time.Now()
@@ -60,7 +60,7 @@ func (k *postKeeper) awaitPredecessor(ctx context.Context, service string, p *po
 func (k *postKeeper) askStopped(ctx context.Context, node, service string) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, k.Timing.Lease/2)
 	defer cancel()
-	err = k.Peers.Call(ctx, k.Store.State().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
+	err = k.Peers.Call(ctx, k.served().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
 	if errors.Is(err, protocol.ErrOldVersion) {
 		return true, nil // only the log can tell
 	}

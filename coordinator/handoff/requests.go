@@ -55,7 +55,7 @@ func (r *Requests) look(now time.Time, services []string) (open bool, err error)
 	if packets != r.packets {
 		r.packets, r.moved = packets, now
 	}
-	all := r.byMap(r.Store.State()).Services
+	all := r.byMap(r.served()).Services
 	busy, err := r.Kernel.BusyConnections(all, quietTime)
 	if err != nil {
 		return false, err

@@ -76,7 +76,7 @@ func (t *roleTeller) watch(p post) {
 // watchFollowers judges the further addresses. One that has never passed here only warns: the next node would have
 // the same fault.
 func (t *roleTeller) watchFollowers(standbys int) {
-	for _, name := range t.Store.State().Group(t.service)[1:] {
+	for _, name := range t.served().Group(t.service)[1:] {
 		v, checked := t.Readiness.Follower(name)
 		t.passed[name] = checked && (t.passed[name] || v.State == health.Passing)
 		if v.State == health.Failing && t.passed[name] && standbys > 0 {

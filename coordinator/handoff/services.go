@@ -18,9 +18,19 @@ type shared struct {
 	interfaces atomic.Pointer[map[string]string] // see ownInterfaces
 	macs       atomic.Pointer[nodeMACs]
 	entry      atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
+	lastClaim  atomic.Pointer[cluster.State]
 	places     places
 	guard      guard
 	fence      fence
+}
+
+// served is the state whose services are in the kernel. A claimant that has started alone has applied an older one, or none.
+func (s *shared) served() *cluster.State {
+	st := s.Store.State()
+	if claim := s.lastClaim.Load(); claim != nil && claim.Index > st.Index {
+		return claim
+	}
+	return st
 }
 
 // ownInterfaces are this node's own interfaces by service, as its config file names them. The map
@@ -94,7 +104,7 @@ func (s *shared) announce() {
 }
 
 func (s *shared) announceSome(wanted func(spec.Service) bool) {
-	services := slices.DeleteFunc(s.byMap(s.Store.State()).Services, func(v spec.Service) bool {
+	services := slices.DeleteFunc(s.byMap(s.served()).Services, func(v spec.Service) bool {
 		return !wanted(v) || s.Readiness.Unreachable(v.Name)
 	})
 	if len(services) == 0 {

@@ -62,3 +62,25 @@ func TestTheDeathOfTheVoterCostsTheActiveNodeNoConnectionO11(t *testing.T) {
 		})
 	}
 }
+
+// The active node cannot hear of the takeover, and then serves alone.
+func TestOldConnectionsEndAfterAnUnheardTakeoverO11(t *testing.T) {
+	for name, absence := range map[string]func(*world, *node, time.Duration) func(){"a crash": kill, "no carrier": unplug} {
+		surviving(t, twoWithDB[1], func(w *world) {
+			voter, active := w.leader(), w.followers()[0]
+			w.makeActive(active)
+			var resets int
+			w.writers.change(active, func(me *writer) { resets = me.resets })
+			repair := absence(w, active, 0)
+			w.awaitActive(voter)
+			time.Sleep(w.timing.Lease)
+			defer reboot(w, voter, 0)()
+			repair()
+			w.awaitActive(active)
+			w.writers.change(active, func(me *writer) { resets -= me.resets })
+			if resets == 0 {
+				w.checker.fail("O11: after %s, %s has reset nothing", name, active.name)
+			}
+		})
+	}
+}

@@ -30,6 +30,9 @@ func (s *Survivor) judgeLapse(now time.Time) {
 	answers, left := s.Lease.Answers(now), s.Lease.Left(now)
 	s.mu.Lock()
 	s.monitor.noteLease(now, answers, left)
+	if s.monitor.cutOff(now) && !answers { // it cannot hear whether its peer serves
+		s.monitor.peerDecided = now
+	}
 	lapse := s.monitor.unloggedLapse(now)
 	if lapse > 0 {
 		s.monitor.peerDecided = time.Time{}
