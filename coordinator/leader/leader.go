@@ -184,7 +184,7 @@ func (l *Leader) lead(ctx context.Context) error {
 	changed, cancel := l.store.Changed()
 	defer cancel()
 	defer l.asking.Wait()
-	next := time.Now().Add(l.timing.Lease)
+	next := time.Now() // the only voter may be elected before this loop listens
 	for {
 		select {
 		case <-ctx.Done():
