@@ -109,6 +109,7 @@ func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
 	c.served(broken)
 	began := time.Now()
 	time.Sleep(3 * time.Second) // in which its pin must not take the role again
+	c.refuses(good, "no other node can serve it", "out")
 	c.undisturbed(good, began)
 }
 

@@ -146,11 +146,11 @@ func (t *roleTeller) start(ctx context.Context, p post) {
 		return
 	}
 	t.noteTold(p.role)
+	t.passed = map[string]bool{t.service: !ok && repeats} // after a failed repetition, only the check counts, and at once
 	if !ok && !repeats {
 		t.giveUp(cause.RoleText)
 		return
 	}
-	t.passed = map[string]bool{t.service: !ok} // after a failed repetition, only the check counts, and at once
 	t.setChecks(true)
 	if p.patience == 0 {
 		t.Readiness.SetRoleFailed(t.service, false)

@@ -122,7 +122,7 @@ func (p *post) noteFailures(service string, t turn) {
 
 // giveUp has the node wait, so that another one tries (rule R5).
 func (t *roleTeller) giveUp(why string) {
-	t.edit(func(p *post) { p.startFailed = !p.up })
+	t.edit(func(p *post) { p.startFailed = !t.passed[t.service] })
 	t.started, t.unbar = time.Time{}, time.After(t.Readiness.HoldDown(t.service, cause.Role, why, false))
 	protocol.Signal(t.applier.moved)
 }

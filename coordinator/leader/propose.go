@@ -23,6 +23,11 @@ func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 	if err := checkCommand(l.store.State(), c); err != nil {
 		return err
 	}
+	if c.SetOut != nil && c.SetOut.Out {
+		if err := l.checkStandbys(l.store.State(), c.SetOut.Node); err != nil {
+			return err
+		}
+	}
 	submit := l.submit
 	if hasPlan(c) {
 		submit = l.submitPlanned

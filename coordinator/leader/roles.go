@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -116,6 +117,25 @@ func (r *roles) permitted(moves []cluster.Move) (_ []cluster.Move, all bool) {
 		return judged && !s.standing.MayServe()
 	})
 	return moves, len(moves) == planned
+}
+
+// checkStandbys refuses to take out an active node if no other one's server has come up. The log does not have that.
+func (l *Leader) checkStandbys(st *cluster.State, node string) error {
+	for _, name := range st.ServiceNames() {
+		v := st.Services[name]
+		active := v.HasOwnRole() && v.Map.At(0).Owner == node && st.Nodes[node].Serves(name)
+		if !active {
+			continue
+		}
+		reports := l.leases.rolesIn(time.Now(), name)
+		replaces := func(other string) bool {
+			return other != node && st.Nodes[other].Serves(name) && !reports[other].StartFailed
+		}
+		if !slices.ContainsFunc(st.NodeNames(), replaces) {
+			return fmt.Errorf("take out %s: service %s: %w", node, name, plan.ErrOnlyServer)
+		}
+	}
+	return nil
 }
 
 // rolesIn is what the nodes have last said of a service.

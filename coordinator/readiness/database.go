@@ -3,6 +3,7 @@ package readiness
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
@@ -46,10 +47,13 @@ func (n *Node) Excused(st *cluster.State, service string, byCheck map[string]boo
 
 // WithDatabases adds to this node's roles whether each database is a primary or a replica, and what it has been.
 func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol.Role {
+	current := n.cfg.Leased != nil && n.cfg.Leased() // before the state is read: a lease needs the newest map (rule P3)
+	if current {
+		n.forgetDatabases()
+	}
 	if len(roles) == 0 {
 		return nil
 	}
-	current := n.cfg.Leased != nil && n.cfg.Leased() // before the state is read: a lease needs the newest map (rule P3)
 	st, verdicts, _, _ := n.verdicts()
 	measured := n.Measure()
 	for name, r := range roles {
@@ -61,7 +65,7 @@ func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol
 		n.cfg.Memory.Change(name, func(record *role.Record) {
 			switch {
 			case answer == role.Primary:
-				record.Trusted = false
+				record.NotePrimary(time.Now())
 				r.Passes = measured[name].Passes
 			case answer == role.Replica && current:
 				record.NoteReplica(role.Logged(st, v, n.cfg.Node, false), role.Tenure(v))
@@ -73,21 +77,27 @@ func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol
 	return roles
 }
 
+// forgetDatabases drops the past of services that are gone, or whose role another one decides.
+func (n *Node) forgetDatabases() {
+	for name := range n.cfg.Memory.All() {
+		if !n.cfg.Store.State().Services[name].FollowsPrimary() {
+			n.cfg.Memory.Change(name, func(r *role.Record) { *r = role.Record{ClaimedAt: r.ClaimedAt} })
+		}
+	}
+}
+
 // barWarning says why this node's database gets no clients, and where the newer data is.
 func (n *Node) barWarning(st *cluster.State, v cluster.Service) []warning.Warning {
 	if !slices.Contains(v.Barred, n.cfg.Node) {
 		return nil
 	}
 	_, verdicts, _, _ := n.verdicts()
-	incumbent, data := v.Map.At(0).Owner, newerData(st, v)
-	promoted := incumbent != "" && n.cfg.Memory.Of(v.Name).ReplicaIn == role.Tenure(v)
+	data := newerData(st, v)
 	var w warning.Warning
-	switch answer := n.answerOf(v, verdicts[v.Name]); {
-	case answer == role.Primary && promoted:
-		w = warning.SecondPrimary.Of(v.Name, "its database is a second primary of %s, and gets no clients until %s is a replica: %s", v.Name, incumbent, data)
-	case answer == role.Primary:
+	switch n.answerOf(v, verdicts[v.Name]) {
+	case role.Primary:
 		w = warning.SecondPrimary.Of(v.Name, "its database is a second primary of %s, and gets no clients: %s", v.Name, data)
-	case answer == role.Replica:
+	case role.Replica:
 		w = warning.Barred.Of(v.Name, "it cannot take %s over until its database has been a replica beside the primary: %s", v.Name, data)
 	default:
 		w = warning.Barred.Of(v.Name, "it cannot take %s over until its health check shows a replica: %s", v.Name, data)

@@ -75,20 +75,24 @@ func (m *Memory) Change(service string, edit func(*Record)) {
 // saveRetry is the pause after a failed write.
 const saveRetry = time.Second
 
-// Run saves each change until ctx ends.
+// Run saves each change until ctx ends, and then what is left.
 func (m *Memory) Run(ctx context.Context, disk Disk, log *slog.Logger) error {
 	var trouble protocol.Trouble
 	var retry <-chan time.Time
-	for {
+	for ends := false; !ends; {
 		select {
 		case <-ctx.Done():
-			return nil
+			if len(m.changed) == 0 && retry == nil {
+				return nil
+			}
+			ends = true
 		case <-m.changed:
 		case <-retry:
 		}
 		data, _ := json.Marshal(m.All()) // numbers always encode
 		err := disk.SetRoles(data)
 		isNew := trouble.Note(err)
+		retry = nil
 		if err == nil {
 			continue
 		}
@@ -97,4 +101,5 @@ func (m *Memory) Run(ctx context.Context, disk Disk, log *slog.Logger) error {
 			log.Warn("cannot save this node's roles", "error", err)
 		}
 	}
+	return nil
 }

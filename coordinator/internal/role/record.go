@@ -1,6 +1,10 @@
 package role
 
-import "earshot/raftstore/cluster"
+import (
+	"time"
+
+	"earshot/raftstore/cluster"
+)
 
 // A Record is a node's past in one service, which the log does not have. It is stored, so its JSON names stay.
 type Record struct {
@@ -9,6 +13,28 @@ type Record struct {
 	Trusted   bool   `json:"trusted,omitempty"`
 	// ClaimedAt is the index of the state in which a claim has made it the active node (rule O12).
 	ClaimedAt uint64 `json:"claimed_at,omitempty"`
+
+	promotedAt time.Time // as this process has seen it
+}
+
+const (
+	// longestSwitchover is how long a manager may take to demote the old primary. A later demotion has another reason,
+	// and the second primary is far behind.
+	longestSwitchover = 5 * time.Minute
+	// longAgo is no tenure: the log's first entry moves nothing.
+	longAgo = 1
+)
+
+// NotePrimary takes in that the database is a primary.
+func (r *Record) NotePrimary(now time.Time) {
+	r.Trusted = false
+	switch {
+	case r.ReplicaIn == 0:
+	case r.promotedAt.IsZero():
+		r.promotedAt = now
+	case now.Sub(r.promotedAt) > longestSwitchover:
+		r.ReplicaIn = longAgo
+	}
 }
 
 // NoteReplica takes in that the database is a replica. The facts must be of the newest state: in an old one, a former
@@ -16,7 +42,7 @@ type Record struct {
 func (r *Record) NoteReplica(f Facts, tenure uint64) {
 	r.Trusted = r.Trusted || !f.Barred
 	if r.Trusted || f.Incumbent == Serving {
-		r.ReplicaIn = tenure
+		r.ReplicaIn, r.promotedAt = tenure, time.Time{}
 	}
 }
 
