@@ -194,3 +194,19 @@ func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEndingAgentClosesNoBucketP13(t *testing.T) {
+	st, bucket := steps{}.build(t).state, hashmode.Range(0, 0)
+	busy := bucketSets{"db": bucket}
+	var d departing
+	kept, done := d.kept(st, busy)
+	expect(t, "while it runs", kept, busy)
+	expect(t, "its end would wait for this map", d.closing.Load(), true)
+	done()
+	expect(t, "also when that is written", d.closing.Load(), false)
+
+	d.agentEnds.Store(true)
+	kept, _ = d.kept(st, busy)
+	expect(t, "when it ends", kept, bucketSets{"db": bucket, "admin": bucket})
+	expect(t, "it waits for a later map", d.closing.Load(), false)
+}

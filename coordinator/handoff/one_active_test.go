@@ -110,6 +110,7 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 		"the log has the claim":              {steps{byHook, peerOwns, logMoves, peerDead}, false, false},
 		"but the role was taken before":      {steps{byHook, peerOwns, logMoves, peerDead, hasTaken}, true, true},
 		"but there is no role_by":            {steps{peerOwns, logMoves, peerDead}, true, true},
+		"no role_by, and its check fails":    {steps{peerOwns, dbFails}, false, false},
 	} {
 		built := c.steps.build(t)
 		a := &built.node.applier
@@ -218,16 +219,15 @@ func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 }
 
 func TestWhichRolesALapseCutsO11(t *testing.T) {
-	survives := func(c *roleCase) { c.db.QuorumLoss = cluster.QuorumLossSurvive }
 	for name, c := range map[string]struct {
 		was   stage
 		steps steps
 		want  stage
 	}{
-		"survive":          {serving, steps{survives}, closed},
+		"survive":          {serving, steps{withSurvive}, closed},
 		"fence":            {serving, nil, serving},
-		"within the grace": {serving, steps{survives, byHook, longGrace}, serving},
-		"a reset is done":  {reset, steps{survives}, released},
+		"within the grace": {serving, steps{withSurvive, byHook, longGrace}, serving},
+		"a reset is done":  {reset, steps{withSurvive}, released},
 	} {
 		built := c.steps.build(t)
 		posts := &built.node.applier.posts

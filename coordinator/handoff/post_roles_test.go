@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -31,6 +32,7 @@ func TestTheRoleFollowsTheKernelR3R6(t *testing.T) {
 	stops := duty{false, 2}
 	open := place{stage: serving, holds: true, patience: time.Second}
 	silent := place{stage: serving, patience: time.Second}
+	opening := place{stage: reset, wanted: true, patience: time.Second}
 	shut := place{stage: closed, holds: true, patience: time.Second}
 	for name, c := range map[string]struct {
 		was, want      duty
@@ -46,6 +48,8 @@ func TestTheRoleFollowsTheKernelR3R6(t *testing.T) {
 		"it would open with a lease":  {was: standby, now: silent, want: standby},
 		"its agent starts as standby": {was: unknown, now: shut, leased: true, want: standby},
 		"it starts without a lease":   {was: unknown, now: shut, want: unknown, lapsed: true},
+		"it starts, and is to open":   {was: unknown, now: opening, leased: true, want: unknown, lapsed: true},
+		"it is cut, and is to open":   {was: isActive, now: opening, leased: true, want: stops},
 	} {
 		p := entering(post{role: c.was}, c.now, c.leased)
 		expect(t, name, p.role, c.want)
@@ -92,5 +96,17 @@ func TestAServerStopsWithItsPostUnlessAllNodesServe(t *testing.T) {
 		ps := posts{all: map[string]*post{c.service: p}}
 		ps.enter(map[string]place{}, c.steps.build(t).turn())
 		expect(t, name, p.role, c.want)
+	}
+}
+
+func TestOnlyANodeWithALeaseHasTheAddressO1R2(t *testing.T) {
+	for _, left := range []time.Duration{0, time.Hour} {
+		built := steps{}.build(t)
+		a := &built.node.applier
+		a.Kernel = &coordtest.ModelKernel{LeaseEnd: time.Now().Add(left)}
+		a.posts.post("db").place = place{stage: idle}
+		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
+		rs, _ := a.overPosts(built.state, spec.Ruleset{Services: []spec.Service{db}})
+		expect(t, "the address is absent", rs.Services[0].Absent, left == 0)
 	}
 }

@@ -3,7 +3,11 @@ package handoff
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
 // hookFunc is an operator's program on_role.
@@ -11,7 +15,7 @@ type hookFunc func(active bool) (ok bool)
 
 func (f hookFunc) Role(_ context.Context, _ string, active bool) bool { return f(active) }
 func (hookFunc) HasRole() bool                                        { return true }
-func (hookFunc) Limit(string) time.Duration                           { return time.Minute }
+func (hookFunc) Limit(string) time.Duration                           { return startLimit }
 
 func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -45,5 +49,220 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 		teller.stop(ctx, *p)
 		cancel()
 		expect(t, name, p.stopped(), c.stopped)
+	}
+}
+
+func TestHowLongAServerRunsWithoutALeaseR6(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		roleBy, nodes string
+		grace, want   time.Duration
+	}{
+		"three leases and a second": {cluster.RoleByHook, "abc", 2 * s, 7 * s},
+		"a longer grace":            {cluster.RoleByHook, "abc", 9 * s, 9 * s},
+		"one of two waits for both": {cluster.RoleByHook, "ab", 9 * s, 16 * s},
+		"no role_by":                {"", "abc", 0, 0},
+	} {
+		st := cluster.NewState()
+		for _, node := range c.nodes {
+			st.Nodes[string(node)] = cluster.Node{}
+		}
+		v := cluster.Service{Definition: cluster.Definition{RoleBy: c.roleBy, Grace: c.grace}}
+		expect(t, name, patienceFor(st, v, 2*s), c.want)
+	}
+}
+
+func TestAServerStopsWhenItsLeaseStaysAwayR6(t *testing.T) {
+	withHook(t, "the loop", nil, func(s *hookScene) {
+		s.post.set(true)
+		s.post.lapse()
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+		defer cancel()
+		go s.tellRoles(ctx, "db", s.post)
+		time.Sleep(scenePatience - serverPoll)
+		synctest.Wait()
+		expect(s.t, "stopped early", s.applier.posts.snapshot()["db"].told, duty{true, 1})
+		time.Sleep(serverPoll)
+		synctest.Wait()
+		s.wantRuns("in the end", "active standby")
+	})
+}
+
+func TestATellerPollsOnlyWhileTimeMattersR6R7R8(t *testing.T) {
+	for name, c := range map[string]struct{ active, watched, lapsed, polls bool }{
+		"the hook's server":  {active: true, watched: true, polls: true},
+		"another server":     {active: true},
+		"which has no lease": {active: true, lapsed: true, polls: true},
+		"a new agent":        {watched: true},
+		"that has no lease":  {lapsed: true, polls: true},
+	} {
+		withHook(t, name, nil, func(s *hookScene) {
+			s.post.watched = c.watched
+			if c.active {
+				s.become(true)
+			}
+			if c.lapsed {
+				s.post.lapse()
+			}
+			expect(s.t, "polls", s.settle(), c.polls)
+		})
+	}
+}
+
+func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
+	withHook(t, "standby fails", nil, func(s *hookScene) {
+		s.become(true)
+		s.hookFails = true
+		s.become(false)
+		s.wantRuns("at first", "active standby")
+		for _, pause := range []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second} {
+			expect(s.t, "polls", s.settle(), true)
+			s.pass(pause - time.Millisecond)
+			s.wantRuns("in the pause", "")
+			s.pass(time.Millisecond)
+			s.wantRuns("after it", "standby")
+		}
+		expect(s.t, "reported", s.report().StopFails, true)
+	})
+}
+
+func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
+	for name, c := range map[string]struct{ hookFails, repeats, noRoleBy, serverDead, givesUp bool }{
+		"it succeeds":                        {},
+		"it fails":                           {hookFails: true, givesUp: true},
+		"a repetition starts a dead server":  {repeats: true, serverDead: true},
+		"a repetition fails":                 {hookFails: true, repeats: true},
+		"and so does the server":             {hookFails: true, repeats: true, serverDead: true, givesUp: true},
+		"a repetition fails without role_by": {hookFails: true, repeats: true, noRoleBy: true, givesUp: true},
+	} {
+		withHook(t, name, nil, func(s *hookScene) {
+			s.hookFails, s.post.repeats = c.hookFails, c.repeats
+			if c.noRoleBy {
+				s.post.patience = 0
+			}
+			if c.serverDead {
+				s.check("db", serverDead)
+			}
+			s.become(true)
+			s.wantRuns("once", "active")
+			expect(s.t, "given up", s.gaveUp(), c.givesUp)
+			expect(s.t, "it never came up", s.report().StartFailed, c.givesUp && !c.repeats)
+		})
+	}
+}
+
+func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
+	withHook(t, "the check", nil, func(s *hookScene) {
+		s.Readiness.SetRoleFailed("db", true)
+		s.check("db", serverDead)
+		s.become(true)
+		expect(s.t, "failed, after the hook", s.Readiness.RoleHasFailed("db"), true)
+		s.check("db", serverPasses)
+		expect(s.t, "failed, after a pass", s.Readiness.RoleHasFailed("db"), false)
+	})
+	withHook(t, "without role_by, the hook", nil, func(s *hookScene) {
+		s.post.patience = 0
+		s.hookFails = true
+		s.become(true)
+		s.become(false)
+		s.hookFails = false
+		s.check("db", serverDead)
+		s.become(true)
+		s.pass(startLimit)
+		expect(s.t, "failed", s.Readiness.RoleHasFailed("db"), false)
+		expect(s.t, "renewals", s.renewals, 0)
+	})
+}
+
+func TestWhichPostsRunTheHookR1O10(t *testing.T) {
+	withHook(t, "a standby", nil, func(s *hookScene) {
+		s.become(false)
+		s.wantRuns("after the agent's start", "standby")
+		s.post.follows = true
+		s.node.TellRoles()
+		s.settle()
+		s.wantRuns("as a follower", "")
+	})
+	withHook(t, "a node outside the service's nodes", nil, func(s *hookScene) {
+		s.post.allowed = false
+		s.become(false)
+		s.wantRuns("as a standby", "")
+		s.become(true)
+		s.become(false)
+		s.wantRuns("until it has a successor", "active standby")
+	})
+	withHook(t, "a following address", nil, func(s *hookScene) {
+		s.post.follows = true
+		s.become(true)
+		s.check("db", serverDead)
+		expect(s.t, "it judges the server", s.gaveUp(), false)
+		s.become(false)
+		s.wantRuns("ever", "")
+	})
+	withHook(t, "an active service begins to follow", nil, func(s *hookScene) {
+		s.become(true)
+		s.post.follows = true
+		s.node.TellRoles()
+		s.settle()
+		s.wantRuns("while it is active", "active")
+		s.hookFails = true
+		s.become(false)
+		s.hookFails = false
+		s.pass(time.Minute)
+		s.wantRuns("until its server has stopped", "standby standby")
+		s.become(true)
+		s.become(false)
+		s.wantRuns("after that", "")
+	})
+	withHook(t, "one that was never started does", nil, func(s *hookScene) {
+		s.hookFails = true
+		s.become(false)
+		s.post.follows = true
+		s.pass(time.Minute)
+		s.wantRuns("before that", "standby")
+	})
+}
+
+func TestWhatHappensDuringAStartR1(t *testing.T) {
+	withHook(t, "the agent ends", nil, func(s *hookScene) {
+		ctx, cancel := context.WithCancel(s.t.Context())
+		cancel()
+		s.post.set(true)
+		s.step(ctx)
+		expect(s.t, "told", s.post.told, duty{})
+		expect(s.t, "given up", s.gaveUp(), false)
+	})
+	withHook(t, "all nodes become active", nil, func(s *hookScene) {
+		s.hook = hookFunc(func(active bool) bool {
+			s.post.role = duty{}
+			return s.onRole(active)
+		})
+		s.become(true)
+		s.wantRuns("no stop", "active")
+		expect(s.t, "it watches the server", s.settle(), false)
+	})
+}
+
+func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
+	node := steps{hasTaken}.build(t).node
+	own := place{patience: time.Second}
+	node.applier.posts.all = map[string]*post{
+		"no role_by": {},
+		"follower":   {place: place{patience: time.Second, follows: true}},
+		"inherited":  {place: own, server: server{repeats: true}},
+		"stopping":   {place: own, server: server{up: true}},
+	}
+	want := map[string]protocol.Role{"db": {Claimed: true}, "inherited": {}, "stopping": {Pending: true}}
+	expect(t, "roles", node.Roles(), want)
+}
+
+func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
+	for _, active := range []bool{false, true} {
+		node := steps{byHook}.build(t).node
+		p := node.applier.posts.post("admin")
+		p.role.active, p.predecessor = active, predecessor{"b", 5}
+		node.WaiveStop("db")
+		expect(t, "its own stop is waived", p.waived, !active)
+		expect(t, "it waits for its predecessor", p.waitsFor(p.place), active)
 	}
 }

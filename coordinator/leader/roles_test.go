@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
@@ -93,4 +94,92 @@ func TestAReportOfARoleLastsForTheNodesOwnLeaseO8(t *testing.T) {
 		time.Sleep(2 * sceneLease)
 		s.want("report", s.leases.rolesIn(time.Now(), "db")["b"], r.Roles["db"])
 	})
+}
+
+func TestOnlyNewsOfARoleIsCommittedO8O9(t *testing.T) {
+	inScene(t, "no primary follows a dead one", func(s *scene) {
+		db := database()
+		db.Buckets, db.Grace = 1, time.Second
+		s.history.State.Services["db"] = db
+		s.history.Die("a")
+		before := s.history.State.Index
+		for range 3 {
+			s.report("b", protocol.Role{Replica: true})
+			s.commitRoles(s.t.Context(), time.Now())
+			time.Sleep(time.Second)
+		}
+		s.want("index", s.history.State.Index, before)
+	})
+	inScene(t, "a witness is off", func(s *scene) {
+		s.history.State.Services["db"] = database()
+		s.history.State.Nodes["w"] = cluster.Node{Name: "w", Witness: true, Failed: true}
+		for passes := range uint64(6) {
+			s.report("a", protocol.Role{Passes: passes})
+			s.commitRoles(s.t.Context(), time.Now())
+			time.Sleep(sceneLease / 2)
+		}
+		s.want("bars", len(s.history.State.Services["db"].Barred), 0)
+	})
+	inScene(t, "a planned move is left to the plan", func(s *scene) {
+		db := database()
+		db.Buckets, db.RoleBy = 1, cluster.RoleByEarshot
+		s.history.State.Services["db"] = db
+		s.history.State.Nodes["a"] = cluster.Node{Name: "a", Weight: 1, Out: true}
+		s.commitRoles(s.t.Context(), time.Now())
+		s.want("owner", s.history.State.Services["db"].Map.At(0).Owner, "a")
+	})
+}
+
+func TestAServerThatDidNotComeUpReplacesNoWorkingOneR7(t *testing.T) {
+	for name, c := range map[string]struct {
+		roleBy                 string
+		startFailed, permitted bool
+	}{
+		"it has not failed":   {cluster.RoleByHook, false, true},
+		"it has":              {cluster.RoleByHook, true, false},
+		"there is no role_by": {"", true, true},
+	} {
+		inScene(t, name, func(s *scene) {
+			db := database()
+			db.RoleBy = c.roleBy
+			s.history.State.Services["db"] = db
+			s.report("b", protocol.Role{StartFailed: c.startFailed})
+			s.commitRoles(s.t.Context(), time.Now())
+			moves, all := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
+			s.want("it moves", len(moves) > 0, c.permitted)
+			s.want("the plan is whole", all, c.permitted)
+		})
+	}
+}
+
+func TestTheLastWorkingServerIsNotTakenOutR7(t *testing.T) {
+	for name, c := range map[string]struct {
+		out, startFailed, notReady string
+		noRoleBy                   bool
+		want                       error
+	}{
+		"the standby works":          {out: "a"},
+		"its server did not come up": {out: "a", startFailed: "b", want: plan.ErrOnlyServer},
+		"it is not ready":            {out: "a", notReady: "b", want: plan.ErrOnlyServer},
+		"the active node fails, too": {out: "a", startFailed: "b", notReady: "a"},
+		"there is no role_by":        {out: "a", notReady: "b", noRoleBy: true},
+		"the standby is taken out":   {out: "b", startFailed: "a"},
+	} {
+		inScene(t, name, func(s *scene) {
+			st, db := s.history.State, database()
+			db.RoleBy = cluster.RoleByHook
+			if c.noRoleBy {
+				db.RoleBy = ""
+			}
+			st.Services["db"] = db
+			for node, n := range st.Nodes {
+				s.report(node, protocol.Role{StartFailed: node == c.startFailed})
+				if node == c.notReady {
+					n.NotReady = map[string]string{"db": "eth1 is down"}
+					st.Nodes[node] = n
+				}
+			}
+			s.wantError("out", s.checkStandbys(st, c.out), c.want)
+		})
+	}
 }

@@ -73,3 +73,24 @@ func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {
 		}
 	})
 }
+
+func TestWithoutACarrierThePeerCountsAsServingO11(t *testing.T) {
+	noCarrier := func(l *lonely) { l.monitor.sendFailsSince = ago(testLease) }
+	leaseEnds := func(l *lonely) { l.lease.until = time.Now().Add(interval / 2) }
+	for name, c := range map[string]struct {
+		given given
+		want  time.Duration
+	}{
+		"no carrier":        {given{noCarrier}, time.Second + interval},
+		"but still a lease": {given{noCarrier, leaseEnds}, 0},
+		"a carrier":         {nil, 0},
+	} {
+		c.given.then(t, name, func(t *testing.T, l *lonely) {
+			var lapse time.Duration
+			l.Lapsed = func(d time.Duration) { lapse = d }
+			l.monitor.leaseEnd = ago(time.Second)
+			l.judgeLapse(time.Now())
+			expect(t, "lapse", lapse, c.want)
+		})
+	}
+}

@@ -1,0 +1,140 @@
+package handoff
+
+import (
+	"errors"
+	"testing"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/role"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+func withSurvive(c *roleCase) { c.db.QuorumLoss = cluster.QuorumLossSurvive }
+
+func TestWhichRolesAClaimantSavesO12(t *testing.T) {
+	noOwner := func(c *roleCase) { c.slot.Owner = "" }
+	peerWitness := func(c *roleCase) { c.peer.Witness = true }
+	for name, c := range map[string]struct {
+		steps steps
+		want  []string
+	}{
+		"the peer's":            {steps{claims, withSurvive, byHook, peerOwns}, []string{"db"}},
+		"it only hands over":    {steps{withSurvive, byHook, peerOwns}, nil},
+		"its own":               {steps{claims, withSurvive, byHook}, nil},
+		"nobody's":              {steps{claims, withSurvive, byHook, noOwner}, nil},
+		"one without role_by":   {steps{claims, withSurvive, peerOwns}, nil},
+		"one with fence":        {steps{claims, byHook, peerOwns}, nil},
+		"the nodes are no pair": {steps{claims, withSurvive, byHook, peerOwns, peerWitness}, nil},
+	} {
+		built := c.steps.build(t)
+		built.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+		open := place{stage: serving, holds: true, claimed: built.claim}
+		built.node.applier.posts.enter(map[string]place{"db": open, "admin": open}, built.turn())
+		expect(t, name, built.node.ClaimedRoles(), c.want)
+	}
+}
+
+func TestAClaimedRoleIsKeptUntilTheLogMovesItO12(t *testing.T) {
+	committed := func(c *roleCase) { c.slot = cluster.Slot{Owner: "a", MovedAt: 10} }
+	for name, c := range map[string]struct {
+		steps          steps
+		replays, keeps bool
+	}{
+		"the log goes on":              {steps: steps{withSurvive, logMoves}, keeps: true},
+		"it has the role":              {steps: steps{withSurvive, logMoves, committed}},
+		"the service has got fence":    {steps: steps{logMoves}},
+		"a new agent applies old maps": {steps: steps{withSurvive}, replays: true, keeps: true},
+	} {
+		built := append(steps{byHook, peerOwns, hasTaken}, c.steps...).build(t)
+		applied := built.state
+		if c.replays {
+			applied = cluster.NewState()
+		}
+		built.node.applier.settleClaims(applied)
+		expect(t, name, len(built.node.ClaimedRoles()) > 0, c.keeps)
+	}
+}
+
+func TestAYieldKeepsTheDatabasesPastO12(t *testing.T) {
+	built := steps{byDatabase, hasTaken}.build(t)
+	node, a := built.node, &built.node.applier
+	a.memory().Change("db", func(r *role.Record) { r.ReplicaIn = 5 })
+	node.YieldRoles()
+	expect(t, "claimed", node.ClaimedRoles(), nil)
+	expect(t, "record", a.memory().Of("db"), role.Record{ReplicaIn: 5})
+	expect(t, "the applier wakes up", len(a.moved), 1)
+	a.moved = make(chan struct{}, 1)
+	a.settleClaims(built.state)
+	expect(t, "and wakes itself again", len(a.moved), 0)
+}
+
+func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
+	type outcome struct {
+		stage     stage
+		address   bool
+		claimedAt uint64
+	}
+	rests, resets := outcome{serving, false, 9}, outcome{closed, true, 0}
+	replays := func(c *roleCase) { c.state.Index-- }
+	backAtClaim := func(c *roleCase) { c.self.Changed = 9 }
+	diedSince := func(c *roleCase) { c.self.Changed = 10 }
+	for name, c := range map[string]struct {
+		steps     steps
+		claimedAt uint64
+		wanted    bool
+		want      outcome
+	}{
+		"a claim begins":                  {steps{peerOwns, claims}, 0, true, outcome{serving, true, 9}},
+		"it expires":                      {steps{peerOwns, hasTaken}, 9, false, rests},
+		"it began with the node's return": {steps{peerOwns, hasTaken, backAtClaim}, 9, false, rests},
+		"a new agent applies old maps":    {steps{peerOwns, replays}, 9, false, rests},
+		"the node has yielded":            {steps{peerOwns}, 9, false, resets},
+		"it has been declared dead":       {steps{peerOwns, hasTaken, diedSince}, 9, false, resets},
+		"no claim has opened the post":    {steps{peerOwns, hasTaken}, 0, false, resets},
+		"the log has the role":            {steps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
+	} {
+		built := append(steps{byHook}, c.steps...).build(t)
+		p := built.turn().next(place{stage: serving, holds: true, claimedAt: c.claimedAt}, "db", c.wanted, built.claim)
+		expect(t, name, outcome{p.stage, p.holds, p.claimedAt}, c.want)
+	}
+}
+
+type unreadableKernel struct{ Kernel }
+
+func (unreadableKernel) OpenBuckets([]string) (map[string]hashmode.Set, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
+	allActive := func(c *roleCase) { c.db.Active = "" }
+	for name, c := range map[string]struct {
+		steps steps
+		want  place
+	}{
+		"with role_by":                {steps{byHook}, place{stage: serving, holds: true, claimedAt: 9}},
+		"without":                     {nil, place{stage: reset}},
+		"an address for the replicas": {steps{byDatabase, allActive}, place{stage: reset}},
+	} {
+		a := &c.steps.build(t).node.applier
+		a.Kernel = &coordtest.ModelKernel{Rules: spec.Ruleset{Services: []spec.Service{{Name: "db", Own: hashmode.Range(0, 0)}}}}
+		expect(t, name+": error", a.inheritClaim(), nil)
+		now := turn{inherited: a.inherited}
+		expect(t, name, now.firstPlace("db"), c.want)
+		expect(t, name+": a closed bucket", now.firstPlace("admin"), place{stage: reset})
+		a.Kernel = unreadableKernel{}
+		expect(t, name+": the kernel's error", a.inheritClaim(), errors.ErrUnsupported)
+	}
+}
+
+func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
+	built := steps{}.build(t)
+	s := built.node.shared
+	expect(t, "no claim", s.served(), built.state)
+	for index, counts := range map[uint64]bool{8: false, 9: false, 10: true} {
+		claimed := &cluster.State{Index: index}
+		s.lastClaim.Store(claimed)
+		expect(t, "the claim's state counts", s.served() == claimed, counts)
+	}
+}

@@ -1,0 +1,122 @@
+package handoff
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+)
+
+func peerDiedSince(c *roleCase) { c.peer.Failed, c.peer.Changed = true, 6 }
+
+func TestWhoseServerANewOwnerWaitsForO9(t *testing.T) {
+	b, none := predecessor{"b", 5}, predecessor{}
+	failover := func(c *roleCase) { c.peer.Failed, c.peer.Changed = true, 5 }
+	for name, c := range map[string]struct {
+		steps     steps
+		was, want predecessor
+	}{
+		"the former owner stops":    {steps{byHook, longGrace, peerStops}, none, b},
+		"it has stopped":            {steps{byHook, longGrace}, b, none},
+		"it has died before that":   {steps{byHook, longGrace, peerDiedSince}, b, b},
+		"its death was the move":    {steps{byHook, longGrace, failover}, b, none},
+		"there is no grace":         {steps{byHook, peerStops}, none, none},
+		"no hook stops the server":  {steps{byDatabase, longGrace, peerStops}, none, none},
+		"another node is the owner": {steps{byHook, longGrace, givenAway}, none, none},
+	} {
+		now := c.steps.build(t).turn()
+		expect(t, name, now.predecessor("db", c.was), c.want)
+		expect(t, name+": a follower", now.predecessor("admin", c.was), c.want)
+	}
+}
+
+func TestAPostOpensOnlyAfterItsPredecessorO9(t *testing.T) {
+	b, earlier := predecessor{"b", 5}, predecessor{"b", 3}
+	for name, c := range map[string]struct {
+		was                stage
+		awaited, succeeded predecessor
+		want               stage
+	}{
+		"it waits":          {idle, b, earlier, idle},
+		"the wait is over":  {idle, b, b, serving},
+		"there is none":     {idle, predecessor{}, earlier, serving},
+		"it is open by now": {serving, b, earlier, serving},
+	} {
+		built := steps{byHook, longGrace, peerDiedSince}.build(t)
+		posts := &built.node.applier.posts
+		p := posts.post("db")
+		p.place, p.succeeded = place{stage: c.was, predecessor: c.awaited}, c.succeeded
+		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
+		_, done := posts.over(spec.Ruleset{Services: []spec.Service{db}}, built.turn())
+		done()
+		expect(t, name, p.stage, c.want)
+	}
+}
+
+// stoppingPeer answers protocol.PathServerStopped.
+type stoppingPeer func() (bool, error)
+
+func (f stoppingPeer) Call(_ context.Context, _, _ string, _, answer any) (err error) {
+	*answer.(*bool), err = f()
+	return err
+}
+
+func TestHowLongAPredecessorIsAskedO9(t *testing.T) {
+	const grace, lease, renew, stopsFor = 5 * time.Second, 2 * time.Second, time.Second, 20 * time.Second
+	withGrace := func(c *roleCase) { c.db.Grace = grace }
+	for name, c := range map[string]struct {
+		stopped, moves bool // after stopsFor
+		err            error
+		want           time.Duration
+	}{
+		"its server stops":      {stopped: true, want: renew},
+		"it falls silent":       {err: context.DeadlineExceeded, want: grace + lease},
+		"its agent cannot tell": {err: protocol.ErrOldVersion, want: renew},
+		"another move has come": {moves: true, want: renew},
+	} {
+		withHook(t, name, steps{withGrace}, func(s *hookScene) {
+			s.Timing = protocol.Timing{Lease: lease, Renew: renew}
+			s.post.predecessor = predecessor{"b", 5}
+			change := time.Now().Add(stopsFor)
+			s.Peers = stoppingPeer(func() (bool, error) {
+				if !time.Now().After(change) {
+					return false, nil
+				}
+				if c.moves {
+					s.post.predecessor.movedAt++
+				}
+				return c.stopped, c.err
+			})
+			ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+			defer cancel()
+			s.awaitPredecessor(ctx, "db", s.post, s.post.predecessor)
+			expect(s.t, "asks on for", time.Since(change), c.want)
+			expect(s.t, "still waits", s.post.waitsFor(s.post.place), c.moves)
+		})
+	}
+}
+
+func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
+	isActive, standby := duty{true, 1}, duty{false, 2}
+	for name, c := range map[string]struct {
+		post    *post
+		stopped bool
+		err     error
+	}{
+		"its agent starts":      {nil, false, errNotStopping},
+		"its role is not known": {&post{}, false, errNotStopping},
+		"it lacks the map":      {&post{role: isActive, told: isActive}, false, errNotStopping},
+		"its hook runs":         {&post{role: standby, told: isActive}, false, nil},
+		"that has ended":        {&post{role: standby, told: standby}, true, nil},
+		"the move is forced":    {&post{role: standby, server: server{waived: true}}, true, nil},
+	} {
+		node := steps{}.build(t).node
+		node.applier.posts.all["db"] = c.post
+		stopped, err := node.ServerStopped(t.Context(), "db")
+		expect(t, name, stopped, c.stopped)
+		expect(t, name+": error", err, c.err)
+	}
+}

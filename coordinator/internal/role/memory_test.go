@@ -1,0 +1,135 @@
+package role
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// disk counts its writes, and refuses the first few. It also keeps the log.
+type disk struct {
+	mu      sync.Mutex
+	data    string
+	refuses int
+	writes  int
+	log     strings.Builder
+}
+
+func (d *disk) Roles() []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return []byte(d.data)
+}
+
+func (d *disk) SetRoles(data []byte) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.writes++
+	if d.writes <= d.refuses {
+		return syscall.ENOSPC
+	}
+	d.data = string(data)
+	return nil
+}
+
+func (d *disk) warnings() int { return strings.Count(d.log.String(), "level=WARN") }
+
+// start is that of an agent.
+func (d *disk) start(t *testing.T) *Memory {
+	log := slog.New(slog.NewTextHandler(&d.log, nil))
+	m := Recall(d, log)
+	go func() { _ = m.Run(t.Context(), d, log) }()
+	return m
+}
+
+// save changes a record, and gives the disk time.
+func save(m *Memory, service string, to Record) {
+	m.Change(service, func(r *Record) { *r = to })
+	time.Sleep(time.Minute)
+	synctest.Wait()
+}
+
+// Disks have these bytes, so a field may be added here but never changed.
+const recorded = `{"cache":{"claimed_at":9},"db":{"replica_in":5,"trusted":true,"claimed_at":7}}`
+
+func TestRecordsKeepTheirStoredFormO12(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		records := map[string]Record{"cache": {ClaimedAt: 9}, "db": {ReplicaIn: 5, Trusted: true, ClaimedAt: 7}}
+		for field, value := range reflect.ValueOf(records["db"]).Fields() {
+			expect(t, "the recording has "+field.Name, !value.IsZero(), field.IsExported())
+		}
+		expect(t, "read", (&disk{data: recorded}).start(t).All(), records)
+
+		d := &disk{}
+		m := d.start(t)
+		save(m, "db", records["db"])
+		save(m, "cache", records["cache"])
+		expect(t, "written", d.data, recorded)
+		expect(t, "warnings", d.warnings(), 0)
+	})
+}
+
+func TestOnlyChangesAreWrittenO12(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &disk{data: recorded}
+		m := d.start(t)
+		save(m, "db", m.Of("db"))
+		save(m, "db", Record{})
+		expect(t, "writes", d.writes, 1)
+		expect(t, "without the empty record", d.data, `{"cache":{"claimed_at":9}}`)
+	})
+}
+
+func TestAFailedWriteIsRetriedO12(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &disk{refuses: 3}
+		save(d.start(t), "db", Record{ClaimedAt: 7})
+		expect(t, "writes", d.writes, 4)
+		expect(t, "warnings", d.warnings(), 1)
+		expect(t, "after a restart", d.start(t).Of("db"), Record{ClaimedAt: 7})
+	})
+}
+
+func TestUnreadableRecordsCostOnlyAWarningO12(t *testing.T) {
+	for _, data := range []string{"\x00\xff", recorded[:30], `[]`, `{"db":{"trusted":true,"claimed_at":"7"}}`} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &disk{data: data}
+			m := d.start(t)
+			expect(t, data+": records", len(m.All()), 0)
+			expect(t, data+": warnings", d.warnings(), 1)
+			save(m, "db", Record{ClaimedAt: 7})
+			expect(t, data+": replaced by", d.data, `{"db":{"claimed_at":7}}`)
+		})
+	}
+}
+
+func TestAnEndingAgentSavesWhatIsLeftO12(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	for name, c := range map[string]struct {
+		runs            time.Duration
+		refuses, writes int
+	}{
+		"all is saved":                {saveRetry / 2, 0, 1},
+		"a change in its last moment": {0, 0, 1},
+		"a retry is due":              {saveRetry / 2, 1, 2},
+		"the disk stays full":         {saveRetry / 2, 9, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			for range 20 { // select takes the change or the end by chance
+				d := &disk{refuses: c.refuses}
+				m := Recall(d, log)
+				m.Change("db", func(r *Record) { r.ClaimedAt = 7 })
+				ctx, cancel := context.WithTimeout(t.Context(), c.runs)
+				expect(t, name+": error", m.Run(ctx, d, log), nil)
+				cancel()
+				expect(t, name+": writes", d.writes, c.writes)
+			}
+		})
+	}
+}

@@ -1,0 +1,57 @@
+package role
+
+import (
+	"testing"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+func TestWhatAReplicaRecordsO8(t *testing.T) {
+	trusted := Record{ReplicaIn: tenure, Trusted: true}
+	for name, c := range map[string]struct {
+		was   Record
+		facts Facts
+		want  Record
+	}{
+		"it has no bar":                  {Record{}, Facts{Incumbent: Gone}, trusted},
+		"it was barred while it was off": {Record{Trusted: true}, Facts{Incumbent: Gone, Barred: true}, trusted},
+		"a former primary":               {Record{}, Facts{Incumbent: Serving, Barred: true}, Record{ReplicaIn: tenure}},
+		"with nothing to replicate":      {Record{}, Facts{Incumbent: Gone, Barred: true}, Record{}},
+	} {
+		c.was.NoteReplica(c.facts, tenure)
+		expect(t, name, c.was, c.want)
+	}
+}
+
+func TestAClaimedRoleHoldsUntilTheLogMovesItO12(t *testing.T) {
+	_, v := database(t, ready, ready)
+	peers, unmoved := v, v
+	peers.Active = ""
+	unmoved.Map = mapOf(t, cluster.Slot{})
+	expect(t, "claimed after the last move", Record{ClaimedAt: tenure}.Holds(v), true)
+	expect(t, "moved since", Record{ClaimedAt: tenure - 1}.Holds(v), false)
+	expect(t, "all nodes are active", Record{ClaimedAt: tenure}.Holds(peers), false)
+	expect(t, "neither claimed nor moved", Record{}.Holds(unmoved), false)
+}
+
+func TestAPromotionCountsForFiveMinutesO8(t *testing.T) {
+	var r Record
+	now := time.Now()
+	primaryAfter := func(d time.Duration) {
+		now = now.Add(d)
+		r.NotePrimary(now)
+	}
+	primaryAfter(0)
+	primaryAfter(time.Hour)
+	expect(t, "it has never been a replica", r, Record{})
+	for range 2 {
+		r.NoteReplica(Facts{}, tenure)
+		primaryAfter(0)
+		expect(t, "trusted", r.Trusted, false)
+		primaryAfter(5 * time.Minute)
+		expect(t, "a replica in", r.ReplicaIn, tenure)
+		primaryAfter(time.Second)
+		expect(t, "and later", r.ReplicaIn, longAgo)
+	}
+}

@@ -1,0 +1,112 @@
+package readiness
+
+import (
+	"testing"
+
+	"earshot/coordinator/internal/role"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+func wasReplica(s *scene) {
+	s.Memory().Change("db", func(r *role.Record) { r.ReplicaIn, r.Trusted = tenure, true })
+}
+
+func noLease(s *scene) { s.cfg.Leased = func() bool { return false } }
+
+func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
+	trusted := protocol.Role{Replica: true, ReplicaIn: tenure, Trusted: true}
+	for name, c := range map[string]struct {
+		given given
+		want  protocol.Role
+	}{
+		"a primary":                   {given{passes}, protocol.Role{Passes: passesSeen}},
+		"a replica":                   {given{replica}, trusted},
+		"a bare 503":                  {given{answers503}, protocol.Role{}},
+		"a promoted replica":          {given{wasReplica, passes}, protocol.Role{Passes: passesSeen, ReplicaIn: tenure}},
+		"a replica that is down":      {given{wasReplica, refused}, protocol.Role{ReplicaIn: tenure, Trusted: true}},
+		"a former primary":            {given{barred, replica}, protocol.Role{Replica: true, ReplicaIn: tenure}},
+		"its state may be old":        {given{replica, noLease}, protocol.Role{Replica: true}},
+		"its lease is not known":      {given{replica, func(s *scene) { s.cfg.Leased = nil }}, protocol.Role{Replica: true}},
+		"a file says replica":         {given{replica, localCheck, portOpen}, trusted},
+		"its server is slow":          {given{replica, localCheck, overloaded}, trusted},
+		"it has outlasted its server": {given{replica, localCheck, portClosed}, protocol.Role{}},
+		"a replica in a container":    {given{replica, inContainer}, trusted},
+		"Earshot decides":             {given{passes, roleBy(cluster.RoleByEarshot)}, protocol.Role{}},
+	} {
+		c.given.then(t, name, func(t *testing.T, s *scene) {
+			expect(t, "report", s.WithDatabases(map[string]protocol.Role{"db": {}})["db"], c.want)
+			expect(t, "without roles", s.WithDatabases(map[string]protocol.Role{}), nil)
+		})
+	}
+}
+
+func TestWhichFailedCheckIsNoWarningO4O7(t *testing.T) {
+	noneServes := func(s *scene) {
+		s.db.Fallback = cluster.FallbackRefuse
+		logged("a", "status 503")(s)
+		logged("b", "status 503")(s)
+	}
+	linkDown := func(s *scene) { s.SetUnreachable(map[string]string{"db": "eth1 is down"}) }
+	boots := func(s *scene) { s.SetAnswering(false) }
+	for name, c := range map[string]struct {
+		given   given
+		excused bool
+	}{
+		"a replica":                {given{replica, portOpen}, true},
+		"no result yet":            {given{unchecked, boots}, true},
+		"a dead database":          {given{refused}, false},
+		"only its manager answers": {given{answers503, portClosed}, false},
+		"a replica without a link": {given{replica, linkDown}, false},
+		"there is no primary":      {given{replica, noneServes}, false},
+		"Earshot decides":          {given{answers503, roleBy(cluster.RoleByEarshot)}, false},
+		"no role_by":               {given{refused, roleBy("")}, true},
+		"and no link":              {given{refused, roleBy(""), linkDown}, false},
+		"and no node passes":       {given{refused, roleBy(""), noneServes}, false},
+		"equal peers":              {given{refused, roleBy(""), allActive}, false},
+	} {
+		c.given.then(t, name, func(t *testing.T, s *scene) {
+			_, byCheck := s.NotReady()
+			expect(t, "excused", s.Excused(s.state, "db", byCheck), c.excused)
+		})
+	}
+}
+
+func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
+	survives := func(s *scene) { s.db.QuorumLoss = cluster.QuorumLossSurvive }
+	webSurvives := func(s *scene) {
+		s.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+	}
+	for name, c := range map[string]struct {
+		given       given
+		code, words string
+	}{
+		"no bar":                     {given{passes}, "", ""},
+		"a former primary":           {given{barred, passes}, "second_primary", "gets no clients: b has the newer data"},
+		"it rejoins":                 {given{barred, replica}, "barred", "a replica beside the primary: b has the newer data"},
+		"its role is unknown":        {given{barred, refused}, "barred", "shows a replica: b has the newer data"},
+		"the incumbent is forgotten": {given{barred, passes, ownedBy("")}, "second_primary", "no clients: the node with the newer data has left"},
+		"the log may lack a claim":   {given{barred, passes, survives}, "second_primary", "either copy may have writes"},
+		"only of another service":    {given{barred, passes, webSurvives}, "second_primary", "b has the newer data"},
+	} {
+		c.given.then(t, name, func(_ *testing.T, s *scene) { s.wantWarning(c.code, c.words) })
+	}
+}
+
+func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
+	whole := role.Record{ReplicaIn: tenure, Trusted: true, ClaimedAt: tenure}
+	for name, c := range map[string]struct {
+		given given
+		want  role.Record
+	}{
+		"a database":               {nil, whole},
+		"role_by has changed":      {given{byHook}, role.Record{ClaimedAt: tenure}},
+		"but the state may be old": {given{byHook, noLease}, whole},
+	} {
+		c.given.then(t, name, func(t *testing.T, s *scene) {
+			s.Memory().Change("db", func(r *role.Record) { *r = whole })
+			s.WithDatabases(nil)
+			expect(t, "record", s.Memory().Of("db"), c.want)
+		})
+	}
+}

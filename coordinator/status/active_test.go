@@ -1,0 +1,99 @@
+package status
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/leader"
+	"earshot/internal/cause"
+	"earshot/internal/warning"
+	"earshot/raftstore/cluster"
+)
+
+// activePair has the nodes a and b. a has the service db, with quorum_loss: fence.
+func activePair(t *testing.T, roleBy string) *coordtest.History {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Join("b", 1)
+	db := cluster.Service{Definition: coordtest.Definition("db", 1), Map: coordtest.MapOf(cluster.Slot{Owner: "a"})}
+	db.Active, db.RoleBy = cluster.ActiveOne, roleBy
+	h.State.Services["db"] = db
+	return h
+}
+
+func textOf(all []warning.Warning) string {
+	var texts []string
+	for _, w := range all {
+		texts = append(texts, w.Text)
+	}
+	return strings.Join(texts, "\n")
+}
+
+func TestNoWarningOffersSurviveForADatabaseO12(t *testing.T) {
+	for roleBy, offers := range map[string]bool{cluster.RoleByHook: true, cluster.RoleByDatabase: false} {
+		h := activePair(t, roleBy)
+		db := h.State.Services["db"]
+		texts := map[string]string{"config": SizeWarningFor(2, []cluster.Definition{db.Definition})}
+		texts["status"] = VoteWarning(api.Status{
+			Nodes:    []api.NodeStatus{{Name: "a", Voter: true}, {Name: "b"}},
+			Services: []api.ServiceStatus{{Active: db.Active, RoleBy: roleBy}},
+		})
+		texts["event"] = textOf(observerOf(h.State).warnings(h.State))
+		h.State.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+		texts["beside a service that has it"] = textOf(standbyWarning(h.State, db))
+		for name, text := range texts {
+			if !strings.Contains(text, "witness") || strings.Contains(text, "survive") != offers {
+				t.Errorf("role_by: %s, %s: %q", roleBy, name, text)
+			}
+		}
+	}
+	if remedy := warning.OnlyVote.Remedy; strings.Contains(remedy, "survive") && !strings.Contains(remedy, "unsafe with `role_by: database`") {
+		t.Errorf("the remedy of only_vote: %q", remedy)
+	}
+}
+
+func TestWithoutAPrimaryNoNodeIsActiveO4O7(t *testing.T) {
+	for roleBy, want := range map[string]string{cluster.RoleByDatabase: "none is active", cluster.RoleByEarshot: "its clients go to"} {
+		for _, answers := range []bool{false, true} {
+			st := activePair(t, roleBy).State
+			for name, n := range st.Nodes {
+				n.NotReady, n.FallbackReady = map[string]string{"db": cause.ReplicaText}, map[string]bool{"db": answers}
+				st.Nodes[name] = n
+			}
+			all := serviceWarnings(st, byLeader)
+			if len(all) != 1 || !strings.Contains(all[0].Text, want) {
+				t.Errorf("role_by: %s, the servers answer: %v: %q, want %q", roleBy, answers, textOf(all), want)
+			}
+		}
+	}
+}
+
+func TestAdviceOnASecondPrimaryBeginsWithComparingO8(t *testing.T) {
+	for _, advice := range []string{warning.SecondPrimary.Remedy, api.HintFor(cluster.ErrSecondPrimary)} {
+		before, _, compares := strings.Cut(strings.ToLower(advice), "compare the copies")
+		if !compares || !strings.Contains(advice, "query the newest rows") {
+			t.Errorf("%q does not say how to compare the copies", advice)
+		}
+		for _, loss := range []string{"replica", "overwrite", "--force"} {
+			if strings.Contains(before, loss) {
+				t.Errorf("%q has %q before that", advice, loss)
+			}
+		}
+	}
+}
+
+// onlyVoter is the store of a cluster in which a has the vote.
+type onlyVoter struct{ still }
+
+func (onlyVoter) Servers() []cluster.Server { return []cluster.Server{{ID: "id-a", Voter: true}} }
+
+func observerOf(st *cluster.State) *Observer {
+	log := slog.New(slog.DiscardHandler)
+	return NewObserver(Config{
+		Name: "a", Node: &slowNode{}, Store: onlyVoter{still{st}}, Log: log,
+		Leader: leader.New(leader.Config{Name: "a", Store: noLeader{state: st}, Log: log}),
+	})
+}
