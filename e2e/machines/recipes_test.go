@@ -44,6 +44,13 @@ func awaitActive(m *Machine) {
 	})
 }
 
+func shareKey(l *Lab) {
+	l.Nodes[0].Run("earshot keygen")
+	for _, m := range l.Nodes[1:] {
+		m.write("/etc/earshot/key", l.Nodes[0].Read("/etc/earshot/key"), 0o600)
+	}
+}
+
 func TestTheRecipeForPostgreSQL(t *testing.T) {
 	t.Parallel()
 	l, r, n1, n2, w := recipeLab(t)
@@ -51,37 +58,136 @@ func TestTheRecipeForPostgreSQL(t *testing.T) {
 	query := func(host, sql string) string {
 		return "psql 'host=" + host + " user=app password=secret connect_timeout=2' -qAtc '" + sql + "'"
 	}
+	const count = "select count(*) from log"
+	nobodyServes := func() {
+		t.Helper()
+		for began := time.Now(); time.Since(began) < 10*time.Second; l.Lasts(pause) { // longer than a failover
+			out, err := w.Try(query(VIP, count))
+			if err == nil {
+				t.Fatalf("a client is served, and counts these rows: %s", out)
+			}
+		}
+	}
 	r.hands = map[string]func(){
-		"all have the key": func() {
-			n1.Run("earshot keygen")
-			n2.write("/etc/earshot/key", n1.Read("/etc/earshot/key"), 0o600)
-			w.write("/etc/earshot/key", n1.Read("/etc/earshot/key"), 0o600)
-		},
+		"all have the key": func() { shareKey(l) },
 		"n1 takes writes, and loses power": func() {
 			awaitActive(n1)
 			w.Await(query(VIP, "create table log as select 1 as n"))
 			n2.Await(query(VIP, "insert into log values (2)")) // a standby's own programs reach the primary
-			w.Await(query(n2.Addr, "select sum(n) from log") + " | grep -x 3")
+			w.Await(query(n2.Addr, count) + " | grep -x 2")
+			n1.Run("kill -STOP $(psql -d postgres -Atc 'select pid from pg_stat_replication')")
+			w.Run(query(VIP, "insert into log values (-1)"))
 			n1.CutPower()
 			n2.Await("earshot status | grep 'failed: n1'")
-			if out, err := w.Try(query(VIP, "select 1")); err == nil {
-				t.Errorf("the standby serves: %s", out)
+			nobodyServes()
+		},
+		"n2 takes writes, and n1 returns": func() {
+			w.Await(query(VIP, "insert into log select generate_series(101, 200)"))
+			n2.CutPower()
+			bootAndRecoverSlowly(n1)
+			w.Await(query(n1.Addr, count) + " | grep -x 3")
+			nobodyServes()
+			n1.Await("earshot status | tr -s '[:space:]' ' ' | grep 'n2 has the newer data'") // it wraps its lines
+			n2.Boot()
+			w.Await(query(VIP, count) + " | grep -x 102")
+			n2.Await("earshot status | grep second_primary")
+
+			l.Logf("the new primary's server stops beside the old one")
+			n2.Run("systemctl stop 'postgresql@*'")
+			n2.Await("! ip address | grep " + VIP + " && earshot status | grep OUTAGE")
+			nobodyServes()
+			n2.Run("systemctl restart postgresql")
+			w.Await(query(VIP, count) + " | grep -x 102")
+		},
+		"it lists the row that n2 never got": func() {
+			timelines := strings.Contains(r.printed, "00000001\n00000002\n")
+			if !timelines || strings.Count(r.last, "INSERT") != 1 || !strings.Contains(r.last, "(-1)") {
+				t.Errorf("the commands print\n%s", r.printed)
 			}
 		},
 	}
 	r.follow("recipes.md#PostgreSQL with a standby")
-	w.Await(query(VIP, "insert into log values (4)"))
 
-	l.Logf("the old primary returns with its old data, and the new one fails")
-	n1.Boot()
-	w.Await(query(n1.Addr, "select sum(n) from log") + " | grep -x 3")
-	w.Await(query(VIP, "select sum(n) from log") + " | grep -x 7")
-	n2.Await("earshot status | grep second_primary")
-	n2.Run("systemctl stop 'postgresql@*'")
-	n2.Await("! ip address | grep " + VIP + " && earshot status | grep OUTAGE")
-	if out, err := w.Try(query(VIP, "select sum(n) from log")); err == nil {
-		t.Errorf("the old primary serves: %s", out)
+	l.Logf("as a standby, the old primary can take over again")
+	awaitActive(n2) // the status warns while n1 is barred
+	n2.CutPower()
+	n1.Run("sudo -u postgres psql -c 'select pg_promote()'")
+	w.Await(query(VIP, count) + " | grep -x 102")
+}
+
+// bootAndRecoverSlowly holds up PostgreSQL's crash recovery as a slow disk would: a file that it reads is a pipe.
+func bootAndRecoverSlowly(m *Machine) {
+	m.t().Helper()
+	const there = "set -e; cd /var/lib/postgresql/*/main/pg_logical; file=replorigin_checkpoint; "
+	_, err := m.onDisk("sh", "-c", there+"mv $file kept; mkfifo -m 666 $file")
+	m.must(err)
+	m.PowerOn()
+	m.Await("psql -d postgres -c '' 2>&1 | grep 'is starting up'")
+	m.Await("earshot status | grep 'failed: n2'")
+	m.lab.Lasts(5 * time.Second)
+	m.Run(there + "exec 3>$file; mv kept $file; cat $file >&3")
+}
+
+func TestTheRecipeForSentinel(t *testing.T) {
+	t.Parallel()
+	l, r, n1, n2, n3 := recipeLab(t)
+	r.each = l.Nodes
+	const (
+		cli      = "REDISCLI_AUTH=secret timeout 3 redis-cli "
+		sentinel = cli + "-p 26379 sentinel "
+	)
+	writes := 0
+	servedBy := func(m *Machine) {
+		t.Helper()
+		id := strings.TrimSpace(m.Await(cli + "info server | grep run_id"))
+		n3.Await(cli + "-h " + VIP + " info server | grep " + id)
+		writes++
+		n3.Await(fmt.Sprintf("%s -h %s set key%d x | grep OK", cli, VIP, writes))
+		n3.Run(fmt.Sprintf("%s -h %s dbsize | grep -x %d", cli, VIP, writes))
 	}
+	settled := func(primary *Machine) {
+		t.Helper()
+		for _, m := range l.Nodes {
+			m.Await(fmt.Sprintf("%s dbsize | grep -x %d", cli, writes))
+			m.Await(sentinel + "replicas db | grep -cx ok | grep -x 2")
+			m.Await(sentinel + "replicas db | grep -A1 slave-priority | grep -x 200")
+			m.Await(sentinel + "ckquorum db | grep 'OK 3'")
+		}
+		awaitActive(primary)
+	}
+	follows := func(old, next *Machine) {
+		t.Helper()
+		old.Await(cli + "-r -1 -i 0.02 role | grep -m 1 -x slave")
+		steppedDown := time.Now()
+		servedBy(next)
+		l.Logf("%s takes writes %v after %s has stepped down", next.Name, time.Since(steppedDown), old.Name)
+		settled(next)
+	}
+	r.hands = map[string]func(){
+		"all have the key": func() { shareKey(l) },
+		"n1 takes writes": func() {
+			n3.Run(cli + "config set replica-priority 200") // it is the client, so Sentinel shall choose the others
+			servedBy(n1)
+			settled(n1)
+		},
+		"n2 takes over": func() {
+			n3.Await(cli + "-h " + VIP + " set key1 x | grep NOREPLICAS")
+			follows(n1, n2)
+		},
+	}
+	r.follow("recipes.md#Redis with Sentinel")
+	n1.Run("grep -x key2 /root/keys.12 && redis-check-rdb /root/saved.rdb")
+
+	l.Logf("and back")
+	n1.Run(sentinel + "failover db | grep OK")
+	follows(n2, n1)
+
+	l.Logf("the primary loses power, and returns")
+	n1.CutPower()
+	servedBy(n2)
+	n1.Boot()
+	settled(n2)
+	servedBy(n2)
 }
 
 func TestTheRecipeForRedis(t *testing.T) {
@@ -283,12 +389,13 @@ func TestTheRecipeForPatroni(t *testing.T) {
 	}
 	healthy(member("leader"))
 	n3.Await(query(VIP, "create table log (n int)"))
-	for range 3 {
+	for range 3 { // of three nodes, so at least one switchover goes back to a former primary
 		old, next := member("leader"), member("sync_standby")
 		old.Run("! earshot out && " + query(VIP, "insert into log values (1)"))
 		next.Write("/root/lag.py", promotionLag)
 		l.Logf("the address follows the promotion after %s", next.Run(ctl+"switchover --force --candidate "+next.Name+" >/dev/null & python3 /root/lag.py; wait"))
 		healthy(next)
+		old.Await(query(VIP, "select pg_is_in_recovery()") + " | grep -x f")
 	}
 	primary, replica := member("leader"), member("sync_standby")
 	primary.AwaitStatus("only the replicas share their address", func(s api.Status) error {
