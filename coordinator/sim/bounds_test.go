@@ -41,7 +41,16 @@ func (w *world) awaitRepair(f fault, victim *node) uint64 {
 	return 0
 }
 
-// movingBuckets are those whose move has just begun. With move_when: idle, that happens in a cluster at rest, too.
+// survivorTakes returns the buckets that have the bound for one of two nodes that loses its power.
+func (w *world) survivorTakes(f fault) uint64 {
+	if w.twoSurvive() && f.isOneOf("power lost", "reboot") {
+		return w.survivingBuckets()
+	}
+	return 0
+}
+
+// movingBuckets are those whose move has just begun: the new owner does not serve them yet.
+// With move_when: idle, that happens in a cluster at rest, too.
 func (w *world) movingBuckets() (mask uint64) {
 	leader := w.leader()
 	if leader == nil {
@@ -49,8 +58,12 @@ func (w *world) movingBuckets() (mask uint64) {
 	}
 	for name, v := range leader.running().store.Newest().Services {
 		for b, slot := range v.Map.All() {
-			if len(slot.FormerOwners) > 0 {
-				mask |= 1 << (placeOf(name) + int(b))
+			bucket := uint64(1) << (placeOf(name) + int(b))
+			arrived := slices.ContainsFunc(w.all(), func(n *node) bool {
+				return n.name == slot.Owner && w.checker.mapOf(n.i) >= slot.MovedAt && w.serves(n)&bucket != 0
+			})
+			if len(slot.FormerOwners) > 0 && !arrived {
+				mask |= bucket
 			}
 		}
 	}

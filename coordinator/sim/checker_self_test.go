@@ -88,7 +88,7 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 	healed := func(w *world) {
 		apart(w)
 		w.air.change(func(a *air) { a.cut[0][1]-- })
-		time.Sleep(w.healsIn)
+		time.Sleep(w.nextBeacon())
 	}
 	onlyBeaconsLost := func(w *world) {
 		apart(w)
@@ -130,10 +130,11 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 // The test takes the agent's place, and deletes the UDP flows of a drain.
 func TestAUDPFlowMovesOnlyForAReason(t *testing.T) {
 	for name, c := range map[string]struct {
-		closed, failing, movesUDP bool
-		want                      string
+		closed, failing, movesUDP, closedBefore bool
+		want                                    string
 	}{
 		"a healthy server":         {movesUDP: true, want: "I3"},
+		"a port that was closed":   {closedBefore: true, want: "I3"},
 		"a closed port":            {closed: true},
 		"a failed check, move_udp": {failing: true, movesUDP: true},
 		"a failed check, drain":    {failing: true, want: "I3"},
@@ -145,6 +146,8 @@ func TestAUDPFlowMovesOnlyForAReason(t *testing.T) {
 			own := w.owned(n)
 			w.datagrams(own)
 			time.Sleep(w.timing.Lease)
+			w.traffic.setServer(n, c.closedBefore, false)
+			w.traffic.setServer(n, false, false)
 			w.takeOut(n)
 			time.Sleep(w.timing.Lease)
 			w.traffic.setServer(n, c.closed, c.failing)
@@ -170,4 +173,46 @@ func TestALongFaultShowsAMissingFailover(t *testing.T) {
 		w.judgeFault(standstill, w.leader(), w.longLength(standstill))
 	})
 	wantViolation(t, standstill.name, o, "I2")
+}
+
+// The test takes the agent's place, and resets the connections of a drain.
+func TestADrainIsCutOnlyAtItsLimit(t *testing.T) {
+	for early, want := range map[time.Duration]string{50 * time.Millisecond: "I3", -50 * time.Millisecond: ""} {
+		o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
+			w.startCluster()
+			time.Sleep(12 * w.timing.Lease)
+			n := w.followers()[0]
+			own := w.owned(n)
+			w.connect(own, time.Hour)
+			time.Sleep(w.timing.Lease)
+			w.takeOut(n)
+			time.Sleep(w.drain - early)
+			agent := kernelPort{n.running(), n.kernel}
+			if _, err := agent.ResetFlows(nil, "web", own); err != nil {
+				t.Error(err)
+			}
+		})
+		wantViolation(t, early.String()+" early", o, want)
+	}
+}
+
+// The node lacks its lease twice for nearly the grace, and is back in between.
+func TestHiccupsDoNotAddUp(t *testing.T) {
+	o := bubble(t, setting{nodes: 3, lease: 300 * time.Millisecond}, func(w *world) {
+		w.startCluster()
+		time.Sleep(12 * w.timing.Lease)
+		n, began := w.followers()[0], time.Now()
+		w.connect(w.owned(n), time.Hour)
+		for range 2 {
+			time.Sleep(time.Second)
+			thaw := stop(w, n, 0)
+			time.Sleep(w.grace)
+			thaw()
+		}
+		time.Sleep(time.Second)
+		if w.checker.outageOf(n.i).tooLong.After(began) {
+			t.Error("the checker would excuse a cut")
+		}
+	})
+	wantViolation(t, "two hiccups", o, "")
 }

@@ -9,6 +9,7 @@ import (
 
 	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // opening is what one kernel accepts: new flows in the buckets of the mask, until the lease ends.
@@ -32,19 +33,23 @@ type checker struct {
 
 	mu        sync.Mutex
 	openings  []opening
-	all       uint64        // buckets that a node has to open
-	covered   [64]time.Time // when a reachable node last had each open
-	bound     time.Duration // for a bucket without an opener; 0: none
-	fault     string        // the fault that gaps come from
-	waived    uint64        // buckets whose gaps count from the repair of that fault
-	repaired  time.Time     // zero while it lasts
+	all       uint64         // buckets that a node has to open
+	covered   [64]time.Time  // when a reachable node last had each open
+	bound     time.Duration  // for a bucket without an opener; 0: none
+	fault     string         // the fault that gaps come from
+	waived    uint64         // buckets whose gaps count from the repair of that fault
+	repaired  time.Time      // zero while it lasts
+	claimed   uint64         // buckets that have the shorter bound of a survivor
+	commands  int            // that the operator has given during that fault
+	moves     map[int]int    // of each bucket since it began
+	log       *cluster.State // the newest that an agent has read
 	worst     map[string]time.Duration
 	violation string
 	failed    chan struct{} // closed with the first violation
 }
 
 func newChecker(w *world) *checker {
-	return &checker{world: w, worst: map[string]time.Duration{}, failed: make(chan struct{})}
+	return &checker{world: w, moves: map[int]int{}, log: cluster.NewState(), worst: map[string]time.Duration{}, failed: make(chan struct{})}
 }
 
 // Buckets of the services, and where each service begins in a mask.
@@ -122,7 +127,7 @@ func (j *checker) update(i int, change func(*opening)) {
 	}
 	j.noteOpen(now)
 	o := &j.openings[i]
-	o.noteOutage(j.world, now)
+	j.noteOutage(i, now)
 	change(o)
 	if o.mask|o.guarded == 0 || !now.Before(o.until) {
 		return
@@ -196,6 +201,10 @@ func (j *checker) measure(b int, gap time.Duration) {
 	gap = j.sinceRepair(b, gap)
 	j.worst[j.fault] = max(j.worst[j.fault], gap)
 	bound := j.bound
+	if j.claimed&(1<<b) != 0 {
+		bound = j.world.survived() + j.world.timing.AskNewBuckets
+	}
+	bound += time.Duration(j.movesAgain(b)) * j.world.timing.AskNewBuckets
 	if b == placeOf("db") {
 		bound += j.world.roleDelay()
 	}
@@ -236,7 +245,9 @@ func (j *checker) expect(fault string, bound time.Duration) {
 	defer j.mu.Unlock()
 	j.noteOpen(time.Now())
 	j.fault, j.bound = fault, bound
-	j.waived = 0
+	j.waived, j.claimed = 0, 0
+	j.commands = 0
+	clear(j.moves)
 }
 
 // waive has the gaps of some buckets count from the repair of the next fault.
@@ -260,11 +271,44 @@ func (j *checker) requires(buckets uint64) bool {
 	return j.all&buckets != 0
 }
 
-// allow makes the bound longer.
-func (j *checker) allow(more time.Duration) {
+// expectSurvivor gives some buckets the bound of a node that survives its peer.
+func (j *checker) expectSurvivor(buckets uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.bound += more
+	j.claimed = buckets
+}
+
+// noteCommand notes a command, which may move buckets again.
+func (j *checker) noteCommand() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.commands++
+}
+
+// movesAgain is how often commands have moved a bucket again, so that it is asked about anew. The caller holds the lock.
+func (j *checker) movesAgain(b int) int { return min(j.commands, max(j.moves[b]-1, 0)) }
+
+// followLog takes in a state that an agent reads, and counts its moves.
+func (j *checker) followLog(st *cluster.State) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if st.Index <= j.log.Index {
+		return
+	}
+	for name, v := range st.Services {
+		for b, slot := range v.Map.All() {
+			if slot.MovedAt > j.log.Index {
+				j.noteMove(placeOf(name) + int(b))
+			}
+		}
+	}
+	j.log = st
+}
+
+func (j *checker) noteMove(b int) {
+	before := j.movesAgain(b)
+	j.moves[b]++
+	j.world.excusedIf(j.movesAgain(b) > before, movedAgain)
 }
 
 // require says which buckets a node has to open.

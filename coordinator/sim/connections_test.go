@@ -96,16 +96,17 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 			return e
 		}
 	}
+	closed := !t.sets[f.service].Opening().Has(f.bucket)
 	switch {
-	case f.service == "db", f.service == "db6":
+	case f.mask()&roleBuckets != 0 && (closed || away.to.After(f.began)):
 		return activeMoved
 	case n.wiped.Load():
 		return diskLost
 	case w.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || rules.state.Nodes[n.name].Name == "" && by != n:
 		return toldToDrop
-	case t.metLimit(f):
+	case n.limits.met(f, w.drain):
 		return drainLimit
-	case n.shutsDown.Load() && t.cameAfterTheDrain(f) && !w.checker.oneFault():
+	case n.shutsDown.Load() && t.stranded(f, w.timing.Lease) && !w.checker.oneFault(): // a shutdown alone keeps the quorum
 		return shutdownWithoutMove
 	case w.grace > 0 && away.tooLong.After(f.began):
 		return graceOver
@@ -138,47 +139,60 @@ func (v *traffic) noteMapTime(n *node, took time.Duration) {
 	}
 }
 
-// cameAfterTheDrain reports whether a flow began after the node had found that no request was left.
-func (t *table) cameAfterTheDrain(f flow) bool {
-	return !t.requestsSeen.IsZero() && f.began.After(t.requestsSeen)
-}
-
 // An outage is a time in which a node lacks its lease, its port or relayed frames, or of two nodes its peer.
 type outage struct {
 	from, to    time.Time
 	looked      time.Time
 	unreachable time.Time // when it last lacked its port
+	cutOff      time.Time // when it last lacked its port or its peer
 	tooLong     time.Time // when one had last outlasted the grace
+	pending     bool      // the cluster may not know that it is over
 }
 
-// sameOutage joins faults that follow each other before the cluster can have noticed the repair.
+// sameOutage is how long the cluster may take to notice the end of an outage.
 const sameOutage = 2 * time.Second
 
-// noteOutage accounts for the time since the last look. The caller holds the checker's lock.
-func (o *opening) noteOutage(w *world, now time.Time) {
+// noteOutage accounts for a node's time since the last look. The caller holds the lock.
+func (j *checker) noteOutage(i int, now time.Time) {
+	w, o := j.world, &j.openings[i]
 	a := &o.outage
 	began := a.looked
 	a.looked = now
-	if o.unreachable || o.relayFaults > 0 {
-		a.unreachable = now
-	} else if !w.air.excuses(now, 0) {
+	switch {
+	case o.unreachable || o.relayFaults > 0:
+		a.unreachable, a.cutOff = now, now
+	case w.air.excuses(now, 0):
+		a.cutOff = now
+	default:
 		began = protocol.Latest(began, o.until)
 	}
-	if !began.Before(now) {
+	if began.Before(now) {
+		a.extend(began, now)
+	}
+	if !a.pending {
 		return
 	}
-	if began.Sub(a.to) > sameOutage {
-		a.from = began
+	returning := min(now.Sub(a.to), w.timing.Lease) // its return must still be committed
+	if a.to.Sub(a.from)+returning >= w.grace {
+		a.tooLong = a.to
 	}
-	if a.to = now; now.Sub(a.from) >= w.grace-w.timing.Lease { // its return must still be committed
-		a.tooLong = now
+	if now.After(a.to) {
+		a.pending = j.log.Nodes[w.all()[i].name].Failed || now.Sub(a.cutOff) <= sameOutage
 	}
+}
+
+// extend adds a time to the outage, or begins another one with it.
+func (a *outage) extend(from, to time.Time) {
+	if !a.pending || from.Sub(a.to) > sameOutage {
+		a.from = from
+	}
+	a.to, a.pending = to, true
 }
 
 func (j *checker) outageOf(i int) outage {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.openings[i].noteOutage(j.world, time.Now())
+	j.noteOutage(i, time.Now())
 	return j.openings[i].outage
 }
 

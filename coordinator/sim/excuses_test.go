@@ -66,7 +66,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"none while it lasts",
 	},
 	movedAgain: {
-		"I2: a command adds a lease to the bound",
+		"I2: a command moves a bucket again, which adds a lease to its bound",
 		"L for each command that moves the bucket again",
 	},
 	trialAwaited: {

@@ -106,6 +106,7 @@ func (k kernelPort) Apply(rs spec.Ruleset) error {
 	k.kernel.mu.Lock()
 	slow := k.slow
 	k.kernel.mu.Unlock()
+	k.node().stalls.add(slow)
 	if slow > 0 && !k.sleep(slow) {
 		return errGone
 	}

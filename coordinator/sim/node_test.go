@@ -28,6 +28,8 @@ type node struct {
 	addr   string
 	kernel *kernel
 	disk   *disk
+	limits *drainLimits
+	stalls stalls
 	slow   float64 // the part of its time that its clock loses
 	// witness: it votes and never answers.
 	witness   bool
@@ -46,7 +48,7 @@ type node struct {
 func newNode(w *world, i int) *node {
 	n := &node{
 		world: w, i: i, name: fmt.Sprintf("n%d", i+1), addr: fmt.Sprintf("10.0.0.%d:7440", i+1),
-		disk: newDisk(w), slow: w.random.float() * 0.01,
+		disk: newDisk(w), limits: newDrainLimits(), slow: w.random.float() * 0.01,
 	}
 	n.kernel = &kernel{node: n}
 	return n
@@ -221,6 +223,7 @@ func (n *node) halt() { n.end(time.Minute, (*coordinator.Coordinator).Stop) }
 // shutDown switches the machine off in order.
 func (n *node) shutDown() {
 	n.shutsDown.Store(true)
+	n.world.timers.Go(func() { n.world.traffic.watchShutdown(n) })
 	n.end(time.Minute, (*coordinator.Coordinator).Retire)
 	n.shutsDown.Store(false)
 	n.kernel.reboot()
@@ -237,6 +240,7 @@ func (n *node) end(limit time.Duration, prepare func(*coordinator.Coordinator, c
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
+	defer n.stalls.begin()() // an agent that ends sends no beacon
 	prepare(p.agent, ctx)
 	p.cancel()
 	<-p.ended

@@ -77,7 +77,9 @@ func (p *process) freeze() (thaw func()) {
 	}
 	frozen := make(chan struct{})
 	p.frozen = frozen
+	endStall := p.node.stalls.begin()
 	return func() {
+		endStall()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.frozen = nil
@@ -101,6 +103,7 @@ func (p *process) kill() {
 	}
 	p.dead = true
 	p.mu.Unlock()
+	p.node.stalls.add(p.node.world.checker.leaseLeft(p.node.i))
 	p.disk.crash()
 	close(p.gone)
 	p.cancel()

@@ -98,6 +98,7 @@ func (w *world) connectFor(life time.Duration) {
 func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
 	bound, waiting := f.bound(w), w.awaitRepair(f, victim)
 	w.checker.expect(f.name, bound)
+	w.checker.expectSurvivor(w.survivorTakes(f))
 	w.air.change(func(a *air) { a.agentsTalk = true })
 	defer w.air.change(func(a *air) { a.agentsTalk = false })
 	if w.checker.requires(waiting) {
@@ -108,9 +109,8 @@ func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
 	w.begin(f, victim, length)
 	for range w.faultRandom.below(mostCommands + 1) {
 		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
-		w.checker.allow(w.timing.AskNewBuckets) // a bucket that moves again is asked about anew
+		w.checker.noteCommand()
 		bound += w.timing.AskNewBuckets
-		w.excuse(movedAgain)
 		w.operator.command(true)
 	}
 	if waiting != allBuckets && !f.isEvent() {

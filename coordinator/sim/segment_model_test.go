@@ -287,5 +287,6 @@ func (p *wirePort) runs() bool {
 	d := p.starved
 	p.starved = 0
 	p.mu.Unlock()
+	p.node.stalls.add(d)
 	return (d == 0 || p.sleep(d)) && p.pass()
 }

@@ -114,14 +114,12 @@ func (v *traffic) deliver(n *node, p packet) {
 }
 
 func (v *traffic) deliverData(n *node, p packet) {
-	id := bucketOf{p.service, p.bucket}
 	for i, t := range v.tables {
 		switch other := v.world.all()[i]; {
 		case !t.flows[p.control].alive(time.Now()):
 		case other == n:
 			v.servers.data++
-		case !t.limited[id].IsZero() && time.Since(t.limited[id]) >= v.world.drain-v.world.timing.Lease,
-			t.limited[id].IsZero() && t.metLimit(t.flows[p.control]):
+		case other.limits.met(t.flows[p.control], v.world.drain):
 			v.world.excuse(sessionLimit)
 		default:
 			v.world.checker.fail("P32: %s gets a data connection in %s/%d, and %s has the session", n.name, p.service, p.bucket, other.name)

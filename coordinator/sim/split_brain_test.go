@@ -1,13 +1,44 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // This file has the one exception of I1 and I8, which docs/two-nodes.md states.
 
 // maySplit reports whether two nodes may both serve these buckets: a claim can include them all, and the two are
 // partitioned, or were until a moment ago.
 func (w *world) maySplit(buckets uint64, moment time.Duration) bool {
+	if moment > 0 {
+		moment = max(moment, w.beaconDelay())
+	}
 	return w.claimable(buckets) && w.air.excuses(time.Now(), moment)
+}
+
+// nextBeacon is how long it may take until a node has got a beacon, and acted on it.
+func (w *world) nextBeacon() time.Duration { return w.timing.Renew*5/4 + 10*time.Millisecond }
+
+// beaconDelay is how late the first beacon after a partition may take effect. It is 0 while beacons are fast (rule S4).
+func (w *world) beaconDelay() time.Duration {
+	stalled := slices.ContainsFunc(w.all(), func(n *node) bool { return n.stalls.within(w.nextBeacon()) })
+	a := &w.air
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case stalled, time.Since(a.lost) < w.nextBeacon():
+		return w.timing.Lease
+	case a.silence < w.survived(), a.silence > time.Minute:
+		return w.nextBeacon()
+	}
+	return 0
+}
+
+// noteContact notes that something has passed between two nodes.
+func (a *air) noteContact() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.contact = time.Now()
 }
 
 // claimable reports whether a claim can include all these buckets. The last two of more nodes claim no role (rule S23).

@@ -16,7 +16,12 @@ type storePort struct {
 }
 
 // State is also called under a lock, so it must not wait.
-func (s storePort) State() *cluster.State { return s.store.State() }
+func (s storePort) State() *cluster.State {
+	st := s.store.State()
+	s.node.limits.follow(s.node, st)
+	s.node.world.checker.followLog(st)
+	return st
+}
 
 func (s storePort) Changed() (<-chan struct{}, func()) { return s.store.Changed() }
 

@@ -72,15 +72,14 @@ func (w *world) serves(n *node) uint64 {
 // splitBrain are the buckets that both of two nodes serve.
 func (w *world) splitBrain() uint64 { return w.serves(w.all()[0]) & w.serves(w.all()[1]) }
 
-// judgeHealing demands that the first beacon ends a split brain. The checker allows a lease, which is what it
-// takes if an agent does not run.
+// judgeHealing demands that the first beacon ends a split brain. The checker looks only when a kernel changes.
 func (w *world) judgeHealing() {
 	away := func(n *node) bool { p := n.running(); return p == nil || p.stopped() || !n.wants(p) } // one that ends sends no beacon
 	for began := time.Now(); time.Since(began) < w.timing.Lease && !slices.ContainsFunc(w.all(), away); time.Sleep(time.Millisecond) {
 		w.air.mu.Lock()
 		broken, whole := w.air.broken(), protocol.Latest(w.air.healed, w.air.lost)
 		w.air.mu.Unlock()
-		if both := w.splitBrain(); both != 0 && !broken && time.Since(whole) > w.timing.Renew*5/4+10*time.Millisecond {
+		if both := w.splitBrain(); both != 0 && !broken && time.Since(whole) > w.nextBeacon() {
 			w.checker.fail("I1: both nodes serve %x, %v after the network has healed", both, time.Since(whole))
 		}
 	}

@@ -240,7 +240,6 @@ func TestHalvesOfANetworkHeal(t *testing.T) {
 		if w.sendsPackets { // clients of both halves
 			return
 		}
-		w.healsIn = w.timing.Renew*5/4 + 10*time.Millisecond
 		for range 3 {
 			voter, other := w.leader(), w.followers()[0]
 			w.checker.expect("the network falls into halves", w.survived())

@@ -1,6 +1,10 @@
 package sim
 
-import "earshot/nft/spec"
+import (
+	"time"
+
+	"earshot/nft/spec"
+)
 
 // Traffic implements coordinator.Kernel. Only a shutdown decides by these counters, so they are shown only then.
 func (k kernelPort) Traffic() (map[string]spec.Traffic, error) {
@@ -12,7 +16,9 @@ func (k kernelPort) Traffic() (map[string]spec.Traffic, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	all := map[string]spec.Traffic{}
-	for service, packets := range v.table(n).accepted {
+	t := v.table(n)
+	for service, packets := range t.accepted {
+		t.idle[service] = time.Since(t.lastPacket[service])
 		all[service] = spec.Traffic{PacketsIn: packets}
 	}
 	return all, nil

@@ -62,25 +62,21 @@ type table struct {
 	keeps, claims bool                   // as the ruleset says
 	state         *cluster.State         // that the ruleset was made from
 	last          spec.PacketID
-	read          spec.PacketID          // the newest that its process has read
-	accepted      map[string]uint64      // packets, by service
-	slowMap       time.Time              // when it last took over a third of a lease for a map
-	requestsSeen  time.Time              // when an agent that shuts down last looked for requests
-	limited       map[bucketOf]time.Time // since when an operator or a failed check wants the bucket to leave
-	expired       map[bucketOf]time.Time // when that had last been so for the drain time
+	read          spec.PacketID            // the newest that its process has read
+	accepted      map[string]uint64        // packets, by service
+	slowMap       time.Time                // when it last took over a third of a lease for a map
+	requestsSeen  time.Time                // when an agent that shuts down last looked for requests
+	lastPacket    map[string]time.Time     // by service
+	idle          map[string]time.Duration // how long each had had no packet at that look
+	stuck         map[string]time.Time     // when its buckets last could not move in a shutdown
+	claimEnded    time.Time
 }
 
 func newTable() *table {
 	return &table{
 		state: cluster.NewState(), sets: map[string]spec.Service{}, flows: map[spec.Flow]flow{}, peerOwned: map[spec.Flow]time.Time{},
-		limited: map[bucketOf]time.Time{}, expired: map[bucketOf]time.Time{}, accepted: map[string]uint64{},
+		lastPacket: map[string]time.Time{}, idle: map[string]time.Duration{}, stuck: map[string]time.Time{}, accepted: map[string]uint64{},
 	}
-}
-
-// bucketOf names a bucket of a service.
-type bucketOf struct {
-	service string
-	bucket  hashmode.Bucket
 }
 
 // flow is a confirmed entry of conntrack.
@@ -305,6 +301,7 @@ func (v *traffic) accept(n *node, p packet) {
 		v.world.count(func(c *coverage) { c.Flows++ })
 	}
 	t.accepted[p.service]++
+	t.lastPacket[p.service] = now
 	f.seen = now
 	f.timeout = cmp.Or(t.sets[p.service].UDPTimeout, udpTimeout)
 	t.flows[p.flow] = f
@@ -321,7 +318,7 @@ func (v *traffic) mayAnswerTwice(t, other *table, p packet) bool {
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
-	return (!p.tcp() || p.released && t.claims) && w.maySplit(p.mask(), w.timing.Renew*5/4)
+	return (!p.tcp() || p.released && t.claims) && w.claimable(p.mask()) && w.air.excuses(time.Now(), w.timing.Renew*5/4)
 }
 
 func (t *table) index(n *node) uint64 { return n.world.checker.mapOf(n.i) }
@@ -339,7 +336,9 @@ func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	defer v.mu.Unlock()
 	t := v.table(n)
 	before := &table{sets: t.sets}
-	t.noteLimits(n, st)
+	if t.claims && !rs.Claim {
+		t.claimEnded = time.Now()
+	}
 	t.keeps, t.claims, t.state = rs.KeepSYNs > 0, rs.Claim, st
 	v.sendLate(n, t, rs)
 	t.sets = map[string]spec.Service{}
@@ -349,32 +348,6 @@ func (v *traffic) follow(n *node, st *cluster.State, rs spec.Ruleset) {
 	v.judgeGivenUp(n, before)
 	v.judgeResets(n)
 }
-
-// noteLimits notes the buckets to which the drain time applies: those of a node that is out or cannot
-// serve, and those that are pinned to another node (rule P30).
-func (t *table) noteLimits(n *node, st *cluster.State) {
-	now := time.Now()
-	for name, s := range st.Services {
-		for b, slot := range s.Map.All() {
-			id := bucketOf{name, b}
-			since, was := t.limited[id]
-			if was && now.Sub(since) >= n.world.drain/2 { // the kernel may have got that map late
-				t.expired[id] = now
-			}
-			self := st.Nodes[n.name]
-			self.Failed = false // that limits no drain
-			switch is := !self.Serves(name) || slot.Pin != "" && slot.Pin != n.name; {
-			case !is:
-				delete(t.limited, id)
-			case !was:
-				t.limited[id] = now
-			}
-		}
-	}
-}
-
-// metLimit reports whether the drain time of a flow's bucket ran out while the flow was open.
-func (t *table) metLimit(f flow) bool { return t.expired[bucketOf{f.service, f.bucket}].After(f.began) }
 
 // sendLate sends a SYN at the worst moment. The node accepts it by rules that it is about to change,
 // and conntrack confirms the flow when the bucket is already another node's.

@@ -23,21 +23,29 @@ func (v *traffic) forget(n *node, f flow) {
 func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 	t, server := v.table(n), v.servers.of(n)
 	movesUDP := t.state.Services[f.service].OnFail == cluster.OnFailMoveUDP
-	closed := server.closed || server.closedUntil.After(f.began)
-	failed := server.failing || server.failedUntil.After(f.began)
+	closed := server.closed || n.mayActOn(server.closedUntil, f)
+	failed := server.failing || n.mayActOn(server.failedUntil, f)
+	idle := min(t.idle[f.service], time.Since(f.seen))
+	yielded := !t.claims && time.Since(t.claimEnded) < v.world.timing.Lease
 	switch {
 	case closed, failed && movesUDP:
 		return udpServerFailed
-	case n.shutsDown.Load() && time.Since(f.seen) >= 5*time.Second:
+	case n.shutsDown.Load() && idle >= 5*time.Second:
 		return udpIdleAtShutdown
 	case v.world.isCalm():
 		return noExcuse
-	case f.claimed, t.claims:
+	case f.claimed && yielded:
 		return udpClaimEnded
 	case declaredDead(n.newestState(t.state), n, f.index):
 		return udpNodeDied
 	}
 	return noExcuse
+}
+
+// mayActOn reports whether the agent may still be giving up a flow for a failure that has ended. It lists the flows first.
+func (n *node) mayActOn(ended time.Time, f flow) bool {
+	lease := n.world.timing.Lease
+	return ended.After(f.began) && (time.Since(ended) < lease || n.stalls.within(lease))
 }
 
 // newestState is the state of the node's agent, which cleans conntrack before its kernel has the map.

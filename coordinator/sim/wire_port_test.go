@@ -28,7 +28,9 @@ type air struct {
 	// agentsTalk: the only fault has left TCP between the nodes whole, so it is no partition.
 	agentsTalk bool
 
-	healed time.Time // when it last began to carry all frames again
+	healed  time.Time     // when it last began to carry all frames again
+	contact time.Time     // when anything last passed between two nodes
+	silence time.Duration // how long ago that was when it healed
 }
 
 // change sets the network.
@@ -38,6 +40,7 @@ func (a *air) change(f func(*air)) {
 	was := a.broken()
 	if f(a); was && !a.broken() {
 		a.healed = time.Now()
+		a.silence = a.healed.Sub(a.contact)
 	}
 }
 
@@ -70,6 +73,9 @@ func (a *air) carries(w *world, from, to int) bool {
 	if !cut && loss > 0 && w.random.chance(loss) {
 		a.change(func(a *air) { a.lost = time.Now() })
 		return false
+	}
+	if !cut {
+		a.noteContact()
 	}
 	return !cut
 }

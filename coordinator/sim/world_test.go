@@ -32,7 +32,7 @@ type world struct {
 	writers      writers
 	database     database
 	apart        bool          // the nodes do not hear each other on the air, and clients hear all
-	healsIn      time.Duration // how long two nodes may answer after the air has healed
+	healsIn      time.Duration // how long two nodes may answer after the air has healed, if no beacon is delayed
 	operator     *operator
 	traffic      *traffic
 	sendsPackets bool          // packets are sent
@@ -105,7 +105,7 @@ func newWorld(s setting) *world {
 	if s.debug {
 		w.logLevel = slog.LevelDebug
 	}
-	w.healsIn, w.air.survive = timing.Lease, s.twoSurvive()
+	w.healsIn, w.air.survive = timing.Renew/4, s.twoSurvive()
 	w.checker = newChecker(w)
 	w.network = newNetwork(w)
 	w.fabric = fabric{world: w, neighbor: map[string]destination{}}
