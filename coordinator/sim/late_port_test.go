@@ -162,10 +162,7 @@ func TestANodeThatReturnsBreaksNoConnectionS17S18S19(t *testing.T) {
 // The voter dies in a network without traffic. The first client is served without a second SYN, even if only the
 // packet queue sees it.
 func TestTheFirstClientOfASilentNetworkIsServedS17(t *testing.T) {
-	twoSurvive(t, func(w *world) {
-		if w.sendsPackets {
-			return
-		}
+	twoSurviveWithoutClients(t, func(w *world) {
 		voter, other := w.leader(), w.followers()[0]
 		w.air.change(func(a *air) { a.outside.idle = true })
 		w.checker.expect("the voter loses power", w.survived())
@@ -192,10 +189,7 @@ func TestTheFirstClientOfASilentNetworkIsServedS17(t *testing.T) {
 
 // The first clients come just before the voter's port opens. The other node yields then, so it must not have accepted them.
 func TestAClaimantOnGuardAcceptsNoFlowS17(t *testing.T) {
-	twoSurvive(t, func(w *world) {
-		if w.sendsPackets {
-			return
-		}
+	twoSurviveWithoutClients(t, func(w *world) {
 		voter, other := w.leader(), w.followers()[0]
 		w.air.change(func(a *air) { a.outside.idle = true })
 		w.checker.expect("the voter's port is blocked", bounded(5)(w))

@@ -12,13 +12,21 @@ import (
 // twoSurvive runs a schedule on two nodes that survive each other, in both kinds of cluster.
 func twoSurvive(t *testing.T, play func(w *world)) {
 	t.Helper()
-	bothKinds(t, func(t *testing.T, joined bool) { twoOfAKind(t, joined, play) })
+	bothKinds(t, func(t *testing.T, joined bool) { twoOfAKind(t, setting{joined: joined}, play) })
 }
 
-func twoOfAKind(t *testing.T, joined bool, play func(w *world)) {
+// twoSurviveWithoutClients is for a schedule that sends all packets itself.
+func twoSurviveWithoutClients(t *testing.T, play func(w *world)) {
 	t.Helper()
+	bothKinds(t, func(t *testing.T, joined bool) { twoOfAKind(t, setting{joined: joined, noClients: true}, play) })
+}
+
+func twoOfAKind(t *testing.T, s setting, play func(w *world)) {
+	t.Helper()
+	s.nodes, s.lease, s.quorumLoss = 2, 300*time.Millisecond, cluster.QuorumLossSurvive
+	s.debug = option[bool]("debug")
 	for _, seed := range testenv.Repeats[uint64](4, 5, 6, 8) {
-		s := setting{seed: seed, nodes: 2, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, joined: joined, debug: option[bool]("debug")}
+		s.seed = seed
 		o := bubble(t, s, func(w *world) {
 			if w.startCluster() {
 				time.Sleep(12 * w.timing.Lease)
@@ -236,10 +244,7 @@ func TestTheVoterRestartsWhileTheOtherNodeIsDead(t *testing.T) {
 // The network falls into halves, and each node answers its own clients. When it heals, the voter goes
 // on, and the other one yields.
 func TestHalvesOfANetworkHeal(t *testing.T) {
-	twoSurvive(t, func(w *world) {
-		if w.sendsPackets { // clients of both halves
-			return
-		}
+	twoSurviveWithoutClients(t, func(w *world) {
 		for range 3 {
 			voter, other := w.leader(), w.followers()[0]
 			w.checker.expect("the network falls into halves", w.survived())
