@@ -141,6 +141,7 @@ type Data struct {
 
 // Unanswered reports that the client has spoken last.
 func (d Data) Unanswered() bool {
-	// The times are in ticks, and a first request may come in that of the handshake.
+	// The times are in ticks, and a first request may come in that of the handshake. Any later tie counts as
+	// answered: each quick reply makes one, and tcp_info does not have the order within a tick.
 	return d.SinceIn < d.SinceOut || d.In > 0 && d.Out == 0
 }
