@@ -94,6 +94,13 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 	return st.Other(n.cfg.Node).Name, since
 }
 
+// isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the map of the one
+// before, while it still applies old states.
+func (n *thisNode) isCurrent() bool {
+	silent, _ := n.Survives()
+	return n.Answers() && (n.HasMap() || silent != "")
+}
+
 func (n *thisNode) reclaims() bool { return n.survivor != nil && n.survivor.Reclaims() }
 
 // blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has

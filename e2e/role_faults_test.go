@@ -69,6 +69,7 @@ func TestASurvivorIsThePrimaryAfterAPowerCutO12(t *testing.T) {
 	c, _ := newRoles(t, 2, "database", func(db *lab.Service) { db.QuorumLoss = "survive" })
 	promote := func(n *lab.Node) { c.setFile(n, "primary", true) }
 	voter, survivor := c.survivorOfTwo(func(n *lab.Node) {
+		mustSay(t, command(t, n, "check", "--config", n.ConfigFile()), "boots alone serves old data")
 		c.setFile(c.others(n)[0], "primary", false)
 		promote(n)
 	}, promote)
@@ -84,6 +85,8 @@ func TestASurvivorIsThePrimaryAfterAPowerCutO12(t *testing.T) {
 	if got := c.watch.Answers().Since(began).Turns(); slices.Contains(got, voter.Name) {
 		t.Errorf("%v have served", got)
 	}
+	c.must(c.KillAll())
+	mustSay(t, command(t, voter, "recover", "--config", voter.ConfigFile(), "--yes"), "Compare the copies of the database db first")
 }
 
 // The service has no check. Its first port stands for the server, and only the first node has one.

@@ -99,6 +99,7 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	}
 	if err == nil && s.Cluster.Quorum {
 		r.Findings = append(r.Findings, slices.Concat(voteFinding(cfg, &s), founderFinding(cfg, s), xdpFinding(s), apartFindings(s), trapFindings(s))...)
+		r.add(survivingDatabases(cfg.Services, len(s.Nodes)))
 	} else if err == nil && s.Cluster.Trouble != nil { // then this node may know no other to test
 		r.Findings = append(r.Findings, troubleFinding(*s.Cluster.Trouble))
 	} else if !r.Agent {

@@ -124,6 +124,19 @@ func undecidedRole(cfg config.Config, s cluster.Definition, stored bool) (_ spec
 	return f, !cfg.Witness && s.OneActive() && s.Follows == "" && (s.RoleBy == "" || s.RoleBy == cluster.RoleByEarshot && by == cluster.RoleByHook)
 }
 
+// survivingDatabases finds those that two nodes would serve without a quorum. A third member rules that out.
+func survivingDatabases(services []cluster.Definition, members int) (findings []spec.Finding) {
+	for _, s := range services {
+		if members == 2 && s.FollowsPrimary() && s.QuorumLoss == cluster.QuorumLossSurvive {
+			findings = append(findings, spec.Finding{
+				Service: s.Name, What: "with two nodes and quorum_loss: survive, a former primary that boots alone serves old data", Severity: spec.Warn,
+				Fix: "add a witness: `earshot invite`, then `earshot join --witness` on any small machine",
+			})
+		}
+	}
+	return findings
+}
+
 // withoutGrace finds the cluster's services whose connections a hiccup would break. A file that says 0s means it.
 func withoutGrace(ctx context.Context, cfg config.Config) (findings []spec.Finding) {
 	have, err := api.NewClient(cfg.Socket).KnownServices(ctx)

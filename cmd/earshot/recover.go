@@ -76,6 +76,7 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 		r.State = rest
 	}
 	describeRecovery(a.stdout, cfg, r, backup)
+	warnOfDatabases(a.stdout, r.State)
 	if len(drop) > 0 {
 		fmt.Fprintf(a.stdout, "It also removes these services for good: %s\n", strings.Join(drop, ", "))
 	}
@@ -92,6 +93,15 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 	}
 	fmt.Fprintf(a.stdout, "recovered; start the agent: systemctl start earshot\n")
 	return nil
+}
+
+// warnOfDatabases names the services whose failover this node's log may lack.
+func warnOfDatabases(w io.Writer, st *cluster.State) {
+	for _, name := range st.ServiceNames() {
+		if st.Services[name].FollowsPrimary() {
+			fmt.Fprintf(w, "Compare the copies of the database %s first. If it has failed over while this node was away, a former primary would serve old data.\n", name)
+		}
+	}
 }
 
 // running returns the other nodes whose agents run.

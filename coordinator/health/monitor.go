@@ -183,6 +183,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		counts := (answer == nil || !early) && !errors.Is(raw, supervisor.ErrPanic)
 		if asksRole && saysReplica(answer) {
 			*v = replicaVerdict(answer)
+			v.FromFile = s.specs[i].Kind == kindFile
 		} else if counts || v.Replica {
 			*v = v.next(answer, time.Since(began), check.rules)
 		}

@@ -28,7 +28,7 @@ func (n *Node) answerOf(v cluster.Service, verdict health.Verdict) role.Answer {
 	switch {
 	case verdict.State == health.Passing:
 		return role.Primary
-	case verdict.Replica && (!v.LocalCheck || n.listens(v.Name)): // a file outlasts its server
+	case verdict.Replica && (!verdict.FromFile || n.listens(v.Name)): // a file outlasts its server
 		return role.Replica
 	}
 	return role.Unknown
@@ -62,19 +62,32 @@ func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol
 			continue
 		}
 		answer := n.answerOf(v, verdicts[name])
-		n.cfg.Memory.Change(name, func(record *role.Record) {
-			switch {
-			case answer == role.Primary:
-				record.NotePrimary(time.Now())
-				r.Passes = measured[name].Passes
-			case answer == role.Replica && current:
-				record.NoteReplica(role.Logged(st, v, n.cfg.Node, false), role.Tenure(v))
-			}
-			r.Replica, r.ReplicaIn, r.Trusted = answer == role.Replica, record.ReplicaIn, record.Trusted
-		})
+		if current {
+			n.remember(st, v, answer, verdicts[name].Alive)
+		}
+		record := n.cfg.Memory.Of(name)
+		r.Replica, r.ReplicaIn, r.Trusted = answer == role.Replica, record.ReplicaIn, record.Trusted
+		if answer == role.Primary {
+			r.Passes = measured[name].Passes
+		}
 		roles[name] = r
 	}
 	return roles
+}
+
+// remember adds an answer to the node's record. The state must be the newest.
+func (n *Node) remember(st *cluster.State, v cluster.Service, answer role.Answer, alive bool) {
+	facts := role.Logged(st, v, n.cfg.Node, false)
+	n.cfg.Memory.Change(v.Name, func(r *role.Record) {
+		switch {
+		case answer == role.Primary:
+			r.NotePrimary(facts, time.Now())
+		case answer == role.Replica:
+			r.NoteReplica(facts, role.Tenure(v))
+		case !alive:
+			r.NoteDown()
+		}
+	})
 }
 
 // forgetDatabases drops the past of services that are gone, or whose role another one decides.
@@ -114,5 +127,5 @@ func newerData(st *cluster.State, v cluster.Service) string {
 	case st.Survives() && st.Claimable(v): // the log may lack a claim
 		return fmt.Sprintf("%s was active last, but with quorum_loss: survive either copy may have writes that the other lacks", incumbent)
 	}
-	return incumbent + " has the newer data"
+	return incumbent + " has the newer data, unless it lagged when it was promoted"
 }

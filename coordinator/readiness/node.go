@@ -39,7 +39,7 @@ type Config struct {
 	Weight func() (int, error)
 	// Pace is the least time between two renewals that are asked for because of a change.
 	Pace time.Duration
-	// Memory has this node's past roles, and Leased reports whether it has a lease. Both may be nil.
+	// Memory has this node's past roles, and Leased reports whether it has a lease for this process' state. Both may be nil.
 	Memory *role.Memory
 	Leased func() bool
 	Log    *slog.Logger

@@ -238,7 +238,7 @@ func (w *world) configureOne(p *process, cfg *coordinator.Config) {
 		w.writers.change(p.node, func(me *writer) { me.agent, me.told = p, "" })
 		if w.manager != "" {
 			cfg.Health = &databaseCheck{process: p}
-			w.database.change(p.node, func(s *dbServer) { s.off = false })
+			w.database.change(p.node, func(s *dbServer) { s.off, w.database.wasAway[p.node.i] = false, true })
 		}
 	}
 }

@@ -38,7 +38,7 @@ type management struct {
 	promoteAt time.Time
 	// These are since the cluster was at rest.
 	promotions int
-	diskLost   [mostNodes]bool
+	wasAway    [mostNodes]bool
 }
 
 // promote makes a node the primary, and demotes none. The caller holds the lock.
@@ -129,10 +129,10 @@ func databaseFaults() []fault {
 }
 
 // forcePrimary is the operator who compares the copies, and ends a bar with `move --force`. After a single promotion
-// that must not be needed, unless the node has lost its disk.
+// that must not be needed, unless its agent or server was away.
 func (w *world) forcePrimary(primary *node) {
 	w.database.mu.Lock()
-	unproven := w.database.promotions > 1 || w.database.diskLost[primary.i]
+	unproven := w.database.promotions > 1 || w.database.wasAway[primary.i]
 	w.database.mu.Unlock()
 	leader := w.leader()
 	if leader == nil || !w.burst.Load() || !unproven {
@@ -148,5 +148,5 @@ func (w *world) forcePrimary(primary *node) {
 func (d *database) rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.promotions, d.diskLost = 0, [mostNodes]bool{}
+	d.promotions, d.wasAway = 0, [mostNodes]bool{}
 }

@@ -68,6 +68,7 @@ func (d *database) change(n *node, do func(*dbServer)) {
 	do(s)
 	if s.listens() && !listened {
 		s.recoversAt = time.Now().Add(d.recovery)
+		d.wasAway[n.i] = true
 	}
 }
 

@@ -132,3 +132,18 @@ func TestAReplicaThatWasAwayCanBePromotedO8(t *testing.T) {
 		w.awaitActive(second)
 	})
 }
+
+// A replica returns as a primary, and the active node is read-only for a while. Nobody has switched over.
+func TestAReplicaThatReturnsAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
+	for _, absence := range []func(*world, *node, time.Duration) func(){databaseEnds, reboot} {
+		withActiveNode(t, twoAndAWitness, func(w *world, active, second *node) {
+			repair := absence(w, second, 0)
+			w.promote(second)
+			time.Sleep(5 * time.Second)
+			repair()
+			time.Sleep(5 * time.Second)
+			w.database.change(active, func(s *dbServer) { s.primary = false })
+			time.Sleep(5 * time.Second)
+		})
+	}
+}

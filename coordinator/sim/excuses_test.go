@@ -166,7 +166,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"A voter that starts alone cannot know",
 	},
 	primaryUnproven: {
-		"O8: a primary needs move --force after several promotions amid faults, or after the loss of its disk",
+		"O8: a primary needs move --force amid several faults, after several promotions or its own absence",
 		"If it is promoted before that",
 	},
 	splitReset: {

@@ -249,6 +249,5 @@ func (n *node) end(limit time.Duration, prepare func(*coordinator.Coordinator, c
 // wipe empties the disk of a node that does not run.
 func (n *node) wipe() {
 	n.wiped.Store(true)
-	n.world.database.change(n, func(*dbServer) { n.world.database.diskLost[n.i] = true })
 	n.disk.set(func(d *disk) { d.on = newContent() })
 }

@@ -70,7 +70,8 @@ func (all Reports) Facts(st *cluster.State, v cluster.Service, node string, grac
 	diedAsPrimary := st.Nodes[node].Failed && logged == ""
 	f.CanTell = r.ReplicaIn > 0 || logged == cause.ReplicaText || diedAsPrimary
 	f.Answer, f.Trusted = all.Answer(node), r.Trusted
-	f.Promoted = r.ReplicaIn == Tenure(v) && !all.contested(node)
+	// A primary that is still trusted has had no lease, so its record is out of date.
+	f.Promoted = r.ReplicaIn == Tenure(v) && !r.Trusted && !all.contested(node)
 	return f
 }
 

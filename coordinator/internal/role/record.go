@@ -15,6 +15,7 @@ type Record struct {
 	ClaimedAt uint64 `json:"claimed_at,omitempty"`
 
 	promotedAt time.Time // as this process has seen it
+	watched    bool      // this process has seen the replica, and its server has run since
 }
 
 const (
@@ -26,10 +27,13 @@ const (
 )
 
 // NotePrimary takes in that the database is a primary.
-func (r *Record) NotePrimary(now time.Time) {
+func (r *Record) NotePrimary(f Facts, now time.Time) {
+	cameUp := r.Trusted && f.Barred && !r.watched
 	r.Trusted = false
 	switch {
 	case r.ReplicaIn == 0:
+	case cameUp: // a replica that was away and returns as a primary is no switchover
+		r.ReplicaIn = longAgo
 	case r.promotedAt.IsZero():
 		r.promotedAt = now
 	case now.Sub(r.promotedAt) > longestSwitchover:
@@ -42,9 +46,12 @@ func (r *Record) NotePrimary(now time.Time) {
 func (r *Record) NoteReplica(f Facts, tenure uint64) {
 	r.Trusted = r.Trusted || !f.Barred
 	if r.Trusted || f.Incumbent == Serving {
-		r.ReplicaIn, r.promotedAt = tenure, time.Time{}
+		r.ReplicaIn, r.promotedAt, r.watched = tenure, time.Time{}, true
 	}
 }
+
+// NoteDown takes in that the database's server is gone.
+func (r *Record) NoteDown() { r.watched = false }
 
 // Holds reports whether the node has taken the role by a claim, and the log has not moved it since.
 func (r Record) Holds(v cluster.Service) bool {

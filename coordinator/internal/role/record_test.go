@@ -8,7 +8,7 @@ import (
 )
 
 func TestWhatAReplicaRecordsO8(t *testing.T) {
-	trusted := Record{ReplicaIn: tenure, Trusted: true}
+	trusted := Record{ReplicaIn: tenure, Trusted: true, watched: true}
 	for name, c := range map[string]struct {
 		was   Record
 		facts Facts
@@ -16,7 +16,7 @@ func TestWhatAReplicaRecordsO8(t *testing.T) {
 	}{
 		"it has no bar":                  {Record{}, Facts{Incumbent: Gone}, trusted},
 		"it was barred while it was off": {Record{Trusted: true}, Facts{Incumbent: Gone, Barred: true}, trusted},
-		"a former primary":               {Record{}, Facts{Incumbent: Serving, Barred: true}, Record{ReplicaIn: tenure}},
+		"a former primary":               {Record{}, Facts{Incumbent: Serving, Barred: true}, Record{ReplicaIn: tenure, watched: true}},
 		"with nothing to replicate":      {Record{}, Facts{Incumbent: Gone, Barred: true}, Record{}},
 	} {
 		c.was.NoteReplica(c.facts, tenure)
@@ -40,7 +40,7 @@ func TestAPromotionCountsForFiveMinutesO8(t *testing.T) {
 	now := time.Now()
 	primaryAfter := func(d time.Duration) {
 		now = now.Add(d)
-		r.NotePrimary(now)
+		r.NotePrimary(Facts{}, now)
 	}
 	primaryAfter(0)
 	primaryAfter(time.Hour)
