@@ -3,6 +3,7 @@ package readiness
 import (
 	"testing"
 
+	"earshot/coordinator/health"
 	"earshot/coordinator/internal/role"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
@@ -10,6 +11,10 @@ import (
 
 func wasReplica(s *scene) {
 	s.Memory().Change("db", func(r *role.Record) { r.ReplicaIn, r.Trusted = tenure, true })
+}
+
+func replicaByFile(s *scene) {
+	s.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true}
 }
 
 func noLease(s *scene) { s.cfg.Leased = func() bool { return false } }
@@ -28,15 +33,35 @@ func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 		"a former primary":            {given{barred, replica}, protocol.Role{Replica: true, ReplicaIn: tenure}},
 		"its state may be old":        {given{replica, noLease}, protocol.Role{Replica: true}},
 		"its lease is not known":      {given{replica, func(s *scene) { s.cfg.Leased = nil }}, protocol.Role{Replica: true}},
-		"a file says replica":         {given{replica, localCheck, portOpen}, trusted},
-		"its server is slow":          {given{replica, localCheck, overloaded}, trusted},
-		"it has outlasted its server": {given{replica, localCheck, portClosed}, protocol.Role{}},
-		"a replica in a container":    {given{replica, inContainer}, trusted},
+		"a file says replica":         {given{replicaByFile, portOpen}, trusted},
+		"its server is slow":          {given{replicaByFile, overloaded}, trusted},
+		"it has outlasted its server": {given{replicaByFile, portClosed}, protocol.Role{}},
+		"a replica in a container":    {given{replica, localCheck, inContainer}, trusted},
 		"Earshot decides":             {given{passes, roleBy(cluster.RoleByEarshot)}, protocol.Role{}},
 	} {
 		c.given.then(t, name, func(t *testing.T, s *scene) {
 			expect(t, "report", s.WithDatabases(map[string]protocol.Role{"db": {}})["db"], c.want)
 			expect(t, "without roles", s.WithDatabases(map[string]protocol.Role{}), nil)
+		})
+	}
+}
+
+func TestAReplicaThatComesUpAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
+	for name, c := range map[string]struct {
+		given, answers given
+		promoted       bool
+	}{
+		"it was overloaded":     {given{barred}, given{replica, answers503, passes}, true},
+		"it was down":           {given{barred}, given{replica, refused, passes}, false},
+		"too briefly for a bar": {nil, given{replica, refused, passes}, true},
+		"its node was off":      {given{barred}, given{passes}, false},
+	} {
+		append(given{wasReplica}, c.given...).then(t, name, func(t *testing.T, s *scene) {
+			for _, answer := range c.answers {
+				answer(s)
+				s.WithDatabases(map[string]protocol.Role{"db": {}})
+			}
+			expect(t, "promoted", s.Memory().Of("db").ReplicaIn == tenure, c.promoted)
 		})
 	}
 }

@@ -86,14 +86,15 @@ func TestTheFactsOfAStandbyDatabaseO8(t *testing.T) {
 		reports Reports
 		want    Facts
 	}{
-		"no report":                {ready, nil, Facts{}},
-		"it died as a primary":     {dead, nil, Facts{CanTell: true}},
-		"as a replica":             {diedAsReplica, nil, Facts{CanTell: true}},
-		"with an unknown role":     {diedFailing, nil, Facts{}},
-		"a replica":                {failing, Reports{"b": {Replica: true, Trusted: true}}, Facts{Answer: Replica, Trusted: true}},
-		"it is promoted":           {ready, Reports{"b": promoted, "c": {Replica: true}}, Facts{Answer: Primary, CanTell: true, Promoted: true}},
-		"and so is a third node":   {ready, Reports{"b": promoted, "c": promoted}, Facts{Answer: Primary, CanTell: true}},
-		"it followed another node": {ready, Reports{"b": {Passes: 1, ReplicaIn: tenure - 1}}, Facts{Answer: Primary, CanTell: true}},
+		"no report":                  {ready, nil, Facts{}},
+		"it died as a primary":       {dead, nil, Facts{CanTell: true}},
+		"as a replica":               {diedAsReplica, nil, Facts{CanTell: true}},
+		"with an unknown role":       {diedFailing, nil, Facts{}},
+		"a replica":                  {failing, Reports{"b": {Replica: true, Trusted: true}}, Facts{Answer: Replica, Trusted: true}},
+		"it is promoted":             {ready, Reports{"b": promoted, "c": {Replica: true}}, Facts{Answer: Primary, CanTell: true, Promoted: true}},
+		"but has had no lease since": {ready, Reports{"b": {Passes: 1, ReplicaIn: tenure, Trusted: true}}, Facts{Answer: Primary, CanTell: true, Trusted: true}},
+		"and so is a third node":     {ready, Reports{"b": promoted, "c": promoted}, Facts{Answer: Primary, CanTell: true}},
+		"it followed another node":   {ready, Reports{"b": {Passes: 1, ReplicaIn: tenure - 1}}, Facts{Answer: Primary, CanTell: true}},
 	} {
 		st, v := database(t, failing, c.node)
 		v.Barred = []string{"b"}

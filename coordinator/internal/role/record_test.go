@@ -55,3 +55,19 @@ func TestAPromotionCountsForFiveMinutesO8(t *testing.T) {
 		expect(t, "and later", r.ReplicaIn, longAgo)
 	}
 }
+
+func TestWhichPrimaryCountsAsPromotedO8(t *testing.T) {
+	for name, c := range map[string]struct {
+		was              Record
+		barred, promoted bool
+	}{
+		"its server has run all the time":  {Record{Trusted: true, watched: true}, true, true},
+		"it was away":                      {Record{Trusted: true}, true, false},
+		"too briefly for a bar":            {Record{Trusted: true}, false, true},
+		"the last agent saw the promotion": {Record{}, true, true},
+	} {
+		c.was.ReplicaIn = tenure
+		c.was.NotePrimary(Facts{Barred: c.barred}, time.Now())
+		expect(t, name, c.was.ReplicaIn == tenure, c.promoted)
+	}
+}
