@@ -111,13 +111,14 @@ func failovers(l *lab.Lab) (count int) {
 // crash: not with three nodes, and not with two, of which one has the only vote. The new agent must start
 // within the lease, so this test runs alone.
 func TestNobodyNoticesACrash(t *testing.T) {
-	nobodyNoticesACrash(t, testLease)
+	nobodyNoticesACrash(t, testLease, false)
 }
 
-// An agent starts within the default lease only if the machine has CPU time for it.
+// An agent starts within the default lease only if the machine has CPU time for it. If it comes just after the
+// end of the lease, the SYNs of that moment are lost.
 func TestNobodyNoticesACrashAtTheDefaultLease(t *testing.T) {
 	longTest(t)
-	nobodyNoticesACrash(t, 300*time.Millisecond)
+	nobodyNoticesACrash(t, 300*time.Millisecond, true)
 }
 
 // prioritize does what the unit's Nice does: the agent has its priority while it starts, before it can raise it
@@ -127,7 +128,25 @@ func prioritize(agent *lab.Process) {
 	_ = unix.Setpriority(unix.PRIO_PGRP, agent.Pid(), -20)
 }
 
-func nobodyNoticesACrash(t *testing.T, lease time.Duration) {
+// packetsWithoutLease is how many packets have met a node's kernel without a lease.
+func packetsWithoutLease(t *testing.T, n *lab.Node) (sum int) {
+	t.Helper()
+	counters, err := n.Counters()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(counters) {
+		var family, chain string
+		var packets int
+		_, err := fmt.Sscanf(line, "%s %s %d no lease", &family, &chain, &packets)
+		if err == nil {
+			sum += packets
+		}
+	}
+	return sum
+}
+
+func nobodyNoticesACrash(t *testing.T, lease time.Duration, leaseMayEnd bool) {
 	const again = 900 * time.Millisecond // a client's kernel tries again after a second
 	for _, nodes := range []int{2, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
@@ -140,6 +159,7 @@ func nobodyNoticesACrash(t *testing.T, lease time.Duration) {
 				before := failovers(l)
 				news := generate(t, l, newConnections(l))
 				wait(t, news)
+				unleased := packetsWithoutLease(t, leader)
 				if err := errors.Join(leader.Kill(), leader.Start()); err != nil {
 					t.Fatal(err)
 				}
@@ -151,8 +171,12 @@ func nobodyNoticesACrash(t *testing.T, lease time.Duration) {
 					return errors.New("the crash caused a failover")
 				}
 				noFailure(t, "new connections", records)
-				if slow := records.Slower(again); len(slow) > 0 {
-					return fmt.Errorf("%d clients had to try again", len(slow))
+				lost := 0
+				if leaseMayEnd {
+					lost = max(packetsWithoutLease(t, leader)-unleased, 0)
+				}
+				if slow := records.Slower(again); len(slow) > lost {
+					return fmt.Errorf("%d clients had to try again, and the end of the lease explains %d", len(slow), lost)
 				}
 				return nil
 			})
