@@ -54,7 +54,7 @@ func TestTheDebianPackage(t *testing.T) {
 	last.lacksEarshot()
 	last.Run("test -s /etc/earshot/key && test -d /var/lib/earshot")
 	install(last)
-	last.Await("earshot in")
+	last.Run("earshot in")
 	l.AwaitShares()
 
 	last.apt("purge earshot")

@@ -59,7 +59,7 @@ func TestOneNodeStops(t *testing.T) {
 			m.Run("earshot out --wait")
 			m.Reboot()
 			l.AwaitServed(others...) // it stays out
-			m.Await("earshot in")
+			m.Run("earshot in")
 			l.AwaitShares()
 			if seen := clients.Stop(); !seen.Unnoticed() {
 				t.Error(seen)
