@@ -108,6 +108,18 @@ func TestJoinAdvisesOneActiveNodeBehindSourceChecks(t *testing.T) {
 
 func TestServiceAddSetsTheKeysForDNSAndNTP(t *testing.T) {
 	t.Parallel()
+	n := newMachine(t, newEmptyLab(t, lab.Options{Nodes: 1}).Nodes[0])
+	n.sh("earshot init " + serviceAddr.String() + " 80")
+	n.sh("earshot service add " + serviceAddr.String() + " 53 --yes")
+	n.sh("earshot service add 192.168.56.21 udp/123 --name ntp --yes")
+	for _, name := range []string{"dns", "ntp"} {
+		mustSay(t, n.sh("earshot service list "+name), "udp_repeat: true", "udp_timeout: 2s")
+	}
+	n.sh("earshot service set ntp active=one --dry-run")
+}
+
+func TestServiceAddLeavesOutUDPKeysBesideAnOldNode(t *testing.T) {
+	t.Parallel()
 	l := newEmptyLab(t, lab.Options{Nodes: 2})
 	current := l.Nodes[1].Bin()
 	l.Nodes[1].SetBin(releasedProgram(t, release.Third))
@@ -125,7 +137,6 @@ func TestServiceAddSetsTheKeysForDNSAndNTP(t *testing.T) {
 	n1.sh("earshot service set dns udp_repeat=true udp_timeout=2s --yes")
 	n1.sh("earshot service add 192.168.56.21 udp/123 --name ntp --yes")
 	mustSay(t, n1.sh("earshot service list ntp"), "udp_repeat: true", "udp_timeout: 2s")
-	n1.sh("earshot service set ntp active=one --dry-run")
 }
 
 // With other buckets, a client would have one node for each service.

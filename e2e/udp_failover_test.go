@@ -139,6 +139,7 @@ func TestUDPClientsLeaveADeadServer(t *testing.T) {
 		checked, stops, outAtFirst bool
 	}{
 		"hangs":                        {checked: true},
+		"stops":                        {checked: true, stops: true},
 		"stops, with on_fail drain":    {onFail: "drain", checked: true, stops: true},
 		"stops after out, not checked": {stops: true, outAtFirst: true},
 		"stops, beside a release":      {checked: true, stops: true, release: release.Second},
