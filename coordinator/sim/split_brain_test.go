@@ -16,6 +16,12 @@ func (w *world) maySplit(buckets uint64, moment time.Duration) bool {
 	return w.claimable(buckets) && w.air.excuses(time.Now(), moment)
 }
 
+// maySplitBefore is maySplit for a moment of the last lease.
+func (w *world) maySplitBefore(buckets uint64, at time.Time) bool {
+	moment := max(w.healsIn, w.beaconDelay()) + time.Since(at)
+	return w.maySplit(buckets, min(moment, w.timing.Lease))
+}
+
 // nextBeacon is how long it may take until a node has got a beacon, and acted on it.
 func (w *world) nextBeacon() time.Duration { return w.timing.Renew*5/4 + 10*time.Millisecond }
 

@@ -314,7 +314,8 @@ func (v *traffic) mayAnswerTwice(t, other *table, p packet) bool {
 	byClaim := t.claims || other.claims || p.amidClaim || other.flows[p.flow].claimed
 	if w.randomFaults && byClaim {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
-		return w.maySplit(p.mask(), w.healsIn)
+		// A packet that one node has answered in it may reach the other one late.
+		return w.maySplit(p.mask(), w.healsIn) || w.maySplitBefore(p.mask(), other.flows[p.flow].seen)
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
