@@ -111,6 +111,8 @@ func TestAServerThatNeverCameUpGivesTheRoleAwayR7(t *testing.T) {
 	statusSays(t, good, good.Name+" active", broken.Name+": it may fail to take db over")
 	c.served(broken)
 	began := time.Now()
+	mustDo(t, broken.Stop(), broken.Start())
+	statusSays(t, good, "its server did not come up")
 	time.Sleep(3 * time.Second) // in which its pin must not take the role again
 	c.refuses(good, "no other node can serve it", "out")
 	c.undisturbed(good, began)

@@ -13,13 +13,12 @@ import (
 
 // server is what a post knows of the server behind it. The lock of the posts guards it.
 type server struct {
-	lapsed      time.Time // the node has had no lease since then, and nobody is known to have taken over
-	repeats     bool      // the server runs already, so the next run of the hook only confirms that
-	up          bool      // the hook has ended, and the server has passed its check
-	fails       string    // why it fails that check while it stays active
-	stopFails   bool
-	waived      bool // the next node need not wait for the stop
-	startFailed bool // the last server that was given up had never come up
+	lapsed    time.Time // the node has had no lease since then, and nobody is known to have taken over
+	repeats   bool      // the server runs already, so the next run of the hook only confirms that
+	up        bool      // the hook has ended, and the server has passed its check
+	fails     string    // why it fails that check while it stays active
+	stopFails bool
+	waived    bool // the next node need not wait for the stop
 }
 
 // patienceFor outlasts an election, a claim and a restart of the agent.
@@ -180,7 +179,7 @@ func (n *Node) Roles() map[string]protocol.Role {
 		if p.patience > 0 && !p.follows {
 			all[name] = protocol.Role{
 				Pending: !p.repeats && !(p.up && p.role.active), StopFails: p.stopFails,
-				StartFailed: p.startFailed && n.shared.Readiness.RoleHasFailed(name),
+				StartFailed: n.shared.memory().Of(name).StartFailed,
 			}
 		}
 	}

@@ -68,6 +68,7 @@ func (t *roleTeller) watch(p post) {
 	case keepServer:
 		t.passed[t.service] = true
 		t.Readiness.SetRoleFailed(t.service, false)
+		t.Readiness.SetStartFailed(t.service, false)
 	}
 	t.edit(func(p *post) { p.up, p.fails = true, fails })
 	t.watchFollowers(c.standbys)
@@ -122,7 +123,7 @@ func (p *post) noteFailures(service string, t turn) {
 
 // giveUp has the node wait, so that another one tries (rule R5).
 func (t *roleTeller) giveUp(why string) {
-	t.edit(func(p *post) { p.startFailed = !t.passed[t.service] })
+	t.Readiness.SetStartFailed(t.service, !t.passed[t.service])
 	t.started, t.unbar = time.Time{}, time.After(t.Readiness.HoldDown(t.service, cause.Role, why, false))
 	protocol.Signal(t.applier.moved)
 }

@@ -184,6 +184,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		if asksRole && saysReplica(answer) {
 			*v = replicaVerdict(answer)
 			v.FromFile = s.specs[i].Kind == kindFile
+			v.Implied = v.FromFile && s.specs[i].Expect == ""
 		} else if counts || v.Replica {
 			*v = v.next(answer, time.Since(began), check.rules)
 		}

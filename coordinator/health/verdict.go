@@ -39,8 +39,8 @@ type Verdict struct {
 	// Replica: in the latest attempt, a running database has answered that it is no primary. The
 	// state is then Failing, and Alive. It needs Service.AsksRole.
 	Replica bool
-	// FromFile: only a file says so, which may outlast its server.
-	FromFile bool
+	// FromFile: only a file says so, which may outlast its server. Implied: it does so by its absence.
+	FromFile, Implied bool
 
 	streak int // answers in a row that contradict State
 	other  int // failures in a row that contradict Alive
@@ -57,7 +57,7 @@ func replicaVerdict(answer error) Verdict {
 // next returns the verdict after one more answer. age is the time since the first attempt.
 func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 	if v.Replica {
-		v.Replica, v.FromFile, v.Reason = false, false, promoted
+		v.Replica, v.FromFile, v.Implied, v.Reason = false, false, false, promoted
 	}
 	if answer != nil && v.Reason == promoted {
 		return Verdict{State: Failing, Reason: reasonOf(answer), Alive: !dead(answer)}
@@ -128,7 +128,7 @@ func all(verdicts []Verdict) Verdict {
 		tellsMore := !v.Alive || v.Replica && !sum.Replica
 		switch {
 		case v.State == Failing && (sum.State != Failing || sum.Alive && tellsMore):
-			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica, FromFile: v.FromFile}
+			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica, FromFile: v.FromFile, Implied: v.Implied}
 		case v.State == Unknown && sum.State != Failing:
 			sum = Verdict{}
 		}

@@ -120,6 +120,8 @@ type Role struct {
 	// ReplicaIn and Trusted are its database's past: see role.Record.
 	ReplicaIn uint64 `json:"replica_in,omitempty"`
 	Trusted   bool   `json:"trusted,omitempty"`
+	// NeverReplica tells a ReplicaIn of 0 from an agent that keeps no record.
+	NeverReplica bool `json:"never_replica,omitempty"`
 	// StartFailed: its server did not come up when it last had the role.
 	StartFailed bool `json:"start_failed,omitempty"`
 }

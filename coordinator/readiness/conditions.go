@@ -154,6 +154,9 @@ func (n *Node) EndHoldDown(service string, c cause.Cause, repaired bool) {
 
 // EndHoldDowns ends all of them, because the operator trusts the node.
 func (n *Node) EndHoldDowns() {
+	for service := range n.cfg.Memory.All() {
+		n.SetStartFailed(service, false)
+	}
 	n.changeAll(func(_ string, all *conditions) {
 		for c, one := range all.of {
 			if !one.until.IsZero() {

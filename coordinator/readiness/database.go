@@ -28,6 +28,8 @@ func (n *Node) answerOf(v cluster.Service, verdict health.Verdict) role.Answer {
 	switch {
 	case verdict.State == health.Passing:
 		return role.Primary
+	case verdict.Implied && n.cfg.Memory.Of(v.Name).MayRecover(slices.Contains(v.Barred, n.cfg.Node)):
+		return role.Unknown
 	case verdict.Replica && (!verdict.FromFile || n.listens(v.Name)): // a file outlasts its server
 		return role.Replica
 	}
@@ -63,10 +65,11 @@ func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol
 		}
 		answer := n.answerOf(v, verdicts[name])
 		if current {
-			n.remember(st, v, answer, verdicts[name].Alive)
+			n.remember(st, v, answer, verdicts[name].Alive && n.listens(name))
 		}
 		record := n.cfg.Memory.Of(name)
-		r.Replica, r.ReplicaIn, r.Trusted = answer == role.Replica, record.ReplicaIn, record.Trusted
+		r.ReplicaIn, r.NeverReplica, r.Trusted = record.ReplicaIn, record.ReplicaIn == 0, record.Trusted
+		r.Replica = answer == role.Replica && current // only then does the record have it
 		if answer == role.Primary {
 			r.Passes = measured[name].Passes
 		}
@@ -93,9 +96,13 @@ func (n *Node) remember(st *cluster.State, v cluster.Service, answer role.Answer
 // forgetDatabases drops the past of services that are gone, or whose role another one decides.
 func (n *Node) forgetDatabases() {
 	for name := range n.cfg.Memory.All() {
-		if !n.cfg.Store.State().Services[name].FollowsPrimary() {
-			n.cfg.Memory.Change(name, func(r *role.Record) { *r = role.Record{ClaimedAt: r.ClaimedAt} })
+		v := n.cfg.Store.State().Services[name]
+		if v.FollowsPrimary() {
+			continue
 		}
+		n.cfg.Memory.Change(name, func(r *role.Record) {
+			*r = role.Record{ClaimedAt: r.ClaimedAt, StartFailed: r.StartFailed && v.HasOwnRole()}
+		})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/role"
 	"earshot/internal/cause"
 	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
@@ -170,17 +171,24 @@ func (n *Node) roleWarnings() (all []warning.Warning) {
 	return all
 }
 
-// RoleHasFailed reports whether the node has given the role up, and nothing has shown a repair since.
-func (n *Node) RoleHasFailed(service string) bool {
-	return n.Has(service, cause.Role) || n.pastRoleFailure(service) != ""
+// SetStartFailed says whether the server has failed to come up. That outlasts the agent.
+func (n *Node) SetStartFailed(service string, failed bool) {
+	n.cfg.Memory.Change(service, func(r *role.Record) { r.StartFailed = failed })
 }
 
 // pastRoleFailure is one whose hold-down is over, while nothing has shown a repair.
 func (n *Node) pastRoleFailure(service string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if all := n.found[service]; all != nil && !all.of[cause.Role].holds() {
-		return all.of[cause.Role].text
+	var failure condition
+	if all := n.found[service]; all != nil {
+		failure = all.of[cause.Role]
 	}
-	return ""
+	switch {
+	case failure.holds():
+		return ""
+	case failure.text == "" && n.cfg.Memory.Of(service).StartFailed: // under an earlier agent
+		return "its server did not come up"
+	}
+	return failure.text
 }

@@ -120,16 +120,34 @@ func TestAPromotedReplicaIsKnownAfterARestartO8(t *testing.T) {
 	})
 }
 
-// The replica was off, and returns when no primary is left. It has never been one, so its promotion counts.
-func TestAReplicaThatWasAwayCanBePromotedO8(t *testing.T) {
-	withActiveNode(t, twoAndAWitness, func(w *world, first, second *node) {
-		boot := reboot(w, second, 0)
-		time.Sleep(5 * time.Second)
-		databaseEnds(w, first, 0)
+// The primary dies while the replica is unknown. Only one that has run all the time has its last writes.
+func TestAReplicaThatWasOffIsNotTrustedO8(t *testing.T) {
+	for served, absence := range map[bool]func(*world, *node, time.Duration) func(){true: databaseOverloaded, false: reboot} {
+		withActiveNode(t, twoAndAWitness, func(w *world, first, second *node) {
+			repair := absence(w, second, 0)
+			time.Sleep(5 * time.Second)
+			databaseEnds(w, first, 0)
+			repair()
+			time.Sleep(5 * time.Second)
+			w.promote(second)
+			time.Sleep(5 * time.Second)
+			if got := w.serves(second)&dbBucket != 0; got != served {
+				w.checker.fail("O8: %s serves: %v", second.name, got)
+			}
+		})
+	}
+}
+
+// The log has no bar of a node that was forgotten. It joins anew while the primary is down.
+func TestAForgottenPrimaryGetsNoClientO8(t *testing.T) {
+	withActiveNode(t, setting{seed: 4, nodes: 3, manager: scripted}, func(w *world, old, promoted *node) {
+		boot := w.failOver(old, promoted)
+		w.within(5*time.Second, "forgotten", func() bool { return w.operator.forgetOnce(w.leader(), old) })
+		old.wipe()
+		databaseEnds(w, promoted, 0)
 		boot()
+		w.within(20*time.Second, "it has a lease", func() bool { return w.serves(old) != 0 })
 		time.Sleep(5 * time.Second)
-		w.promote(second)
-		w.awaitActive(second)
 	})
 }
 

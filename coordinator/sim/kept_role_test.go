@@ -48,8 +48,8 @@ func TestAClaimedRoleOutlastsItsAgentO12(t *testing.T) {
 				for _, meanwhile := range []func(){func() {}, boot} {
 					w.staysActive(survivor, func() {
 						repair := absence(w, survivor, 0)
-						time.Sleep(1500 * time.Millisecond)
 						meanwhile()
+						time.Sleep(1500 * time.Millisecond)
 						repair()
 						w.within(5*w.timing.Lease, "it serves without a second grace", func() bool { return w.serves(survivor)&dbBucket != 0 })
 					})
@@ -112,4 +112,14 @@ func TestAGraceCoversAStallDuringAMoveO9(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAVoterThatStartsAloneServesAfterTheGraceO12(t *testing.T) {
+	withActiveNode(t, twoWithHook, func(w *world, _, _ *node) {
+		voter := w.leader()
+		w.makeActive(voter)
+		reboot(w, w.followers()[0], 0)
+		reboot(w, voter, 0)()
+		w.within(w.dbGrace+bounded(4)(w), "it serves all", func() bool { return w.serves(voter) == everything|roleBuckets })
+	})
 }

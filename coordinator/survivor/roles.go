@@ -45,6 +45,27 @@ func (s *Survivor) judgeRoles(now time.Time) {
 	}
 }
 
+// longestAwait limits the wait of awaitsSurvivor, because all services wait with it.
+const longestAwait = 10 * time.Second
+
+// awaitsSurvivor reports whether the peer may have claimed a role from this node, and be in its grace (rule O9). It
+// has never been heard, or last with a claim. The caller holds the lock.
+func (s *Survivor) awaitsSurvivor(now time.Time) bool {
+	st := s.seen.Load().state
+	mayHaveClaimed := s.monitor.lastSignOfLife.IsZero() || !s.monitor.claims.IsZero()
+	if !mayHaveClaimed || st.Other(s.Node).Failed {
+		return false
+	}
+	away := now.Sub(protocol.Latest(s.monitor.begun, s.monitor.claims))
+	for _, v := range st.Services {
+		contested := v.OneActive() && st.Claimable(v) && v.Map.At(0).Owner == s.Node
+		if contested && away < s.monitor.silent()+min(v.Grace, longestAwait) {
+			return true
+		}
+	}
+	return false
+}
+
 // noteWaiting takes in whether the peer's newest beacon has named one of ours, and says that it serves nobody.
 func (e *peerMonitor) noteWaiting(now time.Time, waits bool) {
 	switch {

@@ -39,10 +39,12 @@ type Facts struct {
 	Lasting bool
 	// CanTell: its check is known to recognize a replica, or it was a primary when it fell silent.
 	CanTell bool
-	// Trusted: it has been a replica without a bar, and no primary since.
+	// Trusted: it has been a replica without a bar, and neither a primary nor away since.
 	Trusted bool
 	// Promoted: it has been a replica of the incumbent, and no other node is a primary.
 	Promoted bool
+	// Stranger: it has never been a replica, although the check can show that. It may be a former primary that joined anew.
+	Stranger bool
 }
 
 // A Standing is what follows for the node.
@@ -97,7 +99,7 @@ func ofPrimary(f Facts) Standing {
 	switch {
 	case f.Promoted && f.Incumbent == Demoted: // the manager has promoted first, as Sentinel does
 		return Candidate
-	case f.Barred, f.Lasting:
+	case f.Barred, f.Lasting, f.Stranger:
 		return SecondPrimary
 	case f.Incumbent == Serving, f.Incumbent == InGrace:
 		return Standby
