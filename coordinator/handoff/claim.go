@@ -72,6 +72,7 @@ func (a *applier) answerAll() error {
 		a.opened = openBuckets{}
 		a.progress.applied.Store(0)
 	}
+	a.drains.ends.revoke()
 	a.cleaner.applied(want)
 	a.announcer.note(a.claimed, want)
 	a.last, a.told = want, true

@@ -174,6 +174,9 @@ func (d *drainer) askedUntil() time.Time {
 func (d *drainer) count(memory bucketsBy[drain]) bucketsBy[drain] {
 	st, released := d.Store.State(), d.progress.own().Released
 	rs := d.byMap(st)
+	if d.graces.beyondMap() { // a claim opens flows in buckets that the map has as draining
+		return bucketsBy[drain]{}
+	}
 	var next bucketsBy[drain]
 	if !st.Nodes[d.Node].Failed && setsOf(rs, func(s spec.Service) hashmode.Set { return s.Draining }).any() {
 		next = bucketsBy[drain]{}

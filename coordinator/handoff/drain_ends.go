@@ -66,6 +66,14 @@ func (e *drainEnds) add(v cluster.Service, buckets hashmode.Set, end drainEnd) {
 	}
 }
 
+// revoke forgets all ends, because a claim has opened their buckets again.
+func (e *drainEnds) revoke() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.noteCut()
+	clear(e.all)
+}
+
 // uncut reports that no drain with flows has ended while a packet that is still queued somewhere came.
 func (e *drainEnds) uncut() bool {
 	e.mu.Lock()

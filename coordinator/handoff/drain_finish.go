@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -34,6 +35,9 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 			} else if st.Services[service].FlowGrace() > 0 {
 				d.lost(service)
 			}
+		}
+		if open.any() { // the last datagram that this node accepted may reach the other kernels later
+			protocol.Pause(ctx, d.Timing.Lease/2)
 		}
 		d.ends.raise(closed, endClosed, endReset)
 	}
