@@ -154,11 +154,14 @@ func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
 func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 	withHook(t, "the check", nil, func(s *hookScene) {
 		s.Readiness.SetRoleFailed("db", true)
+		s.Readiness.SetStartFailed("db", true)
 		s.check("db", serverDead)
 		s.become(true)
-		expect(s.t, "failed, after the hook", s.Readiness.RoleHasFailed("db"), true)
+		expect(s.t, "failed, after the hook", s.gaveUp(), true)
+		expect(s.t, "reported, after the hook", s.report().StartFailed, true)
 		s.check("db", serverPasses)
-		expect(s.t, "failed, after a pass", s.Readiness.RoleHasFailed("db"), false)
+		expect(s.t, "failed, after a pass", s.gaveUp(), false)
+		expect(s.t, "reported, after a pass", s.report().StartFailed, false)
 	})
 	withHook(t, "without role_by, the hook", nil, func(s *hookScene) {
 		s.post.patience = 0
@@ -168,8 +171,9 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 		s.hookFails = false
 		s.check("db", serverDead)
 		s.become(true)
+		expect(s.t, "failed, after the hook", s.gaveUp(), false)
 		s.pass(startLimit)
-		expect(s.t, "failed", s.Readiness.RoleHasFailed("db"), false)
+		expect(s.t, "failed, after the time to start", s.gaveUp(), false)
 		expect(s.t, "renewals", s.renewals, 0)
 	})
 }

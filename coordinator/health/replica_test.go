@@ -187,3 +187,34 @@ func TestOneCheckShowsAReplicaUnlessAnotherFindsItDead(t *testing.T) {
 		}
 	}
 }
+
+func TestAVerdictSaysWhetherOnlyAFileShowsTheReplica(t *testing.T) {
+	type source struct{ replica, fromFile, implied bool }
+	for name, tt := range map[string]struct {
+		spec Spec
+		want source
+	}{
+		"a missing flag file":  {Spec{Kind: kindFile}, source{true, true, true}},
+		"a file with the role": {Spec{Kind: kindFile, Expect: "primary"}, source{true, true, false}},
+		"the server":           {Spec{Kind: kindHTTP}, source{true, false, false}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			answers := []error{wrongAnswer{error: errors.New("no"), signal: true}, nil}
+			c := fake(func(context.Context) error { return answers[time.Since(began)/time.Second] })
+			c.locate = func() Service { return Service{AsksRole: true} }
+			services := checked(map[string][]*check{"db": {c}})
+			services["db"].specs = []Spec{tt.spec}
+			m, _, stop := watched(nil)
+			defer stop()
+			m.replace(services)
+			for i, want := range []source{tt.want, {}} {
+				after(time.Duration(i) * time.Second)
+				v := m.Verdicts()["db"]
+				if got := (source{v.Replica, v.FromFile, v.Implied}); got != want {
+					t.Errorf("%s, answer %d: %+v, want %+v", name, i+1, got, want)
+				}
+			}
+		})
+	}
+}

@@ -10,32 +10,41 @@ import (
 )
 
 func wasReplica(s *scene) {
-	s.Memory().Change("db", func(r *role.Record) { r.ReplicaIn, r.Trusted = tenure, true })
+	s.Memory().Change("db", func(r *role.Record) { r.ReplicaIn, r.Trusted, r.WasReplica = tenure, true, true })
 }
 
 func replicaByFile(s *scene) {
 	s.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true}
 }
 
+func noFlagFile(s *scene) {
+	s.results["db"] = health.Verdict{State: health.Failing, Alive: true, Replica: true, FromFile: true, Implied: true}
+}
+
 func noLease(s *scene) { s.cfg.Leased = func() bool { return false } }
 
 func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 	trusted := protocol.Role{Replica: true, ReplicaIn: tenure, Trusted: true}
+	rejoins := protocol.Role{Replica: true, ReplicaIn: tenure}
+	unknown := protocol.Role{NeverReplica: true}
 	for name, c := range map[string]struct {
 		given given
 		want  protocol.Role
 	}{
-		"a primary":                   {given{passes}, protocol.Role{Passes: passesSeen}},
+		"a primary":                   {given{passes}, protocol.Role{Passes: passesSeen, NeverReplica: true}},
 		"a replica":                   {given{replica}, trusted},
-		"a bare 503":                  {given{answers503}, protocol.Role{}},
+		"a bare 503":                  {given{answers503}, unknown},
 		"a promoted replica":          {given{wasReplica, passes}, protocol.Role{Passes: passesSeen, ReplicaIn: tenure}},
 		"a replica that is down":      {given{wasReplica, refused}, protocol.Role{ReplicaIn: tenure, Trusted: true}},
-		"a former primary":            {given{barred, replica}, protocol.Role{Replica: true, ReplicaIn: tenure}},
-		"its state may be old":        {given{replica, noLease}, protocol.Role{Replica: true}},
-		"its lease is not known":      {given{replica, func(s *scene) { s.cfg.Leased = nil }}, protocol.Role{Replica: true}},
+		"a former primary":            {given{barred, replica}, rejoins},
+		"its flag file may yet come":  {given{barred, noFlagFile}, unknown},
+		"a replica that was away":     {given{barred, wasReplica, noFlagFile}, rejoins},
+		"no flag file and no bar":     {given{noFlagFile}, trusted},
+		"its state may be old":        {given{replica, noLease}, unknown},
+		"its lease is not known":      {given{replica, func(s *scene) { s.cfg.Leased = nil }}, unknown},
 		"a file says replica":         {given{replicaByFile, portOpen}, trusted},
 		"its server is slow":          {given{replicaByFile, overloaded}, trusted},
-		"it has outlasted its server": {given{replicaByFile, portClosed}, protocol.Role{}},
+		"it has outlasted its server": {given{replicaByFile, portClosed}, unknown},
 		"a replica in a container":    {given{replica, localCheck, inContainer}, trusted},
 		"Earshot decides":             {given{passes, roleBy(cluster.RoleByEarshot)}, protocol.Role{}},
 	} {
@@ -47,14 +56,19 @@ func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 }
 
 func TestAReplicaThatComesUpAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
+	getsBarred := func(s *scene) {
+		barred(s)
+		s.state.Services["db"] = s.db
+	}
 	for name, c := range map[string]struct {
 		given, answers given
 		promoted       bool
 	}{
-		"it was overloaded":     {given{barred}, given{replica, answers503, passes}, true},
-		"it was down":           {given{barred}, given{replica, refused, passes}, false},
-		"too briefly for a bar": {nil, given{replica, refused, passes}, true},
-		"its node was off":      {given{barred}, given{passes}, false},
+		"it was overloaded":         {nil, given{replica, answers503, getsBarred, passes}, true},
+		"it was down":               {nil, given{replica, refused, getsBarred, passes}, false},
+		"only its manager answered": {given{portClosed}, given{replica, answers503, getsBarred, passes}, false},
+		"too briefly for a bar":     {nil, given{replica, refused, passes}, true},
+		"its node was off":          {given{barred}, given{passes}, false},
 	} {
 		append(given{wasReplica}, c.given...).then(t, name, func(t *testing.T, s *scene) {
 			for _, answer := range c.answers {
@@ -119,13 +133,14 @@ func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 }
 
 func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
-	whole := role.Record{ReplicaIn: tenure, Trusted: true, ClaimedAt: tenure}
+	whole := role.Record{ReplicaIn: tenure, Trusted: true, WasReplica: true, StartFailed: true, ClaimedAt: tenure}
 	for name, c := range map[string]struct {
 		given given
 		want  role.Record
 	}{
 		"a database":               {nil, whole},
-		"role_by has changed":      {given{byHook}, role.Record{ClaimedAt: tenure}},
+		"role_by has changed":      {given{byHook}, role.Record{StartFailed: true, ClaimedAt: tenure}},
+		"all nodes are active":     {given{allActive}, role.Record{ClaimedAt: tenure}},
 		"but the state may be old": {given{byHook, noLease}, whole},
 	} {
 		c.given.then(t, name, func(t *testing.T, s *scene) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/health"
+	"earshot/coordinator/internal/role"
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
@@ -144,14 +145,32 @@ func TestAFailedStartWarnsUntilEarshotInR5(t *testing.T) {
 	for who, code := range map[string]string{cluster.RoleByHook: "failover_at_risk", "": ""} {
 		given{roleBy(who), hasHook}.then(t, "role_by="+who, func(t *testing.T, s *scene) {
 			wait := s.HoldDown("db", cause.Role, cause.RoleText, false)
-			expect(t, "failed, during the hold-down", s.RoleHasFailed("db"), true)
+			s.SetStartFailed("db", true)
 			s.wantWarning("", "") // the node is not ready, which has its own warning
 			time.Sleep(wait)
-			expect(t, "after it", s.RoleHasFailed("db"), true)
-			s.wantWarning(code, "earshot in a")
+			s.wantWarning(code, cause.RoleText+". After a repair: earshot in a")
 			s.EndHoldDowns()
-			expect(t, "after earshot in", s.RoleHasFailed("db"), false)
+			expect(t, "failed, after earshot in", s.Memory().Of("db").StartFailed, false)
 			s.wantWarning("", "")
 		})
 	}
+}
+
+func TestAFailedStartOutlastsItsAgentR5(t *testing.T) {
+	recalled := func(s *scene) { s.Memory().Change("db", func(r *role.Record) { r.StartFailed = true }) }
+	given{byHook, hasHook, recalled}.then(t, "until earshot in", func(_ *testing.T, s *scene) {
+		s.wantWarning("failover_at_risk", "its server did not come up")
+		s.EndHoldDowns()
+		s.wantWarning("", "")
+	})
+}
+
+func TestEarshotInEndsOnlyHoldDownsR5(t *testing.T) {
+	given{byHook, hasHook}.then(t, "the link is down", func(t *testing.T, s *scene) {
+		s.HoldDown("db", cause.Role, cause.RoleText, false)
+		s.SetUnreachable(map[string]string{"db": "eth1 is down"})
+		s.EndHoldDowns()
+		expect(t, "held down", s.Has("db", cause.Role), false)
+		expect(t, "without a link", s.LinkDown("db"), true)
+	})
 }

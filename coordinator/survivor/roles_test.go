@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
 
@@ -178,4 +179,54 @@ func TestAnExpiredClaimIsNoNewsOfThePeerO12(t *testing.T) {
 	} {
 		c.given.then(t, name, func(t *testing.T, l *lonely) { expect(t, "reclaims", l.Reclaims(), c.reclaims) })
 	}
+}
+
+func TestAVoterAwaitsAPeerThatMayHaveItsRoleO12(t *testing.T) {
+	const grace = 3 * time.Second
+	service := func(change func(*cluster.Service)) func(*lonely) {
+		return func(l *lonely) {
+			v := l.history.State.Services["web"]
+			change(&v)
+			l.history.State.Services["web"] = v
+		}
+	}
+	ownedBy := func(node string) func(*lonely) {
+		return service(func(v *cluster.Service) { v.Map = coordtest.MapOf(cluster.Slot{Owner: node}) })
+	}
+	oneActive := service(func(v *cluster.Service) { v.Active, v.Grace = cluster.ActiveOne, grace })
+	longGrace := service(func(v *cluster.Service) { v.Grace = time.Hour })
+	allActive := service(func(v *cluster.Service) { v.Active = "" })
+	fenced := service(func(v *cluster.Service) { v.QuorumLoss = cluster.QuorumLossFence })
+	starts := func(l *lonely) { l.monitor.begun, l.monitor.listeningSince = time.Now(), time.Now() }
+	heard := func(f flags) func(*lonely) {
+		return func(l *lonely) {
+			l.monitor.hear(time.Now(), beacon{process: 1, number: 1, flags: f}, true, time.Time{})
+		}
+	}
+	peerDead := func(l *lonely) { l.history.State.Nodes["b"] = cluster.Node{Name: "b", Failed: true} }
+	for name, c := range map[string]struct {
+		given given
+		added time.Duration
+	}{
+		"it has never heard the peer":   {nil, grace},
+		"last with a claim":             {given{oneInterval, heard(flags{claims: true})}, grace},
+		"last without one":              {given{heard(flags{})}, 0},
+		"the log has the peer dead":     {given{peerDead}, 0},
+		"a long grace":                  {given{longGrace}, 10 * time.Second},
+		"the peer has the role":         {given{ownedBy("b")}, 0},
+		"all nodes are active":          {given{allActive}, 0},
+		"only another service survives": {given{fenced}, 0},
+	} {
+		append(given{anotherSurvives, oneActive, ownedBy("a"), starts}, c.given...).then(t, name, func(t *testing.T, l *lonely) {
+			began := time.Now()
+			for !l.MayBegin() && time.Since(began) < time.Minute {
+				oneInterval(l)
+			}
+			expect(t, "the wait beyond T", time.Since(began)-longSilence, c.added)
+		})
+	}
+}
+
+func anotherSurvives(l *lonely) {
+	l.history.State.Services["mail"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
 }

@@ -8,18 +8,21 @@ import (
 )
 
 func TestWhatAReplicaRecordsO8(t *testing.T) {
-	trusted := Record{ReplicaIn: tenure, Trusted: true, watched: true}
+	trusted := Record{ReplicaIn: tenure, Trusted: true}
 	for name, c := range map[string]struct {
 		was   Record
 		facts Facts
 		want  Record
 	}{
 		"it has no bar":                  {Record{}, Facts{Incumbent: Gone}, trusted},
-		"it was barred while it was off": {Record{Trusted: true}, Facts{Incumbent: Gone, Barred: true}, trusted},
-		"a former primary":               {Record{}, Facts{Incumbent: Serving, Barred: true}, Record{ReplicaIn: tenure, watched: true}},
+		"it was barred while it ran":     {Record{Trusted: true, watched: true}, Facts{Incumbent: Gone, Barred: true}, trusted},
+		"it was barred while it was off": {Record{Trusted: true}, Facts{Incumbent: Gone, Barred: true}, Record{ReplicaIn: longAgo}},
+		"and returns beside the primary": {Record{Trusted: true}, Facts{Incumbent: Serving, Barred: true}, Record{ReplicaIn: tenure}},
+		"a former primary":               {Record{}, Facts{Incumbent: Serving, Barred: true}, Record{ReplicaIn: tenure}},
 		"with nothing to replicate":      {Record{}, Facts{Incumbent: Gone, Barred: true}, Record{}},
 	} {
 		c.was.NoteReplica(c.facts, tenure)
+		c.want.WasReplica, c.want.watched = true, true
 		expect(t, name, c.was, c.want)
 	}
 }
@@ -44,11 +47,12 @@ func TestAPromotionCountsForFiveMinutesO8(t *testing.T) {
 	}
 	primaryAfter(0)
 	primaryAfter(time.Hour)
-	expect(t, "it has never been a replica", r, Record{})
+	expect(t, "it has never been a replica", r, Record{watched: true})
 	for range 2 {
 		r.NoteReplica(Facts{}, tenure)
 		primaryAfter(0)
 		expect(t, "trusted", r.Trusted, false)
+		expect(t, "last a replica", r.WasReplica, false)
 		primaryAfter(5 * time.Minute)
 		expect(t, "a replica in", r.ReplicaIn, tenure)
 		primaryAfter(time.Second)
@@ -70,4 +74,11 @@ func TestWhichPrimaryCountsAsPromotedO8(t *testing.T) {
 		c.was.NotePrimary(Facts{Barred: c.barred}, time.Now())
 		expect(t, name, c.was.ReplicaIn == tenure, c.promoted)
 	}
+}
+
+func TestWhichDatabaseMayBeAStartingPrimaryO8(t *testing.T) {
+	expect(t, "a former primary that was away", Record{}.MayRecover(true), true)
+	expect(t, "it has no bar", Record{}.MayRecover(false), false)
+	expect(t, "its server has run all the time", Record{watched: true}.MayRecover(true), false)
+	expect(t, "it was last a replica", Record{WasReplica: true}.MayRecover(true), false)
 }

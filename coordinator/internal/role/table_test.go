@@ -29,6 +29,7 @@ func TestTheStandingOfADatabaseO4O8O9(t *testing.T) {
 		"a brief one":                                 {Facts{Answer: Primary, Incumbent: Serving}, Standby},
 		"a primary during the grace":                  {Facts{Answer: Primary, Incumbent: InGrace}, Standby},
 		"a primary after it":                          {Facts{Answer: Primary, Incumbent: Gone}, Candidate},
+		"but it has never been a replica":             {Facts{Answer: Primary, Incumbent: Gone, Stranger: true}, SecondPrimary},
 
 		"a replica":                 {Facts{Answer: Replica, Incumbent: Gone}, Standby},
 		"a former primary rejoins":  {Facts{Answer: Replica, Incumbent: Serving, Barred: true}, Rejoining},

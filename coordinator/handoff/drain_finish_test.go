@@ -1,0 +1,119 @@
+package handoff
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+const drainLease = 4 * time.Second
+
+// A drainScene is node a of two, which has released its only bucket to b. The test plays its loops.
+type drainScene struct {
+	*Node
+	t       *testing.T
+	history *coordtest.History
+	kernel  coordtest.ModelKernel
+	around  surroundings
+	counts  bucketsBy[drain]
+}
+
+// withDrain runs a subtest with a fake clock.
+func withDrain(t *testing.T, name string, test func(*drainScene)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := coordtest.NewHistory(t)
+			h.Join("a", 1)
+			h.Join("b", 1)
+			h.Define("web", 1)
+			h.Change("web", survives)
+			h.Pin("0", "a")
+			h.Pin("0", "b")
+			s := &drainScene{t: t, history: h}
+			s.kernel.FlowCounts = map[string]map[hashmode.Bucket]spec.FlowCount{} // nil is a count that has failed
+			s.Node = newNode("a", protocol.Timing{Lease: drainLease}, h, &s.kernel, &s.around)
+			runCleaner(t, &s.cleaner)
+			s.apply()
+			expect(t, "released", s.progress.own().Released, h.State.Index)
+			test(s)
+		})
+	})
+}
+
+func (s *drainScene) apply() { expect(s.t, "error", s.applier.apply(), nil) }
+func (s *drainScene) count() { s.counts = s.drains.count(s.counts) }
+
+func (s *drainScene) setClaim(st *cluster.State) {
+	s.applier.claimed, s.applier.told = st, false
+	s.applier.graces.setClaim(st)
+	s.apply()
+}
+
+func TestAClaimUndoesTheEndOfADrainP16(t *testing.T) {
+	type events []func(*drainScene)
+	count, apply := (*drainScene).count, (*drainScene).apply
+	begin := func(s *drainScene) { s.setClaim(s.history.State) }
+	end := func(s *drainScene) { s.setClaim(nil) }
+	logged := func(s *drainScene) { s.applier.graces.unlogged = false }
+	for name, c := range map[string]struct {
+		events events
+		ends   bool
+	}{
+		"no claim":                    {events{count, count}, true},
+		"decided before the claim":    {events{count, count, begin, end}, false},
+		"and closed":                  {events{count, count, apply, begin, end}, false},
+		"counted during it":           {events{begin, count, count, end}, false},
+		"an older count is forgotten": {events{count, begin, count, end, logged, count}, false},
+		"two counts after it":         {events{begin, count, end, logged, count, count}, true},
+	} {
+		withDrain(t, name, func(s *drainScene) {
+			for _, happen := range c.events {
+				happen(s)
+			}
+			s.apply()
+			time.Sleep(time.Until(s.drains.askedUntil()))
+			s.drains.finish(s.t.Context())
+			expect(s.t, "closed", s.kernel.Service("web").Draining.Empty(), c.ends)
+			expect(s.t, "reported", len(s.around.told) > 0, c.ends)
+		})
+	}
+}
+
+// stampedLeader notes when it gets a command.
+type stampedLeader struct {
+	surroundings
+	at time.Time
+}
+
+func (l *stampedLeader) Execute(context.Context, cluster.Command) error {
+	l.at = time.Now()
+	return nil
+}
+
+func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
+	for name, c := range map[string]struct {
+		cuts bool
+		wait time.Duration
+	}{
+		"flows are left": {true, drainLease / 2},
+		"none is":        {false, 0},
+	} {
+		withDrain(t, name, func(s *drainScene) {
+			st, leader := s.history.State, &stampedLeader{}
+			s.drains.Leader = leader
+			s.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index, open: c.cuts})
+			s.apply()
+			closed := time.Now().Add(coordtest.BarrierTime)
+			s.drains.finish(s.t.Context())
+			expect(s.t, "reset", len(s.kernel.Resets) > 0, c.cuts)
+			expect(s.t, "reported after", leader.at.Sub(closed), c.wait)
+		})
+	}
+}
