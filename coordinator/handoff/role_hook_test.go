@@ -270,3 +270,14 @@ func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
 		expect(t, "it waits for its predecessor", p.waitsFor(p.place), active)
 	}
 }
+
+func TestAStopIsNewsForTheLeaderOnlyWithRoleByR7(t *testing.T) {
+	for name, patience := range map[string]time.Duration{"role_by stays": scenePatience, "it is removed": 0} {
+		withHook(t, name, nil, func(s *hookScene) {
+			s.become(true)
+			s.post.patience, s.renewals = patience, 0
+			s.become(false)
+			expect(s.t, "the leader is told", s.renewals > 0, patience > 0)
+		})
+	}
+}

@@ -150,3 +150,10 @@ func TestOnlyADatabaseKeepsItsPastO8O12(t *testing.T) {
 		})
 	}
 }
+
+func TestAForgottenPastIsNoFailedStartR5(t *testing.T) {
+	given{wasReplica, byHook}.then(t, "role_by has changed", func(t *testing.T, s *scene) {
+		s.WithDatabases(nil)
+		expect(t, "record", s.Memory().Of("db"), role.Record{})
+	})
+}
