@@ -108,6 +108,8 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 		return drainLimit
 	case n.shutsDown.Load() && t.stranded(f, w.timing.Lease) && !w.checker.oneFault(): // a shutdown alone keeps the quorum
 		return shutdownWithoutMove
+	case n.shutsDown.Load() && (n.wasLast.Load() || n.isLast(t.state, f.service)):
+		return lastNodeOff
 	case w.grace > 0 && away.tooLong.After(f.began):
 		return graceOver
 	case w.grace <= 0 && away.unreachable.After(f.began):
@@ -122,6 +124,16 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 		return claimUnknown
 	}
 	return noExcuse
+}
+
+// isLast reports whether no other node serves the service.
+func (n *node) isLast(st *cluster.State, service string) bool {
+	for name, other := range st.Nodes {
+		if name != n.name && other.Serves(service) {
+			return false
+		}
+	}
+	return true
 }
 
 // stayedFailed reports whether the kernel has been too slow during a flow (rule P5), and the flow has had the time

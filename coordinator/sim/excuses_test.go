@@ -22,6 +22,7 @@ const (
 	toldToDrop
 	drainLimit
 	shutdownWithoutMove
+	lastNodeOff
 	withoutGrace
 	graceOver
 	slowNode
@@ -92,6 +93,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	shutdownWithoutMove: {
 		"I3: it began at the end of a shutdown, whose buckets could not move",
 		"connections that begin after the last of them are lost",
+	},
+	lastNodeOff: {
+		"I3: its node shut down as the last one that could serve",
+		"The last node that can serve does not wait for requests",
 	},
 	withoutGrace: {
 		"I3: its node lost the lease or the port, and the service has grace: 0s",

@@ -34,6 +34,7 @@ type node struct {
 	// witness: it votes and never answers.
 	witness   bool
 	shutsDown atomic.Bool   // its machine does
+	wasLast   atomic.Bool   // no other node served when that began
 	servedDB  atomic.Uint64 // the last map by which it has
 	// maybeForgotten: a forget has timed out, and may still be committed.
 	maybeForgotten atomic.Bool
@@ -222,6 +223,8 @@ func (n *node) halt() { n.end(time.Minute, (*coordinator.Coordinator).Stop) }
 
 // shutDown switches the machine off in order.
 func (n *node) shutDown() {
+	p := n.running()
+	n.wasLast.Store(p != nil && n.isLast(p.store.State(), "web"))
 	n.shutsDown.Store(true)
 	n.world.timers.Go(func() { n.world.traffic.watchShutdown(n) })
 	n.end(time.Minute, (*coordinator.Coordinator).Retire)

@@ -244,10 +244,10 @@ func healthy(s api.Status) bool {
 
 // judgeStatus demands that the status never says "healthy" while clients have failed for 5 s. A longer
 // lease makes the limit longer. Of several faults, a new one can follow right on an outage, so there the
-// status gets the 3 s that the segment test takes, or 10 s while handshakes are blocked.
+// status gets the 3 s that the segment test takes, or 10 s if handshakes were blocked meanwhile.
 func (w *world) judgeStatus() {
 	step := 5 * w.beaconInterval()
-	for times := 0; wait(step, w.ended) == nil; {
+	for times, patience := 0, 0; wait(step, w.ended) == nil; {
 		leader := w.leader()
 		if leader == nil || w.checker.failingFor() < step {
 			times = 0
@@ -257,7 +257,9 @@ func (w *world) judgeStatus() {
 			times = 0
 			continue
 		}
-		patience := 3
+		if times == 0 {
+			patience = 3
+		}
 		if w.handshakes.anyBlocked() {
 			patience = 9
 		}
