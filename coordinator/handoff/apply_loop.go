@@ -66,6 +66,8 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case asked = <-a.claims:
 			if a.claimed == nil {
 				a.claimedAt = time.Now()
+			} else {
+				a.drains.ends.revoke() // those that were decided during the claim
 			}
 			a.claimed, a.told = asked.state, false
 			a.graces.setClaim(asked.state)
