@@ -144,6 +144,7 @@ func TestALateCutEndsAtOnce(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}
+		time.Sleep(s.node.cfg.Timing.Lease / 2) // for its last datagram (rule P16)
 		if slot := s.slot(0); len(slot.FormerOwners) > 0 {
 			t.Errorf("bucket 0: %+v", slot)
 		}

@@ -63,6 +63,11 @@ func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol
 		if !v.FollowsPrimary() {
 			continue
 		}
+		if _, checked := verdicts[name]; !checked && !v.Checked() { // every node can serve, and none is a second primary
+			r.Passes = 1
+			roles[name] = r
+			continue
+		}
 		answer := n.answerOf(v, verdicts[name])
 		if current {
 			n.remember(st, v, answer, verdicts[name].Alive && n.listens(name))

@@ -32,6 +32,8 @@ func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 		want  protocol.Role
 	}{
 		"a primary":                   {given{passes}, protocol.Role{Passes: passesSeen, NeverReplica: true}},
+		"there is no check":           {nil, protocol.Role{Passes: 1}},
+		"this node lacks the check":   {given{localCheck}, unknown},
 		"a replica":                   {given{replica}, trusted},
 		"a bare 503":                  {given{answers503}, unknown},
 		"a promoted replica":          {given{wasReplica, passes}, protocol.Role{Passes: passesSeen, ReplicaIn: tenure}},
