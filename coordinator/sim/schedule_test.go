@@ -74,6 +74,7 @@ func (w *world) oneFault(long bool) bool {
 	if !w.settle("rest", 60*time.Second+60*w.timing.Lease) {
 		return false
 	}
+	time.Sleep(time.Until(time.Unix(0, w.delayed.Load()))) // a slow write belongs to the last fault
 	victim, length := w.pickNode(), w.length()
 	if long && !f.isEvent() {
 		length = w.longLength(f)
