@@ -165,3 +165,16 @@ func TestAReplicaThatReturnsAsAPrimaryIsNoSwitchoverO8(t *testing.T) {
 		})
 	}
 }
+
+// The voter of two drops all input. Its peer has only a replica, but can serve all other services.
+func TestAReplicaTakesTheOtherServicesOverS21(t *testing.T) {
+	surviving(t, setting{seed: 4, nodes: 2, one: true, clients: true, manager: scripted}, func(w *world) {
+		voter, peer := w.leader(), w.followers()[0]
+		w.demote(w.all()[0])
+		w.promote(voter)
+		w.settle("the voter is the primary", time.Minute)
+		repair := amidClients(4*time.Second, dropInput)(w, voter, 10*time.Second)
+		defer repair()
+		w.within(handshakeBound(w), "the peer serves", func() bool { return w.serves(peer) == everything })
+	})
+}

@@ -1,6 +1,7 @@
 package survivor
 
 import (
+	"slices"
 	"time"
 
 	"earshot/internal/cause"
@@ -18,11 +19,18 @@ func (s *Survivor) fitness() (fit, unfit bool) {
 	notReady, _ := s.Ready.NotReady()
 	indispensable := false
 	fit = s.Store.Armed()
+	onlyDatabases := !slices.ContainsFunc(st.ServiceNames(), func(name string) bool {
+		return st.Claimable(st.Services[name]) && !st.Lead(name).FollowsPrimary()
+	})
 	for name, v := range st.Services {
-		if why := cause.Of(notReady[name], false); st.Claimable(v) {
+		why := cause.Of(notReady[name], false)
+		switch {
+		case !st.Claimable(v):
+			indispensable = indispensable || why == cause.None && !s.claims()
+		case st.Lead(name).FollowsPrimary() && !onlyDatabases: // a replica can take all other services over
+			indispensable = indispensable || notReady[st.Lead(name).Name] == ""
+		default:
 			fit, unfit = fit && why == cause.None, unfit || why.Row().Fault
-		} else if why == cause.None && !s.claims() {
-			indispensable = true
 		}
 	}
 	return fit, unfit && !indispensable
