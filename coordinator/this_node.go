@@ -253,7 +253,14 @@ func (n *thisNode) Claimant() string {
 	return n.survivor.Claimant()
 }
 
+// peerClaims reports whether the peer may have answered the packets that this node has kept for lack of a lease.
 func (n *thisNode) peerClaims() bool {
+	if n.survivor != nil && n.survivor.HeardClaim() {
+		return true
+	}
+	if n.Answers() {
+		return false
+	}
 	claimant := n.Claimant()
 	return claimant != "" && claimant != n.cfg.Node
 }

@@ -94,3 +94,13 @@ func TestWithoutACarrierThePeerCountsAsServingO11(t *testing.T) {
 		})
 	}
 }
+
+func TestAClaimThatHasEndedWasHeardK4(t *testing.T) {
+	given{}.then(t, "after a stall", func(t *testing.T, l *lonely) {
+		l.monitor.hear(time.Now(), beacon{process: 1, number: 1, flags: flags{claims: true}}, true, time.Time{})
+		l.monitor.hear(time.Now(), beacon{process: 2, number: 1}, true, time.Time{})
+		expect(t, "at once", l.HeardClaim(), true)
+		time.Sleep(longSilence)
+		expect(t, "later", l.HeardClaim(), false)
+	})
+}

@@ -213,6 +213,13 @@ func (s *Survivor) Problem() string {
 // settles is how many leases the nodes may take to hear each other.
 const settles = 20
 
+// HeardClaim reports whether a claim of the peer was read in the last T. After a stall, its beginning and its end are read at once.
+func (s *Survivor) HeardClaim() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.monitor.within(time.Now(), s.monitor.claimHeard)
+}
+
 // Claimant names the node that answers for all, without a leader; empty for none.
 func (s *Survivor) Claimant() string {
 	v := s.seen.Load()

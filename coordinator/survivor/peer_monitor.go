@@ -43,6 +43,7 @@ type peerMonitor struct {
 
 	leaseEnd    time.Time // when this node's last lease ends, or has ended
 	peerDecided time.Time // when the other node last served as leader or claimant (rule O11)
+	claimHeard  time.Time // the last claim, also if it has ended
 	waitsSince  time.Time // see peerWaits
 
 	asked      time.Time // the last question to the other kernel (rule S15)
@@ -157,6 +158,7 @@ func (e *peerMonitor) hear(now time.Time, b beacon, wire bool, elected time.Time
 	e.lastSignOfLife, e.peerFit = now, b.fit
 	e.hearReach(now, m, b.reach)
 	e.claims, e.answers, e.bothLead = when(b.claims, now), when(b.answers, now), time.Time{}
+	e.claimHeard = protocol.Latest(e.claimHeard, e.claims)
 	mayTakeRoles := b.claims || b.answers && b.leads
 	if mayTakeRoles {
 		e.peerDecided = now

@@ -205,7 +205,7 @@ func (s *Successor) keep(ctx context.Context) error {
 			return err
 		}
 		l.follow(v)
-		l.noteClaim(s.replaced(now))
+		l.noteClaim(s.PeerClaims != nil && s.PeerClaims())
 		more, err := s.settle(l)
 		if err != nil {
 			return err
@@ -215,11 +215,6 @@ func (s *Successor) keep(ctx context.Context) error {
 		}
 		timer.Reset(grid.Near(wait))
 	}
-}
-
-// replaced reports whether a claimant answers the packets that this node keeps for lack of a lease.
-func (s *Successor) replaced(now time.Time) bool {
-	return s.PeerClaims != nil && s.Lease.Left(now) == 0 && s.PeerClaims()
 }
 
 // settle gives the kernel the verdicts that are due. It reports whether more tickles are.
