@@ -48,6 +48,7 @@ func (a apiPort) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.after(w.random.upTo(2*w.timing.Lease), func() {
 			done := make(chan struct{})
 			w.after(time.Second, func() { close(done) })
+			w.air.noteContact()
 			_, _ = serve(done)
 		})
 	}

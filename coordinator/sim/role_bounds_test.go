@@ -83,6 +83,8 @@ func (f fault) hits(victim *node) uint64 {
 		return allBuckets
 	case f.isOneOf("cut off", "sends nothing", "receives nothing", noTCP) && len(victim.world.all()) == 2: // they share one link
 		return allBuckets
+	case f.isOneOf("cable cut") && !victim.world.claimable(dbBucket): // and only the voter keeps a quorum
+		return allBuckets
 	}
 	return 1 << victim.i
 }
