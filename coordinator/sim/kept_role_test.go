@@ -123,3 +123,16 @@ func TestAVoterThatStartsAloneServesAfterTheGraceO12(t *testing.T) {
 		w.within(w.dbGrace+bounded(4)(w), "it serves all", func() bool { return w.serves(voter) == everything|roleBuckets })
 	})
 }
+
+// The active node loses its peers, and cannot hear of the takeover.
+func TestACutOffNodeStopsItsServerAfterTheGraceR6(t *testing.T) {
+	withActiveNode(t, threeWithHook, func(w *world, _, _ *node) {
+		active := w.followers()[0]
+		w.makeActive(active)
+		cutOff(w, active, 0)
+		w.within(w.dbGrace+bounded(1)(w), "its server has stopped", func() (stopped bool) {
+			w.writers.change(active, func(me *writer) { stopped = !me.started })
+			return stopped
+		})
+	})
+}
