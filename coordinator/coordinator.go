@@ -61,9 +61,9 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 	reports := status.Config{
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
-		Reclaims: node.reclaims,
 	}
 	c.observer = status.NewObserver(reports)
+	c.observer.Reclaims = node.reclaims
 	c.server = &handlers.Server{
 		Node: cfg.Node, Witness: cfg.Witness, Timing: cfg.Timing, Store: store, Kernel: kernel, NetworkTest: cfg.NetworkTest,
 		Keys: cfg.Keys, Inviter: cfg.Inviter, Peers: peers, Log: log,

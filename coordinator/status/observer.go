@@ -17,7 +17,9 @@ import (
 // Observer tells what changes in the cluster, as this node sees it.
 type Observer struct {
 	Config
-	counter counter
+	// Reclaims reports that this node's claim has expired while its peer is silent. It may be nil.
+	Reclaims func() bool
+	counter  counter
 
 	// All below is used by Run alone.
 	began   bool // what was seen until then is history, read from the log

@@ -30,8 +30,6 @@ type Config struct {
 	Peers    protocol.Peers
 	Events   *event.Hub
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
-	// Reclaims reports that this node's claim has expired while its peer is silent. It may be nil.
-	Reclaims func() bool
 	Log      *slog.Logger
 }
 
