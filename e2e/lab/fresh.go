@@ -12,11 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// standIn is a systemctl for one unit, whose program is the agent. Nobody reaps the agent in the end.
+// standIn is a systemctl for one unit, whose program is the agent. Nobody reaps the agent in the end. Its first thread is
+// a zombie while others still hold its sockets.
 const standIn = `#!/bin/sh
 case "$1 $2" in
 start*) setsid BIN agent >>/run/agent.log 2>&1 </dev/null & echo $! >/run/agent.pid ;;
-disable*) kill "$(cat /run/agent.pid)" && while grep -q '^State:.[^Z]' "/proc/$(cat /run/agent.pid)/status"; do sleep 0.05; done ;;
+disable*) kill "$(cat /run/agent.pid)" && while grep -q '^State:.[^Z]' "/proc/$(cat /run/agent.pid)"/task/*/status; do sleep 0.05; done ;;
 esac 2>/dev/null
 exit 0
 `

@@ -47,7 +47,8 @@ func (m Machine) start(ctx context.Context, c *changes, wanted func(api.Status) 
 	if err := systemctl(ctx, "enable", unit); err != nil {
 		return err
 	}
-	if err := systemctl(ctx, "start", "--no-block", unit); err != nil {
+	// This returns at once. If it were interrupted, its request could take effect after the undo.
+	if err := systemctl(context.WithoutCancel(ctx), "start", "--no-block", unit); err != nil {
 		return err
 	}
 	if _, err := m.await(ctx, startLimit, wanted); err != nil {
