@@ -132,13 +132,19 @@ func (t *roleTeller) giveUp(why string) {
 func (n *Node) serverWarnings() (all []warning.Warning) {
 	st := n.shared.Store.State()
 	for name, p := range n.applier.posts.snapshot() {
-		if v, _ := n.shared.Readiness.Follower(name); p.follows && v.State == health.Failing {
-			p.fails = v.Reason
+		var own health.Verdict
+		if p.follows { // this reads all verdicts, at each renewal
+			own, _ = n.shared.Readiness.Follower(name)
+		}
+		if own.State == health.Failing {
+			p.fails = own.Reason
 		}
 		if p.fails != "" {
 			all = append(all, warning.FallbackOnly.Of(name, "its server for %s fails its check, and stays active: %s", name, p.fails))
 		}
-		stops := p.watched && !p.follows && !p.role.active && (p.told.active || p.stopFails)
+		hasServer := p.watched && !p.follows
+		mayRun := p.told.active || p.stopFails
+		stops := hasServer && mayRun && !p.role.active
 		if next := active.Node(st, name); stops && next != "" && next != n.shared.Node {
 			all = append(all, warning.StopPending.Of(name, "its server for %s has not stopped, and %s has the role", name, next))
 		}

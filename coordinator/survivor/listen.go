@@ -157,7 +157,8 @@ func (s *Survivor) MayBegin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	return !s.claiming && !s.awaitsSurvivor(now) && !s.standsAside(now) && !s.givesWay(now) && s.monitor.sure(now, elected)
+	holdsBack := s.claiming || s.awaitsSurvivor(now) || s.standsAside(now) || s.givesWay(now)
+	return !holdsBack && s.monitor.sure(now, elected)
 }
 
 // Alone reports whether this is one of two nodes, and the other one has been silent for so long that it
