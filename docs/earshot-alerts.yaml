@@ -8,17 +8,17 @@ groups:
         # Each node knows only of its own clients, so `some` may be all. The state of a node that is cut off is stale.
         expr: >-
           max by (job, service) (earshot_clients_served{verdict=~"none|some"}
-            unless on (job, instance) (earshot_quorum == 0 unless earshot_survivor == 1)) == 1
+            unless on (job, instance) (earshot_quorum == 0 unless earshot_answering == 1 unless earshot_survivor == 1)) == 1
         for: 15s
         labels: {severity: page}
         annotations:
           summary: Clients of {{ $labels.service }} are not served.
           next_step: "`earshot status` says which, and why."
       - alert: EarshotCritical
-        # Not for a node that is cut off while others serve.
+        # Not for a node that is cut off while others serve. The code that is left out has EarshotNoFailover.
         expr: >-
-          max by (job, code) (earshot_warnings_by_code{severity="critical"}
-            unless on (job, instance) ((earshot_quorum == 0 unless earshot_survivor == 1) and on (job) earshot_answering == 1)) > 0
+          max by (job, code) (earshot_warnings_by_code{severity="critical", code!="control_path_blocked"}
+            unless on (job, instance) ((earshot_quorum == 0 unless earshot_answering == 1 unless earshot_survivor == 1) and on (job) earshot_answering == 1)) > 0
         for: 30s
         labels: {severity: page}
         annotations:
@@ -33,16 +33,16 @@ groups:
           summary: Prometheus reaches no agent of {{ $labels.job }}.
           next_step: "Start the nodes. If they run, see `journalctl -u earshot` and `http` in their configs."
       - alert: EarshotNoQuorum
-        expr: max by (job) (earshot_quorum) == 0 unless max by (job) (earshot_survivor) == 1 unless max by (job) (earshot_answering) == 1
+        expr: max by (job) (earshot_quorum) == 0 unless max by (job) (earshot_answering) == 1
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: No majority of the voters runs, so no node of {{ $labels.job }} answers.
-          next_step: Start the failed nodes. If they are lost for good, see `earshot recover`.
+          summary: No node of {{ $labels.job }} reaches a majority of the voters, so none answers.
+          next_step: "`earshot status` says whether nodes are down or TCP between them is blocked, and what to do."
       - alert: EarshotUnanswered
         # The state of a node that is cut off is stale.
         expr: >-
-          max by (job, service) (earshot_buckets_unanswered and on (job, instance) (earshot_quorum == 1 or earshot_survivor == 1)) > 0
+          max by (job, service) (earshot_buckets_unanswered and on (job, instance) (earshot_quorum == 1 or earshot_answering == 1 or earshot_survivor == 1)) > 0
         for: 30s
         labels: {severity: page}
         annotations:
@@ -94,6 +94,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the warning {{ $labels.code }}."
           next_step: "`earshot status` has its text, and `earshot help {{ $labels.code }}` the remedy."
+      - alert: EarshotNoFailover
+        # EarshotOutage pages as soon as this costs clients.
+        expr: max by (job) (earshot_warnings_by_code{code="control_path_blocked"}) > 0
+        for: 1m
+        labels: {severity: warn}
+        annotations:
+          summary: Nodes of {{ $labels.job }} cannot follow a leader, so nothing can fail over or change.
+          next_step: "`earshot status` names the blocked paths. Do not restart all agents at once."
       - alert: EarshotDown
         expr: up{job=~"earshot.*"} == 0
         for: 10m
@@ -106,8 +114,8 @@ groups:
         for: 10m
         labels: {severity: warn}
         annotations:
-          summary: "{{ $labels.instance }} serves the clients of both nodes. Nothing can be changed until the other node is back."
-          next_step: Start the other node. If it is lost for good, see `earshot recover`.
+          summary: "{{ $labels.instance }} does not reach its peer, and has its buckets. Nothing can be changed until the other node is back."
+          next_step: Start the other node, or repair the network. If it is lost for good, see `earshot recover`.
       - alert: EarshotNodeFailed
         expr: max by (job) (sum by (job, instance) (earshot_members{state=~"failed|stopped"})) > 0
         for: 10m
@@ -131,7 +139,7 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: "{{ $labels.instance }} cannot serve {{ $labels.service }}."
-          next_step: "`earshot status` says why. The other nodes have its share."
+          next_step: "`earshot status` says why, and whether other nodes have its share."
       - alert: EarshotSegmentFault
         expr: earshot_segment_faults > 0
         for: 5m
@@ -144,7 +152,7 @@ groups:
         for: 5m
         labels: {severity: warn}
         annotations:
-          summary: The disk of data_dir on {{ $labels.instance }} is slow or full. Clients are served, but failovers and changes may wait.
+          summary: The disk of data_dir on {{ $labels.instance }} is slow or full. Failovers and changes may wait.
           next_step: "`earshot status` says which. Free some space, or move data_dir to a quieter disk."
       - alert: EarshotLeaseNarrow
         expr: increase(earshot_lease_remaining_ratio_bucket{le="0.1"}[10m]) > 3

@@ -3,13 +3,16 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"earshot/e2e/lab"
+	"earshot/e2e/load"
 	"earshot/internal/testenv"
 	"earshot/internal/warning"
 )
@@ -26,7 +29,7 @@ func TestEachCriticalCodePagesAndNoOther(t *testing.T) {
 				{series: 'earshot_quorum{job=%[1]q,instance="n1"}', values: "%[4]d+0x8"}, {series: 'earshot_quorum{job=%[1]q,instance="n2"}', values: 1x8},
 				{series: 'earshot_answering{job=%[1]q,instance="n2"}', values: 1x8},`, job, k.Code, k.Severity, quorum)
 		}
-		if k.Severity == warning.Critical {
+		if k.Severity == warning.Critical && k != warning.ControlPathBlocked { // see TestAlertsByPromises
 			pages += fmt.Sprintf(`{labels: '{job="earshot-%s"}', value: 1},`, k.Code)
 		}
 	}
@@ -58,4 +61,136 @@ func TestAFirewallOnAllNodesPagesWithinAMinute(t *testing.T) {
 	}
 	p.await("it pages", `ALERTS{alertname="EarshotOutage",alertstate="firing",severity="page",service="web"}`)
 	t.Logf("paged after %v", time.Since(began).Round(time.Second))
+}
+
+func blockAgents(t *testing.T, nodes ...*lab.Node) {
+	t.Helper()
+	testenv.Tool(t, "nft")
+	for _, n := range nodes {
+		in, _ := filter("inet", "blockin", "type filter hook input priority 0", "iif != lo tcp dport 7440 drop")
+		out, _ := filter("inet", "blockout", "type filter hook input priority 0", "iif != lo tcp sport 7440 drop")
+		shellBy(t, n.Namespace.Run, in+" && "+out)
+	}
+}
+
+// awaitMetrics waits until each node has these lines, so that no alert is judged by the metrics of an earlier state.
+func awaitMetrics(t *testing.T, l *lab.Lab, nodes []*lab.Node, lines ...string) {
+	t.Helper()
+	for _, n := range nodes {
+		pageHas(t, l, n, "/metrics", http.StatusOK, lines...)
+	}
+}
+
+// servedAndCalm demands that all clients are served, and that nothing pages.
+func servedAndCalm(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	servedSoon(t, l, load.HTTP, webPort)
+	awaitPages(t, l.Nodes)
+}
+
+func onlyWarns(t *testing.T, l *lab.Lab, alert string) {
+	t.Helper()
+	servedAndCalm(t, l)
+	warnings := alertsOf(t, "warn", l.Nodes...)
+	if !slices.Contains(warnings, alert) {
+		t.Errorf("%s is not among %v", alert, warnings)
+	}
+}
+
+// addFenced adds a service that stops without a quorum.
+func addFenced(l *lab.Lab) {
+	for _, n := range l.Nodes {
+		n.Config.Services["db"] = lab.Service{Address: "192.168.56.30/24", Interface: "eth1", Ports: []string{"tcp/80"}, Active: "one", QuorumLoss: "fence"}
+	}
+}
+
+func TestAlertsWithALeader(t *testing.T) {
+	t.Parallel()
+	t.Run("a drain beside a witness, then no server", func(t *testing.T) {
+		t.Parallel()
+		l := watchedCluster(t, 3)
+		nodes, witness := l.Nodes[:2], l.Nodes[2]
+		witness.Config.Role, witness.Config.Services = "witness", nil
+		mustDo(t, l.StartAll())
+		awaitMetrics(t, l, nodes, "earshot_voters 3\n", `earshot_buckets{service="web",state="own"} 512`)
+		servedAndCalm(t, l)
+		conn, err := l.Clients[0].Namespace.Dial(t.Context(), "tcp", serviceAddr.String()+":80")
+		mustDo(t, err)
+		defer conn.Close()
+		which, err := nodes[0].API.Which(t.Context(), "web", conn.LocalAddr().String(), "")
+		mustDo(t, err)
+		command(t, nodes[0], "out", which.Node)
+		awaitMetrics(t, l, l.Nodes, `earshot_members{state="draining"} 1`)
+		servedAndCalm(t, l)
+		setOK(t, false, nodes...)
+		awaitPages(t, l.Nodes, "EarshotNobodyServes", "EarshotCritical")
+	})
+	t.Run("an isolated node", func(t *testing.T) {
+		t.Parallel()
+		l := watchedCluster(t, 3)
+		addFenced(l)
+		startAgents(t, l)
+		awaitMetrics(t, l, l.Nodes, "earshot_voters 3\n")
+		blockAgents(t, l.Nodes[2])
+		setOK(t, false, l.Nodes[2]) // by its stale map, that is an outage
+		awaitMetrics(t, l, l.Nodes[2:], "earshot_answering 0\n", `earshot_serving{service="web"} 0`)
+		awaitMetrics(t, l, l.Nodes[:2], `earshot_members{state="failed"} 1`)
+		onlyWarns(t, l, "EarshotNodeFailed")
+	})
+}
+
+// loseLeader starts the agents, and has them serve by promises.
+func loseLeader(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	startAgents(t, l)
+	awaitMetrics(t, l, l.Nodes, "earshot_voters 3\n", `earshot_buckets{service="web",state="own"} 34`, `earshot_buckets{service="web",state="drain"} 0`)
+	blockAgents(t, l.Nodes...)
+	awaitMetrics(t, l, l.Nodes, "earshot_quorum 0\n", `earshot_warnings_by_code{code="control_path_blocked",severity="critical"} 1`)
+}
+
+func TestAlertsByPromises(t *testing.T) {
+	t.Parallel()
+	t.Run("a server fails, then one node after another", func(t *testing.T) {
+		t.Parallel()
+		l := watchedCluster(t, 3)
+		loseLeader(t, l)
+		onlyWarns(t, l, "EarshotNoFailover")
+		setOK(t, false, l.Nodes[0])
+		awaitPages(t, l.Nodes, "EarshotOutage")
+		setOK(t, true, l.Nodes[0])
+		awaitPages(t, l.Nodes)
+		losesPower(t, l, l.Nodes[0])
+		awaitPages(t, l.Nodes, "EarshotOutage")
+		losesPower(t, l, l.Nodes[1])
+		awaitPages(t, l.Nodes, "EarshotNoQuorum", "EarshotSilent")
+		losesPower(t, l, l.Nodes[2])
+		awaitPages(t, l.Nodes, "EarshotClusterDown")
+	})
+	t.Run("a service needs the quorum, then all agents restart", func(t *testing.T) {
+		t.Parallel()
+		l := watchedCluster(t, 3)
+		addFenced(l)
+		loseLeader(t, l)
+		awaitPages(t, l.Nodes, "EarshotOutage", "EarshotCritical", "EarshotUnanswered")
+		for _, n := range l.Nodes {
+			mustDo(t, n.Kill())
+		}
+		mustDo(t, l.StartAll())
+		awaitPages(t, l.Nodes, "EarshotNoQuorum", "EarshotSilent")
+	})
+}
+
+// TestASurvivorMeasuresWhatItServes has a service that needs the quorum.
+func TestAlertsInAClaim(t *testing.T) {
+	t.Parallel()
+	l := watchedCluster(t, 2)
+	startAgents(t, l)
+	singleVote(t, l)
+	armed(t, l)
+	voter, survivor := leaderOf(t, l)
+	losesPower(t, l, voter)
+	awaitMetrics(t, l, []*lab.Node{survivor}, "earshot_survivor 1\n")
+	onlyWarns(t, l, "EarshotSurvivor")
+	setOK(t, false, survivor)
+	awaitPages(t, l.Nodes, "EarshotNobodyServes", "EarshotCritical")
 }

@@ -55,6 +55,7 @@ func TestASurvivorMeasuresWhatItServes(t *testing.T) {
 		`earshot_buckets{service="web",state="own"} 1024`, `earshot_buckets_unanswered{service="web"} 0`,
 		`earshot_buckets{service="db",state="own"} 0`, `earshot_buckets_unanswered{service="db"} 1024`)
 	pageHas(t, l, survivor, "/readyz", http.StatusServiceUnavailable, "cannot serve db")
+	awaitPages(t, l.Nodes, "EarshotOutage", "EarshotUnanswered")
 }
 
 func TestASurvivorOnlyWarns(t *testing.T) {

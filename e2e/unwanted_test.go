@@ -45,6 +45,8 @@ func newWebSite(t *testing.T, listen, prefix string) *webSite {
 	}
 	s.n2.join(s.n1.sh(fmt.Sprintf("earshot init %s 80", serviceAddr)))
 	awaitShares(t, "joined", s.n1, s.n2)
+	s.n1.serveMetrics()
+	s.n2.serveMetrics()
 	for _, from := range s.Clients[0].SourceList(200) {
 		which, err := s.n1.API.Which(t.Context(), "web", from.String(), "")
 		if err != nil {
@@ -310,6 +312,7 @@ func (site everydaySite) run(s *webSite, pause time.Duration) {
 	site.begin(s)
 	served(lab.Wait(ctx, length))
 	s.calm(began)
+	nothingPages(s.t, s.Nodes...)
 }
 
 // Each time all clients are refused at once, and are served when they try again.

@@ -153,6 +153,7 @@ tests:
     input_series:
       - {series: 'earshot_quorum{job="earshot",instance="n2"}', values: 0x60}
       - {series: 'earshot_survivor{job="earshot",instance="n2"}', values: 1x60}
+      - {series: 'earshot_answering{job="earshot",instance="n2"}', values: 1x60}
       - {series: 'earshot_buckets_unanswered{job="earshot",instance="n2",service="db"}', values: 1024x60}
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
