@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
+	"earshot/internal/secret"
 	"earshot/internal/testenv"
 )
 
@@ -108,4 +109,61 @@ func TestNoSecretLeavesItsNode(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The status shows these to the operator, so they are in the log, the events and the state of both nodes.
+func TestAReportHidesWhatChecksSayAndExpect(t *testing.T) {
+	t.Parallel()
+	const mark = "hunter2"
+	checks := []map[string]any{
+		{"exec": []string{"sh", "-xc", "false -phunter2"}},
+		{"exec": []string{"sh", "-c", "echo hunter2; sleep 60"}},
+		{"exec": []string{"sh", "-c", "echo hunter2; kill $$"}},
+		{"exec": "true", "expect": "/hunter2/"},
+		{"http": "http://127.0.0.1:1/ping/hunter2"},
+	}
+	l := newLab(t, lab.Options{Nodes: 2})
+	for _, n := range l.Nodes {
+		n.Config.Hooks = map[string]string{"on_warning": "echo hunter2"}
+		n.Config.Services = map[string]lab.Service{}
+		for i, check := range checks {
+			s := web("sourceip", fmt.Sprint("tcp/", 80+i))
+			s.Check = check
+			n.Config.Services[fmt.Sprint("s", i)] = s
+		}
+	}
+	mustDo(t, l.StartAll())
+	n := l.Nodes[0]
+	for _, reason := range []string{"s0: sh: exit status 1", "s1: sh did not end", "s2: sh: killed", "s3: its output"} {
+		lab.Eventually(t, formLimit, reason, func() error {
+			s, err := n.API.Status(t.Context())
+			if !strings.Contains(fmt.Sprint(s.Warnings), "n2: cannot serve "+reason) {
+				return errors.Join(err, fmt.Errorf("the warnings are %q", s.Warnings))
+			}
+			return nil
+		})
+	}
+	command(t, n, "service", "add", "192.168.56.30", "80", "--name", "stored", "check=none", "--yes")
+	command(t, n, "service", "set", "stored", `check={http: "http://127.0.0.1/hunter2", status: 200-499, expect: "/hunter2|/"}`, "--yes")
+	files := reportOf(t, n)
+	mustSay(t, files["status.json"], "n2: cannot serve s0: sh: exit status 1, not 0: [hidden]")
+	mustSay(t, files["services.json"], `"expect": "[hidden]"`, "http://127.0.0.1/[hidden]")
+	mustSay(t, n.Log(), mark)
+	files["the log"] = secret.InLog(n.ConfigFile())(n.Log()) // the lab has no journal
+
+	mustDo(t, n.Kill())
+	events := filepath.Join(n.Config.DataDir, "events.jsonl")
+	whole, err := os.ReadFile(events)
+	mustDo(t, err, os.WriteFile(events, append(whole, `{"reason":"sh: exit status 1, not 0: hunter2`...), 0o600))
+	files["events after a power cut"] = reportOf(t, n)["events.jsonl"]
+	for name, text := range files {
+		for line := range strings.Lines(text) {
+			if strings.Contains(line, mark) {
+				t.Errorf("%s: %s", name, line)
+			}
+		}
+	}
+	r, err := n.Run("report", "--config", n.ConfigFile(), n.Path("report.tar.gz"))
+	mustDo(t, err)
+	mustSay(t, r.Stderr, "read it before you send it")
 }

@@ -24,6 +24,7 @@ import (
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/shell"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/internal/secret"
@@ -34,6 +35,8 @@ const (
 	reportTime = 20 * time.Second
 	// reportLines is how many lines of the journal a report has.
 	reportLines = "20000"
+	// readFirst is there because no filter knows what else a site keeps secret.
+	readFirst = "note: the archive has addresses, names and firewall rules; read it before you send it"
 )
 
 func (a *app) reportCommand() *cobra.Command {
@@ -42,8 +45,11 @@ func (a *app) reportCommand() *cobra.Command {
 		Use:   "report [FILE]",
 		Short: "Write an archive for a bug report",
 		Long: `Write one tar.gz with this node's versions, status, check, events, config, rules, log
-and the agent's stacks. It has addresses and host names, but no key, password or
-argument of a program. It needs no agent or quorum: missing.txt says what it lacks.
+and the agent's stacks. It needs no agent or quorum: missing.txt says what it lacks.
+
+It leaves out the key, the arguments and output of checks and hooks, what checks expect,
+and all of a URL but its host. It has addresses, names and the whole firewall, so read it
+before you send it.
 
 FILE is earshot-report-HOST-TIME.tar.gz by default, and - is standard output.`,
 		Args: byUse,
@@ -57,6 +63,7 @@ FILE is earshot-report-HOST-TIME.tar.gz by default, and - is standard output.`,
 		name := "earshot-report-" + host + time.Now().Format("-20060102-150405")
 		path := cmp.Or(optional(args), name+".tar.gz")
 		if path == "-" {
+			fmt.Fprintln(a.stderr, readFirst)
 			return writeArchive(a.stdout, name, a.collect(cmd.Context(), c, file))
 		}
 		out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -71,6 +78,7 @@ FILE is earshot-report-HOST-TIME.tar.gz by default, and - is standard output.`,
 			fmt.Fprint(a.stderr, "note: ", line)
 		}
 		fmt.Fprintln(a.stdout, "wrote", path)
+		fmt.Fprintf(a.stderr, "%s: tar -xzOf %s | less\n", readFirst, shell.Quote(path))
 		return nil
 	})
 }
@@ -95,7 +103,7 @@ func (a *app) collect(ctx context.Context, c *api.Client, file string) map[strin
 				why, _, _ := strings.Cut(secret.Error(cmp.Or(err, errors.New("it is empty"))), "\n")
 				files["missing.txt"] += "no " + name + ": " + hide(why) + "\n"
 			case strings.Contains(name, ".json"):
-				files[name] = inJSONStrings(text.String(), hide)
+				files[name] = inJSONStrings(withoutExpect(text.String()), hide)
 			default:
 				files[name] = hide(text.String())
 			}
@@ -130,7 +138,7 @@ func (a *app) reportParts(ctx context.Context, c *api.Client, file, dataDir stri
 			if c.History(ctx, api.HistoryRequest{}, nil, func(e event.Event) error { return json.NewEncoder(w).Encode(e) }) == nil {
 				return nil
 			}
-			return copyFile(w, filepath.Join(dataDir, "events.jsonl"))
+			return copyJSONLines(w, filepath.Join(dataDir, "events.jsonl"))
 		},
 		"stacks.txt": func(w io.Writer) error {
 			stacks, err := c.Stacks(ctx)
@@ -161,7 +169,25 @@ func copyFile(w io.Writer, path string) error {
 	return err
 }
 
+// copyJSONLines leaves out damaged lines, in which inJSONStrings would miss strings.
+func copyJSONLines(w io.Writer, path string) error {
+	text, err := os.ReadFile(path)
+	for line := range strings.Lines(string(text)) {
+		if json.Valid([]byte(line)) {
+			fmt.Fprint(w, line)
+		}
+	}
+	return err
+}
+
 var jsonString = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"`)
+
+var expectField = regexp.MustCompile(`("expect": ?)` + jsonString.String())
+
+// withoutExpect hides what the checks in a JSON text expect.
+func withoutExpect(text string) string {
+	return expectField.ReplaceAllString(text, `${1}"`+secret.Hidden+`"`)
+}
 
 // inJSONStrings changes each string of a JSON text, which so stays valid.
 func inJSONStrings(text string, change func(string) string) string {

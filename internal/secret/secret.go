@@ -37,10 +37,3 @@ func Error(err error) string {
 	}
 	return URLs(err.Error())
 }
-
-// InLog returns a filter for texts that were meant for this machine alone, also by earlier releases. It cuts each line at
-// an error of the config file, the output of a hook, or the name of a check.
-func InLog(configFile string) func(text string) string {
-	rest := regexp.MustCompile(`((?:` + regexp.QuoteMeta(configFile) + `|\.ya?ml|environment \w+)(?::\d+)?: | (?:output|check)=|"(?:output|check)":).*`)
-	return func(text string) string { return URLs(rest.ReplaceAllString(text, "${1}"+Hidden)) }
-}

@@ -65,5 +65,5 @@ func (c Config) WithoutSecrets(err error) string {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&text, "%s: %s\n", key, values[key])
 	}
-	return secret.URLs(text.String())
+	return secret.OnlyHosts(text.String())
 }
