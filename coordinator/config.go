@@ -45,7 +45,7 @@ type Config struct {
 	BeaconKeys protocol.BeaconKeys
 	// Keys has the cluster key. Nil: it cannot be shown or rotated.
 	Keys Keys
-	// KeyFile says why the agent could not start again with its key file. Nil: it has none.
+	// KeyFile says what is wrong with the agent's key file, and what to do. Nil: it has none.
 	KeyFile func() error
 	// Removed ends the agent after its node has left the cluster. Nil: it cannot leave.
 	Removed func() error

@@ -291,6 +291,11 @@ func (n *thisNode) LeaseStatus(now time.Time) (granted, answers bool, reason err
 	return n.holder.Status(now)
 }
 
+// Hears implements status.Node.
+func (n *thisNode) Hears(serverID string) bool {
+	return n.segment != nil && n.segment.HeardLately(serverID)
+}
+
 // Report is what a leader would know of this node.
 func (n *thisNode) Report() leader.NodeReport {
 	warnings := n.warnings()

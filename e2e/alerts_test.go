@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -148,6 +149,17 @@ func loseLeader(t *testing.T, l *lab.Lab) {
 	awaitMetrics(t, l, l.Nodes, "earshot_quorum 0\n", `earshot_warnings_by_code{code="control_path_blocked",severity="critical"} 1`)
 }
 
+// noAdviceToRecover is for a node whose peers run. A recovery would make two clusters.
+func noAdviceToRecover(t *testing.T, n *lab.Node) {
+	t.Helper()
+	s, err := n.API.Status(t.Context())
+	mustDo(t, err)
+	text := fmt.Sprint(s.Details, s.Cluster.Trouble)
+	if strings.Count(text, "earshot recover") > strings.Count(text, "not run `earshot recover") {
+		t.Errorf("the status advises a recovery: %s", text)
+	}
+}
+
 func TestAlertsByPromises(t *testing.T) {
 	t.Parallel()
 	t.Run("a server fails, then one node after another", func(t *testing.T) {
@@ -172,11 +184,14 @@ func TestAlertsByPromises(t *testing.T) {
 		addFenced(l)
 		loseLeader(t, l)
 		awaitPages(t, l.Nodes, "EarshotOutage", "EarshotCritical", "EarshotUnanswered")
+		noAdviceToRecover(t, l.Nodes[0])
 		for _, n := range l.Nodes {
 			mustDo(t, n.Kill())
 		}
 		mustDo(t, l.StartAll())
 		awaitPages(t, l.Nodes, "EarshotNoQuorum", "EarshotSilent")
+		statusSays(t, l.Nodes[0], "this node hears n2, n3", "open TCP port 7440")
+		noAdviceToRecover(t, l.Nodes[0])
 	})
 }
 

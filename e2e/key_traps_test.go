@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"earshot/e2e/lab"
@@ -43,4 +46,30 @@ func TestAKeyFileThatWouldLockOutIsAWarning(t *testing.T) {
 	mustSay(t, r.Stdout, "a restart would lock this node out")
 	command(t, n, "key", "save", "--config", n.ConfigFile())
 	awaitStatus(t, n, "its end", noWarning)
+}
+
+// An admin replaces the key with a file that all may read, and follows the warnings.
+func TestTheWarningsLeadToAKeyThatWasReplacedByHand(t *testing.T) {
+	t.Parallel()
+	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+	n, key := l.Nodes[0], transport.GenerateKey().Text()
+	restart := func() { mustDo(t, n.Stop(), n.StartAgent("--config", n.ConfigFile(), "--last-good")) }
+	restart()
+	lab.Eventually(t, formLimit, "the last good key is saved", func() error {
+		_, err := os.Stat(filepath.Join(n.Config.DataDir, "last-good.json"))
+		return err
+	})
+	mustDo(t, n.WriteKey(key), os.Chmod(n.Config.KeyFile, 0o644))
+	restart()
+	statusSays(t, n, "still counts, also after a restart", "chmod 600")
+	r, err := n.Run("status")
+	if err != nil || strings.Contains(r.Stdout, "save`") {
+		t.Errorf("the advice would overwrite the new key: %s%v", r.Stdout, err)
+	}
+	mustDo(t, os.Chmod(n.Config.KeyFile, 0o600))
+	command(t, n, "reload")
+	statusSays(t, n, "still counts", "restart their agents")
+	restart()
+	statusSays(t, n, "healthy")
+	mustSay(t, command(t, n, "key", "show"), key)
 }

@@ -23,7 +23,7 @@ var texts = map[Type]string{
 	Leader:   "{node} is the leader",
 	Quorum:   "{node} has quorum",
 	NoQuorum: "{node} lost quorum",
-	Lease:    "{node} has a lease and serves clients",
+	Lease:    "{node} has a lease",
 	NoLease:  "{node} lost its lease and serves no clients",
 	Define:   "service {service} was added",
 	Change:   "service {service} was changed",

@@ -3,11 +3,13 @@ package status
 import (
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
+	"earshot/internal/warning"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
@@ -16,19 +18,19 @@ import (
 // startTime is how long after its start a node may have no leader without a cause for worry.
 const startTime = 5 * time.Second
 
-// explain says why a node has no leader, and what somebody can do.
-func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, now time.Time) api.Trouble {
+// explain says why a node has no leader, and what somebody can do. blocked is the result of blockedPeers.
+func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) api.Trouble {
 	var t api.Trouble
 	unable, reason := cutOff(o)
 	switch {
 	case o.Refusal != nil && o.Final:
 		t = trouble(api.Refused, api.HintFor(o.Refusal), "the cluster does not let this node in: %v", o.Refusal)
 	case len(unable) > 0:
-		t = trouble(api.CutOff, "open TCP port 7440 on this machine, for all nodes", "%s cannot reach this node: %v", netcheck.Names(unable), reason)
+		t = trouble(api.CutOff, "open TCP port "+portOf(o.Listen)+" on this machine, for all nodes", "%s cannot reach this node: %v", netcheck.Names(unable), reason)
 	case !o.Member:
 		t = explainFirstStart(o)
 	default:
-		t = explainMember(o, servers, nodes, now)
+		t = explainMember(o, servers, nodes, blocked, now)
 	}
 	t.Since = o.Since.Format(time.RFC3339)
 	return t
@@ -55,7 +57,7 @@ func explainFirstStart(o raftstore.Outlook) api.Trouble {
 		case errors.Is(c.Err, transport.ErrWrongKey):
 			return trouble(api.Waiting, "copy /etc/earshot/key from one node to all others; after a key rotation, take it from `earshot key show`", "%s has another cluster key", c.Address)
 		case c.Err != nil:
-			return trouble(api.Waiting, "start its agent and open TCP port 7440 there, or take it out of `peers` here",
+			return trouble(api.Waiting, "start its agent and open TCP port "+portOf(c.Address)+" there, or take it out of `peers` here",
 				"waits for %s to form the first cluster: %v", c.Address, c.Err)
 		}
 	}
@@ -69,7 +71,7 @@ func explainFirstStart(o raftstore.Outlook) api.Trouble {
 }
 
 // explainMember is for a node of a cluster whose leader it does not hear.
-func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, now time.Time) api.Trouble {
+func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) api.Trouble {
 	voters := 0
 	var missing []string
 	for _, s := range servers {
@@ -84,16 +86,21 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 		}
 	}
 	led := slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return c.Leads != "" })
+	noMajority := voters-len(missing) < cluster.Majority(voters)
 	var t api.Trouble
 	switch {
-	case voters-len(missing) < cluster.Majority(voters) && slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return errors.Is(c.Err, transport.ErrWrongKey) }):
+	case noMajority && slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return errors.Is(c.Err, transport.ErrWrongKey) }):
 		t = trouble(api.NoQuorum, "give all nodes the same key: ssh NODE sudo earshot key show | sudo earshot key save --stdin, and restart the agent",
 			"%d of %d voters are missing, and the nodes have different keys", len(missing), voters)
-	case voters-len(missing) < cluster.Majority(voters) && o.Former != "":
+	case noMajority && o.Former != "":
 		t = trouble(api.NoQuorum, "if their addresses have changed, too: write all new addresses into `peers` on every node, and restart the agents; otherwise start them",
 			"this node's address has changed from %s to %s, and %d of %d voters are unreachable at their known addresses", o.Former, o.Listen, len(missing), voters)
-	case voters-len(missing) < cluster.Majority(voters):
-		t = trouble(api.NoQuorum, "start them; if they are permanently lost, this node serves alone after: systemctl stop earshot && earshot recover && systemctl start earshot", "%d of %d voters are missing", len(missing), voters)
+	case noMajority && len(blocked) > 0:
+		t = trouble(api.NoQuorum, "open TCP port "+portOf(o.Listen)+" between the nodes, or repair the network of `listen`; start any voter that is down",
+			"this node hears %s on the clients' network, but TCP does not reach %d of %d voters", warning.Some(blocked, 8), len(missing), voters)
+	case noMajority:
+		// A witness sends no beacons, and neither does a node that has just started and has only services with `fence`.
+		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run; only if they are permanently lost, this node serves alone after: systemctl stop earshot && earshot recover && systemctl start earshot", "%d of %d voters are missing", len(missing), voters)
 	case now.Sub(o.Since) < startTime:
 		t = trouble(api.Starting, "", "this node has just started, or lost its leader, and looks for one")
 	case led:
@@ -103,6 +110,27 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 	}
 	t.Why = append(t.Why, missing...)
 	return t
+}
+
+// blockedPeers names the nodes that run, as their beacons show, and that TCP does not reach.
+func blockedPeers(o raftstore.Outlook, st *cluster.State, hears func(serverID string) bool) (names []string) {
+	for _, name := range st.NodeNames() {
+		n := st.Nodes[name]
+		unreached := slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return c.Address == n.Listen && c.Err != nil })
+		if unreached && hears(n.ServerID) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// portOf is the port of a node's address, or the default one.
+func portOf(address string) string {
+	_, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return "7440"
+	}
+	return port
 }
 
 // nameAt is the node at an address, with the address.

@@ -55,6 +55,8 @@ type Node interface {
 	// LeaseStatus says whether a leader grants leases to this node, whether it has one, and why
 	// not.
 	LeaseStatus(now time.Time) (granted, answers bool, reason error)
+	// Hears reports whether another node's beacons arrive on the clients' network.
+	Hears(serverID string) bool
 	// Repairs is how often this node's kernel was repaired.
 	Repairs() uint64
 	// Survives names the silent one of two nodes, and says since when this one answers for both. The
@@ -99,7 +101,8 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 	own := r.own()
 	s, _ = r.build(facts{state: r.Store.Newest(), nodes: own})
 	outlook := r.Store.Outlook(ctx)
-	t := explain(outlook, r.Store.Servers(), s.Nodes, time.Now())
+	blocked := blockedPeers(outlook, r.Store.Newest(), r.Node.Hears)
+	t := explain(outlook, r.Store.Servers(), s.Nodes, blocked, time.Now())
 	for i := range s.Nodes {
 		s.Nodes[i].Contact = contact(outlook, s.Nodes[i])
 	}
@@ -126,6 +129,9 @@ func (r Reporter) Local() api.Status {
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
+		if !answers {
+			all = append(all, noLease(r.Name))
+		}
 		all = slices.Insert(all, 0, survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
 		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
 	case !granted:

@@ -2,10 +2,12 @@ package status
 
 import (
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/protocol"
@@ -37,4 +39,31 @@ func TestANodeThatHasJustStartedNamesTheOthers(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	})
+}
+
+// claimant has claimed the buckets of b.
+type claimant struct {
+	slowNode
+	hasLease bool
+}
+
+func (*claimant) Survives() (silent string, since time.Time) { return "b", since }
+
+func (c *claimant) LeaseStatus(time.Time) (granted, answers bool, reason error) {
+	return false, c.hasLease, nil
+}
+
+func TestASurvivorServesOnlyWithALease(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Define("web", 4)
+	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
+	h.Replan()
+	for hasLease, want := range map[bool]string{true: api.ServedAll, false: api.ServedNone} {
+		r := Reporter{Config: Config{Name: "a", Node: &claimant{hasLease: hasLease}, Store: still{h.State}, Progress: protocol.NewProgressBoard()}}
+		s := r.Status(t.Context())
+		if s.Cluster.Served != want || strings.Contains(s.Warnings[0], "a serves") != hasLease {
+			t.Errorf("lease %v: %s, %q", hasLease, s.Cluster.Served, s.Warnings)
+		}
+	}
 }

@@ -148,12 +148,12 @@ func passesFallback(v cluster.Service, n cluster.Node) bool {
 
 // survives says what it means that one of two nodes answers for both.
 func survives(silent, survivor string, since time.Time, served string) warning.Warning {
-	whom := "all clients"
-	if served != api.ServedAll {
-		whom = "alone"
+	does := "is alone"
+	if served == api.ServedAll {
+		does = "serves all clients"
 	}
-	return warning.Survivor.New("%s has been unreachable since %s: %s serves %s, and nothing can be changed until %s is back",
-		silent, since.Format(time.TimeOnly), survivor, whom, silent)
+	return warning.Survivor.New("%s has been unreachable since %s: %s %s, and nothing can be changed until %s is back",
+		silent, since.Format(time.TimeOnly), survivor, does, silent)
 }
 
 // VoteWarning says what the next failure would do to the cluster, if another node or a repair would

@@ -39,9 +39,9 @@ var (
 		"Start a node of any service at that address. Beside an older agent, see docs/upgrading.md.")
 	Fenced = row("fenced", Service, Critical, AllClients,
 		"Nodes serve without a quorum, but not this service. It has `quorum_loss: fence`, or `active: one` on the last of three or more nodes.",
-		"Repair the network between the nodes, or start the missing node. If it is permanently lost, run `earshot recover`.")
+		"Repair the network between the nodes, or start the missing node. The first warning of `earshot status` says which.")
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
-		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service.",
+		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service, if they can.",
 		"The warning has the reason. Repair the server or the link, and the node returns by itself. After a mistyped `interface`, fix the file and run `earshot reload`.")
 	SecondPrimary = row("second_primary", Service, Critical, NoClients,
 		"The node's database passes the check of a primary, but another one has been the primary meanwhile. It may lack writes, so it gets no clients, also if the other one fails.",
@@ -82,13 +82,13 @@ var (
 var (
 	NoQuorum = row("no_quorum", Cluster, Critical, AllClients,
 		"This node reaches less than a majority of the voters. Without a majority, leases end and nothing can be changed.",
-		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. If they are permanently lost, run `earshot recover`.")
+		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. `earshot status` on this node has the next step, also for voters that are permanently lost.")
 	NoLeader = row("no_leader", Cluster, Warn, MaybeClients,
 		"This node has no leader that grants leases: it is starting, waits for peers, is refused or cut off, or an election is under way.",
 		"A start or an election takes seconds. If it lasts, `earshot status` on this node has the reason and the next step.")
 	Survivor = row("survivor", Cluster, Warn, NoClients,
 		"One of two nodes is unreachable. The other one has all buckets, and nothing can be changed.",
-		"Start the missing node. If it is permanently lost, run `earshot recover`.")
+		"Start the missing node, or repair the network. If it is permanently lost, run `earshot recover`.")
 	ControlPathBlocked = row("control_path_blocked", Cluster, Critical, NoClients,
 		"The nodes hear each other on the clients' network, and keep serving by the last bucket map. But they cannot follow a leader, mostly because TCP between them is blocked. Of three or more nodes, none can fail over.",
 		"Open TCP port 7440 between the nodes, or repair the network of `listen`. Do not run `earshot recover`, and do not restart all agents at once.")
@@ -129,8 +129,8 @@ var (
 		"The cluster cannot store the length of this node's lease, because a failed node of an older version could not read it.",
 		"Do not change `lease` on any node until the named node is upgraded, or removed with `earshot forget`.")
 	KeyFileStale = row("key_file_stale", Node, Warn, NoClients,
-		"The node's key file is unreadable, or does not have the cluster's key. The next start of the agent would lock the node out.",
-		"Run `earshot key save` on the node, and give your configuration management the key from `earshot key show`.")
+		"The node's key file is unreadable, or does not have the cluster's key. The old key still counts. The next start takes the key of a valid file. Without one it fails, or keeps the old key with `--last-good`.",
+		"The file needs mode 0600. For a new key, give all nodes the same file and restart their agents. To keep the old key, overwrite the file with `earshot key save`, and give your configuration management the key from `earshot key show`.")
 	RotationStuck = row("rotation_stuck", Node, Warn, NoClients,
 		"A rotation of the cluster key is not finished, so the old key still works.",
 		"Start the node that the warning names, or remove it with `earshot forget`. The rotation then goes on by itself.")

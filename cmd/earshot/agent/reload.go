@@ -17,7 +17,6 @@ import (
 	"earshot/coordinator/health"
 	"earshot/internal/sandbox"
 	"earshot/internal/supervisor"
-	"earshot/raftstore/transport"
 )
 
 // configFile is the config file of a running agent.
@@ -126,13 +125,4 @@ func (n *node) reloadOnSignal(ctx context.Context) error {
 // reload needs no result: the log and the status show errors.
 func (n *node) reload() {
 	_ = supervisor.Do("config reader", func() { _, _ = n.coordinator.Reload() })
-}
-
-// checkKeyFile says why the next start would not find the cluster's key.
-func (n *node) checkKeyFile() error {
-	key, err := transport.ReadKeyFile(n.cfg.KeyFile)
-	if err == nil && !n.store.Keys().StartsWith(key) {
-		err = fmt.Errorf("%s has key %s, and the cluster uses %s", n.cfg.KeyFile, key.ID(), n.store.Keys().Current().ID())
-	}
-	return err
 }

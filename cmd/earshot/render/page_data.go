@@ -125,7 +125,7 @@ func (p *page) verdict() (mark, text, tone string) {
 		return "!! ", "No clients are served", "bad"
 	case p.Cluster.Served == api.ServedSome:
 		return "!! ", "Some clients are not served", "bad"
-	case p.Cluster.Survivor != "":
+	case p.Cluster.Survivor != "" && p.Cluster.Served == api.ServedAll:
 		return "! ", p.Cluster.Survivor + " serves alone: its peer is unreachable", "warn"
 	case p.Cluster.Frozen && p.Cluster.Served == api.ServedAll:
 		return "!! ", "All clients are served, but there is no quorum", "warn"

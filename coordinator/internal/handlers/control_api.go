@@ -153,8 +153,8 @@ func (s *Server) changeable(ctx context.Context) error {
 		return nil
 	}
 	return &api.RemoteError{
-		Message: fmt.Sprintf("%s has the only vote and is unreachable: %s serves all clients, and nothing can be changed until %s is back", silent, s.Node, silent),
-		Hint:    fmt.Sprintf("start %s again; if it never comes back, see `earshot recover`", silent),
+		Message: fmt.Sprintf("%s has the only vote and is unreachable: nothing can be changed until it is back", silent),
+		Hint:    fmt.Sprintf("start %s again, or repair the network; if it never comes back, see `earshot recover`", silent),
 	}
 }
 

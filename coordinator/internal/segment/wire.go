@@ -153,3 +153,10 @@ func (m *Monitor) hear(message []byte, relayed bool) {
 		}
 	}
 }
+
+// HeardLately reports whether a node's beacons arrive. That shows that its agent runs, not that it serves.
+func (m *Monitor) HeardLately(serverID string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.last[serverID].came) < m.pace.window()
+}

@@ -54,7 +54,7 @@ func (w *Disk) Warnings() []warning.Warning {
 	default:
 		return nil
 	}
-	return []warning.Warning{kind.New("the disk of %s %s: clients are served, but failovers and other changes may wait for it", w.Dir, problem)}
+	return []warning.Warning{kind.New("the disk of %s %s: failovers and other changes may wait for it", w.Dir, problem)}
 }
 
 // errDiskBlocks ends the agent of one of two nodes, so that the other one answers for both.

@@ -23,7 +23,7 @@ type Resources struct {
 	DataDir string
 	Table   flowTable     // nil on a witness
 	Listen  func() string // the node's address for the others
-	// KeyFile says why the agent could not start again with its key file. Nil: it has none.
+	// KeyFile says what is wrong with the agent's key file, and what to do. Nil: it has none.
 	KeyFile func() error
 	found   atomic.Pointer[[]warning.Warning]
 	use     atomic.Pointer[spec.ConntrackUse] // at the last look
@@ -60,7 +60,7 @@ func (r *Resources) Look() {
 	}
 	if r.KeyFile != nil {
 		if err := r.KeyFile(); err != nil {
-			found = append(found, warning.KeyFileStale.New("a restart would lock this node out: %v; run `earshot key save`", err))
+			found = append(found, warning.KeyFileStale.New("%v", err))
 		}
 	}
 	r.found.Store(&found)
