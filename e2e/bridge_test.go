@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/testenv"
 )
 
 // Each of two nodes has its address on a bridge, as a host of virtual machines does. The nodes hear each other,
@@ -23,15 +26,7 @@ func twoNodesOnBridges(t *testing.T, mode string) {
 	service.Interface, service.MACMode, service.QuorumLoss = "br0", mode, "survive"
 	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": service}})
 	for _, n := range l.Nodes {
-		for _, words := range []string{
-			"address flush dev eth1", "link add br0 type bridge", "link set eth1 master br0", "link set br0 up",
-			"address add " + n.Port.Addr.String() + "/24 dev br0",
-		} {
-			inNode(t, n, "ip", strings.Fields(words)...)
-		}
-		if err := l.Clients[0].RouteFrom(n.Namespace); err != nil {
-			t.Fatal(err)
-		}
+		makeBridge(t, l, n, "")
 	}
 	startAgents(t, l)
 	singleVote(t, l)
@@ -43,4 +38,66 @@ func twoNodesOnBridges(t *testing.T, mode string) {
 	losesPower(t, l, voter)
 	survives(t, survivor)
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
+}
+
+// makeBridge moves a node's address to a new bridge. The options are those of `ip link add`.
+func makeBridge(t *testing.T, l *lab.Lab, n *lab.Node, options string) {
+	t.Helper()
+	for _, words := range []string{
+		"address flush dev eth1", "link add br0 " + options + " type bridge", "link set eth1 master br0", "link set br0 up",
+		"address add " + n.Port.Addr.String() + "/24 dev br0",
+	} {
+		inNode(t, n, "ip", strings.Fields(words)...)
+	}
+	err := l.Clients[0].RouteFrom(n.Namespace)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Both bridges are made again with new MACs while the agents get no CPU. So a timer's read, and not the waiting
+// one, is the first to learn that the old bridge has gone.
+func TestATakeoverAfterTheBridgesWereMadeAgain(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	service := web("sourceip", "tcp/80")
+	service.Interface, service.MACMode, service.QuorumLoss = "br0", "unicast", "survive"
+	l := newLab(t, lab.Options{Nodes: 2, Mature: "0s", Services: map[string]lab.Service{"web": service}})
+	for _, n := range l.Nodes {
+		makeBridge(t, l, n, "")
+	}
+	startAgents(t, l)
+	singleVote(t, l)
+	armed(t, l)
+	for _, n := range l.Nodes {
+		paused := n.Pause()
+		inNode(t, n, "ip", "link", "delete", "br0")
+		err := errors.Join(paused, lab.Wait(t.Context(), *labLease/5), n.Resume()) // a beacon is due by then
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, n := range l.Nodes {
+		makeBridge(t, l, n, fmt.Sprintf("address 02:00:00:07:00:%02x", i))
+	}
+	for _, n := range l.Nodes {
+		awaitBeacon(t, n)
+	}
+	for _, n := range l.Nodes {
+		awaitStatus(t, n, "both serve again", settledOn("web", "n1", "n2"))
+	}
+	armed(t, l)
+	voter, survivor := leaderOf(t, l)
+	losesPower(t, l, voter)
+	survives(t, survivor)
+	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
+}
+
+// awaitBeacon waits until ten of the peer's beacons have come to the MAC of a node's bridge.
+func awaitBeacon(t *testing.T, n *lab.Node) {
+	t.Helper()
+	testenv.Tool(t, "nft")
+	count, _ := filter("bridge", "beacons", "type filter hook input priority 0", "ether daddr & ff:ff:ff:ff:00:00 == 02:00:00:07:00:00 ip protocol 253 counter")
+	shell(t, n, count)
+	shell(t, n, "for i in $(seq 100); do nft list table bridge beacons | grep -q 'packets [1-9][0-9]' && exit; sleep 0.1; done; exit 1")
 }

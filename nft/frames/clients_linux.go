@@ -30,7 +30,8 @@ func (t *Tester) WatchClients(to []spec.Address) (heard bool, err error) {
 	w := &t.clients
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(to) != len(w.to) || len(to) > 0 && !reflect.DeepEqual(to, w.to) {
+	changed := len(to) != len(w.to) || len(to) > 0 && !reflect.DeepEqual(to, w.to)
+	if changed || slices.ContainsFunc(w.counters, t.wasRemade) {
 		w.close()
 		if len(to) == 0 {
 			return false, nil
@@ -45,6 +46,18 @@ func (t *Tester) WatchClients(to []spec.Address) (heard bool, err error) {
 		w.close() // the next call tries again
 	}
 	return heard, err
+}
+
+// wasRemade reports whether another interface has taken the place of a counter's.
+func (t *Tester) wasRemade(c counter) bool {
+	if !c.orphaned() {
+		return false
+	}
+	err := t.taps.ns.Do(func() error {
+		_, err := findLink(c.in.ifname)
+		return err
+	})
+	return err == nil
 }
 
 // open fails only if no interface can be watched.

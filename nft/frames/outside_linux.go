@@ -35,6 +35,18 @@ func (c counter) got() (bool, error) {
 	return err == nil && stats.Packets > 0, err
 }
 
+// orphaned reports whether its interface has been deleted. It hears nothing of a new one with the same name.
+func (c counter) orphaned() bool {
+	raw, err := c.conn.SyscallConn()
+	if err != nil {
+		return false
+	}
+	var bound unix.Sockaddr
+	_ = raw.Control(func(fd uintptr) { bound, _ = unix.Getsockname(int(fd)) })
+	at, known := bound.(*unix.SockaddrLinklayer)
+	return known && at.Ifindex < 0
+}
+
 func newCounter(ifi *net.Interface, in network, protocol int, filter []bpf.Instruction) (counter, error) {
 	c, err := listen(ifi, protocol, filter)
 	if err != nil {
@@ -59,6 +71,11 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 			return err
 		}
 		c, open := w.clients[a.Addr]
+		if open && c.orphaned() {
+			c.conn.Close()
+			delete(w.clients, a.Addr)
+			open = false
+		}
 		if !open {
 			if !w.watchesClients(in) {
 				w.forgetGateway(in) // a reply from before the fault would put this node on the right side

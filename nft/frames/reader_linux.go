@@ -26,10 +26,13 @@ type reader struct {
 
 // run reads until an error, which comes when an interface is away, or until ctx ends.
 func (r *reader) run(ctx context.Context) {
-	stop := context.AfterFunc(ctx, func() { _ = r.interruptAt(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, r.interrupt)
 	defer stop()
 	_ = r.raw.Read(func(fd uintptr) bool { return r.read(int(fd)) != nil })
 }
+
+// interrupt ends run, also one that has yet to begin.
+func (r *reader) interrupt() { _ = r.interruptAt(time.Unix(1, 0)) }
 
 // drain reads what has come by now.
 func (r *reader) drain() { _ = r.raw.Control(func(fd uintptr) { _ = r.read(int(fd)) }) }

@@ -68,3 +68,13 @@ func (t *tap) connected() (connected bool) {
 	_ = t.raw.Control(func(fd uintptr) { connected, _ = conn.Carrier(int(fd), t.ifi.Name) })
 	return connected
 }
+
+// drain reads what has come by now. The kernel tells only one read that the interface has gone. If that is this
+// one, it ends run, which would otherwise wait for ever.
+func (t *tap) drain() {
+	var failed error
+	_ = t.raw.Control(func(fd uintptr) { failed = t.read(int(fd)) })
+	if failed != nil {
+		t.interrupt()
+	}
+}

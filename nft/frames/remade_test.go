@@ -1,0 +1,74 @@
+package frames
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/mdlayher/ethernet"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+)
+
+// remake deletes the node's interface, and makes another of the same name.
+func remake(t *testing.T, node, client *nfttest.Namespace) {
+	t.Helper()
+	var err error
+	node.Do(func() { err = netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth1"}}) })
+	nfttest.Must(t, err)
+	nfttest.Veth(node, "eth1", client, "c1")
+}
+
+// The kernel tells only one read that the interface has gone.
+func TestATapEndsWithItsInterfaceWhoeverReadsFirst(t *testing.T) {
+	node, client := nfttest.New(t), nfttest.New(t)
+	nfttest.Veth(node, "eth1", client, "c1")
+	taps := NewTaps(node.Conn())
+	one, err := taps.listen("eth1", unix.ETH_P_IP, tapFilter(false), func([]byte) {})
+	nfttest.Must(t, err)
+	defer taps.close(one)
+	remake(t, node, client)
+	taps.drain()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	one.run(ctx)
+	if ctx.Err() != nil {
+		t.Error("the tap stays on the deleted interface")
+	}
+}
+
+func TestClientsAreHeardOnAnInterfaceThatWasMadeAgain(t *testing.T) {
+	vip := nfttest.SharedIP(false)
+	a := spec.Address{Addr: vip, Interface: "eth1", MAC: spec.DefaultMAC(vip)}
+	for name, watch := range map[string]func(*Tester) (bool, error){
+		"WatchClients": func(tester *Tester) (bool, error) { return tester.WatchClients([]spec.Address{a}) },
+		"Watch": func(tester *Tester) (bool, error) {
+			got, err := tester.Watch(a)
+			return got.Clients, err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node, client := nfttest.New(t), nfttest.New(t)
+			nfttest.Veth(node, "eth1", client, "c1")
+			tester := NewTester(NewTaps(node.Conn()))
+			defer tester.clients.close()
+			defer tester.Unwatch(a)
+			_, err := watch(tester)
+			nfttest.Must(t, err)
+			remake(t, node, client)
+			sender, err := newProber(client.Conn(), spec.Address{Addr: vip, Interface: "c1"})
+			nfttest.Must(t, err)
+			defer sender.conn.Close()
+			ping := ipPacket(unix.IPPROTO_ICMP, nfttest.ClientAddr(false), vip, echoRequest())
+			nfttest.Eventually(t, "a client is heard", func() bool {
+				_ = sender.send(a.MAC, ethernet.EtherTypeIPv4, ping) // the link may not be up yet
+				heard, err := watch(tester)
+				nfttest.Must(t, err)
+				return heard
+			})
+		})
+	}
+}
