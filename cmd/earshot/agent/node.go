@@ -150,7 +150,7 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 		g.Go(func() error { return supervisor.Keep(running, part, run) })
 	}
 	if n.listen != n.cfg.Listen { // that names an interface
-		g.Go(func() error { return awaitMove(running, n.listen, n.cfg.ResolveListen) })
+		g.Go(func() error { return awaitMove(running, n.listen, n.cfg) })
 	}
 	g.Go(func() error {
 		select {

@@ -39,4 +39,4 @@ func (v value) http() string {
 }
 
 // ResolveHTTP returns the address of the status page and the metrics, as ResolveListen does.
-func (c Config) ResolveHTTP() (string, error) { return c.resolve("http", c.HTTP) }
+func (c Config) ResolveHTTP() (string, error) { return c.resolve("http", c.HTTP, anyVersion) }

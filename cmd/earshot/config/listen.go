@@ -61,12 +61,39 @@ func splitHostPort(s, usual string) (host, port string, err error) {
 }
 
 // ResolveListen returns the address on which the node listens for its peers.
-// "eth1:7440" stands for the interface's first address that is not shared, IPv4
-// before IPv6.
-func (c Config) ResolveListen() (string, error) { return c.resolve("listen", c.Listen) }
+// "eth1:7440" stands for the interface's first address that is not shared. It has the IP version of the
+// peers, because they look for no other. If theirs is unknown, IPv4 comes before IPv6.
+func (c Config) ResolveListen() (string, error) {
+	return c.resolve("listen", c.Listen, IPVersion(c.Peers...))
+}
 
-// resolve puts the interface's address into an "interface:port".
-func (c Config) resolve(key, listen string) (string, error) {
+// IPVersion is 4 or 6 if all addresses among some "host:port" have that version, and otherwise 0. Names do not count.
+func IPVersion(hosts ...string) (version int) {
+	for _, host := range hosts {
+		at, err := netip.ParseAddrPort(host)
+		if err != nil {
+			continue
+		}
+		if version != 0 && version != versionOf(at.Addr()) {
+			return 0
+		}
+		version = versionOf(at.Addr())
+	}
+	return version
+}
+
+func versionOf(ip netip.Addr) int {
+	if ip.Unmap().Is4() {
+		return 4
+	}
+	return 6
+}
+
+// anyVersion of IP will do.
+const anyVersion = 0
+
+// resolve puts the interface's address of an IP version into an "interface:port".
+func (c Config) resolve(key, listen string, version int) (string, error) {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", key, err)
@@ -87,6 +114,14 @@ func (c Config) resolve(key, listen string) (string, error) {
 	ip := firstAddress(addrs, c.Services)
 	if !ip.IsValid() {
 		return "", fmt.Errorf("%s: interface %s has no address of its own", key, host)
+	}
+	if version != anyVersion {
+		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return versionOf(a) != version })
+		ip = firstAddress(addrs, c.Services)
+	}
+	if !ip.IsValid() {
+		return "", hint.Add(fmt.Errorf("%s: interface %s has no IPv%d address of its own, and the peers use IPv%[3]d", key, host, version),
+			"wait for DHCP, or add the address; if the nodes have changed their IP version, correct `peers`")
 	}
 	return net.JoinHostPort(ip.String(), port), nil
 }

@@ -45,3 +45,14 @@ func TestResolveListen(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestIPVersion(t *testing.T) {
+	for peers, want := range map[string]int{
+		"192.0.2.1:7440 n2:7440": 4, "[2001:db8::1]:7440": 6, "n1:7440": 0, "192.0.2.1:7440 [2001:db8::1]:7440 192.0.2.2:7440": 0,
+	} {
+		got := IPVersion(strings.Fields(peers)...)
+		if got != want {
+			t.Errorf("%s: %d, want %d", peers, got, want)
+		}
+	}
+}

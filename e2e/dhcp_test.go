@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/lab"
+	"earshot/internal/testenv"
+)
+
+// pairOnInterfaces starts two nodes with `listen: eth1`. Each has an IPv6 address there, too.
+func pairOnInterfaces(t *testing.T) *lab.Lab {
+	t.Helper()
+	testenv.Tool(t, "ip")
+	l := newLab(t, lab.Options{Nodes: 2, Mature: "0s", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
+	for _, n := range l.Nodes {
+		n.Config.Listen = "eth1"
+	}
+	startAgents(t, l)
+	return l
+}
+
+// An agent restarts while DHCP is away, and its interface has only an IPv6 address. It waits for the IPv4 address,
+// where its peer looks for it.
+func TestAnInterfaceInListenKeepsItsIPVersion(t *testing.T) {
+	t.Parallel()
+	l := pairOnInterfaces(t)
+	n2 := l.Nodes[1]
+	own := n2.Port.Addr.String() + "/24"
+	inNode(t, n2, "ip", "address", "delete", own, "dev", "eth1")
+	err := errors.Join(n2.Kill(), n2.Start())
+	if err != nil {
+		t.Fatal(err)
+	}
+	lab.Eventually(t, formLimit, "the agent waits", func() error {
+		if !strings.Contains(n2.Log(), "eth1 has no IPv4 address") {
+			return fmt.Errorf("the log of %s does not say so", n2.Name)
+		}
+		return nil
+	})
+	inNode(t, n2, "ip", "address", "add", own, "dev", "eth1")
+	err = n2.AwaitReady(formLimit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitStatus(t, n2, "both serve again", settledOn("web", "n1", "n2"))
+}
+
+func TestAPairMeetsAgainAfterAnOutageOfDHCP(t *testing.T) {
+	longTest(t)
+	t.Parallel()
+	const outage = 12 * time.Second // each agent looks at its address twice
+	l := pairOnInterfaces(t)
+	for _, n := range l.Nodes {
+		inNode(t, n, "ip", "address", "delete", n.Port.Addr.String()+"/24", "dev", "eth1")
+	}
+	err := lab.Wait(t.Context(), outage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range l.Nodes {
+		if !n.Running() {
+			t.Fatalf("the agent of %s has given up its address", n.Name)
+		}
+		inNode(t, n, "ip", "address", "add", n.Port.Addr.String()+"/24", "dev", "eth1")
+	}
+	for _, n := range l.Nodes {
+		awaitStatus(t, n, "both serve again", settledOn("web", "n1", "n2"))
+	}
+}
