@@ -76,8 +76,10 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 	if err != nil {
 		return err
 	}
+	leads := missingLeads(ctx, cfg)
 	cfg, stored := withClusterServices(ctx, cfg)
 	r := checkup{Findings: []netcheck.Finding{checkedConfig(cfg)}}
+	r.add(leads)
 	for _, warning := range cfg.Warnings {
 		r.Findings = append(r.Findings, netcheck.Finding{Severity: spec.Warn, What: warning})
 	}

@@ -2,6 +2,7 @@ package services
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"earshot/coordinator/internal/origin"
@@ -26,6 +27,13 @@ type File struct {
 
 func (f File) origins() origin.Files { return origin.Of(f.Services, f.Initial) }
 
+// defines reports whether the file or the cluster has a service.
+func (f File) defines(st *cluster.State, name string) bool {
+	_, stored := st.Services[name]
+	named := func(d cluster.Definition) bool { return d.Name == name }
+	return stored || slices.ContainsFunc(f.Services, named) || slices.ContainsFunc(f.Initial, named)
+}
+
 // ProblemsOf is Problems for a node, whose file need not have the services of other nodes.
 func ProblemsOf(node string, st *cluster.State, file File) []string {
 	return warning.Texts(WarningsOf(node, st, file))
@@ -44,6 +52,8 @@ func WarningsOf(node string, st *cluster.State, file File) []warning.Warning {
 			add("service %s of this node's config was removed from the cluster; take it out, or bring it back with `earshot apply`", d.Name)
 		case !known && d.Interface == "":
 			add("service %s of this node's config: %s", d.Name, noInterface(d))
+		case d.Follows != "" && !file.defines(st, d.Follows):
+			add("service %s of this node's config follows %s, and no service has that name; fix the file, and run `earshot apply`", d.Name, d.Follows)
 		case !known:
 			add("service %s of this node's config is not defined in the cluster; `earshot apply` defines it", d.Name)
 		case len(diffs) > 0:
