@@ -53,4 +53,8 @@ func TestSetupSaysWhatItCannotSee(t *testing.T) {
 	recipe := regexp.MustCompile("earshot service set dns 'check=[^`]*").FindString(m.read("../docs/recipes.md"))
 	said, _ := m.try(recipe + " --dry-run")
 	mustSay(t, said, "127.0.0.1:5335", "refused")
+	_, advice, _ := strings.Cut(m.sh("earshot service set dns ports=53,8080 --yes"), "to add one, run `")
+	advice, _, _ = strings.Cut(advice, "`")
+	said, _ = m.try(advice + " --dry-run")
+	mustSay(t, said, "{socket: tcp/8080}]", "would not serve it")
 }

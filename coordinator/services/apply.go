@@ -33,7 +33,8 @@ func PlanFile(st *cluster.State, file File, prune bool, kernel Kernel) api.Apply
 	for _, d := range file.Initial {
 		p.Initial = append(p.Initial, d.Name)
 	}
-	return judged(st, keepShared(st, p, sharedIn(file.Services)), kernel)
+	p = judged(st, keepShared(st, p, sharedIn(file.Services)), kernel)
+	return withPortNotes(p, fromFile)
 }
 
 // judged is a plan with what the cluster and this node would make of it.

@@ -38,7 +38,7 @@ func PlanChange(st *cluster.State, c cluster.ServiceChange, kernel Kernel) (api.
 		p, i = withChangeOf(p, have.Definition)
 		p.Changes[i].Reseed = c.Reseed
 	}
-	return judged(st, p, kernel), nil
+	return withPortNotes(judged(st, p, kernel), fromCommand), nil
 }
 
 // PlanSet says what `earshot apply FILE` would change. A service keeps a health check that only the nodes'
@@ -61,7 +61,8 @@ func PlanSet(st *cluster.State, set api.ServiceSet, kernel Kernel) (api.ApplyPla
 			p.Left = append(p.Left, name)
 		}
 	}
-	return judged(st, keepShared(st, p, sharedIn(wanted)), kernel), nil
+	p = judged(st, keepShared(st, p, sharedIn(wanted)), kernel)
+	return withPortNotes(p, fromFile), nil
 }
 
 // planCommand compares the definitions of a command with the cluster's.

@@ -67,10 +67,6 @@ func keyNotes(c cluster.ServiceChange) (notes []string) {
 			notes = append(notes, fmt.Sprintf("%s: %s has no effect without a health check", key, k.Other))
 		}
 	}
-	added := slices.DeleteFunc(slices.Clone(d.Ports), func(port string) bool { return len(was.Ports) == 0 || slices.Contains(was.Ports, port) })
-	if len(added) > 0 && d.Checked() && slices.Equal(d.Checks, was.Checks) {
-		notes = append(notes, fmt.Sprintf("no health check is added for %s; check= takes a list", warning.Some(added, 8)))
-	}
 	return notes
 }
 
