@@ -75,3 +75,8 @@ func (t NetworkTest) OpenConnections(server netip.AddrPort) map[netip.Addr]time.
 	})
 	return hosts
 }
+
+// RefusesClusterMAC reports whether a host ignores ARP from the cluster MAC.
+func (t NetworkTest) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error) {
+	return t.frames.RefusesClusterMAC(a, host)
+}

@@ -145,7 +145,7 @@ var (
 		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or nodes run again that `earshot recover` gave up.",
 		"Stop the agents of one cluster, and run `earshot flush` on its nodes.")
 	Unresolved = row("unresolved", Address, Critical, SomeClients,
-		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies.",
+		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes.",
 		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted.")
 	WrongMAC = row("wrong_mac", Address, Critical, SomeClients,
 		"A router or host sends frames for the virtual IP to one node's MAC in place of the cluster MAC. The other nodes do not get them.",

@@ -2,7 +2,9 @@ package frames
 
 import (
 	"encoding/binary"
+	"errors"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"syscall"
@@ -37,7 +39,7 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses
 	var asking sync.WaitGroup
 	if !s.Relay().Unicast {
 		asking.Go(func() {
-			_ = supervisor.Do("network check", func() { refuses = s.refusesClusterMAC(ns) })
+			_ = supervisor.Do("network check", func() { refuses, _ = refusesClusterMAC(ns, s.Address, s.gateway) })
 		})
 	}
 	_ = ns.Do(func() error {
@@ -55,29 +57,50 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses
 	return g, pings, refuses
 }
 
-// refusesClusterMAC asks for the gateway as the shared address would. A router that answers has learned the cluster
+// RefusesClusterMAC reports whether a host ignores ARP from the cluster MAC. It is an error if ARP gives no such MAC
+// for the address.
+func (t *Tester) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error) {
+	if a.Addr.Is6() || a.Relay().Unicast || a.Single() {
+		return false, errors.ErrUnsupported
+	}
+	return refusesClusterMAC(t.taps.ns, a, host)
+}
+
+// refusesClusterMAC asks for a host as the shared address would. One that answers has learned the cluster
 // MAC, also in place of an older entry. Its reply goes to that MAC, which the rules may drop after this socket.
-func (s segment) refusesClusterMAC(ns *conn.Namespace) bool {
-	p := prober{Address: spec.Address{Addr: s.gateway}, ifi: s.ifi}
+func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (bool, error) {
+	p := prober{Address: spec.Address{Addr: host}}
+	// The host's own requests for the address have the same sender and target.
+	reply := []field{{12, 2, unix.ETH_P_ARP}, {14 + 6, 2, uint32(arp.OperationReply)}}
+	filter := allOf(slices.Concat(reply, claimFields(host), addressAt(14+24, a.Addr))...)
 	err := ns.Do(func() (err error) {
-		filter := allOf(slices.Concat([]field{{12, 2, unix.ETH_P_ARP}}, claimFields(s.gateway), addressAt(14+24, s.Addr))...)
-		p.conn, err = listen(s.ifi, unix.ETH_P_ALL, filter)
+		p.ifi, err = net.InterfaceByName(a.Interface)
+		if err != nil {
+			return err
+		}
+		p.conn, err = listen(p.ifi, unix.ETH_P_ALL, filter)
 		return err
 	})
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer p.conn.Close()
 	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
-		if p.sendARP(arp.OperationRequest, s.MAC, s.Addr) != nil || p.conn.SetReadDeadline(time.Now().Add(wait)) != nil {
-			return false
+		err = p.sendARP(arp.OperationRequest, a.MAC, a.Addr)
+		if err != nil {
+			return false, err
 		}
-		if _, _, err := p.conn.ReadFrom(make([]byte, 64)); err == nil {
-			return false
+		err = p.conn.SetReadDeadline(time.Now().Add(wait))
+		if err != nil {
+			return false, err
+		}
+		_, _, err = p.conn.ReadFrom(make([]byte, 64))
+		if err == nil {
+			return false, nil
 		}
 	}
 	heard, err := p.conn.Stats() // this process may have been slower than the reply
-	return err == nil && heard.Packets == 0
+	return err == nil && heard.Packets == 0, err
 }
 
 // answersPing pings a host from this node's own address. The interface may be in a VRF.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"earshot/coordinator/netcheck"
+	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
@@ -29,12 +30,30 @@ type address struct {
 	askers      map[netip.Addr]*asker
 	gateway     netip.Addr
 	gatewayAt   time.Time // the last look-up
+	probing     bool      // an asker is being probed
 }
 
 type asker struct {
 	trail
 	mac      [6]byte
 	answered bool // its first request was, so the trail began anew
+	probed   time.Time
+	verdict  macVerdict
+}
+
+// A macVerdict says whether a host accepts the cluster MAC. One that does asks only to watch the address.
+type macVerdict int
+
+const (
+	macUnprobed macVerdict = iota
+	macAccepted
+	macRefused
+	macUnknown // no probe can tell
+)
+
+// A hostProber is a Network that can ask a host from the cluster MAC. That takes up to half a second.
+type hostProber interface {
+	RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error)
 }
 
 // A trail is a series of events without a long pause.
@@ -49,6 +68,8 @@ const (
 	askPause  = 4 * time.Second
 	keepsFor  = 3500 * time.Millisecond
 	keepsAsks = 4
+	// probeAgain is the time between two probes of a host that keeps asking.
+	probeAgain = 15 * time.Second
 	// minStrays is how many samples make a trail. A frame may have been under way during a change of the mode.
 	minStrays = 3
 	// maxHosts limits memory when a host forges frames.
@@ -99,25 +120,88 @@ func (a *address) hear(q spec.Question) {
 	h.add(q.At, askPause)
 }
 
+// meanwhile reports whether a sample came while the host asked. It counts from when it was read, which is up to a
+// step later.
+func (h *asker) meanwhile(now, arrived time.Time) bool {
+	return arrived.Sub(h.first) > 2*idleStep && now.Sub(arrived) < longestQuiet
+}
+
+// asksInVain reports whether a host asks again and again, and sends nothing to the address.
+func (a *address) asksInVain(now time.Time, h *asker) bool {
+	return h.count >= keepsAsks && h.last.Sub(h.first) >= keepsFor && !h.meanwhile(now, a.arrived[h.mac])
+}
+
+// clientsCome reports whether any sample came while the host asked.
+func (a *address) clientsCome(now time.Time, h *asker) bool {
+	for _, arrived := range a.arrived {
+		if h.meanwhile(now, arrived) {
+			return true
+		}
+	}
+	return false
+}
+
 // keepsAsking returns a host that gets no answer, the gateway before all others. Some hosts ask all the time to
-// watch the address, so another one counts only while no client comes.
+// watch the address. Where no probe tells them apart, a host counts only while no client comes.
 func (a *address) keepsAsking(now time.Time) (host netip.Addr) {
 	maps.DeleteFunc(a.askers, func(_ netip.Addr, h *asker) bool { return now.Sub(h.last) > askPause })
 	for _, addr := range slices.SortedFunc(maps.Keys(a.askers), netip.Addr.Compare) {
 		h := a.askers[addr]
-		// A sample counts from when it was read, which is up to a step later.
-		meanwhile := func(arrived time.Time) bool {
-			return arrived.Sub(h.first) > 2*idleStep && now.Sub(arrived) < longestQuiet
-		}
+		fails := h.verdict == macRefused || h.verdict == macUnknown && !a.clientsCome(now, h)
 		switch {
-		case h.count < keepsAsks, h.last.Sub(h.first) < keepsFor, meanwhile(a.arrived[h.mac]):
+		case !a.asksInVain(now, h):
 		case addr == a.gateway:
 			return addr
-		case !host.IsValid() && !slices.ContainsFunc(slices.Collect(maps.Values(a.arrived)), meanwhile):
+		case fails && !host.IsValid():
 			host = addr
 		}
 	}
 	return host
+}
+
+// nextProbe returns the host whose probe has been due for the longest time, if there is one.
+func (a *address) nextProbe(now time.Time) (host netip.Addr) {
+	oldest := now.Add(-probeAgain)
+	for _, addr := range slices.SortedFunc(maps.Keys(a.askers), netip.Addr.Compare) {
+		h := a.askers[addr]
+		due := addr != a.gateway && a.asksInVain(now, h) && h.probed.Before(oldest)
+		if due {
+			host, oldest = addr, h.probed
+		}
+	}
+	return host
+}
+
+// probeAsker starts a probe that is due. An address has one at a time, because switches limit ARP. The caller holds the lock.
+func (m *Monitor) probeAsker(now time.Time, a *address) {
+	host := a.nextProbe(now)
+	if a.probing || !host.IsValid() {
+		return
+	}
+	h, at := a.askers[host], a.Address
+	a.probing, h.probed = true, now
+	m.work.Go(func() {
+		verdict := macUnknown
+		_ = supervisor.Do(Part, func() { verdict = m.probeHost(at, host) })
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		a.probing, h.verdict = false, verdict
+	})
+}
+
+func (m *Monitor) probeHost(at spec.Address, host netip.Addr) macVerdict {
+	prober, able := m.Network.(hostProber)
+	if !able {
+		return macUnknown
+	}
+	refuses, err := prober.RefusesClusterMAC(at, host)
+	switch {
+	case err != nil:
+		return macUnknown
+	case refuses:
+		return macRefused
+	}
+	return macAccepted
 }
 
 // findGateways looks up the gateways of addresses that somebody asks for.
@@ -147,8 +231,9 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 			a.askers = nil
 		}
 		if host := a.keepsAsking(now); host.IsValid() {
-			all = append(all, a.askerWarning(host))
+			all = append(all, a.askerWarning(now, host))
 		}
+		m.probeAsker(now, a)
 		if a.shared && a.strays.count >= minStrays && now.Sub(a.strays.last) < window && !a.Relay().On() {
 			all = append(all, warning.WrongMAC.Of(a.Addr.String(),
 				"the host %s sends frames for %s to this node's MAC, so the other nodes' clients are not served: delete its ARP or neighbour entry for that address, or run `%s`",
@@ -159,7 +244,7 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 	return all
 }
 
-func (a *address) askerWarning(host netip.Addr) warning.Warning {
+func (a *address) askerWarning(now time.Time, host netip.Addr) warning.Warning {
 	cure := fmt.Sprintf("it refuses the cluster MAC, or a switch port checks the MAC inside ARP: run `%s`", netcheck.UnicastCommand(a.Services[0].Name))
 	if a.Relay().Unicast {
 		cure = "the replies do not reach it: exempt the nodes' switch ports from ARP inspection and address filters"
@@ -167,7 +252,16 @@ func (a *address) askerWarning(host netip.Addr) warning.Warning {
 	if host == a.gateway {
 		return warning.Unresolved.Of(a.Addr.String(), "the gateway %s keeps asking for %s, so %s", host, a.Addr, cure)
 	}
-	w := warning.Unresolved.Of(a.Addr.String(), "the host %s keeps asking for %s and no client comes, so probably %s", host, a.Addr, cure)
+	h := a.askers[host]
+	othersCome := a.clientsCome(now, h)
+	sign := "no client comes"
+	if othersCome {
+		sign = "does not reply to ARP from the cluster MAC"
+	}
+	w := warning.Unresolved.Of(a.Addr.String(), "the host %s keeps asking for %s and %s, so probably %s", host, a.Addr, sign, cure)
 	w.Clients = warning.MaybeClients
+	if othersCome || h.verdict != macRefused { // it fails alone, or may only watch the address
+		w.Severity = warning.Warn
+	}
 	return w
 }

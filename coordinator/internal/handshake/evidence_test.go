@@ -258,6 +258,7 @@ func TestWhoKeepsAskingH7(t *testing.T) {
 				a.arrive(now, spec.Sighting{From: [6]byte{5: c.samples}})
 			}
 		}
+		a.askers[c.asker].verdict = macUnknown
 		if got := a.keepsAsking(now); got.IsValid() != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
