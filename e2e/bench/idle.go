@@ -24,7 +24,9 @@ const (
 	// leaders still commit for some seconds that nodes are reliable.
 	restFor     = 3 * time.Second
 	idleRestFor = 15 * time.Second
-	idleLimit   = 12 * time.Minute
+	idleLimit   = 15 * time.Minute
+	// blockedNetworks is the size of a firewall's list of countries.
+	blockedNetworks = 60_000
 )
 
 func idlePart() part {
@@ -40,8 +42,10 @@ func idlePart() part {
 // idleState is a state in which agents without traffic are measured.
 type idleState struct {
 	name            string
-	env             []string // of the agents
-	scraped         bool     // metrics are read once in each span
+	env             []string   // of the agents
+	scraped         bool       // metrics are read once in each span
+	firewall        bool       // each node drops blockedNetworks, and all ports that it does not need
+	base            *idleState // the latest release at the same site; may be nil
 	leader, follows spent
 }
 
@@ -71,7 +75,11 @@ func (s *spent) add(before, after process.Usage) {
 func measureIdle(ctx context.Context, r *environment) (t table, err error) {
 	var all []*idleState
 	measure := func(r *environment, http string, state *idleState) (err error) {
-		c, err := r.cluster(hashmode.SourceIP, 0)
+		var ports []string
+		if state.firewall {
+			ports = []string{"tcp/80"}
+		}
+		c, err := r.cluster(hashmode.SourceIP, 0, ports...)
 		if err != nil {
 			return err
 		}
@@ -82,13 +90,20 @@ func measureIdle(ctx context.Context, r *environment) (t table, err error) {
 		defer c.closeWith(&err)
 		return c.measureIdle(ctx, state)
 	}
-	if old := r.latestRelease(); old != nil {
-		if err := measure(old, "", &idleState{name: released}); err != nil {
+	old := r.latestRelease()
+	for _, site := range []idleState{{}, {name: " beside a firewall", firewall: true}} {
+		state := &idleState{name: "this program" + site.name, firewall: site.firewall}
+		if old != nil {
+			state.base = &idleState{name: released + site.name, firewall: site.firewall}
+			err = measure(old, "", state.base)
+			if err != nil {
+				return t, err
+			}
+		}
+		err = measure(r, "", state)
+		if err != nil {
 			return t, err
 		}
-	}
-	if err := measure(r, "", &idleState{name: "this program"}); err != nil {
-		return t, err
 	}
 	// With GOMAXPROCS set, the agent does not fall back to one CPU at rest.
 	allCPUs := &idleState{name: "with GOMAXPROCS", env: []string{fmt.Sprint("GOMAXPROCS=", runtime.NumCPU())}}
@@ -163,6 +178,14 @@ func (r *environment) idleKeepalived(ctx context.Context) (_ *idleState, err err
 }
 
 func (c *cluster) measureIdle(ctx context.Context, s *idleState) error {
+	if s.firewall {
+		for _, n := range c.Nodes {
+			err := n.BlockingFirewall(blockedNetworks, 80, 7440)
+			if err != nil {
+				return err
+			}
+		}
+	}
 	if _, err := c.form(ctx); err != nil {
 		return err
 	}
@@ -242,10 +265,13 @@ func idleTable(all []*idleState) (table, error) {
 			{Name: "CPU", Unit: "% of a core", digits: 2}, {Name: "task switches", Unit: "/s"},
 			{Name: "written", Unit: "MB/day"},
 			{Name: "RSS", Unit: "MiB", digits: 1}, {Name: "PSS", Unit: "MiB", digits: 1}, {Name: "threads"},
+			{Name: "CPU ÷ " + released, digits: 2},
 		},
 		Notes: []string{
 			fmt.Sprintf("%d nodes, one service of %d buckets, lease %v; each row is over %v.", nodes, buckets, lease, idleRounds*idleSpan),
 			fmt.Sprintf("Metrics are read every %v.", idleSpan),
+			"An agent's CPU time includes that of the programs that it runs.",
+			fmt.Sprintf("The firewall drops a set of %d networks, and all ports but those of the service and the agents.", blockedNetworks),
 			"keepalived is its two processes together. Its master counts as the leader.",
 			"PSS divides the pages that the agents share on this machine. On a machine of its own, an agent needs the RSS.",
 		},
@@ -254,10 +280,20 @@ func idleTable(all []*idleState) (table, error) {
 		if s.leader.seconds == 0 {
 			return t, errors.New("the leader changed again and again while nothing happened")
 		}
-		t.Rows = append(t.Rows, row{Name: s.name + ", the leader", Values: s.leader.figures()},
-			row{Name: s.name + ", another node", Values: s.follows.figures()})
+		t.Rows = append(t.Rows, row{Name: s.name + ", the leader", Values: s.figures(true)},
+			row{Name: s.name + ", another node", Values: s.figures(false)})
 	}
 	return t, nil
+}
+
+// figures are those of the leader or of another node, with the ratio to the latest release.
+func (s *idleState) figures(leader bool) []figure {
+	own, ratio := s.of(leader), missing()
+	if s.base != nil {
+		base := s.base.of(leader)
+		ratio = figure((own.cpu / own.seconds) / (base.cpu / base.seconds))
+	}
+	return append(own.figures(), ratio)
 }
 
 func (s spent) figures() []figure {
@@ -279,10 +315,14 @@ func (c *cluster) usage(ctx context.Context) (all []process.Usage, leader string
 	return all, leader, err
 }
 
-// taken is what each agent has taken since its start.
+// taken is what each agent has taken since its start. The CPU time includes that of its children.
 func (c *cluster) taken() (all []process.Usage, err error) {
 	for _, n := range c.Nodes {
 		u, err := process.UsageOf(n.Agent().Pid())
+		if err != nil {
+			return nil, fmt.Errorf("agent of %s: %w", n.Name, err)
+		}
+		u.CPU, err = process.FamilyCPU(n.Agent().Pid())
 		if err != nil {
 			return nil, fmt.Errorf("agent of %s: %w", n.Name, err)
 		}

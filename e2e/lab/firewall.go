@@ -99,6 +99,28 @@ func (n *Namespace) LargeFirewall(networks int) error {
 	return errors.Join(failed, err)
 }
 
+// BlockingFirewall is Firewall behind an input rule that drops the networks of LargeFirewall.
+func (n *Namespace) BlockingFirewall(networks int, ports ...uint16) error {
+	err := errors.Join(n.LargeFirewall(networks), n.Firewall(ports...))
+	if err != nil {
+		return err
+	}
+	return n.rules(func(conn *nftables.Conn) {
+		table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "countries"}
+		input := conn.AddChain(&nftables.Chain{
+			Name: "input", Table: table, Type: nftables.ChainTypeFilter,
+			Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
+		})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: input, Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.NFPROTO_IPV4}},
+			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 12, Len: 4},
+			&expr.Lookup{SourceRegister: 1, SetName: "blocked"},
+			&expr.Verdict{Kind: expr.VerdictDrop},
+		}})
+	})
+}
+
 // rules writes rules in one transaction.
 func (n *Namespace) rules(write func(*nftables.Conn)) error {
 	err := n.Do(func() error {
