@@ -12,7 +12,7 @@ import (
 func (n *thisNode) addPromises() {
 	n.promises = promise.New(promise.Config{
 		Node: n.cfg.Node, Timing: n.cfg.Timing, Store: n.store, Wire: n.segment, Kernel: n.handoff, Lease: n.holder,
-		Spare: n.leader.Spare, Faulty: n.failsItsBuckets, Log: n.log,
+		Faulty: n.failsItsBuckets, Log: n.log,
 		Claims: func() bool { return n.survivor != nil && n.survivor.BeforeRenewal() },
 		Listen: func(at []spec.Address) {
 			n.beaconsAt.Store(&at)
@@ -22,7 +22,12 @@ func (n *thisNode) addPromises() {
 	n.segment.Promises = n.promises.Hear
 }
 
-func (n *thisNode) clientsFail() bool { return n.handshakes != nil && n.handshakes.Failing() }
+func (n *thisNode) clientsFail() bool {
+	if n.handshakes == nil {
+		return false
+	}
+	return n.handshakes.Failing() || n.segment != nil && n.segment.DropsConnections()
+}
 
 // failsItsBuckets reports whether this node has buckets that it cannot serve, or is about to leave.
 func (n *thisNode) failsItsBuckets() bool {

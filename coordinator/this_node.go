@@ -98,14 +98,14 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
-		Heard: n.lastBeacon,
+		Heard: n.lastBeacon, Stalled: n.stalled,
 	})
 	n.handoff.SetInitial(cfg.Initial)
 	wire := cfg.Wire
 	if cfg.Segment != nil {
 		n.segment = segment.New(segment.Config{
 			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Network: cfg.Segment,
-			Kernel: n.handoff, Ready: n.ready, Peers: peers, Log: log,
+			Kernel: n.handoff, Ready: n.ready, Peers: peers, Answers: n.Answers, Log: log,
 		})
 		n.addPromises()
 		wire = sharedBeacons{cfg.Wire, n.segment}
@@ -209,6 +209,13 @@ func (n *thisNode) lastBeacon(serverID string) time.Time {
 		return time.Time{}
 	}
 	return n.segment.LastBeacon(serverID)
+}
+
+func (n *thisNode) stalled(serverID, service string) time.Duration {
+	if n.segment == nil {
+		return 0
+	}
+	return n.segment.Stalled(serverID, service)
 }
 
 // Applied is the index of the newest map in this node's kernel.

@@ -14,6 +14,7 @@ import (
 	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/release"
 	"earshot/internal/supervisor"
 	"earshot/internal/testenv"
 )
@@ -32,13 +33,15 @@ func unharmed(t *testing.T, r duel.Result) {
 }
 
 func TestTroubleInTheControlPlaneIsNoOutage(t *testing.T) {
-	brief, long := inTurn(duel.BlockTCP(6*time.Second)), inTurn(duel.BlockAgents(2*time.Minute), duel.BadConfig(14*time.Second))
+	brief, long := inTurn(duel.BlockTCP(9*time.Second)), inTurn(duel.BlockAgents(2*time.Minute), duel.BadConfig(14*time.Second))
 	runDuels(t, unharmed, []duelCase{
 		{"2 nodes", duel.Options{Nodes: 2}, nil, long},
 		{"3 nodes", duel.Options{Nodes: 3}, nil, long},
 		{"5 nodes", duel.Options{Nodes: 5}, nil, long},
 		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, brief},
 		{"unicast", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, brief},
+		{"IPv6 on 2", duel.Options{Nodes: 2, IPv6: true}, nil, brief},
+		{"unicast on 2", duel.Options{Nodes: 2, MACMode: "unicast"}, nil, brief},
 		{"xdp", duel.Options{Nodes: 3, XDP: true}, nil, brief},
 	})
 }
@@ -69,11 +72,7 @@ func statusSays(t *testing.T, n *lab.Node, texts ...string) {
 // servedSoon waits until a round of clients is served.
 func servedSoon(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) {
 	t.Helper()
-	planServedSoon(t, l, oneRequestEach(l, proto, port))
-}
-
-func planServedSoon(t *testing.T, l *lab.Lab, plan load.Plan) {
-	t.Helper()
+	plan := oneRequestEach(l, proto, port)
 	lab.Eventually(t, formLimit, "all clients are served", func() error {
 		plan.Timeout = 2 * time.Second // clients and servers may wait for a CPU
 		records, err := generate(t, l, plan).Wait()
@@ -136,20 +135,55 @@ func TestOneOfTwoNodesDropsAllInputS21(t *testing.T) {
 			if (ask(t, broken).Cluster.Leader == broken.Name) != c.voter {
 				broken = l.Nodes[1]
 			}
-			plan := oneRequestEach(l, c.proto, c.port)
-			if c.proto == load.UDP { // a dropped datagram counts only if its client was sampled before, so few clients come for some seconds
-				plan.Sources, plan.Count, plan.Rate = plan.Sources[:30], 90, 20
-			}
-			planServedSoon(t, l, plan)
-			const rules = "table inet f { chain in { type filter hook input priority 0; policy drop; }; }"
-			r, err := broken.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rules}})
-			if err != nil || r.Code != 0 {
-				t.Fatal(err, r.Stderr)
-			}
-			planServedSoon(t, l, plan)
+			servedSoon(t, l, c.proto, c.port)
+			dropAllInput(t, broken)
+			logLastFailure(t, l, c.proto, c.port)
 			servedSoon(t, l, c.proto, c.port)
 		})
 	}
+}
+
+// As the voter, 0.5.0 would promise a lease. As the other node, it asks for one.
+func TestAMixedPairFailsOverWithoutTCPQ6(t *testing.T) {
+	longTest(t)
+	for _, oldVotes := range []bool{true, false} {
+		t.Run(fmt.Sprint("0.5.0 votes: ", oldVotes), func(t *testing.T) {
+			t.Parallel()
+			l := newCluster(t, lab.Options{Nodes: 2, Services: webAndEcho("sourceip"), Lease: 300 * time.Millisecond})
+			broken, voter := l.Nodes[0], l.Nodes[1]
+			install(t, l, map[bool]*lab.Node{true: voter, false: broken}[oldVotes], releasedProgram(t, release.Fifth))
+			install(t, l, broken, broken.Bin()) // an agent that stops gives its vote away
+			awaitFirstMoves(t, l)
+			if ask(t, voter).Cluster.Leader != voter.Name {
+				t.Fatalf("%s has no vote", voter.Name)
+			}
+			dropAllInput(t, broken)
+			servedSoon(t, l, load.UDP, echoPort)
+		})
+	}
+}
+
+func dropAllInput(t *testing.T, n *lab.Node) {
+	t.Helper()
+	const rules = "table inet f { chain in { type filter hook input priority 0; policy drop; }; }"
+	r, err := n.Namespace.Run(t.Context(), lab.Command{Path: testenv.Tool(t, "nft"), Args: []string{rules}})
+	if err != nil || r.Code != 0 {
+		t.Fatal(err, r.Stderr)
+	}
+}
+
+// logLastFailure has each client come once, and give up before it would send again.
+func logLastFailure(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) {
+	t.Helper()
+	began, plan := time.Now(), oneRequestEach(l, proto, port)
+	plan.Rate, plan.Timeout = clients/2, 900*time.Millisecond
+	records, err := generate(t, l, plan).Wait()
+	mustDo(t, err)
+	var last time.Duration
+	for _, r := range records.Failed() {
+		last = max(last, r.Start.Sub(began))
+	}
+	t.Logf("%d of %d clients in 2 s failed, the last one came after %v", len(records.Failed()), len(records), last)
 }
 
 func TestTheVoterBootsFromASnapshotS22(t *testing.T) {

@@ -76,18 +76,21 @@ func TestOpenConnectionsGoOnWithoutAgents(t *testing.T) {
 // A dead node's clients are told, also those that only read. The other connections go on.
 func TestAPowerLossResetsTheNodesConnections(t *testing.T) {
 	either := ofEither(duel.PowerLoss())
-	runDuels(t, func(t *testing.T, r duel.Result) {
-		if r.Idle.Count+r.Busy.Count < r.Exposed {
-			t.Errorf("not all connections were reset: idle %v, busy %v", r.Idle, r.Busy)
-		}
-		if len(r.Broken) != r.Exposed {
-			t.Errorf("%s had %d connections, but %d broke:\n%s", r.Victim, r.Exposed, len(r.Broken), strings.Join(r.Broken, "\n"))
-		}
-	}, []duelCase{
+	runDuels(t, victimsAreReset, []duelCase{
 		{"2 nodes", duel.Options{Nodes: 2}, nil, either},
 		{"3 nodes", duel.Options{Nodes: 3}, inTurn(duel.PowerLoss()), either},
 		{"quiet on 2", duel.Options{Nodes: 2, Quiet: true}, inTurn(duel.PowerLoss()), either},
 	})
+}
+
+func victimsAreReset(t *testing.T, r duel.Result) {
+	t.Helper()
+	if r.Idle.Count+r.Busy.Count < r.Exposed {
+		t.Errorf("not all connections were reset: idle %v, busy %v", r.Idle, r.Busy)
+	}
+	if len(r.Broken) != r.Exposed {
+		t.Errorf("%s had %d connections, but %d broke:\n%s", r.Victim, r.Exposed, len(r.Broken), strings.Join(r.Broken, "\n"))
+	}
 }
 
 func noneBroken(t *testing.T, r duel.Result) {

@@ -2,6 +2,7 @@ package nft
 
 import (
 	"context"
+	"net/netip"
 
 	"earshot/nft/frames"
 	"earshot/nft/spec"
@@ -91,6 +92,11 @@ func (t NetworkTest) Gateway(a spec.Address) (spec.GatewayState, error) { return
 func (t NetworkTest) Watch(a spec.Address) (spec.Outside, error) { return t.frames.Watch(a) }
 
 func (t NetworkTest) Unwatch(a spec.Address) { t.frames.Unwatch(a) }
+
+// WatchDelivery tells whether this node drops its open connections. See [frames.Tester.WatchDelivery].
+func (t NetworkTest) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
+	return t.frames.WatchDelivery(at, to)
+}
 
 func (t NetworkTest) SetNodes(n int) { t.frames.SetNodes(n) }
 

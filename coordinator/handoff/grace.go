@@ -117,10 +117,16 @@ func (g *graces) noteDeaths(st *cluster.State) {
 	}
 }
 
-// expired reports whether a node's grace is over. Its beacons renew it, up to the drain time. The caller holds the lock.
+// expired reports whether a node's grace is over. Its beacons renew it up to the drain time, as long as clients reach its
+// connections. The caller holds the lock.
 func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	age := time.Since(g.silent[n.Name].since)
-	return age >= v.Grace && (age >= v.Drain || g.Heard == nil || time.Since(g.Heard(n.ServerID)) >= v.Grace)
+	if age < v.Grace {
+		return false
+	}
+	unheard := g.Heard == nil || time.Since(g.Heard(n.ServerID)) >= v.Grace
+	stalled := g.Stalled != nil && g.Stalled(n.ServerID, v.Name) >= v.Grace
+	return age >= v.Drain || unheard || stalled
 }
 
 // fencedIn has the buckets of an owner by the nodes that are fenced there.

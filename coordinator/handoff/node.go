@@ -52,7 +52,9 @@ type Config struct {
 	Work      func()               // is called before many buckets change; may be nil
 	// Heard is when the last beacon of a server came; may be nil.
 	Heard func(serverID string) time.Time
-	Log   *slog.Logger
+	// Stalled is for how long nothing has reached that server's connections, by its beacons; may be nil.
+	Stalled func(serverID, service string) time.Duration
+	Log     *slog.Logger
 }
 
 // Store is the replicated state.

@@ -121,33 +121,6 @@ func TestANodeThatMayServeKeepsItsNameP6P9(t *testing.T) {
 	})
 }
 
-func TestTheOnlyVoterWaitsForItsPromiseQ6(t *testing.T) {
-	loseTCP := func(s *scene) {
-		s.wantError("grant", s.renew(s.request("b")), nil)
-		time.Sleep(sceneLease / 2)
-	}
-	inScene(t, "it promises", func(s *scene) {
-		s.want("to a node that it has not seen", s.Spare(s.b()), false)
-		loseTCP(s)
-		s.want("to one without TCP", s.Spare(s.b()), true)
-		s.wantDeathAfter(sceneWait)
-		s.want("to one that it has declared dead", s.Spare(s.b()), false)
-	})
-	for name, obstacle := range map[string]func(*scene){
-		"it does not lead":          func(s *scene) { s.raft.Lead.Self = false },
-		"its term has not begun":    func(s *scene) { s.raft.Elect() },
-		"others vote":               func(s *scene) { s.raft.voters = "abc" },
-		"TCP works":                 func(s *scene) { s.wantError("grant", s.renew(s.request("b")), nil) },
-		"the node's state is wrong": func(s *scene) { s.states.wrong["b"] = 1 },
-	} {
-		inScene(t, name, func(s *scene) {
-			loseTCP(s)
-			obstacle(s)
-			s.want("promises", s.Spare(s.b()), false)
-		})
-	}
-}
-
 func TestANodeWithAWrongStateGetsNoLease(t *testing.T) {
 	inScene(t, "until more nodes have that state", func(s *scene) {
 		s.history.Join("c", 1)

@@ -60,9 +60,6 @@ func (t *leaseTable) heardBy(n cluster.Node) time.Time {
 	}
 	by := protocol.Latest(t.noDeathBefore, asked.Add(t.deadAfter(n)))
 	e := t.nodes[n.Name]
-	if e != nil {
-		by = protocol.Latest(by, e.promised)
-	}
 	if e == nil || !e.hadLease {
 		return protocol.Latest(by, t.starting)
 	}

@@ -47,7 +47,6 @@ type nodeLease struct {
 	serverID string
 	asked    time.Time // when the newest request came in that was granted
 	until    time.Time // the node may have a lease until then
-	promised time.Time // the same for one that beacons have brought
 
 	declaredDead   bool
 	replaced       bool   // declared dead because another server gets its name

@@ -71,8 +71,8 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
 			r.warn(e.warnings()...)
 		}
-		if now.Before(e.promised) || t.claimed.Load() && st.ClaimEntered(n.Name) {
-			t.noteUnreached(now, n, e, &r)
+		if t.claimed.Load() && st.ClaimEntered(n.Name) {
+			t.noteClaimant(now, n, e, &r)
 		} else if now.Before(e.until) && !n.Restarting() && !n.Failed && !e.heard.IsZero() && now.Sub(e.heard) > 2*t.deadAfter(n) {
 			// Its claim has ended the restart in the log, but it may have got that lease.
 			r.warn(warning.Restarting.New("it is silent after it asked for a restart lease: there is no failover before `restart_lease` ends"))
@@ -95,6 +95,14 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		all[n.Name] = r
 	}
 	return all
+}
+
+// noteClaimant corrects the report on a node that has given itself a lease. Without TCP that lasts (rule S21).
+func (t *leaseTable) noteClaimant(now time.Time, n cluster.Node, e *nodeLease, r *NodeReport) {
+	r.LeaseLeft = max(r.LeaseLeft, t.leaseOf(n)/2)
+	if now.Sub(e.heard) > 2*t.leaseOf(n) {
+		r.warn(warning.ControlPathBlocked.New("it has taken over, but TCP between it (%s) and the leader is blocked: it can follow no change", n.Listen))
+	}
 }
 
 // Confirm returns nil if a majority of the voters still follows this leader.

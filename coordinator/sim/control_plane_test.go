@@ -41,7 +41,7 @@ func blockTCP(w *world, _ *node, length time.Duration) func() {
 // dropInput is a firewall that drops everything. Beacons do not pass through it.
 func dropInput(w *world, n *node, length time.Duration) func() {
 	time.Sleep(2 * time.Second) // the services name no port, so only clients that were served make one known
-	clients, peers := block(blockage{step: spec.StepDropped})(w, n, length), cutOff(w, n, length)
+	clients, peers := block(blockage{step: spec.StepDropped, all: true})(w, n, length), cutOff(w, n, length)
 	return func() {
 		clients()
 		peers()
@@ -86,7 +86,7 @@ func TestNodesServeWithoutTCPQ1Q6(t *testing.T) {
 	for _, c := range []struct {
 		setting
 		dead int
-	}{{setting{nodes: 2}, 0}, {setting{nodes: 3}, 0}, {setting{nodes: 3, seed: 3}, 0}, {setting{nodes: 3, unicast: true}, 1}, {setting{nodes: 5, joined: true}, 2}} {
+	}{{setting{nodes: 3}, 0}, {setting{nodes: 3, seed: 3}, 0}, {setting{nodes: 3, unicast: true}, 1}, {setting{nodes: 5, joined: true}, 2}} {
 		t.Run(fmt.Sprintf("%d nodes, %d dead", c.nodes, c.dead), func(t *testing.T) {
 			surviving(t, c.setting, func(w *world) {
 				for _, n := range w.followers()[:c.dead] {
@@ -106,6 +106,47 @@ func TestNodesServeWithoutTCPQ1Q6(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOneOfTwoNodesTakesAllWithoutTCPQ6S21(t *testing.T) {
+	for _, voterIs := range []string{"well", "out", "without its server"} {
+		t.Run(voterIs, func(t *testing.T) {
+			surviving(t, setting{nodes: 2, checks: voterIs == "without its server"}, func(w *world) {
+				voter, other := w.leader(), w.followers()[0]
+				winner, bound := other, bounded(4)(w)
+				switch voterIs {
+				case "well":
+					winner, bound = voter, w.timing.Lease/2
+				case "out":
+					w.setOut(voter, true)
+					defer w.setOut(voter, false)
+				default:
+					defer serverFails(w, voter, 0)()
+				}
+				time.Sleep(2 * w.grace)
+				w.connect(hashmode.Range(0, webBuckets-1), 30*time.Second)
+				had, _ := w.connections(other)
+				w.checker.expect(noTCP, bound)
+				repair := blockTCP(w, nil, 0)
+				time.Sleep(w.grace - time.Second) // the drain time is shorter here
+				w.wantServes("without TCP", winner, everything)
+				w.wantConnections(other, had, 0)
+				w.servedWithin(20 * time.Second)
+				repair()
+				w.servedWithin(3 * time.Second)
+			})
+		})
+	}
+}
+
+// No client has come before, so no node can notice that clients fail.
+func TestANonVoterThatDropsAllInputFailsOverQ6(t *testing.T) {
+	surviving(t, setting{nodes: 2}, func(w *world) {
+		voter := w.leader()
+		defer dropInput(w, w.followers()[0], 0)()
+		time.Sleep(2 * w.timing.Lease)
+		w.wantServes("beside a peer that drops all input", voter, everything)
+	})
 }
 
 func TestNodesRestartWithoutTCPQ5(t *testing.T) {
@@ -202,6 +243,17 @@ func TestOfTwoNodesTheWorkingOneWinsS21(t *testing.T) {
 			w.servedWithin(time.Minute)
 		})
 	}
+}
+
+// No new client comes, so no handshake fails.
+func TestAVoterThatDropsItsConnectionsStandsAsideS21(t *testing.T) {
+	surviving(t, setting{nodes: 2}, func(w *world) {
+		other := w.followers()[0]
+		w.connect(hashmode.Range(0, webBuckets-1), 30*time.Second)
+		defer dropInput(w, w.leader(), 0)()
+		time.Sleep(2 * time.Second)
+		w.wantServes("beside a voter that drops all input", other, everything)
+	})
 }
 
 // The servers fail in turn while TCP is blocked.

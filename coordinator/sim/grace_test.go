@@ -85,7 +85,7 @@ func TestALateNodeDropsItsConnectionsG3G4(t *testing.T) {
 func TestBeaconsRenewTheGraceUpToTheDrainTimeG3(t *testing.T) {
 	withConnections(t, func(w *world, n *node) {
 		if len(w.all()) == 2 {
-			return // the voter promises its peer a lease (rule Q6)
+			n = w.followers()[0] // the voter needs no peer
 		}
 		had := w.owned(n).Len()
 		defer cutOff(w, n, 0)()
@@ -94,6 +94,42 @@ func TestBeaconsRenewTheGraceUpToTheDrainTimeG3(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.wantConnections(n, had, had)
 	})
+}
+
+func TestADeafNodesBeaconsRenewNoGraceG3(t *testing.T) {
+	withConnections(t, func(w *world, n *node) {
+		had := w.owned(n).Len()
+		defer cutOff(w, n, 0)()
+		defer getsNothing(w, n, 0)()
+		time.Sleep(w.grace)
+		w.wantConnections(n, had, 0)
+		time.Sleep(2 * time.Second)
+		w.wantConnections(n, had, had)
+	})
+}
+
+// With fence, the voter has no other reason to send beacons.
+func TestANodeWithoutTCPOutlastsHiccupsG3(t *testing.T) {
+	bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond}, func(w *world) {
+		w.drain = time.Hour
+		if !w.startCluster() {
+			return
+		}
+		time.Sleep(12 * w.timing.Lease)
+		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		voter, other := w.leader(), w.followers()[0]
+		had := w.owned(other).Len()
+		defer cutOff(w, other, 0)()
+		time.Sleep(2 * w.grace)
+		w.after(w.grace/2, getsNothing(w, other, 0))
+		time.Sleep(2 * w.grace)
+		w.after(2*w.grace, stop(w, voter, 0))
+		time.Sleep(4 * w.grace)
+		w.wantConnections(other, had, 0)
+		defer getsNothing(w, other, 0)()
+		time.Sleep(w.grace + time.Second)
+		w.wantConnections(other, had, had)
+	}).report(t)
 }
 
 // Both nodes serve all buckets in a partition, and the claimant yields.

@@ -18,6 +18,7 @@ type blockage struct {
 	unseen   bool      // it is in front of the node, so nothing is sampled
 	routed   bool      // only for clients behind the router: test handshakes pass
 	acksOnly bool      // clients get the SYN-ACK, so they do not try again
+	all      bool      // it also drops the segments of open connections
 	queued   bool      // it is the server's full accept queue
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"earshot/coordinator/api"
@@ -154,6 +155,20 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 		got.Gateway = spec.GatewaySilent
 	}
 	return got, nil
+}
+
+// WatchDelivery: clients answer at once, if the node has any.
+func (p *wirePort) WatchDelivery(_ spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
+	w := p.node.world
+	port, _ := p.port()
+	open, _ := w.connections(p.node)
+	if len(to) == 0 || open == 0 || port != (switchPort{blocked: port.blocked}) {
+		return false, false, nil
+	}
+	w.handshakes.change(func(h *handshakes) {
+		dropped = slices.ContainsFunc(h.blocked[p.node.i], func(b *blockage) bool { return b.all })
+	})
+	return !dropped, dropped, nil
 }
 
 // WatchClients: clients send all the time, unless the network is idle.

@@ -25,8 +25,8 @@ func (c Config) mode() mode {
 	if silent, _ := c.Node.Survives(); silent != "" {
 		return byClaim
 	}
-	// The only voter is a quorum, so it goes on with all services.
-	if _, promised := c.Node.Promised(); promised && len(cluster.Voters(c.Store.Servers())) > 1 {
+	_, promised := c.Node.Promised()
+	if promised {
 		return byPromises
 	}
 	return byLeader
@@ -69,9 +69,6 @@ func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status 
 		}
 	}
 	why := "the nodes serve by the last bucket map, but nothing can fail over or change"
-	if r.mode() == byLeader {
-		why = "both nodes serve their buckets, but this one can follow no change"
-	}
 	if len(blocked) > 0 {
 		why += ": TCP is blocked " + warning.Some(blocked, 4)
 	}

@@ -24,7 +24,7 @@ const (
 	// Its attributes.
 	diagInfo, diagV6Only, diagCgroupID, diagSockopt = 2, 11, 21, 22
 	// Places in struct tcp_info.
-	lastSentAt, lastReceivedAt, segmentsInAt, segmentsOutAt = 44, 52, 152, 156
+	lastSentAt, lastReceivedAt, allSegmentsInAt, segmentsInAt, segmentsOutAt = 44, 52, 140, 152, 156
 
 	// freeBindBits are the bit fields freebind and transparent of inet_diag_sockopt, in either bit order.
 	freeBindBits = 1<<2 | 1<<5
@@ -107,6 +107,19 @@ func (s ID) Ends() (local, peer netip.AddrPort) {
 	m := [idAt + idSize]byte{s.family}
 	copy(m[idAt:], s.id[:])
 	return end(m[:], 0), end(m[:], 1)
+}
+
+// Received counts the segments that have reached the socket, also those without data. It is unknown once the socket is gone.
+func (s ID) Received() (segments uint32, known bool) {
+	wanted := request(s.family, unix.IPPROTO_TCP, ^States(0), s.id)
+	wanted[2] = 1 << (diagInfo - 1)
+	_ = ask(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_ACK, wanted, func(m []byte) {
+		info := attribute(m, diagInfo)
+		if len(info) >= allSegmentsInAt+4 {
+			segments, known = native.Uint32(info[allSegmentsInAt:]), true
+		}
+	})
+	return segments, known
 }
 
 // Destroy ends connections with a reset, and counts those that were still there. It goes on after a failure, and

@@ -17,9 +17,10 @@ import (
 
 // watches see whether clients and gateway reach this node.
 type watches struct {
-	mu       sync.Mutex
-	clients  map[netip.Addr]counter
-	gateways map[network]*gatewayProbe
+	mu         sync.Mutex
+	clients    map[netip.Addr]counter
+	gateways   map[network]*gatewayProbe
+	deliveries map[netip.Addr]deliveryWatch
 }
 
 // A counter is a socket that is never read. The kernel counts what passes its filter, so a flood

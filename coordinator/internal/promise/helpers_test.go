@@ -28,7 +28,7 @@ type site struct {
 	kernel fakeKernel
 	timer  coordtest.ModelKernel // keeps the lease
 
-	claims, faulty, hasTCP bool
+	claims bool
 }
 
 type fakeStore struct {
@@ -98,9 +98,8 @@ func newSite(t *testing.T) *site {
 	s.Exchange = New(Config{
 		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Log: log,
 		Lease:  lease.NewHolder(timing, &s.timer, nil, fakeNode{}, protocol.NewProgressBoard(), log),
-		Spare:  func(cluster.Node) bool { return !s.hasTCP },
 		Claims: func() bool { return s.claims },
-		Faulty: func() bool { return s.faulty },
+		Faulty: func() bool { return false },
 	})
 	return s
 }

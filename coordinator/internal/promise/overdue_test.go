@@ -85,7 +85,7 @@ func TestANodeAsksOnlyWhileGrantsAreOverdueQ1(t *testing.T) {
 		"the kernel's lease ages":         {held, aging, nil, watches},
 		"a grant, and no lease":           {held, 0, nil, tells},
 		"a grant, and a promised lease":   {held, 0, changes{promised}, watches},
-		"the only voter promises":         {held, held, changes{onlyVoter}, tells},
+		"the only voter is asked":         {held, held, changes{onlyVoter}, sleeps},
 		"the grant is overdue":            {ending, ending, nil, asks},
 		"a restart lease runs":            {0, time.Minute, nil, helps},
 		"the node leaves":                 {0, held, changes{leaves}, helps},

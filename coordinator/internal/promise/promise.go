@@ -25,8 +25,6 @@ type Config struct {
 	Wire   Wire
 	Kernel Kernel
 	Lease  *lease.Holder
-	// Spare asks the only voter's lease table (rule Q6).
-	Spare func(cluster.Node) bool
 	// Claims is called before each request and promise. It reports whether this one of two nodes answers for both.
 	Claims func() bool
 	// Faulty reports whether clients of this node's buckets fail.

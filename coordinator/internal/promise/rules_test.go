@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,7 +24,7 @@ func TestALeaseNeedsPromisesOfAMajorityQ1(t *testing.T) {
 		"nodes without a vote":  {voters: "abc", answers: "de"},
 		"one other, but not a":  {voters: "abc", answers: "b", ownLogRefuses: true},
 		"two others, but not a": {voters: "abc", answers: "bc", ownLogRefuses: true, want: held},
-		"the only voter":        {voters: "b", answers: "b", ownLogRefuses: true, want: held},
+		"the only voter":        {voters: "b", answers: "b", ownLogRefuses: true},
 	} {
 		onSite(t, name, func(s *site) {
 			s.store.voters, s.store.refuses = c.voters, c.ownLogRefuses
@@ -182,38 +181,18 @@ func TestOnlyAVoterWithoutGrantsPromisesQ6(t *testing.T) {
 	}
 }
 
-func TestTheOnlyVoterPromisesUnlessAFailoverHelpsQ6(t *testing.T) {
-	bucket := func(quorumLoss, owner string, former ...string) func(*site) {
-		return func(s *site) {
-			s.state.Services["web"] = cluster.Service{
-				Definition: cluster.Definition{QuorumLoss: quorumLoss},
-				Map:        coordtest.MapOf(cluster.Slot{Owner: owner, FormerOwners: former}),
-			}
-		}
-	}
-	for name, c := range map[string]struct {
-		change   func(*site)
-		promises bool
-	}{
-		"the peer's buckets survive": {bucket("survive", "b"), true},
-		"its own need a quorum":      {bucket("fence", "a"), true},
-		"the peer's need a quorum":   {bucket("fence", "b"), false},
-		"a drain runs":               {bucket("survive", "a", "b"), false},
-		"the state has changed":      {func(s *site) { s.state.Epoch++ }, false},
-		"the peer fails clients":     {func(s *site) { s.peers["b"].Faulty = true }, false},
-		"it fails clients":           {func(s *site) { s.faulty = true }, false},
-		"it has no lease":            {func(s *site) { s.inheritLease(0) }, false},
-		"TCP works":                  {func(s *site) { s.hasTCP = true }, false},
-	} {
-		onSite(t, name, func(s *site) {
-			s.store.voters = "a"
-			s.inheritLease(held)
-			s.hearRequest()
-			c.change(s)
-			s.want("without grants", s.promises(true), false)
-			s.want("as the leader", s.promises(false), c.promises)
-		})
-	}
+func TestThereAreNoPromisesWithOneVoterQ6(t *testing.T) {
+	onSite(t, "the voter", func(s *site) {
+		s.store.voters = "a"
+		s.inheritLease(held)
+		s.hearRequest()
+		s.want("without grants", s.promises(true), false)
+		s.want("as the leader", s.promises(false), false)
+	})
+	onSite(t, "its peer", func(s *site) {
+		s.store.voters = "b"
+		s.want("request", s.request(), uint64(0))
+	})
 }
 
 func TestAPeerTellsTheEndOfAPairS23(t *testing.T) {

@@ -68,7 +68,7 @@ func (x *Exchange) step() (again bool) {
 		if leaderless && left < x.Timing.Lease && !x.Lease.Suspended() { // promises would keep it from leaving
 			x.ask(&m.header)
 		}
-		if leaderless || left <= 0 || len(m.promised) > 0 {
+		if leaderless || left <= 0 {
 			x.send(m, kernel)
 		}
 	}
@@ -167,8 +167,8 @@ func (x *Exchange) ask(h *header) {
 	if !x.Lease.GoesOn() {
 		needs, r.maxEpoch = x.Store.LastChange(), h.Epoch
 	}
-	// The only voter would be its own majority. It has no lease for a reason.
-	alone := len(voters) == 1 && voters[0].ID == self.ServerID
+	// The only voter is a quorum, so it fails over instead. One of 0.5.0 would promise (rule Q6).
+	alone := len(voters) == 1
 	if self.ServerID != x.Store.ServerID() || self.Failed || alone || min(x.Kernel.Applied(), x.Store.State().Index) < needs || x.Claims() {
 		return
 	}
@@ -182,12 +182,14 @@ func (x *Exchange) ask(h *header) {
 // promise returns the new requests that get this voter's promise. A failover is better, where one is possible (rule Q6).
 func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) {
 	alone := len(cluster.Voters(x.Store.Servers())) == 1
+	if alone || !leaderless {
+		return nil
+	}
 	for _, p := range peers {
 		n := p.node
 		n.Changed, n.Lease = p.Changed, p.Lease
 		switch {
-		case p.Request == 0 || !p.came.After(p.promised) || time.Since(p.came) > p.Lease/3 || alone == leaderless || x.Claims():
-		case alone && (!servesAsItIs(x.Store.State(), p) || x.Faulty() || !x.Lease.Answers(time.Now()) || !x.Spare(p.node)):
+		case p.Request == 0 || !p.came.After(p.promised) || time.Since(p.came) > p.Lease/3 || x.Claims():
 		case x.Store.Promise(n, p.Voters):
 			promised = append(promised, p.Request)
 			x.mu.Lock()
@@ -196,19 +198,6 @@ func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) 
 		}
 	}
 	return promised
-}
-
-// servesAsItIs reports whether no client would gain by a peer's death.
-func servesAsItIs(st *cluster.State, p member) bool {
-	for _, v := range st.Services {
-		waits := func(slot cluster.Slot) bool {
-			return len(slot.FormerOwners) > 0 || slot.Owner == p.node.Name && v.QuorumLoss != cluster.QuorumLossSurvive
-		}
-		if v.Map.Any(waits) { // new UDP flows of a drain need TCP between the nodes
-			return false
-		}
-	}
-	return p.Epoch == st.Epoch && !p.Faulty
 }
 
 // send sends a message. leaseEnd is that of the kernel's lease.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"net/netip"
+	"time"
 )
 
 // beacon is what a node says on the clients' segment.
@@ -16,6 +17,8 @@ type beacon struct {
 	size  size
 	// promises is the message of package promise, or empty. It follows with a signature of its own.
 	promises string
+	// stalled is for how long nothing has reached the sender's connections. It follows in the same way, unless it is 0.
+	stalled time.Duration
 }
 
 // mark orders the beacons of a server, so that a recording proves nothing.
@@ -51,10 +54,23 @@ func (b beacon) encode(key, survivor []byte) []byte {
 	m = binary.BigEndian.AppendUint64(m, b.process)
 	m = binary.BigEndian.AppendUint32(m, b.number)
 	m = append(append(m, address[:]...), b.server...)
-	if m = append(m, sign(m[survivorSize:], key)...); b.promises == "" {
+	m = append(m, sign(m[survivorSize:], key)...)
+	if b.promises != "" || b.stalled > 0 {
+		m = appendPart(m, []byte(b.promises), key)
+	}
+	if b.stalled > 0 {
+		m = appendPart(m, binary.BigEndian.AppendUint64(nil, uint64(b.stalled)), key)
+	}
+	return m
+}
+
+// appendPart adds a length, a part, and a signature of the beacon so far. An empty part has only its length.
+func appendPart(m, part, key []byte) []byte {
+	m = append(m, byte(len(part)))
+	if len(part) == 0 {
 		return m
 	}
-	m = append(append(m, byte(len(b.promises))), b.promises...)
+	m = append(m, part...)
 	return append(m, sign(m[survivorSize:], key)...)
 }
 
@@ -68,22 +84,29 @@ func decode(message, key []byte) (b beacon, ok bool) {
 	if m[0] < beaconVersion || len(m) < signed+signatureSize || !hmac.Equal(sign(m[:signed], key), m[signed:signed+signatureSize]) {
 		return b, false
 	}
-	return beacon{
+	promises, next := partAt(m, signed+signatureSize, key)
+	b = beacon{
 		server: string(m[fixedSize:signed]), address: netip.AddrFrom16([16]byte(m[15:fixedSize])).Unmap(),
 		mark: mark{binary.BigEndian.Uint64(m[3:]), binary.BigEndian.Uint32(m[11:])}, route: m[1]&1 != 0, size: sizeOf(m[1]),
-		promises: promisesAt(m, signed+signatureSize, key),
-	}, true
+		promises: string(promises),
+	}
+	stalled, _ := partAt(m, next, key)
+	if len(stalled) >= 8 {
+		b.stalled = time.Duration(binary.BigEndian.Uint64(stalled))
+	}
+	return b, true
 }
 
-func promisesAt(m []byte, at int, key []byte) string {
+// partAt reads what appendPart has added, and returns where the next part begins.
+func partAt(m []byte, at int, key []byte) (part []byte, next int) {
 	if len(m) <= at || m[at] == 0 {
-		return ""
+		return nil, at + 1
 	}
 	end := at + 1 + int(m[at])
 	if len(m) < end+signatureSize || !hmac.Equal(sign(m[:end], key), m[end:end+signatureSize]) {
-		return ""
+		return nil, len(m)
 	}
-	return string(m[at+1 : end])
+	return m[at+1 : end], end + signatureSize
 }
 
 func sign(m, key []byte) []byte {

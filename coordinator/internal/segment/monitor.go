@@ -35,6 +35,7 @@ type Config struct {
 	Kernel  Kernel
 	Ready   Readiness
 	Peers   protocol.Peers
+	Answers func() bool // whether this node has a lease
 	// Promises takes the messages of SendPromises, each once. It must not block, and may be nil.
 	Promises func(server string, message []byte)
 	Log      *slog.Logger
@@ -68,6 +69,9 @@ type Network interface {
 	// down until Unwatch is called.
 	Watch(a spec.Address) (spec.Outside, error)
 	Unwatch(a spec.Address)
+	// WatchDelivery reports whether segments of open connections have reached their sockets since the last call, or were
+	// all dropped on this node. A call without addresses ends the watch.
+	WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error)
 	// SetNodes says how many nodes share the segment's budget of ARP packets.
 	SetNodes(n int)
 }
@@ -104,6 +108,7 @@ type Monitor struct {
 
 	mu       sync.Mutex // guards what follows; whoever has it calls nothing that blocks
 	paths    map[netip.Addr]*path
+	contacts map[netip.Addr]*contact
 	peers    map[string]*peer      // the other living nodes that serve clients, by name
 	names    map[string]string     // of these, by server id
 	last     map[string]lastBeacon // of all nodes, by server id
@@ -123,7 +128,7 @@ type Monitor struct {
 func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
-		known: map[netip.Addr]uint64{}, last: map[string]lastBeacon{},
+		known: map[netip.Addr]uint64{}, last: map[string]lastBeacon{}, contacts: map[netip.Addr]*contact{},
 	}
 }
 
@@ -144,6 +149,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		m.read()
 		for _, p := range paths {
 			m.watch(p, peers)
+			m.watchDelivery(p)
 		}
 		m.askGateways(paths)
 		m.ask(ctx)

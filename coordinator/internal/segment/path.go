@@ -28,6 +28,8 @@ type path struct {
 	routeAt  time.Time // the last look-up
 	failures int       // look-ups in a row that found no route
 
+	delivery delivery
+
 	outside outside
 	gateway gateway
 	verdict verdict // of the last step

@@ -104,6 +104,7 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 		p.listen, p.out = n.Listen, n.Out
 		m.peers[name], m.names[n.ServerID] = p, name
 	}
+	maps.DeleteFunc(m.contacts, func(_ netip.Addr, c *contact) bool { return !c.sends(time.Now(), m.pace) })
 	for _, p := range m.paths {
 		maps.DeleteFunc(p.heard, func(name string, _ hearing) bool { return m.peers[name] != before[name] })
 	}
@@ -113,6 +114,7 @@ func (m *Monitor) keepPeers(st *cluster.State) {
 func (m *Monitor) keepPaths(targets []target) {
 	for _, gone := range m.replacePaths(targets, m.Kernel.NewMACs()) {
 		m.unwatch(gone)
+		m.unwatchDelivery(gone)
 	}
 }
 

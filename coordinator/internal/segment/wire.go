@@ -66,7 +66,8 @@ func (m *Monitor) LastBeacon(serverID string) time.Time {
 // sendDue sends a beacon, unless the survivor has just done so.
 func (m *Monitor) sendDue(p *path) {
 	m.mu.Lock()
-	due := len(m.peers) > 0 && time.Since(p.tried) >= m.pace.interval/2
+	awaited := len(m.peers) > 0 || m.contactAt(p.Addr).hears(time.Now(), m.pace) // also by a failed node (rule G3)
+	due := awaited && time.Since(p.tried) >= m.pace.interval/2
 	m.mu.Unlock()
 	if !due {
 		return
@@ -82,6 +83,9 @@ func (m *Monitor) nextBeacon(a spec.Address) beacon {
 	defer m.mu.Unlock()
 	m.number++
 	b.number = m.number
+	now, c := time.Now(), m.contactAt(a.Addr)
+	c.noteSent(now, m.pace)
+	b.stalled = c.ownStall(now, m.pace)
 	if p := m.paths[a.Addr]; p != nil {
 		b.route, b.size = p.route == routePresent, p.size()
 	}
@@ -141,6 +145,9 @@ func (m *Monitor) hear(message []byte, relayed bool) {
 	for _, key := range m.Keys.Or(m.Key) {
 		b, ok := decode(message, key)
 		if ok && b.newer(m.last[b.server].mark) {
+			if b.server != m.Store.ServerID() { // a switch may send a frame back
+				m.contactAt(b.address).hear(time.Now(), b)
+			}
 			if m.last[b.server] = (lastBeacon{b.mark, time.Now()}); b.promises != "" && m.Promises != nil {
 				m.Promises(b.server, []byte(b.promises))
 			}

@@ -115,9 +115,31 @@ func dropping(what string, d time.Duration, rules string) Disturbance {
 // DropInput is a firewall that was flushed with the policy drop.
 func DropInput(d time.Duration) Disturbance {
 	return lasting("one drops all input", d, func(ctx context.Context, r *round) error {
-		const table = "table inet duel { chain in { type filter hook input priority 0; policy drop; }; }"
+		table := inputPolicyDrop("")
 		return errors.Join(nft(ctx, r.victim.Namespace, table), lab.Wait(ctx, d), nft(ctx, r.victim.Namespace, "delete table inet duel"))
 	})
+}
+
+// Deafen has the switch deliver no frame to a node for the rest of the round. Its own frames pass.
+func Deafen() Disturbance {
+	return Disturbance{Name: "one receives no frames", do: func(ctx context.Context, r *round) error {
+		r.died = time.Now()
+		r.repair = func() error { return nft(ctx, r.Service, "delete table bridge duel") }
+		const table = "table bridge duel { chain frames { type filter hook forward priority 0; oifname %q drop; }; }"
+		return nft(ctx, r.Service, fmt.Sprintf(table, r.victim.Port.SwitchPort()))
+	}}
+}
+
+// KeepOnlyConnections is a firewall that passes open connections, but none between the agents.
+func KeepOnlyConnections(d time.Duration) Disturbance {
+	return lasting("one passes only its clients' connections", d, func(ctx context.Context, r *round) error {
+		table := inputPolicyDrop("tcp dport 7440 drop; tcp sport 7440 drop; ct state established accept; meta l4proto ipv6-icmp accept;")
+		return errors.Join(nft(ctx, r.victim.Namespace, table), lab.Wait(ctx, d), nft(ctx, r.victim.Namespace, "delete table inet duel"))
+	})
+}
+
+func inputPolicyDrop(rules string) string {
+	return "table inet duel { chain in { type filter hook input priority 0; policy drop; " + rules + " }; }"
 }
 
 // Custom is a disturbance that a test makes itself.

@@ -61,7 +61,8 @@ type round struct {
 	*Site
 	victim  *lab.Node
 	clients *clients
-	died    time.Time // when the victim lost its power
+	died    time.Time    // when the victim lost its power, or its clients
+	repair  func() error // ends a fault that lasts for the whole round; may be nil
 	result  Result
 }
 
@@ -76,6 +77,9 @@ func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
 		return Result{}, err
 	}
 	err = r.play(ctx, d)
+	if r.repair != nil {
+		err = errors.Join(err, r.repair())
+	}
 	r.clients.close()
 	r.result.Unserved, r.result.Connect, r.result.Failed = r.clients.unserved, r.clients.slowest, r.clients.failed
 	return r.result, errors.Join(err, context.Cause(ctx))

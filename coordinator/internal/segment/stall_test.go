@@ -1,0 +1,64 @@
+package segment
+
+import (
+	"testing"
+	"time"
+)
+
+func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
+	pace, now := paceOf(0), time.Now()
+	c := contact{stalls: map[string]stall{}}
+	sendFor := func(d time.Duration) {
+		c.noteSent(now, pace)
+		for range d / pace.interval {
+			now = now.Add(pace.interval)
+			c.noteSent(now, pace)
+		}
+	}
+	want := func(when string, own, peers time.Duration) {
+		t.Helper()
+		gotOwn, gotPeers := c.ownStall(now, pace), c.stallOf(now, "b", pace)
+		if gotOwn != own || gotPeers != peers {
+			t.Errorf("%s: its own lasts %v and the peer's %v, want %v and %v", when, gotOwn, gotPeers, own, peers)
+		}
+	}
+	sendFor(3 * time.Second)
+	want("nobody is heard", 3*time.Second, 0)
+	c.hear(now, beacon{server: "b", stalled: time.Second})
+	want("the peer is deaf", 0, time.Second)
+	c.hear(now, beacon{server: "b", stalled: time.Minute})
+	want("it had nothing to hear", 0, 3*time.Second)
+	sendFor(2 * time.Second)
+	want("its word is old", 2*time.Second, 0)
+	now = now.Add(time.Minute)
+	c.hear(now, beacon{server: "b", stalled: time.Minute})
+	want("this agent stood still", 0, 0)
+	sendFor(pace.interval)
+	want("it goes on", 0, pace.interval)
+	c.hear(now, beacon{server: "b"})
+	want("the peer hears again", 0, 0)
+}
+
+func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
+	key := []byte("key")
+	for _, promises := range []string{"", "some"} {
+		b := beacon{server: "a", promises: promises}
+		older := b.encode(key, nil)
+		b.stalled = 7 * time.Second
+		message := b.encode(key, nil)
+		if string(message[:len(older)]) != string(older) {
+			t.Errorf("%x does not begin with %x", message, older)
+		}
+		got, _ := decode(append(message, 0, 0), key)
+		if got.stalled != b.stalled || got.promises != promises {
+			t.Errorf("%+v comes back as %+v", b, got)
+		}
+		message[len(message)-signatureSize-1] ^= 1
+		for length := len(older); length <= len(message); length++ {
+			got, ok := decode(message[:length], key)
+			if !ok || got.stalled != 0 {
+				t.Errorf("%d bytes of a changed beacon: %+v, %v", length, got, ok)
+			}
+		}
+	}
+}
