@@ -8,6 +8,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/blocked"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/role"
@@ -53,6 +54,8 @@ type Config struct {
 	Segment segment.Network
 	// Handshakes is the same network, for the watch over its clients. Nil: there is no watch.
 	Handshakes handshake.Network
+	// Firewall is that of the machine. Nil: it is not watched.
+	Firewall blocked.Firewall
 	// Successor has the packets that the kernel keeps for a failover, and KeepSYNs is their budget. Nil or 0: none are kept.
 	Successor successor.Kernel
 	KeepSYNs  int

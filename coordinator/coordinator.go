@@ -21,6 +21,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/blocked"
 	"earshot/coordinator/internal/handlers"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/meter"
@@ -70,7 +71,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Progress: node.progress, Voter: node.voter, Holder: node.holder, Leader: node.leader, Client: node.client, Ready: node.ready,
 		Handoff: node.handoff, Survivor: node.survivor, Segment: node.segment, Handshakes: node.handshakes, Traffic: node.traffic,
 		Resources: node.resources, Hooks: c.hooks, Events: &c.events, History: node.history, Reporter: status.Reporter{Config: reports},
-		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed,
+		File: node.file.services, ReloadFile: c.Reload, Load: node.Load, Removed: cfg.Removed, Firewall: node.firewall,
 	}
 	c.meter = &meter.Meter{
 		Node: cfg.Node, Version: cfg.Version, Witness: cfg.Witness, Checked: cfg.Health != nil, Timing: cfg.Timing,
@@ -122,6 +123,9 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	}
 	if c.node.handshakes != nil {
 		side(handshake.Part, c.node.handshakes.Run)
+	}
+	if c.node.firewall != nil {
+		side(blocked.Part, c.node.firewall.Run)
 	}
 	side("resource watch", c.node.resources.Run)
 	side("disk watch", c.node.disk.Run)

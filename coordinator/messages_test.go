@@ -5,6 +5,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
+	"earshot/coordinator/internal/blocked"
 	"earshot/coordinator/internal/handlers"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/netcheck"
@@ -36,6 +37,8 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, handshake.ReportPath+" answer", handshake.Report{}),
 		formattest.Line(t, handshake.ClientPath+" answer", spec.TestClient{}),
 		formattest.Line(t, handshake.TestPath, handshake.TestRequest{}),
+		formattest.Line(t, handshake.DatagramPath, handshake.TestRequest{}),
+		formattest.Line(t, blocked.Path+" answer", blocked.Report{}),
 		formattest.Line(t, protocol.PathLoad+" answer", protocol.LoadAnswer{}),
 		formattest.Line(t, protocol.PathTraffic, protocol.TrafficNews{}),
 		formattest.Line(t, protocol.PathBeacon, protocol.Beacon{}),

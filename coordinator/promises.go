@@ -26,7 +26,8 @@ func (n *thisNode) clientsFail() bool {
 	if n.handshakes == nil {
 		return false
 	}
-	return n.handshakes.Failing() || n.segment != nil && n.segment.DropsConnections()
+	closed := n.firewall != nil && n.firewall.Failing()
+	return closed || n.handshakes.Failing() || n.segment != nil && n.segment.DropsConnections()
 }
 
 // failsItsBuckets reports whether this node has buckets that it cannot serve, or is about to leave.

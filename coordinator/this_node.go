@@ -11,6 +11,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/blocked"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/role"
@@ -52,6 +53,7 @@ type thisNode struct {
 	promises   *promise.Exchange              // nil on a witness
 	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel
 	handshakes *handshake.Monitor             // nil on a witness, and with watch_handshakes: false
+	firewall   *blocked.Monitor               // nil on a witness
 	learned    chan struct{}                  // beacons may be needed for other virtual IPs
 	prefer     atomic.Pointer[map[string]string]
 	file       *fileState
@@ -125,8 +127,21 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
 		})
 	}
+	if cfg.Firewall != nil {
+		n.addFirewall()
+	}
 	n.addWatchers()
 	return n
+}
+
+func (n *thisNode) addFirewall() {
+	n.firewall = blocked.New(blocked.Config{
+		Node: n.cfg.Node, State: servedStore{knownStore{n.store, n}, n}.State, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
+		Yield: n.ready.SetFirewall, Peers: n.peers, Log: n.log,
+	})
+	if n.handshakes != nil {
+		n.firewall.Clients = n.handshakes
+	}
 }
 
 func (n *thisNode) addWatchers() {

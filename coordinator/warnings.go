@@ -47,6 +47,9 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, warning.HTTPFailed.Each(n.web.Problems())...)
 	all = append(all, n.hooks.Warnings()...)
 	all = append(all, watch.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
+	if n.firewall != nil {
+		all = append(all, n.firewall.Warnings()...)
+	}
 	if n.handshakes != nil {
 		all = append(all, n.handshakes.Warnings()...)
 	}

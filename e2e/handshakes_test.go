@@ -337,7 +337,7 @@ func TestOnFailCutSparesAHealthyServer(t *testing.T) {
 	service.OnFail = "cut"
 	s := newRoutedSite(t, lab.Options{Nodes: 2}, service)
 	open, run := s.start(load.Plan{Kind: load.KeepAlive, Target: netip.AddrPortFrom(s.vip, webPort)}), s.clients()
-	drop, _ := filter("inet", "fault", "type filter hook input priority 0", "tcp dport 80 tcp flags syn drop")
+	drop, _ := filter("inet", "fault", "type filter hook input priority 0", unreadable+"tcp dport 80 tcp flags syn drop")
 	shell(t, s.Nodes[1], drop)
 	givesUp(t, s.Lab, s.Nodes[1], noSYNACK)
 	s.served(run)

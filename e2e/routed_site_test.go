@@ -164,9 +164,12 @@ const (
 	noACK    = "the SYN-ACK gets no ACK"
 )
 
+// unreadable matches every packet, but the reader of firewalls cannot tell. So only clients and tests show the rule.
+const unreadable = "meta mark 0 "
+
 func causes() map[string]cause {
 	onNode := func(step, hook, rule string) (c cause) {
-		c.do, c.undo = filter("inet", "fault", "type "+hook, rule)
+		c.do, c.undo = filter("inet", "fault", "type "+hook, unreadable+rule)
 		c.step = step
 		return c
 	}

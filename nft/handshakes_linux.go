@@ -27,6 +27,15 @@ func (t NetworkTest) TestHandshake(a spec.Address, test spec.HandshakeTest) (spe
 	return t.frames.TestHandshake(a, test)
 }
 
+// SendTestDatagram and TestDatagramPassed are those of [frames.Tester].
+func (t NetworkTest) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error {
+	return t.frames.SendTestDatagram(a, test)
+}
+
+func (t NetworkTest) TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool, error) {
+	return t.frames.TestDatagramPassed(a, client)
+}
+
 // ExpectHandshake lets this node answer one test handshake of another node.
 func (t NetworkTest) ExpectHandshake(a spec.Address, client netip.AddrPort) error {
 	return errors.Join(t.frames.Resolve(a, client.Addr()), t.plane.tables.ExpectHandshake(client))

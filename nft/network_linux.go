@@ -81,6 +81,11 @@ func (t NetworkTest) SendShortRelayTest(to spec.Address, message []byte) error {
 
 func (t NetworkTest) RelayTests() [][]byte { return t.frames.RelayTests() }
 
+// ReplyRoute says how replies from a virtual IP leave for other networks.
+func (t NetworkTest) ReplyRoute(from spec.Address) (spec.ReplyRoute, error) {
+	return t.frames.ReplyRoute(from)
+}
+
 // HasDefaultRoute, Gateway, Watch, Unwatch and SetNodes serve the running test of the clients' segment.
 // See package frames.
 func (t NetworkTest) HasDefaultRoute(from spec.Address) (bool, error) {

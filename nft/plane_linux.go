@@ -45,7 +45,8 @@ type Plane struct {
 	stale    bool         // the kernel may have changed: compare everything
 	relayed  string       // the relayState of the rules
 
-	repairs atomic.Uint64
+	repairs  atomic.Uint64
+	firewall atomic.Pointer[func(set string)] // see WatchFirewall
 }
 
 // Open returns the plane of the current network namespace. It adopts what an earlier process left

@@ -38,18 +38,28 @@ func (p *Plane) Watch(ctx context.Context, changed func()) error {
 	defer links.Close()
 	news := make(chan struct{}, 1)
 	tell := func() { signal(news) }
-	stop, err := p.tables.Listen(rules, tell)
+	rulesMissed := func() {
+		p.firewallChanged("")
+		tell()
+	}
+	stop, err := p.tables.Listen(rules, rulesMissed)
 	if err != nil {
 		return fmt.Errorf("watch nf_tables: %w", err)
 	}
 	defer stop()
 	linkWatch := p.addresses.WatchLinks()
-	tell()
+	rulesMissed()
 	g, ctx := errgroup.WithContext(ctx)
 	watch := func(run func(context.Context) error) {
 		g.Go(func() error { return supervisor.Keep(ctx, "kernel watch", run) })
 	}
-	watch(func(ctx context.Context) error { return receive(ctx, rules, p.tables.Watch().Concerns, tell) })
+	watch(func(ctx context.Context) error {
+		ours := p.tables.Watch()
+		return receive(ctx, rules, func(m netlink.Message) bool {
+			p.hearFirewall(m)
+			return ours.Concerns(m)
+		}, rulesMissed)
+	})
 	linkNews := make(chan struct{}, 1)
 	watch(func(ctx context.Context) error {
 		return receive(ctx, links, func(m netlink.Message) bool { signal(linkNews); return linkWatch.Concerns(m) }, tell)

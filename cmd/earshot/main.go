@@ -11,6 +11,7 @@ import (
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/internal/boot"
+	"earshot/cmd/earshot/internal/firewall"
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/subprocess"
 )
@@ -18,6 +19,9 @@ import (
 func main() {
 	if subprocess.IsHelper(os.Args) { // the agent starts hooks and checks through itself
 		os.Exit(subprocess.ExecHelper(os.Args))
+	}
+	if firewall.IsReader(os.Args) {
+		os.Exit(firewall.RunReader(context.Background(), os.Stdin, os.Stdout))
 	}
 	a := app{
 		stdout:    os.Stdout,

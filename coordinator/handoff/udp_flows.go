@@ -11,6 +11,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -26,8 +27,8 @@ const (
 // udpMover gives up UDP flows in draining buckets, so that the new owner answers them (rule P31). A
 // UDP client never notices that its server is gone: it goes on sending, and its flow never ends.
 //
-// A flow is given up if no socket is bound to its port. With on_fail: move_udp, all are given up while
-// the service's check fails.
+// A flow is given up if no socket is bound to its port. Unless on_fail is drain, all are given up while
+// the service's check or its clients fail.
 type udpMover struct {
 	*shared
 	progress *progress
@@ -89,7 +90,7 @@ func (m *udpMover) run(ctx context.Context) error {
 	}
 }
 
-// buckets are those that drain and are released, and those of them whose service fails its check here
+// buckets are those that drain and are released, and those of them whose service fails here
 // while another node can do better. Without a packet queue, UDP flows do not drain (rule P19).
 func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 	draining, failing = bucketSets{}, bucketSets{}
@@ -104,11 +105,16 @@ func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 		draining.add(name, v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
 			return slices.Contains(slot.FormerOwners, m.Node) && hasReleased(m.Node, own, slot)
 		}))
-		if m.serverFails(st, name) && !st.Eligible(name)[m.Node] {
+		if m.failsUDP(st, name) && !st.Eligible(name)[m.Node] {
 			failing.add(name, draining[name])
 		}
 	}
 	return draining, failing
+}
+
+// failsUDP reports that the node's UDP clients may get no answer: by its server, its firewall or its routes.
+func (m *udpMover) failsUDP(st *cluster.State, service string) bool {
+	return m.serverFails(st, service) || st.Nodes[m.Node].Cause(service).Row().Flows == cause.MoveUDP
 }
 
 // giveUp deletes the flows that have to move from conntrack. From then on the rules drop their packets
@@ -121,7 +127,8 @@ func (m *udpMover) giveUp(st *cluster.State, draining, failing map[string]hashmo
 	l := &leavingFlows{flows: map[spec.Flow]bool{}, others: map[string]bool{}}
 	for _, f := range all {
 		v := st.Services[f.Service]
-		if !f.Closed && (v.OnFail != cluster.OnFailMoveUDP || !failing[f.Service].Has(f.Bucket)) {
+		moves := v.OnFail == cluster.OnFailMoveUDP || v.OnFail == cluster.OnFailCut
+		if !f.Closed && !(moves && failing[f.Service].Has(f.Bucket)) {
 			continue
 		}
 		l.flows[f.Flow], l.offloaded = true, l.offloaded || f.Offloaded

@@ -25,6 +25,8 @@ type Handshake struct {
 	ClientsPass bool `json:"clients_pass,omitempty"`
 }
 
+func (h Handshake) isUDP() bool { return strings.HasPrefix(h.Port, "udp/") }
+
 // FailedStep words the step at which a handshake fails.
 func FailedStep(step spec.Step) string {
 	switch step {
@@ -65,8 +67,12 @@ func Handshakes(reports []Report) (findings []Finding) {
 			}
 		}
 		if slices.Sort(passed); len(passed) == len(results[key]) {
+			what := "another node completes a handshake with"
+			if results[key][0].isUDP() {
+				what = "another node's datagram passes the firewalls of"
+			}
 			findings = append(findings, Finding{Severity: spec.OK, Service: key[0],
-				What: fmt.Sprintf("%s: another node completes a handshake with each node (%s)", key[1], strings.Join(passed, ", "))})
+				What: fmt.Sprintf("%s: %s each node (%s)", key[1], what, strings.Join(passed, ", "))})
 		}
 		for _, h := range results[key] {
 			if h.Step != spec.StepComplete && !h.filtered && (h.Named || len(passed) > 0) { // a port that is closed everywhere is none of the service
@@ -92,7 +98,13 @@ func (h Handshake) finding(node string, passesElsewhere bool) Finding {
 		Severity: spec.Fail, Node: node, Service: h.Service, Mend: h.Causes,
 		What: fmt.Sprintf("%s: a handshake from %s fails, %s", h.Port, h.From, FailedStep(h.Step)),
 	}
+	if h.isUDP() {
+		f.What = fmt.Sprintf("%s: a datagram from %s is dropped", h.Port, h.From)
+	}
 	switch {
+	case h.ClientsPass && h.isUDP():
+		f.Severity, f.Mend = spec.OK, ""
+		f.What += ", but those of clients pass"
 	case h.ClientsPass:
 		f.Severity, f.Mend = spec.OK, ""
 		f.What += ", but those of clients complete"
@@ -100,6 +112,9 @@ func (h Handshake) finding(node string, passesElsewhere bool) Finding {
 		f.Severity = spec.Warn
 	case !passesElsewhere:
 		f.Note = "if a firewall admits only some clients, admit the nodes' own addresses, too"
+		if h.isUDP() { // some filters drop only empty datagrams
+			f.Severity = spec.Warn
+		}
 	}
 	return f
 }

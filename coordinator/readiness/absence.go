@@ -12,7 +12,9 @@ import (
 // which it would also get if it were silent (rule O9).
 
 // isAbsence includes the default route, because that goes with its link.
-func isAbsence(c cause.Cause) bool { return c == cause.Link || c == cause.CutOff || c == cause.Route }
+func isAbsence(c cause.Cause) bool {
+	return c == cause.Link || c == cause.CutOff || c == cause.Route || c == cause.Firewall
+}
 
 // inGrace reports whether the node keeps an absence to itself. The caller holds the lock.
 func (n *Node) inGrace(st *cluster.State, service string) bool {

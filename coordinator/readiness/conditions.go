@@ -114,6 +114,11 @@ func (n *Node) SetHandshakes(reasons map[string]string) {
 	n.changeAll(func(service string, all *conditions) { all.of[cause.Handshakes] = condition{text: reasons[service]} }, reasons)
 }
 
+// SetFirewall takes in the services of which the firewall closes a port that a peer has open.
+func (n *Node) SetFirewall(reasons map[string]string) {
+	n.changeAll(func(service string, all *conditions) { all.of[cause.Firewall].text = reasons[service] }, reasons)
+}
+
 // SetRoleFailed takes in whether the hook on_role has failed to make the node active (rule R5).
 func (n *Node) SetRoleFailed(service string, failed bool) {
 	n.change(service, func(all *conditions) {

@@ -313,3 +313,11 @@ func (p *wirePort) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.
 	}
 	return step, nil
 }
+
+// The model samples only TCP, so it has no test datagrams.
+
+func (*wirePort) SendTestDatagram(spec.Address, spec.HandshakeTest) error { return errGone }
+
+func (*wirePort) TestDatagramPassed(spec.Address, netip.AddrPort) (bool, error) {
+	return false, errGone
+}

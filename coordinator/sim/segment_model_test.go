@@ -122,12 +122,15 @@ func (p *wirePort) port() (switchPort, outside) {
 	return a.ports[p.node.i], a.outside
 }
 
-func (p *wirePort) HasDefaultRoute(spec.Address) (bool, error) {
+func (p *wirePort) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 	if !p.pass() {
-		return false, errGone
+		return spec.ReplyRoute{}, errGone
 	}
 	port, world := p.port()
-	return port.noRoute == 0 && !world.noGateway, nil
+	if port.noRoute > 0 || world.noGateway {
+		return spec.ReplyRoute{Way: spec.WayNone}, nil
+	}
+	return spec.ReplyRoute{Way: spec.WayDirect}, nil
 }
 
 func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {

@@ -23,6 +23,7 @@ const (
 	AwaitsCheck
 	Unchecked
 	Check
+	Firewall
 	Handshakes
 	None // the node can serve
 )
@@ -33,6 +34,7 @@ type Flows string
 // What can become of them.
 const (
 	Drain   Flows = "stay for `drain`"
+	MoveUDP Flows = "stay for `drain`, but UDP flows move unless `on_fail` is `drain`"
 	Stay    Flows = "stay"
 	Finish  Flows = "stay while they have requests, for up to 30 s"
 	OnFail  Flows = "go by `on_fail`"
@@ -80,14 +82,15 @@ var table = [None + 1]Row{
 	},
 	Link:        {Code: "link", Meaning: "The interface is down or missing, or the kernel refuses the service", Fault: true, Flows: Lost, Probation: true},
 	CutOff:      {Code: "cut_off", Meaning: "Clients' frames do not reach the node", Fault: true, Flows: Lost, Probation: true},
-	Route:       {Code: "route", Meaning: "The default route is missing", Fault: true, Flows: Drain, Probation: true},
+	Route:       {Code: "route", Meaning: "The default route is missing, or leads by another interface", Fault: true, Flows: MoveUDP, Probation: true},
 	Relay:       {Code: "relay", Meaning: "Relayed frames are lost. If those of the entry node are, flows go as for `cut_off`", Fault: true, Flows: Drain, Probation: true},
 	MTU:         {Code: "mtu", Meaning: "Full-size frames are lost", Fault: true, Flows: Drain, Probation: true},
 	AwaitsCheck: {Code: "awaits_check", Meaning: "The health check of a new service has no result yet", Fault: true, Defined: true, Flows: Drain},
 	Unchecked:   {Code: "unchecked", Meaning: "The health check has no result since the node's start", Fault: true, Flows: Drain, Probation: true},
 	Check:       {Code: "check", Meaning: "The health check fails", Fault: true, Flows: OnFail, Probation: true},
+	Firewall:    {Code: "firewall", Meaning: "The node's firewall closes a port that is open on another node", Fault: true, Flows: MoveUDP, Probation: true},
 	Handshakes: {
-		Code: "handshakes", Meaning: "Clients fail here, and are served on another node", Fault: true, Flows: Drain, Probation: true,
+		Code: "handshakes", Meaning: "Clients fail here, and are served on another node", Fault: true, Flows: MoveUDP, Probation: true,
 		HoldDown: Ladder{30 * time.Second, 15 * time.Minute, 4},
 	},
 }

@@ -13,6 +13,8 @@ const (
 	ServerText      = "the server that on_role started has failed: " // the check's reason follows
 	RouteText       = "it has no default route, but other nodes have one: see `ip route`"
 	Route6Text      = "it has no IPv6 default route, but other nodes have one: see `ip -6 route`"
+	DetourText      = "its replies to other networks leave by " // the interface and the cure follow
+	FirewallText    = "its firewall is closed: "                // the port and the cure follow
 	AwaitsCheckText = "waiting for the first health check"
 	ReplicaText     = "its database is a replica"
 	UncheckedText   = "its check has not passed yet"
@@ -34,6 +36,10 @@ func Of(sentence string, checked bool) Cause {
 		return c
 	case begins("handshakes on "), begins("datagrams to "), begins("its server on "):
 		return Handshakes
+	case begins(DetourText):
+		return Route
+	case begins(FirewallText):
+		return Firewall
 	case begins(ServerText):
 		return Role
 	case begins("relayed frames "):

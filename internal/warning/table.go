@@ -64,6 +64,15 @@ var (
 	HandshakesUnfinished = row("handshakes_unfinished", Service, Warn, MaybeClients,
 		"All sampled handshakes of a port fail, but the node may still serve its wanted clients. That is a SYN flood, banned hosts on a quiet site, or a fault.",
 		"Try the service from a client. If that works, filter a flood upstream and keep `net.ipv4.tcp_syncookies` on. Otherwise run `earshot check`.")
+	PortClosed = row("port_closed", Service, Critical, SomeClients,
+		"The node's firewall closes a port of the service for every client. No ready node is known to do better, so nothing moves.",
+		"Run the command in the warning on that node. If the port is closed on purpose, remove it from the service: `earshot service set SERVICE ports=...`.")
+	PortRestricted = row("port_restricted", Service, Warn, MaybeClients,
+		"The node's firewall closes a port of the service, but no client is known to fail. The node has no buckets, or it admits the other nodes and no other host has come.",
+		"Run the command in the warning on that node. If the nodes are the only clients, admit their network in place of their addresses.")
+	PortUntracked = row("port_untracked", Service, Warn, NoClients,
+		"A NOTRACK rule exempts a port of the service from connection tracking. During a drain, its open connections hang and new ones fail.",
+		"Delete the rule. If the conntrack table fills up, raise `net.netfilter.nf_conntrack_max`, and for DNS set `udp_timeout`.")
 	WrongSource = row("wrong_source", Service, Critical, MaybeClients,
 		"A UDP server replies from the node's own address in place of the virtual IP. Most clients and all NAT routers drop such replies.",
 		"Bind the server to the virtual IP, or turn on its option for hosts with several addresses, such as OpenVPN's `multihome`.")
@@ -165,6 +174,9 @@ var (
 	RouteLost = row("route_lost", Interface, Warn, MaybeClients,
 		"The node has lost its default route, so clients in other networks get no replies. No other node can take them.",
 		"Add the route. If it was removed on purpose, restart the agent.")
+	RouteDetour = row("route_detour", Interface, Warn, MaybeClients,
+		"Replies to other networks leave by another interface than the requests come by, as when a VPN takes the default route. No other node can take these clients.",
+		"Limit the VPN to its own networks, or add the routing rules in the warning. Put them into the machine's network configuration, too.")
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients,
 		"The two nodes do not hear each other on the clients' network, so neither would take over from the other.",
 		"`earshot check` names the reason. A hypervisor's firewall or a switch's ACL must pass IP protocol 253.")

@@ -91,6 +91,30 @@ func (l *Lister) Values(family nftables.TableFamily, table, set string, take fun
 	}, func(body []byte) { readElements(body, take) })
 }
 
+// HasAtMost reports whether a set has at most so many elements. It reads no more than these, and closes the connection.
+func (l *Lister) HasAtMost(family nftables.TableFamily, table, set string, most int) bool {
+	defer l.Close()
+	m := StartMessage(nil, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, 0, uint8(family), 0)
+	m = appendText(appendText(m, unix.NFTA_SET_ELEM_LIST_TABLE, table), unix.NFTA_SET_ELEM_LIST_SET, set)
+	EndMessage(m, 0)
+	err := l.dial()
+	if err == nil {
+		err = l.open.Send(m)
+	}
+	if err != nil {
+		return false
+	}
+	count := 0
+	err = l.open.receiveAll(func(h unix.NlMsghdr, body []byte) (more bool, _ error) {
+		if h.Type == unix.NLMSG_DONE || h.Type == unix.NLMSG_ERROR {
+			return false, ErrorOf(body)
+		}
+		readElements(AttributesOf(body), func(uint32, []byte) { count++ })
+		return count <= most, nil
+	})
+	return err == nil && count <= most
+}
+
 // readElements reads one message of a set's listing.
 func readElements(body []byte, take func(key uint32, value []byte)) {
 	EachAttribute(Attribute(body, unix.NFTA_SET_ELEM_LIST_ELEMENTS), func(_ uint16, element []byte) {

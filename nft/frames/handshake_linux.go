@@ -112,6 +112,15 @@ func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.St
 	if a.Single() && test.Whole {
 		return t.connect(a, test.Port)
 	}
+	c, err := t.newCaller(a, test)
+	if err != nil {
+		return "", fmt.Errorf("make a test handshake: %w", err)
+	}
+	defer c.conn.Close()
+	return c.shake(test.Whole)
+}
+
+func (t *Tester) newCaller(a spec.Address, test spec.HandshakeTest) (caller, error) {
 	c := caller{
 		frame: ethernet.Frame{Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}, ttl: spec.HandshakeTTL,
 		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)},
@@ -137,11 +146,7 @@ func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.St
 		c.conn, err = listen(ifi, unix.ETH_P_ALL, allOf(slices.Concat(from, toMAC(own.MAC[:]), []field{{12, 2, uint32(c.frame.EtherType)}})...))
 		return err
 	})
-	if err != nil {
-		return "", fmt.Errorf("make a test handshake: %w", err)
-	}
-	defer c.conn.Close()
-	return c.shake(test.Whole)
+	return c, err
 }
 
 // A caller is the client of one test handshake.

@@ -20,6 +20,7 @@ const (
 	logAttrMode      = 2
 	logAttrThreshold = 5
 
+	logAttrPacket    = 1
 	logAttrInterface = 4
 	logAttrPayload   = 9
 	logAttrHeader    = 16
@@ -36,12 +37,12 @@ const logBuffer = 1 << 18
 
 // newLog reads the log by a connection that has bound it. It gives frames to take one by one, with the
 // number of the interface. What the table inet logs goes to sampled; a packet that leaves has a header of zeros.
-func newLog(c *conn.Netfilter, take func(index int, frame []byte), sampled func(frame []byte)) *reader {
+func newLog(c *conn.Netfilter, take func(index int, frame []byte), sampled func(hook byte, frame []byte)) *reader {
 	return &reader{raw: c.Raw(), interruptAt: c.InterruptAt, take: func(b []byte) {
 		conn.EachMessage(b, func(h unix.NlMsghdr, body []byte) bool {
 			if h.Type == logPacket && len(body) >= conn.NetfilterHeader {
 				if index, frame, ok := loggedFrame(body[conn.NetfilterHeader:]); body[0] != unix.NFPROTO_NETDEV {
-					sampled(frame)
+					sampled(loggedHook(body[conn.NetfilterHeader:]), frame)
 				} else if ok {
 					take(index, frame)
 				}
@@ -93,4 +94,13 @@ func loggedFrame(attributes []byte) (index int, frame []byte, ok bool) {
 		}
 	})
 	return index, append(frame, payload...), ok && payload != nil
+}
+
+// loggedHook reads struct nfulnl_msg_packet_hdr.
+func loggedHook(attributes []byte) byte {
+	header := conn.Attribute(attributes, logAttrPacket)
+	if len(header) < 3 {
+		return unix.NF_INET_PRE_ROUTING
+	}
+	return header[2]
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -77,20 +78,64 @@ func replySource(h *netlink.Handle, from spec.Address, index int) net.IP {
 
 // HasDefaultRoute reports whether replies from a virtual IP can leave for other networks.
 func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
+	r, err := t.ReplyRoute(from)
+	return r.Way > spec.WayNone, err
+}
+
+// ReplyRoute says how they leave.
+func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 	err = t.taps.ns.Do(func() error {
-		return askRoutes(func(h *netlink.Handle) error {
-			index := 0
-			if link, err := h.LinkByName(from.Interface); err == nil { // otherwise there is no route from its address
-				index = link.Attrs().Index
-			}
-			r, err := replyRoute(h, from, index)
-			found = r != nil
-			return err
-		})
+		r, err = findReplyRoute(from)
+		return err
 	})
 	if err != nil {
-		return false, fmt.Errorf("look up the route from %s: %w", from.Addr, err)
+		return spec.ReplyRoute{}, fmt.Errorf("look up the route from %s: %w", from.Addr, err)
 	}
+	return r, nil
+}
+
+// findReplyRoute serves both the agent's watch and `earshot check`.
+func findReplyRoute(from spec.Address) (found spec.ReplyRoute, _ error) {
+	err := askRoutes(func(h *netlink.Handle) error {
+		index := 0
+		link, err := h.LinkByName(from.Interface)
+		if err == nil { // otherwise there is no route from its address
+			index = link.Attrs().Index
+		}
+		r, err := replyRoute(h, from, index)
+		switch {
+		case r == nil:
+			found.Way = spec.WayNone
+		case r.LinkIndex == index:
+			found.Way = spec.WayDirect
+		default:
+			found, err = judgeDetour(h, from, index, r)
+		}
+		return err
+	})
+	return found, err
+}
+
+// judgeDetour describes a route that does not leave by the interface with the index.
+func judgeDetour(h *netlink.Handle, from spec.Address, index int, r *netlink.Route) (spec.ReplyRoute, error) {
+	other, err := h.LinkByIndex(r.LinkIndex)
+	if err != nil {
+		return spec.ReplyRoute{}, err
+	}
+	found := spec.ReplyRoute{Way: spec.WayOtherNetwork, By: other.Attrs().Name}
+	if len(other.Attrs().HardwareAddr) != len(spec.NodeMAC{}) {
+		found.Way = spec.WayTunnel
+	}
+	// A second port in the clients' network, such as Wi-Fi beside Ethernet, leads to the same router.
+	addresses, _ := h.AddrList(other, netlink.FAMILY_ALL)
+	sameNetwork := slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.Contains(from.Addr.AsSlice()) })
+	// Of several next hops, the look-up has chosen one by chance.
+	own, _ := h.RouteGetWithOptions(remoteHost(from.Addr), &netlink.RouteGetOptions{OifIndex: index, FIBMatch: true})
+	multipath := len(own) > 0 && slices.ContainsFunc(own[0].MultiPath, func(hop *netlink.NexthopInfo) bool { return hop.LinkIndex == r.LinkIndex })
+	if found.Way == spec.WayOtherNetwork && (sameNetwork || multipath) {
+		return spec.ReplyRoute{Way: spec.WayDirect}, nil
+	}
+	found.Overrides = len(own) > 0 && own[0].LinkIndex == index
 	return found, nil
 }
 
@@ -114,22 +159,6 @@ func gatewayOn(ifi *net.Interface, virtual spec.Address) (gateway, own netip.Add
 		return netip.Addr{}, netip.Addr{}
 	}
 	return gateway, own
-}
-
-// detour names the interface by which replies from a virtual IP leave for remote clients, unless that is its own.
-func detour(ifi *net.Interface, virtual spec.Address) (ifname string) {
-	_ = askRoutes(func(h *netlink.Handle) error { // without an answer none is known
-		r, err := replyRoute(h, virtual, ifi.Index)
-		if r == nil || r.LinkIndex == ifi.Index {
-			return err
-		}
-		other, err := h.LinkByIndex(r.LinkIndex)
-		if err == nil {
-			ifname = other.Attrs().Name
-		}
-		return err
-	})
-	return ifname
 }
 
 // A link is an interface, whether it runs an XDP program, and whether it is a bridge.

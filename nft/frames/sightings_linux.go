@@ -47,7 +47,11 @@ func (t *Tester) Sightings() []spec.Sighting { return t.taps.sightings.take() }
 // Questions returns who has asked for a virtual IP since the last call. They are heard while a ConflictWatcher runs.
 func (t *Tester) Questions() []spec.Question { return t.taps.questions.take() }
 
-func (t *Taps) hearSample(frame []byte) {
+func (t *Taps) hearSample(hook byte, frame []byte) {
+	if hook == unix.NF_INET_LOCAL_IN || hook == unix.NF_INET_FORWARD {
+		t.passed.hear(frame)
+		return
+	}
 	if s, ok := parseSighting(frame); ok {
 		t.sightings.put(s)
 	}
@@ -62,7 +66,7 @@ func parseSighting(frame []byte) (s spec.Sighting, ok bool) {
 	if _, body, _ := parseIP(frame[14:]); ok && s.Protocol == spec.TCP && s.Refusal == "" && len(body) > tcpFlagsAt && body[tcpFlagsAt]&tcpACK != 0 {
 		s.Client, s.Server, s.Refusal = s.Server, s.Client, spec.StepNoACK
 	}
-	if ttlAt := 14 + 8; ok && s.Protocol == spec.TCP && s.Refusal == "" {
+	if ttlAt := 14 + 8; ok && s.Refusal == "" {
 		if s.Client.Addr().Is6() {
 			ttlAt = 14 + 7
 		}

@@ -26,6 +26,7 @@ type Taps struct {
 
 	sightings inbox[spec.Sighting]
 	questions inbox[spec.Question]
+	passed    passedTests
 
 	mu     sync.Mutex // guards what follows
 	open   map[*tap]bool

@@ -163,7 +163,8 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 			return spec.NoInterface(a.Interface)
 		}
 		s.own, s.gateway = ownAddress(s.ifi, a.Addr), defaultGateway(s.ifi, a.Addr.Is6())
-		s.exits, s.repliesBy = exitsTo(a, s.ifi.Index), detour(s.ifi, a)
+		replies, _ := findReplyRoute(a) // without an answer no detour is known
+		s.exits, s.repliesBy = exitsTo(a, s.ifi.Index), replies.By
 		if s.conn, err = listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr)); err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)
 		}

@@ -67,7 +67,7 @@ func sampleRules(s spec.Service) []rule {
 		rules = append(rules, take(isTCP(), bareSYN()))
 	}
 	if s.Has(spec.UDP) {
-		rules = append(rules, take(l4proto(unix.IPPROTO_UDP, "udp")))
+		rules = append(rules, take(isUDP()))
 	}
 	return rules
 }
@@ -118,12 +118,49 @@ func sampleFeature() feature {
 
 // testHandshakeRules let only the node that expects a test handshake answer it, whoever owns its bucket (rule H6).
 // Its client is then one that this node alone hears, so the SYN-ACK may leave.
-func testHandshakeRules(v6 bool) []rule {
-	test := []clause{isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL), isTCP()}
+func testHandshakeRules(v6 bool) []rule { return expectedOnly(v6, isTCP()) }
+
+// testDatagramRules are the same for UDP.
+func testDatagramRules(v6 bool) []rule { return expectedOnly(v6, isUDP(), isEmpty()) }
+
+func expectedOnly(v6 bool, kind ...clause) []rule {
+	test := append([]clause{isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL)}, kind...)
 	return []rule{
 		when(append(slices.Clip(test), clientOf(source(), v6), inSet(ofFamily(setAlone, v6)), accept())...).because("a test handshake with this node"),
 		dropped("a test handshake with another node", test...),
 	}
+}
+
+func isUDP() clause { return l4proto(unix.IPPROTO_UDP, "udp") }
+
+func isEmpty() clause {
+	return clause{"udp length 8", []expr.Any{load(expr.PayloadBaseTransportHeader, 4, 2), equal(0, 8)}}
+}
+
+func hasUDP(a spec.Address) bool {
+	return slices.ContainsFunc(a.Services, func(s spec.Service) bool { return s.Has(spec.UDP) })
+}
+
+// afterFirewalls is behind the chains of others, and before conntrack confirms a flow.
+const afterFirewalls nftables.ChainPriority = 1 << 20
+
+// addTestEnds logs and drops the test datagrams that have passed the firewall, on the way to a server or a container.
+func (t *table) addTestEnds(all []spec.Address, by means) {
+	if !by.log || !slices.ContainsFunc(all, hasUDP) {
+		return
+	}
+	const chainPassed = "test_passed"
+	end := chain{name: chainPassed}
+	for _, v6 := range []bool{false, true} {
+		for _, ttl := range []byte{spec.HandshakeTTL, spec.HandshakeTTL - 1} { // forwarding counts a hop
+			expected := []clause{isIP(inet, v6), hasTTL(v6, ttl), clientOf(source(), v6), inSet(ofFamily(setAlone, v6)), toAgent()}
+			end.rules = append(end.rules, dropped("a test handshake by UDP has passed the firewall", expected...))
+		}
+	}
+	empty := []rule{when(isUDP(), isEmpty(), goTo(chainPassed))}
+	t.hook("test_input", hook{"input", *nftables.ChainHookInput, afterFirewalls, ""}, empty)
+	t.hook("test_forward", hook{"forward", *nftables.ChainHookForward, afterFirewalls, ""}, empty)
+	t.chains = append(t.chains, end)
 }
 
 // ExpectHandshake has the rules answer a test handshake of a client, for spec.ExpectTime.

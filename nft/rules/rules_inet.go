@@ -60,6 +60,7 @@ func inetTable(all []spec.Address, by means) table {
 		t.chains = append(t.chains, answerChains(a, by, !straight)...)
 	}
 	t.addTraffic(all, by)
+	t.addTestEnds(all, by)
 	t.addGrace(all, by)
 	return t
 }
@@ -176,6 +177,9 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 		rules = append(rules, when(neighbour(), accept()))
 	}
 	rules = append(rules, testHandshakeRules(a.Addr.Is6())...)
+	if hasUDP(a) {
+		rules = append(rules, testDatagramRules(a.Addr.Is6())...)
+	}
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {
 			rules = append(rules, when(slices.Concat([]clause{port}, forgetUDP(s, by), []clause{goTo(chainService(s.Name))})...))

@@ -96,6 +96,12 @@ func openedChain(s spec.Service, by means) chain {
 		rules = append(rules, testSYNRule(v6), repeatRule(v6))
 	}
 	rules = append(rules, testHandshakeRules(v6)...)
+	if s.Has(spec.UDP) {
+		if by.sample {
+			rules = append(rules, when(isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL), isUDP(), isEmpty(), jump(chainSighting)))
+		}
+		rules = append(rules, testDatagramRules(v6)...)
+	}
 	rules = append(rules, when(ctStatusConfirmed(), accept()))
 	if by.sample {
 		rules = append(rules, sampleRules(s)...)

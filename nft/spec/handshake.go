@@ -19,7 +19,7 @@ type Sighting struct {
 	// Refusal is zero for a client's first packet, and for a SYN that it repeats. For a packet that leaves it is
 	// StepReset or StepUnreachable, or StepNoACK for a SYN-ACK that is repeated although conntrack has seen the ACK.
 	Refusal Step
-	// Test: it is the SYN of a test handshake.
+	// Test: it is the SYN of a test handshake, or a test datagram.
 	Test bool
 	// From and To are the MACs of a client's frame.
 	From, To [6]byte

@@ -9,6 +9,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/cmd/earshot/internal/firewall"
 	"earshot/coordinator"
 	"earshot/nft"
 	"earshot/raftstore"
@@ -82,6 +83,7 @@ func (k kernel) networks(cfg *coordinator.Config, keys *raftstore.Keys, handshak
 		test := k.plane.NetworkTest()
 		cfg.NetworkTest, cfg.Wire, cfg.Segment, cfg.BeaconKeys = test, test, test, keys.ForBeacons
 		cfg.Successor = k.plane.Successor()
+		cfg.Firewall = &firewall.Watch{Plane: k.plane, Children: cfg.Children}
 		if handshakes {
 			cfg.Handshakes = test
 		}

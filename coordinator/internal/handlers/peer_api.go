@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/internal/blocked"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/protocol"
@@ -79,6 +80,10 @@ func (s *Server) PeerAPI() http.Handler {
 		mux.Handle("POST "+handshake.SurveyPath, api.Serve(h.BusyPorts))
 		mux.Handle("POST "+handshake.ClientPath, api.Serve(h.Client))
 		mux.Handle("POST "+handshake.TestPath, api.Serve(h.Connect))
+		mux.Handle("POST "+handshake.DatagramPath, api.Serve(h.SendDatagram))
+	}
+	if s.Firewall != nil {
+		mux.Handle("POST "+blocked.Path, api.Serve(s.Firewall.Answer))
 	}
 	if s.Survivor == nil {
 		return mux

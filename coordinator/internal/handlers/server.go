@@ -16,6 +16,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
+	"earshot/coordinator/internal/blocked"
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/idle"
 	"earshot/coordinator/internal/segment"
@@ -57,6 +58,7 @@ type Server struct {
 	Survivor   *survivor.Survivor
 	Segment    *segment.Monitor
 	Handshakes *handshake.Monitor
+	Firewall   *blocked.Monitor
 	Traffic    *watch.Traffic
 	Resources  *watch.Resources
 	Hooks      *hook.Hooks

@@ -35,6 +35,7 @@ type evidence struct {
 	run
 	test    testResult
 	silence time.Duration // since a client was served, or could come
+	lasting bool          // the run is no restart of a server or a firewall
 	suspect bool
 
 	lostClients   int // were served, and fail in the run
@@ -54,9 +55,9 @@ func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Durat
 		}
 	}
 	over := e.step != spec.StepNoACK && p.lastSYNACK.After(e.last)
-	lasting := e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
+	e.lasting = e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
 	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
-	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || lasting && (e.test == testFailsHere || e.sure() && goesOn)
+	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || e.lasting && (e.test == testFailsHere || e.sure() && goesOn)
 	if e.suspect || e.failures >= suspectFailures {
 		e.countClients(p, now, ownsSince, open)
 	}
@@ -116,10 +117,10 @@ func (e evidence) provesService() bool {
 	return open > 0 || e.servedClients > 0 && !(gone && e.step == spec.StepNoReply)
 }
 
-// losesClients is Monitor.Failing for one port.
-func (e evidence) losesClients() bool {
-	return e.proven > 0 && e.last.Sub(e.first) >= shortestFault/3 && e.lostClients > 0 ||
-		e.suspect && !e.doubtful() && (e.servedClients == 0 || e.expectedVisits >= missedVisits)
+// failsWithoutPeer is Monitor.Failing for one port.
+func (e evidence) failsWithoutPeer() bool {
+	e.test = testFailsHere
+	return e.lasting && e.proven > 0 && !e.provesService()
 }
 
 // A comparison is what takes time to find out about a suspect port.
@@ -162,6 +163,8 @@ func (e evidence) judge(c comparison, hasPassed bool) verdict {
 		return inDoubt
 	case slices.ContainsFunc(c.peers, better):
 		return yields
+	case e.step == stepUnanswered: // the replies may only be late, as with a slow upstream
+		return inDoubt
 	case e.step == spec.StepWrongSource, lost && e.silence > proofLasts, admitted && !slices.ContainsFunc(c.peers, serving):
 		return outage
 	case slices.ContainsFunc(c.peers, fine), e.lostClients == 0 && e.receiving > 0:

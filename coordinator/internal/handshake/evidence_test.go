@@ -183,6 +183,7 @@ func TestWhatASampleCountsForH1(t *testing.T) {
 		{spec.TCP, deferred, 80, spec.StepComplete, []spec.Step{spec.StepNoACK}, "completed"},
 		{spec.UDP, 2, 1194, spec.StepWrongSource, nil, "failed wrong_source"},
 		{spec.UDP, known, 1194, spec.StepNoReply, nil, "nothing"},
+		{spec.UDP, 3, 1194, spec.StepDropped, nil, "silent"},
 	} {
 		f := spec.Flow{Protocol: c.protocol, Client: client(c.host, i), Server: netip.AddrPortFrom(vip, c.port)}
 		if got := counted(s, f, c.step, c.later...); got != c.want {
@@ -214,7 +215,7 @@ func TestWhichPortsGetATestHandshake(t *testing.T) {
 		s    *service
 		port string
 		want bool
-	}{{ftp, "tcp/2121", true}, {ftp, "tcp/40000", false}, {ftp, "tcp/22", false}, {all, "tcp/443", true}, {all, "tcp/40000", false}, {all, "udp/53", false}} {
+	}{{ftp, "tcp/2121", true}, {ftp, "tcp/40000", false}, {ftp, "tcp/22", false}, {all, "tcp/443", true}, {all, "tcp/40000", false}, {all, "udp/53", true}, {ftp, "udp/53", false}} {
 		if p, _ := spec.ParsePort(c.port); c.s.testable(p) != c.want {
 			t.Errorf("%s of %v: want %t", c.port, c.s.named, c.want)
 		}
@@ -275,6 +276,29 @@ func TestReleasedSYNsAreNoSamplesH1(t *testing.T) {
 		syn := spec.Sighting{Flow: spec.Flow{Protocol: spec.TCP, Client: client(1, i), Server: netip.AddrPortFrom(vip, 80)}}
 		if r.leaveOut(all, all.sight(time.Now(), []spec.Sighting{syn}), c.released); len(all) != c.samples {
 			t.Errorf("step %d: %d samples, want %d", i, len(all), c.samples)
+		}
+	}
+}
+
+func TestWhatADatagramWithoutReplyCountsForH1(t *testing.T) {
+	port := spec.Port{Protocol: spec.UDP, Number: 514}
+	flow := func(host byte) spec.Flow {
+		return spec.Flow{Protocol: spec.UDP, Client: client(host, 0), Server: netip.AddrPortFrom(vip, port.Number)}
+	}
+	for name, c := range map[string]struct {
+		before func(*service)
+		want   string
+	}{
+		"the server never replies": {func(*service) {}, "completed"},
+		"it replies to others":     {func(s *service) { counted(s, flow(2), spec.StepComplete) }, "nothing"},
+		"it is gone":               {func(s *service) { counted(s, flow(2), spec.StepNoReply, spec.StepUnreachable) }, "nothing"},
+		"another host is banned":   {func(s *service) { counted(s, flow(2), spec.StepDropped, spec.StepUnreachable) }, "completed"},
+		"udp_repeat":               {func(s *service) { s.repliesToAll = true }, "silent"},
+	} {
+		s := newService(spec.Service{Ports: []spec.Port{port}}, &address{})
+		c.before(s)
+		if got := counted(s, flow(1), spec.StepNoReply); got != c.want {
+			t.Errorf("%s: %s", name, got)
 		}
 	}
 }

@@ -61,6 +61,10 @@ type Network interface {
 	TestClient(a spec.Address) (spec.TestClient, error)
 	TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.Step, error)
 	ExpectHandshake(a spec.Address, client netip.AddrPort) error
+	// SendTestDatagram is the client's part in the test of a UDP port. TestDatagramPassed reports whether one has passed
+	// this node's firewall since the last call.
+	SendTestDatagram(a spec.Address, test spec.HandshakeTest) error
+	TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool, error)
 }
 
 // Readiness knows which services this node can serve.
@@ -136,8 +140,8 @@ func (m *Monitor) Warnings() []warning.Warning {
 	return m.warnings
 }
 
-// Failing reports that clients fail who were served before. That is too little for a verdict, but enough for a node that
-// has lost its peer's TCP at the same time (rules Q6, S21).
+// Failing reports that clients fail, and that a failed test would end all proof of service. For a node that has lost its
+// peer's TCP, that loss is the test (rule S21).
 func (m *Monitor) Failing() bool { return m.failing.Load() }
 
 // step reports whether the next one should come soon.
@@ -185,7 +189,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
 		warnings = append(warnings, s.warnings()...)
-		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.evidence(now, s.ownsSince, nil).losesClients() })
+		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.evidence(now, s.ownsSince, nil).failsWithoutPeer() })
 		busy = busy || s.yield != nil || s.inquiring || s.expectsClients(now)
 	}
 	m.warnings = append(warnings, m.arrivalWarnings(now, blind)...)
@@ -269,6 +273,7 @@ func (m *Monitor) follow() {
 			if s == nil || s.at != a || !slices.Equal(s.named, v.Ports) {
 				s = newService(v, a)
 			}
+			s.repliesToAll = v.RepeatUDP
 			s.followMap(st.Services[v.Name], m.Node)
 			a.shared = a.shared || st.Services[v.Name].Map.Any(func(slot cluster.Slot) bool { return slot.Owner != m.Node })
 			services[v.Name] = s

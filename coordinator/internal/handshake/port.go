@@ -16,6 +16,9 @@ type port struct {
 	visits       []visit                  // the oldest first
 	forgotten    time.Time                // the last visit of a host for which they had no room
 	failingSince map[netip.Addr]time.Time // hosts whose last handshake has failed
+	replies      bool                     // its server has replied to some client
+	lastSample   time.Time
+	lastNoSocket time.Time
 	lastServed   time.Time
 	lastSYNACK   time.Time
 	usualGap     time.Duration // between two SYN-ACKs
@@ -110,6 +113,9 @@ func (p *port) noteVisit(v visit) {
 		p.test = testRecord{unwanted: true}
 	}
 }
+
+// inUse reports that some node has seen a client served, so conntrack shows the flows of this port.
+func (p *port) inUse() bool { return !p.lastServed.IsZero() || !p.busyOnPeer.IsZero() }
 
 func (p *port) hasServed(host netip.Addr) bool {
 	return slices.ContainsFunc(p.visits, func(v visit) bool { return v.client.Addr() == host })

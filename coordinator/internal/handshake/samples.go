@@ -35,6 +35,8 @@ type result struct {
 	proven bool
 	// early: the SYN has got a SYN-ACK, and the rest is still open.
 	early bool
+	// noSocket: the first packet has passed the firewall, and got an ICMP error.
+	noSocket bool
 }
 
 // answered reports that the client's first packet has got the server's reply.
@@ -96,6 +98,7 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 		case r.step == spec.StepWrongSource:
 			r.proven = true
 		case s.refusal != "":
+			r.noSocket = r.step == spec.StepNoReply
 			r.step, r.proven = s.refusal, true
 		}
 		s.final = s.final || r.proven

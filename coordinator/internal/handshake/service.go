@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/protocol"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -17,6 +18,8 @@ type service struct {
 	at    *address
 	named []spec.Port // none: all
 	owns  bool        // any bucket
+	// repliesToAll: each datagram is a request, as udp_repeat says.
+	repliesToAll bool
 
 	ownsSince     time.Time // the node has had buckets and a lease since then; zero: it has not
 	ports         map[spec.Port]*port
@@ -58,8 +61,11 @@ func (s *service) has(p spec.Port) bool {
 	return len(s.named) == 0 || slices.ContainsFunc(s.named, p.Meets)
 }
 
-// testable reports whether a test handshake may go to the port.
+// testable reports whether a test may go to the port. No server gets a test datagram.
 func (s *service) testable(p spec.Port) bool {
+	if p.Protocol == spec.UDP {
+		return s.has(p)
+	}
 	return p.Protocol == spec.TCP && (slices.Contains(s.named, p) || p.Number < firstUnreserved && s.has(p))
 }
 
@@ -94,24 +100,53 @@ func (s *service) record(r result) {
 		return
 	}
 	p := s.port(at)
+	p.lastSample = protocol.Latest(p.lastSample, r.began)
+	p.replies = p.replies || exists
+	if r.Protocol == spec.UDP && r.step == spec.StepNoReply {
+		r.step = s.unanswered(p)
+	}
 	if r.answered() && r.began.After(p.lastSYNACK) {
 		p.noteSYNACK(r.began)
 	}
 	o := outcome{client: r.Client, began: r.began, step: r.step}
+	if r.noSocket {
+		p.lastNoSocket = r.began
+	}
 	switch {
 	case r.early, r.began.Before(s.resumed):
 		return
 	case r.step == spec.StepComplete:
-	case r.step == spec.StepAborted, r.Protocol == spec.UDP && r.step == spec.StepNoReply: // many datagrams ask for none
+	case r.step == spec.StepAborted, r.step == stepSaysNothing:
 		return
 	case r.proven, p.hasServed(client):
 		o.kind = failed
-	case r.step == spec.StepNoACK:
+	case r.step == spec.StepNoACK, r.step == stepUnanswered:
+		o.kind = silent
+	case r.Protocol == spec.UDP && (p.test.step != spec.StepComplete || p.inUse()): // a client does not repeat a datagram as it does a SYN
 		o.kind = silent
 	default: // conntrack also lacks the flows of other zones, and those that IPVS forwards
 		return
 	}
 	p.note(o)
+}
+
+// What a datagram without a reply can count for, beside spec.StepComplete.
+const (
+	stepUnanswered  spec.Step = "unanswered"
+	stepSaysNothing spec.Step = "says_nothing"
+)
+
+// unanswered judges a datagram that has passed the firewall, and got no reply.
+func (s *service) unanswered(p *port) spec.Step {
+	// The kernel limits its ICMP errors, so some datagrams to a dead server get none.
+	refuses := p.lastSample.Sub(p.lastNoSocket) < spec.SampleTime
+	switch {
+	case s.repliesToAll:
+		return stepUnanswered
+	case p.replies, refuses:
+		return stepSaysNothing
+	}
+	return spec.StepComplete // as with syslog
 }
 
 // followMap notes which of the served clients can come again.

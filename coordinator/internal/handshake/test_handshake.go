@@ -11,6 +11,7 @@ import (
 
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -20,8 +21,9 @@ import (
 
 // Where an agent is the client of a test handshake.
 const (
-	ClientPath = "/v1/handshake-client"
-	TestPath   = "/v1/handshake-test"
+	ClientPath   = "/v1/handshake-client"
+	TestPath     = "/v1/handshake-test"
+	DatagramPath = "/v1/datagram-test"
 )
 
 // A TestRequest asks a peer to make a test handshake with a virtual IP.
@@ -106,8 +108,8 @@ func (m *Monitor) test(ctx context.Context, service string, at spec.Port, whole,
 	failures, turn := 0, 0
 	for range maxPeers {
 		client := r.clients[turn%len(r.clients)]
-		found, err := m.testFrom(ctx, r, client, spec.HandshakeTest{Port: at.Number, Whole: whole})
-		if err != nil || found == spec.StepNoReply {
+		found, err := m.testFrom(ctx, r, client, at, whole)
+		if err != nil || isSilence(found) {
 			turn++
 		}
 		if err != nil {
@@ -121,9 +123,13 @@ func (m *Monitor) test(ctx context.Context, service string, at spec.Port, whole,
 	return ""
 }
 
+// isSilence reports that a test has left no trace.
+func isSilence(test spec.Step) bool { return test == spec.StepNoReply || test == spec.StepDropped }
+
 var errNoLease = errors.New("this node has no lease")
 
-func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, test spec.HandshakeTest) (step spec.Step, err error) {
+func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, at spec.Port, whole bool) (step spec.Step, err error) {
+	test := spec.HandshakeTest{Port: at.Number, Whole: whole}
 	ctx, cancel := context.WithTimeout(ctx, testLimit/2)
 	defer cancel()
 	var client, entry spec.TestClient
@@ -139,10 +145,15 @@ func (m *Monitor) testFrom(ctx context.Context, r route, peer cluster.Node, test
 	}
 	test.From = m.sourcePort()
 	leased := m.Answers()
-	if err := m.Network.ExpectHandshake(r.Address, netip.AddrPortFrom(client.Addr, test.From)); err != nil {
+	from := netip.AddrPortFrom(client.Addr, test.From)
+	if err := m.Network.ExpectHandshake(r.Address, from); err != nil {
 		return "", err
 	}
-	err = m.Peers.Call(ctx, peer.Listen, TestPath, TestRequest{r.Addr, test}, &step)
+	if at.Protocol == spec.UDP {
+		step, err = m.testDatagram(ctx, r.Address, peer, from, test)
+	} else {
+		err = m.Peers.Call(ctx, peer.Listen, TestPath, TestRequest{r.Addr, test}, &step)
+	}
 	if err == nil && !(leased && m.Answers()) {
 		err = errNoLease
 	}
@@ -194,7 +205,7 @@ func (m *Monitor) checkedPorts() (all []netcheck.Handshake) {
 	m.mu.Unlock()
 	for _, name := range services {
 		listening, _ := m.Network.Listening(m.State().Services[name].Address.Addr()) // then only named ports are tested
-		all = append(all, m.portsOf(name, listening, notReady[name] == "")...)
+		all = append(all, m.portsOf(name, listening, cause.Of(notReady[name], false) >= cause.Firewall)...)
 	}
 	return all
 }
@@ -218,7 +229,7 @@ func (m *Monitor) portsOf(service string, listening map[uint16]int, ready bool) 
 		}
 		_, listens := listening[at.Number]
 		h := netcheck.Handshake{
-			Service: service, Port: at.String(), Named: slices.Contains(s.named, at), Listens: listens,
+			Service: service, Port: at.String(), Named: slices.Contains(s.named, at), Listens: listens && at.Protocol == spec.TCP,
 			Serves: (ready || s.yield != nil) && m.state.Nodes[m.Node].In(),
 		}
 		if p := s.ports[at]; p != nil && !p.lastServed.IsZero() {
@@ -235,19 +246,18 @@ func (m *Monitor) check(ctx context.Context, h netcheck.Handshake) netcheck.Hand
 	at, _ := spec.ParsePort(h.Port) // portsOf wrote it
 	r, _ := m.routeTo(h.Service, at, false)
 	for _, client := range r.clients[:min(len(r.clients), maxPeers)] {
-		test := spec.HandshakeTest{Port: at.Number, Whole: true}
-		step, err := m.testFrom(ctx, r, client, test)
+		step, err := m.testFrom(ctx, r, client, at, true)
 		if fails(step) && err == nil {
-			step, err = m.testFrom(ctx, r, client, test)
+			step, err = m.testFrom(ctx, r, client, at, true)
 		}
 		if err != nil {
 			m.Log.Debug("no test handshake", "service", h.Service, "from", client.Name, "error", err)
 			continue
 		}
-		if h.From == "" || step != spec.StepNoReply { // if none gets a reply, the first one is named
+		if h.From == "" || !isSilence(step) { // if none gets a reply, the first one is named
 			h.From, h.Step, h.Causes = client.Name, step, causes(r.Addr, at, step)
 		}
-		if step != spec.StepNoReply || r.Relay().Unicast {
+		if !isSilence(step) || r.Relay().Unicast {
 			break
 		}
 	}

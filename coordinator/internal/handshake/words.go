@@ -14,6 +14,8 @@ func describe(addr netip.Addr, at spec.Port, step spec.Step) string {
 	switch {
 	case step == spec.StepWrongSource:
 		return fmt.Sprintf("its server on %s replies from the node's own address: %s", at, causes(addr, at, step))
+	case step == stepUnanswered:
+		return fmt.Sprintf("datagrams to %s get no reply: %s", at, causes(addr, at, step))
 	case at.Protocol == spec.UDP:
 		return fmt.Sprintf("datagrams to %s reach no server: %s", at, causes(addr, at, step))
 	}
@@ -26,6 +28,10 @@ func causes(addr netip.Addr, at spec.Port, step spec.Step) string {
 		return ""
 	case step == spec.StepWrongSource:
 		return fmt.Sprintf("bind it to %s, or have it reply from the address that was asked (OpenVPN: multihome)", addr)
+	case step == stepUnanswered:
+		return "check which clients the server admits (dnsmasq: local-service), its upstreams, and the route back to the clients"
+	case step == spec.StepDropped && at.Protocol == spec.UDP:
+		return "check that the firewalls of the node and its hypervisor allow the port for UDP, and rp_filter"
 	case step == spec.StepReset, at.Protocol == spec.UDP:
 		return fmt.Sprintf("check that a server listens on %s, and that the firewall allows the port", addr)
 	case step == spec.StepUnreachable:

@@ -67,7 +67,7 @@ func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verd
 		} else {
 			found = judge(self, other, others)
 		}
-		if found == fine && other.Route && m.lacksRoute(p) {
+		if found == fine && m.hasWorseRoute(p, other) {
 			found = routeLost
 		}
 		at := peers[slices.IndexFunc(peers, func(q peer) bool { return q.name == other.name })]
@@ -86,20 +86,6 @@ func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verd
 	return v, services
 }
 
-// lacksRoute reports whether the node has lost its default route, or is the only one without (rule
-// N5). The caller holds the lock.
-func (m *Monitor) lacksRoute(p *path) bool {
-	if p.route != routeAbsent {
-		return false
-	}
-	for name := range m.peers {
-		if h, heard := p.heard[name]; heard && !h.route {
-			return p.hadRoute
-		}
-	}
-	return true
-}
-
 // settle puts a verdict into effect when two steps in a row find a fault. The reason keeps its
 // words while the fault lasts, because each change is an entry in the log.
 func (p *path) settle(v verdict, lost []string) {
@@ -108,7 +94,7 @@ func (p *path) settle(v verdict, lost []string) {
 	switch {
 	case v == fine:
 		p.reason = ""
-	case before != fine && (p.reason == "" || (v == routeLost) != (p.cause() == cause.Route)):
+	case before != fine && (p.reason == "" || v == routeLost || p.cause() == cause.Route):
 		p.reason = p.describe(v, lost)
 	}
 }
@@ -140,10 +126,7 @@ func (p *path) describe(v verdict, lost []string) string {
 	case mute:
 		return fmt.Sprintf("no other node receives what its interface %s sends", p.Interface) + cure
 	}
-	if p.Addr.Is6() {
-		return cause.Route6Text
-	}
-	return cause.RouteText
+	return p.routeFault()
 }
 
 // cause is that of the verdict in effect.
@@ -171,12 +154,7 @@ func (p *path) warnings(self side, others []side) []warning.Warning {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("some frames to the cluster MAC are lost on %s, so clients have to repeat theirs: on Wi-Fi or with storm control, run `%s`",
 			p.Interface, netcheck.UnicastCommand(p.services[0]))))
 	}
-	// A peer with a route that takes no buckets is out or not ready.
-	expected := p.hadRoute || p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.Route })
-	if p.route == routeAbsent && expected {
-		all = append(all, p.warning(warning.RouteLost, "it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended"))
-	}
-	return all
+	return append(all, p.routeWarnings(others)...)
 }
 
 // warning is about the path's interface. IPv6 has a gateway and routes of its own there.

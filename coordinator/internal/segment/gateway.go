@@ -63,7 +63,7 @@ func (m *Monitor) askGateways(paths []*path) {
 // asksGateway reports whether this node asks for all that it hears: the first by name with a default
 // route. Requests are broadcasts, so their number must not grow with the cluster. An entry node asks, too.
 func (m *Monitor) asksGateway(p *path) bool {
-	if p.route != routePresent {
+	if !p.route.present() {
 		return false
 	}
 	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {

@@ -61,8 +61,8 @@ type Network interface {
 	RelayTests() [][]byte
 	// SendShortRelayTest sends one that is not padded to the MTU.
 	SendShortRelayTest(to spec.Address, message []byte) error
-	// HasDefaultRoute reports whether replies from the address can leave for other networks.
-	HasDefaultRoute(from spec.Address) (bool, error)
+	// ReplyRoute says how replies from the address leave for other networks.
+	ReplyRoute(from spec.Address) (spec.ReplyRoute, error)
 	// Gateway reports whether the default gateway replies. It sends a request a second until Unwatch is called.
 	Gateway(a spec.Address) (spec.GatewayState, error)
 	// Watch reports what came from outside the cluster since the last call. It slows every frame

@@ -6,24 +6,6 @@ import (
 	"earshot/nft/spec"
 )
 
-// lookUpRoute notes whether the node has a default route. A route that is there is looked up at every
-// second step.
-func (m *Monitor) lookUpRoute(p *path) {
-	changing := p.failures > 0 && p.route != routeAbsent
-	if !changing && time.Since(p.routeAt) < 2*m.pace.interval {
-		return
-	}
-	present, err := m.Network.HasDefaultRoute(p.Address)
-	if err != nil {
-		m.Log.Debug("cannot look up the default route", "address", p.Addr, "error", err)
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	p.routeAt = time.Now()
-	p.noteRoute(present)
-}
-
 // watch looks for clients and gateway as long as beacons between this node and a peer are lost.
 func (m *Monitor) watch(p *path, peers []peer) {
 	if !m.troubled(p, peers) {

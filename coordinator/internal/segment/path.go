@@ -23,11 +23,7 @@ type path struct {
 	triedFull time.Time
 	sentFull  uint8
 
-	route    routeState
-	hadRoute bool
-	routeAt  time.Time // the last look-up
-	failures int       // look-ups in a row that found no route
-
+	route    route
 	delivery delivery
 
 	outside outside
@@ -45,27 +41,6 @@ type hearing struct {
 	full   fullHearing
 	short  time.Time // when a short relay test last came, which counts for no verdict
 	missed bool      // the peer has sent beacons since then, and none came (rule N1)
-}
-
-type routeState int
-
-const (
-	routeUnknown routeState = iota
-	routePresent
-	routeAbsent
-)
-
-// routeLookups is how often in a row the route must be missing. A DHCP client or an admin replaces a
-// route by deleting it first.
-const routeLookups = 4
-
-// noteRoute takes in the result of a look-up.
-func (p *path) noteRoute(present bool) {
-	if present {
-		p.route, p.hadRoute, p.failures = routePresent, true, 0
-	} else if p.failures++; p.failures >= routeLookups {
-		p.route = routeAbsent
-	}
 }
 
 // noteSent counts a beacon. A burst after a pause counts once: it may still be under way.

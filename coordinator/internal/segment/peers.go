@@ -39,6 +39,7 @@ type PathReport struct {
 	// CutOff: the node has found that it is on the wrong side.
 	CutOff  bool              `json:"cut_off,omitempty"`
 	Route   bool              `json:"route,omitempty"`
+	Way     spec.Way          `json:"way,omitempty"`
 	Gateway spec.GatewayState `json:"gateway,omitempty"`
 	// Clients: a client frame has come since beacons are lost.
 	Clients bool `json:"clients,omitempty"`
@@ -106,7 +107,7 @@ func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
 	r := PathReport{
 		Sending: p.sending(now, m.pace), CutOff: p.reason != "" && p.cause() != cause.Route,
-		Route: p.route == routePresent, Gateway: p.outside.gateway, Clients: p.outside.clients,
+		Route: p.route.present(), Way: p.route.Way, Gateway: p.outside.gateway, Clients: p.outside.clients,
 	}
 	for name, h := range p.heard {
 		switch {
@@ -167,7 +168,7 @@ func (m *Monitor) ask(ctx context.Context) {
 func (m *Monitor) wantsReport(now time.Time, name string, of *peer) (unheard, wanted bool) {
 	for _, p := range m.paths {
 		unheard = unheard || !m.hears(now, p, name)
-		wanted = wanted || p.route == routeAbsent && p.heard[name].route
+		wanted = wanted || p.wantsRouteOf(name, of)
 	}
 	return unheard, wanted || unheard || now.Sub(of.unheard) < 2*m.pace.slow()
 }

@@ -128,7 +128,9 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 		p := before[t.Addr]
 		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast || p.Single() != t.Single() {
 			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]hearing{}}
-			p.hadRoute = m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route // before a restart
+			if m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route { // it had some route before a restart
+				p.route.best = spec.WayTunnel
+			}
 		} else {
 			delete(before, t.Addr)
 		}

@@ -87,7 +87,7 @@ func (m *Monitor) nextBeacon(a spec.Address) beacon {
 	c.noteSent(now, m.pace)
 	b.stalled = c.ownStall(now, m.pace)
 	if p := m.paths[a.Addr]; p != nil {
-		b.route, b.size = p.route == routePresent, p.size()
+		b.route, b.size = p.route.present(), p.size()
 	}
 	return b
 }

@@ -7,23 +7,21 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
-	"slices"
 	"time"
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/firewall"
-	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
+	"earshot/internal/obstacle"
 	"earshot/nft/spec"
 )
 
-// A port is one that must be open.
+// A port is that of the nodes.
 type port struct {
-	service string // "" for the port of the nodes
-	// packets are what must pass: one of any client, or one of each other node.
+	// packets are what must pass: one of each other node, or of any host in this node's network.
 	packets []firewall.Packet
 	// used: somebody is turned away if it is closed.
 	used bool
@@ -43,34 +41,63 @@ func Reachable(ctx context.Context, cfg config.Config) error {
 func (m machine) firewall(ctx context.Context) []spec.Finding {
 	nodes, rules := m.nodes(ctx), firewall.Read(ctx)
 	later, findings := m.afterBoot(ctx, rules)
-	for _, p := range append(nodePort(m.cfg, nodes), m.servicePorts(nodes)...) {
-		if f, closed := p.closed(rules); closed {
-			findings = append(findings, f)
-			continue
-		}
-		for _, packet := range p.packets {
-			if what, fix := later(packet); what != "" {
-				findings = append(findings, spec.Finding{Service: p.service, Severity: spec.Warn, What: what, Fix: fix})
-				break
+	foresee := func(service string, packets ...firewall.Packet) {
+		for _, packet := range packets {
+			what, fix := later(packet)
+			if what != "" {
+				findings = append(findings, spec.Finding{Service: service, Severity: spec.Warn, What: what, Fix: fix})
+				return
 			}
 		}
 	}
+	for _, p := range nodePort(m.cfg, nodes) {
+		f, closed := p.closed(rules)
+		if closed {
+			findings = append(findings, f)
+			continue
+		}
+		foresee("", p.packets...)
+	}
+	q := obstacle.Query{Nodes: nodes}
+	for _, d := range m.cfg.Services {
+		q.Add(d.Name, d.Address.Addr(), d.Interface, d.Ports)
+	}
+	closed := map[obstacle.Port]bool{}
+	for _, o := range rules.Obstacles(q) {
+		findings = append(findings, findingOf(o))
+		closed[o.Port] = closed[o.Port] || o.Kind == obstacle.Closed
+	}
+	for _, p := range q.Ports {
+		if !closed[p] {
+			foresee(p.Service, firewall.FromClient(p, nodes))
+		}
+	}
 	return findings
+}
+
+func findingOf(o obstacle.Obstacle) spec.Finding {
+	f := spec.Finding{Service: o.Service, Severity: spec.Warn, What: o.What(), Fix: o.Cure}
+	if o.Kind != obstacle.Closed {
+		return f
+	}
+	f.What += ", so this node's clients get no answer"
+	if firewall.HasServer(o.Port) {
+		f.Severity = spec.Fail
+	}
+	return f
 }
 
 func (p port) closed(rules firewall.Rules) (f spec.Finding, closed bool) {
 	var to []string
 	for _, packet := range p.packets {
 		if block, blocked := rules.Blocks(packet); blocked {
-			f = spec.Finding{Service: p.service, Severity: spec.Warn, What: fmt.Sprintf("%s blocks %s", block.By(), packet.Ports), Fix: block.Cure(packet.Ports)}
+			f = spec.Finding{Severity: spec.Warn, What: fmt.Sprintf("%s blocks %s", block.By(), packet.Ports), Fix: block.Cure(packet.Ports)}
 			to = append(to, packet.From.Addr().String())
 		}
 	}
 	switch {
 	case len(to) == 0:
 		return f, false
-	case p.service != "":
-		f.What += ", so this node's clients get no answer"
 	case p.used:
 		f.What += " from " + netcheck.Names(to) + ", and the nodes need that port"
 	default:
@@ -187,23 +214,4 @@ func networkOf(own netip.Addr) (iface string, network netip.Prefix) {
 		}
 	}
 	return "", netip.Prefix{}
-}
-
-// servicePorts are the TCP and UDP ports that the services name.
-func (m machine) servicePorts(nodes []netip.Addr) (all []port) {
-	for _, d := range m.cfg.Services {
-		vip := d.Address.Addr()
-		for _, text := range d.Ports {
-			ports, _ := hashmode.ParsePorts(text) // they have been validated
-			if ports.Protocol != "tcp" && ports.Protocol != "udp" {
-				continue
-			}
-			all = append(all, port{
-				service: d.Name,
-				packets: []firewall.Packet{{From: netip.PrefixFrom(vip, 0).Masked(), NotFrom: nodes, To: vip, Ports: ports, Interface: d.Interface}},
-				used:    slices.ContainsFunc(m.sockets, func(s units.Socket) bool { return s.Takes(vip) && ports.Meets(s.Port()) }),
-			})
-		}
-	}
-	return all
 }

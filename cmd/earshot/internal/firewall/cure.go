@@ -82,6 +82,16 @@ func (b Block) Cure(p hashmode.Ports) string {
 	}
 }
 
+// deleteNoTrack says how to find the rule of Rules.untracks.
+func (b Block) deleteNoTrack() string {
+	t := b.table
+	list := fmt.Sprintf("sudo %s -t %s -S", t.program, shell.Quote(t.name))
+	if t.program == "nft" {
+		list = fmt.Sprintf("sudo nft --handle list table %s %s", t.family, shell.Quote(t.name))
+	}
+	return fmt.Sprintf("delete that rule from the chain %s, and from the saved rules: `%s` shows it", b.path[0], list)
+}
+
 // CureIn says how to open some ports in the file of ReadFile.
 func (b Block) CureIn(file string, p hashmode.Ports) string {
 	return fmt.Sprintf("in %s, add `%s` to the chain %s of the table %s %s", file, accepting(p), b.path[0], b.table.family, b.table.name)

@@ -4,7 +4,10 @@
 package firewall
 
 // Rules are the chains that an incoming packet meets.
-type Rules struct{ tables []table }
+type Rules struct {
+	tables []table
+	unread []string // sets whose elements are not known, as "TABLE SET"
+}
 
 type table struct {
 	program string // that changes it: nft, iptables, ip6tables-legacy
@@ -14,16 +17,20 @@ type table struct {
 	entries []entry
 }
 
-// An entry is a chain at the prerouting or input hook.
+func (t table) sees(p Packet) bool { return t.family == "inet" || t.family == p.family() }
+
+// An entry is a chain at the prerouting, input or output hook.
 type entry struct {
 	chain  string
 	policy action
+	output bool // only its exemptions from conntrack count
 }
 
 type rule struct {
-	matches []match
-	action  action
-	target  string // of jump and goTo
+	matches  []match
+	action   action
+	target   string // of jump and goTo
+	untracks bool
 }
 
 // An action is what a rule does. As bits, actions are also all that may become of a packet.
@@ -63,12 +70,16 @@ func (r Rules) Diverts(p Packet) bool {
 
 // follow takes a packet through each entry. It has to pass all of them.
 func (r Rules) follow(p Packet) (blocks []Block, diverted bool) {
+	_, p.untracked = r.untracks(p)
 	for _, t := range r.tables {
-		if t.family != "inet" && t.family != p.family() {
+		if !t.sees(p) {
 			continue
 		}
 		w := walk{table: t, packet: p, known: map[string]fate{}}
 		for _, e := range t.entries {
+			if e.output {
+				continue
+			}
 			f := w.chain(e.chain)
 			if f.may&back != 0 {
 				f.may = f.may&^back | e.policy

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"earshot/hashmode"
+	"earshot/internal/obstacle"
 )
 
 func recorded(t *testing.T, name string) string {
@@ -51,7 +52,7 @@ func expect(t *testing.T, r Rules, cures map[string]string) {
 }
 
 func TestUFW(t *testing.T) {
-	r := Rules{append(parseIPTables("iptables", recorded(t, "ufw.iptables")), parseIPTables("ip6tables", recorded(t, "ufw.ip6tables"))...)}
+	r := Rules{tables: append(parseIPTables("iptables", recorded(t, "ufw.iptables")), parseIPTables("ip6tables", recorded(t, "ufw.ip6tables"))...)}
 	expect(t, r, map[string]string{
 		"tcp/80": "", "tcp/80 ::/0": "", "tcp/465": "", // profiles
 		"tcp/22": "", "udp/6003": "", "udp/6005-6010": "",
@@ -70,7 +71,7 @@ func TestUFW(t *testing.T) {
 func TestAPublishedPortIsOpen(t *testing.T) {
 	const docker = "*nat\n:PREROUTING ACCEPT [0:0]\n:DOCKER - [0:0]\n-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER\n" +
 		"-A DOCKER -i docker0 -j RETURN\n-A DOCKER ! -i docker0 -p tcp -m tcp --dport 443 -j DNAT --to-destination 172.17.0.2:443\nCOMMIT\n"
-	expect(t, Rules{parseIPTables("iptables", recorded(t, "ufw.iptables")+docker)}, map[string]string{"tcp/443": "", "tcp/444": "sudo ufw"})
+	expect(t, Rules{tables: parseIPTables("iptables", recorded(t, "ufw.iptables")+docker)}, map[string]string{"tcp/443": "", "tcp/444": "sudo ufw"})
 }
 
 func TestIPTables(t *testing.T) {
@@ -89,14 +90,14 @@ func TestIPTables(t *testing.T) {
 -A inner -j LOG
 COMMIT
 `
-	expect(t, Rules{parseIPTables("iptables-legacy", rules)}, map[string]string{
+	expect(t, Rules{tables: parseIPTables("iptables-legacy", rules)}, map[string]string{
 		"tcp/1": "", "tcp/2": "", "tcp/3": "", "tcp/4": "", "tcp/6": "", "udp/9": "", "tcp/5 ::/0": "",
 		"tcp/5": "sudo iptables-legacy -t filter -I INPUT -p tcp --dport 5 -j ACCEPT", "udp/8": "sudo", "tcp/6 192.168.56.0/24": "sudo",
 	})
 }
 
 func TestFirewalldsRules(t *testing.T) {
-	expect(t, Rules{parseNFT(recorded(t, "firewalld.json"))}, map[string]string{
+	expect(t, Rules{tables: parseNFT(recorded(t, "firewalld.json")).tables()}, map[string]string{
 		"tcp/80": "", "tcp/80 ::/0": "", "tcp/25": "", "tcp/8080": "", "tcp/7440 192.168.56.12/32": "",
 		"tcp/7440 192.168.56.13/32": "sudo firewall-cmd --zone=public --add-port=7440/tcp && sudo firewall-cmd --permanent --zone=public --add-port=7440/tcp",
 		"tcp/7441 192.168.56.12/32": "sudo firewall-cmd --zone=internal --add-port=7441/tcp",
@@ -106,7 +107,7 @@ func TestFirewalldsRules(t *testing.T) {
 }
 
 func TestNFTables(t *testing.T) {
-	expect(t, Rules{parseNFT(recorded(t, "plain.json"))}, map[string]string{
+	expect(t, Rules{tables: parseNFT(recorded(t, "plain.json")).tables()}, map[string]string{
 		"tcp/80": "", "tcp/443": "", "udp/53": "", "tcp/853": "", "tcp/8050": "", "tcp/7440 192.168.56.12/32": "",
 		"tcp/22": "", "tcp/81": "", "tcp/8443": "", // these cannot be told
 		"tcp/53": "sudo nft insert rule inet filter input tcp dport 53 accept",
@@ -116,7 +117,7 @@ func TestNFTables(t *testing.T) {
 
 func TestWhatCannotBeReadClosesNothing(t *testing.T) {
 	for _, text := range []string{"", "*filter\n:INPUT\n-A\n-A INPUT -j\nCOMMIT\n", "COMMIT\n-A a b\n", `{"nftables": [{"table": 1}]}`} {
-		expect(t, Rules{append(parseIPTables("iptables", text), parseNFT(text)...)}, map[string]string{"tcp/80": ""})
+		expect(t, Rules{tables: append(parseIPTables("iptables", text), parseNFT(text).tables()...)}, map[string]string{"tcp/80": ""})
 	}
 }
 
@@ -149,6 +150,38 @@ func TestWhatFirewalldForgets(t *testing.T) {
 		f := AskFirewalld(t.Context(), func(_ context.Context, args ...string) string { return answers[strings.Join(args[1:], " ")] })
 		if got := f.Forgets(t.Context(), packet("tcp/80")); got != c.forgets {
 			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
+func TestWhichRulesAreObstacles(t *testing.T) {
+	const raw, filter = "*raw\n:PREROUTING ACCEPT\n:OUTPUT ACCEPT\n:mine -\n", "*filter\n:INPUT DROP\n:OUTPUT DROP\n"
+	for rules, want := range map[string]string{
+		raw + "-A PREROUTING -p tcp --dport 80 -j NOTRACK":                                                "untracked tcp/80",
+		raw + "-A OUTPUT -o eth0 -p udp --sport 123 -j CT --notrack":                                      "untracked udp/123",
+		raw + "-A PREROUTING -j mine\n-A mine -p tcp --tcp-flags FIN,SYN,RST,ACK SYN -j CT --notrack":     "untracked tcp/80",
+		raw + "-A PREROUTING -p tcp --dport 80 -j CT --helper ftp":                                        "",
+		raw + "-A PREROUTING -i lo -j NOTRACK\n-A OUTPUT -o lo -j NOTRACK":                                "",
+		raw + "-A PREROUTING -d 192.168.56.20 -j ACCEPT\n-A PREROUTING -j NOTRACK":                        "",
+		raw + "-A PREROUTING -p tcp --sport 80 -j NOTRACK\n-A OUTPUT -p tcp --dport 80 -j NOTRACK":        "", // a proxy's backends
+		raw + "-A PREROUTING -s 10.1.0.0/16 -j NOTRACK\n-A OUTPUT -s 192.168.56.12 -j NOTRACK":            "",
+		filter + "-A INPUT -p tcp -j ACCEPT":                                                              "closed udp/123",
+		filter + "-A INPUT -p tcp -j ACCEPT\n-A INPUT -s 192.168.56.12 -j ACCEPT":                         "closed udp/123 but for nodes",
+		filter + "-A INPUT -s 192.168.56.99 -j ACCEPT":                                                    "",
+		filter + "-A INPUT -p tcp -j ACCEPT\n-A INPUT -p udp --sport 123 --dport 123 -j ACCEPT":           "", // ntpd sends so
+		filter + "-A INPUT -p udp -j ACCEPT\n-A INPUT -p tcp ! --tcp-flags FIN,SYN,RST,ACK SYN -j ACCEPT": "closed tcp/80",
+	} {
+		q := obstacle.Query{Nodes: packet("tcp/80").NotFrom}
+		q.Add("web", packet("tcp/80").To, "eth0", []string{"esp", "tcp/80", "udp/123"})
+		got := ""
+		for _, o := range (Rules{tables: parseIPTables("iptables", rules+"\nCOMMIT\n")}).Obstacles(q) {
+			got += string(o.Kind) + " " + o.Numbers.String()
+			if o.AdmitsNodes {
+				got += " but for nodes"
+			}
+		}
+		if got != want {
+			t.Errorf("%s\ngives %q, want %q", rules, got, want)
 		}
 	}
 }

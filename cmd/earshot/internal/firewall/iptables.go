@@ -8,6 +8,9 @@ import (
 
 var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
 
+// builtIn are the entries of iptables.
+var builtIn = []string{"PREROUTING", "INPUT", "OUTPUT"}
+
 // parseIPTables reads the output of iptables-save. program is iptables or one of its variants.
 func parseIPTables(program, text string) (tables []table) {
 	var t table
@@ -25,8 +28,8 @@ func parseIPTables(program, text string) (tables []table) {
 		case w[0][0] == ':':
 			name := w[0][1:]
 			t.chains[name] = nil
-			if name == "INPUT" || name == "PREROUTING" {
-				t.entries = append(t.entries, entry{chain: name, policy: t.actionOf(w[1])})
+			if slices.Contains(builtIn, name) {
+				t.entries = append(t.entries, entry{chain: name, policy: t.actionOf(w[1]), output: name == "OUTPUT"})
 			}
 		case w[0] == "-A":
 			t.chains[w[1]] = append(t.chains[w[1]], t.iptablesRule(w[2:]))
@@ -36,7 +39,7 @@ func parseIPTables(program, text string) (tables []table) {
 }
 
 var iptablesFields = map[string]field{
-	"-p": protocol, "-s": fromAddress, "-d": toAddress, "-i": inInterface, "--ctstate": state, "--state": state,
+	"-p": protocol, "-s": fromAddress, "-d": toAddress, "-i": inInterface, "-o": outInterface, "--ctstate": state, "--state": state,
 	"--dport": toPort, "--dports": toPort, "--sport": fromPort, "--sports": fromPort,
 }
 
@@ -50,7 +53,11 @@ func (t table) iptablesRule(words []string) rule {
 		switch f := iptablesFields[option]; {
 		case option == "-j":
 			r.action, r.target = t.actionOf(value), value
+			r.untracks = value == "NOTRACK" || value == "CT" && slices.Contains(words[i:], "--notrack")
 			return r
+		case option == "--tcp-flags" && i+2 < len(words):
+			r.matches = append(r.matches, negated(words[:i], synFlags(value, words[i+2])))
+			i += 2
 		case option == "-g":
 			r.action, r.target = goTo, value
 			return r
@@ -59,11 +66,7 @@ func (t table) iptablesRule(words []string) rule {
 			for v := range strings.SplitSeq(value, ",") {
 				values = append(values, f(v))
 			}
-			m := anyOf(values...)
-			if i > 0 && words[i-1] == "!" {
-				m = not(m)
-			}
-			r.matches = append(r.matches, m)
+			r.matches = append(r.matches, negated(words[:i], anyOf(values...)))
 			i++
 		case option == "--comment", option == "-m" && slices.Contains(plainModules, value):
 			i++
@@ -72,6 +75,14 @@ func (t table) iptablesRule(words []string) rule {
 		}
 	}
 	return r
+}
+
+// negated inverts a match if the last word before it says so.
+func negated(before []string, m match) match {
+	if len(before) > 0 && before[len(before)-1] == "!" {
+		return not(m)
+	}
+	return m
 }
 
 func (t table) actionOf(target string) action {

@@ -19,14 +19,18 @@ type object struct {
 	Elem                                     []any
 }
 
-// parseNFT reads a listing, without Earshot's tables and those that are switched off.
-func parseNFT(text string) (tables []table) {
-	var l listing
+// parseNFT reads a listing. One that is damaged is empty.
+func parseNFT(text string) (l listing) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
 	if decoder.Decode(&l) != nil {
-		return nil
+		return listing{}
 	}
+	return l
+}
+
+// tables leaves out Earshot's tables and those that are switched off.
+func (l listing) tables() (tables []table) {
 	for _, item := range l.Nftables {
 		if o := item.Table; o != nil && o.Name != "earshot" && !dormant(o.Flags) {
 			tables = append(tables, l.table(o.Family, o.Name))
@@ -52,8 +56,8 @@ func (l listing) table(family, name string) table {
 		}
 	}
 	for _, item := range l.Nftables {
-		if o := item.Chain; here(o) && (o.Hook == "input" || o.Hook == "prerouting") {
-			e := entry{chain: o.Name, policy: accept}
+		if o := item.Chain; here(o) && (o.Hook == "input" || o.Hook == "prerouting" || o.Hook == "output") {
+			e := entry{chain: o.Name, policy: accept, output: o.Hook == "output"}
 			if o.Policy == "drop" {
 				e.policy = drop
 			}
@@ -74,7 +78,14 @@ func (s sets) rules(statements []map[string]any) (all []rule) {
 	var matches []match
 	for _, statement := range statements {
 		switch kind, v := one(statement); kind {
-		case "counter", "log", "comment", "mangle", "notrack", "ct helper":
+		case "counter", "log", "comment", "ct helper":
+		case "notrack":
+			all = append(all, rule{matches: slices.Clone(matches), action: goOn, untracks: true})
+		case "mangle":
+			written := text(at(at(at(v, "key"), "payload"), "field"))
+			if written == "daddr" || written == "dport" { // stateless NAT
+				return append(all, rule{matches: matches, action: divert})
+			}
 		case "match":
 			matches = append(matches, s.match(at(v, "op"), at(v, "left"), at(v, "right")))
 		case "limit", "quota", "meter", "ct count", "set":
@@ -109,6 +120,10 @@ func verdict(matches []match, statement any) rule {
 func (s sets) match(op, left, right any) match {
 	f, needs := nftField(left)
 	m := s.compare(left, f, right)
+	mask, isFlags := flagsMask(left)
+	if isFlags {
+		m, needs = synFlags(mask, text(right)), protocol("tcp")
+	}
 	switch op {
 	case "==", "in":
 	case "!=":
@@ -117,6 +132,17 @@ func (s sets) match(op, left, right any) match {
 		m = unknown
 	}
 	return allOf(needs, m)
+}
+
+// flagsMask names the TCP flags that an expression reads, if it reads any.
+func flagsMask(left any) (mask string, isFlags bool) {
+	mask = "syn"
+	operands, _ := at(left, "&").([]any)
+	if len(operands) == 2 {
+		left, mask = operands[0], text(operands[1])
+	}
+	payload := at(left, "payload")
+	return mask, at(payload, "protocol") == "tcp" && at(payload, "field") == "flags"
 }
 
 // compare matches the left side of an expression, which is the field f or a concatenation, with a value.
@@ -155,7 +181,7 @@ func (s sets) compare(left any, f field, right any) match {
 // elements are those of a set or a list of flags. For another value it returns nil.
 func (s sets) elements(v any) []any {
 	if name, _ := v.(string); strings.HasPrefix(name, "@") {
-		if len(s[name]) == 0 { // rules or programs fill it later
+		if len(s[name]) == 0 { // it is not read, or rules or programs fill it later
 			return []any{map[string]any{"unknown": nil}}
 		}
 		return s[name]
@@ -177,7 +203,7 @@ func nftField(left any) (_ field, needs match) {
 	case kind != "payload":
 		return map[string]field{
 			"meta l4proto": protocol, "meta nfproto": family, "meta protocol": family, "meta iifname": inInterface, "meta iif": inInterface,
-			"ct state": state, "ct status": untranslated,
+			"meta oifname": outInterface, "meta oif": outInterface, "ct state": state, "ct status": untranslated,
 		}[kind+" "+text(at(v, "key"))], allOf()
 	case header == "ip", header == "ip6":
 		return map[string]field{"saddr": fromAddress, "daddr": toAddress, "protocol": protocol, "nexthdr": protocol}[name], family(header)

@@ -16,6 +16,9 @@ type Packet struct {
 	To        netip.Addr
 	Ports     hashmode.Ports // any of them
 	Interface string         // "" for any but loopback
+
+	reply     bool // it is the reply to that packet
+	untracked bool // conntrack may not see it
 }
 
 func (p Packet) family() string {
@@ -91,21 +94,60 @@ func inInterface(name string) match {
 	}
 }
 
+func outInterface(name string) match { return byDirection(unknown, inInterface(name)) }
+
 func state(name string) match {
-	return func(Packet) answer {
-		if strings.EqualFold(name, "untracked") {
+	return func(p Packet) answer {
+		if p.reply || strings.EqualFold(name, "untracked") || p.untracked && strings.EqualFold(name, "new") {
 			return maybe
 		}
 		return sure(strings.EqualFold(name, "new"))
 	}
 }
 
-func toPort(value string) match {
+// synFlags compares some flags of a SYN with those that must be set. Both are lists of names in any notation.
+func synFlags(mask, set string) match {
+	names := func(list string) []string {
+		return strings.FieldsFunc(strings.ToLower(list), func(r rune) bool { return r < 'a' || r > 'z' })
+	}
+	justSYN := slices.Contains(names(mask), "syn") && slices.Equal(names(set), []string{"syn"})
+	return func(p Packet) answer {
+		if justSYN && !p.reply {
+			return yes
+		}
+		return maybe
+	}
+}
+
+// byDirection is one match for the packet, and another for its reply.
+func byDirection(in, out match) match {
+	return func(p Packet) answer {
+		if p.reply {
+			return out(p)
+		}
+		return in(p)
+	}
+}
+
+func toPort(value string) match   { return byDirection(serverPort(value), clientPort(value)) }
+func fromPort(value string) match { return byDirection(clientPort(value), serverPort(value)) }
+
+func serverPort(value string) match {
 	return func(p Packet) answer { return portsIn(p.Ports.First, p.Ports.Last, value) }
 }
 
-func fromPort(value string) match {
-	return func(Packet) answer { return portsIn(1024, 65535, value) }
+// reservedSources are the ports below 1024 from which UDP clients send, by the server's port.
+var reservedSources = map[uint16][]uint16{67: {67, 68}, 123: {123}, 137: {137}, 138: {138}, 500: {500}, 514: {514}, 547: {546, 547}}
+
+func clientPort(value string) match {
+	return func(p Packet) answer {
+		usual := portsIn(1024, 65535, value)
+		differs := func(port uint16) bool { return portsIn(port, port, value) != usual }
+		if p.Ports.Protocol == "udp" && slices.ContainsFunc(reservedSources[p.Ports.First], differs) {
+			return maybe
+		}
+		return usual
+	}
 }
 
 // portsIn compares some ports with "80" or "8000:8999".
@@ -127,11 +169,14 @@ func portsIn(first, last uint16, value string) answer {
 	return maybe
 }
 
-func toAddress(value string) match {
+func toAddress(value string) match   { return byDirection(serverAddress(value), clientAddress(value)) }
+func fromAddress(value string) match { return byDirection(clientAddress(value), serverAddress(value)) }
+
+func serverAddress(value string) match {
 	return func(p Packet) answer { return hostsIn(netip.PrefixFrom(p.To, p.To.BitLen()), nil, value) }
 }
 
-func fromAddress(value string) match {
+func clientAddress(value string) match {
 	return func(p Packet) answer { return hostsIn(p.From, p.NotFrom, value) }
 }
 

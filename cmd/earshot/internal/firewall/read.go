@@ -1,13 +1,17 @@
 package firewall
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
+
+	"earshot/nft"
 )
 
 // readLimit is how long a program may take to list rules. firewall-cmd needs 10 s on a small or busy machine.
@@ -39,22 +43,50 @@ func Read(ctx context.Context) (r Rules) {
 		}
 		r.tables = append(r.tables, parseIPTables(program, Exec(ctx, program+"-nft-save"))...)
 	}
-	var l listing
-	_ = json.Unmarshal([]byte(Exec(ctx, "nft", "--json", "list", "tables")), &l)
-	for _, item := range l.Nftables {
-		if t := item.Table; t != nil && t.Name != "earshot" && slices.Contains([]string{"ip", "ip6", "inet"}, t.Family) {
-			r.addNFT(Exec(ctx, "nft", "--json", "list", "table", t.Family, t.Name))
-		}
-	}
+	// Any other listing has nft fetch the elements of all sets, which takes seconds beside a long block list.
+	l := parseNFT(Exec(ctx, "nft", "--json", "--terse", "list", "ruleset"))
+	r.readSets(ctx, l)
+	r.addNFT(l)
 	return r
 }
 
+// Sets are read up to these limits. A rule with any other set may match.
+const maxSets, maxElements = 32, 1024
+
+// plainName matches the names that nft cannot take for further commands.
+var plainName = regexp.MustCompile(`^[A-Za-z_][\w./-]*$`)
+
+// readSets gives a terse listing the elements of its small sets. It leaves out those that change without a message
+// of the kernel.
+func (r *Rules) readSets(ctx context.Context, l listing) {
+	left := maxSets
+	for _, item := range l.Nftables {
+		kind, set := "set", item.Set
+		if set == nil {
+			kind, set = "map", item.Map
+		}
+		if set == nil || set.Table == "earshot" {
+			continue
+		}
+		fleeting := strings.Contains(text(set.Flags), "timeout") || strings.Contains(text(set.Flags), "dynamic")
+		plain := plainName.MatchString(set.Table) && plainName.MatchString(set.Name)
+		if fleeting || !plain || left == 0 || !nft.SetIsSmall(set.Family, set.Table, set.Name, maxElements) {
+			r.unread = append(r.unread, set.Table+" "+set.Name)
+			continue
+		}
+		left--
+		for _, full := range parseNFT(Exec(ctx, "nft", "--json", "list", kind, set.Family, set.Table, set.Name)).Nftables {
+			set.Elem = cmp.Or(full.Set, full.Map, set).Elem
+		}
+	}
+}
+
 // addNFT adds a listing. It leaves out the chains of iptables, whose own listing tells more.
-func (r *Rules) addNFT(listing string) {
-	for _, t := range parseNFT(listing) {
+func (r *Rules) addNFT(l listing) {
+	for _, t := range l.tables() {
 		for _, known := range r.tables {
 			if known.family == t.family && known.name == t.name && (known.program == "iptables" || known.program == "ip6tables") {
-				t.entries = slices.DeleteFunc(t.entries, func(e entry) bool { return e.chain == "INPUT" || e.chain == "PREROUTING" })
+				t.entries = slices.DeleteFunc(t.entries, func(e entry) bool { return slices.Contains(builtIn, e.chain) })
 			}
 		}
 		r.tables = append(r.tables, t)
@@ -63,6 +95,6 @@ func (r *Rules) addNFT(listing string) {
 
 // ReadFile has the rules that a file for nft makes. It loads them in a network namespace that nobody else uses.
 func ReadFile(ctx context.Context, file string) (r Rules) {
-	r.addNFT(output(ctx, syscall.CLONE_NEWNET, "sh", "-c", `nft -f "$0" >/dev/null && nft --json list ruleset`, file))
+	r.addNFT(parseNFT(output(ctx, syscall.CLONE_NEWNET, "sh", "-c", `nft -f "$0" >/dev/null && nft --json list ruleset`, file)))
 	return r
 }

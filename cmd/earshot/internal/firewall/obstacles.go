@@ -1,0 +1,44 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+
+	"earshot/internal/obstacle"
+	"earshot/nft"
+)
+
+// Obstacles finds the ports of services that the rules close or exempt from conntrack. The agent and `earshot check`
+// both go by it.
+func (r Rules) Obstacles(q obstacle.Query) (all []obstacle.Obstacle) {
+	for _, port := range q.Ports {
+		client := FromClient(port, q.Nodes)
+		exemption, untracked := r.untracks(client)
+		if untracked {
+			all = append(all, obstacle.Obstacle{Port: port, Kind: obstacle.Untracked, By: exemption.By(), Cure: exemption.deleteNoTrack()})
+		}
+		block, closed := r.Blocks(client)
+		if !closed {
+			continue
+		}
+		admitsNodes := slices.ContainsFunc(q.Nodes, func(node netip.Addr) bool { return r.admits(node, client) })
+		all = append(all, obstacle.Obstacle{Port: port, Kind: obstacle.Closed, By: block.By(), Cure: block.Cure(port.Numbers), AdmitsNodes: admitsNodes})
+	}
+	return all
+}
+
+// FromClient is the packet of any host that is not one of the nodes.
+func FromClient(port obstacle.Port, nodes []netip.Addr) Packet {
+	p := Packet{From: netip.PrefixFrom(port.Address, 0).Masked(), NotFrom: nodes, To: port.Address, Ports: port.Numbers}
+	if !nft.InVRF(port.Interface) { // there, some hooks see the name of the VRF
+		p.Interface = port.Interface
+	}
+	return p
+}
+
+// admits reports whether the packet may pass if a host sends it.
+func (r Rules) admits(host netip.Addr, p Packet) bool {
+	p.From, p.NotFrom = netip.PrefixFrom(host, host.BitLen()), nil
+	_, blocked := r.Blocks(p)
+	return host.Is4() == p.To.Is4() && !blocked
+}

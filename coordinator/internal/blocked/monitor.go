@@ -1,0 +1,206 @@
+// Package blocked acts on what this node's own firewall does to the ports of its services. That needs no client.
+//
+// A node whose firewall closes a port gives the service up to a peer that has it open. Otherwise the status warns.
+// All that it changes is the node's readiness, so it cannot break I1. docs/protocol.md has the rules F1 to F3.
+package blocked
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
+	"earshot/internal/grid"
+	"earshot/internal/obstacle"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Config is what a Monitor works with.
+type Config struct {
+	Node  string
+	State func() *cluster.State
+	// Addresses are the virtual IPs of a state, as this node has them.
+	Addresses func(*cluster.State) []spec.Address
+	Firewall  Firewall
+	// Clients is nil if the node watches none. Then nothing can disprove a reading, so nothing moves.
+	Clients Clients
+	// Yield takes the services that the node gives up, with the reasons.
+	Yield func(reasons map[string]string)
+	Peers protocol.Peers
+	Log   *slog.Logger
+}
+
+// Firewall is that of this machine.
+type Firewall interface {
+	// Watch calls changed whenever Obstacles may have another result, until ctx ends.
+	Watch(ctx context.Context, changed func())
+	Obstacles(ctx context.Context, q obstacle.Query) ([]obstacle.Obstacle, error)
+	HasServer(p obstacle.Port) bool
+}
+
+// Clients is the watch over handshakes.
+type Clients interface {
+	// LastClient says when the last sampled flow to a port began, and the last one that was served.
+	LastClient(service, port string) (came, served time.Time)
+	// ServedBy reports whether the peer at an address has served clients of a port lately.
+	ServedBy(ctx context.Context, listen, service, port string) bool
+}
+
+// Part names the watch for the supervisor.
+const Part = "firewall watch"
+
+const (
+	// idleStep is the time between two steps, and busyStep that time while a reading is due.
+	idleStep, busyStep = time.Second, 200 * time.Millisecond
+	// placesEvery is how often the interfaces are compared. They change without the state.
+	placesEvery = 10 * time.Second
+)
+
+// A Monitor watches the firewall of one node.
+type Monitor struct {
+	Config
+	changed atomic.Bool // since the last reading began
+	wake    chan struct{}
+	shown   atomic.Pointer[outcome]
+	report  atomic.Pointer[Report]
+
+	// Only Run uses these.
+	state    *cluster.State
+	followed time.Time
+	query    obstacle.Query
+	readings readings
+	answers  map[string]Report // the last of each peer
+}
+
+// New returns the Monitor of a node. Nothing runs before Run.
+func New(c Config) *Monitor {
+	m := &Monitor{Config: c, wake: make(chan struct{}, 1)}
+	m.shown.Store(&outcome{})
+	m.report.Store(&Report{})
+	return m
+}
+
+// Warnings are the obstacles for which nothing moves.
+func (m *Monitor) Warnings() []warning.Warning { return m.shown.Load().warnings }
+
+// Failing reports that a port is closed here, and as far as is known not on all peers (rule S21).
+func (m *Monitor) Failing() bool { return m.shown.Load().failing }
+
+// Run watches until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() { m.Firewall.Watch(ctx, m.noteChange) })
+	for ctx.Err() == nil {
+		m.step(ctx)
+		m.pause(ctx)
+	}
+	return nil
+}
+
+func (m *Monitor) noteChange() {
+	m.changed.Store(true)
+	protocol.Signal(m.wake)
+}
+
+func (m *Monitor) pause(ctx context.Context) {
+	starting := m.state.Index == 0
+	if !starting && !m.changed.Load() && !m.readings.unsettled() {
+		select {
+		case <-ctx.Done():
+		case <-m.wake:
+		case <-time.After(grid.Near(idleStep)):
+			return
+		}
+	}
+	protocol.Pause(ctx, busyStep) // most changes come in a burst
+}
+
+func (m *Monitor) step(ctx context.Context) {
+	m.follow()
+	if m.readings.due(time.Now(), m.changed.Load()) {
+		m.read(ctx)
+	}
+	facts := m.facts()
+	if len(facts) == 0 {
+		m.answers = nil
+	}
+	// First by the peers' last answers: a firewall that drops all input lets each request time out.
+	m.show(facts)
+	if len(facts) > 0 {
+		m.askPeers(ctx, facts)
+		m.show(facts)
+	}
+}
+
+// follow makes the query match the newest state.
+func (m *Monitor) follow() {
+	st := m.State()
+	if st == m.state && time.Since(m.followed) < placesEvery {
+		return
+	}
+	m.state, m.followed = st, time.Now()
+	q := queryOf(st, m.Node, m.Addresses(st))
+	if !sameQuery(q, m.query) {
+		m.query = q
+		m.changed.Store(true)
+	}
+}
+
+func (m *Monitor) read(ctx context.Context) {
+	m.changed.Store(false)
+	if len(m.query.Ports) == 0 {
+		m.readings.found = nil
+		return
+	}
+	began := time.Now()
+	found, err := m.Firewall.Obstacles(ctx, m.query)
+	if err != nil && ctx.Err() == nil {
+		m.Log.Warn("cannot read the firewall: only clients can show a closed port", "error", err)
+	}
+	m.readings.note(began, time.Now(), found, err != nil)
+}
+
+// facts adds to the obstacles what servers and clients say of them, and has the peers told.
+func (m *Monitor) facts() (all []fact) {
+	report := Report{Read: m.readings.known(), Closed: map[string][]string{}}
+	for _, f := range m.readings.found {
+		one := fact{Obstacle: f.Obstacle, settled: f.settled}
+		if f.Kind == obstacle.Closed {
+			var came, served time.Time
+			if m.Clients != nil {
+				came, served = m.Clients.LastClient(f.Service, f.Numbers.String())
+			}
+			if f.disprovedBy(came, served) {
+				continue
+			}
+			// A standby may start its server only with the role.
+			one.used = m.Firewall.HasServer(f.Port) || m.state.Lead(f.Service).RoleBy == cluster.RoleByHook
+			one.tried = came.After(f.since)
+			report.Closed[f.Service] = append(report.Closed[f.Service], f.Numbers.String())
+		}
+		all = append(all, one)
+	}
+	m.report.Store(&report)
+	return all
+}
+
+func (m *Monitor) show(facts []fact) {
+	next := decide(situation{state: m.state, node: m.Node, facts: facts, peers: m.answers, mayMove: m.Clients != nil})
+	before := m.shown.Swap(&next)
+	if len(before.reasons)+len(next.reasons) > 0 {
+		m.Yield(next.reasons)
+	}
+}
+
+// hasYielded reports that the log has this node's yield, perhaps from the agent before.
+func hasYielded(st *cluster.State, node, service string) bool {
+	return st.Nodes[node].Cause(service) == cause.Firewall
+}

@@ -1,0 +1,94 @@
+package blocked
+
+import (
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/internal/obstacle"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+const (
+	// settleTime is how long an obstacle must last. ufw and firewalld drop everything while they load their rules.
+	settleTime = 1500 * time.Millisecond
+	// Readings take one part in readShare of the time, over readWindow. Container engines change rules all day.
+	readShare, readWindow = 50, 5 * time.Minute
+	// retryAfter is the pause after a reading has failed.
+	retryAfter = time.Minute
+	// sampleDelay is how late the watch over handshakes may date a flow.
+	sampleDelay = 1200 * time.Millisecond
+)
+
+// readings says what the firewall does, and when to read it again (rule F1). Its methods read no clock.
+type readings struct {
+	found  []finding
+	last   time.Time // when the last one ended
+	failed bool      // the last one
+	rested time.Time // none begins before
+}
+
+type finding struct {
+	obstacle.Obstacle
+	since   time.Time
+	settled bool
+}
+
+// disprovedBy reports that clients pass all the same: rules that the reader cannot see admit them.
+func (f finding) disprovedBy(came, served time.Time) bool {
+	return served.Sub(f.since) > sampleDelay && came.Sub(served) < 2*sampleDelay
+}
+
+func (r *readings) known() bool { return !r.last.IsZero() && !r.failed }
+
+func (r *readings) unsettled() bool {
+	return slices.ContainsFunc(r.found, func(f finding) bool { return !f.settled })
+}
+
+func (r *readings) due(now time.Time, changed bool) bool {
+	confirm := slices.ContainsFunc(r.found, func(f finding) bool { return !f.settled && now.Sub(f.since) >= settleTime })
+	retry := r.failed && now.Sub(r.last) >= retryAfter
+	return (changed || confirm || retry) && !now.Before(r.rested)
+}
+
+// note takes in a reading. The first one counts at once: a node that boots must not get clients that it would drop.
+func (r *readings) note(began, ended time.Time, all []obstacle.Obstacle, failed bool) {
+	before := r.found
+	r.found = nil
+	for _, o := range all {
+		f := finding{Obstacle: o, since: began, settled: r.last.IsZero()}
+		i := slices.IndexFunc(before, func(was finding) bool { return was.Port == o.Port && was.Kind == o.Kind })
+		if i >= 0 {
+			f.since = before[i].since
+			f.settled = before[i].settled || began.Sub(f.since) >= settleTime
+		}
+		r.found = append(r.found, f)
+	}
+	r.last, r.failed = ended, failed
+	cost := min(readShare*ended.Sub(began), readWindow/3) // a stall during one reading must not stop the next ones
+	r.rested = protocol.Latest(r.rested, ended.Add(-readWindow)).Add(cost)
+}
+
+// queryOf has the ports that a node may have to serve.
+func queryOf(st *cluster.State, node string, addresses []spec.Address) (q obstacle.Query) {
+	for _, a := range addresses {
+		for _, s := range a.Services {
+			v := st.Services[s.Name]
+			if v.Allows(node) {
+				q.Add(s.Name, a.Addr, a.Interface, v.Ports)
+			}
+		}
+	}
+	for _, name := range st.NodeNames() {
+		own := st.Nodes[name].Address()
+		if own.IsValid() {
+			q.Nodes = append(q.Nodes, own.WithZone(""))
+		}
+	}
+	return q
+}
+
+func sameQuery(a, b obstacle.Query) bool {
+	return slices.Equal(a.Ports, b.Ports) && slices.Equal(a.Nodes, b.Nodes)
+}

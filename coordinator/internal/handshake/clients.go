@@ -1,0 +1,35 @@
+package handshake
+
+import (
+	"context"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+// These tell the watch over the firewall what clients have shown.
+
+// LastClient says when the last sampled flow to a port or a range began, and the last one that was served.
+func (m *Monitor) LastClient(service, port string) (came, served time.Time) {
+	at, err := spec.ParsePort(port)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.services[service]
+	if s == nil || err != nil {
+		return came, served
+	}
+	for _, p := range s.ports {
+		if p.Meets(at) {
+			came = protocol.Latest(came, p.lastSample)
+			served = protocol.Latest(served, p.lastServed)
+		}
+	}
+	return came, served
+}
+
+// ServedBy reports whether the peer at an address has served clients of a port lately.
+func (m *Monitor) ServedBy(ctx context.Context, listen, service, port string) bool {
+	all := m.reports(ctx, []string{listen}, Request{Service: service, Port: port, Since: proofLasts})
+	return len(all) == 1 && all[0].Completed > 0 && !all[0].Troubled
+}

@@ -1,0 +1,136 @@
+package segment
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"earshot/coordinator/netcheck"
+	"earshot/internal/cause"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+)
+
+// Replies to clients behind a router need a default route, best by the network on which the requests come (rule N5).
+
+// route is that of a path's replies.
+type route struct {
+	spec.ReplyRoute
+	best     spec.Way  // that the node has had
+	at       time.Time // the last look-up
+	worse    int       // look-ups in a row that found a worse way
+	compared time.Time // when the node last began to ask its peers about a detour
+}
+
+const (
+	// routeLookups is how often in a row the route must be worse. A DHCP client or an admin replaces a
+	// route by deleting it first.
+	routeLookups = 4
+	// compareEvery is how often a node with a detour asks peers that have one, too. On many sites all have, for good.
+	compareEvery = time.Minute
+)
+
+// note takes in the result of a look-up.
+func (r *route) note(now time.Time, found spec.ReplyRoute) {
+	r.at = now
+	inDoubt := found.Way < r.Way || found.Way == spec.WayNone && r.Way == spec.WayUnknown
+	if inDoubt && r.worse+1 < routeLookups {
+		r.worse++
+		return
+	}
+	if found.Way != r.Way || now.Sub(r.compared) >= compareEvery {
+		r.compared = now
+	}
+	r.ReplyRoute, r.best, r.worse = found, max(r.best, found.Way), 0
+}
+
+func (r *route) present() bool { return r.Way > spec.WayNone }
+
+// lookUpRoute does so at every second step, unless the route is changing. A detour takes more requests to the kernel.
+func (m *Monitor) lookUpRoute(p *path) {
+	every := 2 * m.pace.interval
+	if p.route.Way.Detour() {
+		every *= 2
+	}
+	if p.route.worse == 0 && time.Since(p.route.at) < every {
+		return
+	}
+	found, err := m.Network.ReplyRoute(p.Address)
+	if err != nil {
+		m.Log.Debug("cannot look up the default route", "address", p.Addr, "error", err)
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p.route.note(time.Now(), found)
+}
+
+// way is that of a peer. One of 0.5.0 or before tells only whether it has a route.
+func (r PathReport) way() spec.Way {
+	if r.Way == spec.WayUnknown && r.Route {
+		return spec.WayOtherNetwork
+	}
+	return r.Way
+}
+
+// wantsRouteOf reports whether a peer may have a better route.
+func (p *path) wantsRouteOf(name string, of *peer) bool {
+	switch {
+	case !p.heard[name].route:
+		return false
+	case p.route.Way.Detour():
+		known := of.report.Paths[p.Addr].way()
+		return known > p.route.Way || known == spec.WayUnknown || of.asked.Before(p.route.compared) || p.route.suspect()
+	}
+	return p.route.Way == spec.WayNone
+}
+
+// suspect reports that a detour is no mere matter of a node with two networks.
+func (r *route) suspect() bool { return r.Way == spec.WayTunnel || r.Overrides || r.Way < r.best }
+
+// hasWorseRoute reports whether a peer's route is better. A node without any must have lost it, or be the only
+// such node. The caller holds the lock.
+func (m *Monitor) hasWorseRoute(p *path, than side) bool {
+	if p.route.Way == spec.WayUnknown || than.way() <= p.route.Way {
+		return false
+	}
+	if p.route.best > spec.WayNone {
+		return true
+	}
+	for name := range m.peers {
+		h, heard := p.heard[name]
+		if heard && !h.route {
+			return false
+		}
+	}
+	return true
+}
+
+// routeFault is the reason of a node that yields.
+func (p *path) routeFault() string {
+	switch {
+	case p.route.Way.Detour():
+		return p.detourFault()
+	case p.Addr.Is6():
+		return cause.Route6Text
+	}
+	return cause.RouteText
+}
+
+func (p *path) detourFault() string {
+	return fmt.Sprintf("%s%s, not by %s: remove that default route, or run `%s` with the address of the clients' router",
+		cause.DetourText, p.route.By, p.Interface, netcheck.DetourCommand(p.Addr, p.Interface))
+}
+
+// routeWarnings are for a node that does not yield. A better peer is out then, or not ready.
+func (p *path) routeWarnings(others []side) []warning.Warning {
+	betterPeer := p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.way() > p.route.Way })
+	switch {
+	case p.route.Way == spec.WayNone && (betterPeer || p.route.best > spec.WayNone):
+		return []warning.Warning{p.warning(warning.RouteLost,
+			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")}
+	case p.route.Way.Detour() && (betterPeer || p.route.suspect()):
+		return []warning.Warning{p.warning(warning.RouteDetour, p.detourFault())}
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package nft
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"earshot/internal/grid"
+	"earshot/nft/conn"
+	"earshot/nft/internal/legacy"
+	"earshot/nft/internal/vrf"
+)
+
+// These serve the reader of the machine's own firewall.
+
+// legacyEvery is the time between two looks at iptables-legacy, whose changes the kernel does not report.
+const legacyEvery = 2 * time.Second
+
+// WatchFirewall calls changed when rules other than ours may have changed, until ctx ends. If only the elements of a
+// set have, it names that as "TABLE SET". changed must not block. Watch has to run, too.
+func (p *Plane) WatchFirewall(ctx context.Context, changed func(set string)) {
+	p.firewall.Store(&changed)
+	defer p.firewall.Store(nil)
+	tables := legacy.Open()
+	defer tables.Close()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(grid.Near(legacyEvery)):
+		}
+		if tables.Changed() {
+			changed("")
+		}
+	}
+}
+
+// hearFirewall takes in a message of nf_tables.
+func (p *Plane) hearFirewall(m netlink.Message) {
+	kind := m.Header.Type & 0xff
+	if kind == unix.NFT_MSG_NEWGEN || p.ns.Wrote(m.Header.PID) || len(m.Data) < conn.NetfilterHeader {
+		return
+	}
+	set := ""
+	if kind == unix.NFT_MSG_NEWSETELEM || kind == unix.NFT_MSG_DELSETELEM {
+		name := func(kind uint16) string { return conn.Text(conn.Attribute(conn.AttributesOf(m.Data), kind)) }
+		set = name(unix.NFTA_SET_ELEM_LIST_TABLE) + " " + name(unix.NFTA_SET_ELEM_LIST_SET)
+	}
+	p.firewallChanged(set)
+}
+
+func (p *Plane) firewallChanged(set string) {
+	changed := p.firewall.Load()
+	if changed != nil {
+		(*changed)(set)
+	}
+}
+
+// SetIsSmall reports whether a set of the family ip, ip6 or inet has at most so many elements. A range counts twice.
+// It takes no longer for a large set.
+func SetIsSmall(family, table, set string, most int) bool {
+	ns, err := conn.CurrentNamespace()
+	if err != nil {
+		return false
+	}
+	defer ns.Close()
+	families := map[string]nftables.TableFamily{"ip": nftables.TableFamilyIPv4, "ip6": nftables.TableFamilyIPv6, "inet": nftables.TableFamilyINet}
+	return ns.Lister().HasAtMost(families[family], table, set, most)
+}
+
+// InVRF reports whether an interface belongs to a VRF.
+func InVRF(ifname string) bool {
+	ns, links, err := openLinks()
+	if err != nil {
+		return false
+	}
+	defer ns.Close()
+	defer links.Close()
+	link, err := links.LinkByName(ifname)
+	return err == nil && vrf.Of(links, link.Attrs().Index).Index != 0
+}

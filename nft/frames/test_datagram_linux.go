@@ -1,0 +1,76 @@
+package frames
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// UDP has no handshake, and many servers never reply. So the node under test sees for itself whether an empty datagram
+// has passed its firewall. Its rules drop the datagram there, so no server gets it.
+
+const udpHeader = 8
+
+// SendTestDatagram sends one to the node that expects it.
+func (t *Tester) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error {
+	c, err := t.newCaller(a, test)
+	if err != nil {
+		return fmt.Errorf("send a test datagram: %w", err)
+	}
+	defer c.conn.Close()
+	big := binary.BigEndian
+	from, to := c.flow.Client.Addr(), c.flow.Server.Addr()
+	h := append(big.AppendUint16(big.AppendUint16(nil, test.From), test.Port), 0, udpHeader, 0, 0)
+	sum := checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_UDP, 0, udpHeader}, h))
+	big.PutUint16(h[6:], cmp.Or(sum, 0xffff)) // 0 means that there is none
+	c.frame.Payload = ipPacketWith(c.ttl, unix.IPPROTO_UDP, from, to, h)
+	for range segmentTries {
+		err = errors.Join(err, c.exits.send(c.conn, c.frame))
+	}
+	return err
+}
+
+var errNoLog = errors.New("the agent does not get the log of its rules")
+
+// TestDatagramPassed reports whether one of a client has passed this node's firewall since the last call.
+func (t *Tester) TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool, error) {
+	if !t.taps.spares(a.Interface, unix.ETH_P_IP) {
+		return false, errNoLog
+	}
+	t.taps.drain()
+	return t.taps.passed.take(client), nil
+}
+
+// passedTests has the senders of the last test datagrams that have passed.
+type passedTests struct {
+	mu      sync.Mutex
+	clients []netip.AddrPort
+}
+
+const maxPassed = 256
+
+func (p *passedTests) hear(frame []byte) {
+	f, _, ok := parseIP(frame[min(14, len(frame)):])
+	if !ok {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.clients = append(p.clients[max(len(p.clients)+1-maxPassed, 0):], f.Client)
+}
+
+func (p *passedTests) take(client netip.AddrPort) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := len(p.clients)
+	p.clients = slices.DeleteFunc(p.clients, func(c netip.AddrPort) bool { return c == client })
+	return len(p.clients) < before
+}
