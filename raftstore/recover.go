@@ -168,6 +168,10 @@ func (r *Recovery) Commit(backup, address string) error {
 	}); err != nil {
 		return fmt.Errorf("copy data directory to %s: %w", backup, err)
 	}
+	return r.commit(address)
+}
+
+func (r *Recovery) commit(address string) error {
 	id := newServerID()
 	state := r.State.Recovered(r.disk.record().Name, id, address)
 	state.Index = r.Index + recoveryGap

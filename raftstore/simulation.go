@@ -8,12 +8,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
 
 // Parts are a disk and a network. A simulation uses models of them.
 type Parts struct {
-	// Disk and Snapshots outlive the store. For a missing key Disk returns ErrKeyNotFound.
+	// Disk and Snapshots outlive the store. For a missing key Disk returns ErrKeyNotFound. If Snapshots has a method
+	// RemoveAll() error, a node can give up its history.
 	Disk      Disk
 	Snapshots raft.SnapshotStore
 	Network   Network
@@ -55,4 +57,17 @@ func Assemble(o Options, p Parts) (*Store, error) {
 	}
 	s.network, s.client = p.Network, p.Network.Client()
 	return s, nil
+}
+
+// Recover is `earshot recover` for the disk of a node whose store does not run.
+func (p Parts) Recover(name, address string) error {
+	r := &Recovery{State: cluster.NewState(), disk: &disk{path: "model", db: p.Disk, snapshots: p.Snapshots}}
+	_, err := r.disk.openRecord(name)
+	if err == nil {
+		err = r.read()
+	}
+	if err != nil {
+		return fmt.Errorf("recover: %w", err)
+	}
+	return r.commit(address)
 }
