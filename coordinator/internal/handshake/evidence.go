@@ -119,8 +119,9 @@ func (e evidence) provesService() bool {
 
 // failsWithoutPeer is Monitor.Failing for one port.
 func (e evidence) failsWithoutPeer() bool {
-	e.test = testFailsHere
-	return e.lasting && e.proven > 0 && !e.provesService()
+	arrived, lost := e, e
+	arrived.test, lost.test = testFailsHere, testIsLost
+	return e.lasting && e.proven > 0 && !(arrived.provesService() && lost.provesService())
 }
 
 // A comparison is what takes time to find out about a suspect port.
