@@ -162,6 +162,15 @@ func (c *Coordinator) ConfirmedBy(term uint64, voters []cluster.Server) error {
 	return c.node.leader.ConfirmedBy(term, voters)
 }
 
+// GiveUp implements raftstore.Coordinator.
+func (c *Coordinator) GiveUp(lost *cluster.State) (roles []byte) {
+	err := c.node.holder.Quit()
+	if err != nil {
+		c.node.log.Warn("cannot end the lease: it expires by itself", "error", err)
+	}
+	return c.node.ready.Memory().KeepBars(lost, c.node.cfg.Node)
+}
+
 // Reload reads the config file again and puts into effect what needs no restart. If the file has an
 // error, everything stays as it is.
 func (c *Coordinator) Reload() (api.Reloaded, error) {

@@ -186,7 +186,7 @@ func logLastFailure(t *testing.T, l *lab.Lab, proto load.Kind, port uint16) {
 	t.Logf("%d of %d clients in 2 s failed, the last one came after %v", len(records.Failed()), len(records), last)
 }
 
-func TestTheVoterBootsFromASnapshotS22(t *testing.T) {
+func TestTheVoterBootsFromASnapshotP39(t *testing.T) {
 	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 2, Services: webAndEcho("sourceip")})
 	for i, voteMoves := range []bool{false, true} {

@@ -172,8 +172,13 @@ func TestADiskRunsAtOneAddressOnlyI1(t *testing.T) {
 		"both addresses lead to it":    {"b", "new", neighbours{"b": {ServerID: "b", Listen: "new"}}, nil},
 	} {
 		asVoter(t, name, func(v *loneVoter) {
-			v.network, v.client = refusingPeer{}, &http.Client{Transport: c.running}
+			v.network, v.client = fixedNetwork{}, &http.Client{Transport: c.running}
 			v.wantError(v.checkNoCopy(v.t.Context(), joinRequest{Join: cluster.Join{ServerID: c.id, Listen: c.listen}}), c.want)
 		})
 	}
 }
+
+// fixedNetwork only has an address.
+type fixedNetwork struct{ Network }
+
+func (fixedNetwork) Addr() string { return "a" }

@@ -79,7 +79,7 @@ func TestAFailedWriteIsRepeatedInFullI5(t *testing.T) {
 	if writes(t, d, vote) != 0 {
 		t.Error("a vote that is on the disk is written again")
 	}
-	writes(t, d, func() error { return d.SetUint64(keyTerm, 8) })
+	writes(t, d, func() error { return d.SetUint64(keyCurrentTerm, 8) })
 	term, err := reopened.GetUint64([]byte(keyVoteTerm))
 	if term != 7 {
 		t.Errorf("the vote on the disk has term %d: %v", term, err)

@@ -37,7 +37,7 @@ const (
 func (s *Store) runMembership(ctx context.Context) error {
 	var err error
 	if s.logs.used.Load() { // it was a member before
-		err = s.startRaft()
+		err = s.resume(ctx)
 	} else {
 		err = s.becomeMember(ctx)
 	}
@@ -48,6 +48,16 @@ func (s *Store) runMembership(ctx context.Context) error {
 		_ = os.Remove(filepath.Join(s.options.DataDir, LeaveToForm)) // usually there is none
 	}
 	return s.stayMember(ctx)
+}
+
+// resume starts Raft, unless this machine is a clone: that would vote and lead in the name of its original.
+func (s *Store) resume(ctx context.Context) error {
+	servers, _ := s.disk.lastServers()
+	err := s.checkOriginal(ctx, servers)
+	if err != nil {
+		return err
+	}
+	return s.startRaft()
 }
 
 // becomeMember creates the cluster or joins it. It returns when Raft runs, or the context ends.
@@ -215,6 +225,9 @@ func (s *Store) refusalLimit(err error) time.Duration {
 	}
 	if errors.Is(err, ErrKeyReplaced) { // a node that joined during the rotation is about to get the new key
 		return rotationPatience
+	}
+	if isDisowned(err) { // a comparison of the histories may have failed, or its answer was lost
+		return checkPause
 	}
 	return 0
 }

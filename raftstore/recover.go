@@ -25,8 +25,9 @@ type Recovery struct {
 	Index, Term uint64           // of the last log entry
 	Skipped     []uint64         // entries that crash this program
 
-	disk *disk
-	dir  string
+	committed uint64 // the last index that is known to be
+	disk      *disk
+	dir       string
 }
 
 // recoveryGap is how many indices the new cluster skips. Nodes of the old one may have entries that
@@ -89,6 +90,7 @@ func (r *Recovery) readLog() error {
 			return fmt.Errorf("read log entry %d: %w", index, err)
 		}
 		r.Index, r.Term = entry.Index, entry.Term
+		r.committed = max(r.committed, stampOf(entry))
 		switch entry.Type {
 		case raft.LogConfiguration:
 			r.Servers = serversOf(raft.DecodeConfiguration(entry.Data))
@@ -145,6 +147,7 @@ func (r *Recovery) readOne(id string) error {
 		return err
 	}
 	r.State, r.Index, r.Term, r.Servers = state, meta.Index, meta.Term, serversOf(meta.Configuration)
+	r.committed = state.Index
 	return nil
 }
 
@@ -172,6 +175,10 @@ func (r *Recovery) Commit(backup, address string) error {
 }
 
 func (r *Recovery) commit(address string) error {
+	err := r.noteOrigin()
+	if err != nil {
+		return err
+	}
 	id := newServerID()
 	state := r.State.Recovered(r.disk.record().Name, id, address)
 	state.Index = r.Index + recoveryGap
@@ -182,6 +189,17 @@ func (r *Recovery) commit(address string) error {
 		return err
 	}
 	return r.disk.deleteLog()
+}
+
+// noteOrigin lets the node find out later whether the cluster had removed it already (rule P39).
+func (r *Recovery) noteOrigin() error {
+	var origins []origin
+	err := r.disk.getJSON(keyOrigins, &origins)
+	if err != nil {
+		return err
+	}
+	own := r.disk.record()
+	return r.disk.setJSON(keyOrigins, append(origins, origin{own.ServerID, max(r.committed, r.State.Nodes[own.Name].Changed)}))
 }
 
 // deleteLog deletes the log, because the snapshot has all of it.

@@ -24,8 +24,8 @@ func recoverNode(t *testing.T, n *node) *Recovery {
 	return r
 }
 
-// Two of three nodes are lost for good. The third one goes on with all that it knew. No disk of the
-// old cluster can join or vote again.
+// Two of three nodes are lost for good. The third one goes on with all that it knew. The others
+// join it as new servers.
 func TestRecoverGoesOnWithOneNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
@@ -60,12 +60,7 @@ func TestRecoverGoesOnWithOneNode(t *testing.T) {
 			if lost == survivor {
 				continue
 			}
-			if err := lost.start().wait(); !errors.Is(err, ErrForgotten) {
-				t.Errorf("%s comes back with its old disk: %v", lost.options.Name, err)
-			}
-			lost.cancel = nil
-			lost.options.DataDir = filepath.Join(t.TempDir(), "new")
-			lost.start()
+			lost.start().endsWith(ErrRolledBack).start()
 		}
 		settle(t, nodes)
 	})

@@ -32,9 +32,12 @@ func (s *Store) stayMember(ctx context.Context) error {
 		epoch = s.sumUp(epoch)
 		known := s.isKnown()
 		if known {
-			if err := errors.Join(s.rememberJoined(), s.confirmVoteLater(ctx)); err != nil {
+			if err := s.rememberJoined(); err != nil {
 				return err
 			}
+			s.noteLeader()
+			s.meetGivenUp(ctx)
+			refused = stopwatch{}
 		}
 		// A leader of an older version cannot write down all that this node can do. A newer one
 		// can, as soon as no member is older.
@@ -51,6 +54,10 @@ func (s *Store) stayMember(ctx context.Context) error {
 		}
 		if unknown.over(!known, s.unknownLimit()) {
 			err := s.rejoin(ctx)
+			if s.Leadership().Addr == "" {
+				s.past.apart.Store(true)
+			}
+			err = s.appeal(ctx, err)
 			if refused.over(isRefusal(err), s.refusalLimit(err)) {
 				return err
 			}
@@ -63,6 +70,22 @@ func (s *Store) stayMember(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// appeal compares the histories if the cluster does not know this node. The refusal stands unless one of them ends.
+func (s *Store) appeal(ctx context.Context, refusal error) error {
+	if !isDisowned(refusal) {
+		return refusal
+	}
+	settled := s.meetAll(ctx, distinctOthers(s.addr(), append(s.members(), s.options.Peers...)), true)
+	if settled {
+		return nil
+	}
+	return refusal
+}
+
+func isDisowned(refusal error) bool {
+	return errors.Is(refusal, ErrForgotten) || errors.Is(refusal, ErrReplaced)
 }
 
 // isKnown reports whether there is a leader, and the cluster knows this node as it is.
@@ -136,15 +159,7 @@ func (s *Store) rejoin(ctx context.Context) error {
 		defer cancel()
 		return s.admit(ctx, s.ownJoin())
 	}
-	var others []string
-	for _, server := range s.Servers() {
-		others = append(others, server.Addr)
-	}
-	for _, n := range s.State().Nodes {
-		others = append(others, n.Listen)
-	}
-	slices.Sort(others)
-	members := distinctOthers(s.addr(), slices.Concat([]string{l.Addr}, others, s.options.Peers))
+	members := distinctOthers(s.addr(), slices.Concat([]string{l.Addr}, s.members(), s.options.Peers))
 	if len(members) == 0 {
 		return errNoLeader
 	}

@@ -99,6 +99,8 @@ func (a testAgent) ConfirmedBy(_ uint64, voters []cluster.Server) error {
 	return a.confirms(voters)
 }
 
+func (a testAgent) GiveUp(*cluster.State) []byte { return nil }
+
 func (a testAgent) Confirm(uint64, string) bool { return true }
 
 func (a testAgent) Confirmed(uint64, string, time.Time, []byte) {}

@@ -33,18 +33,16 @@ func (d *revertedDisk) Create(
 }
 
 // revert gives the voter such a disk in term 2. The peer's index, epoch and term are all at the same number.
-func (v *loneVoter) revert(peerAt uint64, voters string) (*revertedDisk, peerLog) {
+func (v *loneVoter) revert(peerAt uint64, voters string) (*revertedDisk, history) {
 	d := &revertedDisk{InmemStore: v.medium.LogStore.(*raft.InmemStore), SnapshotStore: v.disk.snapshots}
 	v.disk.db, v.disk.snapshots, v.log = d, d, slog.New(slog.DiscardHandler)
-	v.wantError(d.SetUint64(keyTerm, 2), nil)
+	v.wantError(d.SetUint64(keyCurrentTerm, 2), nil)
 	st := cluster.NewState()
 	st.Index, st.Epoch = peerAt, peerAt
-	encoded, err := st.Encode()
-	v.wantError(err, nil)
-	return d, peerLog{State: encoded, Servers: configuration(voters), Term: peerAt, LastIndex: peerAt}
+	return d, history{summary{Servers: configuration(voters), Term: peerAt, LastIndex: peerAt}, st}
 }
 
-func TestATakenStateIsNewerThanBothLogsS22(t *testing.T) {
+func TestATakenStateIsNewerThanBothLogsP41(t *testing.T) {
 	type numbers struct{ index, epoch, term uint64 }
 	nothing := func(*loneVoter) {}
 	longerLog := func(v *loneVoter) { v.write(raft.Log{Type: raft.LogNoop}) }
@@ -72,11 +70,10 @@ func TestATakenStateIsNewerThanBothLogsS22(t *testing.T) {
 	}
 }
 
-func TestTheLogStaysUntilTheTakenStateIsStoredS22(t *testing.T) {
-	for name, fault := range map[string]func(*revertedDisk, *peerLog){
-		"an unreadable state":         func(_ *revertedDisk, p *peerLog) { p.State = []byte("?") },
-		"the term is not written":     func(d *revertedDisk, _ *peerLog) { d.termError = io.ErrShortWrite },
-		"the snapshot is not written": func(d *revertedDisk, _ *peerLog) { d.snapshotError = io.ErrShortWrite },
+func TestTheLogStaysUntilTheTakenStateIsStoredP41(t *testing.T) {
+	for name, fault := range map[string]func(*revertedDisk, *history){
+		"the term is not written":     func(d *revertedDisk, _ *history) { d.termError = io.ErrShortWrite },
+		"the snapshot is not written": func(d *revertedDisk, _ *history) { d.snapshotError = io.ErrShortWrite },
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			d, peer := v.revert(9, "a")

@@ -72,6 +72,15 @@ func (h *Holder) Revoke() error {
 	return nil
 }
 
+// Quit ends the lease at once, and takes no further one.
+func (h *Holder) Quit() error {
+	h.mu.Lock()
+	h.stopping = true
+	h.mu.Unlock()
+	h.Suspend(true)
+	return h.Revoke()
+}
+
 // GrantWaits reports whether a leader has granted a lease for a map up to the index.
 func (h *Holder) GrantWaits(index uint64) bool {
 	h.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/role"
 	"earshot/internal/cause"
 )
 
@@ -161,6 +162,7 @@ func (n *Node) EndHoldDown(service string, c cause.Cause, repaired bool) {
 func (n *Node) EndHoldDowns() {
 	for service := range n.cfg.Memory.All() {
 		n.SetStartFailed(service, false)
+		n.cfg.Memory.Change(service, func(r *role.Record) { r.Barred = false })
 	}
 	n.changeAll(func(_ string, all *conditions) {
 		for c, one := range all.of {

@@ -36,6 +36,18 @@ func (n *Node) answerOf(v cluster.Service, verdict health.Verdict) role.Answer {
 	return role.Unknown
 }
 
+const barredBefore = "its database was barred before the cluster was recovered or restored, and may lack writes: " +
+	"make it a replica, or run `earshot in` for this node if it has the right data"
+
+// failBarred has a primary fail its check while only this node knows of its bar.
+func (n *Node) failBarred(st *cluster.State, verdicts map[string]health.Verdict) {
+	for name, verdict := range verdicts {
+		if st.Services[name].FollowsPrimary() && verdict.State != health.Failing && n.cfg.Memory.Of(name).Barred {
+			verdicts[name] = health.Verdict{State: health.Failing, Reason: barredBefore}
+		}
+	}
+}
+
 // Excused reports that this node fails a check only because its database has another role (rule O4). byCheck is the second
 // result of NotReady.
 func (n *Node) Excused(st *cluster.State, service string, byCheck map[string]bool) bool {
@@ -87,6 +99,7 @@ func (n *Node) WithDatabases(roles map[string]protocol.Role) map[string]protocol
 func (n *Node) remember(st *cluster.State, v cluster.Service, answer role.Answer, alive bool) {
 	facts := role.Logged(st, v, n.cfg.Node, false)
 	n.cfg.Memory.Change(v.Name, func(r *role.Record) {
+		r.Barred = r.Barred && !facts.Barred && answer != role.Replica
 		switch {
 		case answer == role.Primary:
 			r.NotePrimary(facts, time.Now())

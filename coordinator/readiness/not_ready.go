@@ -112,6 +112,7 @@ func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]hea
 	st, verdicts = n.allVerdicts()
 	maps.DeleteFunc(verdicts, func(name string, _ health.Verdict) bool { return n.stored.startedByHook(st.Services[name]) }) // see Server
 	n.stored.addHookless(st, verdicts)
+	n.failBarred(st, verdicts)
 	fallbacks = n.stored.fallbacks.Verdicts()
 	if n.cfg.Fallback != nil {
 		maps.Copy(fallbacks, n.cfg.Fallback.Verdicts())

@@ -270,7 +270,7 @@ func TestAClaimantStandsAsideTooS21(t *testing.T) {
 	})
 }
 
-func TestAVoterFromASnapshotTakesTheNewerStateS22(t *testing.T) {
+func TestAVoterFromASnapshotTakesTheNewerStateP39(t *testing.T) {
 	for name, between := range map[string]func(w *world, voter *node){
 		"at once":                  func(*world, *node) {},
 		"it uses a term again":     func(w *world, voter *node) { kill(w, voter, 0)() },

@@ -51,7 +51,11 @@ func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft
 	}
 	return t.insist(again, func() error {
 		began = time.Now()
-		return t.Network.RequestVote(id, t.target(id, at), q, a)
+		err := t.Network.RequestVote(id, t.target(id, at), q, a)
+		if err == nil && t.contacts != nil && a.Granted {
+			t.contacts.Voted(string(id), q.Term)
+		}
+		return err
 	})
 }
 
@@ -80,7 +84,7 @@ func (t *Transport) sendEntries(id raft.ServerID, at raft.ServerAddress, q *raft
 	if err := t.approve(string(id), string(t.moved.find(id, at))); err != nil {
 		return err
 	}
-	return t.Network.AppendEntries(id, t.target(id, at), q, a)
+	return t.watchedAppend(id, t.target(id, at), q, a)
 }
 
 // isHeartbeat tells a heartbeat from a call with news, in the same way as raft.NetworkTransport.

@@ -100,6 +100,9 @@ func (c *rpcClient) call(at raft.ServerAddress, kind byte, request, response any
 		for conn := c.takeIdle(at); conn != nil; conn = c.takeIdle(at) {
 			conn.Close()
 		}
+		if kind == callAppendEntries { // a new connection needs a new approval: see Contacts
+			return err
+		}
 	}
 }
 

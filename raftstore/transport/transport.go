@@ -59,6 +59,7 @@ type Transport struct {
 	muted      atomic.Bool
 	heartbeats Heartbeats // nil for a store alone
 	approve    func(id, address string) error
+	contacts   Contacts // may be nil
 	pace       pace
 
 	moved     movedAddresses

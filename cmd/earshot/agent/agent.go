@@ -61,7 +61,8 @@ func serve(ctx context.Context, cfg config.Config, words LastWords, log *slog.Lo
 			close(opened)
 		}
 		err = n.run(ctx, ready)
-		if n.close(); !errors.Is(err, raftstore.ErrRolledBack) || !first {
+		n.close()
+		if !errors.Is(err, raftstore.ErrRolledBack) {
 			return err
 		}
 	}

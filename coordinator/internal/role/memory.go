@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
 // Disk keeps what only this node knows of its roles.
@@ -70,6 +72,22 @@ func (m *Memory) Change(service string, edit func(*Record)) {
 		m.records[service] = r
 	}
 	protocol.Signal(m.changed)
+}
+
+// KeepBars is for a node whose history has lost. Its records count in the indices of that log, so only bars stay. It returns
+// what is to be saved.
+func (m *Memory) KeepBars(lost *cluster.State, node string) []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before := m.records
+	m.records = map[string]Record{}
+	for name, v := range lost.Services {
+		if before[name].Barred || slices.Contains(v.Barred, node) {
+			m.records[name] = Record{Barred: true}
+		}
+	}
+	data, _ := json.Marshal(m.records) // numbers always encode
+	return data
 }
 
 // saveRetry is the pause after a failed write.

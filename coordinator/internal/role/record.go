@@ -17,6 +17,8 @@ type Record struct {
 	StartFailed bool `json:"start_failed,omitempty"`
 	// ClaimedAt is the index of the state in which a claim has made it the active node (rule O12).
 	ClaimedAt uint64 `json:"claimed_at,omitempty"`
+	// Barred: it was, in a history that has lost. That holds until the log has the bar, or the database is a replica (rule P41).
+	Barred bool `json:"barred,omitempty"`
 
 	promotedAt time.Time // as this process has seen it
 	watched    bool      // this process has seen its role, and its server has run since

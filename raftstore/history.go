@@ -1,0 +1,138 @@
+package raftstore
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"earshot/raftstore/cluster"
+)
+
+// Raft trusts that a disk forgets nothing, and that a cluster has one set of voters. A snapshot breaks the first, and
+// `earshot recover` the second. Then one cluster has two histories. This file decides which one goes on (rule P39).
+// Both nodes ask the same function, each about itself.
+
+// A history is what one node knows to be committed.
+type history struct {
+	summary
+	state *cluster.State
+}
+
+// An origin is what a node was before a recovery on it.
+type origin struct {
+	ServerID string `json:"server_id"`
+	Index    uint64 `json:"index"` // that it knew to be committed
+}
+
+// loneChanges is how many changes of a lone voter do not count. Without a peer it declares deaths and moves buckets,
+// and that must not outweigh an operator's command.
+const loneChanges = 16
+
+// recoveries counts those that an index has behind it.
+func recoveries(index uint64) uint64 { return index / recoveryGap }
+
+// knows reports whether the other node's data directory is a member.
+func (h history) knows(other history) bool {
+	return isMember(h.state, serversOf(h.Servers), other.ServerID)
+}
+
+func isMember(st *cluster.State, servers []cluster.Server, id string) bool {
+	return nameOf(st, id) != "" || slices.ContainsFunc(servers, func(s cluster.Server) bool { return s.ID == id })
+}
+
+func nameOf(st *cluster.State, id string) string {
+	for name, n := range st.Nodes {
+		if n.ServerID == id {
+			return name
+		}
+	}
+	return ""
+}
+
+// hasGivenUp reports that a recovery has left the other node's name without a data directory.
+func (h history) hasGivenUp(other history) bool {
+	n, named := h.state.Nodes[other.Name]
+	return named && n.ServerID == ""
+}
+
+// losesTo reports whether the peer's history goes on in place of this one. forked says that this node lacks a committed
+// entry of the peer, and that Raft will not bring it.
+func (h history) losesTo(peer history, forked bool) bool {
+	if h.knows(peer) || peer.knows(h) {
+		return forked && h.losesFork(peer)
+	}
+	removed, hasRemoved := peer.hadRemoved(h), h.hadRemoved(peer)
+	if removed != hasRemoved {
+		return removed
+	}
+	own, other := recoveries(h.state.Index), recoveries(peer.state.Index)
+	switch {
+	case own != other:
+		return own < other && peer.isRecoveredFrom(h)
+	case peer.hasGivenUp(h) || h.hasGivenUp(peer): // both were recovered
+		return h.compare(peer) < 0
+	}
+	// All disks have been replaced since. Or it is another cluster with the same key, which must not end one that has a quorum.
+	return h.votesAlone() && !peer.Leaderless && peer.state.Index > h.state.Index
+}
+
+// losesFork is losesTo for two nodes of one Raft cluster.
+func (h history) losesFork(peer history) bool {
+	switch {
+	case !h.votesAlone(): // a node that it does not know may have been forgotten
+		return h.knows(peer) && h.compare(peer) < 0
+	case peer.votesAlone(): // neither could pass the vote on without the other
+		return h.ServersIndex < peer.ServersIndex
+	}
+	forgotten := !peer.knows(h) && !peer.Leaderless
+	return forgotten || !peer.Judges || h.compare(peer) < 0
+}
+
+// compare is below zero if this history is the older one.
+func (h history) compare(peer history) int {
+	return cmp.Or(cmp.Compare(h.changes(), peer.changes()), cmp.Compare(h.state.Index, peer.state.Index), cmp.Compare(h.ServerID, peer.ServerID))
+}
+
+func (h history) changes() int64 {
+	if h.votesAlone() {
+		return int64(h.state.Epoch) - loneChanges
+	}
+	return int64(h.state.Epoch)
+}
+
+// hadRemoved reports that the other node was forgotten or replaced here, and has recovered all the same.
+func (h history) hadRemoved(other history) bool {
+	_, related := other.state.Nodes[h.Name]
+	if len(other.Origins) == 0 || !related {
+		return false
+	}
+	return h.state.Index > other.Origins[0].Index && !h.knewBeforeRecovery(other) && !h.hasGivenUp(other)
+}
+
+func (h history) knewBeforeRecovery(other history) bool {
+	return slices.ContainsFunc(other.Origins, func(o origin) bool { return o.ServerID == h.state.Nodes[other.Name].ServerID })
+}
+
+// isRecoveredFrom tells a recovery of the old history from one of a forgotten node, or of another cluster with the same key.
+func (h history) isRecoveredFrom(old history) bool {
+	sharesMember := slices.ContainsFunc(old.state.NodeNames(), func(name string) bool { return h.state.Nodes[name].ServerID != "" })
+	switch {
+	case len(h.Origins) > 0 && h.hasGivenUp(old): // also if the old one is from before this node joined
+		return true
+	case len(h.Origins) > 0:
+		return old.knewBeforeRecovery(h)
+	}
+	return sharesMember && (h.hasGivenUp(old) || !h.Leaderless)
+}
+
+// admits returns nil if a node that has lost to this history may go on in it.
+func (h history) admits(loser history, listen string) error {
+	n, named := h.state.Nodes[loser.Name]
+	switch {
+	case !named:
+		return fmt.Errorf("%w: it has no node %s any more", ErrForgotten, loser.Name)
+	case n.ServerID == loser.ServerID, n.ServerID == "", n.Listen == listen:
+		return nil
+	}
+	return fmt.Errorf("%w: %s is now at %s", ErrReplaced, loser.Name, n.Listen)
+}

@@ -1,0 +1,188 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/internal/jsonhttp"
+	"earshot/raftstore/transport"
+)
+
+// Two nodes meet to compare their histories. A node only ever gives up its own, by what it has fetched itself.
+
+// pathMeet has a node compare its history with that of another one. It succeeds if the node gives its own up.
+const pathMeet = "/form/meet"
+
+type meetRequest struct {
+	Address string `json:"address"`
+}
+
+// What can come of a meeting, beside ErrRolledBack and nil for one history.
+var (
+	errPeerYields = errors.New("the other node gives up its history")
+	errUnsettled  = errors.New("the other node has another history of the cluster")
+)
+
+// An ending is why this node's history does not go on.
+type ending struct {
+	err    error
+	winner history // for ErrRolledBack
+	at     string  // the winner's address
+	roles  []byte
+}
+
+// meet compares this node's history with that at an address, and returns the server id there. With doubt, it compares
+// them also if this node lacks nothing.
+func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string, err error) {
+	var peer summary
+	err = s.post(ctx, address, pathLog, logRequest{}, &peer)
+	switch {
+	case errors.Is(err, errNoSuchPath):
+		return "", s.meetOlderRelease(ctx, address)
+	case errors.Is(err, transport.ErrRetiredKey) && s.Leadership().Self: // a rotation needs every member
+		return "", s.end(ending{err: ErrKeyReplaced})
+	case err != nil, peer.isEmpty():
+		return peer.ServerID, err
+	}
+	err = s.checkOriginal(ctx, peer.Servers)
+	if err != nil {
+		return "", s.end(ending{err: err})
+	}
+	forked := s.mustHaveAll(peer) && s.lacks(peer)
+	if !doubt && !forked && isMember(s.State(), s.Servers(), peer.ServerID) {
+		return peer.ServerID, nil
+	}
+	ctx, cancel := s.past.unhurried()
+	defer cancel()
+	err = s.judge(ctx, address, s.mustHaveAll)
+	if !errors.Is(err, errUnsettled) {
+		return peer.ServerID, err
+	}
+	err = s.post(ctx, address, pathMeet, meetRequest{s.addr()}, &struct{}{})
+	if err != nil {
+		return peer.ServerID, errUnsettled
+	}
+	s.log.Warn("a node had an older history of the cluster, and gives it up", "node", peer.Name, "listen", address)
+	return peer.ServerID, errPeerYields
+}
+
+// mustHaveAll reports whether, by Raft, this node has all that the peer has committed. Among several voters that is
+// left to Raft if the peer could not give way.
+func (s *Store) mustHaveAll(peer summary) bool {
+	lead := s.Leadership()
+	return s.votesAlone() || peer.Judges && lead.Self && lead.Term >= peer.Term
+}
+
+// meetOlderRelease can only find a recovery.
+func (s *Store) meetOlderRelease(ctx context.Context, address string) error {
+	peer, err := s.askNode(ctx, address)
+	if err != nil {
+		return err
+	}
+	st := s.Newest()
+	_, named := st.Nodes[peer.Name]
+	if named && !isMember(st, s.Servers(), peer.ServerID) && recoveries(peer.Index) > recoveries(st.Index) {
+		return s.end(ending{err: fmt.Errorf("%w: it was recovered on another node, without %s", ErrForgotten, s.options.Name)})
+	}
+	return nil
+}
+
+// checkOriginal returns ErrCopied if the servers have this node at another address, and it runs there.
+func (s *Store) checkOriginal(ctx context.Context, servers raft.Configuration) error {
+	for _, server := range serversOf(servers) {
+		if server.ID != s.ServerID() || server.Addr == s.addr() {
+			continue
+		}
+		n, _ := s.askNode(ctx, server.Addr) // without an answer, the node has moved
+		if n.ServerID == server.ID && n.Listen != s.addr() {
+			return fmt.Errorf("%w: %s runs at %s, and now also at %s", ErrCopied, s.options.Name, n.Listen, s.addr())
+		}
+	}
+	return nil
+}
+
+// judge ends this node's history if it loses to that at an address. If not, it returns errUnsettled.
+func (s *Store) judge(ctx context.Context, address string, mustHaveAll func(summary) bool) error {
+	select {
+	case s.past.judging <- struct{}{}:
+		defer func() { <-s.past.judging }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	// Both histories may grow, so that each node finds itself the loser. The second look fails if the peer yields, too.
+	var own, peer history
+	for range 2 {
+		var err error
+		own, peer, err = s.findLoss(ctx, address, mustHaveAll)
+		s.past.yielding.Store(err == nil || s.past.ended.Load())
+		if err != nil {
+			return err
+		}
+	}
+	refusal := peer.admits(own, s.addr())
+	if refusal != nil {
+		return s.end(ending{err: refusal, at: address})
+	}
+	return s.end(ending{err: ErrRolledBack, winner: peer, at: address})
+}
+
+// findLoss returns both histories, and no error if this node's loses.
+func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(summary) bool) (own, peer history, err error) {
+	peer, err = s.fetchHistory(ctx, address)
+	if err == nil {
+		own, err = s.ownHistory(true)
+	}
+	switch {
+	case s.past.ended.Load():
+		err = ErrRolledBack
+	case err != nil:
+	case own.isEmpty(), !own.losesTo(peer, mustHaveAll(peer.summary) && s.lacks(peer.summary)):
+		err = errUnsettled
+	}
+	return own, peer, err
+}
+
+// end stops this node's service at once, and has Run return. It returns ErrRolledBack.
+func (s *Store) end(e ending) error {
+	first := s.past.ended.CompareAndSwap(false, true)
+	if !first {
+		return ErrRolledBack
+	}
+	s.past.yielding.Store(true)
+	if s.agent != nil {
+		e.roles = s.agent.GiveUp(s.Newest())
+	}
+	s.past.ending <- e
+	return ErrRolledBack
+}
+
+// tellMembers has them meet the winner, too. Otherwise they might elect another leader first.
+func (s *Store) tellMembers(ctx context.Context, winner string) {
+	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease))
+	defer cancel()
+	var telling sync.WaitGroup
+	for _, address := range distinctOthers(winner, s.members()) {
+		telling.Go(func() { _ = s.post(ctx, address, pathMeet, meetRequest{winner}, &struct{}{}) }) // the winner finds the rest
+	}
+	telling.Wait()
+}
+
+func (s *Store) serveMeet(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := s.past.unhurried()
+	defer cancel()
+	var q meetRequest
+	err := jsonhttp.ReadRequest(w, r, &q)
+	if err == nil {
+		err = s.judge(ctx, q.Address, func(summary) bool { return true }) // the sender has found the fork
+	}
+	if !s.past.ended.Load() {
+		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
+		return
+	}
+	jsonhttp.Respond(w, http.StatusOK, struct{}{})
+}

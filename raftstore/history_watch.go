@@ -1,0 +1,216 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
+)
+
+// This file says when nodes compare their histories (rule P40). A cluster at rest never does.
+
+// past is a store's part in that.
+type past struct {
+	origins []origin
+	running context.Context // of Run
+
+	// apart: the node has started, or has lacked a leader for long, and has not followed one since.
+	apart    atomic.Bool
+	yielding atomic.Bool // it is about to end, or has
+	ended    atomic.Bool
+	judging  chan struct{} // held during a judgement
+	silence  chan struct{} // a heartbeat has no answer
+	ending   chan ending
+
+	mu        sync.Mutex
+	approvals map[string]approval // by server id
+}
+
+// An approval lets Raft exchange entries with a server in one term, until a connection breaks. A snapshot of the memory
+// has the approvals, but its connections are dead.
+type approval struct {
+	term  uint64
+	holds bool
+	voted bool      // for this node, so by Raft its log is no newer
+	broke bool      // a connection
+	after time.Time // no meeting before: the last one has settled nothing
+}
+
+func (p *past) init() {
+	p.running = context.Background()
+	p.judging, p.silence, p.ending = make(chan struct{}, 1), make(chan struct{}, 1), make(chan ending, 1)
+	p.approvals = map[string]approval{}
+	p.apart.Store(true)
+}
+
+// unhurried is for two histories that differ. Their states may take longer than the caller would wait for a silent node.
+func (p *past) unhurried() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(p.running, joinTimeout)
+}
+
+// edit changes the approval of a server in a term, and returns it.
+func (p *past) edit(id string, term uint64, change func(*approval)) approval {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a := p.approvals[id]
+	if a.term != term {
+		a = approval{term: term}
+	}
+	change(&a)
+	p.approvals[id] = a
+	return a
+}
+
+// contacts implements transport.Contacts.
+type contacts struct{ *Store }
+
+func (c contacts) Voted(id string, term uint64) {
+	c.past.edit(id, term, func(a *approval) { a.voted = true })
+}
+
+func (c contacts) Broke(id string) {
+	c.past.edit(id, c.Term(), func(a *approval) { a.holds, a.broke = false, true })
+}
+
+func (c contacts) Silent() {
+	select {
+	case c.past.silence <- struct{}{}:
+	default: // one is waiting already
+	}
+}
+
+// approve returns nil if Raft may exchange entries with a server.
+func (s *Store) approve(id, address string) error {
+	term := s.Term()
+	a := s.past.edit(id, term, func(*approval) {})
+	switch {
+	case s.past.ended.Load():
+		return ErrRolledBack
+	case a.holds:
+		return nil
+	case s.raft() == nil:
+		return errNoLeader
+	case !s.Leadership().Self && !s.votesAlone(): // its leader compares
+		return nil
+	case time.Now().Before(a.after):
+		return errUnsettled
+	}
+	var err error
+	if s.needsMeeting(id, a) {
+		err = s.meetServer(id, address)
+	}
+	s.past.edit(id, term, func(a *approval) {
+		a.holds = err == nil
+		if errors.Is(err, errUnsettled) {
+			a.after = time.Now().Add(checkPause)
+		}
+	})
+	return err
+}
+
+// needsMeeting is false after an ordinary election, so that a failover waits for none.
+func (s *Store) needsMeeting(id string, a approval) bool {
+	st := s.State()
+	n, known := st.Nodes[nameOf(st, id)]
+	if a.broke || s.past.apart.Load() || s.votesAlone() || !known || n.Failed {
+		return true
+	}
+	return !a.voted && slices.ContainsFunc(cluster.Voters(s.Servers()), func(v cluster.Server) bool { return v.ID == id })
+}
+
+func (s *Store) meetServer(id, address string) error {
+	ctx, cancel := context.WithTimeout(s.past.running, transport.DialTimeout(s.options.Lease)+s.options.Lease)
+	defer cancel()
+	found, err := s.meet(ctx, address, false)
+	if err == nil && found != id && found != "" {
+		return fmt.Errorf("another server has the address %s", address)
+	}
+	return err
+}
+
+// ConfirmVote comes before a leader's first grant. A node that may have missed anything meets all members then, and
+// waits a lease at most for silent ones. If its history ends, so does Run, and ConfirmVote waits for the end of ctx.
+func (s *Store) ConfirmVote(ctx context.Context) error {
+	if s.past.apart.Load() {
+		s.meetAll(ctx, s.members(), false)
+		s.past.apart.Store(false)
+	}
+	if s.past.ended.Load() {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
+// noteLeader takes in that the node has a leader. Another one has met the members.
+func (s *Store) noteLeader() {
+	lead := s.Leadership()
+	if lead.Addr != "" && !lead.Self {
+		s.past.apart.Store(false)
+	}
+}
+
+// meetAll reports whether any history has ended.
+func (s *Store) meetAll(ctx context.Context, addresses []string, doubt bool) (settled bool) {
+	ctx, cancel := context.WithTimeout(ctx, s.options.Lease)
+	defer cancel()
+	var meetings sync.WaitGroup
+	var yielded atomic.Bool
+	for _, address := range addresses {
+		meetings.Go(func() {
+			_, err := s.meet(ctx, address, doubt)
+			if errors.Is(err, errPeerYields) {
+				yielded.Store(true)
+			}
+		})
+	}
+	meetings.Wait()
+	return yielded.Load() || s.past.ended.Load()
+}
+
+// members are the addresses of the other nodes and servers.
+func (s *Store) members() (all []string) {
+	for _, server := range s.Servers() {
+		all = append(all, server.Addr)
+	}
+	for _, n := range s.State().Nodes {
+		all = append(all, n.Listen)
+	}
+	slices.Sort(all)
+	return distinctOthers(s.addr(), all)
+}
+
+// meetGivenUp has a leader look for the nodes that a recovery has given up. Raft does not call them.
+func (s *Store) meetGivenUp(ctx context.Context) {
+	var lost []string
+	for _, n := range s.State().Nodes {
+		if n.ServerID == "" {
+			lost = append(lost, n.Listen)
+		}
+	}
+	if len(lost) > 0 && s.Leadership().Self {
+		slices.Sort(lost)
+		s.meetAll(ctx, distinctOthers(s.addr(), lost), false)
+	}
+}
+
+// meetSilent runs until ctx ends. After a rollback with the memory, connections may hang in place of breaking. Other voters
+// would elect a new leader meanwhile, but the only voter would go on granting leases.
+func (s *Store) meetSilent(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.past.silence:
+		}
+		if s.votesAlone() {
+			s.client.CloseIdleConnections()
+			s.meetAll(ctx, s.members(), false)
+		}
+	}
+}
