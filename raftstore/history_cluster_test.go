@@ -180,7 +180,7 @@ func TestAForgottenNodeStaysOutAfterItsOwnRecoveryP39(t *testing.T) {
 		id := gone.ServerID()
 		gone.stop()
 		kill(t, leader, gone.options.Name)
-		commitOn(t, leader, nil, cluster.Command{Forget: &cluster.Forget{Node: gone.options.Name, Term: leader.Term()}})
+		commitOn(t, leader, nil, cluster.Command{Forget: &cluster.Forget{Node: gone.options.Name, Term: leader.Term(), Epoch: leader.State().Epoch}})
 		if err := leader.Expel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
