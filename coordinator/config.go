@@ -179,6 +179,8 @@ type NetworkTest interface {
 	// others have said since the last call.
 	Greet(services []spec.Service, node, serverID string) error
 	Greetings() []spec.Greeting
+	// SendGreeting is Greet with nonce and rank.
+	SendGreeting(services []spec.Service, g spec.Greeting) error
 }
 
 // Keys has the cluster key and rotates it. See raftstore.Keys.

@@ -60,6 +60,8 @@ func (e *modelNetworkTest) Probe([]spec.Service) []spec.Finding { return e.findi
 
 func (e *modelNetworkTest) Greet([]spec.Service, string, string) error { return nil }
 
+func (e *modelNetworkTest) SendGreeting([]spec.Service, spec.Greeting) error { return nil }
+
 func (e *modelNetworkTest) Greetings() []spec.Greeting { return nil }
 
 // modelPeers reaches other coordinators by their address, through the peers'

@@ -152,8 +152,14 @@ func (n *thisNode) addWatchers() {
 		Node: n.cfg.Node, Kernel: n.kernel, Leader: n.client, State: servedStore{n.store, n}.State, Shown: n.file.hasPage, Log: n.log,
 	}
 	n.others = &watch.OtherClusters{
-		Node: n.cfg.Node, Store: n.store, Network: n.cfg.NetworkTest, Answers: n.Answers, Services: n.handoff.Services, Log: n.log,
+		Node: n.cfg.Node, Store: servedStore{n.store, n}, Network: n.cfg.NetworkTest, Answers: n.Answers, Decides: n.leadsOrClaims,
+		Services: n.handoff.Services, Log: n.log,
 	}
+}
+
+func (n *thisNode) leadsOrClaims() bool {
+	silent, _ := n.Survives()
+	return silent != "" || n.store.Leadership().Self
 }
 
 // historyFile is the name of the event history in the data directory.

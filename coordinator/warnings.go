@@ -53,6 +53,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	if n.handshakes != nil {
 		all = append(all, n.handshakes.Warnings()...)
 	}
+	all = append(all, n.others.Warnings()...)
 	current, _, _ := n.holder.Status(time.Now())
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
 		return all
@@ -66,7 +67,6 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		}
 	}
 	all = append(all, watch.RedirectWarnings(st, n.cfg.Node)...)
-	all = append(all, n.others.Warnings(st)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
 	return append(all, n.file.differences(n.cfg.Node, st)...)
 }

@@ -42,6 +42,11 @@ func (t NetworkTest) Greet(services []spec.Service, node, serverID string) error
 	return t.frames.Greet(services, node, serverID)
 }
 
+// SendGreeting is Greet with nonce and rank.
+func (t NetworkTest) SendGreeting(services []spec.Service, g spec.Greeting) error {
+	return t.frames.SendGreeting(services, g)
+}
+
 func (t NetworkTest) Greetings() []spec.Greeting { return t.frames.Greetings() }
 
 // SendBeacon, Beacons, AskKernel, KernelAnswered and News are how two nodes watch each other. See

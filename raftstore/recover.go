@@ -33,7 +33,7 @@ type Recovery struct {
 // recoveryGap is how many indices the new cluster skips. Nodes of the old one may have entries that
 // this node does not know. Their indices must not get another meaning, above all not in a kernel
 // (rule P11).
-const recoveryGap = 1 << 20
+const recoveryGap = cluster.RecoveryGap
 
 // OpenRecovery locks and reads the data directory of a node.
 func OpenRecovery(dir, name string) (*Recovery, error) {

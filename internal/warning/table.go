@@ -151,8 +151,8 @@ var (
 		"A host outside the cluster has the virtual IP. Clients that learn its MAC go there.",
 		"Take the address from the host with the named MAC, or choose another virtual IP.")
 	OtherCluster = row("other_cluster", Address, Critical, SomeClients,
-		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or nodes run again that `earshot recover` gave up.",
-		"Stop the agents of one cluster, and run `earshot flush` on its nodes.")
+		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or they run 0.5.0 or earlier.",
+		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. Both sides name the same one, and spare the recovered, else the larger, else the newer side. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
 	Unresolved = row("unresolved", Address, Critical, SomeClients,
 		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes.",
 		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted.")

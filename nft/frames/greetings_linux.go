@@ -23,8 +23,9 @@ const (
 	mostGreeted = 32
 )
 
-// greetingText has a node's name, its server id and the end of the text. The frame may be longer.
-var greetingText = regexp.MustCompile(`^([a-z0-9][a-z0-9_.-]{0,62}) ([0-9a-f]{32})\n`)
+// greetingText has a node's name and server id. Its second line has nonce and rank; older versions neither send nor
+// read it. The frame may be longer.
+var greetingText = regexp.MustCompile(`^([a-z0-9][a-z0-9_.-]{0,62}) ([0-9a-f]{32})\n(?:(\w{1,64}) (\w{1,64})\n)?`)
 
 // greetings are those that have come since they were read last.
 type greetings struct {
@@ -51,18 +52,26 @@ func (g *greetings) hear(ifname string, frame []byte) {
 	if len(g.heard) < maxGreetings {
 		g.heard[spec.Greeting{
 			Node: string(m[1]), ServerID: string(m[2]), Address: to, Interface: ifname, MAC: net.HardwareAddr(frame[6:12]).String(),
+			Nonce: string(m[3]), Rank: string(m[4]),
 		}] = true
 	}
 }
 
-// Greet tells the networks of the shared addresses that this node answers for them.
+// Greet is SendGreeting without nonce and rank.
 func (t *Tester) Greet(services []spec.Service, node, serverID string) error {
+	return t.SendGreeting(services, spec.Greeting{Node: node, ServerID: serverID})
+}
+
+// SendGreeting tells the networks of the shared addresses that this node answers for them. The receiver fills in
+// address, interface and MAC.
+func (t *Tester) SendGreeting(services []spec.Service, g spec.Greeting) error {
+	text := []byte(g.Node + " " + g.ServerID + "\n" + g.Nonce + " " + g.Rank + "\n")
 	all, err := spec.Addresses(services)
 	if err != nil {
 		return err
 	}
 	for _, a := range all[:min(len(all), mostGreeted)] {
-		_ = t.beacons.send(network{a.Interface, a.Addr.Is6()}, a, greeting, []byte(node+" "+serverID+"\n")) // the next one is soon
+		_ = t.beacons.send(network{a.Interface, a.Addr.Is6()}, a, greeting, text) // the next one is soon
 	}
 	return nil
 }

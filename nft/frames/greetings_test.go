@@ -23,16 +23,19 @@ func TestGreetings(t *testing.T) {
 		service := spec.Service{Name: "web", Address: shared, Interface: "c1", MAC: spec.DefaultMAC(shared)}
 		id := strings.Repeat("0f", 16)
 		want := spec.Greeting{Node: "n2", ServerID: id, Address: shared, Interface: "eth1", MAC: w.ClientMAC.String()}
+		ranked := want
+		ranked.Nonce, ranked.Rank = "N0NCE", "00ff"
 		var heard []spec.Greeting
 		nfttest.Eventually(t, "a greeting", func() bool {
 			for _, bad := range []string{"", "n 2", "\x1b[2J", strings.Repeat("n", 64)} {
 				nfttest.Must(t, there.Greet([]spec.Service{service}, bad, id))
 			}
 			nfttest.Must(t, there.Greet([]spec.Service{service}, "n2", id))
+			nfttest.Must(t, there.SendGreeting([]spec.Service{service}, ranked))
 			heard = append(heard, here.Greetings()...)
-			return slices.Contains(heard, want)
+			return slices.Contains(heard, want) && slices.Contains(heard, ranked)
 		})
-		if slices.ContainsFunc(heard, func(g spec.Greeting) bool { return g != want }) {
+		if slices.ContainsFunc(heard, func(g spec.Greeting) bool { return g != want && g != ranked }) {
 			t.Errorf("heard %+v", heard)
 		}
 	})

@@ -75,6 +75,9 @@ type Greeting struct {
 	Address        netip.Addr
 	Interface      string // that heard it
 	MAC            string // of the node
+	// Nonce tells the node from a copy of it. Of two clusters, that with the greater Rank should go on. Both are
+	// letters and digits, and empty from agents before 0.6.0.
+	Nonce, Rank string
 }
 
 // Test frames are IP packets of a protocol for experiments (RFC 3692). The rules drop them.

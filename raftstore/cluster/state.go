@@ -132,6 +132,9 @@ func (s *State) Drained() *State {
 	return drained
 }
 
+// RecoveryGap is how many indices a recovery skips.
+const RecoveryGap = 1 << 20
+
 // Recovered returns the state of a cluster that goes on with one surviving node. The other nodes
 // stay, without their server ids, until the leader declares them dead.
 func (s *State) Recovered(survivor, id, address string) *State {

@@ -334,7 +334,7 @@ func (m *Meter) aboutServers(t *metrics.Text, st *cluster.State) {
 			t.SetBool(notReady[name] == "", "service", name)
 		}
 	}
-	conflicts, others := m.Kernel.AddressConflicts(), m.Others.At(st)
+	conflicts, others := m.Kernel.AddressConflicts(), m.Others.At()
 	t.Gauge("address_conflicts", "Hosts outside the cluster that have the address of the service.")
 	for _, name := range names {
 		address := st.Services[name].Address.Addr()
