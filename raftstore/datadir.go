@@ -110,6 +110,10 @@ func (d *disk) read(dir, name string, log hclog.Logger) error {
 	if err != nil || !created {
 		return err
 	}
+	return syncDir(dir)
+}
+
+func syncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err

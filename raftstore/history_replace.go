@@ -8,6 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/raftstore/cluster"
 )
 
 // A node whose history has lost keeps a copy of it, and then makes its disk fit the winner's (rule P41).
@@ -19,6 +23,7 @@ var ErrRolledBack = errors.New("the data directory was older than the cluster's 
 var (
 	keyOrigins = []byte("EarshotOrigins")
 	keyRejoin  = []byte("EarshotRejoin")
+	keyTaken   = []byte("EarshotTaken")
 )
 
 // A rejoin says that a server id is void, and where its node joins again. It is written first, so that a node that
@@ -60,22 +65,42 @@ func (s *Store) takeState(winner history) error {
 	if isOnlyVoter(serversOf(winner.Servers), s.ServerID()) { // it must be newer than either log, so that all nodes and their kernels go by it
 		term++
 		st.Index, st.Epoch, stateTerm = max(last, own.Index, winner.LastIndex)+1, max(own.Epoch, st.Epoch)+1, term
-	} else { // as if the leader had sent it. Raft would prefer a snapshot of the lost history
-		err = s.disk.removeSnapshots()
 	}
+	data, err := st.Encode()
 	if err == nil {
-		err = s.disk.db.SetUint64(keyCurrentTerm, term)
-	}
-	if err == nil {
-		err = s.disk.writeSnapshot(st, stateTerm, winner.Servers)
+		err = s.disk.setJSON(keyTaken, summary{ServerID: s.ServerID(), State: data, StateTerm: stateTerm, Term: term, Servers: winner.Servers})
 	}
 	if err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)
 	}
-	return s.disk.deleteLog()
+	return s.disk.installTaken()
 }
 
-// openPast reads what earlier processes have noted of other histories, and carries out a rejoin.
+// installTaken makes a noted state the only content of the disk. It is repeated after a crash, which may leave a log without
+// its snapshot, or with that of the other history.
+func (d *disk) installTaken() error {
+	var taken summary
+	err := d.getJSON(keyTaken, &taken)
+	if taken.ServerID != d.record().ServerID { // there is none, or a recovery came in between
+		return err
+	}
+	st, err := cluster.DecodeState(taken.State)
+	if err == nil {
+		err = errors.Join(d.db.SetUint64(keyCurrentTerm, taken.Term), d.removeSnapshots()) // Raft might prefer an old one
+	}
+	if err == nil {
+		err = d.writeSnapshot(st, taken.StateTerm, taken.Servers)
+	}
+	if err == nil {
+		err = d.deleteLog()
+	}
+	if err != nil {
+		return fmt.Errorf("take over a peer's state: %w", err)
+	}
+	return d.setJSON(keyTaken, nil)
+}
+
+// openPast reads what earlier processes have noted of other histories, and finishes what they have begun.
 func (s *Store) openPast() error {
 	s.past.init()
 	var r rejoin
@@ -87,7 +112,7 @@ func (s *Store) openPast() error {
 		s.joinOnly = true
 		s.options.Peers = slices.Concat(s.options.Peers, r.Peers)
 	}
-	return errors.Join(err, s.disk.getJSON(keyOrigins, &s.past.origins))
+	return errors.Join(err, s.disk.installTaken(), s.disk.getJSON(keyOrigins, &s.past.origins))
 }
 
 // beginAnew makes the disk that of a new server (rule P9). It can be repeated after a crash.
@@ -107,9 +132,14 @@ func (d *disk) removeSnapshots() error {
 	if isModel {
 		return model.RemoveAll()
 	}
+	dir := filepath.Join(filepath.Dir(d.path), "snapshots")
 	all, err := store.List()
 	for _, one := range all {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(filepath.Dir(d.path), "snapshots", one.ID)))
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, one.ID)))
+	}
+	_, hasFiles := store.(*raft.FileSnapshotStore)
+	if hasFiles {
+		err = errors.Join(err, syncDir(dir))
 	}
 	return err
 }

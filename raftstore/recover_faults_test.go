@@ -149,7 +149,9 @@ func TestARecoveryDeletesTheLogLastI5(t *testing.T) {
 		v.wantError(r.Commit(backup, "a"), fs.ErrExist)
 		d.snapshotError = errMedium
 		v.wantError(commit(), errMedium)
-		d.snapshotError, d.failsIn = nil, 1 // the record
+		d.snapshotError, d.failsIn = nil, 1 // the origin
+		v.wantError(commit(), errMedium)
+		d.failsIn = 2 // the record
 		v.wantError(commit(), errMedium)
 		v.wantError(d.GetLog(3, &raft.Log{}), nil)
 

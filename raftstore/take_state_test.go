@@ -19,6 +19,19 @@ type revertedDisk struct {
 	termError, snapshotError error
 }
 
+func (d *revertedDisk) Get(key []byte) ([]byte, error) {
+	value, err := d.InmemStore.Get(key)
+	if err != nil {
+		return nil, ErrKeyNotFound
+	}
+	return value, nil
+}
+
+func (d *revertedDisk) RemoveAll() error {
+	d.SnapshotStore = raft.NewInmemSnapshotStore()
+	return nil
+}
+
 func (d *revertedDisk) SetUint64(key []byte, value uint64) error {
 	return errors.Join(d.termError, d.InmemStore.SetUint64(key, value))
 }
