@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"earshot/internal/jsonhttp"
+	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
 
@@ -20,6 +21,14 @@ const pathMeet = "/form/meet"
 
 type meetRequest struct {
 	Address string `json:"address"`
+	Forked  bool   `json:"forked,omitempty"` // the node there lacks what the receiver has committed
+	Loser   string `json:"loser,omitempty"`  // the sender's server id, if it has lost to that node
+}
+
+// showsFork is false if the receiver may only lag. Then its leader brings what it lacks.
+func (q meetRequest) showsFork(lead cluster.Leadership) bool {
+	followsAnother := !lead.Self && lead.ServerID != "" && lead.ServerID != q.Loser
+	return q.Forked || q.Loser != "" && !followsAnother
 }
 
 // What can come of a meeting, beside ErrRolledBack and nil for one history.
@@ -63,7 +72,7 @@ func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string
 	if !errors.Is(err, errUnsettled) {
 		return peer.ServerID, err
 	}
-	err = s.post(ctx, address, pathMeet, meetRequest{s.addr()}, &struct{}{})
+	err = s.post(ctx, address, pathMeet, meetRequest{Address: s.addr(), Forked: forked}, &struct{}{})
 	if err != nil {
 		return peer.ServerID, errUnsettled
 	}
@@ -165,9 +174,10 @@ func (s *Store) end(e ending) error {
 func (s *Store) tellMembers(ctx context.Context, winner string) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease))
 	defer cancel()
+	q := meetRequest{Address: winner, Loser: s.ServerID()}
 	var telling sync.WaitGroup
 	for _, address := range distinctOthers(winner, s.members()) {
-		telling.Go(func() { _ = s.post(ctx, address, pathMeet, meetRequest{winner}, &struct{}{}) }) // the winner finds the rest
+		telling.Go(func() { _ = s.post(ctx, address, pathMeet, q, &struct{}{}) }) // the winner finds the rest
 	}
 	telling.Wait()
 }
@@ -178,7 +188,7 @@ func (s *Store) serveMeet(w http.ResponseWriter, r *http.Request) {
 	var q meetRequest
 	err := jsonhttp.ReadRequest(w, r, &q)
 	if err == nil {
-		err = s.judge(ctx, q.Address, func(summary) bool { return true }) // the sender has found the fork
+		err = s.judge(ctx, q.Address, func(peer summary) bool { return q.showsFork(s.Leadership()) || s.mustHaveAll(peer) })
 	}
 	if !s.past.ended.Load() {
 		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))

@@ -84,7 +84,10 @@ func (s *Store) committed() uint64 {
 
 func (s *Store) sumOf(index uint64) entrySum {
 	var entry raft.Log
-	if s.logs.GetLog(index, &entry) != nil {
+	// Raft keeps the old log when it gets a snapshot from the leader. The end of that log may never have been committed.
+	floor := s.logs.floor.Load()
+	beforeGap := s.logs.GetLog(max(index, floor), &raft.Log{}) != nil
+	if beforeGap || s.logs.GetLog(index, &entry) != nil {
 		return entrySum{Index: index}
 	}
 	return entrySum{index, entry.Term, crc32.ChecksumIEEE(entry.Data)}

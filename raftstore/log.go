@@ -32,7 +32,7 @@ type logStore struct {
 	// lets time pass only while goroutines wait for channels.
 	busy chan struct{}
 	// floor is the index of the newest command in the last snapshot.
-	floor  uint64
+	floor  atomic.Uint64
 	newest atomic.Uint64
 	// change is the newest command that can change anything, so no NoOp.
 	change atomic.Uint64
@@ -88,7 +88,7 @@ func (l *logStore) scan(index uint64) error {
 
 // find returns the index of the newest entry of a kind at or before index, or the floor.
 func (l *logStore) find(index uint64, is func(*raft.Log) bool) (uint64, error) {
-	for ; index > l.floor; index-- {
+	for ; index > l.floor.Load(); index-- {
 		var entry raft.Log
 		err := l.GetLog(index, &entry)
 		if errors.Is(err, raft.ErrLogNotFound) {
@@ -101,14 +101,14 @@ func (l *logStore) find(index uint64, is func(*raft.Log) bool) (uint64, error) {
 			return index, nil
 		}
 	}
-	return l.floor, nil
+	return l.floor.Load(), nil
 }
 
 // restored says that the state comes from a snapshot that ends with the command of the given index.
 func (l *logStore) restored(index uint64) {
 	defer l.lock()()
 	l.used.Store(true)
-	l.floor = max(l.floor, index)
+	l.floor.Store(max(l.floor.Load(), index))
 	l.newest.Store(max(l.newest.Load(), index))
 	l.change.Store(max(l.change.Load(), index))
 }
