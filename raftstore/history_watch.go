@@ -38,7 +38,7 @@ type approval struct {
 	term  uint64
 	holds bool
 	voted bool      // for this node, so by Raft its log is no newer
-	broke bool      // a connection
+	broke bool      // a connection, or the last meeting
 	after time.Time // no meeting before: the last one has settled nothing
 }
 
@@ -106,7 +106,7 @@ func (s *Store) approve(id, address string) error {
 		err = s.meetServer(id, address)
 	}
 	s.past.edit(id, term, func(a *approval) {
-		a.holds = err == nil
+		a.holds, a.broke = err == nil, err != nil
 		if errors.Is(err, errUnsettled) {
 			a.after = time.Now().Add(checkPause)
 		}
@@ -139,7 +139,7 @@ func (s *Store) meetServer(id, address string) error {
 func (s *Store) ConfirmVote(ctx context.Context) error {
 	if s.past.apart.Load() {
 		s.meetAll(ctx, s.members(), false)
-		s.past.apart.Store(false)
+		s.past.apart.Store(ctx.Err() != nil) // then the meetings were cut short
 	}
 	if s.past.ended.Load() {
 		<-ctx.Done()
