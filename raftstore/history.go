@@ -20,16 +20,17 @@ type history struct {
 
 // An origin is what a node was before a recovery on it.
 type origin struct {
-	ServerID string `json:"server_id"`
-	Index    uint64 `json:"index"` // that it knew to be committed
+	ServerID string   `json:"server_id"`
+	Index    uint64   `json:"index"`             // that it knew to be committed
+	Members  []string `json:"members,omitempty"` // the server ids of its cluster
 }
 
 // loneChanges is how many changes of a lone voter do not count. Without a peer it declares deaths and moves buckets,
 // and that must not outweigh an operator's command.
 const loneChanges = 16
 
-// recoveries counts those that an index has behind it.
-func recoveries(index uint64) uint64 { return index / recoveryGap }
+// skipsGap reports that a recovery lies between two indices. The old history may have grown, too.
+func skipsGap(from, to uint64) bool { return to > from+recoveryGap/2 }
 
 // knows reports whether the other node's data directory is a member.
 func (h history) knows(other history) bool {
@@ -65,10 +66,11 @@ func (h history) losesTo(peer history, forked bool) bool {
 	if removed != hasRemoved {
 		return removed
 	}
-	own, other := recoveries(h.state.Index), recoveries(peer.state.Index)
 	switch {
-	case own != other:
-		return own < other && peer.isRecoveredFrom(h)
+	case skipsGap(peer.state.Index, h.state.Index):
+		return false
+	case skipsGap(h.state.Index, peer.state.Index):
+		return peer.isRecoveredFrom(h)
 	case peer.hasGivenUp(h) || h.hasGivenUp(peer): // both were recovered
 		return h.compare(peer) < 0
 	}
@@ -82,7 +84,7 @@ func (h history) losesFork(peer history) bool {
 	case !h.votesAlone(): // a node that it does not know may have been forgotten
 		return h.knows(peer) && h.compare(peer) < 0
 	case peer.votesAlone(): // neither could pass the vote on without the other
-		return h.ServersIndex < peer.ServersIndex
+		return cmp.Or(cmp.Compare(h.ServersIndex, peer.ServersIndex), h.compare(peer)) < 0
 	}
 	forgotten := !peer.knows(h) && !peer.Leaderless
 	return forgotten || !peer.Judges || h.compare(peer) < 0
@@ -118,11 +120,18 @@ func (h history) isRecoveredFrom(old history) bool {
 	sharesMember := slices.ContainsFunc(old.state.NodeNames(), func(name string) bool { return h.state.Nodes[name].ServerID != "" })
 	switch {
 	case len(h.Origins) > 0 && h.hasGivenUp(old): // also if the old one is from before this node joined
-		return true
+		return old.votesAlone() || h.sharesPast(old)
 	case len(h.Origins) > 0:
 		return old.knewBeforeRecovery(h)
 	}
 	return sharesMember && (h.hasGivenUp(old) || !h.Leaderless)
+}
+
+// sharesPast is false for a cluster that was built anew with the same names and key.
+func (h history) sharesPast(old history) bool {
+	known := func(id string) bool { return nameOf(old.state, id) != "" }
+	wasRecovered := skipsGap(0, old.state.Index) // so it has none of its first ids
+	return wasRecovered || slices.ContainsFunc(h.Origins, func(o origin) bool { return slices.ContainsFunc(o.Members, known) })
 }
 
 // admits returns nil if a node that has lost to this history may go on in it.

@@ -95,7 +95,7 @@ func (s *Store) meetOlderRelease(ctx context.Context, address string) error {
 	}
 	st := s.Newest()
 	_, named := st.Nodes[peer.Name]
-	if named && !isMember(st, s.Servers(), peer.ServerID) && recoveries(peer.Index) > recoveries(st.Index) {
+	if named && !isMember(st, s.Servers(), peer.ServerID) && skipsGap(st.Index, peer.Index) {
 		return s.end(ending{err: fmt.Errorf("%w: it was recovered on another node, without %s", ErrForgotten, s.options.Name)})
 	}
 	return nil

@@ -199,7 +199,11 @@ func (r *Recovery) noteOrigin() error {
 		return err
 	}
 	own := r.disk.record()
-	return r.disk.setJSON(keyOrigins, append(origins, origin{own.ServerID, max(r.committed, r.State.Nodes[own.Name].Changed)}))
+	o := origin{ServerID: own.ServerID, Index: max(r.committed, r.State.Nodes[own.Name].Changed)}
+	for _, server := range r.Servers {
+		o.Members = append(o.Members, server.ID)
+	}
+	return r.disk.setJSON(keyOrigins, append(origins, o))
 }
 
 // deleteLog deletes the log, because the snapshot has all of it.
