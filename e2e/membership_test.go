@@ -167,7 +167,7 @@ func TestWitnessKeepsTwoNodesACluster(t *testing.T) {
 }
 
 // Two of three nodes are lost for good. The third one goes on alone and answers all clients. The
-// lost ones cannot come back with their old disks.
+// lost ones come back, with the old disk or a new one.
 func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
 	t.Parallel()
 	l := threeNodes(t)
@@ -190,7 +190,7 @@ func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
 	}
 	text := command(t, survivor, "recover", "--config", config, "--yes")
 	t.Log(text)
-	for _, want := range []string{"n1 (this one)", "n2 at 192.168.56.12:7440", "voters    3", "web 192.168.56.20", "never again with the old data_dir"} {
+	for _, want := range []string{"n1 (this one)", "n2 at 192.168.56.12:7440", "voters    3", "web 192.168.56.20", "rejoins by itself"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no word of %q", want)
 		}
@@ -202,12 +202,7 @@ func TestRecoverWhenTheMajorityIsLost(t *testing.T) {
 	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
 
 	old, lost := l.Nodes[1], l.Nodes[2]
-	endsSaying(t, old, "recovered on another node", "hint: its data directory is useless now")
-	for _, n := range []*lab.Node{old, lost} {
-		if err := errors.Join(n.Wipe(), n.Start()); err != nil {
-			t.Fatal(err)
-		}
-	}
+	mustDo(t, old.Start(), lost.Wipe(), lost.Start())
 	t.Logf("whole again after %v", whole(t, l, formLimit))
 	answersAll(t, l)
 }

@@ -33,7 +33,7 @@ func (a *app) recoverCommand() *cobra.Command {
 cluster can decide nothing. If the lost nodes can still start, start them instead.
 
 Stop the agent on one node that is left, and run the command there. It explains what it
-will do, and asks before it does so.`,
+will do, and asks before it does so. Nodes that return later rejoin by themselves.`,
 		Args: byUse,
 	}
 	a.configFlag(cmd, &file)
@@ -173,11 +173,10 @@ connections on the other nodes.
 
 Before you continue:
   - %s
-  - %s must not run now, and never again with the old data_dir: the old
-    cluster would continue (split brain).
-  - Do this on one node only. On each other node that is left: stop the agent, empty
-    data_dir, and start the agent. It joins the new cluster. If the key was ever
-    rotated, first write this node's "earshot key show" into its key file.
+  - Do this on one node only, and start its agent first.
+  - %s must not run now. A node that starts later rejoins by itself if it
+    reaches this one by TCP. If not, the old cluster may continue (split brain).
+  - A node with 0.5.0 or earlier does not rejoin: upgrade it before its agent starts.
   - For each node that never comes back: earshot forget NODE.
 
 `, cfg.Node, r.Index, r.Term, strings.Join(nodes, ", "), voters, describeServices(st),

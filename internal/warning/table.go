@@ -115,7 +115,7 @@ var (
 		"Wait. If the agent does not come back, `systemctl status earshot` on that node says why.")
 	OnlyVote = row("only_vote", Cluster, Warn, NoClients,
 		"One node has the only vote. If it fails, the others stop serving, too.",
-		"With two nodes, add a third node or a witness. `quorum_loss: survive` also helps, but is unsafe with `role_by: database`. With more, start the missing nodes: they get a vote when they have been reliable for a while.")
+		"With two nodes, add a third node or a witness. `quorum_loss: survive` also helps, but is unsafe with `role_by: database`. With more, start the missing nodes: they get a vote when they have been reliable for a while. That holds after `earshot recover`, too. For an older agent, see docs/upgrading.md.")
 	NoSpareVoter = row("no_spare_voter", Cluster, Warn, NoClients,
 		"So many voters have failed that one more failure stops the cluster.",
 		"Start the failed nodes, or remove one that never comes back with `earshot forget`.")
@@ -151,7 +151,7 @@ var (
 		"A host outside the cluster has the virtual IP. Clients that learn its MAC go there.",
 		"Take the address from the host with the named MAC, or choose another virtual IP.")
 	OtherCluster = row("other_cluster", Address, Critical, SomeClients,
-		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or they run 0.5.0 or earlier.",
+		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or their agents are too old.",
 		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. Both sides name the same one, and spare the recovered, else the larger, else the newer side. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
 	Unresolved = row("unresolved", Address, Critical, SomeClients,
 		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes.",
