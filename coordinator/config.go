@@ -144,8 +144,11 @@ type Store interface {
 	// Disk says how the disk of the data directory is doing, and TestDisk writes to it.
 	Disk() raftstore.DiskState
 	TestDisk(ctx context.Context) error
-	// Process is the number of this process, which is greater than those of the node's earlier ones.
+	// Process is the first number of this process, and SaveProcess keeps a later one (rule V1).
 	Process() int64
+	SaveProcess(process int64) error
+	// Listen is the address at which this process runs.
+	Listen() string
 }
 
 // Kernel is this node's kernel. A witness has none.

@@ -108,6 +108,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.node.leader.Run(ctx) })
 	g.Go(func() error { return c.node.ready.Run(ctx) })
 	g.Go(func() error { return c.node.ready.Memory().Run(ctx, c.node.store, c.node.log) })
+	g.Go(func() error { return c.node.saveProcess(ctx) })
 	g.Go(func() error { return c.node.hearInterfaces(ctx) })
 	g.Go(func() error { return c.node.history.Run(ctx) })
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })

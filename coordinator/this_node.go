@@ -25,6 +25,7 @@ import (
 	"earshot/coordinator/readiness"
 	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
+	"earshot/internal/incarnation"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -37,7 +38,7 @@ type thisNode struct {
 	kernel   Kernel
 	peers    protocol.Peers
 	log      *slog.Logger
-	process  int64
+	process  *incarnation.Number
 	renewals atomic.Uint64 // how many the process has made
 
 	progress   *protocol.ProgressBoard
@@ -73,7 +74,7 @@ type thisNode struct {
 func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog.Logger) *thisNode {
 	n := &thisNode{
 		cfg: cfg, store: store, kernel: kernel, peers: peers, log: log,
-		process: store.Process(), progress: protocol.NewProgressBoard(), file: newFileState(cfg.Settings),
+		process: incarnation.New(store.Process()), progress: protocol.NewProgressBoard(), file: newFileState(cfg.Settings),
 		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log), history: newHistory(cfg, log),
 		learned: make(chan struct{}, 1),
 	}
@@ -89,6 +90,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	})
 	n.client = leader.NewClient(n.leader, peers)
 	n.holder = lease.NewHolder(cfg.Timing, kernel, n.client, n, n.progress, log)
+	n.holder.Process = n.process
 	n.ready = readiness.New(readiness.Config{
 		Node: cfg.Node, Store: knownStore{store, n}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Memory: role.Recall(store, log), Leased: n.isCurrent, Log: log,
@@ -107,7 +109,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	if cfg.Segment != nil {
 		n.segment = segment.New(segment.Config{
 			Node: cfg.Node, Lease: cfg.Timing.Lease, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Network: cfg.Segment,
-			Kernel: n.handoff, Ready: n.ready, Peers: peers, Answers: n.Answers, Log: log,
+			Kernel: n.handoff, Ready: n.ready, Peers: peers, Answers: n.Answers, Process: n.process, Log: log,
 		})
 		n.addPromises()
 		wire = sharedBeacons{cfg.Wire, n.segment}
@@ -117,7 +119,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
 			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
-			Lapsed: n.handoff.CutRoles, Roles: n.handoff,
+			Lapsed: n.handoff.CutRoles, Roles: n.handoff, Process: n.process,
 		})
 	}
 	if cfg.Handshakes != nil {
@@ -200,7 +202,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 	notReady, fallback := n.ready.NotReady()
 	warnings := n.warnings()
 	return protocol.Renewal{
-		Node: n.cfg.Node, ServerID: n.store.ServerID(), Process: n.process, Number: number,
+		Node: n.cfg.Node, ServerID: n.store.ServerID(), Listen: n.store.Listen(), Number: number,
 		Version: n.cfg.Version, Lease: n.cfg.Timing.Lease, Progress: n.handoff.Progress(),
 		Problems: warning.Texts(warnings), Tags: warning.Tags(warnings),
 		NotReady: notReady, FallbackReady: fallback, HoldDowns: n.ready.HoldDowns(), Queue: n.cfg.Load.RunQueue(time.Now()),
@@ -208,7 +210,7 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
 		Claims:   claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.disk.SlowWrite(), MACs: n.handoff.NewMACs(), Knows: knows,
-		Roles: n.ready.WithDatabases(n.handoff.Roles()),
+		Roles: n.ready.WithDatabases(n.handoff.Roles()), KnownRestarts: []int64{n.store.State().Nodes[n.cfg.Node].RestartProcess},
 	}
 }
 

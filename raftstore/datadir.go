@@ -16,6 +16,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/incarnation"
 	"earshot/raftstore/cluster"
 )
 
@@ -208,13 +209,10 @@ func (d *disk) update(change func(*record)) error {
 	return nil
 }
 
-// processGap leaves a process the numbers after its own. It uses one for each restart lease under which it goes on.
-const processGap = 1 << 20
-
 // nextProcess returns the number of a process that starts now. It grows even if the clock was set
 // back.
 func (d *disk) nextProcess(now time.Time) int64 {
-	process := max(now.UnixNano(), d.record().Process+processGap)
+	process := incarnation.First(d.record().Process, now)
 	_ = d.update(func(r *record) { r.Process = process }) // a broken disk shows soon in other places
 	return process
 }

@@ -133,8 +133,9 @@ func TestProcessesAreNumberedInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want := now.AddDate(10, 0, 0).UnixNano() + 2*processGap; last != want {
-		t.Errorf("the last is %d, want %d", last, want)
+	ahead := time.Unix(0, last).Sub(now.AddDate(10, 0, 0))
+	if ahead <= 0 || ahead > 100*time.Millisecond {
+		t.Errorf("the last is %v ahead of the latest clock", ahead)
 	}
 }
 

@@ -62,6 +62,7 @@ func (t *leaseTable) declareDead(now time.Time, st *cluster.State) []death {
 	if t.term == 0 || !t.ready {
 		return nil
 	}
+	t.inherit(st) // before a death moves buckets
 	var dead []death
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]

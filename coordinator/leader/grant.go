@@ -16,6 +16,10 @@ func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant,
 		return protocol.Grant{}, protocol.ErrNotLeader
 	}
 	if r.RestartLease > 0 {
+		err := l.leases.checkSender(came, l.store.State(), r)
+		if err != nil {
+			return protocol.Grant{}, err
+		}
 		// It goes into the log first, because the next leader must know of it, too.
 		restart := cluster.RestartLease{Node: r.Node, For: r.RestartLease, Process: r.Process}
 		if _, err := l.submit(ctx, cluster.Command{RestartLease: &restart}); err != nil {

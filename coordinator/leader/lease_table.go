@@ -18,7 +18,6 @@ import (
 var (
 	errBehind       = errors.New("the node does not follow the cluster's state")
 	errNoLease      = errors.New("the node reports no lease although it was granted some: check the path from the leader to the node")
-	errOvertaken    = errors.New("a later process of the node has asked already")
 	errLeaseUnknown = errors.New("the length of the node's lease is not in the cluster's state yet")
 )
 
@@ -40,6 +39,8 @@ type leaseTable struct {
 	formerAnswered time.Time // leases for that one were asked for before this
 	noDeathBefore  time.Time
 	starting       time.Time // the whole cluster may be starting until then
+
+	inheritedMove, inheritedIn uint64 // see inherit; the second is a term
 }
 
 // nodeLease is what the leader knows of one node and its lease.
@@ -78,6 +79,10 @@ type nodeLease struct {
 	macs       map[string]string
 	runQueue   float64
 	foreign    protocol.ForeignFrames
+
+	listen        string    // the node's address when it was last heard
+	numberHeard   time.Time // when number came
+	knownRestarts []int64
 
 	readinessAt time.Time // when its readiness was last handed on to be committed
 }
@@ -125,6 +130,10 @@ type stateLog interface {
 // grant grants a lease for a request that came at the given time. A majority has confirmed this
 // leader for it.
 func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protocol.Grant, error) {
+	err := l.leases.checkSender(came, l.store.State(), r)
+	if err != nil {
+		return protocol.Grant{}, err
+	}
 	if r.Claims && !l.claimEntered(r) {
 		return protocol.Grant{}, errClaims
 	}
@@ -147,6 +156,8 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if n := l.store.State().Nodes[r.Node]; !maps.Equal(n.NotReady, r.NotReady) || !maps.Equal(n.FallbackReady, r.FallbackReady) || len(r.MACs) > 0 {
 		protocol.Signal(l.wake)
 	}
+	// As a new owner, this node may have heard of a release that no renewal has told (rule V2).
+	bound = max(bound, min(l.progress.All()[r.Node].Applied, l.store.LastChange()))
 	l.progress.Learn(protocol.ProgressOfAll{r.Node: r.Progress})
 	if index := l.installing.Load(); index > 0 && r.Applied >= index {
 		protocol.Signal(l.wake) // the next step may begin
@@ -174,15 +185,17 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 	st := log.State()
 	n, known := st.Nodes[r.Node]
 	if !known || n.ServerID != r.ServerID {
-		return 0, fmt.Errorf("%w: %s with id %s", protocol.ErrNotMember, r.Node, r.ServerID)
+		return 0, notMember(r)
 	}
 	e := t.entry(now, n)
-	switch {
-	case e.declaredDead:
+	if e.declaredDead {
 		return 0, errDeclaredDead
-	case r.Lease > 0 && r.Process < e.process: // older versions number processes by the clock alone
-		return 0, errOvertaken
 	}
+	err = e.checkSender(came, n, r)
+	if err != nil {
+		return 0, err
+	}
+	t.inherit(st)
 	lease := t.leaseOf(n)
 	e.hear(now, r, st, lease)
 	switch {
@@ -203,13 +216,15 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 	if e.hasNoLease() && now.Sub(e.noLeaseSince) > lease && !underRestartLease && !n.Failed && !now.Before(t.heardBy(n)) {
 		return 0, errNoLease
 	}
-	if until.After(e.until) || restartOver(n, r.Process, r.Restarting) {
+	if until.After(e.until) || e.restartOver(n) {
 		e.until = until
 	}
 	// What a node that lives opens by an older map, other nodes leave to it until it has a newer one
 	// (rule P13). So a large map may take longer than a lease.
 	if r.GoesOn && !r.Claims && r.RestartLease == 0 && !n.Failed && r.Applied >= n.Changed {
-		return r.Applied, nil
+		// After a rollback with RAM, it may have released buckets by a newer map than it has (rule V2).
+		mayHaveHad := min(max(e.applied, t.inheritedMove), log.LastChange())
+		return max(r.Applied, mayHaveHad), nil
 	}
 	return log.LastChange(), nil
 }
@@ -260,8 +275,10 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
 		e.leaving, e.covered = r.Leaving, r.Covered
 		e.number, e.macs, e.knows = r.Number, r.MACs, r.Knows
+		e.numberHeard = now
 	}
 	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease
+	e.listen, e.knownRestarts = st.Nodes[r.Node].Listen, r.KnownRestarts
 }
 
 // hasNoLease reports whether the node says that it has none.
@@ -270,10 +287,4 @@ func (e *nodeLease) hasNoLease() bool { return !e.noLeaseSince.IsZero() }
 // follows reports whether the node has a lease and a map in which the state has it as it is.
 func (e *nodeLease) follows(now time.Time, n cluster.Node) bool {
 	return !e.declaredDead && now.Before(e.until) && e.applied >= n.Changed
-}
-
-// restartOver reports whether a later process of the node says that its kernel has no restart lease
-// any more. The process that asked for the restart lease cannot know.
-func restartOver(n cluster.Node, process int64, restarting bool) bool {
-	return process > n.RestartProcess && !restarting
 }

@@ -58,7 +58,7 @@ func (t *leaseTable) restartsOver(st *cluster.State) []cluster.Node {
 	defer t.mu.Unlock()
 	var all []cluster.Node
 	for n, e := range t.entries(st) {
-		if n.RestartLease > 0 && restartOver(n, e.process, e.restarting) {
+		if n.RestartLease > 0 && e.restartOver(n) {
 			all = append(all, n)
 		}
 	}

@@ -62,7 +62,7 @@ func (h *Holder) Depart(ctx context.Context) {
 	protocol.Await(ctx, h.timing.Renew/2, func() bool {
 		asking, cancel := context.WithTimeout(ctx, h.timing.Lease)
 		defer cancel()
-		grant, err := h.leader.Renew(asking, h.request(time.Now()))
+		grant, err := h.ask(asking, h.request(time.Now()))
 		if err != nil {
 			return time.Since(answered) > h.timing.Tick
 		}

@@ -38,7 +38,7 @@ func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bo
 	}
 	standing := h.standing(now)
 	h.mu.Unlock()
-	r = standing.in(h.node.Renewal())
+	r = h.complete(h.node.Renewal(), standing)
 	e.last, e.sent = r, now
 	return r, true
 }

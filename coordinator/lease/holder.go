@@ -13,6 +13,7 @@ import (
 
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
+	"earshot/internal/incarnation"
 	"earshot/raftstore/cluster"
 )
 
@@ -58,6 +59,8 @@ type Holder struct {
 	Renewed chan struct{}
 	// Overdue signals when a renewal is late.
 	Overdue chan struct{}
+	// Process numbers the requests. Before Run, it may be replaced by the one that all parts of the agent share.
+	Process *incarnation.Number
 
 	timing   protocol.Timing
 	kernel   Kernel
@@ -87,7 +90,7 @@ type Holder struct {
 	restarting bool      // the kernel may have a restart lease: from the process before, or by rule P33
 	restartEnd time.Time // the end of that one
 	asking     bool      // the node asks for a restart lease
-	covers     int64     // how often this process has asked for one and gone on
+	askedAs    int64     // the process number with which it last did
 	coveredAt  time.Time // when it last got one
 	leaving    bool      // the agent ends in a moment
 	inherited  time.Time // the end of any lease from the process before, until this one replaces or ends it
@@ -95,6 +98,7 @@ type Holder struct {
 	lost       bool      // the lease ran out, and the log says so
 	claiming   bool      // the node answers without a leader, or is about to
 	goesOn     bool      // the kernel has had a leader's lease from this process, and no claim since
+	goesOnFrom time.Time // when the last of these was asked for
 	margins    margins
 
 	promised     bool // see PromisedFrom
@@ -121,20 +125,30 @@ func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
 // standing is the holder's part of a request. It is read as one: a later process number without Restarting
 // ends a restart lease.
 type standing struct {
-	covers                                        int64
+	process, askedAs                              int64
 	restarting, noLease, goesOn, leaving, covered bool
 }
 
 // standing is that of a request which is sent now. The caller has the lock.
 func (h *Holder) standing(now time.Time) standing {
 	return standing{
-		covers: h.covers, restarting: h.restarting || h.asking || h.stopping, noLease: !now.Before(h.until),
-		goesOn: h.goesOn, leaving: h.leaving, covered: h.covered(now),
+		process: h.Process.Load(), askedAs: h.askedAs, restarting: h.restarting || h.asking || h.stopping, noLease: !now.Before(h.until),
+		goesOn: h.mapHolds(), leaving: h.leaving, covered: h.covered(now),
 	}
 }
 
-func (s standing) in(r protocol.Renewal) protocol.Renewal {
-	r.Process += s.covers
+// mapHolds is GoesOn for callers that have the lock. Another life of the node may have released buckets (rule V2).
+func (h *Holder) mapHolds() bool { return h.goesOn && !h.Process.PassedSince(h.goesOnFrom) }
+
+// complete adds the holder's part to a request.
+func (h *Holder) complete(r protocol.Renewal, s standing) protocol.Renewal {
+	if len(r.KnownRestarts) > 0 && !s.restarting {
+		h.Process.Pass(slices.Max(r.KnownRestarts)) // only a higher number ends the restart of another life
+	}
+	if s.askedAs != 0 {
+		r.KnownRestarts = append(r.KnownRestarts, s.askedAs) // a slow disk may keep it out of the state
+	}
+	r.Process = s.process
 	r.Restarting, r.NoLease, r.GoesOn, r.Leaving, r.Covered = s.restarting, s.noLease, s.goesOn, s.leaving, s.covered
 	return r
 }
@@ -144,7 +158,17 @@ func (h *Holder) request(now time.Time) protocol.Renewal {
 	r := h.node.Renewal()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.standing(now).in(r)
+	return h.complete(r, h.standing(now))
+}
+
+// ask sends a request. If the leader remembers a later process, another one follows with a higher number (rule V1).
+func (h *Holder) ask(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
+	grant, err := h.leader.Renew(ctx, r)
+	again := h.Process.Answered(r.Process, err)
+	if again {
+		h.RenewNow()
+	}
+	return grant, err
 }
 
 // NewHolder returns the holder of the node's lease. A witness has no kernel to keep it in: there
@@ -155,7 +179,8 @@ func NewHolder(timing protocol.Timing, kernel Kernel, leader Leader, node Node, 
 	}
 	return &Holder{
 		timing: timing, kernel: kernel, leader: leader, node: node, progress: progress, log: log,
-		news: make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
+		Process: incarnation.New(incarnation.First(0, time.Now())),
+		news:    make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
 		exchange: exchange{granted: make(chan lease, 1)}, postponed: make(chan struct{}, 1),
 		Renewed: make(chan struct{}, 1), Overdue: make(chan struct{}, 1), uncovered: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		margins: margins{left: metrics.NewHistogram(0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9)},
@@ -253,7 +278,7 @@ func (h *Holder) renew(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lasts-h.timing.Renew)
 	defer cancel()
 	sent := time.Now() // the lease counts from here (rule P1)
-	grant, err := h.leader.Renew(ctx, h.request(sent))
+	grant, err := h.ask(ctx, h.request(sent))
 	if err != nil {
 		if h.trouble.Note(err) {
 			h.log.Debug("lease not renewed", "error", err)
@@ -335,7 +360,7 @@ func (h *Holder) install(applied uint64) {
 	}
 	h.margins.renewed(before, time.Now(), h.timing.HoldFor(h.timing.Lease))
 	h.until, h.inherited, h.restarting, h.lost, h.goesOn = longest.until, time.Time{}, false, false, true
-	h.promised = false
+	h.promised, h.goesOnFrom = false, longest.sent
 	h.waiting = slices.DeleteFunc(h.waiting, func(l lease) bool { return !l.until.After(h.until) })
 	if !time.Now().Before(before) {
 		h.log.Info("lease gained: this node answers for its buckets", "map", applied)

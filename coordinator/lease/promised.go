@@ -22,7 +22,7 @@ func (h *Holder) Suspended() bool { return h.suspended.Load() }
 func (h *Holder) GoesOn() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.goesOn
+	return h.mapHolds()
 }
 
 // TakePromised puts the lease into the kernel for which the node has asked at that time.
@@ -42,6 +42,7 @@ func (h *Holder) TakePromised(asked time.Time) error {
 	}
 	h.margins.renewed(h.until, time.Now(), h.timing.HoldFor(h.timing.Lease))
 	h.until, h.inherited, h.restarting, h.lost, h.goesOn = until, time.Time{}, false, false, true
+	h.goesOnFrom = asked
 	if !time.Now().Before(before) {
 		h.node.Announce()
 	}

@@ -35,7 +35,7 @@ func (h *Holder) TakeRestartLease(ctx context.Context) error {
 func (h *Holder) endRestart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.timing.Lease)
 	defer cancel()
-	if _, err := h.leader.Renew(ctx, h.request(time.Now())); err != nil {
+	if _, err := h.ask(ctx, h.request(time.Now())); err != nil {
 		h.log.Debug("cannot end the restart", "error", err)
 	}
 }
@@ -75,7 +75,7 @@ func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 	}
 	h.asking, h.stopping = false, ends && err == nil
 	if !h.stopping {
-		h.covers++ // also after a failure: the log may have the lease all the same
+		h.Process.Increment() // also after a failure: the log may have the lease all the same
 	}
 	return err
 }
@@ -129,8 +129,11 @@ func (h *Holder) askForRestartLease(ctx context.Context) (protocol.Grant, time.T
 		sent := time.Now()
 		r := h.request(sent)
 		r.RestartLease, r.NoLease = h.timing.RestartLease, false // it is not refused for lack of an ordinary one
+		h.mu.Lock()
+		h.askedAs = r.Process
+		h.mu.Unlock()
 		asking, cancel := context.WithTimeout(ctx, max(wait, h.timing.Tick))
-		grant, err := h.leader.Renew(asking, r)
+		grant, err := h.ask(asking, r)
 		cancel()
 		if err == nil || !protocol.Pause(ctx, h.timing.Renew) {
 			return grant, sent, err

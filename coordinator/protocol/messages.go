@@ -45,10 +45,14 @@ const (
 type Renewal struct {
 	Node     string `json:"node"`
 	ServerID string `json:"server_id"`
-	// Process is when the agent started, in nanoseconds since 1970 by the node's clock. A request
-	// that was delayed over a restart has an older one. An agent that goes on under a restart lease
+	// Listen is the address at which the agent runs (rule V3); empty from an older version.
+	Listen string `json:"listen,omitempty"`
+	// Process is the number of the agent's process (rule V1). An agent that goes on under a restart lease
 	// counts one up, as if it had restarted.
 	Process int64 `json:"process"`
+	// KnownRestarts names restart leases by their process: that in the node's state, and the last one that it
+	// has asked for. The request ends no other (rule V4). It is empty from an older version.
+	KnownRestarts []int64 `json:"known_restarts,omitempty"`
 	// Number counts the renewals of the process. Of two that overtook each other, the higher one
 	// has the newer facts.
 	Number uint64 `json:"number,omitempty"`

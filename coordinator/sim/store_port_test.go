@@ -71,6 +71,13 @@ func (s storePort) FetchState(context.Context) error {
 func (s storePort) ServerID() string { return s.store.ServerID() }
 func (s storePort) Process() int64   { return s.store.Process() }
 
+func (s storePort) Listen() string { return s.store.Listen() }
+
+func (s storePort) SaveProcess(process int64) error {
+	s.pass()
+	return s.store.SaveProcess(process)
+}
+
 func (s storePort) Transfer(ctx context.Context) error {
 	s.pass()
 	return s.store.Transfer(ctx)

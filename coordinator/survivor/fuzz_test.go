@@ -3,6 +3,8 @@ package survivor
 import (
 	"testing"
 	"time"
+
+	"earshot/internal/incarnation"
 )
 
 func FuzzBeacon(f *testing.F) {
@@ -16,7 +18,7 @@ func FuzzBeacon(f *testing.F) {
 		if again, _ := decode(b.encode(key, "n1"), key, "n1"); err == nil && again != b {
 			t.Errorf("%+v comes back as %+v", b, again)
 		}
-		m := peerMonitor{lease: time.Second, process: 1, number: 9}
+		m := peerMonitor{lease: time.Second, process: incarnation.New(1), number: 9}
 		m.hear(time.Now(), b, true, time.Time{})
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"earshot/internal/incarnation"
 )
 
 func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
@@ -27,7 +29,7 @@ func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
 		"a leader without a lease":     {peer: flags{leads: true}, heard: 900 * ms, silent: 150 * ms},
 	} {
 		start := time.Now()
-		e := peerMonitor{lease: 300 * ms, interval: 50 * ms}
+		e := peerMonitor{lease: 300 * ms, interval: 50 * ms, process: incarnation.New(7)}
 		e.noteLease(start, true, 200*ms)
 		if c.revoked {
 			e.noteLease(start, false, 0)
@@ -45,7 +47,7 @@ func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
 // An agent that starts alone has neither had a lease nor heard its peer.
 func TestAPeerThatWasNeverHeardHasTakenNoRoleO11(t *testing.T) {
 	now := time.Now()
-	e := peerMonitor{lease: time.Second, interval: time.Second / 6, lastStep: now}
+	e := peerMonitor{lease: time.Second, interval: time.Second / 6, lastStep: now, process: incarnation.New(7)}
 	if got := e.unloggedLapse(now); got != 0 {
 		t.Errorf("a lapse of %v", got)
 	}

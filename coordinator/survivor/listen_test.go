@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/incarnation"
 	"earshot/raftstore/cluster"
 )
 
@@ -30,7 +31,7 @@ func (air) KernelAnswered() bool { return false }
 func TestAThirdNodeMakesNobodyDeafS5(t *testing.T) {
 	key := []byte("key")
 	s := &Survivor{Config: Config{Node: "a", Key: key, Timing: protocol.Timing{Lease: testLease}, Store: follower{}}}
-	s.monitor = peerMonitor{lease: testLease, interval: interval, process: 7}
+	s.monitor = peerMonitor{lease: testLease, interval: interval, process: incarnation.New(7)}
 	s.monitor.begin(time.Now())
 	two := cluster.NewState()
 	two.Nodes["a"], two.Nodes["b"] = cluster.Node{Name: "a"}, cluster.Node{Name: "b"}

@@ -4,18 +4,19 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/incarnation"
 )
 
 // peerMonitor judges what a node hears of the other one. It has no goroutine and reads no clock. The rules
 // S4 to S15 of docs/protocol.md say why each time is as it is.
 type peerMonitor struct {
-	lease    time.Duration // L
-	interval time.Duration // B: between two beacons
-	process  uint64        // of this node's agent
-	second   bool          // of the two nodes, this one is the second by name
+	lease    time.Duration       // L
+	interval time.Duration       // B: between two beacons
+	process  *incarnation.Number // of this node's agent
+	second   bool                // of the two nodes, this one is the second by name
 
 	number         uint32 // of the newest beacon sent, by the clients' network or by a call
-	sent           [256]time.Time
+	sent           [256]sentBeacon
 	lastSent       time.Time // when one was last sent by the clients' network
 	sendFailsSince time.Time // none has left since then; zero: they do
 	read           mark      // the newest beacon read
@@ -52,6 +53,12 @@ type peerMonitor struct {
 	answered   time.Time // the first answer that is not dealt with
 }
 
+// A sentBeacon has its whole mark, because the process may take another number.
+type sentBeacon struct {
+	mark
+	at time.Time
+}
+
 // A silence of T = L + 4 B counts.
 func (e *peerMonitor) silent() time.Duration { return e.lease + 4*e.interval }
 
@@ -72,8 +79,9 @@ func (e *peerMonitor) wake(now time.Time) {
 // next is the beacon to send now.
 func (e *peerMonitor) next(now time.Time, f flags) beacon {
 	e.number++
-	e.sent[e.number%uint32(len(e.sent))] = now
-	return beacon{process: e.process, number: e.number, heard: e.read, flags: f}
+	process := uint64(e.process.Load())
+	e.sent[e.number%uint32(len(e.sent))] = sentBeacon{mark{process, e.number}, now}
+	return beacon{process: process, number: e.number, heard: e.read, flags: f}
 }
 
 // hurriesFor is how long a node sends fast beacons. They cost CPU time, and a peer that is away for longer is mostly off.
@@ -107,19 +115,18 @@ func (e *peerMonitor) cutOff(now time.Time) bool {
 
 // sentAt is when a beacon was sent; zero if that was longer than T ago, or by another process.
 func (e *peerMonitor) sentAt(now time.Time, m mark) time.Time {
-	if m.process != e.process || m.number == 0 || m.number > e.number || e.number-m.number >= uint32(len(e.sent)) {
+	sent := e.sent[m.number%uint32(len(e.sent))]
+	if sent.mark != m || now.Sub(sent.at) > e.silent() {
 		return time.Time{}
 	}
-	at := e.sent[m.number%uint32(len(e.sent))]
-	if now.Sub(at) > e.silent() {
-		return time.Time{}
-	}
-	return at
+	return sent.at
 }
 
 // hear takes in a beacon. wire: it came by the clients' network. elected is when this node began to
 // lead; zero: it does not.
 func (e *peerMonitor) hear(now time.Time, b beacon, wire bool, elected time.Time) {
+	// Also by an old beacon: the two nodes may ignore each other (rule V1).
+	e.process.Remembered(b.heard.process, b.heard.number, e.number)
 	m := mark{b.process, b.number}
 	at := e.sentAt(now, b.heard)
 	if !m.newer(e.read) {

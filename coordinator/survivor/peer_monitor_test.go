@@ -3,6 +3,8 @@ package survivor
 import (
 	"testing"
 	"time"
+
+	"earshot/internal/incarnation"
 )
 
 const (
@@ -20,8 +22,8 @@ type pair struct {
 
 func newPair(t *testing.T) *pair {
 	p := &pair{T: t, now: time.Unix(1000, 0)}
-	p.a = &peerMonitor{lease: testLease, interval: interval, process: 7}
-	p.b = &peerMonitor{lease: testLease, interval: interval, process: 9, second: true}
+	p.a = &peerMonitor{lease: testLease, interval: interval, process: incarnation.New(7)}
+	p.b = &peerMonitor{lease: testLease, interval: interval, process: incarnation.New(9), second: true}
 	p.a.begin(p.now)
 	p.b.begin(p.now)
 	return p

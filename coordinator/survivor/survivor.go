@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/internal/incarnation"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -43,6 +44,8 @@ type Config struct {
 	Lapsed func(time.Duration)
 	Roles  Roles // may be nil
 	Log    *slog.Logger
+	// Process is the number that all parts of the agent share. Without it, the Survivor has its own.
+	Process *incarnation.Number
 }
 
 // Store is the replicated state, and what the node remembers of the other one.
@@ -164,9 +167,12 @@ type view struct {
 
 // New returns the Survivor of a node. Nothing runs before Run.
 func New(c Config) *Survivor {
+	if c.Process == nil {
+		c.Process = incarnation.New(c.Store.Process())
+	}
 	s := &Survivor{
 		Config: c, calling: make(chan struct{}, 1), arming: make(chan struct{}, 1),
-		monitor: peerMonitor{lease: c.Timing.Lease, interval: c.Timing.Renew, process: uint64(c.Store.Process())},
+		monitor: peerMonitor{lease: c.Timing.Lease, interval: c.Timing.Renew, process: c.Process},
 	}
 	s.seen.Store(&view{state: cluster.NewState()})
 	return s

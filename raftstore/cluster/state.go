@@ -165,3 +165,13 @@ func (s *State) WithoutService(name string) (*State, error) {
 	maps.Copy(next.Removed, s.Removed)
 	return next, nil
 }
+
+// LastMove is the index at which a bucket last got its owner. No later map asks a node for a release.
+func (s *State) LastMove() (index uint64) {
+	for _, v := range s.Services {
+		for run := range v.Map.Runs() {
+			index = max(index, run.Slot.MovedAt)
+		}
+	}
+	return index
+}

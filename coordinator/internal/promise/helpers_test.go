@@ -97,7 +97,8 @@ func newSite(t *testing.T) *site {
 	log := slog.New(slog.DiscardHandler)
 	s.Exchange = New(Config{
 		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Log: log,
-		Lease:  lease.NewHolder(timing, &s.timer, nil, fakeNode{}, protocol.NewProgressBoard(), log),
+		Lease:   lease.NewHolder(timing, &s.timer, nil, fakeNode{}, protocol.NewProgressBoard(), log),
+		Address: func() string { return "" }, Progress: protocol.NewProgressBoard(),
 		Claims: func() bool { return s.claims },
 		Faulty: func() bool { return false },
 	})

@@ -44,7 +44,7 @@ func (s *site) grant(left time.Duration) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	go func() { s.want("error", s.Lease.Run(ctx), nil) }()
 	s.Lease.Exchange(protocol.HeartbeatGrant{})
-	s.Lease.Exchange(protocol.HeartbeatGrant{Number: 1, Grant: protocol.Grant{Bound: 10}})
+	s.Lease.Exchange(protocol.HeartbeatGrant{Process: s.Lease.Process.Load(), Number: 1, Grant: protocol.Grant{Bound: 10}})
 	synctest.Wait()
 	cancel()
 	synctest.Wait()

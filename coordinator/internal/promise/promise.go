@@ -25,6 +25,9 @@ type Config struct {
 	Wire   Wire
 	Kernel Kernel
 	Lease  *lease.Holder
+	// Address is where this process runs, and Progress what it knows of all nodes' maps.
+	Address  func() string
+	Progress *protocol.ProgressBoard
 	// Claims is called before each request and promise. It reports whether this one of two nodes answers for both.
 	Claims func() bool
 	// Faulty reports whether clients of this node's buckets fail.

@@ -2,10 +2,10 @@ package promise
 
 import (
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
+	"earshot/internal/incarnation"
 	"earshot/raftstore/cluster"
 )
 
@@ -24,17 +24,20 @@ type request struct {
 // Otherwise voters that answer in turns would never make a majority.
 func notePromises(requests []request, server string, m message) {
 	for i, answered := range requests {
-		if !slices.Contains(m.promised, answered.number) {
+		if !slices.Contains(m.promised, answered.number) || !answered.counts(m) {
 			continue
 		}
 		for _, r := range requests[:i+1] {
 			same := r.self.Changed == answered.self.Changed && slices.Equal(r.voters, answered.voters)
-			if same && (r.maxEpoch == 0 || m.Epoch <= r.maxEpoch) {
+			if same && r.counts(m) {
 				r.promised[server] = true
 			}
 		}
 	}
 }
+
+// counts reports whether the sender's state is one whose promise the request may use (rule Q5).
+func (r request) counts(m message) bool { return r.maxEpoch == 0 || m.Epoch <= r.maxEpoch }
 
 // lacks is how many promises are missing for a majority.
 func (r request) lacks() int {
@@ -162,14 +165,15 @@ func (x *Exchange) header() header {
 // ask adds a request to a message, if the kernel's map is good for a lease (rule Q5).
 func (x *Exchange) ask(h *header) {
 	self, voters := x.Store.Newest().Nodes[x.Node], cluster.Voters(x.Store.Servers())
-	r := request{number: rand.Uint64() | 1, made: time.Now(), voters: voters, promised: map[string]bool{}}
+	r := request{number: incarnation.Random() | 1, made: time.Now(), voters: voters, promised: map[string]bool{}}
 	needs := self.Changed
 	if !x.Lease.GoesOn() {
 		needs, r.maxEpoch = x.Store.LastChange(), h.Epoch
 	}
 	// The only voter is a quorum, so it fails over instead. One of 0.5.0 would promise (rule Q6).
 	alone := len(voters) == 1
-	if self.ServerID != x.Store.ServerID() || self.Failed || alone || min(x.Kernel.Applied(), x.Store.State().Index) < needs || x.Claims() {
+	isMember := self.ServerID == x.Store.ServerID() && self.Listen == x.Address() // a clone is none (rule V3)
+	if !isMember || self.Failed || alone || min(x.Kernel.Applied(), x.Store.State().Index) < needs || x.Claims() {
 		return
 	}
 	h.Request, h.Changed, h.Voters, self.Lease = r.number, self.Changed, cluster.VotersSum(voters), h.Lease
@@ -190,6 +194,7 @@ func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) 
 		n.Changed, n.Lease = p.Changed, p.Lease
 		switch {
 		case p.Request == 0 || !p.came.After(p.promised) || time.Since(p.came) > p.Lease/3 || x.Claims():
+		case p.Index < x.mayHaveReleased(n.Name):
 		case x.Store.Promise(n, p.Voters):
 			promised = append(promised, p.Request)
 			x.mu.Lock()
@@ -198,6 +203,16 @@ func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) 
 		}
 	}
 	return promised
+}
+
+// mayHaveReleased is the newest move that a node may have released. With an older state it is from the past (rule V2).
+func (x *Exchange) mayHaveReleased(node string) uint64 {
+	last := x.Store.State().LastMove()
+	had, known := x.Progress.All()[node]
+	if !known {
+		return last
+	}
+	return min(had.Applied, last)
 }
 
 // send sends a message. leaseEnd is that of the kernel's lease.

@@ -19,6 +19,8 @@ type beacon struct {
 	promises string
 	// stalled is for how long nothing has reached the sender's connections. It follows in the same way, unless it is 0.
 	stalled time.Duration
+	// reminders are for nodes whose beacons the sender ignores as old. They follow in the same way.
+	reminders string
 }
 
 // mark orders the beacons of a server, so that a recording proves nothing.
@@ -55,11 +57,16 @@ func (b beacon) encode(key, survivor []byte) []byte {
 	m = binary.BigEndian.AppendUint32(m, b.number)
 	m = append(append(m, address[:]...), b.server...)
 	m = append(m, sign(m[survivorSize:], key)...)
-	if b.promises != "" || b.stalled > 0 {
-		m = appendPart(m, []byte(b.promises), key)
-	}
+	var stalled []byte
 	if b.stalled > 0 {
-		m = appendPart(m, binary.BigEndian.AppendUint64(nil, uint64(b.stalled)), key)
+		stalled = binary.BigEndian.AppendUint64(nil, uint64(b.stalled))
+	}
+	parts := [][]byte{[]byte(b.promises), stalled, []byte(b.reminders)}
+	for len(parts) > 0 && len(parts[len(parts)-1]) == 0 {
+		parts = parts[:len(parts)-1]
+	}
+	for _, part := range parts {
+		m = appendPart(m, part, key)
 	}
 	return m
 }
@@ -90,10 +97,12 @@ func decode(message, key []byte) (b beacon, ok bool) {
 		mark: mark{binary.BigEndian.Uint64(m[3:]), binary.BigEndian.Uint32(m[11:])}, route: m[1]&1 != 0, size: sizeOf(m[1]),
 		promises: string(promises),
 	}
-	stalled, _ := partAt(m, next, key)
+	stalled, next := partAt(m, next, key)
 	if len(stalled) >= 8 {
 		b.stalled = time.Duration(binary.BigEndian.Uint64(stalled))
 	}
+	reminders, _ := partAt(m, next, key)
+	b.reminders = string(reminders)
 	return b, true
 }
 

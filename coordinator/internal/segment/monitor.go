@@ -19,6 +19,7 @@ import (
 
 	"earshot/coordinator/protocol"
 	"earshot/internal/grid"
+	"earshot/internal/incarnation"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -30,6 +31,7 @@ type Config struct {
 	Lease   time.Duration
 	Keys    protocol.BeaconKeys
 	Key     []byte // signs beacons if Keys is nil
+	Process *incarnation.Number
 	Store   Store
 	Network Network
 	Kernel  Kernel
@@ -45,7 +47,6 @@ type Config struct {
 type Store interface {
 	State() *cluster.State
 	ServerID() string
-	Process() int64
 }
 
 // Network is the clients' segment.

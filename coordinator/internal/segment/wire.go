@@ -50,11 +50,6 @@ func (m *Monitor) SendPromises(to []spec.Address, message []byte) {
 // Poll gives Config.Promises all messages that have come by now.
 func (m *Monitor) Poll() { m.read() }
 
-type lastBeacon struct {
-	mark
-	came time.Time
-}
-
 // LastBeacon is when a node was last heard on the clients' network, also one that counts as failed (rule G3).
 func (m *Monitor) LastBeacon(serverID string) time.Time {
 	m.read()
@@ -67,7 +62,8 @@ func (m *Monitor) LastBeacon(serverID string) time.Time {
 func (m *Monitor) sendDue(p *path) {
 	m.mu.Lock()
 	awaited := len(m.peers) > 0 || m.contactAt(p.Addr).hears(time.Now(), m.pace) // also by a failed node (rule G3)
-	due := awaited && time.Since(p.tried) >= m.pace.interval/2
+	reminds := m.reminders(time.Now()) != ""
+	due := (awaited || reminds) && time.Since(p.tried) >= m.pace.interval/2
 	m.mu.Unlock()
 	if !due {
 		return
@@ -78,13 +74,14 @@ func (m *Monitor) sendDue(p *path) {
 }
 
 func (m *Monitor) nextBeacon(a spec.Address) beacon {
-	b := beacon{server: m.Store.ServerID(), address: a.Addr, mark: mark{process: uint64(m.Store.Process())}}
+	b := beacon{server: m.Store.ServerID(), address: a.Addr}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.number++
-	b.number = m.number
+	b.mark = mark{uint64(m.Process.Load()), m.number}
 	now, c := time.Now(), m.contactAt(a.Addr)
 	c.noteSent(now, m.pace)
+	b.reminders = m.reminders(now)
 	b.stalled = c.ownStall(now, m.pace)
 	if p := m.paths[a.Addr]; p != nil {
 		b.route, b.size = p.route.present(), p.size()
@@ -144,11 +141,17 @@ func (m *Monitor) read() {
 func (m *Monitor) hear(message []byte, relayed bool) {
 	for _, key := range m.Keys.Or(m.Key) {
 		b, ok := decode(message, key)
-		if ok && b.newer(m.last[b.server].mark) {
+		if ok && b.server != m.Store.ServerID() {
+			m.hearReminders(time.Now(), b)
+		}
+		last := m.last[b.server]
+		if ok && b.newer(last.mark) {
 			if b.server != m.Store.ServerID() { // a switch may send a frame back
 				m.contactAt(b.address).hear(time.Now(), b)
 			}
-			if m.last[b.server] = (lastBeacon{b.mark, time.Now()}); b.promises != "" && m.Promises != nil {
+			last.mark, last.came = b.mark, time.Now()
+			m.last[b.server] = last
+			if b.promises != "" && m.Promises != nil {
 				m.Promises(b.server, []byte(b.promises))
 			}
 		}

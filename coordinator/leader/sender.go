@@ -1,0 +1,78 @@
+package leader
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/internal/incarnation"
+	"earshot/raftstore/cluster"
+)
+
+// A request may come from a clone of its node, from an earlier process, or from a snapshot (rules V1 to V4).
+
+var (
+	errOvertaken = incarnation.ErrOvertaken
+	errElsewhere = errors.New("the node's lease is for another address")
+)
+
+// checkSender refuses a request that must leave no trace, in the log or in the comparison of states.
+func (t *leaseTable) checkSender(came time.Time, st *cluster.State, r protocol.Renewal) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := st.Nodes[r.Node]
+	if n.ServerID != r.ServerID && !t.ready {
+		return protocol.ErrNotReady
+	}
+	if n.ServerID != r.ServerID {
+		return notMember(r)
+	}
+	e := t.nodes[r.Node]
+	if e == nil || e.serverID != r.ServerID {
+		e = &nodeLease{}
+	}
+	return e.checkSender(came, n, r)
+}
+
+func notMember(r protocol.Renewal) error {
+	return fmt.Errorf("%w: %s with id %s", protocol.ErrNotMember, r.Node, r.ServerID)
+}
+
+// checkSender refuses a request unless it is from the newest process at the node's address.
+func (e *nodeLease) checkSender(came time.Time, n cluster.Node, r protocol.Renewal) error {
+	if r.Listen != "" && r.Listen != n.Listen {
+		return fmt.Errorf("%w: %s, not %s", errElsewhere, n.Listen, r.Listen)
+	}
+	// A kernel that has the restart lease shows that the same machine has got a new address.
+	mayBeACopy := e.listen != "" && e.listen != n.Listen && !r.Restarting
+	if mayBeACopy && came.Before(e.until) {
+		return fmt.Errorf("%w: %s, until it ends", errElsewhere, e.listen)
+	}
+	if r.Lease == 0 { // the first release numbers processes by the clock alone
+		return nil
+	}
+	// Requests overtake each other, but nobody waits a whole lease for the answer.
+	wentBack := r.Process == e.process && r.Number < e.number && came.Sub(e.numberHeard) > r.Lease
+	if r.Process < e.process || wentBack {
+		return incarnation.Refusal(e.process)
+	}
+	return nil
+}
+
+// restartOver reports whether a later process of the node says that its kernel has no restart lease any more. The
+// process that asked for that lease cannot know. An earlier one may have a higher number, but cannot name the lease.
+func (e *nodeLease) restartOver(n cluster.Node) bool {
+	namesIt := len(e.knownRestarts) == 0 || slices.Contains(e.knownRestarts, n.RestartProcess)
+	return e.process > n.RestartProcess && !e.restarting && (namesIt || n.RestartProcess == 0)
+}
+
+// inherit notes the newest move before this term. Any node may have released it, and told only the former leader.
+// The caller has the lock.
+func (t *leaseTable) inherit(st *cluster.State) {
+	if t.inheritedIn != t.term {
+		t.inheritedIn = t.term
+		t.inheritedMove = st.LastMove()
+	}
+}

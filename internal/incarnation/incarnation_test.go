@@ -1,0 +1,82 @@
+package incarnation
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"testing"
+	"time"
+)
+
+func TestBootsOfOneImageHaveDifferentNumbersV1(t *testing.T) {
+	for _, clock := range []time.Time{{}, time.Unix(0, 0), time.Now(), time.Unix(0, math.MaxInt64)} {
+		const saved = 1 << 50
+		first := First(saved, clock)
+		if first < saved+gap || first > highest {
+			t.Errorf("at %v: %d leaves no room", clock, first)
+		}
+		if first == First(saved, clock) && first == First(saved, clock) {
+			t.Errorf("at %v: each boot has %d", clock, first)
+		}
+	}
+}
+
+func TestOnlyAnotherLifeIsPassedV1(t *testing.T) {
+	for name, c := range map[string]struct {
+		process uint64
+		beacon  uint32
+		passes  bool
+	}{
+		"nothing":             {0, 0, false},
+		"an earlier process":  {6, 99, false},
+		"an earlier beacon":   {7, 4, false},
+		"the last beacon":     {7, 5, false},
+		"one that is to come": {7, 6, true},
+		"a later process":     {1 << 40, 1, true},
+		"the highest":         {highest, 1, true},
+		"an overflow":         {math.MaxInt64, 1, false},
+		"a negative number":   {math.MaxUint64, 1, false},
+	} {
+		n := New(7)
+		n.Remembered(c.process, c.beacon, 5)
+		got := n.Load()
+		if c.passes && got <= int64(c.process) || !c.passes && got != 7 {
+			t.Errorf("%s: the number is %d", name, got)
+		}
+		if n.PassedSince(time.Time{}) != c.passes || (len(n.Passed) == 1) != c.passes || n.PassedSince(time.Now().Add(time.Second)) {
+			t.Errorf("%s: passed at %v, with %d signals", name, n.passedAt, len(n.Passed))
+		}
+		n.Remembered(c.process, c.beacon, 5)
+		if n.Load() != got {
+			t.Errorf("%s: a recording counts twice", name)
+		}
+	}
+}
+
+func TestARefusalNamesTheNumberV1(t *testing.T) {
+	n := New(7)
+	refusal := errors.New(fmt.Sprint("no leader: ", Refusal(1<<60)))
+	if n.Answered(7, nil) || n.Answered(7, errors.New("timeout")) || n.Answered(6, refusal) || n.Answered(7, Refusal(math.MaxInt64)) {
+		t.Fatalf("asks again, as %d", n.Load())
+	}
+	if !n.Answered(7, refusal) || n.Load() <= 1<<60 {
+		t.Errorf("the number is %d", n.Load())
+	}
+}
+
+func TestAReleasedLeaderIsPassedByGuessesV1(t *testing.T) {
+	n, refusal := New(0), errors.New("a later process of the node has asked already")
+	const year = 365 * 24 * time.Hour
+	for range 85 {
+		n.Answered(n.Load(), refusal)
+	}
+	reached := n.Load()
+	if reached < int64(60*year) || reached > int64(70*year) {
+		t.Errorf("it has gone %v ahead", time.Duration(reached))
+	}
+	n.Answered(reached, nil)
+	n.Answered(reached, refusal)
+	if n.Load()-reached > int64(2*time.Second) {
+		t.Error("the guesses do not begin anew after a grant")
+	}
+}
