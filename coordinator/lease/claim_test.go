@@ -1,9 +1,12 @@
 package lease
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"earshot/coordinator/protocol"
 )
 
 // A claim begins only without a lease. Meanwhile the leases of a leader wait, and one that is there
@@ -54,5 +57,16 @@ func TestARestartLeaseThatWasReplacedIsOver(t *testing.T) {
 		if !u.BeginClaim() {
 			t.Error("no claim without a lease")
 		}
+	})
+}
+
+func TestANodeThatQuitsTakesNoFurtherLeaseP41(t *testing.T) {
+	withHolder(t, "a restart lease is on its way", func(t *testing.T, u *holding) {
+		u.grantFor(held, 7)
+		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{}, u.Quit() }
+		expect(t, "granted", u.restartLease(t.Context(), false) == nil, false)
+		u.grantFor(held, 7)
+		expect(t, "has a lease", u.kernelLeft() > 0, false)
+		expect(t, "claims", u.BeginClaim(), false)
 	})
 }

@@ -70,6 +70,10 @@ func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 	until, err := h.awaitRestartLease(ctx)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.stopping { // it has quit meanwhile
+		h.asking = false
+		return errClaims
+	}
 	if err == nil {
 		err = h.installRestartLease(until)
 	}
