@@ -20,6 +20,9 @@ func TestGoldenMessages(t *testing.T) {
 		formattest.Line(t, pathKeys, keyReport{}),
 		formattest.Line(t, pathStageKey, keyOffer{}),
 		formattest.Line(t, keysFile, storedKeys{}),
+		formattest.Line(t, pathLog, logRequest{}),
+		formattest.Line(t, pathMeet, meetRequest{}),
+		formattest.Line(t, "origin", origin{}),
 	)
 }
 

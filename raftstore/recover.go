@@ -216,6 +216,9 @@ func (d *disk) deleteLog() error {
 	if err != nil {
 		return fmt.Errorf("read log: %w", err)
 	}
+	if last == 0 { // a repetition after a crash
+		return nil
+	}
 	if err := d.db.DeleteRange(first, last); err != nil {
 		return fmt.Errorf("delete log: %w", err)
 	}

@@ -159,3 +159,26 @@ func TestAForgottenPastIsNoFailedStartR5(t *testing.T) {
 		expect(t, "record", s.Memory().Of("db"), role.Record{})
 	})
 }
+
+func TestABarOfALostHistoryHoldsP41O8(t *testing.T) {
+	wasBarred := func(s *scene) { s.Memory().Change("db", func(r *role.Record) { r.Barred = true }) }
+	for name, c := range map[string]struct {
+		given       given
+		fails, kept bool
+	}{
+		"a primary":           {given{passes}, true, true},
+		"it is down":          {given{refused}, false, true},
+		"a replica":           {given{replica}, false, false},
+		"the log has the bar": {given{passes, barred}, true, false},
+		"Earshot decides":     {given{passes, roleBy(cluster.RoleByEarshot)}, false, false},
+	} {
+		append(c.given, wasBarred).then(t, name, func(t *testing.T, s *scene) {
+			_, verdicts, _, _ := s.verdicts()
+			expect(t, "fails by the bar", verdicts["db"].Reason == barredBefore, c.fails)
+			expect(t, "passes", s.WithDatabases(map[string]protocol.Role{"db": {}})["db"].Passes, 0)
+			expect(t, "kept", s.Memory().Of("db").Barred, c.kept)
+			s.EndHoldDowns()
+			expect(t, "kept after `earshot in`", s.Memory().Of("db").Barred, false)
+		})
+	}
+}

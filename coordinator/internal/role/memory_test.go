@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"earshot/raftstore/cluster"
 )
 
 // disk counts its writes, and refuses the first few. It also keeps the log.
@@ -131,5 +133,17 @@ func TestAnEndingAgentSavesWhatIsLeftO12(t *testing.T) {
 				expect(t, name+": writes", d.writes, c.writes)
 			}
 		})
+	}
+}
+
+func TestOnlyBarsOutlastAHistoryP41(t *testing.T) {
+	m := Memory{records: map[string]Record{"earlier": {Barred: true}, "logged": {ReplicaIn: 7}, "free": {ClaimedAt: 7}}}
+	lost := &cluster.State{Services: map[string]cluster.Service{
+		"earlier": {}, "logged": {Barred: []string{"a"}}, "free": {Barred: []string{"b"}},
+	}}
+	saved := Recall(&disk{data: string(m.KeepBars(lost, "a"))}, slog.Default())
+	want := map[string]Record{"earlier": {Barred: true}, "logged": {Barred: true}}
+	if !reflect.DeepEqual(saved.All(), want) || !reflect.DeepEqual(m.All(), want) {
+		t.Errorf("saved %v, in memory %v", saved.All(), m.All())
 	}
 }

@@ -1,0 +1,64 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+func TestTheLastThreeHistoriesAreKept(t *testing.T) {
+	asVoter(t, "a failed copy replaces none", func(v *loneVoter) {
+		dir := v.t.TempDir()
+		v.options.DataDir, v.log = dir, logger("a")
+		v.wantError(os.Mkdir(filepath.Join(dir, "snapshots"), 0o700), nil)
+		files := []string{"raft.db", "snapshots/state"}
+		for _, name := range files {
+			v.wantError(os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600), nil)
+		}
+		var made []string
+		for range 4 {
+			made = append(made, filepath.Base(v.keepCopy()))
+			time.Sleep(time.Second)
+		}
+		for _, name := range files {
+			data, err := os.ReadFile(filepath.Join(dir, made[3], name))
+			v.wantError(errors.Join(err, os.Remove(filepath.Join(dir, name))), nil)
+			v.want("content", string(data), name)
+		}
+		v.want("a copy without raft.db", v.keepCopy(), "none")
+		v.want("the last three", slices.Equal(copiesIn(dir), made[1:]), true)
+	})
+}
+
+func TestTheLostChangesAreNamed(t *testing.T) {
+	lost, kept := historyOf("a", "", "abc").state, historyOf("a", "", "abd").state
+	lost.Nodes["a"], kept.Nodes["b"] = cluster.Node{Out: true}, cluster.Node{Out: true}
+	lost.Removed = map[string]bool{"old": true}
+	lost.Services["new"], kept.Services["old"] = serviceWith(t, "a", ""), serviceWith(t, "a", "")
+	lost.Services["db"], kept.Services["db"] = serviceWith(t, "a", "a"), serviceWith(t, "b", "")
+	want := "a was out; a was the primary of db; b was in; c was a member; d was no member; " +
+		"service db had other pins; service new existed at 192.0.2.1; service old was removed"
+	for other, want := range map[*cluster.State]string{kept: want, lost: "nothing"} {
+		got := lostChanges(lost, other)
+		if got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+// serviceWith is a database with one bucket.
+func serviceWith(t *testing.T, owner, pin string) (v cluster.Service) {
+	v.Address, v.Active, v.RoleBy = netip.MustParsePrefix("192.0.2.1/24"), cluster.ActiveOne, cluster.RoleByDatabase
+	err := v.Map.UnmarshalJSON(fmt.Appendf(nil, `[{"n":1,"owner":%q,"pin":%q}]`, owner, pin))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}

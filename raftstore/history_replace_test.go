@@ -1,0 +1,114 @@
+package raftstore
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// A dyingDisk loses one write, and reports that.
+type dyingDisk struct {
+	*revertedDisk
+	failsIn int // counts down
+}
+
+func (d *dyingDisk) write(do func() error) error {
+	d.failsIn--
+	if d.failsIn == 0 {
+		return errMedium
+	}
+	return do()
+}
+
+func (d *dyingDisk) Set(key, value []byte) error {
+	return d.write(func() error { return d.revertedDisk.Set(key, value) })
+}
+
+func (d *dyingDisk) DeleteRange(first, last uint64) error {
+	return d.write(func() error { return d.revertedDisk.DeleteRange(first, last) })
+}
+
+func (d *dyingDisk) RemoveAll() error { return d.write(d.revertedDisk.RemoveAll) }
+
+// wantStored checks the nodes that Raft would find on the disk.
+func (v *loneVoter) wantStored(nodes int) {
+	v.t.Helper()
+	r, err := v.readForRecovery()
+	if nodes > 0 {
+		v.wantError(err, nil)
+	}
+	v.want("nodes on the disk", len(r.State.Nodes), nodes)
+}
+
+func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
+	const noted = 2 // writes: the roles, and what is to be done
+	for name, c := range map[string]struct {
+		winner        history
+		writes, nodes int
+	}{
+		"it takes the state": {historyOf("b", "b", "abxyz").at(2, 9), 5, 5},
+		"it begins anew":     {historyOf("B", "B", "B").recovered("a"), 8, 0},
+	} {
+		for fails := 1; fails <= c.writes+1; fails++ {
+			asVoter(t, name, func(v *loneVoter) {
+				d := &dyingDisk{v.lostCluster().revertedDisk, fails}
+				v.disk.db, v.disk.snapshots = d, d
+				err := v.replaceHistory(ending{winner: c.winner, at: "b"})
+				if err == nil {
+					err = v.openPast()
+				}
+				v.want("fails", err != nil, fails <= c.writes)
+				d.failsIn = 0
+				v.wantError(v.openPast(), nil)
+				if fails <= noted {
+					v.wantStored(3)
+					return
+				}
+				v.wantStored(c.nodes)
+				v.want("a new id", v.ServerID() != "a", c.nodes == 0)
+				v.want("it only joins", v.joinOnly && len(v.options.Peers) > 0, c.nodes == 0)
+
+				v.disk.rec.Joined, v.joinOnly = true, false
+				v.wantError(d.StoreLog(&raft.Log{Index: 3}), nil)
+				v.wantError(v.openPast(), nil)
+				v.wantError(d.GetLog(3, &raft.Log{}), nil)
+				v.want("a member only joins", v.joinOnly, false)
+			})
+		}
+	}
+}
+
+func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
+	asVoter(t, "its log or its notes", func(v *loneVoter) {
+		d := v.lostCluster()
+		v.disk.rec.Joined = false
+		v.wantError(v.openPast(), nil)
+		v.want("it only joins", v.joinOnly, false)
+		d.failsIn = 1
+		v.wantError(v.takeState(historyOf("b", "b", "ab")), errMedium)
+		v.wantError(d.Set(keyTaken, []byte(`{"server_id":"a"}`)), nil)
+		v.want("opening fails", v.openPast() != nil, true)
+		v.wantError(d.Set(keyOrigins, []byte("?")), nil)
+		r, _ := v.readForRecovery()
+		v.want("a recovery fails", r.commit("a") != nil, true)
+		v.wantStored(3)
+	})
+}
+
+func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
+	for name, c := range map[string]struct {
+		node        string
+		stamp, want uint64
+	}{"its snapshot": {"a", 0, 2}, "its join": {"c", 0, 3}, "a stamp": {"a", 4, 4}} {
+		asVoter(t, name, func(v *loneVoter) {
+			v.lostCluster()
+			v.disk.rec.Name = c.node
+			v.write(raft.Log{Type: raft.LogNoop, Extensions: stamp(c.stamp)})
+			r, _ := v.readForRecovery()
+			v.wantError(r.commit("a"), nil)
+			v.wantError(v.openPast(), nil)
+			o := v.past.origins[0]
+			v.want("id, index, members", [3]any{o.ServerID, o.Index, len(o.Members)}, [3]any{"a", c.want, 3})
+		})
+	}
+}

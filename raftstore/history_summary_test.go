@@ -1,0 +1,79 @@
+package raftstore
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/raftstore/cluster"
+)
+
+func TestWhatALogLacksP39(t *testing.T) {
+	asVoter(t, "two entries and epoch 2", func(v *loneVoter) {
+		lacks := func(e entrySum, epoch uint64) bool { return v.lacks(summary{Entries: []entrySum{e}, Epoch: epoch}) }
+		another := entrySum{2, 1, 7}
+		v.want("its own entry", lacks(v.sumOf(2), 2), false)
+		v.want("a later entry", lacks(entrySum{Index: 3}, 2), true)
+		v.want("another entry", lacks(another, 2), true)
+		v.want("the peer's snapshot", lacks(entrySum{Index: 2}, 2), false)
+		v.want("one with more changes", lacks(entrySum{Index: 2}, 3), true)
+		v.logs.restored(1)
+		v.wantError(v.logs.DeleteRange(1, 1), nil)
+		v.want("another entry after its snapshot", lacks(another, 2), true)
+		v.want("an entry in its snapshot", lacks(entrySum{1, 1, 7}, 2), false)
+		v.write(raft.Log{Data: []byte(`{"v":999}`)})
+		v.want("the changes of a later release", lacks(entrySum{Index: 3}, 3), false)
+		v.logs.restored(9)
+		v.want("what a leader's snapshot has overruled", lacks(another, 2), false)
+	})
+}
+
+func TestANodeTellsOnlyWhatIsCommittedP39(t *testing.T) {
+	asVoter(t, "two entries are applied", func(v *loneVoter) {
+		v.revert(0, "")
+		tells := func(last, change uint64) {
+			v.t.Helper()
+			for _, withState := range []bool{false, true} {
+				h, err := v.ownHistory(withState)
+				v.wantError(err, nil)
+				v.want("entries", [2]entrySum(h.Entries), [2]entrySum{v.sumOf(last), v.sumOf(change)})
+				v.want("has that state", h.state != nil && h.state.Index == last, withState)
+				v.want("leaderless", h.Leaderless, true)
+			}
+		}
+		v.write(joinEntry("c"))
+		tells(2, 2)
+		noOp := commandEntry(cluster.Command{NoOp: &cluster.NoOp{}})
+		noOp.Extensions = stamp(3)
+		v.write(noOp)
+		tells(3, 3)
+		v.losesVote()
+		tells(4, 3)
+		v.running = nil
+		_, err := v.ownHistory(false)
+		v.wantError(err, errNoLeader)
+	})
+	inMeeting(t, "a leader", nil, func(m *meeting) {
+		h, _ := m.ownHistory(false)
+		m.want("leaderless", h.Leaderless, false)
+	})
+}
+
+func TestTheNewestServersAreReadWithoutRaftP40(t *testing.T) {
+	asVoter(t, "from log and snapshot", func(v *loneVoter) {
+		v.revert(0, "")
+		has := func(count int, since uint64) {
+			v.t.Helper()
+			servers, index := v.disk.lastServers()
+			v.want("servers", len(servers.Servers), count)
+			v.want("index", index, since)
+		}
+		v.write(votersEntry("a"))
+		v.write(joinEntry("c"))
+		has(1, 3)
+		v.wantError(v.disk.writeSnapshot(v.Newest(), 1, configuration("ab")), nil)
+		has(2, 4)
+		v.write(votersEntry("abc"))
+		has(3, 5)
+	})
+}

@@ -1,0 +1,156 @@
+package raftstore
+
+import (
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"earshot/raftstore/cluster"
+)
+
+// historyOf has index and epoch 100. A server id is a letter: that of its node, or the capital one for a later disk.
+func historyOf(id, voters, members string) history {
+	h := history{summary{ServerID: id, Name: strings.ToLower(id), Servers: configuration(voters), Judges: true}, cluster.NewState()}
+	for member := range strings.SplitSeq(members, "") {
+		name := strings.ToLower(member)
+		h.state.Nodes[name] = cluster.Node{Name: name, ServerID: member, Listen: name}
+	}
+	return h.at(100, 100)
+}
+
+func (h history) at(index, epoch uint64) history {
+	h.state = new(*h.state)
+	h.state.Index, h.state.Epoch = index, epoch
+	return h
+}
+
+// recovered has given these nodes up.
+func (h history) recovered(lost string) history {
+	for name := range strings.SplitSeq(lost, "") {
+		h.state.Nodes[name] = cluster.Node{Name: name, Listen: name}
+	}
+	return h.at(h.state.Index+recoveryGap, h.state.Epoch)
+}
+
+// from says that the recovery was on this node, at index 100 of a cluster of these servers.
+func (h history) from(members string) history {
+	h.Origins = []origin{{h.Name, 100, strings.Split(members, "")}}
+	return h
+}
+
+func (h history) leaderless() history {
+	h.Leaderless = true
+	return h
+}
+
+func (h history) votersSince(index uint64) history {
+	h.ServersIndex = index
+	return h
+}
+
+func (h history) ofOlderRelease() history {
+	h.Judges = false
+	return h
+}
+
+func TestWhichHistoryEndsP39(t *testing.T) {
+	h := historyOf
+	a, b := h("a", "abc", "abc"), h("b", "abc", "abc")
+	voter, other := h("a", "a", "ab"), h("b", "a", "ab")
+	survivor := h("C", "C", "C").recovered("ab").from("abc")
+	tidied := h("C", "C", "C").recovered("").from("abc")
+	for name, c := range map[string]struct{ loser, winner history }{
+		"fewer changes":                 {b.at(200, 99), a},
+		"a shorter log":                 {b.at(99, 100), a},
+		"the id decides":                {a, b},
+		"a lone voter's changes":        {voter.at(200, 115), other},
+		"more than those":               {other, voter.at(99, 117)},
+		"more, and no leader":           {other.leaderless(), voter.at(99, 117)},
+		"the vote has moved":            {voter.at(200, 200), h("b", "b", "ab").votersSince(1)},
+		"each got the vote at once":     {voter, h("b", "b", "ab")},
+		"a voter from before a join":    {h("a", "a", "a"), other.leaderless()},
+		"a forgotten voter":             {voter.at(200, 200), h("b", "bcd", "bcd")},
+		"a server that is no node yet":  {h("a", "abc", "ac"), b},
+		"a recovery":                    {a.at(200, 200), survivor},
+		"the old log has grown":         {a.at(recoveryGap+1, 200), survivor.at(2*recoveryGap-1, 100)},
+		"the lost nodes are forgotten":  {a, tidied},
+		"from before the survivor came": {h("a", "abd", "abd"), survivor},
+		"a wiped node runs alone":       {h("A", "A", "A"), survivor},
+		"a member of the recovered one": {a, h("B", "C", "BC").recovered("a").leaderless()},
+		"it has replaced the lost node": {a, h("B", "ABC", "ABC").recovered("")},
+		"a forgotten node's recovery":   {survivor, h("a", "abd", "abd").at(101, 100)},
+		"two recoveries":                {survivor, h("A", "A", "A").at(99, 101).recovered("bc").from("abc")},
+		"one has forgotten the other":   {h("C", "C", "C").at(101, 99).recovered("a"), h("A", "A", "A").recovered("")},
+		"and the other way round":       {h("C", "C", "C").at(101, 99).recovered(""), h("A", "A", "A").recovered("c")},
+		"one was recovered twice":       {h("A", "ABD", "ABD").recovered("c"), survivor.recovered("")},
+		"all disks are new":             {voter, h("B", "B", "AB").at(101, 1)},
+	} {
+		if !c.loser.losesTo(c.winner, true) || c.winner.losesTo(c.loser, true) {
+			t.Errorf("%s: the wrong one ends, or none", name)
+		}
+	}
+	for name, pair := range map[string][2]history{
+		"itself":                          {a, a},
+		"the only voter itself":           {voter, voter},
+		"a node that may be forgotten":    {h("a", "acd", "acd"), b.at(200, 200)},
+		"a peer from before its join":     {voter.at(200, 200), h("b", "bcd", "bcd").leaderless()},
+		"a cluster that was built anew":   {h("A", "ABD", "ABD"), survivor},
+		"another cluster":                 {a, h("x", "xyz", "xyz").at(200, 200)},
+		"another one of great age":        {a, h("x", "xyz", "xyz").recovered("")},
+		"another one that was recovered":  {h("x", "x", "x").at(200, 200), survivor},
+		"another one with one same name":  {h("x", "x", "xd"), h("C", "C", "CD").recovered("").from("cD")},
+		"a stray disk":                    {voter, h("B", "A", "AB").at(200, 200).leaderless()},
+		"a stray disk of great age":       {a, h("B", "A", "AB").recovered("").leaderless()},
+		"other disks with the same index": {voter, h("B", "B", "AB")},
+	} {
+		if pair[0].losesTo(pair[1], true) || pair[1].losesTo(pair[0], true) {
+			t.Errorf("%s: one ends", name)
+		}
+	}
+	if a.losesTo(b.at(200, 200), false) {
+		t.Error("a node that lags ends")
+	}
+	if !voter.at(200, 200).losesTo(other.ofOlderRelease(), true) {
+		t.Error("the only voter waits for a release that cannot give way")
+	}
+	if skipsGap(7, 7+recoveryGap/2) || !skipsGap(7, 8+recoveryGap/2) {
+		t.Error("the limit is not at half the gap")
+	}
+}
+
+func TestTwoHistoriesNeverBothLose(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	pick := func(all ...string) string { return all[random.IntN(len(all))] }
+	some := func(id string) history {
+		members := pick("a", "A", "") + pick("b", "B", "") + pick("c", "C", "") + id
+		h := historyOf(id, pick(id, members, members[:1]), members)
+		if random.IntN(2) == 0 {
+			h = h.recovered(pick("", "a", "b", "c"))
+		}
+		if random.IntN(2) == 0 {
+			h = h.from(pick("abc", "ABC"))
+		}
+		h.Leaderless, h.ServersIndex = random.IntN(2) == 0, random.Uint64N(2)
+		return h.at(99+random.Uint64N(3)+random.Uint64N(4)*recoveryGap/2, random.Uint64N(4)*loneChanges/2)
+	}
+	for range 20000 {
+		a, b := some(pick("a", "A")), some(pick("a", "b", "B"))
+		if a.losesTo(b, true) && b.losesTo(a, true) {
+			t.Fatalf("both lose:\n%+v %+v\n%+v %+v", a, a.state, b, b.state)
+		}
+	}
+}
+
+func TestWhichLoserGoesOnP41(t *testing.T) {
+	winner := historyOf("a", "a", "ab").recovered("c")
+	for _, c := range []struct {
+		id, listen string
+		want       error
+	}{{"b", "new", nil}, {"c", "new", nil}, {"B", "b", nil}, {"B", "new", ErrReplaced}, {"d", "d", ErrForgotten}} {
+		err := winner.admits(historyOf(c.id, "", ""), c.listen)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
