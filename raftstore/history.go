@@ -72,7 +72,7 @@ func (h history) losesTo(peer history, forked bool) bool {
 	case skipsGap(h.state.Index, peer.state.Index):
 		return peer.isRecoveredFrom(h)
 	case peer.hasGivenUp(h) || h.hasGivenUp(peer): // both were recovered
-		return h.compare(peer) < 0
+		return h.isOlder(peer)
 	}
 	// All disks have been replaced since. Or it is another cluster with the same key, which must not end one that has a quorum.
 	return h.votesAlone() && !peer.Leaderless && peer.state.Index > h.state.Index
@@ -82,17 +82,17 @@ func (h history) losesTo(peer history, forked bool) bool {
 func (h history) losesFork(peer history) bool {
 	switch {
 	case !h.votesAlone(): // a node that it does not know may have been forgotten
-		return h.knows(peer) && h.compare(peer) < 0
+		return h.knows(peer) && h.isOlder(peer)
 	case peer.votesAlone(): // neither could pass the vote on without the other
-		return cmp.Or(cmp.Compare(h.ServersIndex, peer.ServersIndex), h.compare(peer)) < 0
+		return h.ServersIndex < peer.ServersIndex || h.ServersIndex == peer.ServersIndex && h.isOlder(peer)
 	}
 	forgotten := !peer.knows(h) && !peer.Leaderless
-	return forgotten || !peer.Judges || h.compare(peer) < 0
+	return forgotten || !peer.Judges || h.isOlder(peer)
 }
 
-// compare is below zero if this history is the older one.
-func (h history) compare(peer history) int {
-	return cmp.Or(cmp.Compare(h.changes(), peer.changes()), cmp.Compare(h.state.Index, peer.state.Index), cmp.Compare(h.ServerID, peer.ServerID))
+// isOlder holds for exactly one of two nodes.
+func (h history) isOlder(peer history) bool {
+	return cmp.Or(cmp.Compare(h.changes(), peer.changes()), cmp.Compare(h.state.Index, peer.state.Index), cmp.Compare(h.ServerID, peer.ServerID)) < 0
 }
 
 func (h history) changes() int64 {

@@ -55,8 +55,10 @@ func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string
 		return "", s.meetOlderRelease(ctx, address)
 	case errors.Is(err, transport.ErrRetiredKey) && s.Leadership().Self: // a rotation needs every member
 		return "", s.end(ending{err: ErrKeyReplaced})
-	case err != nil, peer.isEmpty():
-		return peer.ServerID, err
+	case err != nil:
+		return "", err
+	case peer.isEmpty():
+		return peer.ServerID, nil
 	}
 	err = s.checkOriginal(ctx, peer.Servers)
 	if err != nil {

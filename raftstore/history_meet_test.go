@@ -85,7 +85,7 @@ func (m *meeting) RoundTrip(q *http.Request) (*http.Response, error) {
 	}
 	m.requests = append(m.requests, path.Base(q.URL.Path))
 	m.before()
-	err := m.failures[len(m.requests)]
+	err := errors.Join(m.failures[len(m.requests)], q.Context().Err())
 	if err != nil {
 		return nil, err
 	}
@@ -248,6 +248,7 @@ func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
 	asked := func(m *meeting) { _ = m.approve("b", "b") } // the next answer counts
 	waited := func(*meeting) { time.Sleep(checkPause) }
 	failed := func(m *meeting) { m.State().Nodes["b"] = cluster.Node{ServerID: "b", Failed: true} }
+	slow := func(m *meeting) { m.before = func() { time.Sleep(transport.DialTimeout(testLease) + testLease/2) } }
 	unknown := func(m *meeting) { delete(m.State().Nodes, "b") }
 	for name, c := range map[string]struct {
 		twists   []twist
@@ -265,6 +266,7 @@ func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
 		"the only voter":         {[]twist{followed, notLeading}, 1, true},
 		"an approval lasts":      {[]twist{asked}, 1, true},
 		"but not beyond the end": {[]twist{asked, hasEnded}, 1, false},
+		"a slow answer":          {[]twist{slow}, 1, true},
 		"an older release":       {[]twist{failing(1, errNoSuchPath)}, 2, true},
 		"another server":         {[]twist{peerIs(historyOf("c", "", "").at(0, 0))}, 1, false},
 		"Raft does not run":      {[]twist{func(m *meeting) { m.running = nil }}, 0, false},
@@ -298,6 +300,16 @@ func TestALeaderMeetsAllBeforeItsFirstGrantP40(t *testing.T) {
 			m.wantError(confirm(m, 2*testLease), nil)
 			m.want("requests", len(m.requests), 2)
 		}
+	})
+	inMeeting(t, "it has followed another leader", nil, func(m *meeting) {
+		m.leads.Store(&cluster.Leadership{Term: m.Term(), Addr: "b"})
+		m.noteLeader()
+		m.wantError(confirm(m, testLease), nil)
+		m.want("requests", len(m.requests), 0)
+	})
+	inMeeting(t, "a store without an agent loses", []twist{peerAhead}, func(m *meeting) {
+		m.agent = nil
+		m.wantError(confirm(m, testLease), context.DeadlineExceeded)
 	})
 	inMeeting(t, "a silent node does not undo a loss", []twist{silentNode, peerRecovered}, func(m *meeting) {
 		m.wantError(confirm(m, 2*testLease), context.DeadlineExceeded)

@@ -85,9 +85,9 @@ func (s *Store) committed() uint64 {
 func (s *Store) sumOf(index uint64) entrySum {
 	var entry raft.Log
 	// Raft keeps the old log when it gets a snapshot from the leader. The end of that log may never have been committed.
-	floor := s.logs.floor.Load()
-	beforeGap := s.logs.GetLog(max(index, floor), &raft.Log{}) != nil
-	if beforeGap || s.logs.GetLog(index, &entry) != nil {
+	gap := s.logs.GetLog(max(index, s.logs.floor.Load()), &raft.Log{})
+	err := s.logs.GetLog(index, &entry)
+	if cmp.Or(gap, err) != nil {
 		return entrySum{Index: index}
 	}
 	return entrySum{index, entry.Term, crc32.ChecksumIEEE(entry.Data)}

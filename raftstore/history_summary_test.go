@@ -75,5 +75,10 @@ func TestTheNewestServersAreReadWithoutRaftP40(t *testing.T) {
 		has(2, 4)
 		v.write(votersEntry("abc"))
 		has(3, 5)
+		v.wantError(v.disk.writeSnapshot(&cluster.State{Index: 5}, 1, configuration("ab")), nil)
+		has(2, 5)
+		v.write(votersEntry("a"))
+		v.wantError(v.logs.StoreLog(&raft.Log{Index: 8}), nil)
+		has(2, 5) // nothing counts that lies before a gap
 	})
 }

@@ -38,7 +38,7 @@ type approval struct {
 	term  uint64
 	holds bool
 	voted bool      // for this node, so by Raft its log is no newer
-	broke bool      // a connection, or the last meeting
+	tried bool      // a connection or a meeting: the election vouches only for the first attempt
 	after time.Time // no meeting before: the last one has settled nothing
 }
 
@@ -75,7 +75,7 @@ func (c contacts) Voted(id string, term uint64) {
 }
 
 func (c contacts) Broke(id string) {
-	c.past.edit(id, c.Term(), func(a *approval) { a.holds, a.broke = false, true })
+	c.past.edit(id, c.Term(), func(a *approval) { a.holds, a.tried = false, true })
 }
 
 func (c contacts) Silent() {
@@ -106,7 +106,7 @@ func (s *Store) approve(id, address string) error {
 		err = s.meetServer(id, address)
 	}
 	s.past.edit(id, term, func(a *approval) {
-		a.holds, a.broke = err == nil, err != nil
+		a.holds, a.tried = err == nil, true
 		if errors.Is(err, errUnsettled) {
 			a.after = time.Now().Add(checkPause)
 		}
@@ -118,7 +118,7 @@ func (s *Store) approve(id, address string) error {
 func (s *Store) needsMeeting(id string, a approval) bool {
 	st := s.State()
 	n, known := st.Nodes[nameOf(st, id)]
-	if a.broke || s.past.apart.Load() || s.votesAlone() || !known || n.Failed {
+	if a.tried || s.past.apart.Load() || s.votesAlone() || !known || n.Failed {
 		return true
 	}
 	return !a.voted && slices.ContainsFunc(cluster.Voters(s.Servers()), func(v cluster.Server) bool { return v.ID == id })
@@ -193,7 +193,7 @@ func (s *Store) meetGivenUp(ctx context.Context) {
 			lost = append(lost, n.Listen)
 		}
 	}
-	if len(lost) > 0 && s.Leadership().Self {
+	if s.Leadership().Self {
 		slices.Sort(lost)
 		s.meetAll(ctx, distinctOthers(s.addr(), lost), false)
 	}

@@ -58,11 +58,11 @@ func save(m *Memory, service string, to Record) {
 }
 
 // Disks have these bytes, so a field may be added here but never changed.
-const recorded = `{"cache":{"claimed_at":9},"db":{"replica_in":5,"trusted":true,"was_replica":true,"start_failed":true,"claimed_at":7}}`
+const recorded = `{"cache":{"claimed_at":9},"db":{"replica_in":5,"trusted":true,"was_replica":true,"start_failed":true,"claimed_at":7,"barred":true}}`
 
 func TestRecordsKeepTheirStoredFormO12(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		records := map[string]Record{"cache": {ClaimedAt: 9}, "db": {ReplicaIn: 5, Trusted: true, WasReplica: true, StartFailed: true, ClaimedAt: 7}}
+		records := map[string]Record{"cache": {ClaimedAt: 9}, "db": {ReplicaIn: 5, Trusted: true, WasReplica: true, StartFailed: true, ClaimedAt: 7, Barred: true}}
 		for field, value := range reflect.ValueOf(records["db"]).Fields() {
 			expect(t, "the recording has "+field.Name, !value.IsZero(), field.IsExported())
 		}
