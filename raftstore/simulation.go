@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -19,6 +20,8 @@ type Parts struct {
 	Disk      Disk
 	Snapshots raft.SnapshotStore
 	Network   Network
+	// ClockError is by how much the wall clock is ahead at the start.
+	ClockError time.Duration
 }
 
 // Disk has what a node keeps: Raft's log, its term and vote, and the node's record.
@@ -51,7 +54,7 @@ func Assemble(o Options, p Parts) (*Store, error) {
 	if _, err := d.openRecord(o.Name); err != nil {
 		return nil, fmt.Errorf("assemble store: %w", err)
 	}
-	s, err := newStore(o, d)
+	s, err := newStore(o, d, time.Now().Add(p.ClockError))
 	if err != nil {
 		return nil, fmt.Errorf("assemble store: %w", err)
 	}

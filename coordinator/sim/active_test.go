@@ -58,6 +58,9 @@ func (ws *writers) serve(n *node, kernels []opening) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := n.world
+	if w.excusedIf(n.original != nil && w.cloneJustConnected(), cloneConnected) {
+		return
+	}
 	split := w.maySplit(dbBucket, w.healsIn)
 	switch me := &ws.nodes[n.i]; {
 	case me.stale && split:
@@ -138,6 +141,9 @@ func (h roleHook) Role(_ context.Context, _ string, active bool) bool {
 		return false
 	}
 	n, w := h.node, h.node.world
+	if w.air.isApart(n.i) || w.excusedIf(n.original != nil && w.cloneJustConnected(), cloneConnected) {
+		return true
+	}
 	role := map[bool]string{true: "active", false: "standby"}[active]
 	w.log.note(n, "on_role %s", role)
 	if why := w.writers.begin(h.process, active); why != "" {

@@ -129,25 +129,28 @@ func (j *checker) update(i int, change func(*opening)) {
 	o := &j.openings[i]
 	j.noteOutage(i, now)
 	change(o)
-	if o.mask|o.guarded == 0 || !now.Before(o.until) {
+	if o.mask|o.guarded == 0 || !now.Before(o.until) || j.world.air.isApart(i) {
 		return
 	}
 	for other := range j.openings {
 		p := &j.openings[other]
 		both := byRole(j.world, p.mask) & o.mask
-		if other == i || both == 0 || !now.Before(p.until) {
+		if other == i || both == 0 || !now.Before(p.until) || j.world.air.isApart(other) {
 			continue
 		}
-		if j.world.maySplit(both, j.world.healsIn) {
+		switch {
+		case j.world.maySplit(both, j.world.healsIn):
 			j.world.excuse(splitBuckets)
-		} else {
+		case max(i, other) == cloneSlot && j.world.cloneJustConnected():
+			j.world.excuse(cloneConnected)
+		default:
 			j.violate("I1: %s and %s both open buckets %016x (leases %v and %v, maps %d and %d)",
-				j.world.machines[i].name, j.world.machines[other].name, both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
+				j.world.machine(i).label(), j.world.machine(other).label(), both, o.until.Sub(now), p.until.Sub(now), o.index, p.index)
 		}
 	}
 	if (o.mask|o.guarded)&dbBucket != 0 {
-		j.world.machines[i].servedDB.Store(o.index)
-		j.world.writers.serve(j.world.machines[i], j.openings)
+		j.world.machine(i).servedDB.Store(o.index)
+		j.world.writers.serve(j.world.machine(i), j.openings)
 	}
 	j.closeGaps(now, o)
 }
@@ -305,6 +308,13 @@ func (j *checker) followLog(st *cluster.State) {
 	j.log = st
 }
 
+// rest takes the state that all nodes have. One of a history that was given up may have had a higher index.
+func (j *checker) rest(st *cluster.State) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.log = st
+}
+
 func (j *checker) noteMove(b int) {
 	before := j.movesAgain(b)
 	j.moves[b]++
@@ -337,7 +347,10 @@ func (j *checker) violate(format string, args ...any) {
 	j.violation = fmt.Sprintf(format, args...)
 	j.world.log.say("VIOLATION: " + j.violation)
 	for i, o := range j.openings {
-		j.world.log.note(j.world.machines[i], "opens %016x, lease %v, map %d", o.mask, time.Until(o.until), o.index)
+		n := j.world.machine(i)
+		if n != nil {
+			j.world.log.note(n, "opens %016x, lease %v, map %d", o.mask, time.Until(o.until), o.index)
+		}
 	}
 	close(j.failed)
 }

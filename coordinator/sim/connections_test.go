@@ -31,7 +31,7 @@ func (v *traffic) judgeGivenUp(n *node, before *table) {
 // that was declared dead may learn of that only after they would have ended.
 func (v *traffic) judgeResets(by *node) {
 	for i, t := range v.tables {
-		n := v.world.all()[i]
+		n := v.world.machine(i)
 		for key, f := range t.flows {
 			if m := v.table(by).state.Services[f.service].Map; f.claimed && by != n && int(f.bucket) < m.Len() {
 				f.logged = f.logged || !t.claims && m.At(f.bucket).Names(n.name)
@@ -189,7 +189,7 @@ func (j *checker) noteOutage(i int, now time.Time) {
 		a.tooLong = a.to
 	}
 	if now.After(a.to) {
-		a.pending = j.log.Nodes[w.all()[i].name].Failed || now.Sub(a.cutOff) <= sameOutage
+		a.pending = j.log.Nodes[w.machine(i).name].Failed || now.Sub(a.cutOff) <= sameOutage
 	}
 }
 

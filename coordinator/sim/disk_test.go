@@ -104,6 +104,10 @@ func (d *diskPort) crash() {
 
 // write carries out a synchronous write.
 func (d *diskPort) write(change func(*content)) error {
+	if d.store == nil { // it is being opened, under the node's lock
+		d.read(change)
+		return nil
+	}
 	d.pass()
 	for {
 		d.disk.mu.Lock()
@@ -295,6 +299,10 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	meta := found.meta
 	return &meta, io.NopCloser(bytes.NewReader(found.data)), nil
+}
+
+func (s snapshots) RemoveAll() error {
+	return s.write(func(c *content) { c.snapshot = nil })
 }
 
 // sink is a snapshot being written.

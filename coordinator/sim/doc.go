@@ -38,6 +38,8 @@
 // With -sim.unicast, clients send to one node's MAC, and kernels relay. A bucket then counts as open only
 // where its frames arrive. There are more faults: isolated ports, a new MAC, and a change of the mode.
 //
+// Machines also come from the past: with an older disk, as a clone, or after a recovery (past_faults_test.go).
+//
 // docs/protocol.md has the rules, and the test that fails without each.
 //
 // Be aware:
@@ -47,7 +49,7 @@
 //     until then. Raft's next step is a line in its log, so a stopped leader still leads when it
 //     goes on.
 //   - A wrong clock is modelled as a kernel whose leases last up to a hundredth longer than they
-//     should. Leaders count right.
+//     should. Leaders count right. A wrong wall clock only gives a process its number.
 //   - How the kernel installs a lease (rule P8), and what its rules do with a packet, are models of
 //     package nft's.
 //   - A goroutine that waits for a mutex keeps the bubble's time from passing. If the holder of the

@@ -45,6 +45,13 @@ func (l *drainLimits) follow(n *node, st *cluster.State) {
 	}
 }
 
+// rewind is for a node that gets another history, whose index may be lower.
+func (l *drainLimits) rewind() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index = 0
+}
+
 func (l *drainLimits) set(id bucketOf, limited bool, drain time.Duration) {
 	since, was := l.since[id]
 	switch {

@@ -13,6 +13,7 @@ const (
 	noExcuse excuse = iota
 	splitBuckets
 	splitFlow
+	cloneConnected
 	severalAtOnce
 	boundFromRepair
 	movedAgain
@@ -28,6 +29,7 @@ const (
 	slowNode
 	claimUnknown
 	udpServerFailed
+	udpClientsFailed
 	udpIdleAtShutdown
 	udpNodeDied
 	udpClaimEnded
@@ -57,6 +59,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	splitFlow: {
 		"I1: two nodes answer a flow of such a service then",
 		"both serve the same clients",
+	},
+	cloneConnected: {
+		"I1, I8: a clone of one of two nodes has served alone, and has just been connected",
+		"Until they can, I1 and I8 hold only within each history",
 	},
 	severalAtOnce: {
 		"I2: a fault has no bound, because it comes with others",
@@ -117,6 +123,10 @@ var excuses = [excuseCount]struct{ text, manual string }{
 	udpServerFailed: {
 		"I3: a UDP flow left a failed server",
 		"A former owner gives up UDP flows to a port without a socket",
+	},
+	udpClientsFailed: {
+		"I3: a UDP flow left a node whose route or firewall failed its clients",
+		"UDP flows move unless `on_fail` is `drain`",
 	},
 	udpIdleAtShutdown: {
 		"I3: an idle UDP flow left a node that shut down",

@@ -39,7 +39,7 @@ func faults() []fault {
 	partly := bounded(7)
 	return append([]fault{
 		{"kill", one, kill},
-		{"reboot", one, reboot},
+		{"reboot", one, rebootWithAnyClock},
 		{"stop", one, stop},
 		{"stop within Lease", one, stopInLease},
 		{"cut off", one, cutOff},

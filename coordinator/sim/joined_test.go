@@ -23,6 +23,8 @@ func bothKinds(t *testing.T, test func(t *testing.T, joined bool)) {
 // file is what the node's config says of the services. Only the node of init has them, as initial ones.
 func (n *node) file() (plain, initial []cluster.Definition) {
 	switch {
+	case n.original != nil:
+		return n.original.file()
 	case !n.world.joined:
 		return services(n.world), nil
 	case n.i == 0:
@@ -34,6 +36,9 @@ func (n *node) file() (plain, initial []cluster.Definition) {
 // ifname is the node's interface towards the clients. A node that has joined has another name for it
 // than the definitions.
 func (n *node) ifname() string {
+	if n.original != nil {
+		return n.original.ifname()
+	}
 	if n.world.joined {
 		return fmt.Sprint("eth", n.i+1)
 	}

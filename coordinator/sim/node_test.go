@@ -31,6 +31,8 @@ type node struct {
 	limits *drainLimits
 	stalls stalls
 	slow   float64 // the part of its time that its clock loses
+	// original is set for a clone.
+	original *node
 	// witness: it votes and never answers.
 	witness   bool
 	shutsDown atomic.Bool   // its machine does
@@ -41,9 +43,10 @@ type node struct {
 	// wiped: its disk was emptied, and it has got no lease since.
 	wiped atomic.Bool
 
-	mu   sync.Mutex
-	proc *process
-	down bool // it does not run, and must not be started
+	mu         sync.Mutex
+	proc       *process
+	clockError time.Duration // of its wall clock
+	down       bool          // it does not run, and must not be started
 }
 
 func newNode(w *world, i int) *node {
@@ -137,7 +140,7 @@ func (n *node) start() {
 		Name: n.name, Listen: n.addr, Peers: w.peers(), Weight: 1, Witness: n.witness, Lease: w.timing.Lease,
 		Log: slog.New(gatedLog{w.log.logOf(n, w.logLevel+4).Handler(), p}),
 	}, raftstore.Parts{
-		Disk: p.disk, Snapshots: snapshots{p.disk}, Network: storeNetwork{p},
+		Disk: p.disk, Snapshots: snapshots{p.disk}, Network: storeNetwork{p}, ClockError: n.clockError,
 	})
 	if err != nil {
 		w.checker.fail("start of %s: %v", n.name, err)
@@ -187,6 +190,14 @@ func (n *node) supervise(ctx context.Context, p *process) {
 		return
 	}
 	n.world.log.note(n, "ended: %v", err)
+	if errors.Is(err, raftstore.ErrRolledBack) { // the agent opens its store again
+		n.limits.rewind()
+		n.start()
+		return
+	}
+	if errors.Is(err, raftstore.ErrCopied) { // its exit code tells systemd to leave it
+		return
+	}
 	if errors.Is(err, raftstore.ErrForgotten) && n.maybeForgotten.Swap(false) {
 		n.wipe() // the operator does what the error says
 	}
@@ -252,5 +263,5 @@ func (n *node) end(limit time.Duration, prepare func(*coordinator.Coordinator, c
 // wipe empties the disk of a node that does not run.
 func (n *node) wipe() {
 	n.wiped.Store(true)
-	n.disk.set(func(d *disk) { d.on = newContent() })
+	n.load(newContent())
 }

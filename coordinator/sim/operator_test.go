@@ -223,9 +223,7 @@ func (o *operator) mayBeForgotten(what string, want *wanted) bool {
 
 // forget asks the cluster to forget a node until it has, and returns when ended is closed.
 func (o *operator) forget(n *node, ended <-chan struct{}) (done bool) {
-	o.mu.Lock()
-	o.forgetting[n.name] = true
-	o.mu.Unlock()
+	o.noteForgetting(n)
 	for {
 		if leader := o.world.leader(); leader != nil && leader != n && o.forgetOnce(leader, n) {
 			<-ended
@@ -235,6 +233,12 @@ func (o *operator) forget(n *node, ended <-chan struct{}) (done bool) {
 			return false
 		}
 	}
+}
+
+func (o *operator) noteForgetting(n *node) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.forgetting[n.name] = true
 }
 
 func (o *operator) forgetOnce(leader, n *node) (done bool) {

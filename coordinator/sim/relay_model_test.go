@@ -269,7 +269,7 @@ func (k kernelPort) NodeMAC(string) (spec.NodeMAC, error) {
 func (k kernelPort) Announce(services []spec.Service) error {
 	n := k.node()
 	f := &n.world.fabric
-	if !n.world.unicast || !k.pass() {
+	if !n.world.unicast || !k.pass() || n.world.air.isApart(n.i) {
 		return nil
 	}
 	f.change(func() {

@@ -48,6 +48,9 @@ func (w *world) chosenFaults() []fault {
 	if w.one {
 		all = w.activeFaults(all)
 	}
+	if onlyPast() {
+		return all
+	}
 	return slices.DeleteFunc(all, func(f fault) bool { return !strings.Contains(f.name, option[string]("only")) })
 }
 
@@ -62,6 +65,19 @@ func (w *world) oneFault(long bool) bool {
 			w.operator.restore(n)
 		}
 	}
+	if !w.comeToRest() {
+		return false
+	}
+	victim, length := w.pickNode(), w.length()
+	if long && !f.isEvent() {
+		length = w.longLength(f)
+		w.connectFor(length + 2*time.Second)
+	}
+	return w.judgeFault(f, victim, length)
+}
+
+// comeToRest waits until nothing is left of earlier faults.
+func (w *world) comeToRest() bool {
 	// Messages that are still under way belong to the last fault, and have to arrive. A leader that
 	// has just started does not declare nodes dead yet.
 	time.Sleep(w.timing.Lease + 2*resend)
@@ -75,12 +91,7 @@ func (w *world) oneFault(long bool) bool {
 		return false
 	}
 	time.Sleep(time.Until(time.Unix(0, w.delayed.Load()))) // a slow write belongs to the last fault
-	victim, length := w.pickNode(), w.length()
-	if long && !f.isEvent() {
-		length = w.longLength(f)
-		w.connectFor(length + 2*time.Second)
-	}
-	return w.judgeFault(f, victim, length)
+	return true
 }
 
 // connectFor opens some connections that last so long. The usual ones end before any grace does.
@@ -236,8 +247,11 @@ func (w *world) run(until time.Duration) {
 		return
 	}
 	for (time.Since(w.log.began) < until || w.lacksLongFaults()) && w.checker.ok() {
+		w.backups = append(w.backups, w.backUp())
 		x := w.faultRandom.float()
 		switch {
+		case w.faultRandom.chance(pastShare()):
+			w.randomPastFault()
 		case w.lacksLongFaults():
 			w.oneFault(true)
 		case x < 0.01 && !w.twoSurvive() && len(w.all()) < min(mostNodes, w.first+2):

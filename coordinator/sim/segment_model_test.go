@@ -117,6 +117,9 @@ func segmentBound(w *world) time.Duration { return 15*w.beaconInterval() + w.tim
 
 func (p *wirePort) port() (switchPort, outside) {
 	a := &p.node.world.air
+	if a.isApart(p.node.i) {
+		return switchPort{wrongVLAN: 1}, outside{}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.ports[p.node.i], a.outside

@@ -115,7 +115,7 @@ func (v *traffic) deliver(n *node, p packet) {
 
 func (v *traffic) deliverData(n *node, p packet) {
 	for i, t := range v.tables {
-		switch other := v.world.all()[i]; {
+		switch other := v.world.machine(i); {
 		case !t.flows[p.control].alive(time.Now()):
 		case other == n:
 			v.servers.data++

@@ -65,7 +65,8 @@ func (s storePort) Digest() cluster.Digest { return s.store.Digest() }
 
 // FetchState is called if a node's state is wrong. No disk is damaged here.
 func (s storePort) FetchState(context.Context) error {
-	panic("two nodes have applied the same log, and have different states")
+	s.node.world.checker.fail("I5: %s has applied the same log as its leader, and has another state", s.node.label())
+	return errGone
 }
 
 func (s storePort) ServerID() string { return s.store.ServerID() }

@@ -281,7 +281,7 @@ func (t *table) answers(p packet) bool {
 func (v *traffic) accept(n *node, p packet) {
 	now, t := time.Now(), v.table(n)
 	for i, other := range v.tables {
-		o := v.world.all()[i]
+		o := v.world.machine(i)
 		if f := other.flows[p.flow]; o != n && f.alive(now) && other.answers(p) && v.reaches(o) {
 			if p.tcp() && p.released && t.sets[p.service].Spared.Has(p.bucket) {
 				continue // the client ignores the second SYN-ACK, and opens judges it

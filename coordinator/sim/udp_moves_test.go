@@ -3,6 +3,7 @@ package sim
 import (
 	"time"
 
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,11 +26,15 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 	movesUDP := t.state.Services[f.service].OnFail == cluster.OnFailMoveUDP
 	closed := server.closed || n.mayActOn(server.closedUntil, f)
 	failed := server.failing || n.mayActOn(server.failedUntil, f)
+	blamed := n.newestState(t.state).Nodes[n.name].Cause(f.service).Row().Flows == cause.MoveUDP
+	unreachable := v.world.checker.outageOf(n.i).unreachable.After(f.began.Add(-sameOutage))
 	idle := min(t.idle[f.service], time.Since(f.seen))
 	yielded := !t.claims && time.Since(t.claimEnded) < v.world.timing.Lease
 	switch {
 	case closed, failed && movesUDP:
 		return udpServerFailed
+	case movesUDP && blamed && unreachable:
+		return udpClientsFailed
 	case n.shutsDown.Load() && idle >= 5*time.Second:
 		return udpIdleAtShutdown
 	case v.world.isCalm():

@@ -22,6 +22,9 @@ type air struct {
 	strict   bool                      // the switch carries no cluster MAC
 	newMACs  int                       // that the other one of two nodes does not know
 
+	cloneApart     bool // see isolateClone
+	cloneConnected time.Time
+
 	ports   [mostNodes]switchPort
 	outside outside
 	survive bool // of two nodes, one may claim: then a faulty port is a partition, too
@@ -67,6 +70,9 @@ func (a *air) excuses(now time.Time, moment time.Duration) bool {
 
 // carries reports whether a frame arrives.
 func (a *air) carries(w *world, from, to int) bool {
+	if a.isApart(from) || a.isApart(to) {
+		return false
+	}
 	a.mu.Lock()
 	cut, loss := a.cut[from][to]+a.isolated[from][to] > 0 || w.apart || !a.ports[from].reaches(a.ports[to]), a.loss
 	a.mu.Unlock()
@@ -101,7 +107,7 @@ type wirePort struct {
 // others are the running processes that a frame of this one reaches.
 func (p *wirePort) reach(do func(to *node)) {
 	w := p.node.world
-	for _, to := range w.all() {
+	for _, to := range w.onNetwork() {
 		if to != p.node && w.air.carries(w, p.node.i, to.i) {
 			w.after(w.random.around(latency), func() { do(to) })
 		}

@@ -44,6 +44,9 @@ type world struct {
 	hit          atomic.Uint64 // see fault.hits
 
 	machines  []*node
+	clone     atomic.Pointer[node] // the last one; it is not among the machines
+	backups   []backup
+	barred    bool // a script keeps a stale primary running
 	first     int  // nodes that form the cluster
 	wiped     bool // a disk was emptied since the cluster was at rest
 	processes sync.WaitGroup
@@ -154,7 +157,7 @@ func (w *world) peers() []string {
 
 // at is the machine that has the address.
 func (w *world) at(addr string) *node {
-	for _, n := range w.all() {
+	for _, n := range w.onNetwork() {
 		if n.addr == addr {
 			return n
 		}
@@ -239,7 +242,7 @@ func (w *world) startCluster() bool {
 func (w *world) end() {
 	w.checker.expect("end", 0)
 	close(w.ended)
-	for _, n := range w.all() {
+	for _, n := range w.onNetwork() {
 		n.kill()
 	}
 	w.processes.Wait()
@@ -340,6 +343,7 @@ func (w *world) unsettled() string {
 		w.checker.fail("I5: %s", why)
 	}
 	w.compare(leader.name, st)
+	w.checker.rest(st)
 	return ""
 }
 

@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/internal/testenv"
+)
+
+// A member is one node of a cluster of some size.
+type member struct{ nodes, i int }
+
+func (m member) String() string { return fmt.Sprintf("n%d_of_%d", m.i+1, m.nodes) }
+
+// onMembers plays each fault from the past on the first node, which leads, and on another one.
+// A short run has one member for each fault, and they take turns.
+func onMembers(t *testing.T, members []member, play func(t *testing.T, f pastFault, m member)) {
+	for i, f := range pastFaults() {
+		first := i % len(members)
+		for _, m := range testenv.Repeats(slices.Concat(members[first:], members[:first])...) {
+			t.Run(fmt.Sprint(f.name, "/", m), func(t *testing.T) { play(t, f, m) })
+		}
+	}
+}
+
+var anyMember = []member{{5, 0}, {2, 0}, {3, 1}, {3, 0}, {2, 1}, {5, 1}}
+
+func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
+	onMembers(t, anyMember, func(t *testing.T, f pastFault, m member) {
+		surviving(t, setting{nodes: m.nodes, clients: true, joined: true}, func(w *world) {
+			n := w.all()[m.i]
+			old := w.backUp()
+			for _, to := range w.all() {
+				w.pinSome(to)
+			}
+			n.kill() // the backup lacks a process, too
+			n.start()
+			time.Sleep(4 * w.timing.Lease)
+			w.handTo(w.all()[0])
+			if w.comeToRest() {
+				w.judgePastFault(f, n, old)
+			}
+		})
+	})
+}
+
+// The backup is of a time at which the barred node was the right primary. Nobody demotes it, and in the end it is the only one.
+func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
+	onMembers(t, anyMember, func(t *testing.T, f pastFault, m member) {
+		surviving(t, setting{seed: 4, nodes: m.nodes, one: true, noClients: true, manager: scripted}, func(w *world) {
+			stale, promoted := w.all()[0], w.all()[1]
+			old := w.backUp()
+			boot := w.failOver(stale, promoted)
+			boot()
+			time.Sleep(5 * time.Second)
+			w.barred = true
+			f.play(w, w.all()[m.i], old)
+			w.checker.expect("the primary ends", 0)
+			repair := databaseEnds(w, promoted, 0)
+			time.Sleep(5 * time.Second)
+			repair()
+			w.demote(stale)
+		})
+	})
+}
