@@ -172,6 +172,9 @@ func (c *Coordinator) GiveUp(lost *cluster.State) (roles []byte) {
 	return c.node.ready.Memory().KeepBars(lost, c.node.cfg.Node)
 }
 
+// AnnounceAgain tells the network where the addresses are. The store calls it when another machine has stopped serving them.
+func (c *Coordinator) AnnounceAgain() { c.node.handoff.AnnounceAgain() }
+
 // Reload reads the config file again and puts into effect what needs no restart. If the file has an
 // error, everything stays as it is.
 func (c *Coordinator) Reload() (api.Reloaded, error) {

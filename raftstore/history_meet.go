@@ -111,6 +111,7 @@ func (s *Store) checkOriginal(ctx context.Context, servers raft.Configuration) e
 		}
 		n, _ := s.askNode(ctx, server.Addr) // without an answer, the node has moved
 		if n.ServerID == server.ID && n.Listen != s.addr() {
+			s.past.original.Store(server.Addr)
 			return fmt.Errorf("%w: %s runs at %s, and now also at %s", ErrCopied, s.options.Name, n.Listen, s.addr())
 		}
 	}

@@ -17,8 +17,9 @@ import (
 
 // past is a store's part in that.
 type past struct {
-	origins []origin
-	running context.Context // of Run
+	origins  []origin
+	running  context.Context // of Run
+	original atomic.Value    // the address of the node whose clone this one is
 
 	// apart: the node has started, or has lacked a leader for long, and has not followed one since.
 	apart    atomic.Bool

@@ -75,6 +75,7 @@ func (s *Store) handler() http.Handler {
 	mux.HandleFunc("GET "+pathState, s.serveState)
 	mux.HandleFunc("POST "+pathLog, s.serveLog)
 	mux.HandleFunc("POST "+pathMeet, s.serveMeet)
+	mux.HandleFunc("POST "+pathGone, s.serveGone)
 	if s.keys != nil {
 		mux.HandleFunc("GET "+pathKeys, s.keys.serveReport)
 		mux.HandleFunc("POST "+pathStageKey, s.keys.serveOffer)

@@ -46,6 +46,19 @@ func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 	})
 }
 
+// The clone has taken over in its isolation, and tells the router so when it is connected.
+func TestClientsReturnFromACloneU6(t *testing.T) {
+	for _, i := range testenv.Repeats(1, 0) {
+		surviving(t, setting{nodes: 2, unicast: true, clients: true}, func(w *world) {
+			c := w.cloneOf(w.all()[i], w.backUp().disks[i])
+			connect := w.isolateClone(c)
+			c.start()
+			time.Sleep(6 * time.Second)
+			w.besideClone(c, connect)
+		})
+	}
+}
+
 // The backup is of a time at which the barred node was the right primary. Nobody demotes it, and in the end it is the only one.
 func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 	onMembers(t, anyMember, func(t *testing.T, f pastFault, m member) {
