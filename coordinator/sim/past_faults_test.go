@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/raftstore/cluster"
 )
 
 // The faults of this file have several steps. Each begins in a cluster at rest, and demands that it heals without a command.
@@ -60,9 +61,16 @@ func (w *world) randomPastFault() {
 	}
 	n := w.pickNode()
 	w.backups = append(w.backups, w.backUp())
-	usable := slices.DeleteFunc(slices.Clone(w.backups), func(b backup) bool { return !b.has(n) })
+	usable := slices.DeleteFunc(slices.Clone(w.backups), func(b backup) bool { return !w.mayRestore(b, n) })
 	w.judgePastFault(f, n, usable[w.faultRandom.below(len(usable))])
 }
+
+// mayRestore allows a backup from before the node became a new server, unless the only vote would be lost with its disk.
+func (w *world) mayRestore(b backup, n *node) bool {
+	return b.has(n) || n.i < len(b.disks) && !w.votesAlone(n)
+}
+
+func (w *world) votesAlone(n *node) bool { return len(w.all()) == 2 && n == w.leader() }
 
 // judgePastFault makes the fault. Then any node loses its power, which must be an ordinary failover.
 func (w *world) judgePastFault(f pastFault, n *node, b backup) {
@@ -168,7 +176,7 @@ func (w *world) bootYesterday(n *node, b backup) {
 // bootTwoFrom adds a second node, if a third one keeps the newer history.
 func (w *world) bootTwoFrom(n *node, b backup) {
 	others := slices.DeleteFunc(w.allBut(n), func(o *node) bool { return !b.has(o) })
-	if len(others) < 2 {
+	if len(others) < 2 || !b.has(n) {
 		w.bootFrom(b, n)
 		return
 	}
@@ -235,10 +243,27 @@ func (w *world) recoverOn(survivor *node) {
 	time.Sleep(4*w.timing.Lease + 3*checkInterval) // a bar takes so long
 }
 
+// leaveBehind switches a node off, and has the others make more changes than a recovery will. They are meant to be lost.
+func (w *world) leaveBehind(n *node) {
+	w.checker.expect("a node is left behind", 0)
+	reboot(w, n, 0)
+	for bucket := range webBuckets {
+		time.Sleep(w.timing.Lease / 3)
+		leader := w.leader()
+		if leader != nil {
+			w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: fmt.Sprint(bucket), Node: leader.name}}, nil)
+		}
+	}
+}
+
 // returnAfterRecovery boots the nodes that a recovery has given up, with a pause of up to so long after each.
 func (w *world) returnAfterRecovery(survivor *node, pause time.Duration) {
 	if survivor.witness {
 		survivor = w.all()[0]
+	}
+	// A recovery on a node that has missed a promotion serves old data, as docs/active-one.md says.
+	if w.manager == "" && w.faultRandom.chance(0.3) {
+		w.leaveBehind(survivor)
 	}
 	w.recoverOn(survivor)
 	w.pinSome(survivor)
@@ -261,7 +286,7 @@ func (w *world) returnAfterRecovery(survivor *node, pause time.Duration) {
 // recoverForgotten forgets a node, which then recovers itself. It must stay out until its disk is emptied.
 func (w *world) recoverForgotten(n *node) {
 	w.checker.expect("a node is forgotten", 0)
-	if len(w.all()) == 2 && n == w.leader() { // as the manual removes the only voter
+	if w.votesAlone(n) { // as the manual removes the only voter
 		w.recoverOn(w.allBut(n)[0])
 	}
 	reboot(w, n, 0)

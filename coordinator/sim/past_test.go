@@ -46,6 +46,20 @@ func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 	})
 }
 
+// No disk is of today. The change between the two backups must stay, whichever node has it.
+func TestOfTwoOlderDisksTheNewerOneGoesOnP39(t *testing.T) {
+	for _, newer := range testenv.Repeats(0, 1) {
+		surviving(t, setting{nodes: 2, clients: true}, func(w *world) {
+			mixed := w.backUp()
+			w.pinSome(w.all()[0])
+			w.comeToRest()
+			mixed.disks[newer] = w.backUp().disks[newer]
+			w.outlive(w.all()[1])
+			w.bootFrom(mixed, w.all()...)
+		})
+	}
+}
+
 // The clone has taken over in its isolation, and tells the router so when it is connected.
 func TestClientsReturnFromACloneU6(t *testing.T) {
 	for _, i := range testenv.Repeats(1, 0) {
