@@ -53,6 +53,7 @@ func TestWhatANodeReportsOfItsDatabaseO8(t *testing.T) {
 		c.given.then(t, name, func(t *testing.T, s *scene) {
 			expect(t, "report", s.WithDatabases(map[string]protocol.Role{"db": {}})["db"], c.want)
 			expect(t, "without roles", s.WithDatabases(map[string]protocol.Role{}), nil)
+			expect(t, "a bar of its own", s.Memory().Of("db").Barred, false)
 		})
 	}
 }
