@@ -56,10 +56,24 @@ func (h history) hasGivenUp(other history) bool {
 	return named && n.ServerID == ""
 }
 
+// hasLaterDiskOf reports that the other node runs with an image from before its machine joined this working cluster anew.
+func (h history) hasLaterDiskOf(other history) bool {
+	n := h.state.Nodes[other.Name]
+	replaced := n.ServerID != "" && !h.knows(other)
+	sameMachine := n.Listen == other.state.Nodes[other.Name].Listen
+	alone := other.Leaderless || other.votesAlone()
+	return replaced && sameMachine && alone && !h.Leaderless && h.state.Index > other.state.Index
+}
+
 // losesTo reports whether the peer's history goes on in place of this one. forked says that this node lacks a committed
 // entry of the peer, and that Raft will not bring it.
 func (h history) losesTo(peer history, forked bool) bool {
-	if h.knows(peer) || peer.knows(h) {
+	switch {
+	case peer.hasLaterDiskOf(h):
+		return true
+	case h.hasLaterDiskOf(peer):
+		return false
+	case h.knows(peer) || peer.knows(h):
 		return forked && h.losesFork(peer)
 	}
 	removed, hasRemoved := peer.hadRemoved(h), h.hadRemoved(peer)

@@ -39,6 +39,13 @@ func (h history) from(members string) history {
 	return h
 }
 
+func (h history) moved(name string) history {
+	n := h.state.Nodes[name]
+	n.Listen = "elsewhere"
+	h.state.Nodes[name] = n
+	return h
+}
+
 func (h history) leaderless() history {
 	h.Leaderless = true
 	return h
@@ -84,7 +91,9 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"one has forgotten the other":   {h("C", "C", "C").at(101, 99).recovered("a"), h("A", "A", "A").recovered("")},
 		"and the other way round":       {h("C", "C", "C").at(101, 99).recovered(""), h("A", "A", "A").recovered("c")},
 		"one was recovered twice":       {h("A", "ABD", "ABD").recovered("c"), survivor.recovered("")},
-		"all disks are new":             {voter, h("B", "B", "AB").at(101, 1)},
+		"the image of a former server":  {b.leaderless(), h("a", "aBc", "aBc").at(101, 1)},
+		"that of a former only voter":   {voter.at(100, 200).votersSince(1), h("b", "b", "Ab").at(101, 1)},
+		"all disks are new":             {voter, h("B", "B", "AB").at(101, 1).moved("a")},
 	} {
 		if !c.loser.losesTo(c.winner, true) || c.winner.losesTo(c.loser, true) {
 			t.Errorf("%s: the wrong one ends, or none", name)
@@ -96,6 +105,8 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"a node that may be forgotten":    {h("a", "acd", "acd"), b.at(200, 200)},
 		"a peer from before its join":     {voter.at(200, 200), h("b", "bcd", "bcd").leaderless()},
 		"a cluster that was built anew":   {h("A", "ABD", "ABD"), survivor},
+		"a former server with a quorum":   {a, h("B", "ABC", "ABC").at(101, 100)},
+		"one that was replaced elsewhere": {a.leaderless(), h("B", "ABC", "ABC").at(101, 100).moved("a")},
 		"another cluster":                 {a, h("x", "xyz", "xyz").at(200, 200)},
 		"another one of great age":        {a, h("x", "xyz", "xyz").recovered("")},
 		"another one that was recovered":  {h("x", "x", "x").at(200, 200), survivor},
@@ -108,7 +119,7 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 			t.Errorf("%s: one ends", name)
 		}
 	}
-	if a.losesTo(b.at(200, 200), false) {
+	if a.leaderless().losesTo(b.at(200, 200), false) {
 		t.Error("a node that lags ends")
 	}
 	if !voter.at(200, 200).losesTo(other.ofOlderRelease(), true) {

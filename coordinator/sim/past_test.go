@@ -60,6 +60,20 @@ func TestOfTwoOlderDisksTheNewerOneGoesOnP39(t *testing.T) {
 	}
 }
 
+// The node has joined with an empty disk since its backup, so the cluster does not know that server any more.
+func TestTheImageOfAFormerServerRejoinsP39(t *testing.T) {
+	for _, nodes := range testenv.Repeats(2, 3) {
+		surviving(t, setting{nodes: nodes}, func(w *world) {
+			n, old := w.followers()[0], w.backUp()
+			reboot(w, n, 0)
+			n.wipe()
+			n.start()
+			w.comeToRest()
+			w.bootFrom(old, n)
+		})
+	}
+}
+
 // The clone has taken over in its isolation, and tells the router so when it is connected.
 func TestClientsReturnFromACloneU6(t *testing.T) {
 	for _, i := range testenv.Repeats(1, 0) {
