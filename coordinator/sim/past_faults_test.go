@@ -127,13 +127,18 @@ func (w *world) unhealthy() string {
 		}
 	}
 	s, ok := w.status(leader)
-	if len(w.all()) == 2 && !w.twoSurvive() { // such a cluster always has this warning
-		s.Warnings = slices.DeleteFunc(s.Warnings, func(text string) bool { return strings.Contains(text, "has the only vote") })
-	}
+	s.Warnings = slices.DeleteFunc(s.Warnings, w.isStanding)
 	if !ok || !healthy(s) && !w.barred {
 		return fmt.Sprintf("%+v %+v", s.Warnings, s.Nodes)
 	}
 	return ""
+}
+
+// isStanding reports whether the cluster always has this warning: two nodes do if a service has fence.
+func (w *world) isStanding(warning string) bool {
+	fenced := len(w.all()) == 2 && w.survivingBuckets() != allBuckets
+	ofVoter := strings.Contains(warning, "has the only vote") || strings.Contains(warning, "stops if the voter fails")
+	return fenced && ofVoter
 }
 
 // expectNoSplit takes the exception of two nodes away until the returned function is called.
