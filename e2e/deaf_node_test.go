@@ -17,6 +17,15 @@ func TestADeafNodesConnectionsAreResetG3(t *testing.T) {
 	})
 }
 
+func TestConnectionsBehindAPolicyOfDropAreResetG3(t *testing.T) {
+	once := inTurn(duel.KeepDroppingInput())
+	runDuels(t, victimsAreReset, []duelCase{
+		{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(duel.KeepDroppingInput())},
+		{"quiet", duel.Options{Nodes: 3, Quiet: true}, nil, once},
+		{"IPv6", duel.Options{Nodes: 3, IPv6: true}, nil, once},
+	})
+}
+
 // No successor knows the idle ones.
 func TestADeafUnicastNodesBusyConnectionsAreResetG3(t *testing.T) {
 	runDuels(t, func(t *testing.T, r duel.Result) {

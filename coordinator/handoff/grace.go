@@ -121,12 +121,15 @@ func (g *graces) noteDeaths(st *cluster.State) {
 // connections. The caller holds the lock.
 func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	age := time.Since(g.silent[n.Name].since)
-	if age < v.Grace {
-		return false
+	var stall time.Duration
+	if g.Stalled != nil {
+		stall = g.Stalled(n.ServerID, v.Name)
+	}
+	if age < v.Grace { // a deaf voter may be declared dead seconds late
+		return stall >= v.Grace+time.Second
 	}
 	unheard := g.Heard == nil || time.Since(g.Heard(n.ServerID)) >= v.Grace
-	stalled := g.Stalled != nil && g.Stalled(n.ServerID, v.Name) >= v.Grace
-	return age >= v.Drain || unheard || stalled
+	return age >= v.Drain || unheard || stall >= v.Grace
 }
 
 // fencedIn has the buckets of an owner by the nodes that are fenced there.

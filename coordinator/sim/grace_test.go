@@ -108,6 +108,17 @@ func TestADeafNodesBeaconsRenewNoGraceG3(t *testing.T) {
 	})
 }
 
+func TestANodeThatDropsAllInputRenewsNoGraceG3(t *testing.T) {
+	withConnections(t, func(w *world, n *node) {
+		had := w.owned(n).Len()
+		defer dropInput(w, n, 0)()
+		time.Sleep(w.grace + 10*time.Second)
+		w.wantConnections(n, had, 0)
+		time.Sleep(2 * time.Second)
+		w.wantConnections(n, had, had)
+	})
+}
+
 // With fence, the voter has no other reason to send beacons.
 func TestANodeWithoutTCPOutlastsHiccupsG3(t *testing.T) {
 	bubble(t, setting{nodes: 2, lease: 300 * time.Millisecond}, func(w *world) {

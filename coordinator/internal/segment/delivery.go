@@ -8,7 +8,9 @@ import "time"
 // delivery is what that watch has found on a path.
 type delivery struct {
 	watched bool
-	last    time.Time // segments were dropped then, and none has passed since
+	leased  bool // without a lease, Earshot's own rules drop the connections that have no grace
+	// Segments were dropped at both times, and none has passed since the first.
+	first, last time.Time
 }
 
 // note takes in one look.
@@ -17,19 +19,37 @@ func (d *delivery) note(now time.Time, delivered, dropped bool) {
 	switch {
 	case delivered:
 		d.last = time.Time{}
+	case dropped && now.Sub(d.last) > dropsApart:
+		d.first, d.last = now, now
 	case dropped:
 		d.last = now
 	}
 }
 
-// watchDelivery takes one look, while this node has all clients although it hears a peer.
+// dropsApart is the time after which a drop counts as another fault.
+const dropsApart = 15 * time.Second
+
+// undoTime lets a firewall finish loading, or iptables-apply undo it. The connections are whole then.
+const undoTime = 10 * time.Second
+
+// stall is for how long after undoTime the node has dropped all segments, if it still does (rule G3).
+func (d delivery) stall(now time.Time, pace pace) time.Duration {
+	if now.Sub(d.last) >= pace.window() {
+		return 0
+	}
+	return max(now.Sub(d.first)-undoTime, 0)
+}
+
+// watchDelivery takes one look, while this node has all clients or no lease although it hears a peer.
 func (m *Monitor) watchDelivery(p *path) {
 	leased := m.Answers()
 	m.mu.Lock()
-	wanted := m.contactAt(p.Addr).hears(time.Now(), m.pace) && leased && len(m.peers) == 0
+	wanted := m.contactAt(p.Addr).hears(time.Now(), m.pace) && (!leased || len(m.peers) == 0)
 	m.mu.Unlock()
-	if !wanted {
+	if !wanted || leased && !p.delivery.leased {
 		m.unwatchDelivery(p)
+	}
+	if !wanted {
 		return
 	}
 	delivered, dropped, err := m.Network.WatchDelivery(p.Address, p.addresses)
@@ -38,6 +58,7 @@ func (m *Monitor) watchDelivery(p *path) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	p.delivery.leased = leased
 	p.delivery.note(time.Now(), delivered, dropped)
 }
 
@@ -56,7 +77,7 @@ func (m *Monitor) DropsConnections() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.paths {
-		if time.Since(p.delivery.last) < m.pace.window() {
+		if p.delivery.leased && time.Since(p.delivery.last) < m.pace.window() {
 			return true
 		}
 	}

@@ -85,6 +85,7 @@ func (m *Monitor) nextBeacon(a spec.Address) beacon {
 	b.stalled = c.ownStall(now, m.pace)
 	if p := m.paths[a.Addr]; p != nil {
 		b.route, b.size = p.route.present(), p.size()
+		b.stalled = max(b.stalled, p.delivery.stall(now, m.pace))
 	}
 	return b
 }

@@ -130,6 +130,19 @@ func Deafen() Disturbance {
 	}}
 }
 
+// KeepDroppingInput is DropInput for the rest of the round. It spares the loopback interface, so health checks pass.
+func KeepDroppingInput() Disturbance {
+	return Disturbance{Name: "one keeps dropping all input", do: func(ctx context.Context, r *round) error {
+		r.died = time.Now()
+		r.repair = func() error { return nft(ctx, r.victim.Namespace, "delete table inet duel") }
+		err := nft(ctx, r.victim.Namespace, inputPolicyDrop("iif lo accept;"))
+		if err != nil {
+			return err
+		}
+		return lab.Wait(ctx, 10*time.Second) // the grace begins after that
+	}}
+}
+
 // KeepOnlyConnections is a firewall that passes open connections, but none between the agents.
 func KeepOnlyConnections(d time.Duration) Disturbance {
 	return lasting("one passes only its clients' connections", d, func(ctx context.Context, r *round) error {
