@@ -72,5 +72,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 }
 
 func (n *thisNode) configOK() bool {
-	return len(n.file.warnings()) == 0 && (n.cfg.Witness || len(n.file.differences(n.cfg.Node, n.store.State())) == 0)
+	st := knownStore{n.store, n}.State()
+	nothingToCompare := n.cfg.Witness || st.Index == 0 // an agent without a leader may have applied nothing
+	return len(n.file.warnings()) == 0 && (nothingToCompare || len(n.file.differences(n.cfg.Node, st)) == 0)
 }

@@ -104,9 +104,10 @@ func TestAFactMovesAShareWithoutAClientF2N5(t *testing.T) {
 	testenv.Tool(t, "ufw")
 	s := newDNSPair(t)
 	vpnUp, vpnDown := vpn("0.0.0.0/0")
-	s.n2.sh("nft 'add table inet site; add set inet site open { type inet_service; elements = { 53, 123 }; };" +
+	s.n2.sh("nft 'add table inet site; add set inet site open { type inet_service; elements = { 53 }; };" +
 		"add chain inet site c { type filter hook input priority 0; }; add rule inet site c iif != lo udp dport != @open drop'")
-	s.n2.sh("for rule in '-i lo' '-p tcp' '-p icmp'; do iptables-legacy -A INPUT $rule -j ACCEPT; done")
+	// With a policy of drop, these rules also lose the replies to the agent's own requests.
+	s.n2.sh("for rule in '-i lo' '-p tcp --dport 53' '-p tcp --dport 7440' '-p icmp'; do iptables-legacy -A INPUT $rule -j ACCEPT; done")
 	for _, c := range []struct{ do, undo, cause, cure string }{
 		{vpnUp, vpnDown, "leave by wg0", "ip rule add from " + serviceAddr.String()},
 		{"nft delete element inet site open { 53 }", "nft add element inet site open { 53 }", "nftables blocks udp/53", "nft insert rule inet site c"},
@@ -144,6 +145,9 @@ func TestAFaultOfAllNodesMovesNothingF3N5(t *testing.T) {
 	both(up)
 	s.warns("route_detour", "n1", "leave by wg0")
 	s.warns("route_detour", "n2", "leave by wg0")
+	_ = queries(s.wanted()[0])
+	s.warns("replies_lost", "n2", "leave by wg0")
+	awaitPages(t, s.Nodes, "EarshotOutage")
 	both(down)
 	s.warns("")
 

@@ -274,6 +274,6 @@ func DetourCommand(from netip.Addr, ifname string) string {
 	if from.Is6() {
 		ip = "ip -6"
 	}
-	return fmt.Sprintf("%[1]s route add default via ROUTER dev %[2]s table 100 && %[1]s rule add from %[3]s table 100 && %[1]s rule add from %[3]s table main suppress_prefixlength 0",
+	return fmt.Sprintf("%[1]s route replace default via ROUTER dev %[2]s table 100 && %[1]s rule add from %[3]s table 100 && %[1]s rule add from %[3]s table main suppress_prefixlength 0",
 		ip, ifname, from)
 }

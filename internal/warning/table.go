@@ -176,7 +176,10 @@ var (
 		"Add the route. If it was removed on purpose, restart the agent.")
 	RouteDetour = row("route_detour", Interface, Warn, MaybeClients,
 		"Replies to other networks leave by another interface than the requests come by, as when a VPN takes the default route. No other node can take these clients.",
-		"Limit the VPN to its own networks, or add the routing rules in the warning. Put them into the machine's network configuration, too.")
+		"Limit the VPN to its own networks, or add the routing rules in the warning. Put them into the machine's network configuration, too: with wg-quick, into `PostUp`.")
+	RepliesLost = row("replies_lost", Interface, Critical, SomeClients,
+		"As `route_detour`, and clients have come whose replies go into the tunnel.",
+		"Limit the VPN to its own networks, or add the routing rules in the warning. With wg-quick, put them into `PostUp`.")
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients,
 		"The two nodes do not hear each other on the clients' network, so neither would take over from the other.",
 		"`earshot check` names the reason. A hypervisor's firewall or a switch's ACL must pass IP protocol 253.")

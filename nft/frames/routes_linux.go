@@ -84,14 +84,29 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 
 // ReplyRoute says how they leave.
 func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
+	toAddress := func(f spec.Flow) bool { return f.Server.Addr() == from.Addr }
 	err = t.taps.ns.Do(func() error {
 		r, err = findReplyRoute(from)
+		r.Strands = r.Way == spec.WayTunnel && leadsInto(r.By, from.Addr, t.taps.sampled.take(toAddress))
 		return err
 	})
 	if err != nil {
 		return spec.ReplyRoute{}, fmt.Errorf("look up the route from %s: %w", from.Addr, err)
 	}
 	return r, nil
+}
+
+// leadsInto reports whether the replies of any of these flows leave by an interface.
+func leadsInto(ifname string, from netip.Addr, flows []spec.Flow) (found bool) {
+	_ = askRoutes(func(h *netlink.Handle) error { // without an answer none is known
+		link, err := h.LinkByName(ifname)
+		found = err == nil && slices.ContainsFunc(flows, func(f spec.Flow) bool {
+			routes, _ := h.RouteGetWithOptions(f.Client.Addr().AsSlice(), &netlink.RouteGetOptions{SrcAddr: from.AsSlice()})
+			return len(routes) > 0 && routes[0].LinkIndex == link.Attrs().Index
+		})
+		return err
+	})
+	return found
 }
 
 // findReplyRoute serves both the agent's watch and `earshot check`.

@@ -41,6 +41,32 @@ func (b *inbox[T]) take() []T {
 	return all
 }
 
+// lastFlows keeps the newest flows until somebody takes them.
+type lastFlows struct {
+	mu  sync.Mutex
+	all []spec.Flow
+}
+
+const maxLastFlows = 128
+
+func (l *lastFlows) put(f spec.Flow) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.all = append(l.all[max(len(l.all)+1-maxLastFlows, 0):], f)
+}
+
+func (l *lastFlows) take(wanted func(spec.Flow) bool) (taken []spec.Flow) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.all {
+		if wanted(f) {
+			taken = append(taken, f)
+		}
+	}
+	l.all = slices.DeleteFunc(l.all, wanted)
+	return taken
+}
+
 // Sightings returns the packets of sampled flows that the rules have logged since the last call.
 func (t *Tester) Sightings() []spec.Sighting { return t.taps.sightings.take() }
 
@@ -48,12 +74,16 @@ func (t *Tester) Sightings() []spec.Sighting { return t.taps.sightings.take() }
 func (t *Tester) Questions() []spec.Question { return t.taps.questions.take() }
 
 func (t *Taps) hearSample(hook byte, frame []byte) {
-	if hook == unix.NF_INET_LOCAL_IN || hook == unix.NF_INET_FORWARD {
-		t.passed.hear(frame)
-		return
-	}
-	if s, ok := parseSighting(frame); ok {
+	s, ok := parseSighting(frame)
+	switch {
+	case !ok:
+	case hook == unix.NF_INET_LOCAL_IN, hook == unix.NF_INET_FORWARD:
+		t.passed.put(s.Flow)
+	case s.Test, s.Refusal != "":
 		t.sightings.put(s)
+	default:
+		t.sightings.put(s)
+		t.sampled.put(s.Flow)
 	}
 }
 

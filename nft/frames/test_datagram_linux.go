@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -46,31 +45,6 @@ func (t *Tester) TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool
 		return false, errNoLog
 	}
 	t.taps.drain()
-	return t.taps.passed.take(client), nil
-}
-
-// passedTests has the senders of the last test datagrams that have passed.
-type passedTests struct {
-	mu      sync.Mutex
-	clients []netip.AddrPort
-}
-
-const maxPassed = 256
-
-func (p *passedTests) hear(frame []byte) {
-	f, _, ok := parseIP(frame[min(14, len(frame)):])
-	if !ok {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.clients = append(p.clients[max(len(p.clients)+1-maxPassed, 0):], f.Client)
-}
-
-func (p *passedTests) take(client netip.AddrPort) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	before := len(p.clients)
-	p.clients = slices.DeleteFunc(p.clients, func(c netip.AddrPort) bool { return c == client })
-	return len(p.clients) < before
+	passed := t.taps.passed.take(func(f spec.Flow) bool { return f.Client == client })
+	return len(passed) > 0, nil
 }

@@ -7,6 +7,8 @@ type ReplyRoute struct {
 	By string
 	// Overrides: the detour has taken the place of a default route that the virtual IP's own interface has.
 	Overrides bool
+	// Strands: the tunnel takes the replies to a client that has come lately.
+	Strands bool
 }
 
 // A Way is the kind of a ReplyRoute. A higher one is better. Nodes send each other these numbers.

@@ -71,7 +71,8 @@ func (s situation) hasBetterPeer(f fact) bool {
 			continue
 		}
 		r := s.peers[name]
-		if !r.Read && (slices.Contains(r.serves, f.Port) || hasYielded(s.state, s.node, f.Service)) {
+		presumed := r.unreached || slices.Contains(r.serves, f.Port) || hasYielded(s.state, s.node, f.Service)
+		if !r.Read && presumed {
 			return true
 		}
 		closesMore := slices.ContainsFunc(r.Closed[f.Service], func(port string) bool { return !s.closes(f.Service, port) })

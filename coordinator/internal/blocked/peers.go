@@ -2,6 +2,8 @@ package blocked
 
 import (
 	"context"
+	"errors"
+	"os"
 	"slices"
 	"time"
 
@@ -21,6 +23,8 @@ type Report struct {
 
 	// serves are ports at which a peer that cannot tell has served clients.
 	serves []obstacle.Port
+	// unreached: the peer has never answered. This node's firewall may drop the replies to its own requests, too.
+	unreached bool
 }
 
 func (r Report) closes(f fact) bool { return slices.Contains(r.Closed[f.Service], f.Numbers.String()) }
@@ -47,29 +51,32 @@ func (m *Monitor) askPeers(ctx context.Context, facts []fact) {
 	if m.answers == nil {
 		m.answers = map[string]Report{}
 	}
-	type answer struct {
-		node string
-		Report
-	}
-	for _, reply := range protocol.AskAll(ctx, names, func(name string) (answer, error) {
-		return answer{name, m.ask(ctx, st.Nodes[name].Listen, facts)}, nil
+	for _, reply := range protocol.AskAll(ctx, names, func(name string) (Report, error) {
+		return m.ask(ctx, st.Nodes[name].Listen, facts)
 	}) {
-		a := reply.Answer
-		if a.Read || len(a.serves) > 0 {
-			m.answers[a.node] = a.Report
+		last := m.answers[reply.Node]
+		switch {
+		case reply.Answer.Read, len(reply.Answer.serves) > 0:
+			last = reply.Answer
+		case !last.Read:
+			last.unreached = errors.Is(reply.Err, context.DeadlineExceeded) || errors.Is(reply.Err, os.ErrDeadlineExceeded)
 		}
+		m.answers[reply.Node] = last
 	}
 }
 
-func (m *Monitor) ask(ctx context.Context, listen string, facts []fact) (r Report) {
-	_ = m.Peers.Call(ctx, listen, Path, struct{}{}, &r) // then its clients tell
+func (m *Monitor) ask(ctx context.Context, listen string, facts []fact) (r Report, _ error) {
+	err := m.Peers.Call(ctx, listen, Path, struct{}{}, &r)
+	if err != nil && !errors.Is(err, protocol.ErrOldVersion) {
+		return r, err
+	}
 	if r.Read || m.Clients == nil {
-		return r
+		return r, nil
 	}
 	for _, f := range facts {
 		if m.Clients.ServedBy(ctx, listen, f.Service, f.Numbers.String()) {
 			r.serves = append(r.serves, f.Port)
 		}
 	}
-	return r
+	return r, nil
 }

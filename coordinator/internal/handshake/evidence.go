@@ -36,6 +36,7 @@ type evidence struct {
 	test    testResult
 	silence time.Duration // since a client was served, or could come
 	lasting bool          // the run is no restart of a server or a firewall
+	goesOn  bool          // it has had failures for a second, and lately
 	suspect bool
 
 	lostClients   int // were served, and fail in the run
@@ -56,8 +57,8 @@ func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Durat
 	}
 	over := e.step != spec.StepNoACK && p.lastSYNACK.After(e.last)
 	e.lasting = e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
-	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
-	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || e.lasting && (e.test == testFailsHere || e.sure() && goesOn)
+	e.goesOn = e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
+	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || e.lasting && (e.test == testFailsHere || e.sure() && e.goesOn)
 	if e.suspect || e.failures >= suspectFailures {
 		e.countClients(p, now, ownsSince, open)
 	}
@@ -121,7 +122,7 @@ func (e evidence) provesService() bool {
 func (e evidence) failsWithoutPeer() bool {
 	arrived, lost := e, e
 	arrived.test, lost.test = testFailsHere, testIsLost
-	return e.lasting && e.proven > 0 && !(arrived.provesService() && lost.provesService())
+	return e.lasting && e.goesOn && e.proven > 0 && !(arrived.provesService() && lost.provesService())
 }
 
 // A comparison is what takes time to find out about a suspect port.

@@ -19,6 +19,7 @@ type route struct {
 	best     spec.Way  // that the node has had
 	at       time.Time // the last look-up
 	worse    int       // look-ups in a row that found a worse way
+	since    time.Time // when it got this way
 	compared time.Time // when the node last began to ask its peers about a detour
 }
 
@@ -28,6 +29,8 @@ const (
 	routeLookups = 4
 	// compareEvery is how often a node with a detour asks peers that have one, too. On many sites all have, for good.
 	compareEvery = time.Minute
+	// strandsAfter is the time in which a better peer takes over, so that there is no outage to report.
+	strandsAfter = 3 * time.Second
 )
 
 // note takes in the result of a look-up.
@@ -38,9 +41,13 @@ func (r *route) note(now time.Time, found spec.ReplyRoute) {
 		r.worse++
 		return
 	}
+	if found.Way != r.Way {
+		r.since = now
+	}
 	if found.Way != r.Way || now.Sub(r.compared) >= compareEvery {
 		r.compared = now
 	}
+	found.Strands = found.Strands || r.Strands && found.By == r.By
 	r.ReplyRoute, r.best, r.worse = found, max(r.best, found.Way), 0
 }
 
@@ -94,6 +101,9 @@ func (m *Monitor) hasWorseRoute(p *path, than side) bool {
 	if p.route.Way == spec.WayUnknown || than.way() <= p.route.Way {
 		return false
 	}
+	if p.route.Way.Detour() { // otherwise it may have routes of their own for its clients
+		return p.route.suspect()
+	}
 	if p.route.best > spec.WayNone {
 		return true
 	}
@@ -118,7 +128,7 @@ func (p *path) routeFault() string {
 }
 
 func (p *path) detourFault() string {
-	return fmt.Sprintf("%s%s, not by %s: remove that default route, or run `%s` with the address of the clients' router",
+	return fmt.Sprintf("%s%s, not by %s: remove that default route, or run `%s` with the address of the clients' router (wg-quick: in PostUp)",
 		cause.DetourText, p.route.By, p.Interface, netcheck.DetourCommand(p.Addr, p.Interface))
 }
 
@@ -129,6 +139,8 @@ func (p *path) routeWarnings(others []side) []warning.Warning {
 	case p.route.Way == spec.WayNone && (betterPeer || p.route.best > spec.WayNone):
 		return []warning.Warning{p.warning(warning.RouteLost,
 			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")}
+	case p.route.Strands && p.verdict == fine && p.route.at.Sub(p.route.since) > strandsAfter:
+		return []warning.Warning{p.warning(warning.RepliesLost, p.detourFault())}
 	case p.route.Way.Detour() && (betterPeer || p.route.suspect()):
 		return []warning.Warning{p.warning(warning.RouteDetour, p.detourFault())}
 	}

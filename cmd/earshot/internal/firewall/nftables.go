@@ -14,7 +14,7 @@ type listing struct {
 
 type object struct {
 	Family, Table, Chain, Name, Hook, Policy string
-	Flags                                    any
+	Flags, Type                              any
 	Expr                                     []map[string]any
 	Elem                                     []any
 }
@@ -181,7 +181,7 @@ func (s sets) compare(left any, f field, right any) match {
 // elements are those of a set or a list of flags. For another value it returns nil.
 func (s sets) elements(v any) []any {
 	if name, _ := v.(string); strings.HasPrefix(name, "@") {
-		if len(s[name]) == 0 { // it is not read, or rules or programs fill it later
+		if s[name] == nil { // it is not read, or rules or programs fill it later
 			return []any{map[string]any{"unknown": nil}}
 		}
 		return s[name]

@@ -76,7 +76,14 @@ func (r *Rules) readSets(ctx context.Context, l listing) {
 		}
 		left--
 		for _, full := range parseNFT(Exec(ctx, "nft", "--json", "list", kind, set.Family, set.Table, set.Name)).Nftables {
-			set.Elem = cmp.Or(full.Set, full.Map, set).Elem
+			listed := cmp.Or(full.Set, full.Map)
+			switch {
+			case listed == nil:
+			case len(listed.Elem) > 0:
+				set.Elem = listed.Elem
+			case !strings.Contains(text(listed.Type), "addr"): // an empty allow-list of hosts is filled when they knock
+				set.Elem = []any{}
+			}
 		}
 	}
 }
