@@ -106,6 +106,14 @@ func TestAFactMovesAShareWithoutAClientF2N5(t *testing.T) {
 	vpnUp, vpnDown := vpn("0.0.0.0/0")
 	s.n2.sh("nft 'add table inet site; add set inet site open { type inet_service; elements = { 53 }; };" +
 		"add chain inet site c { type filter hook input priority 0; }; add rule inet site c iif != lo udp dport != @open drop'")
+	if !testing.Short() {
+		var networks strings.Builder
+		for i := range 60_000 {
+			fmt.Fprintf(&networks, "30.%d.%d.0/25,", i/256, i%256)
+		}
+		s.n2.add("/run/list.nft", "table inet site { set banned { type ipv4_addr; flags interval; elements = {"+networks.String()+"}; }; chain c { ip saddr @banned drop; }; }\n")
+		s.n2.sh("nft -f /run/list.nft")
+	}
 	// With a policy of drop, these rules also lose the replies to the agent's own requests.
 	s.n2.sh("for rule in '-i lo' '-p tcp --dport 53' '-p tcp --dport 7440' '-p icmp'; do iptables-legacy -A INPUT $rule -j ACCEPT; done")
 	for _, c := range []struct{ do, undo, cause, cure string }{
@@ -178,6 +186,15 @@ func TestANodeThatBootsWithAClosedPortGetsNoBucketF1(t *testing.T) {
 	logged := len(n.Log())
 	hasPower(t, l, n)
 	givesUp(t, l, n, "nftables blocks udp/7000")
+	mustDo(t, n.Stop())
+	restarted := len(n.Log())
+	mustDo(t, n.Start())
+	lab.Eventually(t, moveLimit, "the next agent finds it, too", func() error {
+		if !strings.Contains(n.Log()[restarted:], `msg="cannot serve"`) {
+			return errors.New("not yet")
+		}
+		return nil
+	})
 	if log := n.Log()[logged:]; strings.Contains(log, "event=gain") {
 		t.Errorf("it has had buckets:\n%s", log)
 	}

@@ -79,6 +79,7 @@ type Node struct {
 	// started: it is known whether the kernel was answering clients when this process, or its
 	// newest health checks, began. That is answering.
 	started, answering bool
+	startedAt          time.Time
 }
 
 // New returns the readiness of this node. Nothing runs before Run.

@@ -67,7 +67,24 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 		markLeaving(st, n.leaving, reasons, fallback)
 	}
 	addFound(cause.None)
+	n.keepLogged(self, reasons)
 	return reasons, fallback
+}
+
+// firstLook is how long a restarted agent may take to judge its firewall and its routes.
+const firstLook = 3 * time.Second
+
+// keepLogged has such a fault outlast the agent that found it. The caller holds the lock.
+func (n *Node) keepLogged(self cluster.Node, reasons map[string]string) {
+	if n.started && (!n.answering || time.Since(n.startedAt) > firstLook) {
+		return
+	}
+	for service, why := range self.NotReady {
+		logged := self.Cause(service)
+		if logged == cause.Firewall || logged == cause.Route {
+			reasons[service] = cmp.Or(reasons[service], why)
+		}
+	}
 }
 
 // FlowsAre reports whether any cause holds that gives the flows of a service this fate.
@@ -137,6 +154,7 @@ func (n *Node) SetAnswering(answering bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.started, n.answering = true, answering
+	n.startedAt = cmp.Or(n.startedAt, time.Now())
 }
 
 // changed has the leader told at once. If that was done a moment ago, the next renewal tells it.

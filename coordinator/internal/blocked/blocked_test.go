@@ -100,7 +100,7 @@ func TestAnObstacleCountsAtTheStartOrWhenItLastsF1(t *testing.T) {
 	} {
 		now := start.Add(c.at)
 		due := r.due(now, false)
-		r.note(now, now, closed(c.ports...), false)
+		r.note(now, 0, closed(c.ports...), false)
 		if due != c.due || r.unsettled() == c.settled {
 			t.Errorf("%+v: due %t, %+v", c, due, r.found)
 		}
@@ -114,7 +114,7 @@ func TestAFirewallThatAlwaysChangesCostsLittleF1(t *testing.T) {
 	start := time.Now()
 	for now := start; now.Sub(start) < time.Hour; now = now.Add(one) {
 		if r.due(now, true) {
-			r.note(now, now.Add(one), nil, false)
+			r.note(now, one, nil, false)
 			spent += one
 		}
 	}

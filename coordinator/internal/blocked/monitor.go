@@ -39,7 +39,7 @@ type Config struct {
 type Firewall interface {
 	// Watch calls changed whenever Obstacles may have another result, until ctx ends.
 	Watch(ctx context.Context, changed func())
-	Obstacles(ctx context.Context, q obstacle.Query) ([]obstacle.Obstacle, error)
+	Obstacles(ctx context.Context, q obstacle.Query) (found []obstacle.Obstacle, cpu time.Duration, err error)
 	HasServer(p obstacle.Port) bool
 }
 
@@ -161,18 +161,18 @@ func (m *Monitor) read(ctx context.Context) {
 		return
 	}
 	began := time.Now()
-	found, err := m.Firewall.Obstacles(ctx, m.query)
+	found, cpu, err := m.Firewall.Obstacles(ctx, m.query)
 	if err != nil && ctx.Err() == nil {
 		m.Log.Warn("cannot read the firewall: only clients can show a closed port", "error", err)
 	}
-	m.readings.note(began, time.Now(), found, err != nil)
+	m.readings.note(began, cpu, found, err != nil)
 }
 
 // facts adds to the obstacles what servers and clients say of them, and has the peers told.
 func (m *Monitor) facts() (all []fact) {
 	report := Report{Read: m.readings.known(), Closed: map[string][]string{}}
 	for _, f := range m.readings.found {
-		one := fact{Obstacle: f.Obstacle, settled: f.settled}
+		one := fact{Obstacle: f.Obstacle, settled: f.settled || hasYielded(m.state, m.Node, f.Service)}
 		if f.Kind == obstacle.Closed {
 			var came, served time.Time
 			if m.Clients != nil {

@@ -13,7 +13,7 @@ import (
 const (
 	// settleTime is how long an obstacle must last. ufw and firewalld drop everything while they load their rules.
 	settleTime = 1500 * time.Millisecond
-	// Readings take one part in readShare of the time, over readWindow. Container engines change rules all day.
+	// Readings take one part in readShare of one CPU, over readWindow. Container engines change rules all day.
 	readShare, readWindow = 50, 5 * time.Minute
 	// retryAfter is the pause after a reading has failed.
 	retryAfter = time.Minute
@@ -24,7 +24,7 @@ const (
 // readings says what the firewall does, and when to read it again (rule F1). Its methods read no clock.
 type readings struct {
 	found  []finding
-	last   time.Time // when the last one ended
+	last   time.Time // when the last one began
 	failed bool      // the last one
 	rested time.Time // none begins before
 }
@@ -48,12 +48,11 @@ func (r *readings) unsettled() bool {
 
 func (r *readings) due(now time.Time, changed bool) bool {
 	confirm := slices.ContainsFunc(r.found, func(f finding) bool { return !f.settled && now.Sub(f.since) >= settleTime })
-	retry := r.failed && now.Sub(r.last) >= retryAfter
-	return (changed || confirm || retry) && !now.Before(r.rested)
+	return (changed || confirm || r.failed) && !now.Before(r.rested)
 }
 
 // note takes in a reading. The first one counts at once: a node that boots must not get clients that it would drop.
-func (r *readings) note(began, ended time.Time, all []obstacle.Obstacle, failed bool) {
+func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obstacle, failed bool) {
 	before := r.found
 	r.found = nil
 	for _, o := range all {
@@ -65,9 +64,11 @@ func (r *readings) note(began, ended time.Time, all []obstacle.Obstacle, failed 
 		}
 		r.found = append(r.found, f)
 	}
-	r.last, r.failed = ended, failed
-	cost := min(readShare*ended.Sub(began), readWindow/3) // a stall during one reading must not stop the next ones
-	r.rested = protocol.Latest(r.rested, ended.Add(-readWindow)).Add(cost)
+	r.last, r.failed = began, failed
+	r.rested = protocol.Latest(r.rested, began.Add(-readWindow)).Add(readShare * cpu)
+	if failed {
+		r.rested = began.Add(retryAfter)
+	}
 }
 
 // queryOf has the ports that a node may have to serve.

@@ -128,7 +128,7 @@ func (p *path) routeFault() string {
 }
 
 func (p *path) detourFault() string {
-	return fmt.Sprintf("%s%s, not by %s: remove that default route, or run `%s` with the address of the clients' router (wg-quick: in PostUp)",
+	return fmt.Sprintf("%s%s, not by %s: remove that default route, or run `%s` with the address of the clients' router (wg-quick: in PostUp; a container: also from its own network)",
 		cause.DetourText, p.route.By, p.Interface, netcheck.DetourCommand(p.Addr, p.Interface))
 }
 

@@ -22,6 +22,7 @@ type contact struct {
 type stall struct {
 	lasts time.Duration
 	told  time.Time
+	by    mark
 }
 
 // contactAt returns the contact of an address. The caller holds the lock.
@@ -42,9 +43,13 @@ func (c *contact) noteSent(now time.Time, pace pace) {
 	c.sent = now
 }
 
+// hear orders beacons by their address, because those to another one may overtake them.
 func (c *contact) hear(now time.Time, b beacon) {
+	if !b.newer(c.stalls[b.server].by) {
+		return
+	}
 	c.heard = now
-	c.stalls[b.server] = stall{b.stalled, now}
+	c.stalls[b.server] = stall{b.stalled, now, b.mark}
 }
 
 // ownStall is for how long this node has heard no other one. A few lost beacons are no stall, and neither is the time in

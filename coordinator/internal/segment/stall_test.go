@@ -24,25 +24,25 @@ func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
 	}
 	sendFor(3 * time.Second)
 	want("nobody is heard", 3*time.Second, 0)
-	c.hear(now, beacon{server: "b", stalled: time.Second})
+	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano())}, server: "b", stalled: time.Second})
 	want("the peer is deaf", 0, time.Second)
-	c.hear(now, beacon{server: "b", stalled: time.Minute})
+	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano()), number: 1}, server: "b", stalled: time.Minute})
 	want("it had nothing to hear", 0, 3*time.Second)
 	sendFor(2 * time.Second)
 	want("its word is old", 2*time.Second, 0)
 	now = now.Add(time.Minute)
-	c.hear(now, beacon{server: "b", stalled: time.Minute})
+	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano())}, server: "b", stalled: time.Minute})
 	want("this agent stood still", 0, 0)
 	sendFor(pace.interval)
 	want("it goes on", 0, pace.interval)
-	c.hear(now, beacon{server: "b"})
+	c.hear(now, beacon{mark: mark{process: uint64(now.UnixNano())}, server: "b"})
 	want("the peer hears again", 0, 0)
 }
 
 func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
 	key := []byte("key")
 	for _, promises := range []string{"", "some"} {
-		b := beacon{server: "a", promises: promises}
+		b := beacon{mark: mark{process: 1}, server: "a", promises: promises}
 		older := b.encode(key, nil)
 		b.stalled = 7 * time.Second
 		message := b.encode(key, nil)

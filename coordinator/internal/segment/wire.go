@@ -142,14 +142,12 @@ func (m *Monitor) read() {
 func (m *Monitor) hear(message []byte, relayed bool) {
 	for _, key := range m.Keys.Or(m.Key) {
 		b, ok := decode(message, key)
-		if ok && b.server != m.Store.ServerID() {
+		if ok && b.server != m.Store.ServerID() { // a switch may send a frame back
 			m.hearReminders(time.Now(), b)
+			m.contactAt(b.address).hear(time.Now(), b)
 		}
 		last := m.last[b.server]
 		if ok && b.newer(last.mark) {
-			if b.server != m.Store.ServerID() { // a switch may send a frame back
-				m.contactAt(b.address).hear(time.Now(), b)
-			}
 			last.mark, last.came = b.mark, time.Now()
 			m.last[b.server] = last
 			if b.promises != "" && m.Promises != nil {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"earshot/coordinator/subprocess"
 	"earshot/internal/obstacle"
@@ -27,6 +29,7 @@ type reading struct {
 	Obstacles []obstacle.Obstacle
 	// Unread are the sets whose elements do not count.
 	Unread []string
+	CPU    time.Duration
 }
 
 // IsReader reports whether a Watch has started this process.
@@ -38,12 +41,20 @@ func RunReader(ctx context.Context, in io.Reader, out io.Writer) int {
 	err := json.NewDecoder(in).Decode(&q)
 	if err == nil {
 		rules := Read(ctx)
-		err = json.NewEncoder(out).Encode(reading{Obstacles: rules.Obstacles(q), Unread: rules.unread})
+		r := reading{Obstacles: rules.Obstacles(q), Unread: rules.unread}
+		r.CPU = cpuTime(syscall.RUSAGE_SELF) + cpuTime(syscall.RUSAGE_CHILDREN)
+		err = json.NewEncoder(out).Encode(r)
 	}
 	if err != nil {
 		return 1
 	}
 	return 0
+}
+
+func cpuTime(who int) time.Duration {
+	var used syscall.Rusage
+	_ = syscall.Getrusage(who, &used) // both values of who are valid
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
 // A Watch is this machine's firewall for the agent.
@@ -66,24 +77,24 @@ func (w *Watch) Watch(ctx context.Context, changed func()) {
 }
 
 // Obstacles reads the rules. See [Rules.Obstacles].
-func (w *Watch) Obstacles(ctx context.Context, q obstacle.Query) ([]obstacle.Obstacle, error) {
+func (w *Watch) Obstacles(ctx context.Context, q obstacle.Query) (_ []obstacle.Obstacle, cpu time.Duration, _ error) {
 	query, err := json.Marshal(q)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	result, err := w.Children.Run(ctx, subprocess.Command{
 		Args: []string{"/proc/self/exe", readerArg}, Stdin: query, Timeout: readLimit, MaxOutput: maxReading,
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	var r reading
 	err = json.Unmarshal(result.Output, &r)
 	if err != nil {
-		return nil, fmt.Errorf("%v: %w", result, err)
+		return nil, 0, fmt.Errorf("%v: %w", result, err)
 	}
 	w.unread.Store(&r.Unread)
-	return r.Obstacles, nil
+	return r.Obstacles, r.CPU, nil
 }
 
 // HasServer is the function of that name.
