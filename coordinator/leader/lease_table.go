@@ -223,8 +223,7 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 	// (rule P13). So a large map may take longer than a lease.
 	if r.GoesOn && !r.Claims && r.RestartLease == 0 && !n.Failed && r.Applied >= n.Changed {
 		// After a rollback with RAM, it may have released buckets by a newer map than it has (rule V2).
-		mayHaveHad := min(max(e.applied, t.inheritedMove), log.LastChange())
-		return max(r.Applied, mayHaveHad), nil
+		return min(max(e.applied, t.inheritedMove), log.LastChange()), nil
 	}
 	return log.LastChange(), nil
 }

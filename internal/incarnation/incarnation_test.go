@@ -21,6 +21,15 @@ func TestBootsOfOneImageHaveDifferentNumbersV1(t *testing.T) {
 	}
 }
 
+// Older releases go by the clock, before and after this process.
+func TestTheFirstNumberIsJustAboveTheClockV1(t *testing.T) {
+	now := time.Now()
+	ahead := time.Unix(0, First(7, now)).Sub(now)
+	if ahead <= 0 || ahead > 20*time.Millisecond {
+		t.Errorf("it is %v ahead", ahead)
+	}
+}
+
 func TestOnlyAnotherLifeIsPassedV1(t *testing.T) {
 	for name, c := range map[string]struct {
 		process uint64
