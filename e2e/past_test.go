@@ -200,6 +200,9 @@ func rollBackWithRAM(reboots bool) func(*testing.T, *lab.Lab, *lab.Node, *lab.No
 		moveOn(t, l, twin, reboots, meanwhile)
 		judge := watchClients(t, l, clientsAt(t, l, other))
 		losesPower(t, l, twin)
+		if reboots { // a large snapshot loads for longer than a lease
+			statusSays(t, other, "[node_failed]")
+		}
 		mustDo(t, n.Port.Replug(), n.Resume())
 		stillOut(t, n, members)
 		judge()
@@ -380,4 +383,13 @@ func TestARemovedNodeStaysOutAfterItsOwnRecovery(t *testing.T) {
 			judge()
 		})
 	}
+}
+
+// After the first rollback, both logs begin behind one of Raft's snapshots. That is older than the state which the node takes next.
+func TestASecondRollback(t *testing.T) {
+	inEachSeat(t, "", func(t *testing.T, l *lab.Lab, n, other *lab.Node) {
+		rollBackDisk(false)(t, l, n, other)
+		command(t, n, "service", "remove", "new", "--yes")
+		rollBackWithRAM(true)(t, l, n, other)
+	})
 }
