@@ -147,6 +147,8 @@ type Store interface {
 	// Process is the first number of this process, and SaveProcess keeps a later one (rule V1).
 	Process() int64
 	SaveProcess(process int64) error
+	// SharesHistory reports whether a living member has answered, and has the same history.
+	SharesHistory(ctx context.Context) bool
 	// Listen is the address at which this process runs.
 	Listen() string
 }

@@ -1,6 +1,11 @@
 package coordinator
 
-import "context"
+import (
+	"context"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
 
 // saveProcess keeps each jump of the process number on disk, until ctx ends. Nothing waits for that: it only spares
 // the next process the same jump, which an older release cannot make (rule V1).
@@ -16,9 +21,28 @@ func (n *thisNode) saveProcess(ctx context.Context) error {
 			n.log.Warn("peers remember a later process of this node, so this one takes a higher number: a clone has run, or this machine was restored from an image or a snapshot")
 			logged = true
 		}
+		n.confirmHistory(ctx)
 		err := n.store.SaveProcess(n.process.Load())
 		if err != nil {
 			n.log.Debug("cannot save the process number", "error", err)
 		}
 	}
+}
+
+// doubtLeases is how long the only voter waits for its peer after such a jump. The peer's TCP may be blocked.
+const doubtLeases = 4
+
+// confirmHistory holds grants back until a peer has the same history. This process may come from a snapshot, and no
+// other voter may be there to stop it (rule P40).
+func (n *thisNode) confirmHistory(ctx context.Context) {
+	alone := n.store.Leadership().Self && len(cluster.Voters(n.store.Servers())) == 1
+	if !alone || !n.holder.Granted() { // before the first grant, the leader compares anyway
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, doubtLeases*n.cfg.Timing.Lease)
+	defer cancel()
+	n.leader.HoldGrants(true)
+	protocol.Await(ctx, n.cfg.Timing.Renew, func() bool { return n.store.SharesHistory(ctx) })
+	n.leader.HoldGrants(false)
+	n.holder.RenewNow()
 }

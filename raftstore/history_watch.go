@@ -215,3 +215,23 @@ func (s *Store) meetSilent(ctx context.Context) error {
 		}
 	}
 }
+
+// SharesHistory meets all members over new connections, and reports whether one has this node's history.
+func (s *Store) SharesHistory(ctx context.Context) bool {
+	s.client.CloseIdleConnections()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var meetings sync.WaitGroup
+	var shared atomic.Bool
+	for _, address := range s.members() {
+		meetings.Go(func() {
+			_, err := s.meet(ctx, address, false)
+			if err == nil {
+				shared.Store(true)
+				cancel() // the others may be off
+			}
+		})
+	}
+	meetings.Wait()
+	return shared.Load()
+}

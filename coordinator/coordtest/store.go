@@ -106,6 +106,7 @@ func (s *Store) LastChange() uint64                               { return s.Sta
 func (s *Store) Vote(context.Context, cluster.Server, bool) error { return nil }
 func (s *Store) Expel(context.Context, string) error              { return nil }
 func (s *Store) ServerID() string                                 { return "id-a" }
+func (s *Store) SharesHistory(context.Context) bool               { return true }
 func (s *Store) SaveProcess(int64) error                          { return nil }
 func (s *Store) Listen() string                                   { return "" }
 func (s *Store) Process() int64                                   { return time.Now().UnixNano() }

@@ -109,3 +109,12 @@ func database(barred ...string) cluster.Service {
 	d := cluster.Definition{Name: "db", Active: cluster.ActiveOne, RoleBy: cluster.RoleByDatabase}
 	return cluster.Service{Definition: d, Map: coordtest.MapOf(cluster.Slot{Owner: "a"}), Barred: barred}
 }
+
+func TestALeaderInDoubtOfItsHistoryGrantsNothingP40(t *testing.T) {
+	inScene(t, "held and released", func(s *scene) {
+		s.HoldGrants(true)
+		s.wantError("in doubt", s.renew(s.request("a")), protocol.ErrNotReady)
+		s.HoldGrants(false)
+		s.wantError("afterwards", s.renew(s.request("a")), nil)
+	})
+}

@@ -40,3 +40,6 @@ func (l *Leader) awaitReady(ctx context.Context, term uint64) {
 	defer cancel()
 	protocol.Await(ctx, l.timing.Gather, func() bool { return l.leases.readyIn(term) || !l.leadsIn(term) })
 }
+
+// HoldGrants refuses all leases, or ends that.
+func (l *Leader) HoldGrants(hold bool) { l.held.Store(hold) }

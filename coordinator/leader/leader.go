@@ -114,6 +114,7 @@ type Leader struct {
 	damping atomic.Pointer[plan.Damping]
 	// outvoted: this node's state is wrong. The next leader will see that, too.
 	outvoted    atomic.Bool
+	held        atomic.Bool // see HoldGrants
 	wake        chan struct{}
 	beats       chan struct{}            // nodes have answered heartbeats
 	unconfirmed chan struct{}            // one of these answers has a request that needs probes

@@ -134,6 +134,9 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if err != nil {
 		return protocol.Grant{}, err
 	}
+	if l.held.Load() {
+		return protocol.Grant{}, protocol.ErrNotReady
+	}
 	if r.Claims && !l.claimEntered(r) {
 		return protocol.Grant{}, errClaims
 	}

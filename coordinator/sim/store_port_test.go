@@ -98,6 +98,8 @@ func (s storePort) Expel(ctx context.Context, id string) error {
 	return err
 }
 
+func (s storePort) SharesHistory(ctx context.Context) bool { return s.store.SharesHistory(ctx) }
+
 func (s storePort) ConfirmVote(ctx context.Context) error {
 	s.pass()
 	return s.store.ConfirmVote(ctx)

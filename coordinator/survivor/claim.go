@@ -59,7 +59,9 @@ func (s *Survivor) follows(ctx context.Context, now time.Time) {
 	cutOff, givesWay, aside := s.monitor.cutOff(now), s.givesWay(now), s.standsAside(now)
 	// A restart lease outlasts a leader that has died, so it does not show that only the beacons are lost.
 	judges := hears || !elected.IsZero() || now.Sub(s.monitor.lastSignOfLife) < s.Timing.Lease
-	twoLead := !elected.IsZero() && s.monitor.second && s.monitor.within(now, s.monitor.bothLead)
+	// A rival without a lease takes none (rule S9), and may be about to give its history up.
+	rivalServes := s.monitor.within(now, s.monitor.bothLead) && !s.monitor.answers.IsZero()
+	twoLead := !elected.IsZero() && s.monitor.second && rivalServes
 	s.mu.Unlock()
 	switch {
 	case serves && aside:

@@ -26,7 +26,8 @@ func TestWhatANodeWithoutAClaimDoesS7S9S16S18S21(t *testing.T) {
 	cutOff := func(l *lonely) { l.monitor.sendFailsSince = ago(testLease) }
 	leads := func(l *lonely) { l.store.Lead.Self, l.store.Lead.Since = true, ago(time.Hour) }
 	second := func(l *lonely) { l.monitor.second = true }
-	peerLeads := func(l *lonely) { l.monitor.bothLead = time.Now() }
+	peerLeads := func(l *lonely) { l.monitor.bothLead, l.monitor.answers = time.Now(), time.Now() }
+	withoutLease := func(l *lonely) { l.monitor.answers = time.Time{} }
 	peerLives := func(l *lonely) { l.monitor.lastSignOfLife = time.Now() }
 	firstBeacon := func(l *lonely) { l.store.armed, l.monitor.lastAckedOnWire = false, time.Now() }
 	for name, c := range map[string]struct {
@@ -40,6 +41,7 @@ func TestWhatANodeWithoutAClaimDoesS7S9S16S18S21(t *testing.T) {
 		"it gives way":              {facts{givesWay}, true, "revoke", true},
 		"it is cut off":             {facts{cutOff}, true, "revoke", true},
 		"the second of two leaders": {facts{leads, second, peerLeads}, true, "revoke", true},
+		"its rival has no lease":    {facts{leads, second, peerLeads, withoutLease}, true, "", false},
 		"the first of two leaders":  {facts{leads, peerLeads}, true, "", false},
 		"the only leader":           {facts{leads, second}, true, "", false},
 		"it has stepped down":       {facts{second, peerLeads}, true, "", true},

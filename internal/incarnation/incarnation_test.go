@@ -15,7 +15,8 @@ func TestBootsOfOneImageHaveDifferentNumbersV1(t *testing.T) {
 		if first < saved+gap || first > highest {
 			t.Errorf("at %v: %d leaves no room", clock, first)
 		}
-		if first == First(saved, clock) && first == First(saved, clock) {
+		second, third := First(saved, clock), First(saved, clock)
+		if first == second && first == third {
 			t.Errorf("at %v: each boot has %d", clock, first)
 		}
 	}
