@@ -96,7 +96,9 @@ func (h history) losesTo(peer history, forked bool) bool {
 func (h history) losesFork(peer history) bool {
 	switch {
 	case !h.votesAlone(): // a node that it does not know may have been forgotten
-		return h.knows(peer) && h.isOlder(peer)
+		awaited := peer.leavesVoteTo(h.ServerID) && peer.ServerID != h.ServerID
+		trusted := h.knows(peer) || awaited
+		return trusted && h.isOlder(peer)
 	case peer.votesAlone(): // neither could pass the vote on without the other
 		return h.ServersIndex < peer.ServersIndex || h.ServersIndex == peer.ServersIndex && h.isOlder(peer)
 	}

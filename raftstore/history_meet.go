@@ -86,7 +86,8 @@ func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string
 // left to Raft if the peer could not give way.
 func (s *Store) mustHaveAll(peer summary) bool {
 	lead := s.Leadership()
-	return s.votesAlone() || peer.Judges && lead.Self && lead.Term >= peer.Term
+	hasOnlyVote := s.votesAlone() || peer.leavesVoteTo(s.ServerID())
+	return hasOnlyVote || peer.Judges && lead.Self && lead.Term >= peer.Term
 }
 
 // meetOlderRelease can only find a recovery.

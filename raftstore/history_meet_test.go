@@ -137,9 +137,15 @@ func failing(request int, err error) twist { return func(m *meeting) { m.failure
 func peerAhead(m *meeting)     { peerIs(historyOf("b", "a", "ab"))(m) }
 func peerRecovered(m *meeting) { peerIs(historyOf("B", "B", "B").recovered("a").from("ab"))(m) }
 func peerLoses(m *meeting)     { peerIs(historyOf("b", "b", "ab").at(3, 1))(m) }
-func bothVote(m *meeting)      { m.leadWith(raft.Voter) }
 func notLeading(m *meeting)    { m.leads.Store(nil) }
 func hasEnded(m *meeting)      { m.wantError(m.end(ending{err: ErrCopied}), ErrRolledBack) }
+
+func bothVote(m *meeting) {
+	m.leadWith(raft.Voter)
+	if m.peer.leavesVoteTo("a") {
+		m.peer.Servers = configuration("ab")
+	}
+}
 
 func TestWhatComesOfAMeetingP39(t *testing.T) {
 	olderRelease, retired := failing(1, errNoSuchPath), failing(1, transport.ErrRetiredKey)
@@ -156,34 +162,35 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 		requests  string
 		want, end error
 	}{
-		"the same log":            {nil, "log", nil, nil},
-		"an empty disk":           {[]twist{peerIs(historyOf("B", "", "").at(0, 0))}, "log", nil, nil},
-		"no entries":              {[]twist{func(m *meeting) { m.peer.Entries = nil }}, "log", nil, nil},
-		"no answer":               {[]twist{failing(1, errSilent)}, "log", errSilent, nil},
-		"a longer log":            {[]twist{peerAhead}, "log log log", ErrRolledBack, ErrRolledBack},
-		"before its election":     {[]twist{peerAhead, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
-		"no state":                {[]twist{peerAhead, failing(2, errSilent)}, "log log", errSilent, nil},
-		"the peer yields, too":    {[]twist{peerAhead, failing(3, errSilent)}, "log log log", errSilent, nil},
-		"it wins the second look": {[]twist{peerAhead, overtakes}, "log log log meet", errPeerYields, nil},
-		"the peer loses":          {[]twist{peerLoses}, "log log meet", errPeerYields, nil},
-		"and does not yield":      {[]twist{peerLoses, failing(3, errSilent)}, "log log meet", errUnsettled, nil},
-		"one of several voters":   {[]twist{peerAhead, bothVote}, "log log log", ErrRolledBack, ErrRolledBack},
-		"a follower lags":         {[]twist{peerAhead, bothVote, notLeading}, "log", nil, nil},
-		"a deposed leader lags":   {[]twist{peerAhead, bothVote, func(m *meeting) { m.peer.Term++ }}, "log", nil, nil},
-		"several beside 0.5.0":    {[]twist{peerIs(historyOf("b", "ab", "ab").ofOlderRelease()), bothVote}, "log", nil, nil},
-		"a recovery":              {[]twist{peerRecovered, bothVote, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
-		"it is forgotten":         {[]twist{peerIs(historyOf("b", "cde", "bcde"))}, "log log log", ErrRolledBack, ErrForgotten},
-		"it has ended":            {[]twist{peerLoses, hasEnded}, "log log", ErrRolledBack, ErrCopied},
-		"it ends once":            {[]twist{retired, hasEnded}, "log", ErrRolledBack, ErrCopied},
-		"its key is retired":      {[]twist{retired}, "log", ErrRolledBack, ErrKeyReplaced},
-		"it may get the new key":  {[]twist{retired, notLeading}, "log", transport.ErrRetiredKey, nil},
-		"it is a clone":           {[]twist{original}, "log hello", ErrRolledBack, ErrCopied},
-		"it has moved":            {[]twist{original, failing(2, errSilent)}, "log hello", nil, nil},
-		"0.4 is a member":         {[]twist{olderRelease, peerIs(historyOf("b", "", "").recovered(""))}, "log hello", nil, nil},
-		"0.4 was recovered":       {[]twist{olderRelease, peerRecovered}, "log hello", ErrRolledBack, ErrForgotten},
-		"0.4 has gone":            {[]twist{olderRelease, failing(2, errSilent)}, "log hello", errSilent, nil},
-		"0.4 has another disk":    {[]twist{olderRelease, peerIs(historyOf("B", "", ""))}, "log hello", nil, nil},
-		"0.4 is a stranger":       {[]twist{olderRelease, peerIs(historyOf("x", "", "").recovered(""))}, "log hello", nil, nil},
+		"the same log":             {nil, "log", nil, nil},
+		"an empty disk":            {[]twist{peerIs(historyOf("B", "", "").at(0, 0))}, "log", nil, nil},
+		"no entries":               {[]twist{func(m *meeting) { m.peer.Entries = nil }}, "log", nil, nil},
+		"no answer":                {[]twist{failing(1, errSilent)}, "log", errSilent, nil},
+		"a longer log":             {[]twist{peerAhead}, "log log log", ErrRolledBack, ErrRolledBack},
+		"before its election":      {[]twist{peerAhead, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
+		"no state":                 {[]twist{peerAhead, failing(2, errSilent)}, "log log", errSilent, nil},
+		"the peer yields, too":     {[]twist{peerAhead, failing(3, errSilent)}, "log log log", errSilent, nil},
+		"it wins the second look":  {[]twist{peerAhead, overtakes}, "log log log meet", errPeerYields, nil},
+		"the peer loses":           {[]twist{peerLoses}, "log log meet", errPeerYields, nil},
+		"and does not yield":       {[]twist{peerLoses, failing(3, errSilent)}, "log log meet", errUnsettled, nil},
+		"one of several voters":    {[]twist{peerAhead, bothVote}, "log log log", ErrRolledBack, ErrRolledBack},
+		"a follower lags":          {[]twist{peerAhead, bothVote, notLeading}, "log", nil, nil},
+		"the peer awaits its vote": {[]twist{bothVote, peerAhead, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
+		"a deposed leader lags":    {[]twist{peerAhead, bothVote, func(m *meeting) { m.peer.Term++ }}, "log", nil, nil},
+		"several beside 0.5.0":     {[]twist{peerIs(historyOf("b", "ab", "ab").ofOlderRelease()), bothVote}, "log", nil, nil},
+		"a recovery":               {[]twist{peerRecovered, bothVote, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
+		"it is forgotten":          {[]twist{peerIs(historyOf("b", "cde", "bcde"))}, "log log log", ErrRolledBack, ErrForgotten},
+		"it has ended":             {[]twist{peerLoses, hasEnded}, "log log", ErrRolledBack, ErrCopied},
+		"it ends once":             {[]twist{retired, hasEnded}, "log", ErrRolledBack, ErrCopied},
+		"its key is retired":       {[]twist{retired}, "log", ErrRolledBack, ErrKeyReplaced},
+		"it may get the new key":   {[]twist{retired, notLeading}, "log", transport.ErrRetiredKey, nil},
+		"it is a clone":            {[]twist{original}, "log hello", ErrRolledBack, ErrCopied},
+		"it has moved":             {[]twist{original, failing(2, errSilent)}, "log hello", nil, nil},
+		"0.4 is a member":          {[]twist{olderRelease, peerIs(historyOf("b", "", "").recovered(""))}, "log hello", nil, nil},
+		"0.4 was recovered":        {[]twist{olderRelease, peerRecovered}, "log hello", ErrRolledBack, ErrForgotten},
+		"0.4 has gone":             {[]twist{olderRelease, failing(2, errSilent)}, "log hello", errSilent, nil},
+		"0.4 has another disk":     {[]twist{olderRelease, peerIs(historyOf("B", "", ""))}, "log hello", nil, nil},
+		"0.4 is a stranger":        {[]twist{olderRelease, peerIs(historyOf("x", "", "").recovered(""))}, "log hello", nil, nil},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
 			_, err := m.meet(m.t.Context(), "b", false)

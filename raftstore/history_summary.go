@@ -52,7 +52,9 @@ type entrySum struct {
 
 func (m summary) isEmpty() bool { return len(m.Entries) == 0 || m.Entries[0].Index == 0 }
 
-func (m summary) votesAlone() bool { return isOnlyVoter(serversOf(m.Servers), m.ServerID) }
+func (m summary) votesAlone() bool { return m.leavesVoteTo(m.ServerID) }
+
+func (m summary) leavesVoteTo(id string) bool { return isOnlyVoter(serversOf(m.Servers), id) }
 
 // votesAlone reports whether this node votes and no other server does.
 func (s *Store) votesAlone() bool { return isOnlyVoter(s.Servers(), s.ServerID()) }

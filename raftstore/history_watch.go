@@ -186,6 +186,15 @@ func (s *Store) members() (all []string) {
 	return distinctOthers(s.addr(), all)
 }
 
+// meetVoter is for the start of a node that leaves the only vote to another one. Its disk may be from before the vote came
+// here. Then nobody leads, and its beacons keep the peer from a claim.
+func (s *Store) meetVoter(ctx context.Context) {
+	voters := cluster.Voters(s.Servers())
+	if len(voters) == 1 && s.Leadership().Addr == "" && !s.votesAlone() {
+		s.meetAll(ctx, []string{voters[0].Addr}, false)
+	}
+}
+
 // meetGivenUp has a leader look for the nodes that a recovery has given up. Raft does not call them.
 func (s *Store) meetGivenUp(ctx context.Context) {
 	var lost []string

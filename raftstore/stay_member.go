@@ -28,6 +28,7 @@ func (s *Store) stayMember(ctx context.Context) error {
 	var epoch uint64
 	// Commands wait for the news of an upgrade, so the first report has no pause. A founder keeps it: see ownJoin.
 	urgent := s.founders.Load() == 0
+	s.meetVoter(ctx)
 	for {
 		epoch = s.sumUp(epoch)
 		known := s.isKnown()
@@ -63,6 +64,7 @@ func (s *Store) stayMember(ctx context.Context) error {
 			}
 			if s.Leadership().Addr == "" && time.Since(searched) >= checkPause {
 				s.findMoved(ctx)
+				s.meetAll(ctx, s.members(), false) // they may wait for a vote that this disk does not know of
 				searched = time.Now()
 			}
 		}

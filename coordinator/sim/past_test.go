@@ -74,6 +74,17 @@ func TestTheImageOfAFormerServerRejoinsP39(t *testing.T) {
 	}
 }
 
+// The vote has moved since the backup, so each node takes the other one for the voter.
+func TestAnImageFromBeforeItsNodeGotTheVoteP40(t *testing.T) {
+	surviving(t, setting{nodes: 2, clients: true}, func(w *world) {
+		former, voter, old := w.leader(), w.followers()[0], w.backUp()
+		former.stop()
+		former.start()
+		w.comeToRest()
+		w.bootFrom(old, voter)
+	})
+}
+
 // The clone has taken over in its isolation, and tells the router so when it is connected.
 func TestClientsReturnFromACloneU6(t *testing.T) {
 	for _, i := range testenv.Repeats(1, 0) {
@@ -89,7 +100,11 @@ func TestClientsReturnFromACloneU6(t *testing.T) {
 
 // The backup is of a time at which the barred node was the right primary. Nobody demotes it, and in the end it is the only one.
 func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
-	onMembers(t, anyMember, func(t *testing.T, f pastFault, m member) {
+	members := anyMember
+	if testing.Short() { // five nodes take most of the time
+		members = slices.DeleteFunc(slices.Clone(members), func(m member) bool { return m.nodes == 5 })
+	}
+	onMembers(t, members, func(t *testing.T, f pastFault, m member) {
 		surviving(t, setting{seed: 4, nodes: m.nodes, one: true, noClients: true, manager: scripted}, func(w *world) {
 			stale, promoted := w.all()[0], w.all()[1]
 			old := w.backUp()
