@@ -229,7 +229,7 @@ func diskFull(_ *world, n *node, _ time.Duration) func() { return fullDisk(n.dis
 func restart(w *world, n *node, length time.Duration) func() {
 	w.timers.Go(func() {
 		n.stop()
-		w.after(min(length, w.timing.RestartLease/2), n.start)
+		w.startAfter(min(length, w.timing.RestartLease/2), n)
 	})
 	return func() {}
 }
@@ -238,7 +238,7 @@ func restart(w *world, n *node, length time.Duration) func() {
 func restartFails(w *world, n *node, length time.Duration) func() {
 	w.timers.Go(func() {
 		n.stop()
-		w.after(w.timing.RestartLease+length, n.start)
+		w.startAfter(w.timing.RestartLease+length, n)
 	})
 	return func() {}
 }

@@ -53,6 +53,7 @@ func (w *world) randomPastFault() {
 	all := slices.DeleteFunc(pastFaults(), func(f pastFault) bool { return !strings.Contains(f.name, option[string]("only")) })
 	f := all[w.faultRandom.below(len(all))]
 	w.checker.expect("rest", 0)
+	time.Sleep(time.Until(time.Unix(0, w.lastStart.Load()))) // a node that is off must stay off
 	for _, n := range w.all() {
 		w.operator.restore(n)
 	}

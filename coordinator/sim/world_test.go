@@ -54,6 +54,7 @@ type world struct {
 	faults    int
 	active    atomic.Int32 // faults that still last
 	clock     atomic.Int64 // the bubble's time, seen from outside
+	lastStart atomic.Int64 // see startAfter
 	delayed   atomic.Int64 // until when the last long delay of a disk, a kernel or a proposal lasts
 
 	mu    sync.Mutex
@@ -181,6 +182,12 @@ func (w *world) after(d time.Duration, f func()) {
 		_ = wait(d, w.ended)
 		f()
 	})
+}
+
+// startAfter starts a node later. Another fault's repair may start it sooner, so this can outlast a rest.
+func (w *world) startAfter(d time.Duration, n *node) {
+	w.lastStart.Store(max(w.lastStart.Load(), time.Now().Add(d).UnixNano()))
+	w.after(d, n.start)
 }
 
 // deliverLater delivers a message from the buffer of a connection that was given up, as soon as the
