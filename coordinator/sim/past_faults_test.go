@@ -60,6 +60,8 @@ func (w *world) randomPastFault() {
 	if !w.comeToRest() {
 		return
 	}
+	before, _ := w.status(w.leader()) // without one, every warning counts
+	w.warnedBefore = before.Warnings
 	n := w.pickNode()
 	w.backups = append(w.backups, w.backUp())
 	usable := slices.DeleteFunc(slices.Clone(w.backups), func(b backup) bool { return !w.mayRestore(b, n) })
@@ -129,17 +131,21 @@ func (w *world) unhealthy() string {
 	}
 	s, ok := w.status(leader)
 	s.Warnings = slices.DeleteFunc(s.Warnings, w.isStanding)
+	for i, n := range s.Nodes {
+		s.Nodes[i].Problems = slices.DeleteFunc(n.Problems, func(text string) bool { return w.isStanding(n.Name + ": " + text) })
+	}
 	if !ok || !healthy(s) && !w.barred {
 		return fmt.Sprintf("%+v %+v", s.Warnings, s.Nodes)
 	}
 	return ""
 }
 
-// isStanding reports whether the cluster always has this warning: two nodes do if a service has fence.
+// isStanding reports whether a warning has another cause: an earlier fault, or a service with fence on two nodes.
 func (w *world) isStanding(warning string) bool {
 	fenced := len(w.all()) == 2 && w.survivingBuckets() != allBuckets
 	ofVoter := strings.Contains(warning, "has the only vote") || strings.Contains(warning, "stops if the voter fails")
-	return fenced && ofVoter
+	ofCrash := w.roles() && strings.Contains(warning, "may fail to take db") // a disk keeps it until `earshot in`, and so does a backup
+	return fenced && ofVoter || ofCrash || slices.Contains(w.warnedBefore, warning)
 }
 
 // expectNoSplit takes the exception of two nodes away until the returned function is called.

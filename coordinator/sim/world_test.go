@@ -43,19 +43,20 @@ type world struct {
 	burst        atomic.Bool   // several have, at once
 	hit          atomic.Uint64 // see fault.hits
 
-	machines  []*node
-	clone     atomic.Pointer[node] // the last one; it is not among the machines
-	backups   []backup
-	barred    bool // a script keeps a stale primary running
-	first     int  // nodes that form the cluster
-	wiped     bool // a disk was emptied since the cluster was at rest
-	processes sync.WaitGroup
-	timers    sync.WaitGroup
-	faults    int
-	active    atomic.Int32 // faults that still last
-	clock     atomic.Int64 // the bubble's time, seen from outside
-	lastStart atomic.Int64 // see startAfter
-	delayed   atomic.Int64 // until when the last long delay of a disk, a kernel or a proposal lasts
+	machines     []*node
+	clone        atomic.Pointer[node] // the last one; it is not among the machines
+	warnedBefore []string             // by the status, before a random fault from the past
+	backups      []backup
+	barred       bool // a script keeps a stale primary running
+	first        int  // nodes that form the cluster
+	wiped        bool // a disk was emptied since the cluster was at rest
+	processes    sync.WaitGroup
+	timers       sync.WaitGroup
+	faults       int
+	active       atomic.Int32 // faults that still last
+	clock        atomic.Int64 // the bubble's time, seen from outside
+	lastStart    atomic.Int64 // see startAfter
+	delayed      atomic.Int64 // until when the last long delay of a disk, a kernel or a proposal lasts
 
 	mu    sync.Mutex
 	ended chan struct{}
