@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
 	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
@@ -219,5 +221,53 @@ func TestACloneEndsBeforeItsRaftRuns(t *testing.T) {
 		if index := clone.start().endsWith(ErrCopied).State().Index; index > 0 {
 			t.Errorf("it has led up to entry %d", index)
 		}
+	})
+}
+
+// The cluster needs the votes of the disks that these images have replaced.
+func TestAQuorumFromBeforeTheRecoveryStandsIn(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes := usualCluster(t, 3)
+		survivor, lost := nodes[2], nodes[:2]
+		stopAll(nodes)
+		images := []string{lost[0].image(), lost[1].image()}
+		recoverNode(t, survivor)
+		survivor.start().awaitLead()
+		for _, n := range lost {
+			n.start().endsWith(ErrRolledBack).start()
+		}
+		settle(t, nodes)
+		stopAll(lost)
+		testenv.Eventually(t, "no quorum", func() bool { return survivor.Leadership().Addr == "" })
+		for i, n := range lost {
+			n.options.DataDir = images[i]
+		}
+		startAll(lost)
+		for _, n := range lost {
+			n.endsWith(ErrRolledBack)
+		}
+		startAll(lost)
+		commitOn(t, leaderOf(t, nodes), nodes, takeOut("n1"))
+	})
+}
+
+func TestALostNodeWithoutStampsRejoins(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes := usualCluster(t, 3)
+		stopAll(nodes)
+		r, err := OpenRecovery(nodes[0].options.DataDir, "n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var last raft.Log
+		err = r.disk.db.GetLog(r.State.Index, &last)
+		last.Extensions = nil
+		err = errors.Join(err, r.disk.db.StoreLog(&last), r.Close())
+		if err != nil {
+			t.Fatal(err)
+		}
+		recoverNode(t, nodes[2])
+		nodes[2].start().awaitLead()
+		nodes[0].start().endsWith(ErrRolledBack)
 	})
 }

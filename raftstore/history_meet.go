@@ -154,7 +154,12 @@ func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(s
 	case s.past.ended.Load():
 		err = ErrRolledBack
 	case err != nil:
-	case own.isEmpty(), !own.losesTo(peer, mustHaveAll(peer.summary) && s.lacks(peer.summary)):
+	case own.isEmpty(): // the log of an older release has no stamps. All of it still shows whose it is
+		own.state = s.Newest()
+		if own.state.Index == 0 || !own.losesTo(peer, false) {
+			err = errUnsettled
+		}
+	case !own.losesTo(peer, mustHaveAll(peer.summary) && s.lacks(peer.summary)):
 		err = errUnsettled
 	}
 	return own, peer, err

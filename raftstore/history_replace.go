@@ -41,7 +41,9 @@ func (s *Store) replaceHistory(e ending) error {
 	if err != nil {
 		return err
 	}
-	if nameOf(e.winner.state, s.ServerID()) != "" {
+	// Without a leader nobody could join, and the winner may wait for the vote of this machine's later disk.
+	standsIn := e.winner.Leaderless && e.winner.state.Nodes[s.options.Name].ServerID != ""
+	if standsIn || nameOf(e.winner.state, s.ServerID()) != "" {
 		return s.takeState(e.winner)
 	}
 	r := rejoin{ServerID: s.ServerID(), Peers: []string{e.at}}
@@ -51,7 +53,7 @@ func (s *Store) replaceHistory(e ending) error {
 	return s.disk.setJSON(keyRejoin, r)
 }
 
-// takeState replaces the log by the winner's state. The node keeps its id, because the winner may need its vote.
+// takeState replaces the log by the winner's state. The node has the id that it has there, because the winner may need its vote.
 func (s *Store) takeState(winner history) error {
 	last, errLast := s.disk.db.LastIndex()
 	term, errTerm := s.disk.db.GetUint64(keyCurrentTerm)
@@ -62,7 +64,8 @@ func (s *Store) takeState(winner history) error {
 	st, own := winner.state, s.Newest()
 	term = max(term, winner.Term)
 	stateTerm := cmp.Or(winner.StateTerm, winner.Term)
-	if isOnlyVoter(serversOf(winner.Servers), s.ServerID()) { // it must be newer than either log, so that all nodes and their kernels go by it
+	id := cmp.Or(st.Nodes[s.options.Name].ServerID, s.ServerID())
+	if isOnlyVoter(serversOf(winner.Servers), id) { // it must be newer than either log, so that all nodes and their kernels go by it
 		term++
 		st.Index, st.Epoch, stateTerm = max(last, own.Index, winner.LastIndex)+1, max(own.Epoch, st.Epoch)+1, term
 	}
@@ -93,6 +96,9 @@ func (d *disk) installTaken() error {
 	}
 	if err == nil {
 		err = d.deleteLog()
+	}
+	if err == nil {
+		err = d.update(func(r *record) { r.ServerID = cmp.Or(st.Nodes[r.Name].ServerID, r.ServerID) })
 	}
 	if err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)

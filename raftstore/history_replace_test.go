@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"earshot/raftstore/cluster"
 )
 
 // A dyingDisk loses one write, and reports that.
@@ -46,7 +48,7 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 		winner        history
 		writes, nodes int
 	}{
-		"it takes the state": {historyOf("b", "b", "abxyz").at(2, 9), 5, 5},
+		"it takes the state": {historyOf("b", "b", "abxyz").at(2, 9), 6, 5},
 		"it begins anew":     {historyOf("B", "B", "B").recovered("a"), 8, 0},
 	} {
 		for fails := 1; fails <= c.writes+1; fails++ {
@@ -109,6 +111,25 @@ func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
 			v.wantError(v.openPast(), nil)
 			o := v.past.origins[0]
 			v.want("id, index, members", [3]any{o.ServerID, o.Index, len(o.Members)}, [3]any{"a", c.want, 3})
+		})
+	}
+}
+
+func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
+	for name, c := range map[string]struct {
+		later      string
+		leaderless bool
+		nodes      int
+	}{"no leader": {"A", true, 2}, "a leader": {"A", false, 0}, "no later disk": {"", true, 0}} {
+		asVoter(t, name, func(v *loneVoter) {
+			d := v.lostCluster().revertedDisk
+			v.disk.db, v.disk.snapshots, v.options.Name = d, d, "a"
+			winner := historyOf("b", "b", "ab").at(2, 9)
+			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.later}, c.leaderless
+			v.wantError(v.replaceHistory(ending{winner: winner, at: "b"}), nil)
+			v.wantError(v.openPast(), nil)
+			v.wantStored(c.nodes)
+			v.want("the later id", v.ServerID() == "A", c.nodes > 0)
 		})
 	}
 }

@@ -79,6 +79,11 @@ func (s *Store) committed() uint64 {
 	if len(cluster.Voters(s.Servers())) == 1 { // see Newest
 		return s.LastCommand()
 	}
+	return s.stamped()
+}
+
+// stamped never goes back, although a leader that has just started has applied nothing.
+func (s *Store) stamped() uint64 {
 	var last raft.Log
 	_ = s.logs.GetLog(s.LastCommand(), &last) // a snapshot may have replaced it
 	return max(s.State().Index, stampOf(last))

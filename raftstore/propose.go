@@ -71,7 +71,7 @@ func (s *Store) enqueue(ctx context.Context, r *runningRaft, data []byte) (raft.
 	if ctx.Err() != nil {
 		return nil, raft.ErrEnqueueTimeout
 	}
-	return r.raft.ApplyLog(raft.Log{Data: data, Extensions: stamp(s.State().Index)}, enqueueTimeout(ctx)), nil
+	return r.raft.ApplyLog(raft.Log{Data: data, Extensions: stamp(s.stamped())}, enqueueTimeout(ctx)), nil
 }
 
 // Copied reports whether another server has the log up to the index on its disk. It is for the index
