@@ -176,6 +176,7 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 		"one of several voters":    {[]twist{peerAhead, bothVote}, "log log log", ErrRolledBack, ErrRolledBack},
 		"a follower lags":          {[]twist{peerAhead, bothVote, notLeading}, "log", nil, nil},
 		"the peer awaits its vote": {[]twist{bothVote, peerAhead, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
+		"the vote has left it":     {[]twist{peerIs(historyOf("b", "bcd", "abcd")), notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
 		"a deposed leader lags":    {[]twist{peerAhead, bothVote, func(m *meeting) { m.peer.Term++ }}, "log", nil, nil},
 		"several beside 0.5.0":     {[]twist{peerIs(historyOf("b", "ab", "ab").ofOlderRelease()), bothVote}, "log", nil, nil},
 		"a recovery":               {[]twist{peerRecovered, bothVote, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},

@@ -36,6 +36,8 @@ type logStore struct {
 	newest atomic.Uint64
 	// change is the newest command that can change anything, so no NoOp.
 	change atomic.Uint64
+	// base is like floor, but goes back with an older snapshot.
+	base atomic.Uint64
 	// used says that the log has ever had an entry, or there is a snapshot.
 	used atomic.Bool
 	// truncations counts how often a leader has replaced its end.
@@ -108,6 +110,7 @@ func (l *logStore) find(index uint64, is func(*raft.Log) bool) (uint64, error) {
 func (l *logStore) restored(index uint64) {
 	defer l.lock()()
 	l.used.Store(true)
+	l.base.Store(index)
 	l.floor.Store(max(l.floor.Load(), index))
 	l.newest.Store(max(l.newest.Load(), index))
 	l.change.Store(max(l.change.Load(), index))

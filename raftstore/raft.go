@@ -68,6 +68,7 @@ func (s *Store) startRaft() error {
 	r := &runningRaft{transport: s.network.NewTransport(newRaftLog(s.log))}
 	r.transport.SetWriteTime(func() time.Duration { return s.Disk().WriteTime() })
 	r.transport.SetApproval(s.approve)
+	r.transport.SetRestored(s.logs.base.Load)
 	r.transport.SetContacts(contacts{s})
 	r.transport.Start(s.agent)
 	if err := s.newRaft(r); err != nil {

@@ -85,6 +85,23 @@ func TestAnImageFromBeforeItsNodeGotTheVoteP40(t *testing.T) {
 	})
 }
 
+// The node takes a state that is ahead of what its leader sends next. In the leader's snapshot, it has the only vote.
+func TestATakenStateIsNotReplacedByAnOlderSnapshotP41(t *testing.T) {
+	surviving(t, setting{nodes: 2}, func(w *world) {
+		n := w.leader()
+		w.returnAfterRecovery(n, 0)
+		w.comeToRest()
+		old := w.backUp()
+		n.stop()
+		n.start()
+		w.comeToRest()
+		w.checker.expect("an older disk", 0)
+		reboot(w, n, 0)
+		time.Sleep(4 * w.timing.Lease)
+		w.bootFrom(old, n)
+	})
+}
+
 // The clone has taken over in its isolation, and tells the router so when it is connected.
 func TestClientsReturnFromACloneU6(t *testing.T) {
 	for _, i := range testenv.Repeats(1, 0) {

@@ -59,7 +59,8 @@ type Transport struct {
 	muted      atomic.Bool
 	heartbeats Heartbeats // nil for a store alone
 	approve    func(id, address string) error
-	contacts   Contacts // may be nil
+	contacts   Contacts      // may be nil
+	restored   func() uint64 // may be nil
 	pace       pace
 
 	moved     movedAddresses
@@ -216,6 +217,9 @@ func (t *Transport) enqueue(call raft.RPC) {
 		if err := t.approve(string(q.ID), string(q.Addr)); err != nil {
 			call.Respond(nil, err)
 			return
+		}
+		if t.restored != nil {
+			call.Command = afterSnapshot(q, t.restored())
 		}
 	}
 	limit := time.NewTimer(t.queueLimit)
