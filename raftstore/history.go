@@ -137,8 +137,8 @@ func (h history) isRecoveredFrom(old history) bool {
 	switch {
 	case len(h.Origins) > 0 && h.hasGivenUp(old): // also if the old one is from before this node joined
 		return old.votesAlone() || h.sharesPast(old)
-	case len(h.Origins) > 0:
-		return old.knewBeforeRecovery(h)
+	case len(h.Origins) > 0: // after a start, its last join may not be known as committed, but the servers have that node
+		return slices.ContainsFunc(h.Origins, func(o origin) bool { return isMember(old.state, serversOf(old.Servers), o.ServerID) })
 	}
 	return sharesMember && (h.hasGivenUp(old) || !h.Leaderless)
 }

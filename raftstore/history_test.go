@@ -95,6 +95,7 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"that of a former only voter":   {voter.at(100, 200).votersSince(1), h("b", "b", "Ab").at(101, 1)},
 		"from before it got the vote":   {other.leaderless(), h("c", "b", "bc").at(101, 100).leaderless()},
 		"a copy of a forgotten voter":   {h("a", "a", "a").at(200, 200), h("a", "b", "b")},
+		"the survivor had just joined":  {h("a", "abc", "ab"), tidied},
 		"all disks are new":             {voter, h("B", "B", "AB").at(101, 1).moved("a")},
 	} {
 		if !c.loser.losesTo(c.winner, true) || c.winner.losesTo(c.loser, true) {
