@@ -247,6 +247,12 @@ func TestAQuorumFromBeforeTheRecoveryStandsIn(t *testing.T) {
 			n.endsWith(ErrRolledBack)
 		}
 		startAll(lost)
+		for _, n := range lost { // or they might elect each other, and replace entries that the survivor has applied
+			taken, err := n.disk.snapshots.List()
+			if err != nil || taken[0].Index < survivor.raft().CommitIndex() {
+				t.Errorf("%s lacks committed entries: %v", n.options.Name, err)
+			}
+		}
 		commitOn(t, leaderOf(t, nodes), nodes, takeOut("n1"))
 	})
 }

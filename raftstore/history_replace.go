@@ -63,7 +63,7 @@ func (s *Store) takeState(winner history) error {
 	}
 	st, own := winner.state, s.Newest()
 	term = max(term, winner.Term)
-	stateTerm := cmp.Or(winner.StateTerm, winner.Term)
+	stateTerm := cmp.Or(winner.Through.Term, winner.StateTerm, winner.Term)
 	id := cmp.Or(st.Nodes[s.options.Name].ServerID, s.ServerID())
 	if isOnlyVoter(serversOf(winner.Servers), id) { // it must be newer than either log, so that all nodes and their kernels go by it
 		term++
@@ -71,7 +71,7 @@ func (s *Store) takeState(winner history) error {
 	}
 	data, err := st.Encode()
 	if err == nil {
-		err = s.disk.setJSON(keyTaken, summary{ServerID: s.ServerID(), State: data, StateTerm: stateTerm, Term: term, Servers: winner.Servers})
+		err = s.disk.setJSON(keyTaken, summary{ServerID: s.ServerID(), State: data, StateTerm: stateTerm, Term: term, Servers: winner.Servers, Through: winner.Through})
 	}
 	if err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)
@@ -92,7 +92,7 @@ func (d *disk) installTaken() error {
 		err = errors.Join(d.db.SetUint64(keyCurrentTerm, taken.Term), d.removeSnapshots()) // Raft might prefer an old one
 	}
 	if err == nil {
-		err = d.writeSnapshot(st, taken.StateTerm, taken.Servers)
+		err = d.writeSnapshotAt(st, max(st.Index, taken.Through.Index), taken.StateTerm, taken.Servers)
 	}
 	if err == nil {
 		err = d.deleteLog()

@@ -41,6 +41,8 @@ type summary struct {
 	State        json.RawMessage `json:"state,omitempty"`
 	StateTerm    uint64          `json:"state_term,omitempty"`
 	ServersIndex uint64          `json:"servers_index,omitempty"`
+	// Through is the last of Raft's own committed entries that follow the state.
+	Through entrySum `json:"through,omitzero"`
 }
 
 // entrySum stands for an entry. A reverted voter may use a term twice, so index and term do not.
@@ -100,6 +102,20 @@ func (s *Store) sumOf(index uint64) entrySum {
 	return entrySum{index, entry.Term, crc32.ChecksumIEEE(entry.Data)}
 }
 
+// through finds the last committed entry before the next command. Nodes that took the state without these entries could elect
+// each other, and put commands at indices that this node has passed.
+func (s *Store) through(index, committed uint64) (last entrySum) {
+	for at := index + 1; at <= committed; at++ {
+		var entry raft.Log
+		err := s.logs.GetLog(at, &entry)
+		if err != nil || isCommand(&entry) {
+			break
+		}
+		last = entrySum{Index: at, Term: entry.Term}
+	}
+	return last
+}
+
 // ownHistory has a state only on request.
 func (s *Store) ownHistory(withState bool) (h history, _ error) {
 	h.summary = summary{ServerID: s.ServerID(), Judges: true, Name: s.options.Name, Origins: s.past.origins}
@@ -115,6 +131,7 @@ func (s *Store) ownHistory(withState bool) (h history, _ error) {
 		h.state = s.replay(st, index)
 		st, index = h.state, h.state.Index
 		_, h.ServersIndex = s.disk.lastServers()
+		h.Through = s.through(index, running.CommitIndex())
 	}
 	// The last command is mostly a NoOp, and these are all alike.
 	h.Entries = []entrySum{s.sumOf(index), s.sumOf(min(index, s.LastChange()))}

@@ -226,8 +226,12 @@ func (d *disk) deleteLog() error {
 }
 
 func (d *disk) writeSnapshot(state *cluster.State, term uint64, servers raft.Configuration) error {
+	return d.writeSnapshotAt(state, state.Index, term, servers)
+}
+
+func (d *disk) writeSnapshotAt(state *cluster.State, index, term uint64, servers raft.Configuration) error {
 	_, encoder := raft.NewInmemTransport("") // it only encodes addresses
-	sink, err := d.snapshots.Create(snapshotVersion, state.Index, term, servers, state.Index, encoder)
+	sink, err := d.snapshots.Create(snapshotVersion, index, term, servers, index, encoder)
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
