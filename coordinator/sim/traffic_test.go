@@ -213,6 +213,9 @@ func (v *traffic) receive(n *node, p packet) {
 		time.AfterFunc(v.random.upTo(4*time.Millisecond), func() {
 			v.mu.Lock()
 			defer v.mu.Unlock()
+			if v.table(n) != t { // the machine has lost its power
+				return
+			}
 			if _, still := t.flows[p.flow]; known && !still && !p.tcp() {
 				v.deliver(n, p) // the packet does not bring back an entry that was deleted meanwhile
 				return
