@@ -277,3 +277,31 @@ func TestALostNodeWithoutStampsRejoins(t *testing.T) {
 		nodes[0].start().endsWith(ErrRolledBack)
 	})
 }
+
+// The leader still sends from where the node was, and has only an older snapshot for what came before.
+func TestAFollowerKeepsTheStateThatItHasTaken(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes := usualCluster(t, 2)
+		leader, n := nodes[0], nodes[1]
+		stopAll(nodes)
+		recoverNode(t, leader)
+		leader.start().awaitLead()
+		n.start().endsWith(ErrRolledBack).start()
+		testenv.Eventually(t, "the rejoin", n.isKnown)
+		n.stop()
+		commitOn(t, leader, nil, takeOut("n2"))
+		newer, errOwn := leader.ownHistory(true)
+		s, err := Open(n.options)
+		if err == nil {
+			err = errors.Join(errOwn, s.takeState(newer), s.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.start()
+		commitOn(t, leader, nodes, cluster.Command{NoOp: &cluster.NoOp{}})
+		if first, _ := n.logs.FirstIndex(); first <= newer.state.Index {
+			t.Errorf("it has gone back from %d to %d", newer.state.Index, first)
+		}
+	})
+}

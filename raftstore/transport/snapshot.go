@@ -16,6 +16,10 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, q *
 		if t.muted.Load() {
 			return raft.ErrTransportShutdown
 		}
+		err := t.approve(string(id), string(t.moved.find(id, at)))
+		if err != nil {
+			return err
+		}
 		return t.Network.InstallSnapshot(id, t.target(id, at), q, a, source)
 	})
 }
@@ -35,13 +39,17 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 // receiveSnapshot reads a snapshot whole before Raft gets it. Raft itself would read from the
 // connection in its main goroutine. If the leader vanishes in the middle, this node could not vote
 // until the connection ends, and the other nodes may need its vote.
-func (t *Transport) receiveSnapshot(call raft.RPC, size int64) {
+func (t *Transport) receiveSnapshot(call raft.RPC, q *raft.InstallSnapshotRequest) {
 	data, err := io.ReadAll(call.Reader)
-	if err == nil && int64(len(data)) < size {
+	if err == nil && int64(len(data)) < q.Size {
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
 		call.Respond(&raft.InstallSnapshotResponse{}, fmt.Errorf("read snapshot: %w", err))
+		return
+	}
+	if t.hasSnapshot(q) {
+		call.Respond(&raft.InstallSnapshotResponse{Term: q.Term, Success: true}, nil)
 		return
 	}
 	call.Reader = bytes.NewReader(data)

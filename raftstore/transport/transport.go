@@ -189,7 +189,7 @@ func (t *Transport) forward() {
 		case call := <-t.Network.Consumer():
 			switch q := call.Command.(type) {
 			case *raft.InstallSnapshotRequest:
-				t.forwarding.Go(func() { t.receiveSnapshot(call, q.Size) })
+				t.forwarding.Go(func() { t.receiveSnapshot(call, q) })
 				continue
 			case *raft.RequestVoteRequest:
 				t.elections.begin(q)
