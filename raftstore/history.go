@@ -58,11 +58,19 @@ func (h history) hasGivenUp(other history) bool {
 
 // hasLaterDiskOf reports that the other node runs with an image from before its machine joined this working cluster anew.
 func (h history) hasLaterDiskOf(other history) bool {
+	alone := other.votesAlone() || other.Leaderless && !h.lagsBehind(other)
+	return h.hasOtherDiskOf(other) && alone && !h.Leaderless && h.state.Index > other.state.Index
+}
+
+// hasOtherDiskOf reports that the other node's machine is a member, with an earlier disk or a later one.
+func (h history) hasOtherDiskOf(other history) bool {
 	n := h.state.Nodes[other.Name]
-	replaced := n.ServerID != "" && !h.knows(other)
-	sameMachine := n.Listen == other.state.Nodes[other.Name].Listen
-	alone := other.Leaderless || other.votesAlone()
-	return replaced && sameMachine && alone && !h.Leaderless && h.state.Index > other.state.Index
+	return n.ServerID != "" && !h.knows(other) && n.Listen == other.state.Nodes[other.Name].Listen
+}
+
+// lagsBehind reports that the other node's history has this one as a member, and more changes.
+func (h history) lagsBehind(other history) bool {
+	return other.knows(h) && h.state.Epoch < other.state.Epoch
 }
 
 // losesTo reports whether the peer's history goes on in place of this one. forked says that this node lacks a committed
@@ -97,7 +105,7 @@ func (h history) losesFork(peer history) bool {
 	switch {
 	case !h.votesAlone(): // a node that it does not know may have been forgotten
 		awaited := peer.leavesVoteTo(h.ServerID) && peer.ServerID != h.ServerID
-		trusted := h.knows(peer) || awaited
+		trusted := h.knows(peer) || awaited || h.hasOtherDiskOf(peer) && !peer.votesAlone()
 		return trusted && h.isOlder(peer)
 	case peer.votesAlone(): // neither could pass the vote on without the other
 		return h.ServersIndex < peer.ServersIndex || h.ServersIndex == peer.ServersIndex && h.isOlder(peer)

@@ -149,6 +149,8 @@ func newerData(st *cluster.State, v cluster.Service) string {
 	switch {
 	case incumbent == "":
 		return "the node with the newer data has left the cluster"
+	case st.Index >= role.Tenure(v)+cluster.RecoveryGap: // the lost log may have had a failover
+		return fmt.Sprintf("%s was active last, but after `earshot recover` either copy may have writes that the other lacks", incumbent)
 	case st.Survives() && st.Claimable(v): // the log may lack a claim
 		return fmt.Sprintf("%s was active last, but with quorum_loss: survive either copy may have writes that the other lacks", incumbent)
 	}

@@ -112,6 +112,7 @@ func overall(services []api.ServiceStatus) string {
 
 // conclude gives a status its warnings, and the verdicts that follow.
 func conclude(s api.Status, all []warning.Warning) api.Status {
+	all = withoutContraryAdvice(all)
 	s.Warnings = append([]string{}, warning.Texts(all)...)
 	// These three were never among the strings, and scripts take an empty list of those for health.
 	s.Details = append([]warning.Warning{}, slices.Concat(failedWarning(s.Nodes), all, leaseWarnings(s), versionWarning(s.Nodes))...)
@@ -121,6 +122,14 @@ func conclude(s api.Status, all []warning.Warning) api.Status {
 	}
 	s.Cluster.Served = overall(s.Services)
 	return s
+}
+
+// withoutContraryAdvice leaves out the warnings that ask to start failed nodes, while a split brain asks to stop them.
+func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
+	if !slices.ContainsFunc(all, func(w warning.Warning) bool { return w.Is(warning.OtherCluster) }) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(w warning.Warning) bool { return w.Is(warning.OnlyVote) || w.Is(warning.NoSpareVoter) })
 }
 
 // Complete adds typed warnings and verdicts to the status of an agent of 0.3.0 or earlier. Any other stays as it is.
