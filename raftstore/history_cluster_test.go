@@ -225,7 +225,7 @@ func TestACloneEndsBeforeItsRaftRuns(t *testing.T) {
 }
 
 // The cluster needs the votes of the disks that these images have replaced.
-func TestAQuorumFromBeforeTheRecoveryStandsIn(t *testing.T) {
+func TestAQuorumFromBeforeTheRecoveryStandsInP41(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := usualCluster(t, 3)
 		survivor, lost := nodes[2], nodes[:2]
