@@ -13,7 +13,8 @@ func (n *thisNode) addPromises() {
 	n.promises = promise.New(promise.Config{
 		Node: n.cfg.Node, Timing: n.cfg.Timing, Store: n.store, Wire: n.segment, Kernel: n.handoff, Lease: n.holder,
 		Address: n.store.Listen, Progress: n.progress, Faulty: n.failsItsBuckets, Log: n.log,
-		Claims: func() bool { return n.survivor != nil && n.survivor.BeforeRenewal() },
+		HasLeader: func() bool { return n.store.Leadership().Addr != "" },
+		Claims:    func() bool { return n.survivor != nil && n.survivor.BeforeRenewal() },
 		Listen: func(at []spec.Address) {
 			n.beaconsAt.Store(&at)
 			protocol.Signal(n.learned)

@@ -138,3 +138,27 @@ func TestABarOutlastsAMachineFromThePastO8(t *testing.T) {
 		})
 	})
 }
+
+// The third node might be the recovered one, with an ARP entry that is still to be resolved.
+func TestNoPromisedLeaseComesBeforeTheLeaderHasComparedP40(t *testing.T) {
+	surviving(t, setting{nodes: 3}, func(w *world) {
+		w.checker.expect("a power cut", 0)
+		for _, n := range w.all() {
+			reboot(w, n, 0)
+		}
+		silent := w.all()[2]
+		defer silent.start()
+		defer cutOff(w, silent, 0)()
+		time.Sleep(2 * w.timing.Lease)
+		for _, n := range w.allBut(silent) {
+			n.start()
+		}
+		w.within(time.Minute, "an election", func() bool { return w.leader() != nil })
+		time.Sleep(time.Until(w.leader().running().store.Leadership().Since.Add(w.timing.Lease * 9 / 10)))
+		for _, n := range w.allBut(silent) {
+			if w.checker.leaseLeft(n.i) > 0 {
+				w.checker.fail("%s has a lease", n.name)
+			}
+		}
+	})
+}

@@ -32,6 +32,8 @@ type Config struct {
 	Claims func() bool
 	// Faulty reports whether clients of this node's buckets fail.
 	Faulty func() bool
+	// HasLeader reports whether Raft knows one. It may be nil.
+	HasLeader func() bool
 	// Listen says where beacons must be heard.
 	Listen func([]spec.Address)
 	Log    *slog.Logger
@@ -80,6 +82,7 @@ type Exchange struct {
 	addresses []spec.Address
 	sought    time.Time
 	logged    bool
+	offered   time.Time // see afterLeader
 }
 
 // A peer is the last message of another node.

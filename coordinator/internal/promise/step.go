@@ -1,6 +1,7 @@
 package promise
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -132,9 +133,23 @@ func (x *Exchange) granted(leaderless bool) (asked time.Time) {
 	return asked
 }
 
+// afterLeader returns zero while a node's first lease must wait for its leader, which may still compare the
+// histories (rule P40).
+func (x *Exchange) afterLeader(asked time.Time) time.Time {
+	first := !x.Lease.Granted() && !x.Lease.Answers(time.Now())
+	if !first || x.HasLeader == nil || !x.HasLeader() {
+		return asked
+	}
+	x.offered = cmp.Or(x.offered, asked)
+	if asked.Sub(x.offered) < 2*x.Timing.Lease {
+		return time.Time{}
+	}
+	return asked
+}
+
 // renew takes the newest lease that a majority has promised. It reports whether the last lease came that way.
 func (x *Exchange) renew(leaderless bool) bool {
-	asked := x.granted(leaderless)
+	asked := x.afterLeader(x.granted(leaderless))
 	from, promised := x.Lease.PromisedFrom()
 	if !promised {
 		_, from = x.Lease.Ends()
