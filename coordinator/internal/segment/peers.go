@@ -107,7 +107,7 @@ func (m *Monitor) Answer(_ context.Context, q Request) (Report, error) {
 func (m *Monitor) pathReport(now time.Time, p *path) PathReport {
 	r := PathReport{
 		Sending: p.sending(now, m.pace), CutOff: p.reason != "" && p.cause() != cause.Route,
-		Route: p.route.present(), Way: p.route.Way, Gateway: p.outside.gateway, Clients: p.outside.clients,
+		Route: p.route.present(), Way: p.route.last, Gateway: p.outside.gateway, Clients: p.outside.clients,
 	}
 	for name, h := range p.heard {
 		switch {

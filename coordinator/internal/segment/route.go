@@ -17,6 +17,7 @@ import (
 type route struct {
 	spec.ReplyRoute
 	best     spec.Way  // that the node has had
+	last     spec.Way  // by the last look-up. Peers go by it, so that a change on all nodes moves nothing
 	at       time.Time // the last look-up
 	worse    int       // look-ups in a row that found a worse way
 	since    time.Time // when it got this way
@@ -35,7 +36,7 @@ const (
 
 // note takes in the result of a look-up.
 func (r *route) note(now time.Time, found spec.ReplyRoute) {
-	r.at = now
+	r.at, r.last = now, found.Way
 	inDoubt := found.Way < r.Way || found.Way == spec.WayNone && r.Way == spec.WayUnknown
 	if inDoubt && r.worse+1 < routeLookups {
 		r.worse++
