@@ -228,6 +228,9 @@ func TestANodeWithAnotherStateFetchesTheLeaders(t *testing.T) {
 	out, wrong := others[0], others[1]
 	command(t, l.Nodes[0], "out", out.Name)
 	shareBecomes(t, l.Nodes[0], out.Name, func(own int) bool { return own == 0 })
+	for _, drain := range []string{"drain=9m", "drain=8m", "drain=10m"} { // damage in the last commands looks like another history
+		command(t, wrong, "service", "set", "web", drain, "--yes")
+	}
 	if err := wrong.Kill(); err != nil {
 		t.Fatal(err)
 	}

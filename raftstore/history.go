@@ -116,7 +116,11 @@ func (h history) losesFork(peer history) bool {
 
 // isOlder holds for exactly one of two nodes.
 func (h history) isOlder(peer history) bool {
-	return cmp.Or(cmp.Compare(h.changes(), peer.changes()), cmp.Compare(h.state.Index, peer.state.Index), cmp.Compare(h.ServerID, peer.ServerID)) < 0
+	order := cmp.Or(cmp.Compare(h.changes(), peer.changes()), cmp.Compare(h.state.Index, peer.state.Index))
+	if order == 0 && h.Leaderless != peer.Leaderless { // a damaged entry must not outweigh a quorum
+		return h.Leaderless
+	}
+	return cmp.Or(order, cmp.Compare(h.ServerID, peer.ServerID)) < 0
 }
 
 func (h history) changes() int64 {

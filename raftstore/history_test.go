@@ -70,6 +70,7 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 	for name, c := range map[string]struct{ loser, winner history }{
 		"fewer changes":                   {b.at(200, 99), a},
 		"a shorter log":                   {b.at(99, 100), a},
+		"a damaged entry":                 {b.leaderless(), a},
 		"the id decides":                  {a, b},
 		"a lone voter's changes":          {voter.at(200, 115), other},
 		"more than those":                 {other, voter.at(99, 117)},
