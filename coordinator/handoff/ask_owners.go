@@ -151,8 +151,10 @@ func (q *packetQueue) askAll(ctx context.Context, questions []question) map[stri
 			q.Log.Debug("cannot ask a node for its flows", "node", r.Node, "flows", len(flows[r.Node]), "error", r.Err)
 		}
 		listed := answers[r.Node]
-		maps.Copy(r.Answer.has, listed.has)
-		answers[r.Node] = answer{has: r.Answer.has, cut: r.Answer.cut || listed.cut}
+		has := map[spec.Flow]bool{} // a request that ctx has cut off brings no map
+		maps.Copy(has, r.Answer.has)
+		maps.Copy(has, listed.has)
+		answers[r.Node] = answer{has: has, cut: r.Answer.cut || listed.cut}
 	}
 	return answers
 }
