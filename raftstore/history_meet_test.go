@@ -156,6 +156,7 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 			}
 		}
 	}
+	unstamped := func(m *meeting) { m.publish(cluster.NewState()) }
 	original := func(m *meeting) { m.peer.ServerID, m.peer.Servers = "a", onlyServer("a", "b") }
 	for name, c := range map[string]struct {
 		twists    []twist
@@ -180,6 +181,7 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 		"a deposed leader lags":    {[]twist{peerAhead, bothVote, func(m *meeting) { m.peer.Term++ }}, "log", nil, nil},
 		"several beside 0.5.0":     {[]twist{peerIs(historyOf("b", "ab", "ab").ofOlderRelease()), bothVote}, "log", nil, nil},
 		"a recovery":               {[]twist{peerRecovered, bothVote, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
+		"a log without stamps":     {[]twist{peerRecovered, bothVote, notLeading, unstamped}, "log log log", ErrRolledBack, ErrRolledBack},
 		"it is forgotten":          {[]twist{peerIs(historyOf("b", "cde", "bcde"))}, "log log log", ErrRolledBack, ErrForgotten},
 		"it has ended":             {[]twist{peerLoses, hasEnded}, "log log", ErrRolledBack, ErrCopied},
 		"it ends once":             {[]twist{retired, hasEnded}, "log", ErrRolledBack, ErrCopied},
@@ -357,5 +359,15 @@ func TestOnlyAnotherMachineIsAnOriginalP40(t *testing.T) {
 		v.client = &http.Client{Transport: neighbours{"a": original, "alias": {ServerID: "a", Listen: "a"}}}
 		v.wantError(v.checkOriginal(v.t.Context(), onlyServer("a", "alias")), nil)
 		v.wantError(v.checkOriginal(v.t.Context(), onlyServer("a", "a")), nil) // it asks nobody
+	})
+}
+
+func TestAnEmptyDiskHasNoHistoryToLoseP39(t *testing.T) {
+	inMeeting(t, "beside its former one", []twist{peerIs(historyOf("b", "b", "Ab")), notLeading}, func(m *meeting) {
+		m.peer.state.Nodes["a"] = cluster.Node{Name: "a", ServerID: "A"}
+		m.logs.newest.Store(0)
+		m.publish(cluster.NewState())
+		m.serve(pathMeet, meetRequest{Address: "b"})
+		m.wantEnd(nil)
 	})
 }

@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -181,6 +182,9 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 		q.theirs[syn.Flow], q.around.uncut = true, true
 		want := answer{has: map[spec.Flow]bool{listed.Flow: true, other.Flow: false, syn.Flow: true}, cut: true}
 		expect(t, "answer", q.askAll(t.Context(), []question{listed, other, syn})["a"], want)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		expect(t, "while the agent ends", q.askAll(ended, []question{listed, syn})["a"].has[listed.Flow], true)
 	})
 }
 

@@ -23,6 +23,7 @@ func TestTheActiveNodeReportsAnAbsenceAfterTheGraceO9(t *testing.T) {
 		"its link":                       {given{active}, link, true},
 		"its switch port":                {given{active}, func(s *scene) { s.SetSegment(fault, nil) }, true},
 		"its route":                      {given{active}, func(s *scene) { s.SetSegment(nil, fault) }, true},
+		"its firewall":                   {given{active}, func(s *scene) { s.SetFirewall(fault) }, true},
 		"a claimant's link":              {given{claimed}, link, true},
 		"its server":                     {given{active}, func(s *scene) { s.SetRoleFailed("db", true) }, false},
 		"a standby's link":               {nil, link, false},

@@ -116,6 +116,7 @@ func TestWhichFailedCheckIsNoWarningO4O7(t *testing.T) {
 
 func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 	survives := func(s *scene) { s.db.QuorumLoss = cluster.QuorumLossSurvive }
+	later := func(entries uint64) func(*scene) { return func(s *scene) { s.state.Index = tenure + entries } }
 	webSurvives := func(s *scene) {
 		s.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
 	}
@@ -129,6 +130,8 @@ func TestABarredNodeNamesTheNewerDataO8(t *testing.T) {
 		"its role is unknown":        {given{barred, refused}, "barred", "shows a replica: b has the newer data"},
 		"the incumbent is forgotten": {given{barred, passes, ownedBy("")}, "second_primary", "no clients: the node with the newer data has left"},
 		"the log may lack a claim":   {given{barred, passes, survives}, "second_primary", "either copy may have writes"},
+		"a recovery since":           {given{barred, passes, later(cluster.RecoveryGap)}, "second_primary", "after `earshot recover` either copy"},
+		"a long tenure":              {given{barred, passes, later(cluster.RecoveryGap - 1)}, "second_primary", "b has the newer data"},
 		"only of another service":    {given{barred, passes, webSurvives}, "second_primary", "b has the newer data"},
 	} {
 		c.given.then(t, name, func(_ *testing.T, s *scene) { s.wantWarning(c.code, c.words) })

@@ -239,6 +239,7 @@ func (j *checker) findGaps() (ownerless uint64) {
 			j.measure(b, gap)
 		}
 	}
+	j.tryTwiceMoved(now, ownerless)
 	return ownerless
 }
 
