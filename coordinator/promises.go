@@ -1,9 +1,12 @@
 package coordinator
 
 import (
+	"time"
+
 	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -49,4 +52,21 @@ func (n *thisNode) Promised() (faulty map[string]bool, promised bool) {
 		return nil, false
 	}
 	return n.promises.Serving()
+}
+
+// lateGrantWarnings are for a node that gets grants, but so late that promises renew its lease. Its leader takes it for
+// one that serves everything (rule Q7).
+func (n *thisNode) lateGrantWarnings(st *cluster.State) (all []warning.Warning) {
+	from, promised := n.holder.PromisedFrom()
+	if !promised || time.Now().Before(from) {
+		return nil
+	}
+	for _, name := range st.ServiceNames() {
+		v := st.Services[name]
+		owns := v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == n.cfg.Node })
+		if owns && v.QuorumLoss != cluster.QuorumLossSurvive {
+			all = append(all, warning.Fenced.Of(name, "service %s: it has quorum_loss: fence, and the leader's grants come too late: repair the slow network of `listen`, or raise `lease`", name))
+		}
+	}
+	return all
 }

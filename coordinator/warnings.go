@@ -58,6 +58,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
 		return all
 	}
+	all = append(all, n.lateGrantWarnings(st)...)
 	if n.segment != nil {
 		all = append(all, n.segment.Warnings()...)
 	}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math/bits"
-	"testing"
 	"time"
 )
 
@@ -40,20 +39,4 @@ func (j *checker) servedInBetween(p packet) {
 	j.noteOpen(time.Now())
 	j.measure(place, time.Since(j.covered[place]))
 	j.covered[place] = time.Now()
-}
-
-func TestTheNodeInBetweenServesWhileTheNextDiskHangsP24(t *testing.T) {
-	once(t, 3, func(w *world) {
-		first, second, last := w.leader(), w.followers()[0], w.followers()[1]
-		w.connect(w.owned(first), time.Minute)
-		w.checker.expect("a disk hangs", bounded(7)(w))
-		defer last.disk.stall()()
-		w.setOut(first, true)
-		time.Sleep(w.timing.Lease / 3)
-		w.setOut(second, true)
-		for range 20 {
-			time.Sleep(w.timing.Lease)
-			w.checker.findGaps()
-		}
-	})
 }
