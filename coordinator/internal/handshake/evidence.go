@@ -35,8 +35,6 @@ type evidence struct {
 	run
 	test    testResult
 	silence time.Duration // since a client was served, or could come
-	lasting bool          // the run is no restart of a server or a firewall
-	goesOn  bool          // it has had failures for a second, and lately
 	suspect bool
 
 	lostClients   int // were served, and fail in the run
@@ -56,9 +54,9 @@ func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Durat
 		}
 	}
 	over := e.step != spec.StepNoACK && p.lastSYNACK.After(e.last)
-	e.lasting = e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
-	e.goesOn = e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
-	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || e.lasting && (e.test == testFailsHere || e.sure() && e.goesOn)
+	lasting := e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
+	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
+	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || lasting && (e.test == testFailsHere || e.sure() && goesOn)
 	if e.suspect || e.failures >= suspectFailures {
 		e.countClients(p, now, ownsSince, open)
 	}
@@ -119,10 +117,14 @@ func (e evidence) provesService() bool {
 }
 
 // failsWithoutPeer is Monitor.Failing for one port.
-func (e evidence) failsWithoutPeer() bool {
+func (p *port) failsWithoutPeer(now, ownsSince time.Time) bool {
+	e := p.evidence(now, ownsSince, nil)
+	// A refusal counts at once, and a completion later. So banned hosts come first after a takeover.
+	answers := now.Sub(protocol.Latest(p.lastSYNACK, ownsSince)) < shortestQuiet && e.lostClients == 0
 	arrived, lost := e, e
 	arrived.test, lost.test = testFailsHere, testIsLost
-	return e.lasting && e.goesOn && e.proven > 0 && !(arrived.provesService() && lost.provesService())
+	goesOn := e.failures >= suspectFailures && e.last.Sub(e.first) >= shortestFault/3 && now.Sub(e.last) < 2*patience
+	return goesOn && !answers && e.proven > 0 && !(arrived.provesService() && lost.provesService())
 }
 
 // A comparison is what takes time to find out about a suspect port.

@@ -302,3 +302,23 @@ func TestWhatADatagramWithoutReplyCountsForH1(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
+	const strangers = "xyzxyzxyzxyz"
+	for name, c := range map[string]struct {
+		story string
+		owns  time.Duration
+		want  bool
+	}{
+		"served clients fail":    {"9123abca", time.Hour, true},
+		"a while ago":            {"9123abca.", time.Hour, false},
+		"clients come once":      {"123456789" + strangers, time.Hour, true},
+		"bans on a quiet site":   {"9" + strangers, time.Hour, false},
+		"only strangers come":    {strangers, time.Hour, true},
+		"right after a takeover": {strangers, time.Second, false},
+	} {
+		if got := story(c.story).failsWithoutPeer(epoch, epoch.Add(-c.owns)); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}

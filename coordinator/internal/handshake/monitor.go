@@ -189,7 +189,7 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 		s.follow(now, !blind)
 		m.decide(ctx, now, s, alone)
 		warnings = append(warnings, s.warnings()...)
-		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.evidence(now, s.ownsSince, nil).failsWithoutPeer() })
+		failing = failing || slices.ContainsFunc(s.allPorts(), func(p *port) bool { return p.failsWithoutPeer(now, s.ownsSince) })
 		busy = busy || s.yield != nil || s.inquiring || s.expectsClients(now)
 	}
 	m.warnings = append(warnings, m.arrivalWarnings(now, blind)...)
