@@ -90,7 +90,10 @@ func (s *Server) PeerAPI() http.Handler {
 	}
 	mux.Handle("POST "+protocol.PathBeacon, api.Serve(s.Survivor.Answer))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.Survivor.Hear()
+		// Reading the status must not change who serves. A peer that has TCP also asks for leases.
+		if r.URL.Path != protocol.PathStatus {
+			s.Survivor.Hear()
+		}
 		mux.ServeHTTP(w, r)
 	})
 }
