@@ -24,8 +24,9 @@ var leadIns = []string{
 
 var (
 	// The @ may be in the path, so what follows it need not be a host.
-	withLogin = regexp.MustCompile(`(://)\S*@[^\s"]*`)
-	afterHost = regexp.MustCompile(`(://[^\s"/?#]*[/?#])[^\s"]+`)
+	withLogin = regexp.MustCompile(`(://)\S*@[^\n"]*`)
+	// A path may have spaces, so only a quote or the line ends it.
+	afterHost = regexp.MustCompile(`(://[^\s"/?#]*[/?#])[^\n"]+`)
 	// The runtime's own panics quote no text.
 	panicValue = regexp.MustCompile(`( panic=|"panic":)(?:("runtime error: )|"(?:[^"\\\n]|\\.)*"|\S+)`)
 )
