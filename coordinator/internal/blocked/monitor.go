@@ -15,6 +15,7 @@ import (
 	"earshot/internal/cause"
 	"earshot/internal/grid"
 	"earshot/internal/obstacle"
+	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -97,11 +98,16 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watching.Go(func() { m.Firewall.Watch(ctx, m.noteChange) })
+	watching.Go(func() { _ = supervisor.Keep(ctx, Part, m.watch) }) // it has no error
 	for ctx.Err() == nil {
 		m.step(ctx)
 		m.pause(ctx)
 	}
+	return nil
+}
+
+func (m *Monitor) watch(ctx context.Context) error {
+	m.Firewall.Watch(ctx, m.noteChange)
 	return nil
 }
 
