@@ -75,7 +75,8 @@ func (k kernelPort) Decide(decisions []spec.Decision) error {
 			t.peerOwned[p.flow] = time.Now().Add(s.PeerOwnsFor(p.flow))
 		case d.Verdict == spec.Pass && v.reaches(n) && (s.Own.Has(p.bucket) || s.TakenOver.Has(p.bucket) || s.TakingOver.Has(p.bucket)):
 			v.passed++
-			if t.state.Services[p.service].Map.At(p.bucket).Owner != n.name {
+			service, known := t.state.Services[p.service]
+			if known && service.Map.At(p.bucket).Owner != n.name {
 				n.world.checker.servedInBetween(p)
 			}
 			v.accept(n, p)
