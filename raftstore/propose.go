@@ -163,10 +163,17 @@ func (s *Store) Transfer(ctx context.Context) error {
 		return nil
 	}
 	term := r.CurrentTerm()
-	// Its answer never comes if Raft ends too early, so the loop looks at the effect.
-	r.LeadershipTransfer()
+	repeats := s.transferTerm.Swap(term) == term
+	asked := false
 	limit := time.After(s.options.Lease)
 	for s.raft() == r && r.State() == raft.Leader && r.CurrentTerm() == term {
+		// A second transfer to a voter that lags may never end in hashicorp/raft, which then refuses all proposals.
+		mayHang := repeats && r.CommitIndex() < r.LastIndex()
+		if !asked && !mayHang {
+			// Its answer never comes if Raft ends too early, so the loop looks at the effect.
+			r.LeadershipTransfer()
+			asked = true
+		}
 		select {
 		case <-changed:
 		case <-limit:
