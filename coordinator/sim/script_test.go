@@ -385,3 +385,31 @@ func TestSlowDisksElectALeader(t *testing.T) {
 		}
 	})
 }
+
+// A transfer that hangs in Raft leaves a goroutine, which fails the bubble.
+func TestRepeatedTransfersToLaggingVotersEnd(t *testing.T) {
+	script(t, 3, func(w *world) {
+		w.checker.expect("no quorum", 0)
+		for range 4 {
+			leader := w.leader()
+			store := leader.running().store
+			var repairs []func()
+			for _, n := range w.followers() {
+				repairs = append(repairs, diskStall(w, n, 0))
+			}
+			for range 4 {
+				ctx, cancel := timeout(w.timing.Lease / 10)
+				_, _ = store.Propose(ctx, cluster.Command{NoOp: &cluster.NoOp{}})
+				_ = store.Transfer(ctx)
+				cancel()
+				time.Sleep(w.timing.Lease)
+			}
+			leader.kill()
+			for _, repair := range repairs {
+				repair()
+			}
+			leader.start()
+			time.Sleep(30 * w.timing.Lease)
+		}
+	})
+}
