@@ -119,7 +119,9 @@ func (s *Store) approve(id, address string) error {
 func (s *Store) needsMeeting(id string, a approval) bool {
 	st := s.State()
 	n, known := st.Nodes[nameOf(st, id)]
-	if a.tried || s.past.apart.Load() || s.votesAlone() || !known || n.Failed {
+	mayHaveMissed := s.past.apart.Load() || s.votesAlone()
+	peerWasAway := !known || n.Failed
+	if a.tried || mayHaveMissed || peerWasAway {
 		return true
 	}
 	return !a.voted && slices.ContainsFunc(cluster.Voters(s.Servers()), func(v cluster.Server) bool { return v.ID == id })

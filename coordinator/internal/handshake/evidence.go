@@ -124,7 +124,9 @@ func (p *port) failsWithoutPeer(now, ownsSince time.Time) bool {
 	arrived, lost := e, e
 	arrived.test, lost.test = testFailsHere, testIsLost
 	goesOn := e.failures >= suspectFailures && e.last.Sub(e.first) >= shortestFault/3 && now.Sub(e.last) < 2*patience
-	return goesOn && !answers && e.proven > 0 && !(arrived.provesService() && lost.provesService())
+	fails := goesOn && !answers && e.proven > 0
+	servesEitherWay := arrived.provesService() && lost.provesService()
+	return fails && !servesEitherWay
 }
 
 // A comparison is what takes time to find out about a suspect port.

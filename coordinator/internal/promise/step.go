@@ -188,7 +188,9 @@ func (x *Exchange) ask(h *header) {
 	// The only voter is a quorum, so it fails over instead. One of 0.5.0 would promise (rule Q6).
 	alone := len(voters) == 1
 	isMember := self.ServerID == x.Store.ServerID() && self.Listen == x.Address() // a clone is none (rule V3)
-	if !isMember || self.Failed || alone || min(x.Kernel.Applied(), x.Store.State().Index) < needs || x.Claims() {
+	entitled := isMember && !self.Failed && !alone
+	lags := min(x.Kernel.Applied(), x.Store.State().Index) < needs
+	if !entitled || lags || x.Claims() {
 		return
 	}
 	h.Request, h.Changed, h.Voters, self.Lease = r.number, self.Changed, cluster.VotersSum(voters), h.Lease
