@@ -91,7 +91,7 @@ func lostChanges(lost, kept *cluster.State) string {
 		now, stays := kept.Nodes[name]
 		note(!stays, "%s was a member", name)
 		note(stays && n.Out && !now.Out, "%s was out", name)
-		note(stays && !n.Out && now.Out, "%s was in", name)
+		note(!n.Out && now.Out, "%s was in", name)
 	}
 	for name := range kept.Nodes {
 		_, was := lost.Nodes[name]
