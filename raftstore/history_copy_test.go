@@ -3,17 +3,19 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"earshot/raftstore/cluster"
 )
 
-func TestTheLastThreeHistoriesAreKept(t *testing.T) {
+func TestTheLastThreeHistoriesAreKeptP41(t *testing.T) {
 	asVoter(t, "a failed copy replaces none", func(v *loneVoter) {
 		dir := v.t.TempDir()
 		v.options.DataDir, v.log = dir, logger("a")
@@ -22,6 +24,8 @@ func TestTheLastThreeHistoriesAreKept(t *testing.T) {
 		for _, name := range files {
 			v.wantError(os.WriteFile(filepath.Join(dir, name), []byte(name), 0o600), nil)
 		}
+		archive := filepath.Join(dir, copyPrefix+"old.tar") // an operator's file is no copy
+		v.wantError(os.WriteFile(archive, nil, 0o600), nil)
 		var made []string
 		for range 4 {
 			made = append(made, filepath.Base(v.keepCopy()))
@@ -37,7 +41,7 @@ func TestTheLastThreeHistoriesAreKept(t *testing.T) {
 	})
 }
 
-func TestTheLostChangesAreNamed(t *testing.T) {
+func TestTheLostChangesAreNamedP41(t *testing.T) {
 	lost, kept := historyOf("a", "", "abc").state, historyOf("a", "", "abd").state
 	lost.Nodes["a"], kept.Nodes["b"] = cluster.Node{Out: true}, cluster.Node{Out: true}
 	lost.Removed = map[string]bool{"old": true}
@@ -61,4 +65,41 @@ func serviceWith(t *testing.T, owner, pin string) (v cluster.Service) {
 		t.Fatal(err)
 	}
 	return v
+}
+
+func TestOnlyWhatAnOperatorCanRepeatIsNamedP41(t *testing.T) {
+	lost, kept := cluster.NewState(), cluster.NewState()
+	lost.Nodes["c"] = cluster.Node{Out: true}
+	lost.Services["gone"] = serviceWith(t, "a", "a")
+	before, now := serviceWith(t, "a", ""), cluster.Service{}
+	err := now.Map.UnmarshalJSON([]byte(`[{"n":2,"owner":"b"}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	before.Definition, now.Definition = cluster.Definition{Buckets: 1}, cluster.Definition{Buckets: 2}
+	lost.Services["web"], kept.Services["web"] = before, now
+	got := lostChanges(lost, kept)
+	want := "c was a member; service gone existed at 192.0.2.1; service web had buckets: 1, not 2"
+	if got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestACopyEndsAtItsFirstErrorP41(t *testing.T) {
+	asVoter(t, "of a directory", func(v *loneVoter) {
+		var log strings.Builder
+		v.log = slog.New(slog.NewTextHandler(&log, nil))
+		v.want("a copy without a directory", v.keepCopy(), "none")
+		v.want("log", log.String(), "")
+		v.options.DataDir = filepath.Join(v.t.TempDir(), "missing")
+		v.want("a copy without a place", v.keepCopy(), "none")
+		v.want("it says so", strings.Contains(log.String(), "cannot keep a copy"), true)
+		v.want("it has tried a file", strings.Contains(log.String(), "raft.db"), false)
+	})
+	asVoter(t, "of a file", func(v *loneVoter) {
+		file := filepath.Join(v.t.TempDir(), "file")
+		v.wantError(copyFile(file, file), os.ErrNotExist)
+		v.wantError(os.WriteFile(file, nil, 0o600), nil)
+		v.wantError(copyFile(file, file), os.ErrExist)
+	})
 }

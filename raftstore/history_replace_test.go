@@ -1,6 +1,9 @@
 package raftstore
 
 import (
+	"io"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -132,4 +135,23 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 			v.want("the later id", v.ServerID() == "A", c.nodes > 0)
 		})
 	}
+}
+
+func TestTheRemovalOfSnapshotFilesIsSyncedP41(t *testing.T) {
+	asVoter(t, "a directory that cannot be synced", func(v *loneVoter) {
+		v.disk.path = filepath.Join(v.t.TempDir(), "raft.db")
+		v.wantError(v.disk.removeSnapshots(), nil) // these are in memory
+		files, err := raft.NewFileSnapshotStore(v.t.TempDir(), 1, io.Discard)
+		v.wantError(err, nil)
+		v.disk.snapshots = files
+		v.wantError(v.disk.removeSnapshots(), os.ErrNotExist)
+	})
+}
+
+func TestANoteThatCannotBeEncodedIsRefusedP41(t *testing.T) {
+	asVoter(t, "a garbled state", func(v *loneVoter) {
+		v.revert(0, "")
+		err := v.disk.setJSON(keyTaken, summary{State: []byte("?")})
+		v.want("refused", err != nil, true)
+	})
 }

@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"errors"
+	"net/http"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -80,5 +82,39 @@ func TestTheNewestServersAreReadWithoutRaftP40(t *testing.T) {
 		v.write(votersEntry("a"))
 		v.wantError(v.logs.StoreLog(&raft.Log{Index: 8}), nil)
 		has(2, 5) // nothing counts that lies before a gap
+	})
+}
+
+func TestAStateReachesUpToTheNextCommandP41(t *testing.T) {
+	asVoter(t, "entries 3, 4 and 6 are Raft's own", func(v *loneVoter) {
+		v.write(raft.Log{Type: raft.LogNoop})
+		v.write(votersEntry("ab"))
+		v.write(joinEntry("c"))
+		v.write(raft.Log{Type: raft.LogNoop})
+		v.want("none is committed", v.through(2, 2), entrySum{})
+		v.want("one is", v.through(2, 3), entrySum{Index: 3, Term: 1})
+		v.want("all are", v.through(2, 6), entrySum{Index: 4, Term: 1})
+		v.want("the log ends", v.through(5, 7), entrySum{Index: 6, Term: 1})
+		v.medium.LogStore = halfReadLog{v.medium.LogStore}
+		v.want("a damaged entry", v.through(2, 3), entrySum{})
+	})
+}
+
+// A halfReadLog fails after it has filled in an entry, as a decoder may.
+type halfReadLog struct{ raft.LogStore }
+
+func (l halfReadLog) GetLog(index uint64, entry *raft.Log) error {
+	return errors.Join(l.LogStore.GetLog(index, entry), errMedium)
+}
+
+func TestHowAHistoryIsFetchedP39(t *testing.T) {
+	inMeeting(t, "a garbled request", nil, func(m *meeting) {
+		m.want("status", m.serve(pathLog, map[string]string{"with_state": "?"}), http.StatusConflict)
+	})
+	inMeeting(t, "0.5.0 tells no name", nil, func(m *meeting) {
+		m.peer.Name = ""
+		h, err := m.fetchHistory(m.t.Context(), "b")
+		m.wantError(err, nil)
+		m.want("name", h.Name, "b")
 	})
 }

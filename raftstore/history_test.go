@@ -129,6 +129,9 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 	if a.leaderless().losesTo(b.at(200, 200), false) {
 		t.Error("a node that lags ends")
 	}
+	if !b.leaderless().losesTo(h("a", "aBc", "aBc").at(101, 100), false) {
+		t.Error("an image with no more changes than its later disk waits for a fork")
+	}
 	if !voter.at(200, 200).losesTo(other.ofOlderRelease(), true) {
 		t.Error("the only voter waits for a release that cannot give way")
 	}

@@ -1,12 +1,18 @@
 package transport
 
 import (
+	"errors"
+	"io"
+	"strings"
 	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-func TestEntriesThatASnapshotHasAreLeftOut(t *testing.T) {
+func TestEntriesThatASnapshotHasAreLeftOutP41(t *testing.T) {
 	type outcome struct{ previous, entries, commit uint64 }
 	q := &raft.AppendEntriesRequest{PrevLogEntry: 5, PrevLogTerm: 2, Entries: []*raft.Log{{Index: 6}, {Index: 7}}, LeaderCommitIndex: 9}
 	for index, want := range map[uint64]outcome{0: {5, 2, 9}, 4: {5, 2, 9}, 5: {0, 2, 7}, 6: {0, 1, 7}, 7: {0, 0, 7}, 12: {0, 0, 9}} {
@@ -16,4 +22,66 @@ func TestEntriesThatASnapshotHasAreLeftOut(t *testing.T) {
 			t.Errorf("snapshot %d: %+v, want %+v", index, got, want)
 		}
 	}
+}
+
+func TestWithoutASnapshotACallStaysAsItIsP41(t *testing.T) {
+	q := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}, LeaderCommitIndex: 9}
+	got := afterSnapshot(q, 0)
+	if got != q {
+		t.Errorf("%+v, want %+v", got, q)
+	}
+}
+
+func TestRaftGetsNoSnapshotOlderThanItsOwnP41(t *testing.T) {
+	for name, c := range map[string]struct {
+		term, index uint64
+		change      func(*Transport)
+		passes      bool
+	}{
+		"an older one":          {1, 8, func(*Transport) {}, false},
+		"the same one":          {1, 9, func(*Transport) {}, true},
+		"a deposed leader's":    {0, 8, func(*Transport) {}, true}, // Raft tells it the term
+		"Raft does not run yet": {1, 8, func(tr *Transport) { tr.raft.Store(nil) }, true},
+		"its own is not known":  {1, 8, func(tr *Transport) { tr.SetRestored(nil) }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRaft(t)
+			err := r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error() // in term 1
+			if err != nil {
+				t.Fatal(err)
+			}
+			tr := NewTransport(nil, time.Second)
+			tr.raft.Store(r)
+			tr.SetRestored(func() uint64 { return 9 })
+			c.change(tr)
+			q := &raft.InstallSnapshotRequest{Term: c.term, LastLogIndex: c.index, Size: 5}
+			passed, answer := offerSnapshot(tr, q, strings.NewReader("state"))
+			a, answered := answer.Response.(*raft.InstallSnapshotResponse)
+			confirmed := answered && a.Success
+			if passed != c.passes || confirmed == c.passes {
+				t.Errorf("%s: passed on: %v, confirmed: %v", name, passed, confirmed)
+			}
+		})
+	}
+}
+
+func TestRaftGetsOnlyWholeSnapshotsI5(t *testing.T) {
+	for want, data := range map[error]io.Reader{
+		io.ErrUnexpectedEOF: strings.NewReader("stat"),
+		io.ErrClosedPipe:    iotest.ErrReader(io.ErrClosedPipe),
+	} {
+		passed, answer := offerSnapshot(NewTransport(nil, time.Second), &raft.InstallSnapshotRequest{Size: 5}, data)
+		if passed || !errors.Is(answer.Error, want) {
+			t.Errorf("passed on: %v, error %v, want %v", passed, answer.Error, want)
+		}
+	}
+}
+
+// offerSnapshot reports whether Raft gets it, and what the transport answers by itself.
+func offerSnapshot(tr *Transport, q *raft.InstallSnapshotRequest, data io.Reader) (passed bool, _ raft.RPCResponse) {
+	tr.queue = make(chan raft.RPC, 1)
+	answers := make(chan raft.RPCResponse, 1)
+	tr.receiveSnapshot(raft.RPC{Command: q, Reader: data, RespChan: answers}, q)
+	close(answers)
+	return len(tr.queue) > 0, <-answers
 }
