@@ -56,3 +56,25 @@ func TestACloneAsksForNoPromiseV3(t *testing.T) {
 		s.want("request", s.request(), uint64(0))
 	})
 }
+
+func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(*site)
+		waits  bool
+	}{
+		"a first lease":          {func(*site) {}, true},
+		"it has had one":         {(*site).serveForAWhile, false},
+		"it has inherited one":   {func(s *site) { s.inheritLease(held) }, false},
+		"no leader will compare": {func(s *site) { s.HasLeader = func() bool { return false } }, false},
+	} {
+		onSite(t, name, func(s *site) {
+			s.HasLeader = func() bool { return true }
+			c.before(s)
+			first := time.Now()
+			end := first.Add(2 * testLease)
+			s.want("waits at first", s.afterLeader(first).IsZero(), c.waits)
+			s.want("waits to the end", s.afterLeader(end.Add(-1)).IsZero(), c.waits)
+			s.want("after two leases", s.afterLeader(end), end)
+		})
+	}
+}

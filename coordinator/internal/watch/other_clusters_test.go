@@ -189,3 +189,40 @@ func TestAMemberThatFailsOftenIsNoRival(t *testing.T) {
 		a.advises(t, "")
 	}
 }
+
+func TestOnlyNodesThatServeAreNamed(t *testing.T) {
+	own := side{state: cluster.NewState(), serverID: "a"}
+	own.state.Nodes = map[string]cluster.Node{
+		"a":          {ServerID: "a"},
+		"given up":   {},
+		"witness":    {ServerID: "w", Witness: true},
+		"restarting": {ServerID: "r", RestartLease: 1},
+	}
+	stronger := own.rank() + "0"
+	for name, rivals := range map[string][]spec.Greeting{
+		"the best rival counts":     {{Node: "x", Rank: stronger}, {Node: "y"}},
+		"a rival has the same name": {{Node: "a", ServerID: "A", Rank: stronger}},
+	} {
+		got := own.toStop(rivals)
+		if got != "a of this side" {
+			t.Errorf("%s: it names %q", name, got)
+		}
+	}
+}
+
+func TestOnlyARecentEchoIsNoRival(t *testing.T) {
+	var w greetingWire
+	a := w.add(t, "a")
+	w.rounds(1)
+	echo := a.Greetings()
+	w.rounds(keptNonces - 1)
+	suspects := a.note(w.now, a.side(), echo)
+	if suspects {
+		t.Error("it has forgotten a recent greeting")
+	}
+	w.rounds(1)
+	suspects = a.note(w.now, a.side(), echo)
+	if !suspects {
+		t.Error("it remembers greetings without a limit")
+	}
+}

@@ -1,0 +1,113 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// A pastStore is that of a leader which may come from a snapshot.
+type pastStore struct {
+	*coordtest.Store
+	others []cluster.Server
+	shares bool
+	saved  atomic.Int64
+}
+
+func (s *pastStore) Servers() []cluster.Server          { return append(s.Store.Servers(), s.others...) }
+func (s *pastStore) SharesHistory(context.Context) bool { return s.shares }
+
+func (s *pastStore) SaveProcess(process int64) error {
+	s.saved.Store(process)
+	return nil
+}
+
+// fromThePast returns a coordinator that does not run yet.
+func fromThePast(t *testing.T) (*Coordinator, *pastStore) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	store, kernel := &pastStore{Store: coordtest.NewLeader(h)}, &coordtest.ModelKernel{HasIndex: true}
+	return New(Config{Node: "a", Timing: timing}, store, kernel, coordtest.NoPeers{}, slog.New(slog.DiscardHandler)), store
+}
+
+func TestEachJumpIsSavedAndTheFirstIsLoggedV1(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, store := fromThePast(t)
+		n := c.node
+		var log strings.Builder
+		n.log = slog.New(slog.NewTextHandler(&log, nil))
+		go func() { _ = n.saveProcess(t.Context()) }() // it never fails
+		for range 2 {
+			n.process.Pass(n.process.Load())
+			synctest.Wait()
+			if store.saved.Load() != n.process.Load() {
+				t.Errorf("saved %d, want %d", store.saved.Load(), n.process.Load())
+			}
+			if strings.Count(log.String(), "a later process") != 1 {
+				t.Errorf("want one warning: %q", log.String())
+			}
+		}
+	})
+}
+
+func TestWhoWaitsForAPeerAfterAJumpP40(t *testing.T) {
+	for name, row := range map[string]struct {
+		change  func(*pastStore)
+		granted bool
+		leases  time.Duration
+	}{
+		"the only voter":         {func(*pastStore) {}, true, doubtLeases},
+		"before its first grant": {func(*pastStore) {}, false, 0},
+		"a peer has its history": {func(s *pastStore) { s.shares = true }, true, 0},
+		"a follower":             {func(s *pastStore) { s.Lead.Self = false }, true, 0},
+		"one of several voters":  {func(s *pastStore) { s.others = []cluster.Server{{ID: "id-b", Voter: true}} }, true, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, store := fromThePast(t)
+			row.change(store)
+			if row.granted {
+				err := c.node.holder.TakePromised(time.Now())
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			began := time.Now()
+			c.node.confirmHistory(t.Context())
+			got, want := time.Since(began), row.leases*c.node.cfg.Timing.Lease
+			if got != want {
+				t.Errorf("%s: it waits %v, want %v", name, got, want)
+			}
+		})
+	}
+}
+
+func TestTheOnlyVoterGrantsNothingWhileItWaitsP40(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := fromThePast(t)
+		n := c.node
+		go func() { _ = c.Run(t.Context(), coordtest.NewIdleListener(), func() {}) }() // the leases show a failure
+		after := func(leases time.Duration, want bool) {
+			t.Helper()
+			time.Sleep(leases * n.cfg.Timing.Lease)
+			if n.holder.Answers(time.Now()) != want {
+				t.Errorf("it has a lease: %v, want %v", !want, want)
+			}
+		}
+		after(startGrace, true)
+		n.process.Pass(n.process.Load())
+		after(doubtLeases-1, false)
+		after(2, true)
+	})
+}
