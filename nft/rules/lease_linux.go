@@ -174,6 +174,7 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 		if time.Since(begun) < l.surely {
 			if replace {
 				l.timeout = length
+				l.proven = time.Time{} // if the kernel has refused an element, only the spare lease runs
 			}
 			ends = computed.Add(length - 2*l.tick)
 			return ends, l.prove(ends)
@@ -226,7 +227,7 @@ func (l *KernelLease) readRenewed() (left, timeout time.Duration, err error) {
 	err = l.conn.Read(func(c *nftables.Conn) error {
 		for i, f := range []nftables.TableFamily{netdev, inet} {
 			elements, err := c.GetSetElements(&nftables.Set{Table: tableOf(f), Name: setLease})
-			if err != nil || len(elements) == 0 {
+			if err != nil || len(elements) < len(protocols(f)) {
 				return err
 			}
 			lefts[i], timeouts[i] = elements[0].Expires, elements[0].Timeout
@@ -249,19 +250,25 @@ func (l *KernelLease) EndLease() error {
 	defer l.mu.Unlock()
 	l.slots.known, l.timeout = false, 0
 	l.ends.Store(nil)
-	err := l.conn.Transact(func(c *nftables.Conn) error {
-		for _, f := range []nftables.TableFamily{netdev, inet} {
-			c.FlushSet(&nftables.Set{Table: tableOf(f), Name: setLease})
-		}
-		return nil
-	})
-	if errors.Is(err, unix.ENOENT) { // without the sets, nothing passes by them
-		err = nil
-	}
-	if err = errors.Join(err, l.slots.end()); err != nil && !errors.Is(err, unix.ENOENT) {
+	err := errors.Join(l.flush(setLease), l.slots.end(), l.flush(setSpare))
+	if err != nil && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("end lease: %w", err)
 	}
 	return nil
+}
+
+// flush empties a set that packets fill. Each has its own transaction, because an older agent's tables may lack one.
+func (l *KernelLease) flush(set string) error {
+	err := l.conn.Transact(func(c *nftables.Conn) error {
+		for _, f := range []nftables.TableFamily{netdev, inet} {
+			c.FlushSet(&nftables.Set{Table: tableOf(f), Name: set})
+		}
+		return nil
+	})
+	if errors.Is(err, unix.ENOENT) { // without the set, nothing passes by it
+		return nil
+	}
+	return err
 }
 
 // Resync has the next Lease read what the kernel has: others may have changed it.

@@ -150,21 +150,23 @@ func renewalChain(f nftables.TableFamily) chain {
 //
 // An update moves the end of an element, which keeps the timeout that it was created with. The kernel
 // refuses to load an element that expires later than its timeout. So a renewal that is longer than that
-// replaces the elements, and the shortest lease in setSpare covers the gap.
+// replaces the elements, and the shortest lease in setSpare covers the gap. The kernel may refuse a new
+// element, so the spare ones stay until the update has succeeded.
 func renewChain(t table, lengths []time.Duration) chain {
 	rules := []rule{when(toPort(portWindow), openWindow(), drop())}
 	if slices.ContainsFunc(t.sets, func(s set) bool { return s.name == setReading }) {
 		rules = append(rules, when(toPort(portReading), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setReading, spec.VerdictTimeout), drop()))
 	}
+	spare := lengths[len(lengths)-1]
+	endLease, endSpare := eachProtocol(t.family, dynsetDelete, setLease, 0), eachProtocol(t.family, dynsetDelete, setSpare, 0)
 	rules = append(rules, dropped("renewal: too late", inWindow(true)),
-		when(replacing(), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setSpare, lengths[len(lengths)-1]), eachProtocol(t.family, dynsetDelete, setLease, 0)))
+		when(replacing(), asksAtLeast(spare), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setSpare, spare), endLease))
 	for _, l := range lengths {
-		rules = append(rules, when(toPort(uint16(l.Milliseconds())), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setLease, l)))
+		rules = append(rules, when(toPort(uint16(l.Milliseconds())), eachProtocol(t.family, unix.NFT_DYNSET_OP_UPDATE, setLease, l), endSpare))
 	}
 	return chain{name: chainRenew, rules: append(rules,
-		when(replacing(), eachProtocol(t.family, dynsetDelete, setSpare, 0)),
 		when(inWindow(false), drop()),
-		when(eachProtocol(t.family, dynsetDelete, setLease, 0), counter(), drop()).because("renewal: stopped on its way"))}
+		when(endLease, endSpare, counter(), drop()).because("renewal: stopped on its way"))}
 }
 
 // dynsetDelete is NFT_DYNSET_OP_DELETE.
@@ -173,6 +175,14 @@ const dynsetDelete = 2
 func toPort(port uint16) clause {
 	return clause{fmt.Sprintf("th dport %d", port), []expr.Any{
 		load(expr.PayloadBaseTransportHeader, 2, 2), equal(binary.BigEndian.AppendUint16(nil, port)...),
+	}}
+}
+
+// asksAtLeast matches renewals of a length or more. An agent with a shorter lease may meet the rules of the agent before.
+func asksAtLeast(length time.Duration) clause {
+	port := uint16(length.Milliseconds())
+	return clause{fmt.Sprintf("th dport >= %d", port), []expr.Any{
+		load(expr.PayloadBaseTransportHeader, 2, 2), &expr.Cmp{Op: expr.CmpOpGte, Register: reg, Data: []byte(portKey(port))},
 	}}
 }
 
