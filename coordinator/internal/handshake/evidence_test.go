@@ -322,3 +322,23 @@ func TestWhenANodeWithoutItsPeerFailsClientsS21(t *testing.T) {
 		}
 	}
 }
+
+// A fault that begins during a calibration looks like a firewall that does not admit the nodes.
+func TestACalibrationIsRepeatedAfterAYieldH3(t *testing.T) {
+	s := newService(spec.Service{Ports: []spec.Port{tcp80}}, nil)
+	p := s.ports[tcp80]
+	p.test = testRecord{at: epoch, step: spec.StepNoReply, unwanted: true}
+	now := epoch.Add(retest)
+	p.lastServed = now
+	if p.needsCalibration(now) {
+		t.Error("a firewall that does not admit the nodes gets a test every 2 s")
+	}
+	s.resume(epoch)
+	if !p.needsCalibration(now) {
+		t.Error("tests do not count for a minute after the yield")
+	}
+	p.noteTest(now, "", false)
+	if p.needsCalibration(now.Add(busyStep)) {
+		t.Error("a test that could not be made is repeated at each step")
+	}
+}

@@ -149,7 +149,11 @@ func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 
 // needsCalibration reports that clients are served, so that a test would show whether a firewall admits the nodes.
 func (p *port) needsCalibration(now time.Time) bool {
-	return now.Sub(p.lastServed) < spec.SampleTime && now.Sub(p.test.at) >= idleTestPause
+	pause := idleTestPause
+	if p.test.unwanted && p.test.step == "" { // a fault that is over may have failed the last one
+		pause = retest
+	}
+	return now.Sub(p.lastServed) < spec.SampleTime && now.Sub(p.test.at) >= pause
 }
 
 // wantsTest reports whether a test handshake is due, and whether a whole one.
