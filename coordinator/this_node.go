@@ -139,8 +139,9 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 func (n *thisNode) addFirewall() {
 	n.firewall = blocked.New(blocked.Config{
 		Node: n.cfg.Node, State: servedStore{knownStore{n.store, n}, n}.State, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
-		Yield: n.ready.SetFirewall, Peers: n.peers, Log: n.log,
+		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
 	})
+	n.holder.Unprepared = n.firewall.Pending
 	if n.handshakes != nil {
 		n.firewall.Clients = n.handshakes
 	}

@@ -36,8 +36,11 @@ func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bo
 	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.suspended.Load() || !h.mu.TryLock() {
 		return r, false
 	}
-	standing := h.standing(now)
+	standing, starts := h.standing(now), h.starts(now)
 	h.mu.Unlock()
+	if starts && h.Unprepared() {
+		return r, false
+	}
 	r = h.complete(h.node.Renewal(), standing)
 	e.last, e.sent = r, now
 	return r, true

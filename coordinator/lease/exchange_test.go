@@ -126,3 +126,31 @@ func TestAHeartbeatDoesNotWaitForTheKernel(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAFirstLeaseWaitsUntilTheNodeIsPreparedF1(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(*holding)
+		asks   bool
+	}{
+		"unprepared":         {func(*holding) {}, false},
+		"prepared":           {func(u *holding) { u.Unprepared = func() bool { return false } }, true},
+		"an inherited lease": {func(u *holding) { u.inherited = time.Now().Add(time.Millisecond) }, true},
+		"a lease of its own": {func(u *holding) { u.until = time.Now() }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			u := newHolding(t)
+			asked := false
+			u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) {
+				asked = true
+				return protocol.Grant{}, errors.New("no leader")
+			}
+			u.Unprepared = func() bool { return true }
+			c.before(u)
+			u.renew(t.Context())
+			_, due := u.Exchange(protocol.HeartbeatGrant{})
+			if asked != c.asks || due != c.asks {
+				t.Errorf("%s: asks by request: %t, by heartbeat: %t", name, asked, due)
+			}
+		})
+	}
+}

@@ -61,6 +61,8 @@ type Holder struct {
 	Overdue chan struct{}
 	// Process numbers the requests. Before Run, it may be replaced by the one that all parts of the agent share.
 	Process *incarnation.Number
+	// Unprepared may be set before Run. While it holds, the node asks for no first lease. It must not block.
+	Unprepared func() bool
 
 	timing   protocol.Timing
 	kernel   Kernel
@@ -268,10 +270,18 @@ func (h *Holder) RenewNow() { protocol.Signal(h.news) }
 // Suspend stops or resumes the renewals. A node that leaves the cluster lets its lease expire.
 func (h *Holder) Suspend(suspend bool) { h.suspended.Store(suspend) }
 
+// starts reports that the node has no lease to lose, and may wait until it is prepared. The caller holds the lock.
+func (h *Holder) starts(now time.Time) bool {
+	return h.Unprepared != nil && h.until.IsZero() && !now.Before(h.inherited)
+}
+
 // renew sends one request. It waits for the answer as long as the lease would then last until the
 // next answer.
 func (h *Holder) renew(ctx context.Context) {
-	if h.suspended.Load() {
+	h.mu.Lock()
+	starts := h.starts(time.Now())
+	h.mu.Unlock()
+	if h.suspended.Load() || starts && h.Unprepared() {
 		return
 	}
 	lasts := h.timing.HoldFor(h.timing.Lease)

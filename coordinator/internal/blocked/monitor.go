@@ -32,8 +32,10 @@ type Config struct {
 	Clients Clients
 	// Yield takes the services that the node gives up, with the reasons.
 	Yield func(reasons map[string]string)
-	Peers protocol.Peers
-	Log   *slog.Logger
+	// Judged is called once, after the first verdict.
+	Judged func()
+	Peers  protocol.Peers
+	Log    *slog.Logger
 }
 
 // Firewall is that of this machine.
@@ -69,6 +71,7 @@ type Monitor struct {
 	wake    chan struct{}
 	shown   atomic.Pointer[outcome]
 	report  atomic.Pointer[Report]
+	first   firstReading
 
 	// Only Run uses these.
 	state    *cluster.State
@@ -101,6 +104,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	watching.Go(func() { _ = supervisor.Keep(ctx, Part, m.watch) }) // it has no error
 	for ctx.Err() == nil {
 		m.step(ctx)
+		m.endFirstReading()
 		m.pause(ctx)
 	}
 	return nil
@@ -117,16 +121,21 @@ func (m *Monitor) noteChange() {
 }
 
 func (m *Monitor) pause(ctx context.Context) {
-	starting := m.state.Index == 0
-	if !starting && !m.changed.Load() && !m.readings.unsettled() {
+	idle := idleStep
+	if m.state.Index == 0 {
+		idle = busyStep
+	}
+	if !m.changed.Load() && !m.readings.unsettled() {
 		select {
 		case <-ctx.Done():
 		case <-m.wake:
-		case <-time.After(grid.Near(idleStep)):
+		case <-time.After(grid.Near(idle)):
 			return
 		}
 	}
-	protocol.Pause(ctx, busyStep) // most changes come in a burst
+	if m.first.done.Load() {
+		protocol.Pause(ctx, busyStep) // most changes come in a burst
+	}
 }
 
 func (m *Monitor) step(ctx context.Context) {
