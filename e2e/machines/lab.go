@@ -32,6 +32,9 @@ type Options struct {
 	DHCP    bool
 	// Bare machines do not get the deb.
 	Bare bool
+	// Docker gives Debian 13 with docker.io, compose and the image "server", and no nginx outside it.
+	// The name of such a test must contain "Docker".
+	Docker bool
 }
 
 // Lab is a switch with machines and two clients.
@@ -39,6 +42,7 @@ type Lab struct {
 	Suite   Suite
 	Manager Manager
 	DHCP    bool
+	Docker  bool
 	Nodes   []*Machine
 	// Wire has the switch and the clients. It can lose frames between two ports.
 	Wire *lab.Lab
@@ -49,9 +53,15 @@ type Lab struct {
 // Start boots machines and installs the deb. If the test fails, it prints their journals.
 func Start(t *testing.T, o Options) *Lab {
 	t.Helper()
+	if o.Docker {
+		o.Suite = Debian13
+	}
 	l := &Lab{
 		Suite: cmp.Or(Suite(os.Getenv(envSuite)), o.Suite, Debian12), Manager: cmp.Or(o.Manager, Networkd), DHCP: o.DHCP,
-		Wire: lab.Start(t, lab.Options{Clients: 2}), t: t,
+		Wire: lab.Start(t, lab.Options{Clients: 2}), Docker: o.Docker, t: t,
+	}
+	if o.Docker {
+		l.needDocker()
 	}
 	l.Logf("%d machines with %s, %s, DHCP %t", o.Nodes, l.Suite, l.Manager, l.DHCP)
 	l.must(l.Wire.Clients[0].AddAddress(Gateway + "/24"))
@@ -68,8 +78,12 @@ func Start(t *testing.T, o Options) *Lab {
 	}
 	l.Each(func(m *Machine) {
 		m.Boot()
+		if o.Docker {
+			m.importServer()
+		}
 		if !o.Bare {
 			m.Install(Deb())
+			m.replaceProgram()
 		}
 	})
 	return l

@@ -44,7 +44,12 @@ func (l *Lab) newMachine(number int) *Machine {
 	m := &Machine{Name: fmt.Sprintf("n%d", number), lab: l, dir: l.t.TempDir()}
 	m.Port = l.Wire.Service.BarePort(m.Name, byte(10+number))
 	m.Addr, m.root = m.Port.Addr.String(), filepath.Join(m.dir, "root")
-	m.mountCopy(l.Suite.root(), m.root)
+	if l.Docker {
+		m.mountCopy(dockerLayer()+"/files:"+l.Suite.root(), m.root)
+		m.mountDockerData()
+	} else {
+		m.mountCopy(l.Suite.root(), m.root)
+	}
 	l.t.Cleanup(func() {
 		if l.t.Failed() {
 			l.t.Logf("journal of %s:\n%s", m.Name, m.Journal("--lines=400", "--output=short-precise", "--no-hostname"))
@@ -214,6 +219,14 @@ func (m *Machine) Put(file string) string {
 func (m *Machine) Install(deb string) string {
 	m.t().Helper()
 	return m.Run("dpkg --install " + m.Put(deb))
+}
+
+// replaceProgram puts the program of EARSHOT_BIN, if any, in the place of the package's.
+func (m *Machine) replaceProgram() {
+	m.t().Helper()
+	if bin := os.Getenv(envBin); bin != "" {
+		m.Run("install " + m.Put(bin) + ` "$(command -v earshot)"`)
+	}
 }
 
 // Journal returns what journalctl prints with these arguments, of all boots. The machine may be off.

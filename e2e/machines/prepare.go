@@ -21,6 +21,7 @@ import (
 
 const (
 	envDeb   = "EARSHOT_DEB"    // the package to test; default: one of the working tree
+	envBin   = "EARSHOT_BIN"    // a program that replaces the package's, which saves building one
 	envSuite = "EARSHOT_DEBIAN" // the release of all machines, whatever their tests ask for
 
 	// What the process outside the namespaces tells the one inside.

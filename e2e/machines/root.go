@@ -42,8 +42,28 @@ func (s Suite) root() string {
 	return filepath.Join(cache(), fmt.Sprintf("%s-%.6x", s, sha256.Sum256([]byte(rootScript))))
 }
 
-// buildRoots builds the roots that the cache lacks, all at once. Other runs wait for them.
+// tree is a directory of the cache. Its script gets the arguments, then a directory to fill and the mirror.
+type tree struct {
+	dir    string
+	script string
+	args   []string
+}
+
+// buildRoots builds what the machines of this run need.
 func buildRoots(suites []Suite) error {
+	var roots []tree
+	for _, s := range suites {
+		roots = append(roots, tree{s.root(), rootScript, []string{string(s)}})
+	}
+	err := buildTrees(roots...)
+	if err != nil || !wantsDocker() {
+		return err
+	}
+	return buildTrees(tree{dockerLayer(), dockerScript, []string{Debian13.root(), string(Debian13)}})
+}
+
+// buildTrees builds the trees that the cache lacks, all at once. Other runs wait for them.
+func buildTrees(trees ...tree) error {
 	if _, err := os.UserCacheDir(); err != nil {
 		return err
 	}
@@ -51,8 +71,8 @@ func buildRoots(suites []Suite) error {
 	if err := os.MkdirAll(cache(), 0o700); err != nil {
 		return err
 	}
-	cached := func(s Suite) bool { return os.Chtimes(s.root(), time.Time{}, time.Now()) == nil }
-	if suites = slices.DeleteFunc(suites, cached); len(suites) == 0 {
+	cached := func(t tree) bool { return os.Chtimes(t.dir, time.Time{}, time.Now()) == nil }
+	if trees = slices.DeleteFunc(trees, cached); len(trees) == 0 {
 		return nil
 	}
 	lock, err := os.Open(cache())
@@ -63,7 +83,7 @@ func buildRoots(suites []Suite) error {
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", cache(), err)
 	}
-	if suites = slices.DeleteFunc(suites, cached); len(suites) == 0 {
+	if trees = slices.DeleteFunc(trees, cached); len(trees) == 0 {
 		return nil
 	}
 	if err := errors.Join(prune(), lab.Need(os.Stderr, map[string]string{
@@ -72,8 +92,8 @@ func buildRoots(suites []Suite) error {
 		return err
 	}
 	var builds []func() error
-	for _, s := range suites {
-		builds = append(builds, s.startBuild())
+	for _, t := range trees {
+		builds = append(builds, t.startBuild())
 	}
 	for _, wait := range builds {
 		err = errors.Join(err, wait())
@@ -81,16 +101,16 @@ func buildRoots(suites []Suite) error {
 	return err
 }
 
-// startBuild runs root.sh.
-func (s Suite) startBuild() (wait func() error) {
-	fmt.Fprintf(os.Stderr, "building %s, once\n", s.root())
-	partial := s.root() + ".partial"
-	args := []string{string(s), partial}
+// startBuild runs the script.
+func (t tree) startBuild() (wait func() error) {
+	fmt.Fprintf(os.Stderr, "building %s, once\n", t.dir)
+	partial := t.dir + ".partial"
+	args := append(slices.Clone(t.args), partial)
 	if mirror, err := testenv.DebianSource(context.Background()); err == nil { // else mmdebstrap's default
 		args = append(args, mirror)
 	}
 	var out bytes.Buffer
-	cmd := enclosed(rootScript, args...)
+	cmd := enclosed(t.script, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := cmd.Start()
 	return func() error {
@@ -98,9 +118,9 @@ func (s Suite) startBuild() (wait func() error) {
 			err = cmd.Wait()
 		}
 		if err != nil {
-			return errors.Join(fmt.Errorf("build Debian %s: %w\n%s", s, err, out.Bytes()[max(0, out.Len()-2000):]), os.RemoveAll(partial))
+			return errors.Join(fmt.Errorf("build %s: %w\n%s", t.dir, err, out.Bytes()[max(0, out.Len()-2000):]), os.RemoveAll(partial))
 		}
-		return os.Rename(partial, s.root())
+		return os.Rename(partial, t.dir)
 	}
 }
 
