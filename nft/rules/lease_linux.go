@@ -97,6 +97,9 @@ func (l *KernelLease) Lease(until time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	ends, err := l.renew(until)
+	if err == nil {
+		err = l.prove(ends)
+	}
 	l.renewed = err == nil
 	switch {
 	case err == nil:
@@ -176,8 +179,7 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 				l.timeout = length
 				l.proven = time.Time{} // if the kernel has refused an element, only the spare lease runs
 			}
-			ends = computed.Add(length - 2*l.tick)
-			return ends, l.prove(ends)
+			return computed.Add(length - 2*l.tick), nil
 		}
 		l.proven = time.Time{} // the rules may have ended the lease, so the next attempt may create it
 	}

@@ -136,8 +136,9 @@ func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 			ends, err := tables.renew(now.Add(asked))
 			expect(t, name+": end", ends.Sub(now), fits-2*tables.tick)
 			expect(t, name+": port", tables.loopback.Source, c.wantPort)
-			if c.stop == 0 { // otherwise it asks the kernel, whose clock is real
-				expectError(t, name, err, nil)
+			expectError(t, name, err, nil)
+			expect(t, name+": needs a proof", tables.proven.IsZero(), c.wantPort >= firstReplacingPort)
+			if c.stop == 0 {
 				expect(t, name+": timeout", tables.timeout, c.wantTimeout)
 			}
 		})
