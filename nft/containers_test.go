@@ -285,3 +285,24 @@ func TestAnotherNameOfAnInterface(t *testing.T) {
 	}
 	t.Log(err)
 }
+
+// A program of the node that connects to a port which is published at the virtual IP has that address as its source.
+func TestTheNodeFindsAContainerFromTheVirtualIP(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		container := w.container(v6)
+		leased(t, w.plane(), 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
+		server := netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 80).String()
+		container.Do(func() {
+			l, err := net.Listen("tcp", server)
+			nfttest.Must(t, err)
+			t.Cleanup(func() { l.Close() })
+		})
+		w.Node.Do(func() {
+			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: nfttest.SharedIP(v6).AsSlice()}, Timeout: 10 * time.Second}
+			conn, err := d.Dial("tcp", server)
+			nfttest.Must(t, err)
+			conn.Close()
+		})
+	})
+}

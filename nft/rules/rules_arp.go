@@ -28,7 +28,9 @@ func arpTable(all []spec.Address) table {
 		if a.Relay().Unicast || a.Single() { // the kernel announces all its addresses after a bond's failover or a migration (rule U7)
 			last = dropped("only the entry's agent announces", isARPRequest())
 		}
-		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: []rule{dropped("other interface", outNot(a.Interface)), last}})
+		// The node must find a container from the virtual IP, too. As a probe, its request tells nobody of that address.
+		asProbe := when(outNot(a.Interface), isARPRequest(), notARPTarget(a.Addr), clearARPSource(), accept())
+		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: []rule{asProbe, dropped("other interface", outNot(a.Interface)), last}})
 		out = append(out, when(arpSource(a.Addr), goTo(chainFrom(a.Addr))))
 	}
 	t.chains = append(t.chains, chain{name: "output", hook: &hook{name: "output", num: arpOut, priority: *nftables.ChainPriorityFilter}, rules: out})
@@ -70,4 +72,15 @@ func notARPSource(a netip.Addr) clause {
 
 func arpTarget(a netip.Addr) clause {
 	return clause{"arp daddr ip " + a.String(), []expr.Any{load(expr.PayloadBaseNetworkHeader, 24, 4), equal(a.AsSlice()...)}}
+}
+
+func notARPTarget(a netip.Addr) clause {
+	return clause{"arp daddr ip != " + a.String(), []expr.Any{load(expr.PayloadBaseNetworkHeader, 24, 4), unequal(a.AsSlice()...)}}
+}
+
+func clearARPSource() clause {
+	none := netip.IPv4Unspecified()
+	return clause{"arp saddr ip set " + none.String(), []expr.Any{
+		&expr.Immediate{Register: reg, Data: none.AsSlice()}, store(expr.PayloadBaseNetworkHeader, 14, 4),
+	}}
 }
