@@ -1,6 +1,7 @@
 package frames
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/mdlayher/ethernet"
@@ -117,7 +119,29 @@ func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.St
 		return "", fmt.Errorf("make a test handshake: %w", err)
 	}
 	defer c.conn.Close()
+	var deaf net.Listener
+	err = t.taps.ns.Do(func() (err error) {
+		deaf, err = listenDeaf(c.flow.Client)
+		return err
+	})
+	if err == nil { // most tests pass without it
+		defer deaf.Close()
+	}
 	return c.shake(test.Whole)
+}
+
+// listenDeaf holds a TCP port, and drops what comes to it. A kernel without the virtual IP would reset the SYN-ACK.
+func listenDeaf(at netip.AddrPort) (net.Listener, error) {
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		var refused error
+		err := raw.Control(func(fd uintptr) {
+			refused = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+		})
+		return errors.Join(err, refused)
+	}}
+	config.SetMultipathTCP(false) // it takes no filter
+	return config.Listen(context.Background(), "tcp", at.String())
 }
 
 func (t *Tester) newCaller(a spec.Address, test spec.HandshakeTest) (caller, error) {
