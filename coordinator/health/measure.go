@@ -13,6 +13,8 @@ type Measured struct {
 	Busy bool
 	// Passes is how often each of the checks has passed, at least.
 	Passes uint64
+	// Recovered is when the last check whose attempt had failed passed again.
+	Recovered time.Time
 }
 
 // measure notes one attempt of a check.
@@ -25,6 +27,14 @@ func (m *Monitor) measure(s *service, i int, took time.Duration, failed, passed 
 	}
 	if passed {
 		s.passes[i]++
+	}
+	hadFailed := len(s.failing) > 0
+	s.failing = slices.DeleteFunc(s.failing, func(check int) bool { return check == i })
+	if failed {
+		s.failing = append(s.failing, i)
+	}
+	if hadFailed && len(s.failing) == 0 {
+		s.measured.Recovered = time.Now()
 	}
 	s.measured.Passes = slices.Min(s.passes)
 }

@@ -37,6 +37,7 @@ type service struct {
 	verdicts []Verdict // of each check
 	verdict  Verdict   // of all checks
 	passes   []uint64  // of each check
+	failing  []int     // the checks whose last attempt has failed
 	measured Measured
 	busyTill time.Time
 }

@@ -146,3 +146,6 @@ func (n *Node) Problems() []string {
 	}
 	return nil
 }
+
+// Recovered is when the health check of a service last passed after a failed attempt, or zero.
+func (n *Node) Recovered(service string) time.Time { return n.Measure()[service].Recovered }

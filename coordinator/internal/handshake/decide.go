@@ -15,8 +15,9 @@ import (
 
 // A yield is a service that the node has given up. The readiness keeps its hold-down (rule H5).
 type yield struct {
-	port spec.Port
-	step spec.Step
+	port        spec.Port
+	step        spec.Step
+	lastFailure time.Time
 	// testFails: so the next test handshake that passes shows the repair. Otherwise only clients can.
 	testFails bool
 	tested    bool // since the failure began
@@ -132,7 +133,7 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 	switch v := e.judge(c, p.test.hasPassed); {
 	case v == yields:
 		s.reset()
-		s.yield = &yield{port: p.Port, step: step, testFails: tested && (p.test.hasPassed || !e.sure()), tested: tested}
+		s.yield = &yield{port: p.Port, step: step, lastFailure: cmp.Or(e.last, now), testFails: tested && (p.test.hasPassed || !e.sure()), tested: tested}
 		m.holdDown(s)
 	case v == outage:
 		p.fault = &fault{step: step, found: now, queued: c.queued, all: !s.servedSince(protocol.Latest(p.lastServed, e.first))}
@@ -169,12 +170,14 @@ func (m *Monitor) lookForRepair(ctx context.Context, s *service, y *yield) {
 			step = m.test(ctx, s.name, y.port, y.step == spec.StepNoACK, false)
 		}
 		peersFail := !byTest && m.allTroubled(ctx, s.name, y.port)
+		// A test datagram reaches no server, so only the health check sees one return.
+		serverBack := y.port.Protocol == spec.UDP && m.Ready.Recovered(s.name).After(y.lastFailure)
 		return func(now time.Time) {
 			p := s.port(y.port)
 			p.noteTest(now, step, false)
 			switch y.tested = true; {
 			case s.yield != y:
-			case peersFail, y.testFails && step == spec.StepComplete:
+			case peersFail, serverBack && !y.testFails, y.testFails && step == spec.StepComplete:
 				m.endYield(s, !peersFail)
 			case !y.testFails && fails(step) && p.test.hasPassed:
 				y.testFails = true

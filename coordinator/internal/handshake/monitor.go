@@ -73,6 +73,7 @@ type Readiness interface {
 	Has(service string, c cause.Cause) bool
 	HoldDown(service string, c cause.Cause, text string, longest bool) time.Duration
 	EndHoldDown(service string, c cause.Cause, repaired bool)
+	Recovered(service string) time.Time
 }
 
 const (
