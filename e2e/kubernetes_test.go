@@ -110,22 +110,23 @@ func newKubeNode(t *testing.T, m *machine, pod string, key []byte) kubeNode {
 	return k
 }
 
-// kubernetesCommands are the lines of the two code blocks of docs/kubernetes.md.
-func kubernetesCommands(t *testing.T) (apiServer, ingress []string) {
+// kubernetesCommands are the lines of the code blocks of docs/kubernetes.md.
+func kubernetesCommands(t *testing.T) (apiServer, ingress, reboot []string) {
 	t.Helper()
 	page, err := os.ReadFile("../docs/kubernetes.md")
 	blocks := regexp.MustCompile("(?s)```\n(.*?)\n```").FindAllStringSubmatch(strings.ReplaceAll(string(page), "sudo ", ""), -1)
-	if err != nil || len(blocks) != 2 {
+	if err != nil || len(blocks) != 4 {
 		t.Fatalf("%d code blocks: %v", len(blocks), err)
 	}
-	return strings.Split(blocks[0][1], "\n"), strings.Split(blocks[1][1], "\n")
+	lines := func(block int) []string { return strings.Split(blocks[block][1], "\n") }
+	return append(lines(0), lines(1)...), lines(2), lines(3)
 }
 
 // Two machines follow docs/kubernetes.md with the real servers.
 func TestKubernetes(t *testing.T) {
 	longTest(t)
 	testenv.Tool(t, "nft")
-	apiServer, ingress := kubernetesCommands(t)
+	apiServer, ingress, reboot := kubernetesCommands(t)
 	signing, err := rsa.GenerateKey(rand.Reader, 2048)
 	mustDo(t, err)
 	key := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(signing)})
@@ -141,6 +142,7 @@ func TestKubernetes(t *testing.T) {
 	n2.join(invitation)
 	n2.eventually("kubectl get --raw /readyz") // as kubeadm join does, on a node without an API server
 	n2.startAPIServer(etcd)
+	n1.sh(strings.Replace(apiServer[2], ",n3", "", 1))
 	for _, n := range []kubeNode{n1, n2} {
 		n.apply(fmt.Sprintf("{apiVersion: v1, kind: Node, metadata: {name: %s}, status: {addresses: [{type: InternalIP, address: %s}]}}", n.Name, n.Port.Addr))
 		n.daemon("kube-proxy", "--kubeconfig /run/kubeconfig --proxy-mode nftables --hostname-override "+n.Name+
@@ -188,6 +190,12 @@ func TestKubernetes(t *testing.T) {
 	visits("n1")
 	n1.readyPods(n1, n2)
 	visits("n1", "n2")
+
+	n2.sh(reboot[0])
+	visits("n1")
+	n2.sh(reboot[1])
+	visits("n1", "n2")
+	served("api", "n1", "n2")
 
 	mustDo(t, first.Signal(syscall.SIGKILL))
 	served("api", "n2")
