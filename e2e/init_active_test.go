@@ -112,8 +112,8 @@ func TestServiceAddSetsTheKeysForDNSAndNTP(t *testing.T) {
 	n.sh("earshot init " + serviceAddr.String() + " 80")
 	n.sh("earshot service add " + serviceAddr.String() + " 53 --yes")
 	n.sh("earshot service add 192.168.56.21 udp/123 --name ntp --yes")
-	for _, name := range []string{"dns", "ntp"} {
-		mustSay(t, n.sh("earshot service list "+name), "udp_repeat: true", "udp_timeout: 2s")
+	for name, timeout := range map[string]string{"dns": "10s", "ntp": "2s"} {
+		mustSay(t, n.sh("earshot service list "+name), "udp_repeat: true", "udp_timeout: "+timeout)
 	}
 	n.sh("earshot service set ntp active=one --dry-run")
 }

@@ -89,7 +89,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	if d.oldNodes = d.hasOldNodes(ctx, agent, inherited); d.oldNodes {
 		m.note("a node is too old for udp_repeat, so a failover loses requests",
-			"after the upgrade: sudo earshot service set "+d.name+" udp_repeat=true udp_timeout=2s")
+			"after the upgrade: sudo earshot service set "+d.name+" udp_repeat=true udp_timeout="+d.udpTimeout())
 	}
 	if s.Definition, err = d.definition(s.choices, inherited...); err != nil {
 		return NewService{}, err

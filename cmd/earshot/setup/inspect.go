@@ -2,15 +2,11 @@ package setup
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
-	"time"
 
 	"earshot/coordinator/health"
 	"earshot/hashmode"
@@ -57,16 +53,14 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 		return s.listening(vip, s.err)
 	default:
 		var from netip.Addr
-		if from, err = replySource(ctx, target, request); err == nil && from != vip {
-			return spec.Finding{
-				Severity: spec.Fail, Fix: s.sourceCure(vip),
-				What: fmt.Sprintf("%s answers requests to %s from another address, so clients discard its replies", s.name(), vip),
-			}
+		from, err = replySource(ctx, target, request)
+		if err == nil {
+			return s.judgeReply(ctx, vip, from)
 		}
 	}
 	switch {
 	case err == nil:
-		return spec.Finding{Severity: spec.OK, What: fmt.Sprintf("%s answers at %s", s.name(), vip)}
+		return s.answering(vip)
 	case !s.takes(vip):
 		return s.listening(vip, s.err)
 	}
@@ -82,6 +76,10 @@ func (s server) speaks(ctx context.Context, vip netip.Addr) bool {
 	at := s.reachedAt(vip)
 	return s.published() || at != vip && try(ctx, protocolOf(s, at).any) == nil ||
 		try(ctx, health.Spec{Kind: "socket", Target: s.port.String()}) != nil
+}
+
+func (s server) answering(vip netip.Addr) spec.Finding {
+	return spec.Finding{Severity: spec.OK, What: fmt.Sprintf("%s answers at %s", s.name(), vip)}
 }
 
 // listening judges a server by its sockets alone.
@@ -120,40 +118,3 @@ func (s server) listenCure(vip netip.Addr) string {
 }
 
 const unboundCure = "set `interface-automatic: yes` in unbound.conf, and restart unbound"
-
-func (s server) sourceCure(vip netip.Addr) string {
-	if s.program == "unbound" {
-		return unboundCure
-	}
-	return fmt.Sprintf("make it listen on %s itself, or turn on its option to reply from the address of the request (IP_PKTINFO)", vip)
-}
-
-// replySource sends a datagram and returns the address that the reply comes from. It is sent from
-// loopback: the reply to a request from the virtual IP would get the right source by chance.
-func replySource(ctx context.Context, target netip.AddrPort, request []byte) (netip.Addr, error) {
-	from, err := replyTo(ctx, loopback(target.Addr()), target, request)
-	if errors.Is(err, syscall.EINVAL) { // DNAT leads to a container, and no packet from loopback may leave for there
-		return replyTo(ctx, netip.Addr{}, target, request)
-	}
-	return from, err
-}
-
-// replyTo sends from an address. With the zero Addr the kernel chooses one.
-func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, request []byte) (netip.Addr, error) {
-	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: source.AsSlice()})
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, tryLimit)
-	defer cancel()
-	context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
-	if _, err := conn.WriteToUDPAddrPort(request, target); err != nil {
-		return netip.Addr{}, err
-	}
-	_, from, err := conn.ReadFromUDPAddrPort(make([]byte, 1))
-	if err != nil && ctx.Err() != nil {
-		err = errors.New("no reply in time")
-	}
-	return from.Addr().Unmap(), err
-}

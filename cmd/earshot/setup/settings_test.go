@@ -30,11 +30,12 @@ func TestInitWritesTheKeysThatItIsGiven(t *testing.T) {
 		}
 		return cfg.Services[0].Name + " " + strings.Join(config.StoredLines(cfg.Services[0])[1:], "; "), nil
 	}
-	const brief = "; udp_repeat: true; udp_timeout: 2s"
+	const brief = "; udp_repeat: true; udp_timeout: 10s"
 	for words, want := range map[string]string{
 		"80 MAC-mode=stealth":        "web ports: [tcp/80]; mac_mode: stealth",
 		"ports=53 name=ns":           "ns ports: [tcp/53, udp/53]" + brief,
 		"udp/123 udp/53 80":          "service ports: [tcp/80, udp/123, udp/53]" + brief,
+		"udp/123 name=ntp":           "ntp ports: [udp/123]; udp_repeat: true; udp_timeout: 2s",
 		"udp/53 udp_repeat=yes":      "dns ports: [udp/53]" + brief,
 		"udp/53 udp_timeout=9s":      "dns ports: [udp/53]; udp_repeat: true; udp_timeout: 9s",
 		"udp/53 udp_timeout=":        "dns ports: [udp/53]; udp_repeat: true",

@@ -25,8 +25,17 @@ func (d draft) udpLines() []string {
 	}
 	return []string{
 		"udp_repeat: true    # DNS and NTP may answer twice, so a failover loses no request",
-		"udp_timeout: 2s    # each request is a flow of its own",
+		"udp_timeout: " + d.udpTimeout() + "    # each request is a flow of its own, which must last until its answer",
 	}
+}
+
+// udpTimeout outlasts the slowest answer that a client waits for. Behind DNAT a later one is lost, and the server
+// may move into a container at any time.
+func (d draft) udpTimeout() string {
+	if slices.Contains(d.ports, "udp/53") {
+		return "10s" // a resolver waits for its upstreams
+	}
+	return "2s"
 }
 
 // hasOldNodes reports whether a node is too old for the draft's udpLines. Such a cluster must still get the service.

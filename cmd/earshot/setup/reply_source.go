@@ -1,0 +1,94 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+// dockerProxy takes the clients of a published port that Docker's DNAT leaves out: other containers, and all of IPv6
+// unless the container has such an address.
+const dockerProxy = "docker-proxy"
+
+func proxyCure(vip netip.Addr) string {
+	if vip.Is6() {
+		return "give the container an IPv6 address, and turn off Docker's proxy: docs/containers.md has the lines for /etc/docker/daemon.json"
+	}
+	return "on each node, set `\"userland-proxy\": false` in /etc/docker/daemon.json and restart Docker, which stops its containers"
+}
+
+// judgeReply judges a server by the source of its reply to a request at the virtual IP.
+func (s server) judgeReply(ctx context.Context, vip, from netip.Addr) spec.Finding {
+	if from != vip {
+		return spec.Finding{
+			Severity: spec.Fail, Fix: s.sourceCure(vip),
+			What: fmt.Sprintf("%s answers requests to %s from another address, so clients discard its replies", s.name(), vip),
+		}
+	}
+	if s.proxyLosesSource(ctx) {
+		return spec.Finding{
+			Severity: spec.Warn, Fix: proxyCure(vip),
+			What: fmt.Sprintf("other containers on this node get no answer at %s, because Docker's proxy replies to them from another address", vip),
+		}
+	}
+	return s.answering(vip)
+}
+
+// proxyLosesSource reports whether Docker's proxy replies from another address than the one that was asked. That
+// depends on its version, so it is tried. No DNAT applies to loopback.
+func (s server) proxyLosesSource(ctx context.Context) bool {
+	second := netip.AddrFrom4([4]byte{127, 0, 0, 2})
+	if s.program != dockerProxy || !s.takes(second) {
+		return false
+	}
+	from, err := replyTo(ctx, loopback(second), netip.AddrPortFrom(second, s.port.First), datagramFor(s.port.First))
+	return err == nil && from != second
+}
+
+func (s server) sourceCure(vip netip.Addr) string {
+	switch s.program {
+	case "unbound":
+		return unboundCure
+	case dockerProxy:
+		return proxyCure(vip)
+	}
+	return fmt.Sprintf("make it listen on %s itself, or turn on its option to reply from the address of the request (IP_PKTINFO)", vip)
+}
+
+// replySource sends a datagram and returns the address that the reply comes from. It is sent from
+// loopback: the reply to a request from the virtual IP would get the right source by chance.
+func replySource(ctx context.Context, target netip.AddrPort, request []byte) (netip.Addr, error) {
+	from, err := replyTo(ctx, loopback(target.Addr()), target, request)
+	// If DNAT leads to a container, no packet from loopback gets there. IPv4 says so, and IPv6 loses it.
+	maybeTranslated := errors.Is(err, syscall.EINVAL) || err != nil && target.Addr().Is6()
+	if maybeTranslated {
+		return replyTo(ctx, netip.Addr{}, target, request)
+	}
+	return from, err
+}
+
+// replyTo sends from an address. With the zero Addr the kernel chooses one.
+func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, request []byte) (netip.Addr, error) {
+	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: source.AsSlice()})
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, tryLimit)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
+	if _, err := conn.WriteToUDPAddrPort(request, target); err != nil {
+		return netip.Addr{}, err
+	}
+	_, from, err := conn.ReadFromUDPAddrPort(make([]byte, 1))
+	if err != nil && ctx.Err() != nil {
+		err = errors.New("no reply in time")
+	}
+	return from.Addr().Unmap(), err
+}
