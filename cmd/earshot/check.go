@@ -84,7 +84,7 @@ func (a *app) check(ctx context.Context, file string, format checkFormat) error 
 		r.Findings = append(r.Findings, netcheck.Finding{Severity: spec.Warn, What: warning})
 	}
 	r.add(checkHost(cfg))
-	r.add(unchecked(cfg, stored))
+	r.add(unchecked(ctx, cfg, stored))
 	r.add(withoutGrace(ctx, cfg))
 	if !cfg.Witness { // a witness needs nothing in the kernel
 		r.add(a.kernel.Probe(cfg.Services))

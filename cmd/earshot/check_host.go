@@ -15,7 +15,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status"
-	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -78,7 +77,7 @@ func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Confi
 }
 
 // unchecked finds services whose servers nobody checks.
-func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
+func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) []spec.Finding {
 	var findings []spec.Finding
 	for _, s := range cfg.Services {
 		if f, due := undecidedRole(cfg, s, stored[s.Name]); due {
@@ -88,24 +87,14 @@ func unchecked(cfg config.Config, stored map[string]bool) []spec.Finding {
 		if cfg.Witness || s.Checked() || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
 			continue
 		}
-		check := "tcp://127.0.0.1:80"
-		if len(s.Ports) > 0 && !slices.Contains(s.Ports, "tcp/80") {
-			protocol, ports, _ := strings.Cut(s.Ports[0], "/")
-			port, _, _ := strings.Cut(ports, "-")
-			switch check = "tcp://127.0.0.1:" + port; {
-			case protocol == "udp":
-				check = "{socket: udp/" + port + "}"
-			case hashmode.Portless(protocol): // they sort first, and IKE is the usual server beside them
-				check = "{socket: udp/500}"
-			}
-		}
+		check, caveat := advisedCheck(ctx, s)
 		fix := "add `check: " + check + "` to the service, and run `earshot reload`"
 		if stored[s.Name] {
 			fix = fmt.Sprintf("earshot service set %s check='%s'", s.Name, check)
 		}
 		findings = append(findings, spec.Finding{
 			Service: s.Name, What: "no health check: a node whose server is dead goes on refusing its clients", Severity: spec.Warn,
-			Fix: fix,
+			Fix: fix + caveat,
 		})
 	}
 	return findings

@@ -35,7 +35,7 @@ func TestAFounderIsWarned(t *testing.T) {
 func TestTheProposedCheckFitsThePort(t *testing.T) {
 	for port, want := range map[string]string{"tcp/25": "tcp://127.0.0.1:25`", "udp/514": "{socket: udp/514}`", "tcp/8000-8999": "tcp://127.0.0.1:8000`"} {
 		cfg := config.Config{Services: []cluster.Definition{{Name: "s", Ports: []string{port}}}}
-		if got := unchecked(cfg, nil); len(got) != 1 || !strings.Contains(got[0].Fix, want) {
+		if got := unchecked(t.Context(), cfg, nil); len(got) != 1 || !strings.Contains(got[0].Fix, want) {
 			t.Errorf("%s: %+v, want %s", port, got, want)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"net"
 	"time"
 
+	"earshot/internal/container"
 	"earshot/internal/secret"
 	"earshot/internal/supervisor"
 )
@@ -40,8 +41,9 @@ type check struct {
 	timeout  time.Duration // of one attempt
 	rules    rules
 	probe    probe
-	port     port           // of a socket check
-	locate   func() Service // nil outside a Monitor
+	port     port             // of a socket check
+	behind   container.Finder // where that port leads
+	locate   func() Service   // nil outside a Monitor
 }
 
 func (c *check) served() Service {

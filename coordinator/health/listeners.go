@@ -15,10 +15,15 @@ func (l Listener) Takes(to netip.Addr) bool { return sockets.Listener(l).Takes(t
 // Listeners lists the sockets that listen on a port of "tcp" or "udp".
 func Listeners(network string, port uint16) (all []Listener, err error) {
 	found, err := sockets.Listeners(network, port)
-	for _, l := range found {
-		if l.Address.Port() == port { // 0 is no wildcard here
-			all = append(all, Listener(l))
-		}
+	if port == 0 { // no wildcard here
+		return nil, err
 	}
-	return all, err
+	return asListeners(found), err
+}
+
+func asListeners(found []sockets.Listener) (all []Listener) {
+	for _, l := range found {
+		all = append(all, Listener(l))
+	}
+	return all
 }

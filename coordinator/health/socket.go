@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"earshot/internal/container"
+	"earshot/internal/sockets"
 )
 
 // queuePause is the time between two looks at a queue that is not empty.
@@ -22,8 +25,6 @@ type port struct {
 
 func (p port) String() string { return fmt.Sprintf("%s/%d", p.network, p.number) }
 
-func (p port) listeners() ([]Listener, error) { return Listeners(p.network, p.number) }
-
 func (b *builder) socket() probe {
 	network, number, _ := strings.Cut(strings.ToLower(b.spec.Target), "/")
 	if number == "tcp" || number == "udp" { // 514/udp
@@ -35,18 +36,41 @@ func (b *builder) socket() probe {
 	}
 	c := b.check
 	c.port = port{network, uint16(n)}
-	return socketProbe(c.port, func() ([]Listener, error) { return c.port.serving(c.served()) })
+	return func(ctx context.Context) error {
+		err := socketProbe(c.port, func() ([]Listener, error) { return c.serving(ctx) })(ctx)
+		if late(err) {
+			c.behind.Doubt() // new clients may go to another container
+		}
+		return err
+	}
 }
 
 var errNoListener = errors.New("no server listens")
 
-// serving lists the sockets that get a service's clients. It is an error if there is none.
-func (p port) serving(s Service) ([]Listener, error) {
-	all, err := p.listeners()
-	if err != nil {
-		return nil, err
+// look lists this machine's sockets on the port of a socket check, and says where a port of the service leads.
+func (c *check) look(ctx context.Context) (own []sockets.Listener, behind container.View, err error) {
+	own, err = sockets.Listeners(c.port.network, c.port.number)
+	at := netip.AddrPortFrom(c.served().addressAt(c.port), c.port.number)
+	if err == nil && at.IsValid() {
+		behind = c.behind.Look(ctx, container.Port{Network: c.port.network, At: at, Own: own})
 	}
-	return takers(all, p, s.addressAt(p))
+	return own, behind, err
+}
+
+// serving lists the sockets that get a service's clients, as far as they can be seen. It is an error if there is no server.
+func (c *check) serving(ctx context.Context) ([]Listener, error) {
+	own, behind, err := c.look(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case behind.Sight == container.Direct:
+		return takers(asListeners(own), c.port, c.served().addressAt(c.port))
+	case behind.Sight != container.Gone:
+		return asListeners(behind.Listeners), nil
+	case behind.At.IsValid():
+		return nil, fmt.Errorf("%w on %s, which leads to %s", errNoListener, c.port, behind.At)
+	}
+	return nil, fmt.Errorf("%w on %s, which leads to port %d of a container", errNoListener, c.port, behind.At.Port())
 }
 
 // takers selects the sockets that take packets to an address. Without an address, those are all but the ones
@@ -80,8 +104,8 @@ func (s standstill) Error() string {
 	return fmt.Sprintf("the server on %s hangs: clients wait in its queue", s.port)
 }
 
-// socketProbe checks that a server listens on a port and takes what clients send. It sends nothing
-// itself, so it works for every protocol and the server logs nothing. A hung server shows as soon as
+// socketProbe checks that a server listens on a port and takes what clients send. It sends the
+// server nothing, so it works for every protocol and the server logs nothing. A hung server shows as soon as
 // one client waits: the queue of its socket does not shrink before the timeout.
 func socketProbe(p port, list func() ([]Listener, error)) probe {
 	return func(ctx context.Context) error {

@@ -3,25 +3,14 @@ package health
 import (
 	"context"
 	"net"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"earshot/internal/sockets"
 )
 
 // dialer makes the sockets of all checks. `local_clients: redirect` leaves them alone: another node's server
 // would pass the check for this one.
-func dialer() *net.Dialer {
-	return &net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) {
-			// As a constant it overflows an int of 32 bits.
-			priority := uint32(sockets.CheckPriority)
-			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)) // the agent may; a user's trial may not
-		})
-	}}
-}
+func dialer() *net.Dialer { return &net.Dialer{Control: sockets.MarkCheck} }
 
 // dial opens a connection that ends with the context.
 func dial(ctx context.Context, address string) (net.Conn, error) {

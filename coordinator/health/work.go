@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/internal/container"
 	"earshot/internal/sockets"
 )
 
@@ -45,24 +46,36 @@ func (w *work) add(c sockets.Connection, attempt time.Duration) {
 	}
 }
 
+// workLimit bounds the waiting in a look at the work. The socket check of the same container waits for it.
+const workLimit = 300 * time.Millisecond
+
 // work looks at the server of a check whose attempt was late. beside are all checks of its service.
 // What cannot be seen is no work.
 func (c *check) work(ctx context.Context, beside []*check) (w work) {
+	ctx, cancel := context.WithTimeout(ctx, workLimit)
+	defer cancel()
 	s := c.served()
+	own := ownAddresses() // the connections of checks are no work
 	ours := func(at netip.AddrPort) bool { return at.Addr() == s.Address && s.has(port{"tcp", at.Port()}) }
 	switch c.port.network {
 	case "udp":
 		return w
 	case "tcp":
+		inContainer := w.addContainer(ctx, c, own)
+		if inContainer { // the connections on this machine are a proxy's, which reads on while the server hangs
+			return w
+		}
 		address := s.addressAt(c.port)
 		ours = func(at netip.AddrPort) bool { return !address.IsValid() || at.Addr() == address }
 	default:
 		if !s.Address.IsValid() {
 			return w
 		}
-		w.crowded = slices.ContainsFunc(beside, func(other *check) bool { return other.port.crowded(ctx, s) })
+		w.crowded = slices.ContainsFunc(beside, func(other *check) bool { return other.crowded(ctx) })
+		for _, other := range beside {
+			w.addContainer(ctx, other, own)
+		}
 	}
-	own := ownAddresses() // the connections of checks are no work
 	_ = sockets.Query{States: sockets.Open | sockets.TimeWait, Port: c.port.number, Data: true}.Each(func(conn sockets.Connection) {
 		if ours(conn.Local) && !own[conn.Peer.Addr()] {
 			w.add(conn, c.timeout)
@@ -71,16 +84,43 @@ func (c *check) work(ctx context.Context, beside []*check) (w work) {
 	return w
 }
 
+// addContainer takes in the connections of a container that a socket check sees. They show no times, so one
+// counts as owed even after a late answer.
+func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bool) (seen bool) {
+	if c.port.network != "tcp" {
+		return false
+	}
+	_, behind, _ := c.look(ctx)
+	if behind.Sight != container.Seen {
+		return false
+	}
+	_ = behind.Process.Connections(behind.At.Port(), func(conn sockets.Connection, slow bool) {
+		ofCheck := own[conn.Peer.Addr()] && !behind.Proxied
+		left := conn.State == sockets.CloseWait
+		if ofCheck || !conn.Held || conn.Unread > 0 && !left {
+			return
+		}
+		w.held++
+		w.sending = w.sending || conn.Unsent > 0
+		if slow && left {
+			w.abandoned++
+		} else if slow {
+			w.owed++
+		}
+	})
+	return true
+}
+
 // crowdLooks is how often in a row a queue must have clients. One that the server keeps up with has some now and then.
 const crowdLooks = 5
 
 // crowded reports whether clients wait in a queue of the port all the time.
-func (p port) crowded(ctx context.Context, s Service) bool {
-	if p.network == "" {
+func (c *check) crowded(ctx context.Context) bool {
+	if c.port.network == "" {
 		return false
 	}
 	for range crowdLooks {
-		if all, _ := p.serving(s); !slices.ContainsFunc(all, func(l Listener) bool { return l.Queued > 0 }) {
+		if all, _ := c.serving(ctx); !slices.ContainsFunc(all, func(l Listener) bool { return l.Queued > 0 }) {
 			return false
 		}
 		select {

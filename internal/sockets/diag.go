@@ -20,7 +20,7 @@ const (
 	idSize     = 48 // struct inet_diag_sockid
 
 	// Places in struct inet_diag_msg, and its length.
-	idAt, deviceAt, expiresAt, unreadAt, unsentAt, inodeAt, messageSize = 4, 40, 52, 56, 60, 68, 72
+	idAt, deviceAt, expiresAt, unreadAt, unsentAt, userAt, inodeAt, messageSize = 4, 40, 52, 56, 60, 64, 68, 72
 	// Its attributes.
 	diagInfo, diagV6Only, diagCgroupID, diagSockopt = 2, 11, 21, 22
 	// Places in struct tcp_info.
@@ -234,6 +234,7 @@ func attribute(m []byte, kind uint16) []byte {
 
 func readListener(m []byte) Listener {
 	l := Listener{Address: end(m, 0), Queued: native.Uint32(m[unreadAt:]), Inode: native.Uint32(m[inodeAt:]), device: native.Uint32(m[deviceAt:])}
+	l.user = native.Uint32(m[userAt:])
 	only := attribute(m, diagV6Only) // a connected socket has none
 	l.DualStack = l.Address.Addr() == netip.IPv6Unspecified() && (len(only) == 0 || only[0] == 0)
 	if id := attribute(m, diagCgroupID); len(id) >= 8 {

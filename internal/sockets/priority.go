@@ -10,6 +10,15 @@ import (
 // Unlike a mark, it means nothing to policy routing.
 const CheckPriority = 0xea45_c000
 
+// MarkCheck gives a socket CheckPriority. It is for the Control field of a net.Dialer.
+func MarkCheck(_, _ string, raw syscall.RawConn) error {
+	return raw.Control(func(fd uintptr) {
+		// As a constant it overflows an int of 32 bits.
+		priority := uint32(CheckPriority)
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)) // the agent may; a user's trial may not
+	})
+}
+
 const (
 	// ControlClass is the traffic class of what nodes tell each other: DSCP CS6, as routing protocols and VRRP have.
 	ControlClass = 48 << 2

@@ -55,7 +55,11 @@ type Listener struct {
 	Queued uint32
 
 	device uint32 // the index of the interface that it is bound to, or 0
+	user   uint32
 }
+
+// User is the id of the user who made the socket.
+func (l Listener) User() uint32 { return l.user }
 
 // Takes reports whether the socket gets packets that are sent to an address.
 func (l Listener) Takes(to netip.Addr) bool {

@@ -51,6 +51,7 @@ func tools() map[string]tool {
 		"postfix":               {"postfix", Long},
 		"rsyslogd":              {"rsyslog", Long},
 		"podman":                {"podman", Long},
+		"pasta":                 {"passt", Long},
 		"crun":                  {"crun", Long},
 		"vsftpd":                {"vsftpd", Long},
 		"swanctl":               {"strongswan-swanctl", Long},

@@ -71,9 +71,10 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	status, _ := agent.Status(ctx) // it only refines the draft
 	d.own = cmp.Or(ownAddress(status), d.own)
+	d.blind = hasBlindNode(status.Nodes)
 	s := NewService{m: m, draft: d}
 	if len(checks) == 0 && !d.sets("follows") { // the lead has those of the server
-		s.choices = chooseChecks(ctx, vip, d.ports)
+		s.choices = chooseChecks(ctx, vip, d.ports, d.blind)
 	}
 	var inherited []string
 	switch mode, like := modeOn(have, d.at.iface); {
@@ -106,9 +107,23 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	if err == nil {
 		m.sayChecks(s.choices)
+		s.sayPending()
 		m.adviseActive(d, s.Definition, len(checks) == 0 && !d.sets("check"), len(status.Nodes), addActive)
 	}
 	return s, err
+}
+
+// sayPending says which checks can be chosen only later.
+func (s NewService) sayPending() {
+	for _, c := range s.choices {
+		switch {
+		case c.afterUpgrade:
+			s.m.note("a node is too old to see the server in the container of "+c.port,
+				"after the upgrade, add the check {socket: "+c.port+"} with `earshot service set`")
+		case c.later && len(c.checks) == 0 && !s.draft.oneActive():
+			s.m.say("", "%s is tried again when this node has %s", c.port, s.draft.address.Addr())
+		}
+	}
 }
 
 // modeOn returns the MAC mode that the services on an interface suggest, and one that has it. Unicast works on every
@@ -212,7 +227,7 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 		}
 	}
 	again := chooseAgain(ctx, s.draft, s.choices)
-	if len(checksOf(again)) == len(checksOf(s.choices)) {
+	if checkLine(checksOf(again)) == checkLine(checksOf(s.choices)) {
 		return
 	}
 	if err := setChecks(ctx, agent, s.draft, again); err != nil {

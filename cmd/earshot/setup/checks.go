@@ -10,12 +10,13 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/hashmode"
+	"earshot/internal/container"
 )
 
 const (
 	// tryLimit is how long a server may take to answer a trial, on a busy machine.
 	tryLimit = 3 * time.Second
-	// onlyInterval is for a check that has no socket check beside it.
+	// onlyInterval is for a check that alone can find a hung server.
 	onlyInterval = 2 * time.Second
 )
 
@@ -27,10 +28,12 @@ type choice struct {
 	about string
 	// later: more can be tried when this machine has the virtual IP.
 	later bool
+	// afterUpgrade: it lacks a socket check because of an older node.
+	afterUpgrade bool
 }
 
-// chooseChecks finds the health checks for the ports of a service.
-func chooseChecks(ctx context.Context, vip netip.Addr, ports []string) []choice {
+// chooseChecks finds the health checks for the ports of a service. blind: see hasBlindNode.
+func chooseChecks(ctx context.Context, vip netip.Addr, ports []string, blind bool) []choice {
 	if len(ports) == 0 {
 		return []choice{{port: "all ports", about: "name the ports behind the address to get health checks"}}
 	}
@@ -38,7 +41,7 @@ func chooseChecks(ctx context.Context, vip netip.Addr, ports []string) []choice 
 	choices := make([]choice, len(single))
 	var trying sync.WaitGroup
 	for i, s := range findServers(single) {
-		trying.Go(func() { choices[i] = s.choose(ctx, vip) })
+		trying.Go(func() { choices[i] = s.followed(ctx, vip).choose(ctx, vip, blind) })
 	}
 	trying.Wait()
 	for _, text := range skipped {
@@ -51,10 +54,10 @@ func chooseChecks(ctx context.Context, vip netip.Addr, ports []string) []choice 
 	return choices
 }
 
-func (s server) choose(ctx context.Context, vip netip.Addr) choice {
+func (s server) choose(ctx context.Context, vip netip.Addr, blind bool) choice {
 	c := choice{port: s.port.String()}
 	if len(s.public()) == 0 || s.published() {
-		return s.chooseWithoutSocket(ctx, vip)
+		return s.chooseBehind(ctx, vip, blind)
 	}
 	socket := health.Spec{Kind: "socket", Target: c.port}
 	if err := socket.Try(ctx); err != nil {
@@ -78,35 +81,19 @@ func (s server) choose(ctx context.Context, vip netip.Addr) choice {
 		c.about += fmt.Sprintf("; its %s answers are not checked: %v", p.name, err)
 		return c
 	}
-	request.Rise = 1 // a second success would take another interval
+	request = paced(request, s.program != "") // an unknown program may be an engine's proxy
 	c.checks, c.about = append(c.checks, request), fmt.Sprintf("%s listens and answers %s%s", s.name(), p.name, elsewhere)
 	return c
 }
 
-// chooseWithoutSocket is for a port that no server of this machine has. DNAT may lead to a container.
-func (s server) chooseWithoutSocket(ctx context.Context, vip netip.Addr) choice {
-	c := choice{port: s.port.String(), about: s.whyNone(), later: true} // a server may wait for the virtual IP
-	if len(s.sockets) > 0 && !s.published() {
-		return c // what answers on loopback is not what clients reach
-	}
-	at := s.reachedAt(vip)
-	if len(s.sockets) == 0 {
-		at = loopback(vip)
-	}
-	if !at.IsValid() {
-		return c
-	}
-	p := protocolOf(s, at)
-	if request, err := firstThatPasses(ctx, p.checks); err == nil && p.name != "" {
+// paced sets how often a request is sent. watched: a socket check beside it finds a hung server.
+func paced(request health.Spec, watched bool) health.Spec {
+	if watched {
+		request.Rise = 1 // a second success would take another interval
+	} else {
 		request.Interval = onlyInterval
-		c.checks, c.about = []health.Spec{request}, "the server behind the port answers "+p.name
-		return c
 	}
-	connect := health.Spec{Kind: "tcp", Target: netip.AddrPortFrom(at, s.port.First).String(), Interval: onlyInterval, Timeout: tryLimit}
-	if s.port.Protocol == "tcp" && try(ctx, connect) == nil {
-		c.checks, c.about = []health.Spec{connect}, "the port accepts connections; to notice a hung server, add a check in its protocol"
-	}
-	return c
+	return request
 }
 
 // whyNone says why a port has no server to check.
@@ -114,6 +101,8 @@ func (s server) whyNone() string {
 	switch {
 	case s.err != nil:
 		return s.err.Error()
+	case s.behind.Sight == container.Gone:
+		return fmt.Sprintf("no server listens in the container; when one does, add the check {socket: %s} with `earshot service set`", s.port)
 	case s.published():
 		return "the container behind it answers no request that Earshot knows; add an `exec` check"
 	case len(s.sockets) > 0:

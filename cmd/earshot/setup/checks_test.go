@@ -52,7 +52,7 @@ func TestEachPortGetsACheckOrAReason(t *testing.T) {
 		{fmt.Sprint("udp/", tcp), "no server listens", 0},
 		{"sctp/3868", "no built-in check", 0},
 	} {
-		got := chooseChecks(t.Context(), netip.MustParseAddr("192.0.2.20"), []string{tt.port})
+		got := chooseChecks(t.Context(), netip.MustParseAddr("192.0.2.20"), []string{tt.port}, false)
 		if len(got) != 1 || len(got[0].checks) != tt.checks || !strings.Contains(got[0].about, tt.about) {
 			t.Errorf("%s: %+v, want %d checks and %q", tt.port, got, tt.checks, tt.about)
 		}

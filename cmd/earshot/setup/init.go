@@ -110,6 +110,7 @@ type draft struct {
 	unicast bool
 	// answered: something answers for the address. oldNodes: the cluster cannot take the latest keys.
 	answered, oldNodes bool
+	blind              bool // see hasBlindNode
 	// settings are the operator's "KEY=VALUE", and given their lines in the config.
 	settings, given []string
 }
@@ -118,7 +119,7 @@ type draft struct {
 func (m Machine) found(ctx context.Context, d draft) error {
 	var choices []choice
 	if !d.sets("check") {
-		choices = chooseChecks(ctx, d.address.Addr(), d.ports)
+		choices = chooseChecks(ctx, d.address.Addr(), d.ports, d.blind)
 	}
 	d, err := m.settled(d, choices)
 	if err != nil {
@@ -191,7 +192,7 @@ func chooseAgain(ctx context.Context, d draft, choices []choice) []choice {
 	if d.oneActive() || !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
 		return choices
 	}
-	again := chooseChecks(ctx, d.address.Addr(), d.ports)
+	again := chooseChecks(ctx, d.address.Addr(), d.ports, d.blind)
 	for i, c := range choices {
 		if len(again[i].checks) < len(c.checks) {
 			again[i] = c

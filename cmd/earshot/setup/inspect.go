@@ -10,6 +10,7 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/hashmode"
+	"earshot/internal/container"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -40,6 +41,13 @@ func Inspect(ctx context.Context, services []cluster.Definition) []spec.Finding 
 // wrong address is a failure: a server may be stopped on purpose, or behind a DNAT rule that requests
 // from this machine do not pass.
 func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
+	s = s.followed(ctx, vip)
+	if s.behind.Sight == container.Gone {
+		return spec.Finding{
+			Severity: spec.Warn, What: "no server listens in the container",
+			Fix: fmt.Sprintf("start the server there, and make it listen on port %d of all addresses", s.behind.At.Port()),
+		}
+	}
 	target := netip.AddrPortFrom(vip, s.port.First)
 	var err error
 	switch p, request := protocolOf(s, vip), datagramFor(s.port.First); {
@@ -61,7 +69,7 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 	switch {
 	case err == nil:
 		return s.answering(vip)
-	case !s.takes(vip):
+	case !s.takes(vip) && !s.listensBehind():
 		return s.listening(vip, s.err)
 	}
 	return spec.Finding{
@@ -87,7 +95,7 @@ func (s server) listening(vip netip.Addr, unknown error) spec.Finding {
 	switch {
 	case unknown != nil:
 		return spec.Finding{Severity: spec.Warn, What: "cannot look for its server: " + unknown.Error()}
-	case s.takes(vip):
+	case s.takes(vip) || s.listensBehind():
 		return spec.Finding{Severity: spec.OK, What: fmt.Sprintf("%s listens at %s", s.name(), vip)}
 	case len(s.sockets) == 0:
 		return spec.Finding{Severity: spec.Warn, What: "no server listens", Fix: "start the server on this node"}

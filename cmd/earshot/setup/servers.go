@@ -11,6 +11,7 @@ import (
 
 	"earshot/coordinator/health"
 	"earshot/hashmode"
+	"earshot/internal/container"
 )
 
 // longestRange is the longest range of ports that is taken for so many servers. The ports of a longer
@@ -23,6 +24,7 @@ type server struct {
 	sockets []health.Listener
 	program string // "" if it is unknown
 	err     error  // why the sockets are unknown
+	behind  container.View
 }
 
 // singlePorts lists the ports one by one. Of a long range it has the first.
@@ -113,11 +115,6 @@ func (s server) public() []health.Listener {
 
 func (s server) takes(address netip.Addr) bool {
 	return slices.ContainsFunc(s.sockets, func(l health.Listener) bool { return l.Takes(address) })
-}
-
-// published reports whether a container engine holds the port. Clients then bypass its socket by DNAT.
-func (s server) published() bool {
-	return slices.Contains([]string{"docker-proxy", "dockerd", "conmon", "rootlessport", "rootlesskit"}, s.program)
 }
 
 // reachedAt is the address at which a health check reaches the server. It must be the same on all

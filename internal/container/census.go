@@ -1,0 +1,99 @@
+package container
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"earshot/internal/sockets"
+)
+
+// A census is the result of one pass over all processes.
+type census struct {
+	namespaces []namespace       // all but this one
+	proxies    []sockets.Process // in this namespace
+	expires    time.Time
+}
+
+// A census is good for censusShare times as long as it took, up to censusLasts.
+const (
+	censusShare = 100
+	censusLasts = 5 * time.Second
+)
+
+// All ports share the census, so that its cost does not grow with their number.
+var (
+	lastCensus atomic.Pointer[census]
+	counting   singleflight.Group
+)
+
+// currentCensus returns the one before if a new one takes too long. That must not make a check late.
+func currentCensus(ctx context.Context) census {
+	lastCensus.CompareAndSwap(nil, &census{})
+	if last := lastCensus.Load(); time.Now().Before(last.expires) {
+		return *last
+	}
+	done := counting.DoChan("", func() (any, error) {
+		c := takeCensus()
+		lastCensus.Store(&c)
+		return c, nil
+	})
+	select {
+	case <-done:
+	case <-time.After(patience(ctx, censusLasts)):
+	}
+	return *lastCensus.Load()
+}
+
+// patience is how long one step may wait. It leaves time for those that follow.
+func patience(ctx context.Context, most time.Duration) time.Duration {
+	deadline, has := ctx.Deadline()
+	if !has {
+		return most
+	}
+	return min(most, time.Until(deadline)/2)
+}
+
+func takeCensus() (c census) {
+	began := time.Now()
+	own := inodeOf("/proc/thread-self/net/" + markFile)
+	seen := map[uint64]bool{0: true, own: true}
+	for _, p := range processes() {
+		id := inodeOf(p.Net(markFile))
+		if id == own && proxyParser(programOf(p)) != nil {
+			c.proxies = append(c.proxies, p)
+		}
+		if !seen[id] {
+			seen[id] = true
+			c.namespaces = append(c.namespaces, namespace{p, id})
+		}
+	}
+	c.expires = time.Now().Add(min(censusShare*time.Since(began), censusLasts))
+	return c
+}
+
+// processes come in the order of their numbers, so a container's first one usually stands for it.
+func processes() (all []sockets.Process) {
+	dir, err := os.Open("/proc")
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(0)
+	for _, name := range names {
+		if pid, err := strconv.Atoi(name); err == nil {
+			all = append(all, sockets.Process(pid))
+		}
+	}
+	return all
+}
+
+func programOf(p sockets.Process) string {
+	return strings.TrimSpace(readFile(fmt.Sprintf("/proc/%d/comm", p)))
+}

@@ -1,0 +1,115 @@
+// Package container finds the server behind a port that DNAT or an engine's proxy leads elsewhere, and lists its sockets.
+//
+// Be aware:
+//   - It asks no engine, and enters no namespace. CAP_NET_ADMIN and CAP_NET_RAW are enough.
+//   - It follows this machine's own packets, so it misses DNAT that only those of other machines pass.
+//   - A server counts as gone only on evidence. What cannot be found out is Direct or Hidden.
+package container
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/internal/sockets"
+)
+
+// Sight says how much is known of the server behind a port.
+type Sight int
+
+const (
+	// Direct: as far as is known, the port leads nowhere else. This machine's sockets count.
+	Direct Sight = iota
+	// Seen: the server's sockets are known.
+	Seen
+	// Hidden: the port leads to a server whose sockets cannot be seen.
+	Hidden
+	// Gone: the port leads to a place where nothing listens.
+	Gone
+)
+
+// A View is the result of one look.
+type View struct {
+	Sight Sight
+	// At is where the port leads. Behind pasta it has no address.
+	At netip.AddrPort
+	// Proxied: a program passes the clients on, so they may come from this machine's address.
+	Proxied bool
+	// Listeners and Process are those of a server that is Seen.
+	Listeners []sockets.Listener
+	Process   sockets.Process
+}
+
+// A Port is where clients arrive on this machine.
+type Port struct {
+	Network string // "tcp" or "udp"
+	At      netip.AddrPort
+	// Own are this machine's sockets on the port.
+	Own []sockets.Listener
+}
+
+// holder names the machine's socket for the port, or is 0. An engine opens a new one for each container.
+func (p Port) holder() (inode uint32) {
+	for _, l := range p.Own {
+		if l.Takes(p.At.Addr()) && (inode == 0 || l.Inode < inode) {
+			inode = l.Inode
+		}
+	}
+	return inode
+}
+
+func (p Port) boundTo(address netip.Addr) bool {
+	return slices.ContainsFunc(p.Own, func(l sockets.Listener) bool { return l.Address.Addr() == address })
+}
+
+// An engine makes socket, rule and process one after another. So searches follow each other closely after a
+// change, and the pause between them doubles.
+const (
+	firstPause   = 500 * time.Millisecond
+	settledPause = 2 * censusLasts
+	longestPause = 5 * time.Minute
+)
+
+// A Finder remembers where one port leads. The zero value is ready.
+type Finder struct {
+	mu     sync.Mutex
+	at     netip.AddrPort
+	holder uint32
+	place  place
+	pause  time.Duration
+	due    time.Time // of the next search
+}
+
+// Look says what is behind a port. Bad news never comes from memory: the container may have been made anew.
+func (f *Finder) Look(ctx context.Context, p Port) View {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	holder := p.holder()
+	if f.at != p.At || f.holder != holder {
+		f.at, f.holder, f.place = p.At, holder, place{}
+		f.hurry()
+	}
+	if time.Now().Before(f.due) {
+		v, good := f.place.recall(ctx, p.Network, holder != 0)
+		if good {
+			return v
+		}
+		f.hurry()
+	}
+	f.place = search(ctx, p, f.place, f.pause > settledPause)
+	f.due = time.Now().Add(f.pause)
+	f.pause = min(2*f.pause, longestPause)
+	v, _ := f.place.recall(ctx, p.Network, holder != 0)
+	return v
+}
+
+// Doubt makes the next look search again.
+func (f *Finder) Doubt() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.hurry()
+}
+
+func (f *Finder) hurry() { f.due, f.pause = time.Time{}, firstPause }

@@ -1,0 +1,116 @@
+package container
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"earshot/internal/sockets"
+)
+
+// proxyTarget returns where an engine's proxy passes the clients of a port. Its arguments say so.
+func proxyTarget(c census, p Port) (to netip.AddrPort, found bool) {
+	for _, process := range c.proxies {
+		parse := proxyParser(programOf(process))
+		if parse == nil || !p.sharesUser(process) {
+			continue
+		}
+		args := strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", process)), "\x00")
+		to, found = parse(args, p)
+		if found {
+			return to, true
+		}
+	}
+	return netip.AddrPort{}, false
+}
+
+// sharesUser reports whether a process runs as the user who holds the port. Anybody can give a program a proxy's name.
+func (p Port) sharesUser(process sockets.Process) bool {
+	status := readFile(fmt.Sprintf("/proc/%d/status", process))
+	return slices.ContainsFunc(p.Own, func(l sockets.Listener) bool {
+		return l.Takes(p.At.Addr()) && strings.Contains(status, fmt.Sprintf("\nUid:\t%d\t", l.User()))
+	})
+}
+
+// proxyParser is nil for a program that is no known proxy.
+func proxyParser(program string) func(args []string, p Port) (netip.AddrPort, bool) {
+	switch program {
+	case "docker-proxy":
+		return dockerTarget
+	case "pasta", "pasta.avx2", "passt.avx2":
+		return pastaTarget
+	}
+	return nil
+}
+
+// values are the arguments that follow an option.
+func values(args []string, names ...string) (all []string) {
+	for i := 1; i < len(args); i++ {
+		if slices.Contains(names, args[i-1]) {
+			all = append(all, args[i])
+		}
+	}
+	return all
+}
+
+func dockerTarget(args []string, p Port) (netip.AddrPort, bool) {
+	value := func(name string) string { return strings.Join(values(args, name), " ") }
+	end := func(side string) netip.AddrPort {
+		address, _ := netip.ParseAddr(value(side + "-ip"))
+		port, _ := portRange(value(side + "-port"))
+		return netip.AddrPortFrom(address, port)
+	}
+	host, to := end("-host"), end("-container")
+	return to, value("-proto") == p.Network && host.Port() == p.At.Port() && p.reaches(host.Addr()) && to.IsValid()
+}
+
+// reaches reports whether the port's clients reach a socket that is bound to an address.
+func (p Port) reaches(bound netip.Addr) bool {
+	vip := p.At.Addr()
+	return bound == vip || bound.IsUnspecified() && bound.Is4() == vip.Is4() && !p.boundTo(vip)
+}
+
+// pastaTarget reads "-t [ADDRESS/]3000-3001[:80-81][,…]".
+func pastaTarget(args []string, p Port) (netip.AddrPort, bool) {
+	if !strings.Contains(args[0], "pasta") { // as passt, the same program serves a virtual machine
+		return netip.AddrPort{}, false
+	}
+	for _, ports := range values(args, "-"+p.Network[:1], "--"+p.Network+"-ports") {
+		reached := !p.boundTo(p.At.Addr())
+		if address, rest, bound := strings.Cut(ports, "/"); bound {
+			host, _ := netip.ParseAddr(strings.Trim(address, "[]"))
+			ports, reached = rest, p.reaches(host)
+		}
+		if !reached || strings.Contains(ports, "~") { // that excludes ports
+			continue
+		}
+		for mapping := range strings.SplitSeq(ports, ",") {
+			outer, inner, mapped := strings.Cut(mapping, ":")
+			first, last := portRange(outer)
+			target := first
+			if mapped {
+				target, _ = portRange(inner)
+			}
+			if target != 0 && first <= p.At.Port() && p.At.Port() <= last {
+				return netip.AddrPortFrom(netip.Addr{}, target+p.At.Port()-first), true
+			}
+		}
+	}
+	return netip.AddrPort{}, false
+}
+
+// portRange reads "80" or "80-81". Anything else is 0.
+func portRange(text string) (first, last uint16) {
+	from, to, isRange := strings.Cut(text, "-")
+	if !isRange {
+		to = from
+	}
+	a, errA := strconv.ParseUint(from, 10, 16)
+	b, errB := strconv.ParseUint(to, 10, 16)
+	if errA != nil || errB != nil {
+		return 0, 0
+	}
+	return uint16(a), uint16(b)
+}
