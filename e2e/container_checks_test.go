@@ -29,7 +29,7 @@ func newContainerHost(t *testing.T, vip netip.Addr, number int, match string) co
 	testenv.Tool(t, "nft")
 	l := newEmptyLab(t, lab.Options{Nodes: 2})
 	h := containerHost{machine: newMachine(t, l.Nodes[0]), lab: l, container: newContainer(t, l.Nodes[0]), vip: vip}
-	runIn(t, h.container, fmt.Sprintf("ip address add 172.17.0.%d/24 dev eth0; ip address add fd17::%[1]d/64 dev eth0 nodad", number))
+	scriptIn(t, h.container, fmt.Sprintf("ip address add 172.17.0.%d/24 dev eth0; ip address add fd17::%[1]d/64 dev eth0 nodad", number))
 	to := fmt.Sprintf("ip to 172.17.0.%d:80", number)
 	if vip.Is6() {
 		to = fmt.Sprintf("ip6 to [fd17::%d]:80", number)
@@ -46,7 +46,7 @@ func newContainerHost(t *testing.T, vip netip.Addr, number int, match string) co
 
 const anyOwnAddress = "fib daddr type local"
 
-func runIn(t *testing.T, n *lab.Namespace, line string) {
+func scriptIn(t *testing.T, n *lab.Namespace, line string) {
 	t.Helper()
 	r, err := n.Run(t.Context(), lab.Command{Path: "sh", Args: []string{"-ec", "PATH=$PATH:/usr/sbin; " + line}})
 	if err != nil || r.Code != 0 {
@@ -137,7 +137,7 @@ func TestTheSocketCheckSeesIntoAContainer(t *testing.T) {
 			twin, err := lab.NewNamespace("twin") // it has the same addresses, and no server
 			mustDo(t, err)
 			t.Cleanup(twin.Close)
-			runIn(t, twin, fmt.Sprintf("ip address add 172.17.0.%d dev lo; ip address add fd17::%[1]d dev lo", 10+i))
+			scriptIn(t, twin, fmt.Sprintf("ip address add 172.17.0.%d dev lo; ip address add fd17::%[1]d dev lo", 10+i))
 			inhabit(t, twin)
 			inhabit(t, h.container)
 			h.initAndLoseServer(tt.network, ":80", tt.more)
@@ -171,7 +171,7 @@ func TestABusyServerInAContainerKeepsItsClients(t *testing.T) {
 func TestAServerThatCannotBeSeenPassesItsCheck(t *testing.T) {
 	t.Parallel()
 	h := newContainerHost(t, serviceAddr, 21, anyOwnAddress)
-	runIn(t, h.container, "nft 'table ip mesh { chain in { type nat hook prerouting priority -100; meta l4proto { tcp, udp } th dport 80 redirect to :81; }; }'")
+	scriptIn(t, h.container, "nft 'table ip mesh { chain in { type nat hook prerouting priority -100; meta l4proto { tcp, udp } th dport 80 redirect to :81; }; }'")
 	server := h.listen("tcp", ":81")
 	h.listen("udp", ":81")
 	command := fmt.Sprintf("earshot init %s tcp/3000 udp/3000", h.vip)
