@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"net/netip"
 	"time"
 
 	"earshot/hashmode"
@@ -31,6 +32,11 @@ func (p *Plane) DeleteFlows(services []spec.Service, buckets map[string]hashmode
 // [conntrack.Table.Reset].
 func (p *Plane) ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	return p.flows.Reset(services, service, buckets)
+}
+
+// ResetRedirected ends the flows of local clients with a failed node. See [conntrack.Table.ResetRedirected].
+func (p *Plane) ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error) {
+	return p.flows.ResetRedirected(services, service, target)
 }
 
 // UDPFlows lists the UDP flows in some buckets. See [conntrack.Table.UDPFlows].

@@ -282,6 +282,10 @@ func (k *ModelKernel) ResetFlows(_ []spec.Service, service string, buckets hashm
 	return buckets.Len(), nil
 }
 
+func (k *ModelKernel) ResetRedirected([]spec.Service, string, netip.Addr) (int, bool, error) {
+	return 0, false, nil
+}
+
 func (k *ModelKernel) Flows([]spec.Service) (map[string]map[hashmode.Bucket]spec.FlowCount, error) {
 	k.Mu.Lock()
 	take := k.CountTime

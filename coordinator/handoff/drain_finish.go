@@ -60,6 +60,10 @@ func (d *drainer) resetIn(services []spec.Service, service string, buckets hashm
 	if err != nil {
 		d.Log.Warn("cannot reset connections: the new owner will, when their clients send something", "service", service, "error", err)
 	}
+	d.noteResets(service, n)
+}
+
+func (d *drainer) noteResets(service string, n int) {
 	if n > 0 {
 		d.mu.Lock()
 		d.cut[service] += uint64(n)

@@ -26,6 +26,12 @@ func (g *graces) setClaim(claim *cluster.State) {
 	protocol.Signal(g.wake)
 }
 
+func (g *graces) claims() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.claim != nil
+}
+
 // lookInClaim ends the graces that are over, and reports whether one still runs. The caller holds the lock.
 func (g *graces) lookInClaim(sure bool) (waits bool) {
 	for name, v := range g.claim.Services {

@@ -67,6 +67,9 @@ type conntrack interface {
 	// ResetFlows ends the TCP connections in buckets of one of the services, and tells their
 	// clients.
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
+	// ResetRedirected ends the flows that local clients have with a failed node. Connections are left while its
+	// machine answers.
+	ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error)
 	// UDPFlows lists the UDP flows in buckets.
 	UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error)
 	// OtherFlows lists the flows in buckets that are not TCP.

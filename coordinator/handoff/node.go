@@ -21,6 +21,7 @@ package handoff
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -95,6 +96,7 @@ type Node struct {
 	queue     packetQueue
 	drains    drainer
 	graces    graces
+	redirects redirects
 	counter   flowCounter
 	udp       udpMover
 	idle      idleMover
@@ -134,6 +136,7 @@ func New(c Config) *Node {
 		newest: func() *cluster.State { return c.Store.State() },
 	}
 	n.graces = graces{shared: n.shared, wake: make(chan struct{}, 1), rewrite: n.applier.moved}
+	n.redirects = redirects{shared: n.shared, graces: &n.graces, drains: &n.drains, members: map[netip.Addr]bool{}}
 	n.applier.posts = posts{wake: make(chan struct{}, 1), all: map[string]*post{}}
 	n.posts = postKeeper{shared: n.shared, applier: &n.applier, drains: &n.drains}
 	n.counter = flowCounter{shared: n.shared, drains: &n.drains, turn: make(chan struct{}, 1)}
@@ -154,6 +157,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.queue.run(ctx) })
 	g.Go(func() error { return n.drains.run(ctx) })
 	g.Go(func() error { return n.graces.run(ctx) })
+	g.Go(func() error { return n.redirects.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
 	g.Go(func() error { return n.posts.run(ctx) })

@@ -269,3 +269,8 @@ func TestOneActiveNodeUnderFaults(t *testing.T) {
 		t.Error("the faults have hardly met the active node")
 	}
 }
+
+// ResetRedirected finds nothing: the model has no local clients.
+func (kernelPort) ResetRedirected([]spec.Service, string, netip.Addr) (int, bool, error) {
+	return 0, false, nil
+}

@@ -45,7 +45,7 @@ func (t *Table) eachConnection(shared addresses, q sockets.Query, other func(ent
 		case !to && !by: // most flows of a router
 		case e.protocol != unix.IPPROTO_TCP:
 			other(e)
-		case e.state == 0 || e.state == stateTimeWait || e.state == stateClose: // a socket may still be there
+		case e.state == 0 || e.ended(): // a socket may still be there
 		default:
 			translated.note(e)
 			listed := listing{state: e.state, forwarded: e.socket().server.Addr() != e.original.server.Addr()}

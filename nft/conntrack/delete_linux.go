@@ -31,7 +31,7 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 	if err != nil {
 		return err
 	}
-	err = deleteEach(&t.lists, gone, appendDelete)
+	err = changeEach(&t.lists, gone, appendDelete)
 	away := map[string]hashmode.Set{}
 	for _, s := range services { // a bucket that is back may have new connections, and in a fenced one the ACK may yet come
 		away[s.Name] = buckets[s.Name].Minus(s.Opening()).Minus(s.Fenced)

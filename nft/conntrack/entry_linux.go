@@ -84,6 +84,9 @@ type entry struct {
 // a firewall changes addresses or ports.
 func (e entry) socket() tuple { return tuple{client: e.reply.server, server: e.reply.client} }
 
+// ended reports whether a TCP connection was closed or reset.
+func (e entry) ended() bool { return e.state == stateTimeWait || e.state == stateClose }
+
 func readEntry(body []byte) (e entry) {
 	b := conn.AttributesOf(body)
 	e.protocol, e.original = readTuple(conn.Attribute(b, attrOriginal))

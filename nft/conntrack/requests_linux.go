@@ -69,15 +69,15 @@ func find(c *conn.Netfilter, flows []spec.Flow, take func(i int, e entry)) error
 	})
 }
 
-// deleteEach sends a request to delete each item's entry, which may have ended since. If the kernel refuses one, it
+// changeEach sends a request to change or delete each item's entry, which may have ended since. If the kernel refuses one, it
 // goes on, and returns the first refusal.
-func deleteEach[T any](over *connection, items []T, appendRequest func(m []byte, seq uint32, item T) []byte) error {
+func changeEach[T any](over *connection, items []T, appendRequest func(m []byte, seq uint32, item T) []byte) error {
 	var refusal error
 	note := func(_ int, kind uint16, body []byte) error {
 		err := conn.ErrorOf(body)
 		harmless := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EBUSY) // it has ended, or a flowtable has it
 		if kind == unix.NLMSG_ERROR && err != nil && !harmless && refusal == nil {
-			refusal = fmt.Errorf("delete conntrack entry: %w", err)
+			refusal = fmt.Errorf("change conntrack entry: %w", err)
 		}
 		return nil
 	}
@@ -88,7 +88,7 @@ func deleteEach[T any](over *connection, items []T, appendRequest func(m []byte,
 		}
 		err := over.use(func(c *conn.Netfilter) error { return c.Converse(m, len(some), note) })
 		if err != nil { // conntrack does not answer
-			return fmt.Errorf("delete conntrack entries: %w", err)
+			return fmt.Errorf("change conntrack entries: %w", err)
 		}
 	}
 	return refusal

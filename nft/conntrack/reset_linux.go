@@ -3,6 +3,7 @@ package conntrack
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -14,9 +15,8 @@ import (
 
 // Reset ends the TCP connections that this node has in some buckets of a service, and returns their
 // number. The client gets a reset at once, even if it only waits for an answer; the server gets an
-// error. Connections stay if no other node hears their client, or if their server is in a
-// container. Services are all that the node has. The error is an UnsupportedError if the kernel
-// cannot end connections.
+// error. Connections stay if no other node hears their client. Services are all that the node has. The
+// error is an UnsupportedError if the kernel cannot end connections.
 func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	shared, err := spec.ByAddress(services)
 	if err != nil {
@@ -26,35 +26,41 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	if err != nil {
 		return 0, err
 	}
-	if i := slices.IndexFunc(services, func(s spec.Service) bool { return s.Name == service && s.Single }); i >= 0 {
-		return t.resetSingle(services[i], open)
+	s, known := named(services, service)
+	if !known {
+		return 0, nil
 	}
-	translated := translations{} // read after the sockets, so that it has all of them
-	if err := t.list(func(e entry, _ []byte) { translated.note(e) }); err != nil {
+	if s.Single {
+		return t.resetSingle(s, open)
+	}
+	translated, err := t.openTranslations(s.Address) // after the sockets, so that it has all of them
+	if err != nil {
 		return 0, err
 	}
-	ended, err := t.end(open, shared, translated, map[string]hashmode.Set{service: buckets})
-	if slices.ContainsFunc(services, func(s spec.Service) bool { return s.Name == service && s.Grace }) {
-		err = errors.Join(err, t.forgetForwarded(open, shared, translated, service, buckets))
-	}
-	return ended, err
+	given := t.inBuckets(shared, map[string]hashmode.Set{service: buckets})
+	destroyed, err := t.destroy(open, translated, func(_ sockets.ID, flow tuple) bool { return given(flow) })
+	aborted, abortErr := t.abort(translated.passages(open, given), s.Interface, passage.nearServer)
+	return destroyed + aborted, errors.Join(err, abortErr)
 }
 
-// forgetForwarded deletes the entries of connections to containers. Conntrack would list them for days, and each later
-// drain would wait for them (rule G4).
-func (t *Table) forgetForwarded(open []sockets.ID, shared addresses, translated translations, service string, buckets hashmode.Set) error {
-	for _, s := range open {
-		delete(translated, endsByID(s))
+func named(services []spec.Service, name string) (spec.Service, bool) {
+	i := slices.IndexFunc(services, func(s spec.Service) bool { return s.Name == name })
+	if i < 0 {
+		return spec.Service{}, false
 	}
-	var gone []spec.Flow
-	local := t.localClients()
-	for _, flow := range translated {
-		name, bucket, _ := shared.bucketOf(unix.IPPROTO_TCP, flow)
-		if name == service && buckets.Has(bucket) && !local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface) {
-			gone = append(gone, spec.Flow{Protocol: spec.TCP, Client: flow.client, Server: flow.server})
+	return services[i], true
+}
+
+// openTranslations are those of the open connections to an address, before or after their translation.
+func (t *Table) openTranslations(to netip.Addr) (translations, error) {
+	translated := translations{}
+	err := t.list(func(e entry, _ []byte) {
+		concerned := e.original.server.Addr() == to || e.socket().server.Addr() == to
+		if concerned && !e.ended() {
+			translated.note(e)
 		}
-	}
-	return t.Remove(gone)
+	})
+	return translated, err
 }
 
 // CanReset returns an UnsupportedError if the kernel cannot end connections. It asks the kernel to end
@@ -73,18 +79,18 @@ func cannotReset(err error) error {
 
 // translations has the TCP connections of which a firewall changed an address or a port. It leads
 // from the socket's tuple to the client's.
-type translations map[tuple]tuple
+type translations map[ends]ends
 
 func (t translations) note(e entry) {
 	if e.protocol == unix.IPPROTO_TCP && e.socket() != e.original {
-		t[e.socket()] = e.original
+		t[e.socket().ends()] = e.original.ends()
 	}
 }
 
 // flowOf is a socket's tuple as its client sees it.
 func (t translations) flowOf(local tuple) tuple {
-	if flow, changed := t[local]; changed {
-		return flow
+	if flow, changed := t[local.ends()]; changed {
+		return flow.tuple()
 	}
 	return local
 }
@@ -94,11 +100,17 @@ func (t *Table) end(all []sockets.ID, shared addresses, translated translations,
 	if len(all) == 0 {
 		return 0, nil
 	}
+	given := t.inBuckets(shared, buckets)
+	return t.destroy(all, translated, func(_ sockets.ID, flow tuple) bool { return given(flow) })
+}
+
+// inBuckets returns a test for the connections in the buckets whose clients other nodes hear, too.
+func (t *Table) inBuckets(shared addresses, buckets map[string]hashmode.Set) func(flow tuple) bool {
 	local := t.localClients()
-	return t.destroy(all, translated, func(_ sockets.ID, flow tuple) bool {
+	return func(flow tuple) bool {
 		service, bucket, ours := shared.bucketOf(unix.IPPROTO_TCP, flow)
 		return ours && buckets[service].Has(bucket) && !local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface)
-	})
+	}
 }
 
 // destroy ends the sockets that are chosen, and counts them. flow is a socket's tuple as its client sees it.

@@ -75,24 +75,13 @@ func restore(c *conn.Netfilter, flows []spec.Flow) (restored int, err error) {
 
 // appendEstablished appends a message that makes or completes the entry of an open connection.
 func appendEstablished(m []byte, seq uint32, f spec.Flow, status uint32) []byte {
-	const (
-		seconds   = 3600 // the next packet brings the usual timeout
-		beLiberal = 0x08 // the windows are not known
-	)
+	const seconds = 3600 // the next packet brings the usual timeout
 	start := len(m)
 	m = conn.StartMessage(m, messageEntry, unix.NLM_F_CREATE|unix.NLM_F_ACK, seq, familyOf(f), 0)
 	m = appendDirection(appendTuple(m, f), attrReply, spec.Flow{Protocol: f.Protocol, Client: f.Server, Server: f.Client})
 	m = conn.AppendAttribute(m, attrTimeout, binary.BigEndian.AppendUint32(nil, seconds)...)
 	m = conn.AppendAttribute(m, attrStatus, binary.BigEndian.AppendUint32(nil, status|statusReplied|statusAssured|statusConfirmed)...)
-	info := len(m)
-	m = conn.StartNested(m, attrProtoInfo)
-	tcp := len(m)
-	m = conn.StartNested(m, attrInfoTCP)
-	m = conn.AppendAttribute(m, attrTCPState, stateEstablished)
-	m = conn.AppendAttribute(m, attrTCPOriginal, beLiberal, beLiberal)
-	m = conn.AppendAttribute(m, attrTCPReply, beLiberal, beLiberal)
-	conn.EndNested(m, tcp)
-	conn.EndNested(m, info)
+	m = appendWithoutWindows(m, stateEstablished) // they are not known
 	conn.EndMessage(m, start)
 	return m
 }

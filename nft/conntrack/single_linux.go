@@ -9,15 +9,19 @@ import (
 
 // resetSingle ends all connections at an address with one active node. Local clients are no exception: they
 // would go on with a server that is no longer the active one.
-func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (ended int, err error) {
-	translated := translations{}
-	// Only translated connections need the list.
+func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (int, error) {
+	toAddress := func(flow tuple) bool { return flow.server.Addr() == s.Address }
+	// Conntrack may take long to list. The second pass needs it only for clients that the first has made reconnect.
+	var translated translations
 	var listErr error
-	if !s.Absent && len(open) > 0 { // conntrack may take long to list, and the first pass has done that
-		listErr = t.list(func(e entry, _ []byte) { translated.note(e) })
+	_, again := t.translating.LoadAndDelete(s.Address)
+	if !s.Absent || again {
+		translated, listErr = t.openTranslations(s.Address)
 	}
-	ended, err = t.destroy(open, translated, func(c sockets.ID, flow tuple) bool {
-		return endsByID(c).server.Addr() == s.Address || flow.server.Addr() == s.Address
-	})
-	return ended, errors.Join(listErr, err)
+	if !s.Absent && len(translated) > 0 {
+		t.translating.Store(s.Address, true)
+	}
+	destroyed, err := t.destroy(open, translated, func(c sockets.ID, flow tuple) bool { return toAddress(endsByID(c)) || toAddress(flow) })
+	aborted, abortErr := t.abort(translated.passages(open, toAddress), s.Interface, passage.nearServer)
+	return destroyed + aborted, errors.Join(listErr, err, abortErr)
 }

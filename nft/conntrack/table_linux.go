@@ -5,6 +5,7 @@ package conntrack
 import (
 	"fmt"
 	"net/netip"
+	"sync"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -21,6 +22,8 @@ type Table struct {
 	links   *netlink.Handle
 	lists   connection // for requests that read the whole table
 	lookups connection // for Has, which must not wait for a long list
+
+	translating sync.Map // the addresses at which the first pass of resetSingle has found translations
 }
 
 // New returns the flows of a namespace. The caller closes links after the table.

@@ -82,10 +82,12 @@ func (t *Table) isLocal(addr netip.Addr) bool {
 // Remove deletes the entries of some flows. Older kernels refuse that for a flow in a flowtable, which
 // then stays.
 func (t *Table) Remove(flows []spec.Flow) error {
-	return deleteEach(&t.lists, flows, func(m []byte, seq uint32, f spec.Flow) []byte {
-		start := len(m)
-		m = appendTuple(conn.StartMessage(m, messageDelete, unix.NLM_F_ACK, seq, familyOf(f), 0), f)
-		conn.EndMessage(m, start)
-		return m
-	})
+	return changeEach(&t.lists, flows, appendRemove)
+}
+
+func appendRemove(m []byte, seq uint32, f spec.Flow) []byte {
+	start := len(m)
+	m = appendTuple(conn.StartMessage(m, messageDelete, unix.NLM_F_ACK, seq, familyOf(f), 0), f)
+	conn.EndMessage(m, start)
+	return m
 }

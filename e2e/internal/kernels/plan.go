@@ -86,6 +86,8 @@ func tests() []test {
 		{pkg: "nft", name: "TestExpiryIsSilence"},
 		{pkg: "nft", name: "TestRefusal"},
 		{pkg: "nft", name: "TestResetFlowsReachesClientsThatWait"},
+		{pkg: "nft", name: "TestBothEndsOfAForwardedConnectionAreResetK7", except: arm},
+		{pkg: "nft", name: "TestAClientThatHasMissedDataIsResetK7", except: arm},
 		{pkg: "nft/conntrack", name: "TestHalfClosedConnectionsStopNoReset", except: arm},
 		{pkg: "nft", name: "TestEndedConnectionsAreForgottenSoon"},
 		{pkg: "nft", name: "TestConnectionsInAFlowtableAreOpen"},

@@ -1,0 +1,120 @@
+package conntrack
+
+import (
+	"errors"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/internal/sockets"
+	"earshot/nft/conn"
+	"earshot/nft/frames"
+	"earshot/nft/internal/vrf"
+	"earshot/nft/spec"
+)
+
+// A passage is a TCP connection that the node sends on to another address, as to a container.
+type passage struct{ atClient, atServer ends }
+
+func (p passage) flow() spec.Flow { return p.atClient.tuple().flow(spec.TCP) }
+
+func (t tuple) flow(protocol spec.Protocol) spec.Flow {
+	return spec.Flow{Protocol: protocol, Client: t.client, Server: t.server}
+}
+
+// nearServer is for a server behind this node.
+func (p passage) nearServer() frames.Forwarded {
+	client, server := p.atClient.tuple(), p.atServer.tuple()
+	return frames.Forwarded{
+		Near: frames.End{Local: server.server, Peer: server.client},
+		Far:  frames.End{Local: client.client, Peer: client.server},
+	}
+}
+
+// nearClient is for a client behind this node.
+func (p passage) nearClient() frames.Forwarded {
+	c := p.nearServer()
+	return frames.Forwarded{Near: c.Far, Far: c.Near}
+}
+
+// passages returns the chosen connections that have none of the sockets. It uses the translations up.
+func (t translations) passages(open []sockets.ID, chosen func(flow tuple) bool) []passage {
+	for _, s := range open {
+		delete(t, endsByID(s).ends())
+	}
+	all := make([]passage, 0, len(t))
+	for atServer, atClient := range t {
+		if atServer.server != atClient.server && chosen(atClient.tuple()) {
+			all = append(all, passage{atClient, atServer})
+		}
+	}
+	return all
+}
+
+// abort resets both ends of connections, and counts those that were still open (rule K7). It deletes their entries in
+// any case: conntrack would list them for days, and each later drain would wait for them (rule G4).
+func (t *Table) abort(all []passage, ifname string, sides func(passage) frames.Forwarded) (ended int, err error) {
+	if len(all) == 0 {
+		return 0, nil
+	}
+	looseErr := changeEach(&t.lists, all, appendLiberal)
+	ended, err = t.sendResets(all, ifname, sides)
+	deleteErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p passage) []byte { return appendRemove(m, seq, p.flow()) })
+	return ended, errors.Join(looseErr, err, deleteErr)
+}
+
+func (t *Table) sendResets(all []passage, ifname string, sides func(passage) frames.Forwarded) (ended int, err error) {
+	var domain int
+	if link, err := t.links.LinkByName(ifname); err == nil {
+		domain = vrf.Of(t.links, link.Attrs().Index).Index
+	}
+	var aborter *frames.Aborter
+	err = t.ns.Do(func() (err error) {
+		aborter, err = frames.NewAborter(domain)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	defer aborter.Close()
+	const unpacked = 1000 // at once: they take twice the memory
+	for some := range slices.Chunk(all, unpacked) {
+		connections := make([]frames.Forwarded, len(some))
+		for i, p := range some {
+			connections[i] = sides(p)
+		}
+		n, err := aborter.Abort(connections)
+		ended += n
+		if err != nil {
+			return ended, err
+		}
+	}
+	return ended, nil
+}
+
+// appendLiberal appends a message that has conntrack translate a connection's segments whatever their numbers are.
+func appendLiberal(m []byte, seq uint32, p passage) []byte {
+	start := len(m)
+	m = conn.StartMessage(m, messageEntry, unix.NLM_F_ACK, seq, familyOf(p.flow()), 0)
+	m = appendTuple(m, p.flow())
+	m = appendWithoutWindows(m, 0)
+	conn.EndMessage(m, start)
+	return m
+}
+
+// appendWithoutWindows appends the TCP part of an entry whose windows are not checked. State 0 leaves its state.
+func appendWithoutWindows(m []byte, state byte) []byte {
+	const beLiberal = 0x08
+	info := len(m)
+	m = conn.StartNested(m, attrProtoInfo)
+	tcp := len(m)
+	m = conn.StartNested(m, attrInfoTCP)
+	if state != 0 {
+		m = conn.AppendAttribute(m, attrTCPState, state)
+	}
+	m = conn.AppendAttribute(m, attrTCPOriginal, beLiberal, beLiberal)
+	m = conn.AppendAttribute(m, attrTCPReply, beLiberal, beLiberal)
+	conn.EndNested(m, tcp)
+	conn.EndNested(m, info)
+	return m
+}

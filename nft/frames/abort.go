@@ -1,0 +1,97 @@
+package frames
+
+import (
+	"encoding/binary"
+	"net/netip"
+
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/spec"
+)
+
+// An End is one side of a TCP connection, with the addresses that its own socket has.
+type End struct{ Local, Peer netip.AddrPort }
+
+// A Forwarded connection has no socket on this node, which only translates it. Near is the end behind this node,
+// such as a container.
+type Forwarded struct{ Near, Far End }
+
+// An abortion is what is known of a connection that is to be reset.
+type abortion struct {
+	Forwarded
+	answered bool   // the near end has sent something
+	open     bool   // it has the connection, and these numbers:
+	sent     uint32 // of its next byte
+	received uint32 // of the next byte that it expects
+	told     bool   // the far end was sent a reset
+}
+
+// hear takes in a segment of the near end, whose seq is the number behind its last byte.
+func (a *abortion) hear(s tcpSegment) {
+	a.answered = true
+	if s.flags&(tcpACK|tcpRST) != tcpACK {
+		return
+	}
+	if !a.open || int32(s.seq-a.sent) > 0 { // it may be a retransmission
+		a.sent = s.seq
+	}
+	a.open, a.received = true, s.ack
+}
+
+// mostMissed is how many bytes one end may lack of what the other has sent.
+const mostMissed = 1 << 20
+
+// lagsBehind reports whether a segment of the far end shows that it has missed data, and so has refused the reset.
+// Other numbers belong to a later connection from the same port, which lives on another node.
+func (a *abortion) lagsBehind(s tcpSegment) bool {
+	sameConnection := a.sent-s.ack <= mostMissed && s.seq-a.received <= mostMissed
+	return a.told && s.flags&(tcpSYN|tcpACK|tcpRST) == tcpACK && sameConnection && s.ack != a.sent
+}
+
+// parseSegmentEnd reads the headers of a TCP packet of some length. seq is the number behind its last byte.
+func parseSegmentEnd(headers []byte, length int) (sender End, s tcpSegment, ok bool) {
+	f, body, ok := parseIP(headers)
+	if !ok || f.Protocol != spec.TCP || len(body) <= tcpFlagsAt {
+		return sender, s, false
+	}
+	big := binary.BigEndian
+	stated, uncounted := int(big.Uint16(headers[2:])), 0
+	if f.Client.Addr().Is6() {
+		stated, uncounted = int(big.Uint16(headers[4:])), 40
+	}
+	if stated > 0 { // a frame may be padded, and a packet of over 64 KiB states no length
+		length = stated + uncounted
+	}
+	data := length - (len(headers) - len(body)) - 4*int(body[12]>>4)
+	s = tcpSegment{flags: body[tcpFlagsAt], seq: big.Uint32(body[4:]) + uint32(data), ack: big.Uint32(body[8:])}
+	if s.flags&(tcpSYN|tcpFIN) != 0 {
+		s.seq++
+	}
+	return End{Local: f.Client, Peer: f.Server}, s, data >= 0
+}
+
+// sendersFilter accepts the incoming IP packets that have the ports of one of the ends. Other traffic would crowd
+// them out of the socket's buffer.
+func sendersFilter(all []Forwarded) []bpf.Instruction {
+	filter := []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtType},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 4},
+		bpf.LoadConstant{Dst: bpf.RegX, Val: 40},
+		bpf.LoadExtension{Num: bpf.ExtProto},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ETH_P_IPV6, SkipTrue: 3},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ETH_P_IP, SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
+		bpf.LoadMemShift{Off: 0},
+		bpf.LoadIndirect{Off: 0, Size: 4},
+	}
+	for i, c := range all {
+		behind := uint8(2 * (len(all) - i))
+		filter = append(filter,
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: c.Near.ports(), SkipTrue: behind},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: c.Far.ports(), SkipTrue: behind - 1})
+	}
+	return append(filter, bpf.RetConstant{Val: 0}, bpf.RetConstant{Val: 1 << 20})
+}
+
+func (e End) ports() uint32 { return uint32(e.Local.Port())<<16 | uint32(e.Peer.Port()) }

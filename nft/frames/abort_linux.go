@@ -1,0 +1,174 @@
+package frames
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/mdlayher/packet"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// abortsAtOnce is as many as a jump in the filter can skip.
+	abortsAtOnce = 127
+	// A container answers before the question's system call returns. answerWait is for a guest or a pod on another host.
+	answerWait = 50 * time.Millisecond
+	// abortPatience limits the sum of those waits, because the end of a drain waits, too.
+	abortPatience = time.Second
+	// refusalWait is how long a far end has to refuse its reset.
+	refusalWait = 20 * time.Millisecond
+	abortBuffer = 4 << 20
+)
+
+// An Aborter resets both ends of forwarded connections (rule K7). A reset needs the exact sequence number, which
+// conntrack does not tell. The near end does, in its reply to a segment outside of its window.
+//
+// Each segment is sent in the name of the other end. So conntrack translates it, and firewalls know it.
+type Aborter struct {
+	out *Tickler
+	in  *packet.Conn
+	vrf int
+
+	patience time.Duration
+	batch    []abortion
+	bySender map[End]*abortion
+}
+
+// NewAborter opens sockets in the current namespace. vrf is the index of the VRF for the routes, or 0.
+func NewAborter(vrf int) (*Aborter, error) {
+	out, err := NewTickler()
+	if err != nil {
+		return nil, err
+	}
+	for v6, fd := range out.sockets {
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, abortBuffer) // for segments that wait for a neighbour
+		if v6 {
+			err = unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_TRANSPARENT, 1)
+		}
+	}
+	a := &Aborter{out: out, vrf: vrf, patience: abortPatience, bySender: map[End]*abortion{}}
+	if err == nil {
+		nothing := []bpf.RawInstruction{{Op: unix.BPF_RET}}
+		a.in, err = packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: nothing})
+	}
+	if err != nil {
+		out.Close()
+		return nil, fmt.Errorf("open sockets for resets: %w", err)
+	}
+	a.withInput(func(fd int) { _ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, abortBuffer) })
+	return a, nil
+}
+
+// Close answers the last refusals, and closes the sockets. Conntrack must have the connections until then.
+func (a *Aborter) Close() {
+	a.listen(refusalWait, func() bool { return false })
+	a.out.Close()
+	_ = a.in.Close() // nothing is lost with it
+}
+
+// Abort resets connections, and counts those that their near end still had. Conntrack must not check their windows.
+func (a *Aborter) Abort(all []Forwarded) (ended int, err error) {
+	for some := range slices.Chunk(all, abortsAtOnce) {
+		if err := a.begin(some); err != nil {
+			return ended, fmt.Errorf("listen to connections: %w", err)
+		}
+		seq := rand.Uint32()
+		a.ask(seq)
+		a.ask(seq + 1<<31) // no window has both
+		ended += a.reset()
+	}
+	return ended, nil
+}
+
+func (a *Aborter) begin(some []Forwarded) error {
+	clear(a.bySender)
+	a.batch = make([]abortion, len(some))
+	for i, c := range some {
+		a.batch[i].Forwarded = c
+		a.bySender[c.Near], a.bySender[c.Far] = &a.batch[i], &a.batch[i]
+	}
+	filter, err := bpf.Assemble(sendersFilter(some))
+	if err != nil {
+		return err
+	}
+	return a.in.SetBPF(filter)
+}
+
+// ask has the near ends send an ACK. The question is a FIN, because Linux limits its replies to bare ACKs.
+func (a *Aborter) ask(seq uint32) {
+	for _, c := range a.batch {
+		if !c.answered {
+			a.sendAs(c.Far, tcpSegment{flags: tcpFIN | tcpACK, seq: seq})
+		}
+	}
+	a.patience -= a.listen(min(answerWait, a.patience), func() bool {
+		return !slices.ContainsFunc(a.batch, func(c abortion) bool { return !c.answered })
+	})
+}
+
+// reset begins with the near ends. One that went on sending would overtake the reset for the far end.
+func (a *Aborter) reset() (ended int) {
+	for _, c := range a.batch {
+		if c.open {
+			// After an ACK, the conntrack of Linux 5.10 would refuse a reset for a far end that lags behind.
+			a.sendAs(c.Far, tcpSegment{flags: tcpRST, seq: c.received})
+		}
+	}
+	a.withInput(a.read)
+	for i, c := range a.batch {
+		if c.open {
+			a.sendAs(c.Near, tcpSegment{flags: tcpRST | tcpACK, seq: c.sent, ack: c.received})
+			a.batch[i].told = true
+			ended++
+		}
+	}
+	a.withInput(a.read)
+	return ended
+}
+
+func (a *Aborter) sendAs(sender End, s tcpSegment) {
+	_ = a.out.send(s, sender.Local, sender.Peer, a.vrf) // a host without a route must not hold up the others
+}
+
+// listen reads until it is done, or has waited for some time. It returns how long it has waited.
+func (a *Aborter) listen(limit time.Duration, done func() bool) (waited time.Duration) {
+	a.withInput(func(fd int) {
+		a.read(fd)
+		for began := time.Now(); !done() && waited < limit; waited = time.Since(began) {
+			left := unix.NsecToTimespec(int64(limit - waited))
+			_, _ = unix.Ppoll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, &left, nil) // the loop asks again
+			a.read(fd)
+		}
+	})
+	return waited
+}
+
+func (a *Aborter) withInput(use func(fd int)) {
+	if raw, err := a.in.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { use(int(fd)) }) // it fails only after Close
+	}
+}
+
+// read takes in what has come by now. It stops after more than the buffer holds, because a sender may be faster.
+func (a *Aborter) read(fd int) {
+	var headers [80]byte
+	for range abortBuffer / 256 {
+		length, _, err := unix.Recvfrom(fd, headers[:], unix.MSG_TRUNC)
+		if err != nil {
+			return
+		}
+		sender, s, ok := parseSegmentEnd(headers[:min(length, len(headers))], length)
+		c := a.bySender[sender]
+		switch {
+		case !ok || c == nil:
+		case sender == c.Near:
+			c.hear(s)
+		case c.lagsBehind(s):
+			a.sendAs(c.Near, tcpSegment{flags: tcpRST | tcpACK, seq: s.ack, ack: s.seq})
+		}
+	}
+}

@@ -1,0 +1,226 @@
+package nft
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"earshot/hashmode"
+	"earshot/nft/nfttest"
+	"earshot/nft/spec"
+	"earshot/nft/sysctl"
+)
+
+// published is a node whose port 80 leads into a container. The node and the client drop invalid packets.
+type published struct {
+	*world
+	plane    *Plane
+	service  spec.Service
+	inside   *nfttest.Namespace
+	listener net.Listener
+}
+
+func newPublished(t *testing.T, v6 bool, s spec.Service) published {
+	w := newWorld(t)
+	p := published{world: w, plane: w.plane(), service: s, inside: w.container(v6)}
+	var err error
+	p.inside.Do(func() { p.listener, err = net.Listen("tcp", ":8080") })
+	nfttest.Must(t, err)
+	t.Cleanup(func() { p.listener.Close() })
+	w.Node.Do(func() {
+		nfttest.Must(t, errors.Join(sysctl.Write("net/ipv4/ip_forward", 1), sysctl.Write("net/ipv6/conf/all/forwarding", 1)))
+	})
+	p.rule(w.Node, "nat", "prerouting", fmt.Sprint("tcp dport 80 dnat to ", netip.AddrPortFrom(nfttest.Pick(v6, "172.17.0.2", "fd17::2"), 8080)))
+	p.rule(w.Node, "filter", "postrouting", "meta l4proto tcp ct state invalid drop")
+	p.rule(w.Client, "filter", "input", "meta l4proto tcp ct state invalid drop")
+	if s.Single {
+		p.service.Relay.Self, err = p.plane.NodeMAC(s.Interface)
+		nfttest.Must(t, err)
+	}
+	leased(t, p.plane, 1, p.service)
+	return p
+}
+
+func (p published) rule(host *nfttest.Namespace, kind, hook, rule string) {
+	family := map[bool]string{false: "ip", true: "ip6"}[p.service.Address.Is6()]
+	_, err := host.NFT(fmt.Sprintf("table %s other {\nchain %s_%s {\ntype %[2]s hook %[3]s priority 0\n%s\n}\n}\n", family, kind, hook, rule), "-f", "-")
+	nfttest.Must(p.T, err)
+}
+
+func (p published) connect() (client, server net.Conn) {
+	client = p.dial("tcp", netip.AddrPortFrom(p.service.Address, 80).String())
+	server, err := p.listener.Accept()
+	nfttest.Must(p.T, err)
+	p.T.Cleanup(func() { server.Close() })
+	for _, c := range []net.Conn{client, server} {
+		nfttest.Must(p.T, c.(*net.TCPConn).SetKeepAlive(false))
+	}
+	return client, server
+}
+
+// giveUp closes buckets, lets something happen, and resets their connections.
+func (p published) giveUp(buckets hashmode.Set, meanwhile func()) int {
+	s := p.service
+	s.Own, s.Relay.Entry = s.Own.Minus(buckets), false
+	nfttest.Must(p.T, p.plane.Apply(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
+	meanwhile()
+	ended, err := p.plane.ResetFlows([]spec.Service{s}, s.Name, buckets)
+	nfttest.Must(p.T, err)
+	return ended
+}
+
+func readUntilReset(t *testing.T, all ...net.Conn) {
+	t.Helper()
+	for _, c := range all {
+		nfttest.Must(t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
+		_, err := io.Copy(io.Discard, c)
+		if !errors.Is(err, unix.ECONNRESET) {
+			t.Fatalf("%v gets no reset: %v", c.LocalAddr(), err)
+		}
+	}
+}
+
+func TestBothEndsOfAForwardedConnectionAreResetK7(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		for _, masqueraded := range []bool{false, true} { // as by kube-proxy
+			p, given := newPublished(t, v6, graced(v6, "own")), hashmode.Range(0, 11)
+			if masqueraded {
+				p.rule(p.Node, "nat", "postrouting", "tcp dport 8080 masquerade random")
+			}
+			var lost, kept []net.Conn
+			for range 200 {
+				client, server := p.connect()
+				if given.Has(p.service.Hash.Bucket(client.LocalAddr().(*net.TCPAddr).AddrPort(), 80)) {
+					lost = append(lost, client, server)
+					continue
+				}
+				kept = append(kept, client)
+				go func() { _, _ = io.CopyN(server, server, 1) }()
+			}
+			ended := p.giveUp(given, func() {})
+			if ended != len(lost)/2 {
+				t.Errorf("%d of %d connections count as reset", ended, len(lost)/2)
+			}
+			readUntilReset(t, lost...)
+			for _, c := range kept {
+				echoes(t, c)
+			}
+		}
+	})
+}
+
+// The container does not know that a standby drops what it sends. So its numbers are ahead of the client's.
+func TestAClientThatHasMissedDataIsResetK7(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		db := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
+		db.Single, db.Hash.Buckets, db.Hash.Mode = true, 1, hashmode.SourceIP
+		db.Relay = spec.Relay{Unicast: true, Entry: true}
+		p := newPublished(t, v6, db)
+		client, server := p.connect()
+		p.giveUp(db.Own, func() {
+			_, err := server.Write([]byte("news"))
+			nfttest.Must(t, err)
+		})
+		readUntilReset(t, client, server)
+	})
+}
+
+func TestDownloadsFromAContainerAreResetK7(t *testing.T) {
+	t.Parallel()
+	p := newPublished(t, false, ownAll())
+	var clients []net.Conn
+	for i := range 16 { // some fill their client's window, and some still send
+		client, server := p.connect()
+		clients = append(clients, client)
+		go func() {
+			for range time.Tick(time.Millisecond) {
+				if _, err := server.Write(make([]byte, 1<<i)); err != nil {
+					return
+				}
+			}
+		}()
+	}
+	p.giveUp(all16(), func() {})
+	readUntilReset(t, clients...)
+}
+
+func TestASilentContainerStopsNoDrainK7(t *testing.T) {
+	t.Parallel()
+	p := newPublished(t, false, ownAll())
+	p.connect()
+	p.rule(p.inside, "filter", "input", "drop")
+	ended := p.giveUp(all16(), func() {})
+	flows, err := p.plane.Flows([]spec.Service{p.service})
+	if ended > 0 || err != nil || len(flows[p.service.Name]) > 0 {
+		t.Errorf("%d count as reset, and a drain would wait for %v: %v", ended, flows, err)
+	}
+}
+
+// A connection to a node's own address needs no agent there.
+func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		s := graced(v6, "own")
+		s.MayRedirect, s.RedirectTo = true, nfttest.ClientAddr(v6)
+		p := newPublished(t, v6, s)
+		var target net.Listener
+		var client net.Conn
+		var err error
+		p.Client.Do(func() { target, err = net.Listen("tcp", ":80") })
+		nfttest.Must(t, err)
+		defer target.Close()
+		p.inside.Do(func() { client, err = net.Dial("tcp", netip.AddrPortFrom(s.Address, 80).String()) })
+		nfttest.Must(t, err)
+		defer client.Close()
+		server, err := target.Accept()
+		nfttest.Must(t, err)
+		defer server.Close()
+		go func() { _, _ = io.Copy(server, server) }()
+		look := func(wantEnded int, wantLeft bool) {
+			t.Helper()
+			ended, left, err := p.plane.ResetRedirected([]spec.Service{s}, s.Name, s.RedirectTo)
+			if ended != wantEnded || left != wantLeft || err != nil {
+				t.Fatalf("%d are reset, some are left: %v, %v", ended, left, err)
+			}
+		}
+		look(0, true)
+		target.Close() // a refusal is an answer, too
+		look(0, true)
+		echoes(t, client)
+		p.rule(p.Client, "filter", "input", "drop")
+		look(1, false)
+		readUntilReset(t, client)
+	})
+}
+
+// A reset ends only a subflow of MPTCP. The manual's setting has such clients fall back to TCP.
+func TestClientsThatOfferMPTCPAreResetWithoutIt(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	p, s := w.plane(), ownAll()
+	leased(t, p, 1, s)
+	var err error
+	w.Node.Do(func() { err = sysctl.Write("net/mptcp/enabled", 0) })
+	if err != nil {
+		t.Skip("the kernel has no MPTCP: ", err)
+	}
+	w.serveEcho()
+	var dialer net.Dialer
+	var client net.Conn
+	dialer.SetMultipathTCP(true)
+	w.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(s.Address, 80).String()) })
+	nfttest.Must(t, err)
+	defer client.Close()
+	echoes(t, client)
+	_, err = p.ResetFlows([]spec.Service{s}, s.Name, all16())
+	nfttest.Must(t, err)
+	readUntilReset(t, client)
+}
