@@ -19,12 +19,36 @@ const crowd, crowdClients, crowdDrain = 100_000, 20_000, 40 * time.Second
 
 func crowdPart() part {
 	return part{
-		name: "crowd", doc: "one node has 100,000 connections, which are counted, outlast a hiccup, and are drained", run: measureCrowd,
+		name: "crowd", doc: "one node has 100,000 connections, which are counted, outlast a hiccup, and are drained",
+		run:   func(ctx context.Context, r *environment) (table, error) { return measureCrowd(ctx, r, false) },
 		limit: func(options) time.Duration { return 3 * time.Minute },
 	}
 }
 
-func measureCrowd(ctx context.Context, r *environment) (t table, err error) {
+func containerPart() part {
+	p := crowdPart()
+	p.name, p.doc = "container", "the same with a server in a container, behind DNAT"
+	p.run = func(ctx context.Context, r *environment) (table, error) { return measureCrowd(ctx, r, true) }
+	return p
+}
+
+// publish connects a namespace to a node, and sends the node's port 80 there.
+func publish(ctx context.Context, n *lab.Node, container *lab.Namespace) error {
+	run := func(in *lab.Namespace, script string) error {
+		out, err := in.Run(ctx, lab.Command{Path: "/bin/sh", Args: []string{"-ec", script}, Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}})
+		if err == nil && out.Code != 0 {
+			err = fmt.Errorf("make a container: %s", out.Stderr)
+		}
+		return err
+	}
+	outside := fmt.Sprintf(`ip link add pod0 up type veth peer eth0 netns /proc/%d/fd/%d
+		ip address add 172.17.0.1/24 dev pod0
+		nft 'table ip engine { chain ports { type nat hook prerouting priority -100; tcp dport 80 dnat to 172.17.0.2; }; }'`, os.Getpid(), container.Fd())
+	const inside = "ip link set eth0 up; ip address add 172.17.0.2/24 dev eth0; ip route add default via 172.17.0.1"
+	return errors.Join(run(n.Namespace, outside), run(container, inside), n.Sysctl("net/ipv4/ip_forward", "1"))
+}
+
+func measureCrowd(ctx context.Context, r *environment, inContainer bool) (t table, err error) {
 	c, err := r.cluster(hashmode.SourceIP, 1, "tcp/80")
 	if err != nil {
 		return t, err
@@ -39,12 +63,23 @@ func measureCrowd(ctx context.Context, r *environment) (t table, err error) {
 		return t, err
 	}
 	n := c.Nodes[0]
+	host := n.Namespace
+	if inContainer {
+		host, err = lab.NewNamespace("container")
+		if err != nil {
+			return t, err
+		}
+		defer host.Close()
+		if err := publish(ctx, n, host); err != nil {
+			return t, err
+		}
+	}
 	// The server accepts nothing, and the clients leave in silence, so neither needs 100,000 descriptors.
-	if err := n.Sysctl("net/core/somaxconn", fmt.Sprint(2*crowd)); err != nil {
+	if err := host.Sysctl("net/core/somaxconn", fmt.Sprint(2*crowd)); err != nil {
 		return t, err
 	}
 	var server int
-	if err := n.Do(func() (err error) {
+	if err := host.Do(func() (err error) {
 		server, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		return errors.Join(err, unix.Bind(server, &unix.SockaddrInet4{Port: 80}), unix.Listen(server, 2*crowd))
 	}); err != nil {
