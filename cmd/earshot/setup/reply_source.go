@@ -16,11 +16,9 @@ import (
 // unless the container has such an address.
 const dockerProxy = "docker-proxy"
 
+// proxyCure does not advise to turn the proxy off: Docker then drops what comes from its other networks.
 func proxyCure(vip netip.Addr) string {
-	if vip.Is6() {
-		return "give the container an IPv6 address, and turn off Docker's proxy: docs/containers.md has the lines for /etc/docker/daemon.json"
-	}
-	return "on each node, set `\"userland-proxy\": false` in /etc/docker/daemon.json and restart Docker, which stops its containers"
+	return fmt.Sprintf("run the container with `--network host`, or publish the port on %s itself: docs/containers.md has both", vip)
 }
 
 // judgeReply judges a server by the source of its reply to a request at the virtual IP.
@@ -83,7 +81,8 @@ func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, requ
 	ctx, cancel := context.WithTimeout(ctx, tryLimit)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
-	if _, err := conn.WriteToUDPAddrPort(request, target); err != nil {
+	err = sendWhenAllowed(ctx, conn, target, request)
+	if err != nil {
 		return netip.Addr{}, err
 	}
 	_, from, err := conn.ReadFromUDPAddrPort(make([]byte, 1))
@@ -91,4 +90,20 @@ func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, requ
 		err = errors.New("no reply in time")
 	}
 	return from.Addr().Unmap(), err
+}
+
+// sendWhenAllowed waits for the first lease of a node that has just started. Until then its rules drop what goes from
+// the virtual IP to a container.
+func sendWhenAllowed(ctx context.Context, conn *net.UDPConn, target netip.AddrPort, request []byte) error {
+	for {
+		_, err := conn.WriteToUDPAddrPort(request, target)
+		if !errors.Is(err, syscall.EPERM) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(pollPause):
+		}
+	}
 }
