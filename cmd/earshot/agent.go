@@ -25,7 +25,10 @@ func (a *app) agentCommand() *cobra.Command {
 
 SIGTERM or SIGINT stops the agent gracefully; a second signal stops it at once. The
 other nodes wait for it as long as restart_lease says. To stop a node for longer, run
-"earshot out --wait" first.`,
+"earshot out --wait" first.
+
+SIGPWR says that the machine shuts down: the agent drains the node, and ends. Send it
+before the servers stop. An agent that systemd has started needs no such signal.`,
 		Args: byUse,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			logger, err := a.openLog(format, level)

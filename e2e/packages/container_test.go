@@ -135,6 +135,7 @@ func TestTheContainer(t *testing.T) {
 		}
 		t.Log(m.shell(strings.Replace(documented(t, "podman run --rm"), "init ADDRESS PORT", begin+" --node "+m.Name, 1)))
 		m.shell(documented(t, "podman run -d"))
+		m.shell("ln -s ../var/lib/containers/storage/volumes/earshot-run/_data/earshot.sock /run/") // for answer
 		answer(t, machines[:i+1]...)
 	}
 	requests(t, l)()

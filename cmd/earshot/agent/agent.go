@@ -5,6 +5,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -18,13 +19,15 @@ import (
 var (
 	errRunning = errors.New("an agent is already running")
 	errForced  = errors.New("stopped by a second signal, without a graceful shutdown")
+	// errShutdown is what SIGPWR says, for an agent that cannot ask systemd.
+	errShutdown = fmt.Errorf("the machine shuts down: %w", context.Canceled)
 )
 
 // Run runs the node until it fails or a signal stops it.
 func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	prepareCrash()
 	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR)
 	defer signal.Stop(signals)
 	words := LastWords{cfg.Socket}
 	words.forget()
@@ -68,11 +71,18 @@ func serve(ctx context.Context, cfg config.Config, words LastWords, log *slog.Lo
 	}
 }
 
+func causeOf(s os.Signal) error {
+	if s == syscall.SIGPWR {
+		return errShutdown
+	}
+	return context.Canceled
+}
+
 // supervise ends the context of run at the first signal. It returns at the second one
 // without waiting for run.
 func supervise(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, run func(context.Context) error) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	done := make(chan error, 1)
 	go func() { done <- run(ctx) }()
 	select {
@@ -81,7 +91,7 @@ func supervise(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, 
 	case s := <-signals:
 		log.Info("stopping", "signal", s.String())
 		notifySystemd(log, notifyStopping)
-		stop()
+		stop(causeOf(s))
 	}
 	select {
 	case err := <-done:

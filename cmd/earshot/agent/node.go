@@ -156,7 +156,8 @@ func (n *node) run(ctx context.Context, whenReady func()) error {
 		select {
 		case <-running.Done():
 		case <-ctx.Done():
-			n.leave(running)
+			end := n.ending(running, context.Cause(ctx))
+			n.leave(running, end)
 			stop()
 		}
 		return nil

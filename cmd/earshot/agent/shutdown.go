@@ -10,19 +10,14 @@ import (
 )
 
 const (
-	// askTimeout is how long systemd may take to say why the agent ends.
-	askTimeout = 3 * time.Second
 	// leaveTimeout is how long a restarting node tries to leave the cluster in order.
 	leaveTimeout = 3 * time.Second
 	// drainTimeout is the time that a draining agent asks of systemd: the drain, and the steps around it.
 	drainTimeout = coordinator.LongestDrain + 15*time.Second
 )
 
-// leave takes the node out of the cluster for as long as systemd has in mind.
-func (n *node) leave(ctx context.Context) {
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	end := n.systemd().Ending(asking)
+// leave takes the node out of the cluster for as long as its ending needs.
+func (n *node) leave(ctx context.Context, end units.Ending) {
 	if end == units.Restart {
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 		defer cancel()

@@ -1,0 +1,67 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/cmd/earshot/internal/units"
+)
+
+func TestOnlySIGPWRAnnouncesAShutdown(t *testing.T) {
+	for signal, want := range map[os.Signal]bool{syscall.SIGPWR: true, syscall.SIGTERM: false} {
+		signals := make(chan os.Signal, 1)
+		signals <- signal
+		err := supervise(t.Context(), signals, slog.New(slog.DiscardHandler), func(ctx context.Context) error {
+			<-ctx.Done()
+			if errors.Is(context.Cause(ctx), errShutdown) != want {
+				t.Errorf("%v: the cause is %v", signal, context.Cause(ctx))
+			}
+			return context.Cause(ctx)
+		})
+		if err != nil {
+			t.Errorf("%v: %v", signal, err)
+		}
+	}
+}
+
+func TestAContainerEndsAsItsServersDo(t *testing.T) {
+	on := func(ports ...uint16) (all []units.Socket) {
+		for _, port := range ports {
+			s := units.Socket{Protocol: "tcp"}
+			s.Address = netip.AddrPortFrom(netip.IPv4Unspecified(), port)
+			all = append(all, s)
+		}
+		return all
+	}
+	for name, c := range map[string]struct {
+		before, later []units.Socket
+		err           error
+		want          units.Ending
+	}{
+		"the servers stay":        {on(80, 53), on(53, 80), nil, units.Restart},
+		"one server ends":         {on(80, 53), on(80), nil, units.Stop},
+		"one worker ends":         {on(80, 80), on(80), nil, units.Restart},
+		"no server has a socket":  {nil, nil, nil, units.Restart},
+		"the sockets are unknown": {on(80), nil, syscall.ENOMEM, units.Restart},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			got := endingByServers(t.Context(), func() ([]units.Socket, error) {
+				if time.Since(began) < time.Second {
+					return c.before, nil
+				}
+				return c.later, c.err
+			})
+			if got != c.want {
+				t.Errorf("%s: %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
