@@ -74,7 +74,8 @@ func (k kubeNode) eventually(line string) {
 
 func (k kubeNode) apply(object string) {
 	k.t.Helper()
-	k.eventually("echo '" + object + "' | kubectl apply --validate=false -f -")
+	// kubectl takes a file that begins with a brace for JSON.
+	k.eventually("echo '---\n" + object + "' | kubectl apply --validate=false -f -")
 }
 
 // readyPods does what the EndpointSlice controller does when pods come and go.
