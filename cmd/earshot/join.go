@@ -2,8 +2,10 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -38,7 +40,7 @@ in no shell's history.`,
 		if len(args) == 1 && args[0] == "-" {
 			line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 			if args = strings.Fields(line); len(args) == 0 {
-				return hint.Add(fmt.Errorf("nothing comes from standard input: %w", err), "earshot invite -q | earshot join -")
+				return hint.Add(fmt.Errorf("nothing comes from standard input: %w", cmp.Or(err, io.EOF)), "earshot invite -q | earshot join -")
 			}
 		}
 		if len(args) < 2 {
