@@ -25,18 +25,6 @@ func defaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
-// linkLocal is ownAddress for IPv6 where another shared address would not do.
-func linkLocal(ifi *net.Interface, shared netip.Addr) netip.Addr {
-	addrs, _ := ifi.Addrs() // ownAddress has an answer for that
-	for _, have := range addrs {
-		if n, ok := have.(*net.IPNet); ok && n.IP.To4() == nil && n.IP.IsLinkLocalUnicast() {
-			addr, _ := netip.AddrFromSlice(n.IP)
-			return addr
-		}
-	}
-	return ownAddress(ifi, shared)
-}
-
 // ownAddress returns an address of the node itself of the same family, or the unspecified address.
 func ownAddress(ifi *net.Interface, shared netip.Addr) netip.Addr {
 	addrs, _ := ifi.Addrs() // without any, the unspecified address will do

@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"net/netip"
 	"sync/atomic"
 	"time"
 
-	"earshot/nft/conn"
 	"earshot/nft/spec"
 )
 
@@ -34,7 +32,7 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 	for _, a := range about {
 		q, err := t.beacons.question(a)
 		if err == nil {
-			err = q.ask(t.taps.ns, a, t.beacons.askDirectly(q, a))
+			err = t.ask(q, a)
 		}
 		failed = append(failed, err)
 	}
@@ -45,18 +43,12 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 // other question is to be marked. An older peer has only that one to show its lease.
 func (b *beacons) askDirectly(q *question, a spec.Address) (marked bool) {
 	relay := a.Relay()
-	if !relay.Unicast || len(relay.Peers) != 1 || a.Single() {
+	if len(relay.Peers) != 1 {
 		return false
 	}
 	peer, heard := b.factsOf(relay.Peers[0], a.Addr)
 	able := !heard || peer.returnsQuestions
-	q.now.Store(&a)
-	b.mu.Lock()
-	if !able {
-		q.cache = cacheProbe{}
-	}
-	marked = q.cache.ask(time.Now())
-	b.mu.Unlock()
+	marked = b.looksForCache(q, able)
 	if able {
 		_ = b.send(network{a.Interface, a.Addr.Is6()}, a, spec.LeaseQuestion, nil) // then no beacon leaves either, and no silence counts
 	}
@@ -85,24 +77,41 @@ func (b *beacons) hearReturned(frame []byte) {
 }
 
 // ask sends the question. The answer to an IPv6 probe goes to all hosts, and only the entry may tell those its
-// MAC (rule U7). So for a unicast address, the node asks from an address of its own.
-func (q *question) ask(ns *conn.Namespace, a spec.Address, marked bool) error {
+// MAC (rule U7). So for a unicast address, the node asks from an address of its own, as it does behind a port filter.
+func (t *Tester) ask(q *question, a spec.Address) error {
 	q.now.Store(&a)
-	p, relay := q.prober, a.Relay()
-	p.marked = marked
+	p, relay, port := q.prober, a.Relay(), t.taps.ports.of(a)
 	if !relay.Unicast {
+		if port.dropsProbes && t.beacons.marksNeedLease(a.Addr) {
+			p.marked = true
+			return p.request(port.own)
+		}
 		return p.probe()
 	}
 	ifi := *p.ifi
 	ifi.HardwareAddr, p.ifi = relay.Self[:], &ifi
-	if a.Addr.Is4() {
-		return p.probe()
+	if a.Single() {
+		p.marked = t.beacons.looksForCache(q, port.dropsProbes) // more switches answer a request than a probe
+	} else {
+		p.marked = t.beacons.askDirectly(q, a)
 	}
-	var from netip.Addr
-	if err := ns.Do(func() error { from = linkLocal(p.ifi, a.Addr); return nil }); err != nil {
-		return err
+	switch {
+	case a.Addr.Is6():
+		return p.solicitAll(p.source(t.taps.ns))
+	case port.dropsProbes:
+		return p.request(port.own)
 	}
-	return p.solicitFrom(from)
+	return p.probe()
+}
+
+// looksForCache reports whether the next question is to be marked.
+func (b *beacons) looksForCache(q *question, wanted bool) (marked bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !wanted {
+		q.cache = cacheProbe{}
+	}
+	return q.cache.ask(time.Now())
 }
 
 // question returns the socket for an address.
@@ -150,10 +159,24 @@ func (b *beacons) hearKernel(q *question, data []byte) {
 	if to := data[:len(self)]; to[0]&1 == 0 && !bytes.Equal(to, self[:]) && !bytes.Equal(to, q.ifi.HardwareAddr) {
 		return
 	}
+	if !now.Relay().Unicast && !b.needsLease(*now, data) {
+		return
+	}
 	b.mu.Lock()
 	b.answer = q.cache.hear() || b.answer
 	b.mu.Unlock()
 	b.signal()
+}
+
+// needsLease reports whether only a kernel with a lease sends this answer with the cluster MAC. With a grace, one
+// without a lease may answer the watch for conflicts as it answers a client.
+func (b *beacons) needsLease(a spec.Address, frame []byte) bool {
+	toAll := frame[0]&1 != 0
+	if toAll || a.Addr.Is6() {
+		return toAll
+	}
+	peer, _ := b.factsOf(spec.NodeMAC(frame[6:]), a.Addr)
+	return answersProbe(frame) || peer.marksNeedLease
 }
 
 // KernelAnswered reports whether another node's kernel has answered since the last call.

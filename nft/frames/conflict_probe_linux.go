@@ -11,13 +11,17 @@ import (
 // the cluster MAC, or not at all for a unicast address, and so are not taken for one.
 func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 	f := spec.Finding{Service: a.Services[0].Name, Severity: spec.OK, What: fmt.Sprintf("no other host has %s", a.Addr)}
-	switch other, err := FindMAC(ns, a); {
+	other, sure, err := findHolder(ns, a)
+	switch {
 	case err != nil:
 		f.Severity, f.What, f.Err = spec.Warn, fmt.Sprintf("cannot ask whether another host has %s", a.Addr), err
 	case other != nil:
 		f.Severity, f.What = spec.Fail, fmt.Sprintf("the host with MAC %s has %s", other, a.Addr)
 		f.Fix = "take the address from that host, or choose another"
 		f.Err = spec.ErrAddressInUse
+		if !sure { // a switch may answer for another node, and that must not keep this one from starting
+			f.Severity = spec.Warn
+		}
 	}
 	return f
 }

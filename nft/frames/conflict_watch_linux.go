@@ -99,7 +99,7 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 		if q, asks := parseQuestion(a.Addr, frame); asks && !w.isNode(a, q.MAC[:]) { // one of two nodes asks for the other's lease
 			w.taps.questions.put(q)
 		}
-		if mac := (prober{Address: a}).otherMAC(frame); mac != nil && !w.isNode(a, mac) {
+		if mac := (prober{Address: a}).otherMAC(frame); mac != nil && !w.isNode(a, mac) && !w.isProxy(a, mac) {
 			w.note(a, mac)
 			select {
 			case heard <- struct{}{}:
@@ -118,10 +118,29 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	defer stop()
 	reading.Go(func() { tap.run(ctx); stop() })
 	for probed := (time.Time{}); w.awaitProbe(ctx, a, probed, heard); probed = time.Now() {
-		if p.probe() != nil {
+		err = w.probe(p)
+		if err != nil {
 			return
 		}
 	}
+}
+
+// probe asks in the way that passes this node's switch port.
+func (w *ConflictWatcher) probe(p prober) error {
+	ns := w.taps.ns
+	if p.Addr.Is6() {
+		return p.solicitAll(p.source(ns))
+	}
+	w.taps.ports.refresh(ns, p.ifi)
+	if port := w.taps.ports.of(p.Address); port.dropsProbes {
+		return p.request(port.own)
+	}
+	return p.probe()
+}
+
+func (w *ConflictWatcher) isProxy(a spec.Address, mac net.HardwareAddr) bool {
+	port := w.taps.ports.of(a)
+	return port.dropsProbes && port.isProxy(a.Addr, mac)
 }
 
 // isNode goes by the nodes of now: they change while a listener runs.

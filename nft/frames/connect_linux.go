@@ -4,8 +4,10 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/spec"
@@ -14,6 +16,9 @@ import (
 // connect is a whole test handshake with the active node. A standby does not have the address, so its kernel would
 // reset a handshake of raw frames. It can be an ordinary client instead, also from another network.
 func (t *Tester) connect(a spec.Address, port uint16) (step spec.Step, err error) {
+	if a.Addr.Is6() {
+		_ = t.resolveActive(a) // otherwise the kernel asks
+	}
 	dialer := net.Dialer{Timeout: segmentTries * segmentWait, Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.BindToDevice(int(fd), a.Interface) }) // otherwise the routes decide
 	}}
@@ -36,4 +41,29 @@ func (t *Tester) connect(a spec.Address, port uint16) (step spec.Step, err error
 		return nil
 	})
 	return step, err
+}
+
+// resolveActive tells the kernel the MAC of an IPv6 virtual IP. Its own question would attract the address: see solicitAll.
+func (t *Tester) resolveActive(a spec.Address) error {
+	mac, err := FindMAC(t.taps.ns, spec.Address{Addr: a.Addr, Interface: a.Interface})
+	if mac == nil {
+		return err
+	}
+	return t.taps.ns.Do(func() error {
+		l, err := findLink(a.Interface)
+		if err != nil {
+			return err
+		}
+		entry := netlink.Neigh{LinkIndex: l.Index, Family: unix.AF_INET6, IP: a.Addr.AsSlice(), HardwareAddr: mac, State: netlink.NUD_REACHABLE}
+		return askRoutes(func(h *netlink.Handle) error {
+			known, err := h.NeighList(l.Index, unix.AF_INET6)
+			static := slices.ContainsFunc(known, func(n netlink.Neigh) bool {
+				return n.IP.Equal(entry.IP) && n.State&(netlink.NUD_PERMANENT|netlink.NUD_NOARP) != 0
+			})
+			if static || err != nil {
+				return err
+			}
+			return h.NeighSet(&entry)
+		})
+	})
 }

@@ -1,7 +1,6 @@
 package frames
 
 import (
-	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
@@ -12,6 +11,9 @@ import (
 
 	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ethernet"
+	"golang.org/x/net/icmp"
+	"golang.org/x/net/ipv4"
+	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/supervisor"
@@ -25,36 +27,45 @@ const pingTime = 300 * time.Millisecond
 // askGateway finds the MAC of the default gateway, and whether it answers pings of this node. It also
 // pings it from the shared address. Some routers never learn a multicast MAC by ARP (RFC 1812), so
 // they cannot answer that one. An answer shows among the senders to the address. Many gateways answer no
-// ping at all, so it is also asked by ARP from the cluster MAC.
+// ping at all, so it is also asked by ARP or neighbour discovery from the cluster MAC. A port filter may drop that.
 func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses bool) {
 	g = &spec.Gateway{Address: s.gateway}
-	mac, err := FindMAC(ns, spec.Address{Addr: s.gateway, Interface: s.Interface})
+	mac, err := findGateway(ns, s.Interface, s.gateway, prober{Address: s.Address}.source(ns))
 	if err != nil || mac == nil {
 		return g, false, false
 	}
 	g.MAC = mac.String()
-	if s.gateway.Is6() {
-		return g, false, false // IPv6 has no such rule
-	}
 	var asking sync.WaitGroup
 	if !s.Relay().Unicast {
 		asking.Go(func() {
 			_ = supervisor.Do("network check", func() { refuses, _ = refusesClusterMAC(ns, s.Address, s.gateway) })
 		})
 	}
-	_ = ns.Do(func() error {
-		pings = answersPing(s.gateway.String(), s.Interface)
-		return nil
-	})
-	for range 2 { // the first one may get lost while the gateway asks for the MAC
-		_ = send(s.conn, ethernet.Frame{
-			Source: s.ifi.HardwareAddr, Destination: mac, EtherType: ethernet.EtherTypeIPv4,
-			Payload: ipPacket(unix.IPPROTO_ICMP, s.Addr, s.gateway, echoRequest()),
-		})
-		<-time.After(testEvery)
+	if !s.gateway.Is6() || s.gateway.IsGlobalUnicast() { // a link-local address need not answer a global one
+		pings = s.pingGateway(ns, mac)
 	}
 	asking.Wait()
 	return g, pings, refuses
+}
+
+// pingGateway reports whether it answers this node's own address. Then it pings from the shared one.
+func (s segment) pingGateway(ns *conn.Namespace, mac net.HardwareAddr) (pings bool) {
+	_ = ns.Do(func() error {
+		pings = answersPing(s.gateway, s.Interface)
+		return nil
+	})
+	kind, protocol := ethernet.EtherTypeIPv4, byte(unix.IPPROTO_ICMP)
+	if s.Addr.Is6() {
+		kind, protocol = ethernet.EtherTypeIPv6, unix.IPPROTO_ICMPV6
+	}
+	for range 2 { // the first one may get lost while the gateway asks for the MAC
+		_ = send(s.conn, ethernet.Frame{
+			Source: s.ifi.HardwareAddr, Destination: mac, EtherType: kind,
+			Payload: ipPacket(protocol, s.Addr, s.gateway, echoRequest(s.Addr, s.gateway)),
+		})
+		<-time.After(testEvery)
+	}
+	return pings
 }
 
 // RefusesClusterMAC reports whether a host ignores ARP from the cluster MAC. It is an error if ARP gives no such MAC
@@ -71,8 +82,13 @@ func (t *Tester) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error
 func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (bool, error) {
 	p := prober{Address: spec.Address{Addr: host}}
 	// The host's own requests for the address have the same sender and target.
-	reply := []field{{12, 2, unix.ETH_P_ARP}, {14 + 6, 2, uint32(arp.OperationReply)}}
-	filter := allOf(slices.Concat(reply, claimFields(host), addressAt(14+24, a.Addr))...)
+	reply := append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_ARP}, field{14 + 6, 2, uint32(arp.OperationReply)})
+	question := func() error { return p.sendARP(arp.OperationRequest, a.MAC, a.Addr) }
+	if host.Is6() {
+		reply = append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_IPV6})
+		question = func() error { return p.solicitFrom(a.Addr, a.MAC) }
+	}
+	filter := allOf(slices.Concat(reply, claimFields(host))...)
 	err := ns.Do(func() (err error) {
 		p.ifi, err = net.InterfaceByName(a.Interface)
 		if err != nil {
@@ -86,7 +102,7 @@ func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (boo
 	}
 	defer p.conn.Close()
 	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
-		err = p.sendARP(arp.OperationRequest, a.MAC, a.Addr)
+		err = question()
 		if err != nil {
 			return false, err
 		}
@@ -104,16 +120,20 @@ func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (boo
 }
 
 // answersPing pings a host from this node's own address. The interface may be in a VRF.
-func answersPing(host, ifname string) bool {
+func answersPing(host netip.Addr, ifname string) bool {
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.BindToDevice(int(fd), ifname) }) // otherwise the routes decide
 	}}
-	c, err := dialer.Dial("ip4:icmp", host)
+	protocol, echoReply := "ip4:icmp", byte(ipv4.ICMPTypeEchoReply)
+	if host.Is6() {
+		protocol, echoReply = "ip6:ipv6-icmp", byte(ipv6.ICMPTypeEchoReply)
+	}
+	c, err := dialer.Dial(protocol, host.String())
 	if err != nil {
 		return false
 	}
 	defer c.Close()
-	if _, err := c.Write(echoRequest()); err != nil || c.SetReadDeadline(time.Now().Add(pingTime)) != nil {
+	if _, err := c.Write(echoRequest(netip.Addr{}, host)); err != nil || c.SetReadDeadline(time.Now().Add(pingTime)) != nil {
 		return false
 	}
 	answer := make([]byte, 128)
@@ -122,16 +142,26 @@ func answersPing(host, ifname string) bool {
 		if err != nil {
 			return false
 		}
-		header := int(answer[0]&15) * 4        // of IP
-		if n > header && answer[header] == 0 { // an echo reply
+		header := 0
+		if host.Is4() {
+			header = int(answer[0]&15) * 4
+		}
+		if n > header && answer[header] == echoReply {
 			return true
 		}
 	}
 }
 
-// echoRequest is an ICMP message.
-func echoRequest() []byte {
-	b := append([]byte{8, 0, 0, 0}, "\x1d\x10\x00\x01earshot1"...)
-	binary.BigEndian.PutUint16(b[2:], checksum(b))
+// echoRequest is an ICMP message. Without a sender, it leaves the checksum of IPv6 to the kernel.
+func echoRequest(from, to netip.Addr) []byte {
+	m := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: 0x1d10, Seq: 1, Data: []byte("earshot1")}}
+	if to.Is6() {
+		m.Type = ipv6.ICMPTypeEchoRequest
+	}
+	var header []byte
+	if from.Is6() {
+		header = icmp.IPv6PseudoHeader(from.AsSlice(), to.AsSlice())
+	}
+	b, _ := m.Marshal(header) // it fails only for an unknown type
 	return b
 }

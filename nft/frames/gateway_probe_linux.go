@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/mdlayher/arp"
-
 	"earshot/nft/spec"
 )
 
@@ -75,7 +73,7 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 	if g.read(now); g.due(now, len(w.gateways)) {
 		g.last = now
 		g.unanswered++
-		_ = g.request() // one that cannot leave gets no reply
+		_ = g.prober.request(g.from) // one that cannot leave gets no reply
 	}
 	return g.state
 }
@@ -109,14 +107,4 @@ func (w *watches) forgetGateway(in network) {
 		g.conn.Close()
 		delete(w.gateways, in)
 	}
-}
-
-// request asks as the kernel would. A probe without a sender's address could make a router that is
-// just starting take its own address for a duplicate.
-func (g *gatewayProbe) request() error {
-	p := g.prober
-	if p.Addr.Is4() {
-		return p.sendARP(arp.OperationRequest, p.ifi.HardwareAddr, g.from)
-	}
-	return p.solicitFrom(g.from)
 }

@@ -14,15 +14,21 @@ import (
 type facts struct {
 	// returnsQuestions: its kernel sends a spec.LeaseQuestion back.
 	returnsQuestions bool
-	mtu              int // 0 if it is not told
-	heard            time.Time
+	// marksNeedLease: its kernel answers an ARP request with the agent's mark only with a lease, also during a grace.
+	marksNeedLease bool
+	mtu            int // 0 if it is not told
+	heard          time.Time
 }
 
 func (f facts) nonce() uint64 {
+	nonce := uint64(f.mtu)
 	if f.returnsQuestions {
-		return 1<<32 | uint64(f.mtu)
+		nonce |= 1 << 32
 	}
-	return uint64(f.mtu)
+	if f.marksNeedLease {
+		nonce |= 1 << 33
+	}
+	return nonce
 }
 
 // A sender is a node in the network of a shared address. The VLANs of a card have the same MAC.
@@ -46,7 +52,7 @@ func (b *beacons) learn(frame, message []byte) {
 		clear(b.peers) // living nodes tell them again
 	}
 	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
-	told := facts{returnsQuestions: nonce>>32&1 != 0, mtu: int(uint16(nonce)), heard: time.Now()}
+	told := facts{returnsQuestions: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, mtu: int(uint16(nonce)), heard: time.Now()}
 	b.peers[from] = told
 }
 
@@ -55,6 +61,19 @@ func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ facts, heard bool
 	defer b.mu.Unlock()
 	f, heard := b.peers[sender{peer, at}]
 	return f, heard
+}
+
+// marksNeedLease is that fact of the node that was heard last.
+func (b *beacons) marksNeedLease(at netip.Addr) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var last facts
+	for from, f := range b.peers {
+		if from.at == at && f.heard.After(last.heard) {
+			last = f
+		}
+	}
+	return last.marksNeedLease
 }
 
 // mtuLasts is how long a node's MTU counts after its last beacon.

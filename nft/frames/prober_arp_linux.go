@@ -22,6 +22,13 @@ func (p prober) probeARP() error {
 	return p.sendARP(arp.OperationRequest, p.ifi.HardwareAddr, netip.IPv4Unspecified())
 }
 
+// answersProbe reports whether an ARP frame goes to a sender without an address.
+func answersProbe(frame []byte) bool {
+	var message arp.Packet
+	err := message.UnmarshalBinary(frame[min(14, len(frame)):])
+	return err == nil && message.TargetIP.IsUnspecified()
+}
+
 // sendARP broadcasts an ARP packet about the address with the given sender.
 func (p prober) sendARP(op arp.Operation, senderMAC net.HardwareAddr, sender netip.Addr) error {
 	targetMAC := make(net.HardwareAddr, 6)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
@@ -46,6 +47,17 @@ func (p prober) probe() error {
 	return p.probeARP()
 }
 
+// request asks as the kernel would. Without an address to ask from, it is a probe.
+func (p prober) request(from netip.Addr) error {
+	switch {
+	case !from.IsValid():
+		return p.probe()
+	case p.Addr.Is6():
+		return p.solicitFrom(from, p.ifi.HardwareAddr)
+	}
+	return p.sendARP(arp.OperationRequest, p.ifi.HardwareAddr, from)
+}
+
 // claim returns the MAC that a frame gives for the address, or nil.
 func (p prober) claim(data []byte) net.HardwareAddr {
 	var frame ethernet.Frame
@@ -72,14 +84,14 @@ func (p prober) ours(mac net.HardwareAddr) bool {
 }
 
 // hear reads frames until one gives another MAC than the cluster's for the address.
-func (p prober) hear() (net.HardwareAddr, error) {
+func (p prober) hear(counts func(frame []byte) bool) (net.HardwareAddr, error) {
 	buf := make([]byte, 2048)
 	for {
 		n, _, err := p.conn.ReadFrom(buf)
 		if err != nil {
 			return nil, err
 		}
-		if mac := p.otherMAC(buf[:n]); mac != nil {
+		if mac := p.otherMAC(buf[:n]); mac != nil && counts(buf[:n]) {
 			return mac, nil
 		}
 	}
@@ -100,27 +112,32 @@ const (
 	askAgain = 50 * time.Millisecond
 )
 
-// FindMAC asks twice for an address, and returns the first MAC that is not a.MAC, or nil.
-func FindMAC(ns *conn.Namespace, a spec.Address) (net.HardwareAddr, error) {
-	p, err := newProber(ns, a)
+// ask sends a question up to twice, and returns the first MAC that is not the cluster's, or nil.
+func (p prober) ask(question func() error, counts func(frame []byte) bool) (net.HardwareAddr, error) {
+	mac, err := p.askOnce(question, counts, askAgain)
+	if mac != nil || err != nil {
+		return mac, err
+	}
+	return p.askOnce(question, counts, answerTime)
+}
+
+func (p prober) askOnce(question func() error, counts func(frame []byte) bool, wait time.Duration) (net.HardwareAddr, error) {
+	err := question()
 	if err != nil {
 		return nil, err
 	}
-	defer p.conn.Close()
-	for _, wait := range []time.Duration{askAgain, answerTime} {
-		if err := p.probe(); err != nil {
-			return nil, err
-		}
-		if err := p.conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
-			return nil, err
-		}
-		mac, err := p.hear()
-		if mac != nil || !errors.Is(err, os.ErrDeadlineExceeded) {
-			return mac, err
-		}
+	err = p.conn.SetReadDeadline(time.Now().Add(wait))
+	if err != nil {
+		return nil, err
 	}
-	return nil, nil
+	mac, err := p.hear(counts)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, nil
+	}
+	return mac, err
 }
+
+func anyFrame([]byte) bool { return true }
 
 // send sends a payload from the MAC of the interface.
 func (p prober) send(to net.HardwareAddr, kind ethernet.EtherType, payload []byte) error {

@@ -28,15 +28,28 @@ func (p prober) solicit() error {
 	return p.sendNeighbour(netip.IPv6Unspecified(), group, &ndp.NeighborSolicitation{TargetAddress: p.Addr})
 }
 
-// solicitFrom asks as the kernel would.
-func (p prober) solicitFrom(from netip.Addr) error {
+// solicitFrom asks as a kernel with this address and MAC would.
+func (p prober) solicitFrom(from netip.Addr, mac net.HardwareAddr) error {
 	group, err := ndp.SolicitedNodeMulticast(p.Addr)
 	if err != nil {
 		return err
 	}
-	return p.sendNeighbour(from, group, &ndp.NeighborSolicitation{
-		TargetAddress: p.Addr, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: p.ifi.HardwareAddr}},
-	})
+	return p.sendNeighbour(from, group, p.solicitation(mac))
+}
+
+// solicitAll is the question for a virtual IP. OVN hands that address to any node that solicits it at its own
+// group, so this goes to all hosts. They accept that only with a sender's address (RFC 4861, 7.1.1).
+func (p prober) solicitAll(from netip.Addr) error {
+	if !from.IsValid() {
+		return p.solicit()
+	}
+	return p.sendNeighbour(from, netip.IPv6LinkLocalAllNodes(), p.solicitation(p.ifi.HardwareAddr))
+}
+
+func (p prober) solicitation(sender net.HardwareAddr) ndp.Message {
+	return &ndp.NeighborSolicitation{
+		TargetAddress: p.Addr, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: sender}},
+	}
 }
 
 func (p prober) sendNeighbour(from, group netip.Addr, m ndp.Message) error {

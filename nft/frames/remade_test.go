@@ -62,7 +62,7 @@ func TestClientsAreHeardOnAnInterfaceThatWasMadeAgain(t *testing.T) {
 			sender, err := newProber(client.Conn(), spec.Address{Addr: vip, Interface: "c1"})
 			nfttest.Must(t, err)
 			defer sender.conn.Close()
-			ping := ipPacket(unix.IPPROTO_ICMP, nfttest.ClientAddr(false), vip, echoRequest())
+			ping := ipPacket(unix.IPPROTO_ICMP, nfttest.ClientAddr(false), vip, echoRequest(nfttest.ClientAddr(false), vip))
 			nfttest.Eventually(t, "a client is heard", func() bool {
 				_ = sender.send(a.MAC, ethernet.EtherTypeIPv4, ping) // the link may not be up yet
 				heard, err := watch(tester)

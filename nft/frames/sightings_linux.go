@@ -141,10 +141,10 @@ func parseIP(p []byte) (f spec.Flow, body []byte, ok bool) {
 }
 
 // parseQuestion finds a host that asks all others for an address. One that checks its cache asks by unicast, and
-// a probe for conflicts has no sender.
+// a probe for conflicts has no sender, or the agent's mark.
 func parseQuestion(about netip.Addr, data []byte) (q spec.Question, ok bool) {
 	var frame ethernet.Frame
-	if frame.UnmarshalBinary(data) != nil || frame.Destination[0]&1 == 0 {
+	if frame.UnmarshalBinary(data) != nil || frame.Destination[0]&1 == 0 || hasMark(data) {
 		return q, false
 	}
 	var asker netip.Addr

@@ -18,7 +18,8 @@ import (
 // Taps hear the networks of this node. A socket for IP frames costs time for every frame that the rules let
 // in. So such a tap rests while the rules log what the agent wants to hear, and ReadLog reads the log.
 type Taps struct {
-	ns *conn.Namespace
+	ports portTests
+	ns    *conn.Namespace
 	// changed has ReadLog adjust the taps. To change what a socket hears takes the kernel 10 ms or more, for
 	// which nobody else should wait.
 	changed chan struct{}

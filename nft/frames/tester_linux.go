@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/supervisor"
@@ -222,6 +223,9 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts) (a
 		if ttlOf(buf) == spec.HandshakeTTL || ttlOf(buf) == spec.RelayHandshakeTTL { // a node is no client
 			continue
 		}
+		if isAdvertisement(buf) { // OVN answers askGateway at the MAC that the frame came from
+			continue
+		}
 		to, mac := net.HardwareAddr(buf[:6]).String(), net.HardwareAddr(buf[6:12]).String()
 		if senders[mac] == nil && len(senders) < maxSenders {
 			senders[mac] = &spec.Sender{MAC: mac}
@@ -247,6 +251,10 @@ func protocolOf(frame []byte) byte {
 		return frame[14+6]
 	}
 	return frame[14+9]
+}
+
+func isAdvertisement(frame []byte) bool {
+	return protocolOf(frame) == unix.IPPROTO_ICMPV6 && frame[14+40] == byte(ipv6.ICMPTypeNeighborAdvertisement)
 }
 
 func ttlOf(frame []byte) byte {

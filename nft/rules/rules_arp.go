@@ -51,6 +51,9 @@ func questionChain(ifname string, all []spec.Address) chain {
 		}
 		if a.Grace() { // clients need the answer for their open connections (rule G2)
 			rules = append(rules, when(isARP(), arpTarget(a.Addr), arpSource(netip.IPv4Unspecified()), jump(chainLease)).because(whyProbe))
+			if !a.Relay().Unicast { // behind a port filter, a peer asks from its own address
+				rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), isConflictProbe(false), jump(chainLease)).because(whyProbe))
+			}
 		} else {
 			rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), jump(chainLease)))
 		}

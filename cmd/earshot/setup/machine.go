@@ -95,11 +95,17 @@ func (m Machine) check(text []byte, answered bool, failure func(spec.Finding, []
 	if i := slices.IndexFunc(findings, fails); i >= 0 {
 		return cfg, failure(findings[i], cfg.Services)
 	}
+	inUse := slices.IndexFunc(findings, func(f spec.Finding) bool { return errors.Is(f.Err, spec.ErrAddressInUse) })
+	if answered && inUse >= 0 { // behind a port filter that is only a warning
+		return cfg, failure(findings[inUse], cfg.Services)
+	}
 	if answered {
 		return cfg, otherCluster(cfg.Services[0].Address.Addr())
 	}
 	for _, s := range cfg.Services {
-		m.say("address", "%s: no other machine has it", s.Address.Addr())
+		if inUse < 0 {
+			m.say("address", "%s: no other machine has it", s.Address.Addr())
+		}
 	}
 	m.say("kernel", "is suitable")
 	for _, f := range findings {

@@ -1,0 +1,97 @@
+package frames
+
+import (
+	"bytes"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"earshot/nft/conn"
+	"earshot/nft/spec"
+)
+
+// A hypervisor's port filter passes ARP only from a guest's addresses, so it drops a probe, which has none. A request
+// from the node's own address passes. But proxies and the caches of switches answer those for hosts that do
+// not exist, so a probe is better wherever it passes.
+
+// A portTest is what the default gateway has shown of this node's switch port.
+type portTest struct {
+	gateway     net.HardwareAddr // nil if none answers: then nothing is known
+	gatewayIP   netip.Addr
+	dropsProbes bool
+	own         netip.Addr // from which requests pass
+}
+
+// isProxy reports that the gateway has answered for an address that is not its own.
+func (t portTest) isProxy(about netip.Addr, mac net.HardwareAddr) bool {
+	return about != t.gatewayIP && bytes.Equal(mac, t.gateway)
+}
+
+// testPort takes up to half a second. The request goes first: a router that is just starting could take a probe for a conflict.
+func testPort(ns *conn.Namespace, ifi *net.Interface) portTest {
+	var gateway netip.Addr
+	_ = ns.Do(func() error { gateway = defaultGateway(ifi, false); return nil })
+	if !gateway.IsValid() {
+		return portTest{}
+	}
+	p, err := newProber(ns, spec.Address{Addr: gateway, Interface: ifi.Name})
+	if err != nil {
+		return portTest{}
+	}
+	defer p.conn.Close()
+	own := p.source(ns)
+	mac, _ := p.ask(func() error { return p.request(own) }, anyFrame)
+	if mac == nil {
+		return portTest{}
+	}
+	probed, err := p.ask(p.probeARP, answersProbe)
+	return portTest{gateway: mac, gatewayIP: gateway, dropsProbes: probed == nil && err == nil, own: own}
+}
+
+// portTestLasts is how long a result counts. An admin may turn the filter on at any time.
+const portTestLasts = time.Minute
+
+// portTests has the last result of each interface.
+type portTests struct {
+	mu    sync.Mutex
+	last  map[string]portTest
+	began map[string]time.Time
+}
+
+// of never waits for the network. IPv6 has no such test.
+func (t *portTests) of(a spec.Address) portTest {
+	if a.Addr.Is6() {
+		return portTest{}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last[a.Interface]
+}
+
+// refresh repeats the test if that is due. A result outlasts the gateway.
+func (t *portTests) refresh(ns *conn.Namespace, ifi *net.Interface) {
+	due := t.begin(ifi.Name)
+	if !due {
+		return
+	}
+	result := testPort(ns, ifi)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if result.gateway != nil {
+		t.last[ifi.Name] = result
+	}
+}
+
+func (t *portTests) begin(ifname string) (due bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Since(t.began[ifname]) < portTestLasts {
+		return false
+	}
+	if t.began == nil {
+		t.last, t.began = map[string]portTest{}, map[string]time.Time{}
+	}
+	t.began[ifname] = time.Now()
+	return true
+}
