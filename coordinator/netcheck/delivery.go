@@ -104,7 +104,7 @@ func (n *network) explainFilter(r node) Finding {
 		return Finding{
 			What: "a Linux bridge between the nodes has multicast snooping on, and filters by IP address" + describe(querier),
 			Mend: noSnooping,
-			Note: "on the machine with the bridge; BRIDGE is its name. Or run `ip link set dev PORT type bridge_slave mcast_router 2` for the port of each node",
+			Note: "on the machine with the bridge; BRIDGE is its name (Proxmox VE: also each node's fwbr bridge). Or run `ip link set dev PORT type bridge_slave mcast_router 2` for the port of each node",
 		}
 	case querier != nil:
 		return Finding{

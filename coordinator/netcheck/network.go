@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"earshot/internal/platform"
 	"earshot/nft/spec"
 )
 
@@ -222,10 +223,11 @@ func (n *network) checkGateways() {
 		case !n.unicast() && n.refuses(g):
 			f := Finding{
 				Severity: spec.Warn, // it may have a static entry
-				What: fmt.Sprintf("the default gateway %s ignores ARP from the cluster MAC, or a switch port drops that. Without a static entry there, clients behind it are not served",
-					g.Address),
+				What: fmt.Sprintf("the default gateway %s ignores %s from the cluster MAC, or a switch port drops that. Without a static entry there, clients behind it are not served",
+					g.Address, resolution(g.Address)),
 				Mend: UnicastCommand(n.firstService()),
-				Note: fmt.Sprintf("or see `earshot check --for VENDOR`, for an ARP entry of %s at %s", n.nodes[0].Address, n.mac()),
+				Note: fmt.Sprintf("or see `earshot check --for VENDOR`, for an entry of %s at %s. If the ports filter addresses, first %s",
+					n.nodes[0].Address, n.mac(), platform.AllowAddress(n.nodes[0].Address)),
 			}
 			if n.pings(g) { // it would have answered by that entry
 				f.Severity = spec.Fail
@@ -235,7 +237,7 @@ func (n *network) checkGateways() {
 			n.add(Finding{
 				Severity: spec.Warn, // it may also filter pings
 				What:     fmt.Sprintf("the default gateway %s replies to the nodes, but not to the virtual IP, so clients behind it may not be served", g.Address),
-				Mend:     fmt.Sprintf("remove a static ARP entry for %s on the gateway, and allow that address on the nodes' switch ports", n.nodes[0].Address),
+				Mend:     "remove a static ARP entry for it on the gateway, and " + platform.AllowAddress(n.nodes[0].Address),
 			})
 		default:
 			n.add(Finding{
@@ -247,6 +249,13 @@ func (n *network) checkGateways() {
 			})
 		}
 	}
+}
+
+func resolution(of netip.Addr) string {
+	if of.Is6() {
+		return "neighbour discovery"
+	}
+	return "ARP"
 }
 
 // Detours name the nodes whose replies to remote clients leave by another interface than their requests come by. Only

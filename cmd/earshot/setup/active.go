@@ -9,9 +9,7 @@ import (
 
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/typed"
-	"earshot/coordinator/api"
 	"earshot/coordinator/health"
-	"earshot/coordinator/netcheck"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -136,25 +134,4 @@ func (m Machine) unsuitable(f spec.Finding, only []cluster.Definition) error {
 		}
 	}
 	return asFound(f, only)
-}
-
-// withoutRelay is the way out of a network that carries neither a cluster MAC nor relayed frames.
-func withoutRelay(service string) string {
-	return "if the nodes' switch ports check source addresses, and you cannot change that, let one node serve at a time: " +
-		"sudo earshot service set " + service + " active=one"
-}
-
-// warnOfLostRelays names the services whose relayed frames do not reach a node.
-func (m Machine) warnOfLostRelays(e api.Examination, services []cluster.Definition) {
-	for _, s := range services {
-		var deaf []string
-		for _, r := range e.Reports {
-			if slices.ContainsFunc(r.Relayed, func(one netcheck.RelayResult) bool { return one.Address == s.Address.Addr() && len(one.Misses) > 0 }) {
-				deaf = append(deaf, r.Node)
-			}
-		}
-		if len(deaf) > 0 {
-			m.warn("frames that other nodes relay for "+s.Name+" do not reach "+netcheck.Names(deaf)+"; `earshot check` has the details", withoutRelay(s.Name))
-		}
-	}
 }

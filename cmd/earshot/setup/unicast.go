@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	wait "earshot/coordinator/protocol"
+	"earshot/internal/platform"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -28,29 +30,58 @@ func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (
 }
 
 // tryUnicast makes a new service unicast if the gateway answers this machine, but not the virtual
-// IP. The gateway may just filter pings, so the mode stays only if it helps.
+// IP. The gateway may just filter pings, so the mode stays only if it helps, or if ARP fails as well.
 func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft) (unicast bool) {
 	e, err := agent.Examine(ctx)
 	m.warnOfDetours(e)
 	if err != nil || !slices.Contains(netcheck.NeedUnicast(e.Reports), d.name) {
 		return false
 	}
+	refused := refusesClusterMAC(e, d.address.Addr())
+	service := storedDefinition(ctx, agent, d.name)
 	if err := setMACMode(ctx, agent, d.name, cluster.MACModeUnicast); err != nil {
 		m.warn(fmt.Sprintf("the gateway does not reach %s at the cluster MAC, and the mode cannot be changed: %v", d.address.Addr(), err),
-			netcheck.UnicastCommand(d.name)+"; or, "+withoutRelay(d.name))
+			netcheck.UnicastCommand(d.name)+"; or "+platform.OneActive(service))
 		return false
 	}
 	for range 2 { // the gateway may get the announcement after the first pings
 		if e, err = agent.Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
-			m.say("network", "does not carry the cluster MAC, so %s has mac_mode: unicast", d.name)
+			m.sayUnicast(d)
 			return true
 		}
 	}
-	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()), "if clients behind it are not served, run `earshot check`")
+	m.warn(fmt.Sprintf("the gateway answers this machine, but not %s", d.address.Addr()),
+		"if clients behind it are not served, "+platform.AllowAddress(d.address.Addr())+", and run `earshot check`")
+	if refused { // the cluster MAC would fail after that cure, too
+		m.sayUnicast(d)
+		return true
+	}
 	if err := setMACMode(ctx, agent, d.name, "multicast"); err != nil {
 		m.say("warning", "%s keeps mac_mode: unicast: %v", d.name, err)
 	}
 	return false
+}
+
+func (m Machine) sayUnicast(d draft) {
+	m.say("network", "does not carry the cluster MAC, so %s has mac_mode: unicast", d.name)
+	m.adviseProxmox([]cluster.Definition{{Interface: d.at.iface, MACMode: cluster.MACModeUnicast}})
+}
+
+func refusesClusterMAC(e api.Examination, vip netip.Addr) bool {
+	return slices.ContainsFunc(e.Reports, func(r netcheck.Report) bool {
+		return slices.ContainsFunc(r.Heard, func(h spec.TestResult) bool { return h.Address == vip && h.GatewayRefuses })
+	})
+}
+
+// storedDefinition has only the name if the agent does not tell more.
+func storedDefinition(ctx context.Context, agent *api.Client, service string) cluster.Definition {
+	have, _ := agent.Services(ctx)
+	for _, d := range have.Services {
+		if d.Name == service {
+			return d
+		}
+	}
+	return cluster.Definition{Name: service}
 }
 
 // setMACMode changes the mode of a service, and waits until it is in effect.
@@ -94,13 +125,16 @@ func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition
 		m.warn("the network does not carry the cluster MAC of "+service+", so clients are not served; `earshot check` has the details",
 			"sudo "+netcheck.UnicastCommand(service))
 	}
-	m.warnOfLostRelays(e, services)
 	m.warnOfDetours(e)
 	for _, f := range netcheck.Handshakes(e.Reports) {
 		if f.Severity == spec.Fail {
 			m.warn(fmt.Sprintf("service %s on %s: %s", f.Service, f.Node, f.What), f.Mend)
 		}
 	}
+	for _, f := range netcheck.NeedOneActive(e.Reports) {
+		m.warn(fmt.Sprintf("service %s: %s; `earshot check` has the details", f.Service, f.What), f.Mend)
+	}
+	m.adviseProxmox(services)
 }
 
 // warnOfDetours says if this machine's replies leave by another interface.

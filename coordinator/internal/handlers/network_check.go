@@ -12,6 +12,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/platform"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
@@ -94,6 +95,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	shared := slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return s.Single }) // the others need no flooding and no relay
 	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
 	report.Relayed = s.relayResults(shared)
+	report.OneActive = s.oneActiveAdvice()
 	report.Findings = s.roleFindings()
 	links.Wait()
 	for _, f := range s.NetworkTest.Probe(services) {
@@ -135,6 +137,16 @@ func (s *Server) roleFindings() (all []netcheck.Finding) {
 		}
 	}
 	return all
+}
+
+func (s *Server) oneActiveAdvice() map[string]string {
+	advice := map[string]string{}
+	for name, v := range s.Store.State().Services {
+		if !v.OneActive() {
+			advice[name] = platform.OneActive(v.Definition)
+		}
+	}
+	return advice
 }
 
 // relayResults has what the running test of the segment knows of each unicast address of the services.

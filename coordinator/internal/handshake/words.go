@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"earshot/coordinator/netcheck"
+	"earshot/internal/platform"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
 )
@@ -37,9 +38,10 @@ func causes(addr netip.Addr, at spec.Port, step spec.Step) string {
 	case step == spec.StepUnreachable:
 		return "check that the firewall allows the port, and the route to a server in a container"
 	case step == spec.StepNoACK:
-		return fmt.Sprintf("check the routes and rules for replies from %s, source address filters, and stateful firewalls that see one direction", addr)
+		return fmt.Sprintf("check the routes and rules for replies from %s, source address filters, and stateful firewalls that see one direction (Proxmox VE: %s)",
+			addr, platform.AllowInvalid)
 	}
-	return "check the firewalls of the node and its hypervisor, rp_filter, and the route back to the clients"
+	return "check the firewalls of the node and its hypervisor, rp_filter, and the route back to the clients; behind a port filter, " + platform.AllowAddress(addr)
 }
 
 func (f fault) warning(s *service, at spec.Port) warning.Warning {
@@ -54,7 +56,12 @@ func (f fault) warning(s *service, at spec.Port) warning.Warning {
 	case f.step == spec.StepWrongSource:
 		return warning.WrongSource.Of(s.name, "service %s: %s", s.name, describe(s.at.Addr, at, f.step))
 	}
-	w := warning.HandshakesFail.Of(s.name, "service %s: %s", s.name, describe(s.at.Addr, at, f.step))
+	text := describe(s.at.Addr, at, f.step)
+	unanswered := f.step == spec.StepNoACK || isSilence(f.step)
+	if unanswered && at.Protocol == spec.TCP && !s.at.Single() {
+		text += ". If the hypervisor is the cause, `earshot check` prints a way around it"
+	}
+	w := warning.HandshakesFail.Of(s.name, "service %s: %s", s.name, text)
 	if f.all {
 		w.Clients = warning.AllClients
 	}

@@ -122,7 +122,7 @@ func (p *path) describe(v verdict, lost []string) string {
 		}
 		return fmt.Sprintf("frames to the cluster MAC %s do not reach its interface %s", p.MAC, p.Interface) + cure
 	case noRelay:
-		return relayFault(p.Interface, netcheck.Names(lost))
+		return p.relayFault(lost)
 	case mute:
 		return fmt.Sprintf("no other node receives what its interface %s sends", p.Interface) + cure
 	}
@@ -143,7 +143,7 @@ func (p *path) warnings(self side, others []side) []warning.Warning {
 		}
 	}
 	if len(missed) > 0 && p.unicast {
-		all = append(all, p.warning(warning.RelayLost, relayFault(p.Interface, netcheck.Names(missed))))
+		all = append(all, p.warning(warning.RelayLost, p.relayFault(missed)))
 	} else if len(missed) > 0 && p.Single() {
 		all = append(all, p.warning(warning.FramesLost, fmt.Sprintf("frames from %s have stopped arriving on %s, so clients may not reach every node: check the switch ports and their VLAN",
 			netcheck.Names(missed), p.Interface)))

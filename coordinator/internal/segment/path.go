@@ -30,6 +30,8 @@ type path struct {
 	gateway gateway
 	verdict verdict // of the last step
 	reason  string  // of the verdict that is in effect
+
+	withoutRelay string // see target
 }
 
 // hearing is the last beacon of a peer.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/netcheck"
 	"earshot/internal/cause"
 	"earshot/nft/spec"
 )
@@ -99,8 +100,9 @@ func (m *Monitor) hearShort(message, key []byte) {
 	}
 }
 
-func relayFault(ifname, peers string) string {
-	return fmt.Sprintf("relayed frames do not pass between its interface %s and %s: check port isolation, source address filters and MTU, and that firewalls pass IP protocol 253", ifname, peers)
+func (p *path) relayFault(peers []string) string {
+	return fmt.Sprintf("relayed frames do not pass between its interface %s and %s: check port isolation, source address filters and MTU, and that firewalls pass IP protocol 253. "+
+		"If the filters must stay, %s", p.Interface, netcheck.Names(peers), p.withoutRelay)
 }
 
 // A Relayed is what the test knows of the frames that other nodes relay to this one.
