@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -94,11 +93,7 @@ func TestJoinAdvisesOneActiveNodeBehindSourceChecks(t *testing.T) {
 		}
 	}
 	said := n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80 mac_mode=unicast"))
-	cure := regexp.MustCompile(`earshot service set web active=one`).FindString(said)
-	if cure == "" {
-		t.Fatalf("no advice:\n%s", said)
-	}
-	n2.sh(cure + " --yes")
+	n2.sh(printedCure(t, said))
 	for _, m := range []*machine{n2, n1} {
 		m.sh("earshot move web " + m.Name)
 		awaitStatus(t, m.Node, m.Name+" is active", activeIs(m.Name))

@@ -57,7 +57,10 @@ func tools() map[string]tool {
 		"swanctl":               {"strongswan-swanctl", Long},
 		"/usr/lib/ipsec/charon": {"strongswan-charon", Long},
 		"/usr/lib/ipsec/plugins/libstrongswan-kernel-libipsec.so": {"libcharon-extra-plugins", Long},
-		"bird": {"bird2", Long},
+		"ovn-northd":     {"ovn-central", Long},
+		"ovn-controller": {"ovn-host", Long},
+		"ethtool":        {"ethtool", Long},
+		"bird":           {"bird2", Long},
 
 		"/usr/lib/python3/dist-packages/flask": {"python3-flask", Long},
 	}
