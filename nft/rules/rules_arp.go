@@ -29,8 +29,12 @@ func arpTable(all []spec.Address) table {
 			last = dropped("only the entry's agent announces", isARPRequest())
 		}
 		// The node must find a container from the virtual IP, too. As a probe, its request tells nobody of that address.
-		asProbe := when(outNot(a.Interface), isARPRequest(), notARPTarget(a.Addr), clearARPSource(), accept())
-		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: []rule{asProbe, dropped("other interface", outNot(a.Interface)), last}})
+		var rules []rule
+		if !a.Single() { // a user namespace forbids the write (rule O3)
+			rules = append(rules, when(outNot(a.Interface), isARPRequest(), notARPTarget(a.Addr), clearARPSource(), accept()))
+		}
+		rules = append(rules, dropped("other interface", outNot(a.Interface)), last)
+		t.chains = append(t.chains, chain{name: chainFrom(a.Addr), rules: rules})
 		out = append(out, when(arpSource(a.Addr), goTo(chainFrom(a.Addr))))
 	}
 	t.chains = append(t.chains, chain{name: "output", hook: &hook{name: "output", num: arpOut, priority: *nftables.ChainPriorityFilter}, rules: out})
