@@ -1,6 +1,7 @@
 package conntrack
 
 import (
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,7 +20,9 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 		return nil, err
 	}
 	counts := map[string]map[hashmode.Bucket]spec.FlowCount{}
+	draining := map[string]hashmode.Set{}
 	for _, s := range services {
+		draining[s.Name] = s.Draining
 		counts[s.Name] = map[hashmode.Bucket]spec.FlowCount{}
 	}
 	count := func(protocol uint8, flow tuple, one spec.FlowCount) {
@@ -27,9 +30,20 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 			counts[service][bucket] = counts[service][bucket].Add(one)
 		}
 	}
+	// Local clients open new flows in a draining bucket, too, so their datagrams would keep it for ever. A bucket that
+	// has another flow stays anyway, which saves the look-up of a route for each client.
+	local := sync.OnceValue(t.localClients)
+	onlyLocal := func(protocol uint8, flow tuple) bool {
+		service, bucket, ours := addresses(shared).bucketOf(protocol, flow)
+		wouldEnd := ours && draining[service].Has(bucket) && counts[service][bucket] == (spec.FlowCount{})
+		return wouldEnd && local().has(flow.client.Addr(), shared[flow.server.Addr()].Interface)
+	}
 	err = t.eachConnection(shared, sockets.Query{States: sockets.Open},
 		func(e entry) {
-			count(e.protocol, addresses(shared).fromClient(e), spec.FlowCount{Other: 1, Oldest: e.began})
+			flow := addresses(shared).fromClient(e)
+			if !onlyLocal(e.protocol, flow) {
+				count(e.protocol, flow, spec.FlowCount{Other: 1, Oldest: e.began})
+			}
 		},
 		func(flow tuple, listed listing, s sockets.Connection) {
 			count(unix.IPPROTO_TCP, flow, countOf(listed, s.State))
