@@ -150,7 +150,7 @@ func asksAfter(wait time.Duration, path string) visit {
 	}
 }
 
-// byMPTCP keeps its connection for a moment, so that the kernel adds subflows.
+// byMPTCP keeps its connection for a moment, in which the kernel would add subflows.
 func byMPTCP(v visitor) error {
 	d := net.Dialer{Timeout: visitLimit, LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(v.from, 0))}
 	d.SetMultipathTCP(true)
@@ -224,8 +224,8 @@ func everydaySites() map[string]everydaySite {
 			var others sync.WaitGroup // n1 is the busier node
 			s.t.Cleanup(others.Wait)
 			others.Go(func() { visitInTurn(s.t.Context(), s.strangers("n1", 12), often, func(v visitor) { _ = byMPTCP(v) }) })
-			lab.Eventually(s.t, time.Minute, "n2 resets subflows", func() error {
-				if out, code := s.n2.try("nstat -as MPTcpExtMPJoinNoTokenFound | grep MPJoin"); code != 0 {
+			lab.Eventually(s.t, time.Minute, "the connections fall back to TCP", func() error {
+				if out, code := s.n1.try("nstat -as MPTcpExtMPCapableFallbackACK | grep Fallback"); code != 0 {
 					return errors.New(out)
 				}
 				return nil

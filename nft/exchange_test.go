@@ -59,8 +59,8 @@ func TestExchange(t *testing.T) {
 				// The gateway answers two pings from the shared address, as any host would.
 				var answers uint64
 				if v6 {
- answers++ // its advertisement
-}
+					answers++ // its advertisement
+				}
 				for _, from := range node.Senders {
 					if from.MAC != w.ClientMAC.String() || from.Cluster != 2 || from.Other != 0 {
 						t.Errorf("test frames are taken for a client's: %+v", node.Senders)

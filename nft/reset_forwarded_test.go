@@ -201,26 +201,53 @@ func TestRedirectedConnectionsStayWhileTheirTargetAnswersK8(t *testing.T) {
 	})
 }
 
-// A reset ends only a subflow of MPTCP. The manual's setting has such clients fall back to TCP.
-func TestClientsThatOfferMPTCPAreResetWithoutIt(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	p, s := w.plane(), ownAll()
-	leased(t, p, 1, s)
-	var err error
-	w.Node.Do(func() { err = sysctl.Write("net/mptcp/enabled", 0) })
-	if err != nil {
-		t.Skip("the kernel has no MPTCP: ", err)
-	}
-	w.serveEcho()
+// dialMPTCP connects to port 80, and skips the test on a kernel without MPTCP.
+func (w *world) dialMPTCP(to netip.Addr) (client net.Conn, multipath bool) {
 	var dialer net.Dialer
-	var client net.Conn
+	var err error
 	dialer.SetMultipathTCP(true)
-	w.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(s.Address, 80).String()) })
+	w.Client.Do(func() { err = sysctl.Write("net/mptcp/enabled", 1) })
+	if err != nil {
+		w.T.Skip("the kernel has no MPTCP: ", err)
+	}
+	w.Client.Do(func() { client, err = dialer.Dial("tcp", netip.AddrPortFrom(to, 80).String()) })
+	nfttest.Must(w.T, err)
+	w.T.Cleanup(func() { client.Close() })
+	multipath, err = client.(*net.TCPConn).MultipathTCP()
+	nfttest.Must(w.T, err)
+	return client, multipath
+}
+
+// Servers in Go offer MPTCP by default.
+func TestClientsThatOfferMPTCPAreResetK9(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p, s := w.plane(), nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})
+		leased(t, p, 1, s)
+		w.serveEcho()
+		if _, multipath := w.dialMPTCP(nfttest.NodeAddr(v6)); !multipath {
+			t.Error("the node's own address has no MPTCP")
+		}
+		// Each makes the SYN-ACK shorter, but for the first.
+		for _, without := range []string{"tcp_ecn", "tcp_timestamps", "tcp_sack", "tcp_window_scaling"} {
+			w.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/"+without, 0)) })
+			client, _ := w.dialMPTCP(s.Address)
+			echoes(t, client)
+			_, err := p.ResetFlows([]spec.Service{s}, s.Name, all16())
+			nfttest.Must(t, err)
+			readUntilReset(t, client)
+		}
+	})
+}
+
+func TestClientsThatOfferMPTCPToAContainerAreResetK9(t *testing.T) {
+	t.Parallel()
+	p := newPublished(t, false, ownAll())
+	client, _ := p.dialMPTCP(p.service.Address)
+	server, err := p.listener.Accept()
 	nfttest.Must(t, err)
-	defer client.Close()
-	echoes(t, client)
-	_, err = p.ResetFlows([]spec.Service{s}, s.Name, all16())
-	nfttest.Must(t, err)
+	defer server.Close()
+	p.giveUp(all16(), func() {})
 	readUntilReset(t, client)
 }

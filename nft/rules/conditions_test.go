@@ -24,7 +24,7 @@ func mention(rules []rule, text string) bool {
 func TestAnActiveNodeKeepsItsOwnMACO3(t *testing.T) {
 	s := examples()["single"].Services[0]
 	s.Relay.Unicast = false
-	rules := arpTable([]spec.Address{addressOf(t, s)}).chains[0].rules
+	rules := arpTable([]spec.Address{addressOf(t, s)}, means{}).chains[0].rules
 	expect(t, "drops the kernel's announcements", mention(rules, isARPRequest().text), true)
 }
 

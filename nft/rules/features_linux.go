@@ -25,6 +25,7 @@ type features struct {
 	forget bool // timeouts of our own in conntrack
 	log    bool // frames for the agent
 	sample bool // handshakes
+	write  bool // into packets, which a user namespace may forbid (rule O3)
 }
 
 // findNFTables sends a plain request before the first transaction. A kernel without nf_tables answers a
@@ -56,7 +57,7 @@ func (t *Tables) findFeatures(served bool) features {
 		}
 	}
 	return features{queue: queue, reject: has(rejectFeature()), count: has(countFeature()), egress: has(egressFeature()),
-		forget: has(forgetFeature()), log: has(logFeature()), sample: has(sampleFeature())}
+		forget: has(forgetFeature()), log: has(logFeature()), sample: has(sampleFeature()), write: has(writeFeatures()[0])}
 }
 
 // seeTogether reports whether the kernel has all of the features, and then remembers them.

@@ -125,6 +125,7 @@ type means struct {
 	links       map[string]spec.RelayLink // of the interfaces that relay
 	bridges     []string                  // among the services' interfaces
 	cannotRelay bool                      // the kernel lacks what sends frames on
+	cannotWrite bool                      // into packets; only one active node can do without
 }
 
 // render makes the tables for a ruleset.
@@ -144,7 +145,7 @@ func render(rs spec.Ruleset, by means) ([]table, error) {
 	}
 	packets := withLease(inetTable(all, by), by.renewals)
 	packets.keepUnleased(all, by)
-	return []table{withLease(netdevTable(all, by), by.renewals), packets, arpTable(all)}, nil
+	return []table{withLease(netdevTable(all, by), by.renewals), packets, arpTable(all, by)}, nil
 }
 
 // hook adds a chain at a hook.

@@ -17,7 +17,7 @@ import (
 // netdev table drops the questions, and the kernel has nothing to answer (see questionChain). What
 // the kernel says unasked is the same on every node. The sets are those in which an older agent
 // looks for a lease.
-func arpTable(all []spec.Address) table {
+func arpTable(all []spec.Address, by means) table {
 	t := table{family: arp, sets: slotSets()}
 	var out []rule
 	for _, a := range all {
@@ -30,7 +30,7 @@ func arpTable(all []spec.Address) table {
 		}
 		// The node must find a container from the virtual IP, too. As a probe, its request tells nobody of that address.
 		var rules []rule
-		if !a.Single() { // a user namespace forbids the write (rule O3)
+		if !by.cannotWrite {
 			rules = append(rules, when(outNot(a.Interface), isARPRequest(), notARPTarget(a.Addr), clearARPSource(), accept()))
 		}
 		rules = append(rules, dropped("other interface", outNot(a.Interface)), last)

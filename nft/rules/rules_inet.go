@@ -59,6 +59,9 @@ func inetTable(all []spec.Address, by means) table {
 	for _, a := range all {
 		t.chains = append(t.chains, answerChains(a, by, !straight)...)
 	}
+	if !by.cannotWrite {
+		t.chains = append(t.chains, noMPTCPChain())
+	}
 	t.addTraffic(all, by)
 	t.addTestEnds(all, by)
 	t.addGrace(all, by)
@@ -253,6 +256,9 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 		rules = append(rules, knownRule(a))
 	}
 	rules = append(rules, when(forwarded(), ctStatusNoDNAT(), accept()).because("another node's answer"))
+	if !by.cannotWrite {
+		rules = append(rules, declineMPTCP())
+	}
 	rules = append(append(rules, guestRules(a)...), when(jump(leaseOut(a))))
 	if a.Single() {
 		return []chain{{name: chainFrom(a.Addr), rules: append(rules, singleAnswers(a, by)...)}}

@@ -191,7 +191,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	t.urgent = rs.Claim
 	rs = t.can.supported(rs)
 	by := means{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow(),
-		lease: t.usual, sample: t.can.sample, links: t.links, bridges: t.bridges, cannotRelay: t.cannotRelay}
+		cannotWrite: !t.can.write, lease: t.usual, sample: t.can.sample, links: t.links, bridges: t.bridges, cannotRelay: t.cannotRelay}
 	tables, err := render(rs, by)
 	if err != nil {
 		return false, false, err

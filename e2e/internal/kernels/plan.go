@@ -88,6 +88,7 @@ func tests() []test {
 		{pkg: "nft", name: "TestResetFlowsReachesClientsThatWait"},
 		{pkg: "nft", name: "TestBothEndsOfAForwardedConnectionAreResetK7", except: arm},
 		{pkg: "nft", name: "TestAClientThatHasMissedDataIsResetK7", except: arm},
+		{pkg: "nft", name: "TestClientsThatOfferMPTCPAreResetK9", except: append([]string{"5.10"}, arm...)}, // Debian's has no MPTCP
 		{pkg: "nft/conntrack", name: "TestHalfClosedConnectionsStopNoReset", except: arm},
 		{pkg: "nft", name: "TestEndedConnectionsAreForgottenSoon"},
 		{pkg: "nft", name: "TestConnectionsInAFlowtableAreOpen"},
