@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -87,7 +88,7 @@ func (l *Lab) writeFiles(settings []string) {
 // API returns a client of the machine's agent, for this boot.
 func (m *Machine) API() *api.Client {
 	if b := m.running(); b != nil {
-		return api.NewClient(b.proc("root/run/earshot.sock"))
+		return api.NewClient(b.proc("root" + cmp.Or(m.socket, "/run/earshot.sock")))
 	}
 	return api.NewClient(m.dir + "/off")
 }

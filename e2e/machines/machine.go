@@ -29,6 +29,8 @@ type Machine struct {
 	dir  string
 	root string
 	boot atomic.Pointer[boot] // the last one
+
+	socket string // the agent's, if it is not the default
 }
 
 // site has nginx name its machine in each answer, and take 3 s for /download.

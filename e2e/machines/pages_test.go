@@ -3,6 +3,7 @@
 package machines
 
 import (
+	"cmp"
 	"os"
 	"path"
 	"regexp"
@@ -20,6 +21,7 @@ type reader struct {
 	machines map[string]*Machine // by their prompts
 	each     []*Machine          // those of the prompt "each"
 	hands    map[string]func()
+	dir      string // where the commands run, if not at home
 
 	printed string // by all commands
 	last    string // by the last one
@@ -85,7 +87,7 @@ func (r *reader) follow(page string) {
 }
 
 // looks matches commands that change nothing, so a reader repeats them until the cluster has settled.
-var looks = regexp.MustCompile(`^(curl|sudo earshot (status|which|events))\b`)
+var looks = regexp.MustCompile(`^(curl|sudo (docker exec earshot /)?earshot (status|which|events))\b`)
 
 func (r *reader) run(m *Machine, command, want string) {
 	r.t.Helper()
@@ -93,7 +95,7 @@ func (r *reader) run(m *Machine, command, want string) {
 		command = strings.Replace(command, JoinCommand(command), JoinCommand(r.printed), 1)
 	}
 	if !looks.MatchString(command) {
-		r.last = m.Run("cd " + home + " && " + command)
+		r.last = m.Run("cd " + cmp.Or(r.dir, home) + " && " + command)
 		if r.printed += r.last; want != "" && !matches(r.last, want) {
 			r.t.Errorf("%s$ %s\n%s\nThe page has\n%s", m.Name, command, r.last, want)
 		}
