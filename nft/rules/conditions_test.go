@@ -24,8 +24,11 @@ func mention(rules []rule, text string) bool {
 func TestAnActiveNodeKeepsItsOwnMACO3(t *testing.T) {
 	s := examples()["single"].Services[0]
 	s.Relay.Unicast = false
-	rules := arpTable([]spec.Address{addressOf(t, s)}, means{}).chains[0].rules
+	rules := arpTable([]spec.Address{addressOf(t, s)}, means{cannotWrite: true}).chains[0].rules
 	expect(t, "drops the kernel's announcements", mention(rules, isARPRequest().text), true)
+	answers := answerChains(addressOf(t, s), means{cannotWrite: true}, true)[0].rules
+	expect(t, "writes into ARP", mention(rules, " set "), false)
+	expect(t, "writes into a SYN-ACK", mention(answers, chainNoMPTCP), false)
 }
 
 func TestUDPLeavesWithoutALeaseOnlyWithAGraceI1(t *testing.T) {
