@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"earshot/coordinator/plan"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -164,22 +163,6 @@ func (s *Survivor) setClaiming(claims bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.claiming, s.served, s.monitor.answered = claims, nil, time.Time{}
-}
-
-// entered is the state as if the node's claim were entered.
-func entered(st *cluster.State, node string) *cluster.State {
-	const term = 1 // of the commands, which only this function carries out
-	for {
-		c, needed := plan.EnterClaim(st, node, term)
-		if !needed {
-			return st
-		}
-		next, err := st.Apply(st.Index, term, c)
-		if err != nil {
-			return st
-		}
-		st = next
-	}
 }
 
 // goOn renews the claim, or ends it. Its lease counts from now, before this judgement.
