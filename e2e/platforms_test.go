@@ -44,7 +44,7 @@ func TestBehindPortFilters(t *testing.T) {
 			g.filterPorts(portSecurity)
 			g.refusesAddressInUse()
 			said := g.n2.join(g.n1.sh(g.initCommand()))
-			g.warns(strings.TrimSuffix(printedCure(t, said), " --yes"))
+			g.warns("`earshot check` prints the way out")
 			g.cure(said)
 			g.works()
 		})

@@ -24,10 +24,10 @@ import (
 	"earshot/cmd/earshot/agent"
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/internal/secret"
+	"earshot/internal/shell"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/coordinator/api"
 	"earshot/internal/servicetext"
+	"earshot/internal/shell"
 	"earshot/raftstore/cluster"
 )
 

@@ -25,6 +25,8 @@ type Handshake struct {
 	ClientsPass bool `json:"clients_pass,omitempty"`
 }
 
+const admitNodes = "if a firewall admits only some clients, admit the nodes' own addresses, too"
+
 func (h Handshake) isUDP() bool { return strings.HasPrefix(h.Port, "udp/") }
 
 // FailedStep words the step at which a handshake fails.
@@ -111,7 +113,7 @@ func (h Handshake) finding(node string, passesElsewhere bool) Finding {
 	case !h.Serves, h.Step == spec.StepReset && !h.Listens && !passesElsewhere: // other findings say that no server runs
 		f.Severity = spec.Warn
 	case !passesElsewhere:
-		f.Note = "if a firewall admits only some clients, admit the nodes' own addresses, too"
+		f.Note = admitNodes
 		if h.isUDP() { // some filters drop only empty datagrams
 			f.Severity = spec.Warn
 		}

@@ -103,7 +103,7 @@ func Analyse(reports []Report) []Finding {
 			findings = append(findings, f)
 		}
 	}
-	return findings
+	return withoutFutileUnicast(findings, reports)
 }
 
 // unreached reports a node that others cannot reach. Then that is the finding.

@@ -2,6 +2,7 @@ package netcheck
 
 import (
 	"slices"
+	"strings"
 
 	"earshot/nft/spec"
 )
@@ -11,31 +12,38 @@ func NeedOneActive(reports []Report) (findings []Finding) {
 	for _, service := range servicesOf(reports) {
 		n := networkOf(service, reports)
 		f := Finding{Severity: spec.Warn, Service: n.firstService()}
-		cure := oneActiveFor(f.Service, reports)
+		cure := OneActiveFor(service, reports)
 		switch {
 		case cure == "":
 			continue
-		case n.losesRelayed():
+		case n.losesRelayed(), n.unicast() && n.checksSources():
 			f.What = "the network drops frames that the nodes relay to each other"
 			f.Mend = "if the nodes' ports check source addresses, as on OpenStack, " + cure
+		case n.checksSources() && n.losesClusterMAC():
+			f.What = "the network does not carry the cluster MAC, and its ports would drop relayed frames"
+			f.Mend = "if the network must stay as it is, " + cure
 		case n.dropsHandshakes(reports):
 			f.What = "test frames pass between the nodes, but handshakes do not"
-			f.Mend = "if the firewalls allow the port and the virtual IP, a stateful one of the hypervisor drops them, as OVN's ACLs do: " + cure
+			f.Mend = admitNodes + ". If the firewalls already allow them, the port and the virtual IP, a stateful one of the hypervisor drops them, as OVN's ACLs do: " + cure
+		case n.checksSources() && (n.lacksProofOfARP() || advisesUnicast(f.Service, reports)):
+			f.What = "the nodes' ports check source addresses, and may also drop ARP replies with the cluster MAC"
+			f.Mend = "if clients are not served, " + cure
 		default:
 			continue
-		}
-		if service != f.Service {
-			f.Mend += ". Such an address has one service, so merge these first: " + service
 		}
 		findings = append(findings, f)
 	}
 	return findings
 }
 
-func oneActiveFor(service string, reports []Report) string {
+// OneActiveFor is the command that gives the services of an address, as in "api, web", one active node, with its price.
+// Older agents have none.
+func OneActiveFor(services string, reports []Report) string {
 	for _, r := range reports {
-		if cure := r.OneActive[service]; cure != "" {
-			return cure
+		for service := range strings.SplitSeq(services, ", ") {
+			if cure := r.OneActive[service]; cure != "" {
+				return cure
+			}
 		}
 	}
 	return ""

@@ -81,10 +81,10 @@ func (n *network) firstService() string {
 }
 
 // NeedUnicast names a service of each address whose cluster MAC the network does not carry, although it
-// carries other frames.
+// carries other frames, also relayed ones.
 func NeedUnicast(reports []Report) (services []string) {
 	for _, service := range servicesOf(reports) {
-		if n := networkOf(service, reports); !n.unicast() && (n.filtersClusterMAC() || n.gatewayFails()) {
+		if n := networkOf(service, reports); n.losesClusterMAC() && !n.checksSources() {
 			services = append(services, n.firstService())
 		}
 	}
@@ -94,6 +94,10 @@ func NeedUnicast(reports []Report) (services []string) {
 // GatewayFails reports whether a gateway answers a node, but not a shared address.
 func GatewayFails(reports []Report) bool {
 	return slices.ContainsFunc(servicesOf(reports), func(service string) bool { return networkOf(service, reports).gatewayFails() })
+}
+
+func (n *network) losesClusterMAC() bool {
+	return !n.unicast() && (n.filtersClusterMAC() || n.gatewayFails())
 }
 
 func (n *network) gatewayFails() bool {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"earshot/coordinator/health"
@@ -38,7 +39,8 @@ func (n *Node) Try(ctx context.Context, d cluster.Definition, hasAddress bool) (
 	// One active node needs no flooding and no relay, so that change may be the cure.
 	doubt := ""
 	if was, known := n.cfg.Store.State().Services[d.Name]; t.Fails != "" && known && !was.OneActive() && d.OneActive() {
-		doubt, t.Fails = "with equal peers, "+t.Fails, found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU })
+		fault, _, _ := strings.Cut(t.Fails, ": ") // the advice behind it is for equal peers
+		doubt, t.Fails = "with equal peers, "+fault, found.first(func(c cause.Cause) bool { return c == cause.Link || c == cause.Route || c == cause.MTU })
 	}
 	n.mu.Unlock()
 	n.stored.mu.Lock()

@@ -29,13 +29,16 @@ const (
 	toGroup                         // to the cluster MAC and the IP address of its multicast group
 )
 
+// fromForeign is toBroadcast from an address of no node. Ports that drop it drop relayed frames, too.
+const fromForeign testKind = 8
+
 // testKinds are the kinds of frames to send. The first one must arrive; the others show why it does
 // not. Some switches with IGMP snooping go by the IP address, and so deliver only toGroup.
 func testKinds(mac net.HardwareAddr) []testKind {
 	if spec.Stealth(mac) || !spec.GroupOf(mac).IsValid() {
-		return []testKind{toCluster, toBroadcast}
+		return []testKind{toCluster, toBroadcast, fromForeign}
 	}
-	return []testKind{toCluster, toBroadcast, toGroup}
+	return []testKind{toCluster, toBroadcast, toGroup, fromForeign}
 }
 
 // addTo counts one frame.
@@ -47,6 +50,8 @@ func (k testKind) addTo(c spec.TestCounts) spec.TestCounts {
 		c.Broadcast++
 	case toGroup:
 		c.Group++
+	case fromForeign:
+		c.Foreign++
 	}
 	return c
 }
@@ -61,6 +66,8 @@ func (f testFrame) frame(mac net.HardwareAddr, from netip.Addr, a spec.Address) 
 	switch f.kind {
 	case toBroadcast:
 		frame.Destination = ethernet.Broadcast
+	case fromForeign:
+		frame.Destination, from = ethernet.Broadcast, foreignAddress(a.Addr)
 	case toGroup:
 		to = spec.GroupOf(a.MAC)
 	}
@@ -101,7 +108,8 @@ func parseBody(b []byte) (testFrame, error) {
 	b = b[4+len(magic):]
 	f := testFrame{kind: testKind(b[8]), nonce: binary.BigEndian.Uint64(b)}
 	length := int(b[9])
-	if len(b) < 10+length || f.kind < toCluster || f.kind > toGroup {
+	known := f.kind >= toCluster && f.kind <= toGroup || f.kind == fromForeign
+	if len(b) < 10+length || !known {
 		return testFrame{}, errNotTest
 	}
 	f.node = string(b[10 : 10+length])

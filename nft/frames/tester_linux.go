@@ -112,6 +112,7 @@ func (t *Tester) exchange(ctx context.Context, q spec.TestRequest, a spec.Addres
 	}
 	r := spec.TestResult{
 		Service: strings.Join(names, ", "), Interface: a.Interface, Address: a.Addr, MAC: a.MAC.String(), From: map[string]spec.TestCounts{},
+		TriesForeign: true,
 	}
 	if err := t.fill(ctx, &r, q, a); err != nil {
 		r.Error = err.Error()

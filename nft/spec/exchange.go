@@ -23,6 +23,8 @@ type TestResult struct {
 	MAC       string     `json:"mac"` // the cluster MAC
 	// From counts the test frames of the other nodes, by node name.
 	From map[string]TestCounts `json:"from"`
+	// TriesForeign: the node sends and counts TestCounts.Foreign. Older ones do neither.
+	TriesForeign bool `json:"tries_foreign,omitempty"`
 	// Queriers are those heard since the agent started, but for Listening at most.
 	Queriers  []Querier     `json:"queriers,omitempty"`
 	Listening time.Duration `json:"listening"`
@@ -46,6 +48,8 @@ type TestCounts struct {
 	Cluster   int `json:"cluster"`   // to the cluster MAC and the shared address, like a client's
 	Broadcast int `json:"broadcast"` // to all hosts
 	Group     int `json:"group"`     // to the cluster MAC and the IP address of its multicast group
+	// Foreign are broadcasts from an IP address of no node.
+	Foreign int `json:"foreign,omitempty"`
 }
 
 // A Querier is a host that asks for members of multicast groups, by IGMP or MLD.

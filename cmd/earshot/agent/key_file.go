@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"earshot/cmd/earshot/internal/shell"
+	"earshot/internal/shell"
 	"earshot/raftstore/transport"
 )
 

@@ -29,6 +29,8 @@ type NewService struct {
 	choices []choice // nil if the operator has given the health checks
 	// untested: it is multicast by default, at a new address. Nobody knows yet whether the network carries that.
 	untested bool
+	// shared: several nodes will serve a new address.
+	shared bool
 }
 
 // Draft prepares a further service as Init does the first one. checks replace those that it would
@@ -103,6 +105,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 		s.Definition.RoleBy = ""
 	}
 	if beside == nil {
+		s.shared = len(status.Nodes) > 1 && !s.Definition.OneActive()
 		err = m.checkFree(s.Definition)
 	}
 	if err == nil {
@@ -215,8 +218,12 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 	awaitListeners(ctx, s.Definition)
 	added := []cluster.Definition{s.Definition}
 	s.m.report("server", Inspect(ctx, added))
+	var first api.Examination
+	if s.untested || s.shared {
+		first = examine(ctx, agent)
+	}
 	if s.untested {
-		s.m.tryUnicast(ctx, agent, s.draft)
+		s.m.tryUnicast(ctx, agent, s.draft, first)
 	}
 	if cfg, err := config.Load(s.m.Config); err == nil && !cfg.Witness && s.Definition.Allows(cfg.Node) {
 		cfg.Services = added
@@ -226,6 +233,13 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 			s.m.say("", "the other nodes may need the same: run `earshot check` on each")
 		}
 	}
+	s.addChecks(ctx, agent)
+	if s.shared {
+		s.confirmFaults(ctx, agent, first)
+	}
+}
+
+func (s NewService) addChecks(ctx context.Context, agent *api.Client) {
 	again := chooseAgain(ctx, s.draft, s.choices)
 	if checkLine(checksOf(again)) == checkLine(checksOf(s.choices)) {
 		return

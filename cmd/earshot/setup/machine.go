@@ -213,11 +213,22 @@ func (m Machine) install(ctx context.Context, key, text []byte, found bool, want
 		return false, ctx.Err()
 	}
 	if byHand {
-		m.say("start it:", "earshot agent%s", m.configFlag())
-		m.say("then:", "earshot invite, for the next machine")
+		m.sayNextSteps()
 		return false, nil
 	}
 	return true, m.start(ctx, &c, wanted)
+}
+
+// sayNextSteps is for an agent that the operator starts.
+func (m Machine) sayNextSteps() {
+	start, program := "earshot agent"+m.configFlag(), "earshot"
+	inImage := os.Getenv("container") == "oci" && m.Config == config.DefaultFile
+	if inImage {
+		start, program = "docker compose up --detach, or another container with the command `agent`", "docker exec earshot /earshot"
+	}
+	m.say("start it:", "%s", start)
+	m.say("then:", "%s invite, for the next machine", program)
+	m.say("finally:", "%s check%s, which tests the network between the running agents", program, m.configFlag())
 }
 
 func (m Machine) configFlag() string {

@@ -20,7 +20,9 @@ const unicastLine = "mac_mode: " + cluster.MACModeUnicast + "    # this network 
 
 // chooseMACMode is tryUnicast for the first service, whose mode is in the file, too.
 func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (unicast bool) {
-	if d.unicast = m.tryUnicast(ctx, m.agent(), d); !d.unicast {
+	e := examine(ctx, m.agent())
+	d.unicast = m.tryUnicast(ctx, m.agent(), d, e)
+	if !d.unicast {
 		return false
 	}
 	if err := replace(m.Config, m.firstFile(d, choices), configMode); err != nil {
@@ -31,21 +33,19 @@ func (m Machine) chooseMACMode(ctx context.Context, d draft, choices []choice) (
 
 // tryUnicast makes a new service unicast if the gateway answers this machine, but not the virtual
 // IP. The gateway may just filter pings, so the mode stays only if it helps, or if ARP fails as well.
-func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft) (unicast bool) {
-	e, err := agent.Examine(ctx)
+func (m Machine) tryUnicast(ctx context.Context, agent *api.Client, d draft, e api.Examination) (unicast bool) {
 	m.warnOfDetours(e)
-	if err != nil || !slices.Contains(netcheck.NeedUnicast(e.Reports), d.name) {
+	if !slices.Contains(netcheck.NeedUnicast(e.Reports), d.name) {
 		return false
 	}
 	refused := refusesClusterMAC(e, d.address.Addr())
-	service := storedDefinition(ctx, agent, d.name)
 	if err := setMACMode(ctx, agent, d.name, cluster.MACModeUnicast); err != nil {
 		m.warn(fmt.Sprintf("the gateway does not reach %s at the cluster MAC, and the mode cannot be changed: %v", d.address.Addr(), err),
-			netcheck.UnicastCommand(d.name)+"; or "+platform.OneActive(service))
+			netcheck.UnicastCommand(d.name)+"; or "+cmp.Or(netcheck.OneActiveFor(d.name, e.Reports), "take active=one"))
 		return false
 	}
 	for range 2 { // the gateway may get the announcement after the first pings
-		if e, err = agent.Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
+		if e, err := agent.Examine(ctx); err == nil && !netcheck.GatewayFails(e.Reports) {
 			m.sayUnicast(d)
 			return true
 		}
@@ -71,17 +71,6 @@ func refusesClusterMAC(e api.Examination, vip netip.Addr) bool {
 	return slices.ContainsFunc(e.Reports, func(r netcheck.Report) bool {
 		return slices.ContainsFunc(r.Heard, func(h spec.TestResult) bool { return h.Address == vip && h.GatewayRefuses })
 	})
-}
-
-// storedDefinition has only the name if the agent does not tell more.
-func storedDefinition(ctx context.Context, agent *api.Client, service string) cluster.Definition {
-	have, _ := agent.Services(ctx)
-	for _, d := range have.Services {
-		if d.Name == service {
-			return d
-		}
-	}
-	return cluster.Definition{Name: service}
 }
 
 // setMACMode changes the mode of a service, and waits until it is in effect.
@@ -112,29 +101,6 @@ func setMACMode(ctx context.Context, agent *api.Client, service, mode string) er
 		})
 	})
 	return nil
-}
-
-// testDelivery has a new node exchange test frames and handshakes with the others. It changes nothing: the cluster
-// may serve clients, and the cure may lie in one switch port.
-func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition) {
-	e, err := m.agent().Examine(ctx)
-	if err != nil {
-		return // `earshot check` tells why
-	}
-	for _, service := range netcheck.NeedUnicast(e.Reports) {
-		m.warn("the network does not carry the cluster MAC of "+service+", so clients are not served; `earshot check` has the details",
-			"sudo "+netcheck.UnicastCommand(service))
-	}
-	m.warnOfDetours(e)
-	for _, f := range netcheck.Handshakes(e.Reports) {
-		if f.Severity == spec.Fail {
-			m.warn(fmt.Sprintf("service %s on %s: %s", f.Service, f.Node, f.What), f.Mend)
-		}
-	}
-	for _, f := range netcheck.NeedOneActive(e.Reports) {
-		m.warn(fmt.Sprintf("service %s: %s; `earshot check` has the details", f.Service, f.What), f.Mend)
-	}
-	m.adviseProxmox(services)
 }
 
 // warnOfDetours says if this machine's replies leave by another interface.

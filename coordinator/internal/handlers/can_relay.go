@@ -59,6 +59,35 @@ func (s *Server) AskCanRelay(ctx context.Context, p api.ApplyPlan) api.ApplyPlan
 	return p
 }
 
+// trySources refuses a plan that makes a running service unicast although the network would drop its relayed frames.
+// A test without a result refuses nothing.
+func (s *Server) trySources(ctx context.Context, p api.ApplyPlan) api.ApplyPlan {
+	st := s.Store.State()
+	if p.Refused != "" || len(st.Nodes) < 2 || !slices.ContainsFunc(p.Changes, leavesClusterMAC) {
+		return p
+	}
+	ctx, cancel := context.WithTimeout(ctx, trialTime)
+	defer cancel()
+	e := s.examine(ctx, TestRequest{Window: testWindow / 2, NoHandshakes: true})
+	for _, c := range p.Changes {
+		if !leavesClusterMAC(c) {
+			continue
+		}
+		serving := slices.DeleteFunc(slices.Clone(e.Reports), func(r netcheck.Report) bool { return !c.Definition.Allows(r.Node) })
+		filtered := netcheck.SourceChecked(c.Service, serving)
+		if len(filtered) > 0 {
+			p.Refused = fmt.Sprintf("service %s: %s cannot relay: the network drops test frames with a foreign source address", c.Service, netcheck.Names(filtered))
+			p.Hint = "let the nodes' ports pass any source address, also for IP protocol 253; or " + oneActiveAt(peersByAddress(st)[c.Was.Address.Addr()])
+			break
+		}
+	}
+	return p
+}
+
+func leavesClusterMAC(c cluster.ServiceChange) bool {
+	return c.Was != nil && c.Definition != nil && c.Was.MACMode != cluster.MACModeUnicast && relays(c.Definition)
+}
+
 func relays(d *cluster.Definition) bool { return d.MACMode == cluster.MACModeUnicast && !d.OneActive() }
 
 // CanRelay lists the faults that this node would have with unicast services, and has not without that mode.

@@ -12,7 +12,6 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
-	"earshot/internal/platform"
 	"earshot/internal/supervisor"
 	"earshot/nft/spec"
 )
@@ -32,6 +31,8 @@ const (
 type TestRequest struct {
 	Nonce  uint64        `json:"nonce"`
 	Window time.Duration `json:"window"`
+	// NoHandshakes saves the seconds that lost ones take.
+	NoHandshakes bool `json:"no_handshakes,omitempty"`
 }
 
 var (
@@ -44,7 +45,11 @@ var (
 func (s *Server) Examine(ctx context.Context, _ struct{}) (api.Examination, error) {
 	ctx, cancel := context.WithTimeout(ctx, testWindow+probeTimeout)
 	defer cancel()
-	request := TestRequest{Nonce: rand.Uint64(), Window: testWindow}
+	return s.examine(ctx, TestRequest{Window: testWindow}), nil
+}
+
+func (s *Server) examine(ctx context.Context, request TestRequest) api.Examination {
+	request.Nonce = rand.Uint64()
 	st := s.Store.State()
 	names := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return st.Nodes[name].Witness || st.Nodes[name].Failed })
 	e := api.Examination{Node: s.Node}
@@ -62,7 +67,7 @@ func (s *Server) Examine(ctx context.Context, _ struct{}) (api.Examination, erro
 		}
 		e.Reports = append(e.Reports, report)
 	}
-	return e, nil
+	return e
 }
 
 // TakePart is this node's part in a test.
@@ -83,7 +88,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	links.Go(func() {
 		_ = supervisor.Do("network check", func() { report.Links = s.tryLinks(ctx) })
 	})
-	if s.Handshakes != nil {
+	if s.Handshakes != nil && !r.NoHandshakes {
 		limited, cancel := context.WithTimeout(ctx, handshakesTimeout)
 		defer cancel()
 		links.Go(func() {
@@ -95,7 +100,7 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 	shared := slices.DeleteFunc(slices.Clone(services), func(s spec.Service) bool { return s.Single }) // the others need no flooding and no relay
 	report.Heard = s.NetworkTest.Exchange(ctx, spec.TestRequest{Node: s.Node, Nonce: r.Nonce, Window: r.Window, Services: shared})
 	report.Relayed = s.relayResults(shared)
-	report.OneActive = s.oneActiveAdvice()
+	report.OneActive = oneActiveAdvice(s.Store.State())
 	report.Findings = s.roleFindings()
 	links.Wait()
 	for _, f := range s.NetworkTest.Probe(services) {
@@ -137,16 +142,6 @@ func (s *Server) roleFindings() (all []netcheck.Finding) {
 		}
 	}
 	return all
-}
-
-func (s *Server) oneActiveAdvice() map[string]string {
-	advice := map[string]string{}
-	for name, v := range s.Store.State().Services {
-		if !v.OneActive() {
-			advice[name] = platform.OneActive(v.Definition)
-		}
-	}
-	return advice
 }
 
 // relayResults has what the running test of the segment knows of each unicast address of the services.

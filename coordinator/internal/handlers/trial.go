@@ -52,7 +52,9 @@ func (s *Server) tried(ctx context.Context, p api.ApplyPlan, err error) (api.App
 			wanted = append(wanted, *c.Definition)
 		}
 	}
-	if p = s.AskCanRelay(ctx, p); p.Refused != "" || len(wanted) == 0 {
+	p = s.AskCanRelay(ctx, p)
+	p = s.trySources(ctx, p)
+	if p.Refused != "" || len(wanted) == 0 {
 		return p, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTime+time.Second)

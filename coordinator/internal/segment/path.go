@@ -31,7 +31,6 @@ type path struct {
 	verdict verdict // of the last step
 	reason  string  // of the verdict that is in effect
 
-	withoutRelay string // see target
 }
 
 // hearing is the last beacon of a peer.

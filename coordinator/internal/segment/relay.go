@@ -102,7 +102,7 @@ func (m *Monitor) hearShort(message, key []byte) {
 
 func (p *path) relayFault(peers []string) string {
 	return fmt.Sprintf("relayed frames do not pass between its interface %s and %s: check port isolation, source address filters and MTU, and that firewalls pass IP protocol 253. "+
-		"If the filters must stay, %s", p.Interface, netcheck.Names(peers), p.withoutRelay)
+		"If the filters must stay, `earshot check` prints the way out", p.Interface, netcheck.Names(peers))
 }
 
 // A Relayed is what the test knows of the frames that other nodes relay to this one.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"earshot/internal/cause"
-	"earshot/internal/platform"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -19,8 +18,6 @@ type target struct {
 	services  []string
 	addresses []netip.Addr // of these services
 	unicast   bool         // its frames are relayed
-	// withoutRelay is the way out for its first service, if relayed frames are lost.
-	withoutRelay string
 }
 
 const (
@@ -57,7 +54,6 @@ func targetsOf(st *cluster.State, addresses []spec.Address) []target {
 		}
 		if !known || len(all) < limit && !direct { // all unicast addresses of a network have the same way
 			i, all = len(all), append(all, target{Address: a, unicast: direct && !a.Single()})
-			all[i].withoutRelay = platform.OneActive(st.Services[a.Services[0].Name].Definition)
 		}
 		all[i].addresses = append(all[i].addresses, a.Addr)
 		for _, s := range a.Services {
@@ -143,7 +139,6 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 			p.listens = time.Now()
 			clear(p.heard)
 		}
-		p.withoutRelay = t.withoutRelay
 		p.Address, p.services, p.addresses, m.paths[t.Addr] = t.Address, t.services, t.addresses, p
 	}
 	return before

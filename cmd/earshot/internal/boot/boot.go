@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"earshot/cmd/earshot/config"
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
+	"earshot/internal/shell"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/shell"
 	"earshot/nft/spec"
 )
 

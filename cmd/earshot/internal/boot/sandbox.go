@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
+	"earshot/internal/shell"
 	"earshot/nft/spec"
 )
 

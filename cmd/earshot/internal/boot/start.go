@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/cmd/earshot/internal/units"
+	"earshot/internal/shell"
 	"earshot/nft/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/cmd/earshot/internal/shell"
 	"earshot/hashmode"
+	"earshot/internal/shell"
 )
 
 // zoneChain matches the chain of one of firewalld's zones, with either backend.

@@ -1,0 +1,28 @@
+package netcheck
+
+import (
+	"testing"
+
+	"earshot/nft/spec"
+)
+
+func TestSourceChecksNeedEvidence(t *testing.T) {
+	for name, c := range map[string]struct {
+		frames spec.TestCounts
+		old    bool
+		want   int
+	}{
+		"filtered":       {frames: spec.TestCounts{Broadcast: 6}, want: 2},
+		"open":           {frames: spec.TestCounts{Broadcast: 6, Foreign: 1}},
+		"lossy":          {frames: spec.TestCounts{Broadcast: 2}},
+		"an older agent": {frames: spec.TestCounts{Broadcast: 6}, old: true},
+	} {
+		report := func(node, from string, tries bool) Report {
+			return Report{Node: node, Heard: []spec.TestResult{{Service: "api, web", TriesForeign: tries, From: map[string]spec.TestCounts{from: c.frames}}}}
+		}
+		got := SourceChecked("web", []Report{report("n1", "n2", true), report("n2", "n1", !c.old)})
+		if len(got) != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
