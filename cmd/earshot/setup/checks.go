@@ -97,12 +97,14 @@ func paced(request health.Spec, watched bool) health.Spec {
 }
 
 // whyNone says why a port has no server to check.
-func (s server) whyNone() string {
+func (s server) whyNone(vip netip.Addr) string {
 	switch {
 	case s.err != nil:
 		return s.err.Error()
 	case s.behind.Sight == container.Gone:
 		return fmt.Sprintf("no server listens in the container; when one does, add the check {socket: %s} with `earshot service set`", s.port)
+	case s.publishedElsewhere(vip):
+		return fmt.Sprintf("the container's port is not published at %s; publish it on all addresses, and add the check {socket: %s} with `earshot service set`", vip, s.port)
 	case s.published():
 		return "the container behind it answers no request that Earshot knows; add an `exec` check"
 	case len(s.sockets) > 0:

@@ -28,6 +28,11 @@ func (s server) published() bool {
 	return s.behind.Sight != container.Direct || slices.Contains(engines, s.program)
 }
 
+// publishedElsewhere reports that an engine has the port only on other addresses.
+func (s server) publishedElsewhere(vip netip.Addr) bool {
+	return s.published() && s.behind.Sight == container.Direct && !s.takes(vip)
+}
+
 // listensBehind reports that a socket check finds a server where the port leads.
 func (s server) listensBehind() bool {
 	return s.behind.Sight == container.Seen || s.behind.Sight == container.Hidden
@@ -35,9 +40,9 @@ func (s server) listensBehind() bool {
 
 // chooseBehind is for a port whose server has no socket on this machine. blind: a node's socket check cannot follow the port.
 func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) choice {
-	c := choice{port: s.port.String(), about: s.whyNone(), later: true} // a server may wait for the virtual IP
+	c := choice{port: s.port.String(), about: s.whyNone(vip), later: true} // a server may wait for the virtual IP
 	onLoopback := len(s.sockets) > 0 && !s.published()                  // that is not what clients reach
-	if onLoopback || s.behind.Sight == container.Gone {
+	if onLoopback || s.publishedElsewhere(vip) || s.behind.Sight == container.Gone {
 		return c
 	}
 	c.afterUpgrade = s.listensBehind() && blind

@@ -122,6 +122,9 @@ func (s server) listenCure(vip netip.Addr) string {
 	if vip.Is6() {
 		all, setting = "[::]", "net.ipv6.ip_nonlocal_bind=1"
 	}
+	if s.published() {
+		return fmt.Sprintf("publish its port on all addresses, or on %s with the sysctl %s", vip, setting)
+	}
 	return fmt.Sprintf("make it listen on %s, or on %s with the sysctl %s, and restart it", all, vip, setting)
 }
 
