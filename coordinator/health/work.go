@@ -84,8 +84,8 @@ func (c *check) work(ctx context.Context, beside []*check) (w work) {
 	return w
 }
 
-// addContainer takes in the connections of a container that a socket check sees. They show no times, so one
-// counts as owed even after a late answer.
+// addContainer takes in the connections of a container that a socket check sees. They do not show who spoke
+// last, so one counts as owed even after a late answer.
 func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bool) (seen bool) {
 	if c.port.network != "tcp" {
 		return false
@@ -94,10 +94,16 @@ func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bo
 	if behind.Sight != container.Seen {
 		return false
 	}
+	vip := c.served().Address
 	_ = behind.Process.Connections(behind.At.Port(), func(conn sockets.Connection, slow bool) {
 		ofCheck := own[conn.Peer.Addr()] && !behind.Proxied
 		left := conn.State == sockets.CloseWait
 		if ofCheck || !conn.Held || conn.Unread > 0 && !left {
+			return
+		}
+		tellsMore := w.held == 0 || conn.Unsent > 0 && !w.sending || slow && w.owed == 0 // that saves most lookups
+		ofProxy := own[conn.Peer.Addr()] || !behind.At.IsValid()
+		if !tellsMore || ctx.Err() == nil && noWork(conn, vip, ofProxy) {
 			return
 		}
 		w.held++
@@ -109,6 +115,14 @@ func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bo
 		}
 	})
 	return true
+}
+
+// noWork reports that a container's connection would not count on this machine either: it came to another
+// address, or has long been silent. A proxy's does not show where its client came.
+func noWork(conn sockets.Connection, vip netip.Addr, ofProxy bool) bool {
+	origin, err := container.OriginOf(conn)
+	elsewhere := origin.Dialed != vip && !ofProxy
+	return err == nil && (elsewhere || origin.Quiet >= longestRequest)
 }
 
 // crowdLooks is how often in a row a queue must have clients. One that the server keeps up with has some now and then.
