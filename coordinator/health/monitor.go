@@ -176,12 +176,13 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		}
 		asksRole := check.served().AsksRole
 		passed := raw == nil || excused && !asksRole // a busy server has not told its role
-		m.measure(s, i, took, answer != nil, passed)
+		unsure := errors.Is(raw, errUnsure)
+		m.measure(s, i, took, answer != nil && !unsure, passed)
 		if excuses >= check.rules.fall {
 			m.noteBusy(s, check)
 		}
 		// Early attempts do not hasten a failure.
-		counts := (answer == nil || !early) && !errors.Is(raw, supervisor.ErrPanic)
+		counts := (answer == nil || !early) && !unsure && !errors.Is(raw, supervisor.ErrPanic)
 		if asksRole && saysReplica(answer) {
 			*v = replicaVerdict(answer)
 			v.FromFile = s.specs[i].Kind == kindFile
@@ -196,7 +197,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		var retry <-chan time.Time
 		// A first request may be lost, as when the virtual IP is not on the interface yet.
 		lost := v.State == Unknown && errors.Is(answer, errNoAnswer)
-		if v.State != Passing && check.interval > absentRetry && (absent(answer) || lost) {
+		if v.State != Passing && check.interval > absentRetry && (absent(answer) || lost || unsure) {
 			retry = time.After(absentRetry)
 		}
 		select {

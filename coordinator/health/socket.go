@@ -47,6 +47,9 @@ func (b *builder) socket() probe {
 
 var errNoListener = errors.New("no server listens")
 
+// errUnsure is neither a success nor a failure. It lasts for a few seconds at most.
+var errUnsure = errors.New("its container may still be starting")
+
 // look lists this machine's sockets on the port of a socket check, and says where a port of the service leads.
 func (c *check) look(ctx context.Context) (own []sockets.Listener, behind container.View, err error) {
 	own, err = sockets.Listeners(c.port.network, c.port.number)
@@ -63,6 +66,10 @@ func (c *check) serving(ctx context.Context) ([]Listener, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case behind.Unsure:
+		return nil, errUnsure
+	case behind.Barred:
+		return nil, fmt.Errorf("%w on %s, which leads to %s; if one works behind NAT there, let this node's firewall pass packets to it", errNoListener, c.port, behind.At)
 	case behind.Sight == container.Direct:
 		return takers(asListeners(own), c.port, c.served().addressAt(c.port))
 	case behind.Sight != container.Gone:

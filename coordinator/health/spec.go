@@ -83,6 +83,9 @@ func (s Spec) try(ctx context.Context, service Service) error {
 	c.locate = func() Service { return service }
 	p := patience{passed: time.Now()}
 	answer := (&attempts{check: c}).once(ctx)
+	if errors.Is(answer, errUnsure) { // one attempt cannot tell more
+		return nil
+	}
 	if _, err := p.judge(time.Now(), answer, false, func() work { return c.work(ctx, nil) }); err != nil {
 		return errors.New(shorten(err.Error()))
 	}

@@ -16,9 +16,9 @@ import (
 
 // A census is the result of one pass over all processes.
 type census struct {
-	namespaces []namespace       // all but this one
-	proxies    []sockets.Process // in this namespace
-	expires    time.Time
+	namespaces     []namespace       // all but this one
+	proxies        []sockets.Process // in this namespace
+	began, expires time.Time
 }
 
 // A census is good for censusShare times as long as it took, up to censusLasts.
@@ -33,22 +33,26 @@ var (
 	counting   singleflight.Group
 )
 
-// currentCensus returns the one before if a new one takes too long. That must not make a check late.
-func currentCensus(ctx context.Context) census {
+// censusSince returns a census that began after a time, or an older one if that takes too long. It must not make a check late.
+func censusSince(ctx context.Context, since time.Time) census {
 	lastCensus.CompareAndSwap(nil, &census{})
-	if last := lastCensus.Load(); time.Now().Before(last.expires) {
-		return *last
+	end := time.After(patience(ctx, censusLasts))
+	for {
+		last := *lastCensus.Load()
+		if last.began.After(since) && time.Now().Before(last.expires) {
+			return last
+		}
+		done := counting.DoChan("", func() (any, error) {
+			c := takeCensus()
+			lastCensus.Store(&c)
+			return c, nil
+		})
+		select {
+		case <-done:
+		case <-end:
+			return last
+		}
 	}
-	done := counting.DoChan("", func() (any, error) {
-		c := takeCensus()
-		lastCensus.Store(&c)
-		return c, nil
-	})
-	select {
-	case <-done:
-	case <-time.After(patience(ctx, censusLasts)):
-	}
-	return *lastCensus.Load()
 }
 
 // patience is how long one step may wait. It leaves time for those that follow.
@@ -61,7 +65,7 @@ func patience(ctx context.Context, most time.Duration) time.Duration {
 }
 
 func takeCensus() (c census) {
-	began := time.Now()
+	c.began = time.Now()
 	own := inodeOf("/proc/thread-self/net/" + markFile)
 	seen := map[uint64]bool{0: true, own: true}
 	for _, p := range processes() {
@@ -74,7 +78,7 @@ func takeCensus() (c census) {
 			c.namespaces = append(c.namespaces, namespace{p, id})
 		}
 	}
-	c.expires = time.Now().Add(min(censusShare*time.Since(began), censusLasts))
+	c.expires = time.Now().Add(min(censusShare*time.Since(c.began), censusLasts))
 	return c
 }
 

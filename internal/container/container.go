@@ -37,6 +37,10 @@ type View struct {
 	At netip.AddrPort
 	// Proxied: a program passes the clients on, so they may come from this machine's address.
 	Proxied bool
+	// Unsure: nothing shows that a server is there, and its container may still be starting. That lasts for up to startLimit.
+	Unsure bool
+	// Barred: the server is Gone by its sockets alone, because this machine may send it nothing.
+	Barred bool
 	// Listeners and Process are those of a server that is Seen.
 	Listeners []sockets.Listener
 	Process   sockets.Process
@@ -68,15 +72,21 @@ func (p Port) boundTo(address netip.Addr) bool {
 // change, and the pause between them doubles.
 const (
 	firstPause   = 500 * time.Millisecond
-	settledPause = 2 * censusLasts
 	longestPause = 5 * time.Minute
+	// seenPause is the longest for a container. It shows no sign when the port is pointed at another.
+	seenPause = 5 * time.Second
 )
+
+// startLimit is the time in which an engine has made all of them, and a census has found them.
+const startLimit = 2 * censusLasts
 
 // A Finder remembers where one port leads. The zero value is ready.
 type Finder struct {
 	mu     sync.Mutex
 	at     netip.AddrPort
 	holder uint32
+	since  time.Time // when those two were first seen
+	unsure time.Time // since when each look was unsure
 	place  place
 	pause  time.Duration
 	due    time.Time // of the next search
@@ -86,9 +96,23 @@ type Finder struct {
 func (f *Finder) Look(ctx context.Context, p Port) View {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	v := f.look(ctx, p)
+	if !v.Unsure {
+		f.unsure = time.Time{}
+	} else if f.unsure.IsZero() {
+		f.unsure = time.Now()
+	}
+	v.Unsure = v.Unsure && time.Since(f.unsure) < startLimit
+	if v.Unsure {
+		f.hurry()
+	}
+	return v
+}
+
+func (f *Finder) look(ctx context.Context, p Port) View {
 	holder := p.holder()
 	if f.at != p.At || f.holder != holder {
-		f.at, f.holder, f.place = p.At, holder, place{}
+		f.at, f.holder, f.since, f.place = p.At, holder, time.Now(), place{}
 		f.hurry()
 	}
 	if time.Now().Before(f.due) {
@@ -98,10 +122,13 @@ func (f *Finder) Look(ctx context.Context, p Port) View {
 		}
 		f.hurry()
 	}
-	f.place = search(ctx, p, f.place, f.pause > settledPause)
+	f.place = search(ctx, p, f.place, f.since, f.pause > startLimit)
+	v, _ := f.place.recall(ctx, p.Network, holder != 0)
+	if v.Sight == Seen && v.At.IsValid() {
+		f.pause = min(f.pause, seenPause)
+	}
 	f.due = time.Now().Add(f.pause)
 	f.pause = min(2*f.pause, longestPause)
-	v, _ := f.place.recall(ctx, p.Network, holder != 0)
 	return v
 }
 

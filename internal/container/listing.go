@@ -22,7 +22,7 @@ func (l listing) renewed(n namespace, network string, at netip.AddrPort) listing
 		activity = n.tcpActivity()
 	}
 	waiting := slices.ContainsFunc(l.listeners, func(s sockets.Listener) bool { return s.Queued > 0 })
-	unchanged := activity != "" && activity == l.activity && !waiting && n.current()
+	unchanged := len(l.listeners) > 0 && activity != "" && activity == l.activity && !waiting && n.current()
 	if unchanged {
 		return l
 	}

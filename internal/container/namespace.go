@@ -50,18 +50,28 @@ func (n namespace) has(address netip.Addr) bool {
 
 // receiver finds the namespace that gets what is sent to an address. Several may have that address, on
 // networks of their own. The right one counts a tracer as damaged.
-func receiver(ctx context.Context, c census, network string, at netip.AddrPort) namespace {
-	candidates := slices.DeleteFunc(slices.Clone(c.namespaces), func(n namespace) bool { return !n.has(at.Addr()) })
-	counted := whoCounts(ctx, candidates, network, at, damaged, "InCsumErrors")
+func (w way) receiver(ctx context.Context, c census, network string) namespace {
+	candidates := slices.DeleteFunc(slices.Clone(c.namespaces), func(n namespace) bool { return !n.has(w.at.Addr()) })
+	counted, err := w.whoCounts(ctx, candidates, network, damaged, "InCsumErrors")
+	if unsent(err) == barred {
+		counted = candidates
+	}
 	if len(counted) != 1 {
 		return namespace{}
 	}
 	return counted[0]
 }
 
-// refusesDatagram goes by the kernel's counter, because ICMP errors have a rate limit.
-func (n namespace) refusesDatagram(ctx context.Context, at netip.AddrPort) bool {
-	return len(whoCounts(ctx, []namespace{n}, "udp", at, intact, "NoPorts")) == 1
+// offerDatagram goes by the kernel's counter, because ICMP errors have a rate limit.
+func (w way) offerDatagram(ctx context.Context, n namespace) reply {
+	counted, err := w.whoCounts(ctx, []namespace{n}, "udp", intact, "NoPorts")
+	switch {
+	case err != nil:
+		return unsent(err)
+	case len(counted) == 1:
+		return refused
+	}
+	return silent
 }
 
 // A packet has countLimit to reach a container on this machine.
@@ -71,29 +81,29 @@ const (
 )
 
 // whoCounts sends one packet, and returns the namespaces in which a counter grows then.
-func whoCounts(ctx context.Context, among []namespace, network string, at netip.AddrPort, sum checksum, counter string) []namespace {
+func (w way) whoCounts(ctx context.Context, among []namespace, network string, sum checksum, counter string) ([]namespace, error) {
 	if len(among) == 0 {
-		return nil
+		return nil, nil
 	}
 	before := map[namespace]string{}
 	for _, n := range among {
-		before[n] = n.counter(network, at.Addr(), counter)
+		before[n] = n.counter(network, w.at.Addr(), counter)
 	}
-	sent, err := send(ctx, network, at, sum)
+	sent, err := w.send(ctx, network, sum)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer sent.close()
-	same := func(n namespace) bool { return n.counter(network, at.Addr(), counter) == before[n] || !n.current() }
+	same := func(n namespace) bool { return n.counter(network, w.at.Addr(), counter) == before[n] || !n.current() }
 	end := time.After(patience(ctx, countLimit))
 	for {
 		grown := slices.DeleteFunc(slices.Clone(among), same)
 		if len(grown) > 0 {
-			return grown
+			return grown, nil
 		}
 		select {
 		case <-end:
-			return nil
+			return nil, nil
 		case <-time.After(countPause):
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -15,29 +16,46 @@ import (
 
 // translation returns where DNAT leads a port, unless that is on this machine. It sends a tracer and asks conntrack
 // what became of it, so it need not understand anybody's rules.
-func translation(ctx context.Context, p Port) (to netip.AddrPort, err error) {
+func translation(ctx context.Context, p Port) (way, error) {
 	if !forwards(p.At.Addr()) {
-		return to, nil
+		return way{}, nil
 	}
 	entrance := p.entrance()
 	if !entrance.IsValid() {
-		return to, nil
+		return way{}, nil
 	}
 	tracer, err := send(ctx, p.Network, netip.AddrPortFrom(entrance, p.At.Port()), damaged)
 	if err != nil {
-		return to, err
+		return way{}, err
 	}
 	defer tracer.close()
 	flow, err := tracer.askConntrack(getFlow)
 	if errors.Is(err, unix.ENOENT) { // nothing tracks the port, so nothing translates it
-		return to, nil
+		return way{}, nil
 	}
-	to = replySource(flow)
-	if err != nil || !to.IsValid() || to.Addr() == entrance || routeTo(to.Addr()).Type == unix.RTN_LOCAL {
-		return netip.AddrPort{}, err
+	to := replySource(flow)
+	if err != nil || !to.IsValid() || to.Addr() == entrance || isOwn(to.Addr()) {
+		return way{}, err
 	}
-	return to, nil
+	// An engine holds a port only for a container on its bridge. So this socket is a server's, and the rule may not be for its clients.
+	if p.holder() != 0 && !onInnerBridge(to.Addr(), entrance) {
+		return way{}, nil
+	}
+	return way{at: to, via: tracer.to}, nil
 }
+
+// onInnerBridge reports whether an address is a neighbour on a bridge, other than the one at which clients arrive.
+func onInnerBridge(address, entrance netip.Addr) bool {
+	route := routeTo(address)
+	link, err := netlink.LinkByIndex(route.LinkIndex)
+	if err != nil || route.Gw != nil || link.Type() != "bridge" {
+		return false
+	}
+	own, _ := netlink.AddrList(link, netlink.FAMILY_ALL)
+	return !slices.ContainsFunc(own, func(a netlink.Addr) bool { return a.Contains(entrance.AsSlice()) })
+}
+
+func isOwn(address netip.Addr) bool { return routeTo(address).Type == unix.RTN_LOCAL }
 
 // forwards reports whether this machine routes. If not, DNAT leads no client anywhere.
 func forwards(family netip.Addr) bool {

@@ -3,6 +3,7 @@ package container
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -56,6 +57,21 @@ func send(ctx context.Context, network string, to netip.AddrPort, sum checksum) 
 	return p, err
 }
 
+// A way leads to a server.
+type way struct {
+	at  netip.AddrPort
+	via netip.AddrPort // on this machine, if DNAT leads from there
+}
+
+// send takes the published port if a firewall bars the direct way. Such a packet counts as one on loopback.
+func (w way) send(ctx context.Context, network string, sum checksum) (packet, error) {
+	p, err := send(ctx, network, w.at, sum)
+	if err != nil && w.via.IsValid() && isOwn(w.via.Addr()) {
+		return send(ctx, network, w.via, sum)
+	}
+	return p, err
+}
+
 // close also has conntrack forget the packet. Else a later one would get its translation, and a drain would count it.
 func (p packet) close() {
 	p.conn.Close()
@@ -85,24 +101,34 @@ func (p packet) header(sum checksum) []byte {
 	return h
 }
 
-// A reply is what a SYN gets.
+// A reply is what a packet gets.
 type reply int
 
 const (
 	notAsked reply = iota
+	barred         // by this machine's firewall
 	silent
 	refused
 	accepted
 )
 
+// unsent is the reply to a packet that did not leave. To open the socket may be forbidden as well, which says nothing.
+func unsent(err error) reply {
+	var failed *net.OpError
+	if errors.As(err, &failed) && failed.Op == "write" && errors.Is(err, unix.EPERM) {
+		return barred
+	}
+	return notAsked
+}
+
 // knockLimit is how long a SYN waits for its reply.
 const knockLimit = time.Second
 
 // knock sends a SYN. This kernel resets the handshake, so the server learns nothing of it.
-func knock(ctx context.Context, at netip.AddrPort) reply {
-	p, err := send(ctx, "tcp", at, intact)
+func (w way) knock(ctx context.Context) reply {
+	p, err := w.send(ctx, "tcp", intact)
 	if err != nil {
-		return notAsked
+		return unsent(err)
 	}
 	defer p.conn.Close() // the reset ends the flow, and needs its entry to pass a firewall
 	_ = p.conn.SetDeadline(time.Now().Add(max(patience(ctx, knockLimit), countLimit)))
@@ -110,9 +136,10 @@ func knock(ctx context.Context, at netip.AddrPort) reply {
 	for {
 		n, _, err := p.conn.ReadFromIP(h)
 		if err != nil {
+			p.close()
 			return silent
 		}
-		ours := n > flagsAt && binary.BigEndian.Uint16(h) == at.Port() && binary.BigEndian.Uint16(h[2:]) == p.from.Port()
+		ours := n > flagsAt && binary.BigEndian.Uint16(h) == p.to.Port() && binary.BigEndian.Uint16(h[2:]) == p.from.Port()
 		if ours && h[flagsAt]&flagRST != 0 {
 			return refused
 		}

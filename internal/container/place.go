@@ -2,15 +2,17 @@ package container
 
 import (
 	"context"
-	"net/netip"
+	"time"
 )
 
 // A place is where a port leads. The zero value is this machine.
 type place struct {
-	at      netip.AddrPort
+	way
 	proxied bool
 	inside  namespace // the zero value if it is unknown
 	empty   bool      // the search has proved that nothing listens there
+	barred  bool      // the proof lacks the word of its kernel
+	unsure  bool      // the search may have come too early
 	listing listing
 }
 
@@ -19,11 +21,11 @@ func (pl place) direct() bool { return pl.at.Port() == 0 }
 // recall looks at a place. held: this machine has a socket on the port. good: there is no reason to search again.
 func (pl *place) recall(ctx context.Context, network string, held bool) (v View, good bool) {
 	if pl.direct() {
-		return View{}, held
+		return View{Unsure: pl.unsure}, held
 	}
 	v = View{Sight: Hidden, At: pl.at, Proxied: pl.proxied}
 	if pl.empty {
-		v.Sight = Gone
+		v.Sight, v.Barred = Gone, pl.barred
 		return v, false
 	}
 	if pl.inside.known() {
@@ -32,60 +34,70 @@ func (pl *place) recall(ctx context.Context, network string, held bool) (v View,
 		if len(v.Listeners) > 0 {
 			v.Sight, v.Process = Seen, pl.inside.process
 		}
+		v.Unsure = v.Sight != Seen
 		return v, v.Sight == Seen
 	}
+	v.Unsure = pl.unsure
 	if network == "tcp" && pl.at.IsValid() {
 		// An engine gives up its socket with the container. While it has that, silence may be a firewall's.
-		reply := knock(ctx, pl.at)
+		reply := pl.knock(ctx)
 		if reply == refused || reply == silent && !held {
 			v.Sight = Gone
 		}
+		v.Unsure = v.Sight == Hidden && reply != accepted
 	}
 	return v, v.Sight == Hidden
 }
 
 // search finds out where a port leads. last is the result of the search before, with the same socket on
-// this machine. settled: if that socket were a proxy's, it would be known by now.
-func search(ctx context.Context, p Port, last place, settled bool) place {
-	to, err := translation(ctx, p)
+// this machine, which is known since a time. settled: if that socket were a proxy's, it would be known by now.
+func search(ctx context.Context, p Port, last place, since time.Time, settled bool) place {
+	w, err := translation(ctx, p)
 	if err != nil && !last.proxied { // as when conntrack is full
-		to = last.at
+		w = last.way
 	}
-	pl := place{at: to}
+	pl := place{way: w}
 	switch {
-	case to.IsValid():
+	case w.at.IsValid():
 	case last.proxied:
 		pl.at, pl.proxied = last.at, true
 	case p.holder() != 0 && !settled:
-		pl.at, pl.proxied = proxyTarget(currentCensus(ctx), p)
+		c := censusSince(ctx, since)
+		pl.at, pl.proxied = proxyTarget(c, p)
+		pl.unsure = c.began.Before(since)
 	}
 	switch {
 	case pl.direct():
 		return pl
 	case !pl.at.IsValid():
-		return pl.byPort(currentCensus(ctx), p.Network)
+		return pl.byPort(censusSince(ctx, since), p.Network)
 	case pl.at == last.at && last.inside.has(pl.at.Addr()):
 		pl.inside = last.inside
+		pl.listing = last.listing
 	default:
-		pl.inside = receiver(ctx, currentCensus(ctx), p.Network, pl.at)
+		pl.inside = pl.receiver(ctx, censusSince(ctx, since), p.Network)
 	}
 	return pl.verified(ctx, p.Network)
 }
 
 // verified asks the kernel of a namespace that shows no listener. That may have DNAT of its own.
 func (pl place) verified(ctx context.Context, network string) place {
-	if !pl.inside.known() {
+	pl.unsure = !pl.inside.known()
+	if pl.unsure {
 		return pl
 	}
 	pl.listing = pl.listing.renewed(pl.inside, network, pl.at)
 	if len(pl.listing.listeners) > 0 {
 		return pl
 	}
+	var answer reply
 	if network == "tcp" {
-		pl.empty = knock(ctx, pl.at) == refused
+		answer = pl.knock(ctx)
 	} else {
-		pl.empty = pl.inside.refusesDatagram(ctx, pl.at)
+		answer = pl.offerDatagram(ctx, pl.inside)
 	}
+	pl.barred = answer == barred
+	pl.empty = answer == refused || pl.barred
 	if !pl.empty {
 		pl.inside = namespace{}
 	}
@@ -99,6 +111,7 @@ func (pl place) byPort(c census, network string) place {
 	for _, n := range c.namespaces {
 		all, err := n.listeners(network, pl.at)
 		if err != nil {
+			pl.unsure = true
 			return pl
 		}
 		if len(all) > 0 {
