@@ -116,13 +116,59 @@ func TestBothEndsOfAForwardedConnectionAreResetK7(t *testing.T) {
 	})
 }
 
+func withOneActive(v6 bool) spec.Service {
+	db := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
+	db.Single, db.Hash.Buckets, db.Hash.Mode = true, 1, hashmode.SourceIP
+	db.Relay = spec.Relay{Unicast: true, Entry: true}
+	return db
+}
+
+func TestAContainerWithAFirewallIsResetK7(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		for _, s := range []spec.Service{graced(v6, "own"), withOneActive(v6)} {
+			for _, strict := range []bool{false, true} {
+				p := newPublished(t, v6, s)
+				p.rule(p.inside, "filter", "input", "meta l4proto tcp ct state invalid drop")
+				if strict { // as the conntrack of Linux 5.10, which passes no FIN outside of the window
+					p.rule(p.inside, "filter", "input", "tcp flags & fin == fin drop")
+				}
+				var ends []net.Conn
+				for range 20 {
+					client, server := p.connect()
+					ends = append(ends, client, server)
+				}
+				p.giveUp(s.Own, func() {})
+				readUntilReset(t, ends...)
+			}
+		}
+	})
+}
+
+func TestTheClientsOfASilentContainerAreResetK7(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		p := newPublished(t, v6, graced(v6, "own"))
+		p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+		var clients []net.Conn
+		for range 200 {
+			client, _ := p.connect()
+			clients = append(clients, client)
+		}
+		p.rule(p.inside, "filter", "input", "drop")
+		ended := p.giveUp(all16(), func() {})
+		if ended != len(clients) {
+			t.Errorf("%d of %d connections count as reset", ended, len(clients))
+		}
+		readUntilReset(t, clients...)
+	})
+}
+
 // The container does not know that a standby drops what it sends. So its numbers are ahead of the client's.
 func TestAClientThatHasMissedDataIsResetK7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
-		db := nfttest.Web(v6, hashmode.Range(0, 0), hashmode.Set{}, hashmode.Set{})
-		db.Single, db.Hash.Buckets, db.Hash.Mode = true, 1, hashmode.SourceIP
-		db.Relay = spec.Relay{Unicast: true, Entry: true}
+		db := withOneActive(v6)
 		p := newPublished(t, v6, db)
 		client, server := p.connect()
 		p.giveUp(db.Own, func() {
@@ -157,7 +203,11 @@ func TestASilentContainerStopsNoDrainK7(t *testing.T) {
 	p := newPublished(t, false, ownAll())
 	p.connect()
 	p.rule(p.inside, "filter", "input", "drop")
-	ended := p.giveUp(all16(), func() {})
+	p.rule(p.Client, "filter", "input", "drop")
+	ended, err := p.plane.ResetFlows([]spec.Service{p.service}, p.service.Name, all16())
+	if err == nil {
+		t.Error("no error says that a client was not told")
+	}
 	flows, err := p.plane.Flows([]spec.Service{p.service})
 	if ended > 0 || err != nil || len(flows[p.service.Name]) > 0 {
 		t.Errorf("%d count as reset, and a drain would wait for %v: %v", ended, flows, err)

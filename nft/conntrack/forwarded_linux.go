@@ -2,7 +2,9 @@ package conntrack
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -31,7 +33,7 @@ func (p passage) nearServer() frames.Forwarded {
 	}
 }
 
-// nearClient is for a client behind this node.
+// nearClient is for a client behind this node, or one whose server is silent.
 func (p passage) nearClient() frames.Forwarded {
 	c := p.nearServer()
 	return frames.Forwarded{Near: c.Far, Far: c.Near}
@@ -53,17 +55,17 @@ func (t translations) passages(open []sockets.ID, chosen func(flow tuple) bool) 
 
 // abort resets both ends of connections, and counts those that were still open (rule K7). It deletes their entries in
 // any case: conntrack would list them for days, and each later drain would wait for them (rule G4).
-func (t *Table) abort(all []passage, ifname string, sides func(passage) frames.Forwarded) (ended int, err error) {
+func (t *Table) abort(all []passage, ifname string, reset resetter) (ended int, err error) {
 	if len(all) == 0 {
 		return 0, nil
 	}
 	looseErr := changeEach(&t.lists, all, appendLiberal)
-	ended, err = t.sendResets(all, ifname, sides)
+	ended, err = t.sendResets(all, ifname, reset)
 	deleteErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p passage) []byte { return appendRemove(m, seq, p.flow()) })
 	return ended, errors.Join(looseErr, err, deleteErr)
 }
 
-func (t *Table) sendResets(all []passage, ifname string, sides func(passage) frames.Forwarded) (ended int, err error) {
+func (t *Table) sendResets(all []passage, ifname string, reset resetter) (ended int, err error) {
 	var domain int
 	if link, err := t.links.LinkByName(ifname); err == nil {
 		domain = vrf.Of(t.links, link.Attrs().Index).Index
@@ -77,19 +79,70 @@ func (t *Table) sendResets(all []passage, ifname string, sides func(passage) fra
 		return 0, err
 	}
 	defer aborter.Close()
-	const unpacked = 1000 // at once: they take twice the memory
+	return reset(aborter, all)
+}
+
+// A resetter chooses the ends that are asked for the sequence numbers.
+type resetter func(*frames.Aborter, []passage) (ended int, err error)
+
+// askLocalClients is for a dead server. A client that is silent, too, is gone.
+func askLocalClients(a *frames.Aborter, all []passage) (ended int, err error) {
+	ended, _, err = inChunks(all, passage.nearClient, a.Abort)
+	return ended, err
+}
+
+// askServers is for one active node, whose rules let no question out to a client (rule O2).
+func askServers(a *frames.Aborter, all []passage) (ended int, err error) {
+	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
+	return ended, errors.Join(err, untold(silent))
+}
+
+// askBothEnds prefers the server: a client cannot say whether it has used its port again, with another node.
+func askBothEnds(a *frames.Aborter, all []passage) (ended int, err error) {
+	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
+	if err != nil {
+		return ended, err
+	}
+	wait := min(clientWait, clientPatience/time.Duration(1+len(silent)/unpacked))
+	byClients := func(some []frames.Forwarded) (int, []int, error) { return a.AbortByClients(some, wait) }
+	more, silent, err := inChunks(silent, passage.nearClient, byClients)
+	return ended + more, errors.Join(err, untold(silent))
+}
+
+func untold(silent []passage) error {
+	if len(silent) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d get no answer from their server, such as %v", len(silent), silent[0].atServer.tuple().server)
+}
+
+const (
+	// unpacked is how many connections are handled at once: they take several times the memory.
+	unpacked = 4000
+	// clientWait is a long round trip. clientPatience limits the sum of those waits.
+	clientWait     = 300 * time.Millisecond
+	clientPatience = time.Second
+)
+
+// inChunks moves the silent connections to the front of all, so that they need no further memory.
+func inChunks(all []passage, sides func(passage) frames.Forwarded, abort func([]frames.Forwarded) (int, []int, error)) (ended int, silent []passage, err error) {
+	moved := 0
 	for some := range slices.Chunk(all, unpacked) {
 		connections := make([]frames.Forwarded, len(some))
 		for i, p := range some {
 			connections[i] = sides(p)
 		}
-		n, err := aborter.Abort(connections)
+		n, unanswered, err := abort(connections)
 		ended += n
 		if err != nil {
-			return ended, err
+			return ended, nil, err
+		}
+		for _, i := range unanswered {
+			all[moved], some[i] = some[i], all[moved]
+			moved++
 		}
 	}
-	return ended, nil
+	return ended, all[:moved], nil
 }
 
 // appendLiberal appends a message that has conntrack translate a connection's segments whatever their numbers are.

@@ -60,7 +60,7 @@ func (t *Table) resetClients(connections []passage, ifname string) (int, error) 
 		return true
 	})
 	connections = slices.DeleteFunc(connections, func(p passage) bool { return !ofGuests[p.atClient] })
-	aborted, abortErr := t.abort(connections, ifname, passage.nearClient)
+	aborted, abortErr := t.abort(connections, ifname, askLocalClients)
 	return destroyed + aborted, errors.Join(err, abortErr, t.Remove(own))
 }
 

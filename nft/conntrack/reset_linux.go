@@ -39,7 +39,7 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	}
 	given := t.inBuckets(shared, map[string]hashmode.Set{service: buckets})
 	destroyed, err := t.destroy(open, translated, func(_ sockets.ID, flow tuple) bool { return given(flow) })
-	aborted, abortErr := t.abort(translated.passages(open, given), s.Interface, passage.nearServer)
+	aborted, abortErr := t.abort(translated.passages(open, given), s.Interface, askBothEnds)
 	return destroyed + aborted, errors.Join(err, abortErr)
 }
 

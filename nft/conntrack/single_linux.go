@@ -22,6 +22,6 @@ func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (int, error) {
 		t.translating.Store(s.Address, true)
 	}
 	destroyed, err := t.destroy(open, translated, func(c sockets.ID, flow tuple) bool { return toAddress(endsByID(c)) || toAddress(flow) })
-	aborted, abortErr := t.abort(translated.passages(open, toAddress), s.Interface, passage.nearServer)
+	aborted, abortErr := t.abort(translated.passages(open, toAddress), s.Interface, askServers)
 	return destroyed + aborted, errors.Join(listErr, err, abortErr)
 }

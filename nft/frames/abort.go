@@ -2,6 +2,7 @@ package frames
 
 import (
 	"encoding/binary"
+	"math"
 	"net/netip"
 
 	"golang.org/x/net/bpf"
@@ -39,6 +40,13 @@ func (a *abortion) hear(s tcpSegment) {
 	a.open, a.received = true, s.ack
 }
 
+// strays returns segments of which one at least lies behind both windows of any connection. Its receiver replies with
+// an ACK. Conntrack drops what lies ahead, but since Linux 6.1 it takes that one for a late copy.
+func strays(flags byte, seq uint32) []tcpSegment {
+	const half = 1 << 31
+	return []tcpSegment{{flags, seq, 0}, {flags, seq + half, 0}, {flags, seq, half}, {flags, seq + half, half}}
+}
+
 // mostMissed is how many bytes one end may lack of what the other has sent.
 const mostMissed = 1 << 20
 
@@ -71,10 +79,9 @@ func parseSegmentEnd(headers []byte, length int) (sender End, s tcpSegment, ok b
 	return End{Local: f.Client, Peer: f.Server}, s, data >= 0
 }
 
-// sendersFilter accepts the incoming IP packets that have the ports of one of the ends. Other traffic would crowd
-// them out of the socket's buffer.
-func sendersFilter(all []Forwarded) []bpf.Instruction {
-	filter := []bpf.Instruction{
+// loadPorts begins a filter for incoming IP packets, and loads both of their ports.
+func loadPorts() []bpf.Instruction {
+	return []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtType},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 4},
 		bpf.LoadConstant{Dst: bpf.RegX, Val: 40},
@@ -85,6 +92,26 @@ func sendersFilter(all []Forwarded) []bpf.Instruction {
 		bpf.LoadMemShift{Off: 0},
 		bpf.LoadIndirect{Off: 0, Size: 4},
 	}
+}
+
+// serversFilter accepts the packets to the range of ports that the near ends talk to. It fits any number of them.
+func serversFilter(all []Forwarded) []bpf.Instruction {
+	lowest, highest := uint16(math.MaxUint16), uint16(0)
+	for _, c := range all {
+		lowest, highest = min(lowest, c.Near.Peer.Port()), max(highest, c.Near.Peer.Port())
+	}
+	return append(loadPorts(),
+		bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: math.MaxUint16},
+		bpf.JumpIf{Cond: bpf.JumpLessThan, Val: uint32(lowest), SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpLessOrEqual, Val: uint32(highest), SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
+		bpf.RetConstant{Val: 1 << 20})
+}
+
+// sendersFilter accepts the packets that have the ports of one of the ends. Other traffic would crowd them out of the
+// socket's buffer.
+func sendersFilter(all []Forwarded) []bpf.Instruction {
+	filter := loadPorts()
 	for i, c := range all {
 		behind := uint8(2 * (len(all) - i))
 		filter = append(filter,

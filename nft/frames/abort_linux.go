@@ -65,47 +65,82 @@ func NewAborter(vrf int) (*Aborter, error) {
 
 // Close answers the last refusals, and closes the sockets. Conntrack must have the connections until then.
 func (a *Aborter) Close() {
-	a.listen(refusalWait, func() bool { return false })
+	a.awaitRefusals()
 	a.out.Close()
 	_ = a.in.Close() // nothing is lost with it
 }
 
 // Abort resets connections, and counts those that their near end still had. Conntrack must not check their windows.
-func (a *Aborter) Abort(all []Forwarded) (ended int, err error) {
+// silent are the indexes of those whose near end has not answered.
+func (a *Aborter) Abort(all []Forwarded) (ended int, silent []int, err error) {
+	first := 0
 	for some := range slices.Chunk(all, abortsAtOnce) {
-		if err := a.begin(some); err != nil {
-			return ended, fmt.Errorf("listen to connections: %w", err)
+		err = a.begin(some, sendersFilter(some))
+		if err != nil {
+			return ended, silent, fmt.Errorf("listen to connections: %w", err)
 		}
+		// FINs come first, because Linux limits its replies to bare ACKs and to SYNs. But a SYN passes any conntrack.
 		seq := rand.Uint32()
-		a.ask(seq)
-		a.ask(seq + 1<<31) // no window has both
+		a.patience -= a.ask(min(answerWait, a.patience), strays(tcpFIN|tcpACK, seq)...)
+		a.patience -= a.ask(min(answerWait, a.patience), tcpSegment{flags: tcpSYN, seq: seq})
 		ended += a.reset()
+		silent = a.appendSilent(silent, first)
+		first += len(some)
 	}
-	return ended, nil
+	return ended, silent, nil
 }
 
-func (a *Aborter) begin(some []Forwarded) error {
+// AbortByClients is Abort for connections whose server is silent, with their clients as the near ends. Those may be far
+// away, so all are asked at once.
+func (a *Aborter) AbortByClients(all []Forwarded, wait time.Duration) (ended int, silent []int, err error) {
+	a.awaitRefusals()
+	err = a.begin(all, serversFilter(all))
+	if err != nil {
+		return 0, nil, fmt.Errorf("listen to clients: %w", err)
+	}
+	a.ask(wait, strays(tcpACK, rand.Uint32())...)
+	ended = a.reset()
+	return ended, a.appendSilent(nil, 0), nil
+}
+
+func (a *Aborter) appendSilent(indexes []int, first int) []int {
+	for i, c := range a.batch {
+		if !c.answered {
+			indexes = append(indexes, first+i)
+		}
+	}
+	return indexes
+}
+
+func (a *Aborter) awaitRefusals() { a.listen(refusalWait, func() bool { return false }) }
+
+func (a *Aborter) begin(some []Forwarded, wanted []bpf.Instruction) error {
 	clear(a.bySender)
 	a.batch = make([]abortion, len(some))
 	for i, c := range some {
 		a.batch[i].Forwarded = c
 		a.bySender[c.Near], a.bySender[c.Far] = &a.batch[i], &a.batch[i]
 	}
-	filter, err := bpf.Assemble(sendersFilter(some))
+	filter, err := bpf.Assemble(wanted)
 	if err != nil {
 		return err
 	}
 	return a.in.SetBPF(filter)
 }
 
-// ask has the near ends send an ACK. The question is a FIN, because Linux limits its replies to bare ACKs.
-func (a *Aborter) ask(seq uint32) {
-	for _, c := range a.batch {
-		if !c.answered {
-			a.sendAs(c.Far, tcpSegment{flags: tcpFIN | tcpACK, seq: seq})
+// ask has the near ends send an ACK. Each gets one question after the other, until it has answered.
+func (a *Aborter) ask(limit time.Duration, questions ...tcpSegment) (waited time.Duration) {
+	for _, question := range questions {
+		for some := range slices.Chunk(a.batch, abortsAtOnce) {
+			for _, c := range some {
+				if !c.answered {
+					a.sendAs(c.Far, question)
+				}
+			}
+			a.withInput(a.read)
 		}
 	}
-	a.patience -= a.listen(min(answerWait, a.patience), func() bool {
+	return a.listen(limit, func() bool {
 		return !slices.ContainsFunc(a.batch, func(c abortion) bool { return !c.answered })
 	})
 }
