@@ -29,6 +29,8 @@ const (
 	pollInterval = 100 * time.Millisecond
 	// rotateAdvice follows the removal of a node.
 	rotateAdvice = "still knows the cluster key. To lock it out, run `earshot key rotate`"
+	// containerAdvice comes beforehand, because an engine kills all processes of a container when its agent ends.
+	containerAdvice = "In the agent's own container, this command ends with the agent. If so, finish with `docker compose run --rm earshot leave`."
 )
 
 func (a *app) leaveCommand() *cobra.Command {
@@ -119,6 +121,9 @@ func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
 	fmt.Fprintf(l.stdout, "%s will leave the cluster, which goes on with %s. Its agent will be stopped, and its state in %s erased.\n",
 		plan.Node, netcheck.Names(plan.Others), l.cfg.DataDir)
 	l.sayListed(ctx, l.agent, plan.Node)
+	if os.Getenv("container") == "oci" { // the image sets it
+		fmt.Fprintln(l.stdout, containerAdvice)
+	}
 	return plan, nil
 }
 

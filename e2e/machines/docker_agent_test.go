@@ -140,3 +140,44 @@ func TestEarshotInDockerDrainsAServerOfTheHost(t *testing.T) {
 	l := composedPair(t, "systemctl enable --now nginx")
 	l.drainsEach(t, (*Machine).Reboot)
 }
+
+func TestEarshotInDockerStopsAndLeaves(t *testing.T) {
+	t.Parallel()
+	l := composedPair(t, "systemctl enable --now nginx")
+	n1, n2 := l.Nodes[0], l.Nodes[1]
+	const compose = "cd " + packageDir + " && docker compose "
+	leave := func() {
+		r := pairReader(l)
+		r.dir = packageDir
+		r.follow("containers.md#Remove a node whose Earshot runs in Docker")
+		left := n2.Run("nft list tables && ip -brief address && ls /var/lib/earshot && docker ps --all")
+		for _, trace := range []string{"earshot", VIP + "/", "raft.db"} {
+			if strings.Contains(left, trace) {
+				t.Errorf("%s is left:\n%s", trace, left)
+			}
+		}
+	}
+	l.Step("a node leaves, and joins again", func(*testing.T) {
+		leave()
+		l.AwaitServed(n1)
+		n2.Run(compose + "run --rm " + JoinCommand(n1.Run(inContainer+"invite")))
+		n2.Run(compose + "up --detach && systemctl enable --now earshot-container")
+		l.AwaitShares()
+	})
+	l.Step("the active node stops", func(t *testing.T) {
+		l.Each((*Machine).startBroker)
+		n1.Run(inContainer + "service remove web --yes")
+		n1.Run(inContainer + "service add " + VIP + " 1883 active=one check=none --yes")
+		l.awaitBroker(t)
+		m := l.told(t, func(m *Machine) { m.Run("systemctl stop earshot-container") })
+		m.Run("systemctl start earshot-container")
+		m.Await(inContainer + "status")
+	})
+	l.Step("leave ends with the agent's container", func(t *testing.T) {
+		said, _ := n2.Try(inContainer + "leave --yes") // the engine kills it
+		if !strings.Contains(said, "docker compose run --rm earshot leave") {
+			t.Errorf("it does not say how to finish:\n%s", said)
+		}
+		leave()
+	})
+}
