@@ -1,6 +1,7 @@
 package frames
 
 import (
+	"errors"
 	"fmt"
 
 	"earshot/nft/conn"
@@ -13,6 +14,9 @@ func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 	f := spec.Finding{Service: a.Services[0].Name, Severity: spec.OK, What: fmt.Sprintf("no other host has %s", a.Addr)}
 	other, sure, err := findHolder(ns, a)
 	switch {
+	case errors.Is(err, errMayBeProxy):
+		f.Severity, f.What, f.Err = spec.Warn, fmt.Sprintf("the gateway answers for %s", a.Addr), err
+		f.Fix = "look at the gateway's addresses: if it has this one, remove it there or choose another"
 	case err != nil:
 		f.Severity, f.What, f.Err = spec.Warn, fmt.Sprintf("cannot ask whether another host has %s", a.Addr), err
 	case other != nil:

@@ -93,18 +93,19 @@ func (w *ConflictWatcher) forget(watched map[place]bool) {
 // listen hears other hosts that claim the address, and probes for them from time to time. It
 // returns when ctx is done or the interface is away.
 func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
-	heard := make(chan struct{}, 1)
+	heard, byGateway := make(chan struct{}, 1), make(chan struct{}, 1)
 	p := prober{Address: a, marked: true}
 	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), aboutFilter(a.Addr), func(frame []byte) {
 		if q, asks := parseQuestion(a.Addr, frame); asks && !w.isNode(a, q.MAC[:]) { // one of two nodes asks for the other's lease
 			w.taps.questions.put(q)
 		}
-		if mac := (prober{Address: a}).otherMAC(frame); mac != nil && !w.isNode(a, mac) && !w.isProxy(a, mac) {
+		switch mac := (prober{Address: a}).otherMAC(frame); {
+		case mac == nil, w.isNode(a, mac):
+		case w.mayBeProxy(a, mac):
+			wake(byGateway)
+		default:
 			w.note(a, mac)
-			select {
-			case heard <- struct{}{}:
-			default:
-			}
+			wake(heard)
 		}
 	})
 	if err != nil {
@@ -117,10 +118,42 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	defer reading.Wait()
 	defer stop()
 	reading.Go(func() { tap.run(ctx); stop() })
+	reading.Go(func() {
+		_ = supervisor.Do("conflict watch", func() { w.judgeGateway(ctx, a, byGateway, heard) })
+	})
 	for probed := (time.Time{}); w.awaitProbe(ctx, a, probed, heard); probed = time.Now() {
 		err = w.probe(p)
 		if err != nil {
 			return
+		}
+	}
+}
+
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// judgeGateway notes the claims of a gateway that holds the address. It tests at most two a second.
+func (w *ConflictWatcher) judgeGateway(ctx context.Context, a spec.Address, claims <-chan struct{}, heard chan<- struct{}) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-claims:
+		}
+		port := w.taps.ports.of(a)
+		holds, _ := port.gatewayHolds(w.taps.ns, a) // in doubt it is a proxy, and `earshot check` names the doubt
+		if holds {
+			w.note(a, port.gateway)
+			wake(heard)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(confirmAfter / 2):
 		}
 	}
 }
@@ -138,9 +171,9 @@ func (w *ConflictWatcher) probe(p prober) error {
 	return p.probe()
 }
 
-func (w *ConflictWatcher) isProxy(a spec.Address, mac net.HardwareAddr) bool {
+func (w *ConflictWatcher) mayBeProxy(a spec.Address, mac net.HardwareAddr) bool {
 	port := w.taps.ports.of(a)
-	return port.dropsProbes && port.isProxy(a.Addr, mac)
+	return port.dropsProbes && port.mayBeProxy(a.Addr, mac)
 }
 
 // isNode goes by the nodes of now: they change while a listener runs.

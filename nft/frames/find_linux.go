@@ -2,6 +2,7 @@ package frames
 
 import (
 	"bytes"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -13,6 +14,9 @@ import (
 // FindMAC asks for an address, and returns the first MAC that is not a.MAC, or nil. No switch takes that for a claim.
 func FindMAC(ns *conn.Namespace, a spec.Address) (net.HardwareAddr, error) {
 	mac, _, err := findHolder(ns, a)
+	if errors.Is(err, errMayBeProxy) { // ProbeConflict warns of that
+		return nil, nil
+	}
 	return mac, err
 }
 
@@ -52,8 +56,14 @@ func (p prober) confirm(ns *conn.Namespace, told net.HardwareAddr) (mac net.Hard
 	}
 	port := testPort(ns, p.ifi)
 	probesPass := port.gateway != nil && !port.dropsProbes
-	if probesPass || port.isProxy(p.Addr, told) || bytes.Equal(told, p.ifi.HardwareAddr) {
+	if probesPass || bytes.Equal(told, p.ifi.HardwareAddr) {
 		return nil, false, nil
+	}
+	if port.mayBeProxy(p.Addr, told) {
+		holds, err := port.gatewayHolds(ns, p.Address)
+		if !holds {
+			return nil, false, err
+		}
 	}
 	return told, false, nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/arp"
-	"github.com/mdlayher/ethernet"
+	"golang.org/x/net/bpf"
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
@@ -54,15 +54,9 @@ func (s segment) pingGateway(ns *conn.Namespace, mac net.HardwareAddr) (pings bo
 		pings = answersPing(s.gateway, s.Interface)
 		return nil
 	})
-	kind, protocol := ethernet.EtherTypeIPv4, byte(unix.IPPROTO_ICMP)
-	if s.Addr.Is6() {
-		kind, protocol = ethernet.EtherTypeIPv6, unix.IPPROTO_ICMPV6
-	}
+	p := prober{Address: spec.Address{Addr: s.gateway}, conn: s.conn, ifi: s.ifi}
 	for range 2 { // the first one may get lost while the gateway asks for the MAC
-		_ = send(s.conn, ethernet.Frame{
-			Source: s.ifi.HardwareAddr, Destination: mac, EtherType: kind,
-			Payload: ipPacket(protocol, s.Addr, s.gateway, echoRequest(s.Addr, s.gateway)),
-		})
+		_ = p.ping(s.Addr, mac, hopLimit)
 		<-time.After(testEvery)
 	}
 	return pings
@@ -80,43 +74,27 @@ func (t *Tester) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error
 // refusesClusterMAC asks for a host as the shared address would. One that answers has learned the cluster
 // MAC, also in place of an older entry. Its reply goes to that MAC, which the rules may drop after this socket.
 func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (bool, error) {
-	p := prober{Address: spec.Address{Addr: host}}
-	// The host's own requests for the address have the same sender and target.
-	reply := append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_ARP}, field{14 + 6, 2, uint32(arp.OperationReply)})
-	question := func() error { return p.sendARP(arp.OperationRequest, a.MAC, a.Addr) }
-	if host.Is6() {
-		reply = append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_IPV6})
-		question = func() error { return p.solicitFrom(a.Addr, a.MAC) }
-	}
-	filter := allOf(slices.Concat(reply, claimFields(host))...)
-	err := ns.Do(func() (err error) {
-		p.ifi, err = net.InterfaceByName(a.Interface)
-		if err != nil {
-			return err
-		}
-		p.conn, err = listen(p.ifi, unix.ETH_P_ALL, filter)
-		return err
-	})
+	p, err := newEarlyProber(ns, a.Interface, host, replyFilter(host, a.Addr))
 	if err != nil {
 		return false, err
 	}
 	defer p.conn.Close()
-	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
-		err = question()
-		if err != nil {
-			return false, err
-		}
-		err = p.conn.SetReadDeadline(time.Now().Add(wait))
-		if err != nil {
-			return false, err
-		}
-		_, _, err = p.conn.ReadFrom(make([]byte, 64))
-		if err == nil {
-			return false, nil
-		}
+	question := func() error { return p.sendARP(arp.OperationRequest, a.MAC, a.Addr) }
+	if host.Is6() {
+		question = func() error { return p.solicitFrom(a.Addr, a.MAC) }
 	}
-	heard, err := p.conn.Stats() // this process may have been slower than the reply
-	return err == nil && heard.Packets == 0, err
+	reply, err := p.insist(question)
+	return reply == nil && err == nil, err
+}
+
+// replyFilter accepts what a host replies when an address asks for its MAC.
+func replyFilter(host, asker netip.Addr) []bpf.Instruction {
+	// The host's own requests for that address have the same sender and target.
+	kind := []field{{12, 2, unix.ETH_P_ARP}, {14 + 6, 2, uint32(arp.OperationReply)}}
+	if host.Is6() {
+		kind = []field{{12, 2, unix.ETH_P_IPV6}}
+	}
+	return allOf(slices.Concat(addressAt(14+24, asker), kind, claimFields(host))...)
 }
 
 // answersPing pings a host from this node's own address. The interface may be in a VRF.

@@ -2,10 +2,14 @@ package frames
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/net/ipv4"
 
 	"earshot/nft/conn"
 	"earshot/nft/spec"
@@ -23,9 +27,38 @@ type portTest struct {
 	own         netip.Addr // from which requests pass
 }
 
-// isProxy reports that the gateway has answered for an address that is not its own.
-func (t portTest) isProxy(about netip.Addr, mac net.HardwareAddr) bool {
+// mayBeProxy reports that the gateway has answered for another address than the one in the route.
+func (t portTest) mayBeProxy(about netip.Addr, mac net.HardwareAddr) bool {
 	return about != t.gatewayIP && bytes.Equal(mac, t.gateway)
+}
+
+// errMayBeProxy is the result for a gateway that drops pings.
+var errMayBeProxy = fmt.Errorf("either proxy ARP, or %w", spec.ErrAddressInUse)
+
+// gatewayHolds tells why the gateway answers for an address, by a ping that no router forwards. A holder replies to
+// it, and a proxy reports its end.
+func (t portTest) gatewayHolds(ns *conn.Namespace, a spec.Address) (bool, error) {
+	const quotedTarget = icmpTypeAt + 8 + 16
+	replied := allOf(echoReplyFields(a.Addr, t.own)...)
+	expired := allOf(append(icmpFields(ipv4.ICMPTypeTimeExceeded), addressAt(quotedTarget, a.Addr)...)...)
+	either := slices.Concat(replied[:len(replied)-1], expired) // in place of the instruction that refuses
+	p, err := newEarlyProber(ns, a.Interface, a.Addr, either)
+	if err != nil {
+		return false, err
+	}
+	defer p.conn.Close()
+	reply, err := p.insist(func() error { return p.ping(t.own, t.gateway, 1) })
+	switch {
+	case err != nil:
+		return false, err
+	case reply == nil:
+		return false, errMayBeProxy
+	case reply[icmpTypeAt] == byte(ipv4.ICMPTypeTimeExceeded):
+		return false, nil
+	case !bytes.Equal(reply[6:12], t.gateway): // a firewall that counts no hops may have passed it to a node
+		return false, errMayBeProxy
+	}
+	return true, nil
 }
 
 // testPort takes up to half a second. The request goes first: a router that is just starting could take a probe for a conflict.

@@ -1,0 +1,93 @@
+package frames
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/mdlayher/ethernet"
+	"golang.org/x/net/bpf"
+	"golang.org/x/net/ipv4"
+	"golang.org/x/net/ipv6"
+	"golang.org/x/sys/unix"
+
+	"earshot/nft/conn"
+	"earshot/nft/spec"
+)
+
+// newEarlyProber returns a prober for a host that hears frames before the rules may drop them.
+func newEarlyProber(ns *conn.Namespace, ifname string, host netip.Addr, filter []bpf.Instruction) (prober, error) {
+	p := prober{Address: spec.Address{Addr: host}}
+	err := ns.Do(func() (err error) {
+		p.ifi, err = net.InterfaceByName(ifname)
+		if err != nil {
+			return err
+		}
+		p.conn, err = listen(p.ifi, unix.ETH_P_ALL, filter)
+		return err
+	})
+	return p, err
+}
+
+// insist sends a question up to three times, and returns the first frame that the socket hears, or nil.
+func (p prober) insist(question func() error) ([]byte, error) {
+	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
+		err := question()
+		if err != nil {
+			return nil, err
+		}
+		frame, err := p.next(time.Now().Add(wait))
+		if frame != nil || err != nil {
+			return frame, err
+		}
+	}
+	heard, err := p.conn.Stats()
+	if err != nil || heard.Packets == 0 {
+		return nil, err
+	}
+	return p.next(time.Now().Add(answerTime)) // this process was slower than the reply
+}
+
+// next returns the start of the next frame, or nil if none comes in time.
+func (p prober) next(until time.Time) ([]byte, error) {
+	err := p.conn.SetReadDeadline(until)
+	if err != nil {
+		return nil, err
+	}
+	frame := make([]byte, 128)
+	n, _, err := p.conn.ReadFrom(frame)
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return frame[:n], nil
+}
+
+// ping sends an echo request for the address to a MAC.
+func (p prober) ping(from netip.Addr, at net.HardwareAddr, ttl byte) error {
+	kind, protocol := ethernet.EtherTypeIPv4, byte(unix.IPPROTO_ICMP)
+	if p.Addr.Is6() {
+		kind, protocol = ethernet.EtherTypeIPv6, unix.IPPROTO_ICMPV6
+	}
+	return p.send(at, kind, ipPacketWith(ttl, protocol, from, p.Addr, echoRequest(from, p.Addr)))
+}
+
+func echoReplyFields(from, to netip.Addr) []field {
+	if from.Is6() {
+		ends := append(addressAt(14+8, from), addressAt(14+24, to)...)
+		return append(ends, field{12, 2, unix.ETH_P_IPV6}, field{14 + 6, 1, unix.IPPROTO_ICMPV6}, field{14 + 40, 1, uint32(ipv6.ICMPTypeEchoReply)})
+	}
+	ends := append(addressAt(14+12, from), addressAt(14+16, to)...)
+	return append(ends, icmpFields(ipv4.ICMPTypeEchoReply)...)
+}
+
+// icmpTypeAt is the offset of the type in a frame that icmpFields accept.
+const icmpTypeAt = 14 + 20
+
+func icmpFields(kind ipv4.ICMPType) []field {
+	return []field{{12, 2, unix.ETH_P_IP}, {14, 1, 0x45}, {14 + 9, 1, unix.IPPROTO_ICMP}, {icmpTypeAt, 1, uint32(kind)}}
+}
