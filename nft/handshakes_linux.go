@@ -85,6 +85,11 @@ func (t NetworkTest) OpenConnections(server netip.AddrPort) map[netip.Addr]time.
 	return hosts
 }
 
+// GatewayIgnores is that of [frames.Tester].
+func (t NetworkTest) GatewayIgnores(a spec.Address, gateway netip.Addr, active func() bool) (bool, error) {
+	return t.frames.GatewayIgnores(a, gateway, active)
+}
+
 // RefusesClusterMAC reports whether a host ignores ARP from the cluster MAC.
 func (t NetworkTest) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error) {
 	return t.frames.RefusesClusterMAC(a, host)

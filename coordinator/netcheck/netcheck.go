@@ -20,6 +20,8 @@ type Report struct {
 	Relayed []RelayResult `json:"relayed,omitempty"`
 	// Handshakes are the test handshakes that other nodes have made with this one.
 	Handshakes []Handshake `json:"handshakes,omitempty"`
+	// Ignored are the addresses that only this node has, and that its gateway does not answer.
+	Ignored []IgnoredAddress `json:"ignored,omitempty"`
 	// OneActive says, by service, how it gets one active node and what that costs.
 	OneActive map[string]string `json:"one_active,omitempty"`
 	// Findings are faults of the node's own kernel and settings.
@@ -87,7 +89,7 @@ func Analyse(reports []Report) []Finding {
 	for _, service := range servicesOf(reports) {
 		findings = append(findings, checkNetwork(service, reports)...)
 	}
-	findings = slices.Concat(findings, Detours(reports), Handshakes(reports), NeedOneActive(reports), checkLinks(reports))
+	findings = slices.Concat(findings, IgnoredAddresses(reports), Detours(reports), Handshakes(reports), NeedOneActive(reports), checkLinks(reports))
 	for _, r := range reports {
 		if r.Error != "" && !unreached(r.Node, reports) {
 			findings = append(findings, Finding{

@@ -54,6 +54,7 @@ func checkNetwork(service string, reports []Report) []Finding {
 		n.checkDelivery()
 		n.checkQuerier()
 		n.checkSenders()
+		n.checkReplies()
 		n.checkGateways()
 	}
 	return n.findings
@@ -249,6 +250,33 @@ func (n *network) checkGateways() {
 			})
 		}
 	}
+}
+
+// dropsReplies reports that no node can tell a client the cluster MAC. A host that sends there has a static entry.
+func (n *network) dropsReplies() bool {
+	dropped := false
+	for _, node := range n.nodes {
+		used := slices.ContainsFunc(node.Senders, func(s spec.Sender) bool { return s.Cluster > 0 })
+		if node.PeerReplyPasses || used {
+			return false
+		}
+		dropped = dropped || node.PeerReplyDropped
+	}
+	return dropped
+}
+
+// checkReplies is for networks without a gateway.
+func (n *network) checkReplies() {
+	if !n.dropsReplies() {
+		return
+	}
+	vip := n.nodes[0].Address
+	n.add(Finding{
+		Severity: spec.Fail,
+		What:     fmt.Sprintf("the nodes' switch ports drop %s from %s at the cluster MAC, so clients without a static entry are not served", resolution(vip), vip),
+		Mend:     UnicastCommand(n.firstService()),
+		Note:     "if the ports filter addresses, first " + platform.AllowAddress(vip),
+	})
 }
 
 func resolution(of netip.Addr) string {

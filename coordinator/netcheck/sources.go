@@ -35,11 +35,11 @@ func (n *network) sourceChecked() (names []string) {
 
 func (n *network) checksSources() bool { return len(n.sourceChecked()) > 0 }
 
-// lacksProofOfARP reports that no gateway could be tested, and no client has sent to the cluster MAC.
+// lacksProofOfARP reports that no gateway could be tested, no peer has got a reply, and no client has sent to the cluster MAC.
 func (n *network) lacksProofOfARP() bool {
 	return !slices.ContainsFunc(n.nodes, func(r node) bool {
 		hasGateway := r.Gateway != nil && r.Gateway.MAC != ""
-		return hasGateway || slices.ContainsFunc(r.Senders, func(s spec.Sender) bool { return s.Cluster > 0 })
+		return hasGateway || r.PeerReplyPasses || slices.ContainsFunc(r.Senders, func(s spec.Sender) bool { return s.Cluster > 0 })
 	})
 }
 

@@ -97,7 +97,7 @@ func GatewayFails(reports []Report) bool {
 }
 
 func (n *network) losesClusterMAC() bool {
-	return !n.unicast() && (n.filtersClusterMAC() || n.gatewayFails())
+	return !n.unicast() && (n.filtersClusterMAC() || n.gatewayFails() || n.dropsReplies())
 }
 
 func (n *network) gatewayFails() bool {

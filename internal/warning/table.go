@@ -154,8 +154,8 @@ var (
 		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or their agents are too old.",
 		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. Both sides name the same one, and spare the recovered, else the larger, else the newer side. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
 	Unresolved = row("unresolved", Address, Critical, SomeClients,
-		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes.",
-		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted.")
+		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes. With `active: one`, the gateway may also answer the active node, but not the virtual IP: that is critical if no client has come for a minute.",
+		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted. If the ports filter addresses, allow the virtual IP there: on OpenStack, as an allowed address pair.")
 	WrongMAC = row("wrong_mac", Address, Critical, SomeClients,
 		"A router or host sends frames for the virtual IP to one node's MAC in place of the cluster MAC. The other nodes do not get them.",
 		"Delete its ARP or neighbour entry for the virtual IP, which may be from the time before Earshot. If it does not learn the cluster MAC, run `earshot service set SERVICE mac_mode=unicast`.")

@@ -134,8 +134,24 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 		return err
 	}
 	var receiving sync.WaitGroup
+	firstPeer := func(neighbour) {}
+	if !s.gateway.IsValid() && !a.Relay().Unicast {
+		in, err := s.newStandIn(t.taps.ns, q.Nonce)
+		if err != nil {
+			return err
+		}
+		defer in.conn.Close()
+		firstPeer = func(peer neighbour) { // it listens by now
+			receiving.Go(func() {
+				_ = supervisor.Do("network check", func() { in.tell(peer) })
+			})
+		}
+		receiving.Go(func() {
+			_ = supervisor.Do("network check", func() { r.PeerReplyPasses, r.PeerReplyDropped = in.judge(until) })
+		})
+	}
 	receiving.Go(func() {
-		_ = supervisor.Do("network check", func() { r.Senders = s.receive(q, r.From) })
+		_ = supervisor.Do("network check", func() { r.Senders = s.receive(q, r.From, firstPeer) })
 	})
 	if s.gateway.IsValid() {
 		receiving.Go(func() {
@@ -205,8 +221,9 @@ func (s segment) send(ctx context.Context, q spec.TestRequest, until time.Time) 
 
 // receive counts the test frames of other nodes until the deadline. It returns the senders of other
 // packets to the shared address.
-func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts) (all []spec.Sender) {
+func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts, firstPeer func(neighbour)) (all []spec.Sender) {
 	senders := map[string]*spec.Sender{}
+	greeted := false
 	buf := make([]byte, 2048)
 	for {
 		n, _, err := s.conn.ReadFrom(buf)
@@ -217,6 +234,10 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts) (a
 			f, err := parseTest(buf[:n])
 			counts, known := from[f.node]
 			if err == nil && f.nonce == q.Nonce && f.node != q.Node && (known || len(from) < maxNodes) {
+				if !greeted && f.kind != fromForeign {
+					greeted = true
+					firstPeer(neighbourOf(buf))
+				}
 				from[f.node] = f.kind.addTo(counts)
 			}
 			continue

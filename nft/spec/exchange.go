@@ -37,6 +37,10 @@ type TestResult struct {
 	GatewayPings bool `json:"gateway_pings,omitempty"`
 	// GatewayRefuses: it answers ARP from this node, but not from the shared address at the cluster MAC.
 	GatewayRefuses bool `json:"gateway_refuses,omitempty"`
+	// PeerReplyPasses and PeerReplyDropped tell the fate of other nodes' ARP replies or neighbour advertisements with the
+	// cluster MAC. Only nodes without a gateway test that.
+	PeerReplyPasses  bool `json:"peer_reply_passes,omitempty"`
+	PeerReplyDropped bool `json:"peer_reply_dropped,omitempty"`
 	// RepliesBy is another interface by which replies to remote clients leave, or empty.
 	RepliesBy string `json:"replies_by,omitempty"`
 	// Error is the reason why no frames were exchanged.

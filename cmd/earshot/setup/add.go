@@ -197,7 +197,9 @@ func (m Machine) checkFree(d cluster.Definition) error {
 	if mac, err := m.Kernel.WhoHas(d.Interface, d.Address.Addr()); err == nil && mac != nil {
 		return hint.Add(fmt.Errorf("the host with MAC %s has %s already", mac, d.Address.Addr()), "choose an address that no machine has: all nodes share it")
 	}
+	inDoubt := false
 	for _, f := range m.Kernel.Probe([]cluster.Definition{d}) {
+		inDoubt = inDoubt || errors.Is(f.Err, spec.ErrAddressInUse)
 		switch {
 		case f.Severity == spec.Fail:
 			return m.unsuitable(f, []cluster.Definition{d})
@@ -205,7 +207,9 @@ func (m Machine) checkFree(d cluster.Definition) error {
 			m.warn(f.Text(), f.Fix)
 		}
 	}
-	m.say("address", "%s: no other machine has it", d.Address.Addr())
+	if !inDoubt {
+		m.say("address", "%s: no other machine has it", d.Address.Addr())
+	}
 	return nil
 }
 
@@ -218,6 +222,9 @@ func (s NewService) Finish(ctx context.Context, agent *api.Client) {
 	awaitListeners(ctx, s.Definition)
 	added := []cluster.Definition{s.Definition}
 	s.m.report("server", Inspect(ctx, added))
+	if s.draft.oneActive() {
+		s.m.warnOfIgnored(examine(ctx, agent))
+	}
 	var first api.Examination
 	if s.untested || s.shared {
 		first = examine(ctx, agent)

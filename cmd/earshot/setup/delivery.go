@@ -22,6 +22,7 @@ func examine(ctx context.Context, agent *api.Client) api.Examination {
 func (m Machine) testDelivery(ctx context.Context, services []cluster.Definition) {
 	e := examine(ctx, m.agent())
 	m.warnOfDetours(e)
+	m.warnOfIgnored(e)
 	for _, f := range slices.Concat(clusterMACFaults(e), deliveryFaults(e)) {
 		m.warn(f.What, f.Mend)
 	}

@@ -159,6 +159,9 @@ func (m Machine) found(ctx context.Context, d draft) error {
 	}
 	m.sayStarted(cfg.Services[0])
 	m.inspect(ctx, text)
+	if d.oneActive() {
+		m.warnOfIgnored(examine(ctx, m.agent()))
+	}
 	d.unicast = !d.sets("mac_mode") && !d.oneActive() && m.chooseMACMode(ctx, d, choices)
 	if more, err := m.addChecks(ctx, d, choices); err != nil {
 		m.say("warning", "cannot add health checks at %s: %v", d.address.Addr(), err)

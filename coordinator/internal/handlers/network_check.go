@@ -94,6 +94,9 @@ func (s *Server) TakePart(ctx context.Context, r TestRequest) (netcheck.Report, 
 		links.Go(func() {
 			_ = supervisor.Do("network check", func() { report.Handshakes = s.Handshakes.TestAll(limited) })
 		})
+		links.Go(func() {
+			_ = supervisor.Do("network check", func() { report.Ignored = s.Handshakes.TestGateways(limited) })
+		})
 	}
 	services := s.Handoff.Services()
 	report.Problems = s.Reporter.Node.Report().Problems

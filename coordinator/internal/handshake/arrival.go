@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"earshot/coordinator/netcheck"
+	"earshot/internal/platform"
 	"earshot/internal/supervisor"
 	"earshot/internal/warning"
 	"earshot/nft/spec"
@@ -31,6 +32,7 @@ type address struct {
 	gateway     netip.Addr
 	gatewayAt   time.Time // the last look-up
 	probing     bool      // an asker is being probed
+	tests       gatewayTests
 }
 
 type asker struct {
@@ -228,9 +230,15 @@ func (m *Monitor) findGateways(now time.Time, questions []spec.Question) {
 func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warning) {
 	for _, a := range m.addresses {
 		if blind || a.standsBy {
-			a.askers = nil
+			a.askers, a.tests = nil, gatewayTests{}
 		}
-		if host := a.keepsAsking(now); host.IsValid() {
+		host := a.keepsAsking(now)
+		gatewayAsks := host.IsValid() && host == a.gateway
+		ignored := a.Single() && a.tests.ignored >= minIgnored
+		switch {
+		case ignored && !gatewayAsks:
+			all = append(all, a.ignoredWarning(now))
+		case host.IsValid():
 			all = append(all, a.askerWarning(now, host))
 		}
 		m.probeAsker(now, a)
@@ -240,14 +248,17 @@ func (m *Monitor) arrivalWarnings(now time.Time, blind bool) (all []warning.Warn
 				net.HardwareAddr(a.straySender[:]), a.Addr, netcheck.UnicastCommand(a.Services[0].Name)))
 		}
 	}
+	if !blind {
+		m.testGatewayIfDue(now)
+	}
 	warning.Sort(all)
 	return all
 }
 
 func (a *address) askerWarning(now time.Time, host netip.Addr) warning.Warning {
-	cure := fmt.Sprintf("it refuses the cluster MAC, or a switch port checks the MAC inside ARP: run `%s`", netcheck.UnicastCommand(a.Services[0].Name))
+	cure := fmt.Sprintf("it refuses the cluster MAC, or a switch port checks the MAC inside ARP: unless `earshot check` advises otherwise, run `%s`", netcheck.UnicastCommand(a.Services[0].Name))
 	if a.Relay().Unicast {
-		cure = "the replies do not reach it: exempt the nodes' switch ports from ARP inspection and address filters"
+		cure = "the replies do not reach it: " + platform.AllowAddress(a.Addr) + ", or exempt them from ARP inspection"
 	}
 	if host == a.gateway {
 		return warning.Unresolved.Of(a.Addr.String(), "the gateway %s keeps asking for %s, so %s", host, a.Addr, cure)

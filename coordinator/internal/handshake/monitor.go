@@ -109,6 +109,8 @@ type Monitor struct {
 	stepped time.Time
 	replays replays
 	work    sync.WaitGroup
+
+	gatewayTested time.Time // when Run last began such a test
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.

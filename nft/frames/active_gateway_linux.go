@@ -1,0 +1,55 @@
+package frames
+
+import (
+	"errors"
+	"net/netip"
+
+	"earshot/nft/spec"
+)
+
+var (
+	errNotActive     = errors.New("this node does not answer for the address")
+	errGatewaySilent = errors.New("the gateway does not answer this node")
+)
+
+// GatewayIgnores reports whether a gateway answers this node, but neither a request for its MAC nor a ping from an address
+// with one active node. It is an error if no test can tell. The frames attract the address and bypass the rules, so each
+// leaves only if the interface has the address and active says so.
+func (t *Tester) GatewayIgnores(a spec.Address, gateway netip.Addr, active func() bool) (bool, error) {
+	ns := t.taps.ns
+	p, err := newEarlyProber(ns, a.Interface, gateway, replyFilter(gateway, a.Addr))
+	if err != nil {
+		return false, err
+	}
+	defer p.conn.Close()
+	vip := prober{Address: a, ifi: p.ifi}
+	own := vip.source(ns)
+	if !vip.isNeighbour(ns, own) { // a floating IP is routed, and routers may ignore requests from other networks
+		return false, errors.ErrUnsupported
+	}
+	whileActive := func(question func() error) func() error {
+		return func() error {
+			onInterface := vip.isNeighbour(ns, a.Addr)
+			if !onInterface || !active() {
+				return errNotActive
+			}
+			return question()
+		}
+	}
+	reply, err := p.insist(whileActive(func() error { return p.request(a.Addr) }))
+	if reply != nil || err != nil {
+		return false, err
+	}
+	mac, err := findGateway(ns, a.Interface, gateway, own)
+	if mac == nil {
+		return false, errors.Join(errGatewaySilent, err)
+	}
+	// A gateway with a route or a static entry needs no ARP.
+	pinger, err := newEarlyProber(ns, a.Interface, gateway, allOf(echoReplyFields(gateway, a.Addr)...))
+	if err != nil {
+		return false, err
+	}
+	defer pinger.conn.Close()
+	reply, err = pinger.insist(whileActive(func() error { return pinger.ping(a.Addr, mac, hopLimit) }))
+	return reply == nil && err == nil, err
+}
