@@ -41,7 +41,7 @@ func (s server) listensBehind() bool {
 // chooseBehind is for a port whose server has no socket on this machine. blind: a node's socket check cannot follow the port.
 func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) choice {
 	c := choice{port: s.port.String(), about: s.whyNone(vip), later: true} // a server may wait for the virtual IP
-	onLoopback := len(s.sockets) > 0 && !s.published()                  // that is not what clients reach
+	onLoopback := len(s.sockets) > 0 && !s.published()                     // that is not what clients reach
 	if onLoopback || s.publishedElsewhere(vip) || s.behind.Sight == container.Gone {
 		return c
 	}
