@@ -30,7 +30,6 @@ type path struct {
 	gateway gateway
 	verdict verdict // of the last step
 	reason  string  // of the verdict that is in effect
-
 }
 
 // hearing is the last beacon of a peer.
