@@ -13,21 +13,16 @@ import (
 // does no harm, because the lease counts from before.
 func (h *Holder) mayHave() bool {
 	h.mu.Lock()
-	runs := h.runs(time.Now())
+	continues := h.held.continues(time.Now())
 	h.mu.Unlock()
-	return runs || h.node.MayBegin()
-}
-
-// runs reports whether the kernel has a lease. The caller has the lock.
-func (h *Holder) runs(now time.Time) bool {
-	return now.Before(h.until) || h.restarting && now.Before(h.restartEnd)
+	return continues || h.node.MayBegin()
 }
 
 // Answers reports whether the kernel has a lease, also one that the process before has left.
 func (h *Holder) Answers(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return now.Before(h.until) || now.Before(h.inherited)
+	return h.held.runs(now)
 }
 
 // errClaimEnds: the agent ends, or the claim has not begun.
@@ -38,8 +33,10 @@ var errClaimEnds = errors.New("this node may not answer without a leader now")
 func (h *Holder) BeginClaim() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.claiming = h.claiming || !h.stopping && !h.runs(time.Now())
-	h.goesOn = h.goesOn && !h.claiming
+	if !h.stopping && !h.held.continues(time.Now()) {
+		h.claiming = true
+		h.mapConfirmedAt = time.Time{}
+	}
 	return h.claiming
 }
 
@@ -50,12 +47,12 @@ func (h *Holder) Claim(until time.Time) error {
 	if !h.claiming || h.stopping {
 		return errClaimEnds
 	}
-	if err := h.kernel.Lease(until); err != nil {
+	before := h.held.ownUntil()
+	err := h.hold(heldLease{source: claimed, until: until, restartOpen: h.held.restartOpen})
+	if err != nil {
 		return err
 	}
-	begins := !time.Now().Before(h.until)
-	h.until, h.lost, h.promised = until, false, false
-	if begins {
+	if !time.Now().Before(before) {
 		h.node.Announce()
 	}
 	return nil
@@ -65,10 +62,11 @@ func (h *Holder) Claim(until time.Time) error {
 func (h *Holder) Revoke() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err := h.kernel.EndLease(); err != nil {
+	err := h.hold(h.held.revoked())
+	if err != nil {
 		return err
 	}
-	h.until, h.inherited, h.restarting, h.waiting = time.Time{}, time.Time{}, false, nil
+	h.grants.waiting = nil
 	return nil
 }
 
@@ -86,7 +84,7 @@ func (h *Holder) GrantWaits(index uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := time.Now()
-	for _, l := range h.waiting {
+	for _, l := range h.grants.waiting {
 		if l.bound <= index && l.until.After(now) {
 			return true
 		}
@@ -99,7 +97,7 @@ func (h *Holder) EndClaim() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.claiming = false
-	if !h.stopping && h.runs(time.Now()) {
+	if !h.stopping && h.held.continues(time.Now()) {
 		h.install(h.node.Applied())
 	}
 }

@@ -47,13 +47,13 @@ func TestLeasesWaitForTheEndOfAClaim(t *testing.T) {
 func TestARestartLeaseThatWasReplacedIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)
-		u.restarting, u.restartEnd = true, time.Now().Add(time.Hour)
+		u.held = heldLease{source: inherited, until: time.Now().Add(time.Hour), restartOpen: true}
 		if u.BeginClaim() {
 			t.Fatal("a claim beside a restart lease")
 		}
 		u.take(lease{until: time.Now().Add(2 * time.Hour)})
 		time.Sleep(30 * time.Minute)
-		u.until = time.Now() // it has run out
+		u.held.until = time.Now() // it has run out
 		if !u.BeginClaim() {
 			t.Error("no claim without a lease")
 		}

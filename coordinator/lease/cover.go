@@ -13,8 +13,9 @@ import (
 // covered reports whether the node needs no further restart lease: it takes none, or it has most of one
 // left and knows that it must keep it. The caller has the lock.
 func (h *Holder) covered(now time.Time) bool {
-	return h.timing.RestartLease <= h.timing.Lease || h.stopping ||
-		h.restarting && h.newest.quorumEnds && h.restartEnd.Sub(now) > h.timing.RestartLease*3/4
+	takesNone := h.timing.RestartLease <= h.timing.Lease || h.stopping
+	hasMostOfOne := h.held.restartUntil().Sub(now) > h.timing.RestartLease*3/4
+	return takesNone || hasMostOfOne && h.grants.newest.quorumEnds
 }
 
 // coverTime is how long an agent that leaves waits for the other nodes. Those of 0.3.0 and before

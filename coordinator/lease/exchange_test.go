@@ -109,7 +109,7 @@ func TestALossIsLoggedWhileHeartbeatsBringLeases(t *testing.T) {
 		}
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		if !u.lost {
+		if !u.lossLogged {
 			t.Error("not logged")
 		}
 	})
@@ -134,8 +134,8 @@ func TestOnlyAFirstLeaseWaitsUntilTheNodeIsPreparedF1(t *testing.T) {
 	}{
 		"unprepared":         {func(*holding) {}, false},
 		"prepared":           {func(u *holding) { u.Unprepared = func() bool { return false } }, true},
-		"an inherited lease": {func(u *holding) { u.inherited = time.Now().Add(time.Millisecond) }, true},
-		"a lease of its own": {func(u *holding) { u.until = time.Now() }, true},
+		"an inherited lease": {func(u *holding) { u.held = heldLease{source: inherited, until: time.Now().Add(time.Millisecond)} }, true},
+		"a lease of its own": {func(u *holding) { u.held = heldLease{source: granted, until: time.Now()} }, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			u := newHolding(t)

@@ -188,8 +188,8 @@ func TestAStreamOfMapsSilencesNobodyP3(t *testing.T) {
 		if got, want := u.kernelLeft(), 240*time.Millisecond; got < want {
 			t.Errorf("%v of a lease are left, want %v", got, want)
 		}
-		if len(u.waiting) > 2 {
-			t.Errorf("%d leases wait", len(u.waiting))
+		if len(u.grants.waiting) > 2 {
+			t.Errorf("%d leases wait", len(u.grants.waiting))
 		}
 	})
 }
@@ -222,10 +222,10 @@ func TestLateAnswerShortensNoLease(t *testing.T) {
 		u := newHolding(t)
 		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
 		u.renew(t.Context())
-		before := u.until
+		before := u.held.until
 		u.take(lease{until: before.Add(-50 * time.Millisecond), bound: 7})
-		if !u.until.Equal(before) {
-			t.Fatalf("a lease until %v replaced one until %v", u.until, before)
+		if !u.held.until.Equal(before) {
+			t.Fatalf("a lease until %v replaced one until %v", u.held.until, before)
 		}
 	})
 }
@@ -339,7 +339,7 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 		u.Holder.mu.Unlock()
 		time.Sleep(time.Second)
 		u.Holder.mu.Lock()
-		restarting := u.restarting
+		restarting := u.held.restartOpen
 		u.Holder.mu.Unlock()
 		if got := u.kernelLeft(); got < 200*time.Millisecond || restarting {
 			t.Errorf("%v are left with a map, resting: %v", got, restarting)

@@ -40,9 +40,9 @@ func (h *Holder) Margins(now time.Time) Margins {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := Margins{Left: h.margins.left, Losses: h.margins.losses, Silent: h.margins.silent}
-	if !h.until.IsZero() && now.After(h.until) && !h.stopping {
+	if !h.held.ownUntil().IsZero() && now.After(h.held.ownUntil()) && !h.stopping {
 		all.Losses++
-		all.Silent += now.Sub(h.until)
+		all.Silent += now.Sub(h.held.ownUntil())
 	}
 	return all
 }

@@ -12,7 +12,7 @@ import (
 func (h *Holder) Ends() (grant, kernel time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.newest.until, protocol.Latest(h.until, h.inherited)
+	return h.grants.newest.until, h.held.until
 }
 
 // Suspended reports whether the node lets its lease expire.
@@ -30,30 +30,32 @@ func (h *Holder) TakePromised(asked time.Time) error {
 	may, until := h.mayHave(), asked.Add(h.timing.HoldFor(h.timing.Lease))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	before := protocol.Latest(h.until, h.inherited)
-	if !may || h.claiming || h.stopping || h.suspended.Load() || !until.After(before) {
+	before := h.held
+	barred := h.claiming || h.stopping || h.suspended.Load()
+	if !may || barred || !until.After(before.until) {
 		return nil
 	}
-	if err := h.kernel.Lease(until); err != nil {
+	next := heldLease{source: promised, until: until, promisedFrom: before.until}
+	if before.source == promised {
+		next.promisedFrom = before.promisedFrom
+	}
+	err := h.hold(next)
+	if err != nil {
 		return err
 	}
-	if !h.promised {
-		h.promised, h.grantedUntil = true, before
-	}
-	h.margins.renewed(h.until, time.Now(), h.timing.HoldFor(h.timing.Lease))
-	h.until, h.inherited, h.restarting, h.lost, h.goesOn = until, time.Time{}, false, false, true
-	h.goesOnFrom = asked
-	if !time.Now().Before(before) {
+	h.mapConfirmedAt = asked
+	h.margins.renewed(before.ownUntil(), time.Now(), h.timing.HoldFor(h.timing.Lease))
+	if !before.runs(time.Now()) {
 		h.node.Announce()
 	}
 	return nil
 }
 
 // PromisedFrom reports whether the last lease came by promises, and when the one before them ends.
-func (h *Holder) PromisedFrom() (from time.Time, promised bool) {
+func (h *Holder) PromisedFrom() (from time.Time, byPromises bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.grantedUntil, h.promised
+	return h.held.promisedFrom, h.held.source == promised
 }
 
 // noteOverdue signals if promises may soon be needed.

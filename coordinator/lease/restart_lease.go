@@ -9,12 +9,18 @@ import (
 	"earshot/coordinator/protocol"
 )
 
+// A restartRequest is the node's last request for a restart lease.
+type restartRequest struct {
+	open    bool  // it has no result yet
+	process int64 // the process number in it
+}
+
 // TakeRestartLease gets a restart lease and puts it into the kernel, which then answers while no
 // agent runs. Ordinary leases go on until it is there, because the leader has to commit it first,
 // which a busy disk may delay. Later ones would shorten it, so none is taken any more.
 func (h *Holder) TakeRestartLease(ctx context.Context) error {
 	h.mu.Lock()
-	has := h.restarting && time.Now().Before(h.restartEnd)
+	has := time.Now().Before(h.held.restartUntil())
 	h.mu.Unlock()
 	if has { // the quorum may be gone, and a new one is not worth a long wait
 		short, cancel := context.WithTimeout(ctx, h.timing.Tick)
@@ -44,10 +50,11 @@ func (h *Holder) endRestart(ctx context.Context) {
 func (h *Holder) keepRestartLease() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.restarting || !time.Now().Before(h.restartEnd) {
+	if !time.Now().Before(h.held.restartUntil()) {
 		return false
 	}
-	h.until, h.stopping = h.restartEnd, true
+	h.held.source = restart // an inherited one counts as this process' own
+	h.stopping = true
 	return true
 }
 
@@ -62,7 +69,7 @@ func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 	}
 	h.mu.Lock()
 	refused := h.claiming || h.stopping
-	h.asking = !refused
+	h.restart.open = !refused
 	h.mu.Unlock()
 	if refused {
 		return errClaims
@@ -70,14 +77,14 @@ func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 	until, err := h.awaitRestartLease(ctx)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.restart.open = false
 	if h.stopping { // it has quit meanwhile
-		h.asking = false
 		return errClaims
 	}
 	if err == nil {
 		err = h.installRestartLease(until)
 	}
-	h.asking, h.stopping = false, ends && err == nil
+	h.stopping = ends && err == nil
 	if !h.stopping {
 		h.Process.Increment() // also after a failure: the log may have the lease all the same
 	}
@@ -105,16 +112,11 @@ func (h *Holder) installRestartLease(until time.Time) error {
 	if h.claiming {
 		return errClaims
 	}
-	install := h.kernel.Lease
-	if h.node.OfTwo() {
-		// If this process is stopped here, the other node may claim. A restart lease is so long that it
-		// would still run when the process goes on.
-		install = h.kernel.Extend
-	}
-	if err := install(until); err != nil {
+	err := h.hold(heldLease{source: restart, until: until, restartOpen: true})
+	if err != nil {
 		return fmt.Errorf("install a restart lease: %w", err)
 	}
-	h.until, h.restarting, h.restartEnd, h.coveredAt, h.promised = until, true, until, time.Now(), false
+	h.held.installedAt = time.Now()
 	return nil
 }
 
@@ -134,7 +136,7 @@ func (h *Holder) askForRestartLease(ctx context.Context) (protocol.Grant, time.T
 		r := h.request(sent)
 		r.RestartLease, r.NoLease = h.timing.RestartLease, false // it is not refused for lack of an ordinary one
 		h.mu.Lock()
-		h.askedAs = r.Process
+		h.restart.process = r.Process
 		h.mu.Unlock()
 		asking, cancel := context.WithTimeout(ctx, max(wait, h.timing.Tick))
 		grant, err := h.ask(asking, r)

@@ -89,7 +89,7 @@ func TestGrantsThatWaitForAMapP3(t *testing.T) {
 		time.Sleep(moment)
 		expect(t, "one waits", u.GrantWaits(8), false)
 		u.grantFor(held, 9)
-		expect(t, "grants kept", len(u.waiting), 1)
+		expect(t, "grants kept", len(u.grants.waiting), 1)
 	})
 }
 
@@ -117,8 +117,8 @@ func TestAPromisedLeaseQ1(t *testing.T) {
 		expect(t, "after a fresh one", u.kernelLeft(), held-moment)
 	})
 	withHolder(t, "shortens no restart lease", func(t *testing.T, u *holding) {
-		u.inherited = time.Now().Add(time.Second)
-		u.kernel.LeaseEnd = u.inherited
+		u.held = heldLease{source: inherited, until: time.Now().Add(time.Second)}
+		u.kernel.LeaseEnd = u.held.until
 		expect(t, "error", u.TakePromised(time.Now()), nil)
 		expect(t, "lease", u.kernelLeft(), time.Second)
 	})

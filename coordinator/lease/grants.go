@@ -1,0 +1,119 @@
+package lease
+
+import (
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// lease is a grant of the leader. It counts from when its request was sent (rule P1).
+type lease struct {
+	until time.Time
+	bound uint64 // the index of the map that it needs (rule P3)
+	sent  time.Time
+	// quorumEnds and uncovered: see protocol.Grant.
+	quorumEnds, uncovered bool
+}
+
+// leaseOf is the lease of a grant whose request was sent then.
+func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
+	return lease{
+		until: sent.Add(h.timing.HoldFor(h.timing.Lease)), bound: g.Bound, sent: sent,
+		quorumEnds: g.QuorumEnds, uncovered: g.Uncovered,
+	}
+}
+
+// grants are what the leader has granted. They may come in any order.
+type grants struct {
+	// newest is the grant that ends last.
+	newest lease
+	// waiting are not in the kernel yet, mostly because it lacks their map.
+	waiting []lease
+}
+
+func (g *grants) add(l lease) {
+	if l.until.After(g.newest.until) {
+		g.newest = l
+	}
+	g.waiting = append(g.waiting, l)
+}
+
+// dropUpTo forgets the waiting grants that do not last beyond a time.
+func (g *grants) dropUpTo(end time.Time) {
+	g.waiting = slices.DeleteFunc(g.waiting, func(l lease) bool { return !l.until.After(end) })
+}
+
+// take accepts a grant. It goes into the kernel at once if its map is there.
+func (h *Holder) take(l lease) {
+	may := h.mayHave()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopping {
+		return
+	}
+	now := time.Now()
+	h.grants.add(l)
+	h.grants.dropUpTo(now)
+	if l.uncovered && !h.covered(now) {
+		protocol.Signal(h.uncovered)
+	}
+	if may && !h.claiming {
+		h.install(h.node.Applied())
+	}
+}
+
+// MapApplied says that the kernel has a newer map: a grant may have waited for it.
+func (h *Holder) MapApplied(index uint64) {
+	may := h.mayHave()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if may && !h.claiming && !h.stopping {
+		h.install(index)
+	}
+}
+
+// install puts into the kernel the longest lease whose map is there (rule P3). The newest grant may
+// need a map that is still to come: then an older one has to do. The caller has the lock.
+func (h *Holder) install(applied uint64) {
+	var longest lease
+	// A grant may be older than the death of this node, which has given its buckets away.
+	changed := h.node.Changed()
+	for _, l := range h.grants.waiting {
+		hasMap := max(l.bound, changed) <= applied
+		if hasMap && l.until.After(longest.until) && h.replaces(l) {
+			longest = l
+		}
+	}
+	if longest.until.IsZero() {
+		return
+	}
+	before := h.held.ownUntil()
+	err := h.hold(heldLease{source: granted, until: longest.until})
+	h.trouble.Note(err)
+	if err != nil {
+		return
+	}
+	h.mapConfirmedAt = longest.sent
+	h.margins.renewed(before, time.Now(), h.timing.HoldFor(h.timing.Lease))
+	h.grants.dropUpTo(longest.until)
+	if !time.Now().Before(before) {
+		h.log.Info("lease gained: this node answers for its buckets", "map", applied)
+		h.node.Announce()
+		h.RenewNow() // the leader waits to hear that this node has a lease
+	}
+}
+
+// replaces reports whether a grant is to take the place of the lease in the kernel. The caller has the lock.
+func (h *Holder) replaces(l lease) bool {
+	if l.until.Before(h.held.restartUntil()) {
+		// The first map of a process may take long, and the next grant may need it. Without a quorum, no
+		// next grant comes at all (rule P33).
+		quorumEnds := l.quorumEnds || h.grants.newest.quorumEnds
+		requestedBefore := l.sent.Before(h.held.installedAt)
+		return h.node.HasMap() && !quorumEnds && !requestedBefore
+	}
+	// Services that need a quorum are closed under a promised lease, so a shorter grant is better.
+	endsPromises := h.held.source == promised && time.Until(l.until) > h.timing.Lease/2
+	return l.until.After(h.held.ownUntil()) || endsPromises
+}

@@ -1,0 +1,122 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// renewalsAtOnce is how many requests to one leader may be open. A late answer is still worth
+// something. More requests would make a slow leader slower.
+const renewalsAtOnce = 2
+
+// Run renews the lease until ctx ends.
+func (h *Holder) Run(ctx context.Context) error {
+	err := h.inherit()
+	if err != nil {
+		return err
+	}
+	open := make(chan struct{}, renewalsAtOnce)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	asking.Go(func() { h.tellNews(ctx) })
+	asking.Go(func() { h.takeGrants(ctx) })
+	asking.Go(func() { h.takeCovers(ctx) })
+	wait := h.timing.Renew
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-h.postponed:
+			wait = 2 * h.timing.Renew
+			continue
+		case <-time.After(wait): // a new timer: the process wakes up for one that was put off
+			h.logLoss(time.Now())
+			h.noteOverdue()
+		case <-h.newLeader:
+			// Requests that the former leader has not answered do not count.
+			open = make(chan struct{}, renewalsAtOnce)
+		}
+		wait = h.timing.Renew
+		turn := open
+		select {
+		case turn <- struct{}{}:
+			asking.Go(func() {
+				defer func() { <-turn }()
+				h.renew(ctx)
+			})
+		default:
+		}
+	}
+}
+
+// tellNews sends a request whenever there is news, until ctx ends. Only one is open at a time. News
+// that arrives meanwhile goes into the next one, so that a busy leader does not get a request per
+// node and log entry.
+func (h *Holder) tellNews(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.news:
+			h.renew(ctx)
+		}
+	}
+}
+
+// RenewNow sends a request before its time, because there is news for the leader.
+func (h *Holder) RenewNow() { protocol.Signal(h.news) }
+
+// Suspend stops or resumes the renewals. A node that leaves the cluster lets its lease expire.
+func (h *Holder) Suspend(suspend bool) { h.suspended.Store(suspend) }
+
+// starts reports that the node has no lease to lose, and may wait until it is prepared. The caller holds the lock.
+func (h *Holder) starts(now time.Time) bool {
+	return h.Unprepared != nil && h.held.ownUntil().IsZero() && !h.held.runs(now)
+}
+
+// renew sends one request. It waits for the answer as long as the lease would then last until the
+// next answer.
+func (h *Holder) renew(ctx context.Context) {
+	h.mu.Lock()
+	starts := h.starts(time.Now())
+	h.mu.Unlock()
+	if h.suspended.Load() || starts && h.Unprepared() {
+		return
+	}
+	lasts := h.timing.HoldFor(h.timing.Lease)
+	ctx, cancel := context.WithTimeout(ctx, lasts-h.timing.Renew)
+	defer cancel()
+	sent := time.Now() // the lease counts from here (rule P1)
+	grant, err := h.ask(ctx, h.request(sent))
+	if err != nil {
+		if h.trouble.Note(err) {
+			h.log.Debug("lease not renewed", "error", err)
+		}
+		return
+	}
+	h.progress.Learn(grant.Progress)
+	h.take(h.leaseOf(sent, grant))
+}
+
+// LogLost is what an agent logs when its node's lease ran out. Test tools search the logs for it.
+const LogLost = "lease lost: this node stops answering"
+
+// logLoss writes once to the log that the lease has run out, and why.
+func (h *Holder) logLoss(now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	ranOut := !h.held.ownUntil().IsZero() && !h.held.runs(now)
+	intended := h.stopping || h.suspended.Load()
+	if !ranOut || intended || h.lossLogged {
+		return
+	}
+	h.lossLogged = true
+	if applied := h.node.Applied(); applied < h.grants.newest.bound {
+		h.log.Warn(LogLost, "waits_for_map", h.grants.newest.bound, "applied", applied)
+		return
+	}
+	h.log.Warn(LogLost, "error", h.trouble.Err())
+}

@@ -1,0 +1,69 @@
+package lease
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+)
+
+// standing is the holder's part of a request. It is read as one: a later process number without Restarting
+// ends a restart lease.
+type standing struct {
+	process, askedAs                              int64
+	restarting, noLease, goesOn, leaving, covered bool
+}
+
+// standing is that of a request which is sent now. The caller has the lock.
+func (h *Holder) standing(now time.Time) standing {
+	return standing{
+		process:    h.Process.Load(),
+		askedAs:    h.restart.process,
+		restarting: h.held.restartOpen || h.restart.open || h.stopping,
+		noLease:    !now.Before(h.held.ownUntil()),
+		goesOn:     h.mapHolds(),
+		leaving:    h.leaving,
+		covered:    h.covered(now),
+	}
+}
+
+// mapHolds is GoesOn for callers that have the lock. Another life of the node may have released buckets (rule V2).
+func (h *Holder) mapHolds() bool {
+	return !h.mapConfirmedAt.IsZero() && !h.Process.PassedSince(h.mapConfirmedAt)
+}
+
+// complete adds the holder's part to a request.
+func (h *Holder) complete(r protocol.Renewal, s standing) protocol.Renewal {
+	if len(r.KnownRestarts) > 0 && !s.restarting {
+		h.Process.Pass(slices.Max(r.KnownRestarts)) // only a higher number ends the restart of another life
+	}
+	if s.askedAs != 0 {
+		r.KnownRestarts = append(r.KnownRestarts, s.askedAs) // a slow disk may keep it out of the state
+	}
+	r.Process = s.process
+	r.Restarting = s.restarting
+	r.NoLease = s.noLease
+	r.GoesOn = s.goesOn
+	r.Leaving = s.leaving
+	r.Covered = s.covered
+	return r
+}
+
+// request is what the node tells the leader now.
+func (h *Holder) request(now time.Time) protocol.Renewal {
+	r := h.node.Renewal()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.complete(r, h.standing(now))
+}
+
+// ask sends a request. If the leader remembers a later process, another one follows with a higher number (rule V1).
+func (h *Holder) ask(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
+	grant, err := h.leader.Renew(ctx, r)
+	again := h.Process.Answered(r.Process, err)
+	if again {
+		h.RenewNow()
+	}
+	return grant, err
+}
