@@ -74,8 +74,7 @@ type Exchange struct {
 	peers    map[string]*peer // by server id
 	requests []request        // this node's own, the oldest first
 	pair     uint64           // the newest that a peer has told
-	// The node has had a lease, or has sent beacons, without a break from one to the other.
-	noticeableFrom, noticeableUntil time.Time
+	present  presence
 
 	// Only Run uses these.
 	sent      time.Time
@@ -101,7 +100,8 @@ func New(c Config) *Exchange {
 func (x *Exchange) Run(ctx context.Context) error {
 	for {
 		var due <-chan time.Time
-		if x.step() {
+		again := x.step()
+		if again {
 			due = time.After(x.Timing.Renew / 3)
 		}
 		select {
@@ -125,7 +125,9 @@ func (x *Exchange) Hear(server string, data []byte) {
 	if x.peers[server] == nil {
 		x.peers[server] = &peer{}
 	}
-	x.peers[server].header, x.peers[server].came, x.pair = m.header, time.Now(), max(x.pair, m.Pair)
+	x.peers[server].header = m.header
+	x.peers[server].came = time.Now()
+	x.pair = max(x.pair, m.Pair)
 	notePromises(x.requests, server, m)
 	protocol.Signal(x.heard)
 }
@@ -161,7 +163,7 @@ func (x *Exchange) Noticed() bool {
 	defer x.mu.Unlock()
 	st := x.Store.State()
 	for _, name := range st.Pair.Unaware {
-		if name != x.Node && (time.Since(x.noticeableUntil) > 2*x.Timing.Renew || time.Since(x.noticeableFrom) < st.Nodes[name].Lease+2*x.Timing.Renew) {
+		if name != x.Node && !x.present.noticed(time.Now(), st.Nodes[name].Lease, x.longestBreak()) {
 			return false
 		}
 	}

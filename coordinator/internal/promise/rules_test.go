@@ -140,6 +140,7 @@ func TestAPromisedLeaseWaitsForTheFenceQ7(t *testing.T) {
 		s.kernel.slow = true
 		s.renew(true)
 		s.want("fenced without a promise", s.kernel.fenced, false)
+		s.want("a lease without a promise", s.Lease.Granted(), false)
 		s.answer(s.request(), "b", 4)
 		s.renew(true)
 		s.want("fenced", s.kernel.fenced, true)
@@ -219,7 +220,7 @@ func TestANodeOfAFormerPairGetsTimeToNoticeS23(t *testing.T) {
 	} {
 		onSite(t, name, func(s *site) {
 			s.state.Pair.Unaware = []string{c.unaware}
-			s.noticeableFrom, s.noticeableUntil = time.Now().Add(-c.from), time.Now().Add(-c.until)
+			s.present.from, s.present.until = time.Now().Add(-c.from), time.Now().Add(-c.until)
 			s.want("noticed", s.Noticed(), c.noticed)
 		})
 	}

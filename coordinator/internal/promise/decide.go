@@ -1,0 +1,98 @@
+package promise
+
+import (
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// The decisions in this file read no clock, and call no other part. step.go collects their facts and acts on them.
+
+// wanted reports whether a service is to be served without a quorum, or has been.
+func wanted(st *cluster.State) bool {
+	for _, v := range st.Services {
+		if v.QuorumLoss == cluster.QuorumLossSurvive {
+			return len(st.Nodes) > 1
+		}
+	}
+	return len(st.Pair.Unaware) > 0
+}
+
+// An outlook says how soon this node needs promises.
+type outlook struct {
+	protocol.Timing
+	// grantEnd is the end of the leader's newest grant, and leaseEnd that of the lease in the kernel.
+	grantEnd, leaseEnd time.Time
+}
+
+// leaderless reports that the leader has missed several renewals.
+func (o outlook) leaderless(now time.Time) bool { return o.grantEnd.Sub(now) < o.Lease/2 }
+
+// overdue reports that the leader has missed a renewal, or that its grants do not reach the kernel.
+func (o outlook) overdue(now time.Time) bool {
+	return min(o.grantEnd.Sub(now), o.leaseEnd.Sub(now)) < o.Lease*3/5
+}
+
+// renewable reports that a promised lease could end later than the present one. A restart lease is longer.
+func (o outlook) renewable(now time.Time) bool { return o.leaseEnd.Sub(now) < o.Lease }
+
+// messageInterval is short while this node's lease or that of a peer is about to end.
+func (o outlook) messageInterval(now time.Time, peerWaits bool) time.Duration {
+	left := o.leaseEnd.Sub(now)
+	endsSoon := left > 0 && left < o.Lease/2
+	if endsSoon || peerWaits {
+		return o.Renew / 4
+	}
+	return o.Renew * 5 / 6
+}
+
+// An applicant is this node before it asks for promises.
+type applicant struct {
+	// logged is the node of this name as the log has it. serverID and address are those of this process.
+	logged            cluster.Node
+	serverID, address string
+	voters            int
+	// applied is the index that both the state and the kernel have, and needed the oldest that is safe to serve by.
+	applied, needed uint64
+}
+
+// mayAsk is rules Q5, Q6 and V3.
+func (a applicant) mayAsk() bool {
+	isMember := a.logged.ServerID == a.serverID && a.logged.Listen == a.address // a clone is none
+	isAlive := isMember && !a.logged.Failed
+	// The only voter is a quorum, so it fails over instead. One of 0.5.0 would promise.
+	return isAlive && a.voters != 1 && a.applied >= a.needed
+}
+
+// givesPromises is rule Q6. Where a leader can declare a node dead, that failover is better than a promise.
+func givesPromises(voters int, leaderless bool) bool { return voters != 1 && leaderless }
+
+// hasOpenRequest reports that the peer's last message asks for a promise, has got none, and is recent.
+func (p peer) hasOpenRequest(now time.Time) bool {
+	unanswered := p.Request != 0 && p.came.After(p.promised)
+	return unanswered && now.Sub(p.came) <= p.Lease/3
+}
+
+// waits reports that the peer's lease is about to end for lack of this node's promise.
+func (p peer) waits(now time.Time) bool {
+	return p.Request != 0 && p.Serves && now.Sub(p.promised) > p.Lease/3
+}
+
+// A presence is a time in which this node has had a lease, or has sent beacons, without a break.
+type presence struct{ from, until time.Time }
+
+// extended takes in a beacon that is sent now. leaseEnd is that of the kernel's lease.
+func (p presence) extended(now, leaseEnd time.Time, longestBreak time.Duration) presence {
+	away := min(now.Sub(p.until), now.Sub(leaseEnd))
+	if away > longestBreak {
+		return presence{now, now}
+	}
+	return presence{p.from, now}
+}
+
+// noticed reports that a peer with this lease has had the time to notice the node.
+func (p presence) noticed(now time.Time, lease, longestBreak time.Duration) bool {
+	goesOn := now.Sub(p.until) <= longestBreak
+	return goesOn && now.Sub(p.from) >= lease+longestBreak
+}
