@@ -73,7 +73,7 @@ func newLonely(t *testing.T) *lonely {
 	l.seen.Store(&view{state: l.history.State, active: true})
 	l.monitor.lastStep = time.Now()
 	l.monitor.listeningSince = ago(longSilence)
-	l.monitor.enough = ago(interval)
+	l.monitor.finalProbeAt = ago(interval)
 	return l
 }
 
@@ -96,7 +96,7 @@ func TestWhatPreventsAClaimS7S8S15S18(t *testing.T) {
 		"it cannot serve":            func(l *lonely) { l.ready["web"] = "its check fails" },
 		"its loop has stood still":   func(l *lonely) { l.monitor.lastStep = ago(3 * interval) },
 		"the peer's kernel answers":  func(l *lonely) { l.monitor.hearKernel(time.Now()) },
-		"the last probe is too new":  func(l *lonely) { l.monitor.enough = ago(interval / 2) },
+		"the last probe is too new":  func(l *lonely) { l.monitor.finalProbeAt = ago(interval / 2) },
 		"the silence is too short":   (*lonely).hearPeer,
 		"the pair has ended":         (*lonely).endPair,
 		"the peer reaches clients":   (*lonely).peerReachesClients,
@@ -153,12 +153,12 @@ func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 		lease     time.Duration
 	}{
 		"it begins":                   {0, (*lonely).nothing, true, whole},
-		"it begins again at once":     {0, func(l *lonely) { l.looked = time.Now() }, true, whole},
+		"it begins again at once":     {0, func(l *lonely) { l.renewedAt = time.Now() }, true, whole},
 		"the peer is heard before":    {0, (*lonely).hearPeer, false, 0},
 		"no renewal is due":           {interval / 2, (*lonely).nothing, true, whole - interval/2},
 		"a renewal is due":            {interval, (*lonely).nothing, true, whole},
 		"its lease has expired":       {testLease, (*lonely).nothing, false, 0},
-		"the peer serves":             {interval, func(l *lonely) { l.monitor.answers = time.Now() }, false, 0},
+		"the peer serves":             {interval, func(l *lonely) { l.monitor.peerServesAt = time.Now() }, false, 0},
 		"the peer reaches clients":    {interval, (*lonely).peerReachesClients, false, 0},
 		"it stands aside":             {interval, (*lonely).standAside, false, 0},
 		"the pair has ended":          {interval, (*lonely).endPair, false, 0},

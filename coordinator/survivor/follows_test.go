@@ -26,8 +26,9 @@ func TestWhatANodeWithoutAClaimDoesS7S9S16S18S21(t *testing.T) {
 	cutOff := func(l *lonely) { l.monitor.sendFailsSince = ago(testLease) }
 	leads := func(l *lonely) { l.store.Lead.Self, l.store.Lead.Since = true, ago(time.Hour) }
 	second := func(l *lonely) { l.monitor.second = true }
-	peerLeads := func(l *lonely) { l.monitor.bothLead, l.monitor.answers = time.Now(), time.Now() }
-	withoutLease := func(l *lonely) { l.monitor.answers = time.Time{} }
+	peerLeads := func(l *lonely) { l.monitor.bothLeadAt, l.monitor.peerServesAt = time.Now(), time.Now() }
+	withoutLease := func(l *lonely) { l.monitor.peerServesAt = time.Time{} }
+	peerServes := func(l *lonely) { l.monitor.peerServesAt = time.Now() }
 	peerLives := func(l *lonely) { l.monitor.lastSignOfLife = time.Now() }
 	firstBeacon := func(l *lonely) { l.store.armed, l.monitor.lastAckedOnWire = false, time.Now() }
 	for name, c := range map[string]struct {
@@ -44,6 +45,7 @@ func TestWhatANodeWithoutAClaimDoesS7S9S16S18S21(t *testing.T) {
 		"its rival has no lease":    {facts{leads, second, peerLeads, withoutLease}, true, "", false},
 		"the first of two leaders":  {facts{leads, peerLeads}, true, "", false},
 		"the only leader":           {facts{leads, second}, true, "", false},
+		"its follower serves":       {facts{leads, second, peerServes}, true, "", false},
 		"it has stepped down":       {facts{second, peerLeads}, true, "", true},
 		"only beacons are lost":     {facts{peerLives}, true, "", false},
 		"beacons come through":      {facts{firstBeacon}, true, "", true},

@@ -37,11 +37,12 @@ func (s *Survivor) watch(now time.Time) {
 	s.meeting(now, v)
 
 	s.mu.Lock()
-	// The kernel of an agent that restarts serves its own clients alone, and answers before any claim (rule S15).
 	was := s.guarded
-	s.guarded = s.monitor.doubts(now) && !s.ends && (s.claiming || !other.Restarting() || !s.monitor.alone.met.IsZero() && s.guarded)
+	guarded := !s.ends && s.monitor.guards(now, was, s.claiming, other.Restarting())
+	s.guarded = guarded
 	// A claimant on guard may yet yield, and would lose the flows that it has accepted. The voter drains them.
-	guarded, passes, never := s.guarded, s.monitor.passes(now) && !s.claiming, s.monitor.alone.reach == reachNone
+	passes := s.monitor.passes(now) && !s.claiming
+	never := s.monitor.alone.reach == reachNone
 	deaf := apart && s.monitor.otherReach(now) == reachNone && now.Sub(s.announced) >= s.Timing.Lease
 	s.mu.Unlock()
 	s.Kernel.Guard(guarded, apart, passes)
@@ -66,7 +67,8 @@ func (s *Survivor) watchClients(apart bool) bool {
 		s.Log.Debug("cannot watch for clients", "error", err)
 	}
 	// The rules also take frames that the watch does not see, such as those to this node's own MAC.
-	heard, s.held = heard || s.held || err != nil, false
+	heard = heard || s.held || err != nil
+	s.held = false
 	return heard
 }
 
@@ -83,32 +85,38 @@ func (s *Survivor) reach() reach {
 func (s *Survivor) meeting(now time.Time, v *view) {
 	leads, leased := s.Store.Leadership().Self, s.Lease.Left(now) > 0
 	s.mu.Lock()
-	met, own, other := s.monitor.alone.met, s.reach(), s.monitor.otherReach(now)
+	met := s.monitor.alone.met
+	own, other := s.reach(), s.monitor.otherReach(now)
 	// The log may have the other node back before a beacon tells its reach.
 	if !s.monitor.alone.lost.IsZero() && v.state.Other(s.Node).Failed {
 		s.taken = v.whole
 	}
-	a := &s.monitor.alone
-	if a.even = !met.IsZero() && (a.even || leads && own == reachNone && other == reachNone); a.even {
+	s.monitor.noteMeeting(now, own, leads, v.state.Nodes[s.Node].Failed)
+	if s.monitor.alone.even {
 		s.owed = s.taken
 	}
-	// The other node tells its reach only until it has a lease, and this one's grants may take longer to expire.
-	a.commits = leads && a.gaveWay && !met.IsZero() && !v.state.Nodes[s.Node].Failed && (a.commits || other.outranks(own))
 	owed, claiming := s.owed, s.claiming
-	unsettled := s.monitor.lastAcked.Before(met.Add(-s.monitor.lost())) || s.monitor.otherClaims(now) // TCP may be faster than a beacon
-	// Until the other node has a lease again, it may yet be declared dead.
-	unsettled = unsettled || a.commits || a.even && s.monitor.answers.IsZero()
+	unsettled := s.monitor.meetingUnsettled(now)
 	s.mu.Unlock()
-	switch {
-	case met.IsZero(), claiming, other.outranks(own):
+	if met.IsZero() || claiming || other.outranks(own) {
 		return
-	case now.Sub(met) >= s.monitor.beacons(meetingLasts):
-	case unsettled, own.outranks(other) && !leased, owed != nil && !s.repaid(owed, v.state):
+	}
+	mayWait := now.Sub(met) < s.monitor.beacons(meetingLasts)
+	awaitsLease := own.outranks(other) && !leased
+	owesBuckets := owed != nil && !s.repaid(owed, v.state)
+	unfinished := unsettled || awaitsLease || owesBuckets
+	if mayWait && unfinished {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.monitor.alone, s.taken, s.owed = solitude{}, nil, nil
+	s.endSolitude()
+}
+
+// endSolitude forgets that the nodes were apart. The caller holds the lock.
+func (s *Survivor) endSolitude() {
+	s.monitor.alone = solitude{}
+	s.taken, s.owed = nil, nil
 }
 
 // repaid reports whether the other node has its buckets again, and this node's kernel has closed them.

@@ -18,7 +18,7 @@ func (e *peerMonitor) noteLease(now time.Time, answers bool, left time.Duration)
 // unloggedLapse is for how long this node had been without a lease when a silent peer could last take a role. It is 0
 // while the peer is heard, and if the peer fell silent before that lease ended.
 func (e *peerMonitor) unloggedLapse(now time.Time) time.Duration {
-	if e.peerDecided.IsZero() || e.silence(now) < e.lost() {
+	if e.peerDecided.IsZero() || e.silence(now) < e.maxBeaconGap() {
 		return 0
 	}
 	lastChance := e.peerDecided.Add(e.interval) // it may have lived until its next beacon was due

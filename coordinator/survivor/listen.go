@@ -158,7 +158,7 @@ func (s *Survivor) MayBegin() bool {
 	defer s.mu.Unlock()
 	now := time.Now()
 	holdsBack := s.claiming || s.awaitsSurvivor(now) || s.standsAside(now) || s.givesWay(now)
-	return !holdsBack && s.monitor.sure(now, elected)
+	return !holdsBack && s.monitor.mayStartServing(now, elected)
 }
 
 // Alone reports whether this is one of two nodes, and the other one has been silent for so long that it
@@ -170,7 +170,7 @@ func (s *Survivor) Alone() bool {
 	s.listen()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.monitor.silence(time.Now()) >= s.monitor.silent()
+	return s.monitor.silence(time.Now()) >= s.monitor.claimTimeout()
 }
 
 // OtherWouldClaim reports whether beacons come through, so that the other node would take over (rule S7). This node's
@@ -200,7 +200,8 @@ func (s *Survivor) Serves() (st *cluster.State, since time.Time) {
 func (s *Survivor) Problem() string {
 	v, now := s.seen.Load(), time.Now()
 	other := v.state.Other(s.Node)
-	if !v.active || other.Failed || other.Restarting() || absence.Reason(other) != "" || now.Sub(v.returned) < settles*s.Timing.Lease {
+	away := other.Failed || other.Restarting() || absence.Reason(other) != ""
+	if !v.active || away || now.Sub(v.returned) < settles*s.Timing.Lease {
 		return ""
 	}
 	s.mu.Lock()

@@ -7,50 +7,56 @@ import (
 	"earshot/internal/incarnation"
 )
 
-// peerMonitor judges what a node hears of the other one. It has no goroutine and reads no clock. The rules
-// S4 to S15 of docs/protocol.md say why each time is as it is.
+// peerMonitor judges what a node hears of its peer. It has no goroutine and reads no clock.
+//
+// Each beacon acknowledges the newest one that its sender has read. That shows that both directions work, and that the
+// beacon is no replay. Rules S4 to S15 of docs/protocol.md derive the times.
 type peerMonitor struct {
 	lease    time.Duration       // L
 	interval time.Duration       // B: between two beacons
 	process  *incarnation.Number // of this node's agent
-	second   bool                // of the two nodes, this one is the second by name
+	second   bool                // this node is the second of the two by name, and loses a tie
 
-	number         uint32 // of the newest beacon sent, by the clients' network or by a call
+	// What this node has sent.
+	number         uint32 // of its newest beacon, by the clients' network or by TCP
 	sent           [256]sentBeacon
-	lastSent       time.Time // when one was last sent by the clients' network
-	sendFailsSince time.Time // none has left since then; zero: they do
-	read           mark      // the newest beacon read
+	lastSent       time.Time // when it last sent a beacon on the clients' network
+	sendFailsSince time.Time // zero while beacons leave
+	beaconDue      bool      // the next step sends a beacon, whatever the interval
 
-	lastStep        time.Time // when the loop last read and judged
-	listeningSince  time.Time // it has done so without a break since then (rule S6)
-	lastSignOfLife  time.Time // the last sign of life, of any kind
-	lastAcked       time.Time // when the newest beacon was sent that the other node has named (rule S5)
-	lastAckedOnWire time.Time // when a beacon that named one of ours last came from the clients' network
-	lastReceived    time.Time // when any beacon last came
-	firstUnacked    time.Time // the first beacon since then that named none of ours
-	reply           bool      // such a beacon or the end of a silence is to be answered at once, or none could leave: the next step sends one
-	claims          time.Time // when the other node last said that it claims; zero: it does not
-	answers         time.Time // when the other node last said that it answers; zero: it does not
-	peerFit         bool      // by its last beacon
-	bothLead        time.Time // when the other node last said that it leads although it knew that this one does
+	// How long this node has listened. Silence counts only for that time (rule S6).
+	begun          time.Time // when it first listened for this peer
+	lastStep       time.Time // when it last read the network
+	listeningSince time.Time // the end of its last stall or send failure
 
-	begun           time.Time // when the monitor first listened for this other node
-	lastTCP         time.Time // the last sign of life by TCP
-	lastTCPExchange time.Time // the last of those that shows both directions
-	reach           reach     // what the other node last told of its own (rule S18)
-	reachHeard      time.Time // when that was
-	reachBeacon     mark      // the newest beacon that could tell it
-	alone           solitude
+	// What has come from the peer.
+	read            mark      // its newest beacon
+	lastSignOfLife  time.Time // by a beacon or by TCP
+	lastReceived    time.Time // when its newest beacon came
+	lastAcked       time.Time // when this node sent the newest beacon that the peer has acknowledged (rule S5)
+	lastAckedOnWire time.Time // when an acknowledgement last came on the clients' network
+	firstUnacked    time.Time // since when its beacons acknowledge nothing; zero while they do
+	lastTCP         time.Time // its last sign of life by TCP
+	lastTCPExchange time.Time // when TCP last worked in both directions
+	kernelProbes
 
+	// What the peer's newest beacon says. A time is that of the beacon, or zero if the beacon denies it.
+	peerClaimsAt time.Time
+	peerServesAt time.Time // by a leader's lease
+	bothLeadAt   time.Time // the peer leads, although it knows that this node does
+	peerFit      bool      // it could take over all clients
+
+	// Which of the two has reached clients while they were apart (rule S18).
+	reach       reach     // as the peer last told it
+	reachHeard  time.Time // when the peer last told its reach
+	reachBeacon mark      // the newest beacon whose reach counts
+	alone       solitude
+
+	// Whether the peer may have taken a role from this node (rules O11 and O12).
 	leaseEnd    time.Time // when this node's last lease ends, or has ended
-	peerDecided time.Time // when the other node last served as leader or claimant (rule O11)
-	claimHeard  time.Time // the last claim, also if it has ended
+	peerDecided time.Time // when the peer last served as leader or claimant
+	claimHeard  time.Time // when the peer last claimed, also if that claim has ended
 	waitsSince  time.Time // see peerWaits
-
-	asked      time.Time // the last question to the other kernel (rule S15)
-	unanswered time.Time // the first one since its last answer
-	enough     time.Time // one that was asked long enough after that
-	answered   time.Time // the first answer that is not dealt with
 }
 
 // A sentBeacon has its whole mark, because the process may take another number.
@@ -59,11 +65,11 @@ type sentBeacon struct {
 	at time.Time
 }
 
-// A silence of T = L + 4 B counts.
-func (e *peerMonitor) silent() time.Duration { return e.lease + 4*e.interval }
+// claimTimeout is T = L + 4 B. After so long a silence, any lease of the peer has ended, also if its last beacons were lost.
+func (e *peerMonitor) claimTimeout() time.Duration { return e.lease + 4*e.interval }
 
-// lost is for how long a network that works may lose all beacons.
-func (e *peerMonitor) lost() time.Duration { return 3 * e.interval }
+// maxBeaconGap is for how long a network that works may lose all beacons.
+func (e *peerMonitor) maxBeaconGap() time.Duration { return 3 * e.interval }
 
 // begin has the monitor listen anew: what was not heard before now says nothing.
 func (e *peerMonitor) begin(now time.Time) { e.listeningSince, e.lastStep = now, now }
@@ -90,7 +96,7 @@ const hurriesFor = time.Minute
 // beaconInterval is the time between two beacons. While the other node is silent, both may serve, and after a partition
 // they do until the next beacon (rule S4).
 func (e *peerMonitor) beaconInterval(now time.Time) time.Duration {
-	if late := e.silence(now) - e.silent(); late >= 0 && late < hurriesFor {
+	if late := e.silence(now) - e.claimTimeout(); late >= 0 && late < hurriesFor {
 		return e.interval / 10
 	}
 	return e.interval
@@ -98,11 +104,11 @@ func (e *peerMonitor) beaconInterval(now time.Time) time.Duration {
 
 // noteSent notes that a beacon goes to the clients' network. A call replaces none: it proves nothing about
 // that network.
-func (e *peerMonitor) noteSent(now time.Time) { e.lastSent, e.reply = now, false }
+func (e *peerMonitor) noteSent(now time.Time) { e.lastSent, e.beaconDue = now, false }
 
 // noteSendFailure notes that no beacon leaves. Meanwhile the silence of the other node says nothing (rule S6).
 func (e *peerMonitor) noteSendFailure(now time.Time) {
-	e.listeningSince, e.reply = now, true
+	e.listeningSince, e.beaconDue = now, true
 	if e.sendFailsSince.IsZero() {
 		e.sendFailsSince = now
 	}
@@ -110,13 +116,13 @@ func (e *peerMonitor) noteSendFailure(now time.Time) {
 
 // cutOff reports whether this node can reach nobody for so long that the other one may soon claim.
 func (e *peerMonitor) cutOff(now time.Time) bool {
-	return !e.sendFailsSince.IsZero() && now.Sub(e.sendFailsSince) >= e.lost() && now.Sub(e.lastSignOfLife) >= e.lost()
+	return !e.sendFailsSince.IsZero() && now.Sub(e.sendFailsSince) >= e.maxBeaconGap() && now.Sub(e.lastSignOfLife) >= e.maxBeaconGap()
 }
 
 // sentAt is when a beacon was sent; zero if that was longer than T ago, or by another process.
 func (e *peerMonitor) sentAt(now time.Time, m mark) time.Time {
 	sent := e.sent[m.number%uint32(len(e.sent))]
-	if sent.mark != m || now.Sub(sent.at) > e.silent() {
+	if sent.mark != m || now.Sub(sent.at) > e.claimTimeout() {
 		return time.Time{}
 	}
 	return sent.at
@@ -128,50 +134,60 @@ func (e *peerMonitor) hear(now time.Time, b beacon, wire bool, elected time.Time
 	// Also by an old beacon: the two nodes may ignore each other (rule V1).
 	e.process.Remembered(b.heard.process, b.heard.number, e.number)
 	m := mark{b.process, b.number}
-	at := e.sentAt(now, b.heard)
-	if !m.newer(e.read) {
-		// A late one must not take back what a newer one said. But it came by the clients' network, and
-		// a call that was sent after it may be faster.
-		if wire && !at.IsZero() && m.process == e.read.process {
-			e.lastAckedOnWire = now
-		}
+	ackedAt := e.sentAt(now, b.heard)
+	acks := !ackedAt.IsZero()
+	isNewest := m.newer(e.read)
+	// A later beacon by TCP may have overtaken this one, which still shows that the clients' network works.
+	ofLivingProcess := isNewest || m.process == e.read.process
+	if wire && acks && ofLivingProcess {
+		e.lastAckedOnWire = now
+	}
+	if !isNewest { // it must not take back what a newer one has said
 		return
 	}
 	e.read = m
-	e.noteWaiting(now, !at.IsZero() && !b.answers && !b.claims)
-	// Over a link that carries one direction, beacons name none of ours. Each counts once, so a recording ends.
+	e.noteWaiting(now, acks && !b.answers && !b.claims)
+	// Over a link that carries one direction, no beacon acknowledges ours. Each counts once, so a replay ends.
 	if m.process == e.reachBeacon.process && m.newer(e.reachBeacon) {
 		e.hearReach(now, m, b.reach)
 	}
-	if at.IsZero() {
-		// The other agent may have just started, or this one was stopped. A recording never names a
-		// new beacon, so it counts for T only.
-		if e.firstUnacked.IsZero() || now.Sub(e.lastReceived) > e.silent() {
-			e.firstUnacked = now
-		}
-		e.lastReceived, e.reply = now, true
-		if now.Sub(e.firstUnacked) > e.silent() {
-			return
-		}
-	} else {
-		e.lastReceived, e.firstUnacked = now, time.Time{}
-		if at.After(e.lastAcked) {
-			e.lastAcked = at
-		}
-		if wire {
-			e.lastAckedOnWire = now
-		}
+	e.noteAck(now, ackedAt)
+	// A replayed beacon cannot acknowledge a recent one of ours. Nor can a peer that has just started, so it gets T.
+	mayBeReplay := !acks && now.Sub(e.firstUnacked) > e.claimTimeout()
+	if mayBeReplay {
+		return
 	}
-	e.lastSignOfLife, e.peerFit = now, b.fit
 	e.hearReach(now, m, b.reach)
-	e.claims, e.answers, e.bothLead = when(b.claims, now), when(b.answers, now), time.Time{}
-	e.claimHeard = protocol.Latest(e.claimHeard, e.claims)
-	mayTakeRoles := b.claims || b.answers && b.leads
+	knowsOfElection := !elected.IsZero() && !ackedAt.Before(elected)
+	e.believe(now, b.flags, knowsOfElection)
+}
+
+// noteAck takes in when this node sent the beacon that a new one acknowledges; zero if it acknowledges none.
+func (e *peerMonitor) noteAck(now, ackedAt time.Time) {
+	afterSilence := now.Sub(e.lastReceived) > e.claimTimeout()
+	e.lastReceived = now
+	if !ackedAt.IsZero() {
+		e.firstUnacked = time.Time{}
+		e.lastAcked = protocol.Latest(e.lastAcked, ackedAt)
+		return
+	}
+	if e.firstUnacked.IsZero() || afterSilence {
+		e.firstUnacked = now
+	}
+	e.beaconDue = true // so the peer has one to acknowledge
+}
+
+// believe takes in what the peer says of itself.
+func (e *peerMonitor) believe(now time.Time, f flags, knowsOfElection bool) {
+	e.lastSignOfLife = now
+	e.peerFit = f.fit
+	e.peerClaimsAt = when(f.claims, now)
+	e.peerServesAt = when(f.answers, now)
+	e.bothLeadAt = when(f.leads && knowsOfElection, now)
+	e.claimHeard = protocol.Latest(e.claimHeard, e.peerClaimsAt)
+	mayTakeRoles := f.claims || f.answers && f.leads
 	if mayTakeRoles {
 		e.peerDecided = now
-	}
-	if !elected.IsZero() {
-		e.bothLead = when(b.leads && !at.IsZero() && !at.Before(elected), now)
 	}
 }
 
@@ -185,7 +201,7 @@ func when(is bool, now time.Time) time.Time {
 // noteSignOfLife takes in any other sign that the other node's agent ran at that time.
 func (e *peerMonitor) noteSignOfLife(at time.Time) {
 	// This ends the fast beacons, but only a beacon ends a split brain (rule S4).
-	e.reply = e.reply || e.silence(at) >= e.silent()
+	e.beaconDue = e.beaconDue || e.silence(at) >= e.claimTimeout()
 	e.lastSignOfLife, e.lastTCP = protocol.Latest(e.lastSignOfLife, at), protocol.Latest(e.lastTCP, at)
 }
 
@@ -202,91 +218,45 @@ func (e *peerMonitor) silence(now time.Time) time.Duration {
 }
 
 // within reports whether something was heard in the last T.
-func (e *peerMonitor) within(now, at time.Time) bool { return !at.IsZero() && now.Sub(at) < e.silent() }
+func (e *peerMonitor) within(now, at time.Time) bool {
+	return !at.IsZero() && now.Sub(at) < e.claimTimeout()
+}
 
 // otherClaims reports whether the other node answers for all.
-func (e *peerMonitor) otherClaims(now time.Time) bool { return e.within(now, e.claims) }
+func (e *peerMonitor) otherClaims(now time.Time) bool { return e.within(now, e.peerClaimsAt) }
 
 // hears reports whether beacons come through in both directions (rule S7).
 func (e *peerMonitor) hears(now time.Time) bool { return e.within(now, e.lastAckedOnWire) }
 
-// sure reports whether this node may begin to answer, and judge the other one (rule S9). It was
+// mayStartServing reports whether this node may begin to answer, and judge the other one (rule S9). It was
 // either heard so lately that the other node cannot claim before a lease from now on ends. Or the
 // other node has been silent for so long that it would have claimed already, if it could.
-func (e *peerMonitor) sure(now, elected time.Time) bool {
-	if e.silence(now) >= e.silent() {
+func (e *peerMonitor) mayStartServing(now, elected time.Time) bool {
+	if e.silence(now) >= e.claimTimeout() {
 		return true
 	}
-	if !elected.IsZero() && (e.within(now, e.bothLead) || e.lastAcked.Before(elected)) {
+	peerMayLead := e.within(now, e.bothLeadAt) || e.lastAcked.Before(elected)
+	if !elected.IsZero() && peerMayLead {
 		return false
 	}
-	return !e.lastAcked.IsZero() && now.Sub(e.lastAcked) <= e.silent()-e.lease && !e.otherClaims(now)
-}
-
-// ask notes a question to the other kernel (rule S15).
-func (e *peerMonitor) ask(now time.Time) {
-	e.asked = now
-	if e.unanswered.IsZero() {
-		e.unanswered = now
-	}
-	if e.enough.IsZero() && now.Sub(e.unanswered) > e.lost()+e.lost()/50 {
-		e.enough = now
-	}
-}
-
-// hearKernel takes in an answer of the other kernel.
-func (e *peerMonitor) hearKernel(now time.Time) {
-	e.unanswered, e.enough = time.Time{}, time.Time{}
-	if e.answered.IsZero() {
-		e.answered = now
-	}
-}
-
-// rest ends the questions. The next ones count anew.
-func (e *peerMonitor) rest() {
-	e.unanswered, e.enough, e.answered = time.Time{}, time.Time{}, time.Time{}
-}
-
-// asksEvery is the time between two questions to the other kernel; 0: none is needed.
-func (e *peerMonitor) asksEvery(now time.Time, claims, leads bool) time.Duration {
-	switch {
-	case leads:
-		return 0
-	case !claims && e.silence(now) < e.lost():
-		return 0
-	case e.lasting(now, claims):
-		return max(e.interval, lastingQuestions)
-	}
-	return e.interval / 2
-}
-
-// lastingQuestions is the least time between two questions in a state that can last. Switches with
-// ARP inspection shut a port down at some 15 ARP packets a second.
-const lastingQuestions = 150 * time.Millisecond
-
-// lasting reports that no claim waits for the questions: the node claims already, has asked often
-// enough, or the other kernel goes on answering without its agent.
-func (e *peerMonitor) lasting(now time.Time, claims bool) bool {
-	return claims || !e.enough.IsZero() || e.unanswered.IsZero() && e.silence(now) >= 2*e.silent()
-}
-
-// kernelSilent reports whether the other kernel has left enough questions without an answer.
-func (e *peerMonitor) kernelSilent(now time.Time) bool {
-	return !e.enough.IsZero() && now.Sub(e.enough) >= e.interval
+	heardInTime := now.Sub(e.lastAcked) <= e.claimTimeout()-e.lease
+	return heardInTime && !e.otherClaims(now)
 }
 
 // yields reports whether this node must give up its claim (rule S13). Another claimant's kernel
 // answers, too. Its beacon comes about as soon as that answer, so the answer waits for it. own is
 // the reach that this node tells (rule S18).
 func (e *peerMonitor) yields(now time.Time, own reach) bool {
-	if outranked := e.outranked(now, own); outranked || own.outranks(e.otherReach(now)) {
-		e.answered = time.Time{}
+	outranked := e.outranked(now, own)
+	if outranked || own.outranks(e.otherReach(now)) {
+		e.kernelRepliedAt = time.Time{}
 		return outranked
 	}
 	if e.otherClaims(now) {
-		e.answered = time.Time{}
+		e.kernelRepliedAt = time.Time{}
 		return e.second
 	}
-	kernel := !e.answered.IsZero() && now.Sub(e.answered) >= e.interval/4
-	return kernel || !e.answers.IsZero() && now.Sub(e.answers) < e.interval
+	kernelServes := !e.kernelRepliedAt.IsZero() && now.Sub(e.kernelRepliedAt) >= e.interval/4
+	saysItServes := now.Sub(e.peerServesAt) < e.interval
+	return kernelServes || saysItServes
 }

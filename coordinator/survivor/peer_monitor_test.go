@@ -89,14 +89,14 @@ func TestOldBeaconsProveNothingS5(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
 	old := p.b.next(p.now, flags{answers: true})
-	p.now = p.now.Add(2 * p.a.silent()) // a stands still
+	p.now = p.now.Add(2 * p.a.claimTimeout()) // a stands still
 	p.a.wake(p.now)
 	p.a.hear(p.now, old, true, p.elected)
-	p.want("to be answered at once", p.a.reply, true)
-	p.want("sure by an old beacon", p.a.sure(p.now, p.elected), false)
+	p.want("to be answered at once", p.a.beaconDue, true)
+	p.want("sure by an old beacon", p.a.mayStartServing(p.now, p.elected), false)
 	p.fromA(flags{})
 	p.fromB(flags{})
-	p.want("sure by a new one", p.a.sure(p.now, p.elected), true)
+	p.want("sure by a new one", p.a.mayStartServing(p.now, p.elected), true)
 }
 
 // A recording must not keep a node silent for ever.
@@ -108,7 +108,7 @@ func TestRecordingCountsForAWhileOnlyS5(t *testing.T) {
 		p.b.number++ // as if a node without peerMonitor went on sending
 		p.a.hear(p.now, beacon{process: 9, number: p.b.number, heard: mark{7, 1}}, true, p.elected)
 	}
-	if got := p.a.silence(p.now); got < p.a.silent() {
+	if got := p.a.silence(p.now); got < p.a.claimTimeout() {
 		t.Errorf("silent for %v only", got)
 	}
 }
@@ -125,12 +125,12 @@ func TestLateBeaconTakesNothingBackS5(t *testing.T) {
 func TestSilenceCountsWhileTheLoopRunsS6(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
-	p.now = p.now.Add(2 * p.a.silent())
+	p.now = p.now.Add(2 * p.a.claimTimeout())
 	p.want("silence after a pause", p.a.silence(p.now), time.Duration(0))
 	p.a.wake(p.now)
 	p.want("silence when the loop runs again", p.a.silence(p.now), time.Duration(0))
-	p.pass(p.a.silent())
-	p.want("silence", p.a.silence(p.now), p.a.silent())
+	p.pass(p.a.claimTimeout())
+	p.want("silence", p.a.silence(p.now), p.a.claimTimeout())
 	p.a.noteSignOfLife(p.now)
 	p.want("silence after another sign of life", p.a.silence(p.now), time.Duration(0))
 }
@@ -140,10 +140,10 @@ func TestOnlyTheClientsNetworkArmsS7(t *testing.T) {
 	p.fromA(flags{})
 	p.a.hear(p.now, p.b.next(p.now, flags{}), false, p.elected)
 	p.want("hears by another way", p.a.hears(p.now), false)
-	p.want("sure by another way", p.a.sure(p.now, p.elected), true)
+	p.want("sure by another way", p.a.mayStartServing(p.now, p.elected), true)
 	p.fromB(flags{})
 	p.want("hears", p.a.hears(p.now), true)
-	p.pass(p.a.silent())
+	p.pass(p.a.claimTimeout())
 	p.want("hears after a long silence", p.a.hears(p.now), false)
 }
 
@@ -173,29 +173,29 @@ func TestTheEndOfASilenceBringsABeaconS4(t *testing.T) {
 	p := newPair(t)
 	old := p.now
 	p.a.noteSignOfLife(old)
-	p.want("a beacon for an ordinary word", p.a.reply, false)
-	p.pass(p.a.silent())
+	p.want("a beacon for an ordinary word", p.a.beaconDue, false)
+	p.pass(p.a.claimTimeout())
 	p.a.noteSignOfLife(old)
-	p.want("a beacon for an old word", p.a.reply, false)
+	p.want("a beacon for an old word", p.a.beaconDue, false)
 	p.a.noteSignOfLife(p.now)
-	p.want("a beacon for the first word after T", p.a.reply, true)
+	p.want("a beacon for the first word after T", p.a.beaconDue, true)
 }
 
 // What the other node heard T - L ago ends before it may claim, also if all is lost after that.
 func TestWhenANodeMayBeginS9(t *testing.T) {
 	p := newPair(t)
-	p.want("sure after the start", p.a.sure(p.now, p.elected), false)
+	p.want("sure after the start", p.a.mayStartServing(p.now, p.elected), false)
 	p.talk(time.Second)
 	heard := p.a.lastAcked
 	p.pass(4*interval - p.now.Sub(heard))
-	p.want("sure 4 B after the last word", p.a.sure(p.now, p.elected), true)
+	p.want("sure 4 B after the last word", p.a.mayStartServing(p.now, p.elected), true)
 	p.pass(time.Millisecond)
-	p.want("sure later", p.a.sure(p.now, p.elected), false)
-	p.pass(p.a.silent())
-	p.want("sure after T without a word", p.a.sure(p.now, p.elected), true)
+	p.want("sure later", p.a.mayStartServing(p.now, p.elected), false)
+	p.pass(p.a.claimTimeout())
+	p.want("sure after T without a word", p.a.mayStartServing(p.now, p.elected), true)
 	p.fromA(flags{})
 	p.fromB(flags{claims: true})
-	p.want("sure beside a claim", p.a.sure(p.now, p.elected), false)
+	p.want("sure beside a claim", p.a.mayStartServing(p.now, p.elected), false)
 }
 
 func TestALeaderIsNotSureBesideAnotherS9(t *testing.T) {
@@ -203,12 +203,12 @@ func TestALeaderIsNotSureBesideAnotherS9(t *testing.T) {
 	p.talk(time.Second)
 	p.pass(time.Millisecond)
 	p.elected = p.now
-	p.want("sure by a word from before the election", p.a.sure(p.now, p.elected), false)
+	p.want("sure by a word from before the election", p.a.mayStartServing(p.now, p.elected), false)
 	p.fromA(flags{leads: true})
 	p.fromB(flags{})
-	p.want("sure", p.a.sure(p.now, p.elected), true)
+	p.want("sure", p.a.mayStartServing(p.now, p.elected), true)
 	p.fromB(flags{leads: true})
-	p.want("sure beside another leader", p.a.sure(p.now, p.elected), false)
+	p.want("sure beside another leader", p.a.mayStartServing(p.now, p.elected), false)
 }
 
 func TestWhoYieldsS13(t *testing.T) {
@@ -228,7 +228,7 @@ func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
 	p.talk(time.Second)
 	last := p.now.Add(-interval)
 	for !p.b.kernelSilent(p.now) {
-		if every := p.b.asksEvery(p.now, false, false); every > 0 && p.now.Sub(p.b.asked) >= every {
+		if every := p.b.asksEvery(p.now, false, false); every > 0 && p.now.Sub(p.b.lastProbeAt) >= every {
 			p.b.ask(p.now)
 		}
 		p.pass(interval / 2)
@@ -242,4 +242,13 @@ func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
 	p.pass(interval / 4)
 	p.want("yields", p.b.yields(p.now, reachUntold), true)
 	p.want("a leader asks", p.b.asksEvery(p.now, false, true), time.Duration(0))
+}
+
+func TestTheFirstBeaconOfAProcessCanShowBothDirectionsS7(t *testing.T) {
+	p := newPair(t)
+	p.fromA(flags{})
+	p.fromB(flags{})
+	if !p.a.hears(p.now) || p.b.hears(p.now) {
+		t.Errorf("a is heard: %t, b is heard: %t", p.a.hears(p.now), p.b.hears(p.now))
+	}
 }

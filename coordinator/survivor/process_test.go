@@ -18,7 +18,7 @@ func TestANodeFromThePastIsHeardAgainV1(t *testing.T) {
 		p.talk(time.Minute)
 		recorded := p.b.next(p.now, flags{claims: true})
 		fault(p)
-		p.pass(2 * p.a.silent())
+		p.pass(2 * p.a.claimTimeout())
 		p.talk(3 * interval)
 		p.want(name+": they hear each other", p.a.hears(p.now) && p.b.hears(p.now), true)
 		p.a.hear(p.now, recorded, true, p.elected)
@@ -35,6 +35,6 @@ func TestARecordingOfAnImagesFirstBootProvesNothingV1(t *testing.T) {
 		first.fromA(flags{})
 		second.a.next(second.now, flags{})
 		second.a.hear(second.now, first.b.next(first.now, flags{}), true, time.Time{})
-		second.want("sure", second.a.sure(second.now, time.Time{}), false)
+		second.want("sure", second.a.mayStartServing(second.now, time.Time{}), false)
 	}
 }

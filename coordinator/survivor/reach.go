@@ -82,14 +82,15 @@ func (e *peerMonitor) apart(now time.Time) bool { return now.Sub(e.contact()) >=
 
 // hearReach takes in the reach of a beacon that counts.
 func (e *peerMonitor) hearReach(now time.Time, m mark, r reach) {
-	if e.reachBeacon = m; r != reachUntold {
+	e.reachBeacon = m
+	if r != reachUntold {
 		e.reach, e.reachHeard = r, now
 	}
 }
 
 // otherReach is what the other node has told lately.
 func (e *peerMonitor) otherReach(now time.Time) reach {
-	if now.Sub(e.reachHeard) >= e.lost() {
+	if now.Sub(e.reachHeard) >= e.maxBeaconGap() {
 		return reachUntold
 	}
 	return e.reach
@@ -106,7 +107,8 @@ func (e *peerMonitor) outranked(now time.Time, own reach) bool {
 func (e *peerMonitor) judgeReach(now time.Time, clients bool) {
 	a := &e.alone
 	if !e.apart(now) {
-		if a.first, a.outdone = (time.Time{}), (time.Time{}); !a.lost.IsZero() && a.met.IsZero() {
+		a.first, a.outdone = time.Time{}, time.Time{}
+		if !a.lost.IsZero() && a.met.IsZero() {
 			a.met = now
 		}
 		return
@@ -131,16 +133,18 @@ func (e *peerMonitor) judgeReach(now time.Time, clients bool) {
 	case e.otherReach(now) == reachNow: // it serves them, and nothing leaves this node
 		a.first = time.Time{}
 	case a.first.IsZero(), a.first.Before(e.listeningSince): // a node that was stopped has heard no beacon meanwhile
-		if a.first = (time.Time{}); clients {
-			a.first, e.reply = now, true
+		a.first = time.Time{}
+		if clients {
+			a.first, e.beaconDue = now, true
 		}
 	case now.Sub(a.first) >= e.reachAfter(now):
-		a.reach, a.first, e.reply = reachNow, time.Time{}, true
+		a.reach, a.first = reachNow, time.Time{}
+		e.beaconDue = true
 	}
 }
 
 func (e *peerMonitor) reachAfter(now time.Time) time.Duration {
-	if now.Sub(e.lastReceived) < e.lost() {
+	if now.Sub(e.lastReceived) < e.maxBeaconGap() {
 		return max(e.beacons(oneWayAfter), e.alone.lost.Add(e.beacons(oneWayAlone)).Sub(e.alone.first))
 	}
 	return e.beacons(reachAfter)
@@ -150,7 +154,7 @@ func (e *peerMonitor) reachAfter(now time.Time) time.Duration {
 // one has sent since it knows that. When a partition heals, it hears the first.
 func (e *peerMonitor) unheard(now time.Time) bool {
 	since := e.alone.outdone
-	return !since.IsZero() && e.reachHeard.Sub(since) >= e.beacons(reachAfter) && now.Sub(e.contact()) >= e.silent()
+	return !since.IsZero() && e.reachHeard.Sub(since) >= e.beacons(reachAfter) && now.Sub(e.contact()) >= e.claimTimeout()
 }
 
 // doubts reports whether the node has been alone for so long that the other one may have its clients, and has
@@ -158,6 +162,34 @@ func (e *peerMonitor) unheard(now time.Time) bool {
 func (e *peerMonitor) doubts(now time.Time) bool {
 	a := e.alone
 	return !a.lost.IsZero() && a.reach != reachNow && now.Sub(a.lost) >= e.beacons(guardAfter)
+}
+
+// guards reports whether the kernel is to be on guard. was says that it is.
+func (e *peerMonitor) guards(now time.Time, was, claims, peerRestarts bool) bool {
+	// The kernel of an agent that restarts serves its own clients alone, and answers before any claim (rule S15).
+	peerMayHaveClients := claims || !peerRestarts
+	stillMeeting := was && !e.alone.met.IsZero()
+	return e.doubts(now) && (peerMayHaveClients || stillMeeting)
+}
+
+// noteMeeting takes in what the log must record before a meeting ends. own is the reach that this node tells.
+func (e *peerMonitor) noteMeeting(now time.Time, own reach, leads, loggedDead bool) {
+	a, other := &e.alone, e.otherReach(now)
+	met := !a.met.IsZero()
+	neitherReached := own == reachNone && other == reachNone
+	a.even = met && (a.even || leads && neitherReached)
+	// The peer tells its reach only until it has a lease, and this node's grants may take longer to expire.
+	wasOutranked := a.commits || other.outranks(own)
+	owesDeath := leads && a.gaveWay && !loggedDead
+	a.commits = met && owesDeath && wasOutranked
+}
+
+// meetingUnsettled reports that it is still open which node goes on.
+func (e *peerMonitor) meetingUnsettled(now time.Time) bool {
+	metOnlyByTCP := e.lastAcked.Before(e.alone.met.Add(-e.maxBeaconGap()))
+	// Until the peer has a lease again, it may yet be declared dead.
+	awaitsLog := e.alone.commits || e.alone.even && e.peerServesAt.IsZero()
+	return metOnlyByTCP || e.otherClaims(now) || awaitsLog
 }
 
 // passes reports whether a node in doubt may accept new flows.
@@ -173,7 +205,7 @@ func (e *peerMonitor) nextJudgement(now time.Time) (next time.Duration) {
 		}
 	}
 	soonest(e.contact(), e.beacons(aloneAfter))
-	soonest(e.answered, e.interval/4) // see yields
+	soonest(e.kernelRepliedAt, e.interval/4) // see yields
 	if a := e.alone; a.reach != reachNow {
 		soonest(a.lost, e.beacons(aloneAfter+passAfter/2)) // the first look for clients
 		soonest(a.lost, e.beacons(guardAfter))

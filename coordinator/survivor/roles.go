@@ -52,14 +52,14 @@ const longestAwait = 10 * time.Second
 // has never been heard, or last with a claim. The caller holds the lock.
 func (s *Survivor) awaitsSurvivor(now time.Time) bool {
 	st := s.seen.Load().state
-	mayHaveClaimed := s.monitor.lastSignOfLife.IsZero() || !s.monitor.claims.IsZero()
+	mayHaveClaimed := s.monitor.lastSignOfLife.IsZero() || !s.monitor.peerClaimsAt.IsZero()
 	if !mayHaveClaimed || st.Other(s.Node).Failed {
 		return false
 	}
-	away := now.Sub(protocol.Latest(s.monitor.begun, s.monitor.claims))
+	away := now.Sub(protocol.Latest(s.monitor.begun, s.monitor.peerClaimsAt))
 	for _, v := range st.Services {
 		contested := v.OneActive() && st.Claimable(v) && v.Map.At(0).Owner == s.Node
-		if contested && away < s.monitor.silent()+min(v.Grace, longestAwait) {
+		if contested && away < s.monitor.claimTimeout()+min(v.Grace, longestAwait) {
 			return true
 		}
 	}
@@ -71,7 +71,7 @@ func (e *peerMonitor) noteWaiting(now time.Time, waits bool) {
 	switch {
 	case !waits:
 		e.waitsSince = time.Time{}
-	case e.waitsSince.IsZero(), now.Sub(e.lastAcked) >= e.lost():
+	case e.waitsSince.IsZero(), now.Sub(e.lastAcked) >= e.maxBeaconGap():
 		e.waitsSince = now
 	}
 }
@@ -80,7 +80,7 @@ func (e *peerMonitor) noteWaiting(now time.Time, waits bool) {
 // that time, the peer has no lease and takes none. Without TCP, nobody serves until that claim begins again.
 func (e *peerMonitor) peerWaits(now time.Time) bool {
 	since := protocol.Latest(e.waitsSince, e.listeningSince)
-	return !e.waitsSince.IsZero() && now.Sub(since) >= e.silent() && now.Sub(e.lastAcked) < e.lost()
+	return !e.waitsSince.IsZero() && now.Sub(since) >= e.claimTimeout() && now.Sub(e.lastAcked) < e.maxBeaconGap()
 }
 
 // Reclaims reports whether this node's claim has expired, and the peer has given no sign of life since.

@@ -43,8 +43,8 @@ func isClaiming(l *lonely) { l.setClaiming(true) }
 func hasServed(l *lonely)  { l.served = l.history.State }
 func hasLease(l *lonely)   { l.lease.until = time.Now().Add(testLease) }
 func checkFails(l *lonely) { l.ready["web"] = "its check fails" }
-func peerServes(l *lonely) { l.monitor.answers = time.Now() }
-func peerClaims(l *lonely) { l.monitor.claims = time.Now() }
+func peerServes(l *lonely) { l.monitor.peerServesAt = time.Now() }
+func peerClaims(l *lonely) { l.monitor.peerClaimsAt = time.Now() }
 func noViewYet(l *lonely)  { l.seen.Store(&view{state: cluster.NewState()}) }
 
 func TestAClaimedRoleIsAnnouncedAsAClaimO12(t *testing.T) {

@@ -45,14 +45,17 @@ func (s *Survivor) judgeFitness(now time.Time) {
 	if blocked {
 		fit, unfit = s.fitness()
 		unfit = unfit && !s.holdsPrimary() // the peer would serve old data
-		hasAll = s.Lease.Answers(now) && (s.claims() || s.Store.Leadership().Self && s.seen.Load().state.Other(s.Node).Failed)
+		failedOver := s.Store.Leadership().Self && s.seen.Load().state.Other(s.Node).Failed
+		hasAll = s.Lease.Answers(now) && (s.claims() || failedOver)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	failsAll := unfit && hasAll
+	peerIsBetter := s.monitor.hears(now) && s.monitor.peerFit
 	switch {
 	case !blocked:
 		s.stoodAside = time.Time{}
-	case unfit && hasAll && s.monitor.hears(now) && s.monitor.peerFit && !s.standsAside(now):
+	case failsAll && peerIsBetter && !s.standsAside(now):
 		s.Log.Warn("this node cannot serve, and has no TCP connection to its peer: it stops serving, so that the peer can take over")
 		s.stoodAside, s.clientsFailed = now, s.Failing != nil && s.Failing()
 	}
@@ -62,11 +65,11 @@ func (s *Survivor) judgeFitness(now time.Time) {
 
 // standsAside reports whether the other node still has time to take over. The caller holds the lock.
 func (s *Survivor) standsAside(now time.Time) bool {
-	return now.Sub(s.stoodAside) < 3*s.monitor.silent()
+	return now.Sub(s.stoodAside) < 3*s.monitor.claimTimeout()
 }
 
 // peerHasTakenOver reports that the other node's claim has had time to begin: a sign of life before that would end it. The
 // caller holds the lock.
 func (s *Survivor) peerHasTakenOver(now time.Time) bool {
-	return s.monitor.otherClaims(now) && now.Sub(s.stoodAside) > 2*s.monitor.silent()
+	return s.monitor.otherClaims(now) && now.Sub(s.stoodAside) > 2*s.monitor.claimTimeout()
 }

@@ -8,6 +8,8 @@
 // Whether the other node lives shows on the clients' own network, because a client that reaches both
 // nodes must not get two answers. So the nodes send each other beacons there. docs/protocol.md has
 // the rules S4 to S23.
+//
+// Begin with decide.go, which has the decisions. peerMonitor keeps the times behind their facts, and step.go acts.
 package survivor
 
 import (
@@ -148,7 +150,7 @@ type Survivor struct {
 	sought    time.Time // when the addresses were last looked up
 	held      bool      // the guard has queued a packet since the last step
 	announced time.Time // when the addresses were last announced against the other node
-	looked    time.Time // the look at the clock from which the claim's lease counts
+	renewedAt time.Time // the claim's lease counts from then
 	withdraws bool      // the claim is being given up
 	yields    bool      // and its roles, too
 	turn      int       // counts the questions to the other kernel
@@ -187,7 +189,8 @@ func (s *Survivor) Run(ctx context.Context) error {
 	defer timer.Stop()
 	for {
 		news, held := s.Wire.News(), s.Kernel.Held()
-		switch was, is := s.follow(); {
+		was, is := s.follow()
+		switch {
 		case is:
 			if !was {
 				s.meet()
@@ -246,7 +249,8 @@ func (s *Survivor) follow() (was, is bool) {
 	if seeks {
 		now.addresses, s.sought = s.Kernel.Addresses(st), time.Now()
 	}
-	if s.seen.Store(now); seeks && s.Learned != nil {
+	s.seen.Store(now)
+	if seeks && s.Learned != nil {
 		s.Learned()
 	}
 	same := before.state.Other(s.Node).ServerID == st.Other(s.Node).ServerID
@@ -279,7 +283,9 @@ func (s *Survivor) meet() {
 	s.begin()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.monitor.read, s.monitor.begun, s.monitor.alone, s.taken, s.owed = mark{}, time.Now(), solitude{}, nil, nil
+	s.monitor.read = mark{}
+	s.monitor.begun = time.Now()
+	s.endSolitude()
 }
 
 // begin has the monitor listen anew.

@@ -52,8 +52,8 @@ func TestANodeThatHasSteppedDownIsNoSecondLeaderS9(t *testing.T) {
 	p.elected = p.now
 	p.fromA(flags{leads: true})
 	p.fromB(flags{leads: true})
-	p.want("as a leader", p.a.sure(p.now, p.elected), false)
-	p.want("as a follower", p.a.sure(p.now, time.Time{}), true)
+	p.want("as a leader", p.a.mayStartServing(p.now, p.elected), false)
+	p.want("as a follower", p.a.mayStartServing(p.now, time.Time{}), true)
 }
 
 func TestWhichLateBeaconShowsThatTheNetworkWorksS7(t *testing.T) {
@@ -102,9 +102,9 @@ func TestAFormerLeadersBeaconShowsNoSecondLeaderS9(t *testing.T) {
 	p := newPair(t)
 	p.fromA(flags{})
 	p.fromB(flags{leads: true})
-	p.want("at a follower", p.a.bothLead, time.Time{})
+	p.want("at a follower", p.a.bothLeadAt, time.Time{})
 	p.pass(interval)
 	p.elected = p.now
 	p.fromB(flags{leads: true})
-	p.want("before it knows of the election", p.a.bothLead, time.Time{})
+	p.want("before it knows of the election", p.a.bothLeadAt, time.Time{})
 }
