@@ -37,7 +37,7 @@ var (
 func censusSince(ctx context.Context, since time.Time) census {
 	lastCensus.CompareAndSwap(nil, &census{})
 	end := time.After(patience(ctx, censusLasts))
-	for {
+	for range 2 { // the first may have been under way
 		last := *lastCensus.Load()
 		if last.began.After(since) && time.Now().Before(last.expires) {
 			return last
@@ -53,6 +53,7 @@ func censusSince(ctx context.Context, since time.Time) census {
 			return last
 		}
 	}
+	return *lastCensus.Load()
 }
 
 // patience is how long one step may wait. It leaves time for those that follow.
