@@ -94,6 +94,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.ready = readiness.New(readiness.Config{
 		Node: cfg.Node, Store: knownStore{store, n}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Memory: role.Recall(store, log), Leased: n.isCurrent, Log: log,
+		Replays: replayOf(store),
 	})
 	n.successor = successor.New(successor.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
@@ -134,6 +135,12 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	}
 	n.addWatchers()
 	return n
+}
+
+// replayOf returns a test for the states through which a process passes while it applies the log that it has found.
+func replayOf(store Store) func(*cluster.State) bool {
+	found := store.LastCommand()
+	return func(st *cluster.State) bool { return st.Index < min(found, store.LastCommand()) } // a leader may cut the log's end
 }
 
 func (n *thisNode) addFirewall() {

@@ -42,7 +42,9 @@ type Config struct {
 	// Memory has this node's past roles, and Leased reports whether it has a lease for this process' state. Both may be nil.
 	Memory *role.Memory
 	Leased func() bool
-	Log    *slog.Logger
+	// Replays reports that a state is older than the log was when this process started. It may be nil.
+	Replays func(*cluster.State) bool
+	Log     *slog.Logger
 }
 
 // Store is the replicated state.

@@ -25,6 +25,7 @@ const flowsLostAfter = 2 * time.Second
 func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) {
 	// They are read before the fields: a reload calls SetAnswering, and then replaces the checks.
 	st, verdicts, fallbacks, barred := n.verdicts()
+	self := n.logged(st)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	reasons, fallback = map[string]string{}, map[string]bool{}
@@ -39,7 +40,6 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 		}
 	}
 	addFound(cause.Check)
-	self := st.Nodes[n.cfg.Node]
 	for service, v := range verdicts {
 		why, logged := v.Reason, self.Cause(service)
 		switch {
@@ -69,6 +69,14 @@ func (n *Node) NotReady() (reasons map[string]string, fallback map[string]bool) 
 	addFound(cause.None)
 	n.keepLogged(self, reasons)
 	return reasons, fallback
+}
+
+// logged is what the log says of this node. The faults in a replayed state may be long over.
+func (n *Node) logged(st *cluster.State) cluster.Node {
+	if n.cfg.Replays != nil && n.cfg.Replays(st) {
+		return cluster.Node{}
+	}
+	return st.Nodes[n.cfg.Node]
 }
 
 // firstLook is how long a restarted agent may take to judge its firewall and its routes.

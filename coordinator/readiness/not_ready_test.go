@@ -9,6 +9,7 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
 	"earshot/internal/cause"
+	"earshot/raftstore/cluster"
 )
 
 // verdict is a health check that has one verdict about the service web. asked is called with each
@@ -106,6 +107,23 @@ func TestAnOperatorEndsEveryHoldDownAndNothingElse(t *testing.T) {
 		n.EndHoldDowns()
 		if reasons, _ := n.NotReady(); len(reasons) != 1 || reasons["mail"] == "" || n.HoldDown("web", c, "it fails", false) != ladder.First {
 			t.Errorf("%s: %v, or the relapses still count", c.Row().Code, reasons)
+		}
+	}
+}
+
+// An agent that restarts passes through all states of its log. A fault from last week would cost the node its role.
+func TestAReplayedFaultIsNotReportedAgain(t *testing.T) {
+	for _, why := range []string{cause.ShutdownText, cause.RouteText, "connection refused"} {
+		for _, replays := range []bool{false, true} {
+			n := newNode(t)
+			n.cfg.Store.State().Nodes["a"] = cluster.Node{Name: "a", NotReady: map[string]string{"web": why}}
+			n.cfg.Health = verdict{}
+			n.cfg.Replays = func(*cluster.State) bool { return replays }
+			n.SetAnswering(true)
+			reasons, _ := n.NotReady()
+			if reported := reasons["web"] != ""; reported == replays {
+				t.Errorf("%s, in a replay: %t: the node reports %v", why, replays, reasons)
+			}
 		}
 	}
 }
