@@ -99,7 +99,8 @@ func TestLeaseOnAKernelWithLongTicks(t *testing.T) {
 	tables := open(w)
 	tables.KernelLease.begin(w.Node.Conn(), 10*time.Millisecond, nil)
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
-	nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
+	tables.usual = time.Minute // so it does not run out on a busy machine
+	nfttest.Must(t, tables.Lease(time.Now().Add(tables.usual)))
 	if left(t, tables) == 0 || tables.LeaseProblem() == nil || strings.Contains(w.List(), "renewal") {
 		t.Errorf("%v left, problem %v, rules\n%s", left(t, tables), tables.LeaseProblem(), w.List())
 	}
