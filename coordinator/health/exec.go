@@ -26,6 +26,8 @@ func (b *builder) exec() probe {
 	return script{runner: b.runner, args: args, statuses: b.statuses("0", 255), expect: b.expect()}.probe()
 }
 
+var errOvertime = errors.New("did not end in time")
+
 // script is a program whose exit status and output tell the health.
 type script struct {
 	runner   *subprocess.Runner
@@ -44,7 +46,7 @@ func (p script) probe() probe {
 		said := string(result.Output)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
-			err = fmt.Errorf("%s did not end in time%s", p.args[0], firstLine(result.Output))
+			err = fmt.Errorf("%s %w%s", p.args[0], errOvertime, firstLine(result.Output))
 		case err != nil:
 			said = err.Error()
 		case result.Signal != 0 || !p.statuses.have(result.Exit):

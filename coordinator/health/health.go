@@ -12,6 +12,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,14 +65,15 @@ var errHangs = errors.New("does not end")
 // attempts makes the attempts of one check, one at a time.
 type attempts struct {
 	check   *check
-	pending <-chan struct{} // closed when an attempt ends that was late; nil without one
+	pending <-chan error // gets the answer of an attempt that was late; nil without one
 }
 
 // once asks, and returns at the latest when the time is over.
 func (a *attempts) once(ctx context.Context) error {
+	var outdated error
 	if a.pending != nil {
 		select {
-		case <-a.pending: // its answer is out of date
+		case outdated = <-a.pending:
 			a.pending = nil
 		default:
 			return errHangs
@@ -79,16 +81,15 @@ func (a *attempts) once(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.check.timeout)
 	defer cancel()
-	var err error // once done is closed
-	done := make(chan struct{})
+	answer := make(chan error, 1)
 	go func() {
-		defer close(done)
-		if crash := supervisor.Do(part, func() { err = a.check.probe(ctx) }); crash != nil {
-			err = crash
-		}
+		defer close(answer)
+		var err error
+		crash := supervisor.Do(part, func() { err = a.check.probe(ctx) })
+		answer <- cmp.Or(crash, err)
 	}()
 	select {
-	case <-done:
+	case err := <-answer:
 		return err
 	case <-ctx.Done():
 	}
@@ -96,12 +97,15 @@ func (a *attempts) once(ctx context.Context) error {
 	grace := time.NewTimer(endGrace)
 	defer grace.Stop()
 	select {
-	case <-done:
+	case err := <-answer:
 		return err
 	case <-grace.C:
-		a.pending = done
-		return fmt.Errorf("%w within %v", errHangs, a.check.timeout)
+		a.pending = answer
 	}
+	if errors.Is(outdated, errOvertime) { // a busy machine may never end the program within the grace
+		return outdated
+	}
+	return fmt.Errorf("%w within %v", errHangs, a.check.timeout)
 }
 
 // endGrace is the time that a probe has to end after its context.

@@ -122,7 +122,7 @@ func (m *Monitor) Verdicts() map[string]Verdict {
 }
 
 // Run checks until ctx ends. It calls changed, from several goroutines, after each
-// change of a service's state, Alive or Replica.
+// change of a service's state, reason, Alive or Replica.
 func (m *Monitor) Run(ctx context.Context, changed func()) error {
 	var watching sync.WaitGroup
 	m.mu.Lock()
@@ -226,7 +226,9 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	s.verdicts[i] = v
 	now, changed := all(s.verdicts), m.changed
 	// While the state stays, so does the reason: that of the first check to fail, or to find the server dead.
-	if m.services[s.name] != s || now.sameKind(s.verdict) || changed == nil {
+	// Only a vague one gives way.
+	news := !now.sameKind(s.verdict) || now.vague < s.verdict.vague
+	if m.services[s.name] != s || !news || changed == nil {
 		m.mu.Unlock()
 		return
 	}

@@ -266,3 +266,42 @@ func TestChecksTellAnAbsentServer(t *testing.T) {
 		}
 	}
 }
+
+// On a busy machine, a killed program takes longer than endGrace to end.
+func TestAReasonOnlyGetsMorePrecise(t *testing.T) {
+	overtime := fmt.Errorf("sh %w: waiting", errOvertime)
+	killedIn := func(d time.Duration) probe {
+		return func(ctx context.Context) error {
+			<-ctx.Done()
+			<-time.After(d)
+			return overtime
+		}
+	}
+	slow, quick := killedIn(2*endGrace), killedIn(0)
+	exits := func(context.Context) error { return errors.New("exit status 1") }
+	for name, tt := range map[string]struct {
+		inTurn  []probe
+		reason  string
+		changes int64
+	}{
+		"busy at times":       {[]probe{slow, quick}, overtime.Error(), 2},
+		"always busy":         {[]probe{slow}, overtime.Error(), 2},
+		"the program can end": {[]probe{slow, quick, exits}, "exit status 1", 3},
+		"precise at once":     {[]probe{exits, exits, slow, quick}, "exit status 1", 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			turn := -1
+			m, changes, stop := watched(map[string][]*check{"web": {fake(func(ctx context.Context) error {
+				turn++
+				return tt.inTurn[turn%len(tt.inTurn)](ctx)
+			})}})
+			after(time.Minute)
+			reason := m.Verdicts()["web"].Reason
+			if reason != tt.reason || changes.Load() != tt.changes {
+				t.Errorf("%s: %q after %d changes, not %q after %d", name, reason, changes.Load(), tt.reason, tt.changes)
+			}
+			stop()
+			after(time.Second) // the last attempt ends
+		})
+	}
+}

@@ -31,8 +31,8 @@ func (s State) String() string { return [...]string{"unknown", "passing", "faili
 // Verdict is the result of many answers.
 type Verdict struct {
 	State State
-	// Reason is the failure that made the state Failing. It does not follow later
-	// failures, because each change is told to the cluster.
+	// Reason is the failure that made the state Failing. A later failure replaces it only if that
+	// is less vague, because each change is told to the cluster.
 	Reason string
 	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
 	Alive bool
@@ -42,8 +42,32 @@ type Verdict struct {
 	// FromFile: only a file says so, which may outlast its server. Implied: it does so by its absence.
 	FromFile, Implied bool
 
-	streak int // answers in a row that contradict State
-	other  int // failures in a row that contradict Alive
+	streak int       // answers in a row that contradict State
+	other  int       // failures in a row that contradict Alive
+	vague  vagueness // of Reason
+}
+
+// vagueness is how little a failure tells. A busy machine alone can cause the vague ones.
+type vagueness int
+
+const (
+	precise vagueness = iota
+	programLate
+	attemptLate
+)
+
+func vaguenessOf(answer error) vagueness {
+	switch {
+	case errors.Is(answer, errHangs):
+		return attemptLate
+	case errors.Is(answer, errOvertime):
+		return programLate
+	}
+	return precise
+}
+
+func failingVerdict(answer error) Verdict {
+	return Verdict{State: Failing, Reason: reasonOf(answer), Alive: !dead(answer), vague: vaguenessOf(answer)}
 }
 
 // promoted is the reason while a former replica waits for rise.
@@ -60,7 +84,7 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 		v.Replica, v.FromFile, v.Implied, v.Reason = false, false, false, promoted
 	}
 	if answer != nil && v.Reason == promoted {
-		return Verdict{State: Failing, Reason: reasonOf(answer), Alive: !dead(answer)}
+		return failingVerdict(answer)
 	}
 	if answer == nil {
 		if v.State == Failing && v.streak+1 < r.rise {
@@ -71,6 +95,9 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 	}
 	switch {
 	case v.State == Failing && v.Alive != dead(answer):
+		if vaguenessOf(answer) < v.vague {
+			return failingVerdict(answer)
+		}
 		v.streak, v.other = 0, 0
 		return v
 	case v.State == Failing:
@@ -83,7 +110,7 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 		v.streak++
 		return v
 	}
-	return Verdict{State: Failing, Reason: reasonOf(answer), Alive: !dead(answer)}
+	return failingVerdict(answer)
 }
 
 // dead reports whether a failure shows that there is no server, or one that does nothing.
@@ -128,7 +155,7 @@ func all(verdicts []Verdict) Verdict {
 		tellsMore := !v.Alive || v.Replica && !sum.Replica
 		switch {
 		case v.State == Failing && (sum.State != Failing || sum.Alive && tellsMore):
-			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica, FromFile: v.FromFile, Implied: v.Implied}
+			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica, FromFile: v.FromFile, Implied: v.Implied, vague: v.vague}
 		case v.State == Unknown && sum.State != Failing:
 			sum = Verdict{}
 		}
