@@ -550,3 +550,19 @@ func TestRestIsNotEndedByWhatTheNodeSaidBefore(t *testing.T) {
 		t.Fatalf("restart ended between its entry and its grant: %v", got)
 	}
 }
+
+// A grant reaches the kernel only with its map, which may take long on a node that starts.
+func TestAReportSaysThatAGrantIsNotInTheKernel(t *testing.T) {
+	o := newOffice(t)
+	for _, lacks := range []bool{true, false} {
+		r := o.renewal("b")
+		r.NoLease = lacks
+		if err := o.ask(r); err != nil {
+			t.Fatal(err)
+		}
+		report := o.table.report(o.now, o.history.State, plan.Damping{})["b"]
+		if report.NoLease != lacks || report.LeaseLeft == 0 {
+			t.Errorf("the node says NoLease=%v, and the report is %+v", lacks, report)
+		}
+	}
+}

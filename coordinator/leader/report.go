@@ -14,6 +14,7 @@ import (
 // NodeReport is what the leader knows of a node, beside the state.
 type NodeReport struct {
 	LeaseLeft time.Duration // at least
+	NoLease   bool          // the node says that its kernel lacks what was granted
 	Version   string
 	Problems  []string // the texts of Warnings
 	Warnings  []warning.Warning
@@ -68,6 +69,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 			LeaseLeft: max(e.until.Add(-margin).Sub(now), 0), Version: e.version,
 			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{}, HeldDown: e.holdDowns, Roles: e.roles,
 		}
+		r.NoLease = e.hasNoLease() && !n.Restarting()
 		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
 			r.warn(e.warnings()...)
 		}
@@ -100,6 +102,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 // noteClaimant corrects the report on a node that has given itself a lease. Without TCP that lasts (rule S21).
 func (t *leaseTable) noteClaimant(now time.Time, n cluster.Node, e *nodeLease, r *NodeReport) {
 	r.LeaseLeft = max(r.LeaseLeft, t.leaseOf(n)/2)
+	r.NoLease = false
 	if now.Sub(e.heard) > 2*t.leaseOf(n) {
 		r.warn(warning.ControlPathBlocked.New("it has taken over, but TCP between it (%s) and the leader is blocked: it can follow no change", n.Listen))
 	}

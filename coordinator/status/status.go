@@ -61,6 +61,9 @@ func (f facts) node(name string) api.NodeStatus {
 	if absence.Reason(n) != "" { // the leader is about to forget them
 		s.Losses = 0
 	}
+	if known.NoLease {
+		s.LeaseMS = 0
+	}
 	if n.Witness { // its lease shows only that it lives
 		s.Role, s.LeaseMS = api.RoleWitness, 0
 	}

@@ -41,7 +41,10 @@ func failedWarning(nodes []api.NodeStatus) []warning.Warning {
 func leaseWarnings(s api.Status) []warning.Warning {
 	var all []warning.Warning
 	for _, n := range s.Nodes {
-		if s.Cluster.Quorum && !n.Gone() && n.LeaseMS == 0 && !n.Restarting && n.Role != api.RoleWitness {
+		needsLease := !n.Gone() && !n.Restarting && n.Role != api.RoleWitness
+		owns := func(v api.ServiceStatus) bool { return shareOf(v, n.Name).Own != "" }
+		joins := n.Alive && !slices.ContainsFunc(s.Services, owns) // its first grant waits for the map
+		if s.Cluster.Quorum && needsLease && n.LeaseMS == 0 && !joins {
 			all = append(all, noLease(n.Name))
 		}
 	}

@@ -243,7 +243,8 @@ func answers(node string) func(api.Status) bool {
 	return func(s api.Status) bool {
 		for _, n := range s.Nodes {
 			if n.Name == node {
-				return s.Cluster.Quorum && n.Alive
+				hasLease := n.LeaseMS > 0 || n.Role == api.RoleWitness
+				return s.Cluster.Quorum && n.Alive && hasLease
 			}
 		}
 		return false
