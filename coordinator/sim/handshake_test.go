@@ -131,6 +131,23 @@ func TestANodeThatStartsBehindAFirewallYieldsH4(t *testing.T) {
 	})
 }
 
+// No test has ever passed on such a node, so it cannot know that one will.
+func TestANodeThatStartsBehindAFirewallReturnsAtTheRepairH5(t *testing.T) {
+	withClients(t, 3, func(w *world) {
+		n := w.followers()[0]
+		w.handshakes.change(func(h *handshakes) { h.rate, h.clients = 200, 2*webBuckets })
+		w.checker.expect("reboot", 0)
+		start := reboot(w, n, 0)
+		repair := block(blockages["a firewall drops"])(w, n, 0)
+		time.Sleep(2 * time.Second)
+		start()
+		w.within(10*time.Second, "it gets buckets", func() bool { return !w.owned(n).Empty() })
+		w.within(noticeBound+time.Second, "it gives them up", func() bool { return w.owned(n).Empty() })
+		repair()
+		w.within(15*time.Second, "it returns before its trial", func() bool { return w.notReady() == "" })
+	})
+}
+
 func TestTrialsFailFewClientsH5(t *testing.T) {
 	length, most := 10*time.Minute, 0.005
 	if testing.Short() { // the first trial, and no second one

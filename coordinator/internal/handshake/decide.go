@@ -18,9 +18,9 @@ type yield struct {
 	port        spec.Port
 	step        spec.Step
 	lastFailure time.Time
-	// testFails: so the next test handshake that passes shows the repair. Otherwise only clients can.
-	testFails bool
-	tested    bool // since the failure began
+	tested      bool // since the failure began
+	testFailed  bool // so the next test handshake that passes shows the repair
+	awaitsTest  bool // one is sure to pass then. Otherwise clients get a trial
 }
 
 // decide begins what a service needs next. The caller holds the lock.
@@ -133,7 +133,10 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 	switch v := e.judge(c, p.test.hasPassed); {
 	case v == yields:
 		s.reset()
-		s.yield = &yield{port: p.Port, step: step, lastFailure: cmp.Or(e.last, now), testFails: tested && (p.test.hasPassed || !e.sure()), tested: tested}
+		s.yield = &yield{
+			port: p.Port, step: step, lastFailure: cmp.Or(e.last, now),
+			tested: tested, testFailed: tested, awaitsTest: tested && (p.test.hasPassed || !e.sure()),
+		}
 		m.holdDown(s)
 	case v == outage:
 		p.fault = &fault{step: step, found: now, queued: c.queued, all: !s.servedSince(protocol.Latest(p.lastServed, e.first))}
@@ -151,7 +154,7 @@ func (m *Monitor) conclude(now time.Time, s *service, p *port, e evidence, c com
 
 // holdDown tells the readiness of a yield. Even one that a test can end has a limit: the repair may admit clients alone.
 func (m *Monitor) holdDown(s *service) {
-	m.Ready.HoldDown(s.name, cause.Handshakes, describe(s.at.Addr, s.yield.port, s.yield.step), s.yield.testFails)
+	m.Ready.HoldDown(s.name, cause.Handshakes, describe(s.at.Addr, s.yield.port, s.yield.step), s.yield.awaitsTest)
 }
 
 func (m *Monitor) endYield(s *service, repaired bool) {
@@ -161,26 +164,29 @@ func (m *Monitor) endYield(s *service, repaired bool) {
 	}
 }
 
-// lookForRepair ends a yield whose test passes again. Without such a test it ends when clients fail on the peers, too.
+// lookForRepair ends a yield whose test passes again. One that waits for a trial also ends when clients fail on the peers, too.
 func (m *Monitor) lookForRepair(ctx context.Context, s *service, y *yield) {
-	byTest := y.testFails || !y.tested
+	byTest := y.testFailed || !y.tested
+	byPeers := y.tested && !y.awaitsTest
 	m.inquire(s, func() func(time.Time) {
 		var step spec.Step
 		if byTest {
 			step = m.test(ctx, s.name, y.port, y.step == spec.StepNoACK, false)
 		}
-		peersFail := !byTest && m.allTroubled(ctx, s.name, y.port)
+		peersFail := byPeers && m.allTroubled(ctx, s.name, y.port)
 		// A test datagram reaches no server, so only the health check sees one return.
 		serverBack := y.port.Protocol == spec.UDP && m.Ready.Recovered(s.name).After(y.lastFailure)
 		return func(now time.Time) {
 			p := s.port(y.port)
 			p.noteTest(now, step, false)
-			switch y.tested = true; {
+			y.tested = true
+			y.testFailed = y.testFailed || fails(step)
+			switch {
 			case s.yield != y:
-			case peersFail, serverBack && !y.testFails, y.testFails && step == spec.StepComplete:
+			case peersFail, serverBack && !y.awaitsTest, y.testFailed && step == spec.StepComplete:
 				m.endYield(s, !peersFail)
-			case !y.testFails && fails(step) && p.test.hasPassed:
-				y.testFails = true
+			case !y.awaitsTest && fails(step) && p.test.hasPassed:
+				y.awaitsTest = true
 				m.holdDown(s)
 			}
 		}
