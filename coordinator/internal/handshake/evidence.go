@@ -53,10 +53,13 @@ func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Durat
 			e.test = testIsLost
 		}
 	}
-	over := e.step != spec.StepNoACK && p.lastSYNACK.After(e.last)
+	// A refusal counts at once, and a completion later.
+	mayComplete := now.Sub(p.lastSYNACK) < patience
+	over := e.step != spec.StepNoACK && (mayComplete || p.lastSYNACK.After(e.last))
 	lasting := e.failures >= suspectFailures && now.Sub(e.first) >= shortestFault && !over
 	goesOn := e.last.Sub(e.first) >= time.Second && now.Sub(e.last) < 2*patience
-	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || lasting && (e.test == testFailsHere || e.sure() && goesOn)
+	confirmed := e.test == testFailsHere || e.sure() && goesOn
+	e.suspect = e.test == testIsLost || e.step == spec.StepWrongSource || lasting && confirmed
 	if e.suspect || e.failures >= suspectFailures {
 		e.countClients(p, now, ownsSince, open)
 	}

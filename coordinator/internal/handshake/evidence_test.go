@@ -342,3 +342,33 @@ func TestACalibrationIsRepeatedAfterAYieldH3(t *testing.T) {
 		t.Error("a test that could not be made is repeated at each step")
 	}
 }
+
+// A refusal counts at once, and a completion only after a while.
+func TestNoVerdictWhileAClientMayCompleteH2(t *testing.T) {
+	for ago, want := range map[time.Duration]bool{0: false, patience - time.Millisecond: false, patience: true} {
+		p := story("xyzxyzxyzxyz")
+		p.noteSYNACK(epoch.Add(-ago))
+		if got := p.evidence(epoch, epoch.Add(-time.Hour), nil).suspect; got != want {
+			t.Errorf("%v after a SYN-ACK: suspect is %v", ago, got)
+		}
+	}
+}
+
+// A calibration also fails if the peer that makes it has a fault.
+func TestAResetCountsAfterTestsThatEndedOtherwiseH2(t *testing.T) {
+	for _, c := range []struct {
+		before, then spec.Step
+		unwanted     bool
+	}{
+		{spec.StepNoReply, spec.StepReset, false},
+		{spec.StepReset, spec.StepReset, true},
+		{"", spec.StepReset, true},
+		{spec.StepUnreachable, spec.StepNoReply, true},
+	} {
+		p := &port{test: testRecord{step: c.before, unwanted: true}}
+		p.noteTest(epoch, c.then, false)
+		if p.test.unwanted != c.unwanted {
+			t.Errorf("%q, then %q: unwanted is %v", c.before, c.then, p.test.unwanted)
+		}
+	}
+}

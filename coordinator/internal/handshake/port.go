@@ -130,7 +130,13 @@ func (p *port) unwanted(host netip.Addr) bool {
 // noteTest takes in the result of a test handshake, which is "" if none could be made.
 func (p *port) noteTest(now time.Time, step spec.Step, whole bool) {
 	t := &p.test
-	if t.at, t.step = now, step; step != spec.StepComplete {
+	// Whatever has stopped the tests so far does not send resets. Other failures can alternate: ICMP has a rate limit.
+	firstReset := step == spec.StepReset && fails(t.step) && t.step != spec.StepReset
+	if firstReset {
+		t.unwanted = false
+	}
+	t.at, t.step = now, step
+	if step != spec.StepComplete {
 		return
 	}
 	t.hasPassed, t.unwanted = true, false
