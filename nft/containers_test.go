@@ -3,6 +3,7 @@ package nft
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -301,6 +302,46 @@ func TestTheNodeFindsAContainerFromTheVirtualIP(t *testing.T) {
 		w.Node.Do(func() {
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: nfttest.SharedIP(v6).AsSlice()}, Timeout: 10 * time.Second}
 			conn, err := d.Dial("tcp", server)
+			nfttest.Must(t, err)
+			conn.Close()
+		})
+	})
+}
+
+// Such a program needs no lease (I4). Nothing else that the node begins from the virtual IP may leave without one.
+func TestTheNodeReachesItsContainerWithoutALease(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		container := w.container(v6)
+		vip, inside := nfttest.SharedIP(v6), nfttest.Pick(v6, "172.17.0.2", "fd17::2")
+		family := map[bool]string{false: "ip", true: "ip6"}[v6]
+		_, err := w.Node.NFT(fmt.Sprintf(`table %s engine { chain out { type nat hook output priority -100;
+			tcp dport 80 dnat to %s; udp dport 80 dnat to %[2]s; udp dport 81 dnat to %s; }; }`, family, inside, nfttest.ClientAddr(v6)), "-f", "-")
+		nfttest.Must(t, err)
+		container.Do(func() {
+			l, err := net.Listen("tcp", netip.AddrPortFrom(inside, 80).String())
+			nfttest.Must(t, err)
+			t.Cleanup(func() { l.Close() })
+		})
+		leased(t, p, 1, nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{}))
+		endLease(t, p)
+		w.Node.Do(func() {
+			from, err := net.ListenUDP("udp", &net.UDPAddr{IP: vip.AsSlice()})
+			nfttest.Must(t, err)
+			defer from.Close()
+			for to, want := range map[netip.AddrPort]error{
+				netip.AddrPortFrom(vip, 80):    nil,
+				netip.AddrPortFrom(vip, 81):    unix.EPERM, // that leads to the clients' network
+				netip.AddrPortFrom(inside, 82): unix.EPERM, // that may be a client behind another interface
+			} {
+				_, err = from.WriteToUDPAddrPort([]byte("hello"), to)
+				if !errors.Is(err, want) {
+					t.Errorf("to %s: %v, not %v", to, err, want)
+				}
+			}
+			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: vip.AsSlice()}, Timeout: 20 * time.Second}
+			conn, err := d.Dial("tcp", netip.AddrPortFrom(vip, 80).String())
 			nfttest.Must(t, err)
 			conn.Close()
 		})

@@ -160,6 +160,11 @@ func ctStatusNoDNAT() clause {
 	return clause{"ct status ! dnat", []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}, masked(host32(1 << 5)...), equal(host32(0)...)}}
 }
 
+// ctOriginal matches packets of the side that has begun the flow.
+func ctOriginal() clause {
+	return clause{"ct direction original", []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg}, equal(0)}}
+}
+
 // ctStatus tests a bit of enum ip_conntrack_status.
 func ctStatus(name string, bit uint32) clause { return ct("status "+name, expr.CtKeySTATUS, bit) }
 

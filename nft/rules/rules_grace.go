@@ -124,8 +124,7 @@ const (
 // with its clock still has the rest of its lease, and would reset what other nodes have accepted meanwhile.
 func (t *table) addDoubt(lease time.Duration) {
 	const why = "doubt: another node may have the connection"
-	tickled := clause{"ct direction original", []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg}, equal(0)}}
-	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(tickled, back()).because("this node has tickled the client")}
+	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(ctOriginal(), back()).because("this node has tickled the client")}
 	for _, v6 := range []bool{false, true} {
 		stray, doubted, ip, client := ofFamily(setStray, v6), ofFamily(setDoubted, v6), isIP(inet, v6), clientOf(dest(), v6)
 		for _, name := range []string{stray, doubted} {

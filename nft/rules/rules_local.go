@@ -38,13 +38,15 @@ func noteGuest(v6 bool) clause {
 }
 
 // guestRules let answers to guests leave. They must belong to a known flow: a server that begins one
-// goes by the bucket.
+// goes by the bucket. A program of this node that asks at a published port has the virtual IP as its source, too.
+// The direction tells its packets from a container's answers to clients.
 func guestRules(a spec.Address) []rule {
 	v6 := a.Addr.Is6()
 	name, offset, length := dest().address(v6)
 	guest := clause{name, []expr.Any{load(expr.PayloadBaseNetworkHeader, offset, length)}}
 	return []rule{
 		when(outNot(a.Interface), isIP(inet, v6), guest, inSet(ofFamily(setGuests, v6)), ctStatusConfirmed(), accept()).because("to a guest of this node"),
+		when(outNot(a.Interface), ctStatusDNAT(), ctOriginal(), accept()).because("this node asks its container"),
 	}
 }
 

@@ -81,7 +81,7 @@ func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, requ
 	ctx, cancel := context.WithTimeout(ctx, tryLimit)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
-	err = sendWhenAllowed(ctx, conn, target, request)
+	_, err = conn.WriteToUDPAddrPort(request, target)
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -90,20 +90,4 @@ func replyTo(ctx context.Context, source netip.Addr, target netip.AddrPort, requ
 		err = errors.New("no reply in time")
 	}
 	return from.Addr().Unmap(), err
-}
-
-// sendWhenAllowed waits for the first lease of a node that has just started. Until then its rules drop what goes from
-// the virtual IP to a container.
-func sendWhenAllowed(ctx context.Context, conn *net.UDPConn, target netip.AddrPort, request []byte) error {
-	for {
-		_, err := conn.WriteToUDPAddrPort(request, target)
-		if !errors.Is(err, syscall.EPERM) {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(pollPause):
-		}
-	}
 }
