@@ -30,7 +30,7 @@
 //   - nft/conn/nftables_linux.go: WithSockOptions hands over the socket that a lasting connection keeps using.
 //   - nft/rules/ended_linux.go: every CtTimeout is encoded and decoded through one global map, and errors
 //     keep only the text of the errno.
-//   - nft/rules/kernel_linux.go: the keys of a verdict map are read back as TypeVerdict.
+//   - nft/rules/compare_linux.go: the keys of a verdict map are read back as TypeVerdict.
 //   - nft/rules/clause_queue.go: a rule that takes addresses or ports from conntrack cannot be read back.
 //   - nft/rules/match.go: a hash seed of 0 is not sent, so the kernel would choose one.
 package pinned

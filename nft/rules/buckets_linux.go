@@ -1,0 +1,89 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+
+	"earshot/hashmode"
+)
+
+// hasBuckets reports whether the elements of a set are buckets. The first release gave them marks.
+func hasBuckets(s *nftables.Set) bool {
+	key := s.KeyType.GetNFTMagic()
+	return key == nftables.TypeInteger.GetNFTMagic() || key == nftables.TypeMark.GetNFTMagic()
+}
+
+// readBuckets adds the buckets of all sets to what was read of the kernel.
+func (t *Tables) readBuckets(k kernel) error {
+	for family, kt := range k.tables {
+		for name, s := range kt.sets {
+			if !hasBuckets(s) || s.HasTimeout {
+				continue
+			}
+			buckets := map[setID]*hashmode.Set{}
+			if err := t.lists.Values(family, TableName, name, func(bucket uint32, value []byte) {
+				if bucket >= hashmode.MaxBuckets {
+					kt.spoilt[name] = true // nft 0.9.8 swaps the bytes of a map's keys when it loads a listing
+					return
+				}
+				id := setID{family: family, name: name, bitmap: s.KeyType.Bytes == 2}.withValue(value)
+				if buckets[id] == nil {
+					buckets[id] = &hashmode.Set{}
+				}
+				buckets[id].Add(hashmode.Bucket(bucket))
+			}); err != nil {
+				return fmt.Errorf("read set %s: %w", name, err)
+			}
+			for id, b := range buckets {
+				k.contents.buckets[id] = *b
+			}
+		}
+	}
+	return nil
+}
+
+// readStates reads only the buckets of the inet table. Rules take far longer to read, and an agent that has crashed
+// must be back within the lease.
+func (t *Tables) readStates() (kernel, error) {
+	k := kernel{
+		tables:   map[nftables.TableFamily]kernelTable{},
+		contents: contents{map[setID]hashmode.Set{}, map[string]notes{}},
+	}
+	err := t.conn.Read(func(c *nftables.Conn) error {
+		tables, err := listOurs(c)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(tables, func(ours *nftables.Table) bool { return ours.Family == inet })
+		if i < 0 {
+			return nil
+		}
+		k.tables[inet], err = k.readTable(c, tables[i])
+		if err != nil {
+			return err
+		}
+		return t.readBuckets(k)
+	})
+	return k, err
+}
+
+// OpenBuckets returns the buckets of some services in which the kernel lets new flows in, with or
+// without a lease: those that the node owns or takes over.
+func (t *Tables) OpenBuckets(services []string) (map[string]hashmode.Set, error) {
+	k, err := t.readStates()
+	if err != nil {
+		return nil, fmt.Errorf("read open buckets: %w", err)
+	}
+	open := map[string]hashmode.Set{}
+	for _, name := range services {
+		own, inherit := k.contents.buckets[inState(name, stateOwn)], k.contents.buckets[inState(name, stateInherit)]
+		own = own.Union(k.contents.buckets[inState(name, stateSpare)])
+		open[name] = own.Union(inherit)
+		for _, set := range []string{setOwn(name), name + "_inherit"} { // as an agent of the first release left them
+			open[name] = open[name].Union(k.contents.buckets[setID{family: inet, name: set}])
+		}
+	}
+	return open, nil
+}
