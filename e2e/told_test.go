@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/testenv"
@@ -108,6 +109,52 @@ func TestTheClientsOfAContainerAreToldK7(t *testing.T) {
 				if count, _ := idle.Of(n.Name); count == 0 {
 					n = s.Nodes[1]
 				}
+				began := time.Now()
+				command(t, n, "out", "--now", "--wait")
+				s.awaitResets(idle, n, began)
+			})
+		}
+	}
+}
+
+// Without its entries, a node does not know the clients of a container, but the successors do. One active node has no
+// successor, and goes by its sockets.
+func TestClientsThatConntrackHasLostAreToldK5(t *testing.T) {
+	full := inFull(t)
+	for name, change := range map[string]func(*lab.Service){
+		"multicast":  usualService,
+		"xdp":        func(s *lab.Service) { s.MACMode, s.Grace = "stealth", "0s" },
+		"active one": func(s *lab.Service) { s.Active, s.Hash, s.Buckets, s.Drain = "one", "", 0, 0 },
+	} {
+		for nodes, vip := range map[int]netip.Addr{2: serviceAddr, 3: sixthAddr} {
+			inCI := name == "multicast" && nodes == 2
+			if !full && !inCI {
+				continue
+			}
+			t.Run(name+" "+vip.String(), func(t *testing.T) {
+				s, shared := newReaderSite(t, nodes, vip, change), name != "active one"
+				for _, n := range s.Nodes {
+					n.Config.XDP = name == "xdp"
+					if shared {
+						s.publishTalk(n)
+					} else {
+						s.must(load.NewServers(load.Service{Talk: []string{":22"}}).Start(n))
+					}
+				}
+				router, err := s.AddRouter(1500)
+				s.must(err)
+				s.must(router.Masquerade())
+				startAgents(t, s.Lab)
+				awaitFirstMoves(t, s.Lab)
+				if shared {
+					powerLoss{Lab: s.Lab, t: t}.awaitSuccessors()
+				}
+				idle := s.readers(router.Far, 60)
+				n := s.Nodes[slices.IndexFunc(s.Nodes, func(n *lab.Node) bool {
+					count, _ := idle.Of(n.Name)
+					return count > 0
+				})]
+				s.must(site.FlushConntrack(n))
 				began := time.Now()
 				command(t, n, "out", "--now", "--wait")
 				s.awaitResets(idle, n, began)

@@ -207,6 +207,27 @@ func TestATickleEndsALostConnection(t *testing.T) {
 	})
 }
 
+// The client has been told already, and its firewall drops the tickles. They come before and during its next handshake.
+func TestATickleLeavesThePortUsableK5(t *testing.T) {
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w, s := newSuccessorWorld(t, 2000), next(v6, "own")
+		w.has(s)
+		leaseLong(t, w.plane)
+		_, err := w.Client.NFT("table inet strict {\nchain in {\ntype filter hook prerouting priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
+		nfttest.Must(t, err)
+		syn := nfttest.TCPTo80(nfttest.ClientOf(v6, s.Hash, successorBucket, 0), nfttest.SYN)
+		tickles, interfaces := []spec.Tickle{{Flow: syn.Flow(), Drained: true}}, map[netip.Addr]string{s.Address: s.Interface}
+		nfttest.Must(t, w.queue.Tickle(tickles, interfaces))
+		w.seen.Passed(syn)
+		nfttest.Must(t, w.queue.Tickle(tickles, interfaces))
+		has, err := w.plane.HasFlows([]spec.Flow{syn.Flow()})
+		nfttest.Must(t, err)
+		if !has[0] {
+			t.Error("conntrack lacks the new connection")
+		}
+	})
+}
+
 // udp_timeout holds for the UDP flows of its service, can change, and goes away with it.
 func TestAServiceHasItsOwnUDPTimeout(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {

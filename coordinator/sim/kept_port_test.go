@@ -153,8 +153,10 @@ func (k keptPort) Tickle(all []spec.Tickle, _ map[netip.Addr]string) error {
 			if !answered || here || tickle.Probe || !v.reaches(k.node) {
 				continue
 			}
-			v.failovers.resets[flow] = now
 			t := v.table(first.node)
+			if !tickle.Drained || t.flows[flow].alive(now) { // else it has ended, and no client replies
+				v.failovers.resets[flow] = now
+			}
 			if f := t.flows[flow]; first.node != k.node && f.alive(now) && !f.lost && t.answers(f.packet) && v.reaches(first.node) &&
 				!v.world.excusedIf(v.world.maySplit(f.mask(), v.world.healsIn), splitReset) {
 				v.world.checker.fail("K5: %s resets %v, which %s serves", k.node.name, flow, first.node.name)

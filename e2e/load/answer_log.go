@@ -26,6 +26,8 @@ type exchange struct {
 	firstReplies map[string]time.Time // when each node replied first
 	sequences    map[uint32]bool      // of the SYN-ACKs
 	senders      map[string]bool      // nodes that sent any frame
+	ticklers     []string             // nodes whose first reply was a tickle
+	lateTickler  string               // the last node that tickled after the end
 	ended        bool                 // by a FIN or a reset
 }
 
@@ -102,6 +104,13 @@ func (l *answerLog) addReceived(f frame, node string) {
 	if x == nil {
 		return
 	}
+	if l.ticklesEnded(f, key) {
+		x.lateTickler = node
+		return
+	}
+	if x.ended && x.lateTickler == node && f.flags&flagRST != 0 { // a client in TIME-WAIT has replied
+		return
+	}
 	synAck := f.proto == TCP && f.flags&(flagSYN|flagACK) == flagSYN|flagACK
 	// A tickle (rule K5) does not acknowledge the SYN. It does nothing to a client that still connects.
 	tickle := synAck && f.acked == uint32(key.id)
@@ -109,10 +118,13 @@ func (l *answerLog) addReceived(f frame, node string) {
 		return
 	}
 	x.senders[node] = true
-	// A successor does not know who has accepted a SYN that it released. It may tickle what has ended meanwhile,
-	// and after the grace it tickles what it has answered second.
+	// A successor does not know who has accepted a SYN that it released. After the grace it tickles what it has answered second.
 	again := len(x.replies) > 1 && x.replies[node] > 0
-	if x.ended = x.ended || f.flags&(flagFIN|flagRST) != 0; synAck && !(tickle && (x.ended || again)) {
+	if tickle && x.replies[node] == 0 {
+		x.ticklers = append(x.ticklers, node)
+	}
+	x.ended = x.ended || f.flags&(flagFIN|flagRST) != 0
+	if synAck && !(tickle && again) {
 		x.sequences[f.sequence] = true
 	}
 	if f.proto != TCP || synAck || f.flags&flagRST != 0 && len(x.replies) == 0 && !l.refusing[node] {
@@ -123,6 +135,27 @@ func (l *answerLog) addReceived(f frame, node string) {
 			x.answered = f.at
 		}
 	}
+}
+
+// ticklesEnded reports whether a frame is part of a tickle for a connection that is over. A successor does not hear
+// the resets of other nodes.
+func (l *answerLog) ticklesEnded(f frame, current questionKey) bool {
+	key := current
+	switch f.flags {
+	case flagSYN | flagACK:
+		key.id = uint64(f.acked)
+	case flagACK:
+		key.id = uint64(f.acked - 1)
+	default:
+		return false
+	}
+	x := l.exchanges[key]
+	return x != nil && (x.ended || key != current)
+}
+
+// onlyTickled reports that one node has answered, and others have tickled. That counts as their reset does.
+func (x *exchange) onlyTickled() bool {
+	return len(x.ticklers) > 0 && len(x.replies) == len(x.ticklers)+1 && len(x.sequences) <= len(x.replies)
 }
 
 // whyTwice explains why a question counts as answered twice; empty if it was not.
@@ -214,7 +247,7 @@ func (l *answerLog) answers(proto Proto) Answers {
 			v.AfterDeath++
 		} else if why != "" && l.isExcused(x) {
 			v.Excused++
-		} else if why != "" {
+		} else if why != "" && !x.onlyTickled() {
 			if v.FirstTwice.IsZero() || x.first.Before(v.FirstTwice) {
 				v.FirstTwice = x.first
 			}
@@ -243,7 +276,7 @@ func (l *answerLog) nodeFor(proto Proto, client, server netip.AddrPort) (string,
 	key := questionKey{proto: proto, client: client, server: server}
 	key.id = l.current[key]
 	x := l.exchanges[key]
-	if x == nil || len(x.replies) != 1 && !(proto == TCP && l.afterDeaths(x)) {
+	if x == nil || len(x.replies) != 1 && !x.onlyTickled() && !(proto == TCP && l.afterDeaths(x)) {
 		return "", false
 	}
 	return x.repliers()[0], true

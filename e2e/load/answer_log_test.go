@@ -79,10 +79,11 @@ func TestSecondAnswers(t *testing.T) {
 		"echo answered twice":   {Echo, []frame{asks(Echo, 0, 1), answers("n1", Echo, 0, 1), answers("n2", Echo, 0, 1)}, 1, 0, 1, 0},
 		"what nobody asked for": {TCP, []frame{answers("n1", TCP, synAck, 7)}, 0, 0, 0, 0},
 
-		"tickle of a living node's connection": {TCP, []frame{syn, taken, tickle("n2")}, 1, 0, 1, 0},
+		"tickle of a living node's connection": {TCP, []frame{syn, taken, tickle("n2")}, 1, 0, 0, 1},
 		"tickle of an own connection":          {TCP, []frame{syn, taken, tickle("n1")}, 1, 0, 1, 0},
 		"tickle of an own closed connection":   {TCP, []frame{syn, taken, fin, tickle("n1")}, 1, 0, 0, 0},
-		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2")}, 1, 0, 1, 0},
+		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2"), answers("n2", TCP, flagRST, 8)}, 1, 0, 0, 0},
+		"a tickler takes the connection":       {TCP, []frame{syn, taken, tickle("n2"), answers("n2", TCP, synAck, 5)}, 1, 0, 1, 0},
 		"a closed connection is taken again":   {TCP, []frame{syn, taken, fin, answers("n1", TCP, synAck, 9)}, 1, 0, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -88,6 +88,18 @@ func TestDockerClientsThatOnlyReadAreTold(t *testing.T) {
 		m.Run("docker restart broker && earshot in")
 		l.AwaitShares()
 	})
+	l.Step("a container that is disconnected", func(t *testing.T) {
+		// Docker deletes the conntrack entries, so only a successor that has heard the SYNs knows the clients.
+		l.Each(func(m *Machine) {
+			m.Await("test $(nft list set netdev earshot web_next | grep -o , | wc -l) -eq 511")
+		})
+		m := l.told(t, func(m *Machine) {
+			m.Run("docker network disconnect bridge broker")
+			cut(m)
+		})
+		m.Run("docker network connect bridge broker && docker restart broker && earshot in")
+		l.AwaitShares()
+	})
 	l.Each(func(m *Machine) { m.Run(inBroker + "iptables -A INPUT -m conntrack --ctstate INVALID -j DROP") })
 	l.Step("a container with a firewall", func(t *testing.T) {
 		l.told(t, cut).Run("earshot in")

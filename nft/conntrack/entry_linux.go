@@ -62,6 +62,7 @@ const (
 	statusReplied   = 1 << 1
 	statusAssured   = 1 << 2 // of TCP: the handshake is complete
 	statusConfirmed = 1 << 3
+	statusFixed     = 1 << 10 // no packet renews the timeout
 	statusOffload   = 1 << 14 // the flow is in a flowtable
 )
 

@@ -157,7 +157,11 @@ func appendLiberal(m []byte, seq uint32, p passage) []byte {
 
 // appendWithoutWindows appends the TCP part of an entry whose windows are not checked. State 0 leaves its state.
 func appendWithoutWindows(m []byte, state byte) []byte {
-	const beLiberal = 0x08
+	const closedFirst, beLiberal = 0x04, 0x08
+	flags := byte(beLiberal)
+	if state == stateTimeWait {
+		flags |= closedFirst // without it, no SYN replaces the entry
+	}
 	info := len(m)
 	m = conn.StartNested(m, attrProtoInfo)
 	tcp := len(m)
@@ -165,7 +169,7 @@ func appendWithoutWindows(m []byte, state byte) []byte {
 	if state != 0 {
 		m = conn.AppendAttribute(m, attrTCPState, state)
 	}
-	m = conn.AppendAttribute(m, attrTCPOriginal, beLiberal, beLiberal)
+	m = conn.AppendAttribute(m, attrTCPOriginal, flags, flags)
 	m = conn.AppendAttribute(m, attrTCPReply, beLiberal, beLiberal)
 	conn.EndNested(m, tcp)
 	conn.EndNested(m, info)

@@ -24,25 +24,6 @@ func (t *Table) Has(flows []spec.Flow) ([]bool, error) {
 	return has, nil
 }
 
-// BeforeTickles reports for each connection whether this node has it. Of the others, it deletes what a released SYN or
-// an earlier tickle has left: such an entry would make the client's reply, or its next SYN, an invalid packet.
-func (t *Table) BeforeTickles(all []spec.Tickle) (here []bool, err error) {
-	flows, here := make([]spec.Flow, len(all)), make([]bool, len(all))
-	for i, tickle := range all {
-		flows[i] = tickle.Flow
-	}
-	var left []spec.Flow
-	err = t.lookUp(flows, func(i int, e entry) {
-		if here[i] = all[i].Probe || e.original.client == flows[i].Client && e.status&statusAssured != 0; !here[i] {
-			left = append(left, flows[i])
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	return here, t.Remove(left)
-}
-
 // endedTimes is how long conntrack keeps the entry of a TCP connection that has ended, by its
 // state.
 type endedTimes map[byte]time.Duration

@@ -76,12 +76,17 @@ func restore(c *conn.Netfilter, flows []spec.Flow) (restored int, err error) {
 // appendEstablished appends a message that makes or completes the entry of an open connection.
 func appendEstablished(m []byte, seq uint32, f spec.Flow, status uint32) []byte {
 	const seconds = 3600 // the next packet brings the usual timeout
+	return appendEntry(m, seq, 0, f, stateEstablished, status|statusReplied|statusAssured, seconds)
+}
+
+// appendEntry appends a message that makes the entry of a TCP connection.
+func appendEntry(m []byte, seq uint32, flags uint16, f spec.Flow, state byte, status, seconds uint32) []byte {
 	start := len(m)
-	m = conn.StartMessage(m, messageEntry, unix.NLM_F_CREATE|unix.NLM_F_ACK, seq, familyOf(f), 0)
+	m = conn.StartMessage(m, messageEntry, flags|unix.NLM_F_CREATE|unix.NLM_F_ACK, seq, familyOf(f), 0)
 	m = appendDirection(appendTuple(m, f), attrReply, spec.Flow{Protocol: f.Protocol, Client: f.Server, Server: f.Client})
 	m = conn.AppendAttribute(m, attrTimeout, binary.BigEndian.AppendUint32(nil, seconds)...)
-	m = conn.AppendAttribute(m, attrStatus, binary.BigEndian.AppendUint32(nil, status|statusReplied|statusAssured|statusConfirmed)...)
-	m = appendWithoutWindows(m, stateEstablished) // they are not known
+	m = conn.AppendAttribute(m, attrStatus, binary.BigEndian.AppendUint32(nil, status|statusConfirmed)...)
+	m = appendWithoutWindows(m, state) // they are not known
 	conn.EndMessage(m, start)
 	return m
 }

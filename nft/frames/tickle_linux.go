@@ -42,7 +42,7 @@ func (t *Tickler) Close() {
 }
 
 // Send sends a bare ACK and a SYN-ACK, because each passes firewalls that drop the other: pf the first, and Linux's NAT
-// the second. The ACK also has conntrack here expect the client's reply. The SYN-ACK acknowledges less than the client's
+// the second. The SYN-ACK acknowledges less than the client's
 // SYN, so a client that is still connecting cannot take it for the answer. via is the index of an interface or a VRF for
 // the route, or 0.
 func (t *Tickler) Send(tickle spec.Tickle, via int) (err error) {

@@ -45,4 +45,6 @@ type Tickle struct {
 	Seq  uint32 // of the client's SYN
 	// Probe only asks for the ACK. The connection may live on another node, so conntrack must not learn it.
 	Probe bool
+	// Drained: the connection's node lives, and has probably told the client, which may be using the port again.
+	Drained bool
 }

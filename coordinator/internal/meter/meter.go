@@ -293,7 +293,7 @@ func (m *Meter) aboutPackets(t *metrics.Text, now time.Time) {
 	released, tickled := m.Successor.Counts()
 	t.Counter("frames_kept_total", "Packets that this node has kept for a failover.").Set(float64(packets[spec.Packets{Reason: spec.Kept}]))
 	t.Counter("frames_released_total", "Kept packets that this node has served after a failover.").Set(float64(released))
-	t.Counter("connections_tickled_total", "Connections of dead nodes whose clients this node has made ask for a reset.").Set(float64(tickled))
+	t.Counter("connections_tickled_total", "Connections of dead or drained nodes whose clients this node has made ask for a reset.").Set(float64(tickled))
 }
 
 func (m *Meter) aboutTraffic(t *metrics.Text, st *cluster.State) {

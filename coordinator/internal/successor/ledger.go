@@ -93,7 +93,8 @@ func (l *ledger) follow(v *view) {
 	for i := range l.reads {
 		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool {
 			gone := full || l.wentElsewhere(p)
-			if gone && !p.datagram { // the next owner may answer this SYN or its repetition (rule K5)
+			ownerDied := gone && l.view.ended(l.lives.all[p.owner])
+			if ownerDied && !p.datagram { // the next owner may answer this SYN or its repetition (rule K5)
 				l.connections.take(p.flow, p.seq)
 			}
 			return gone
@@ -126,7 +127,7 @@ func (l *ledger) noteClaim(peerClaims bool) {
 func (l *ledger) wentElsewhere(p packet) bool {
 	fate := l.fateOf(p.flow, p.opening)
 	if fate != undecided {
-		return fate == forgotten
+		return fate == forgotten || fate == drained
 	}
 	return l.view.ownerOf(l.node, l.layouts.all[p.flow.layout].service, hashmode.Bucket(p.bucket)).node != l.lives.all[p.owner].node
 }
@@ -138,8 +139,12 @@ const (
 	undecided fate = iota // another node has the bucket
 	forgotten             // a living node may have answered it
 	orphaned              // its node is dead, and this one has the bucket
+	drained               // its node lives and has ended its drain, and this one has the bucket
 	unleased              // this node has had the bucket all the time, and lacked only the lease
 )
+
+// lost reports whether no node serves such a connection.
+func (f fate) lost() bool { return f == orphaned || f == drained }
 
 // fateOf is rule K4. In an own bucket, no living node has a flow.
 func (l *ledger) fateOf(f flow, o opening) fate {
@@ -157,7 +162,7 @@ func (l *ledger) fateOf(f flow, o opening) fate {
 	case l.view.ended(owner):
 		return orphaned
 	}
-	return forgotten
+	return drained
 }
 
 // expire forgets old packets, and returns the newest of them.

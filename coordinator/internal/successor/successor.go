@@ -2,7 +2,7 @@
 //
 // Every node hears every frame. So the node that would get a bucket at its owner's death keeps the bucket's SYNs for
 // a moment, and remembers the connections that they open. At the takeover it lets those SYNs pass, and has the older
-// connections reset.
+// connections reset. It also has those reset that are left after a drain, because their node may have failed to.
 //
 // Nothing here opens a bucket. A packet that is released meets the kernel's rules again, as one that the network has
 // delayed. So any failure costs the clients only the wait that they have without this package.
@@ -133,7 +133,7 @@ func (s *Successor) Follow(st *cluster.State, rs spec.Ruleset, guarded bool) {
 // Leased says that the node has got a lease after none.
 func (s *Successor) Leased() { protocol.Signal(s.wake) }
 
-// Counts returns how many kept packets were released, and how many connections of dead nodes were tickled.
+// Counts returns how many kept packets were released, and how many connections were tickled.
 func (s *Successor) Counts() (released, tickled uint64) { return s.released.Load(), s.tickled.Load() }
 
 // Warnings say why nothing is kept. A kernel without any queue has its own warning.
@@ -240,7 +240,7 @@ func (s *Successor) settle(l *ledger) (more bool, err error) {
 		return false, nil
 	}
 	if err := s.Kernel.Tickle(all, l.view.interfaces()); err != nil {
-		s.Log.Warn("cannot reset connections of a dead node: their clients notice when they send", "error", err)
+		s.Log.Warn("cannot reset connections of another node: their clients notice when they send", "error", err)
 	} else {
 		s.tickled.Add(uint64(len(lost)))
 	}

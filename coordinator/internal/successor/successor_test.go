@@ -292,3 +292,33 @@ func TestAConnectionThatALivingNodeMayHaveGetsNoTickleK5(t *testing.T) {
 		}
 	}
 }
+
+// The SYN is still kept when its bucket moves. Its node lives, so it must not pass.
+func TestWhatIsLeftAfterADrainIsTickledK4K5(t *testing.T) {
+	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
+	open, theirs := synTo(st, "n1")
+	closed := open
+	closed.Flow.Client = netip.MustParseAddrPort("10.0.0.2:1")
+	l.follow(viewOf(st, hashmode.Set{}))
+	l.hear(open, now)
+	l.hear(closed, now)
+	moved, err := st.Apply(st.Index+1, 1, cluster.Command{Assign: &cluster.Assign{
+		Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n0"}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.follow(viewOf(moved, hashmode.Set{}))
+	closed.Kind = spec.KeptEnd
+	l.hear(closed, now)
+	early := l.lost(now, 10)
+	l.follow(viewOf(moved.Drained(), theirs))
+	ids, lost := l.release(now), l.lost(now, 10)
+	if len(early)+len(ids) > 0 || len(lost) != 1 {
+		t.Fatalf("released %v, tickled %v in the drain and %v after it", ids, early, lost)
+	}
+	again := l.again(now.Add(tickleEvery), 10)
+	if lost[0].Flow.Client != open.Flow.Client || !lost[0].Drained || !slices.Equal(again, lost) {
+		t.Errorf("tickled %v, and then %v", lost, again)
+	}
+}

@@ -19,8 +19,9 @@ const (
 type repeat struct {
 	flow flow
 	opening
-	due  time.Time
-	sent int
+	due     time.Time
+	sent    int
+	drained bool
 }
 
 // spared reports whether the connection's node may still be in its grace (rule G1).
@@ -28,11 +29,11 @@ func (l *ledger) spared(f flow, o opening) bool {
 	return l.view.services[l.layouts.all[f.layout].service].Spared.Has(hashmode.Bucket(o.bucket))
 }
 
-func (l *ledger) tickleOf(f flow, o opening) spec.Tickle {
-	return spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq}
+func (l *ledger) tickleOf(f flow, o opening, drained bool) spec.Tickle {
+	return spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq, Drained: drained}
 }
 
-// lost returns up to so many connections of dead nodes, and forgets them (rule K5). Call it after release: the answer to
+// lost returns up to so many connections that no node serves, and forgets them (rule K5). Call it after release: the answer to
 // a released SYN resets an older connection, too. On guard, the node resets nothing (rule S17).
 func (l *ledger) lost(now time.Time, most int) (all []spec.Tickle) {
 	if !l.mayTickle || l.view.guarded {
@@ -43,11 +44,13 @@ func (l *ledger) lost(now time.Time, most int) (all []spec.Tickle) {
 		if fate == undecided || l.spared(f, o) {
 			continue
 		}
-		if l.connections.remove(f); fate != orphaned {
+		l.connections.remove(f)
+		if !fate.lost() {
 			continue
 		}
-		l.repeats = append(l.repeats, repeat{f, o, now.Add(tickleEvery), 1})
-		if all = append(all, l.tickleOf(f, o)); len(all) == most {
+		l.repeats = append(l.repeats, repeat{f, o, now.Add(tickleEvery), 1, fate == drained})
+		all = append(all, l.tickleOf(f, o, fate == drained))
+		if len(all) == most {
 			return all
 		}
 	}
@@ -59,10 +62,11 @@ func (l *ledger) lost(now time.Time, most int) (all []spec.Tickle) {
 func (l *ledger) again(now time.Time, most int) (all []spec.Tickle) {
 	for !l.view.guarded && len(all) < most && len(l.repeats) > 0 && !now.Before(l.repeats[0].due) {
 		r := l.repeats[0]
-		if l.repeats = l.repeats[1:]; l.fateOf(r.flow, r.opening) != orphaned || l.spared(r.flow, r.opening) {
+		l.repeats = l.repeats[1:]
+		if !l.fateOf(r.flow, r.opening).lost() || l.spared(r.flow, r.opening) {
 			continue
 		}
-		all = append(all, l.tickleOf(r.flow, r.opening))
+		all = append(all, l.tickleOf(r.flow, r.opening, r.drained))
 		if r.sent, r.due = r.sent+1, now.Add(tickleEvery); r.sent < tickleTimes {
 			l.repeats = append(l.repeats, r)
 		}
@@ -83,7 +87,7 @@ func (l *ledger) probes(now time.Time) (all []spec.Tickle) {
 		if l.fateOf(f, o) != orphaned {
 			continue
 		}
-		probe := l.tickleOf(f, o)
+		probe := l.tickleOf(f, o, false)
 		probe.Probe, l.probed = true, now
 		if all = append(all, probe); len(all) == mostProbes {
 			break
