@@ -19,7 +19,7 @@ type redirects struct {
 	drains *drainer
 
 	wanted  bool                // by a service
-	members map[netip.Addr]bool // all that this process has known
+	members map[netip.Addr]bool // all that this process has known while it was wanted
 	// due has the next look at each target that is gone. It is zero once no connection is left.
 	due     map[redirect]time.Time
 	trouble protocol.Trouble
@@ -62,6 +62,11 @@ func (r *redirects) run(ctx context.Context) error {
 // follow starts a grace for each node that has failed or left, and forgets those that are back. A node that is alone
 // learns of no death, so it suspects all others.
 func (r *redirects) follow(st *cluster.State, alone bool, now time.Time) {
+	r.wanted = anyRedirects(st)
+	if !r.wanted {
+		r.due = nil
+		return
+	}
 	for _, n := range st.Nodes {
 		r.members[n.Address()] = true
 	}
@@ -72,12 +77,11 @@ func (r *redirects) follow(st *cluster.State, alone bool, now time.Time) {
 		}
 	}
 	before := r.due
-	r.due, r.wanted = map[redirect]time.Time{}, false
+	r.due = map[redirect]time.Time{}
 	for name, v := range st.Services {
 		if v.LocalClients != cluster.LocalClientsRedirect {
 			continue
 		}
-		r.wanted = true
 		for target := range gone {
 			at, known := before[redirect{name, target}]
 			if !known {
@@ -86,6 +90,15 @@ func (r *redirects) follow(st *cluster.State, alone bool, now time.Time) {
 			r.due[redirect{name, target}] = at
 		}
 	}
+}
+
+func anyRedirects(st *cluster.State) bool {
+	for _, v := range st.Services {
+		if v.LocalClients == cluster.LocalClientsRedirect {
+			return true
+		}
+	}
+	return false
 }
 
 // resetDue makes the looks that are due, and returns the time until the next one.
