@@ -137,6 +137,16 @@ func TestAFactMovesAShareWithoutAClientF2N5(t *testing.T) {
 func TestAFaultOfAllNodesMovesNothingF3N5(t *testing.T) {
 	t.Parallel()
 	s := newDNSPair(t)
+	began := time.Now()
+	s.n2.sh("iptables-nft -t raw -A PREROUTING -p tcp --dport 53 -j NOTRACK")
+	s.warns("port_untracked", "n2", "tcp/53", "iptables -t raw -S")
+	said, _ := s.n2.try("earshot check")
+	mustSay(t, said, "NOTRACK")
+	s.n2.sh("iptables-nft -t raw -F")
+	s.warns("")
+	s.calm(began)
+
+	// One node comes first, so a share may move for a moment.
 	both := func(command string) {
 		s.n1.sh(command)
 		s.n2.sh(command)
@@ -158,15 +168,6 @@ func TestAFaultOfAllNodesMovesNothingF3N5(t *testing.T) {
 	awaitPages(t, s.Nodes, "EarshotOutage")
 	both(down)
 	s.warns("")
-
-	began := time.Now()
-	s.n2.sh("iptables-nft -t raw -A PREROUTING -p tcp --dport 53 -j NOTRACK")
-	s.warns("port_untracked", "n2", "tcp/53", "iptables -t raw -S")
-	said, _ := s.n2.try("earshot check")
-	mustSay(t, said, "NOTRACK")
-	s.n2.sh("iptables-nft -t raw -F")
-	s.warns("")
-	s.calm(began)
 }
 
 // Its clients never notice the node.
