@@ -146,7 +146,7 @@ func replayOf(store Store) func(*cluster.State) bool {
 func (n *thisNode) addFirewall() {
 	n.firewall = blocked.New(blocked.Config{
 		Node: n.cfg.Node, State: servedStore{knownStore{n.store, n}, n}.State, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
-		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
+		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Replays: replayOf(n.store), Peers: n.peers, Log: n.log,
 	})
 	n.holder.Unprepared = n.firewall.Pending
 	if n.handshakes != nil {

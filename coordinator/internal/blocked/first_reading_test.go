@@ -56,3 +56,27 @@ func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
 		})
 	}
 }
+
+// A request from before the replay would bring a lease after it.
+func TestTheFirstLeaseWaitsForTheServicesInTheLogF1(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := &cluster.State{}
+		m := New(Config{
+			State: func() *cluster.State { return st }, Replays: func(st *cluster.State) bool { return st.Index < 2 },
+			Judged: func() { t.Error("the verdict on an old state counts") },
+		})
+		if !m.Pending() {
+			t.Error("the node does not wait for its log")
+		}
+		time.Sleep(firstReadingLimit)
+		if m.Pending() {
+			t.Error("a node without a leader waits for ever")
+		}
+		m.state = &cluster.State{Index: 1, Services: map[string]cluster.Service{"dns": {}}}
+		m.endFirstReading()
+		st = &cluster.State{Index: 2, Services: m.state.Services}
+		if !m.Pending() {
+			t.Error("the replay has used up the time of the reading")
+		}
+	})
+}
