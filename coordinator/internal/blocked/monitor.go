@@ -135,7 +135,7 @@ func (m *Monitor) pause(ctx context.Context) {
 			return
 		}
 	}
-	if m.first.done.Load() {
+	if m.first.done.Load() || !m.readings.last.IsZero() {
 		protocol.Pause(ctx, busyStep) // most changes come in a burst
 	}
 }
