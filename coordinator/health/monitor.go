@@ -182,7 +182,9 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 			m.noteBusy(s, check)
 		}
 		// Early attempts do not hasten a failure.
-		counts := (answer == nil || !early) && !unsure && !errors.Is(raw, supervisor.ErrPanic)
+		failedEarly := answer != nil && early
+		saysNothing := unsure || errors.Is(raw, supervisor.ErrPanic)
+		counts := !failedEarly && !saysNothing
 		if asksRole && saysReplica(answer) {
 			*v = replicaVerdict(answer)
 			v.FromFile = s.specs[i].Kind == kindFile
@@ -197,7 +199,9 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		var retry <-chan time.Time
 		// A first request may be lost, as when the virtual IP is not on the interface yet.
 		lost := v.State == Unknown && errors.Is(answer, errNoAnswer)
-		if v.State != Passing && check.interval > absentRetry && (absent(answer) || lost || unsure) {
+		mayBeStarting := absent(answer) || lost || unsure
+		awaited := v.State != Passing && mayBeStarting
+		if awaited && check.interval > absentRetry {
 			retry = time.After(absentRetry)
 		}
 		select {

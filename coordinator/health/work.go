@@ -98,12 +98,19 @@ func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bo
 	_ = behind.Process.Connections(behind.At.Port(), func(conn sockets.Connection, slow bool) {
 		ofCheck := own[conn.Peer.Addr()] && !behind.Proxied
 		left := conn.State == sockets.CloseWait
-		if ofCheck || !conn.Held || conn.Unread > 0 && !left {
+		unread := conn.Unread > 0 && !left
+		if ofCheck || !conn.Held || unread {
 			return
 		}
-		tellsMore := w.held == 0 || conn.Unsent > 0 && !w.sending || slow && w.owed == 0 // that saves most lookups
+		firstSending := conn.Unsent > 0 && !w.sending
+		firstOwed := slow && w.owed == 0
+		tellsMore := w.held == 0 || firstSending || firstOwed
+		if !tellsMore { // that saves most lookups
+			return
+		}
+		hasTime := ctx.Err() == nil
 		ofProxy := own[conn.Peer.Addr()] || !behind.At.IsValid()
-		if !tellsMore || ctx.Err() == nil && noWork(conn, vip, ofProxy) {
+		if hasTime && noWork(conn, vip, ofProxy) {
 			return
 		}
 		w.held++

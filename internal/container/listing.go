@@ -22,8 +22,9 @@ func (l listing) renewed(n namespace, network string, at netip.AddrPort) listing
 		activity = n.tcpActivity()
 	}
 	waiting := slices.ContainsFunc(l.listeners, func(s sockets.Listener) bool { return s.Queued > 0 })
-	unchanged := len(l.listeners) > 0 && activity != "" && activity == l.activity && !waiting && n.current()
-	if unchanged {
+	wasIdle := len(l.listeners) > 0 && !waiting
+	unchanged := activity != "" && activity == l.activity
+	if wasIdle && unchanged && n.current() {
 		return l
 	}
 	all, _ := n.listeners(network, at)
