@@ -12,6 +12,7 @@ import (
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/internal/stateful"
 	"earshot/cmd/earshot/render"
+	"earshot/cmd/earshot/setup"
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/status"
@@ -87,7 +88,7 @@ func unchecked(ctx context.Context, cfg config.Config, stored map[string]bool) [
 		if cfg.Witness || s.Checked() || s.Follows != "" || s.RoleBy == cluster.RoleByHook && len(s.Ports) > 0 {
 			continue
 		}
-		check, caveat := advisedCheck(ctx, s)
+		check, caveat := setup.AdvisedCheck(ctx, s)
 		fix := "add `check: " + check + "` to the service, and run `earshot reload`"
 		if stored[s.Name] {
 			fix = fmt.Sprintf("earshot service set %s check='%s'", s.Name, check)

@@ -20,6 +20,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
+	"earshot/internal/container"
 )
 
 const (
@@ -121,7 +122,7 @@ func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
 	fmt.Fprintf(l.stdout, "%s will leave the cluster, which goes on with %s. Its agent will be stopped, and its state in %s erased.\n",
 		plan.Node, netcheck.Names(plan.Others), l.cfg.DataDir)
 	l.sayListed(ctx, l.agent, plan.Node)
-	if os.Getenv("container") == "oci" { // the image sets it
+	if container.InImage() {
 		fmt.Fprintln(l.stdout, containerAdvice)
 	}
 	return plan, nil

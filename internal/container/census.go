@@ -71,7 +71,7 @@ func takeCensus() (c census) {
 	seen := map[uint64]bool{0: true, own: true}
 	for _, p := range processes() {
 		id := inodeOf(p.Net(markFile))
-		if id == own && proxyParser(programOf(p)) != nil {
+		if id == own && holders[programOf(p)].proxy {
 			c.proxies = append(c.proxies, p)
 		}
 		if !seen[id] {

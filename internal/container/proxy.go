@@ -10,10 +10,36 @@ import (
 	"earshot/internal/sockets"
 )
 
+// DockerProxy takes the clients of a published port that Docker's DNAT leaves out: other containers, and all of IPv6
+// unless the container has such an address.
+const DockerProxy = "docker-proxy"
+
+// holders are the engines' programs that hold a published port. One that is no proxy only reserves it for DNAT.
+var holders = map[string]struct {
+	proxy  bool
+	target func(args []string, p Port) (netip.AddrPort, bool) // nil if its arguments do not tell
+}{
+	"dockerd":      {},
+	"conmon":       {},
+	DockerProxy:    {proxy: true, target: dockerTarget},
+	"pasta":        {proxy: true, target: pastaTarget},
+	"pasta.avx2":   {proxy: true, target: pastaTarget},
+	"passt.avx2":   {proxy: true, target: pastaTarget},
+	"rootlesskit":  {proxy: true},
+	"rootlessport": {proxy: true},
+	"slirp4netns":  {proxy: true},
+}
+
+// OfEngine reports whether a program holds ports for containers.
+func OfEngine(program string) bool {
+	_, known := holders[program]
+	return known
+}
+
 // proxyTarget returns where an engine's proxy passes the clients of a port. Its arguments say so.
 func proxyTarget(c census, p Port) (to netip.AddrPort, found bool) {
 	for _, process := range c.proxies {
-		parse := proxyParser(programOf(process))
+		parse := holders[programOf(process)].target
 		if parse == nil || !p.sharesUser(process) {
 			continue
 		}
@@ -32,17 +58,6 @@ func (p Port) sharesUser(process sockets.Process) bool {
 	return slices.ContainsFunc(p.Own, func(l sockets.Listener) bool {
 		return l.Takes(p.At.Addr()) && strings.Contains(status, fmt.Sprintf("\nUid:\t%d\t", l.User()))
 	})
-}
-
-// proxyParser is nil for a program that is no known proxy.
-func proxyParser(program string) func(args []string, p Port) (netip.AddrPort, bool) {
-	switch program {
-	case "docker-proxy":
-		return dockerTarget
-	case "pasta", "pasta.avx2", "passt.avx2":
-		return pastaTarget
-	}
-	return nil
 }
 
 // values are the arguments that follow an option.

@@ -26,7 +26,7 @@ func TestAProxyNamesItsTarget(t *testing.T) {
 		"pasta -t 127.0.0.1/3000:80": 0, "pasta -u 3000 -T 3000 -t auto": 0, "pasta -t 1-4000,~3000": 0, "passt.avx2 -t 3000": 0,
 	} {
 		args := strings.Fields(line)
-		to, found := proxyParser(args[0])(args, port)
+		to, found := holders[args[0]].target(args, port)
 		if found != (want != 0) || found && to.Port() != want {
 			t.Errorf("%s: %v, %v, want port %d", line, to, found, want)
 		}

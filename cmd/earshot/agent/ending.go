@@ -3,11 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"time"
 
 	"earshot/cmd/earshot/internal/units"
+	"earshot/internal/container"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,8 +25,7 @@ func (n *node) ending(ctx context.Context, cause error) units.Ending {
 	if errors.Is(cause, errShutdown) {
 		return units.Shutdown
 	}
-	// Podman sets this variable, and so does the image. systemd does not pass it on to a unit.
-	inContainer := os.Getenv("container") != "" && !n.systemd().Runs()
+	inContainer := container.Inside() && !n.systemd().Runs()
 	if inContainer {
 		return endingByServers(ctx, n.serverSockets)
 	}

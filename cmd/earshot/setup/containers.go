@@ -24,8 +24,7 @@ func (s server) followed(ctx context.Context, vip netip.Addr) server {
 
 // published reports whether the port leads to a container. Its socket on this machine is then the engine's.
 func (s server) published() bool {
-	engines := []string{"docker-proxy", "dockerd", "conmon", "rootlessport", "rootlesskit", "slirp4netns", "pasta", "pasta.avx2", "passt.avx2"}
-	return s.behind.Sight != container.Direct || slices.Contains(engines, s.program)
+	return s.behind.Sight != container.Direct || container.OfEngine(s.program)
 }
 
 // publishedElsewhere reports that an engine has the port only on other addresses.
@@ -80,7 +79,7 @@ func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) ch
 // because a standby lacks the virtual IP.
 func (s server) entrances(vip netip.Addr) (all []netip.Addr) {
 	translated := s.listensBehind() && !s.behind.Proxied
-	deadEnd := translated && vip.Is6() && s.program != "docker-proxy" // no packet from ::1 may leave for a container
+	deadEnd := translated && vip.Is6() && s.program != container.DockerProxy // no packet from ::1 may leave for a container
 	if !deadEnd && (len(s.sockets) == 0 || s.reachedAt(vip).IsLoopback()) {
 		all = append(all, loopback(vip))
 	}
@@ -94,7 +93,7 @@ func (s server) entrances(vip netip.Addr) (all []netip.Addr) {
 func hasBlindNode(nodes []api.NodeStatus) bool {
 	return slices.ContainsFunc(nodes, func(n api.NodeStatus) bool {
 		var major, minor int
-		_, _ = fmt.Sscanf(n.Version, "v%d.%d", &major, &minor) // the oldest have no number
+		_, _ = fmt.Sscanf(n.Version, "v%d.%d", &major, &minor) // only releases up to 0.3 lack a number: later ones have it in their source
 		return n.Version != "" && major == 0 && minor < 6
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"earshot/coordinator/netcheck"
 	wait "earshot/coordinator/protocol"
 	"earshot/hashmode"
+	"earshot/internal/container"
 	"earshot/nft/spec"
 	"earshot/raftstore"
 	"earshot/raftstore/cluster"
@@ -222,7 +223,7 @@ func (m Machine) install(ctx context.Context, key, text []byte, found bool, want
 // sayNextSteps is for an agent that the operator starts.
 func (m Machine) sayNextSteps() {
 	start, program := "earshot agent"+m.configFlag(), "earshot"
-	inImage := os.Getenv("container") == "oci" && m.Config == config.DefaultFile
+	inImage := container.InImage() && m.Config == config.DefaultFile
 	if inImage {
 		start, program = "docker compose up --detach, or another container with the command `agent`", "docker exec earshot /earshot"
 	}

@@ -9,12 +9,9 @@ import (
 	"syscall"
 	"time"
 
+	"earshot/internal/container"
 	"earshot/nft/spec"
 )
-
-// dockerProxy takes the clients of a published port that Docker's DNAT leaves out: other containers, and all of IPv6
-// unless the container has such an address.
-const dockerProxy = "docker-proxy"
 
 // proxyCure does not advise to turn the proxy off: Docker then drops what comes from its other networks.
 func proxyCure(vip netip.Addr) string {
@@ -42,7 +39,7 @@ func (s server) judgeReply(ctx context.Context, vip, from netip.Addr) spec.Findi
 // depends on its version, so it is tried. No DNAT applies to loopback.
 func (s server) proxyLosesSource(ctx context.Context) bool {
 	second := netip.AddrFrom4([4]byte{127, 0, 0, 2})
-	if s.program != dockerProxy || !s.takes(second) {
+	if s.program != container.DockerProxy || !s.takes(second) {
 		return false
 	}
 	from, err := replyTo(ctx, loopback(second), netip.AddrPortFrom(second, s.port.First), datagramFor(s.port.First))
@@ -53,7 +50,7 @@ func (s server) sourceCure(vip netip.Addr) string {
 	switch s.program {
 	case "unbound":
 		return unboundCure
-	case dockerProxy:
+	case container.DockerProxy:
 		return proxyCure(vip)
 	}
 	return fmt.Sprintf("make it listen on %s itself, or turn on its option to reply from the address of the request (IP_PKTINFO)", vip)

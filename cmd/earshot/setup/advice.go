@@ -1,19 +1,18 @@
-package main
+package setup
 
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 
+	"earshot/coordinator/health"
 	"earshot/hashmode"
-	"earshot/internal/container"
-	"earshot/internal/sockets"
 	"earshot/raftstore/cluster"
 )
 
-// advisedCheck is a health check for a service that has none. caveat is for one that would fail at present.
-func advisedCheck(ctx context.Context, d cluster.Definition) (check, caveat string) {
+// AdvisedCheck is a health check for a service that has none. Unlike init, it sends the server no request.
+// caveat is for one that would fail at present.
+func AdvisedCheck(ctx context.Context, d cluster.Definition) (check, caveat string) {
 	port := hashmode.Ports{Protocol: "tcp", First: 80}
 	if len(d.Ports) > 0 && !slices.Contains(d.Ports, "tcp/80") {
 		port, _ = hashmode.ParsePorts(d.Ports[0]) // they have been validated
@@ -23,18 +22,18 @@ func advisedCheck(ctx context.Context, d cluster.Definition) (check, caveat stri
 	}
 	connect := fmt.Sprintf("tcp://127.0.0.1:%d", port.First)
 	socket := fmt.Sprintf("{socket: %s/%d}", port.Protocol, port.First)
-	own, err := sockets.Listeners(port.Protocol, port.First)
+	own, err := health.Listeners(port.Protocol, port.First)
 	if err != nil {
 		return connect, ""
 	}
-	at := netip.AddrPortFrom(d.Address.Addr(), port.First)
-	behind := new(container.Finder).Look(ctx, container.Port{Network: port.Protocol, At: at, Own: own})
+	vip := d.Address.Addr()
+	s := server{port: port, sockets: own}.followed(ctx, vip)
 	switch {
-	case behind.Sight != container.Direct: // an engine's proxy accepts each connection
+	case s.published(): // an engine's proxy accepts each connection
 		return socket, ""
 	case port.Protocol == "tcp":
 		return connect, ""
-	case slices.ContainsFunc(own, func(l sockets.Listener) bool { return l.Takes(at.Addr()) }):
+	case s.takes(vip):
 		return socket, ""
 	}
 	return socket, "    # it finds no server at present: start that first, or take an `exec` check if one works behind DNAT"
