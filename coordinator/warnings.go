@@ -34,6 +34,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		all = append(all, watch.KernelWarnings(n.kernel)...)
 	}
 	all = append(all, n.ready.Warnings()...)
+	all = append(all, n.blindCheckWarnings()...)
 	all = append(all, warning.WeightUnreadable.Each(n.ready.Problems())...)
 	if err := n.store.Halted(); err != nil {
 		all = append(all, warning.LogHalted.New("%v", err))
@@ -70,6 +71,17 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, watch.RedirectWarnings(st, n.cfg.Node)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
 	return append(all, n.file.differences(n.cfg.Node, st)...)
+}
+
+func (n *thisNode) blindCheckWarnings() (all []warning.Warning) {
+	for service, m := range n.ready.Measure() {
+		if m.BlindPort != "" {
+			all = append(all, warning.CheckBlind.Of(service,
+				"its check of %s cannot see the server behind %s, and would miss its death: add a check in the server's protocol", service, m.BlindPort))
+		}
+	}
+	warning.Sort(all)
+	return all
 }
 
 func (n *thisNode) configOK() bool {

@@ -102,6 +102,19 @@ func (m *machine) awaitVerdict(text string) {
 	})
 }
 
+// awaitStatus waits until the status has a text, and returns it.
+func (h containerHost) awaitStatus(text string) (said string) {
+	h.t.Helper()
+	lab.Eventually(h.t, 2*formLimit, "the status says: "+text, func() error {
+		said, _ = h.try("earshot status")
+		if !strings.Contains(said, text) {
+			return fmt.Errorf("it says:\n%s", said)
+		}
+		return nil
+	})
+	return said
+}
+
 // initAndLoseServer runs init beside a server that works, ends that, and waits until the check fails.
 func (h containerHost) initAndLoseServer(network, address, settings string) {
 	h.t.Helper()
@@ -179,6 +192,7 @@ func TestAServerThatCannotBeSeenPassesItsCheck(t *testing.T) {
 	inhabit(t, h.container)
 	mustNotSay(t, h.sh(command), "unchecked")
 	h.awaitVerdict("passes")
+	h.awaitStatus("cannot see the server behind udp/3000") // that of TCP is heard
 	server.Close()
 	h.awaitVerdict("no server listens on tcp/3000")
 }
@@ -223,4 +237,39 @@ func TestTheSocketCheckSeesThroughPasta(t *testing.T) {
 	h.awaitVerdict("passes")
 	h.visit()
 	h.awaitVerdict("hangs")
+}
+
+func TestTheStatusWarnsOfAProxyThatHidesItsServer(t *testing.T) {
+	longTest(t)
+	testenv.Tool(t, "slirp4netns")
+	l := newEmptyLab(t, lab.Options{Nodes: 1})
+	inside, err := lab.NewNamespace("container")
+	mustDo(t, err)
+	t.Cleanup(inside.Close)
+	anchor, err := inside.Start(lab.Command{Path: "sleep", Args: []string{"infinity"}})
+	mustDo(t, err)
+	h := containerHost{machine: newMachine(t, l.Nodes[0]), lab: l, container: inside, vip: serviceAddr}
+	_, err = h.Namespace.Start(h.command(fmt.Sprintf("exec slirp4netns -c -a /run/slirp --netns-type=path /proc/%d/ns/net tap0", anchor.Pid())))
+	mustDo(t, err)
+	var control net.Conn
+	lab.Eventually(t, formLimit, "slirp4netns runs", func() error {
+		control, err = net.Dial("unix", h.root+"/run/slirp")
+		return err
+	})
+	defer control.Close()
+	_, err = io.WriteString(control, `{"execute": "add_hostfwd", "arguments": {"proto": "tcp", "host_port": 3000, "guest_port": 80}}`)
+	mustDo(t, err, control.(*net.UnixConn).CloseWrite())
+	_, err = io.ReadAll(control)
+	mustDo(t, err)
+	server := h.listen("tcp", ":80").(net.Listener)
+	go func() { _ = http.Serve(server, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) }()
+	plain, err := h.Namespace.Listen("tcp", ":2999") // of the proxy's user, and no cause for a warning
+	mustDo(t, err)
+	go func() { _ = http.Serve(plain, http.NotFoundHandler()) }()
+	defer plain.Close()
+
+	mustSay(t, h.sh(fmt.Sprintf("earshot init %s 2999 3000 --name web", h.vip)), "cannot be seen")
+	mustNotSay(t, h.awaitStatus("cannot see the server behind tcp/3000"), "healthy")
+	h.sh(`earshot service set web --yes check='[{socket: tcp/2999}, {socket: tcp/3000}, {http: "http://127.0.0.1:3000/"}]'`)
+	h.awaitStatus("healthy")
 }

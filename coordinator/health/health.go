@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"earshot/internal/container"
@@ -44,6 +45,7 @@ type check struct {
 	probe    probe
 	port     port             // of a socket check
 	behind   container.Finder // where that port leads
+	blind    atomic.Bool      // the last look has neither seen nor heard the server there
 	locate   func() Service   // nil outside a Monitor
 }
 

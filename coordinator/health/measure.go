@@ -11,6 +11,8 @@ type Measured struct {
 	Failures uint64        // attempts that failed
 	// Busy: the check would have failed lately, but the server was at work for its clients.
 	Busy bool
+	// BlindPort is a port, as in "tcp/80", whose server could die without any check failing.
+	BlindPort string
 	// Passes is how often each of the checks has passed, at least.
 	Passes uint64
 	// Recovered is when the last check whose attempt had failed passed again.
@@ -60,6 +62,7 @@ func (m *Monitor) Measure() map[string]Measured {
 	all := map[string]Measured{}
 	for name, s := range m.services {
 		s.measured.Busy = s.verdict.State != Failing && time.Now().Before(s.busyTill)
+		s.measured.BlindPort = s.blindPort(m.located[name])
 		all[name] = s.measured
 	}
 	return all

@@ -30,16 +30,17 @@ type Monitor struct {
 
 // service has the checks of one service. The monitor's lock guards it.
 type service struct {
-	name     string
-	specs    []Spec
-	checks   []*check
-	stop     func()    // nil before the checks run
-	verdicts []Verdict // of each check
-	verdict  Verdict   // of all checks
-	passes   []uint64  // of each check
-	failing  []int     // the checks whose last attempt has failed
-	measured Measured
-	busyTill time.Time
+	name        string
+	specs       []Spec
+	checks      []*check
+	stop        func()    // nil before the checks run
+	verdicts    []Verdict // of each check
+	verdict     Verdict   // of all checks
+	passes      []uint64  // of each check
+	failing     []int     // the checks whose last attempt has failed
+	measured    Measured
+	busyTill    time.Time
+	blindPasses map[int]int // in a row, by check
 }
 
 // NewMonitor returns a monitor without checks. The runner starts their programs.
@@ -178,6 +179,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		passed := raw == nil || excused && !asksRole // a busy server has not told its role
 		unsure := errors.Is(raw, errUnsure)
 		m.measure(s, i, took, answer != nil && !unsure, passed)
+		m.noteSight(s, i, raw == nil && check.blind.Load())
 		if excuses >= check.rules.fall {
 			m.noteBusy(s, check)
 		}
@@ -221,7 +223,8 @@ const absentRetry = time.Second
 
 // absent reports whether an attempt has reached no server.
 func absent(err error) bool {
-	return errors.Is(err, errNoListener) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
+	noWay := errors.Is(err, errCutOff) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
+	return noWay || errors.Is(err, errNoListener) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // enter notes the verdict of one check.

@@ -121,7 +121,8 @@ func once(t *testing.T, s Spec) string {
 	// On a busy machine, a probe may end too late to say why. Then the check is made again.
 	for deadline := time.Now().Add(time.Minute); errors.Is(err, errHangs) && time.Now().Before(deadline); {
 		if err = a.once(context.Background()); a.pending != nil {
-			<-a.pending
+			for range a.pending { // until the attempt has ended
+			}
 		}
 	}
 	if err != nil {

@@ -47,6 +47,8 @@ func (b *builder) socket() probe {
 
 var errNoListener = errors.New("no server listens")
 
+var errCutOff = errors.New("this node's firewall keeps the proxy")
+
 // errUnsure is neither a success nor a failure. It lasts for a few seconds at most.
 var errUnsure = errors.New("its container may still be starting")
 
@@ -63,11 +65,14 @@ func (c *check) look(ctx context.Context) (own []sockets.Listener, behind contai
 // serving lists the sockets that get a service's clients, as far as they can be seen. It is an error if there is no server.
 func (c *check) serving(ctx context.Context) ([]Listener, error) {
 	own, behind, err := c.look(ctx)
+	c.blind.Store(behind.Blind)
 	switch {
 	case err != nil:
 		return nil, err
 	case behind.Unsure:
 		return nil, errUnsure
+	case behind.CutOff:
+		return nil, fmt.Errorf("%w of %s from its container: allow outgoing packets to %s", errCutOff, c.port, behind.At)
 	case behind.Barred:
 		return nil, fmt.Errorf("%w on %s, which leads to %s; if one works behind NAT there, let this node's firewall pass packets to it", errNoListener, c.port, behind.At)
 	case behind.Sight == container.Direct:

@@ -41,6 +41,10 @@ type View struct {
 	Unsure bool
 	// Barred: the server is Gone by its sockets alone, because this machine may send it nothing.
 	Barred bool
+	// CutOff: the server counts as Gone, because this machine's firewall keeps the proxy from it.
+	CutOff bool
+	// Blind: the server is neither seen nor heard, so it may be dead. Behind a proxy, the Sight may be Direct.
+	Blind bool
 	// Listeners and Process are those of a server that is Seen.
 	Listeners []sockets.Listener
 	Process   sockets.Process

@@ -13,6 +13,8 @@ type place struct {
 	empty   bool      // the search has proved that nothing listens there
 	barred  bool      // the proof lacks the word of its kernel
 	unsure  bool      // the search may have come too early
+	opaque  bool      // a proxy has the port, and leads to an unknown place
+	cutOff  bool      // see View
 	listing listing
 }
 
@@ -21,11 +23,11 @@ func (pl place) direct() bool { return pl.at.Port() == 0 }
 // recall looks at a place. held: this machine has a socket on the port. good: there is no reason to search again.
 func (pl *place) recall(ctx context.Context, network string, held bool) (v View, good bool) {
 	if pl.direct() {
-		return View{Unsure: pl.unsure}, held
+		return View{Unsure: pl.unsure, Proxied: pl.opaque, Blind: pl.opaque}, held
 	}
 	v = View{Sight: Hidden, At: pl.at, Proxied: pl.proxied}
-	if pl.empty {
-		v.Sight, v.Barred = Gone, pl.barred
+	if pl.empty || pl.cutOff {
+		v.Sight, v.Barred, v.CutOff = Gone, pl.barred, pl.cutOff
 		return v, false
 	}
 	if pl.inside.known() {
@@ -37,14 +39,15 @@ func (pl *place) recall(ctx context.Context, network string, held bool) (v View,
 		v.Unsure = v.Sight != Seen
 		return v, v.Sight == Seen
 	}
-	v.Unsure = pl.unsure
+	v.Unsure, v.Blind = pl.unsure, true
 	if network == "tcp" && pl.at.IsValid() {
 		// An engine gives up its socket with the container. While it has that, silence may be a firewall's.
 		reply := pl.knock(ctx)
 		if reply == refused || reply == silent && !held {
 			v.Sight = Gone
 		}
-		v.Unsure = v.Sight == Hidden && reply != accepted
+		v.Blind = v.Sight == Hidden && reply != accepted
+		v.Unsure = v.Blind
 	}
 	return v, v.Sight == Hidden
 }
@@ -61,9 +64,12 @@ func search(ctx context.Context, p Port, last place, since time.Time, settled bo
 	case w.at.IsValid():
 	case last.proxied:
 		pl.at, pl.proxied = last.at, true
+	case last.opaque:
+		pl.opaque = true
 	case p.holder() != 0 && !settled:
 		c := censusSince(ctx, since)
 		pl.at, pl.proxied = proxyTarget(c, p)
+		pl.opaque = !pl.proxied && opaqueProxy(c, p)
 		pl.unsure = c.began.Before(since)
 	}
 	switch {
@@ -71,6 +77,9 @@ func search(ctx context.Context, p Port, last place, since time.Time, settled bo
 		return pl
 	case !pl.at.IsValid():
 		return pl.byPort(censusSince(ctx, since), p.Network)
+	case pl.barsProxy(ctx, p):
+		pl.cutOff = true
+		return pl
 	case pl.at == last.at && last.inside.has(pl.at.Addr()):
 		pl.inside = last.inside
 		pl.listing = last.listing
@@ -78,6 +87,20 @@ func search(ctx context.Context, p Port, last place, since time.Time, settled bo
 		pl.inside = pl.receiver(ctx, censusSince(ctx, since), p.Network)
 	}
 	return pl.verified(ctx, p.Network)
+}
+
+// barsProxy reports that all clients need the proxy, and that this machine may send nothing to where that leads.
+// Within one family of addresses, they may pass by DNAT that a barred tracer does not show.
+func (pl place) barsProxy(ctx context.Context, p Port) bool {
+	if pl.at.Addr().Is6() == p.At.Addr().Is6() {
+		return false
+	}
+	tracer, err := send(ctx, p.Network, pl.at, damaged)
+	if err != nil {
+		return unsent(err) == barred
+	}
+	tracer.close()
+	return false
 }
 
 // verified asks the kernel of a namespace that shows no listener. That may have DNAT of its own.

@@ -52,6 +52,7 @@ func tools() map[string]tool {
 		"rsyslogd":              {"rsyslog", Long},
 		"podman":                {"podman", Long},
 		"pasta":                 {"passt", Long},
+		"slirp4netns":           {"slirp4netns", Long},
 		"crun":                  {"crun", Long},
 		"vsftpd":                {"vsftpd", Long},
 		"swanctl":               {"strongswan-swanctl", Long},

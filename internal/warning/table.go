@@ -58,6 +58,9 @@ var (
 	ServerBusy = row("server_busy", Service, Warn, MaybeClients,
 		"The node's server is too slow for its health check, but works for its clients. It keeps them, because their load would overload the next node.",
 		"Give the server more workers, limit the requests of a single client, or add a node. If only this node is slow, take it out with `earshot out`.")
+	CheckBlind = row("check_blind", Service, Warn, NoClients,
+		"A port leads to a server that its `socket` check neither sees nor hears, as in a rootless container. If that server dies, the node keeps its clients.",
+		"Add a check in the server's protocol, or an `exec` check: `earshot service set SERVICE check=...`. If the agent runs in a container, give it `--pid host`.")
 	HandshakesFail = row("handshakes_fail", Service, Critical, SomeClients,
 		"The clients of a port do not complete their handshakes with the node. No other node does better, so nothing moves.",
 		"The warning names the step that fails and its likely causes. `earshot check` tests each port of each node over the wire.")

@@ -101,6 +101,8 @@ func (s server) whyNone(vip netip.Addr) string {
 	switch {
 	case s.err != nil:
 		return s.err.Error()
+	case s.behind.CutOff:
+		return fmt.Sprintf("this node's firewall keeps the proxy from the container; allow outgoing packets to %s, and add the check {socket: %s} with `earshot service set`", s.behind.At, s.port)
 	case s.behind.Sight == container.Gone:
 		return fmt.Sprintf("no server listens in the container; when one does, add the check {socket: %s} with `earshot service set`", s.port)
 	case s.publishedElsewhere(vip):

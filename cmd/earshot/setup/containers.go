@@ -24,7 +24,7 @@ func (s server) followed(ctx context.Context, vip netip.Addr) server {
 
 // published reports whether the port leads to a container. Its socket on this machine is then the engine's.
 func (s server) published() bool {
-	return s.behind.Sight != container.Direct || container.OfEngine(s.program)
+	return s.behind.Sight != container.Direct || s.behind.Proxied || container.OfEngine(s.program)
 }
 
 // publishedElsewhere reports that an engine has the port only on other addresses.
@@ -34,7 +34,7 @@ func (s server) publishedElsewhere(vip netip.Addr) bool {
 
 // listensBehind reports that a socket check finds a server where the port leads.
 func (s server) listensBehind() bool {
-	return s.behind.Sight == container.Seen || s.behind.Sight == container.Hidden
+	return s.behind.Sight == container.Seen || s.behind.Sight == container.Hidden || s.behind.Blind
 }
 
 // chooseBehind is for a port whose server has no socket on this machine. blind: a node's socket check cannot follow the port.

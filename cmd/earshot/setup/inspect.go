@@ -42,6 +42,12 @@ func Inspect(ctx context.Context, services []cluster.Definition) []spec.Finding 
 // from this machine do not pass.
 func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 	s = s.followed(ctx, vip)
+	if s.behind.CutOff {
+		return spec.Finding{
+			Severity: spec.Warn, What: "this node's firewall keeps the proxy from the container",
+			Fix: fmt.Sprintf("allow outgoing packets to %s", s.behind.At),
+		}
+	}
 	if s.behind.Sight == container.Gone {
 		return spec.Finding{
 			Severity: spec.Warn, What: "no server listens in the container",

@@ -1,0 +1,33 @@
+package health
+
+import "testing"
+
+func TestABlindPortIsNamedUnlessAnotherCheckTestsIt(t *testing.T) {
+	for _, tt := range []struct {
+		other Spec
+		want  string
+	}{
+		{Spec{Kind: kindSocket, Target: "tcp/80"}, "tcp/53"},
+		{Spec{Kind: kindHTTP, Target: "http://127.0.0.1/"}, "tcp/53"},
+		{Spec{Kind: kindTCP, Target: "127.0.0.1:53"}, "tcp/53"},
+		{Spec{Kind: kindHTTP, Target: "http://127.0.0.1:53/"}, ""},
+		{Spec{Kind: kindHTTP, Target: "http://127.0.0.1:8080/health"}, ""},
+		{Spec{Kind: kindExec, Target: "true"}, ""},
+	} {
+		m := NewMonitor(nil, quiet())
+		m.Locate(map[string]Service{"dns": {Has: func(_ string, n uint16) bool { return n == 53 || n == 80 }}})
+		err := m.Set(map[string][]Spec{"dns": {{Kind: kindSocket, Target: "tcp/53"}, tt.other}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := m.services["dns"]
+		s.verdict.State = Passing
+		for attempt, want := range []string{"", "", tt.want, tt.want, ""} {
+			m.noteSight(s, 0, attempt < 4)
+			got := m.Measure()["dns"].BlindPort
+			if got != want {
+				t.Errorf("beside %s, attempt %d: %q, not %q", tt.other.Label(), attempt, got, want)
+			}
+		}
+	}
+}
