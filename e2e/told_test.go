@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -158,6 +159,42 @@ func TestClientsThatConntrackHasLostAreToldK5(t *testing.T) {
 				began := time.Now()
 				command(t, n, "out", "--now", "--wait")
 				s.awaitResets(idle, n, began)
+			})
+		}
+	}
+}
+
+// The first node has its server in a container.
+func TestTheClientsOfARemovedServiceAreToldK10(t *testing.T) {
+	full := inFull(t)
+	for name, change := range map[string]func(*lab.Service){
+		"multicast":  usualService,
+		"unicast":    func(s *lab.Service) { s.MACMode = "unicast" },
+		"active one": func(s *lab.Service) { s.Active, s.Hash, s.Buckets, s.Drain = "one", "", 0, 0 },
+	} {
+		for _, vip := range []netip.Addr{serviceAddr, sixthAddr} {
+			inCI := name == "multicast" && vip.Is4()
+			if !full && !inCI {
+				continue
+			}
+			t.Run(name+" "+vip.String(), func(t *testing.T) {
+				s := newReaderSite(t, 2, vip, change)
+				s.publishTalk(s.Nodes[0])
+				s.must(load.NewServers(load.Service{Talk: []string{":22"}}).Start(s.Nodes[1]))
+				startAgents(t, s.Lab)
+				awaitFirstMoves(t, s.Lab)
+				idle := s.readers(s.Clients[0].Namespace, 40)
+				command(t, s.Nodes[0], "service", "remove", "web", "--yes")
+				for _, n := range s.Nodes {
+					lab.Eventually(t, moveLimit, n.Name+" tells its clients, and removes the address", func() error {
+						count, resets := idle.Of(n.Name)
+						traces, err := n.Snapshot()
+						if len(resets) < count || strings.Contains(traces, vip.String()+"/") {
+							return fmt.Errorf("%d of %d are told, and it has %s", len(resets), count, traces)
+						}
+						return err
+					})
+				}
 			})
 		}
 	}

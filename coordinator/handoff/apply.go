@@ -27,6 +27,7 @@ type applier struct {
 	announcer  *announcer
 	wakeQueue  chan struct{}
 	posts      posts
+	removals   removals
 
 	drifted   chan struct{} // another program changed our tables
 	moved     chan struct{} // a service has another interface, a post another stage, or a grace is over
@@ -203,6 +204,7 @@ func (a *applier) publish(st *cluster.State, began time.Time) {
 func (a *applier) tell(st *cluster.State, want spec.Ruleset) error {
 	want, fenced := a.fence.over(st, a.Successor.Over(st, want))
 	guarded, done := a.guard.over(want)
+	guarded, closed := a.removals.over(st, a.last, guarded)
 	err := a.Kernel.Apply(guarded)
 	var partial *spec.PartialError
 	if err != nil && !errors.As(err, &partial) {
@@ -210,6 +212,7 @@ func (a *applier) tell(st *cluster.State, want spec.Ruleset) error {
 	}
 	done()
 	fenced()
+	closed()
 	a.Successor.Follow(st, want, guarded.Guarded)
 	unsupported := map[string]string{}
 	if partial != nil {

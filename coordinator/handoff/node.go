@@ -138,6 +138,7 @@ func New(c Config) *Node {
 	n.graces = graces{shared: n.shared, wake: make(chan struct{}, 1), rewrite: n.applier.moved}
 	n.redirects = redirects{shared: n.shared, graces: &n.graces, drains: &n.drains, members: map[netip.Addr]bool{}}
 	n.applier.posts = posts{wake: make(chan struct{}, 1), all: map[string]*post{}}
+	n.applier.removals = removals{shared: n.shared, drains: &n.drains, wake: make(chan struct{}, 1)}
 	n.posts = postKeeper{shared: n.shared, applier: &n.applier, drains: &n.drains}
 	n.counter = flowCounter{shared: n.shared, drains: &n.drains, turn: make(chan struct{}, 1)}
 	return n
@@ -158,6 +159,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.drains.run(ctx) })
 	g.Go(func() error { return n.graces.run(ctx) })
 	g.Go(func() error { return n.redirects.run(ctx) })
+	g.Go(func() error { return n.applier.removals.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
 	g.Go(func() error { return n.posts.run(ctx) })
