@@ -118,6 +118,20 @@ func TestWhichPacketsAreKept(t *testing.T) {
 	})
 }
 
+func TestANewOwnerHearsTheEndsOfDrainingConnectionsK2(t *testing.T) {
+	t.Parallel()
+	w := newSuccessorWorld(t, 2000)
+	for _, state := range []string{"take", "inherit"} {
+		s := nfttest.InState(false, state, successorBucket)
+		w.has(s)
+		leaseLong(t, w.plane)
+		got := w.kept(nfttest.TCPTo80(nfttest.ClientOf(false, s.Hash, successorBucket, 0), nfttest.FIN|nfttest.ACK))
+		if len(got) != 1 || got[0].Kind != spec.KeptEnd {
+			t.Errorf("%s: a FIN is kept as %+v", state, got)
+		}
+	}
+}
+
 // Rule K4: whatever the agent releases, only a node that owns the bucket and has a lease answers.
 func TestKeptPacketsMeetTheRulesAgain(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {

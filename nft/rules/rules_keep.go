@@ -114,11 +114,19 @@ func serviceRules(s spec.Service, by means) []rule {
 		}
 		if s.Grace && s.Has(spec.TCP) {
 			draining = append(draining, kept("drain: for the successor", hasState(stateFenced), isTCP(), opensOrEnds(), ctUnknown()),
-				kept("inherit: needs no tickle", hasState(stateSpare), isTCP(), anyFlag("fin | rst", flagFIN|flagRST), ctUnknown()))
+				keptEnd(chainInherit, stateSpare))
+		}
+		if s.Has(spec.TCP) {
+			draining = append(draining, keptEnd(chainInherit, stateInherit), keptEnd(chainTake, stateTake))
 		}
 		rules = slices.Insert(rules, 2, draining...) // the packet has its state
 	}
 	return append(rules, dropped("foreign bucket"))
+}
+
+// keptEnd lets a new owner hear that a connection of a former one ends (rule K5).
+func keptEnd(why string, st state) rule {
+	return kept(why+": needs no tickle", hasState(st), isTCP(), anyFlag("fin | rst", flagFIN|flagRST), ctUnknown())
 }
 
 func kept(comment string, clauses ...clause) rule {
