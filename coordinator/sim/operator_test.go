@@ -54,8 +54,10 @@ func (o *operator) command(careful bool) {
 	set := hashmode.Range(hashmode.Bucket(first), hashmode.Bucket(last))
 	var cmd cluster.Command
 	sets := map[string]string{}
+	// I2 needs a node that can take the buckets, and one fault can cut off a whole minority.
+	oneStays := w.in() > 1+max(1, (len(nodes)-1)/2)
 	switch kind := w.faultRandom.below(10); {
-	case kind < 3 && (!careful || w.in() > 2) && w.manager == "": // a manager would promote a node that is out
+	case kind < 3 && (!careful || oneStays) && w.manager == "": // a manager would promote a node that is out
 		cmd.SetOut = &cluster.SetOut{Node: n.name, Out: true, DropFlows: w.faultRandom.chance(0.3)}
 		sets["out "+n.name] = "true"
 	case kind < 6:
