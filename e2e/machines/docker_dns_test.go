@@ -127,20 +127,20 @@ func TestCommandsNameDockersProxy(t *testing.T) {
 	const vip6, client6 = "fd00:56::20", "fd00:56::1"
 	l := Start(t, Options{Nodes: 1, Docker: true})
 	m := l.Nodes[0]
-	says := func(command string, want ...string) {
+	has := func(text string, want ...string) {
 		t.Helper()
-		out := strings.Join(strings.Fields(m.Run(command)), " ")
+		out := strings.Join(strings.Fields(text), " ")
 		for _, words := range want {
 			if !strings.Contains(out, words) {
-				t.Errorf("%s does not say %q: %s", command, words, out)
+				t.Errorf("the output lacks %q: %s", words, out)
 			}
 		}
 	}
 	l.must(l.Wire.Clients[0].AddAddress(client6 + "/64"))
 	m.Run("ip address add fd00:56::11/64 nodad dev " + Device)
 	m.Run("docker run -d --name dns -p 53:53/udp server")
-	says("earshot init "+VIP+" udp/53", "other containers on this node get no answer", "--network host")
-	says("earshot service add "+vip6+" udp/53 --name dns6 check=none --yes", "publish the port on "+vip6)
+	has(m.Run("earshot init "+VIP+" udp/53"), "other containers on this node get no answer", "--network host")
+	has(m.Run("earshot service add "+vip6+" udp/53 --name dns6 check=none --yes"), "publish the port on "+vip6)
 
 	serve := func(options string) {
 		t.Helper()
@@ -154,5 +154,11 @@ func TestCommandsNameDockersProxy(t *testing.T) {
 	m.ConfigureDocker(`{"userland-proxy": false, "ipv6": true, "fixed-cidr-v6": "fd00:d0c::/64", "ip6tables": true, "experimental": true}`)
 	serve("-p 53:53/udp")
 	l.restore()
-	says("earshot check --verbose", "answers at "+VIP, "answers at "+vip6)
+	// A query to the former container may still time out.
+	var checked string
+	l.Eventually("earshot check passes", func() (err error) {
+		checked, err = m.Try("earshot check --verbose")
+		return err
+	})
+	has(checked, "answers at "+VIP, "answers at "+vip6)
 }
