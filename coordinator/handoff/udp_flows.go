@@ -114,7 +114,9 @@ func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 
 // failsUDP reports that the node's UDP clients may get no answer: by its server, its firewall or its routes.
 func (m *udpMover) failsUDP(st *cluster.State, service string) bool {
-	return m.serverFails(st, service) || st.Nodes[m.Node].Cause(service).Row().Flows == cause.MoveUDP
+	logged := st.Nodes[m.Node].Cause(service).Row().Flows == cause.MoveUDP
+	lasts := m.Readiness.FlowsAre(service, cause.MoveUDP) // with slow disks, the log may be seconds behind
+	return m.serverFails(st, service) || logged && lasts
 }
 
 // giveUp deletes the flows that have to move from conntrack. From then on the rules drop their packets
