@@ -17,7 +17,7 @@ func (n *thisNode) addPromises() {
 		Node: n.cfg.Node, Timing: n.cfg.Timing, Store: n.store, Wire: n.segment, Kernel: n.handoff, Lease: n.holder,
 		Address: n.store.Listen, Progress: n.progress, Faulty: n.failsItsBuckets, Log: n.log,
 		HasLeader: func() bool { return n.store.Leadership().Addr != "" },
-		Claims:    func() bool { return n.survivor != nil && n.survivor.BeforeRenewal() },
+		Claims:    func() bool { return n.survivor != nil && (n.survivor.ServesAsLastNode() || n.survivor.BeforeRenewal()) },
 		Listen: func(at []spec.Address) {
 			n.beaconsAt.Store(&at)
 			protocol.Signal(n.learned)
@@ -64,7 +64,7 @@ func (n *thisNode) lateGrantWarnings(st *cluster.State) (all []warning.Warning) 
 	for _, name := range st.ServiceNames() {
 		v := st.Services[name]
 		owns := v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == n.cfg.Node })
-		if owns && v.QuorumLoss != cluster.QuorumLossSurvive {
+		if owns && v.NeedsQuorum() {
 			all = append(all, warning.Fenced.Of(name, "service %s: it has quorum_loss: fence, and the leader's grants come too late: repair the slow network of `listen`, or raise `lease`", name))
 		}
 	}

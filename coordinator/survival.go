@@ -28,6 +28,18 @@ func (b sharedBeacons) SendBeacon(to []spec.Address, message []byte) error {
 
 func (b sharedBeacons) Beacons() [][]byte { return b.monitor.Beacons() }
 
+// neighbours implements survivor.Neighbours.
+type neighbours struct {
+	*segment.Monitor
+	node *thisNode
+}
+
+func (b neighbours) Overheard() (served, repeated time.Time) { return b.node.successor.Overheard() }
+
+func (b neighbours) OrdinaryLeaseEnd() time.Time { return b.node.holder.OrdinaryLeaseEnd() }
+
+func (b neighbours) ServerID() string { return b.node.store.ServerID() }
+
 // servedStore has the state as this node serves it.
 type servedStore struct {
 	Store
@@ -91,7 +103,7 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 	if st == nil {
 		return "", since
 	}
-	return st.Other(n.cfg.Node).Name, since
+	return survivor.Silent(st, n.cfg.Node), since
 }
 
 // isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the map of the one

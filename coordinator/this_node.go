@@ -122,6 +122,11 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
 			Lapsed: n.handoff.CutRoles, Roles: n.handoff, Process: n.process,
 		})
+		if n.segment != nil {
+			n.survivor.Neighbours = neighbours{n.segment, n}
+			n.segment.Standings = n.survivor
+			n.promises.Overdue = n.survivor.Wake
+		}
 	}
 	if cfg.Handshakes != nil {
 		n.handshakes = handshake.New(handshake.Config{
@@ -203,7 +208,8 @@ func (s timedStore) Propose(ctx context.Context, c cluster.Command) (uint64, err
 
 // Renewal is what this node tells the leader when it asks for a lease.
 func (n *thisNode) Renewal() protocol.Renewal {
-	claims := n.survivor != nil && n.survivor.BeforeRenewal()
+	lastNode := n.survivor != nil && n.survivor.ServesAsLastNode()
+	claims := lastNode || n.survivor != nil && n.survivor.BeforeRenewal()
 	number := n.renewals.Add(1)    // before the facts are read: a higher number has newer ones
 	writing := n.handoff.Writing() // before the progress: otherwise a map that is done meanwhile is in neither
 	knows := n.store.State().Index // before the readiness, which then has all services of that state
@@ -217,7 +223,8 @@ func (n *thisNode) Renewal() protocol.Renewal {
 		Foreign:  n.foreign.Report(),
 		State:    n.store.Digest(),
 		Settings: &protocol.NodeSettings{Weight: n.ready.Weight(), Prefer: *n.prefer.Load()},
-		Claims:   claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.disk.SlowWrite(), MACs: n.handoff.NewMACs(), Knows: knows,
+		LastNode: lastNode, HoldsBack: n.survivor != nil && n.survivor.HoldsBack(),
+		Claims: claims, Writing: writing, SlowMaps: n.handoff.SlowMaps(), Disk: n.disk.SlowWrite(), MACs: n.handoff.NewMACs(), Knows: knows,
 		Roles: n.ready.WithDatabases(n.handoff.Roles()), KnownRestarts: []int64{n.store.State().Nodes[n.cfg.Node].RestartProcess},
 	}
 }
@@ -272,7 +279,7 @@ func (n *thisNode) FollowLeader(lead cluster.Leadership, ready bool, nodes int) 
 // Answers reports whether this node answers clients.
 func (n *thisNode) Answers() bool { return n.holder.Left(time.Now()) > 0 }
 
-// MayBegin reports whether this node may begin to answer, as far as the other one of two goes.
+// MayBegin reports whether this node may begin to answer, as far as claims go.
 func (n *thisNode) MayBegin() bool {
 	return (n.survivor == nil || n.survivor.MayBegin()) && (n.promises == nil || n.promises.Noticed())
 }
@@ -280,8 +287,11 @@ func (n *thisNode) MayBegin() bool {
 // Alone reports whether this is one of two nodes, and the other one does not run.
 func (n *thisNode) Alone() bool { return n.survivor != nil && n.survivor.Alone() }
 
-// OfTwo reports whether one of two nodes answers for both if the other one is silent.
-func (n *thisNode) OfTwo() bool { return n.survivor != nil && n.store.State().OfTwo(n.cfg.Node) }
+// OfTwo reports whether a peer may claim if this node is silent.
+func (n *thisNode) OfTwo() bool {
+	st := n.store.State()
+	return n.survivor != nil && (st.OfTwo(n.cfg.Node) || st.HasLastNode())
+}
 
 // Claimant names the one of two nodes that answers for all without a leader; empty for none.
 func (n *thisNode) Claimant() string {

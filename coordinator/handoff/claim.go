@@ -17,7 +17,7 @@ type claim struct {
 }
 
 // AnswerAll has the kernel answer every client under a lease, for the services of a state that want
-// it: the other one of two nodes is silent. With nil the kernel follows the map again.
+// it: the other nodes are silent. With nil the kernel follows the map again.
 func (n *Node) AnswerAll(ctx context.Context, st *cluster.State) error {
 	c := claim{st, make(chan error, 1)}
 	select {
@@ -41,11 +41,11 @@ func (a *applier) answerAll() error {
 	for i, s := range want.Services {
 		s = unleased(s)
 		s.RedirectTo = netip.Addr{} // that node is silent
-		if v := a.claimed.Services[s.Name]; a.claimed.Claimable(v) && v.Allows(a.Node) {
+		if v := a.claimed.Services[s.Name]; a.claimed.ClaimableBy(a.Node, v) && v.Allows(a.Node) {
 			s.Own, s.Draining, s.Fenced = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1)), hashmode.Set{}, hashmode.Set{}
 		}
-		if s.Grace && a.graces.spares(s.Name) { // all buckets: the map may be old
-			s.Spared = s.Own
+		if s.Grace {
+			s.Spared = a.graces.spared(a.claimed.Services[s.Name], s.Own)
 		}
 		if s.Single {
 			if !a.claimsRole(s.Name) {

@@ -53,7 +53,7 @@ func TestAClaimKeepsGracesG6(t *testing.T) {
 	}
 	expect(t, "its own connections with fence", claimed(t, n, "db").Fenced.String(), "0-3")
 	expect(t, "spared in the grace", claimed(t, n, "web").Spared.String(), "0-3")
-	n.applier.graces.over = map[string]bool{"web": true}
+	n.applier.graces.over = map[string][]string{"web": {"a", "b"}}
 	expect(t, "spared after it", claimed(t, n, "web").Spared.String(), "")
 
 	for name, c := range map[string]struct{ guard, noQueue, accepts bool }{

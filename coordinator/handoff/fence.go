@@ -21,7 +21,7 @@ type fence struct {
 func (n *Node) Fence(on bool) (done bool) {
 	needed := false
 	for _, v := range n.shared.Store.State().Services {
-		needed = needed || on && v.QuorumLoss != cluster.QuorumLossSurvive
+		needed = needed || on && v.NeedsQuorum()
 	}
 	f := &n.shared.fence
 	f.mu.Lock()
@@ -38,7 +38,7 @@ func (n *Node) Fence(on bool) (done bool) {
 func (f *fence) closes(v cluster.Service) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.on && v.QuorumLoss != cluster.QuorumLossSurvive
+	return f.on && v.NeedsQuorum()
 }
 
 // over returns the ruleset for the kernel. Call done when the kernel has it.
@@ -48,7 +48,7 @@ func (f *fence) over(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done f
 	on := f.on
 	rs.Services = slices.Clone(rs.Services)
 	for i, s := range rs.Services {
-		if on && st.Services[s.Name].QuorumLoss != cluster.QuorumLossSurvive {
+		if on && st.Services[s.Name].NeedsQuorum() {
 			rs.Services[i] = unleased(s)
 		}
 	}

@@ -2,6 +2,7 @@ package handoff
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,8 @@ type graces struct {
 
 	mu     sync.Mutex
 	silent map[string]silence
-	claim  *cluster.State  // by which this node claims; nil if it does not
-	over   map[string]bool // the services whose grace has ended in a claim, until the log has that
+	claim  *cluster.State      // by which this node claims; nil if it does not
+	over   map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
 	// unlogged: the node has accepted connections in a claim, and the log may not say so (rule G6).
 	unlogged bool
 }
@@ -89,7 +90,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 		for node, buckets := range fenced {
 			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
 			switch {
-			case g.over[name], v.Grace <= 0:
+			case slices.Contains(g.over[name], node), v.Grace <= 0:
 			case n.Failed && (n.DropFlows || sure && g.expired(v, n)):
 				end.Died = n.Changed
 			default:

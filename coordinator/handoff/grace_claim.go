@@ -1,9 +1,11 @@
 package handoff
 
 import (
+	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -13,12 +15,17 @@ import (
 func (g *graces) setClaim(claim *cluster.State) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch peer := g.Store.State().Other(g.Node); {
+	switch st := g.Store.State(); {
 	case claim != nil:
-		g.silent, g.over = map[string]silence{claim.Other(g.Node).Name: {since: time.Now()}}, map[string]bool{}
+		g.silent, g.over = map[string]silence{}, map[string][]string{}
+		for _, peer := range claim.Rivals(g.Node) {
+			g.silent[peer.Name] = silence{since: time.Now()}
+		}
 	case g.claim == nil:
-	case peer.Failed: // the claim is committed, and its clock goes on
-		g.silent[peer.Name] = silence{peer.Changed, g.silent[peer.Name].since}
+	case st.ClaimEntered(g.Node): // its clock goes on
+		for name, s := range g.silent {
+			g.silent[name] = silence{st.Nodes[name].Changed, s.since}
+		}
 	default:
 		g.over = nil
 	}
@@ -34,24 +41,42 @@ func (g *graces) claims() bool {
 
 // lookInClaim ends the graces that are over, and reports whether one still runs. The caller holds the lock.
 func (g *graces) lookInClaim(sure bool) (waits bool) {
+	rivals := g.claim.Rivals(g.Node)
 	for name, v := range g.claim.Services {
-		switch {
-		case v.Grace <= 0 || !g.claim.Claimable(v) || g.over[name]:
-		case sure && g.expired(v, g.claim.Other(g.Node)):
-			g.over[name] = true
-			protocol.Signal(g.rewrite)
-		default:
-			waits = true
+		if v.Grace <= 0 || !g.claim.ClaimableBy(g.Node, v) {
+			continue
+		}
+		for _, peer := range rivals {
+			switch {
+			case slices.Contains(g.over[name], peer.Name):
+			case sure && g.expired(v, peer):
+				g.over[name] = append(g.over[name], peer.Name)
+				protocol.Signal(g.rewrite)
+			default:
+				waits = true
+			}
 		}
 	}
 	return waits
 }
 
-// spares reports whether the peer's grace still runs in a claim.
-func (g *graces) spares(service string) bool {
+// spared returns those of a claim's buckets in which a peer's grace still runs. At first that is all of them, because the
+// map may be old. But the clients of a dead peer must not wait for a living one.
+func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.over[service]
+	over := g.over[v.Name]
+	if len(over) == 0 {
+		return claimed
+	}
+	return v.Map.Where(claimed, func(slot cluster.Slot) bool {
+		for peer := range g.silent {
+			if slot.Names(peer) && !slices.Contains(over, peer) {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // accepted says that the kernel accepts connections by a claim, or has done so.

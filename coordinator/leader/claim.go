@@ -15,7 +15,7 @@ var errClaims = errors.New("the node has taken over all buckets without a leader
 
 var errClaimOver = errors.New("the claim has ended")
 
-// enterClaim has the log follow the one of two nodes that answers for all without a leader. Its
+// enterClaim has the log follow the node that answers for all without a leader. Its
 // buckets then return by ordinary moves (rule S12). It reports whether there is such a node: nothing
 // else is decided meanwhile.
 func (l *Leader) enterClaim(ctx context.Context) bool {
@@ -33,6 +33,10 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			return true
 		}
 		l.disturbed = time.Now()
+		if c.NodeDead != nil && !l.store.State().OfTwo(claimant) { // rule L6
+			l.commitRivalsDeaths(ctx, time.Now())
+			return true
+		}
 		l.log.Warn("committing the claim of a node that has taken over all buckets", "node", claimant)
 		if err := l.commitClaim(ctx, claimant, c); err != nil {
 			l.log.Debug("claim not entered", "error", err)
@@ -44,6 +48,9 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 
 // claimant names the node whose claim counts. If this node answers clients, the other one will yield.
 func (l *Leader) claimant() string {
+	if name := l.last.claimant(time.Now(), l.timing.Lease); name != "" {
+		return name
+	}
 	if name := l.node.Claimant(); name == l.quorum.node || !l.node.Answers() {
 		return name
 	}

@@ -121,6 +121,7 @@ type Leader struct {
 	committing  chan struct{}            // the loop has begun to wait for a commit
 	doubted     atomic.Bool              // a command was not committed in time: see proveCommit
 	taken       atomic.Pointer[[]string] // the roles that a claimant has named last
+	last        lastNode
 	// installing is the index of a full plan until all nodes have it; 0 for none.
 	installing atomic.Uint64
 

@@ -137,7 +137,11 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if l.held.Load() {
 		return protocol.Grant{}, protocol.ErrNotReady
 	}
-	if r.Claims && !l.claimEntered(r) {
+	err = l.checkLastNode(time.Now(), r)
+	if err != nil {
+		return protocol.Grant{}, err
+	}
+	if r.Claims && !r.LastNode && !l.claimEntered(r) {
 		return protocol.Grant{}, errClaims
 	}
 	if l.store.State().Pair.Excludes(r.Node) && (!l.node.Answers() || l.claimant() != "") {
@@ -149,7 +153,8 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	} else if err != nil {
 		return protocol.Grant{}, err
 	}
-	if r.NoLease && r.Node == l.quorum.node && l.claimant() != "" {
+	awaitsClaim := r.HoldsBack || r.Node == l.quorum.node && l.claimant() != ""
+	if r.NoLease && awaitsClaim {
 		l.leases.holdsBack(time.Now(), r.Node)
 	}
 	bound, err := l.leases.grant(came, time.Now(), term, l.store, r)

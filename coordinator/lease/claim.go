@@ -3,6 +3,8 @@ package lease
 import (
 	"errors"
 	"time"
+
+	"earshot/coordinator/protocol"
 )
 
 // One of two nodes may answer without a leader. Package survivor decides that. Meanwhile the leases
@@ -100,4 +102,14 @@ func (h *Holder) EndClaim() {
 	if !h.stopping && h.held.continues(time.Now()) {
 		h.install(h.node.Applied())
 	}
+}
+
+// OrdinaryLeaseEnd is the end of the last lease, or zero if that was a claim, or an ordinary lease of the process before.
+func (h *Holder) OrdinaryLeaseEnd() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.held.source == claimed {
+		return time.Time{}
+	}
+	return protocol.Latest(h.held.ownUntil(), h.held.restartUntil())
 }

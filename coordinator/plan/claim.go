@@ -7,10 +7,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// EnterClaim returns the next command that gives all buckets to the one of two nodes that answers for
-// both. needed is false when the log has all that it takes.
+// EnterClaim returns the next command that gives all buckets to a claimant.
+// needed is false when the log has all that it takes.
 func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Command, needed bool) {
-	n, silent := st.Nodes[claimant], st.Other(claimant).Name
+	n := st.Nodes[claimant]
 	pardon, unpardoned := absence.Pardon(n, term)
 	switch {
 	case n.Restarting(): // it answers by its claim, so its restart lease is over
@@ -25,6 +25,8 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 	case st.ClaimEntered(claimant):
 		return c, false
 	default:
+		living := slices.DeleteFunc(st.Rivals(claimant), func(rival cluster.Node) bool { return rival.Failed })
+		silent := living[0].Name
 		c.NodeDead = &cluster.NodeDead{Node: silent, Term: term, Epoch: st.Epoch, Moves: AfterDeath(st, silent)}
 	}
 	return c, true

@@ -96,6 +96,10 @@ type Renewal struct {
 	State cluster.Digest `json:"state,omitzero"`
 	// Claims: the node answers for all without a leader (rule S12).
 	Claims bool `json:"claims,omitempty"`
+	// LastNode: that claim is not the one of two nodes (rule L6).
+	LastNode bool `json:"last_node,omitempty"`
+	// HoldsBack: the node leaves its grants unused, because a last node may claim (rule L5).
+	HoldsBack bool `json:"holds_back,omitempty"`
 	// GoesOn: this process has had a lease, so its map was the newest one then. Another lease needs no
 	// newer one (rule P3).
 	GoesOn bool `json:"goes_on,omitempty"`

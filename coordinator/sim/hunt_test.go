@@ -35,9 +35,10 @@ func hunted(number uint64) setting {
 	sites := huntedSites()
 	s := sites[number%uint64(len(sites))]
 	s.seed, s.lease, s.clients, s.joined = number, 300*time.Millisecond, true, number/4%2 == 1
-	// Two of three are set up as init does it: equal peers survive, beside a fenced database.
+	// Two of three are set up as init does it: equal peers have last_node, beside a fenced database.
 	s.asInit = number%3 != 0
 	s.fencedDB = s.asInit
+	s.lastNode = s.asInit && s.quorumLoss == cluster.QuorumLossSurvive
 	if !s.asInit && s.nodes > 2 && number%7 < 4 {
 		s.quorumLoss = cluster.QuorumLossFence
 	}

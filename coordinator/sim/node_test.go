@@ -93,6 +93,9 @@ func services(w *world) []cluster.Definition {
 			all[2].QuorumLoss = cluster.QuorumLossFence
 		}
 	}
+	if w.lastNode {
+		all[0].QuorumLoss, all[1].QuorumLoss = cluster.QuorumLossLastNode, cluster.QuorumLossLastNode
+	}
 	if w.asInit {
 		giveInitsKeys(all)
 	}

@@ -195,10 +195,6 @@ func (w *world) bootTwoFrom(n *node, b backup) {
 	w.bootFrom(b, n, others[w.faultRandom.below(len(others))])
 }
 
-func (w *world) allBut(n *node) []*node {
-	return slices.DeleteFunc(slices.Clone(w.all()), func(o *node) bool { return o == n })
-}
-
 // runClone runs a clone beside its original for a while.
 func (w *world) runClone(n *node, b backup) {
 	c := w.cloneOf(n, b.disks[n.i])

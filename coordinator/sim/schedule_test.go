@@ -260,6 +260,8 @@ func (w *world) run(until time.Duration) {
 			w.killAll()
 		case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3 && w.manager == "":
 			w.faultsOfTheLastTwo()
+		case x < 0.25 && w.mayBeLast():
+			w.faultsOfTheLastNode()
 		case x < 0.4:
 			w.severalFaults()
 		default:

@@ -46,6 +46,11 @@ func twoOfAKind(t *testing.T, s setting, play func(w *world)) {
 
 // faultKinds are the faults of a run. Two nodes have one disk with a vote, which must not be lost.
 func (w *world) faultKinds() []fault {
+	if w.mayBeLast() {
+		return slices.Concat(faults(), w.controlFaults(), []fault{
+			{"port opens late", segmentBound, lasting(late(wrongVLAN))}, {"cables out", bounded(4), unplug},
+		})
+	}
 	if !w.twoSurvive() {
 		return append(faults(), w.controlFaults()...)
 	}

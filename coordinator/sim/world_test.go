@@ -82,6 +82,8 @@ type setting struct {
 	commanded bool
 	// quorumLoss is that of all services; empty: fence.
 	quorumLoss string
+	// lastNode gives web and dns last_node in place of survive.
+	lastNode bool
 	// grace is that of all services, as a config file has it.
 	grace time.Duration
 	// dbGrace is that of db with role_by: hook or database; 0: the seed decides.

@@ -18,11 +18,15 @@ type mode int
 const (
 	byLeader mode = iota
 	byClaim
+	asLastNode
 	byPromises
 )
 
 func (c Config) mode() mode {
 	if silent, _ := c.Node.Survives(); silent != "" {
+		if !c.Store.State().OfTwo(c.Name) {
+			return asLastNode
+		}
 		return byClaim
 	}
 	_, promised := c.Node.Promised()
@@ -34,7 +38,7 @@ func (c Config) mode() mode {
 
 // fences reports whether nobody serves the service in this mode.
 func (m mode) fences(st *cluster.State, v cluster.Service) bool {
-	return m == byClaim && !st.Claimable(v) || m == byPromises && v.QuorumLoss != cluster.QuorumLossSurvive
+	return m == byClaim && !st.Claimable(v) || m == asLastNode && v.QuorumLoss != cluster.QuorumLossLastNode || m == byPromises && v.NeedsQuorum()
 }
 
 // Fenced reports whether nobody serves a service, because it needs the quorum that this node does without.

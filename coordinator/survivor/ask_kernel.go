@@ -20,9 +20,12 @@ func (s *Survivor) askKernel(now time.Time) {
 		s.monitor.endProbes()
 	}
 	s.mu.Unlock()
-	if !due {
-		return
+	if due {
+		s.probe(lasting)
 	}
+}
+
+func (s *Survivor) probe(lasting bool) {
 	// A kernel has one lease, so one address of a network shows it. In a lasting state the networks
 	// take turns: they may share a switch port.
 	about := spec.OnePerNetwork(s.seen.Load().addresses)

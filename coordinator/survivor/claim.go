@@ -11,17 +11,30 @@ func (s *Survivor) mayClaim(now time.Time) bool {
 	if needsNoClaim || !s.Store.Armed() || s.pairEnded() {
 		return false
 	}
+	c := s.asCandidate(now)
+	return c.mayClaim() && (s.seen.Load().last || s.noLastNode())
+}
+
+func (s *Survivor) asCandidate(now time.Time) candidate {
 	c := candidate{canServe: s.canServe(), holdsRoles: s.holdsRoles()}
+	if s.seen.Load().last {
+		s.minorityMu.Lock()
+		defer s.minorityMu.Unlock()
+		return s.minority.asCandidate(now)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.agentSilent = s.monitor.silence(now) >= s.monitor.claimTimeout()
 	c.kernelSilent = s.monitor.kernelSilent(now)
 	c.peerWaits = s.monitor.peerWaits(now)
 	c.outranked = s.monitor.outranked(now, s.reach())
-	return c.mayClaim()
+	return c
 }
 
-func (s *Survivor) pairEnded() bool { return s.PairEnded != nil && s.PairEnded(s.seen.Load().state) }
+func (s *Survivor) pairEnded() bool {
+	v := s.seen.Load()
+	return !v.last && s.PairEnded != nil && s.PairEnded(v.state)
+}
 
 // canServe reports whether this node takes part, and can serve a service that wants a survivor.
 func (s *Survivor) canServe() bool {
@@ -31,7 +44,7 @@ func (s *Survivor) canServe() bool {
 	}
 	notReady, _ := s.Ready.NotReady()
 	for name, v := range st.Services {
-		if _, not := notReady[name]; !not && st.Claimable(v) {
+		if _, not := notReady[name]; !not && st.ClaimableBy(s.Node, v) {
 			return true
 		}
 	}
@@ -40,7 +53,7 @@ func (s *Survivor) canServe() bool {
 
 // claim prepares the kernel to answer for all. The other node hears of it before (rule S10). The
 // kernel answers nobody before goOn has judged again, because this may take long.
-func (s *Survivor) claim(ctx context.Context, now time.Time) {
+func (s *Survivor) claim(ctx context.Context) {
 	begun := s.Lease.BeginClaim()
 	if !begun {
 		return
@@ -49,11 +62,15 @@ func (s *Survivor) claim(ctx context.Context, now time.Time) {
 	s.sendBeacon()
 	if err := s.Kernel.AnswerAll(ctx, s.seen.Load().state); err != nil {
 		s.note("cannot take over from the peer", err)
+		s.failedAt = time.Now()
 		s.withdraw(ctx)
 	}
 }
 
 func (s *Survivor) setClaiming(claims bool) {
+	s.minorityMu.Lock()
+	s.minority.announce(time.Now(), claims && s.seen.Load().last)
+	s.minorityMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.claiming = claims
@@ -91,8 +108,14 @@ func (s *Survivor) asClaimant(now time.Time) claimant {
 	c.leased = s.Lease.Left(now) > 0
 	c.mustYield = yields || s.pairEnded()
 	c.mayBegin = s.mayClaim(now)
-	c.committed = st.ClaimEntered(s.Node) && s.Lease.GrantWaits(st.Index)
+	granted := s.Lease.GrantWaits(st.Index)
+	c.committed = granted && st.ClaimEntered(s.Node)
 	c.renewalDue = now.Sub(s.renewedAt) >= s.Timing.Renew
+	if s.seen.Load().last {
+		s.minorityMu.Lock()
+		defer s.minorityMu.Unlock()
+		return s.minority.asClaimant(now, c, granted)
+	}
 	return c
 }
 
@@ -112,7 +135,9 @@ func (s *Survivor) yield(ctx context.Context, served bool) {
 }
 
 func (s *Survivor) renew(now time.Time, begins bool) {
-	s.sendBeacon()
+	if !s.seen.Load().last { // each step of a last node has sent one
+		s.sendBeacon()
+	}
 	if err := s.Lease.Claim(now.Add(s.Timing.HoldFor(s.Timing.Lease))); err != nil {
 		s.note("cannot renew the claim", err)
 		return
@@ -120,7 +145,7 @@ func (s *Survivor) renew(now time.Time, begins bool) {
 	s.renewedAt = now
 	if begins {
 		st := s.seen.Load().state
-		s.Log.Warn("peer unreachable: taking over all buckets", "silent", st.Other(s.Node).Name)
+		s.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, s.Node))
 		served := entered(st, s.Node)
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -28,6 +28,7 @@ type claimant struct {
 	begun      bool // the claim has had a lease
 	leased     bool // and that still runs
 	mayBegin   bool // what allowed the claim still holds
+	tooEarly   bool // not all nodes need have heard the announcement
 	mustYield  bool // the peer serves, or is to serve
 	committed  bool // the leader has put the claim into the log, and has granted a lease for it
 	renewalDue bool
@@ -53,6 +54,8 @@ func (c claimant) next() claimAction {
 		return yieldClaim
 	case !c.begun && !c.mayBegin:
 		return abandonClaim
+	case !c.begun && c.tooEarly:
+		return keepClaim
 	case c.committed:
 		return enterClaim
 	case !c.begun, c.renewalDue:

@@ -2,6 +2,8 @@ package survivor
 
 import (
 	"maps"
+	"slices"
+	"strings"
 
 	"earshot/coordinator/plan"
 	"earshot/raftstore/cluster"
@@ -29,7 +31,7 @@ func readyForClaimed(st *cluster.State, node string) *cluster.State {
 	self := st.Nodes[node]
 	self.NotReady = maps.Clone(self.NotReady)
 	for name, v := range st.Services {
-		if st.Claimable(v) && v.Allows(node) && !v.OneActive() {
+		if st.ClaimableBy(node, v) && v.Allows(node) && !v.OneActive() {
 			delete(self.NotReady, name)
 		}
 	}
@@ -37,4 +39,13 @@ func readyForClaimed(st *cluster.State, node string) *cluster.State {
 	ready.Nodes = maps.Clone(st.Nodes)
 	ready.Nodes[node] = self
 	return &ready
+}
+
+// Silent names the members that a claimant does without, separated by commas.
+func Silent(st *cluster.State, node string) string {
+	if st.OfTwo(node) {
+		return st.Other(node).Name
+	}
+	others := slices.DeleteFunc(st.NodeNames(), func(name string) bool { return name == node })
+	return strings.Join(others, ", ")
 }

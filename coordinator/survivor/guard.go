@@ -1,7 +1,6 @@
 package survivor
 
 import (
-	"slices"
 	"time"
 
 	"earshot/coordinator/plan"
@@ -50,7 +49,7 @@ func (s *Survivor) watch(now time.Time) {
 		s.Log.Info("this node has reached no client since it lost its peer: it resets no connection until it does")
 	}
 	// A node whose link only sends takes over, and draws the clients of a unicast address to itself.
-	if deaf && slices.ContainsFunc(v.addresses, func(a spec.Address) bool { return a.Relay().Unicast }) {
+	if deaf && s.hasUnicast() {
 		s.announced = now
 		s.Kernel.AnnounceAgain()
 	}

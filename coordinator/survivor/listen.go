@@ -54,7 +54,15 @@ func (s *Survivor) sendBeacon() {
 	if silent {
 		return
 	}
-	err := s.Wire.SendBeacon(s.seen.Load().addresses, s.beacon())
+	var err error
+	if v := s.seen.Load(); v.last {
+		err = s.Neighbours.SendStanding(v.addresses)
+	} else {
+		err = s.Wire.SendBeacon(v.addresses, s.beacon())
+	}
+	s.minorityMu.Lock()
+	s.minority.noteSent(time.Now(), err == nil)
+	s.minorityMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -147,8 +155,11 @@ func (s *Survivor) call(ctx context.Context) {
 }
 
 // MayBegin reports whether this node may begin to answer, or judge the other one while it answers
-// nobody (rule S9).
+// nobody (rules S9 and L5).
 func (s *Survivor) MayBegin() bool {
+	if !s.noLastNode() {
+		return false
+	}
 	if !s.Store.State().OfTwo(s.Node) {
 		return true
 	}
@@ -217,6 +228,9 @@ const settles = 20
 
 // HeardClaim reports whether a claim of the peer was read in the last T. After a stall, its beginning and its end are read at once.
 func (s *Survivor) HeardClaim() bool {
+	if s.heardLastNode() {
+		return true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.monitor.within(time.Now(), s.monitor.claimHeard)

@@ -15,6 +15,9 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	s.monitor.wake(now)
 	s.mu.Unlock()
 	s.listen()
+	if s.Neighbours != nil && s.seen.Load().state.HasLastNode() { // a pair listens for a third node
+		s.hearOthers()
+	}
 	s.judgeFitness(now)
 	s.judgeLapse(now)
 	s.watch(now)
@@ -25,7 +28,7 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	case s.claims():
 		s.goOn(ctx, now)
 	case s.mayClaim(now):
-		s.claim(ctx, now)
+		s.claim(ctx)
 		if s.claims() {
 			return 0
 		}
@@ -97,15 +100,23 @@ func (s *Survivor) asMember(now time.Time) (m member, hears bool) {
 	return m, hears
 }
 
-// arm remembers whether the other node is heard on the clients' network. A disk may hang.
+// arm remembers whether the other node is heard on the clients' network.
 func (s *Survivor) arm(hears bool) {
-	if s.Store.Armed() == hears || !hears && s.bothVote() {
+	if !hears && s.bothVote() {
 		return
 	}
 	other := s.seen.Load().state.Other(s.Node).Name
 	told := other + " is reachable on the clients' network: this node takes over if it fails"
 	if !hears {
 		told = other + " is unreachable on the clients' network: this node will not take over from it"
+	}
+	s.saveArmed(hears, told)
+}
+
+// saveArmed does not wait, because a disk may hang.
+func (s *Survivor) saveArmed(hears bool, told string) {
+	if s.Store.Armed() == hears {
+		return
 	}
 	select {
 	case s.arming <- struct{}{}:

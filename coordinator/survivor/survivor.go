@@ -9,6 +9,9 @@
 // nodes must not get two answers. So the nodes send each other beacons there. docs/protocol.md has
 // the rules S4 to S23.
 //
+// With `quorum_loss: last_node`, a node of a larger cluster makes the same claim. Its facts come from minority.go, by the
+// rules L1 to L7.
+//
 // Begin with decide.go, which has the decisions. peerMonitor keeps the times behind their facts, and step.go acts.
 package survivor
 
@@ -45,7 +48,9 @@ type Config struct {
 	// Lapsed is called when the peer has fallen silent, after it served for so long beyond this node's lease. It may be nil.
 	Lapsed func(time.Duration)
 	Roles  Roles // may be nil
-	Log    *slog.Logger
+	// Neighbours may be nil. Then only one of two nodes claims.
+	Neighbours Neighbours
+	Log        *slog.Logger
 	// Process is the number that all parts of the agent share. Without it, the Survivor has its own.
 	Process *incarnation.Number
 }
@@ -146,7 +151,18 @@ type Survivor struct {
 	fit, clientsFailed bool // see judgeFitness
 	stoodAside         time.Time
 
+	minorityMu sync.Mutex // guards what follows; whoever has it calls no other part
+	minority   minority
+	heldBack   time.Time // see HoldsBack
+
+	woken   chan struct{}
+	resting atomic.Bool // the next step is far off
+
 	// All below is used by Run alone.
+	leaseless time.Time // when a last node last had no ordinary lease
+	allHeard  time.Time // and when it last heard all its peers
+	failedAt  time.Time // its claim has failed clients
+	probed    time.Time
 	sought    time.Time // when the addresses were last looked up
 	held      bool      // the guard has queued a packet since the last step
 	announced time.Time // when the addresses were last announced against the other node
@@ -162,6 +178,7 @@ type Survivor struct {
 type view struct {
 	state     *cluster.State
 	active    bool           // one of two nodes is to survive the other
+	last      bool           // this node is not one of two, and may claim as the last one
 	addresses []spec.Address // where to send beacons
 	whole     *cluster.State // the last state in which the other node had not failed
 	returned  time.Time      // when the other node last came back, or its agent restarted
@@ -174,7 +191,8 @@ func New(c Config) *Survivor {
 	}
 	s := &Survivor{
 		Config: c, calling: make(chan struct{}, 1), arming: make(chan struct{}, 1),
-		monitor: peerMonitor{lease: c.Timing.Lease, interval: c.Timing.Renew, process: c.Process},
+		monitor:  peerMonitor{lease: c.Timing.Lease, interval: c.Timing.Renew, process: c.Process},
+		minority: minority{lease: c.Timing.Lease, interval: c.Timing.Renew, rivals: map[string]rival{}}, woken: make(chan struct{}, 1),
 	}
 	s.seen.Store(&view{state: cluster.NewState()})
 	return s
@@ -190,7 +208,15 @@ func (s *Survivor) Run(ctx context.Context) error {
 	for {
 		news, held := s.Wire.News(), s.Kernel.Held()
 		was, is := s.follow()
+		last := s.seen.Load().last
+		claimsAsLast, _ := s.asLastNode()
 		switch {
+		case s.claims() && claimsAsLast != last: // the log has brought other rules
+			s.withdraw(ctx)
+			timer.Reset(s.Timing.Renew)
+		case last:
+			news, held = nil, nil
+			timer.Reset(s.stepAsLastNode(ctx))
 		case is:
 			if !was {
 				s.meet()
@@ -218,6 +244,7 @@ func (s *Survivor) Run(ctx context.Context) error {
 			return nil
 		case <-timer.C:
 		case <-news:
+		case <-s.woken:
 		case <-held:
 			s.held = true
 		case <-changed:
@@ -233,7 +260,8 @@ func (s *Survivor) follow() (was, is bool) {
 	if lead := s.Store.Leadership(); s.claims() || !lead.Self && lead.Addr == "" {
 		st = s.Store.Newest()
 	}
-	lost := before.active && s.lostAddresses()
+	watched := before.active || before.last
+	lost := watched && s.lostAddresses()
 	if st == before.state && !lost {
 		return before.active, before.active
 	}
@@ -245,7 +273,8 @@ func (s *Survivor) follow() (was, is bool) {
 		now.returned = time.Now()
 	}
 	now.active = st.OfTwo(s.Node)
-	seeks := now.active && (st.Epoch != before.state.Epoch || !before.active || lost)
+	now.last = !now.active && s.Neighbours != nil && st.HasLastNode() && st.Nodes[s.Node].ServerID == s.Neighbours.ServerID()
+	seeks := (now.active || now.last) && (st.Epoch != before.state.Epoch || !watched || lost)
 	if seeks {
 		now.addresses, s.sought = s.Kernel.Addresses(st), time.Now()
 	}
@@ -269,9 +298,9 @@ func (s *Survivor) lostAddresses() bool {
 }
 
 // Known is the state by which this node would take over, and its virtual IPs. Without a leader it is newer
-// than the applied one. It is nil unless one of two nodes is to survive the other.
+// than the applied one. It is nil unless this node may claim.
 func (s *Survivor) Known() (*cluster.State, []spec.Address) {
-	if v := s.seen.Load(); v.active {
+	if v := s.seen.Load(); v.active || v.last {
 		return v.state, v.addresses
 	}
 	return nil, nil

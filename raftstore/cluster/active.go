@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"earshot/hashmode"
@@ -50,6 +51,9 @@ func (k Key) DefaultFor(d Definition) string {
 func (d Definition) checkActive() error {
 	if diffs := d.Differences(d.Settled()); len(diffs) > 0 {
 		return fmt.Errorf("active: one does not go with %s", diffs[0])
+	}
+	if d.OneActive() && d.QuorumLoss == QuorumLossLastNode {
+		return errors.New("active: one does not go with quorum_loss: last_node, because a partition would make several nodes active: use fence or survive")
 	}
 	return d.checkRole()
 }

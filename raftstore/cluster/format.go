@@ -21,12 +21,13 @@ import (
 //	format 8: the main service of an address, another seed, esp and gre
 //	format 9: one active node, udp_repeat, udp_timeout
 //	format 10: grace, the last two nodes as a pair, role_by, follows
+//	format 11: quorum_loss last_node
 
 const (
 	// CommandFormat is the newest format of commands that this program reads.
-	CommandFormat = 10
+	CommandFormat = 11
 	// snapshotFormat is the newest format of states that this program reads.
-	snapshotFormat = 10
+	snapshotFormat = 11
 )
 
 // Format is the oldest format that has the command.

@@ -49,7 +49,7 @@ func (s *State) homeOf(v Service, slot Slot) string {
 	return slot.Owner
 }
 
-// KeepFlows says that one of two nodes has given up its claim, and may have TCP connections in any bucket (rule G6).
+// KeepFlows says that a node has given up its claim, and may have TCP connections in any bucket (rule G6).
 type KeepFlows struct {
 	Node string `json:"node"`
 }
@@ -60,7 +60,7 @@ func (s *State) keepFlows(c KeepFlows) (changed bool, err error) {
 	}
 	for name, v := range s.Services {
 		others := v.Map.Where(v.Map.Buckets(), func(slot Slot) bool { return !slot.Names(c.Node) })
-		if v.FlowGrace() > 0 && v.QuorumLoss == QuorumLossSurvive && v.Allows(c.Node) && !others.Empty() {
+		if v.FlowGrace() > 0 && !v.NeedsQuorum() && v.Allows(c.Node) && !others.Empty() {
 			s.editSlots(name, others, func(slot Slot) Slot { return slot.fence(c.Node) })
 			changed = true
 		}

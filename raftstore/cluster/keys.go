@@ -56,7 +56,9 @@ var keys = []Key{
 		format: func(d Definition) int { return since(10, d.Grace != 0) }},
 	{Name: "on_fail", OfPeers: true, Default: OnFailMoveUDP, word: func(d *Definition) *string { return &d.OnFail }},
 	{Name: "quorum_loss", OfRole: true, Default: QuorumLossSurvive, word: func(d *Definition) *string { return &d.QuorumLoss },
-		format: func(d Definition) int { return since(5, d.QuorumLoss == QuorumLossSurvive) }},
+		format: func(d Definition) int {
+			return max(since(5, d.QuorumLoss == QuorumLossSurvive), since(11, d.QuorumLoss == QuorumLossLastNode))
+		}},
 	switchOf(3, Key{Name: "balance", OfPeers: true, Default: BalanceEven, Other: BalanceLoad}, func(d *Definition) *string { return &d.Balance }),
 	switchOf(3, Key{Name: "fallback", OfPeers: true, Default: FallbackKeep, Other: FallbackRefuse}, func(d *Definition) *string { return &d.Fallback }),
 	switchOf(6, Key{Name: "move_when", OfPeers: true, Default: MoveWhenNow, Other: MoveWhenIdle}, func(d *Definition) *string { return &d.MoveWhen }),

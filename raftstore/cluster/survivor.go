@@ -1,10 +1,33 @@
 package cluster
 
+import "slices"
+
 // Definition.QuorumLoss says what happens when a node hears no leader any more.
 const (
 	QuorumLossFence   = "fence"   // it answers nobody
 	QuorumLossSurvive = "survive" // it goes on by its peers' promises, or as one of two for both
+	// QuorumLossLastNode is QuorumLossSurvive, and any node that is left serves all clients.
+	QuorumLossLastNode = "last_node"
 )
+
+// NeedsQuorum reports whether the service stops with the leader's lease.
+func (d Definition) NeedsQuorum() bool {
+	return d.QuorumLoss != QuorumLossSurvive && d.QuorumLoss != QuorumLossLastNode
+}
+
+// HasLastNode reports whether a node may claim without being one of two.
+func (s *State) HasLastNode() bool {
+	onlyTwo := len(s.Nodes) == 2 && !s.hasWitness()
+	if len(s.Nodes) < 2 || onlyTwo {
+		return false
+	}
+	for _, v := range s.Services {
+		if v.QuorumLoss == QuorumLossLastNode {
+			return true
+		}
+	}
+	return false
+}
 
 // Survives reports whether either of two nodes is to answer for both if the other one is silent. That needs
 // exactly two nodes that answer clients, or a Pair, and a service that wants it.
@@ -29,9 +52,27 @@ func (s *State) hasWitness() bool {
 	return false
 }
 
-// Claimable reports whether a claim includes the service. A cluster of more than two nodes never risks a second active node.
+// Claimable reports whether the claim of one of two nodes includes the service. A cluster of more than two nodes never risks a second active node.
 func (s *State) Claimable(v Service) bool {
-	return v.QuorumLoss == QuorumLossSurvive && (len(s.Nodes) <= 2 || !v.OneActive())
+	return !v.NeedsQuorum() && (len(s.Nodes) <= 2 || !v.OneActive())
+}
+
+// ClaimableBy reports whether a claim of this node includes the service.
+func (s *State) ClaimableBy(node string, v Service) bool {
+	return v.QuorumLoss == QuorumLossLastNode || s.Claimable(v) && s.OfTwo(node)
+}
+
+// Rivals are the nodes whose place a claim of this one takes, by name.
+func (s *State) Rivals(node string) (all []Node) {
+	if s.OfTwo(node) {
+		return []Node{s.Other(node)}
+	}
+	for _, name := range s.NodeNames() {
+		if name != node && !s.Nodes[name].Witness {
+			all = append(all, s.Nodes[name])
+		}
+	}
+	return all
 }
 
 // OfTwo reports whether the node is one of the two that Survives is about.
@@ -50,9 +91,9 @@ func (s *State) Other(name string) Node {
 	return Node{}
 }
 
-// ClaimEntered reports whether the log gives the node all buckets that it can have, because the
-// other one of two is dead.
+// ClaimEntered reports whether the log gives the node all buckets that it can have, because its rivals are dead.
 func (s *State) ClaimEntered(node string) bool {
 	n := s.Nodes[node]
-	return s.Other(node).Failed && !n.Failed && !n.Restarting()
+	rivalLives := slices.ContainsFunc(s.Rivals(node), func(rival Node) bool { return !rival.Failed })
+	return !rivalLives && !n.Failed && !n.Restarting()
 }

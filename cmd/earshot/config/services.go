@@ -147,7 +147,7 @@ func (v value) quorumLoss() string {
 	if !v.given() {
 		return ""
 	}
-	return v.oneOf(cluster.QuorumLossFence, cluster.QuorumLossSurvive)
+	return v.oneOf(cluster.QuorumLossFence, cluster.QuorumLossSurvive, cluster.QuorumLossLastNode)
 }
 
 // onFail is empty if the file leaves it to the cluster.

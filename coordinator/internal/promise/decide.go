@@ -12,7 +12,7 @@ import (
 // wanted reports whether a service is to be served without a quorum, or has been.
 func wanted(st *cluster.State) bool {
 	for _, v := range st.Services {
-		if v.QuorumLoss == cluster.QuorumLossSurvive {
+		if !v.NeedsQuorum() {
 			return len(st.Nodes) > 1
 		}
 	}

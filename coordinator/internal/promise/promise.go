@@ -34,6 +34,8 @@ type Config struct {
 	Faulty func() bool
 	// HasLeader reports whether Raft knows one. It may be nil.
 	HasLeader func() bool
+	// Overdue is called while the lease may soon end. It may be nil.
+	Overdue func()
 	// Listen says where beacons must be heard.
 	Listen func([]spec.Address)
 	Log    *slog.Logger
@@ -110,6 +112,9 @@ func (x *Exchange) Run(ctx context.Context) error {
 		case <-due:
 		case <-x.heard:
 		case <-x.Lease.Overdue:
+			if x.Overdue != nil {
+				x.Overdue()
+			}
 		}
 	}
 }

@@ -21,6 +21,8 @@ type beacon struct {
 	stalled time.Duration
 	// reminders are for nodes whose beacons the sender ignores as old. They follow in the same way.
 	reminders string
+	// standing is what package survivor tells of a node without an ordinary lease. It follows in the same way.
+	standing string
 }
 
 // mark orders the beacons of a server, so that a recording proves nothing.
@@ -61,7 +63,7 @@ func (b beacon) encode(key, survivor []byte) []byte {
 	if b.stalled > 0 {
 		stalled = binary.BigEndian.AppendUint64(nil, uint64(b.stalled))
 	}
-	parts := [][]byte{[]byte(b.promises), stalled, []byte(b.reminders)}
+	parts := [][]byte{[]byte(b.promises), stalled, []byte(b.reminders), []byte(b.standing)}
 	for len(parts) > 0 && len(parts[len(parts)-1]) == 0 {
 		parts = parts[:len(parts)-1]
 	}
@@ -101,8 +103,10 @@ func decode(message, key []byte) (b beacon, ok bool) {
 	if len(stalled) >= 8 {
 		b.stalled = time.Duration(binary.BigEndian.Uint64(stalled))
 	}
-	reminders, _ := partAt(m, next, key)
+	reminders, next := partAt(m, next, key)
 	b.reminders = string(reminders)
+	standing, _ := partAt(m, next, key)
+	b.standing = string(standing)
 	return b, true
 }
 

@@ -39,8 +39,15 @@ type Config struct {
 	Peers   protocol.Peers
 	Answers func() bool // whether this node has a lease
 	// Promises takes the messages of SendPromises, each once. It must not block, and may be nil.
-	Promises func(server string, message []byte)
-	Log      *slog.Logger
+	Promises  func(server string, message []byte)
+	Standings Standings // may be nil
+	Log       *slog.Logger
+}
+
+// Standings gives each beacon a part, and takes that of each new beacon of a peer. Neither method may block.
+type Standings interface {
+	Standing(leased bool) []byte
+	HearStanding(server string, part []byte)
 }
 
 // Store is the replicated state.

@@ -28,6 +28,9 @@ func (m *Monitor) SendBeacon(to []spec.Address, message []byte) error {
 	return errors.Join(failed...)
 }
 
+// SendStanding is SendBeacon without a message for the other one of two nodes.
+func (m *Monitor) SendStanding(to []spec.Address) error { return m.SendBeacon(to, []byte{}) }
+
 // Beacons returns the survivor's messages of all beacons that have come by now.
 func (m *Monitor) Beacons() [][]byte {
 	m.read()
@@ -75,8 +78,12 @@ func (m *Monitor) sendDue(p *path) {
 
 func (m *Monitor) nextBeacon(a spec.Address) beacon {
 	b := beacon{server: m.Store.ServerID(), address: a.Addr}
+	leased := m.Standings != nil && m.Answers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.Standings != nil { // under the lock, so that the higher number has the newer one
+		b.standing = string(m.Standings.Standing(leased))
+	}
 	m.number++
 	b.mark = mark{uint64(m.Process.Load()), m.number}
 	now, c := time.Now(), m.contactAt(a.Addr)
@@ -150,6 +157,9 @@ func (m *Monitor) hear(message []byte, relayed bool) {
 		if ok && b.newer(last.mark) {
 			last.mark, last.came = b.mark, time.Now()
 			m.last[b.server] = last
+			if m.Standings != nil && b.server != m.Store.ServerID() {
+				m.Standings.HearStanding(b.server, []byte(b.standing))
+			}
 			if b.promises != "" && m.Promises != nil {
 				m.Promises(b.server, []byte(b.promises))
 			}

@@ -86,6 +86,8 @@ type Successor struct {
 	buckets  atomic.Pointer[buckets]
 	released atomic.Uint64
 	tickled  atomic.Uint64
+
+	overheard overheard
 }
 
 // New returns a Successor that does not run yet.
@@ -200,8 +202,19 @@ func (s *Successor) keep(ctx context.Context) error {
 		}
 		read = now
 		wait, v := idlePoll, s.view.Load()
+		leased := s.Lease.Left(now) > 0
+		if leased {
+			s.overheard.forget()
+		}
 		// What has come so far goes by the view before: its owners may have answered it.
-		if err := s.Kernel.Read(func(p spec.KeptPacket) { l.hear(p, came); wait = busyPoll }); err != nil {
+		err := s.Kernel.Read(func(p spec.KeptPacket) {
+			l.hear(p, came)
+			if !leased {
+				s.overheard.hear(p, came)
+			}
+			wait = busyPoll
+		})
+		if err != nil {
 			return err
 		}
 		l.follow(v)

@@ -1,0 +1,89 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// The claim of a last node goes into the log by ordinary deaths: the leader grants the other nodes nothing until their
+// leases have expired. So a false claim costs no service with `fence` its guarantee (rule L6).
+
+var errLastNodeServes = errors.New("another node has taken over all buckets without a leader: its claim is being committed")
+
+// lastNode has what renewals tell of such a claim. Its methods read no clock.
+type lastNode struct {
+	mu      sync.Mutex
+	name    string
+	claimed time.Time
+	served  time.Time // a node has last told of an ordinary lease
+}
+
+// hear takes in a renewal. Of two claimants, the first one counts.
+func (c *lastNode) hear(now time.Time, lease time.Duration, st *cluster.State, r protocol.Renewal) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	vacant := now.Sub(c.claimed) >= lease
+	serves := !r.NoLease && r.RestartLease == 0 && !st.Nodes[r.Node].Witness
+	switch {
+	case r.LastNode && (vacant || r.Node == c.name):
+		c.name, c.claimed = r.Node, now
+	case r.LastNode:
+	case serves:
+		c.served = now
+	case r.Node == c.name:
+		c.claimed = time.Time{}
+	}
+}
+
+// claimant names the node whose claim is to be committed. Beside a node that serves, a grant makes it yield instead.
+func (c *lastNode) claimant(now time.Time, lease time.Duration) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.claimed) >= lease || now.Sub(c.served) < lease {
+		return ""
+	}
+	return c.name
+}
+
+// checkLastNode refuses all leases until the log has the claim.
+func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
+	st := l.store.State()
+	if st.Nodes[r.Node].ServerID != r.ServerID {
+		return nil // the table refuses it
+	}
+	l.last.hear(now, l.timing.Lease, st, r)
+	claimant := l.last.claimant(now, l.timing.Lease)
+	switch {
+	case claimant == "", st.Nodes[r.Node].Witness:
+		return nil
+	case r.Node != claimant:
+		return errLastNodeServes
+	case !st.ClaimEntered(claimant):
+		l.leases.keepAlive(now, st.Nodes[claimant])
+		return errClaims
+	}
+	return nil
+}
+
+// commitRivalsDeaths does not wait for nodes that may still be booting: the claimant has their clients.
+func (l *Leader) commitRivalsDeaths(ctx context.Context, now time.Time) {
+	if l.leases.expectsOthers(now) {
+		l.leases.endStart(now)
+	}
+	l.commitDeaths(ctx, now)
+}
+
+// keepAlive delays the death of a node that is granted nothing.
+func (t *leaseTable) keepAlive(now time.Time, n cluster.Node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.term != 0 {
+		e := t.entry(now, n)
+		e.until = protocol.Latest(e.until, now.Add(t.deadAfter(n)))
+	}
+}

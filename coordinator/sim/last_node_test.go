@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/internal/testenv"
+)
+
+// lastNodeBound is how long clients may wait when most nodes have lost their power.
+func (w *world) lastNodeBound() time.Duration { return 7*w.timing.Lease + slack }
+
+// mayBeLast reports whether the run has nodes that claim without being one of two.
+func (s setting) mayBeLast() bool { return s.lastNode && s.nodes > 2 }
+
+// allBut returns the other nodes.
+func (w *world) allBut(stay ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(w.all()), func(n *node) bool { return slices.Contains(stay, n) })
+}
+
+// onEach makes a fault on some nodes at once.
+func (w *world) onEach(nodes []*node, do func(*world, *node, time.Duration) func()) (repair func()) {
+	var repairs []func()
+	for _, n := range nodes {
+		w.countFault()
+		repairs = append(repairs, do(w, n, 0))
+	}
+	return func() {
+		for _, repair := range repairs {
+			repair()
+		}
+	}
+}
+
+// faultsOfTheLastNode takes most nodes away for a while. Every second time, other faults meet the claim and its end.
+func (w *world) faultsOfTheLastNode() bool {
+	w.checker.expect("most nodes are gone", 0)
+	w.burst.Store(true)
+	kinds := []fault{{name: "power lost", do: reboot}, {name: "stop", do: stop}, {name: "shutdown", do: planned((*node).shutDown)}}
+	stay := []*node{w.pickNode()}
+	if len(w.all()) >= 5 {
+		stay = append(stay, w.pickNode())
+	}
+	for _, n := range w.allBut(stay...) {
+		w.begin(kinds[w.faultRandom.below(len(kinds))], n, 4*w.timing.Lease+w.faultRandom.upTo(30*w.timing.Lease))
+	}
+	w.excuse(severalAtOnce)
+	time.Sleep(w.faultRandom.upTo(14 * w.timing.Lease))
+	if w.faultRandom.chance(0.5) {
+		return w.severalFaults()
+	}
+	return w.recover("most nodes are gone")
+}
+
+// lastNodeSites plays a script on clusters with quorum_loss: last_node.
+func lastNodeSites(t *testing.T, play func(w *world)) {
+	t.Helper()
+	for _, s := range testenv.Repeats(
+		setting{nodes: 3, joined: true}, setting{nodes: 5}, setting{nodes: 3, unicast: true}, setting{nodes: 3, one: true, fencedDB: true},
+	) {
+		s.lastNode, s.clients = true, true
+		t.Run(fmt.Sprintf("%d nodes, unicast %v, db %v", s.nodes, s.unicast, s.one), func(t *testing.T) { surviving(t, s, play) })
+	}
+}
+
+func (w *world) awaitLastNode(limit time.Duration, among ...*node) (last *node) {
+	last = among[0]
+	w.within(limit, "one node serves all buckets", func() bool {
+		i := slices.IndexFunc(among, func(n *node) bool { return w.serves(n)&everything == everything })
+		last = among[max(i, 0)]
+		return i >= 0
+	})
+	return last
+}
+
+// staysServed demands that all equal peers' buckets have a node that accepts or queues their flows.
+func (w *world) staysServed(length time.Duration) {
+	w.checker.expect("the others return", w.timing.AskNewBuckets+w.timing.Lease/3)
+	w.checker.waive(roleBuckets)
+	time.Sleep(length)
+	w.checker.findGaps()
+	w.checker.expect("they have returned", 0)
+}
+
+func TestTheLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
+	lastNodeSites(t, func(w *world) {
+		for _, leads := range []bool{true, false} {
+			last := map[bool]*node{true: w.leader(), false: w.followers()[0]}[leads]
+			w.checker.expect("the others lose power", 0)
+			powerOn := w.onEach(w.allBut(last), reboot)
+			w.awaitLastNode(w.lastNodeBound(), last)
+			if w.serves(last)&roleBuckets != 0 {
+				w.checker.fail("%s serves a service with fence", last.name)
+			}
+			w.connect(hashmode.Range(0, webBuckets-1), 3*time.Second)
+			powerOn()
+			w.staysServed(5 * time.Second)
+			if last.kernel.answersAll() {
+				w.checker.fail("%s still claims", last.name)
+			}
+			w.settle("they are back", time.Minute)
+			w.comeToRest()
+		}
+	})
+}
+
+func TestOneNodeBootsAloneL1L6(t *testing.T) {
+	lastNodeSites(t, func(w *world) {
+		last := w.pickNode()
+		w.checker.expect("a power cut", 0)
+		w.onEach(w.all(), reboot)
+		last.start()
+		w.awaitLastNode(w.lastNodeBound()+time.Second, last)
+		for _, n := range w.allBut(last) {
+			n.start()
+			w.staysServed(5 * time.Second)
+		}
+	})
+}
+
+func TestIfTheLastNodeFailsTheNextOneClaimsL3(t *testing.T) {
+	for name, fails := range map[string]func(*world, *node, time.Duration) func(){"power": reboot, "server": serverFails} {
+		surviving(t, setting{nodes: 5, lastNode: true, checks: true}, func(w *world) {
+			left := w.all()[3:]
+			w.checker.expect(name, 0)
+			defer w.onEach(w.allBut(left...), reboot)()
+			first := w.awaitLastNode(w.lastNodeBound(), left...)
+			defer fails(w, first, 0)()
+			w.awaitLastNode(2*w.lastNodeBound(), left[1-slices.Index(left, first)])
+		})
+	}
+}
+
+func TestAPauseOfMostNodesBreaksNoConnectionL6(t *testing.T) {
+	lastNodeSites(t, func(w *world) {
+		for _, length := range []time.Duration{time.Second, 1600 * time.Millisecond, 1900 * time.Millisecond, 4 * time.Second} {
+			w.connect(hashmode.Range(0, webBuckets-1), length+2*time.Second) // the checker of I3 follows them
+			w.checker.expect("a pause", 0)
+			thaw := w.onEach(w.allBut(w.pickNode()), stop)
+			time.Sleep(length)
+			thaw()
+			w.settle("they are back", time.Minute)
+			w.comeToRest()
+		}
+	})
+}
+
+func TestThreeNodesWithSurviveDoNotClaimL1(t *testing.T) {
+	surviving(t, setting{nodes: 3}, func(w *world) {
+		last := w.pickNode()
+		w.checker.expect("the others lose power", 0)
+		defer w.onEach(w.allBut(last), reboot)()
+		time.Sleep(2 * w.lastNodeBound())
+		if w.serves(last) != 0 {
+			w.checker.fail("%s serves", last.name)
+		}
+	})
+}
+
+// A node whose port is blocked claims, too.
+func TestANodeThatWasCutOffServesNobodyL7(t *testing.T) {
+	lastNodeSites(t, func(w *world) {
+		n := w.pickNode()
+		w.checker.expect("a port is blocked", 0)
+		open := w.onEach([]*node{n}, late(wrongVLAN))
+		time.Sleep(2 * w.lastNodeBound())
+		if !n.kernel.answersAll() {
+			w.checker.fail("%s does not claim", n.name)
+		}
+		open()
+		w.within(time.Second, "the claim ends", func() bool {
+			if n.kernel.answersAll() && w.serves(n) != 0 {
+				w.checker.fail("%s has left its guard", n.name)
+			}
+			return !n.kernel.answersAll()
+		})
+	})
+}

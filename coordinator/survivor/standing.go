@@ -1,0 +1,46 @@
+package survivor
+
+import "encoding/binary"
+
+// A standing is what a node says in each beacon while it has no ordinary lease. So a beacon without one shows that its
+// sender serves, or is of a release without `last_node` (rule L1).
+type standing struct {
+	claims  bool // it has announced a claim as the last node
+	reached bool // and has served clients by it
+	// hasQuorum: it hears a leader, or could have a lease.
+	hasQuorum bool
+	ability   ability
+	index     uint64 // of its newest state
+}
+
+// An ability says which services with `last_node` a node could take over.
+type ability uint8
+
+const (
+	unable ability = iota
+	servesSome
+	servesAll
+)
+
+const standingSize = 1 + 1 + 8
+
+// encode returns the part of a beacon, which names and signs its sender. A later version may only add to it.
+func (s standing) encode() []byte {
+	m := []byte{0, byte(s.ability)}
+	for i, is := range []bool{s.claims, s.reached, s.hasQuorum} {
+		if is {
+			m[0] |= 1 << i
+		}
+	}
+	return binary.BigEndian.AppendUint64(m, s.index)
+}
+
+func decodeStanding(m []byte) (s standing, ok bool) {
+	if len(m) < standingSize {
+		return s, false
+	}
+	return standing{
+		claims: m[0]&1 != 0, reached: m[0]&2 != 0, hasQuorum: m[0]&4 != 0,
+		ability: ability(m[1]), index: binary.BigEndian.Uint64(m[2:]),
+	}, true
+}
