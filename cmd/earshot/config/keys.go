@@ -124,7 +124,7 @@ func serviceKeys() []key[service] {
 		ofCluster("drain", duration, func(s *service, v value) { s.Drain = v.drain() }),
 		{name: "grace", kind: duration, effect: api.AfterApply, set: func(s *service, v value) { s.Grace = v.grace() }},
 		leftToCluster("on_fail", func(s *service, v value) { s.OnFail = v.onFail() }),
-		leftToCluster("quorum_loss", func(s *service, v value) { s.QuorumLoss = v.quorumLoss() }),
+		leftToCluster("quorum_loss", func(s *service, v value) { s.QuorumLoss = v.quorumLoss(s.Definition) }),
 		ofCluster("udp_repeat", truth, func(s *service, v value) { s.UDPRepeat = v.truth() }),
 		ofCluster("udp_timeout", duration, func(s *service, v value) { s.UDPTimeout = v.udpTimeout(s.Definition) }),
 		ofCluster("nodes", list, func(s *service, v value) { s.Nodes = v.nodes() }),

@@ -143,11 +143,16 @@ func (v value) nodes() []string {
 }
 
 // quorumLoss is empty if the file leaves it to the cluster.
-func (v value) quorumLoss() string {
+func (v value) quorumLoss(d cluster.Definition) string {
 	if !v.given() {
 		return ""
 	}
-	return v.oneOf(cluster.QuorumLossFence, cluster.QuorumLossSurvive, cluster.QuorumLossLastNode)
+	word := v.oneOf(cluster.QuorumLossFence, cluster.QuorumLossSurvive, cluster.QuorumLossLastNode)
+	if word == cluster.QuorumLossLastNode && d.OneActive() {
+		v.advise("use fence or survive", "last_node does not go with active: one, because a partition would make several nodes active")
+		return ""
+	}
+	return word
 }
 
 // onFail is empty if the file leaves it to the cluster.

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"earshot/raftstore/cluster"
 )
 
 // vip is an address that a failover cluster moves from machine to machine. If a load balancer in
@@ -56,6 +58,9 @@ func (d *draft) combine() {
 	for _, s := range d.services {
 		if s.value("active") == "" {
 			s.keepFTPTogether(len(neighbors[s.address]) == 1)
+		}
+		if s.writer == "" {
+			s.set(s.from, "quorum_loss", cluster.QuorumLossLastNode)
 		}
 		s.doubtGateway()
 		s.doubtOwnAddress()

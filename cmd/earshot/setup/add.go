@@ -104,6 +104,9 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 		m.note("a node is too old for role_by", "after the upgrade: sudo earshot service set "+d.name+" role_by="+s.Definition.RoleBy)
 		s.Definition.RoleBy = ""
 	}
+	if !d.sets("quorum_loss") && !s.Definition.OneActive() {
+		s.Definition.QuorumLoss = m.quorumLoss(ctx, agent, s.Definition)
+	}
 	if beside == nil {
 		s.shared = len(status.Nodes) > 1 && !s.Definition.OneActive()
 		err = m.checkFree(s.Definition)
@@ -114,6 +117,17 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 		m.adviseActive(d, s.Definition, len(checks) == 0 && !d.sets("check"), len(status.Nodes), addActive)
 	}
 	return s, err
+}
+
+// quorumLoss is last_node, or left to the cluster if a node is too old for that.
+func (m Machine) quorumLoss(ctx context.Context, agent *api.Client, service cluster.Definition) string {
+	service.QuorumLoss = cluster.QuorumLossLastNode
+	if !tooNew(ctx, agent, service, "quorum_loss") {
+		return service.QuorumLoss
+	}
+	m.note("a node is too old for quorum_loss: last_node, so the service stops if most nodes fail",
+		"after the upgrade: sudo earshot service set "+service.Name+" quorum_loss="+service.QuorumLoss)
+	return ""
 }
 
 // sayPending says which checks can be chosen only later.

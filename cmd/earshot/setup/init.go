@@ -250,7 +250,11 @@ func portsInOrder(typedPorts []string) ([]string, error) {
 
 // firstFile is the config of the first node.
 func (m Machine) firstFile(d draft, choices []choice) []byte {
-	lines := slices.Concat([]string{initialLine}, d.lines(choices), []string{checkLine(checksOf(choices))})
+	lines := append([]string{initialLine}, d.lines(choices)...)
+	if !d.oneActive() {
+		lines = append(lines, lastNodeLine)
+	}
+	lines = append(lines, checkLine(checksOf(choices)))
 	return file{
 		by: "init", node: m.Node, listen: d.listen, peers: []string{d.at.own.Addr().String()}, keyFile: m.keyFile(),
 		services: []service{{name: d.name, iface: d.at.iface, lines: d.overridden(lines)}},
@@ -259,6 +263,8 @@ func (m Machine) firstFile(d draft, choices []choice) []byte {
 
 // initialLine leaves a service to the cluster, so that no file must be edited when it changes.
 const initialLine = "initial: true    # the cluster's definition counts: `earshot service list`, `earshot service set`"
+
+const lastNodeLine = "quorum_loss: " + cluster.QuorumLossLastNode + "    # any node that is left serves all clients"
 
 // lines are the keys of the service, without its interface and its health checks.
 func (d draft) lines(choices []choice) []string {

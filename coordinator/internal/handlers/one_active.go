@@ -64,7 +64,7 @@ func oneActiveAt(all []cluster.Definition) string {
 	is.Checks, replaced = standbyChecks(is)
 	commands = append(commands, oneActiveCommand(was, is))
 	text := fmt.Sprintf("run `%s`. Then one node serves all clients, and this change and each move reset their connections", strings.Join(commands, " && "))
-	if was.QuorumLoss == cluster.QuorumLossSurvive {
+	if !was.NeedsQuorum() {
 		text += "; a partition of two nodes makes both active"
 	}
 	if len(names) > 0 {
@@ -79,11 +79,11 @@ func oneActiveAt(all []cluster.Definition) string {
 	return text
 }
 
-// oneActiveCommand keeps the service's quorum_loss, which active=one alone would change.
+// oneActiveCommand keeps the failover of two nodes, which active=one alone would end. One active node cannot have last_node.
 func oneActiveCommand(was, is cluster.Definition) string {
 	command := fmt.Sprintf("sudo earshot service set %s active=one role_by=%s", was.Name, cmp.Or(was.RoleBy, cluster.RoleByEarshot))
-	if was.QuorumLoss == cluster.QuorumLossSurvive {
-		command += " quorum_loss=" + was.QuorumLoss
+	if !was.NeedsQuorum() {
+		command += " quorum_loss=" + cluster.QuorumLossSurvive
 	}
 	values := servicetext.Values(is)
 	for _, key := range servicetext.Changed(was, is) {
