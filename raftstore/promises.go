@@ -7,14 +7,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/pledge"
 	"earshot/raftstore/cluster"
 )
 
 // A voter can promise a node that it will not help to give its buckets away for a lease. The log keeps that
 // promise: it delays each entry that could (rules Q2 to Q4).
-
-// everyNode stands for all names.
-const everyNode = ""
 
 // promises are those that this voter has given.
 type promises struct {
@@ -29,17 +27,13 @@ type promises struct {
 	truncated bool
 }
 
-// promiseLasts allows for a clock that runs faster than the node's.
-func promiseLasts(lease time.Duration) time.Duration { return lease + lease/50 }
-
 // Promise gives one to a node, and reports whether it could. The log must have the node alive, with the same server,
 // the same last change and at least that lease. voters is cluster.VotersSum of those that the node counts.
 func (s *Store) Promise(n cluster.Node, voters uint64) bool {
 	agrees := func() bool {
 		st := s.Newest()
-		logged := st.Nodes[n.Name]
-		return st.Index >= s.LastCommand() && s.votes() && cluster.VotersSum(s.Servers()) == voters &&
-			logged.ServerID == n.ServerID && logged.Changed == n.Changed && !logged.Failed && logged.Lease >= n.Lease
+		logged := pledge.Terms{Node: st.Nodes[n.Name], Voters: cluster.VotersSum(s.Servers())}
+		return st.Index >= s.LastCommand() && s.votes() && pledge.Agrees(logged, pledge.Terms{Node: n, Voters: voters})
 	}
 	// A write may end between the first look and the promise. None can after it.
 	return agrees() && s.promises.give(n, voters) && agrees()
@@ -52,10 +46,10 @@ func (s *Store) votes() bool {
 func (p *promises) give(n cluster.Node, voters uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if slices.Contains(p.writing, n.Name) || slices.Contains(p.writing, everyNode) || p.truncated || p.voters != 0 && p.voters != voters {
+	if slices.Contains(p.writing, n.Name) || slices.Contains(p.writing, pledge.EveryNode) || p.truncated || p.voters != 0 && p.voters != voters {
 		return false
 	}
-	if until := time.Now().Add(promiseLasts(n.Lease)); until.After(p.until[n.Name]) {
+	if until := time.Now().Add(pledge.Lasts(n.Lease)); until.After(p.until[n.Name]) {
 		p.until[n.Name] = until
 	}
 	return true
@@ -100,7 +94,7 @@ func (l promisingLog) StoreLogs(entries []*raft.Log) error {
 // DeleteRange implements raft.LogStore. To take a change of the voters back changes them, too.
 func (l promisingLog) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err == nil && last >= end && first > l.store.State().Index && l.changesVoters(first, last) {
-		l.awaitPromises([]string{everyNode})
+		l.awaitPromises(pledge.Endangered(pledge.Write{ChangesVoters: true}, l.store.Newest))
 		p := &l.store.promises
 		p.mu.Lock()
 		p.writing, p.voters, p.truncated = nil, 0, true
@@ -118,25 +112,14 @@ func (l promisingLog) changesVoters(first, last uint64) bool {
 	return false
 }
 
-// endangered names the nodes whose buckets an entry may give away without their release, or help to.
+// endangered names the nodes for whose promises an entry must wait.
 func (l promisingLog) endangered(entry *raft.Log) []string {
-	if entry.Type == raft.LogConfiguration {
-		return []string{everyNode}
+	w := pledge.Write{ChangesVoters: entry.Type == raft.LogConfiguration}
+	if isCommand(entry) {
+		c, err := cluster.DecodeCommand(entry.Data)
+		w.Command, w.Unreadable = c, err != nil
 	}
-	if !isCommand(entry) {
-		return nil
-	}
-	switch c, err := cluster.DecodeCommand(entry.Data); {
-	case err != nil:
-		return []string{everyNode}
-	case c.NodeDead != nil:
-		return []string{c.NodeDead.Node}
-	case c.Join != nil:
-		if n, known := l.store.Newest().Nodes[c.Join.Name]; known && n.ServerID != c.Join.ServerID {
-			return []string{n.Name}
-		}
-	}
-	return nil
+	return pledge.Endangered(w, l.store.Newest)
 }
 
 // awaitPromises gives these nodes no further promise, and returns when theirs have expired.
@@ -149,14 +132,14 @@ func (l promisingLog) awaitPromises(nodes []string) {
 	p.mu.Lock()
 	p.writing = nodes
 	for name, n := range members {
-		if until := s.began.Add(promiseLasts(n.Lease)); p.forgotten && voted && until.After(p.until[name]) {
+		if until := s.began.Add(pledge.Lasts(n.Lease)); p.forgotten && voted && until.After(p.until[name]) {
 			p.until[name] = until
 		}
 	}
 	p.forgotten = false
 	var wait time.Duration
 	for name, until := range p.until {
-		if slices.Contains(nodes, name) || slices.Contains(nodes, everyNode) {
+		if slices.Contains(nodes, name) || slices.Contains(nodes, pledge.EveryNode) {
 			wait = max(wait, time.Until(until))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/pledge"
 	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
@@ -142,7 +143,7 @@ func TestWhichWritesWaitForAPromiseQ2(t *testing.T) {
 		for i := range 20 { // the order of a map must not matter
 			v.promises.give(cluster.Node{Name: fmt.Sprint(i), Lease: testLease}, 0)
 			given := time.Now()
-			v.raftLog.awaitPromises([]string{everyNode})
+			v.raftLog.awaitPromises([]string{pledge.EveryNode})
 			v.want("wait", time.Since(given), promised)
 			v.write(raft.Log{Type: raft.LogNoop})
 		}

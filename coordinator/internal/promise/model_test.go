@@ -62,7 +62,7 @@ func majority(some, voters entry) bool {
 // splitBrain: node 0 has a lease, and a death that its map lacks is committed.
 func (m model) splitBrain() bool {
 	for i, e := range m.log[:m.committed] {
-		if e == death && uint8(i) > m.asked.changed && m.left > 0 && majority(m.promised, m.asked.voters) {
+		if e == death && uint8(i) > m.asked.changed && m.left > 0 && bringsLease([2]entry{m.promised, m.asked.voters}) {
 			return true
 		}
 	}
@@ -102,22 +102,29 @@ func (m model) nodeSteps(i int, without string, next func(model)) {
 	r, v := m.nodes[i], m.view(m.nodes[i])
 	if r.length < m.length {
 		e := m.log[r.length]
-		waits := e == death && without != "a death waits" || e.changesVoters() && without != "a change of voters waits" ||
-			r.stale.changesVoters() && without != "its truncation waits"
+		skips := e == death && without == "a death waits" || e.changesVoters() && without == "a change of voters waits"
+		truncates := r.stale.changesVoters() && without != "its truncation waits"
+		waits := writeWaits(e) && !skips || truncates && writeWaits(r.stale)
 		if n := m; !waits || r.held == 0 {
 			n.nodes[i].length, n.nodes[i].stale = r.length+1, 0
 			next(n)
 		}
 	}
-	agrees := (v.changed == m.asked.changed || without == "the same last change") && (v.voters == m.asked.voters || without == "the same voters")
-	if n := m; m.left > 0 && !v.dead && agrees && v.voters&(1<<i) != 0 {
-		if n.promised, n.nodes[i].held = m.promised|1<<i, m.lease; without == "the asking node's lease" {
+	asked := m.asked
+	switch without {
+	case "the same last change":
+		asked.changed = v.changed
+	case "the same voters":
+		asked.voters = v.voters
+	}
+	if n := m; m.left > 0 && voterAgrees([2]view{v, asked}) && v.voters&(1<<i) != 0 {
+		if n.promised, n.nodes[i].held = m.promised|1<<i, promiseTicks(m.lease); without == "the asking node's lease" {
 			n.nodes[i].held = 1
 		}
 		next(n)
 	}
 	if n := m; r.held > 0 { // a restart
-		if n.nodes[i].held = m.lease; without == "a restart waits" {
+		if n.nodes[i].held = promiseTicks(m.lease); without == "a restart waits" {
 			n.nodes[i].held = 0
 		}
 		next(n)
@@ -125,7 +132,7 @@ func (m model) nodeSteps(i int, without string, next func(model)) {
 }
 
 func (m model) timeSteps(next func(model)) {
-	if v := m.view(m.nodes[0]); m.left == 0 && !v.dead && v.changed < m.committed && m.nodes[0].stale != back { // it has applied its last change
+	if v := m.view(m.nodes[0]); m.left == 0 && nodeAsks(v, m.committed-1) && m.nodes[0].stale != back { // it has applied its last change
 		m.asked, m.left = v, m.lease
 		next(m)
 	} else if m.left > 1 {
@@ -165,7 +172,7 @@ func TestNoDeathIsCommittedDuringAPromisedLeaseQ2Q3Q4(t *testing.T) {
 	rules := []string{"a death waits", "a restart waits", "the asking node's lease", "the same last change"}
 	lengths := []uint8{2, 3}
 	if testing.Short() {
-		lengths = lengths[:1] // three entries take minutes, and the model calls no product code
+		lengths = lengths[:1] // three entries take minutes
 	}
 	for _, entries := range lengths {
 		states, violation := explore(entries, "")

@@ -1,0 +1,60 @@
+package pledge
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+func TestAPromiseOutlastsItsLeaseQ2(t *testing.T) {
+	if got := Lasts(time.Second); got != 1020*time.Millisecond {
+		t.Errorf("it lasts %v", got)
+	}
+}
+
+func TestWhatALogMustAgreeWithQ3(t *testing.T) {
+	asked := Terms{cluster.Node{ServerID: "a", Changed: 5, Lease: time.Second}, 7}
+	for name, c := range map[string]struct {
+		change func(*Terms)
+		agrees bool
+	}{
+		"the same":        {func(*Terms) {}, true},
+		"a longer lease":  {func(l *Terms) { l.Node.Lease++ }, true},
+		"a shorter lease": {func(l *Terms) { l.Node.Lease-- }, false},
+		"another disk":    {func(l *Terms) { l.Node.ServerID = "b" }, false},
+		"another life":    {func(l *Terms) { l.Node.Changed++ }, false},
+		"a death":         {func(l *Terms) { l.Node.Failed = true }, false},
+		"other voters":    {func(l *Terms) { l.Voters++ }, false},
+	} {
+		logged := asked
+		c.change(&logged)
+		if Agrees(logged, asked) != c.agrees {
+			t.Errorf("%s: want %v", name, c.agrees)
+		}
+	}
+}
+
+func TestWhomAWriteEndangersQ2(t *testing.T) {
+	st := &cluster.State{Nodes: map[string]cluster.Node{"a": {Name: "a", ServerID: "1"}}}
+	join := func(name, server string) Write {
+		return Write{Command: cluster.Command{Join: &cluster.Join{Name: name, ServerID: server}}}
+	}
+	for name, c := range map[string]struct {
+		write Write
+		want  []string
+	}{
+		"other voters":    {Write{ChangesVoters: true}, []string{EveryNode}},
+		"a newer command": {Write{Unreadable: true}, []string{EveryNode}},
+		"a death":         {Write{Command: cluster.Command{NodeDead: &cluster.NodeDead{Node: "a"}}}, []string{"a"}},
+		"another disk":    {join("a", "2"), []string{"a"}},
+		"the same disk":   {join("a", "1"), nil},
+		"a new node":      {join("b", "2"), nil},
+		"any other":       {Write{}, nil},
+	} {
+		if got := Endangered(c.write, func() *cluster.State { return st }); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
