@@ -47,13 +47,14 @@ func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
 
 func TestAClaimKeepsGracesG6(t *testing.T) {
 	n, h, _ := mixedSite(t)
+	h.Join("b", 1)
 	expect(t, "spared without a grace", claimed(t, n, "web").Spared.String(), "")
 	for _, name := range h.State.ServiceNames() {
 		h.Change(name, func(d *cluster.Definition) { d.Grace = time.Second })
 	}
 	expect(t, "its own connections with fence", claimed(t, n, "db").Fenced.String(), "0-3")
 	expect(t, "spared in the grace", claimed(t, n, "web").Spared.String(), "0-3")
-	n.applier.graces.over = map[string][]string{"web": {"a", "b"}}
+	n.applier.graces.over = map[string][]string{"web": {"b"}}
 	expect(t, "spared after it", claimed(t, n, "web").Spared.String(), "")
 
 	for name, c := range map[string]struct{ guard, noQueue, accepts bool }{
@@ -71,6 +72,7 @@ func TestAClaimKeepsGracesG6(t *testing.T) {
 
 func TestAClaimantIsTheEntryU8(t *testing.T) {
 	n, h, kernel := mixedSite(t)
+	h.Join("b", 1)
 	kernel.MAC = spec.NodeMAC{2}
 	expect(t, "with multicast", claimed(t, n, "web").Relay.Entry, false)
 	for name, v := range h.State.Services {
@@ -96,4 +98,18 @@ func TestAClaimIsNoMapS11(t *testing.T) {
 	expect(t, "the same claim writes nothing", n.applier.apply(), nil)
 	n.applier.distrust()
 	expect(t, "a repair fails", errors.Is(n.applier.apply(), errors.ErrUnsupported), true)
+}
+
+func TestALastNodeSparesOnlyTheBucketsOfLivingPeersG6(t *testing.T) {
+	n, h, _ := mixedSite(t)
+	h.Join("b", 1)
+	h.Join("c", 1)
+	h.Pin("0-1", "b")
+	h.Pin("2-3", "c")
+	expect(t, "a service with survive", claimed(t, n, "web").Own.String(), "")
+	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss, d.Grace = cluster.QuorumLossLastNode, time.Second })
+	n.applier.graces.setClaim(h.State)
+	expect(t, "spared at first", claimed(t, n, "web").Spared.String(), "0-3")
+	n.applier.graces.over["web"] = []string{"b"}
+	expect(t, "spared after one grace", claimed(t, n, "web").Spared.String(), "2-3")
 }

@@ -37,7 +37,7 @@ func (s *claimSteps) AnswerAll(_ context.Context, st *cluster.State) error {
 }
 
 func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
-	claim := func(l *lonely, ctx context.Context) { l.claim(ctx, ago(0)) }
+	claim := (*lonely).claim
 	for name, c := range map[string]struct {
 		do            func(*lonely, context.Context)
 		fails, steps  string

@@ -1,0 +1,70 @@
+package leader
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+func TestWhichLastNodesClaimCountsL6(t *testing.T) {
+	st := &cluster.State{Nodes: map[string]cluster.Node{"w": {Witness: true}}}
+	claims := func(node string) protocol.Renewal { return protocol.Renewal{Node: node, LastNode: true} }
+	waits := func(node string) protocol.Renewal { return protocol.Renewal{Node: node, NoLease: true} }
+	type renewals = []protocol.Renewal // two in a lease
+	for name, c := range map[string]struct {
+		heard renewals
+		want  string
+	}{
+		"the others wait":         {renewals{claims("a"), waits("b")}, "a"},
+		"it goes on":              {renewals{claims("a"), claims("a"), waits("b")}, "a"},
+		"it has fallen silent":    {renewals{claims("a"), waits("b"), waits("b")}, ""},
+		"it has yielded":          {renewals{claims("a"), waits("a")}, ""},
+		"a second claimant":       {renewals{claims("a"), claims("b")}, "a"},
+		"which outlasts it":       {renewals{claims("a"), claims("b"), claims("b")}, "b"},
+		"a node serves":           {renewals{{Node: "b"}, claims("a")}, ""},
+		"a node has served":       {renewals{{Node: "b"}, claims("a"), claims("a")}, "a"},
+		"a witness has a lease":   {renewals{claims("a"), {Node: "w"}}, "a"},
+		"a node wants to restart": {renewals{claims("a"), {Node: "b", RestartLease: time.Minute}}, "a"},
+	} {
+		var last lastNode
+		now := time.Now()
+		for _, r := range c.heard {
+			now = now.Add(time.Second / 2)
+			last.hear(now, time.Second, st, r)
+		}
+		if got := last.claimant(now, time.Second); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestNobodyGetsALeaseUntilTheLogHasTheClaimL6(t *testing.T) {
+	o := newOffice(t)
+	o.history.Must(cluster.Command{Join: &cluster.Join{Name: "w", ServerID: "w", Witness: true}})
+	l := &Leader{store: coordtest.NewStore(o.history), timing: o.table.timing}
+	l.leases.timing = l.timing
+	o.of(l)
+	expect := func(node string, want error) {
+		t.Helper()
+		r := protocol.Renewal{Node: node, ServerID: o.history.State.Nodes[node].ServerID, LastNode: node == "a", NoLease: node != "a"}
+		if err := l.checkLastNode(o.now, r); !errors.Is(err, want) {
+			t.Errorf("%s gets %v, want %v", node, err, want)
+		}
+	}
+	o.pass(1000)
+	_ = l.checkLastNode(o.now, protocol.Renewal{Node: "a", ServerID: "a forgotten disk", LastNode: true})
+	expect("b", nil)
+	expect("a", errClaims)
+	expect("b", errLastNodeServes)
+	expect("w", nil)
+	o.wantDead("all but the claimant", "b", "c", "w")
+	o.history.Die("b")
+	expect("a", errClaims)
+	o.history.Die("c")
+	expect("a", nil)
+	expect("b", errLastNodeServes)
+}
