@@ -101,6 +101,7 @@ func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 
 func (s *Survivor) asClaimant(now time.Time) claimant {
 	s.mu.Lock()
+	s.monitor.explainKernelReply(now, s.reach())
 	yields := s.monitor.yields(now, s.reach()) || s.standsAside(now)
 	c := claimant{begun: s.served != nil}
 	s.mu.Unlock()

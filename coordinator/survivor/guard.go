@@ -143,13 +143,11 @@ func (s *Survivor) Owed() *cluster.State {
 // givesWay reports whether the other node has reached clients that this one would take from it (rule S18). The
 // caller holds the lock.
 func (s *Survivor) givesWay(now time.Time) bool {
-	a := &s.monitor.alone
-	if !s.monitor.outranked(now, s.reach()) {
-		return a.commits
-	}
-	// That lasts when the log has the other node back.
-	a.gaveWay = a.gaveWay || s.monitor.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed
-	return a.gaveWay
+	outranked := s.monitor.outranked(now, s.reach())
+	oneHasAll := s.monitor.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed
+	next, gives := s.monitor.alone.givingWay(outranked, oneHasAll)
+	s.monitor.alone = next
+	return gives
 }
 
 // Leave takes the kernel off guard for good, because only an agent lets new flows pass there.

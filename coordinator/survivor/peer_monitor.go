@@ -249,14 +249,20 @@ func (e *peerMonitor) mayStartServing(now, elected time.Time) bool {
 func (e *peerMonitor) yields(now time.Time, own reach) bool {
 	outranked := e.outranked(now, own)
 	if outranked || own.outranks(e.otherReach(now)) {
-		e.kernelRepliedAt = time.Time{}
 		return outranked
 	}
 	if e.otherClaims(now) {
-		e.kernelRepliedAt = time.Time{}
 		return e.second
 	}
 	kernelServes := !e.kernelRepliedAt.IsZero() && now.Sub(e.kernelRepliedAt) >= e.interval/4
 	saysItServes := now.Sub(e.peerServesAt) < e.interval
 	return kernelServes || saysItServes
+}
+
+// explainKernelReply forgets the answer of a kernel whose beacons decide who yields. It must not count after them.
+func (e *peerMonitor) explainKernelReply(now time.Time, own reach) {
+	reachDecides := e.outranked(now, own) || own.outranks(e.otherReach(now))
+	if reachDecides || e.otherClaims(now) {
+		e.kernelRepliedAt = time.Time{}
+	}
 }

@@ -252,3 +252,23 @@ func TestTheFirstBeaconOfAProcessCanShowBothDirectionsS7(t *testing.T) {
 		t.Errorf("a is heard: %t, b is heard: %t", p.a.hears(p.now), p.b.hears(p.now))
 	}
 }
+
+func TestTheAnswerOfAKernelThatYieldsIsForgottenS13S18(t *testing.T) {
+	for _, c := range []struct {
+		peer      flags
+		own       reach
+		forgotten bool
+	}{
+		{flags{}, reachNow, false}, {flags{claims: true}, reachNow, true},
+		{flags{reach: reachNone}, reachNow, true}, {flags{reach: reachNow}, reachNone, true},
+	} {
+		p := newPair(t)
+		p.talk(time.Second)
+		p.a.hearKernel(p.now)
+		p.fromB(c.peer)
+		p.a.explainKernelReply(p.now, c.own)
+		if p.a.kernelRepliedAt.IsZero() != c.forgotten {
+			t.Errorf("%+v: it is not so", c)
+		}
+	}
+}

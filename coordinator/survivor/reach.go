@@ -41,6 +41,16 @@ type solitude struct {
 	commits bool
 }
 
+// givingWay returns the next solitude, and whether the node lets its peer have all buckets. oneHasAll: one of the two has
+// taken over. That counts on when the log has the peer back.
+func (a solitude) givingWay(outranked, oneHasAll bool) (next solitude, gives bool) {
+	if !outranked {
+		return a, a.commits
+	}
+	a.gaveWay = a.gaveWay || oneHasAll
+	return a, a.gaveWay
+}
+
 // The times of these rules, in beacon intervals.
 const (
 	// aloneAfter is longer than a beacon's way there and back, so that no client from before the fault counts.

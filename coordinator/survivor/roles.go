@@ -37,6 +37,7 @@ func (s *Survivor) judgeRoles(now time.Time) {
 		return
 	}
 	s.mu.Lock()
+	s.monitor.explainKernelReply(now, s.reach())
 	yields := !s.claiming && s.monitor.yields(now, s.reach())
 	s.mu.Unlock()
 	if yields {

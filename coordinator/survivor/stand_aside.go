@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"earshot/internal/cause"
+	"earshot/raftstore/cluster"
 )
 
 // Without TCP between them, one of two nodes ends up with all buckets. If it cannot serve them and the other one could,
@@ -17,8 +18,14 @@ func (s *Survivor) fitness() (fit, unfit bool) {
 		return false, true
 	}
 	notReady, _ := s.Ready.NotReady()
+	ready, unfit := fitnessBy(st, notReady, s.claims())
+	return ready && s.Store.Armed(), unfit
+}
+
+// fitnessBy is fitness as far as the node's servers go. A node is not unfit while only it can serve some service.
+func fitnessBy(st *cluster.State, notReady map[string]string, claims bool) (fit, unfit bool) {
 	indispensable := false
-	fit = s.Store.Armed()
+	fit = true
 	onlyDatabases := !slices.ContainsFunc(st.ServiceNames(), func(name string) bool {
 		return st.Claimable(st.Services[name]) && !st.Lead(name).FollowsPrimary()
 	})
@@ -26,7 +33,7 @@ func (s *Survivor) fitness() (fit, unfit bool) {
 		why := cause.Of(notReady[name], false)
 		switch {
 		case !st.Claimable(v):
-			indispensable = indispensable || why == cause.None && !s.claims()
+			indispensable = indispensable || why == cause.None && !claims
 		case st.Lead(name).FollowsPrimary() && !onlyDatabases: // a replica can take all other services over
 			indispensable = indispensable || notReady[st.Lead(name).Name] == ""
 		default:
