@@ -164,6 +164,7 @@ func (s *Survivor) stepAsLastNode(ctx context.Context) time.Duration {
 
 // stepWithLease answers claims, and is rare without one.
 func (s *Survivor) stepWithLease(now time.Time) time.Duration {
+	s.isLast.Store(false)
 	s.watchClients(false)
 	s.Kernel.Guard(false, false, false)
 	s.armAsLastNode(now)
@@ -218,6 +219,7 @@ func (s *Survivor) judgeMinority(now time.Time) {
 	m.overhear(served, repeated)
 	m.hearClients(now, clients)
 	m.judge(now, voters)
+	s.isLast.Store(m.isQuiet(now) || s.isLast.Load() && now.Sub(m.lastService()) >= m.quiet()) // a stall of its own changes nothing
 }
 
 // ability is what this node could do as the last one.

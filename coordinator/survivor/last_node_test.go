@@ -217,3 +217,23 @@ func TestOnlyBeaconsOfAllServingPeersArmALastNodeS7(t *testing.T) {
 		})
 	}
 }
+
+func TestALastNodeIsAloneUntilAPeerServes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRemnant(t)
+		want := func(what string, alone, reclaims bool) {
+			if r.Alone() != alone || r.Reclaims() != reclaims {
+				t.Errorf("%s: alone: %v, reclaims: %v", what, r.Alone(), r.Reclaims())
+			}
+		}
+		r.run(interval, (*remnant).nothing)
+		want("at its start", false, false)
+		r.run(2*time.Second, (*remnant).nothing)
+		want("in its claim", true, false)
+		time.Sleep(time.Second)
+		r.run(interval, (*remnant).nothing)
+		want("after a stall", true, true)
+		r.run(interval, func(r *remnant) { r.HearStanding("b", nil) })
+		want("beside a peer", false, false)
+	})
+}

@@ -172,11 +172,10 @@ func (s *Survivor) MayBegin() bool {
 	return !holdsBack && s.monitor.mayStartServing(now, elected)
 }
 
-// Alone reports whether this is one of two nodes, and the other one has been silent for so long that it
-// does not run.
+// Alone reports whether this node may claim, and its peers have been silent for so long that they do not run.
 func (s *Survivor) Alone() bool {
-	if !s.seen.Load().active {
-		return false
+	if v := s.seen.Load(); !v.active {
+		return v.last && s.isLast.Load()
 	}
 	s.listen()
 	s.mu.Lock()

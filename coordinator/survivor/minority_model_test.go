@@ -153,7 +153,7 @@ func schedules(lost int) map[string][]schedule {
 	return all
 }
 
-func TestAClaimNeverRunsBesideAnotherLeaseL4L5(t *testing.T) {
+func TestModelOfAClaimBesideOtherLeasesL4L5(t *testing.T) {
 	for name, some := range schedules(3) {
 		var wins [2]int
 		for _, s := range some {

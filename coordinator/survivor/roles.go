@@ -86,6 +86,9 @@ func (e *peerMonitor) peerWaits(now time.Time) bool {
 
 // Reclaims reports whether this node's claim has expired, and the peer has given no sign of life since.
 func (s *Survivor) Reclaims() bool {
+	if s.seen.Load().last && !s.isLast.Load() {
+		return false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.served == nil && s.monitor.lastSignOfLife.Before(s.expired)

@@ -157,6 +157,7 @@ type Survivor struct {
 
 	woken   chan struct{}
 	resting atomic.Bool // the next step is far off
+	isLast  atomic.Bool // no node has given a sign of service for a while
 
 	// All below is used by Run alone.
 	leaseless time.Time // when a last node last had no ordinary lease
