@@ -68,3 +68,25 @@ func TestNobodyGetsALeaseUntilTheLogHasTheClaimL6(t *testing.T) {
 	expect("a", nil)
 	expect("b", errLastNodeServes)
 }
+
+func TestALastNodeGetsAGrantBesideANodeThatServesL6L7(t *testing.T) {
+	inScene(t, "b claims", func(s *scene) {
+		r := s.request("b")
+		r.Claims, r.LastNode = true, true
+		s.wantError("alone", s.renew(r), errClaims)
+		s.want("claimant", s.claimant(), "b")
+		s.wantError("a serves", s.renew(s.request("a")), nil)
+		s.wantError("beside it", s.renew(r), nil)
+	})
+}
+
+func TestANodeThatListensForClaimsMayLeaveItsGrantsUnusedL5(t *testing.T) {
+	inScene(t, "b joins", func(s *scene) {
+		r := s.request("b")
+		r.NoLease, r.HoldsBack = true, true
+		for range 6 {
+			s.wantError("grant", s.renew(r), nil)
+			time.Sleep(sceneLease / 2)
+		}
+	})
+}

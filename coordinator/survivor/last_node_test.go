@@ -237,3 +237,35 @@ func TestALastNodeIsAloneUntilAPeerServes(t *testing.T) {
 		want("beside a peer", false, false)
 	})
 }
+
+func TestSilenceWithAnotherCauseDisarmsNoLastNodeS7(t *testing.T) {
+	each := func(change func(*cluster.Node)) func(*remnant) {
+		return func(r *remnant) {
+			for _, n := range r.history.State.Rivals("a") {
+				change(&n)
+				r.history.State.Nodes[n.Name] = n
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		cause     func(*remnant)
+		before    bool
+		claimants int
+	}{
+		"the peers restart":       {each(func(n *cluster.Node) { n.RestartLease = time.Minute }), true, 2},
+		"they are witnesses":      {each(func(n *cluster.Node) { n.Witness = true }), false, 0},
+		"this node was just away": {func(r *remnant) { r.leaseless = time.Now() }, true, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRemnant(t)
+			r.store.armed = c.before
+			c.cause(r)
+			r.seen.Store(&view{state: r.history.State, last: true})
+			r.armAsLastNode(time.Now())
+			synctest.Wait()
+			if !r.store.armed || len(r.possibleClaimants()) != c.claimants {
+				t.Errorf("%s: armed is %v, and it listens for %q", name, r.store.armed, r.possibleClaimants())
+			}
+		})
+	}
+}

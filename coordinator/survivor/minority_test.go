@@ -8,7 +8,8 @@ import (
 // watcher is node b of five, which could serve all clients.
 type watcher struct {
 	minority
-	at int
+	at       int
+	linkDown bool
 }
 
 func newWatcher() *watcher {
@@ -24,7 +25,7 @@ func (w *watcher) ticksUntil(holds func(time.Time) bool, news func(*watcher)) in
 	for ticks := range never {
 		w.at++
 		w.wake(w.now(), time.Time{})
-		w.noteSent(w.now(), true)
+		w.noteSent(w.now(), !w.linkDown)
 		news(w)
 		w.judge(w.now(), fiveVoters)
 		if holds(w.now()) {
@@ -77,12 +78,13 @@ func TestWhatKeepsTheLastNodeFromAClaimL1L3(t *testing.T) {
 		"a peer has served":     {atTick(11, hearsService), 28},
 		"a kernel answers":      {kernelReplies, never},
 		"a leader":              {hearsLeader, never},
-		"its own lease":         {func(w *watcher) { w.wake(w.now(), tick(11)) }, 28},
+		"its own lease":         {atTick(5, func(w *watcher) { w.wake(w.now(), tick(11)) }), 28},
+		"a clone of itself":     {tells("b", equal), 18},
 		"a peer has a quorum":   {tells("c", standing{hasQuorum: true}), never},
 		"a peer claims":         {tells("c", standing{claims: true}), never},
 		"a majority runs":       {majority, never},
 		"a majority has run":    {atTick(11, majority), 32},
-		"no link":               {func(w *watcher) { w.noteSent(w.now(), false) }, never},
+		"no link":               {func(w *watcher) { w.linkDown = true }, never},
 		"it cannot serve":       {func(w *watcher) { w.own.ability = unable }, never},
 		"a peer that cannot":    {tells("a", standing{ability: servesSome, index: 9}), 18},
 		"a newer log":           {tells("c", standing{ability: servesAll, index: 6}), never},
@@ -119,7 +121,7 @@ func TestClientsShowThatANodeIsIsolatedL2(t *testing.T) {
 
 func newClaimant(reached bool) *watcher {
 	w := newWatcher()
-	w.ticksUntil(w.mayClaim, silence)
+	w.ticksUntil(w.mayClaim, atTick(1, kernelReplies))
 	w.announce(w.now(), true)
 	w.own.reached = reached
 	return w
@@ -149,20 +151,23 @@ func TestANoticeHasNoBreakL4(t *testing.T) {
 func TestWhenALastNodeYieldsL7(t *testing.T) {
 	serving := standing{claims: true, reached: true, ability: servesAll}
 	for name, c := range (tickCases{
-		"nothing":                     {silence, never},
-		"a peer serves":               {hearsService, 0},
-		"a kernel answers":            {kernelReplies, 1},
-		"that of a claimant on guard": {together(kernelReplies, tells("a", standing{claims: true})), never},
-		"which has yielded since":     {together(tells("a", standing{}), atTick(20, together(kernelReplies, tells("a", standing{claims: true})))), never},
-		"a claimant with a lower id":  {tells("a", serving), 0},
-		"one with a higher id":        {tells("c", serving), never},
-		"a leader":                    {hearsLeader, 300},
-		"a peer has a quorum":         {tells("a", standing{hasQuorum: true}), 300},
-		"a leader for a moment":       {atTick(20, hearsLeader), never},
-		"its server fails":            {together(tells("c", standing{ability: servesSome}), func(w *watcher) { w.own.ability = unable }), 18},
+		"nothing":                       {silence, never},
+		"a peer serves":                 {hearsService, 0},
+		"a kernel answers":              {kernelReplies, 1},
+		"that of a claimant on guard":   {together(kernelReplies, tells("a", standing{claims: true})), never},
+		"which has yielded since":       {together(tells("a", standing{}), atTick(20, together(kernelReplies, tells("a", standing{claims: true})))), never},
+		"beside a peer without a claim": {together(kernelReplies, tells("a", standing{})), 1},
+		"before its claimant's beacon":  {together(atTick(20, kernelReplies), atTick(21, tells("a", standing{claims: true}))), never},
+		"a claimant with a lower id":    {tells("a", serving), 0},
+		"one with a higher id":          {tells("c", serving), never},
+		"a leader":                      {hearsLeader, 300},
+		"a peer has a quorum":           {tells("a", standing{hasQuorum: true}), 300},
+		"a leader for a moment":         {atTick(20, hearsLeader), never},
+		"its server fails":              {together(tells("c", standing{ability: servesSome}), func(w *watcher) { w.own.ability = unable }), 18},
 	}) {
 		w := newClaimant(true)
-		if got := w.ticksUntil(w.yields, c.news); got != c.ticks {
+		yields := func(now time.Time) bool { return w.asClaimant(now, claimant{}, false).mustYield }
+		if got := w.ticksUntil(yields, c.news); got != c.ticks {
 			t.Errorf("%s: it yields after %d ticks, want %d", name, got, c.ticks)
 		}
 	}
@@ -202,6 +207,8 @@ func TestADeafClaimantHoldsNobodyBackForLongL5(t *testing.T) {
 		"its old beacon":             {atTick(1, hearsService), 16},
 		"its next one":               {atTick(2, hearsService), 4},
 		"the link comes late":        {atTick(10, func(w *watcher) { w.noteSent(w.now(), false) }), 26},
+		"it stays down":              {func(w *watcher) { w.linkDown = true }, 16},
+		"a peer claims later":        {together(hearsLeader, func(w *watcher) { tells("a", standing{claims: w.at > 10})(w) }), 27},
 		"a claimant has died":        {atTick(11, serves), 26},
 		"one has withdrawn":          {together(atTick(11, serves), atTick(20, tells("a", standing{}))), 19},
 		"one knows of no quorum":     {announces, never},
@@ -226,6 +233,7 @@ func TestAnOrdinaryFailoverWaitsForNoLastNodeL5(t *testing.T) {
 	if !w.mayStart(tick(100)) {
 		t.Error("a node waits, although its lease has just ended")
 	}
+	w.wake(tick(101), time.Time{})
 	if !w.hasQuorum(tick(103)) || w.hasQuorum(tick(104)) {
 		t.Error("a lease must show a quorum for L after its end")
 	}
