@@ -16,10 +16,11 @@ func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		r := newRelayWorld(t, nfttest.Unicast(v6))
 		s := nfttest.Unicast(v6)
-		s.Relay.Peers, s.Relay.Sole = []spec.NodeMAC{spec.NodeMAC(r.ClientMAC)}, nil
+		third := spec.NodeMAC{2, 0, 0, 0, 0, 1}
+		s.Relay.Peers, s.Relay.Sole = []spec.NodeMAC{third, spec.NodeMAC(r.ClientMAC)}, nil
 		r.apply(s)
 		nfttest.Must(t, r.p.addresses.Keep(nil))
-		s.Interface, s.Relay = "c1", spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self}}
+		s.Interface, s.Relay = "c1", spec.Relay{Unicast: true, Self: spec.NodeMAC(r.ClientMAC), Peers: []spec.NodeMAC{s.Relay.Self, third}}
 		about, err := spec.Addresses([]spec.Service{s})
 		nfttest.Must(t, err)
 		peer := frames.NewTester(frames.NewTaps(r.Client.Conn()))
@@ -34,6 +35,9 @@ func TestAKernelReturnsTheLeaseQuestionS20(t *testing.T) {
 			return peer.KernelAnswered()
 		}
 		nfttest.Eventually(t, "the answer", func() bool { return ask() && returned != nil })
+		if !slices.Equal(returned[:6], r.ClientMAC) {
+			t.Errorf("it went to %x, which has not asked", returned[:6])
+		}
 		for _, f := range r.exchange(slices.Concat(r.NodeMAC, r.ClientMAC, returned[12:])) {
 			if f[ttlAt(f)] == spec.CopiedTTL {
 				t.Error("two nodes with leases would send it to and fro")

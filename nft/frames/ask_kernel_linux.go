@@ -39,15 +39,14 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 	return errors.Join(failed...)
 }
 
-// askDirectly sends the only peer of a unicast address the frame that its kernel returns. It reports whether the
+// askDirectly sends each peer of a unicast address the frame that its kernel returns. It reports whether the
 // other question is to be marked. An older peer has only that one to show its lease.
 func (b *beacons) askDirectly(q *question, a spec.Address) (marked bool) {
 	relay := a.Relay()
-	if len(relay.Peers) != 1 {
+	if len(relay.Peers) == 0 {
 		return false
 	}
-	peer, heard := b.factsOf(relay.Peers[0], a.Addr)
-	able := !heard || peer.returnsQuestions
+	able := b.allReturnQuestions(relay.Peers, a.Addr)
 	marked = b.looksForCache(q, able)
 	if able {
 		_ = b.send(network{a.Interface, a.Addr.Is6()}, a, spec.LeaseQuestion, nil) // then no beacon leaves either, and no silence counts

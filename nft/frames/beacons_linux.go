@@ -174,7 +174,7 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 		b.own[in] = from
 		b.mu.Unlock()
 	}
-	own := facts{returnsQuestions: true, marksNeedLease: true}
+	own := facts{returnsQuestions: true, returnsToAll: true, marksNeedLease: true}
 	if kind == relayTest || kind == beacon {
 		own.mtu = out.mtu()
 	}

@@ -54,6 +54,7 @@ func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
 		}{
 			{relayTest, facts{returnsQuestions: true, mtu: 9000}, facts{returnsQuestions: true, mtu: 9000}},
 			{beacon, facts{returnsQuestions: true, mtu: 4000}, facts{returnsQuestions: true, mtu: 4000}},
+			{beacon, facts{returnsToAll: true}, facts{returnsToAll: true}},
 			{beacon, facts{}, facts{}},
 		} {
 			body := append(testFrame{kind: tt.kind, nonce: tt.told.nonce()}.body()[:beaconHeader], "hello"...)
@@ -61,6 +62,28 @@ func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
 			if got, heard := b.factsOf(peer, vip); !heard || got.nonce() != tt.want.nonce() {
 				t.Errorf("%s, after %+v: %+v", vip, tt.told, got)
 			}
+		}
+	}
+}
+
+func TestAnOlderKernelReturnsQuestionsOnlyToASinglePeerS20(t *testing.T) {
+	at := netip.MustParseAddr("192.0.2.1")
+	current, older, oldest, unheard := spec.NodeMAC{2}, spec.NodeMAC{4}, spec.NodeMAC{6}, spec.NodeMAC{8}
+	b := newBeacons(nil)
+	b.peers[sender{current, at}] = facts{returnsQuestions: true, returnsToAll: true}
+	b.peers[sender{older, at}] = facts{returnsQuestions: true}
+	b.peers[sender{oldest, at}] = facts{}
+	for _, tt := range []struct {
+		peers []spec.NodeMAC
+		want  bool
+	}{
+		{[]spec.NodeMAC{older}, true},
+		{[]spec.NodeMAC{oldest}, false},
+		{[]spec.NodeMAC{current, unheard}, true},
+		{[]spec.NodeMAC{current, older}, false},
+	} {
+		if got := b.allReturnQuestions(tt.peers, at); got != tt.want {
+			t.Errorf("%v: %t", tt.peers, got)
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 // facts are what a beacon or a relay test tells of its sender's interface and rules. They stand in the place of
 // the nonce, where agents of 0.3.0 and before send zeros and read nothing.
 type facts struct {
-	// returnsQuestions: its kernel sends a spec.LeaseQuestion back.
-	returnsQuestions bool
+	// returnsQuestions: its kernel sends a spec.LeaseQuestion back if it has one peer. returnsToAll: also with more.
+	returnsQuestions, returnsToAll bool
 	// marksNeedLease: its kernel answers an ARP request with the agent's mark only with a lease, also during a grace.
 	marksNeedLease bool
 	mtu            int // 0 if it is not told
@@ -27,6 +27,9 @@ func (f facts) nonce() uint64 {
 	}
 	if f.marksNeedLease {
 		nonce |= 1 << 33
+	}
+	if f.returnsToAll {
+		nonce |= 1 << 34
 	}
 	return nonce
 }
@@ -52,7 +55,10 @@ func (b *beacons) learn(frame, message []byte) {
 		clear(b.peers) // living nodes tell them again
 	}
 	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
-	told := facts{returnsQuestions: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, mtu: int(uint16(nonce)), heard: time.Now()}
+	told := facts{
+		returnsQuestions: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, returnsToAll: nonce>>34&1 != 0,
+		mtu: int(uint16(nonce)), heard: time.Now(),
+	}
 	b.peers[from] = told
 }
 
@@ -61,6 +67,19 @@ func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ facts, heard bool
 	defer b.mu.Unlock()
 	f, heard := b.peers[sender{peer, at}]
 	return f, heard
+}
+
+// allReturnQuestions reports that no peer's beacons have shown rules that do not. A peer that was never heard may be
+// dead, and must not leave the answer to a switch's cache.
+func (b *beacons) allReturnQuestions(peers []spec.NodeMAC, at netip.Addr) bool {
+	for _, peer := range peers {
+		told, heard := b.factsOf(peer, at)
+		returns := told.returnsToAll || told.returnsQuestions && len(peers) == 1
+		if heard && !returns {
+			return false
+		}
+	}
+	return true
 }
 
 // marksNeedLease is that fact of the node that was heard last.

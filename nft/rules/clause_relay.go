@@ -41,6 +41,11 @@ func etherSource() clause {
 	return clause{"ether saddr", []expr.Any{load(expr.PayloadBaseLLHeader, etherSourceAt, 6)}}
 }
 
+func fromMAC(mac spec.NodeMAC) clause {
+	c := etherSource()
+	return clause{c.text + " " + mac.String(), append(c.exprs, equal(mac[:]...))}
+}
+
 // toOwner addresses the frame to the peer that a service's map names. Without one, the rule ends.
 func toOwner(s spec.Service, hash hashmode.Spec) clause {
 	bucket, owners := bucketHash(hash, source(), s.Address.Is6()), mapRelay(s.Name)
@@ -147,7 +152,7 @@ func isConflictProbe(v6 bool) clause {
 	}}
 }
 
-// isLeaseQuestion matches the question of the other one of two nodes whether this one has a lease.
+// isLeaseQuestion matches the question of another node whether this one has a lease.
 func isLeaseQuestion() clause {
 	c := isTestFrame()
 	c.text += fmt.Sprintf(" @th,%d,8 0x%x", 8*spec.TestKindAt, spec.LeaseQuestion)

@@ -139,6 +139,7 @@ func chainInterface(ifname string) string    { return "ingress_" + identifier(if
 func chainEgress(ifname string) string       { return "egress_" + identifier(ifname) }
 func chainBridged(ifname string) string      { return "bridged_" + identifier(ifname) }
 func chainCopy(ifname string) string         { return "copy_" + identifier(ifname) }
+func chainReturn(ifname string) string       { return "return_" + identifier(ifname) }
 func chainCopyFragment(ifname string) string { return "fragments_" + identifier(ifname) }
 func chainCopyError(ifname string) string    { return "errors_" + identifier(ifname) }
 

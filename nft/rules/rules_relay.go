@@ -95,6 +95,9 @@ func (t *table) addRelay(r relay, by means) {
 	}
 	t.chains = append(t.chains, r.limitChain(chainCopyFragment(r.ifname), mostFragments), r.limitChain(chainCopyError(r.ifname), mostErrors),
 		r.copyChain(chainCopy(r.ifname), spec.CopiedTTL), r.copyChain(chainCopyTest(r.ifname), spec.HandshakeTTL))
+	if r.Unicast {
+		t.chains = append(t.chains, r.returnChain())
+	}
 	t.addPorts(r)
 }
 
@@ -226,18 +229,27 @@ func entryChain(a spec.Address) chain {
 	return chain{name: chainEntry(a.Addr), rules: append(rules, dropped("another node is the entry", fromClient(a.Interface)...))}
 }
 
-// leaseQuestionRules let one of two nodes show the other that it has a lease, also without its agent (rule S20).
+// leaseQuestionRules let a node show the others that it has a lease, also without its agent (rule S20).
 // ARP would do, but a switch may answer that from its cache. The mark keeps the frame from returning again.
 func leaseQuestionRules(a spec.Address, by means) []rule {
 	r, v6 := relayOn(a.Interface, []spec.Address{a}, by), a.Addr.Is6()
-	if !r.Unicast || len(r.Peers) != 1 || a.Single() || by.cannotRelay {
+	if !r.Unicast || len(r.Peers) == 0 || a.Single() || by.cannotRelay {
 		return nil
 	}
 	asks := []clause{isIP(netdev, v6), isLeaseQuestion(), noCopy(v6), isEthernet(), etherSource(), inSet(setNodes(a.Interface))}
 	return []rule{
 		when(append(slices.Clip(asks), jump(chainLease))...),
-		when(append(asks, setTTL(v6, spec.CopiedTTL), setEtherDest(r.Peers[0]), setEtherSource(r.Self), r.way().forward())...).because("this node has a lease"),
+		when(append(asks, setTTL(v6, spec.CopiedTTL), goTo(chainReturn(a.Interface)))...).because("this node has a lease"),
 	}
+}
+
+// returnChain sends a frame back to the peer that it came from.
+func (r relay) returnChain() chain {
+	var rules []rule
+	for _, peer := range r.Peers {
+		rules = append(rules, when(isEthernet(), fromMAC(peer), setEtherDest(peer), setEtherSource(r.Self), r.way().forward()))
+	}
+	return chain{name: chainReturn(r.ifname), rules: append(rules, dropped("from this node itself"))}
 }
 
 // solicitationRules send the neighbour solicitations for unicast addresses to their entryChain.
