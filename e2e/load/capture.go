@@ -80,7 +80,7 @@ func (w *Capture) open() error {
 	return nil
 }
 
-// readable is the filter of the capture. It leaves out the client's TCP segments without SYN: they
+// readable is the filter of the capture. It leaves out the client's TCP segments without SYN or RST: they
 // are half of all frames, and do not show which node answers.
 func readable() []bpf.Instruction {
 	const ip4Protocol, ip4Header, tcpFlags = 23, etherLen, 13
@@ -93,7 +93,7 @@ func readable() []bpf.Instruction {
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_TCP, SkipTrue: 3},
 		bpf.LoadMemShift{Off: ip4Header},
 		bpf.LoadIndirect{Off: ip4Header + tcpFlags, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: flagSYN, SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: flagSYN | flagRST, SkipTrue: 1},
 		bpf.RetConstant{Val: snapLength},
 		bpf.RetConstant{Val: 0},
 	}

@@ -3,6 +3,7 @@ package load
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"earshot/e2e/lab"
@@ -16,7 +17,7 @@ type deaths map[string][]time.Time
 // has begun, so that counts from claimLogged earlier.
 var (
 	deathLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="(?:[^"]*giving its buckets away|node has stopped|node is forgotten)".* node=(\S+)`)
-	claimLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="peer unreachable: taking over all buckets".* silent=(\S+)`)
+	claimLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="peer unreachable: taking over all buckets".* silent=("[^"]*"|\S+)`)
 )
 
 const claimLogged = 250 * time.Millisecond
@@ -34,7 +35,9 @@ func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 func (d deaths) read(line *regexp.Regexp, log string) {
 	for _, m := range line.FindAllStringSubmatch(log, -1) {
 		if at, err := time.Parse(time.RFC3339, m[1]); err == nil {
-			d[m[2]] = append(d[m[2]], at)
+			for node := range strings.SplitSeq(strings.Trim(m[2], `"`), ", ") {
+				d[node] = append(d[node], at)
+			}
 		}
 	}
 }
