@@ -203,7 +203,7 @@ func TestAnOlderNodeGetsNoCheckThatItWouldFail(t *testing.T) {
 	inhabit(t, h.container)
 	h.listen("udp", ":80")
 	h.lab.Nodes[1].SetBin(releasedProgram(t, release.Fifth))
-	newMachine(t, h.lab.Nodes[1]).join(h.sh(fmt.Sprintf("earshot init %s 80", h.vip)))
+	newMachine(t, h.lab.Nodes[1]).join(h.sh(fmt.Sprintf("earshot init %s 80 quorum_loss=survive", h.vip)))
 	mustSay(t, h.sh(fmt.Sprintf("earshot service add %s udp/3000 --yes", h.vip)), "too old to see the server")
 	mustNotSay(t, h.sh("earshot service list"), "socket")
 }

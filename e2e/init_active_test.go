@@ -119,7 +119,7 @@ func TestServiceAddLeavesOutUDPKeysBesideAnOldNode(t *testing.T) {
 	current := l.Nodes[1].Bin()
 	l.Nodes[1].SetBin(releasedProgram(t, release.Third))
 	n1, n2 := newMachine(t, l.Nodes[0]), newMachine(t, l.Nodes[1])
-	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80 grace=0s"))
+	n2.join(n1.sh("earshot init " + serviceAddr.String() + " 80 grace=0s quorum_loss=survive"))
 	mustSay(t, n1.sh("earshot service add "+serviceAddr.String()+" 53 --yes"), "a node is too old for udp_repeat", "applied")
 	mustNotSay(t, n1.sh("earshot service list dns"), "udp_")
 	n2.SetBin(current) // the package is upgraded, and the agent is not yet

@@ -79,6 +79,7 @@ func TestAPlanNamesTheReleasesThatItRulesOut(t *testing.T) {
 	n.Config.Services["web"] = service
 	mustDo(t, n.WriteConfig())
 	mustSay(t, command(t, n, "apply", "--dry-run"), lastWay)
-	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "25", "--yes"), lastWay)
+	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "25", "quorum_loss=survive", "--yes"), lastWay)
 	mustNotSay(t, command(t, n, "apply", "--dry-run"), "go back")
+	mustSay(t, command(t, n, "service", "add", fmt.Sprint(secondAddr), "26", "--name", "last", "--yes"), "cannot go back to 0.5.0")
 }

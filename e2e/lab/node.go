@@ -286,13 +286,13 @@ func (n *Node) Log() string {
 	return string(text)
 }
 
-// Armed waits until each of two nodes would answer for the other one, too. Its log says so.
-func Armed(ctx context.Context, pair []*Node) error {
-	said := regexp.MustCompile(`is (not |un)?(?:heard|reachable) on the clients' network`) // releases say "heard"
+// Armed waits until each node would answer for the others, too. Its log says so.
+func Armed(ctx context.Context, nodes []*Node) error {
+	said := regexp.MustCompile(`(?:is|are) (not |un)?(?:heard|reachable) on the clients' network`) // releases say "heard"
 	return Poll(ctx, time.Minute, func() error {
-		for _, n := range pair {
+		for _, n := range nodes {
 			if all := said.FindAllStringSubmatch(n.Log(), -1); len(all) == 0 || all[len(all)-1][1] != "" {
-				return fmt.Errorf("%s would not answer for the other node", n.Name)
+				return fmt.Errorf("%s would not answer for the others", n.Name)
 			}
 		}
 		return nil

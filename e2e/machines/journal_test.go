@@ -29,7 +29,7 @@ func awaitSameLine(m *Machine, begins string) {
 func TestWhatSystemdShows(t *testing.T) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 3, Suite: Debian13})
-	l.Form(Joined)
+	l.Form(Joined, "quorum_loss=survive") // so that a node which boots alone has no lease
 	n1, n2, n3 := l.Nodes[0], l.Nodes[1], l.Nodes[2]
 
 	l.Step("a rolling restart waits for each node", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
@@ -182,6 +183,15 @@ func (s *Site) PowerOff(nodes ...*lab.Node) error {
 		err = errors.Join(err, s.Agents.Kill(n), s.servers[n].Close())
 	}
 	return err
+}
+
+// ShutDown shuts machines down at the same time, as their hypervisor does.
+func (s *Site) ShutDown(nodes ...*lab.Node) error {
+	var group errgroup.Group
+	for _, n := range nodes {
+		group.Go(func() error { return s.Agents.ShutDown(n) })
+	}
+	return errors.Join(group.Wait(), s.PowerOff(nodes...))
 }
 
 // PowerOn boots a node if it is off.

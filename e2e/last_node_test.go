@@ -1,0 +1,190 @@
+package e2e
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/internal/site"
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+)
+
+// claimLeases is longer than a node without a lease takes to claim.
+const claimLeases = 12
+
+func TestTheLastNodeServesAndTheOthersReturn(t *testing.T) {
+	t.Parallel()
+	s := newLastSite(t, lastOptions{})
+	w := watch(t, s.Lab)
+	most, rest := s.divide(false)
+	mustDo(t, s.PowerOff(most...))
+	s.servedBy(rest...)
+	s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+	s.neverTwice(w)
+}
+
+func TestMostNodesLosePowerAndReturnOneByOne(t *testing.T) {
+	sites := lastNetworks()
+	sites["five"] = lastOptions{nodes: 5}
+	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
+		w := watch(t, s.Lab)
+		for _, leaderStays := range []bool{false, true} {
+			most, rest := s.divide(leaderStays)
+			before := s.connect()
+			mustDo(t, s.PowerOff(most...))
+			s.servedBy(rest...)
+			s.unnoticed(func() {
+				for _, n := range most {
+					mustDo(t, s.PowerOn(n))
+					s.serveFor(5)
+				}
+			})
+			s.keptBy(before, rest...)
+		}
+		s.neverTwice(w)
+	})
+}
+
+func TestMostNodesAreShutDownAndReturnTogether(t *testing.T) {
+	sites := map[string]lastOptions{"three": {}, "five unicast": {nodes: 5, unicast: true}}
+	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
+		w := watch(t, s.Lab)
+		most, rest := s.divide(false)
+		mustDo(t, s.ShutDown(most...))
+		s.servedBy(rest...)
+		s.serveFor(claimLeases)
+		s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+		s.neverTwice(w)
+	})
+}
+
+func TestOneOfThreeBootsAlone(t *testing.T) {
+	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
+		w := watch(t, s.Lab)
+		most, rest := s.divide(false)
+		mustDo(t, s.PowerOff(s.Nodes...))
+		mustDo(t, s.PowerOn(rest[0]))
+		s.servedBy(rest...)
+		s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+		s.neverTwice(w)
+	})
+}
+
+// Two of five nodes boot, and a check that only the log has passes on one of them. Then it passes on the other one.
+func TestStoredChecksChooseTheLastNodeL3(t *testing.T) {
+	longTest(t)
+	s := newLastSite(t, lastOptions{nodes: 5})
+	backends := load.NewServers(load.Service{HTTP: []string{":8080"}})
+	mustDo(t, backends.Start(s.Nodes...))
+	command(t, s.Nodes[0], "service", "add", secondAddr.String(), "80", "udp/7000", "--name", "stored",
+		"--check", "tcp://127.0.0.1:8080", "quorum_loss=last_node", "--yes")
+	s.Address = secondAddr
+	s.settle()
+	s.serveFor(3)
+	first, second := s.Nodes[0], s.Nodes[1]
+	mustDo(t, s.PowerOff(s.Nodes...))
+	mustDo(t, backends.Stop(first))
+	mustDo(t, site.Each(s.Nodes[:2], s.PowerOn))
+	s.servedBy(second)
+	mustDo(t, backends.Start(first))
+	mustDo(t, backends.Stop(second))
+	s.servedBy(first)
+}
+
+func TestTheLastNodeLeavesAServiceWithFenceAlone(t *testing.T) {
+	longTest(t)
+	s := newLastSite(t, lastOptions{fenced: true})
+	most, rest := s.divide(true)
+	fenced := s.plan(load.HTTP)
+	fenced.Target, fenced.Count = netip.AddrPortFrom(secondAddr, webPort), 30
+	allAnswered(t, s.Lab, fenced)
+	mustDo(t, s.PowerOff(most...))
+	s.servedBy(rest...)
+	impatient := fenced
+	impatient.Timeout = 2 * time.Second
+	records := s.probe(impatient)
+	if len(records.Failed()) < len(records) {
+		t.Errorf("it is served without a quorum: %v", records.Summary())
+	}
+	w := watch(t, s.Lab)
+	s.unnoticed(func() { mustDo(t, site.Each(most, s.PowerOn)) })
+	allAnswered(t, s.Lab, fenced)
+	s.servedBy(s.Nodes...)
+	s.neverTwice(w)
+}
+
+// It stays silent, also when the clients pause. It serves when the others are really gone.
+func TestANodeThatReachesClientsButNoPeerL2(t *testing.T) {
+	eachLastSite(t, map[string]lastOptions{"IPv4": {}, "IPv6": {v6: true}}, func(t *testing.T, s *lastSite) {
+		w := watch(t, s.Lab)
+		most, rest := s.divide(true)
+		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
+		mustDo(t, news.Await(10, time.Minute))
+		mustDo(t, s.Isolate(rest...))
+		s.servedBy(most...)
+		s.serveFor(claimLeases)
+		finish(t, "new connections", news)
+		mustDo(t, lab.Wait(t.Context(), claimLeases**labLease))
+		s.serveFor(2)
+		s.keptBy(open, most...)
+		s.neverTwice(w)
+
+		mustDo(t, s.PowerOff(most...))
+		s.servedBy(rest...)
+	})
+}
+
+// The node hears nobody, so it claims. That must cost the others nothing when its port forwards again.
+func TestTheBlockedPortOfOneOfThreeOpensL7(t *testing.T) {
+	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
+		w := watch(t, s.Lab)
+		most, rest := s.divide(true)
+		mustDo(t, s.CutOffClients(rest[0]))
+		s.servedBy(most...)
+		s.serveFor(claimLeases)
+		s.unnoticed(func() { mustDo(t, s.Heal()) })
+		s.neverTwice(w)
+	})
+}
+
+// Two nodes keep their quorum on a host that reaches nobody, while the third one serves all clients.
+func TestTheHostOfTwoNodesLosesItsUplink(t *testing.T) {
+	eachLastSite(t, lastNetworks(), func(t *testing.T, s *lastSite) {
+		most, rest := s.divide(false)
+		s.servedBy(s.Nodes...)
+		for _, n := range most {
+			mustDo(t, s.Sever(n.Port, s.Clients[0].Port))
+		}
+		mustDo(t, s.Isolate(most...))
+		s.servedBy(rest...)
+		open := s.connect()
+		s.serveFor(claimLeases)
+		mustDo(t, s.Heal())
+		s.settle()
+		w := watch(t, s.Lab)
+		s.servedBy(s.Nodes...)
+		s.keptBy(open, rest...)
+		s.neverTwice(w)
+	})
+}
+
+// The switch answers for the dead entry. Only the returned frame shows that another kernel has a restart lease.
+func TestTheLastNodeBehindASwitchThatAnswersFromItsCacheS20(t *testing.T) {
+	longTest(t)
+	s := newLastSite(t, lastOptions{unicast: true, restartLease: "1m"})
+	entry, restarts, last := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	makeEntry(t, entry)
+	answerARPFromCache(t, s.Clients[0], entry.Port.MAC)
+	s.servedBy(s.Nodes...)
+	mustDo(t, restarts.Stop())
+	mustDo(t, s.PowerOff(entry))
+	mustDo(t, lab.Wait(t.Context(), claimLeases**labLease))
+	if strings.Contains(last.Log(), "taking over all buckets") {
+		t.Error("it claims beside a restart lease")
+	}
+	mustDo(t, s.PowerOff(restarts))
+	s.servedBy(last)
+	s.serveFor(3)
+}
