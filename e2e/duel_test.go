@@ -125,6 +125,9 @@ func runDuels(t *testing.T, judge func(*testing.T, duel.Result), cases []duelCas
 					if r.Exposed == 0 {
 						t.Errorf("%s had no connections, so this shows nothing", r.Victim)
 					}
+					if r.Twice > 0 {
+						t.Errorf("%d SYNs were answered twice", r.Twice)
+					}
 					judge(t, r)
 				})
 			}

@@ -27,7 +27,7 @@ func duelPart() part {
 			}
 		},
 		run:   measureDuel,
-		limit: func(o options) time.Duration { return time.Duration(len(o.rows)) * time.Minute },
+		limit: func(o options) time.Duration { return time.Duration(len(o.rows)+5) * time.Minute },
 	}
 }
 
@@ -52,8 +52,16 @@ type duellist struct {
 }
 
 func (c *duellist) suffer(ctx context.Context, d duel.Disturbance) (result duel.Result, err error) {
+	o := c.options
+	o.Nodes = max(o.Nodes, d.Nodes)
+	if c.site != nil && len(c.site.Nodes) != o.Nodes {
+		err = c.close()
+	}
+	if err != nil {
+		return result, err
+	}
 	if c.site == nil {
-		if c.site, err = duel.New(ctx, c.options); err != nil {
+		if c.site, err = duel.New(ctx, o); err != nil {
 			return result, err
 		}
 	}
@@ -82,7 +90,7 @@ func measureDuel(ctx context.Context, r *environment) (t table, err error) {
 		fmt.Sprintf("%d clients each hold an idle and a busy TCP connection. Broken: it answers no request in the end, also if its machine is dead.", duel.Connections/2),
 		fmt.Sprintf("Each client opens a new connection every %v, and gives it up after %v. Unserved: the time in which the average client's got no answer within %v.", duel.NewEvery, duel.ConnectLimit, duel.Prompt),
 		fmt.Sprintf("A site is watched until it is whole again, or for %v after machines are lost. The time of resets is missing unless all came by then.", duel.Watched),
-		"One is the only server, the master or the leader. A stun stops the processes and loses the frames. keepalived has three nodes. All settings are defaults.",
+		"One is the only server, the master or the leader. A stun stops the processes and loses the frames. keepalived has three nodes. Sites of three have five where a row says so. All settings are defaults.",
 	}
 	if _, err := lab.FindProgram(keepalived); err != nil {
 		all = slices.DeleteFunc(all, func(c *duellist) bool { return c.name == keepalived })
@@ -114,7 +122,7 @@ func duelRow(ctx context.Context, log io.Writer, all []*duellist, d duel.Disturb
 	var group sync.WaitGroup
 	var mu sync.Mutex
 	for i, c := range all {
-		if c.options.Nodes < d.Nodes {
+		if c.options.Nodes < min(d.Nodes, 3) { // sites of three grow for a row that needs more
 			continue
 		}
 		group.Go(func() {

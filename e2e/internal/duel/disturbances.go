@@ -11,6 +11,7 @@ import (
 
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
+	"earshot/e2e/load"
 )
 
 // Disturbance is something that happens to a site. "One" is its only server, its master or its leader.
@@ -20,20 +21,21 @@ type Disturbance struct {
 	Heavy bool // it takes so much CPU time that other sites would feel it
 
 	follower bool
-	stays    bool // the connections are checked before the site is made whole
+	stays    bool                                // the connections are checked before the site is made whole
+	before   func(context.Context, *round) error // runs before the clients come, and chooses the victim; may be nil
 	do       func(context.Context, *round) error
 }
 
 // All are the rows of the duel, also those that Earshot loses.
 func All() []Disturbance {
 	const s = time.Second
-	return []Disturbance{
+	return append([]Disturbance{
 		{Name: "no disturbance", do: func(context.Context, *round) error { return nil }},
 		Stun(s / 5), Stun(s / 2), Stun(s / 2).OfFollower(), Stun(2 * s), Stun(5 * s), Stun(5 * s).OfFollower(), StunAll(2 * s),
 		Stall(2 * s), Flap(s / 5), Flap(2 * s), Flap(5 * s), Loss(20, 8*s), BlockTCP(6 * s), BlockAgents(6 * s), Isolate(5 * s),
 		StallAll(2 * s), KillAgents(30 * s), BadConfig(14 * s), DropInput(10 * s), FlushInDrain(), ReloadFirewalls(),
-		PowerLoss(), PowerLoss().OfFollower(), twoDie(), OneOutOneDies(), OneOutOneDies().OfFollower(), oneBoots(),
-	}
+		PowerLoss(), PowerLoss().OfFollower(), OneOutOneDies(), OneOutOneDies().OfFollower(), oneBoots(), Isolate(120 * s),
+	}, ofMost()...)
 }
 
 // OfFollower lets it hit a node of Earshot that does not lead. The other sites have only one node with clients.
@@ -163,7 +165,14 @@ func Custom(name string, do func() error) Disturbance {
 // Isolate loses the frames between one node and the others. Of two nodes, both then serve all clients.
 func Isolate(d time.Duration) Disturbance {
 	isolate := lasting("one reaches clients but no peer", d, func(ctx context.Context, r *round) error {
-		return errors.Join(r.Isolate(r.victim), lab.Wait(ctx, d), r.Heal())
+		wire, err := load.StartCapture(r.Lab, r.Clients[0])
+		if err != nil {
+			return err
+		}
+		err = errors.Join(r.Isolate(r.victim), lab.Wait(ctx, d), r.Heal())
+		answers, unread := wire.Answers(load.TCP)
+		r.result.Twice = len(answers.Twice)
+		return errors.Join(err, unread, wire.Close())
 	})
 	isolate.Nodes = 3
 	return isolate
@@ -216,12 +225,6 @@ func ReloadFirewalls() Disturbance {
 // PowerLoss ends a machine for the rest of the round.
 func PowerLoss() Disturbance {
 	return Disturbance{Name: "one loses power", Nodes: 2, do: func(_ context.Context, r *round) error { return r.die(r.victim) }}
-}
-
-func twoDie() Disturbance {
-	return Disturbance{Name: "two of three die at once", Nodes: 3, do: func(_ context.Context, r *round) error {
-		return r.die(r.victim, r.After(r.victim))
-	}}
 }
 
 // OneOutOneDies is a power loss during maintenance.

@@ -33,6 +33,8 @@ type Result struct {
 	Connect  time.Duration // the slowest new connection, until its first answer or its failure
 	// Stood are the busy connections that got no answer in the second half of KillAgents.
 	Stood int
+	// Twice are the SYNs that two nodes answered during Isolate.
+	Twice int
 	// Idle and Busy are the victim's connections after it lost its power.
 	Idle, Busy Resets
 }
@@ -50,6 +52,9 @@ func (r Resets) String() string {
 func (r Result) String() string {
 	text := fmt.Sprintf("%s had %d connections; %d of %d broken, %d failed, %.1f s unserved, longest stall %.2f s, slowest connect %.2f s",
 		r.Victim, r.Exposed, len(r.Broken), Connections, r.Failed, r.Unserved.Seconds(), r.Stall.Seconds(), r.Connect.Seconds())
+	if r.Twice > 0 {
+		text += fmt.Sprintf("; %d SYNs answered twice", r.Twice)
+	}
 	if r.Idle.Of > 0 {
 		text += fmt.Sprintf("; reset: idle %v, busy %v", r.Idle, r.Busy)
 	}
@@ -73,6 +78,12 @@ func (s *Site) Suffer(ctx context.Context, d Disturbance) (Result, error) {
 		return Result{}, fmt.Errorf("before the disturbance: %w", err)
 	}
 	r := &round{Site: s}
+	if d.before != nil {
+		err = d.before(ctx, r)
+	}
+	if err != nil {
+		return Result{}, err
+	}
 	if r.clients, err = s.startClients(ctx); err != nil {
 		return Result{}, err
 	}
@@ -90,7 +101,10 @@ func (r *round) play(ctx context.Context, d Disturbance) (err error) {
 	if err := lab.Wait(ctx, NewEvery); err != nil {
 		return err
 	}
-	if r.victim, err = r.Victim(ctx, d.follower); err != nil {
+	if r.victim == nil {
+		r.victim, err = r.Victim(ctx, d.follower)
+	}
+	if err != nil {
 		return err
 	}
 	r.result.Victim = r.victim.Name
