@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"earshot/hashmode"
@@ -28,6 +29,11 @@ func (f Finding) String() string {
 	}
 	return fmt.Sprintf("%s in %s, buckets %s, for %v, from %v on",
 		what, f.service, f.buckets, f.Length().Round(10*time.Microsecond), f.From.Round(10*time.Microsecond))
+}
+
+// Involves reports whether a node is one of the two of an overlap.
+func (f Finding) Involves(node string) bool {
+	return slices.Contains(strings.Split(f.nodes, " and "), node)
 }
 
 // openTimes are the times in which the node accepts new flows of a bucket.

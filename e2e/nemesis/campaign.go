@@ -48,6 +48,7 @@ type campaign struct {
 	checked     kernelwatch.Moment     // everything that ended before is checked
 	excused     []kernelwatch.Interval // times in which buckets may be without a node
 	separations []separation
+	blocks      []block
 	yielded     time.Duration // the longest time for which both nodes answered after one
 	history     []string
 	asked       int     // by the clients, on the wire
@@ -182,6 +183,9 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 	if c.one != nil {
 		all = append(all, activeFaults()...)
 	}
+	if c.o.last {
+		all = append(all, lastNodeFaults(c.o.unicast)...)
+	}
 	all, err = choose(all, c.o.only)
 	if err != nil {
 		return err
@@ -275,7 +279,7 @@ func (c *campaign) inject(f fault) error {
 	return errors.Join(append(a.broken, err, late, violations, c.findLoss(ctx))...)
 }
 
-// rest has two nodes hear each other before the next fault. An agent that starts takes longer with two than
+// rest has nodes that may claim hear each other before the next fault. An agent that starts takes longer with two than
 // with three, and what two faults in a row cost would add up.
 func (c *campaign) rest(ctx context.Context) error {
 	// Each new agent asks the former owners for another lease (rule P24). The bound of a takeover allows for one crash.
@@ -285,7 +289,7 @@ func (c *campaign) rest(ctx context.Context) error {
 		}
 		return nil
 	})
-	if err != nil || len(c.Nodes) > 2 {
+	if err != nil || len(c.Nodes) > 2 && !c.o.last {
 		return err
 	}
 	return errors.Join(lab.Armed(ctx, c.Nodes), lab.Wait(ctx, 2*c.o.lease))

@@ -22,7 +22,7 @@ func (c *campaign) findViolations(until kernelwatch.Moment) (gap time.Duration, 
 		errs = append(errs, fmt.Errorf("%w: %v%s", errViolation, f, why))
 	}
 	for _, f := range c.newFindings(r.Overlaps(places), until) {
-		if !c.allows(f) {
+		if !c.allows(f) && !c.wasBlocked(f) {
 			report(f, "")
 		}
 	}

@@ -61,11 +61,14 @@ func newTestCluster(o options) (*testCluster, error) {
 		clients = 2 // one for each half of a segment that falls apart
 	}
 	all := services()
-	if o.unicast {
-		for name, s := range all {
+	for name, s := range all {
+		if o.unicast {
 			s.MACMode = "unicast"
-			all[name] = s
 		}
+		if o.last {
+			s.QuorumLoss = "last_node"
+		}
+		all[name] = s
 	}
 	sticky := 0
 	if o.one {

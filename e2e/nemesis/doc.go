@@ -14,6 +14,7 @@
 //	go run ./e2e/nemesis -minutes 60
 //	go run ./e2e/nemesis -nodes 2 -faults 300
 //	go run ./e2e/nemesis -one -faults 300
+//	go run ./e2e/nemesis -last-node -faults 100
 //	go run ./e2e/nemesis -kills 200
 //	go run ./e2e/nemesis -lease 2s -frames 10000000
 //
@@ -39,6 +40,8 @@
 //     has to answer all of its clients. When the halves are joined, both may answer for a moment,
 //     and have to agree within a second. No fault keeps the nodes apart while clients reach both:
 //     then both answer, as docs/two-nodes.md says.
+//   - With -last-node, a node whose ports are blocked may have a lease beside the others. Only the
+//     capture shows that it answers nobody.
 //   - Some faults take the quorum away on purpose. Gaps during these are not checked, but overlaps
 //     are.
 package main

@@ -28,6 +28,7 @@ type options struct {
 	keep    bool
 	unicast bool
 	one     bool
+	last    bool
 	nodes   int
 	lease   time.Duration
 	leases  float64 // the bound on gaps, in leases
@@ -72,6 +73,7 @@ func parseOptions(args []string, w io.Writer) (options, error) {
 	flags.BoolVar(&o.keep, "keep-going", false, "go on when a rule was broken, and list all cases at the end")
 	flags.BoolVar(&o.unicast, "unicast", false, "use mac_mode unicast, on a switch that carries no cluster MAC")
 	flags.BoolVar(&o.one, "one", false, "add a service with one active node, and the hook on_role")
+	flags.BoolVar(&o.last, "last-node", false, "use quorum_loss last_node, and add faults that take the majority away")
 	flags.IntVar(&o.nodes, "nodes", 3, "`number` of nodes; of two, each survives the other")
 	flags.DurationVar(&o.lease, "lease", 300*time.Millisecond, "the cluster's lease")
 	flags.Float64Var(&o.leases, "bound", 3, "how long, in leases, a bucket may be without a node after one fault")
@@ -80,8 +82,8 @@ func parseOptions(args []string, w io.Writer) (options, error) {
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	if o.nodes < 2 || o.one && o.nodes < 3 || o.frames > 0 && o.nodes > mostAnswering || flags.NArg() > 0 {
-		fmt.Fprintf(w, "usage: nemesis [flags]; at least 2 nodes, 3 with -one, and at most %d with -frames\n", mostAnswering)
+	if o.nodes < 2 || (o.one || o.last) && o.nodes < 3 || o.one && o.last || o.frames > 0 && o.nodes > mostAnswering || flags.NArg() > 0 {
+		fmt.Fprintf(w, "usage: nemesis [flags]; at least 2 nodes, 3 with either -one or -last-node, and at most %d with -frames\n", mostAnswering)
 		return o, errors.New("wrong use")
 	}
 	if o.seed == 0 {

@@ -150,7 +150,7 @@ func (a *injection) agree() error {
 	return nil
 }
 
-// powerCut takes the power from both nodes. They come back one after the other.
+// powerCut takes the power from all nodes. They come back one after the other.
 func (a *injection) powerCut() error {
 	for _, n := range a.Nodes {
 		if err := a.servers.CutPower(n); err != nil {
