@@ -30,6 +30,8 @@ func TestEachFormatKeepsItsFields(t *testing.T) {
 	fields[portless.format()] = append(fields[portless.format()], "ports "+portless.Ports[0])
 	unicast := Definition{MACMode: MACModeUnicast}
 	fields[unicast.format()] = append(fields[unicast.format()], "mac_mode "+unicast.MACMode)
+	last := Definition{QuorumLoss: QuorumLossLastNode}
+	fields[last.format()] = append(fields[last.format()], "quorum_loss "+last.QuorumLoss)
 	for n, lines := range fields[1:] {
 		formattest.CheckReleased(t, fmt.Sprintf("format-%d.txt", n+1), "give what is new the next number, in format.go", lines)
 	}

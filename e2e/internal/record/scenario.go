@@ -39,6 +39,7 @@ func scenario() []step {
 		{6, "make n2 its active node", cluster.moveActive},
 		{7, "let an address follow its role", cluster.addFollower},
 		{7, "give a service a grace that outlasts the recording", cluster.lengthenGrace},
+		{8, "let the last node serve a service", cluster.setLastNode},
 		{2, "restart n1 with another lease", cluster.restart},
 		{2, "replace n3 by a node of the same name", cluster.replace},
 		{2, "n1 goes out and in", cluster.outAndIn},
@@ -211,6 +212,10 @@ func (c cluster) repeatUDP() error {
 
 func (c cluster) lengthenGrace() error {
 	return c.command("service", "set", "api", "grace=1h", "--yes")
+}
+
+func (c cluster) setLastNode() error {
+	return c.command("service", "set", "first", "quorum_loss=last_node", "--yes")
 }
 
 func (c cluster) reseed() error { return c.command("service", "set", "access", "seed=7", "--yes") }
