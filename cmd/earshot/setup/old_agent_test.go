@@ -2,6 +2,8 @@ package setup
 
 import (
 	"context"
+	"encoding/json"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -32,6 +34,34 @@ func TestAnAgentThatDoesNotKnowAKeyIsAnOldNode(t *testing.T) {
 		agent.Close()
 		if got != want {
 			t.Errorf("after %q, the service is too new: %v", refusal, got)
+		}
+	}
+}
+
+func TestANewServiceGetsLastNodeUnlessAnAgentIsOlder(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reads         int
+		refused, want string
+	}{
+		"all are new":     {reads: cluster.CommandFormat, want: cluster.QuorumLossLastNode},
+		"a peer is old":   {reads: cluster.CommandFormat, refused: cluster.ErrOldNode.Error()},
+		"this one is old": {}, // and would store any word
+	} {
+		socket := filepath.Join(t.TempDir(), "s")
+		listener, err := net.Listen("unix", socket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := http.NewServeMux()
+		for path, answer := range map[string]any{"/v1/services": api.Services{Reads: tt.reads}, "/v1/services/plan": api.ApplyPlan{Refused: tt.refused}} {
+			mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(answer) })
+		}
+		agent := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
+		agent.Start()
+		got := Machine{Out: io.Discard}.quorumLoss(t.Context(), api.NewClient(socket), cluster.Definition{Name: "web"})
+		agent.Close()
+		if got != tt.want {
+			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}
 }

@@ -1,0 +1,28 @@
+package config
+
+import (
+	"strings"
+	"testing"
+
+	"earshot/internal/servicetext"
+	"earshot/raftstore/cluster"
+)
+
+func TestLastNodeIsOnlyForEqualPeers(t *testing.T) {
+	all, _, err := ParseService("web", []string{"address: 192.0.2.20/24", "interface: eth9", "quorum_loss: last_node"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	one, _, err := Change(all, []string{"active=one"})
+	if err != nil || one.QuorumLoss != cluster.QuorumLossFence {
+		t.Fatalf("with active=one: %q, %v", one.QuorumLoss, err)
+	}
+	undone, _, err := Change(one, servicetext.Undo(&all, &one)[4:])
+	if err != nil || undone.QuorumLoss != cluster.QuorumLossLastNode {
+		t.Errorf("after the undo: %q, %v", undone.QuorumLoss, err)
+	}
+	_, _, err = Change(one, []string{"quorum_loss=last_node"})
+	if err == nil || !strings.Contains(err.Error(), "does not go with active: one") {
+		t.Errorf("both: %v", err)
+	}
+}
