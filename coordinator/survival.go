@@ -106,6 +106,14 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 	return survivor.Silent(st, n.cfg.Node), since
 }
 
+// LastNode names the peer that claims as the last node while this one has no lease; empty for none.
+func (n *thisNode) LastNode() string {
+	if n.survivor == nil || n.Answers() {
+		return ""
+	}
+	return n.survivor.LastNode()
+}
+
 // isCurrent reports whether the node serves by its known state. A starting agent may get a lease for the map of the one
 // before, while it still applies old states.
 func (n *thisNode) isCurrent() bool {

@@ -49,7 +49,8 @@ type thisNode struct {
 	ready      *readiness.Node
 	handoff    *handoff.Node
 	successor  *successor.Successor
-	survivor   *survivor.Survivor             // nil on a witness
+	survivor   *survivor.Survivor // nil on a witness
+	unarmed    unarmed
 	segment    *segment.Monitor               // nil on a witness
 	promises   *promise.Exchange              // nil on a witness
 	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel

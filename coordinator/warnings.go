@@ -67,6 +67,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		if p := n.survivor.Problem(); p != "" {
 			all = append(all, warning.PeerUnheard.New("%s", p))
 		}
+		all = append(all, n.unarmed.warnings(time.Now(), n.cfg.Timing.Lease, n.awaitedPeers(st))...)
 	}
 	all = append(all, watch.RedirectWarnings(st, n.cfg.Node)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)

@@ -114,8 +114,8 @@ groups:
         for: 10m
         labels: {severity: warn}
         annotations:
-          summary: "{{ $labels.instance }} does not reach its peer, and has its buckets. Nothing can be changed until the other node is back."
-          next_step: Start the other node, or repair the network. If it is lost for good, see `earshot recover`.
+          summary: "{{ $labels.instance }} has no quorum, and has taken all buckets. Nothing can be changed until the missing nodes are back."
+          next_step: Start them, or repair the network. Only if they are gone for good, see `earshot recover`.
       - alert: EarshotNodeFailed
         expr: max by (job) (sum by (job, instance) (earshot_members{state=~"failed|stopped"})) > 0
         for: 10m
@@ -131,7 +131,7 @@ groups:
         for: 10m
         labels: {severity: warn}
         annotations:
-          summary: One more failure stops {{ $labels.job }}.
+          summary: The quorum of {{ $labels.job }} has no voter to spare.
           next_step: Start the failed voters. Two voters need a third node or a witness.
       - alert: EarshotCannotServe
         expr: earshot_serving == 0

@@ -28,9 +28,10 @@ func (a *app) recoverCommand() *cobra.Command {
 	var drop []string
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover from permanent loss of quorum",
-		Long: `Recover from permanent loss of quorum, with this node as the only voter. Without quorum the
-cluster can decide nothing. If the lost nodes can still start, start them instead.
+		Short: "Change a cluster whose voters are gone for good",
+		Long: `Make this node the only voter, so that a cluster whose nodes are gone for good can be changed
+again. It is not for a power cut or a network fault: if the nodes can return, start them or
+wait. Meanwhile any node that is left serves the services with quorum_loss: last_node.
 
 Stop the agent on one node that is left, and run the command there. It explains what it
 will do, and asks before it does so. Nodes that return later rejoin by themselves.`,
@@ -76,6 +77,7 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 		r.State = rest
 	}
 	describeRecovery(a.stdout, cfg, r, backup)
+	noteClaimable(a.stdout, r.State, cfg.Node)
 	warnOfDatabases(a.stdout, r.State)
 	if len(drop) > 0 {
 		fmt.Fprintf(a.stdout, "It also removes these services for good: %s\n", strings.Join(drop, ", "))
@@ -93,6 +95,14 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 	}
 	fmt.Fprintf(a.stdout, "recovered; start the agent: systemctl start earshot\n")
 	return nil
+}
+
+// noteClaimable names the services whose clients need no recovery.
+func noteClaimable(w io.Writer, st *cluster.State, node string) {
+	names := slices.DeleteFunc(st.ServiceNames(), func(name string) bool { return !st.ClaimableBy(node, st.Services[name]) })
+	if len(names) > 0 {
+		fmt.Fprintf(w, "A node that is left can serve these without a recovery: %s\n", strings.Join(names, ", "))
+	}
 }
 
 // warnOfDatabases names the services whose failover this node's log may lack.
@@ -172,6 +182,7 @@ You lose changes that the other nodes made and %s does not know yet, and all ope
 connections on the other nodes.
 
 Before you continue:
+  - This is only for changing a cluster whose nodes are gone for good.
   - %s
   - Do this on one node only, and start its agent first.
   - %s must not run now. A node that starts later rejoins by itself if it

@@ -51,8 +51,10 @@ type ClusterStatus struct {
 	Quorum bool `json:"quorum"`
 	// Survives: each of two nodes answers for both if the other one is silent.
 	Survives bool `json:"survives,omitempty"`
-	// Survivor is the one of two nodes that answers for both while the other one, which has the only
-	// vote, is silent; empty while none does. SurvivorSince is when that began, as RFC 3339.
+	// LastNode: any node that is left serves the services with `quorum_loss: last_node`. Two nodes have Survives instead.
+	LastNode bool `json:"last_node,omitempty"`
+	// Survivor is the node that answers for all while most voters are silent; empty while none does. SurvivorSince is
+	// when that began, as RFC 3339. Only that node knows it.
 	Survivor      string `json:"survivor,omitempty"`
 	SurvivorSince string `json:"survivor_since,omitempty"`
 	// Frozen: this node has no leader, and serves by the last bucket map and its peers' promises.

@@ -239,7 +239,11 @@ func (d *derivation) self() {
 	node, was, is := d.after.Self, d.before, d.after
 	d.addTurn(was.Quorum, is.Quorum, Event{Type: Quorum, Node: node}, Event{Type: NoQuorum, Node: node, Reason: is.WhyNoLease})
 	d.addTurn(was.Lease, is.Lease, Event{Type: Lease, Node: node}, Event{Type: NoLease, Node: node, Reason: is.WhyNoLease})
-	d.addTurn(was.Silent != "", is.Silent != "", Event{Type: Survive, Node: node, Reason: is.Silent + " is silent"}, Event{Type: Survived, Node: node})
+	why := is.Silent + " is silent"
+	if is.LastNode { // some of the others may run
+		why = "most voters are silent"
+	}
+	d.addTurn(was.Silent != "", is.Silent != "", Event{Type: Survive, Node: node, Reason: why}, Event{Type: Survived, Node: node})
 	if is.Repairs > was.Repairs {
 		d.add(Event{Type: Repair, Node: node})
 	}

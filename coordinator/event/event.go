@@ -47,7 +47,7 @@ const (
 	// Lease: the node answers for its buckets. NoLease: it does not answer.
 	Lease   Type = "lease"
 	NoLease Type = "no_lease"
-	// Survive: the other one of two nodes is silent, and the node answers for both. Survived: that is
+	// Survive: its only peer or most voters are silent, and the node answers for all. Survived: that is
 	// over.
 	Survive  Type = "survive"
 	Survived Type = "survived"

@@ -19,6 +19,8 @@ type View struct {
 	WhyNoLease    string
 	// Silent is the other one of two nodes while this one answers for both.
 	Silent string
+	// LastNode: this node does so as the last one of a larger cluster.
+	LastNode bool
 	// Repairs counts how often the node's kernel was repaired.
 	Repairs uint64
 	// Details are the warnings of the status. Warnings are further ones that have only a text.

@@ -24,7 +24,7 @@ const (
 
 func (c Config) mode() mode {
 	if silent, _ := c.Node.Survives(); silent != "" {
-		if !c.Store.State().OfTwo(c.Name) {
+		if st := c.Store.State(); st.HasLastNode() && !st.OfTwo(c.Name) {
 			return asLastNode
 		}
 		return byClaim
@@ -39,6 +39,14 @@ func (c Config) mode() mode {
 // fences reports whether nobody serves the service in this mode.
 func (m mode) fences(st *cluster.State, v cluster.Service) bool {
 	return m == byClaim && !st.Claimable(v) || m == asLastNode && v.QuorumLoss != cluster.QuorumLossLastNode || m == byPromises && v.NeedsQuorum()
+}
+
+// voteWarning is none for a last node: the failure of which it would warn has happened.
+func (m mode) voteWarning(s api.Status) []warning.Warning {
+	if m == asLastNode {
+		return nil
+	}
+	return voteWarning(s)
 }
 
 // Fenced reports whether nobody serves a service, because it needs the quorum that this node does without.

@@ -77,7 +77,7 @@ func (o *Observer) look(now time.Time) {
 	silent, _ := o.Node.Survives()
 	before := o.mapped
 	next := o.view(o.mode())
-	next.Silent = silent
+	next.Silent, next.LastNode = silent, o.mapped.mode == asLastNode
 	if o.last.Silent != "" && o.Reclaims != nil && o.Reclaims() { // the log, in which the peer lives, is no news
 		next, o.mapped = o.last, before
 	}
@@ -89,6 +89,7 @@ func (o *Observer) look(now time.Time) {
 		o.began = true
 		o.last = next
 		o.last.Quorum, o.last.Lease, o.last.Leader, o.last.Details = false, false, "", nil
+		o.last.Silent = "" // a node that boots alone takes over, too
 	}
 	if next.Leader == "" {
 		next.Leader = o.last.Leader // mostly it is seen again a moment later, which is no news
@@ -144,7 +145,7 @@ func (o *Observer) view(by mode) event.View {
 	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.mode != by {
 		o.mapped = readMap(st, o.Progress.All(), by)
 		o.mapped.mode, o.mapped.warnings = by, serviceWarnings(st, by)
-	} else if by == byClaim { // the node's readiness changes without a new epoch
+	} else if by == byClaim || by == asLastNode { // the node's readiness changes without a new epoch
 		o.mapped.warnings = serviceWarnings(st, by)
 	}
 	return event.View{
@@ -215,7 +216,7 @@ func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 	}
 	known := o.Leader.Report() // of the other nodes, if this one leads
 	known[o.Name] = o.Node.Report()
-	s := api.Status{Cluster: api.ClusterStatus{Survives: st.Survives()}}
+	s := api.Status{Cluster: api.ClusterStatus{Survives: st.Survives(), LastNode: st.HasLastNode()}}
 	for _, v := range st.Services {
 		if v.FollowsPrimary() {
 			s.Services = append(s.Services, api.ServiceStatus{Active: v.Active, RoleBy: v.RoleBy})
@@ -229,5 +230,5 @@ func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
-	return slices.Concat(nodeWarnings(names, known), voteWarning(s), o.mapped.warnings)
+	return slices.Concat(nodeWarnings(names, known), o.mapped.mode.voteWarning(s), o.mapped.warnings)
 }

@@ -78,6 +78,8 @@ func (n *slowNode) looked() []time.Time {
 
 func (*slowNode) LeaseStatus(time.Time) (granted, answers bool, reason error) { return true, true, nil }
 
+func (*slowNode) LastNode() string { return "" }
+
 func (*slowNode) Hears(string) bool { return false }
 
 func (*slowNode) Report() leader.NodeReport { return leader.NodeReport{} }

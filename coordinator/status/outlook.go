@@ -100,7 +100,7 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 			"this node hears %s on the clients' network, but TCP does not reach %d of %d voters", warning.Some(blocked, 8), len(missing), voters)
 	case noMajority:
 		// A witness sends no beacons, and neither does a node that has just started and has only services with `fence`.
-		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run; only if they are permanently lost, this node serves alone after: systemctl stop earshot && earshot recover && systemctl start earshot", "%d of %d voters are missing", len(missing), voters)
+		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run; only if they are gone for good, make this node the only voter: systemctl stop earshot && earshot recover && systemctl start earshot", "%d of %d voters are missing", len(missing), voters)
 	case now.Sub(o.Since) < startTime:
 		t = trouble(api.Starting, "", "this node has just started, or lost its leader, and looks for one")
 	case led:

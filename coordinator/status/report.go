@@ -59,9 +59,11 @@ type Node interface {
 	Hears(serverID string) bool
 	// Repairs is how often this node's kernel was repaired.
 	Repairs() uint64
-	// Survives names the silent one of two nodes, and says since when this one answers for both. The
+	// Survives names the nodes for which this one answers by a claim, and says since when. The
 	// name is empty while it does not.
 	Survives() (silent string, since time.Time)
+	// LastNode names the peer that claims as the last node while this one has no lease; empty for none.
+	LastNode() string
 	// Promised reports whether this node serves by its peers' promises. It has the other servers that serve, and for each
 	// whether its clients fail.
 	Promised() (faulty map[string]bool, promised bool)
@@ -107,11 +109,28 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 		s.Nodes[i].Contact = contact(outlook, s.Nodes[i])
 	}
 	s.Cluster.Trouble = &t
+	if peer := r.Node.LastNode(); peer != "" {
+		return r.besideLastNode(s, peer)
+	}
 	text := strings.Join(t.Why, "; ")
 	if t.Next != "" {
 		text += ": " + t.Next
 	}
 	return conclude(s, slices.Insert(nodeWarnings([]string{r.Name}, own), 0, withoutLeader(s.Cluster).New("%s", text)))
+}
+
+// besideLastNode concludes the status of a node without a leader whose peer serves.
+func (r Reporter) besideLastNode(s api.Status, peer string) api.Status {
+	st, serves := r.Store.Newest(), peerSurvives(peer)
+	s.Cluster.Survivor = peer
+	s.Cluster.Trouble.Why[0] += "; " + serves.Text
+	all := slices.Insert(nodeWarnings([]string{r.Name}, r.own()), 0, serves)
+	for _, name := range st.ServiceNames() {
+		if asLastNode.fences(st, st.Services[name]) {
+			all = append(all, fenced(st.Services[name]))
+		}
+	}
+	return conclude(s, all)
 }
 
 // Local is the cluster as this node knows it without asking another. It lacks flows, and the other nodes' leases
@@ -125,15 +144,21 @@ func (r Reporter) Local() api.Status {
 	if silent != "" {
 		st = afterGraces(st, time.Since(since))
 	}
-	s, all := r.build(facts{state: st, nodes: r.own(), mode: r.mode()})
+	by, peer := r.mode(), r.Node.LastNode()
+	if peer != "" {
+		by = asLastNode
+	}
+	s, all := r.build(facts{state: st, nodes: r.own(), mode: by})
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
 		if !answers {
 			all = append(all, noLease(r.Name))
 		}
-		all = slices.Insert(all, 0, survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
+		all = slices.Insert(all, 0, by.survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
 		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
+	case peer != "":
+		all = slices.Insert(all, 0, peerSurvives(peer))
 	case !granted:
 		all = slices.Insert(all, 0, warning.NoLeader.New("no leader grants leases to %s", r.Name))
 	case !answers && self >= 0 && s.Nodes[self].Role != api.RoleWitness:

@@ -31,7 +31,7 @@ type facts struct {
 func (f facts) status() api.Status {
 	f.entries = f.state.Entries()
 	s := api.Status{
-		Cluster:  api.ClusterStatus{Epoch: f.state.Epoch, Survives: f.state.Survives()},
+		Cluster:  api.ClusterStatus{Epoch: f.state.Epoch, Survives: f.state.Survives(), LastNode: f.state.HasLastNode()},
 		Nodes:    []api.NodeStatus{},
 		Services: []api.ServiceStatus{},
 	}
@@ -46,7 +46,7 @@ func (f facts) status() api.Status {
 
 // warnings are those of the status that come as events, too.
 func (f facts) warnings(s api.Status) []warning.Warning {
-	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), voteWarning(s), serviceWarnings(f.state, f.mode))
+	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), f.mode.voteWarning(s), serviceWarnings(f.state, f.mode))
 }
 
 func (f facts) node(name string) api.NodeStatus {

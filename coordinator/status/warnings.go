@@ -82,10 +82,8 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 		case st.RejectsFlows(name):
 			all = append(all, refusing(name))
 		case ownerless.Len() == v.Map.Len():
-		case m.fences(st, v) && v.QuorumLoss == cluster.QuorumLossSurvive:
-			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has one active node, and there is no quorum", name))
 		case m.fences(st, v):
-			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: it has quorum_loss: fence, and there is no quorum", name))
+			all = append(all, fenced(v))
 		case lacksEntry(v, entries):
 			all = append(all, warning.NoEntry.Of(name, "service %s: no node receives the frames to %s", name, v.Address.Addr()))
 		case !faulty[name]: // the usual case
@@ -125,6 +123,21 @@ func noOwner(service, buckets string) warning.Warning {
 	return warning.NoOwner.Of(service, "service %s: no node serves buckets %s", service, buckets)
 }
 
+func fenced(v cluster.Service) warning.Warning {
+	return warning.Fenced.Of(v.Name, "service %s: no node serves it: %s", v.Name, WhyFenced(v))
+}
+
+// WhyFenced is the reason for a service of which Reporter.Fenced holds.
+func WhyFenced(v cluster.Service) string {
+	switch {
+	case v.NeedsQuorum():
+		return "it has quorum_loss: fence, and there is no quorum"
+	case v.OneActive():
+		return "it has one active node, and there is no quorum"
+	}
+	return "it lacks quorum_loss: last_node, and most voters are gone"
+}
+
 func refusing(service string) warning.Warning {
 	return warning.Refusing.Of(service, "service %s: no node can serve it: new flows are refused", service)
 }
@@ -149,14 +162,25 @@ func passesFallback(v cluster.Service, n cluster.Node) bool {
 	return n.FallbackReady[v.Name] && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
 }
 
-// survives says what it means that one of two nodes answers for both.
-func survives(silent, survivor string, since time.Time, served string) warning.Warning {
+// survives says what it means that this node answers for all.
+func (m mode) survives(silent, survivor string, since time.Time, served string) warning.Warning {
 	does := "is alone"
 	if served == api.ServedAll {
 		does = "serves all clients"
 	}
+	if m == asLastNode {
+		return warning.Survivor.New("most voters have been unreachable since %s: %s %s, and nothing can be changed until they are back",
+			since.Format(time.TimeOnly), survivor, does)
+	}
 	return warning.Survivor.New("%s has been unreachable since %s: %s %s, and nothing can be changed until %s is back",
 		silent, since.Format(time.TimeOnly), survivor, does, silent)
+}
+
+// peerSurvives leaves the verdict open: only the peer knows how its servers are.
+func peerSurvives(peer string) warning.Warning {
+	w := warning.Survivor.New("%s serves as the last node, and this one stands by", peer)
+	w.Clients = warning.MaybeClients
+	return w
 }
 
 // VoteWarning says what the next failure would do to the cluster, if another node or a repair would
@@ -184,32 +208,40 @@ func voteWarning(s api.Status) []warning.Warning {
 	}
 	slices.Sort(failed)
 	living := len(voters) - len(failed) - stopped
+	afterVoter, afterNext := "the others stop serving, too", "stops the cluster"
+	if s.Cluster.LastNode {
+		afterVoter = "only services with quorum_loss: last_node go on"
+		afterNext = "ends the quorum, and " + afterVoter
+	}
+	majorityFailed := len(failed) > 0 && living < cluster.Majority(len(voters))
 	var w warning.Warning
 	switch {
 	case len(voters) == 0, len(s.Nodes) == 1, s.Cluster.Survives && len(s.Nodes) == 2:
 		return nil
 	case s.Cluster.Survives:
-		w = warning.OnlyVote.New("%s has the only vote: if that node fails, only services with equal peers and quorum_loss: survive fail over; start %s again, or `earshot forget` one that never comes back",
+		w = warning.OnlyVote.New("%s has the only vote: if that node fails, only services with equal peers and quorum_loss: survive or last_node fail over; start %s again, or `earshot forget` one that never comes back",
 			voters[0], strings.Join(dead, ", "))
 	case len(voters) == 1 && len(s.Nodes) > 2 && len(dead) > 0:
-		w = warning.OnlyVote.New("%s has the only vote: if that node fails, the others stop serving, too; start %s again, or `earshot forget` one that never comes back",
-			voters[0], strings.Join(dead, ", "))
+		w = warning.OnlyVote.New("%s has the only vote: if that node fails, %s; start %s again, or `earshot forget` one that never comes back",
+			voters[0], afterVoter, strings.Join(dead, ", "))
 	case len(voters) == 1 && len(s.Nodes) > 2:
-		w = warning.OnlyVote.New("%s has the only vote: if that node fails, the others stop serving, too; another node gets a vote when it has been reliable for a while", voters[0])
+		w = warning.OnlyVote.New("%s has the only vote: if that node fails, %s; another node gets a vote when it has been reliable for a while", voters[0], afterVoter)
 	case len(voters) == 1 && slices.ContainsFunc(s.Services, followsPrimary):
 		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVoteOfDatabase)
 	case len(voters) == 1:
 		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVote)
-	case len(failed) > 0 && living < cluster.Majority(len(voters)):
-		w = warning.MajorityFailed.New("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again, or, if they are permanently lost, see `earshot recover`",
+	case majorityFailed && s.Cluster.LastNode: // the leader commits a claim by the deaths of voters that run (rule L6)
+		return nil
+	case majorityFailed:
+		w = warning.MajorityFailed.New("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again; `earshot recover` is only for nodes that are gone for good",
 			len(failed), len(voters), strings.Join(failed, ", "))
 	case len(failed) > 0 && cluster.ToleratedFailures(len(voters), living) == 0:
 		names, have := strings.Join(failed, ", "), "have"
 		if len(failed) == 1 {
 			have = "has"
 		}
-		w = warning.NoSpareVoter.New("%d of %d voters %s failed (%s): one more failure stops the cluster; start %s again, or `earshot forget` one that never comes back",
-			len(failed), len(voters), have, names, names)
+		w = warning.NoSpareVoter.New("%d of %d voters %s failed (%s): one more failure %s; start %s again, or `earshot forget` one that never comes back",
+			len(failed), len(voters), have, names, afterNext, names)
 	default:
 		return nil
 	}

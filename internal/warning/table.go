@@ -38,7 +38,7 @@ var (
 		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
 		"Start a node of any service at that address. Beside an older agent, see docs/upgrading.md.")
 	Fenced = row("fenced", Service, Critical, AllClients,
-		"Nodes serve without timely grants of a leader, but not this service. It has `quorum_loss: fence`, or `active: one` on the last of three or more nodes.",
+		"Nodes serve without timely grants of a leader, but not this service. It has `quorum_loss: fence`. Or one of three or more nodes is left, and it has `active: one` or lacks `last_node`.",
 		"Repair the network between the nodes, or start the missing node. The first warning of `earshot status` says which.")
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
 		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service, if they can.",
@@ -94,13 +94,13 @@ var (
 var (
 	NoQuorum = row("no_quorum", Cluster, Critical, AllClients,
 		"This node reaches less than a majority of the voters. Without a majority, leases end and nothing can be changed.",
-		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. `earshot status` on this node has the next step, also for voters that are permanently lost.")
+		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. `earshot status` on this node has the next step, also for voters that are gone for good. With `quorum_loss: last_node`, a node that is left takes over, unless it sees that others serve, cannot serve, or had `peer_unheard`.")
 	NoLeader = row("no_leader", Cluster, Warn, MaybeClients,
 		"This node has no leader that grants leases: it is starting, waits for peers, is refused or cut off, or an election is under way.",
 		"A start or an election takes seconds. If it lasts, `earshot status` on this node has the reason and the next step.")
 	Survivor = row("survivor", Cluster, Warn, NoClients,
-		"One of two nodes is unreachable. The other one has all buckets, and nothing can be changed.",
-		"Start the missing node, or repair the network. If it is permanently lost, run `earshot recover`.")
+		"One of two nodes is unreachable, or most voters of a larger cluster are. One node has all buckets, and nothing can be changed.",
+		"Start the missing nodes, or repair the network: they return without a command. `earshot recover` is only for changing a cluster whose nodes are gone for good.")
 	ControlPathBlocked = row("control_path_blocked", Cluster, Critical, NoClients,
 		"The nodes hear each other on the clients' network, and keep serving by the last bucket map. But they cannot follow a leader, mostly because TCP between them is blocked. Of three or more nodes, none can fail over.",
 		"Open TCP port 7440 between the nodes, or repair the network of `listen`. Do not run `earshot recover`, and do not restart all agents at once.")
@@ -117,14 +117,14 @@ var (
 		"The node's kernel serves while its agent restarts. A crash of the machine would go unnoticed until `restart_lease` ends.",
 		"Wait. If the agent does not come back, `systemctl status earshot` on that node says why.")
 	OnlyVote = row("only_vote", Cluster, Warn, NoClients,
-		"One node has the only vote. If it fails, the others stop serving, too.",
+		"One node has the only vote. If it fails, the others stop serving, too, unless `quorum_loss` lets one take over.",
 		"With two nodes, add a third node or a witness. `quorum_loss: survive` also helps, but is unsafe with `role_by: database`. With more, start the missing nodes: they get a vote when they have been reliable for a while. That holds after `earshot recover`, too. For an older agent, see docs/upgrading.md.")
 	NoSpareVoter = row("no_spare_voter", Cluster, Warn, NoClients,
-		"So many voters have failed that one more failure stops the cluster.",
+		"So many voters have failed that one more failure ends the quorum. Only services with `quorum_loss: last_node` would go on.",
 		"Start the failed nodes, or remove one that never comes back with `earshot forget`.")
 	MajorityFailed = row("majority_failed", Cluster, Critical, MaybeClients,
 		"Most voters have failed. Nothing can be changed, and leases end.",
-		"Start them. If they are permanently lost, run `earshot recover`.")
+		"Start them. `earshot recover` is only for changing a cluster whose nodes are gone for good.")
 	TooSlow = row("too_slow", Node, Warn, NoClients,
 		"The node takes too long to bring a new bucket map into its kernel, so it stays failed.",
 		"Give it more CPU time, or raise `lease`.")
@@ -184,7 +184,7 @@ var (
 		"As `route_detour`, and clients have come whose replies go into the tunnel.",
 		"Limit the VPN to its own networks, or add the routing rules in the warning. With wg-quick, put them into `PostUp`.")
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients,
-		"The two nodes do not hear each other on the clients' network, so neither would take over from the other.",
+		"The node does not hear a peer on the clients' network. So it would not take over as one of two nodes, or as the last node.",
 		"`earshot check` names the reason. A hypervisor's firewall or a switch's ACL must pass IP protocol 253.")
 )
 

@@ -125,6 +125,8 @@ func (p *page) verdict() (mark, text, tone string) {
 		return "!! ", "No clients are served", "bad"
 	case p.Cluster.Served == api.ServedSome:
 		return "!! ", "Some clients are not served", "bad"
+	case p.Cluster.Survivor != "" && p.Cluster.Served == api.ServedAll && p.Cluster.LastNode:
+		return "! ", p.Cluster.Survivor + " serves alone: there is no quorum", "warn"
 	case p.Cluster.Survivor != "" && p.Cluster.Served == api.ServedAll:
 		return "! ", p.Cluster.Survivor + " serves alone: its peer is unreachable", "warn"
 	case p.Cluster.Frozen && p.Cluster.Served == api.ServedAll:
@@ -139,6 +141,9 @@ func (p *page) verdict() (mark, text, tone string) {
 
 // withoutQuorum is the verdict of a node that follows no leader. Often the others are well.
 func (p *page) withoutQuorum() (mark, text, tone string) {
+	if p.Cluster.Survivor != "" {
+		return "! ", "No quorum: " + p.Cluster.Survivor + " serves as the last node", "warn"
+	}
 	if t := p.Cluster.Trouble; t != nil {
 		text = map[string]string{
 			api.Starting: "This node is starting",

@@ -57,7 +57,8 @@ func (r *statusText) line(format string, args ...any) {
 
 // stale reports that the node serves no new clients, so that what it knows may be old.
 func (r *statusText) stale() bool {
-	return !r.Cluster.Quorum && r.Cluster.Survivor == "" && !r.Cluster.Frozen
+	claims := r.Cluster.Survivor != "" && r.Cluster.Trouble == nil // otherwise it is a peer
+	return !r.Cluster.Quorum && !claims && !r.Cluster.Frozen
 }
 
 // outages has the word for each verdict under which clients fail.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"time"
 
@@ -136,26 +137,57 @@ func isRefusal(err error) bool {
 	return !strings.Contains(err.Error(), protocol.ErrWaitsForDisk.Error())
 }
 
-// changeable refuses an operator's command while this node answers for all: only the silent node can
-// change the cluster's log. If that one has just started again, it waits for the end of the claim.
+// changeable refuses an operator's command while one node answers for all: only the silent nodes can
+// change the cluster's log. If they have just started again, it waits for the end of the claim.
 func (s *Server) changeable(ctx context.Context) error {
-	silent, _ := s.Reporter.Node.Survives()
-	if silent == "" {
+	claimant := s.claimant()
+	if claimant == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	ended := func() bool {
-		still, _ := s.Reporter.Node.Survives()
-		return still == ""
+	ended := func() bool { return s.claimant() == "" }
+	st := s.Store.Newest()
+	if !st.OfTwo(claimant) {
+		if s.majorityRuns(ctx, st) && protocol.Await(ctx, pollPause, ended) {
+			return nil
+		}
+		return &api.RemoteError{
+			Message: fmt.Sprintf("most voters are unreachable, and %s serves as the last node: nothing can be changed until they are back", claimant),
+			Hint:    "start them again, or repair the network; only if they are gone for good, see `earshot recover`",
+		}
 	}
-	if s.runs(ctx, s.Store.Newest(), silent) && protocol.Await(ctx, pollPause, ended) {
+	silent := st.Other(claimant).Name
+	if s.runs(ctx, st, silent) && protocol.Await(ctx, pollPause, ended) {
 		return nil
 	}
 	return &api.RemoteError{
 		Message: fmt.Sprintf("%s has the only vote and is unreachable: nothing can be changed until it is back", silent),
-		Hint:    fmt.Sprintf("start %s again, or repair the network; if it never comes back, see `earshot recover`", silent),
+		Hint:    fmt.Sprintf("start %s again, or repair the network; only if it is gone for good, see `earshot recover`", silent),
 	}
+}
+
+// claimant names the node that answers for all; empty for none.
+func (s *Server) claimant() string {
+	if silent, _ := s.Reporter.Node.Survives(); silent != "" {
+		return s.Reporter.Name
+	}
+	return s.Reporter.Node.LastNode()
+}
+
+// majorityRuns reports whether the agents of most voters answer.
+func (s *Server) majorityRuns(ctx context.Context, st *cluster.State) bool {
+	voters := cluster.Voters(s.Reporter.Store.Servers())
+	running := s.runningAgents(ctx, st, st.NodeNames())
+	count := 0
+	for name, n := range st.Nodes {
+		_, answers := running[name]
+		votes := slices.ContainsFunc(voters, func(v cluster.Server) bool { return v.ID == n.ServerID })
+		if votes && (answers || name == s.Reporter.Name) {
+			count++
+		}
+	}
+	return count >= cluster.Majority(len(voters))
 }
 
 // longestName is longer than any name of a node or a service.

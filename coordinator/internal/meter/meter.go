@@ -110,7 +110,7 @@ func (m *Meter) aboutNode(t *metrics.Text, st *cluster.State, now time.Time) {
 	t.Gauge("answering", "1 while the node has a lease and serves its buckets.").SetBool(answers && !m.Witness)
 	t.Gauge("quorum", "1 while a leader with quorum grants leases to the node.").SetBool(granted)
 	silent, _ := m.Reporter.Node.Survives()
-	t.Gauge("survivor", "1 while one of two nodes serves all buckets, because its peer is unreachable.").SetBool(silent != "")
+	t.Gauge("survivor", "1 while the node serves all buckets, because its only peer or most voters are unreachable.").SetBool(silent != "")
 	t.Gauge("leader", "1 while the node leads the cluster.").SetBool(m.Store.Leadership().Self)
 	t.Gauge("out", "1 while an operator has taken the node out.").SetBool(st.Nodes[m.Node].Out)
 	warnings := len(m.Reporter.Node.Report().Warnings)

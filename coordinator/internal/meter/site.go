@@ -23,9 +23,12 @@ func (m *Meter) Metrics() []byte { return m.page(time.Now()) }
 // Answers returns nil if this node has a lease, else why it has none.
 func (m *Meter) Answers() error {
 	_, answers, reason := m.Reporter.Node.LeaseStatus(time.Now())
+	peer := m.Reporter.Node.LastNode()
 	switch {
 	case answers:
 		return nil
+	case peer != "":
+		return fmt.Errorf("%s serves as the last node", peer)
 	case reason != nil:
 		return reason
 	}
@@ -56,7 +59,7 @@ func (m *Meter) Ready() error {
 		if why, found := reasons[name]; found {
 			all = append(all, fmt.Errorf("cannot serve %s: %s", name, why))
 		} else if m.Reporter.Fenced(st.Services[name]) {
-			all = append(all, fmt.Errorf("cannot serve %s: it has quorum_loss: fence, and there is no quorum", name))
+			all = append(all, fmt.Errorf("cannot serve %s: %s", name, status.WhyFenced(st.Services[name])))
 		}
 	}
 	return errors.Join(all...)

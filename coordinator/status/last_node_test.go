@@ -1,0 +1,98 @@
+package status
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/leader"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// allVote is a store whose nodes are all voters.
+type allVote struct{ still }
+
+func (s allVote) Servers() (all []cluster.Server) {
+	for _, n := range s.state.Nodes {
+		all = append(all, cluster.Server{ID: n.ServerID, Voter: true})
+	}
+	return all
+}
+
+// bystander has no lease, and hears the claim of b.
+type bystander struct{ slowNode }
+
+func (*bystander) LastNode() string { return "b" }
+
+func (*bystander) LeaseStatus(time.Time) (granted, answers bool, reason error) {
+	return false, false, nil
+}
+
+// ofThree is node a without a leader. Each value of quorum_loss has a service of that name.
+func ofThree(t *testing.T, node Node, dead ...string) Config {
+	h := coordtest.NewHistory(t)
+	for _, name := range []string{"a", "b", "c"} {
+		h.Join(name, 1)
+	}
+	for _, value := range []string{cluster.QuorumLossFence, cluster.QuorumLossLastNode, cluster.QuorumLossSurvive} {
+		h.Define(value, 4)
+		h.Change(value, func(d *cluster.Definition) { d.QuorumLoss = value })
+	}
+	h.Replan()
+	for _, name := range dead {
+		h.Die(name)
+	}
+	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	log := slog.New(slog.DiscardHandler)
+	none := leader.New(leader.Config{Name: "a", Timing: timing, Store: noLeader{state: h.State}, Log: log})
+	return Config{
+		Name: "a", Timing: timing, Node: node, Store: allVote{still{h.State}}, Progress: protocol.NewProgressBoard(),
+		Leader: none, Client: leader.NewClient(none, nil), Log: log,
+	}
+}
+
+func expectVerdicts(t *testing.T, s api.Status, ofLastNode string, warnings ...string) {
+	t.Helper()
+	var got []string
+	for _, v := range s.Services {
+		got = append(got, v.Verdict.Served)
+	}
+	if !slices.Equal(got, []string{api.ServedNone, ofLastNode, api.ServedNone}) || !slices.EqualFunc(s.Warnings, warnings, strings.Contains) {
+		t.Errorf("verdicts %q, warnings %q", got, s.Warnings)
+	}
+}
+
+func TestTheStatusOfTheLastNode(t *testing.T) {
+	r := Reporter{Config: ofThree(t, &claimant{hasLease: true}, "b", "c")}
+	expectVerdicts(t, r.Status(t.Context()), api.ServedAll, "most voters have been unreachable", "has quorum_loss: fence", "lacks quorum_loss: last_node")
+}
+
+func TestANodeBesideTheLastOneNamesIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Reporter{Config: ofThree(t, &bystander{})}
+		for _, s := range []api.Status{r.Status(t.Context()), r.Local()} {
+			expectVerdicts(t, s, api.ServedUnknown, "b serves as the last node", "has quorum_loss: fence", "lacks quorum_loss: last_node")
+		}
+	})
+}
+
+func TestVoteWarningsWithLastNode(t *testing.T) {
+	after := func(dead ...string) string {
+		return VoteWarning(Reporter{Config: ofThree(t, &slowNode{}, dead...)}.Local())
+	}
+	if got := after("b"); !strings.Contains(got, "only services with quorum_loss: last_node go on") {
+		t.Errorf("one has failed: %q", got)
+	}
+	if got := after("b", "c"); got != "" {
+		t.Errorf("the log has a claim: %q", got)
+	}
+}
