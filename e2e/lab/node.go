@@ -22,6 +22,7 @@ import (
 const (
 	runLimit   = 30 * time.Second // of one earshot command
 	stopLimit  = 20 * time.Second // for an agent to end after SIGTERM
+	drainLimit = 90 * time.Second // the same at a shutdown, when it waits for open connections
 	notifyMark = "READY=1"
 )
 
@@ -198,11 +199,13 @@ func (n *Node) Agent() *Process { return n.agent }
 func (n *Node) Running() bool { return n.agent != nil && n.agent.Alive() }
 
 // Stop ends the agent by SIGTERM. An exit status other than 0 is an error.
-func (n *Node) Stop() error {
+func (n *Node) Stop() error { return n.stop(stopLimit) }
+
+func (n *Node) stop(limit time.Duration) error {
 	if !n.Running() {
 		return nil
 	}
-	status, err := n.agent.Stop(stopLimit)
+	status, err := n.agent.Stop(limit)
 	if err == nil && status != 0 {
 		err = fmt.Errorf("exit status %d", status)
 	}
@@ -228,7 +231,7 @@ func (n *Node) ShutDown() error {
 	if err := errors.Join(root.MkdirAll(bin, 0o755), root.WriteFile(filepath.Join(bin, "systemctl"), []byte(stopping), 0o755)); err != nil {
 		return err
 	}
-	err = n.Stop()
+	err = n.stop(drainLimit)
 	_ = root.RemoveAll(bin) // that view may have ended with the agent
 	return errors.Join(err, os.RemoveAll(n.Path("bin")))
 }
