@@ -31,6 +31,7 @@ func scenario() []step {
 		{4, "add a unicast service with a health check", cluster.addChecked},
 		{5, "add a service beside the main one of an address", cluster.addBeside},
 		{6, "add a service with one active node", cluster.addOneActive},
+		{7, "let Earshot choose its active node", cluster.setRoleBy},
 		{2, "fill the log until n2 takes a snapshot", cluster.snapshot},
 		{2, "add, change and remove services", cluster.changeServices},
 		{4, "change its check, nodes and ports", cluster.changeChecked},
@@ -197,6 +198,11 @@ func (c cluster) addBeside() error {
 
 func (c cluster) addOneActive() error {
 	return c.command("service", "add", "192.168.56.26", "5432", "--name", "db", "--check", "none", "active=one", "--yes")
+}
+
+// setRoleBy replaces role_by: hook, under which a node without a server loses the role.
+func (c cluster) setRoleBy() error {
+	return c.command("service", "set", "db", "role_by=earshot", "--yes")
 }
 
 func (c cluster) moveActive() error { return c.command("move", "db", "0", "n2") }
