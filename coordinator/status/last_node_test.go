@@ -96,3 +96,13 @@ func TestVoteWarningsWithLastNode(t *testing.T) {
 		t.Errorf("the log has a claim: %q", got)
 	}
 }
+
+func TestTheLastNodeGainsOnlyWhatItServes(t *testing.T) {
+	st := ofThree(t, &claimant{}, "b", "c").Store.State()
+	for name, v := range readMap(st, nil, asLastNode).services {
+		open := v.Shares["a"].Open
+		if open.Empty() == (name == cluster.QuorumLossLastNode) {
+			t.Errorf("%s: it has the buckets %q", name, open)
+		}
+	}
+}

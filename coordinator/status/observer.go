@@ -193,6 +193,9 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapped {
 				continue
 			}
 			share := shares[node]
+			if by == asLastNode && by.fences(st, v) { // on_gain must not run for it
+				share = handoff.Share{}
+			}
 			if v.OneActive() {
 				if share = (handoff.Share{}); node == activeNode(st, v, by) {
 					share[handoff.Own] = everyBucket(1)
