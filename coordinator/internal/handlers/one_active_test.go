@@ -33,3 +33,10 @@ func TestNoMergeLosesNodesOrAFilesCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCommandForOneActiveNodeReplacesLastNode(t *testing.T) {
+	got := oneActiveAt([]cluster.Definition{{Name: "web", QuorumLoss: cluster.QuorumLossLastNode}})
+	if !strings.Contains(got, " quorum_loss=survive`") {
+		t.Error(got)
+	}
+}
