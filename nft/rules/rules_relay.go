@@ -249,7 +249,7 @@ func (r relay) returnChain() chain {
 	for _, peer := range r.Peers {
 		rules = append(rules, when(isEthernet(), fromMAC(peer), setEtherDest(peer), setEtherSource(r.Self), r.way().forward()))
 	}
-	return chain{name: chainReturn(r.ifname), rules: append(rules, dropped("from this node itself"))}
+	return chain{name: chainReturn(r.ifname), rules: append(rules, when(drop()).because("from this node itself"))}
 }
 
 // solicitationRules send the neighbour solicitations for unicast addresses to their entryChain.
