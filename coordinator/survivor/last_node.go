@@ -48,7 +48,8 @@ func (s *Survivor) HearStanding(server string, part []byte) {
 	defer s.minorityMu.Unlock()
 	was := s.minority.rivals[server]
 	s.minority.hear(time.Now(), server, part)
-	if s.minority.own.claims && was.heard.IsZero() || s.minority.rivals[server].claims != was.claims {
+	meets := s.minority.own.claims && was.heard.IsZero()
+	if meets || s.minority.rivals[server].claims != was.claims {
 		protocol.Signal(s.woken)
 	}
 }
@@ -113,7 +114,7 @@ func (s *Survivor) LastNode() string {
 	defer s.minorityMu.Unlock()
 	for _, name := range st.NodeNames() {
 		r := s.minority.rivals[st.Nodes[name].ServerID]
-		if r.claims && time.Since(r.heard) < s.minority.memory() {
+		if r.begun && time.Since(r.heard) < s.minority.memory() {
 			return name
 		}
 	}
@@ -252,6 +253,7 @@ func (s *Survivor) guardAsLastNode(now time.Time) {
 	s.minorityMu.Lock()
 	m := &s.minority
 	serves := begun && m.reachesClients(now) && !m.yields(now)
+	m.own.begun = begun
 	m.own.reached = m.own.reached || serves
 	mayClaim := m.own.claims || m.asCandidate(now).mayClaim()
 	guarded := mayClaim && !(m.own.reached && m.reachesClients(now))

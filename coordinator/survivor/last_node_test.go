@@ -97,7 +97,7 @@ func TestALastNodeGoesByAllItsFactsL1L2(t *testing.T) {
 			r := newRemnant(t)
 			r.run(2*time.Second, obstacle)
 			told, _ := decodeStanding(r.Standing(true))
-			if want := name == ""; r.lease.Answers(time.Now()) != want || told.claims != want || r.site.guarded != want {
+			if want := name == ""; r.lease.Answers(time.Now()) != want || told.begun != want || r.site.guarded != want {
 				t.Errorf("%q: lease until %v, standing %+v, on guard: %v", name, r.lease.until, told, r.site.guarded)
 			}
 		})
@@ -163,7 +163,11 @@ func TestANodeTellsThatItHoldsBackL5(t *testing.T) {
 		if !r.MayBegin() || r.HoldsBack() || r.HeardClaim() {
 			t.Error("it waits, although no peer claims")
 		}
-		r.HearStanding("c", standing{claims: true, reached: true}.encode())
+		r.HearStanding("c", standing{claims: true}.encode())
+		if r.MayBegin() || r.LastNode() != "" {
+			t.Error("an announcement must hold it back, and serves nobody")
+		}
+		r.HearStanding("c", standing{claims: true, begun: true, reached: true}.encode())
 		if r.MayBegin() || !r.HeardClaim() || r.LastNode() != "c" {
 			t.Error("it ignores a claim")
 		}

@@ -39,7 +39,7 @@ type minority struct {
 	// This node's claim.
 	own          standing
 	quietSince   time.Time // nothing has spoken against a claim since then
-	announced    time.Time // its beacons have announced it without a break since then
+	announced    time.Time // its beacons have announced it for as long as since then
 	kernelServes bool
 	quorumSince  time.Time // the log could have had it since then
 	outdoneSince time.Time // a peer could have served more since then
@@ -89,8 +89,11 @@ func (m *minority) noteSent(now time.Time, left bool) {
 	if left && m.sendFails {
 		m.listeningSince = now
 	}
-	if now.Sub(m.lastSent) > 2*m.interval {
+	switch pause := now.Sub(m.lastSent); {
+	case pause >= m.lease: // peers may have forgotten the announcement
 		m.announced = now
+	case pause > 2*m.interval: // it does not count, but a busy machine must come to an end
+		m.announced = m.announced.Add(pause - m.interval)
 	}
 	m.lastSent, m.sendFails = now, !left
 }
@@ -212,7 +215,7 @@ func (m *minority) isQuiet(now time.Time) bool { return now.Sub(m.quietSince) >=
 
 // announce begins or ends the claim in this node's beacons.
 func (m *minority) announce(now time.Time, claims bool) {
-	m.own.claims, m.own.reached = claims, false
+	m.own.claims, m.own.begun, m.own.reached = claims, false, false
 	m.announced, m.firstClient = now, time.Time{}
 }
 

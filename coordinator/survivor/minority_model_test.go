@@ -135,7 +135,7 @@ func schedules(lost int) map[string][]schedule {
 	for c := range choices(2, 2, 10, 8, 8, 3) {
 		s := schedule{first: c[0], late: c[1] * (leaseTicks - 1), offered: 16 + c[2], end: 42}
 		s.losses = [2]span{{16 + c[3], lost}, {17 + c[3] + lost + c[4], lost}}
-		s.stalls[0] = span{19, 6 * c[5]}
+		s.stalls[0] = span{19, []int{0, 4, 12}[c[5]]}
 		all["a lease during the notice"] = append(all["a lease during the notice"], s)
 	}
 	for c := range choices(2, 12, 7, 8, 5) {
@@ -147,7 +147,7 @@ func schedules(lost int) map[string][]schedule {
 	for c := range choices(2, 8, 10, 3) {
 		s := schedule{first: c[0], boots: c[1], offered: never, end: 60}
 		s.losses[0] = span{16 + c[2], lost}
-		s.stalls[0] = span{19, 6 * c[3]}
+		s.stalls[0] = span{19, []int{0, 4, 12}[c[3]]}
 		all["two claimants"] = append(all["two claimants"], s)
 	}
 	return all

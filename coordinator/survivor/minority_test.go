@@ -129,9 +129,11 @@ func newClaimant(reached bool) *watcher {
 
 func TestANoticeHasNoBreakL4(t *testing.T) {
 	for name, c := range (tickCases{
-		"steady":       {silence, 13},
-		"a late step":  {atTick(20, func(w *watcher) { w.at++ }), 12},
-		"a later step": {atTick(20, func(w *watcher) { w.at += 2 }), 15},
+		"steady":             {silence, 13},
+		"a late step":        {atTick(20, func(w *watcher) { w.at++ }), 12},
+		"a later step":       {atTick(20, func(w *watcher) { w.at += 2 }), 13},
+		"only such steps":    {func(w *watcher) { w.at += 2 }, 11},
+		"a stall of a lease": {atTick(25, func(w *watcher) { w.at += 5 }), 20},
 	}) {
 		w := newClaimant(false)
 		begins := func(now time.Time) bool {

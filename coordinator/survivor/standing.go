@@ -6,6 +6,7 @@ import "encoding/binary"
 // sender serves, or is of a release without `last_node` (rule L1).
 type standing struct {
 	claims  bool // it has announced a claim as the last node
+	begun   bool // that has a lease
 	reached bool // and has served clients by it
 	// hasQuorum: it hears a leader, or could have a lease.
 	hasQuorum bool
@@ -27,7 +28,7 @@ const standingSize = 1 + 1 + 8
 // encode returns the part of a beacon, which names and signs its sender. A later version may only add to it.
 func (s standing) encode() []byte {
 	m := []byte{0, byte(s.ability)}
-	for i, is := range []bool{s.claims, s.reached, s.hasQuorum} {
+	for i, is := range []bool{s.claims, s.reached, s.hasQuorum, s.begun} {
 		if is {
 			m[0] |= 1 << i
 		}
@@ -40,7 +41,7 @@ func decodeStanding(m []byte) (s standing, ok bool) {
 		return s, false
 	}
 	return standing{
-		claims: m[0]&1 != 0, reached: m[0]&2 != 0, hasQuorum: m[0]&4 != 0,
+		claims: m[0]&1 != 0, reached: m[0]&2 != 0, hasQuorum: m[0]&4 != 0, begun: m[0]&8 != 0,
 		ability: ability(m[1]), index: binary.BigEndian.Uint64(m[2:]),
 	}, true
 }
