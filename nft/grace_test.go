@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
@@ -261,6 +262,27 @@ func TestAFlushOfConntrackStopsNoConnectionG8(t *testing.T) {
 			(&restorer{plane: p}).look()
 			c.talk(t)
 		}
+	})
+}
+
+// After a time without any rule, conntrack learns a connection's windows anew from the next segment.
+func TestAQuestionToAnIdleClientStopsNoConnectionS21(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p := w.plane()
+		leased(t, p, 1, graced(v6, "own"))
+		c := w.connected(v6)
+		w.change(func(c *nftables.Conn) { c.FlushRuleset() })
+		p.Resync()
+		s := graced(v6, "drain")
+		leased(t, p, 2, s)
+		watch, at := p.NetworkTest(), spec.Address{Addr: s.Address, Interface: s.Interface}
+		for _, to := range [][]netip.Addr{{s.Address}, nil} {
+			_, _, err := watch.WatchDelivery(at, to)
+			nfttest.Must(t, err)
+		}
+		c.talk(t)
 	})
 }
 

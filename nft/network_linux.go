@@ -105,7 +105,7 @@ func (t NetworkTest) Unwatch(a spec.Address) { t.frames.Unwatch(a) }
 
 // WatchDelivery tells whether this node drops its open connections. See [frames.Tester.WatchDelivery].
 func (t NetworkTest) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
-	return t.frames.WatchDelivery(at, to)
+	return t.frames.WatchDelivery(at, to, t.plane.flows.IgnoreWindows)
 }
 
 func (t NetworkTest) SetNodes(n int) { t.frames.SetNodes(n) }

@@ -59,7 +59,7 @@ func (t *Table) abort(all []passage, ifname string, reset resetter) (ended int, 
 	if len(all) == 0 {
 		return 0, nil
 	}
-	looseErr := changeEach(&t.lists, all, appendLiberal)
+	looseErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p passage) []byte { return appendLiberal(m, seq, p.flow()) })
 	ended, err = t.sendResets(all, ifname, reset)
 	deleteErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p passage) []byte { return appendRemove(m, seq, p.flow()) })
 	return ended, errors.Join(looseErr, err, deleteErr)
@@ -145,11 +145,16 @@ func inChunks(all []passage, sides func(passage) frames.Forwarded, abort func([]
 	return ended, all[:moved], nil
 }
 
-// appendLiberal appends a message that has conntrack translate a connection's segments whatever their numbers are.
-func appendLiberal(m []byte, seq uint32, p passage) []byte {
+// IgnoreWindows has conntrack take the segments of some connections whatever their numbers are.
+func (t *Table) IgnoreWindows(flows []spec.Flow) error {
+	return changeEach(&t.lookups, flows, appendLiberal)
+}
+
+// appendLiberal appends the message for one such connection.
+func appendLiberal(m []byte, seq uint32, f spec.Flow) []byte {
 	start := len(m)
-	m = conn.StartMessage(m, messageEntry, unix.NLM_F_ACK, seq, familyOf(p.flow()), 0)
-	m = appendTuple(m, p.flow())
+	m = conn.StartMessage(m, messageEntry, unix.NLM_F_ACK, seq, familyOf(f), 0)
+	m = appendTuple(m, f)
 	m = appendWithoutWindows(m, 0)
 	conn.EndMessage(m, start)
 	return m

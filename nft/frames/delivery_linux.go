@@ -38,8 +38,8 @@ type deliveryWatch struct {
 
 // WatchDelivery reports whether segments of open connections to these addresses have reached their sockets since the
 // last call, or were all dropped on this node. Neither holds if none came, or if the sockets are in a container. A call
-// without addresses ends the watch.
-func (t *Tester) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
+// without addresses ends the watch. ignoreWindows is called for the connections whose clients are about to be asked.
+func (t *Tester) WatchDelivery(at spec.Address, to []netip.Addr, ignoreWindows func([]spec.Flow) error) (delivered, dropped bool, err error) {
 	all := &t.watches
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -54,7 +54,7 @@ func (t *Tester) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dro
 	}
 	err = t.taps.ns.Do(func() error {
 		delivered, dropped = w.look()
-		return errors.Join(w.renew(at.Interface, to), w.askIdle())
+		return errors.Join(w.renew(at.Interface, to), w.askIdle(ignoreWindows))
 	})
 	all.deliveries[at.Addr] = w
 	return delivered, dropped, err
@@ -150,11 +150,20 @@ func segmentFilter(sample []sockets.Connection) (filter []bpf.Instruction) {
 }
 
 // askIdle sends each client an ACK outside its window, which it answers with one of its own.
-func (w *deliveryWatch) askIdle() error {
+func (w *deliveryWatch) askIdle(ignoreWindows func([]spec.Flow) error) error {
 	if len(w.sample) == 0 || w.delivered || time.Since(w.asked) < askEvery {
 		return nil
 	}
 	w.asked = time.Now()
+	var flows []spec.Flow
+	for _, c := range w.sample {
+		flows = append(flows, spec.Flow{Protocol: spec.TCP, Client: c.Peer, Server: c.Local})
+	}
+	// After `nft flush ruleset`, conntrack would learn the windows from this ACK, and find all real segments invalid.
+	err := ignoreWindows(flows)
+	if err != nil {
+		return err
+	}
 	tickler, err := NewTickler()
 	if err != nil {
 		return err
