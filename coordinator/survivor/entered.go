@@ -9,8 +9,22 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// entered is the state as if the node's claim were entered.
+// entered is the state as if the node's claim were entered. A last node shows no move in the services that it leaves alone.
 func entered(st *cluster.State, node string) *cluster.State {
+	after := *withClaim(st, node)
+	if st.OfTwo(node) {
+		return &after
+	}
+	after.Services = maps.Clone(after.Services)
+	for name, v := range st.Services {
+		if !st.ClaimableBy(node, v) {
+			after.Services[name] = v
+		}
+	}
+	return &after
+}
+
+func withClaim(st *cluster.State, node string) *cluster.State {
 	const term = 1 // of the commands, which only this function carries out
 	st = readyForClaimed(st, node)
 	for {

@@ -39,6 +39,9 @@ func (s *Survivor) Standing(leased bool) []byte {
 	}
 	own := s.minority.own
 	own.hasQuorum = s.minority.hasQuorum(time.Now())
+	if !leased { // the agent may have stalled, and the next claimant must not yield to it
+		own.begun, own.reached = false, false
+	}
 	return own.encode()
 }
 

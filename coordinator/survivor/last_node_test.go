@@ -3,6 +3,7 @@ package survivor
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -271,5 +272,29 @@ func TestSilenceWithAnotherCauseDisarmsNoLastNodeS7(t *testing.T) {
 				t.Errorf("%s: armed is %v, and it listens for %q", name, r.store.armed, r.possibleClaimants())
 			}
 		})
+	}
+}
+
+// The next node may have taken over meanwhile, and would yield to it.
+func TestAnExpiredClaimTellsOfNoClientsL7(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRemnant(t)
+		r.site.clients = true
+		r.run(2*time.Second, (*remnant).nothing)
+		for _, leased := range []bool{true, false} {
+			if told, _ := decodeStanding(r.Standing(leased)); !told.claims || told.begun != leased || told.reached != leased {
+				t.Errorf("with a lease: %v, it tells %+v", leased, told)
+			}
+		}
+	})
+}
+
+func TestALastNodeShowsNoTakeoverOfOtherServices(t *testing.T) {
+	h := newRemnant(t).history
+	h.Replan()
+	before := h.Counts("db")
+	h.State = entered(h.State, "a")
+	if h.Counts("web")["a"] != 4 || !maps.Equal(h.Counts("db"), before) {
+		t.Errorf("web: %v, db: %v", h.Counts("web"), h.Counts("db"))
 	}
 }
