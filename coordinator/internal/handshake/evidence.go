@@ -155,8 +155,10 @@ const (
 func (e evidence) judge(c comparison, hasPassed bool) verdict {
 	tested := e.test != testSaysNothing
 	fine := func(peer Report) bool { return !peer.Troubled && (!tested || peer.Test == spec.StepComplete) }
+	// Sampled clients have arrived. A test that has not fails for another reason, perhaps on the peer that made it.
+	failsAsTest := e.failures >= suspectFailures && e.test == testFailsHere
 	better := func(peer Report) bool {
-		if tested && fine(peer) && (e.failures >= suspectFailures || peer.Completed >= sureClients || c.entry) {
+		if tested && fine(peer) && (failsAsTest || peer.Completed >= sureClients || c.entry) {
 			return true
 		}
 		// Only a test tells a server that is gone from one that restarts.

@@ -81,6 +81,7 @@ func TestProofOfServiceOutweighsSuspicionH2H3(t *testing.T) {
 		"nothing arrives":                          {"123123123.", isLost, busy, nil, yields},
 		"nor on the peer":                          {"123123123.", isLost, Report{Test: spec.StepNoReply}, nil, outage},
 		"tests are lost, and all clients pause":    {"123123123.", isLost, idle, nil, inDoubt},
+		"tests are lost, and old failures arrived": {"123" + lost + ".", isLost, idle, nil, inDoubt},
 		"tests are lost between two rare clients":  {"1.2.3.", isLost, busy, nil, serves},
 	} {
 		p := story(c.story)
