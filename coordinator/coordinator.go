@@ -63,6 +63,9 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Name: cfg.Node, Timing: cfg.Timing, Node: node, Store: servedStore{store, node}, Progress: node.progress,
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
 	}
+	if node.survivor != nil {
+		reports.Isolated = node.survivor.Isolated
+	}
 	c.observer = status.NewObserver(reports)
 	c.observer.Reclaims = node.reclaims
 	c.server = &handlers.Server{

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -125,6 +126,13 @@ func TestANodeThatReachesClientsButNoPeerL2(t *testing.T) {
 		mustDo(t, s.Isolate(rest...))
 		s.servedBy(most...)
 		s.serveFor(claimLeases)
+		lab.Eventually(t, moveLimit, "the node says why it is silent", func() error {
+			status, err := rest[0].API.StatusWithoutFlows(t.Context())
+			if !strings.Contains(fmt.Sprint(status.Warnings), "this node is isolated") {
+				return fmt.Errorf("it says %q (%w)", status.Warnings, err)
+			}
+			return nil
+		})
 		finish(t, "new connections", news)
 		mustDo(t, lab.Wait(t.Context(), claimLeases**labLease))
 		s.serveFor(2)

@@ -36,6 +36,19 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 	return t
 }
 
+// withoutClaim adds why a node does not take over as the last one.
+func withoutClaim(t api.Trouble, st *cluster.State, node string, isolated bool) api.Trouble {
+	switch {
+	case t.Kind != api.NoQuorum || !st.HasLastNode():
+	case isolated:
+		t.Why = append(t.Why, "this node is isolated: it hears clients that other nodes serve")
+		t.Next = "repair the network between the nodes, and look for port isolation on the switch"
+	case st.Nodes[node].Out:
+		t.Why = append(t.Why, "this node is out, so it does not take over")
+	}
+	return t
+}
+
 func trouble(kind, next, format string, args ...any) api.Trouble {
 	return api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}
 }

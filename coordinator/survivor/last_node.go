@@ -124,6 +124,13 @@ func (s *Survivor) LastNode() string {
 	return ""
 }
 
+// Isolated reports that only clients show that other nodes serve (rule L2).
+func (s *Survivor) Isolated() bool {
+	s.minorityMu.Lock()
+	defer s.minorityMu.Unlock()
+	return s.minority.isolated
+}
+
 // heardLastNode is HeardClaim for such a claim.
 func (s *Survivor) heardLastNode() bool {
 	s.minorityMu.Lock()
