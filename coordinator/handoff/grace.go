@@ -68,6 +68,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	// A node that is cut off or on guard may be the silent one itself.
 	leased := g.Lease.Left(time.Now()) > 0
 	sure := leased && !g.guard.active()
+	due = g.keepLastNodesFlows()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.claim != nil {

@@ -102,6 +102,22 @@ func (g *graces) withClaimed(st *cluster.State) *cluster.State {
 	return st
 }
 
+// keepLastNodesFlows tells the log of the connections of a peer that claims. It may have no TCP to do that itself (rule L7).
+func (g *graces) keepLastNodesFlows() []cluster.Command {
+	if g.LastNode == nil {
+		return nil
+	}
+	peer, st := g.LastNode(), g.Store.State()
+	if peer == "" {
+		return nil
+	}
+	keep, next := keepFlows(st, peer)
+	if next == st {
+		return nil
+	}
+	return []cluster.Command{keep}
+}
+
 // keepFlows returns the command that tells the log, and the state after it. That is the same one if none is needed.
 func keepFlows(st *cluster.State, node string) (cluster.Command, *cluster.State) {
 	c := cluster.Command{KeepFlows: &cluster.KeepFlows{Node: node}}

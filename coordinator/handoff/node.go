@@ -55,7 +55,9 @@ type Config struct {
 	Heard func(serverID string) time.Time
 	// Stalled is for how long nothing has reached that server's connections, by its beacons; may be nil.
 	Stalled func(serverID, service string) time.Duration
-	Log     *slog.Logger
+	// LastNode names the peer that serves by such a claim while this node has no lease; may be nil.
+	LastNode func() string
+	Log      *slog.Logger
 }
 
 // Store is the replicated state.

@@ -8,6 +8,7 @@ import (
 
 	"earshot/hashmode"
 	"earshot/internal/testenv"
+	"earshot/raftstore/cluster"
 )
 
 // lastNodeBound is how long clients may wait when most nodes have lost their power.
@@ -178,4 +179,27 @@ func TestANodeThatWasCutOffServesNobodyL7(t *testing.T) {
 			return !n.kernel.answersAll()
 		})
 	})
+}
+
+// Its claim cannot reach the log, so it yields in the end.
+func TestALastNodeWithoutTCPKeepsItsConnectionsL7G6(t *testing.T) {
+	s := setting{nodes: 3, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, lastNode: true, noClients: true}
+	bubble(t, s, func(w *world) {
+		w.drain = time.Minute
+		if !w.startCluster() {
+			return
+		}
+		time.Sleep(20 * s.lease)
+		last := w.pickNode()
+		w.checker.expect("the others lose power", 0)
+		powerOn := w.onEach(w.allBut(last), reboot)
+		w.awaitLastNode(w.lastNodeBound(), last)
+		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		defer cutOff(w, last, 0)()
+		powerOn()
+		w.within(60*s.lease, "it yields", func() bool { return w.serves(last) == 0 })
+		w.within(bounded(4)(w), "the others serve", func() bool { return w.checker.findGaps() == 0 })
+		time.Sleep(2 * w.grace)
+		w.wantConnections(last, webBuckets, 0)
+	}).report(t)
 }
