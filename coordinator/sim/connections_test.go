@@ -108,7 +108,7 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 		return drainLimit
 	case n.shutsDown.Load() && t.stranded(f, w.timing.Lease) && !w.checker.oneFault(): // a shutdown alone keeps the quorum
 		return shutdownWithoutMove
-	case n.shutsDown.Load() && (n.wasLast.Load() || n.isLast(t.state, f.service)):
+	case n.shutsDown.Load() && (n.wasLast.Load() || t.becameLast || n.isLast(t.state, f.service)):
 		return lastNodeOff
 	case w.grace > 0 && away.tooLong.After(f.began):
 		return graceOver

@@ -155,6 +155,7 @@ func (k kernelPort) BusyConnections(services []spec.Service, _ time.Duration) (m
 	v := k.node().world.traffic
 	v.mu.Lock()
 	v.table(k.node()).requestsSeen = time.Now()
+	v.table(k.node()).becameLast = false
 	v.mu.Unlock()
 	busy := map[string]int{}
 	for service, buckets := range flows {

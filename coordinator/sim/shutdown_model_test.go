@@ -10,11 +10,15 @@ import (
 // watchShutdown notes when they cannot, until the machine is off.
 func (v *traffic) watchShutdown(n *node) {
 	w := v.world
+	v.mu.Lock()
+	v.table(n).becameLast = false
+	v.mu.Unlock()
 	for n.shutsDown.Load() && wait(w.timing.Lease/10, w.ended) == nil {
 		quorum := w.reachesQuorum(n)
 		v.mu.Lock()
 		t := v.table(n)
 		st := n.newestState(t.state)
+		t.becameLast = t.becameLast || n.isLast(st, "web")
 		for service := range st.Services {
 			takes := func(o *node) bool {
 				other, member := st.Nodes[o.name]

@@ -66,6 +66,7 @@ type table struct {
 	accepted      map[string]uint64        // packets, by service
 	slowMap       time.Time                // when it last took over a third of a lease for a map
 	requestsSeen  time.Time                // when an agent that shuts down last looked for requests
+	becameLast    bool                     // in its shutdown, no other node could serve at some time since then
 	lastPacket    map[string]time.Time     // by service
 	idle          map[string]time.Duration // how long each had had no packet at that look
 	stuck         map[string]time.Time     // when its buckets last could not move in a shutdown
