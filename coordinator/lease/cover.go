@@ -38,7 +38,7 @@ func (h *Holder) takeCover(ctx context.Context) {
 	h.mu.Lock()
 	needless := h.covered(time.Now()) || h.leaving
 	h.mu.Unlock()
-	if needless {
+	if needless || !h.mayHave() { // the next grant asks again
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.coverTime())
