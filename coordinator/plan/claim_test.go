@@ -72,3 +72,18 @@ func TestWhichRolesTheLogGivesAClaimantS12(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogGetsOneDeathForEachRivalS12L6(t *testing.T) {
+	h := coordtest.ShorterLease(t)
+	h.Join("c", 1)
+	for _, rival := range []string{"a", "c"} {
+		command, _ := plan.EnterClaim(h.State, "b", h.Term)
+		if command.NodeDead == nil || command.NodeDead.Node != rival {
+			t.Fatalf("the next command is %+v, want the death of %s", command.NodeDead, rival)
+		}
+		h.Must(command)
+	}
+	if _, needed := plan.EnterClaim(h.State, "b", h.Term); needed || h.Counts("web")["b"] != 4 {
+		t.Errorf("needs more commands: %v; buckets: %v", needed, h.Counts("web"))
+	}
+}
