@@ -64,7 +64,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Leader: node.leader, Client: node.client, Peers: peers, Events: &c.events, Renewed: node.holder.Renewed, Log: log,
 	}
 	if node.survivor != nil {
-		reports.Isolated = node.survivor.Isolated
+		reports.Survivor = node.survivor
 	}
 	c.observer = status.NewObserver(reports)
 	c.observer.Reclaims = node.reclaims

@@ -30,8 +30,8 @@ type Config struct {
 	Peers    protocol.Peers
 	Events   *event.Hub
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
-	// Isolated reports that this node hears clients that other nodes serve, but no node. It may be nil.
-	Isolated func() bool
+	// Survivor tells whether this node hears clients that other nodes serve, but no node. It may be nil.
+	Survivor interface{ Isolated() bool }
 	Log      *slog.Logger
 }
 
@@ -110,7 +110,7 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 	for i := range s.Nodes {
 		s.Nodes[i].Contact = contact(outlook, s.Nodes[i])
 	}
-	t = withoutClaim(t, r.Store.Newest(), r.Name, r.Isolated != nil && r.Isolated())
+	t = withoutClaim(t, r.Store.Newest(), r.Name, r.Survivor != nil && r.Survivor.Isolated())
 	s.Cluster.Trouble = &t
 	if peer := r.Node.LastNode(); peer != "" {
 		return r.besideLastNode(s, peer)
