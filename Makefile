@@ -1,4 +1,4 @@
-# make test needs Go and Linux, and make demo also root. See docs/contributing.md.
+# make test needs Go and Linux, and make demo also root. See docs/internals/contributing.md.
 
 # sudo may not look where Go is.
 GO      ?= $(shell command -v go || echo /usr/local/go/bin/go)

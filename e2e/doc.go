@@ -1,6 +1,6 @@
 // Package e2e tests Earshot as its users run it: real agents in a lab's network namespaces, with
 // real HTTP servers and clients. A capture on the client's wire shows which node answered. A test
-// names the invariants that it checks (I1 and others, see docs/protocol.md).
+// names the invariants that it checks (I1 and others, see docs/internals/protocol.md).
 //
 // Short tests run side by side (t.Parallel). Long ones (longTest) run alone, and not with -short.
 //

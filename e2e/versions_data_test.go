@@ -22,7 +22,7 @@ func TestADataDirectoryOfAReleaseOpensWhole(t *testing.T) {
 	t.Parallel()
 	recordings, err := filepath.Glob("../raftstore/testdata/release-*-format-*")
 	if err != nil || !strings.Contains(strings.Join(recordings, " "), release.Latest) {
-		t.Fatalf("release %s has no recording (docs/contributing.md): %v", release.Latest, err)
+		t.Fatalf("release %s has no recording (docs/internals/contributing.md): %v", release.Latest, err)
 	}
 	for _, recording := range recordings {
 		t.Run(filepath.Base(recording), func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, pattern := range []string{"../../*.md", "../../docs/*.md", "../../*/DESIGN.md"} {
+	for _, pattern := range []string{"../../*.md", "../../docs/*.md", "../../docs/internals/*.md", "../../*/*/DESIGN.md", "../../*/DESIGN.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -187,23 +187,23 @@ func TestGoNamesOfTheManualExist(t *testing.T) {
 	}
 	all := pages(t)
 	for _, page := range []string{"architecture", "protocol"} {
-		for _, piece := range code(all["../../docs/"+page+".md"]) {
+		for _, piece := range code(all["../../docs/internals/"+page+".md"]) {
 			if goName.MatchString(piece) && !fileName.MatchString(piece) && !names[piece] {
-				t.Errorf("docs/%s.md: there is no %s", page, piece)
+				t.Errorf("docs/internals/%s.md: there is no %s", page, piece)
 			}
 		}
 	}
 }
 
 func TestThePackagesAreDocumented(t *testing.T) {
-	page := pages(t)["../../docs/architecture.md"]
+	page := pages(t)["../../docs/internals/architecture.md"]
 	for file := range sources(t) {
 		dir := strings.TrimPrefix(filepath.Dir(file), "../../")
 		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(dir, "e2e/") {
 			continue
 		}
 		if !strings.Contains(page, "`"+dir+"`") {
-			t.Errorf("docs/architecture.md: package %s is missing", dir)
+			t.Errorf("docs/internals/architecture.md: package %s is missing", dir)
 		}
 	}
 }

@@ -36,7 +36,7 @@ const (
 )
 
 // NextVoterChange returns the next change that is due, if any. leader is the id of the server that
-// leads. docs/protocol.md gives the rules.
+// leads. docs/internals/protocol.md gives the rules.
 func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	servers = slices.SortedFunc(slices.Values(servers), func(a, b Server) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID))

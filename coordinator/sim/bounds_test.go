@@ -7,7 +7,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// This file says what I2 demands during a single fault. It follows "Bounds of I2" in docs/protocol.md.
+// This file says what I2 demands during a single fault. It follows "Bounds of I2" in docs/internals/protocol.md.
 
 const allBuckets = ^uint64(0)
 

@@ -55,8 +55,12 @@ func TestTheManualStatesEachExcuse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	internals, err := filepath.Glob("../../docs/internals/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	var words []string
-	for _, page := range pages {
+	for _, page := range append(pages, internals...) {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -20,7 +20,7 @@
 //   - I5: acknowledged commands are in every node's state when the cluster is at rest, and all
 //     states of one index are equal.
 //
-// docs/protocol.md has the bounds of I2. Most are 4 L and 250 ms. It takes L and a little until the lease
+// docs/internals/protocol.md has the bounds of I2. Most are 4 L and 250 ms. It takes L and a little until the lease
 // has ended, as much again for the wait after an election whose beginning nobody knows (P6), and an
 // election (0.45 L until it begins; two rounds with split votes are counted in). 250 ms are for what
 // does not depend on the lease. A disk or a kernel that hangs is found by its effect first (P5, P10:
@@ -40,10 +40,10 @@
 //
 // Machines also come from the past: with an older disk, as a clone, or after a recovery (past_faults_test.go).
 //
-// docs/protocol.md has the rules, and the test that fails without each.
+// docs/internals/protocol.md has the rules, and the test that fails without each.
 //
 // Be aware:
-//   - A seed repeats a run only under internal/seeded: see docs/contributing.md. With plain go test,
+//   - A seed repeats a run only under internal/seeded: see docs/internals/contributing.md. With plain go test,
 //     the order of goroutines and Raft's random times differ each time.
 //   - A process that is stopped gets no further than its next call outwards. Its timers still run
 //     until then. Raft's next step is a line in its log, so a stopped leader still leads when it

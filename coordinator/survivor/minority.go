@@ -10,7 +10,7 @@ import (
 )
 
 // minority is the peerMonitor of a node that is not one of two. It judges whether any other node serves or claims. It has
-// no goroutine and reads no clock. Rules L1 to L7 of docs/protocol.md derive the times.
+// no goroutine and reads no clock. Rules L1 to L7 of docs/internals/protocol.md derive the times.
 //
 // Two rules keep a claim apart from all other leases. A claim is announced for longer than a lease before it begins,
 // and any sign of service meanwhile abandons it. And a node that hears the announcement takes no first lease.

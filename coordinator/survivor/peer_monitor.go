@@ -10,7 +10,7 @@ import (
 // peerMonitor judges what a node hears of its peer. It has no goroutine and reads no clock.
 //
 // Each beacon acknowledges the newest one that its sender has read. That shows that both directions work, and that the
-// beacon is no replay. Rules S4 to S15 of docs/protocol.md derive the times.
+// beacon is no replay. Rules S4 to S15 of docs/internals/protocol.md derive the times.
 type peerMonitor struct {
 	lease    time.Duration       // L
 	interval time.Duration       // B: between two beacons

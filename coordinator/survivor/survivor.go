@@ -6,7 +6,7 @@
 // the log, too, and return by ordinary moves.
 //
 // Whether the other node lives shows on the clients' own network, because a client that reaches both
-// nodes must not get two answers. So the nodes send each other beacons there. docs/protocol.md has
+// nodes must not get two answers. So the nodes send each other beacons there. docs/internals/protocol.md has
 // the rules S4 to S23.
 //
 // With `quorum_loss: last_node`, a node of a larger cluster makes the same claim. Its facts come from minority.go, by the

@@ -3,7 +3,7 @@
 //
 //	mutants [-quick] [-v] [-run PATTERN] [PACKAGE...]
 //
-// It fails unless survivors.txt has a reason for exactly those. See docs/contributing.md.
+// It fails unless survivors.txt has a reason for exactly those. See docs/internals/contributing.md.
 package main
 
 import (

@@ -4,7 +4,7 @@
 //	seeded -sweep FROM-TO PACKAGE... [FLAG...]
 //
 // The flags are those of go test. It edits a few lines of Go's runtime with -overlay, for these test
-// binaries only. See docs/contributing.md.
+// binaries only. See docs/internals/contributing.md.
 package main
 
 import (
@@ -77,7 +77,7 @@ func run(ctx context.Context, out io.Writer, seed uint64, seeds string, args []s
 	case err != nil && seeds != "":
 		return fmt.Errorf("no sweep with %s, since seeds would not repeat: %w", j.GOVERSION, err)
 	case err != nil:
-		fmt.Fprintf(out, "seeded: the tests run without the overlay, and seeds do not repeat (%s: %v). See docs/contributing.md\n", j.GOVERSION, err)
+		fmt.Fprintf(out, "seeded: the tests run without the overlay, and seeds do not repeat (%s: %v). See docs/internals/contributing.md\n", j.GOVERSION, err)
 	case seeds != "":
 		return j.sweep(ctx, seeds, dir)
 	}

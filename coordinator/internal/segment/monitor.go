@@ -7,7 +7,7 @@
 // one node asks the gateway for all, because they may be cut off together.
 //
 // A node gives up a service only to a peer that is shown to be better off. Otherwise nothing moves,
-// and the status warns. docs/protocol.md has the rules N1 to N8, and U10.
+// and the status warns. docs/internals/protocol.md has the rules N1 to N8, and U10.
 package segment
 
 import (

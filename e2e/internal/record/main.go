@@ -33,7 +33,7 @@ type recording struct {
 
 func main() {
 	var r recording
-	flag.IntVar(&r.format, "format", 0, "the stored format's `number` in docs/architecture.md, 2 or later")
+	flag.IntVar(&r.format, "format", 0, "the stored format's `number` in docs/internals/architecture.md, 2 or later")
 	flag.StringVar(&r.commit, "release", "", "record with the program of this `commit` (default: this tree)")
 	flag.Parse()
 	os.Exit(lab.Tool{Name: "record", Bin: r.agent(), Before: r.build, Run: r.run}.Main())
