@@ -146,6 +146,9 @@ const (
 // lost reports whether no node serves such a connection.
 func (f fate) lost() bool { return f == orphaned || f == drained }
 
+// unanswered reports that no living node can have answered such a packet.
+func (f fate) unanswered() bool { return f == orphaned || f == unleased }
+
 // fateOf is rule K4. In an own bucket, no living node has a flow.
 func (l *ledger) fateOf(f flow, o opening) fate {
 	was, owner := l.layouts.all[f.layout], l.lives.all[o.owner]
@@ -191,7 +194,7 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 				return false
 			case !p.mayPass:
 			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
-			case fate != forgotten && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
+			case fate.unanswered() && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
 				if ids = append(ids, p.id); !p.datagram && fate == orphaned && l.spared(p.flow, p.opening) {
 					spared = append(spared, p)
 				}
