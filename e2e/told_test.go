@@ -63,8 +63,8 @@ func (s readerSite) readers(from *lab.Namespace, count int) *load.Idle {
 	return idle
 }
 
-// awaitResets demands that all readers of a node are told, and no others.
-func (s readerSite) awaitResets(idle *load.Idle, of *lab.Node, since time.Time) {
+// awaitTold demands that all readers of a node are told.
+func (s readerSite) awaitTold(idle *load.Idle, of *lab.Node, since time.Time) {
 	s.t.Helper()
 	lab.Eventually(s.t, moveLimit, "the clients of "+of.Name+" are told", func() error {
 		count, resets := idle.Of(of.Name)
@@ -74,6 +74,12 @@ func (s readerSite) awaitResets(idle *load.Idle, of *lab.Node, since time.Time) 
 		s.t.Logf("%d clients were told within %v", count, slices.MaxFunc(resets, time.Time.Compare).Sub(since))
 		return nil
 	})
+}
+
+// awaitResets also demands that no others are.
+func (s readerSite) awaitResets(idle *load.Idle, of *lab.Node, since time.Time) {
+	s.t.Helper()
+	s.awaitTold(idle, of, since)
 	for _, other := range s.Names(of) {
 		if _, resets := idle.Of(other); len(resets) > 0 {
 			s.t.Errorf("%d connections of %s were reset", len(resets), other)

@@ -54,7 +54,11 @@ func (p published) rule(host *nfttest.Namespace, kind, hook, rule string) {
 }
 
 func (p published) connect() (client, server net.Conn) {
-	client = p.dial("tcp", netip.AddrPortFrom(p.service.Address, 80).String())
+	return p.connectTo(netip.AddrPortFrom(p.service.Address, 80))
+}
+
+func (p published) connectTo(port netip.AddrPort) (client, server net.Conn) {
+	client = p.dial("tcp", port.String())
 	server, err := p.listener.Accept()
 	nfttest.Must(p.T, err)
 	p.T.Cleanup(func() { server.Close() })

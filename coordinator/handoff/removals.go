@@ -51,7 +51,7 @@ func clashes(s spec.Service, others []spec.Service) bool {
 
 func closedAddress(s spec.Service, self spec.NodeMAC) spec.Service {
 	return spec.Service{
-		Name: s.Name, Address: s.Address, Interface: s.Interface, MAC: s.MAC, Hash: s.Hash,
+		Name: s.Name, Address: s.Address, Interface: s.Interface, MAC: s.MAC, Hash: s.Hash, Ports: s.Ports,
 		Single: true, Relay: spec.Relay{Self: self, Unicast: true},
 	}
 }

@@ -17,7 +17,7 @@ import (
 // translation returns where DNAT leads a port, unless that is on this machine. It sends a tracer and asks conntrack
 // what became of it, so it need not understand anybody's rules.
 func translation(ctx context.Context, p Port) (way, error) {
-	if !forwards(p.At.Addr()) {
+	if !Forwards(p.At.Addr()) {
 		return way{}, nil
 	}
 	entrance := p.entrance()
@@ -57,8 +57,8 @@ func onInnerBridge(address, entrance netip.Addr) bool {
 
 func isOwn(address netip.Addr) bool { return routeTo(address).Type == unix.RTN_LOCAL }
 
-// forwards reports whether this machine routes. If not, DNAT leads no client anywhere.
-func forwards(family netip.Addr) bool {
+// Forwards reports whether this machine routes. If not, DNAT leads no client anywhere.
+func Forwards(family netip.Addr) bool {
 	path := "/proc/sys/net/ipv4/ip_forward"
 	if family.Is6() {
 		path = "/proc/sys/net/ipv6/conf/all/forwarding"

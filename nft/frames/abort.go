@@ -16,7 +16,10 @@ type End struct{ Local, Peer netip.AddrPort }
 
 // A Forwarded connection has no socket on this node, which only translates it. Near is the end behind this node,
 // such as a container.
-type Forwarded struct{ Near, Far End }
+type Forwarded struct {
+	Near, Far End
+	KeepNear  bool // only the far end is reset
+}
 
 // An abortion is what is known of a connection that is to be reset.
 type abortion struct {

@@ -148,7 +148,7 @@ func (a *Aborter) ask(limit time.Duration, questions ...tcpSegment) (waited time
 // reset begins with the near ends. One that went on sending would overtake the reset for the far end.
 func (a *Aborter) reset() (ended int) {
 	for _, c := range a.batch {
-		if c.open {
+		if c.open && !c.KeepNear {
 			// After an ACK, the conntrack of Linux 5.10 would refuse a reset for a far end that lags behind.
 			a.sendAs(c.Far, tcpSegment{flags: tcpRST, seq: c.received})
 		}
