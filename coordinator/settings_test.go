@@ -263,7 +263,7 @@ func TestApplySaysWhyNot(t *testing.T) {
 	// The only member reads format 1, by what the state says of it.
 	r.next.Services = []cluster.Definition{coordtest.Definition("web", 8)}
 	p, err = r.server.PlanApply(t.Context(), api.ApplyRequest{})
-	if err != nil || !strings.Contains(p.Refused, "a reads commands up to format") || !strings.Contains(p.Hint, "upgrade") {
+	if err != nil || !strings.Contains(p.Refused, "a must run 0.") || !strings.Contains(p.Hint, "upgrade") {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

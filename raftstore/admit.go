@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"earshot/internal/formats"
 	"earshot/raftstore/cluster"
 )
 
@@ -47,7 +48,7 @@ type admission struct {
 func decideAdmission(state *cluster.State, servers []cluster.Server, r joinRequest) (admission, error) {
 	var a admission
 	if reads := max(r.Reads, 1); reads < state.Format() {
-		return a, fmt.Errorf("%w: its state has format %d, %s reads %d", cluster.ErrTooOld, state.Format(), r.Name, reads)
+		return a, fmt.Errorf("%w: %s needs %s", cluster.ErrTooOld, r.Name, formats.Readers(state.Format()))
 	}
 	old, known := state.Nodes[r.Name]
 	switch {

@@ -57,7 +57,7 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 		fmt.Fprintf(w, "%s: has `initial: true`, so the file does not change it; use `earshot service set`, or remove that line\n", name)
 	}
 	if len(p.NoWayBack) > 0 {
-		fmt.Fprintf(w, "this raises the stored format: the cluster cannot go back to %s, even after an undo\n",
+		fmt.Fprintf(w, "after this change, the cluster cannot go back to %s, even after an undo\n",
 			strings.Join(p.NoWayBack, ", "))
 	}
 	switch {

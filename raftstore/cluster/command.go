@@ -54,7 +54,7 @@ func DecodeCommand(data []byte) (Command, error) {
 		return Command{}, fmt.Errorf("decode command: %w: %w", ErrCommand, err)
 	}
 	if version.Version > CommandFormat {
-		return Command{}, fmt.Errorf("decode command: %w: format %d, this program reads %d", ErrVersion, version.Version, CommandFormat)
+		return Command{}, fmt.Errorf("decode command: %w", ErrVersion)
 	}
 	var c Command
 	if err := decodeStrictly(data, &c); err != nil {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"earshot/internal/formats"
 )
 
 // Commands and states are written in the oldest format that has all of them. So a cluster with
@@ -132,11 +134,11 @@ func (s *State) CheckReadable(c Command, heard map[string]int) error {
 		// The node that a command adds anew or removes need not read it.
 		subject := c.Join != nil && c.Join.Name == name || c.Forget != nil && c.Forget.Node == name
 		if reads := max(n.Reads, heard[n.ServerID], 1); reads < need && !subject {
-			old = append(old, fmt.Sprintf("%s reads commands up to format %d", name, reads))
+			old = append(old, name)
 		}
 	}
 	if len(old) > 0 {
-		return fmt.Errorf("%w: %s, this one needs %d", ErrOldNode, strings.Join(old, ", "), need)
+		return fmt.Errorf("%w: %s must run %s", ErrOldNode, strings.Join(old, ", "), formats.Readers(need))
 	}
 	return nil
 }
@@ -161,7 +163,7 @@ func DecodeState(data []byte) (*State, error) {
 		return nil, fmt.Errorf("decode snapshot: %w", err)
 	}
 	if version.Version < 1 || version.Version > snapshotFormat {
-		return nil, fmt.Errorf("decode snapshot: %w: format %d, this program reads %d", ErrVersion, version.Version, snapshotFormat)
+		return nil, fmt.Errorf("decode snapshot: %w", ErrVersion)
 	}
 	snap := storedState{State: NewState()}
 	if err := decodeState(data, &snap); err != nil {

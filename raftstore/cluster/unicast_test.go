@@ -121,7 +121,7 @@ func TestUnicastIsRefusedWithTheNamesOfOlderNodes(t *testing.T) {
 		r.must(Command{Join: &Join{Name: name, ServerID: name, Weight: 1, Reads: 6}})
 	}
 	err := r.CheckReadable(r.mode(MACModeUnicast), nil)
-	if !errors.Is(err, ErrOldNode) || !strings.Contains(err.Error(), "a reads") || !strings.Contains(err.Error(), "c reads") {
+	if !errors.Is(err, ErrOldNode) || !strings.Contains(err.Error(), "a, c must run 0.3.0 or later") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -8,33 +8,20 @@ import (
 	"maps"
 	"strings"
 
+	"earshot/internal/formats"
 	"earshot/raftstore/cluster"
 )
 
-// A release has the newest format that it reads, and whether it reads a rotated key from the data directory.
-type release struct {
-	name       string
-	reads      int
-	rotatedKey bool
-}
-
-// releases are in the order of their age, the oldest first.
-var releases = []release{
-	{name: "0.1.0", reads: 4},
-	{name: "0.2.0", reads: 5},
-	{name: "0.3.0", reads: 7, rotatedKey: true},
-	{name: "0.4.0", reads: 9, rotatedKey: true},
-	{name: "0.5.0", reads: 10, rotatedKey: true},
-}
+var releases = formats.Releases()
 
 // ErrUnplanned refuses an entry that would rule out a release, although no plan has said so.
-var ErrUnplanned = errors.New("only `earshot apply` and `earshot service` raise the stored format")
+var ErrUnplanned = errors.New("only `earshot apply` and `earshot service` make such a change")
 
 // possible lists the releases that read the state.
-func possible(st *cluster.State) []release {
+func possible(st *cluster.State) []formats.Release {
 	format := st.Format()
 	for i, r := range releases {
-		if r.reads >= format {
+		if r.Reads >= format {
 			return releases[i:]
 		}
 	}
@@ -44,12 +31,12 @@ func possible(st *cluster.State) []release {
 // RuledOut names the releases that read the state, but not the command.
 func RuledOut(st *cluster.State, c cluster.Command) (names []string) {
 	format := c.Format()
-	if format <= releases[0].reads { // a failover need not wait for a scan of all maps
+	if format <= releases[0].Reads { // a failover need not wait for a scan of all maps
 		return nil
 	}
 	for _, r := range possible(st) {
-		if r.reads < format {
-			names = append(names, r.name)
+		if r.Reads < format {
+			names = append(names, r.Name)
 		}
 	}
 	return names
@@ -58,8 +45,8 @@ func RuledOut(st *cluster.State, c cluster.Command) (names []string) {
 // NeedKeyFile names the releases that read the state, but no rotated key.
 func NeedKeyFile(st *cluster.State) (names []string) {
 	for _, r := range possible(st) {
-		if !r.rotatedKey {
-			names = append(names, r.name)
+		if !r.RotatedKey {
+			names = append(names, r.Name)
 		}
 	}
 	return names
@@ -101,7 +88,7 @@ func AsOldest(st *cluster.State) *cluster.State {
 	old := *st
 	old.Nodes = maps.Clone(st.Nodes)
 	for name, n := range old.Nodes {
-		n.Reads = min(n.Reads, left[0].reads)
+		n.Reads = min(n.Reads, left[0].Reads)
 		old.Nodes[name] = n
 	}
 	return &old

@@ -20,7 +20,7 @@ func TestTheTableHasEachReleaseOfTheChangelog(t *testing.T) {
 		want = append(want, string(heading[1]))
 	}
 	for _, r := range slices.Backward(releases) {
-		got = append(got, r.name)
+		got = append(got, r.Name)
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the table has %v, and the changelog %v", got, want)

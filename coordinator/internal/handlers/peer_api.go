@@ -2,7 +2,7 @@ package handlers
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net/http"
 
 	"earshot/coordinator/api"
@@ -124,7 +124,7 @@ func (s *Server) proposeFenced(ctx context.Context, c protocol.FencedCommand) (p
 
 func (s *Server) readable(c cluster.Command) error {
 	if c.Version > cluster.CommandFormat {
-		return s.tooOldToLead(fmt.Errorf("it reads format %d, not %d", cluster.CommandFormat, c.Version))
+		return s.tooOldToLead(errors.New("the change needs a later release"))
 	}
 	return nil
 }

@@ -1,0 +1,19 @@
+package formats
+
+import "testing"
+
+func TestReaders(t *testing.T) {
+	latest := Releases()[len(Releases())-1]
+	for format, want := range map[int]string{
+		1:                "0.1.0 or later",
+		8:                "0.4.0 or later",
+		9:                "0.4.0 or later",
+		10:               "0.5.0 or later",
+		latest.Reads + 1: "a release after " + latest.Name,
+	} {
+		got := Readers(format)
+		if got != want {
+			t.Errorf("format %d: %q, want %q", format, got, want)
+		}
+	}
+}
