@@ -15,16 +15,16 @@ func (a *app) applyCommand() *cobra.Command {
 	var dryRun, yes, prune bool
 	cmd := &cobra.Command{
 		Use:   "apply [FILE]",
-		Short: "Change the cluster's services to match this node's config",
+		Short: "Change the cluster's services to match this node's config, or a file",
 		Long: `Change the services of the whole cluster to match the config file of this node. The
 agent reads the file again. The command shows the changes and asks before it makes them.
 
 FILE takes the place of the config file. It has only services, as "earshot service export"
 prints them; "-" is standard input.
 
-Open flows stay on their nodes, whatever changes. If clients get another node (after a
-new hash or number of buckets), new flows wait for some milliseconds until all nodes have
-the change. The address and the MAC of a service cannot change.`,
+Open flows stay on their nodes for up to the drain limit, unless their service is removed
+or has "active: one" and moves. After a new hash or number of buckets, new flows wait until
+all nodes have the change. The address and the MAC of a service cannot change.`,
 		Args: byUse,
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the changes and make none")

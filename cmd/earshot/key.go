@@ -25,9 +25,9 @@ const (
 func (a *app) keyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "key",
-		Short: "Rotate or show the cluster key",
-		Long: `Rotate or show the cluster key. Whoever has the key can join the cluster and change it,
-so rotate it when a machine or a person that knows it has left.`,
+		Short: "Rotate, show or save the cluster key",
+		Long: `Rotate, show or save the cluster key. Whoever has the key can join the cluster and change
+it, so rotate it when a machine or a person that knows it has left.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return fmt.Errorf("unknown command %q: use earshot key rotate, show or save", args[0])

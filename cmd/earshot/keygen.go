@@ -22,7 +22,7 @@ func (a *app) keygenCommand() *cobra.Command {
 can read the file. An existing file is never overwritten. "-" prints the key.
 
 All nodes of a cluster need the same key: copy the file to each of them. Keep it
-secret: it allows to read and change the state of the cluster.`,
+secret: whoever has it can read and change the state of the cluster.`,
 		Args: byUse,
 		RunE: a.does(func(_ *cobra.Command, args []string) error {
 			key := transport.GenerateKey().Text()

@@ -19,7 +19,8 @@ func (a *app) outCommand() *cobra.Command {
 		Use:   "out [NODE]",
 		Short: "Take a node out (default: this one); its open flows may finish",
 		Long: `Take a node out. Without NODE it is this node. New flows go to the other nodes at once.
-Open flows stay until they end, or until the drain limit of their service.
+Open flows stay until they end, or until the drain limit of their service. Those of a
+service with "active: one" are reset at once.
 
 With --wait the command returns when the last flow has ended. Then you can switch the
 node off. If you interrupt the command, the node stays out; run it again to go on
@@ -28,7 +29,7 @@ watching. "earshot in" brings the node back.`,
 		ValidArgsFunction: a.completeNodes(0),
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "show the progress until the last flow has ended")
-	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open flows: drop them")
+	cmd.Flags().BoolVar(&now, "now", false, "do not wait for open flows: reset them")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
 		node, err := c.Wish(cmd.Context(), api.WishRequest{Node: typed.Word(optional(args)), Out: true, Cut: now})
 		if err != nil {

@@ -33,8 +33,10 @@ func (a *app) recoverCommand() *cobra.Command {
 again. It is not for a power cut or a network fault: if the nodes can return, start them or
 wait. Meanwhile any node that is left serves the services with quorum_loss: last_node.
 
-Stop the agent on one node that is left, and run the command there. It explains what it
-will do, and asks before it does so. Nodes that return later rejoin by themselves.`,
+Stop the agent on every node that is left, and run the command on each. It shows the term
+and index of that node's log, and asks. Confirm on one node only: the one with the highest
+term, and among those the highest index. Start its agent first, and then the others.
+Nodes that return later rejoin by themselves.`,
 		Args: byUse,
 	}
 	a.configFlag(cmd, &file)

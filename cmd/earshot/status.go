@@ -33,9 +33,11 @@ A hash divides the clients of a service into buckets, and each bucket has one no
 serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 "earshot help CODE" explains it, and "earshot help warnings" lists all. The columns:
 
-  STATE    in: the node serves; draining, out: it was taken out; failed: others have taken over
+  STATE    in: the node serves; draining, out: it was taken out; stopped: it was shut down;
+           restarting: its kernel serves while its agent restarts;
+           no lease: a failover is about to begin; failed: others have taken over
   LEASE    how much longer the node serves if it loses contact with the leader
-  VOTE     who votes on changes; - follows the others' votes
+  VOTE     leader or voter: the node counts for the quorum; -: it has no vote
   SHARE    the part of the clients that it serves
   FLOWS    its open connections
   CONN/S   its new connections per second`,

@@ -38,7 +38,7 @@ var (
 		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
 		"Start a node of any service at that address. Beside an older agent, see docs/upgrading.md.")
 	Fenced = row("fenced", Service, Critical, AllClients,
-		"Nodes serve without timely grants of a leader, but not this service. It has `quorum_loss: fence`. Or one of three or more nodes is left, and it has `active: one` or lacks `last_node`.",
+		"The nodes have lost their leader, and this service is not served without one. Either it has `quorum_loss: fence`, or most of three or more nodes are gone and it lacks `quorum_loss: last_node`.",
 		"Repair the network between the nodes, or start the missing node. The first warning of `earshot status` says which.")
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
 		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service, if they can.",
@@ -59,7 +59,7 @@ var (
 		"The node's server is too slow for its health check, but works for its clients. It keeps them, because their load would overload the next node.",
 		"Give the server more workers, limit the requests of a single client, or add a node. If only this node is slow, take it out with `earshot out`.")
 	CheckBlind = row("check_blind", Service, Warn, NoClients,
-		"A port leads to a server that its `socket` check neither sees nor hears, as in a rootless container. If that server dies, the node keeps its clients.",
+		"A port leads to a server whose sockets the `socket` check cannot read, and which does not answer its test packet, as in a rootless container. If that server dies, the node keeps its clients.",
 		"Add a check in the server's protocol, or an `exec` check: `earshot service set SERVICE check=...`. If the agent runs in a container, give it `--pid host`.")
 	HandshakesFail = row("handshakes_fail", Service, Critical, SomeClients,
 		"The clients of a port do not complete their handshakes with the node. No other node does better, so nothing moves.",
@@ -155,7 +155,7 @@ var (
 		"Take the address from the host with the named MAC, or choose another virtual IP.")
 	OtherCluster = row("other_cluster", Address, Critical, SomeClients,
 		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or their agents are too old.",
-		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. Both sides name the same one, and spare the recovered, else the larger, else the newer side. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
+		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. The warning names these nodes, and says the same on both sides. It keeps a side on which `earshot recover` ran, otherwise the larger one, and otherwise the newer one. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
 	Unresolved = row("unresolved", Address, Critical, SomeClients,
 		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes. With `active: one`, the gateway may also answer the active node, but not the virtual IP: that is critical if no client has come for a minute.",
 		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted. If the ports filter addresses, allow the virtual IP there: on OpenStack, as an allowed address pair.")
@@ -181,7 +181,7 @@ var (
 		"Replies to other networks leave by another interface than the requests come by, as when a VPN takes the default route. No other node can take these clients.",
 		"Limit the VPN to its own networks, or add the routing rules in the warning. Put them into the machine's network configuration, too: with wg-quick, into `PostUp`.")
 	RepliesLost = row("replies_lost", Interface, Critical, SomeClients,
-		"As `route_detour`, and clients have come whose replies go into the tunnel.",
+		"A tunnel has taken the node's default route, and replies to clients go into it.",
 		"Limit the VPN to its own networks, or add the routing rules in the warning. With wg-quick, put them into `PostUp`.")
 	PeerUnheard = row("peer_unheard", Node, Warn, NoClients,
 		"The node does not hear a peer on the clients' network. So it would not take over as one of two nodes, or as the last node.",
@@ -195,7 +195,7 @@ var (
 		"Run `earshot check` on the node: it names missing kernel modules and permissions. The agent keeps trying.")
 	PartCrashed = row("part_crashed", Node, Warn, NoClients,
 		"A bug has crashed a side part of the agent within the last hour, such as a health check or a hook. The node serves on, and the part starts again. A check keeps its last result meanwhile.",
-		"Undo the last change of the service or config, if it began with one. Send us the output of `earshot report`, which has the stack trace.")
+		"Undo the last change of the service or config, if it began with one. `earshot report` saves the stack trace. Give its archive to whoever built your package, or to the issue tracker of the repository that you cloned.")
 	QueueFailed = row("queue_failed", Node, Warn, NoClients,
 		"The agent cannot use the kernel's packet queue, so new flows wait while buckets move.",
 		"Run `earshot check` on the node. The module `nfnetlink_queue` may be missing, or another program may have the queue.")
