@@ -48,9 +48,9 @@ install: bin ## install the program, its unit, manual pages and completion (PREF
 	bin/here/earshot completion bash >$(SHARE)/bash-completion/completions/earshot
 	bin/here/earshot completion zsh >$(ZSHDIR)/_earshot
 	bin/here/earshot completion fish >$(SHARE)/fish/vendor_completions.d/earshot.fish
-	cp docs/*.md docs/*.png docs/*.svg docs/*.yaml docs/*.json $(SHARE)/doc/earshot/
+	rm -f $(SHARE)/doc/earshot/*.md
+	cmd/earshot/package/pages $(SHARE)/doc/earshot
 	GO=$(GO) cmd/earshot/package/notices >$(SHARE)/doc/earshot/copyright
-	gzip -9nc CHANGELOG.md >$(SHARE)/doc/earshot/CHANGELOG.md.gz
 	$(if $(SYSTEMD),systemctl daemon-reload)
 
 uninstall: ## remove what install brought; config, key and state stay

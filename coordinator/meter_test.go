@@ -80,7 +80,7 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "### Metrics")
+	_, table, _ := strings.Cut(string(page), "## Metrics")
 	var documented, written []string
 	for _, m := range regexp.MustCompile("`(earshot_[a-z_]+)`").FindAllStringSubmatch(table, -1) {
 		documented = append(documented, m[1])

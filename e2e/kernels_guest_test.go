@@ -27,7 +27,7 @@ import (
 // lease.
 func guestLease() time.Duration {
 	if runtime.GOARCH == "arm" {
-		return time.Second // as docs/limits.md says for slow machines: three agents share one 32-bit CPU
+		return time.Second // as docs/config.md says for slow machines: three agents share one 32-bit CPU
 	}
 	return 300 * time.Millisecond
 }

@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,6 +17,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/guide"
 	"earshot/internal/testenv"
 )
 
@@ -111,19 +110,17 @@ func newKubeNode(t *testing.T, m *machine, pod string, key []byte) kubeNode {
 	return k
 }
 
-// kubernetesCommands are the lines of the code blocks of docs/kubernetes.md.
+// kubernetesCommands are the lines of the code blocks of the recipe.
 func kubernetesCommands(t *testing.T) (apiServer, ingress, reboot []string) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/kubernetes.md")
-	blocks := regexp.MustCompile("(?s)```\n(.*?)\n```").FindAllStringSubmatch(strings.ReplaceAll(string(page), "sudo ", ""), -1)
-	if err != nil || len(blocks) != 4 {
-		t.Fatalf("%d code blocks: %v", len(blocks), err)
+	blocks := guide.Blocks(guide.Read(t, "../docs/recipes.md#Kubernetes"))
+	if len(blocks) != 4 {
+		t.Fatalf("%d code blocks", len(blocks))
 	}
-	lines := func(block int) []string { return strings.Split(blocks[block][1], "\n") }
-	return append(lines(0), lines(1)...), lines(2), lines(3)
+	return append(blocks[0].Commands(), blocks[1].Commands()...), blocks[2].Commands(), blocks[3].Commands()
 }
 
-// Two machines follow docs/kubernetes.md with the real servers.
+// Two machines follow the recipe with the real servers.
 func TestKubernetes(t *testing.T) {
 	longTest(t)
 	testenv.Tool(t, "nft")

@@ -2,27 +2,29 @@ package e2e
 
 import (
 	"errors"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"earshot/e2e/lab"
+	"earshot/internal/guide"
 	"earshot/internal/testenv"
 )
 
-// The pages without a test of their own show single commands. Each must succeed, in the page's order.
+// The sh blocks of these pages have commands for a running cluster. Each must succeed, in the page's order.
 func TestTheCommandsOfTheManualRun(t *testing.T) {
 	longTest(t)
 	t.Parallel()
 	testenv.Tool(t, "jq")
+	testenv.Tool(t, "tcpdump")
 	for page, before := range map[string]string{
-		"operations":      "earshot service add 192.168.56.22 80 name=db active=one quorum_loss=survive --yes",
-		"failover":        "earshot service add 192.168.56.21 53 --yes",
-		"active-one":      "earshot service remove web --yes",
-		"troubleshooting": "",
-		"monitoring":      "",
+		"operations.md":      "earshot service add 192.168.56.22 80 name=db active=one quorum_loss=survive --yes",
+		"failover.md":        "earshot service add 192.168.56.21 53 --yes",
+		"active-one.md":      "earshot service remove web --yes",
+		"troubleshooting.md": "",
+		"network.md":         "",
+		"monitoring.md":      "",
 	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
@@ -38,7 +40,9 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 					newMachine(t, l.Nodes[2]).join(said)
 				case strings.HasPrefix(line, "ssh n1 "):
 					newMachine(t, l.Nodes[3]).sh(`ssh() { shift; EARSHOT_SOCKET=` + n1.root + `/run/earshot.sock "$@"; }; ` + line)
-				case line == "earshot events" || strings.HasSuffix(line, "--follow"): // it runs until it is interrupted
+				case strings.HasPrefix(line, "tcpdump "):
+					mustSay(t, n1.sh("timeout 5 "+line+" || [ $? = 124 ]"), "listening on")
+				case strings.HasSuffix(line, "--follow"): // it runs until it is interrupted
 					n1.sh(`timeout 1 "$BIN"` + strings.TrimPrefix(line, "earshot") + ` || [ $? = 124 ]`)
 				case regexp.MustCompile(`^earshot (service (add|set|remove)|apply|key rotate)`).MatchString(line):
 					n1.sh("cd /run; " + line + " --yes")
@@ -57,14 +61,13 @@ func TestTheCommandsOfTheManualRun(t *testing.T) {
 	}
 }
 
-// commandsOf returns the earshot commands in the code blocks of a page, without sudo and comments.
+// commandsOf returns the commands in the sh blocks of a page.
 func commandsOf(t *testing.T, page string) (lines []string) {
 	t.Helper()
-	text, err := os.ReadFile("../docs/" + page + ".md")
-	mustDo(t, err)
-	command := regexp.MustCompile(`(?m)^(ssh n1 )?earshot [^#\n]*[^#\s]`)
-	for _, block := range regexp.MustCompile("(?s)```.*?```").FindAllString(string(text), -1) {
-		lines = append(lines, command.FindAllString(strings.ReplaceAll(block, "sudo ", ""), -1)...)
+	for _, block := range guide.Blocks(guide.Read(t, "../docs/"+page)) {
+		if block.Language == "sh" {
+			lines = append(lines, block.Commands()...)
+		}
 	}
 	if len(lines) == 0 {
 		t.Fatalf("%s has no command", page)

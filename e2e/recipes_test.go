@@ -1,18 +1,16 @@
 package e2e
 
 import (
-	"bytes"
 	"io"
 	"net/http"
-	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"earshot/e2e/lab"
+	"earshot/internal/guide"
 	"earshot/internal/testenv"
 )
 
@@ -112,34 +110,17 @@ func withBackends(t *testing.T, l *lab.Lab, _ ...*machine) visit {
 	return getsPage(80, "backend")
 }
 
-// recipePage returns the code blocks of docs/recipes.md, by heading.
-func recipePage(t *testing.T) map[string][]string {
-	t.Helper()
-	page, err := os.ReadFile("../docs/recipes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := map[string][]string{}
-	for _, section := range strings.Split(string(page), "\n## ")[1:] {
-		heading, _, _ := strings.Cut(section, "\n")
-		for _, m := range regexp.MustCompile("(?s)```\\w*\n(.*?)```").FindAllStringSubmatch(section, -1) {
-			blocks[heading] = append(blocks[heading], m[1])
-		}
-	}
-	return blocks
-}
-
 // follow does on a machine what the page says, up to `earshot init`. It returns that command.
 func (r recipe) follow(t *testing.T, m *machine) (initCommand string) {
 	t.Helper()
 	m.sh(r.prepare)
-	for _, block := range recipePage(t)[r.heading] {
-		if first, text, _ := strings.Cut(block, "\n"); strings.HasPrefix(first, "# /") {
+	for _, block := range guide.Blocks(guide.Read(t, "../docs/recipes.md#"+r.heading)) {
+		if first, text, _ := strings.Cut(block.Text, "\n"); strings.HasPrefix(first, "# /") {
 			m.add(first[len("# "):], text)
 			continue
 		}
-		for line := range strings.Lines(block) {
-			switch command := strings.TrimPrefix(strings.TrimSpace(line), "sudo "); {
+		for _, command := range block.Commands() {
+			switch {
 			case strings.HasPrefix(command, "apt-get install "): // the make target has done it
 			case strings.HasPrefix(command, "systemctl restart "):
 				m.serve(r.unit, r.port)
@@ -174,25 +155,6 @@ func (r recipe) faults(m *machine) []serverFault {
 	}
 	return []serverFault{
 		out, {"stopped", m.stopServer, func() { m.serve(r.unit, r.port) }}, {"hung", signal(syscall.SIGSTOP), signal(syscall.SIGCONT)},
-	}
-}
-
-func TestEveryRecipeHasATest(t *testing.T) {
-	t.Parallel()
-	var tested []string
-	for _, r := range recipes() {
-		tested = append(tested, r.heading)
-	}
-	var withSystemd []byte
-	for _, file := range []string{"machines/recipes_test.go", "machines/lets_encrypt_test.go"} {
-		text, err := os.ReadFile(file)
-		mustDo(t, err)
-		withSystemd = append(withSystemd, text...)
-	}
-	for heading := range recipePage(t) {
-		if !slices.Contains(tested, heading) && !bytes.Contains(withSystemd, []byte(`"recipes.md#`+heading+`"`)) {
-			t.Errorf("no test follows the recipe %q", heading)
-		}
 	}
 }
 

@@ -13,10 +13,12 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
+	"earshot/internal/guide"
 	"earshot/internal/testenv"
 )
 
-// These tests follow the recipes of docs/network.md, "Scale out with ECMP".
+// ecmpRecipe is what these tests follow.
+const ecmpRecipe = "../docs/recipes.md#Scale out with ECMP"
 
 // routedAddr is a virtual IP outside the nodes' network.
 var routedAddr = netip.AddrFrom4([4]byte{10, 79, 0, 50})
@@ -134,6 +136,15 @@ func TestECMPWithStaticRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.shared()
+	for _, line := range guide.BlockWith(t, ecmpRecipe, "nexthop").Commands() {
+		words := strings.Fields(line)
+		if words[0] == "earshot" {
+			command(t, s.Nodes[0], words[1:]...)
+		} else {
+			s.run(s.router.Namespace, line)
+		}
+	}
+	s.served()
 	for i, n := range s.Nodes {
 		command(t, s.Nodes[0], "move", fmt.Sprint("hop", i+1), "0", n.Name)
 	}
@@ -178,22 +189,10 @@ func TestECMPWithStaticRoutes(t *testing.T) {
 	s.served()
 }
 
-// birdConfigs returns the configurations of docs/network.md for a node and for the router.
+// birdConfigs returns the configurations of the recipe for a node and for the router.
 func birdConfigs(t *testing.T) (node, router string) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/network.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	block := func(title string) string {
-		_, rest, found := strings.Cut(string(page), "# bird.conf of "+title+"\n")
-		if !found {
-			t.Fatalf("docs/network.md has no bird.conf of %s", title)
-		}
-		text, _, _ := strings.Cut(rest, "```")
-		return text
-	}
-	return block("a node"), block("the router")
+	return guide.BlockWith(t, ecmpRecipe, "bird.conf of a node").Text, guide.BlockWith(t, ecmpRecipe, "bird.conf of the router").Text
 }
 
 func (s ecmpSite) startBIRD(host *lab.Namespace, config string) *lab.Process {

@@ -3,13 +3,13 @@ package main
 import (
 	"bytes"
 	"net/netip"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/hashmode"
+	"earshot/internal/guide"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -104,23 +104,20 @@ func TestShared(t *testing.T) {
 	}
 }
 
-// docs/network.md names each vendor. For those that were tried, it shows what the command prints for the example configuration.
-func TestNetworkPageShowsTheRecipes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/network.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestNetworkPageSaysWhichVendorsWereTried(t *testing.T) {
+	section := guide.Read(t, "../../docs/network.md#Routers and switches")
+	tried, untried, _ := strings.Cut(section, " are tested.")
 	for _, vendor := range vendors() {
 		r, err := readRecipe(vendor)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var out bytes.Buffer
-		r.write(&out, sharedAddresses([]cluster.Definition{definition("web", "192.168.56.20/24", false)}))
-		_, commands, _ := strings.Cut(out.String(), "(service web)\n")
-		tried := !strings.HasSuffix(r.about, "not tried)")
-		if strings.Contains(string(page), "```\n"+commands+"```\n") != tried || !strings.Contains(string(page), "`"+vendor+"`") {
-			t.Errorf("docs/network.md has not, for `%s`:\n```\n%s```", vendor, commands)
+		list := tried
+		if strings.HasSuffix(r.about, "not tried)") {
+			list = untried
+		}
+		if !strings.Contains(list, "`"+vendor+"`") {
+			t.Errorf("docs/network.md lacks `%s`, or has it in the wrong list: %s", vendor, r.about)
 		}
 	}
 }

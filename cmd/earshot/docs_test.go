@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,8 +16,13 @@ import (
 // pages are the pages of the manual, by path, with their text.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
+	return readPages(t, "../../*.md", "../../docs/*.md", "../../docs/internals/*.md", "../../*/*/DESIGN.md", "../../*/DESIGN.md")
+}
+
+func readPages(t *testing.T, patterns ...string) map[string]string {
+	t.Helper()
 	all := map[string]string{}
-	for _, pattern := range []string{"../../*.md", "../../docs/*.md", "../../docs/internals/*.md", "../../*/*/DESIGN.md", "../../*/DESIGN.md"} {
+	for _, pattern := range patterns {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -60,8 +66,38 @@ func anchors(page string) []string {
 	return all
 }
 
-func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
+func TestLinksOfTheManualLeadSomewhere(t *testing.T) { checkLinks(t, pages(t)) }
+
+func TestLinksOfTheInstalledManualLeadSomewhere(t *testing.T) {
+	dir := t.TempDir()
+	out, err := exec.Command("sh", "-c", `package/pages "$0" && gzip -dc "$0/CHANGELOG.md.gz" >"$0/unpacked.md"`, dir).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	checkLinks(t, readPages(t, dir+"/*.md"))
+
+	// Released programs print these names.
+	for _, name := range strings.Fields("active-one.md cli-json.md config.md network.md operations.md recipes.md upgrading.md earshot.example.yaml earshot.service") {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestPagesThatTheSourceNamesExist(t *testing.T) {
 	all := pages(t)
+	named := regexp.MustCompile(`\bdocs/[a-z/-]+\.md`)
+	for file, text := range sources(t) {
+		for _, page := range named.FindAllString(text, -1) {
+			if all["../../"+page] == "" {
+				t.Errorf("%s: there is no %s", file, page)
+			}
+		}
+	}
+}
+
+func checkLinks(t *testing.T, all map[string]string) {
+	t.Helper()
 	for file, text := range all {
 		for _, m := range link.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
 			target, anchor, _ := strings.Cut(m[1], "#")
@@ -84,8 +120,28 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 func TestTheReadmeLinksEachPage(t *testing.T) {
 	all := pages(t)
 	for file := range all {
-		if name, isPage := strings.CutPrefix(file, "../../docs/"); isPage && !strings.Contains(all["../../README.md"], "(docs/"+name+")") {
-			t.Errorf("no link to %s", name)
+		name := filepath.Base(file)
+		switch filepath.Dir(file) {
+		case "../../docs":
+			if !strings.Contains(all["../../README.md"], "(docs/"+name+")") {
+				t.Errorf("the README has no link to %s", name)
+			}
+		case "../../docs/internals":
+			if name != "architecture.md" && !strings.Contains(all["../../docs/internals/architecture.md"], "("+name+")") {
+				t.Errorf("architecture.md has no link to %s", name)
+			}
+		}
+	}
+}
+
+func TestTheReadmeLinksTheUsualTasks(t *testing.T) {
+	readme := pages(t)["../../README.md"]
+	for _, task := range []string{
+		"migrate a pair with HAProxy", "patch and reboot a node", "replace a dead node", "run a server in Docker",
+		"set up on Proxmox", "get paged", "go back a release",
+	} {
+		if !strings.Contains(readme, "["+task+"](docs/") {
+			t.Errorf("no link says how to %s", task)
 		}
 	}
 }
@@ -93,7 +149,7 @@ func TestTheReadmeLinksEachPage(t *testing.T) {
 func TestOlderReleasesHaveOnePage(t *testing.T) {
 	version := regexp.MustCompile(`\s0\.[1-9]\d*\.0\b`)
 	for file, text := range pages(t) {
-		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md"}, filepath.Base(file)) && version.MatchString(text) {
+		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md", "edge-cases.md"}, filepath.Base(file)) && version.MatchString(text) {
 			t.Errorf("%s names %q: move that to upgrading.md", file, version.FindAllString(text, -1))
 		}
 	}
@@ -149,7 +205,7 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 func sources(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, dir := range []string{"cmd", "coordinator", "e2e", "hashmode", "nft", "raftstore"} {
+	for _, dir := range []string{"cmd", "coordinator", "e2e", "hashmode", "internal", "nft", "raftstore"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(file string, _ os.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(file, ".go") {
 				return err
@@ -199,7 +255,7 @@ func TestThePackagesAreDocumented(t *testing.T) {
 	page := pages(t)["../../docs/internals/architecture.md"]
 	for file := range sources(t) {
 		dir := strings.TrimPrefix(filepath.Dir(file), "../../")
-		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(dir, "e2e/") {
+		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(dir, "e2e/") || strings.HasPrefix(dir, "internal/") {
 			continue
 		}
 		if !strings.Contains(page, "`"+dir+"`") {
@@ -224,7 +280,7 @@ func TestTheStatusIsExplained(t *testing.T) {
 		}
 		printed.Write(text)
 	}
-	_, example, _ := strings.Cut(section, "```\n")
+	_, example, _ := strings.Cut(section, "```text\n")
 	example, _, found := strings.Cut(example, "```")
 	if !found {
 		t.Error("the page has no example")

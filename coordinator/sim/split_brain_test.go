@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file has the one exception of I1 and I8, which docs/two-nodes.md states.
+// This file has the one exception of I1 and I8, which docs/failover.md states.
 
 // maySplit reports whether two nodes may both serve these buckets: a claim can include them all, and the two are
 // partitioned, or were until a moment ago.

@@ -4,7 +4,6 @@ package machines
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -62,9 +61,9 @@ func TestAGatewayWithTunnelsAndRoutes(t *testing.T) {
 	})
 	l.Step("systemd-networkd leaves the route for BGP alone", func(t *testing.T) {
 		const file, route = "/etc/systemd/networkd.conf.d/earshot.conf", "ip route show table 7440 | grep blackhole"
-		n1.Write(file, networkRecipe(t, "# "+file+"\n"))
+		n1.Write(file, documentedBlock(t, "recipes.md", file))
 		n1.Run("systemctl restart systemd-networkd")
-		n1.Append(Config, "hooks:\n"+networkRecipe(t, "```yaml\nhooks:\n"))
+		n1.Append(Config, documentedBlock(t, "recipes.md", "on_lease"))
 		n1.Run("systemctl restart earshot")
 		n1.Await(route)
 		for _, command := range []string{"networkctl reconfigure " + Device, "systemctl restart systemd-networkd"} {
@@ -73,18 +72,6 @@ func TestAGatewayWithTunnelsAndRoutes(t *testing.T) {
 			n1.Run(route)
 		}
 	})
-}
-
-// networkRecipe returns the rest of a block of docs/network.md.
-func networkRecipe(t *testing.T, beginning string) string {
-	t.Helper()
-	page, err := os.ReadFile("../../docs/network.md")
-	_, rest, found := strings.Cut(string(page), beginning)
-	if !found {
-		t.Fatalf("docs/network.md lacks %q: %v", beginning, err)
-	}
-	block, _, _ := strings.Cut(rest, "```")
-	return block
 }
 
 // The clients are on a second interface, whose DHCP server comes up long after the machine, as after a power cut.

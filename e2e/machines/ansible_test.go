@@ -73,7 +73,7 @@ func TestTheAnsibleGuide(t *testing.T) {
 		},
 		"all agents have restarted": func() { version("90", nodes...); agents(2) },
 	}
-	r.follow("ansible.md")
+	r.follow("recipes.md#Ansible")
 
 	admin.Append(home+"/earshot.yaml.j2", "restart_lease: 20s\n")
 	admin.Run(playbook)

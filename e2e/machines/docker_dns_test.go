@@ -82,17 +82,21 @@ const neighbour = "docker run -d --name client --network apps --dns " + VIP + " 
 
 func TestTheDNSPairInDocker(t *testing.T) {
 	t.Parallel()
-	t.Run("host network", func(t *testing.T) { testDNSPair(t, "Two DNS servers in Docker", "bridge", "apps") })
-	t.Run("published", func(t *testing.T) { testDNSPair(t, "Published UDP ports", "bridge", "apps", "root_default") })
+	t.Run("host network", func(t *testing.T) {
+		testDNSPair(t, func(r *reader) { r.follow("containers.md#Two DNS servers in Docker") }, "bridge", "apps")
+	})
+	t.Run("published", func(t *testing.T) {
+		testDNSPair(t, func(r *reader) { r.follow("containers.md#Published UDP ports") }, "bridge", "apps", "root_default")
+	})
 }
 
 // testDNSPair follows a section of the manual. Containers in some of Docker's networks are among the clients.
-func testDNSPair(t *testing.T, section string, networks ...string) {
+func testDNSPair(t *testing.T, setUp func(*reader), networks ...string) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2, Docker: true})
 	l.serveSlowUpstream()
 	r := pairReader(l)
-	r.follow("containers.md#" + section)
+	setUp(r)
 	if strings.Contains(r.printed, "warning") || strings.Contains(r.printed, "unchecked") {
 		t.Errorf("the commands print\n%s", r.printed)
 	}

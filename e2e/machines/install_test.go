@@ -12,7 +12,7 @@ import (
 	"earshot/internal/testenv"
 )
 
-// The ways of docs/install.md. e2e/packages has the container, and checks the files in the packages.
+// The ways to install. e2e/packages has the container, and checks the files in the packages.
 
 // apt installs or removes a package. apt must have nothing to complain about.
 func (m *Machine) apt(command string) {

@@ -4,12 +4,11 @@ package machines
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
 	"earshot/coordinator/api"
+	"earshot/internal/guide"
 )
 
 const namesSandbox = "the sandbox of the systemd unit "
@@ -17,17 +16,7 @@ const namesSandbox = "the sandbox of the systemd unit "
 // documentedBlock returns the block of a page that has a text.
 func documentedBlock(t *testing.T, page, text string) string {
 	t.Helper()
-	all, err := os.ReadFile("../../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, block := range regexp.MustCompile("(?s)```\\w*\n(.*?)```").FindAllStringSubmatch(string(all), -1) {
-		if strings.Contains(block[1], text) {
-			return block[1]
-		}
-	}
-	t.Fatalf("%s has no block with %q", page, text)
-	return ""
+	return guide.BlockWith(t, "../../docs/"+page, text).Text
 }
 
 // awaitWarning returns the warning that has a text.

@@ -4,11 +4,12 @@ package machines
 
 import (
 	"cmp"
-	"os"
 	"path"
 	"regexp"
 	"strings"
 	"testing"
+
+	"earshot/internal/guide"
 )
 
 // A reader does what a page of the manual says. The page has three kinds of steps:
@@ -46,16 +47,7 @@ func (r *reader) at(host string) []*Machine {
 // follow does what a page says, or with "PAGE#HEADING" one section of it.
 func (r *reader) follow(page string) {
 	r.t.Helper()
-	name, heading, _ := strings.Cut(page, "#")
-	whole, err := os.ReadFile("../../docs/" + name)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	text := string(whole)
-	if heading != "" {
-		_, text, _ = strings.Cut(text, "\n## "+heading+"\n")
-		text, _, _ = strings.Cut(text, "\n## ")
-	}
+	text := guide.Read(r.t, "../../docs/"+page)
 	if !step.MatchString(text) {
 		r.t.Fatalf("%s has nothing to do", page)
 	}
@@ -80,6 +72,8 @@ func (r *reader) follow(page string) {
 			for _, m := range r.at(first[1]) {
 				m.Write(name, block)
 			}
+		case kind == "text", kind == "sh", strings.HasPrefix(block, "# /"):
+			// Output, or a step on none of these machines. TestEveryCommandOfTheGuidesHasATest accounts for those.
 		default:
 			r.t.Fatalf("%s: the test cannot follow\n%s", page, s[0])
 		}
@@ -91,6 +85,10 @@ var looks = regexp.MustCompile(`^(curl|sudo (docker exec earshot /)?earshot (sta
 
 func (r *reader) run(m *Machine, command, want string) {
 	r.t.Helper()
+	if command == "sudo reboot" {
+		m.Reboot()
+		return
+	}
 	if JoinCommand(command) != "" {
 		command = strings.Replace(command, JoinCommand(command), JoinCommand(r.printed), 1)
 	}

@@ -67,13 +67,25 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			l := Start(t, Options{Nodes: c.nodes, Suite: c.suite, Bare: true})
 			l.Each(func(m *Machine) { m.Install(deb) })
 			l.Form(c.kind)
+			l.Each(func(m *Machine) {
+				m.Run("mv " + m.Put(deb) + " " + home + "/earshot-old.deb")
+				m.Run("mv " + m.Put(Deb()) + " " + home + "/earshot-new.deb")
+			})
 			clients := l.Load(Traffic{Open: true})
-			for _, m := range l.Nodes {
-				before := m.agentPID()
-				m.apt("install --reinstall --allow-downgrades " + m.Put(Deb()))
-				m.awaitOtherAgent(before)
-				l.AwaitShares()
+			nodeByNode := func(install func(*reader)) {
+				for _, m := range l.Nodes {
+					before := m.agentPID()
+					install(&reader{t: t, machines: map[string]*Machine{"n1": m}})
+					m.awaitOtherAgent(before)
+					l.AwaitShares()
+				}
 			}
+			nodeByNode(func(r *reader) { r.follow("upgrading.md#Upgrade") })
+			nodeByNode(func(r *reader) { r.follow("upgrading.md#Going back") })
+			nodeByNode(func(r *reader) {
+				m := r.machines["n1"]
+				m.apt("install " + m.Put(Deb())) // this one also fails if apt warns
+			})
 			if seen := clients.Stop(); !seen.Unnoticed() {
 				t.Error(seen)
 			}

@@ -13,7 +13,7 @@ import (
 	"earshot/coordinator/api"
 )
 
-// The promises of docs/two-nodes.md. Restarts, upgrades and reboots are with those of three nodes.
+// The promises of docs/failover.md. Restarts, upgrades and reboots are with those of three nodes.
 
 // pair is a cluster of two nodes.
 type pair struct {

@@ -42,6 +42,7 @@ func tools() map[string]tool {
 		"mptcpize":              {"mptcpize", Long},
 		"haproxy":               {"haproxy", Long},
 		"redis-server":          {"redis-server", Long},
+		"tcpdump":               {"tcpdump", Long},
 		"jq":                    {"jq", Long},
 		"dig":                   {"bind9-dnsutils", Long},
 		"curl":                  {"curl", Long},
@@ -62,6 +63,8 @@ func tools() map[string]tool {
 		"ovn-controller": {"ovn-host", Long},
 		"ethtool":        {"ethtool", Long},
 		"bird":           {"bird2", Long},
+
+		"prometheus-alertmanager": {"prometheus-alertmanager", Long},
 
 		"/usr/lib/python3/dist-packages/flask": {"python3-flask", Long},
 	}

@@ -10,7 +10,7 @@ import (
 // kernel is the kernel of a Debian release, with that release's programs.
 type kernel struct{ name, suite, arch string }
 
-// kernels has the slowest first, so that no CPU is idle for long at the end. docs/limits.md names them.
+// kernels has the slowest first, so that no CPU is idle for long at the end. docs/internals/contributing.md names them.
 func kernels() []kernel {
 	return []kernel{
 		{"5.10", "bullseye", "amd64"},
