@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"earshot/internal/guide"
 )
 
 // pages are the pages of the manual, by path, with their text.
@@ -151,6 +153,25 @@ func TestOlderReleasesHaveOnePage(t *testing.T) {
 	for file, text := range pages(t) {
 		if !slices.Contains([]string{"upgrading.md", "CHANGELOG.md", "DESIGN.md", "edge-cases.md"}, filepath.Base(file)) && version.MatchString(text) {
 			t.Errorf("%s names %q: move that to upgrading.md", file, version.FindAllString(text, -1))
+		}
+	}
+}
+
+func TestUsersSeeNoNumberOfAFormat(t *testing.T) {
+	number := regexp.MustCompile(`(?i)\bformats?\s+\d+`)
+	for file, text := range readPages(t, "../../*.md", "../../docs/*.md") {
+		if number.MatchString(text) {
+			t.Errorf("%s says %q: name the release", file, number.FindString(text))
+		}
+	}
+}
+
+// A renamed heading would otherwise show only in the long tests.
+func TestSectionsThatTestsFollowExist(t *testing.T) {
+	named := regexp.MustCompile(`(?:follow\("|docs/)([a-z-]+\.md(?:#[^"\n]+)?)"`)
+	for _, text := range sources(t) {
+		for _, m := range named.FindAllStringSubmatch(text, -1) {
+			guide.Read(t, "../../docs/"+m[1])
 		}
 	}
 }
