@@ -20,7 +20,7 @@ const (
 	openConnections = 60
 	// requestEvery is the time between two requests on an open connection.
 	requestEvery   = 250 * time.Millisecond
-	requestTimeout = 4 * time.Second
+	requestTimeout = 5 * time.Second
 	// formLimit is the time for three agents to become a cluster.
 	formLimit = 12 * time.Second
 	// logLines is how much of each agent's log an error shows.
@@ -34,7 +34,7 @@ var shared = netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 168, 56, 20}), 80)
 type cluster struct {
 	*lab.Lab
 	servers    *load.Servers
-	drained    *lab.Node // is taken out and brought back
+	drained    *lab.Node // has a hiccup, and is taken out and brought back
 	leaderNode *lab.Node // loses power
 	console    *lab.Node // where commands are typed
 
@@ -83,6 +83,15 @@ func (c *cluster) formed(ctx context.Context) error {
 	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *lab.Node) bool { return n == c.leaderNode })
 	c.console, c.drained = others[0], others[1]
 	return nil
+}
+
+// standStill stops a node's agent and its frames, as a paused machine does.
+func standStill(n *lab.Node) error {
+	return errors.Join(n.Pause(), n.Port.Unplug(), n.Cluster.Unplug())
+}
+
+func goOn(n *lab.Node) error {
+	return errors.Join(n.Port.Replug(), n.Cluster.Replug(), n.Resume())
 }
 
 // startClient starts the client's requests.

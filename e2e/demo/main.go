@@ -1,8 +1,8 @@
-// Command demo shows Earshot at work in half a minute. Run it with `make demo`.
+// Command demo shows Earshot at work in under a minute. Run it with `make demo`.
 //
 // It builds three nodes and a client in network namespaces. The client sends real HTTP requests
-// while a node is taken out and brought back, and while another one loses power and returns. All
-// figures are measured from the client's answers.
+// while a node has a hiccup, is taken out and brought back, and while another one loses power and
+// returns. All figures are measured from the client's answers.
 //
 // It needs root, and leaves nothing behind. The exit status is 0 if no request failed but
 // those that the power loss broke.
@@ -21,7 +21,7 @@ import (
 )
 
 // limit is the time for everything but building the program.
-const limit = 38 * time.Second
+const limit = 58 * time.Second
 
 func main() { os.Exit(start(os.Args[1:])) }
 

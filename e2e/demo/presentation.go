@@ -16,6 +16,7 @@ type step struct {
 	words   string             // explains the step
 	marks   map[string]string  // a word beside the name of a node
 	do      func() error       // makes it happen
+	later   func() error       // ends a hiccup
 	until   func(sample) error // nil when the client's answers are as they should be
 	result  func(sample) string
 	lasts   time.Duration // the least time that it is shown
@@ -28,6 +29,8 @@ const (
 	// settled is longer than the timeout of a request. So a request that a step breaks fails
 	// before the next step begins.
 	settled = requestTimeout + time.Second
+	// hiccup is several leases, and below half of requestTimeout: TCP doubles its waits.
+	hiccup = 2 * time.Second
 	// fair is the least share of new connections for each of three nodes.
 	fair = 0.25
 )
@@ -55,6 +58,14 @@ func (s *presentation) steps() []step {
 			do:    s.startClient, until: s.answering(s.Nodes...), lasts: 4 * time.Second,
 		},
 		{
+			phase: phase{name: drained + " has a hiccup", hitsOpen: true, mustNotFail: true},
+			marks: map[string]string{drained: "hiccup"},
+			words: fmt.Sprintf("%s stands still for %.0f s, as in a snapshot. Its open connections survive.", drained, hiccup.Seconds()),
+			do:    func() error { return standStill(s.drained) },
+			later: func() error { return goOn(s.drained) },
+			until: s.answering(s.Nodes...), result: s.survivors, lasts: hiccup + settled,
+		},
+		{
 			phase:   phase{name: "earshot out " + drained, mustNotFail: true},
 			command: "earshot out " + drained, marks: map[string]string{drained: "out"},
 			words: "New connections go to the other nodes. Open ones stay until they end.",
@@ -69,7 +80,7 @@ func (s *presentation) steps() []step {
 			until:   s.answering(s.Nodes...), result: s.firstAnswer(s.drained), lasts: settled,
 		},
 		{
-			phase: phase{name: leader + " loses power", breaksOpen: true},
+			phase: phase{name: leader + " loses power", hitsOpen: true},
 			marks: map[string]string{leader: "no power"},
 			words: leader + " leads the cluster: the worst case. Its open connections break.",
 			do:    func() error { return s.servers.CutPower(s.leaderNode) },
@@ -110,10 +121,19 @@ func (s *presentation) playStep(ctx context.Context, p step) error {
 	}
 	tick := time.NewTicker(refresh)
 	defer tick.Stop()
+	var over <-chan time.Time
+	if p.later != nil {
+		over = time.After(hiccup)
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
+		case <-over:
+			p.marks = nil
+			if err := p.later(); err != nil {
+				return err
+			}
 		case <-tick.C:
 		}
 		now := s.sample()
@@ -181,6 +201,11 @@ func (s *presentation) firstAnswer(n *lab.Node) func(sample) string {
 		}
 		return n.Name + " got its first new connection after " + duration(first)
 	}
+}
+
+func (s *presentation) survivors(now sample) string {
+	now.kept = now.kept.Since(s.phaseBegan().Add(hiccup))
+	return fmt.Sprintf("the others took the new connections; %d open ones went on with %s", now.open()[s.drained.Name], s.drained.Name)
 }
 
 func (s *presentation) outage(now sample) string {

@@ -18,8 +18,8 @@ const (
 type phase struct {
 	name  string
 	began time.Time
-	// breaksOpen: requests that were under way when the phase began count in it.
-	breaksOpen bool
+	// hitsOpen: requests that were under way when the phase began count in it.
+	hitsOpen bool
 	// mustNotFail: not one request may fail.
 	mustNotFail bool
 }
@@ -75,12 +75,12 @@ func (s sample) counts(phases []phase) []count {
 	return all
 }
 
-// phaseOf is the phase in which the request began. A request that was under way when the power was
-// cut counts in that phase.
+// phaseOf is the phase in which the request began. A request that was under way when a node fell
+// silent counts in that phase.
 func phaseOf(phases []phase, r load.Record) int {
 	for i := len(phases) - 1; i > 0; i-- {
 		began := phases[i].began
-		if !r.Start.Before(began) || phases[i].breaksOpen && r.Start.Add(r.Latency).After(began) {
+		if !r.Start.Before(began) || phases[i].hitsOpen && r.Start.Add(r.Latency).After(began) {
 			return i
 		}
 	}

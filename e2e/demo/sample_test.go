@@ -21,7 +21,7 @@ func asked(port uint16, start, took int, node string, failure load.Failure) load
 
 // A request counts in the phase in which it began, or in which the power loss broke it.
 func TestRequestsCountInTheirPhase(t *testing.T) {
-	acts := []phase{{began: at(0)}, {began: at(1000)}, {began: at(2000), breaksOpen: true}, {began: at(3000)}}
+	acts := []phase{{began: at(0)}, {began: at(1000)}, {began: at(2000), hitsOpen: true}, {began: at(3000)}}
 	for _, c := range []struct {
 		start, took, want int
 	}{{-5, 1, 0}, {10, 5, 0}, {999, 5, 0}, {1000, 5, 1}, {1999, 0, 1}, {1500, 700, 2}, {2100, 2000, 2}, {3000, 1, 3}} {

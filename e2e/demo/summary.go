@@ -48,6 +48,7 @@ func (s *presentation) closing() []string {
 		"waited:  The answer took more than " + duration(prompt) + ". After a power loss, the other nodes",
 		"         take over when the lease of the lost node has run out. They have kept",
 		"         the SYNs of that time, so no client has to send one again after 1 s.",
+		"         In a hiccup, the open connections of that node wait until it is back.",
 		fmt.Sprintf("The demo took %.0f s. It has removed its network namespaces.", time.Since(s.begun).Seconds()),
 		"",
 		"Try next:",
