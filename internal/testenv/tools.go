@@ -63,6 +63,8 @@ func tools() map[string]tool {
 		"ovn-controller": {"ovn-host", Long},
 		"ethtool":        {"ethtool", Long},
 		"bird":           {"bird2", Long},
+		"kamailio":       {"kamailio", Long},
+		"mariadbd":       {"mariadb-server", Long},
 
 		"prometheus-alertmanager": {"prometheus-alertmanager", Long},
 
