@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
+	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +19,7 @@ import (
 	"earshot/internal/testenv"
 )
 
-// A shape is a kind of old cluster. In its files, VIP is the virtual IP, and N1 and N2 are the machines with the server.
+// A shape is a kind of old cluster. In its files, VIP is the virtual IP, N1 and N2 are the machines with the server, and N3 is a backend.
 type shape struct {
 	files  map[string]string
 	server oldServer
@@ -23,6 +27,12 @@ type shape struct {
 	first  string // the one that must have them at the start
 	piped  bool   // as from iptables-save or pcs
 	short  bool
+
+	only        string // the one file that is imported
+	vip         string // if not the usual one
+	mended      string // how the server starts once it listens on the clients' port
+	twoMachines bool   // there is no third one for a witness
+	crash       bool   // the active server also ends by itself
 }
 
 // An oldServer is a daemon that writes /run/server.pid, and tells its clients the name of its machine.
@@ -30,6 +40,7 @@ type oldServer struct {
 	tools   []string
 	start   string
 	port    uint16
+	udp     bool
 	request string
 	answer  string // a regular expression whose group is the name
 	promote string // what the old cluster manager does to a replica
@@ -52,19 +63,23 @@ func redisWith(options string) oldServer {
 	}
 }
 
+const vrrp = "vrrp_instance web {\n interface eth1\n virtual_ipaddress {\n VIP/24\n }\n%s}\n"
+
+func trackingScript(command string) string {
+	return fmt.Sprintf("vrrp_script alive {\n script %q\n}\n"+vrrp, command, " track_script {\n alive\n }\n")
+}
+
+func tracking(process string) string { return trackingScript("killall -0 " + process) }
+
 func shapes() map[string]shape {
 	const (
-		vrrp = "vrrp_instance web {\n interface eth1\n virtual_ipaddress {\n VIP/24\n }\n%s}\n"
-		ip   = "primitive ip IPaddr2 params ip=VIP cidr_netmask=24\n"
-		lvs  = "virtual_server VIP 80 {\n lb_algo rr\n lb_kind DR\n delay_loop 1\n real_server N1 80 {\n TCP_CHECK {\n }\n }\n real_server N2 80 {\n TCP_CHECK {\n }\n }\n}\n"
-		cib  = `<cib><configuration><resources><clone id="all"><group id="site"><primitive id="ip" class="ocf" provider="heartbeat" type="IPaddr2">
+		ip  = "primitive ip IPaddr2 params ip=VIP cidr_netmask=24\n"
+		lvs = "virtual_server VIP 80 {\n lb_algo rr\n lb_kind DR\n delay_loop 1\n real_server N1 80 {\n TCP_CHECK {\n }\n }\n real_server N2 80 {\n TCP_CHECK {\n }\n }\n}\n"
+		cib = `<cib><configuration><resources><clone id="all"><group id="site"><primitive id="ip" class="ocf" provider="heartbeat" type="IPaddr2">
 <instance_attributes id="a"><nvpair id="b" name="ip" value="VIP"/></instance_attributes></primitive>
 <primitive id="web" class="systemd" type="nginx"/></group></clone></resources></configuration></cib>`
 		api = "defaults\n mode tcp\nfrontend api\n bind *:6443\n default_backend api\nbackend api\n option tcp-check\n server a N1:6443 check\n server b N2:6443 check\n"
 	)
-	tracking := func(process string) string {
-		return fmt.Sprintf("vrrp_script alive {\n script \"killall -0 %s\"\n}\n"+vrrp, process, " track_script {\n alive\n }\n")
-	}
 	nginx, redis, proxy := nginxAt(80), redisWith(""), nginxAt(8080)
 	proxy.tools, proxy.port = append(proxy.tools, "haproxy"), 80
 	proxy.start += "; haproxy -D -p /run/server-proxy.pid -f /run/old/haproxy.cfg"
@@ -101,10 +116,13 @@ func shapes() map[string]shape {
 	}
 }
 
-// An administrator does what the notes of an import say, and no more. Then all clients are served, also after a power loss.
+// An administrator completes the TODOs of an import, and reads no other note. Then all clients are served, also after
+// the loss of either node.
 func TestWhatImportWritesServesClients(t *testing.T) {
 	t.Parallel()
-	for name, s := range shapes() {
+	all := shapes()
+	maps.Copy(all, misleadingShapes())
+	for name, s := range all {
 		t.Run(name, func(t *testing.T) {
 			if !s.short {
 				longTest(t)
@@ -113,65 +131,109 @@ func TestWhatImportWritesServesClients(t *testing.T) {
 			for _, tool := range s.server.tools {
 				testenv.Tool(t, tool)
 			}
-			l := newEmptyLab(t, lab.Options{Nodes: 3})
-			machines := s.migrate(t, l)
-			lab.Eventually(t, time.Minute, "the cluster is healthy", func() error {
-				if status, _ := machines[0].try("earshot status"); !strings.HasPrefix(status, fmt.Sprintf("healthy: %d nodes", len(machines))) {
-					return errors.New(status)
-				}
-				return nil
-			})
-			serving := s.awaitServed(t, l, s.first)
-			lost, left := machines[0], machines[1]
-			if serving[0] == left.Name {
-				lost, left = left, lost
-			}
-			if len(machines) == 2 {
-				mustDo(t, lab.Armed(t.Context(), l.Nodes[:2]))
-			}
-			mustDo(t, lost.Port.Unplug())
-			lost.killAll()
-			left.sh(s.server.promote)
-			s.one = true
-			s.awaitServed(t, l, left.Name)
+			s.vip = cmp.Or(s.vip, serviceAddr.String())
+			s.failOver(t, newEmptyLab(t, lab.Options{Nodes: 3}))
 		})
 	}
 }
 
-const stopOldServer = `for file in /run/server*.pid; do [ ! -e $file ] || { kill -9 $(cat $file); rm $file; }; done`
+func (s shape) failOver(t *testing.T, l *lab.Lab) {
+	machines := s.migrate(t, l)
+	awaitAllHealthy(t, l, machines)
+	first, second := machines[0], machines[1]
+	if serving := s.awaitServed(t, l, s.first); serving[0] == second.Name {
+		first, second = second, first
+	}
+	if s.crash {
+		first.sh(stopOldServer)
+		s.awaitServed(t, l, second.Name)
+		first.sh(bootOldServer)
+		awaitAllHealthy(t, l, machines)
+		first, second = second, first
+	}
+	s.lose(t, l, first, second)
+	if testing.Short() || s.server.promote != "" { // a former primary needs its manager to return
+		return
+	}
+	mustDo(t, first.Port.Replug())
+	first.sh(bootOldServer + "; systemctl start earshot")
+	awaitAllHealthy(t, l, machines)
+	s.lose(t, l, second, first)
+}
 
-// migrate starts the servers and the agents. A third machine takes part if the old config or a note asks for it.
+func (s shape) lose(t *testing.T, l *lab.Lab, lost, left *machine) {
+	t.Helper()
+	mustDo(t, lost.Port.Unplug())
+	lost.killAll()
+	lost.sh(stopOldServer + "; rm -f /run/assigned")
+	left.sh(s.server.promote)
+	s.one = true
+	s.awaitServed(t, l, left.Name)
+	if s.files["assign.sh"] != "" {
+		lab.Eventually(t, time.Minute, "the provider is told", func() error {
+			_, err := os.Stat(left.root + "/run/assigned")
+			return err
+		})
+	}
+}
+
+func awaitAllHealthy(t *testing.T, l *lab.Lab, machines []*machine) {
+	t.Helper()
+	for _, m := range machines {
+		lab.Eventually(t, time.Minute, "the cluster is healthy", func() error {
+			if status, _ := m.try("earshot status"); !strings.HasPrefix(status, fmt.Sprintf("healthy: %d nodes", len(machines))) {
+				return errors.New(status)
+			}
+			return nil
+		})
+	}
+	if len(machines) == 2 {
+		mustDo(t, lab.Armed(t.Context(), l.Nodes[:2]))
+	}
+}
+
+const bootOldServer = "grep -q /run/role /etc/earshot/earshot.yaml || EARSHOT_ROLE=active sh -e /run/role >/run/server.out 2>&1 || { cat /run/server.out; exit 1; }"
+
+// A server with children leads their process group.
+const stopOldServer = `for file in /run/server*.pid; do [ ! -e $file ] || { read pid <$file || true; kill -9 -$pid 2>/dev/null || kill -9 $pid; rm $file; }; done`
+
+// migrate starts the servers and the agents. A third machine takes part if the old config or a TODO asks for it.
 func (s shape) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
 	t.Helper()
-	addresses := strings.NewReplacer("VIP", serviceAddr.String(), "N1", l.Nodes[0].Port.Addr.String(), "N2", l.Nodes[1].Port.Addr.String())
+	addresses := strings.NewReplacer("VIP", s.vip, "N1", l.Nodes[0].Port.Addr.String(), "N2", l.Nodes[1].Port.Addr.String(), "N3", l.Nodes[2].Port.Addr.String())
 	for _, n := range l.Nodes {
 		m := newMachine(t, n)
 		m.sh("mkdir -p /run/old /etc/earshot")
 		for name, text := range s.files {
 			m.add("/run/old/"+name, addresses.Replace(text))
 		}
-		m.add("/run/role", "if [ $EARSHOT_ROLE = standby ]; then "+stopOldServer+"; elif [ ! -e /run/server.pid ]; then "+addresses.Replace(s.server.start)+"; fi")
+		m.add("/run/role", "if [ $EARSHOT_ROLE = standby ]; then "+stopOldServer+"; elif [ ! -e /run/server.pid ]; then sh -e /run/start; fi")
+		m.add("/run/start", addresses.Replace(s.server.start))
+		m.sh("chmod +x /run/old/*")
 		t.Cleanup(func() { m.killAll(); m.try(stopOldServer) })
 		machines = append(machines, m)
 	}
-	command := "earshot import /run/old/*"
+	if strings.Contains(s.files["haproxy.cfg"], "N3") {
+		machines[2].sh("(" + addresses.Replace(backendStart()) + ") >/run/server.out 2>&1")
+	}
+	command := "earshot import /run/old/" + cmp.Or(s.only, "*")
 	if s.piped {
 		command = "cat /run/old/* | earshot import -"
 	}
 	imported := machines[0].sh(command)
-	witness := strings.Contains(imported, "Two nodes need a witness")
+	witness := strings.Contains(imported, "TODO: with two nodes, add a witness") && !s.twoMachines
 	if !witness && !strings.Contains(imported, "node 3: n3") {
 		machines = machines[:2]
 	}
 	machines[0].sh("earshot keygen /run/key")
 	for i, m := range machines {
-		config := completeTODOs(t, imported, m, machines)
-		if i == 2 && witness {
-			config += "role: witness\n"
-		} else if !strings.Contains(config, "\nhooks:") {
-			m.sh("EARSHOT_ROLE=active sh -e /run/role >/run/server.out 2>&1 || { cat /run/server.out; exit 1; }")
-		}
+		config := s.completeTODOs(t, imported, m, machines)
 		m.add("/etc/earshot/earshot.yaml", config)
+		if i == 2 && witness {
+			m.add("/etc/earshot/earshot.yaml", "role: witness\n")
+		} else {
+			m.sh(bootOldServer)
+		}
 		m.add("/etc/earshot/key", machines[0].file("/run/key"))
 		m.sh("chmod 600 /etc/earshot/key; earshot check --config /etc/earshot/earshot.yaml")
 	}
@@ -181,45 +243,6 @@ func (s shape) migrate(t *testing.T, l *lab.Lab) (machines []*machine) {
 	return machines
 }
 
-// completeTODOs returns the config of one machine. A TODO that it does not know fails the test.
-func completeTODOs(t *testing.T, config string, m *machine, all []*machine) string {
-	t.Helper()
-	var peers []string
-	for _, peer := range all {
-		peers = append(peers, peer.Port.Addr.String())
-	}
-	replace := func(pattern, with string) { config = regexp.MustCompile("(?m)"+pattern).ReplaceAllString(config, with) }
-	done := func(todo string) bool {
-		before := config
-		replace("TODO: "+todo, "")
-		return config != before
-	}
-	if done("write the virtual IP, and uncomment the service") {
-		replace(`^  # (\w+:|  )`, "  $1")
-		replace(`^services: \{\} .*`, "services:")
-		replace(`ADDRESS/24 +# TODO: the virtual IP.*`, serviceAddr.String()+"/24")
-	}
-	replace(`^listen: .*TODO: this node's own address.*`, "listen: "+m.Port.Addr.String())
-	replace(`^(# )?peers: .*TODO: .*all nodes$`, "peers: ["+strings.Join(peers, ", ")+"]")
-	replace(`interface: .*TODO: the interface towards the clients`, "interface: "+m.Port.Device)
-	if done("not imported. Write a hook on_role .* that starts this") {
-		config += "hooks: {on_role: sh -e /run/role}\n"
-	}
-	if done("remove only this address from Pacemaker, and give its service a check that passes where Pacemaker runs the writer") {
-		replace(`^    role_by: database$`, "$0\n    check: {exec: redis-cli role, expect: \"/^master/\"}")
-	}
-	const standby = "this server was a standby. Write weight: 0 into its node's file"
-	if done(standby + `\n.*  ` + m.Port.Addr.String() + "$") {
-		config += "weight: 0\n"
-	}
-	// These need nothing on this machine: there are no replicas, and Pacemaker had the host names.
-	done("(" + standby + "|any node that passes the check can be active|nodes lacks the machines)")
-	if open := regexp.MustCompile("TODO:.*").FindAllString(config, -1); open != nil {
-		t.Fatalf("the test cannot complete %q", open)
-	}
-	return config
-}
-
 // awaitServed waits until all clients are served, by two servers or by one. It returns their names.
 func (s shape) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string) {
 	t.Helper()
@@ -227,20 +250,29 @@ func (s shape) awaitServed(t *testing.T, l *lab.Lab, by string) (names []string)
 	if s.one {
 		want = 1
 	}
+	network := "tcp"
+	if s.server.udp {
+		network = "udp"
+	}
 	ask := func(conn net.Conn) error {
-		_, sendErr := io.WriteString(conn, s.server.request)
-		text, err := io.ReadAll(conn)
-		name := answer.FindSubmatch(text)
-		if name == nil {
-			return errors.Join(fmt.Errorf("the answer is %q", text), sendErr, err)
+		_, err := io.WriteString(conn, s.server.request)
+		var text []byte
+		for part := make([]byte, 4096); err == nil; {
+			var n int
+			n, err = conn.Read(part)
+			text = append(text, part[:n]...)
+			if name := answer.FindSubmatch(text); name != nil {
+				names = append(names, string(name[1]))
+				return nil
+			}
 		}
-		names = append(names, string(name[1]))
-		return nil
+		return fmt.Errorf("the answer is %q: %w", text, err)
 	}
 	lab.Eventually(t, time.Minute, "all clients are served", func() error {
 		names = nil
 		for _, v := range visitorsOf(l) {
-			if err := v.with("tcp", s.server.port, ask); err != nil {
+			v.to = netip.MustParseAddr(s.vip)
+			if err := v.with(network, s.server.port, ask); err != nil {
 				return err
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -33,6 +34,10 @@ Comments in the config name everything that was not imported, with the reason.`,
 			var files []importer.File
 			for _, name := range args {
 				f, err := readImport(name)
+				if errors.Is(err, syscall.EISDIR) && len(args) > 1 { // as from /etc/keepalived/*
+					fmt.Fprintf(a.stderr, "skipped the directory %s: name the files in it that belong to the config\n", name)
+					continue
+				}
 				if err != nil {
 					return err
 				}

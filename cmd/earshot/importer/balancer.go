@@ -14,9 +14,10 @@ import (
 // servers. With Earshot the real servers are the nodes, and no load balancer is left.
 const (
 	onRealServers = "runs on the real servers, which become the nodes: no director is left. They must be in the subnet of the virtual IP"
-	wasGateway    = "with NAT the director was the gateway of the real servers: give them another one"
-	wasOnLoopback = "with direct routing the real servers have the virtual IP on lo: remove it there, and the ARP settings that hide it"
-	otherPort     = "the server has another port than clients use: make it listen on the clients' port and adjust the check, or redirect the port on each node"
+	wasGateway    = "TODO: with NAT the director was the gateway of the real servers: give them another one, and have them listen on the virtual IP"
+	wasOnLoopback = "TODO: with direct routing the real servers have the virtual IP on lo: remove it there, and the ARP settings that hide it"
+	otherPort     = "TODO: the server has another port than clients use: make it listen on the clients' port and adjust the check, or redirect the port on each node"
+	oneServer     = "TODO: the files name one server, so nothing fails over. Run it on a second machine, and add that to peers"
 	fallbackNote  = "Earshot has no fallback server: with fallback: refuse, clients are refused while no node passes its check"
 	tunneled      = "the real servers are reached through tunnels, so they may be in other subnets, where they cannot hear the clients"
 	noDirector    = "not needed: there is no director, and a hash of the client's address selects the node"
@@ -43,6 +44,14 @@ func (s *service) forwarding(at *line, host string, nat bool) {
 	if ip, err := netip.ParseAddr(host); err == nil && len(d.behindNAT) < mostNodes && !slices.Contains(d.behindNAT, ip) {
 		d.behindNAT = append(d.behindNAT, ip)
 	}
+}
+
+// directorNote is for an ldirectord that a cluster manager started. Its config is read first.
+func (d *draft) directorNote() string {
+	if slices.ContainsFunc(d.services, func(s *service) bool { return s.direct }) {
+		return "not imported: Earshot replaces the director"
+	}
+	return "TODO: Earshot replaces the director. Import its config in the same call: earshot import FILE ldirectord.cf"
 }
 
 // affinity sets the hash. A client that stayed with a server for some time stays for good.

@@ -17,10 +17,10 @@ import (
 const local = "127.0.0.1"
 
 const (
-	noCheck     = "has no health check: add one (see docs/config.md), or clients reach a node whose server has failed"
+	noCheck     = "TODO: it has no health check: add one (see docs/config.md), or clients reach a node whose server has failed"
 	weakerCheck = "Earshot has no such check, so it only tests that the port accepts connections: write an exec check for more"
-	scriptCheck = "this script runs as root on every node, within the limits of Earshot's systemd unit (docs/config.md). " +
-		"Read it: it must test the node's own server, and only report the result by its exit status"
+	scriptCheck = "TODO: make sure that this tests the node's own server, and fails by its exit status. Many scripts stop keepalived instead " +
+		"and exit with 0: then nothing fails over. It runs as root, within the limits of Earshot's systemd unit (docs/config.md)"
 )
 
 // timing is how often a check runs. The old programs have other defaults than Earshot, so a reader
@@ -115,13 +115,13 @@ func (d *draft) commandTest(at *line, command string, reversed bool) string {
 		return execTest("pidof "+name) + option("status", "1-255")
 	case name != "":
 		if strings.Contains(command, "pgrep") && !strings.Contains(command, " -x ") {
-			d.note(at, clean(command), "pgrep also matches a part of a name: check that process has the whole name")
+			d.note(at, clean(command), "TODO: pgrep also matches a part of a name: check that process has the whole name")
 		}
 		return "process: " + quoted(name)
 	case port != nil && !reversed:
 		return tcpTest(local, port[1])
 	case signalZero.MatchString(command):
-		d.note(at, clean(command), "a check may not signal the processes of other users: use pidof, or a process check")
+		d.note(at, clean(command), "TODO: a check may not signal the processes of other users: use pidof, or a process check")
 	}
 	d.note(at, clean(command), scriptCheck)
 	if reversed {

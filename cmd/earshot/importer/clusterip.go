@@ -175,7 +175,7 @@ func (d *draft) clusterService(ip netip.Addr, rules []clusterRule, added *line) 
 	if added != nil {
 		_, length, _ := d.address(added, added.word(3))
 		s.place(added, after(added, "dev"), length)
-		d.explain(added, "the agent adds the address itself: do not add it at boot")
+		d.explain(added, "TODO: the agent adds the address itself: do not add it at boot")
 	}
 }
 
@@ -185,7 +185,7 @@ func (d *draft) clusterMAC(at *line, mac string) [][2]string {
 		return [][2]string{{"mac", quoted(mac)}}
 	}
 	if mac != "" {
-		d.note(at, clean(mac), "not in 01:00:5e, so Earshot takes a MAC of its own: update static ARP entries")
+		d.note(at, clean(mac), "TODO: not in 01:00:5e, so Earshot takes a MAC of its own: update static ARP entries")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,12 +26,16 @@ type vip struct {
 	doubt   string  // why a service of its own is commented out
 	writer  string  // why one machine at a time has to serve it, also behind a load balancer
 	alone   bool    // nothing says that its servers can run on all machines
+	quorum  bool    // the old cluster could fence a machine, or count votes
+	routes  bool    // routes moved with it
 	scripts []remark
 	group   string // the addresses that have the same one moved together
 	started bool   // the old cluster started its server
 
 	placement placement
 }
+
+const writeAddress = "TODO: write the virtual IP, and uncomment the service."
 
 // combine joins what the readers have found, also across formats.
 func (d *draft) combine() {
@@ -53,8 +58,9 @@ func (d *draft) combine() {
 	}
 	d.findGateways(balanced)
 	d.services = slices.DeleteFunc(d.services, func(s *service) bool { return d.exclusive[s.address] })
+	d.addFloating()
+	d.activateOne()
 	neighbors := d.byAddress()
-	d.activateOne(neighbors)
 	for _, s := range d.services {
 		if s.value("active") == "" {
 			s.keepFTPTogether(len(neighbors[s.address]) == 1)
@@ -66,7 +72,7 @@ func (d *draft) combine() {
 		s.doubtOwnAddress()
 		s.noteWeights()
 		s.noteLocalClients()
-		s.checkSubnet()
+		s.checkServers()
 		s.closeOtherPorts(neighbors[s.address])
 		s.noteChecks()
 		s.noteIKE(neighbors[s.address])
@@ -109,7 +115,7 @@ func (d *draft) bindWildcards() {
 		// On Linux a socket on :: takes IPv4, too.
 		fitting := slices.DeleteFunc(slices.Clone(addresses), func(ip netip.Addr) bool { return ip.Is6() && w.address.Is4() })
 		if len(fitting) == 0 {
-			w.doubt = strings.TrimSpace("HAProxy listens on every address. TODO: write the virtual IP, and uncomment the service. " + w.doubt)
+			w.doubt = strings.TrimSpace("HAProxy listens on every address. " + writeAddress + " " + w.doubt)
 			continue
 		}
 		d.services = slices.DeleteFunc(d.services, func(s *service) bool { return s == w })
@@ -151,18 +157,24 @@ func (s *service) complete(v *vip) {
 	s.runsWith(v)
 	if s.direct {
 		if v.iface != "" {
-			s.note(v.at, clean(v.iface), "this is the load balancer's interface: check its name on the real servers")
+			s.note(v.at, clean(v.iface), "TODO: this is the load balancer's interface: check its name on the real servers")
 		}
 		if len(v.checks) > 0 {
 			s.note(v.at, clean(strings.Join(v.checks, ", ")), "left out: this tested the load balancer, and not the real servers")
 		}
-		if s.draft.spend(len(v.checks)) && dataStore.MatchString(v.context) && len(s.nodes) < 2 {
-			s.suspectWriter("a database runs with it")
+		if s.draft.spend(len(v.checks)) && dataStoreIn(v.context) != "" && len(s.nodes) < 2 {
+			s.suspectWriter("a database or a broker runs with it")
 		}
 		return
 	}
 	s.addNodes(v)
+	// A test of HAProxy's port also finds that it has ended. Unlike a process check, the cluster can store it.
+	testsPort := len(s.checks) > 0 && strings.HasPrefix(s.checks[0], "{tcp:")
 	for _, check := range v.checks {
+		if test, _, _ := strings.Cut(strings.Trim(check, "{}"), ","); testsPort && test == "process: haproxy" {
+			s.note(v.at, check, "left out: the check of HAProxy's port covers this")
+			continue
+		}
 		if s.draft.spend(len(check)) && len(s.checks) <= mostChecks && !slices.Contains(s.checks, check) {
 			s.checks = append(s.checks, check)
 		}
@@ -175,7 +187,10 @@ func (s *service) runsWith(v *vip) {
 		s.suspectWriter(v.writer)
 		s.group, s.started = cmp.Or(s.group, v.group), s.started || v.started
 		s.promoted = s.promoted || v.writer != ""
-		s.disk, s.scripts = s.disk || disk.MatchString(v.context), append(s.scripts, v.scripts...)
+		s.noQuorum = !v.quorum && !s.direct
+		s.database = s.database || stateful.Named(v.context, stateful.Database) != ""
+		s.disk = s.disk || stateful.Named(v.context, stateful.Disk) != "" || diskWord.MatchString(v.context)
+		s.scripts = append(s.scripts, v.scripts...)
 	}
 }
 
@@ -211,9 +226,9 @@ func (d *draft) ownService(v *vip) {
 	if s.runsWith(v); v.shared {
 		return
 	}
-	switch name := dataStore.FindString(v.context); {
+	switch name := dataStoreIn(v.context); {
 	case name != "":
-		s.suspectWriter("the old config names " + strings.Trim(clean(name), "_-/.: ") + " with it")
+		s.suspectWriter("the old config names " + name + " with it")
 	case slices.ContainsFunc(v.checks, asksForPrimary):
 		s.suspectWriter("its check seems to select a primary")
 	case v.alone:
@@ -228,15 +243,36 @@ func (d *draft) ownService(v *vip) {
 	}
 }
 
-// checkSubnet names the real servers that cannot hear the clients.
-func (s *service) checkSubnet() {
-	if !s.direct || s.length == 0 {
+// floats reports that only a script knows the virtual IP.
+func (d *draft) floats() bool { return len(d.floating) > 0 && len(d.vips) == 0 && len(d.missing) == 0 }
+
+// addFloating drafts one service for such an address. It has all ports, also those of HAProxy's wildcards.
+func (d *draft) addFloating() {
+	if !d.floats() {
 		return
 	}
-	subnet := netip.PrefixFrom(s.address, s.length).Masked()
+	d.services = slices.DeleteFunc(d.services, func(s *service) bool { return s.address.IsUnspecified() })
+	for _, v := range d.floating {
+		d.ownService(v)
+	}
+}
+
+// checkServers says what keeps the real servers from being a cluster.
+func (s *service) checkServers() {
+	if s.machines() == 1 {
+		s.note(s.from, "", oneServer)
+	}
+	if !s.direct || s.address.IsUnspecified() {
+		return
+	}
+	subnet := subnetOf(s.address, s.length)
+	why := "TODO: this server is outside " + subnet.String() + ". Connect it to that segment, or keep the load balancer"
+	if s.length == 0 {
+		why += ". If the subnet is larger, add its length to address"
+	}
 	for _, ip := range s.nodes {
 		if !subnet.Contains(ip) {
-			s.note(s.from, ip.String(), "TODO: this server is outside "+subnet.String()+". Connect it to that segment, or keep the load balancer")
+			s.note(s.from, ip.String(), why)
 		}
 	}
 }

@@ -11,6 +11,7 @@ type draft struct {
 	services []*service
 	byPorts  map[string]*service // the same, by address and ports
 	vips     []*vip              // addresses that a failover cluster moves
+	floating []*vip              // the same, where a script moves one that the files do not name
 	proxies  bool                // a part of HAProxy stays
 
 	notes    notes

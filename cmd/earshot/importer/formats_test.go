@@ -187,7 +187,7 @@ func TestHAProxy(t *testing.T) {
 		{"global", in("global\n lua-load x.lua\n" + listen("80", "", "")), in("lua-load"), replaced},
 		{"a condition", in(".if defined(X)\n" + listen("80", "", "") + ".endif\n"), in("not evaluated"), replaced},
 		{"with keepalived", in(script(`script "killall -0 haproxy"`), "frontend f\n mode http\n bind *:80\n bind *:443\n use_backend b\n"),
-			in(shared+"/24", "[tcp/80, tcp/443]", `check: [{tcp: "127.0.0.1:80"}, {process: haproxy`, "disable --now keepalived", "keep HAProxy running"), in("does not know", "disable --now haproxy")},
+			in(shared+"/24", "[tcp/80, tcp/443]", `check: {tcp: "127.0.0.1:80"}`, "port covers this", "disable --now keepalived", "keep HAProxy running"), in("does not know", "disable --now haproxy")},
 		{"replaced, with keepalived", in(listen("80", "", "check"), script(`script "killall -0 haproxy"`)), in(shared+"/24", `check: {tcp: "127.0.0.1:80", int`, "tested the load balancer"), nil},
 	}
 	for _, line := range []string{"option tcp-check\n tcp-check expect string master", "option ssl-hello-chk", "balance first", "balance hdr(host)", "source 10.77.0.50",
@@ -210,7 +210,7 @@ func TestOtherFormats(t *testing.T) {
 		{"a hash without a clone", in("primitive ip IPaddr2 params ip=10.77.0.50 clusterip_hash=sourceip\n"), in("\n    active: one"), in("hash:")},
 		{"a stopped clone", in(strings.Replace(clonedIP, "ips ip", "ips ip meta target-role=Stopped", 1)), in("stopped"), in(shared)},
 		{"a template", in("rsc_template t IPaddr2 params nic=eth4\nprimitive ip @t params ip=10.77.0.50\nclone c ip\n"), in(shared, "interface: eth4"), nil},
-		{"an unknown address agent", in("primitive ip ocf:x:ns_IPaddr2 params ip=10.77.0.50\n"), in("! f1.conf:1: ip has the agent ns_IPaddr2"), nil},
+		{"an unknown address agent", in("primitive ip ocf:x:ns_IPaddr2 params addr=10.77.0.50\n"), in("! f1.conf:1: ip has the agent ns_IPaddr2"), nil},
 		{"data that no constraint names", in(clonedIP + "primitive d drbd\n"), in(shared, "No constraint ties"), nil},
 		{"fencing passwords", in(clonedIP + "primitive f stonith:ipmi params passwd=sesame\n"), nil, in("sesame")},
 		{"shell variables", in("V=10.77.0.5\nV2=10.77.0.50\n" + strings.Replace(rule, "10.77.0.50", `"$V2"`, 1)), in(shared), nil},
@@ -247,7 +247,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		"a fallback database":    in("virtual=10.77.0.50:5432\n\treal=10.77.0.1 gate\n\tfallback=10.77.0.2\n"),
 		"a stick table":          in(listen("3306", "stick-table type ip size 1\n stick on dst", "")),
 	} {
-		rows = append(rows, row{name, files, in(shared, one, "Two nodes need a witness"), in("local_clients", "all nodes serve it:", "Earshot refuses", "!")})
+		rows = append(rows, row{name, files, in(shared, one, "witness"), in("local_clients", "all nodes serve it:", "Earshot refuses", "!")})
 	}
 	for name, files := range map[string][]string{
 		"a disk in heartbeat":        in("n1 IPaddr::10.77.0.50 drbddisk::r0\n"),
@@ -257,15 +257,14 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 		"a database before its disk": in("primitive m systemd:mariadb\n" + clonedIP + disk + "colocation a inf: m ips\ncolocation b inf: m fs\n"),
 		"a script for DRBD":          in(instance(`notify_master "/sbin/drbdadm primary r0"`)),
 		"a database that is mounted": in(instance("notify_master \"/bin/mount /var/lib/mysql\"")),
-		"a file server":              in(virtual("2049", "lb_algo fo", "")),
-		"a database on a gateway":    in(instance("notify_master /bin/redis-promote\nvirtual_routes {\n 0.0.0.0/0 via 10.77.0.9\n}")),
+		"a database on a gateway":    in(instance("notify_master /bin/redis-promote\nvirtual_routes {\n src 10.77.0.50 0.0.0.0/0 via 10.77.0.9\n}")),
 		"a gateway in Pacemaker":     in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive r Route\ngroup g ip r\n"),
-		"beside another service":     in(virtual("3306", "lb_algo fo", "") + virtual("80", "lb_algo fo", "")),
 	} {
 		rows = append(rows, row{name, files, in("writ"), in(shared, "  active: one")})
 	}
 	notify := "notify_master /bin/redis-up\nnotify_backup /bin/down\nnotify_fault /bin/broken\nnotify /bin/any"
 	runRows(t, append(rows,
+		row{"beside a balanced service", in(virtual("3306", "lb_algo fo", "") + virtual("80", "", "")), in("#   ports: [tcp/3306]", "\n    ports: [tcp/80]"), in(one)},
 		row{"each notify script", in(instance(notify)), in(
 			"is active. It may run twice in a row\n    #   f1.conf:6  notify_master /bin/redis-up\n",
 			"stop. It may run twice in a row\n    #   f1.conf:7  notify_backup /bin/down\n    #   f1.conf:8  notify_fault /bin/broken\n",
@@ -277,7 +276,7 @@ func TestASingleWriterIsNeverShared(t *testing.T) {
 			in("role_by: earshot", "follows: mysql\n"), nil},
 		row{"a group of Pacemaker", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\nprimitive a nginx\ngroup g ip ip2 a\n"),
 			in("role_by: hook", "follows: ip\n"), nil},
-		row{"addresses that moved apart", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\n"), in(one), in("follows")},
+		row{"addresses that moved apart", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive ip2 IPaddr2 params ip=10.77.0.51\n"), in(one), in("follows:")},
 		row{"what heartbeat started", in("n1 IPaddr::10.77.0.50 mysqld\n"), in("all nodes\n    #   f1.conf:1  mysqld"), in("at boot")},
 		row{"what Pacemaker started", in("primitive ip IPaddr2 params ip=10.77.0.50\nprimitive a asterisk\ngroup g ip a\n"),
 			in(one, "all nodes\n    #   f1.conf:2  primitive a asterisk"), in("at boot")},
@@ -292,21 +291,17 @@ func TestAVirtualIPIsNoGateway(t *testing.T) {
 	inner := strings.NewReplacer("VI", "VI2", "eth0", "eth1", "10.77.0.50", "10.78.0.50").Replace(instance(""))
 	var rows []row
 	for name, files := range map[string][]string{
-		"routes":            in(instance("virtual_routes {\n 0.0.0.0/0 via 10.77.0.9\n}")),
-		"two interfaces":    in(instance("") + inner),
-		"a router's number": in(strings.Replace(instance(""), ".50", ".254", 1)),
-		"conntrackd":        in(instance(`notify_master "/etc/conntrackd/primary-backup.sh primary"`)),
-		"SNAT":              in("-A INPUT -d 10.77.0.50 -j CLUSTERIP\n-A POSTROUTING -j SNAT --to-source 10.77.0.50\n"),
-		"a next hop":        in("static_routes {\n 0.0.0.0/0 via 10.77.0.50\n}\n" + instance("")),
-		"IPsrcaddr":         in("n1 IPaddr::10.77.0.50 IPsrcaddr::10.77.0.50\n"),
-		"a Route resource":  in(clonedIP + "primitive r Route params source=10.77.0.50\n"),
-		"Wackamole":         in("VirtualInterfaces {\n { eth0:10.77.0.50/24 eth1:10.78.0.50/24 }\n}\n"),
+		"routes":           in(instance("virtual_routes {\n src 10.77.0.50 0.0.0.0/0 via 10.77.0.9\n}")),
+		"SNAT":             in("-A INPUT -d 10.77.0.50 -j CLUSTERIP\n-A POSTROUTING -j SNAT --to-source 10.77.0.50\n"),
+		"a next hop":       in("static_routes {\n 0.0.0.0/0 via 10.77.0.50\n}\n" + instance("")),
+		"IPsrcaddr":        in("n1 IPaddr::10.77.0.50 IPsrcaddr::10.77.0.50\n"),
+		"a Route resource": in(clonedIP + "primitive r Route params source=10.77.0.50\n"),
 	} {
-		rows = append(rows, row{name, files, in("# " + noGateway), in(shared)})
+		rows = append(rows, row{name, files, in("# " + maybeGateway), in(shared)})
 	}
 	runRows(t, append(rows,
-		row{"HAProxy's source", in(listen("80", "", "source 10.77.0.50")), in(shared, "    # "+noGateway), nil},
-		row{"a web server on two interfaces", in(script(`script "pidof nginx"`) + inner), in(shared), in("\n    address: 10.78.0.50")},
+		row{"HAProxy's source", in(listen("80", "", "source 10.77.0.50")), in(shared, "    # "+maybeGateway), nil},
+		row{"a web server on two interfaces", in(script(`script "pidof nginx"`) + inner), in(shared, maybeGateway+"\n    #   f1.conf:16  10.78.0.50"), nil},
 		row{"behind NAT", in("virtual_server 10.78.0.50 80 {\n real_server 10.77.0.1 80 {\n}\n}\n" + instance("") + inner), in("no gateway"), in(shared)},
 		row{"a web server", in(script(`script "pidof nginx"`)), in(shared), in("gateway")},
 	))
@@ -334,7 +329,7 @@ func TestWhatTheOldToolGuaranteedIsKept(t *testing.T) {
 		{"a backup reaches the master", in(script(`script "pidof nginx"`)), in("\n    local_clients: redirect"), nil},
 		{"a quick retry", in(virtual("80", "delay_loop 6", "TCP_CHECK {\n}")), in(retry), nil},
 		{"the address that was checked", in(virtual("80", "", "TCP_CHECK {\n}")), in("write this-node"), nil},
-		{"HAProxy's queue", in("listen db\n\tbind 10.77.0.50:25\n\tserver a 10.77.0.1:25 maxconn 9\n"), in("queued clients beyond maxconn"), nil},
+		{"HAProxy's queue", in("listen db\n\tbind 10.77.0.50:25\n\tserver a 10.77.0.1:25 maxconn 9\n\tserver b 10.77.0.2:25\n"), in("queued clients beyond maxconn"), nil},
 		{"a hidden address", in("primitive ip IPaddr2 params ip=10.77.0.50 nic=lo\nclone ips ip\n"), in("hidden address of an LVS real server"), in("interface: lo", "listen: lo")},
 		{"no retry", in(virtual("80", "delay_loop 6", "TCP_CHECK {\n retry 0\n}")), in(shared), in(retry)},
 		{"the match cluster", in("iptables -A PREROUTING -t mangle -d 10.77.0.50 -m cluster --cluster-total-nodes 2 -j MARK --set-mark 1\n"),

@@ -25,7 +25,7 @@ func (d *draft) joinAffine() {
 			first[s.address] = append(first[s.address], s)
 			return false
 		}
-		return first[s.address][i].join(s)
+		return first[s.address][i].join(s, joinedNote)
 	})
 }
 
@@ -36,7 +36,7 @@ func (s *service) goesWith(o *service) bool {
 }
 
 // join takes in another service, unless the two are too large for one.
-func (s *service) join(o *service) bool {
+func (s *service) join(o *service, why string) bool {
 	ports, err := parsePorts(append(s.portNames(), o.portNames()...))
 	if err != nil || len(s.checks)+len(o.checks) > mostChecks {
 		return false
@@ -50,7 +50,7 @@ func (s *service) join(o *service) bool {
 	for _, r := range o.notes.list {
 		s.notes.add(r)
 	}
-	s.note(o.from, strings.Join(o.portNames(), " "), joinedNote)
+	s.note(o.from, strings.Join(o.portNames(), " "), why)
 	return true
 }
 
@@ -74,7 +74,7 @@ func (s *service) noteChecks() {
 		})
 	}
 	if s.direct && has(local, "::1", "banner: ") {
-		s.note(s.from, "", "the old check went to each server's own address, and this one to loopback. If the server does not listen there, write this-node")
+		s.note(s.from, "", "TODO: the old check went to each server's own address, and this one to loopback. If the server does not listen there, write this-node")
 	}
 	if s.direct && has("banner: mysql") {
 		s.note(s.from, "", "this check does not log in, so MySQL counts each one in Aborted_connects")

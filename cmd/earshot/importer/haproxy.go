@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	keepHAProxy     = "HAProxy does more here than spread connections: keep it, on every node. Earshot shares its address"
-	replacesHAProxy = "replaces HAProxy: its servers become the nodes, so they must be in the subnet of the virtual IP and listen on it"
+	keepHAProxy     = "HAProxy does more here than spread connections over servers in this subnet: keep it, on every node. Earshot shares its address"
+	replacesHAProxy = "TODO: Earshot replaces HAProxy, and its servers become the nodes. Make sure that they are in the subnet of the virtual IP and listen on it"
 	haproxyKeeps    = "left to HAProxy: Earshot does not do this, so it works only while HAProxy runs"
 )
 
@@ -187,14 +187,48 @@ func (h *haproxy) obstacle(front, back *section, listeners []*listener) *line {
 		case isLocal(server.host) || bound[server.host] || !hostName.MatchString(server.host),
 			server.port != "" && !slices.Equal(ports, []string{"tcp/" + server.port}):
 			return server.line
-		// A single writer: HAProxy finds it by a check, or there is no other.
-		case isData && len(back.servers) == 1:
-			return server.line
+		// A single writer, which HAProxy finds by a check.
 		case server.checked && back.probe.word(1) == "httpchk" && (isData || server.checkPort == "8008" || stateful.AsksForPrimary(page)):
 			return back.probe
 		}
 	}
+	if !h.canBeNodes(back.servers, listeners) {
+		return back.servers[0].line
+	}
 	return nil
+}
+
+// canBeNodes reports whether at least two of the servers may be in the subnet of the virtual IP.
+func (h *haproxy) canBeNodes(servers []haproxyServer, listeners []*listener) bool {
+	if h.floats() || !h.spend(len(servers)*len(listeners)*len(h.vips)) {
+		return false
+	}
+	var subnets []netip.Prefix
+	for _, l := range listeners {
+		subnets = append(subnets, h.subnetsAt(l.address)...)
+	}
+	near := map[string]bool{}
+	for _, server := range servers {
+		ip, err := netip.ParseAddr(server.host)
+		unknown := err != nil || len(subnets) == 0
+		if unknown || slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(ip) }) {
+			near[server.host] = true
+		}
+	}
+	return len(near) > 1
+}
+
+// subnetsAt returns the subnets of the virtual IPs that a bind covers.
+func (h *haproxy) subnetsAt(bound netip.Addr) (subnets []netip.Prefix) {
+	for _, v := range h.vips {
+		if bound.IsUnspecified() || bound == v.address {
+			subnets = append(subnets, subnetOf(v.address, v.length))
+		}
+	}
+	if subnets == nil && !bound.IsUnspecified() {
+		return []netip.Prefix{subnetOf(bound, 0)}
+	}
+	return subnets
 }
 
 // keep makes a service whose server is HAProxy itself.

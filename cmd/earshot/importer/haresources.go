@@ -2,11 +2,12 @@ package importer
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
 // noNode matches the keys of ha.cf and of /etc/network/interfaces, which have addresses, too.
-var noNode = regexp.MustCompile(`^([um]cast|ping|ping_group|address|netmask|network|broadcast|gateway|dns-nameservers?|ucarp-\w+|(pre-|post-)?(up|down))$`)
+var noNode = regexp.MustCompile(`^([um]cast|ping|ping_group|address|netmask|network|broadcast|gateway|(dns-)?nameservers?|ucarp-\w+|(pre-|post-)?(up|down))$`)
 
 // readHaresources reads heartbeat's haresources: NODE RESOURCE…. A resource is an address, or a
 // script with arguments after "::". The resources of a line run on one machine.
@@ -19,6 +20,18 @@ func readHaresources(d *draft, files []File) error {
 	}
 	d.sweep(lines, nil)
 	return nil
+}
+
+// looksLikeHaresources reports a file in which each statement has a node and, among its resources, an address.
+func looksLikeHaresources(f File) bool {
+	for _, l := range shellSyntax().lines(f) {
+		isNode := hostName.MatchString(l.key()) && !isAddress(l.key()) && !noNode.MatchString(l.key())
+		hasAddress := slices.ContainsFunc(l.from(1), func(w string) bool { return isAddress(strings.Split(w, "/")[0]) })
+		if !isNode || !hasAddress || strings.ContainsAny(l.String(), "={};") {
+			return false
+		}
+	}
+	return true
 }
 
 func (d *draft) resourceGroup(l *line) {
@@ -48,10 +61,10 @@ func (d *draft) resourceGroup(l *line) {
 	d.note(l.useWords(0, len(l.words)), clean(l.key()), "no node is preferred: add the own addresses of these and the others to peers")
 	with := vip{at: l, context: strings.Join(scripts, " "), group: "heartbeat " + addresses[0]}
 	for _, w := range scripts {
-		why := "not imported: start it on every node at boot"
+		why := atBoot
 		switch script, arguments, _ := strings.Cut(w, "::"); script {
 		case "ldirectord", "LVSSyncDaemonSwap":
-			why = "Earshot replaces the director: import its config in the same call, as in earshot import haresources ldirectord.cf"
+			why = d.directorNote()
 		case "MailTo", "WinPopup", "AudibleAlarm":
 			why = "not imported: a hook can send an alert (docs/config.md)"
 		case "IPsrcaddr":

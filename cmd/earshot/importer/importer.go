@@ -12,8 +12,6 @@ package importer
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -51,7 +49,7 @@ func kinds() []kind {
 			readKeepalived, "systemctl disable --now keepalived"},
 		{"haproxy", `(listen|frontend|backend|defaults|peers|resolvers|userlist)[ \t]+[^\s={;]+([ \t]+[^\s{;]+){0,2}[ \t]*(#.*)?$|(global|defaults)[ \t]*$`, readHAProxy, "systemctl disable --now haproxy"},
 		{"cib", `(<.*)?<(cib|configuration|resources|constraints|primitive|clone)[\s>]`, readCIB, stopPacemaker},
-		{"crm", `primitive[ \t]+\S+[ \t]+\S|(co)?location[ \t].*(?i:inf|infinity):`, readCRM, stopPacemaker},
+		{"crm", `primitive[ \t]+\S+[ \t]+\S|(group|clone|ms)[ \t]+[\w-]+[ \t]+\w|(co)?location[ \t].*(?i:inf|infinity):`, readCRM, stopPacemaker},
 		{"wackamole", `(?i:VirtualInterfaces?|VIFS?)\s*\{`, readWackamole, "kill the daemons wackamole and spread"},
 		{"clusterip", `.*(-j|--jump)\s+(\\\s+)?CLUSTERIP`, readClusterIP, "iptables -D …, with each CLUSTERIP rule, and ip addr del for its address"},
 		{"haresources", `\w[\w.-]*([ \t]+(\\\n[ \t]*)?[^\s#{}=]+)*?[ \t]+(\\\n[ \t]*)?(IPaddr2?|IPv6addr)::|([ubm]cast|auto_failback)[ \t]`,
@@ -79,11 +77,11 @@ func Import(files []File, as string) (config string, refused []error, err error)
 		}
 		files[i].Text = string(typed.Clean([]byte(f.Text)))
 	}
-	byKind, err := sortByKind(files, as)
+	d := newDraft()
+	byKind, err := d.sortByKind(files, as)
 	if err != nil {
 		return "", nil, err
 	}
-	d := newDraft()
 	found := slices.DeleteFunc(kinds(), func(k kind) bool { return byKind[k.name] == nil })
 	for _, k := range found {
 		if err := k.read(d, byKind[k.name]); err != nil {
@@ -115,58 +113,8 @@ func (d *draft) nothingFound(file, kind string) error {
 		return err
 	}
 	first := d.notes.list[0]
-	return hint.Add(err, fmt.Sprintf("%s:%s (%s) is %s", clean(first.file), first.span, first.what, first.why))
-}
-
-// sortByKind returns the files of each kind. It guesses none: many formats have a word and an address.
-func sortByKind(files []File, as string) (map[string][]File, error) {
-	if as != "" {
-		if !slices.Contains(Kinds(), as) {
-			return nil, hint.Misusef("--as: unknown kind %q (use %s)", as, strings.Join(Kinds(), ", "))
-		}
-		if len(files) > 0 {
-			return map[string][]File{as: files}, nil
-		}
+	if first.file == "" {
+		return hint.Add(err, first.why)
 	}
-	all := kinds()
-	signs := make([]*regexp.Regexp, len(all))
-	for i, k := range all {
-		signs[i] = regexp.MustCompile(`(?m)^[ \t]*(` + k.sign + `)`)
-	}
-	pcs := regexp.MustCompile(`(?m)^[ \t]*(sudo[ \t]+)?pcs\s`)
-	xtCluster := regexp.MustCompile(`(?m)^[^#\n]*\s(-m|--match)\s+cluster\s`)
-	byKind := map[string][]File{}
-	included := (&expansion{draft: newDraft(), files: files}).included()
-	statement := regexp.MustCompile(`(?m)^\s*[^#\s]`)
-	for _, f := range files {
-		if pcs.MatchString(f.Text) {
-			return nil, hint.Add(hint.Misusef("these are pcs commands, and no config"), "on a node of that cluster: pcs cluster cib | earshot import -")
-		}
-		if xtCluster.MatchString(f.Text) {
-			return nil, hint.Add(hint.Misusef("%s: rules with the match cluster do not say which address and ports are shared", clean(f.Name)),
-				"if Pacemaker made them: pcs cluster cib | earshot import -; otherwise: earshot init ADDRESS PORT...")
-		}
-		var name string
-		switch i := slices.IndexFunc(signs, func(sign *regexp.Regexp) bool { return sign.MatchString(f.Text) }); {
-		case i >= 0:
-			name = all[i].name
-		case strings.Contains(filepath.Base(f.Name), "haresources"):
-			name = "haresources"
-		case included[f.Name]:
-			name = "keepalived"
-		case statement.MatchString(f.Text):
-			return nil, unknownFormat(clean(f.Name) + ": ")
-		default:
-			continue
-		}
-		byKind[name] = append(byKind[name], f)
-	}
-	if len(byKind) == 0 {
-		return nil, unknownFormat("")
-	}
-	return byKind, nil
-}
-
-func unknownFormat(where string) error {
-	return hint.Add(hint.Misusef("%sno known config is in it", where), "if it is one of these, name it: --as "+strings.Join(Kinds(), ", --as "))
+	return hint.Add(err, fmt.Sprintf("%s:%s (%s): %s", clean(first.file), first.span, first.what, first.why))
 }

@@ -100,7 +100,12 @@ func (k *keepalived) instance(l *line) {
 	for _, r := range routing {
 		k.sources(r)
 	}
-	for _, block := range l.all("virtual_ipaddress", "virtual_ipaddress_excluded") {
+	lists := l.all("virtual_ipaddress", "virtual_ipaddress_excluded")
+	hasAddress := slices.ContainsFunc(lists, func(list *line) bool { return len(list.body) > 0 })
+	if !hasAddress && len(routing) == 0 && len(tracked.scripts) > 0 {
+		k.floatingIP(l, tracked, nodes)
+	}
+	for _, block := range lists {
 		block.use(0)
 		for _, a := range block.body {
 			ip, length, ok := k.address(a, a.use(0))
@@ -114,12 +119,22 @@ func (k *keepalived) instance(l *line) {
 			}
 			a.useOptions(1, addressWords)
 			v.checks = k.checksFor(tracked, v.iface)
+			v.routes = len(routing) > 0
 			k.vips = append(k.vips, v)
-			if len(routing) > 0 {
-				k.routes(routing[0], ip.String())
-			}
 		}
 	}
+}
+
+// floatingIP records an instance that only runs scripts. Its interface is often a private one, so it is not taken.
+func (k *keepalived) floatingIP(l *line, tracked tracking, nodes []*line) {
+	if !k.spend(8 * tracked.size) {
+		return
+	}
+	k.floating = append(k.floating, &vip{
+		at: l, name: l.word(1), address: netip.IPv4Unspecified(), nodes: nodes, alone: true,
+		context: tracked.context, scripts: tracked.scripts, checks: k.checksFor(tracked, ""),
+		doubt: "A script seems to move a provider's address: see the recipe for a floating IP in docs/recipes.md. " + writeAddress,
+	})
 }
 
 // useMember marks the name of an instance in its sync group.
@@ -181,13 +196,15 @@ func keepalivedWords() vocabulary {
 		explained("not imported: Earshot has a cluster MAC of its own, so update static ARP entries and filters", "use_vmac use_vmac_addr use_ipvlan").
 		explained("not imported: Earshot sends no mail, but a hook can (docs/config.md)", "notification_email notification_email_from smtp_server "+
 			"smtp_connect_timeout smtp_helo_name smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails").
-		explained("not imported: every node is active, so what these scripts start must run on all nodes; or take active: one, and the hook on_role. For alerts, see the hooks "+
-			"on_gain, on_lose, on_sick and on_well (docs/config.md)", "notify notify_master notify_backup notify_fault notify_stop notify_deleted notify_up notify_down quorum_up quorum_down").
-		explained("not imported: Earshot sets no routes, rules or other addresses. "+noGateway, "virtual_routes virtual_rules").
-		explained("not imported: keepalived set these up. Move them into the machines' network configuration before you stop it", "static_ipaddress static_routes static_rules").
+		explained("TODO: not imported: every node is active, so what these scripts start must run on all nodes. If it cannot, or if they move a provider's address, "+
+			"take active: one, and the hook on_role", "notify notify_master quorum_up").
+		explained("not imported: for alerts, see the hooks on_gain, on_lose, on_sick and on_well (docs/config.md)",
+			"notify_backup notify_fault notify_stop notify_deleted notify_up notify_down quorum_down").
+		explained("TODO: not imported: Earshot sets no routes or rules. Move those that replies need into the machines' network configuration", "virtual_routes virtual_rules").
+		explained("TODO: not imported: keepalived set these up. Move them into the machines' network configuration before you stop it", "static_ipaddress static_routes static_rules").
 		explained("not imported: checks run as root, within the limits of Earshot's systemd unit", "user script_user").
 		explained("not imported: nothing tracks or uses it", "vrrp_script vrrp_track_process virtual_server_group").
-		explained("not imported: write a file check for it (docs/config.md)", "track_file vrrp_track_file FILE_CHECK").
+		explained("TODO: not imported: write a file check for it (docs/config.md)", "track_file vrrp_track_file FILE_CHECK").
 		explained("not imported: a failed check is repeated after interval, so failover may take longer", "delay_before_retry").
 		explained("not imported: the check does not compare the page. Write expect for that", "digest").
 		explained("not imported: any node that passes its check serves, however few are left", "quorum hysteresis").

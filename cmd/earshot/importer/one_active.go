@@ -2,7 +2,6 @@ package importer
 
 import (
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,10 +15,15 @@ const (
 	inRoleHook = "TODO: not imported. Write a hook on_role (docs/active-one.md) that "
 	// startedByRole is for what ran on the machine with the address.
 	startedByRole = inRoleHook + "starts this when EARSHOT_ROLE is active and stops it for standby, unless it can run on all nodes"
+	maybeDisk     = "TODO: if a disk moves with this address, remove the service and keep the old cluster for it: Earshot cannot fence a disk"
+	ownAddress    = "active: one needs an address without other services"
 )
 
-// disk matches the names of what has a block device or a mount. Earshot fences an address, and no disk.
-var disk = regexp.MustCompile(`(?i)drbd|iscsi|(^|[^a-z])(nfs(d|server)?|smbd?|samba|u?mount|lvm|vgchange|zpool)([^a-z]|$)`)
+// diskCommand matches the programs that attach a disk. Earshot fences an address, and no disk.
+var diskCommand = regexp.MustCompile(`[\s/"';&](drbdadm|drbdsetup|iscsiadm|u?mount|vgchange|zpool)\s`)
+
+// diskWord matches the names of scripts that may run one of those.
+var diskWord = regexp.MustCompile(`(?i)(^|[^a-z])(u?mount|lvm|vgchange|zpool)([^a-z]|$)`)
 
 // roleHookFor says what takes the place of one of keepalived's notify scripts.
 func roleHookFor(key string) string {
@@ -40,7 +44,7 @@ func (s *service) suspectWriter(sign string) {
 }
 
 // activateOne gives each single writer one active node, or comments it out where that is no cure.
-func (d *draft) activateOne(neighbors map[netip.Addr][]*service) {
+func (d *draft) activateOne() {
 	moved, writers := map[remark]bool{}, map[string]bool{}
 	for _, s := range d.services {
 		writers[s.group] = writers[s.group] || s.writer != "" && s.group != "" && !s.direct
@@ -50,14 +54,19 @@ func (d *draft) activateOne(neighbors map[netip.Addr][]*service) {
 			s.suspectWriter("it moved together with a single writer")
 		}
 	}
+	d.joinWriters()
+	neighbors := d.byAddress()
 	for _, s := range d.services {
 		if s.writer == "" {
 			continue
 		}
-		switch obstacle := s.againstOneActive(len(neighbors[s.address])); {
+		crowded := len(neighbors[s.address]) > 1 && !s.address.IsUnspecified()
+		switch obstacle := s.againstOneActive(crowded); {
 		case obstacle != "":
 			s.doubt = strings.TrimSpace(s.doubt + " Not shared, because it may have a single writer: " + s.writer + ". It has no active: one, because " +
-				obstacle + ". Uncomment it only if all nodes may write at once:")
+				obstacle + ". TODO: uncomment it only if all nodes may write at once:")
+		case crowded:
+			s.note(s.from, "", "TODO: it may have a single writer: "+s.writer+". If so, give it another address and one active node: "+ownAddress)
 		default:
 			s.activateOne()
 			for _, r := range s.scripts {
@@ -77,15 +86,40 @@ func (d *draft) activateOne(neighbors map[netip.Addr][]*service) {
 	d.notes.list = slices.DeleteFunc(d.notes.list, func(r remark) bool { return moved[remark{file: r.file, span: r.span, what: r.what}] })
 }
 
-// againstOneActive says why one active node would not do what the old cluster did, or is "".
-func (s *service) againstOneActive(atAddress int) string {
+// joinWriters makes one service of an address with a single writer, if one machine at a time served all its ports.
+func (d *draft) joinWriters() {
+	joined := map[*service]bool{}
+	for address, all := range d.byAddress() {
+		i := slices.IndexFunc(all, func(s *service) bool { return s.writer != "" })
+		if i < 0 || address.IsUnspecified() || slices.ContainsFunc(all, all[i].ranApartFrom) {
+			continue
+		}
+		for _, s := range all {
+			if s != all[i] {
+				joined[s] = all[i].join(s, "one machine at a time served all these ports, so they are one service")
+			}
+		}
+	}
+	d.services = slices.DeleteFunc(d.services, func(s *service) bool { return joined[s] })
+}
+
+func (s *service) ranApartFrom(o *service) bool {
+	sameServers := slices.EqualFunc(s.servers, o.servers, func(a, b weighted) bool { return a.host == b.host && a.weight == b.weight })
+	balanced := o.direct && (o.writer == "" || slices.ContainsFunc(o.checks, asksForPrimary))
+	return !sameServers || balanced || o.doubt != "" || len(o.ports) == 0
+}
+
+// againstOneActive says why one active node would not do what the old cluster did, or is "". No name or number is such
+// a reason. crowded: the address has other services.
+func (s *service) againstOneActive(crowded bool) string {
+	hadStandby := s.machines() > 1 && !slices.ContainsFunc(s.checks, asksForPrimary)
 	switch {
-	case s.disk || slices.ContainsFunc(s.portNames(), isDiskPort):
-		return "it seems to go with a disk, which Earshot cannot fence"
-	case s.draft.routing[s.address] != nil:
+	case slices.ContainsFunc(s.scripts, func(r remark) bool { return diskCommand.MatchString(r.what) }):
+		return "it goes with a disk, which Earshot cannot fence"
+	case s.isGateway():
 		return "it seems to be a gateway"
-	case atAddress > 1 && !s.address.IsUnspecified():
-		return "that needs an address without other services"
+	case crowded && hadStandby: // as equal peers, the standby would get writes
+		return ownAddress
 	}
 	return ""
 }
@@ -93,7 +127,10 @@ func (s *service) againstOneActive(atAddress int) string {
 func (s *service) activateOne() {
 	s.keys = slices.DeleteFunc(s.keys, func(k [2]string) bool { return cluster.KeyOf(k[0]).OfPeers })
 	s.set(s.from, "active", cluster.ActiveOne)
-	s.note(s.from, "", "one node serves at a time, because "+s.writer+". Remove active only if all nodes may write at once")
+	s.note(s.from, "", "TODO: one node serves at a time, because "+s.writer+". If all nodes may serve at once, remove active, and role_by or follows")
+	if s.disk || slices.ContainsFunc(s.portNames(), isDiskPort) {
+		s.note(s.from, "", maybeDisk)
+	}
 	for _, p := range s.ports { // a standby cannot connect to an address that nobody has
 		if i := slices.Index(s.checks, "{"+tcpTest(s.address.String(), fmt.Sprint(p.First))+"}"); i >= 0 {
 			s.checks[i] = fmt.Sprintf("{socket: tcp/%d}", p.First)

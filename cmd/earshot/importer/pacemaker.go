@@ -3,9 +3,9 @@ package importer
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 	"strings"
 
+	"earshot/cmd/earshot/internal/stateful"
 	"earshot/hashmode"
 )
 
@@ -122,8 +122,11 @@ func (r *resource) several() bool {
 }
 
 func (r *resource) isAddress() bool {
-	return r.kind == "primitive" && slices.Contains([]string{"IPaddr", "IPaddr2", "IPaddr3", "IPv6addr"}, r.agent)
+	ofVendor := strings.Contains(strings.ToLower(r.agent), "ipaddr") && r.params["ip"] != nil
+	return r.kind == "primitive" && (addressAgent(r.agent) || ofVendor)
 }
+
+var addressAgent = isOneOf("IPaddr", "IPaddr2", "IPaddr3", "IPv6addr")
 
 var storageAgent = isOneOf(strings.Fields("drbd drbddisk drbdlinks Filesystem LVM LVM-activate ZFS Raid1 mdraid ManageRAID ServeRAID LinuxSCSI ICP " +
 	"exportfs nfsserver iscsi iSCSITarget iSCSILogicalUnit sfex sg_persist crypt")...) //nolint:misspell // agents are called so
@@ -132,8 +135,8 @@ var storageAgent = isOneOf(strings.Fields("drbd drbddisk drbdlinks Filesystem LV
 func (r *resource) hasOneWriter() bool {
 	chain := r.chain()
 	promotable := chain[len(chain)-1].kind == "ms" || isTrue(r.metaValue("promotable"))
-	return r.kind == "primitive" && !r.isAddress() && !r.several() &&
-		(promotable || storageAgent(r.agent) || dataStore.MatchString(clean(r.agent)) && !strings.Contains(r.agent, "proxy"))
+	hasData := stateful.Named(clean(r.agent), stateful.Database, stateful.Disk) != "" && !strings.Contains(r.agent, "proxy")
+	return r.kind == "primitive" && !r.isAddress() && !r.several() && (promotable || storageAgent(r.agent) || hasData)
 }
 
 // companions is what runs on the same machine as an address.
@@ -201,7 +204,10 @@ func (p *pacemaker) link() {
 	}
 }
 
-const notPlaced = "not needed: every node serves, and starts its servers itself"
+const (
+	notPlaced = "not needed: every node serves, and starts its servers itself"
+	atBoot    = "TODO: not imported: start it on every node at boot"
+)
 
 func (p *pacemaker) useHarmless(at *line, attributes map[string]*attribute, why, names string) {
 	if at.settled || !at.isUsed(0) {
@@ -217,7 +223,6 @@ func (p *pacemaker) useHarmless(at *line, attributes map[string]*attribute, why,
 
 // otherResource says what to do with a resource that is no address.
 func (p *pacemaker) otherResource(r *resource, with *companions) {
-	const atBoot = "not imported: start it on every node at boot"
 	why := atBoot
 	switch {
 	case strings.HasPrefix(r.agent, "stonith"):
@@ -237,7 +242,7 @@ func (p *pacemaker) otherResource(r *resource, with *companions) {
 		why, with.router = "not imported. "+noGateway, r
 		p.routes(r.at, cmp.Or(r.param("ipaddress"), r.param("source")))
 	case r.agent == "ldirectord":
-		why = "Earshot replaces the director: import its config in the same call, as in earshot import FILE ldirectord.cf"
+		why = p.directorNote()
 	case r.agent == "apache" || r.agent == "nginx":
 		with.web = cmp.Or(with.web, r)
 	}
@@ -272,12 +277,15 @@ func (p *pacemaker) addressResource(r *resource, with *companions, balanced map[
 		p.refuse(r.at, "%s has lvs_support, so it belongs to a director: import ldirectord.cf in the same call", clean(r.name))
 		return
 	}
+	if !addressAgent(r.agent) {
+		p.note(r.at, clean(r.agent), "TODO: this agent is taken for IPaddr2. If it does more than add the address, do that in the hook on_role")
+	}
 	iface, _, _ := strings.Cut(r.param("nic"), ":")
 	if iface == "lo" {
 		iface = ""
-		p.note(r.at, clean(r.name), "on lo it is the hidden address of an LVS real server: remove that resource, and name the interface towards the clients")
+		p.note(r.at, clean(r.name), "TODO: on lo it is the hidden address of an LVS real server: remove that resource, and name the interface towards the clients")
 	}
-	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several(), alone: true, scripts: with.scripts}
+	v := &vip{at: r.at, name: r.name, address: ip, length: length, iface: iface, shared: r.several(), alone: true, quorum: true, scripts: with.scripts}
 	v.placement = placement{p.nodes, with.bans}
 	v.context = clean(r.name) + " " + strings.Join(with.context, " ")
 	if v.shared {
@@ -310,7 +318,7 @@ func (p *pacemaker) webCheck(r *resource, ip netip.Addr) string {
 	url := r.param("statusurl")
 	scheme, _, _ := strings.Cut(url, "://")
 	if scheme != "http" && scheme != "https" || !p.spend(r.size()) {
-		p.note(r.at, clean(r.name), "it has no statusurl, so the check only connects to port 80: correct the port, or write an http check")
+		p.note(r.at, clean(r.name), "TODO: it has no statusurl, so the check only connects to port 80: correct the port, or write an http check")
 		return "{" + tcpTest(loopback(ip.String()), "80") + "}"
 	}
 	test := scheme + ": " + quoted(strings.Replace(url, "//localhost", "//"+local, 1))

@@ -73,7 +73,7 @@ func sources(t testing.TB) map[string][]string {
 		},
 		"haproxy": {"global\n daemon\n log /dev/log local0 notice\n stats socket /run/s mode 660 level admin\n tune.bufsize 9\ndefaults d\n mode tcp\n log global\n option tcplog\n timeout client 1m\n" +
 			" default-server inter 3s maxconn 9\nfrontend f from d\n bind 10.77.0.50:80 name a\n default_backend b\nbackend b\n balance source\n option httpchk GET /up HTTP/1.1\n" +
-			" http-check send hdr Host a\n http-check expect status 200\n server a 10.77.0.1:80 check port 81 weight 2\n"},
+			" http-check send hdr Host a\n http-check expect status 200\n server a 10.77.0.1:80 check port 81 weight 2\n server b 10.77.0.2:80\n"},
 		"ldirectord":  {"checktimeout=3\nautoreload=yes\nquiescent=no\n" + director("80", "real=10.77.0.3:80 masq 2 \"a\", \"b\"\nscheduler=rr\nrequest=\"a\"\nvirtualhost=a\npersistent=9\nprotocol=tcp")},
 		"clusterip":   {"*filter\nV=10.77.0.50\n-A INPUT -d $V -i eth0 -p tcp -m tcp --dport 80 -j CLUSTERIP --new --hashmode sourceip --total-nodes 2\nCOMMIT\n"},
 		"crm":         {"primitive a IPaddr2 params ip=10.77.0.50 iflabel=a op monitor interval=1s meta priority=1\ngroup g a\nclone c g meta clone-max=2\ncolocation x inf: ( c a )\n"},
@@ -83,7 +83,7 @@ func sources(t testing.TB) map[string][]string {
 			"<operations>\n<op name=\"monitor\" interval=\"1s\"/>\n</operations>\n</primitive>\n</clone>\n</resources>\n<rsc_colocation rsc=\"a\" with-rsc=\"c\" score=\"1\"/>\n</cib>"},
 	}
 	for _, f := range samples(t) {
-		byKind, err := sortByKind([]File{f}, "")
+		byKind, err := newDraft().sortByKind([]File{f}, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,10 +8,15 @@ import (
 
 const plainIP = "primitive ip IPaddr2 params ip=10.77.0.50\n"
 
-func TestAFileOfNoSureFormatIsRefused(t *testing.T) {
+func TestAFileOfNoSureFormatIsSkipped(t *testing.T) {
 	runRows(t, []row{
-		{"beside heartbeat's", in("n1 IPaddr::10.77.0.50\n", ucarp), in("! f2.conf: no known config"), in("address:")},
-		{"before keepalived's", in(ucarp, instance("")), in("! f1.conf: no known config"), in("address:")},
+		{"beside heartbeat's", in("n1 IPaddr::10.77.0.50\n", ucarp), in(shared, "TODO: skipped f2.conf"), in("10.0.0.", "!")},
+		{"before keepalived's", in(ucarp, instance("")), in(shared, "TODO: skipped f1.conf"), in("10.0.0.", "!")},
+		{"a script", in("#!/bin/sh\nping 10.0.0.1\n", instance("")), in(shared, "# skipped f1.conf"), in("10.0.0.", "!")},
+		{"pcs commands", in(plainIP, "pcs status\n"), in(shared, "TODO: skipped f2.conf"), in("!")},
+		{"haresources by another name", in("n1 10.77.0.50 httpd\n"), in(shared, "TODO: f1.conf is read as"), in("!")},
+		{"a list of hosts", in("10.77.0.50 www\n"), in("! f1.conf: no known config"), in("address:")},
+		{"Pacemaker's groups", in(plainIP+"primitive w nginx\n", "group g ip w\n"), in("\n    role_by: hook"), in("skipped")},
 		{"included, after another format", in(instance("include f3.conf"), listen("80", "mode http", ""), "unicast_src_ip 10.77.0.7\n"), in("peers: [10.77.0.7]"), in("!")},
 		{"a node with the name of a key", in("gateway IPaddr::10.77.0.50\n"), in(shared), in("!")},
 		{"only comments", in(instance(""), "# empty\n\n"), in(shared), in("!")},

@@ -36,14 +36,17 @@ type service struct {
 
 	servers []weighted // behind the load balancer
 
-	direct bool   // the real servers behind a load balancer become the nodes
-	hashed bool   // the load balancer selected one by the client's address alone
-	bound  bool   // only a bind of HAProxy names the address
-	ftp    bool   // it is FTP, whatever its port
-	doubt  string // why it is commented out
+	direct  bool   // the real servers behind a load balancer become the nodes
+	hashed  bool   // the load balancer selected one by the client's address alone
+	bound   bool   // only a bind of HAProxy names the address
+	ftp     bool   // it is FTP, whatever its port
+	gateway bool   // the real servers behind NAT routed through it
+	doubt   string // why it is commented out
 
 	writer   string   // why one machine at a time has to serve it
-	disk     bool     // a disk seems to move with the address
+	disk     bool     // a name suggests that a disk moves with the address
+	database bool     // a name suggests that its server is a database
+	noQuorum bool     // either of two machines took the address when it had lost the other
 	scripts  []remark // what ran when the address moved, with the notes for one active node
 	group    string   // see vip
 	started  bool     // see vip
@@ -121,7 +124,7 @@ func (s *service) note(at *line, what, why string) {
 	}
 }
 
-const firstCounts = "differs between servers or nodes. The first one is used: write the other into that node's file"
+const firstCounts = "TODO: this differs between servers or nodes. The first one is used: write the other into that node's file"
 
 // set gives a key a value. Where the files differ, the first value counts.
 func (s *service) set(at *line, key, value string) {
@@ -157,7 +160,7 @@ func (s *service) setChecks(at *line, checks ...string) {
 // place says where the address is.
 func (s *service) place(at *line, iface string, length int) {
 	if s.iface != "" && iface != "" && s.iface != iface {
-		s.note(at, clean(iface), "the interface "+firstCounts)
+		s.note(at, clean(iface), firstCounts)
 	}
 	s.iface, s.length = cmp.Or(s.iface, iface), cmp.Or(s.length, length)
 	s.draft.spend(len(iface))

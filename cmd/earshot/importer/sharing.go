@@ -20,12 +20,10 @@ const (
 	singleWriter = "only one machine at a time may write this data, and Earshot cannot fence a disk: keep the old cluster for it"
 	noGateway    = "A virtual IP of Earshot is no gateway and no SNAT source: nothing is routed through it, and outgoing connections " +
 		"from it fail. Keep the old cluster for an address that is used so"
+	maybeGateway = "TODO: this may be a router's address. If clients do not just connect to it, remove the service. " + noGateway
 )
 
 var (
-	// dataStore matches the names of servers that usually have one writer.
-	dataStore = regexp.MustCompile(`(?i)mysql|mariadb|postgres|pgsql|pgpool|pg_isready|patroni|repmgr|redis|keydb|valkey|mongo|oracle|oralsnr|mssql|sybase|drbd|iscsi|` +
-		`(^|[^a-z])(nfs(d|server)?|db2?|pg|smbd?|samba)([^a-z]|$)|\b(3306|5432|6379)\b`)
 	// routerTool matches programs that run on redundant routers and firewalls.
 	routerTool = regexp.MustCompile(`(?i)conntrackd|primary-backup|iptables|\bnft\b|snat|masquerade|ipsec|openvpn|gateway|(^|[^a-z])(gw|wan|route|router)([^a-z]|$)`)
 	ftpServer  = regexp.MustCompile(`(?i)ftpd`)
@@ -46,6 +44,11 @@ func asksForPrimary(check string) bool {
 		}
 		return found && stateful.AsksForPrimary(spec)
 	})
+}
+
+// dataStoreIn returns the name of a database, a file server or a broker in a text, or "".
+func dataStoreIn(text string) string {
+	return stateful.Named(text, stateful.Database, stateful.Disk, stateful.Broker)
 }
 
 func (s *service) isDataStore() bool {
@@ -70,7 +73,7 @@ func (d *draft) refuseWriter(at *line, address, data string) {
 func (d *draft) routes(at *line, address string) {
 	host, _, _ := strings.Cut(address, "/")
 	if ip, err := netip.ParseAddr(host); err == nil && d.routing[ip] == nil {
-		r := remarkAt(at, at.String(), noGateway)
+		r := remarkAt(at, at.String(), maybeGateway)
 		d.routing[ip] = &r
 	}
 }
@@ -90,26 +93,38 @@ func (d *draft) findGateways(balanced map[netip.Addr][]*service) {
 			multihomed[v.at.file] = true
 		}
 	}
-	served := slices.Collect(maps.Keys(balanced))
+	services, served := d.byAddress(), slices.Collect(maps.Keys(balanced))
 	for _, v := range vips {
 		subnet := subnetOf(v.address, v.length)
 		behind := slices.ContainsFunc(d.behindNAT, subnet.Contains)
 		inner := behind && !slices.ContainsFunc(served, subnet.Contains) // clients are on the director's other side
-		hasServer := slices.ContainsFunc(v.checks, func(check string) bool { return !strings.Contains(check, "/operstate") })
-		if inner || (behind || multihomed[v.at.file]) && !hasServer || routerTool.MatchString(v.context) || looksLikeGateway(v.address, v.length) {
-			d.routes(v.at, v.address.String())
+		wiredAsRouter := v.routes || (behind || multihomed[v.at.file]) && !testsServer(v.checks)
+		namedAsRouter := routerTool.MatchString(v.context) || looksLikeGateway(v.address, v.length)
+		for _, s := range services[v.address] {
+			s.gateway = s.gateway || inner
+			if inner || wiredAsRouter || namedAsRouter {
+				s.note(v.at, v.at.String(), maybeGateway)
+			}
 		}
 	}
 }
 
-// doubtGateway comments out an address that seems to be for routing, unless its ports show that clients connect to it.
+func testsServer(checks []string) bool {
+	return slices.ContainsFunc(checks, func(check string) bool { return !strings.Contains(check, "/operstate") })
+}
+
+// isGateway reports an address that the files use for routing, and at which they show no server.
+func (s *service) isGateway() bool {
+	return s.gateway || s.draft.routing[s.address] != nil && len(s.ports) == 0 && !testsServer(s.checks)
+}
+
+// doubtGateway says where the files use the address for routing, and comments out one that is for nothing else.
 func (s *service) doubtGateway() {
-	r := s.draft.routing[s.address]
-	if r == nil {
-		return
+	if r := s.draft.routing[s.address]; r != nil {
+		s.notes.add(*r)
 	}
-	if s.notes.add(*r); len(s.ports) == 0 && s.doubt == "" {
-		s.doubt = "Not shared, because it seems to be a gateway or a source address. Uncomment it only if clients just connect to it:"
+	if s.isGateway() && s.doubt == "" {
+		s.doubt = "Not shared, because it seems to be a gateway or a source address. TODO: uncomment it only if clients just connect to it:"
 	}
 }
 
@@ -120,7 +135,7 @@ func (s *service) doubtOwnAddress() {
 	case len(s.draft.vips) == 0:
 		s.note(s.from, "", "TODO: if a machine has this address as its own, write a free one here and in HAProxy's bind")
 	default:
-		s.doubt = "Not shared, because the old cluster did not move this address, so it may be a machine's own. Uncomment it only if it is a virtual IP:"
+		s.doubt = "Not shared, because the old cluster did not move this address, so it may be a machine's own. TODO: uncomment it only if it is a virtual IP:"
 	}
 }
 

@@ -98,7 +98,11 @@ func (d *draft) writeNode(out *strings.Builder) {
 		out.WriteString("# The services ran on different machines. In one cluster every node serves every service:\n" +
 			"# give each service its nodes, or make one cluster for each group of machines.\n")
 	}
-	fmt.Fprintf(out, "peers: [%s]    # TODO: check that these are all nodes\n", strings.Join(peers, ", "))
+	todo := "check that these are all nodes"
+	if len(peers) == 1 {
+		todo = "one node has no failover: list all nodes"
+	}
+	fmt.Fprintf(out, "peers: [%s]    # TODO: %s\n", strings.Join(peers, ", "), todo)
 }
 
 // peers returns the nodes of all services in use, and whether each service has them all. If every
@@ -124,7 +128,7 @@ func (d *draft) peers() (peers []string, same bool) {
 
 // writeStop says how to end the old cluster.
 func (d *draft) writeStop(out *strings.Builder, kinds []kind) {
-	out.WriteString("\n# Before you start Earshot, stop the old cluster on every machine:\n")
+	out.WriteString("\n# TODO: before you start Earshot, stop the old cluster on every machine:\n")
 	var steps []string
 	for _, k := range kinds {
 		step := k.stop

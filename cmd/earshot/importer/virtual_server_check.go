@@ -89,7 +89,7 @@ func (k *keepalived) tests(l *line, c checker) []string {
 	case l.key() == "SMTP_CHECK":
 		return []string{bannerTest("smtp", host, port)}
 	case l.key() == "DNS_CHECK":
-		k.note(l, "DNS_CHECK", "the check passes only if the answer has a record of this name and type: check that it does")
+		k.note(l, "DNS_CHECK", "TODO: the check passes only if the answer has a record of this name and type: check that it does")
 		record := l.get(isOneOf("A", "NS", "CNAME", "SOA", "MX", "TXT", "AAAA"), "type")
 		return []string{dnsTest(host, port, cmp.Or(l.get(isText, "name"), ".")) + option("type", cmp.Or(record, "SOA"))}
 	}

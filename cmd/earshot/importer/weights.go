@@ -22,6 +22,17 @@ func (s *service) fallbackServer(at *line, host, statement string) {
 	s.servers = append(s.servers, weighted{at: at, host: host, fallback: statement})
 }
 
+// machines counts the different servers, without the load balancer itself.
+func (s *service) machines() int {
+	hosts := map[string]bool{}
+	for _, server := range s.servers {
+		if !isLocal(server.host) {
+			hosts[server.host] = true
+		}
+	}
+	return len(hosts)
+}
+
 // weights are those of the servers that had clients.
 func (s *service) weights() (lightest, heaviest int) {
 	for _, server := range s.servers {

@@ -1,9 +1,10 @@
-// Package stateful knows the ports of servers that usually cannot run as equal peers.
+// Package stateful knows the ports and names of servers that usually cannot run as equal peers.
 package stateful
 
 import (
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // A Kind says what keeps them from it.
@@ -24,20 +25,23 @@ type Server struct {
 	// Knows is what a broker has of its own clients alone.
 	Knows string
 	ports string
+	// programs also count inside a longer word, and short only as a word of their own.
+	programs, short string
 }
 
 var servers = []Server{
-	{Database, "SQL Server", "", "tcp/1433"},
-	{Database, "Oracle", "", "tcp/1521"},
-	{Database, "MySQL", "", "tcp/3306 tcp/3307"},
-	{Database, "PostgreSQL", "", "tcp/5432 tcp/5433 tcp/6432"},
-	{Database, "Redis", "", "tcp/6379"},
-	{Database, "MongoDB", "", "tcp/27017"},
-	{Disk, "a file server", "", "tcp/445 tcp/2049 udp/2049 tcp/3260"},
-	{Broker, "a SIP server", "registrations and calls", "udp/5060 tcp/5060 tcp/5061"},
-	{Broker, "an MQTT broker", "subscribers", "tcp/1883 tcp/8883"},
-	{Broker, "a message broker", "queues and subscribers", "tcp/4222 tcp/5671 tcp/5672 tcp/61613 tcp/61616"},
-	{Broker, "a chat server", "users", "tcp/5222 tcp/6667 tcp/6697"},
+	{Database, "SQL Server", "", "tcp/1433", "mssql", ""},
+	{Database, "Oracle", "", "tcp/1521", "oracle oralsnr", ""},
+	{Database, "MySQL", "", "tcp/3306 tcp/3307", "mysql mariadb", ""},
+	{Database, "PostgreSQL", "", "tcp/5432 tcp/5433 tcp/6432", "postgres pgsql pgpool pg_isready patroni repmgr", "pg psql"},
+	{Database, "Redis", "", "tcp/6379", "redis keydb valkey", ""},
+	{Database, "MongoDB", "", "tcp/27017", "mongo", ""},
+	{Database, "a database", "", "", "sybase", "db"},
+	{Disk, "a file server", "", "tcp/445 tcp/2049 udp/2049 tcp/3260", "drbd iscsi", "nfs nfsd nfsserver smb smbd samba"},
+	{Broker, "a SIP server", "registrations and calls", "udp/5060 tcp/5060 tcp/5061", "kamailio opensips asterisk freeswitch sipsak", "sip"},
+	{Broker, "an MQTT broker", "subscribers", "tcp/1883 tcp/8883", "mosquitto emqx vernemq mqtt", ""}, //nolint:misspell // the program is called so
+	{Broker, "a message broker", "queues and subscribers", "tcp/4222 tcp/5671 tcp/5672 tcp/61613 tcp/61616", "rabbitmq activemq amqp", "nats"},
+	{Broker, "a chat server", "users", "tcp/5222 tcp/6667 tcp/6697", "ejabberd prosody ircd xmpp", ""},
 }
 
 // At returns the first server that has one of the ports.
@@ -48,4 +52,32 @@ func At(ports ...string) Server {
 		}
 	}
 	return Server{}
+}
+
+// Named returns the name or port number by which a text mentions a server of one of the kinds, or "".
+func Named(text string, kinds ...Kind) string {
+	text = strings.ToLower(text)
+	words := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) })
+	numbers := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' })
+	for _, s := range servers {
+		if !slices.Contains(kinds, s.Kind) {
+			continue
+		}
+		for name := range strings.FieldsSeq(s.programs) {
+			if strings.Contains(text, name) {
+				return name
+			}
+		}
+		for name := range strings.FieldsSeq(s.short) {
+			if slices.Contains(words, name) {
+				return name
+			}
+		}
+		for port := range strings.FieldsSeq(s.ports) {
+			if _, number, _ := strings.Cut(port, "/"); slices.Contains(numbers, number) {
+				return number
+			}
+		}
+	}
+	return ""
 }
