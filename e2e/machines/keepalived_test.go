@@ -8,7 +8,13 @@ func TestTheCutoverFromKeepalived(t *testing.T) {
 	t.Parallel()
 	l := Start(t, Options{Nodes: 2})
 	n1, n2 := l.Nodes[0], l.Nodes[1]
-	l.Each(func(m *Machine) { aptInstall(m, "keepalived") })
+	l.Each(func(m *Machine) {
+		aptInstall(m, "keepalived")
+		// Each HAProxy has the nginx of its machine as backend, so an answer names the node.
+		m.Run(`sed -i -E 's/(listen .*)80\b/\18080/' /etc/nginx/sites-available/default /etc/nginx/conf.d/*.conf && systemctl restart nginx`)
+		m.Write("/etc/haproxy/haproxy.cfg", m.Read("/etc/haproxy/haproxy.cfg")+"listen web\n\tbind :80\n\tno log\n\tserver app 127.0.0.1:8080 check\n")
+		m.Run("systemctl restart haproxy")
+	})
 	traffic := Traffic{Open: true, Downloads: true}
 	var clients *Clients
 	// While nobody has the address, new connections are late. Only those on n2 may break, on the way back.
@@ -28,7 +34,7 @@ func TestTheCutoverFromKeepalived(t *testing.T) {
 	r := reader{t: t, machines: map[string]*Machine{"n1": n1, "n2": n2}, each: l.Nodes}
 	r.hands = map[string]func(){
 		"keepalived serves clients on n1": func() {
-			n2.Run("sed -i 's/priority 150/priority 100/' /etc/keepalived/keepalived.conf")
+			n2.Run("sed -i 's/priority 150/priority 100/; s/56.11/56.12/; t; s/56.12/56.11/' /etc/keepalived/keepalived.conf")
 			l.RunAll("systemctl enable keepalived && systemctl restart keepalived")
 			l.AwaitServed(n1)
 			clients = l.Load(traffic)
@@ -41,6 +47,9 @@ func TestTheCutoverFromKeepalived(t *testing.T) {
 			clients = l.Load(traffic)
 		},
 		"n1 serves all clients": func() { l.AwaitServed(n1) },
+		"the original check is of a process": func() {
+			l.RunAll("sed -i 's/^    check: .*/    check: {process: haproxy}/' " + home + "/imported.yaml")
+		},
 		"both nodes serve": func() {
 			l.AwaitShares()
 			l.AwaitServed()
