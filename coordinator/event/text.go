@@ -39,7 +39,7 @@ var texts = map[Type]string{
 	Warning:  "warning",
 	Cleared:  "resolved",
 	Survive:  "{node} took over all buckets",
-	Survived: "{node} serves only its own buckets again",
+	Survived: "{node} ended its takeover of all buckets",
 	Reload:   "{node} reloaded its config",
 	Missed:   "{missed} missed: too many came at once",
 	Start:    "the agent of {node} started",

@@ -38,7 +38,14 @@ func (c Config) mode() mode {
 
 // fences reports whether nobody serves the service in this mode.
 func (m mode) fences(st *cluster.State, v cluster.Service) bool {
-	return m == byClaim && !st.Claimable(v) || m == asLastNode && v.QuorumLoss != cluster.QuorumLossLastNode || m == byPromises && v.NeedsQuorum()
+	switch m {
+	case byClaim:
+		return !st.Claimable(v)
+	case asLastNode:
+		return v.QuorumLoss != cluster.QuorumLossLastNode
+	default:
+		return m == byPromises && v.NeedsQuorum()
+	}
 }
 
 // voteWarning is none for a last node: the failure of which it would warn has happened.

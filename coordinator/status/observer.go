@@ -22,10 +22,11 @@ type Observer struct {
 	counter  counter
 
 	// All below is used by Run alone.
-	began   bool // what was seen until then is history, read from the log
-	last    event.View
-	mapped  mapped
-	hiccups hiccups
+	began     bool // what was seen until then is history, read from the log
+	withdrawn bool // its claim as the last node has ended, and it has had no lease since
+	last      event.View
+	mapped    mapped
+	hiccups   hiccups
 }
 
 // NewObserver returns an Observer that has seen nothing yet.
@@ -78,8 +79,16 @@ func (o *Observer) look(now time.Time) {
 	before := o.mapped
 	next := o.view(o.mode())
 	next.Silent, next.LastNode = silent, o.mapped.mode == asLastNode
-	if o.last.Silent != "" && o.Reclaims != nil && o.Reclaims() { // the log, in which the peer lives, is no news
+	reclaims := o.last.Silent != "" && o.Reclaims != nil && o.Reclaims()
+	idle := silent == "" && !granted && !answers
+	o.withdrawn = idle && (o.withdrawn || o.last.LastNode)
+	switch { // the log, in which the peers live, is no news
+	case reclaims:
 		next, o.mapped = o.last, before
+	case o.withdrawn:
+		o.mapped = before.withoutShares()
+		next = o.viewOf(before.state)
+		next.Nodes = o.last.Nodes
 	}
 	next.Quorum, next.Lease = granted, answers
 	if reason != nil {
@@ -148,6 +157,10 @@ func (o *Observer) view(by mode) event.View {
 	} else if by == byClaim || by == asLastNode { // the node's readiness changes without a new epoch
 		o.mapped.warnings = serviceWarnings(st, by)
 	}
+	return o.viewOf(st)
+}
+
+func (o *Observer) viewOf(st *cluster.State) event.View {
 	return event.View{
 		Self: o.Name, Epoch: st.Epoch, Nodes: st.Nodes, Services: o.mapped.services,
 		Leader: o.leaderName(st), Repairs: o.Node.Repairs(), Details: o.warnings(st), Entries: o.mapped.entries,
@@ -176,6 +189,17 @@ type mapped struct {
 	warnings []warning.Warning // of the services
 	mode     mode
 	waiting  bool // some owner waits for a release, so its share can change without a new map
+}
+
+// withoutShares is the map of a node that knows of nobody who serves.
+func (m mapped) withoutShares() mapped {
+	services := map[string]event.Service{}
+	for name, s := range m.services {
+		s.Shares = nil
+		services[name] = s
+	}
+	m.services, m.entries, m.waiting = services, nil, true
+	return m
 }
 
 // readMap reads the map. A failed node has no share, whatever the map says.

@@ -1,0 +1,75 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/event"
+	"earshot/coordinator/plan"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// claimingNode has a claim while silent names its peers.
+type claimingNode struct {
+	slowNode
+	silent  string
+	granted bool
+}
+
+func (n *claimingNode) Survives() (string, time.Time) { return n.silent, time.Time{} }
+
+func (n *claimingNode) LeaseStatus(time.Time) (granted, answers bool, _ error) {
+	return n.granted, n.granted || n.silent != "", nil
+}
+
+func TestTheEndOfAClaimBringsNoDeadNodeBack(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	for _, name := range []string{"a", "b", "c"} {
+		h.Join(name, 1)
+	}
+	h.Define("web", 4)
+	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossLastNode })
+	logged := h.State
+	for c, more := plan.EnterClaim(h.State, "a", h.Term); more; c, more = plan.EnterClaim(h.State, "a", h.Term) {
+		h.Must(c)
+	}
+	claimed := *h.State
+	claimed.Index = logged.Index
+
+	o, node, hub := observerOf(logged), &claimingNode{}, &event.Hub{}
+	o.Node, o.Events, o.Progress = node, hub, protocol.NewProgressBoard()
+	listener, err := hub.Listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []struct {
+		claims, granted bool
+		want            string
+	}{
+		{claims: true, want: "[survive a]"},
+		{want: "[lose a survived a]"},
+		{want: "[]"},
+		{claims: true, want: "[gain a survive a]"},
+		{want: "[lose a survived a]"},
+		{granted: true, want: "[back b back c]"},
+	} {
+		o.Store, node.silent, node.granted = still{logged}, "", step.granted
+		if step.claims {
+			o.Store, node.silent = still{&claimed}, "b, c"
+		}
+		o.look(time.Now())
+		var got []string
+		for _, e := range listener.Take() {
+			if slices.Contains([]event.Type{event.Survive, event.Survived, event.Gain, event.Lose, event.Back, event.Fail}, e.Type) {
+				got = append(got, string(e.Type), e.Node)
+			}
+		}
+		if fmt.Sprint(got) != step.want {
+			t.Errorf("step %d: %v, want %s", i, got, step.want)
+		}
+	}
+}
