@@ -79,12 +79,31 @@ func (c *duellist) close() (err error) {
 	return err
 }
 
-func measureDuel(ctx context.Context, r *environment) (t table, err error) {
-	all := []*duellist{
+func (r *environment) duellists() ([]*duellist, error) {
+	earshot := func(name, bin string) []*duellist {
+		return []*duellist{
+			{name: name + "2 nodes", options: duel.Options{Nodes: 2, Bin: bin, Dir: r.dir}},
+			{name: name + "3 nodes", options: duel.Options{Nodes: 3, Bin: bin, Dir: r.dir}},
+		}
+	}
+	others := []*duellist{
 		{name: "plain", options: duel.Options{Kind: site.Plain, Nodes: 1}},
 		{name: keepalived, options: duel.Options{Kind: site.Keepalived, Nodes: 3}},
-		{name: "2 nodes", options: duel.Options{Nodes: 2, Bin: r.bin, Dir: r.dir}},
-		{name: "3 nodes", options: duel.Options{Nodes: 3, Bin: r.bin, Dir: r.dir}},
+	}
+	if r.rematch {
+		old := r.latestRelease()
+		if old == nil {
+			return nil, errors.New(released + " cannot be built: -release needs a clone with Git's history")
+		}
+		others = earshot(released+", ", old.bin)
+	}
+	return append(others, earshot("", r.bin)...), nil
+}
+
+func measureDuel(ctx context.Context, r *environment) (t table, err error) {
+	all, err := r.duellists()
+	if err != nil {
+		return t, err
 	}
 	t.Notes = []string{
 		fmt.Sprintf("%d clients each hold an idle and a busy TCP connection. Broken: it answers no request in the end, also if its machine is dead.", duel.Connections/2),

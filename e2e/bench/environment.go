@@ -38,6 +38,8 @@ type environment struct {
 	// runs of each failure in the failover and pair parts
 	runs int
 	rows []duel.Disturbance // of the duel
+
+	rematch bool // see options
 	plot string             // the file for the plot of capacity
 }
 
