@@ -46,7 +46,9 @@ func (s *Store) votes() bool {
 func (p *promises) give(n cluster.Node, voters uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if slices.Contains(p.writing, n.Name) || slices.Contains(p.writing, pledge.EveryNode) || p.truncated || p.voters != 0 && p.voters != voters {
+	endangered := slices.Contains(p.writing, n.Name) || slices.Contains(p.writing, pledge.EveryNode)
+	otherVoters := p.voters != 0 && p.voters != voters
+	if endangered || p.truncated || otherVoters {
 		return false
 	}
 	if until := time.Now().Add(pledge.Lasts(n.Lease)); until.After(p.until[n.Name]) {

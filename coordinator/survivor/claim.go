@@ -5,35 +5,25 @@ import (
 	"time"
 )
 
-// mayClaim reports whether nothing speaks against a claim (rules S7, S8, S15, S18 and O12).
-func (s *Survivor) mayClaim(now time.Time) bool {
-	needsNoClaim := s.Store.Leadership().Self || s.Lease.Left(now) > 0
-	if needsNoClaim || !s.Store.Armed() || s.pairEnded() {
+// advanceClaim takes a claim one step further, or announces one. It reports whether there was any such work.
+func (s *Survivor) advanceClaim(ctx context.Context, now time.Time) (worked bool) {
+	switch {
+	case s.withdraws:
+		s.withdraw(ctx)
+	case s.claims():
+		s.goOn(ctx, now)
+	case s.mayClaim(now):
+		s.claim(ctx)
+	default:
 		return false
 	}
-	c := s.asCandidate(now)
-	return c.mayClaim() && (s.seen.Load().last || s.noLastNode())
+	return true
 }
 
-func (s *Survivor) asCandidate(now time.Time) candidate {
-	c := candidate{canServe: s.canServe(), holdsRoles: s.holdsRoles()}
-	if s.seen.Load().last {
-		s.minorityMu.Lock()
-		defer s.minorityMu.Unlock()
-		return s.minority.asCandidate(now)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.agentSilent = s.monitor.silence(now) >= s.monitor.claimTimeout()
-	c.kernelSilent = s.monitor.kernelSilent(now)
-	c.peerWaits = s.monitor.peerWaits(now)
-	c.outranked = s.monitor.outranked(now, s.reach())
-	return c
-}
-
-func (s *Survivor) pairEnded() bool {
-	v := s.seen.Load()
-	return !v.last && s.PairEnded != nil && s.PairEnded(v.state)
+// mayClaim reports whether nothing speaks against a claim. Rule S7 says when a node is armed.
+func (s *Survivor) mayClaim(now time.Time) bool {
+	needsNoClaim := s.Store.Leadership().Self || s.Lease.Left(now) > 0
+	return !needsNoClaim && s.Store.Armed() && s.rivalry().allowsClaim(now)
 }
 
 // canServe reports whether this node takes part, and can serve a service that wants a survivor.
@@ -100,24 +90,15 @@ func (s *Survivor) goOn(ctx context.Context, now time.Time) {
 }
 
 func (s *Survivor) asClaimant(now time.Time) claimant {
-	s.mu.Lock()
-	s.monitor.explainKernelReply(now, s.reach())
-	yields := s.monitor.yields(now, s.reach()) || s.standsAside(now)
-	c := claimant{begun: s.served != nil}
-	s.mu.Unlock()
+	served, _ := s.Serves()
+	c := claimant{begun: served != nil}
 	st := s.Store.State()
 	c.leased = s.Lease.Left(now) > 0
-	c.mustYield = yields || s.pairEnded()
 	c.mayBegin = s.mayClaim(now)
 	granted := s.Lease.GrantWaits(st.Index)
 	c.committed = granted && st.ClaimEntered(s.Node)
 	c.renewalDue = now.Sub(s.renewedAt) >= s.Timing.Renew
-	if s.seen.Load().last {
-		s.minorityMu.Lock()
-		defer s.minorityMu.Unlock()
-		return s.minority.asClaimant(now, c, granted)
-	}
-	return c
+	return s.rivalry().judgeClaim(now, c, granted)
 }
 
 func (s *Survivor) noteExpiry(now time.Time) {
@@ -136,9 +117,7 @@ func (s *Survivor) yield(ctx context.Context, served bool) {
 }
 
 func (s *Survivor) renew(now time.Time, begins bool) {
-	if !s.seen.Load().last { // each step of a last node has sent one
-		s.sendBeacon()
-	}
+	s.rivalry().beforeRenewal()
 	if err := s.Lease.Claim(now.Add(s.Timing.HoldFor(s.Timing.Lease))); err != nil {
 		s.note("cannot renew the claim", err)
 		return

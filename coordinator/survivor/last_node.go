@@ -90,6 +90,7 @@ func (s *Survivor) noLastNode() bool {
 	return may
 }
 
+// possibleClaimants include the nodes that a pair leaves out: they may not know that.
 func (s *Survivor) possibleClaimants() (servers []string) {
 	st := s.Store.Newest()
 	if !st.HasLastNode() {
@@ -160,14 +161,7 @@ func (s *Survivor) stepAsLastNode(ctx context.Context) time.Duration {
 	s.judgeMinority(now)
 	s.sendBeacon()
 	s.guardAsLastNode(now)
-	switch {
-	case s.withdraws:
-		s.withdraw(ctx)
-	case s.claims():
-		s.goOn(ctx, now)
-	case s.mayClaim(now):
-		s.claim(ctx)
-	}
+	s.advanceClaim(ctx, now)
 	s.guardAsLastNode(now) // the claim may have begun or ended
 	s.probeAsLastNode(now)
 	return s.Timing.Renew
@@ -230,7 +224,8 @@ func (s *Survivor) judgeMinority(now time.Time) {
 	m.overhear(served, repeated)
 	m.hearClients(now, clients)
 	m.judge(now, voters)
-	s.isLast.Store(m.isQuiet(now) || s.isLast.Load() && now.Sub(m.lastService()) >= m.quiet()) // a stall of its own changes nothing
+	stillLast := s.isLast.Load() && now.Sub(m.lastService()) >= m.quiet() // a stall of its own changes nothing
+	s.isLast.Store(m.isQuiet(now) || stillLast)
 }
 
 // ability is what this node could do as the last one.
@@ -261,12 +256,8 @@ func (s *Survivor) guardAsLastNode(now time.Time) {
 	begun, ends := s.served != nil, s.ends
 	s.mu.Unlock()
 	s.minorityMu.Lock()
-	m := &s.minority
-	serves := begun && m.reachesClients(now) && !m.yields(now)
-	m.own.begun = begun
-	m.own.reached = m.own.reached || serves
-	mayClaim := m.own.claims || m.asCandidate(now).mayClaim()
-	guarded := mayClaim && !(m.own.reached && m.reachesClients(now))
+	s.minority.noteClaim(now, begun)
+	guarded := s.minority.guards(now)
 	s.minorityMu.Unlock()
 	s.Kernel.Guard(guarded && !ends, true, false)
 }

@@ -54,12 +54,7 @@ func (s *Survivor) sendBeacon() {
 	if silent {
 		return
 	}
-	var err error
-	if v := s.seen.Load(); v.last {
-		err = s.Neighbours.SendStanding(v.addresses)
-	} else {
-		err = s.Wire.SendBeacon(v.addresses, s.beacon())
-	}
+	err := s.rivalry().transmit()
 	s.minorityMu.Lock()
 	s.minority.noteSent(time.Now(), err == nil)
 	s.minorityMu.Unlock()

@@ -233,6 +233,20 @@ func (m *minority) asClaimant(now time.Time, c claimant, granted bool) claimant 
 	return c
 }
 
+// noteClaim takes in whether the claim has had a lease.
+func (m *minority) noteClaim(now time.Time, begun bool) {
+	serves := begun && m.reachesClients(now) && !m.yields(now)
+	m.own.begun = begun
+	m.own.reached = m.own.reached || serves
+}
+
+// guards reports whether the kernel is to be on guard.
+func (m *minority) guards(now time.Time) bool {
+	mayClaim := m.own.claims || m.asCandidate(now).mayClaim()
+	servesClients := m.own.reached && m.reachesClients(now)
+	return mayClaim && !servesClients
+}
+
 // standsAside reports that a peer could serve clients that this claimant fails.
 func (m *minority) standsAside(now time.Time) bool {
 	return !m.outdoneSince.IsZero() && now.Sub(m.outdoneSince) >= m.quiet()

@@ -22,18 +22,13 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	s.judgeLapse(now)
 	s.watch(now)
 	s.judgeRoles(now)
-	switch {
-	case s.withdraws:
-		s.withdraw(ctx)
-	case s.claims():
-		s.goOn(ctx, now)
-	case s.mayClaim(now):
-		s.claim(ctx)
-		if s.claims() {
-			return 0
-		}
-	default:
+	claimedBefore := s.claims()
+	worked := s.advanceClaim(ctx, now)
+	if !worked {
 		s.follows(ctx, now)
+	}
+	if s.claims() && !claimedBefore { // the next step begins the claim
+		return 0
 	}
 	s.askKernel(now)
 	s.mu.Lock()

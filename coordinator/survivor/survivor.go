@@ -10,7 +10,7 @@
 // the rules S4 to S23.
 //
 // With `quorum_loss: last_node`, a node of a larger cluster makes the same claim. Its facts come from minority.go, by the
-// rules L1 to L7.
+// rules L1 to L7, and rivalry.go has what differs.
 //
 // Begin with decide.go, which has the decisions. peerMonitor keeps the times behind their facts, and step.go acts.
 package survivor
@@ -274,8 +274,10 @@ func (s *Survivor) follow() (was, is bool) {
 		now.returned = time.Now()
 	}
 	now.active = st.OfTwo(s.Node)
-	now.last = !now.active && s.Neighbours != nil && st.HasLastNode() && st.Nodes[s.Node].ServerID == s.Neighbours.ServerID()
-	seeks := (now.active || now.last) && (st.Epoch != before.state.Epoch || !watched || lost)
+	isMember := s.Neighbours != nil && st.Nodes[s.Node].ServerID == s.Neighbours.ServerID()
+	now.last = !now.active && isMember && st.HasLastNode()
+	outdated := st.Epoch != before.state.Epoch || !watched || lost
+	seeks := (now.active || now.last) && outdated
 	if seeks {
 		now.addresses, s.sought = s.Kernel.Addresses(st), time.Now()
 	}
