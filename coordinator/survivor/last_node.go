@@ -72,6 +72,9 @@ func (s *Survivor) hearOthers() (now time.Time) {
 	s.minority.wake(now, leaseEnd)
 	s.minorityMu.Unlock()
 	s.Neighbours.Poll()
+	s.minorityMu.Lock()
+	defer s.minorityMu.Unlock()
+	s.minority.noteRead(time.Now())
 	return now
 }
 

@@ -39,9 +39,15 @@ type site struct {
 	heard                            map[string]bool
 	clients, kernel, probed, guarded bool
 	overheard                        time.Time
+	reads                            func() // may be nil
 }
 
-func (s *site) Poll()                                     {}
+func (s *site) Poll() {
+	if s.reads != nil {
+		s.reads()
+	}
+}
+
 func (s *site) SendStanding([]spec.Address) error         { return nil }
 func (s *site) HeardLately(server string) bool            { return s.heard[server] }
 func (s *site) Overheard() (served, repeated time.Time)   { return s.overheard, repeated }
@@ -297,4 +303,21 @@ func TestALastNodeShowsNoTakeoverOfOtherServices(t *testing.T) {
 	if h.Counts("web")["a"] != 4 || !maps.Equal(h.Counts("db"), before) {
 		t.Errorf("web: %v, db: %v", h.Counts("web"), h.Counts("db"))
 	}
+}
+
+// A full socket drops the newest beacons, which may tell of a claim.
+func TestBeaconsThatHaveWaitedThroughAStallProveNothingL5(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRemnant(t)
+		r.site.reads = func() {
+			time.Sleep(interval)
+			r.HearStanding("b", nil)
+		}
+		if r.MayBegin() {
+			t.Error("a slow reading makes an old beacon count")
+		}
+		if !r.MayBegin() {
+			t.Error("the next beacon does not count")
+		}
+	})
 }

@@ -22,6 +22,7 @@ type minority struct {
 	// How long this node has listened and spoken.
 	lastStep       time.Time
 	listeningSince time.Time
+	backlog        bool // the socket has not been read since a stall
 	lastSent       time.Time
 	sendFails      bool
 
@@ -78,10 +79,17 @@ func (m *minority) wake(now, leaseEnd time.Time) {
 	m.leaseEnd = protocol.Latest(m.leaseEnd, leaseEnd)
 	// After a longer stall, the socket may have dropped the newest beacons.
 	if now.Sub(protocol.Latest(m.lastStep, m.leaseEnd)) > 2*m.lease {
-		m.listeningSince = now
+		m.listeningSince, m.backlog = now, true
 	}
 	m.lastStep = now
 	maps.DeleteFunc(m.rivals, func(_ string, r rival) bool { return now.Sub(r.heard) >= m.memory() })
+}
+
+// noteRead takes in that all beacons are read. After a stall they are old ones, however long the reading took.
+func (m *minority) noteRead(now time.Time) {
+	if m.backlog {
+		m.listeningSince, m.backlog = now, false
+	}
 }
 
 // noteSent takes in whether a beacon has left. A node without a link has heard nothing either.
@@ -276,18 +284,17 @@ func (m *minority) holdsBack(_ string, r rival) bool {
 // hasListened reports that this node would have heard any claim that runs (rule L5). others are the server ids of all
 // nodes that could claim.
 func (m *minority) hasListened(now time.Time, others []string) bool {
-	listened := now.Sub(m.listeningSince)
-	// The first beacons after a stall are old ones.
-	fresh := func(r rival) bool { return r.heard.Sub(m.listeningSince) >= m.interval }
+	// After a stall, a hypervisor may deliver more old beacons.
+	fresh := func(r rival) bool { return r.heard.Sub(m.listeningSince) >= m.interval/2 }
 	oneServes := m.anyRival(func(_ string, r rival) bool { return r.serves && fresh(r) })
 	allHeard := true
 	for _, server := range others {
 		allHeard = allHeard && fresh(m.rivals[server])
 	}
-	return listened >= m.memory() || listened >= m.gap() && (oneServes || allHeard)
+	return oneServes || allHeard || now.Sub(m.listeningSince) >= m.memory()
 }
 
 // mayStartServing reports whether this node may take a lease after none (rule L5).
 func (m *minority) mayStartServing(now time.Time, others []string) bool {
-	return !m.own.claims && !m.anyRival(m.holdsBack) && (len(others) == 0 || m.hasListened(now, others))
+	return !m.own.claims && !m.anyRival(m.holdsBack) && m.hasListened(now, others)
 }

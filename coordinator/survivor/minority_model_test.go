@@ -10,7 +10,7 @@ import (
 )
 
 // An exhaustive model of rules L4 and L5, in ticks of B. Node 0 may claim. Node 1 may do so, too, or is offered leases.
-// Both decide by the product's functions. Further nodes would only add signs of service.
+// Both decide by the product's functions. Further nodes would only add signs of service, and waits for their beacons.
 
 var fiveVoters = []cluster.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d"}, {ID: "e"}}
 
@@ -52,6 +52,7 @@ func (n *modelNode) step(at int, peer string, offered bool, late int) []byte {
 		n.hear(now, peer, part)
 	}
 	n.inbox = nil
+	n.noteRead(now)
 	if ordinary {
 		n.until = at + leaseTicks
 		return nil
@@ -64,7 +65,7 @@ func (n *modelNode) step(at int, peer string, offered bool, late int) []byte {
 	case mayClaim:
 		n.announce(now, true)
 	// Its beacons do not tell of the offer here: the argument does not need that.
-	case offered && at >= n.until && n.mayStartServing(now, []string{peer, "c"}):
+	case offered && at >= n.until && n.mayStartServing(now, []string{peer}):
 		n.from, n.until = at+late, at+leaseTicks
 	}
 	return n.own.encode()
