@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"context"
 	"net/netip"
 	"time"
 
@@ -32,6 +33,11 @@ func (p *Plane) DeleteFlows(services []spec.Service, buckets map[string]hashmode
 // [conntrack.Table.Reset].
 func (p *Plane) ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	return p.flows.Reset(services, service, buckets)
+}
+
+// TickleUntracked tickles the clients of containers that conntrack has lost. See [conntrack.Table.TickleUntracked].
+func (p *Plane) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (int, error) {
+	return p.flows.TickleUntracked(ctx, services, buckets)
 }
 
 // ResetRedirected ends the flows of local clients with a failed node. See [conntrack.Table.ResetRedirected].

@@ -8,12 +8,14 @@ import (
 	"net/netip"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
+	"earshot/nft/sysctl"
 )
 
 // publishAsDocker gives the container a process, and publishes port 81 on all addresses, also for the node's own packets.
@@ -45,44 +47,51 @@ func (p published) flushConntrack() {
 	p.Node.Do(func() { nfttest.Must(p.T, netlink.ConntrackTableFlush(netlink.ConntrackTable)) })
 }
 
-func TestClientsThatConntrackHasLostAreResetK11(t *testing.T) {
+// holdPort opens the socket by which an engine keeps other programs from a published port.
+func (p published) holdPort() {
+	p.Node.Do(func() {
+		holder, err := net.Listen("tcp", ":81")
+		nfttest.Must(p.T, err)
+		p.T.Cleanup(func() { holder.Close() })
+	})
+}
+
+// The node has no peer. So only a closed address resets the replies, as one that is removed.
+func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 	t.Parallel()
 	for _, v6 := range []bool{false, true} {
-		for _, kind := range []string{"named port", "held port", "one active"} {
+		for kind, s := range map[string]spec.Service{"named port": withOneActive(v6), "held port": withOneActive(v6), "shared": graced(v6, "own")} {
 			t.Run(fmt.Sprint(kind, ", IPv6 ", v6), func(t *testing.T) {
-				s, given := graced(v6, "own"), hashmode.Range(0, 7)
-				if kind == "one active" {
-					s = withOneActive(v6)
-				}
-				s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
-				if kind == "held port" {
-					s.Ports = nil
+				if kind != "held port" {
+					s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
 				}
 				p := newPublished(t, v6, s)
+				p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
 				p.publishAsDocker()
 				if kind == "held port" {
-					p.Node.Do(func() {
-						holder, err := net.Listen("tcp", ":81")
-						nfttest.Must(t, err)
-						t.Cleanup(func() { holder.Close() })
-					})
+					p.holdPort()
 				}
 				ours, others := p.idleClients(s.Address), p.idleClients(nfttest.NodeAddr(v6))
 				p.flushConntrack()
-				others = append(others, p.idleClients(nfttest.NodeAddr(v6))...)
+				p.giveUp(s.Own, func() {})
 
-				p.giveUp(given, func() {})
-				s = p.service
-				s.Own = s.Own.Minus(given)
-				nfttest.Must(t, p.plane.DeleteFlows([]spec.Service{s}, map[string]hashmode.Set{s.Name: given}))
-				for _, c := range ours {
-					if given.Has(s.Hash.Bucket(c.LocalAddr().(*net.TCPAddr).AddrPort(), 81)) {
-						readUntilReset(t, c)
-					} else {
-						echoes(t, c)
-					}
+				done := make(chan error, 1)
+				go func() {
+					_, err := p.plane.TickleUntracked(t.Context(), []spec.Service{p.service}, map[string]hashmode.Set{s.Name: s.Own})
+					done <- err
+				}()
+				pace := time.Tick(5 * time.Millisecond)
+				for _, c := range others { // before, during and after the tickles
+					<-pace
+					echoes(t, c)
 				}
-				for _, c := range others {
+				nfttest.Must(t, <-done)
+				if s.Single {
+					readUntilReset(t, ours...)
+					return
+				}
+				leased(t, p.plane, 3, s)
+				for _, c := range ours { // as if the new owner had these connections
 					echoes(t, c)
 				}
 			})

@@ -282,6 +282,10 @@ func (k *ModelKernel) ResetFlows(_ []spec.Service, service string, buckets hashm
 	return buckets.Len(), nil
 }
 
+func (*ModelKernel) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (int, error) {
+	return 0, nil
+}
+
 func (k *ModelKernel) ResetRedirected([]spec.Service, string, netip.Addr) (int, bool, error) {
 	return 0, false, nil
 }

@@ -30,8 +30,9 @@ type conntrackCleaner struct {
 		conntrack
 		Barrier() error
 	}
-	log  *slog.Logger
-	wake chan struct{}
+	log     *slog.Logger
+	cleaned func(bucketSets) // must not block
+	wake    chan struct{}
 
 	mu       sync.Mutex
 	services []spec.Service
@@ -49,9 +50,9 @@ type cleanup struct {
 	buckets bucketSets
 }
 
-func newConntrackCleaner(kernel Kernel, log *slog.Logger) conntrackCleaner {
+func newConntrackCleaner(kernel Kernel, log *slog.Logger, cleaned func(bucketSets)) conntrackCleaner {
 	return conntrackCleaner{
-		kernel: kernel, log: log, wake: make(chan struct{}, 1),
+		kernel: kernel, log: log, cleaned: cleaned, wake: make(chan struct{}, 1),
 		due: bucketSets{}, done: make(chan struct{}),
 	}
 }
@@ -105,6 +106,12 @@ func (c *conntrackCleaner) lose(now spec.Ruleset, lost bucketSets) {
 		c.due.merge(lost)
 		protocol.Signal(c.wake)
 	}
+}
+
+func (c *conntrackCleaner) lastServices() []spec.Service {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.services
 }
 
 // await waits until all buckets are clean that the ruleset takes over or drains, but no longer than limit.
@@ -164,6 +171,7 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 		if err = c.kernel.Barrier(); err == nil {
 			err = c.kernel.DeleteFlows(services, buckets)
 		}
+		c.cleaned(buckets)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

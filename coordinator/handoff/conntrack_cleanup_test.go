@@ -52,7 +52,7 @@ func part(index uint64, own, inherit, drain, take hashmode.Set) spec.Ruleset {
 }
 
 func cleaning(t *testing.T, k *rememberingKernel) *conntrackCleaner {
-	cleaner := newConntrackCleaner(k, slog.New(slog.DiscardHandler))
+	cleaner := newConntrackCleaner(k, slog.New(slog.DiscardHandler), func(bucketSets) {})
 	runCleaner(t, &cleaner)
 	return &cleaner
 }

@@ -95,6 +95,7 @@ type Node struct {
 	applier   applier
 	progress  progress
 	cleaner   conntrackCleaner
+	untracked untracked
 	queue     packetQueue
 	drains    drainer
 	graces    graces
@@ -114,7 +115,8 @@ func New(c Config) *Node {
 	n := &Node{shared: &shared{Config: c}}
 	n.shared.setInterfaces(c.Services)
 	n.progress = progress{shared: n.shared, drains: &n.drains, wake: make(chan struct{}, 1)}
-	n.cleaner = newConntrackCleaner(c.Kernel, c.Log)
+	n.untracked = untracked{shared: n.shared, services: n.cleaner.lastServices, wake: make(chan struct{}, 1), due: bucketSets{}}
+	n.cleaner = newConntrackCleaner(c.Kernel, c.Log, n.untracked.add)
 	n.queue = packetQueue{
 		shared: n.shared, applier: &n.applier, wake: make(chan struct{}, 1),
 		withoutVerdict: map[spec.PacketID]queuedPacket{}, open: map[string]int{}, turnedAway: map[string]bool{},
@@ -156,6 +158,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.shared.Successor.Run(ctx) })
 	g.Go(func() error { return n.progress.run(ctx) })
 	g.Go(func() error { return n.cleaner.run(ctx) })
+	g.Go(func() error { return n.untracked.run(ctx) })
 	g.Go(func() error { return n.queue.read(ctx) })
 	g.Go(func() error { return n.queue.run(ctx) })
 	g.Go(func() error { return n.drains.run(ctx) })

@@ -78,6 +78,8 @@ func (r *removals) run(ctx context.Context) error {
 		_ = r.Kernel.Barrier() // without it, only a connection of the last moment is missed
 		for s, some := r.next(); some; s, some = r.next() {
 			r.drains.resetIn([]spec.Service{s}, s.Name, hashmode.Set{})
+			all := hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
+			r.tickleUntracked(ctx, []spec.Service{s}, bucketSets{s.Name: all})
 			r.release(s)
 		}
 	}

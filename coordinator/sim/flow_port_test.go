@@ -102,6 +102,11 @@ func (k kernelPort) HasFlows(flows []spec.Flow) ([]bool, error) {
 	return known, nil
 }
 
+// TickleUntracked implements coordinator.Kernel. The simulation has no containers.
+func (kernelPort) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (int, error) {
+	return 0, nil
+}
+
 // DeleteFlows implements coordinator.Kernel.
 func (k kernelPort) DeleteFlows(_ []spec.Service, buckets map[string]hashmode.Set) error {
 	v := k.node().world.traffic

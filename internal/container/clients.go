@@ -3,6 +3,7 @@ package container
 import (
 	"context"
 	"net/netip"
+	"sync"
 	"time"
 
 	"earshot/internal/sockets"
@@ -11,7 +12,7 @@ import (
 // EachClient calls take with the TCP connections of the containers to which DNAT leads some ports. A socket does not
 // say at which address its client has arrived, so that may be another one than published.
 func EachClient(ctx context.Context, ports []netip.AddrPort, take func(published netip.AddrPort, c sockets.Connection)) {
-	began := time.Now()
+	busy := sync.OnceValue(func() census { return withConnections(censusSince(ctx, time.Now())) })
 	for _, published := range ports {
 		if ctx.Err() != nil {
 			return
@@ -20,7 +21,7 @@ func EachClient(ctx context.Context, ports []netip.AddrPort, take func(published
 		if err != nil || !w.at.IsValid() {
 			continue
 		}
-		inside := w.receiver(ctx, censusSince(ctx, began), "tcp")
+		inside := w.receiver(ctx, busy(), "tcp")
 		if !inside.known() {
 			continue
 		}
@@ -31,4 +32,14 @@ func EachClient(ctx context.Context, ports []netip.AddrPort, take func(published
 			}
 		})
 	}
+}
+
+// withConnections leaves out the idle namespaces, because it takes milliseconds to list even no socket.
+func withConnections(all census) (busy census) {
+	for _, n := range all.namespaces {
+		if n.counter("tcp", netip.Addr{}, "CurrEstab") != "0" {
+			busy.namespaces = append(busy.namespaces, n)
+		}
+	}
+	return busy
 }

@@ -20,7 +20,7 @@ import (
 // Open TCP connections keep their entries: [Table.Reset] has ended those that moved. Connections
 // that ended less than VerdictTimeout ago keep theirs, too (see [Table.Has]). Half-open connections
 // are ended if the kernel can do that. Otherwise, this node would send the SYN-ACK again when the
-// bucket comes back, to a client that another node has answered meanwhile. Clients that conntrack has lost are reset (rule K11).
+// bucket comes back, to a client that another node has answered meanwhile.
 func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set) error {
 	shared, err := spec.ByAddress(services)
 	if err != nil {
@@ -39,25 +39,10 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 	if socketErr == nil {
 		_, socketErr = t.end(halfOpen, shared, translated, away)
 	}
-	t.resetUntrackedIn(shared, away)
 	if socketErr != nil && !errors.Is(socketErr, errors.ErrUnsupported) {
 		return errors.Join(err, fmt.Errorf("end half-open connections: %w", socketErr))
 	}
 	return err
-}
-
-// resetUntrackedIn reports no failure: the caller would take it for entries that are left, and hold buckets up.
-func (t *Table) resetUntrackedIn(shared addresses, away map[string]hashmode.Set) {
-	for _, a := range shared {
-		closed, some := map[string]hashmode.Set{}, false
-		for _, s := range a.Services {
-			closed[s.Name] = away[s.Name].Minus(s.Heard())
-			some = some || !closed[s.Name].Empty()
-		}
-		if some && !a.Single() {
-			_ = t.resetUntracked(a, closed)
-		}
-	}
 }
 
 func (t *Table) entriesToDelete(shared addresses, buckets map[string]hashmode.Set) ([][]byte, translations, error) {

@@ -24,7 +24,6 @@ const (
 	attrProtoInfo = 4
 	attrTimeout   = 7
 	attrID        = 12
-	attrDNAT      = 13
 	attrZone      = 18
 	attrTimestamp = 20
 
@@ -43,9 +42,6 @@ const (
 	attrTCPOriginal, attrTCPReply = 4, 5 // flags
 
 	attrStart = 1
-
-	attrNATAddress4, attrNATAddress6 = 1, 4
-	attrNATPorts, attrNATFirstPort   = 3, 1
 
 	attrStatsCount, attrStatsMax      = 1, 2
 	attrStatsDrop, attrStatsEarlyDrop = 10, 11 // of a CPU

@@ -91,7 +91,7 @@ func askLocalClients(a *frames.Aborter, all []passage) (ended int, err error) {
 	return ended, err
 }
 
-// askServers is for one active node, whose rules let no question out to a client (rule O2).
+// askServers is for one active node. The next one must not wait for distant clients.
 func askServers(a *frames.Aborter, all []passage) (ended int, err error) {
 	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
 	return ended, errors.Join(err, untold(silent))

@@ -31,7 +31,7 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 		return 0, nil
 	}
 	if s.Single {
-		return t.resetSingle(shared[s.Address], open)
+		return t.resetSingle(s, open)
 	}
 	translated, err := t.openTranslations(s.Address) // after the sockets, so that it has all of them
 	if err != nil {

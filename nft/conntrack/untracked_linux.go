@@ -4,48 +4,65 @@ package conntrack
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"net/netip"
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"earshot/hashmode"
 	"earshot/internal/container"
 	"earshot/internal/sockets"
-	"earshot/nft/conn"
 	"earshot/nft/frames"
 	"earshot/nft/spec"
 )
 
+// A search takes some milliseconds for each container.
 const (
-	// A move may wait for the search, which takes some milliseconds for each container.
 	mostSearchedPorts = 64
-	searchLimit       = time.Second
-	// guessSeconds is how long a guessed entry outlives an agent that crashes.
-	guessSeconds = 10
+	searchLimit       = 5 * time.Second
 )
 
-// resetUntracked resets the clients of such connections to an address. The buckets, by service, must be closed: a
-// client of another address answers with a reset, which must not reach its server.
-func (t *Table) resetUntracked(a spec.Address, buckets map[string]hashmode.Set) error {
-	byPort, err := t.guessPassages(a, buckets)
-	for _, guessed := range byPort { // two ports may lead to one socket, which can have only one entry at a time
-		tracked, trackErr := t.track(guessed)
-		_, abortErr := t.abort(tracked, a.Interface, tellClients)
-		err = errors.Join(err, trackErr, abortErr)
+// TickleUntracked tickles the clients of such connections in some buckets, which are by service. The owner of the bucket
+// resets their replies. Nothing goes to a server: its socket may be that of a client of another address.
+func (t *Table) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (int, error) {
+	shared, err := spec.ByAddress(services)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	ctx, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	tickled := 0
+	for _, a := range shared {
+		concerned := slices.ContainsFunc(a.Services, func(s spec.Service) bool { return !buckets[s.Name].Empty() })
+		if concerned {
+			n, failure := t.tickleUntrackedAt(ctx, a, buckets)
+			tickled += n
+			err = errors.Join(err, failure)
+		}
+	}
+	return tickled, err
+}
+
+func (t *Table) tickleUntrackedAt(ctx context.Context, a spec.Address, buckets map[string]hashmode.Set) (int, error) {
+	guessed, err := t.guessPassages(ctx, a, buckets)
+	if err != nil {
+		return 0, err
+	}
+	lost, err := t.withoutEntry(guessed)
+	if err != nil {
+		return 0, err
+	}
+	tickle := tickleClients
+	if a.Single() && !a.Absent() {
+		tickle = tickleAndReset
+	}
+	_, err = t.abort(lost, a.Interface, tickle)
+	return len(lost), err
 }
 
 // guessPassages takes each client of a published port for one of the address.
-func (t *Table) guessPassages(a spec.Address, buckets map[string]hashmode.Set) (map[uint16][]passage, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), searchLimit)
-	defer cancel()
-	byPort := map[uint16][]passage{}
-	err := t.ns.Do(func() error {
+func (t *Table) guessPassages(ctx context.Context, a spec.Address, buckets map[string]hashmode.Set) (all []passage, err error) {
+	err = t.ns.Do(func() error {
 		if !container.Forwards(a.Addr) {
 			return nil
 		}
@@ -54,12 +71,12 @@ func (t *Table) guessPassages(a spec.Address, buckets map[string]hashmode.Set) (
 		container.EachClient(ctx, publishable(a, listeners), func(published netip.AddrPort, c sockets.Connection) {
 			flow := tuple{client: c.Peer, server: published}
 			if c.State&sockets.HalfOpen == 0 && given(flow) {
-				byPort[published.Port()] = append(byPort[published.Port()], passage{flow.ends(), endsOf(c).ends()})
+				all = append(all, passage{flow.ends(), endsOf(c).ends()})
 			}
 		})
 		return err
 	})
-	return byPort, err
+	return all, err
 }
 
 // publishable are the TCP ports that may lead to a container: those that services name, and those that an engine may hold.
@@ -85,79 +102,41 @@ func publishable(a spec.Address, listeners []sockets.Listener) (ports []netip.Ad
 	return ports
 }
 
-// track gives an entry to those connections that have none, and returns them.
-func (t *Table) track(all []passage) (tracked []passage, err error) {
-	missing, err := t.withoutEntry(all)
-	if err != nil {
-		return nil, err
-	}
-	for some := range slices.Chunk(missing, atOnce) {
-		var m []byte
-		for i, p := range some {
-			m = appendTranslated(m, uint32(i), p)
-		}
-		note := func(i int, _ uint16, body []byte) error {
-			if conn.ErrorOf(body) == nil { // else the client has used its port again
-				tracked = append(tracked, some[i])
-			}
-			return nil
-		}
-		err = t.lists.use(func(c *conn.Netfilter) error { return c.Converse(m, len(some), note) })
-		if err != nil {
-			break
-		}
-	}
-	return tracked, err
-}
-
-// withoutEntry goes by the server's replies, whose tuple is the same at whichever address the client has arrived.
-func (t *Table) withoutEntry(all []passage) (missing []passage, err error) {
+// withoutEntry returns the connections that conntrack knows by neither tuple. Nothing translates their segments.
+func (t *Table) withoutEntry(all []passage) (lost []passage, err error) {
 	for some := range slices.Chunk(all, atOnce) { // queued packets wait for look-ups, too
-		replies, found := make([]spec.Flow, len(some)), make([]bool, len(some))
-		for i, p := range some {
+		var flows []spec.Flow
+		for _, p := range some {
 			socket := p.atServer.tuple()
-			replies[i] = spec.Flow{Protocol: spec.TCP, Client: socket.server, Server: socket.client}
+			flows = append(flows, p.flow(), spec.Flow{Protocol: spec.TCP, Client: socket.server, Server: socket.client})
 		}
-		err = t.lookUp(replies, func(i int, _ entry) { found[i] = true })
+		found := make([]bool, len(some))
+		err = t.lookUp(flows, func(i int, _ entry) { found[i/2] = true })
 		if err != nil {
 			return nil, err
 		}
 		for i, p := range some {
 			if !found[i] {
-				missing = append(missing, p)
+				lost = append(lost, passage{p.atClient, p.atClient})
 			}
 		}
 	}
-	return missing, nil
+	return lost, nil
 }
 
-// tellClients leaves the servers alone, and reports no silent one: the connection may not be ours.
-func tellClients(a *frames.Aborter, all []passage) (ended int, err error) {
-	sides := func(p passage) frames.Forwarded {
-		c := p.nearServer()
-		c.KeepNear = true
-		return c
-	}
-	ended, _, err = inChunks(all, sides, a.Abort)
+// tickleClients resets nobody, because a client may have used its port again, with another node.
+func tickleClients(a *frames.Aborter, all []passage) (ended int, err error) {
+	ended, _, err = inChunks(all, passage.nearClient, func(some []frames.Forwarded) (int, []int, error) {
+		a.Tickle(some)
+		return 0, nil, nil
+	})
 	return ended, err
 }
 
-// appendTranslated appends a message that makes the entry of an open connection behind DNAT.
-func appendTranslated(m []byte, seq uint32, p passage) []byte {
-	server, addressKind := p.atServer.tuple().server, uint16(attrNATAddress4)
-	if server.Addr().Is6() {
-		addressKind = attrNATAddress6
-	}
-	start := len(m)
-	m = appendEntry(m, seq, unix.NLM_F_EXCL, p.flow(), stateEstablished, statusReplied|statusAssured|statusFixed, guessSeconds)
-	nat := len(m)
-	m = conn.StartNested(m, attrDNAT)
-	m = conn.AppendAttribute(m, addressKind, server.Addr().AsSlice()...)
-	ports := len(m)
-	m = conn.StartNested(m, attrNATPorts)
-	m = conn.AppendAttribute(m, attrNATFirstPort, binary.BigEndian.AppendUint16(nil, server.Port())...)
-	conn.EndNested(m, ports)
-	conn.EndNested(m, nat)
-	conn.EndMessage(m, start)
-	return m
+// tickleAndReset also resets the replies that come to this node: a removed address has no new owner.
+func tickleAndReset(a *frames.Aborter, all []passage) (ended int, err error) {
+	ended, _, err = inChunks(all, passage.nearClient, func(some []frames.Forwarded) (int, []int, error) {
+		return a.AbortByClients(some, clientWait)
+	})
+	return ended, err
 }

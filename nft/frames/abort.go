@@ -16,10 +16,7 @@ type End struct{ Local, Peer netip.AddrPort }
 
 // A Forwarded connection has no socket on this node, which only translates it. Near is the end behind this node,
 // such as a container.
-type Forwarded struct {
-	Near, Far End
-	KeepNear  bool // only the far end is reset
-}
+type Forwarded struct{ Near, Far End }
 
 // An abortion is what is known of a connection that is to be reset.
 type abortion struct {
@@ -30,6 +27,10 @@ type abortion struct {
 	received uint32 // of the next byte that it expects
 	told     bool   // the far end was sent a reset
 }
+
+func (a abortion) silent() bool { return !a.answered }
+
+func (a abortion) lacksNumbers() bool { return !a.open }
 
 // hear takes in a segment of the near end, whose seq is the number behind its last byte.
 func (a *abortion) hear(s tcpSegment) {

@@ -10,6 +10,8 @@ import (
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"earshot/internal/sockets"
 )
 
 const (
@@ -45,7 +47,8 @@ func NewAborter(vrf int) (*Aborter, error) {
 		return nil, err
 	}
 	for v6, fd := range out.sockets {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, abortBuffer) // for segments that wait for a neighbour
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, abortBuffer)         // for segments that wait for a neighbour
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, sockets.TicklePriority) // without it, only a standby is mute
 		if v6 {
 			err = unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_TRANSPARENT, 1)
 		}
@@ -81,8 +84,8 @@ func (a *Aborter) Abort(all []Forwarded) (ended int, silent []int, err error) {
 		}
 		// FINs come first, because Linux limits its replies to bare ACKs and to SYNs. But a SYN passes any conntrack.
 		seq := rand.Uint32()
-		a.patience -= a.ask(min(answerWait, a.patience), strays(tcpFIN|tcpACK, seq)...)
-		a.patience -= a.ask(min(answerWait, a.patience), tcpSegment{flags: tcpSYN, seq: seq})
+		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, strays(tcpFIN|tcpACK, seq)...)
+		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, tcpSegment{flags: tcpSYN, seq: seq})
 		ended += a.reset()
 		silent = a.appendSilent(silent, first)
 		first += len(some)
@@ -98,9 +101,19 @@ func (a *Aborter) AbortByClients(all []Forwarded, wait time.Duration) (ended int
 	if err != nil {
 		return 0, nil, fmt.Errorf("listen to clients: %w", err)
 	}
-	a.ask(wait, strays(tcpACK, rand.Uint32())...)
+	// A NAT that finds a question invalid may answer with a reset of its own.
+	a.ask(wait, abortion.lacksNumbers, strays(tcpACK, rand.Uint32())...)
 	ended = a.reset()
 	return ended, a.appendSilent(nil, 0), nil
+}
+
+// Tickle has the near ends send an ACK, and resets nothing.
+func (a *Aborter) Tickle(all []Forwarded) {
+	for _, question := range strays(tcpACK, rand.Uint32()) {
+		for _, c := range all {
+			a.sendAs(c.Far, question)
+		}
+	}
 }
 
 func (a *Aborter) appendSilent(indexes []int, first int) []int {
@@ -128,27 +141,25 @@ func (a *Aborter) begin(some []Forwarded, wanted []bpf.Instruction) error {
 	return a.in.SetBPF(filter)
 }
 
-// ask has the near ends send an ACK. Each gets one question after the other, until it has answered.
-func (a *Aborter) ask(limit time.Duration, questions ...tcpSegment) (waited time.Duration) {
+// ask has the near ends send an ACK. Each gets one question after the other, while it is pending.
+func (a *Aborter) ask(limit time.Duration, pending func(abortion) bool, questions ...tcpSegment) (waited time.Duration) {
 	for _, question := range questions {
 		for some := range slices.Chunk(a.batch, abortsAtOnce) {
 			for _, c := range some {
-				if !c.answered {
+				if pending(c) {
 					a.sendAs(c.Far, question)
 				}
 			}
 			a.withInput(a.read)
 		}
 	}
-	return a.listen(limit, func() bool {
-		return !slices.ContainsFunc(a.batch, func(c abortion) bool { return !c.answered })
-	})
+	return a.listen(limit, func() bool { return !slices.ContainsFunc(a.batch, pending) })
 }
 
 // reset begins with the near ends. One that went on sending would overtake the reset for the far end.
 func (a *Aborter) reset() (ended int) {
 	for _, c := range a.batch {
-		if c.open && !c.KeepNear {
+		if c.open {
 			// After an ACK, the conntrack of Linux 5.10 would refuse a reset for a far end that lags behind.
 			a.sendAs(c.Far, tcpSegment{flags: tcpRST, seq: c.received})
 		}

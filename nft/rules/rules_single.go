@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/internal/sockets"
 	"earshot/nft/spec"
 )
 
@@ -24,7 +25,7 @@ func isActive(a spec.Address) []clause {
 	return []clause{isIP(inet, a.Addr.Is6()), bucketHash(s.Hash, dest(), a.Addr.Is6()), inSet(setOwn(s.Name))}
 }
 
-// singleAnswers let only resets leave a node that is not active. Its sockets may outlast its turn by a moment, and
+// singleAnswers let only resets and tickles leave a node that is not active. Its sockets may outlast its turn by a moment, and
 // would repeat old replies (rule O2).
 func singleAnswers(a spec.Address, by means) []rule {
 	s, v6 := a.Services[0], a.Addr.Is6()
@@ -32,7 +33,8 @@ func singleAnswers(a spec.Address, by means) []rule {
 	if by.sample {
 		rules = refusalRules(v6)
 	}
-	return slices.Concat(rules, []rule{when(isTCP(), isReset(), accept())}, byState(s, by, s.Hash, dest()),
+	tickles := when(hasState(sockets.TicklePriority), accept()).because("the agent tickles a client")
+	return slices.Concat(rules, []rule{when(isTCP(), isReset(), accept()), tickles}, byState(s, by, s.Hash, dest()),
 		[]rule{dropped("another node is active")})
 }
 
