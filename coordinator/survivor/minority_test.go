@@ -250,3 +250,27 @@ func TestAStandingMayGrow(t *testing.T) {
 		t.Error("a short one is read")
 	}
 }
+
+func TestALastNodeIsOnGuardUntilItServesClientsL7(t *testing.T) {
+	hearsClient := func(w *watcher) { w.hearClients(w.now(), true) }
+	for name, c := range map[string]struct {
+		news   func(*watcher)
+		serves bool
+	}{
+		"no client":                     {silence, false},
+		"clients":                       {hearsClient, true},
+		"clients of a peer that serves": {together(hearsClient, hearsService), false},
+	} {
+		w := newWatcher()
+		w.ticksUntil(w.mayClaim, silence)
+		if !w.guards(w.now()) {
+			t.Errorf("%s: the rules of the claim would come before the guard", name)
+		}
+		w.announce(w.now(), true)
+		w.ticksUntil(w.reachesClients, c.news)
+		w.noteClaim(w.now(), true)
+		if w.own.reached != c.serves || w.guards(w.now()) == c.serves {
+			t.Errorf("%s: it has served clients: %v, it is on guard: %v", name, w.own.reached, w.guards(w.now()))
+		}
+	}
+}
