@@ -112,7 +112,7 @@ func TestAnOldMemberHoldsNewKeysBack(t *testing.T) {
 	if err != nil || refusal.Code != failed {
 		t.Fatalf("beside old members: %+v, %v", refusal, err)
 	}
-	mustSay(t, refusal.Stderr, "n1 ", "n3 ", "upgrade")
+	mustSay(t, refusal.Stderr, "n1, n3 must run 0.4.0 or later", "upgrade")
 	mustNotSay(t, command(t, n, "service", "list", "resolver"), "udp_")
 
 	command(t, n, "forget", "n1")
