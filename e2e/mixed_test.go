@@ -97,12 +97,13 @@ func refusesWhatIsNew(t *testing.T, l *lab.Lab, old string) {
 	if err != nil || r.Code != failed || !strings.Contains(r.Stderr, "upgrade") {
 		t.Fatalf("apply: %+v, %v", r, err)
 	}
+	words := strings.ReplaceAll(r.Stderr, ",", " ")
 	for _, n := range l.Nodes {
-		if strings.Contains(r.Stderr, n.Name+" ") && n.Bin() != old {
+		if strings.Contains(words, n.Name+" ") && n.Bin() != old {
 			t.Errorf("%s is upgraded, and the answer is: %s", n.Name, r.Stderr)
 		}
 	}
-	named := func(n *lab.Node) bool { return strings.Contains(r.Stderr, n.Name+" ") }
+	named := func(n *lab.Node) bool { return strings.Contains(words, n.Name+" ") }
 	if !slices.ContainsFunc(l.Nodes, named) {
 		t.Errorf("the answer names no node: %s", r.Stderr)
 	}
