@@ -39,8 +39,8 @@ type environment struct {
 	runs int
 	rows []duel.Disturbance // of the duel
 
-	rematch bool // see options
-	plot string             // the file for the plot of capacity
+	rematch bool   // see options
+	plot    string // the file for the plot of capacity
 }
 
 // released is the name of the latest release in tables.
