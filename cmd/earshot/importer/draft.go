@@ -8,6 +8,8 @@ import (
 
 // draft is the config that the readers fill.
 type draft struct {
+	quorumLoss string // of the services on which all nodes are active
+
 	services []*service
 	byPorts  map[string]*service // the same, by address and ports
 	vips     []*vip              // addresses that a failover cluster moves

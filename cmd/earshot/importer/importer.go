@@ -17,6 +17,7 @@ import (
 
 	"earshot/cmd/earshot/hint"
 	"earshot/cmd/earshot/typed"
+	"earshot/raftstore/cluster"
 )
 
 // File is a file to import.
@@ -70,6 +71,11 @@ func Kinds() []string {
 // Import writes a config for what the files have, with notes as comments. Each of refused is a part
 // that the config cannot have. If as is empty, the kind of each file is found by its contents.
 func Import(files []File, as string) (config string, refused []error, err error) {
+	return ImportWith(files, as, cluster.QuorumLossLastNode)
+}
+
+// ImportWith is Import with another quorum_loss for the services on which all nodes are active.
+func ImportWith(files []File, as, quorumLoss string) (config string, refused []error, err error) {
 	files, size := slices.Clone(files), 0
 	for i, f := range files {
 		if size += len(f.Text); size > MaxSize {
@@ -78,6 +84,7 @@ func Import(files []File, as string) (config string, refused []error, err error)
 		files[i].Text = string(typed.Clean([]byte(f.Text)))
 	}
 	d := newDraft()
+	d.quorumLoss = quorumLoss
 	byKind, err := d.sortByKind(files, as)
 	if err != nil {
 		return "", nil, err

@@ -130,6 +130,12 @@ func (m Machine) quorumLoss(ctx context.Context, agent *api.Client, service clus
 	return ""
 }
 
+// RefusesLastNode reports whether an agent answers, and knows of a node that is too old for last_node.
+func RefusesLastNode(ctx context.Context, agent *api.Client) bool {
+	status, err := agent.StatusWithoutFlows(ctx)
+	return err == nil && runsBefore06(status.Nodes)
+}
+
 // sayPending says which checks can be chosen only later.
 func (s NewService) sayPending() {
 	for _, c := range s.choices {

@@ -90,7 +90,9 @@ func (s server) entrances(vip netip.Addr) (all []netip.Addr) {
 }
 
 // hasBlindNode reports whether a node may run a release before 0.6, whose socket check sees only the node's own sockets.
-func hasBlindNode(nodes []api.NodeStatus) bool {
+func hasBlindNode(nodes []api.NodeStatus) bool { return runsBefore06(nodes) }
+
+func runsBefore06(nodes []api.NodeStatus) bool {
 	return slices.ContainsFunc(nodes, func(n api.NodeStatus) bool {
 		var major, minor int
 		_, _ = fmt.Sscanf(n.Version, "v%d.%d", &major, &minor) // only releases up to 0.3 lack a number: later ones have it in their source
