@@ -106,3 +106,20 @@ func TestTheLastNodeGainsOnlyWhatItServes(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLastNodeSaysOnceWhyAServiceIsNotServed(t *testing.T) {
+	st := ofThree(t, &claimant{}).Store.State()
+	for name, n := range st.Nodes { // as in the state of a claim, which moves no bucket of such a service
+		n.Failed = true
+		st.Nodes[name] = n
+	}
+	var got []string
+	for _, w := range serviceWarnings(st, asLastNode) {
+		if w.Service() == cluster.QuorumLossFence {
+			got = append(got, w.Text)
+		}
+	}
+	if len(got) != 1 || !strings.Contains(got[0], "no node serves it") {
+		t.Errorf("the warnings are %q", got)
+	}
+}

@@ -68,6 +68,10 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 	}
 	for _, name := range st.ServiceNames() {
 		v, ownerless := st.Services[name], Ownerless(st, name)
+		if m == asLastNode && m.fences(st, v) { // no bucket is served, whoever owns it
+			all = append(all, fenced(v))
+			continue
+		}
 		if !ownerless.Empty() && v.OneActive() {
 			all = append(all, warning.NoOwner.Of(name, "service %s: no node is active", name))
 		} else if !ownerless.Empty() {
