@@ -121,6 +121,10 @@ func (n *thisNode) isCurrent() bool {
 	return n.Answers() && (n.HasMap() || silent != "")
 }
 
+func (n *thisNode) hasClaimed(server string) bool {
+	return n.survivor != nil && n.survivor.HasClaimed(server)
+}
+
 func (n *thisNode) reclaims() bool { return n.survivor != nil && n.survivor.Reclaims() }
 
 // blocksOtherNode reports whether this one of two nodes keeps the other one from serving its clients. It has

@@ -104,7 +104,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
-		Heard: n.lastBeacon, Stalled: n.stalled, LastNode: n.LastNode,
+		Heard: n.lastBeacon, Stalled: n.stalled, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
 	})
 	n.handoff.SetInitial(cfg.Initial)
 	wire := cfg.Wire

@@ -66,7 +66,7 @@ func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	over := g.over[v.Name]
-	if len(over) == 0 {
+	if len(over) == 0 || g.sparesClaimant(over) {
 		return claimed
 	}
 	return v.Map.Where(claimed, func(slot cluster.Slot) bool {
@@ -76,6 +76,13 @@ func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 			}
 		}
 		return false
+	})
+}
+
+// sparesClaimant reports whether the grace of an earlier claimant runs. No map has its buckets. The caller holds the lock.
+func (g *graces) sparesClaimant(over []string) bool {
+	return g.HasClaimed != nil && slices.ContainsFunc(g.claim.Rivals(g.Node), func(peer cluster.Node) bool {
+		return g.HasClaimed(peer.ServerID) && !slices.Contains(over, peer.Name)
 	})
 }
 

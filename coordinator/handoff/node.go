@@ -57,7 +57,9 @@ type Config struct {
 	Stalled func(serverID, service string) time.Duration
 	// LastNode names the peer that serves by such a claim while this node has no lease; may be nil.
 	LastNode func() string
-	Log      *slog.Logger
+	// HasClaimed reports whether a server has done so since its last ordinary lease; may be nil.
+	HasClaimed func(serverID string) bool
+	Log        *slog.Logger
 }
 
 // Store is the replicated state.

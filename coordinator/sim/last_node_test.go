@@ -203,3 +203,28 @@ func TestALastNodeWithoutTCPKeepsItsConnectionsL7G6(t *testing.T) {
 		w.wantConnections(last, webBuckets, 0)
 	}).report(t)
 }
+
+func TestALastNodeKeepsItsConnectionsWhenTheNextOneClaimsG6(t *testing.T) {
+	s := setting{nodes: 5, lease: 300 * time.Millisecond, quorumLoss: cluster.QuorumLossSurvive, lastNode: true, noClients: true}
+	bubble(t, s, func(w *world) {
+		w.drain = time.Minute
+		if !w.startCluster() {
+			return
+		}
+		time.Sleep(20 * s.lease)
+		left := w.all()[3:]
+		w.checker.expect("the others lose power", 0)
+		powerOn := w.onEach(w.allBut(left...), reboot)
+		first := w.awaitLastNode(w.lastNodeBound(), left...)
+		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		time.Sleep(s.lease)
+		thaw := stop(w, first, 0)
+		w.awaitLastNode(2*w.lastNodeBound(), left[1-slices.Index(left, first)])
+		thaw()
+		time.Sleep(2 * w.grace)
+		w.wantConnections(first, webBuckets, 0)
+		powerOn()
+		time.Sleep(2 * w.grace)
+		w.wantConnections(first, webBuckets, 0)
+	}).report(t)
+}

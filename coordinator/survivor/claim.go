@@ -124,6 +124,7 @@ func (s *Survivor) renew(now time.Time, begins bool) {
 	}
 	s.renewedAt = now
 	if begins {
+		s.failedAt = time.Time{} // this claim shows whether that fault is over
 		st := s.seen.Load().state
 		s.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, s.Node))
 		served := entered(st, s.Node)

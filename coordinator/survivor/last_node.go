@@ -128,6 +128,13 @@ func (s *Survivor) LastNode() string {
 	return ""
 }
 
+// HasClaimed reports whether a peer has served clients as the last node since its last ordinary lease.
+func (s *Survivor) HasClaimed(server string) bool {
+	s.minorityMu.Lock()
+	defer s.minorityMu.Unlock()
+	return slices.Contains(s.minority.claimants, server)
+}
+
 // Isolated reports that only clients show that other nodes serve (rule L2).
 func (s *Survivor) Isolated() bool {
 	s.minorityMu.Lock()

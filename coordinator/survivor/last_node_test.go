@@ -321,3 +321,31 @@ func TestBeaconsThatHaveWaitedThroughAStallProveNothingL5(t *testing.T) {
 		}
 	})
 }
+
+// It would stand aside for a peer that returns, and nobody would serve meanwhile.
+func TestAnEarlierFaultDoesNotCountAgainstANewClaimL3(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRemnant(t)
+		r.failedAt = time.Now()
+		r.run(2*time.Second, (*remnant).nothing)
+		told, _ := decodeStanding(r.Standing(true))
+		if !told.begun || told.ability != servesAll {
+			t.Errorf("it tells %+v", told)
+		}
+	})
+}
+
+func TestAPeerCountsAsAClaimantUntilItHasALeaseG6(t *testing.T) {
+	r := newRemnant(t)
+	served := standing{claims: true, reached: true}.encode()
+	r.HearStanding("c", served)
+	for i, step := range []struct {
+		part []byte
+		want bool
+	}{{standing{claims: true}.encode(), false}, {served, true}, {served, true}, {standing{}.encode(), true}, {nil, false}} {
+		r.HearStanding("b", step.part)
+		if r.HasClaimed("b") != step.want || !r.HasClaimed("c") || len(r.minority.claimants) > 2 {
+			t.Errorf("step %d: the claimants are %v", i, r.minority.claimants)
+		}
+	}
+}

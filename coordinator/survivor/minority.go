@@ -3,6 +3,7 @@ package survivor
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -33,6 +34,8 @@ type minority struct {
 	kernelAnswer time.Time        // the first answer to a probe that no step has judged yet
 	lastSign     time.Time        // by a beacon or a kernel
 	claimHeard   time.Time        // a peer has last served clients by a claim
+	// claimants are the peers that have done so, and have had no ordinary lease since. Their connections are in any bucket.
+	claimants []string
 	// overheard is when the last connection began that another node has served. isolated: nothing else has shown that.
 	overheard time.Time
 	isolated  bool
@@ -114,8 +117,12 @@ func (m *minority) hear(now time.Time, server string, part []byte) {
 		r.defies = cmp.Or(m.rivals[server].defies, now)
 	}
 	m.rivals[server] = r
+	if told.reached || r.serves {
+		m.claimants = slices.DeleteFunc(m.claimants, func(other string) bool { return other == server })
+	}
 	if told.reached {
 		m.claimHeard = now
+		m.claimants = append(m.claimants, server)
 	}
 	if r.serves || r.claims || r.hasQuorum {
 		m.lastSign = now
