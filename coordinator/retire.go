@@ -50,6 +50,7 @@ func (c *Coordinator) Stop(ctx context.Context) {
 			func(n cluster.Node) bool { return !n.Restarting() })
 	})
 	c.resign(ctx)
+	c.node.handoff.TickleUntracked(ctx)
 	leaving, cancel := context.WithTimeout(ctx, stepTime)
 	defer cancel()
 	c.Leave(leaving)
@@ -103,6 +104,7 @@ func (c *Coordinator) drain(ctx context.Context) {
 	c.awaitWithQuorum(ending, drained)
 	c.awaitQuestions(ending)
 	c.node.holder.Depart(ending)
+	c.node.handoff.TickleUntracked(ctx)
 }
 
 // awaitReason waits until the log has why this node leaves. Without that it would count as failed.

@@ -21,12 +21,14 @@ func TestAContainersSocketsNameTheClientsThatConntrackHasLostK11(t *testing.T) {
 	number := 200
 	for name, c := range map[string]struct {
 		change  func(*lab.Service)
-		command string
+		command string // none for a shutdown
 	}{
-		"unicast":    {unicast, "out --wait"},
-		"active one": {oneActive, "out --wait"},
-		"move":       {func(s *lab.Service) { s.Buckets = 64 }, "move web 0-63 OTHER"},
-		"removal":    {usualService, "service remove web --yes"},
+		"unicast":                   {unicast, "out --wait"},
+		"active one":                {oneActive, "out --wait"},
+		"unicast shuts down":        {unicast, ""},
+		"the active one shuts down": {oneActive, ""},
+		"move":                      {func(s *lab.Service) { s.Buckets = 64 }, "move web 0-63 OTHER"},
+		"removal":                   {usualService, "service remove web --yes"},
 	} {
 		for _, vip := range []netip.Addr{serviceAddr, sixthAddr} {
 			inCI := name == "unicast" && vip.Is4()
@@ -51,7 +53,11 @@ func TestAContainersSocketsNameTheClientsThatConntrackHasLostK11(t *testing.T) {
 				})]
 				s.must(site.FlushConntrack(n))
 				began := time.Now()
-				command(t, n, strings.Fields(strings.ReplaceAll(c.command, "OTHER", s.Names(n)[0]))...)
+				if c.command == "" {
+					s.must(n.ShutDown())
+				} else {
+					command(t, n, strings.Fields(strings.ReplaceAll(c.command, "OTHER", s.Names(n)[0]))...)
+				}
 				s.awaitTold(idle, n, began)
 			})
 		}

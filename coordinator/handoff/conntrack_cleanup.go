@@ -64,8 +64,7 @@ func roleIn(s spec.Service) hashmode.Set { return s.Heard().Minus(s.Fenced) }
 // had is not known, only in which buckets the kernel accepted new flows.
 func (c *conntrackCleaner) begin(now spec.Ruleset, opened bucketSets) {
 	c.lose(now, setsOf(now, func(s spec.Service) hashmode.Set {
-		all := hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
-		return all.Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining.Minus(s.Fenced)).Minus(s.TakingOver.Intersect(opened[s.Name]))
+		return everyBucket(s).Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining.Minus(s.Fenced)).Minus(s.TakingOver.Intersect(opened[s.Name]))
 	}))
 }
 

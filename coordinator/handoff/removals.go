@@ -78,10 +78,19 @@ func (r *removals) run(ctx context.Context) error {
 		_ = r.Kernel.Barrier() // without it, only a connection of the last moment is missed
 		for s, some := r.next(); some; s, some = r.next() {
 			r.drains.resetIn([]spec.Service{s}, s.Name, hashmode.Set{})
-			all := hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
-			r.tickleUntracked(ctx, []spec.Service{s}, bucketSets{s.Name: all})
+			r.tickle(ctx, s)
 			r.release(s)
 		}
+	}
+}
+
+// tickle is rule K11. A tickle may be lost, and Linux ignores one that follows another within half a second.
+func (r *removals) tickle(ctx context.Context, s spec.Service) {
+	services, all := []spec.Service{s}, bucketSets{s.Name: everyBucket(s)}
+	found := r.tickleUntracked(ctx, services, all)
+	if found {
+		protocol.Pause(ctx, untrackedAgain)
+		r.tickleUntracked(ctx, services, all)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
+	"earshot/hashmode"
 	"earshot/nft/spec"
 )
 
@@ -14,8 +15,6 @@ const (
 	untrackedDelay = 300 * time.Millisecond
 	// untrackedAgain is longer than the second for which that node holds its first reset back.
 	untrackedAgain = 1100 * time.Millisecond
-	// untrackedRest is how many times as long as a search the pause after it is.
-	untrackedRest = 4
 )
 
 // untracked tickles the clients of containers that conntrack has lost, in buckets that the node has given up (rule K11).
@@ -38,6 +37,8 @@ func (u *untracked) add(buckets bucketSets) {
 
 // run works until ctx ends.
 func (u *untracked) run(ctx context.Context) error {
+	var repeats sync.WaitGroup // the next buckets must not wait for them
+	defer repeats.Wait()
 	for {
 		select {
 		case <-ctx.Done():
@@ -45,15 +46,38 @@ func (u *untracked) run(ctx context.Context) error {
 		case <-u.wake:
 		}
 		protocol.Pause(ctx, untrackedDelay)
-		due, began := u.take(), time.Now()
+		due := u.take()
 		found := u.tickle(ctx, due)
-		rest := min(untrackedRest*time.Since(began), longestRest)
 		if found {
-			protocol.Pause(ctx, untrackedAgain)
-			u.tickle(ctx, due)
+			repeats.Go(func() { u.repeat(ctx, due) })
 		}
-		protocol.Pause(ctx, rest)
 	}
+}
+
+func (u *untracked) repeat(ctx context.Context, buckets bucketSets) {
+	protocol.Pause(ctx, untrackedAgain)
+	u.tickle(ctx, buckets)
+}
+
+// TickleUntracked does that work at once, for an agent that is about to end. It waits only if there are such clients.
+func (n *Node) TickleUntracked(ctx context.Context) {
+	if n.shared.Kernel == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*untrackedAgain)
+	defer cancel()
+	u := &n.untracked
+	mapped := u.byMap(u.served()) // the kernel may lag behind
+	away := withoutRole(mapped.Services, setsOf(mapped, everyBucket))
+	found := u.tickleUntracked(ctx, u.services(), away)
+	if found { // twice, because the new owner may not have been open yet
+		u.repeat(ctx, away)
+		u.repeat(ctx, away)
+	}
+}
+
+func everyBucket(s spec.Service) hashmode.Set {
+	return hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
 }
 
 // tickle leaves out the buckets that are back.
