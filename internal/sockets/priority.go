@@ -16,10 +16,13 @@ const TicklePriority = 0xea45_d000
 // MarkCheck gives a socket CheckPriority. It is for the Control field of a net.Dialer.
 func MarkCheck(_, _ string, raw syscall.RawConn) error {
 	return raw.Control(func(fd uintptr) {
-		// As a constant it overflows an int of 32 bits.
-		priority := uint32(CheckPriority)
-		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)) // the agent may; a user's trial may not
+		_ = SetPriority(int(fd), CheckPriority) // the agent may; a user's trial may not
 	})
+}
+
+// SetPriority sets SO_PRIORITY. As constants, our priorities overflow an int of 32 bits.
+func SetPriority(fd int, priority uint32) error {
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority))
 }
 
 const (

@@ -47,8 +47,8 @@ func NewAborter(vrf int) (*Aborter, error) {
 		return nil, err
 	}
 	for v6, fd := range out.sockets {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, abortBuffer)         // for segments that wait for a neighbour
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, sockets.TicklePriority) // without it, only a standby is mute
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, abortBuffer) // for segments that wait for a neighbour
+		_ = sockets.SetPriority(fd, sockets.TicklePriority)                           // without it, only a standby is mute
 		if v6 {
 			err = unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_TRANSPARENT, 1)
 		}
@@ -118,7 +118,7 @@ func (a *Aborter) Tickle(all []Forwarded) {
 
 func (a *Aborter) appendSilent(indexes []int, first int) []int {
 	for i, c := range a.batch {
-		if !c.answered {
+		if c.silent() {
 			indexes = append(indexes, first+i)
 		}
 	}
