@@ -136,7 +136,9 @@ func (r *resource) hasOneWriter() bool {
 	chain := r.chain()
 	promotable := chain[len(chain)-1].kind == "ms" || isTrue(r.metaValue("promotable"))
 	hasData := stateful.Named(clean(r.agent), stateful.Database, stateful.Disk) != "" && !strings.Contains(r.agent, "proxy")
-	return r.kind == "primitive" && !r.isAddress() && !r.several() && (promotable || storageAgent(r.agent) || hasData)
+	singleServer := r.kind == "primitive" && !r.isAddress() && !r.several()
+	writes := promotable || storageAgent(r.agent) || hasData
+	return singleServer && writes
 }
 
 // companions is what runs on the same machine as an address.

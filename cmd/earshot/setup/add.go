@@ -73,7 +73,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	status, _ := agent.Status(ctx) // it only refines the draft
 	d.own = cmp.Or(ownAddress(status), d.own)
-	d.blind = hasBlindNode(status.Nodes)
+	d.blind = runsBefore06(status.Nodes)
 	s := NewService{m: m, draft: d}
 	if len(checks) == 0 && !d.sets("follows") { // the lead has those of the server
 		s.choices = chooseChecks(ctx, vip, d.ports, d.blind)

@@ -32,7 +32,7 @@ type choice struct {
 	afterUpgrade bool
 }
 
-// chooseChecks finds the health checks for the ports of a service. blind: see hasBlindNode.
+// chooseChecks finds the health checks for the ports of a service. blind: see runsBefore06.
 func chooseChecks(ctx context.Context, vip netip.Addr, ports []string, blind bool) []choice {
 	if len(ports) == 0 {
 		return []choice{{port: "all ports", about: "name the ports behind the address to get health checks"}}

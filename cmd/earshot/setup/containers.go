@@ -89,9 +89,7 @@ func (s server) entrances(vip netip.Addr) (all []netip.Addr) {
 	return all
 }
 
-// hasBlindNode reports whether a node may run a release before 0.6, whose socket check sees only the node's own sockets.
-func hasBlindNode(nodes []api.NodeStatus) bool { return runsBefore06(nodes) }
-
+// runsBefore06 reports whether a node may run a release before 0.6. Its socket check sees only the node's own sockets.
 func runsBefore06(nodes []api.NodeStatus) bool {
 	return slices.ContainsFunc(nodes, func(n api.NodeStatus) bool {
 		var major, minor int

@@ -110,7 +110,7 @@ type draft struct {
 	unicast bool
 	// answered: something answers for the address. oldNodes: the cluster cannot take the latest keys.
 	answered, oldNodes bool
-	blind              bool // see hasBlindNode
+	blind              bool // see runsBefore06
 	// settings are the operator's "KEY=VALUE", and given their lines in the config.
 	settings, given []string
 }
