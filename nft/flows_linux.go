@@ -36,7 +36,7 @@ func (p *Plane) ResetFlows(services []spec.Service, service string, buckets hash
 }
 
 // TickleUntracked tickles the clients of containers that conntrack has lost. See [conntrack.Table.TickleUntracked].
-func (p *Plane) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (int, error) {
+func (p *Plane) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error) {
 	return p.flows.TickleUntracked(ctx, services, buckets)
 }
 

@@ -19,9 +19,8 @@ import (
 )
 
 // publishAsDocker gives the container a process, and publishes port 81 on all addresses, also for the node's own packets.
-func (p published) publishAsDocker() {
-	v6 := p.service.Address.Is6()
-	inner := nfttest.Pick(v6, "172.17.0.81", "fd17::81") // the agent sees the containers of other tests, too
+// Each test needs its own inner address, because the agent sees the containers of all.
+func (p published) publishAsDocker(inner netip.Addr) {
 	p.inside.Address("c2", netip.PrefixFrom(inner, inner.BitLen()).String())
 	for _, hook := range []string{"prerouting", "output"} {
 		p.rule(p.Node, "nat", hook, fmt.Sprint("tcp dport 81 dnat to ", netip.AddrPortFrom(inner, 8080)))
@@ -67,7 +66,7 @@ func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 				}
 				p := newPublished(t, v6, s)
 				p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
-				p.publishAsDocker()
+				p.publishAsDocker(nfttest.Pick(v6, "172.17.0.81", "fd17::81"))
 				if kind == "held port" {
 					p.holdPort()
 				}
@@ -96,5 +95,29 @@ func TestClientsThatConntrackHasLostAreTickledK11(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The server's next packet makes an entry of its own. It has the wrong source, so it tells no client.
+func TestAServerThatWritesAfterAFlushHidesNoClientK11(t *testing.T) {
+	t.Parallel()
+	for _, v6 := range []bool{false, true} {
+		t.Run(fmt.Sprint("IPv6 ", v6), func(t *testing.T) {
+			s := withOneActive(v6)
+			s.Ports = []spec.Port{{Protocol: spec.TCP, Number: 81}}
+			p := newPublished(t, v6, s)
+			p.Client.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) }) // for Linux 5.10
+			p.publishAsDocker(nfttest.Pick(v6, "172.17.0.82", "fd17::82"))
+			p.rule(p.Client, "filter", "input", "tcp sport 8080 drop")
+			client, server := p.connectTo(netip.AddrPortFrom(s.Address, 81))
+			p.flushConntrack()
+			_, err := server.Write([]byte("news"))
+			nfttest.Must(t, err)
+			p.giveUp(s.Own, func() {})
+
+			_, err = p.plane.TickleUntracked(t.Context(), []spec.Service{p.service}, map[string]hashmode.Set{s.Name: s.Own})
+			nfttest.Must(t, err)
+			readUntilReset(t, client)
+		})
 	}
 }

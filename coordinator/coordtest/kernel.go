@@ -282,8 +282,8 @@ func (k *ModelKernel) ResetFlows(_ []spec.Service, service string, buckets hashm
 	return buckets.Len(), nil
 }
 
-func (*ModelKernel) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (int, error) {
-	return 0, nil
+func (*ModelKernel) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (found bool, err error) {
+	return false, nil
 }
 
 func (k *ModelKernel) ResetRedirected([]spec.Service, string, netip.Addr) (int, bool, error) {

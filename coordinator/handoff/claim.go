@@ -42,7 +42,7 @@ func (a *applier) answerAll() error {
 		s = unleased(s)
 		s.RedirectTo = netip.Addr{} // that node is silent
 		if v := a.claimed.Services[s.Name]; a.claimed.ClaimableBy(a.Node, v) && v.Allows(a.Node) {
-			s.Own, s.Draining, s.Fenced = hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1)), hashmode.Set{}, hashmode.Set{}
+			s.Own, s.Draining, s.Fenced = everyBucket(s), hashmode.Set{}, hashmode.Set{}
 		}
 		if s.Grace {
 			s.Spared = a.graces.spared(a.claimed.Services[s.Name], s.Own)

@@ -67,8 +67,8 @@ type conntrack interface {
 	// ResetFlows ends the TCP connections in buckets of one of the services, and tells their
 	// clients.
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
-	// TickleUntracked tickles the clients in buckets that only the sockets of a container know, and counts them.
-	TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (int, error)
+	// TickleUntracked tickles the clients in buckets that only the sockets of a container know.
+	TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error)
 	// ResetRedirected ends the flows that local clients have with a failed node. Connections are left while its
 	// machine answers.
 	ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error)

@@ -95,9 +95,9 @@ func (u *untracked) take() bucketSets {
 }
 
 func (s *shared) tickleUntracked(ctx context.Context, services []spec.Service, buckets bucketSets) (found bool) {
-	tickled, err := s.Kernel.TickleUntracked(ctx, services, buckets)
+	found, err := s.Kernel.TickleUntracked(ctx, services, buckets)
 	if err != nil {
 		s.Log.Debug("cannot tickle the clients of containers", "error", err)
 	}
-	return tickled > 0
+	return found
 }

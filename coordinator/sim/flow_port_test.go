@@ -103,8 +103,8 @@ func (k kernelPort) HasFlows(flows []spec.Flow) ([]bool, error) {
 }
 
 // TickleUntracked implements coordinator.Kernel. The simulation has no containers.
-func (kernelPort) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (int, error) {
-	return 0, nil
+func (kernelPort) TickleUntracked(context.Context, []spec.Service, map[string]hashmode.Set) (found bool, err error) {
+	return false, nil
 }
 
 // DeleteFlows implements coordinator.Kernel.

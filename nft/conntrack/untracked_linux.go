@@ -24,51 +24,51 @@ const (
 
 // TickleUntracked tickles the clients of such connections in some buckets, which are by service. The owner of the bucket
 // resets their replies. Nothing goes to a server: its socket may be that of a client of another address.
-func (t *Table) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (int, error) {
+func (t *Table) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error) {
 	shared, err := spec.ByAddress(services)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
-	tickled := 0
+	began := time.Now() // one census of the containers serves all addresses
 	for _, a := range shared {
 		concerned := slices.ContainsFunc(a.Services, func(s spec.Service) bool { return !buckets[s.Name].Empty() })
 		if concerned {
-			n, failure := t.tickleUntrackedAt(ctx, a, buckets)
-			tickled += n
+			some, failure := t.tickleUntrackedAt(ctx, began, a, buckets)
+			found = found || some
 			err = errors.Join(err, failure)
 		}
 	}
-	return tickled, err
+	return found, err
 }
 
-func (t *Table) tickleUntrackedAt(ctx context.Context, a spec.Address, buckets map[string]hashmode.Set) (int, error) {
-	guessed, err := t.guessPassages(ctx, a, buckets)
+func (t *Table) tickleUntrackedAt(ctx context.Context, began time.Time, a spec.Address, buckets map[string]hashmode.Set) (found bool, err error) {
+	guessed, err := t.guessPassages(ctx, began, a, buckets)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	lost, err := t.withoutEntry(guessed)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	tickle := tickleClients
 	if a.Single() && !a.Absent() {
 		tickle = tickleAndReset
 	}
 	_, err = t.abort(lost, a.Interface, tickle)
-	return len(lost), err
+	return len(lost) > 0, err
 }
 
 // guessPassages takes each client of a published port for one of the address.
-func (t *Table) guessPassages(ctx context.Context, a spec.Address, buckets map[string]hashmode.Set) (all []passage, err error) {
+func (t *Table) guessPassages(ctx context.Context, began time.Time, a spec.Address, buckets map[string]hashmode.Set) (all []passage, err error) {
 	err = t.ns.Do(func() error {
 		if !container.Forwards(a.Addr) {
 			return nil
 		}
 		given := t.inBuckets(addresses{a.Addr: a}, buckets)
 		listeners, err := sockets.Listeners("tcp", 0)
-		container.EachClient(ctx, publishable(a, listeners), func(published netip.AddrPort, c sockets.Connection) {
+		container.EachClient(ctx, began, publishable(a, listeners), func(published netip.AddrPort, c sockets.Connection) {
 			flow := tuple{client: c.Peer, server: published}
 			if c.State&sockets.HalfOpen == 0 && given(flow) {
 				all = append(all, passage{flow.ends(), endsOf(c).ends()})
@@ -111,7 +111,13 @@ func (t *Table) withoutEntry(all []passage) (lost []passage, err error) {
 			flows = append(flows, p.flow(), spec.Flow{Protocol: spec.TCP, Client: socket.server, Server: socket.client})
 		}
 		found := make([]bool, len(some))
-		err = t.lookUp(flows, func(i int, _ entry) { found[i/2] = true })
+		err = t.lookUp(flows, func(i int, e entry) {
+			// A server that writes after a flush makes an entry without the published address.
+			madeByServer := e.original.client == some[i/2].atServer.tuple().server
+			if !madeByServer {
+				found[i/2] = true
+			}
+		})
 		if err != nil {
 			return nil, err
 		}
