@@ -58,7 +58,7 @@ func (d *draft) resourceGroup(l *line) {
 		}
 		return
 	}
-	d.note(l.useWords(0, len(l.words)), clean(l.key()), "no node is preferred: add the own addresses of these and the others to peers")
+	d.note(l.useWords(0, len(l.words)), clean(l.key()), "Earshot does not prefer this node. peers needs the own address of each node, also of those that this file does not name")
 	with := vip{at: l, context: strings.Join(scripts, " "), group: "heartbeat " + addresses[0]}
 	for _, w := range scripts {
 		why := atBoot

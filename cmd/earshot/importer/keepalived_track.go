@@ -91,7 +91,8 @@ func (k *keepalived) reversed(l *line, i int, inherited bool) bool {
 		return inherited
 	}
 	if l.useWords(i, 2).word(i+1) != "0" {
-		k.note(l, l.String(), "checks have no weight. A node that fails one gives up all clients of the service")
+		k.note(l, l.String(), "TODO: checks have no weight. A node that fails one gives up its clients, and does not take over. "+
+			"Remove this check if it only chose the preferred node")
 	}
 	if isOneOf("reverse", "noreverse", "no_reverse")(l.word(i + 2)) {
 		return l.use(i+2) == "reverse"

@@ -58,6 +58,7 @@ func (d *draft) activateOne() {
 	neighbors := d.byAddress()
 	for _, s := range d.services {
 		if s.writer == "" {
+			s.noteDisk()
 			continue
 		}
 		crowded := len(neighbors[s.address]) > 1 && !s.address.IsUnspecified()
@@ -128,9 +129,7 @@ func (s *service) activateOne() {
 	s.keys = slices.DeleteFunc(s.keys, func(k [2]string) bool { return cluster.KeyOf(k[0]).OfPeers })
 	s.set(s.from, "active", cluster.ActiveOne)
 	s.note(s.from, "", "TODO: one node serves at a time, because "+s.writer+". If all nodes may serve at once, remove active, and role_by or follows")
-	if s.disk || slices.ContainsFunc(s.portNames(), isDiskPort) {
-		s.note(s.from, "", maybeDisk)
-	}
+	s.noteDisk()
 	for _, p := range s.ports { // a standby cannot connect to an address that nobody has
 		if i := slices.Index(s.checks, "{"+tcpTest(s.address.String(), fmt.Sprint(p.First))+"}"); i >= 0 {
 			s.checks[i] = fmt.Sprintf("{socket: tcp/%d}", p.First)
@@ -140,5 +139,11 @@ func (s *service) activateOne() {
 		if strings.HasPrefix(check, "{http") {
 			s.checks[i] = replaceAddress(check, s.address.String(), loopback(s.address.String()))
 		}
+	}
+}
+
+func (s *service) noteDisk() {
+	if s.disk || slices.ContainsFunc(s.portNames(), isDiskPort) {
+		s.note(s.from, "", maybeDisk)
 	}
 }

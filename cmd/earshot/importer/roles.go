@@ -10,7 +10,7 @@ import (
 
 var roleNotes = map[string]string{
 	cluster.RoleByEarshot: "TODO: any node that passes the check can be active. Beside replicas, write a check that only the primary passes, and role_by: database. " +
-		"If on_role starts the server, write role_by: hook",
+		"With that, remove quorum_loss, and give two nodes a witness. If on_role starts the server, write role_by: hook",
 	cluster.RoleByHook:     "the hook on_role starts the server, so the check counts on the active node alone. If the server runs on all nodes, write role_by: earshot",
 	cluster.RoleByDatabase: "TODO: make sure that only the primary passes the check. A second one gets no clients, even after a failure. If both are meant to pass, write role_by: earshot",
 }

@@ -48,6 +48,9 @@ func TestAGuessTakesNoFailoverAway(t *testing.T) {
 		{"a broker's name", in(tracked("pidof kamailio")), in(oneActive, survives), nil},
 		{"a database's port", in(tracked("nc -z localhost 27017")), in(oneActive, survives), nil},
 		{"a part of a word", in(tracked("pidof gossipd")), in(shared), in(oneActive)},
+		{"a file of credentials", in(tracked("mysqladmin --defaults-file=/etc/mysql/master.cnf ping")), in(survives), in(byDatabase)},
+		{"a user's name", in(tracked("mysqladmin -u master ping")), in(survives), in(byDatabase)},
+		{"a socket's name", in(tracked("redis-cli -s /run/redis/primary.sock ping")), in(survives), in(byDatabase)},
 		{"Patroni", in(tracked("curl -f localhost:8008/primary")), in(byDatabase, "TODO: make sure that only the primary", "TODO: with two nodes"), in("survive")},
 	})
 }
@@ -63,6 +66,9 @@ func TestANeededStepIsATODO(t *testing.T) {
 		{"direct routing", in(lvs), in("TODO: with direct routing"), in(oneServer)},
 		{"NAT", in(virtual("80", "lb_kind NAT", "")), in("TODO: with NAT"), nil},
 		{"a check script", in(tracked("/etc/keepalived/check_mysql.sh")), in("TODO: make sure that this tests", "stop keepalived instead"), nil},
+		{"a script with a weight", in(script("script \"test -f /etc/prefer\"\n weight 50")), in("TODO: checks have no weight"), nil},
+		{"an interface with a weight", in(instance("track_interface {\n eth2 weight 5\n}")), in("TODO: checks have no weight"), nil},
+		{"a disk below equal peers", in(instance(`notify_master "/bin/mount /dev/sdb1 /srv"`)), in(shared, maybeDisk), nil},
 		{"no check", in(instance("")), in("TODO: it has no health check"), nil},
 		{"a script that starts the server", in(instance("notify_master /bin/up")), in("TODO: not imported: every node is active"), nil},
 		{"a cloned server", in(clonedIP + "primitive w nginx\nclone all w\n"), in("TODO: not imported: start it"), nil},
