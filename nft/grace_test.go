@@ -192,6 +192,20 @@ func TestSparedAndFencedBucketsG1(t *testing.T) {
 	})
 }
 
+func TestTheNextAgentFindsTheDrainingBuckets(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := graced(false, "own")
+	s.Own, s.TakenOver, s.TakingOver = hashmode.NewSet(0), hashmode.NewSet(1), hashmode.NewSet(2)
+	s.Draining, s.Fenced = hashmode.NewSet(3, 4), hashmode.NewSet(4)
+	nfttest.Must(t, w.plane().Apply(nfttest.WithQueue(1, s)))
+	found, err := w.plane().DrainingBuckets([]string{s.Name})
+	nfttest.Must(t, err)
+	if found[s.Name].String() != "2-3" {
+		t.Errorf("the next agent finds %v draining", found)
+	}
+}
+
 // lose has the node forget a connection without a word.
 func (w *world) lose(p *Plane, c connected) {
 	raw, err := c.server.(*net.TCPConn).SyscallConn()

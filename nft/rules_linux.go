@@ -23,6 +23,12 @@ func (p *Plane) OpenBuckets(services []string) (map[string]hashmode.Set, error) 
 	return p.tables.OpenBuckets(services)
 }
 
+// DrainingBuckets returns the buckets of some services in which the kernel serves only known flows. See
+// [rules.Tables.DrainingBuckets].
+func (p *Plane) DrainingBuckets(services []string) (map[string]hashmode.Set, error) {
+	return p.tables.DrainingBuckets(services)
+}
+
 // NewFlows returns how many flows have begun, by service and bucket. See [rules.Tables.NewFlows].
 func (p *Plane) NewFlows(services []spec.Service) (map[string]map[hashmode.Bucket]uint64, error) {
 	return p.tables.NewFlows(services)

@@ -60,6 +60,16 @@ func (k *ModelKernel) OpenBuckets([]string) (map[string]hashmode.Set, error) {
 	return all, nil
 }
 
+func (k *ModelKernel) DrainingBuckets([]string) (map[string]hashmode.Set, error) {
+	k.Mu.Lock()
+	defer k.Mu.Unlock()
+	all := map[string]hashmode.Set{}
+	for _, s := range k.Rules.Services {
+		all[s.Name] = s.Draining.Minus(s.Fenced).Union(s.TakingOver)
+	}
+	return all, nil
+}
+
 func (k *ModelKernel) MapIndex() (uint64, bool, error) {
 	k.Mu.Lock()
 	defer k.Mu.Unlock()

@@ -9,6 +9,7 @@ import (
 
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
+	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -152,7 +153,7 @@ func (a *applier) bring(st *cluster.State) error {
 // ruleset before any drain ended.
 func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	if a.last.Index == 0 {
-		a.cleaner.begin(drained, a.opened.open)
+		a.cleaner.begin(drained, a.inheritedFlows(st, drained))
 	}
 	if a.opened.index < st.Nodes[a.Node].Changed {
 		a.cleaner.died(drained)
@@ -179,6 +180,18 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	next.answered, next.slots = a.opened.answered, a.opened.slotsIn(st, a.Node, want)
 	a.last, a.epoch, a.told, a.opened = want, st.Epoch, true, next
 	return nil
+}
+
+// inheritedFlows returns the buckets whose flows the kernel has served between the last process and this one.
+func (a *applier) inheritedFlows(st *cluster.State, first spec.Ruleset) bucketSets {
+	served := bucketSets{}
+	served.merge(a.opened.open)
+	coming := setsOf(first, func(s spec.Service) hashmode.Set { return s.TakingOver })
+	if coming.any() { // many buckets take long to read
+		draining, _ := a.Kernel.DrainingBuckets(st.ServiceNames()) // after an error, their UDP flows may change the node
+		served.merge(draining)
+	}
+	return served
 }
 
 // noteLosses finds the services in which another node has ended this one's grace (rule G4). Call it before a.last changes.

@@ -61,10 +61,10 @@ func newConntrackCleaner(kernel Kernel, log *slog.Logger, cleaned func(bucketSet
 func roleIn(s spec.Service) hashmode.Set { return s.Heard().Minus(s.Fenced) }
 
 // begin says that the kernel is to have the first ruleset of this process. What an earlier process
-// had is not known, only in which buckets the kernel accepted new flows.
-func (c *conntrackCleaner) begin(now spec.Ruleset, opened bucketSets) {
+// had is not known, only in which buckets the kernel has served flows.
+func (c *conntrackCleaner) begin(now spec.Ruleset, served bucketSets) {
 	c.lose(now, setsOf(now, func(s spec.Service) hashmode.Set {
-		return everyBucket(s).Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining.Minus(s.Fenced)).Minus(s.TakingOver.Intersect(opened[s.Name]))
+		return everyBucket(s).Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining.Minus(s.Fenced)).Minus(s.TakingOver.Intersect(served[s.Name]))
 	}))
 }
 

@@ -224,3 +224,24 @@ func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 		})
 	}
 }
+
+func TestADrainingBucketThatReturnsDuringARestartKeepsItsFlows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, k := coordtest.NewHistory(t), &rememberingKernel{}
+		h.Join("a", 1)
+		h.Join("b", 1)
+		h.Define("web", 4)
+		h.Pin("0-1", "a")
+		h.Pin("0-3", "b")
+		first := newNode("a", protocol.Timing{}, h, k, &surroundings{})
+		expect(t, "error", first.applier.apply(), nil)
+		expect(t, "draining", k.Service("web").Draining.String(), "0-1")
+
+		h.Pin("0-3", "a")
+		next := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
+		next.applier.opened.index = k.Index
+		runCleaner(t, &next.cleaner)
+		expect(t, "error", next.applier.apply(), nil)
+		expect(t, "cleaned up", hashmode.UnionOf(k.forgot()...).String(), "2-3")
+	})
+}

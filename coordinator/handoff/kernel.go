@@ -32,6 +32,8 @@ type tables interface {
 	Apply(spec.Ruleset) error
 	// ForgetMapIndex lets an older map be applied; not while a lease runs.
 	ForgetMapIndex() error
+	// DrainingBuckets reads in which buckets of the services the kernel serves only known flows, of any protocol.
+	DrainingBuckets(services []string) (map[string]hashmode.Set, error)
 	// OpenBuckets reads in which buckets of the services the kernel accepts new flows.
 	OpenBuckets(services []string) (map[string]hashmode.Set, error)
 	LeaseLeft() (time.Duration, error)

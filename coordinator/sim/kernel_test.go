@@ -99,6 +99,20 @@ func (k kernelPort) OpenBuckets(names []string) (map[string]hashmode.Set, error)
 	return all, nil
 }
 
+func (k kernelPort) DrainingBuckets([]string) (map[string]hashmode.Set, error) {
+	if !k.pass() {
+		return nil, errGone
+	}
+	v := k.node().world.traffic
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	all := map[string]hashmode.Set{}
+	for name, s := range v.table(k.node()).sets {
+		all[name] = s.Draining.Minus(s.Fenced).Union(s.TakingOver)
+	}
+	return all, nil
+}
+
 func (k kernelPort) Apply(rs spec.Ruleset) error {
 	if !k.pass() {
 		return errGone

@@ -87,3 +87,17 @@ func (t *Tables) OpenBuckets(services []string) (map[string]hashmode.Set, error)
 	}
 	return open, nil
 }
+
+// DrainingBuckets returns the buckets of some services in which the kernel serves known flows of any protocol, and
+// lets no new one in by itself: those that the node drains, or whose release it waits for.
+func (t *Tables) DrainingBuckets(services []string) (map[string]hashmode.Set, error) {
+	k, err := t.readStates()
+	if err != nil {
+		return nil, fmt.Errorf("read draining buckets: %w", err)
+	}
+	draining := map[string]hashmode.Set{}
+	for _, name := range services {
+		draining[name] = k.contents.buckets[inState(name, stateDrain)].Union(k.contents.buckets[inState(name, stateTake)])
+	}
+	return draining, nil
+}
