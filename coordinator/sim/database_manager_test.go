@@ -135,7 +135,8 @@ func (w *world) forcePrimary(primary *node) {
 	unproven := w.database.promotions > 1 || w.database.wasAway[primary.i]
 	w.database.mu.Unlock()
 	leader := w.leader()
-	if leader == nil || !w.burst.Load() || !unproven {
+	severalFaults := w.burst.Load() || w.olderDisks.Load()
+	if leader == nil || !severalFaults || !unproven {
 		return
 	}
 	barred := slices.Contains(leader.running().store.State().Services["db"].Barred, primary.name)

@@ -162,6 +162,8 @@ func (w *world) bootFrom(b backup, nodes ...*node) {
 	w.checker.waive(w.awaitRepair(fault{name: "reboot"}, nodes[0]))
 	if len(nodes) > 1 {
 		w.checker.expect("older disks", 0)
+		w.olderDisks.Store(true)
+		defer w.olderDisks.Store(false)
 		w.excuse(severalAtOnce)
 	}
 	off := w.length()

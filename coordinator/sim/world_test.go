@@ -41,6 +41,7 @@ type world struct {
 	randomFaults bool          // no script makes the faults
 	calm         atomic.Bool   // no random fault has begun since the cluster was at rest
 	burst        atomic.Bool   // several have, at once
+	olderDisks   atomic.Bool   // two nodes boot from a backup at once
 	hit          atomic.Uint64 // see fault.hits
 
 	machines     []*node
