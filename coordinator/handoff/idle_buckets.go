@@ -157,26 +157,32 @@ func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
 	if err != nil {
 		return
 	}
-	back := bucketSets{}
+	committed := map[cluster.TakeBack]hashmode.Set{}
 	for _, service := range slices.Sorted(maps.Keys(given)) {
 		for since, buckets := range byMove(st.Services[service].Map, given[service].Intersect(busy[service])) {
 			m.Log.Info("taking back buckets in which a client has just connected", "service", service, "buckets", buckets.String())
-			if m.commit(ctx, cluster.Command{TakeBack: &cluster.TakeBack{Node: m.Node, Service: service, Buckets: buckets.String(), Since: since}}) {
-				back.add(service, buckets)
+			c := cluster.TakeBack{Node: m.Node, Service: service, Buckets: buckets.String(), Since: since}
+			done := m.commit(ctx, cluster.Command{TakeBack: &c})
+			if done {
+				committed[c] = buckets
 			}
 		}
 	}
-	m.await(ctx, func() bool {
-		now, known := m.Store.State(), m.Board.All()
-		for service, buckets := range back {
-			for run := range now.Services[service].Map.Of(buckets) {
-				if run.Owner != m.Node || !known.Released(run.Slot) {
-					return false
-				}
+	m.await(ctx, func() bool { return !onTheirWayBack(m.Store.State(), m.Board.All(), committed) })
+}
+
+// onTheirWayBack reports whether one of these buckets has yet to return, or to be released. A committed command may have
+// had no effect, as after a failed check. Then the new owner's clients must not wait.
+func onTheirWayBack(st *cluster.State, known protocol.ProgressOfAll, committed map[cluster.TakeBack]hashmode.Set) bool {
+	for c, buckets := range committed {
+		for run := range st.Services[c.Service].Map.Of(buckets) {
+			logLags := c.AppliesTo(st, run.Slot)
+			if logLags || roleOf(run.Slot, c.Node, known) == TakingOver {
+				return true
 			}
 		}
-		return true
-	})
+	}
+	return false
 }
 
 func (m *idleMover) await(ctx context.Context, done func() bool) bool {

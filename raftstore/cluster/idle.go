@@ -57,13 +57,18 @@ func (s *State) takeBack(index uint64, c TakeBack) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if !s.MovesWhenIdle(c.Service, c.Node) || s.Nodes[c.Node].Restarting() {
+	back := s.Services[c.Service].Map.Where(buckets, func(slot Slot) bool { return c.AppliesTo(s, slot) })
+	if back.Empty() {
 		return false, nil
 	}
-	back := s.Services[c.Service].Map.Where(buckets, func(slot Slot) bool {
-		owner := s.Nodes[slot.Owner] // it has to release the bucket
-		return slot.MovedAt == c.Since && slices.Contains(slot.FormerOwners, c.Node) && !owner.Failed && !owner.Restarting()
-	})
 	s.editSlots(c.Service, back, func(slot Slot) Slot { return slot.moved(c.Node, index) })
-	return !back.Empty(), nil
+	return true, nil
+}
+
+// AppliesTo reports whether the command would take one of its buckets back in a state.
+func (c TakeBack) AppliesTo(s *State, slot Slot) bool {
+	decides := s.MovesWhenIdle(c.Service, c.Node) && !s.Nodes[c.Node].Restarting()
+	handedOver := slot.MovedAt == c.Since && slices.Contains(slot.FormerOwners, c.Node)
+	owner := s.Nodes[slot.Owner] // it has to release the bucket
+	return decides && handedOver && !owner.Failed && !owner.Restarting()
 }

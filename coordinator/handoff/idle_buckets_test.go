@@ -1,0 +1,47 @@
+package handoff
+
+import (
+	"testing"
+
+	"earshot/coordinator/coordtest"
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+func TestANodeWaitsOnlyForBucketsThatReturnP32(t *testing.T) {
+	nothing := func(*coordtest.History) {}
+	for name, c := range map[string]struct {
+		meanwhile func(h *coordtest.History)
+		waits     bool
+	}{
+		"nothing happens":     {nothing, true},
+		"the bucket moves on": {func(h *coordtest.History) { handOver(h, "b", "c") }, false},
+		"the node drops its flows": {func(h *coordtest.History) {
+			h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true, DropFlows: true}})
+		}, false},
+		"the service moves at once": {func(h *coordtest.History) {
+			h.Change("web", func(d *cluster.Definition) { d.MoveWhen = "" })
+		}, false},
+	} {
+		h := coordtest.NewHistory(t)
+		for _, node := range []string{"a", "b", "c"} {
+			h.Join(node, 1)
+		}
+		h.Define("web", 4)
+		h.Pin("0", "a")
+		h.Change("web", func(d *cluster.Definition) { d.MoveWhen = cluster.MoveWhenIdle })
+		handOver(h, "a", "b")
+		back := cluster.TakeBack{Node: "a", Service: "web", Buckets: "0", Since: h.State.Index}
+		committed := map[cluster.TakeBack]hashmode.Set{back: hashmode.NewSet(0)}
+
+		c.meanwhile(h)
+		expect(t, name+": before the log has the command", onTheirWayBack(h.State, nil, committed), c.waits)
+		h.Must(cluster.Command{TakeBack: &back})
+		expect(t, name+": before the release", onTheirWayBack(h.State, nil, committed), c.waits)
+	}
+}
+
+func handOver(h *coordtest.History, from, to string) {
+	moves := []cluster.Move{{Service: "web", Buckets: "0", To: to}}
+	h.Must(cluster.Command{HandOver: &cluster.HandOver{Node: from, Epoch: h.State.Epoch, Moves: moves}})
+}
