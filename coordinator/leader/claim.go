@@ -15,6 +15,8 @@ var errClaims = errors.New("the node has taken over all buckets without a leader
 
 var errClaimOver = errors.New("the claim has ended")
 
+var errMayServe = errors.New("the silent node's restart lease may still run")
+
 // enterClaim has the log follow the node that answers for all without a leader. Its
 // buckets then return by ordinary moves (rule S12). It reports whether there is such a node: nothing
 // else is decided meanwhile.
@@ -37,11 +39,11 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			l.commitRivalsDeaths(ctx, time.Now())
 			return true
 		}
-		l.log.Warn("committing the claim of a node that has taken over all buckets", "node", claimant)
 		if err := l.commitClaim(ctx, claimant, c); err != nil {
 			l.log.Debug("claim not entered", "error", err)
 			return true
 		}
+		l.log.Warn("committing the claim of a node that has taken over all buckets", "node", claimant)
 	}
 	return true
 }
@@ -74,14 +76,18 @@ func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Com
 	return err
 }
 
-// declareSilent declares the claimant's peer dead, and returns when its last grant expires. A restart lease is not
-// waited for: the claimant has found its kernel silent (rule S15).
+// declareSilent declares the claimant's peer dead, and returns when its last grant expires. It refuses while a kernel
+// without an agent may have a restart lease: its port may only be blocked, and only a claim gives way to it (rule S15).
 func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expired time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entry(now, n)
 	if e.declaredDead && e.uncertainSince == 0 { // it is being forgotten or replaced
 		return d, now, errDeclaredDead
+	}
+	withoutAgent := n.Restarting() && now.Sub(e.heard) > t.deadAfter(n)
+	if withoutAgent && now.Before(e.until) {
+		return d, now, errMayServe
 	}
 	d, e.declaredDead = death{node: n.Name, again: e.declaredDead}, true
 	return d, protocol.Latest(now, e.asked.Add(t.deadAfter(n))), nil

@@ -102,6 +102,31 @@ func TestOneDeathOfANodeAtATimeP4(t *testing.T) {
 	})
 }
 
+func TestAClaimWaitsForARestartLeaseWithoutAnAgentS15(t *testing.T) {
+	for name, c := range map[string]struct {
+		silence time.Duration
+		want    error
+	}{
+		"the agent runs":      {sceneWait, nil},
+		"the agent is gone":   {sceneWait + 1, errMayServe},
+		"the lease has ended": {11 * sceneWait, nil},
+	} {
+		inScene(t, name, func(s *scene) {
+			r := s.request("b")
+			r.RestartLease = 10 * sceneLease
+			_, err := s.Grant(s.t.Context(), r)
+			s.wantError("grant", err, nil)
+			_, _, err = s.leases.declareSilent(time.Now().Add(c.silence), s.b())
+			s.wantError("claim", err, c.want)
+		})
+	}
+	inScene(t, "without a restart lease", func(s *scene) {
+		s.leases.keepAlive(time.Now().Add(time.Minute), s.b())
+		_, _, err := s.leases.declareSilent(time.Now().Add(time.Minute), s.b())
+		s.wantError("claim", err, nil)
+	})
+}
+
 func TestANodeThatMayServeKeepsItsNameP6P9(t *testing.T) {
 	inScene(t, "a former leader's lease", func(s *scene) {
 		s.wantError("replace it alive", s.BeginReplacement(sceneTerm, s.b()), protocol.ErrMayLive)

@@ -49,6 +49,27 @@ func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {
 	})
 }
 
+// The voter boots with a full disk, so it claims before it leads. Its peer has a restart lease behind a blocked port.
+// A committed claim would ask that kernel no more.
+func TestAClaimIsNotCommittedBesideARestartLeaseS15(t *testing.T) {
+	once(t, 2, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		other.stop()
+		open := late(wrongVLAN)(w, other, 0)
+		boot := reboot(w, voter, 0)
+		free := fullDisk(voter.disk)
+		boot()
+		w.within(10*w.timing.Lease, "the voter claims", voter.kernel.answersAll)
+		free()
+		w.within(10*w.timing.Lease, "the voter leads", func() bool { return w.leader() == voter })
+		time.Sleep(2 * w.timing.Lease)
+		w.wantServes("while the port is blocked", voter, everything)
+		open()
+		w.within(w.timing.Lease, "the split brain ends", func() bool { return w.splitBrain() == 0 })
+		other.start()
+	})
+}
+
 // The voter's agent has just restarted when the network heals. It has no lease of its own yet, but its kernel
 // answers by that of the process before. Its first beacon says so, and the other node yields (rule S13).
 func TestHalvesHealAfterTheVoterRestartedS13(t *testing.T) {

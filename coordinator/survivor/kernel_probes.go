@@ -43,7 +43,7 @@ func (e *peerMonitor) endProbes() {
 // asksEvery is the time between two questions to the other kernel; 0: none is needed.
 func (e *peerMonitor) asksEvery(now time.Time, claims, leads bool) time.Duration {
 	switch {
-	case leads:
+	case leads && !claims:
 		return 0
 	case !claims && e.silence(now) < e.maxBeaconGap():
 		return 0

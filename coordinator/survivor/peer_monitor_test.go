@@ -241,6 +241,7 @@ func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
 	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now, reachUntold), false)
 	p.pass(interval / 4)
 	p.want("yields", p.b.yields(p.now, reachUntold), true)
+	p.want("a leader that claims asks", p.b.asksEvery(p.now, true, true), lastingQuestions)
 	p.want("a leader asks", p.b.asksEvery(p.now, false, true), time.Duration(0))
 }
 
