@@ -53,6 +53,10 @@ type applier struct {
 	takeovers takeoverTimes
 	installs  *metrics.Histogram
 	trouble   protocol.Trouble
+
+	// outdated is the index of a snapshot that is older than the claim in the kernel, or 0. Its map would end the flows
+	// in buckets that the node has got since (rule P11).
+	outdated uint64
 }
 
 // manyBuckets take the agent and its kernel more than some milliseconds.
@@ -76,7 +80,7 @@ func (a *applier) apply() error {
 		return a.answerAll()
 	}
 	st := a.Store.State()
-	if st.Index == 0 {
+	if st.Index == 0 || st.Index == a.outdated {
 		return nil
 	}
 	if index := a.progress.applied.Load(); st.Index < index {

@@ -104,6 +104,9 @@ func (a *applier) start() error {
 	}
 	if found && index == 0 { // a claim
 		a.graces.accepted()
+		if snapshot := a.Store.State().Index; snapshot < a.Store.LastCommand() {
+			a.outdated = snapshot
+		}
 		if err := a.inheritClaim(); err != nil {
 			return fmt.Errorf("read the kernel's claim: %w", err)
 		}

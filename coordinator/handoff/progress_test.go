@@ -140,3 +140,26 @@ func TestTheKernelsMapStaysUnlessItIsOfAnotherClusterP11(t *testing.T) {
 		expect(t, "map", a.progress.applied.Load(), later)
 	}
 }
+
+// longerLog has commands that are not applied yet.
+type longerLog struct {
+	*coordtest.Store
+	more uint64
+}
+
+func (l longerLog) LastCommand() uint64 { return l.State().Index + l.more }
+
+func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
+	for more, stays := range map[uint64]bool{0: false, 1: true} {
+		n, h, kernel := mixedSite(t)
+		kernel.HasIndex, kernel.Rules.Claim = true, true
+		a := &n.applier
+		a.Store, a.newest = longerLog{coordtest.NewStore(h), more}, a.Store.State
+		expect(t, "start", a.start(), nil)
+		expect(t, "error", a.apply(), nil)
+		expect(t, "the claim stays", kernel.Rules.Claim, stays)
+		h.Join("b", 1)
+		expect(t, "error", a.apply(), nil)
+		expect(t, "it stays after the next entry", kernel.Rules.Claim, false)
+	}
+}
