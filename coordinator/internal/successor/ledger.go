@@ -105,17 +105,19 @@ func (l *ledger) follow(v *view) {
 	}
 }
 
-// noteClaim keeps the packets of this node's own buckets from passing, if they came while its peer claimed. The claim
-// may end before the log has this node's death (rule K4).
+// noteClaim keeps packets from passing that came while a peer claimed. The claim may end before the log has the death
+// of their bucket's owner (rule K4).
 func (l *ledger) noteClaim(peerClaims bool) {
 	answered := peerClaims || l.peerClaimed
 	l.peerClaimed = peerClaims
 	if !answered {
 		return
 	}
+	ofTwo := l.view.state.OfTwo(l.node)
 	for _, r := range l.reads {
 		for i, p := range r.packets {
-			if l.lives.all[p.owner].node == l.node {
+			ownerClaims := ofTwo && l.lives.all[p.owner].node != l.node // so the packet waits for the claimant's death
+			if !ownerClaims {
 				r.packets[i].mayPass = false
 			}
 		}

@@ -65,7 +65,7 @@ type Config struct {
 	Budget int
 	Kernel Kernel
 	Lease  Lease
-	// PeerClaims reports that the other one of two nodes serves in this one's place. It may be nil.
+	// PeerClaims reports that the other one of two nodes, or a last node, serves in this one's place. It may be nil.
 	PeerClaims func() bool
 	Log        *slog.Logger
 }

@@ -30,7 +30,7 @@ func shared(t testing.TB, nodes, services int) *cluster.State {
 	for i := range services {
 		must(cluster.Command{Define: &cluster.Define{Seed: 1, Definition: cluster.Definition{
 			Name: fmt.Sprint("s", i), Address: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", i+1)), Hash: hashmode.SourceIP,
-			Buckets: 1024, MAC: "01:00:5e:00:02:14",
+			Buckets: 1024, MAC: "01:00:5e:00:02:14", QuorumLoss: cluster.QuorumLossSurvive,
 		}}})
 	}
 	must(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: plan.Plan(st, nil, plan.MoveBudget{})}})
@@ -131,6 +131,34 @@ func TestANodeReleasesNothingFromItsPeersClaimK4(t *testing.T) {
 		l.hear(syn, now)
 		l.noteClaim(c.after)
 		if ids := l.release(now); len(ids) != c.want {
+			t.Errorf("%s: released %v", name, ids)
+		}
+	}
+}
+
+// A last node answers in the buckets of all nodes, and lives on when their deaths are declared.
+func TestASuccessorReleasesNothingFromALastNodesClaimK4(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes  int
+		claims bool
+		want   int
+	}{
+		"no claim":                  {3, false, 1},
+		"a claim":                   {3, true, 0},
+		"of two, the claimant died": {2, true, 1},
+	} {
+		st, l, now := shared(t, c.nodes, 1), newLedger("n0", time.Second), time.Now()
+		syn, buckets := synTo(st, "n1")
+		l.follow(viewOf(st, hashmode.Set{}))
+		l.hear(syn, now)
+		l.noteClaim(c.claims)
+		later := st.WithFailed("n1")
+		dead := later.Nodes["n1"]
+		dead.Changed++
+		later.Nodes["n1"] = dead
+		l.follow(viewOf(later, buckets))
+		ids := l.release(now)
+		if len(ids) != c.want {
 			t.Errorf("%s: released %v", name, ids)
 		}
 	}
