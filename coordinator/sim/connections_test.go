@@ -193,6 +193,14 @@ func (j *checker) noteOutage(i int, now time.Time) {
 	}
 }
 
+// untested is until when the node could not learn that its port works again. A test handshake needs a lease (rule H5).
+func (a *outage) untested() time.Time {
+	if a.unreachable.Before(a.from) {
+		return a.unreachable
+	}
+	return a.to
+}
+
 // extend adds a time to the outage, or begins another one with it.
 func (a *outage) extend(from, to time.Time) {
 	if !a.pending || from.Sub(a.to) > sameOutage {

@@ -27,7 +27,8 @@ func (v *traffic) excuseForUDP(n *node, f flow) excuse {
 	closed := server.closed || n.mayActOn(server.closedUntil, f)
 	failed := server.failing || n.mayActOn(server.failedUntil, f)
 	blamed := n.newestState(t.state).Nodes[n.name].Cause(f.service).Row().Flows == cause.MoveUDP
-	unreachable := v.world.checker.outageOf(n.i).unreachable.After(f.began.Add(-sameOutage))
+	away := v.world.checker.outageOf(n.i)
+	unreachable := away.untested().After(f.began.Add(-sameOutage))
 	idle := min(t.idle[f.service], time.Since(f.seen))
 	yielded := !t.claims && time.Since(t.claimEnded) < v.world.timing.Lease
 	switch {
