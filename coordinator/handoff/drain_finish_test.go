@@ -117,3 +117,42 @@ func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
 		})
 	}
 }
+
+// stalledLeader keeps a command, and never answers. The node has a lease.
+type stalledLeader struct {
+	surroundings
+	got cluster.Command
+}
+
+func (l *stalledLeader) Execute(ctx context.Context, c cluster.Command) error {
+	l.got = c
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (*stalledLeader) Left(time.Time) time.Duration { return drainLease }
+
+func TestALateEndOfADrainCutsNoConnectionOfAClaimG6(t *testing.T) {
+	withDrain(t, "the leader stalls", func(s *drainScene) {
+		s.history.Change("web", func(d *cluster.Definition) { d.Grace = time.Minute })
+		st, leader, graces := s.history.State, &stalledLeader{}, s.applier.graces
+		s.drains.Leader, s.drains.Lease = leader, leader
+		s.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index})
+		s.apply()
+		s.drains.finish(s.t.Context())
+		s.setClaim(st)
+		s.setClaim(nil)
+		graces.look()
+
+		s.history.Must(leader.got)
+		s.apply()
+		expect(s.t, "kept", s.kernel.Service("web").Fenced.String(), "0")
+		due, _ := graces.look()
+		for _, c := range due {
+			s.history.Must(c)
+		}
+		time.Sleep(commitTime)
+		graces.look()
+		expect(s.t, "the log still lacks them", graces.beyondMap(), false)
+	})
+}

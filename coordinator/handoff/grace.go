@@ -24,6 +24,8 @@ type graces struct {
 	over   map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
 	// unlogged: the node has accepted connections in a claim, and the log may not say so (rule G6).
 	unlogged bool
+	// endsUntil is until when the log may get the end of a drain from before that claim. It would drop those connections.
+	endsUntil time.Time
 }
 
 // A silence begins when this node learns of a death, or claims.
@@ -79,7 +81,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	if g.unlogged {
 		if keep, next := keepFlows(st, g.Node); next != st {
 			due = append(due, keep)
-		} else if leased { // otherwise the log may be an old one
+		} else if leased && !time.Now().Before(g.endsUntil) { // otherwise the log may be an old one
 			g.unlogged = false
 		}
 	}

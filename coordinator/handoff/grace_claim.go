@@ -94,6 +94,13 @@ func (g *graces) accepted() {
 	protocol.Signal(g.wake)
 }
 
+// expectEnd says how much longer the log may take to get the end of one of this node's drains.
+func (g *graces) expectEnd(within time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.endsUntil = time.Now().Add(within)
+}
+
 // beyondMap reports whether the node may have connections of which the log does not know.
 func (g *graces) beyondMap() bool {
 	g.mu.Lock()
