@@ -79,9 +79,10 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	st := g.Store.State()
 	g.noteDeaths(st)
 	if g.unlogged {
+		logIsCurrent := leased && !time.Now().Before(g.endsUntil)
 		if keep, next := keepFlows(st, g.Node); next != st {
 			due = append(due, keep)
-		} else if leased && !time.Now().Before(g.endsUntil) { // otherwise the log may be an old one
+		} else if logIsCurrent {
 			g.unlogged = false
 		}
 	}

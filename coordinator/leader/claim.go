@@ -43,7 +43,7 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			l.log.Debug("claim not entered", "error", err)
 			return true
 		}
-		l.log.Warn("committing the claim of a node that has taken over all buckets", "node", claimant)
+		l.log.Warn("committed a step of the claim of a node that has taken over all buckets", "node", claimant)
 	}
 	return true
 }
