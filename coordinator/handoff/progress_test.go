@@ -163,3 +163,12 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 		expect(t, "it stays after the next entry", kernel.Rules.Claim, false)
 	}
 }
+
+// A node that gives its history up has an empty state again.
+func TestAnEmptyStateReplacesNoClaimP11(t *testing.T) {
+	kernel := &coordtest.ModelKernel{Rules: spec.Ruleset{Claim: true}}
+	a := &newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &surroundings{}).applier
+	a.outdated = 7
+	expect(t, "error", a.apply(), nil)
+	expect(t, "the claim stays", kernel.Rules.Claim, true)
+}
