@@ -51,6 +51,8 @@ func TestAGuessTakesNoFailoverAway(t *testing.T) {
 		{"a file of credentials", in(tracked("mysqladmin --defaults-file=/etc/mysql/master.cnf ping")), in(survives), in(byDatabase)},
 		{"a user's name", in(tracked("mysqladmin -u master ping")), in(survives), in(byDatabase)},
 		{"a socket's name", in(tracked("redis-cli -s /run/redis/primary.sock ping")), in(survives), in(byDatabase)},
+		{"a host in the URL of an option", in(tracked("check_mysql -u http://db-master/health")), in(survives), in(byDatabase)},
+		{"a role in that URL", in(tracked("check_mysql -u http://db1/primary")), in(byDatabase), in(survives)},
 		{"Patroni", in(tracked("curl -f localhost:8008/primary")), in(byDatabase, "TODO: make sure that only the primary", "TODO: with two nodes"), in("survive")},
 	})
 }

@@ -21,9 +21,9 @@ var (
 		`(\s-[hH]\s*|\b(?i:host(name)?)[=:\s]+|://|/dev/tcp/|[^@]@\b)[^/\s]+`,
 		`(^|\s)[\w.-]+:\d+`,
 		`\S*(\.pid|/postfix/(sbin/)?master)\b`,
-		// How a client logs in: its option file, its socket, or its user.
+		// How a client logs in: its option file, its socket, or its user. -u may also name a URL with a host.
 		`\S*\.(cnf|sock)\b`,
-		`\s(-[uU]\s*|--user(name)?[=\s]+)\w[^/\s]*`,
+		`\s(-[uU]\s*|--user(name)?[=\s]+)\w[^/\s]*(//[^/\s]*)?`,
 	}, "|"))
 )
 
