@@ -9,7 +9,6 @@ import (
 
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
-	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -190,7 +189,7 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 func (a *applier) inheritedFlows(st *cluster.State, first spec.Ruleset) bucketSets {
 	served := bucketSets{}
 	served.merge(a.opened.open)
-	coming := setsOf(first, func(s spec.Service) hashmode.Set { return s.TakingOver })
+	coming := openedBy(first).queued
 	if coming.any() { // many buckets take long to read
 		draining, _ := a.Kernel.DrainingBuckets(st.ServiceNames()) // after an error, their UDP flows may change the node
 		served.merge(draining)

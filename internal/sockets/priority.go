@@ -49,6 +49,6 @@ func PreferRaw(_, _ string, raw syscall.RawConn) error {
 	return raw.Control(func(fd uintptr) {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_TOS, ControlClass)
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_TCLASS, ControlClass)
-		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, controlPriority) // last: IP_TOS sets it, too
+		_ = SetPriority(int(fd), controlPriority) // last: IP_TOS sets it, too
 	})
 }
