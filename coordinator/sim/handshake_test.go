@@ -102,6 +102,28 @@ func TestANodeWhoseHandshakesFailYieldsH2H3H4(t *testing.T) {
 	})
 }
 
+// The first test handshake follows the first client. If the fault begins between them, the test must still count.
+func TestAFaultThatMeetsTheFirstTestIsFoundH2(t *testing.T) {
+	o := bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
+		if !w.startCluster() {
+			return
+		}
+		clients := func(h *handshakes) { h.rate, h.clients = 20, 24 }
+		w.handshakes.change(clients)
+		time.Sleep(time.Second)
+		w.handshakes.change(func(h *handshakes) { h.rate = 0 })
+		n := w.followers()[0]
+		w.checker.expect("firewall", 0)
+		defer block(blockages["a firewall resets"])(w, n, 0)()
+		time.Sleep(2 * time.Second)
+		w.handshakes.change(clients)
+		w.within(noticeBound, "it gives its buckets up", func() bool { return w.owned(n).Empty() })
+	})
+	if o.violation != "" {
+		t.Fatalf("%s\n%s", o.violation, o.story)
+	}
+}
+
 // One client shows too little for the sample, so test handshakes decide.
 func TestOneClientIsEnoughH3(t *testing.T) {
 	withClients(t, 3, func(w *world) {

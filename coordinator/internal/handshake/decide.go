@@ -97,7 +97,10 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 		step := m.test(ctx, s.name, p.Port, whole, false)
 		return func(ended time.Time) {
 			p.noteTest(ended, step, whole)
-			p.test.arrived, p.test.unwanted = p.lastTestSYN.After(now), p.test.unwanted || calibrate && fails(step) && !p.test.hasPassed
+			p.test.arrived = p.lastTestSYN.After(now)
+			if calibrate {
+				p.test.calibrate()
+			}
 		}
 	})
 }

@@ -373,3 +373,28 @@ func TestAResetCountsAfterTestsThatEndedOtherwiseH2(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAllowListIsPresumedUntilAServedClientFailsH2(t *testing.T) {
+	after := func(d time.Duration, host byte, k kind) outcome {
+		return outcome{client: client(host, 99), began: epoch.Add(d), kind: k}
+	}
+	for name, c := range map[string]struct {
+		then     []outcome
+		unwanted bool
+	}{
+		"a served client fails":    {[]outcome{after(time.Second, 1, failed)}, false},
+		"much later":               {[]outcome{after(window, 1, failed)}, true},
+		"after another was served": {[]outcome{after(time.Second, 2, completed), after(2*time.Second, 1, failed)}, true},
+		"a stranger fails":         {[]outcome{after(time.Second, 9, failed)}, true},
+	} {
+		p := story("1")
+		p.noteTest(epoch, spec.StepReset, false)
+		p.test.calibrate()
+		for _, o := range c.then {
+			p.note(o)
+		}
+		if p.test.unwanted != c.unwanted {
+			t.Errorf("%s: tests count as not admitted: %t", name, p.test.unwanted)
+		}
+	}
+}

@@ -44,6 +44,7 @@ type testRecord struct {
 	arrived   bool      // its SYN, at this node's rules
 	hasPassed bool      // some test has
 	unwanted  bool      // tests fail while clients are served, so a firewall does not admit the nodes
+	presumed  time.Time // when that was concluded from the clients before a test alone
 
 	wholePause time.Duration // after a whole test that passed
 	nextWhole  time.Time
@@ -91,6 +92,24 @@ func (p *port) note(o outcome) {
 		p.failingSince[host] = o.began
 	}
 	p.outcomes = p.outcomes.add(o)
+	if p.failsWithFirstTest(o) {
+		p.test.unwanted = false
+	}
+}
+
+// calibrate judges a test that was made just after a client was served.
+func (t *testRecord) calibrate() {
+	if fails(t.step) && !t.hasPassed && !t.unwanted {
+		t.unwanted = true
+		t.presumed = t.at
+	}
+}
+
+// failsWithFirstTest reports that a served client fails soon after the calibration, and none was served since. Then
+// the test has met a fault, and no allow-list.
+func (p *port) failsWithFirstTest(o outcome) bool {
+	unconfirmed := !p.lastServed.After(p.test.presumed) && o.began.Sub(p.test.presumed) < window
+	return unconfirmed && o.kind == failed && p.hasServed(o.client.Addr())
 }
 
 // noteVisit keeps only a few visits of each host, so that a busy one cannot push out the others.
