@@ -211,3 +211,16 @@ func TestAnIdleSessionIsAskedALastTime(t *testing.T) {
 		t.Errorf("%v, %v", records.Summary(), err)
 	}
 }
+
+func TestNoDatagramJoinsAnOldFlow(t *testing.T) {
+	l := start(t, 1)
+	p := plan(l, UDP, 7000)
+	p.Sources, p.Count = p.Sources[:1], 400 // of random ports, ten would repeat
+	flows := map[netip.AddrPort]bool{}
+	for _, r := range append(finish(t, l, p), finish(t, l, p)...) {
+		flows[r.Client] = true
+	}
+	if len(flows) != 2*p.Count {
+		t.Errorf("%d datagrams in %d flows", 2*p.Count, len(flows))
+	}
+}

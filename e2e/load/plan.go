@@ -63,6 +63,8 @@ type Plan struct {
 	Size int
 	// Linger is how long UDP and ICMP wait for a second answer; default 50 ms.
 	Linger time.Duration
+	// FirstPort is the source port of the first datagram of UDP, and the others follow it. Start sets it.
+	FirstPort uint16
 }
 
 // complete sets the defaults.

@@ -27,6 +27,9 @@ func Start(n *lab.Namespace, p Plan) (*Run, error) {
 	if _, err := p.complete(); err != nil {
 		return nil, err
 	}
+	if p.Kind == UDP {
+		p.FirstPort = sourcePorts.reserve(n, p.Count)
+	}
 	c, err := startRole(n, roleGenerate, p, "")
 	if err != nil {
 		return nil, err
