@@ -30,7 +30,17 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 	for _, d := range n.cfg.Services {
 		hear(d.Interface)
 	}
+	// The file of a joined node names no interface, so its first services must not wait for the timer.
+	changed, cancel := n.store.Changed()
+	defer cancel()
 	for seen := uint64(0); ; {
+		if epoch := n.store.State().Epoch; epoch != seen {
+			seen = epoch
+			for _, s := range n.handoff.Services() {
+				hear(s.Interface)
+				changed = nil
+			}
+		}
 		select {
 		case <-ctx.Done():
 			return g.Wait()
@@ -42,13 +52,8 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 			for _, a := range addresses {
 				hear(a.Interface)
 			}
+		case <-changed:
 		case <-time.After(grid.Near(interfacesEvery)):
-		}
-		if epoch := n.store.State().Epoch; epoch != seen {
-			seen = epoch
-			for _, s := range n.handoff.Services() {
-				hear(s.Interface)
-			}
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -72,3 +73,23 @@ func (p *wirePort) Greet([]spec.Service, string, string) error { return nil }
 func (p *wirePort) SendGreeting([]spec.Service, spec.Greeting) error { return nil }
 
 func (p *wirePort) Greetings() []spec.Greeting { return nil }
+
+// The file of a joined node names no interface. Without beacons, its peer would take it for deaf (rule G3).
+func TestARestartedAgentHearsBeaconsAtOnceG3(t *testing.T) {
+	o := bubble(t, setting{nodes: 2, joined: true, lease: time.Second, quorumLoss: cluster.QuorumLossFence}, func(w *world) {
+		if !w.startCluster() {
+			return
+		}
+		w.checker.expect("restart", 0)
+		for _, n := range w.all() {
+			n.stop()
+			n.start()
+			w.within(5*time.Second, "the state is back", func() bool { return len(n.running().store.State().Services) > 0 })
+			w.within(50*time.Millisecond, "the socket is open", n.running().wire.open)
+			w.settle("the restart", time.Minute)
+		}
+	})
+	if o.violation != "" {
+		t.Fatalf("%s\n%s", o.violation, o.story)
+	}
+}

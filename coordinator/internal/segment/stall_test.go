@@ -2,7 +2,10 @@ package segment
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"earshot/nft/spec"
 )
 
 func TestAStallCountsOnlyWhileThisNodeSendsG3(t *testing.T) {
@@ -61,4 +64,22 @@ func TestAStallFollowsWhatOlderAgentsReadG3(t *testing.T) {
 			}
 		}
 	}
+}
+
+type closedSocket struct{ Network }
+
+func (closedSocket) SendBeacon([]spec.Address, []byte) error { return spec.NoInterface("eth1") }
+
+func TestTheTimeWithoutASocketIsNoStallG3(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := monitorOf("a", 1)
+		m.Network = closedSocket{}
+		for range 10 {
+			_ = m.send(spec.Address{}, nil)
+			time.Sleep(m.pace.interval)
+		}
+		if b := m.nextBeacon(spec.Address{}); b.stalled > 0 {
+			t.Errorf("the first beacon tells of %v", b.stalled)
+		}
+	})
 }

@@ -121,9 +121,12 @@ func (m *Monitor) send(a spec.Address, survivor []byte) error {
 	default:
 		err = m.Network.SendBeacon([]spec.Address{a}, message)
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !left(err) { // the same socket hears, so this time is no stall
+		m.contactAt(a.Addr).sendsSince = time.Now()
+	}
 	if p != nil {
-		m.mu.Lock()
-		defer m.mu.Unlock()
 		p.noteSent(began, err == nil, m.pace)
 	}
 	return err
