@@ -228,3 +228,19 @@ func TestALastNodeKeepsItsConnectionsWhenTheNextOneClaimsG6(t *testing.T) {
 		w.wantConnections(first, webBuckets, 0)
 	}).report(t)
 }
+
+// With unicast, an isolated node claims. Its first beacon that passes ends that, although the others rest and TCP is still cut.
+func TestAHealedIsolationEndsSoonL7(t *testing.T) {
+	for _, phase := range moments(0, 200*time.Millisecond, 40*time.Millisecond) {
+		surviving(t, setting{nodes: 3, unicast: true, lastNode: true, clients: true}, func(w *world) {
+			last := w.followers()[0]
+			defer cutOff(w, last, 0)()
+			heal := w.onEach(w.allBut(last), func(w *world, n *node, _ time.Duration) func() { return w.isolate(last, n, false) })
+			w.awaitLastNode(2*w.lastNodeBound(), last)
+			time.Sleep(time.Second + phase)
+			heal()
+			time.Sleep(w.nextBeacon())
+			w.wantServes("one beacon after the repair", last, 0)
+		})
+	}
+}

@@ -177,6 +177,12 @@ func (s *Survivor) stepAsLastNode(ctx context.Context) time.Duration {
 	return s.Timing.Renew
 }
 
+// maySplit reports that this node claims, or that a failed one may. Then the next beacon can end a split brain (rule L7).
+func (s *Survivor) maySplit() bool {
+	failed := func(n cluster.Node) bool { return n.Failed }
+	return s.claims() || slices.ContainsFunc(s.seen.Load().state.Rivals(s.Node), failed)
+}
+
 // stepWithLease answers claims, and is rare without one.
 func (s *Survivor) stepWithLease(now time.Time) time.Duration {
 	s.isLast.Store(false)

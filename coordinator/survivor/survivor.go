@@ -208,6 +208,7 @@ func (s *Survivor) Run(ctx context.Context) error {
 	defer timer.Stop()
 	for {
 		news, held := s.Wire.News(), s.Kernel.Held()
+		var standings <-chan struct{}
 		was, is := s.follow()
 		last := s.seen.Load().last
 		claimsAsLast, _ := s.asLastNode()
@@ -218,6 +219,9 @@ func (s *Survivor) Run(ctx context.Context) error {
 		case last:
 			news, held = nil, nil
 			timer.Reset(s.stepAsLastNode(ctx))
+			if s.maySplit() {
+				standings = s.Wire.News()
+			}
 		case is:
 			if !was {
 				s.meet()
@@ -240,15 +244,21 @@ func (s *Survivor) Run(ctx context.Context) error {
 			s.watchClients(false)
 			s.Kernel.Guard(false, false, false)
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-timer.C:
-		case <-news:
-		case <-s.woken:
-		case <-held:
-			s.held = true
-		case <-changed:
+		for waits := true; waits; {
+			waits = false
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-timer.C:
+			case <-news:
+			case <-standings: // a step would answer each beacon with another one; HearStanding wakes for those that matter
+				s.Neighbours.Poll()
+				waits = true
+			case <-s.woken:
+			case <-held:
+				s.held = true
+			case <-changed:
+			}
 		}
 	}
 }
