@@ -322,6 +322,9 @@ func (n *thisNode) Owed() *cluster.State {
 	return n.survivor.Owed()
 }
 
+// CutRole implements leader.Node.
+func (n *thisNode) CutRole(service string) { n.handoff.CutRole(service) }
+
 // Load is what this node's own buckets have to do.
 func (n *thisNode) Load() (protocol.LoadAnswer, error) {
 	load, err := n.cfg.Load.Buckets(n.handoff.Services())

@@ -108,12 +108,21 @@ func (a *applier) inheritClaim() error {
 // CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
 // so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
 func (n *Node) CutRoles(lapse time.Duration) {
-	st, ps := n.shared.served(), &n.applier.posts
+	st := n.shared.served()
+	n.cutPosts(st, func(lead cluster.Service) bool { return st.Claimable(lead) && lapse > lead.Grace })
+}
+
+// CutRole ends the connections of a role that the peer has served.
+func (n *Node) CutRole(service string) {
+	n.cutPosts(n.shared.served(), func(lead cluster.Service) bool { return lead.Name == service })
+}
+
+func (n *Node) cutPosts(st *cluster.State, outdated func(lead cluster.Service) bool) {
+	ps := &n.applier.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, p := range ps.all {
-		lead := st.Lead(name)
-		if st.Claimable(lead) && lapse > lead.Grace {
+		if outdated(st.Lead(name)) {
 			p.outdated = true
 			protocol.Signal(n.applier.moved)
 		}

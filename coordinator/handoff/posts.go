@@ -36,6 +36,8 @@ type post struct {
 	outdated  bool
 	succeeded predecessor     // the last one that needs no more waiting
 	failedOn  map[string]bool // the nodes whose last server has failed
+	// servedByClaim: the post has been open under the claim that still runs.
+	servedByClaim bool
 	server
 }
 
@@ -204,6 +206,7 @@ func (ps *posts) enter(places map[string]place, t turn) {
 		if now.stage != serving {
 			p.outdated = false
 		}
+		p.servedByClaim = now.claimed && (p.servedByClaim || now.stage == serving && now.holds)
 		if p.place != now {
 			p.place = now
 			protocol.Signal(p.work)

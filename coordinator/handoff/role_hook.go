@@ -179,7 +179,7 @@ func (n *Node) Roles() map[string]protocol.Role {
 		if p.patience > 0 && !p.follows {
 			all[name] = protocol.Role{
 				Pending: !p.repeats && !(p.up && p.role.active), StopFails: p.stopFails,
-				StartFailed: n.shared.memory().Of(name).StartFailed,
+				StartFailed: n.shared.memory().Of(name).StartFailed, ServedByClaim: p.servedByClaim,
 			}
 		}
 	}

@@ -26,6 +26,8 @@ func (otherParts) Claimant() string { return "" }
 
 func (otherParts) Owed() *cluster.State { return nil }
 
+func (otherParts) CutRole(string) {}
+
 type testStore interface {
 	Store
 	lease.VoterStore

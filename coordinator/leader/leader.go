@@ -93,6 +93,8 @@ type Node interface {
 	// Owed is the state from before the death of the other one of two nodes, while that one is to get its
 	// buckets back; nil otherwise.
 	Owed() *cluster.State
+	// CutRole ends the node's connections of a service with one active node, because a peer has served it.
+	CutRole(service string)
 }
 
 // Leader is this node as the leader of the cluster.

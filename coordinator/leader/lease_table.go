@@ -141,6 +141,7 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if err != nil {
 		return protocol.Grant{}, err
 	}
+	l.cutServedRoles(r)
 	if r.Claims && !r.LastNode && !l.claimEntered(r) {
 		return protocol.Grant{}, errClaims
 	}

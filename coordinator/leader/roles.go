@@ -161,3 +161,16 @@ func (l *Leader) claimEntered(r protocol.Renewal) bool {
 	_, needed := plan.EnterRoles(st, r.Node, taken)
 	return st.ClaimEntered(r.Node) && !needed && (len(r.Roles) == 0 || r.Knows >= st.Other(r.Node).Changed)
 }
+
+// cutServedRoles is rule O11 for a claimant that has served by an old map. It has taken nothing, so no move tells this
+// node that its connections are outdated.
+func (l *Leader) cutServedRoles(r protocol.Renewal) {
+	if r.Node == l.quorum.node || !l.store.State().Nodes[l.quorum.node].Failed {
+		return
+	}
+	for service, told := range r.Roles {
+		if told.ServedByClaim {
+			l.node.CutRole(service)
+		}
+	}
+}

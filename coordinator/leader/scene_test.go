@@ -50,7 +50,10 @@ type sceneParts struct {
 	otherParts
 	silent   bool
 	claimant string
+	cut      string // the services, one after another
 }
+
+func (p *sceneParts) CutRole(service string) { p.cut += service }
 
 func (p *sceneParts) Answers() bool    { return !p.silent }
 func (p *sceneParts) Claimant() string { return p.claimant }

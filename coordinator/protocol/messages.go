@@ -122,6 +122,8 @@ type Role struct {
 	StopFails bool `json:"stop_fails,omitempty"`
 	// Claimed: it has become active by a claim.
 	Claimed bool `json:"claimed,omitempty"`
+	// ServedByClaim: its running claim has had the role, perhaps only because it has missed a move.
+	ServedByClaim bool `json:"served_by_claim,omitempty"`
 	// Passes counts the checks that its database has passed; 0 unless that is a primary.
 	Passes  uint64 `json:"passes,omitempty"`
 	Replica bool   `json:"replica,omitempty"`

@@ -45,6 +45,23 @@ func TestOldConnectionsEndAfterAnUnloggedTakeoverO11(t *testing.T) {
 	}
 }
 
+// The peer has missed the last move, and serves by its old map. The log has no move to enter for that.
+func TestOldConnectionsEndAfterAClaimByAnOldMapO11(t *testing.T) {
+	withActiveNode(t, twoWithHook, func(w *world, _, _ *node) {
+		voter, peer := w.leader(), w.followers()[0]
+		w.makeActive(peer)
+		boot := reboot(w, peer, 0)
+		w.awaitActive(voter)
+		time.Sleep(time.Second)
+		thaw := stop(w, voter, 0)
+		boot()
+		w.awaitActive(peer)
+		time.Sleep(w.timing.Lease)
+		thaw()
+		w.settle("the voter's return", time.Minute)
+	})
+}
+
 // The active node loses its lease because the voter dies. Nobody can have served in between.
 func TestTheDeathOfTheVoterCostsTheActiveNodeNoConnectionO11(t *testing.T) {
 	for _, s := range twoWithDB {
