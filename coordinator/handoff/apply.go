@@ -53,9 +53,9 @@ type applier struct {
 	installs  *metrics.Histogram
 	trouble   protocol.Trouble
 
-	// outdated is the index of a snapshot that is older than the claim in the kernel, or 0. Its map would end the flows
-	// in buckets that the node has got since (rule P11).
-	outdated uint64
+	// claimedLog is the end of the log when this process found a claim in the kernel, or 0. An older map would end the
+	// flows in buckets that the node has got since (rule P11).
+	claimedLog uint64
 }
 
 // manyBuckets take the agent and its kernel more than some milliseconds.
@@ -79,7 +79,8 @@ func (a *applier) apply() error {
 		return a.answerAll()
 	}
 	st := a.Store.State()
-	if st.Index == 0 || st.Index == a.outdated {
+	replays := st.Index < min(a.claimedLog, a.Store.LastCommand()) // a leader may have cut the log
+	if st.Index == 0 || replays {
 		return nil
 	}
 	if index := a.progress.applied.Load(); st.Index < index {

@@ -104,9 +104,7 @@ func (a *applier) start() error {
 	}
 	if found && index == 0 { // a claim
 		a.graces.accepted()
-		if snapshot := a.Store.State().Index; snapshot < a.Store.LastCommand() {
-			a.outdated = snapshot
-		}
+		a.claimedLog = a.Store.LastCommand()
 		if err := a.inheritClaim(); err != nil {
 			return fmt.Errorf("read the kernel's claim: %w", err)
 		}

@@ -44,10 +44,10 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 	all, next := d.ends.toTell(time.Now())
 	for seen, ended := range all {
 		for service, buckets := range ended {
-			d.graces.expectEnd(2 * commitTime) // a leader that stalls may still read it after the timeout
+			answered := d.graces.expectEnd()
 			told := d.tellEnd(ctx, service, buckets, seen)
 			if told {
-				d.graces.expectEnd(d.Timing.Lease) // this log lags, and a repetition may follow
+				answered()
 				d.ends.raise(bucketSets{service: buckets}, endReset, endTold)
 			}
 		}

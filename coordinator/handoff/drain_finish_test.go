@@ -118,13 +118,16 @@ func TestADrainThatCutsFlowsIsReportedAfterHalfALeaseP30(t *testing.T) {
 	}
 }
 
-// stalledLeader keeps a command, and never answers. The node has a lease.
+// stalledLeader keeps the first command, and never answers it. The node has a lease.
 type stalledLeader struct {
 	surroundings
 	got cluster.Command
 }
 
 func (l *stalledLeader) Execute(ctx context.Context, c cluster.Command) error {
+	if l.got.EndDrain != nil {
+		return nil
+	}
 	l.got = c
 	<-ctx.Done()
 	return ctx.Err()
@@ -140,6 +143,8 @@ func TestALateEndOfADrainCutsNoConnectionOfAClaimG6(t *testing.T) {
 		s.drains.ends.add(st.Services["web"], hashmode.NewSet(0), drainEnd{seen: st.Index})
 		s.apply()
 		s.drains.finish(s.t.Context())
+		s.drains.finish(s.t.Context()) // the answer to a later one says nothing of the first
+		time.Sleep(drainLease)
 		s.setClaim(st)
 		s.setClaim(nil)
 		graces.look()

@@ -94,11 +94,17 @@ func (g *graces) accepted() {
 	protocol.Signal(g.wake)
 }
 
-// expectEnd says how much longer the log may take to get the end of one of this node's drains.
-func (g *graces) expectEnd(within time.Duration) {
+// expectEnd says that the end of one of this node's drains is on its way to the log. Call answered if the leader commits it.
+func (g *graces) expectEnd() (answered func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.endsUntil = time.Now().Add(within)
+	earlier := g.endsUntil
+	g.endsUntil = time.Now().Add(2 * commitTime) // a leader that stalls may still read it after the timeout
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.endsUntil = protocol.Latest(earlier, time.Now().Add(g.Timing.Lease)) // this log lags, and a repetition may follow
+	}
 }
 
 // beyondMap reports whether the node may have connections of which the log does not know.

@@ -144,23 +144,31 @@ func TestTheKernelsMapStaysUnlessItIsOfAnotherClusterP11(t *testing.T) {
 // longerLog has commands that are not applied yet.
 type longerLog struct {
 	*coordtest.Store
-	more uint64
+	last uint64
 }
 
-func (l longerLog) LastCommand() uint64 { return l.State().Index + l.more }
+func (l *longerLog) LastCommand() uint64 { return l.last }
 
 func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
-	for more, stays := range map[uint64]bool{0: false, 1: true} {
+	for name, end := range map[string]func(*longerLog){
+		"the replay ends":             func(l *longerLog) { l.History.Join("d", 1); l.last += 5 },
+		"the rest is never committed": func(l *longerLog) { l.last-- },
+	} {
 		n, h, kernel := mixedSite(t)
 		kernel.HasIndex, kernel.Rules.Claim = true, true
-		a := &n.applier
-		a.Store, a.newest = longerLog{coordtest.NewStore(h), more}, a.Store.State
+		a, log := &n.applier, &longerLog{coordtest.NewStore(h), h.State.Index + 2}
+		a.Store, a.newest = log, a.Store.State
+		stays := func(when string, want bool) {
+			t.Helper()
+			expect(t, "error", a.apply(), nil)
+			expect(t, "the claim stays when "+when, kernel.Rules.Claim, want)
+		}
 		expect(t, "start", a.start(), nil)
-		expect(t, "error", a.apply(), nil)
-		expect(t, "the claim stays", kernel.Rules.Claim, stays)
-		h.Join("b", 1)
-		expect(t, "error", a.apply(), nil)
-		expect(t, "it stays after the next entry", kernel.Rules.Claim, false)
+		stays("the snapshot is read", true)
+		h.Join("c", 1)
+		stays("the replay is under way", true)
+		end(log)
+		stays(name, false)
 	}
 }
 
@@ -168,7 +176,6 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 func TestAnEmptyStateReplacesNoClaimP11(t *testing.T) {
 	kernel := &coordtest.ModelKernel{Rules: spec.Ruleset{Claim: true}}
 	a := &newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &surroundings{}).applier
-	a.outdated = 7
 	expect(t, "error", a.apply(), nil)
 	expect(t, "the claim stays", kernel.Rules.Claim, true)
 }
