@@ -34,10 +34,10 @@ func (n *thisNode) hearInterfaces(ctx context.Context) error {
 	changed, cancel := n.store.Changed()
 	defer cancel()
 	for seen := uint64(0); ; {
-		if epoch := n.store.State().Epoch; epoch != seen {
-			seen = epoch
-			for _, s := range n.handoff.Services() {
-				hear(s.Interface)
+		if st := n.store.State(); st.Epoch != seen {
+			seen = st.Epoch
+			for _, name := range n.handoff.Interfaces(st) {
+				hear(name)
 				changed = nil
 			}
 		}

@@ -53,6 +53,15 @@ func (s *shared) placesIn(st *cluster.State) map[netip.Addr]string {
 	return found
 }
 
+// Interfaces are those of this node's services under such a state.
+func (n *Node) Interfaces(st *cluster.State) (names []string) {
+	k := knowledge{interfaces: n.shared.ownInterfaces(), places: n.shared.placesIn(st), macs: n.shared.ownMACs()}
+	for _, s := range desired(st, n.shared.Node, k).Services {
+		names = append(names, s.Interface)
+	}
+	return names
+}
+
 // seekPlaces returns the next places.found and places.sought. The caller holds the lock.
 func (s *shared) seekPlaces(st *cluster.State, unsupported map[string]string) (found, sought map[netip.Addr]string) {
 	p, own := &s.places, s.ownInterfaces()

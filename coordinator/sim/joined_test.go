@@ -81,7 +81,7 @@ func TestARestartedAgentHearsBeaconsAtOnceG3(t *testing.T) {
 			return
 		}
 		w.checker.expect("restart", 0)
-		for _, n := range w.all() {
+		for _, n := range slices.Repeat(w.all(), 4) { // the socket's goroutine may see the state before the applier does
 			n.stop()
 			n.start()
 			w.within(5*time.Second, "the state is back", func() bool { return len(n.running().store.State().Services) > 0 })
