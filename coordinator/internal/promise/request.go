@@ -37,6 +37,11 @@ func notePromises(requests []request, server string, m message) {
 // counts reports whether the sender's state is one whose promise the request may use (rule Q5).
 func (r request) counts(m message) bool { return r.maxEpoch == 0 || m.Epoch <= r.maxEpoch }
 
+// outdatedBy reports that a peer has such a newer state. A majority can lack it only if its disks are from backups.
+func (r request) outdatedBy(peers []member) bool {
+	return slices.ContainsFunc(peers, func(p member) bool { return !r.counts(message{header: p.header}) })
+}
+
 // lacks is how many promises are missing for a majority.
 func (r request) lacks() int {
 	given := slices.DeleteFunc(slices.Clone(r.voters), func(v cluster.Server) bool { return !r.promised[v.ID] })

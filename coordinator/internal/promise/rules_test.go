@@ -107,6 +107,16 @@ func TestANodeThatStartsCountsNoVoterWithANewerStateQ5(t *testing.T) {
 		s.renew(true)
 		s.want("lease", s.leaseLeft(), time.Duration(0))
 	})
+	onSite(t, "a majority from backups", func(s *site) {
+		s.Hear("c", message{header: header{Epoch: 5, Lease: testLease}}.encode()[0])
+		s.answer(s.request(), "b", 4)
+		s.renew(true)
+		s.want("lease beside the newer node", s.leaseLeft(), time.Duration(0))
+		time.Sleep(2 * testLease)
+		s.answer(s.request(), "b", 4)
+		s.renew(true)
+		s.want("lease when that one is gone", s.leaseLeft(), held)
+	})
 	onSite(t, "a later one", func(s *site) {
 		s.serveForAWhile()
 		s.answer(s.request(), "bc", 5)

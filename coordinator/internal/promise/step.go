@@ -71,7 +71,10 @@ func (x *Exchange) freshPeers() (fresh []member) {
 
 // granted returns when the newest request was made that has a majority, or zero.
 func (x *Exchange) granted(leaderless bool) (asked time.Time) {
-	useless := func(r request) bool { return !leaderless || time.Since(r.made) > x.Timing.HoldFor(x.Timing.Lease) }
+	peers := x.freshPeers()
+	useless := func(r request) bool {
+		return !leaderless || time.Since(r.made) > x.Timing.HoldFor(x.Timing.Lease) || r.outdatedBy(peers)
+	}
 	x.mu.Lock()
 	x.requests = slices.DeleteFunc(x.requests, useless)
 	asked, nearly := tally(x.requests)
