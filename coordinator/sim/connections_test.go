@@ -97,12 +97,14 @@ func (v *traffic) excuseFor(n *node, f flow, by *node) excuse {
 		}
 	}
 	closed := !t.sets[f.service].Opening().Has(f.bucket)
+	// A node's own state also lacks it before its join, and that excuses nothing.
+	forgotten := rules.state.Nodes[n.name].Name == "" && (by != n || rules.state.Index > f.index)
 	switch {
 	case f.mask()&roleBuckets != 0 && (closed || away.to.After(f.began)):
 		return activeMoved
 	case n.wiped.Load():
 		return diskLost
-	case w.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || rules.state.Nodes[n.name].Name == "" && by != n:
+	case w.operator.mayDropFlows(n) || rules.state.Nodes[n.name].DropFlows || forgotten:
 		return toldToDrop
 	case n.limits.met(f, w.drain):
 		return drainLimit
