@@ -35,6 +35,30 @@ func TestAHealedPartitionEndsSoonS4(t *testing.T) {
 	}
 }
 
+// Only TCP returns. The voter has a lease, so it has no reason to call.
+func TestTCPAloneEndsASplitBrainS13(t *testing.T) {
+	once(t, 2, func(w *world) {
+		voter, other, heal := w.partition()
+		defer w.isolate(voter, other, false)()
+		heal()
+		w.within(2*w.timing.Lease, "one node yields", func() bool { return w.splitBrain() == 0 })
+	})
+}
+
+// The claimant has the clients, and the voter none. So the voter gives way, although no beacon reaches it.
+func TestADeafVoterLearnsOfAClaimByTCPS13S18(t *testing.T) {
+	once(t, 2, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		defer wrongVLAN(w, voter, 0)()
+		heal := cutOff(w, voter, 0)
+		time.Sleep(10 * w.timing.Lease)
+		w.wantServes("alone", other, everything)
+		heal()
+		w.within(5*w.timing.Lease, "the log has the claim", func() bool { return w.owned(voter).Empty() })
+		w.wantServes("with the claim in the log", other, everything)
+	})
+}
+
 // The network heals while the voter's agent restarts. Its kernel goes on answering, and says so when it
 // is asked: then the other node yields (rule S15).
 func TestHalvesHealWhileTheVoterRestarts(t *testing.T) {

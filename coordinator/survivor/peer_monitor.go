@@ -228,6 +228,11 @@ func (e *peerMonitor) otherClaims(now time.Time) bool { return e.within(now, e.p
 // hears reports whether beacons come through in both directions (rule S7).
 func (e *peerMonitor) hears(now time.Time) bool { return e.within(now, e.lastAckedOnWire) }
 
+// onlyTCPPasses reports that the peer's agent is heard, but beacons on the clients' network settle nothing.
+func (e *peerMonitor) onlyTCPPasses(now time.Time) bool {
+	return e.within(now, e.lastTCP) && !e.hears(now)
+}
+
 // mayStartServing reports whether this node may begin to answer, and judge the other one (rule S9). It was
 // either heard so lately that the other node cannot claim before a lease from now on ends. Or the
 // other node has been silent for so long that it would have claimed already, if it could.

@@ -36,7 +36,11 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 	due := every - time.Since(s.monitor.lastSent)
 	reply := s.monitor.beaconDue
 	judged := s.monitor.nextJudgement(now)
+	calls := s.claiming && s.monitor.onlyTCPPasses(now)
 	s.mu.Unlock()
+	if calls { // a peer with a lease does not call, and both would go on (rule S13)
+		s.call(ctx)
+	}
 	if reply || due <= 0 {
 		s.sendBeacon()
 		due = every
