@@ -182,7 +182,7 @@ HOURS   ?= 100
 soak: MINUTES ?= 60
 soak: ## random faults: HOURS=100 simulated hours, then MINUTES=60 on the real kernel
 	$(SEEDED) ./coordinator/sim -count=1 -timeout=0 -v -run Soak -sim.hours=$(HOURS)
-	$(GO) run ./e2e/nemesis -minutes $(MINUTES)
+	$(GO) run ./e2e/withtools $(GO) run ./e2e/nemesis -minutes $(MINUTES)
 
 lint: ## run the linter
 	$(GO) run $(GOLANGCI) run

@@ -8,7 +8,7 @@
 //     starts before the last one has stopped (rule R4)
 //   - the status never says "healthy" while clients have failed for 5 s
 //
-// Run it as root:
+// Run it as root. It needs nft, which `go run ./e2e/withtools COMMAND` installs for one run:
 //
 //	go run ./e2e/nemesis -faults 300 -seed 7
 //	go run ./e2e/nemesis -minutes 60
