@@ -157,12 +157,15 @@ func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
 	if err != nil {
 		return
 	}
+	// No node opens these buckets meanwhile, and their clients must not wait for a disk.
+	soon, cancel := context.WithTimeout(ctx, m.Timing.Lease)
+	defer cancel()
 	committed := map[cluster.TakeBack]hashmode.Set{}
 	for _, service := range slices.Sorted(maps.Keys(given)) {
 		for since, buckets := range byMove(st.Services[service].Map, given[service].Intersect(busy[service])) {
 			m.Log.Info("taking back buckets in which a client has just connected", "service", service, "buckets", buckets.String())
 			c := cluster.TakeBack{Node: m.Node, Service: service, Buckets: buckets.String(), Since: since}
-			done := m.commit(ctx, cluster.Command{TakeBack: &c})
+			done := m.commit(soon, cluster.Command{TakeBack: &c})
 			if done {
 				committed[c] = buckets
 			}

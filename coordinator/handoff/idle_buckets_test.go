@@ -2,9 +2,11 @@ package handoff
 
 import (
 	"testing"
+	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -44,4 +46,14 @@ func TestANodeWaitsOnlyForBucketsThatReturnP32(t *testing.T) {
 func handOver(h *coordtest.History, from, to string) {
 	moves := []cluster.Move{{Service: "web", Buckets: "0", To: to}}
 	h.Must(cluster.Command{HandOver: &cluster.HandOver{Node: from, Epoch: h.State.Epoch, Moves: moves}})
+}
+
+func TestAStalledLogKeepsABucketClosedForOneLeaseP32(t *testing.T) {
+	withDrain(t, "the leader stalls", func(s *drainScene) {
+		s.idle.Leader = &stalledLeader{}
+		s.kernel.FlowCounts["web"] = map[hashmode.Bucket]spec.FlowCount{0: {Active: 1}}
+		began := time.Now()
+		s.idle.takeBack(s.t.Context(), bucketSets{"web": hashmode.NewSet(0)})
+		expect(s.t, "wait", time.Since(began), drainLease)
+	})
 }
