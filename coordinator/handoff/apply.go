@@ -83,6 +83,7 @@ func (a *applier) apply() error {
 	if st.Index == 0 || replays {
 		return nil
 	}
+	a.claimedLog = 0 // another history may have lower indexes
 	if index := a.progress.applied.Load(); st.Index < index {
 		return a.catchUp(index)
 	}

@@ -169,6 +169,7 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 		stays("the replay is under way", true)
 		end(log)
 		stays(name, false)
+		expect(t, "later entries are not awaited", a.claimedLog, 0)
 	}
 }
 
