@@ -53,10 +53,12 @@ func architecture() string {
 // Deb returns the path of the package under test.
 func Deb() string { return os.Getenv(envDeb) }
 
-// buildReleasedDeb builds the package of the latest release, unless bin/ has it or its test will not run.
+// buildReleasedDeb builds the package of the latest release, unless bin/ has it or its tests will not run.
 func buildReleasedDeb() error {
 	tests, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
-	if runs, err := regexp.MatchString(tests, "TestUpgradeFromTheRelease"); err == nil && !runs {
+	chosen, err := regexp.Compile(tests)
+	unneeded := err == nil && !chosen.MatchString("TestUpgradeFromTheRelease") && !chosen.MatchString("TestGoingBackWithAnOutage")
+	if unneeded {
 		return nil
 	}
 	deb, err := release.Derive(release.Latest, "earshot-"+release.Latest+".deb", func(output string) *exec.Cmd {

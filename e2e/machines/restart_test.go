@@ -4,6 +4,7 @@ package machines
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -108,4 +109,26 @@ func TestATypoAndARestartOnAllNodes(t *testing.T) {
 	if seen := clients.Stop(); !seen.Unnoticed() {
 		t.Error(seen)
 	}
+}
+
+// A cluster with today's defaults has a state that the latest release cannot read.
+func TestGoingBackWithAnOutage(t *testing.T) {
+	t.Parallel()
+	deb := ReleasedDeb(t)
+	l := Start(t, Options{Nodes: 3})
+	l.Form(Joined, "drain=7m") // only the export has this setting
+	n1 := l.Nodes[0]
+	today := n1.Run("earshot version")
+	l.Each(func(m *Machine) { m.Run("mv " + m.Put(deb) + " " + home + "/earshot-old.deb") })
+
+	r := reader{t: t, machines: map[string]*Machine{"n1": n1}, each: l.Nodes}
+	r.follow("upgrading.md#Going back with an outage")
+	l.AwaitShares()
+	l.AwaitServed()
+	version, services := n1.Run("earshot version"), n1.Run("earshot service export")
+	if version == today || !strings.Contains(services, "drain: 7m") {
+		t.Errorf("%s has\n%s", version, services)
+	}
+	n1.CutPower()
+	l.AwaitServed(l.Nodes[1:]...)
 }
