@@ -244,3 +244,32 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 		expect(t, name+": it is cut only once", apply(serving), serving)
 	}
 }
+
+func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
+	node := steps{withSurvive}.build(t).node
+	post := node.applier.posts.post("db")
+	node.CutRole("mail")
+	expect(t, "cut for another service", post.outdated, false)
+	node.CutRole("db")
+	expect(t, "cut", post.outdated, true)
+}
+
+func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
+	built := steps{withSurvive}.build(t)
+	posts := &built.node.applier.posts
+	for _, c := range []struct {
+		name   string
+		now    place
+		served bool
+	}{
+		{"open by the map", place{stage: serving, holds: true}, false},
+		{"closed in a claim", place{stage: closed, holds: true, claimed: true}, false},
+		{"open without the address", place{stage: serving, claimed: true}, false},
+		{"open in the claim", place{stage: serving, holds: true, claimed: true}, true},
+		{"closed since", place{stage: closed, claimed: true}, true},
+		{"the claim is over", place{stage: closed}, false},
+	} {
+		posts.enter(map[string]place{"db": c.now}, built.turn())
+		expect(t, c.name, posts.post("db").servedByClaim, c.served)
+	}
+}

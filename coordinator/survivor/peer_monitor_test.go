@@ -273,3 +273,13 @@ func TestTheAnswerOfAKernelThatYieldsIsForgottenS13S18(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenOnlyTCPPassesS13(t *testing.T) {
+	p := newPair(t)
+	p.pass(p.a.claimTimeout())
+	p.want("with a silent peer", p.a.onlyTCPPasses(p.now), false)
+	p.a.noteSignOfLife(p.now)
+	p.want("with TCP", p.a.onlyTCPPasses(p.now), true)
+	p.a.lastAckedOnWire = p.now
+	p.want("with beacons, too", p.a.onlyTCPPasses(p.now), false)
+}
