@@ -87,7 +87,11 @@ func TestFirewallsOfOthers(t *testing.T) {
 		t.Run(other.name, func(t *testing.T) {
 			testenv.Tool(t, other.program)
 			logged, w := len(n.Log()), watch(t, l)
-			news, open := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))
+			clients := newConnections(l)
+			if !other.repairs { // the firewall itself drops SYNs while it loads, and their clients compete with it for CPU time
+				clients.Timeout, clients.Elastic = 20*time.Second, true
+			}
+			news, open := generate(t, l, clients), generate(t, l, openConnections(l))
 			for _, step := range other.steps {
 				if err := news.AwaitMore(50, moveLimit); err != nil {
 					t.Fatal(err)
