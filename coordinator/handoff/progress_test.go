@@ -173,6 +173,16 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 	}
 }
 
+func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
+	n, h, kernel := mixedSite(t)
+	kernel.HasIndex, kernel.Rules.Claim = true, true
+	a := &n.applier
+	a.Store, a.newest = &longerLog{coordtest.NewStore(h), h.State.Index}, a.Store.State
+	expect(t, "start", a.start(), nil)
+	expect(t, "error", a.apply(), nil)
+	expect(t, "the claim stays", kernel.Rules.Claim, false)
+}
+
 // A node that gives its history up has an empty state again.
 func TestAnEmptyStateReplacesNoClaimP11(t *testing.T) {
 	kernel := &coordtest.ModelKernel{Rules: spec.Ruleset{Claim: true}}
