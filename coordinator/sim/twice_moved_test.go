@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/bits"
+	"testing"
 	"time"
 )
 
@@ -18,7 +19,7 @@ func (j *checker) tryTwiceMoved(now time.Time, ownerless uint64) {
 		for b, slot := range j.log.Services[name].Map.All() {
 			place := placeOf(name) + int(b)
 			waits := ownerless&(1<<place) != 0 && now.Sub(j.covered[place]) > 3*j.world.timing.Lease
-			if !waits || len(slot.FormerOwners) < 2 || name == "db" {
+			if !waits || len(slot.FormerOwners) == 0 || name == "db" {
 				continue
 			}
 			time.AfterFunc(0, func() {
@@ -39,4 +40,27 @@ func (j *checker) servedInBetween(p packet) {
 	j.noteOpen(time.Now())
 	j.measure(place, time.Since(j.covered[place]))
 	j.covered[place] = time.Now()
+}
+
+// The first drain ends meanwhile, so the map shows one former owner, as after a single move.
+func TestTheNodeInBetweenServesWhileTheNextOwnersDiskHangsP24(t *testing.T) {
+	surviving(t, setting{nodes: 3, clients: true}, func(w *world) {
+		first, between, next := w.leader(), w.followers()[0], w.followers()[1]
+		w.checker.expect("a bucket moves twice", bounded(7)(w))
+		w.setOut(next, true)
+		time.Sleep(time.Minute)
+		release := next.disk.stall()
+		w.setOut(first, true)
+		time.Sleep(w.timing.Lease / 3)
+		w.setOut(next, false)
+		var asked uint64
+		for range 100 {
+			time.Sleep(w.timing.Lease)
+			asked = w.checker.findGaps()
+		}
+		if asked == 0 {
+			w.checker.fail("%s had opened all buckets before they moved on", between.name)
+		}
+		release()
+	})
 }
