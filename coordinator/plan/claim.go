@@ -27,7 +27,7 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 	default:
 		living := slices.DeleteFunc(st.Rivals(claimant), func(rival cluster.Node) bool { return rival.Failed })
 		silent := living[0].Name
-		c.NodeDead = &cluster.NodeDead{Node: silent, Term: term, Epoch: st.Epoch, Moves: AfterDeath(st, silent)}
+		c.NodeDead = &cluster.NodeDead{Node: silent, Term: term, Epoch: st.Epoch, Moves: AfterDeathInClaim(st, silent, claimant)}
 	}
 	return c, true
 }

@@ -45,6 +45,27 @@ func TestTheLogGivesAClaimantAllBucketsS12(t *testing.T) {
 	}
 }
 
+func TestTheBucketsOfAClaimMoveInOneStepL6(t *testing.T) {
+	const buckets = 32768
+	for value, atOnce := range map[string]bool{cluster.QuorumLossLastNode: true, cluster.QuorumLossFence: false} {
+		h := coordtest.NewHistory(t)
+		for _, name := range []string{"a", "b", "c"} {
+			h.Join(name, 1)
+		}
+		h.Define("web", buckets)
+		h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = value })
+		h.Replan()
+		for range 2 {
+			command, _ := plan.EnterClaim(h.State, "b", h.Term)
+			h.Must(command)
+		}
+		hasAll := h.Counts("web")["b"] == buckets
+		if hasAll != atOnce {
+			t.Errorf("%s: the nodes have %v", value, h.Counts("web"))
+		}
+	}
+}
+
 func TestWhichRolesTheLogGivesAClaimantS12(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(db *cluster.Service, claimant *cluster.Node)

@@ -30,12 +30,15 @@ import (
 //
 // A plan goes no further than all kernels can follow at once (see step). Call it again for the rest.
 func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []cluster.Move {
-	var moves []cluster.Move
-	next := newStep(st)
-	for _, group := range together(st) {
-		for _, p := range planTogether(st, group, busy, budget) {
+	return newStep(st).plan(busy, budget)
+}
+
+func (s step) plan(busy map[string]hashmode.Set, budget MoveBudget) (moves []cluster.Move) {
+	for _, group := range together(s.state) {
+		for _, p := range planTogether(s.state, group, busy, budget) {
 			for _, node := range p.takers {
-				if some := next.take(p.service.Map, *p.given[node], node); !some.Empty() {
+				some := s.take(p.service, *p.given[node], node)
+				if !some.Empty() {
 					moves = append(moves, cluster.Move{Service: p.service.Name, Buckets: some.String(), To: node})
 				}
 			}
@@ -53,7 +56,15 @@ func evensOut(st *cluster.State, service string, takers []string) bool {
 
 // AfterDeath returns the moves of a dead node's buckets, and no others.
 func AfterDeath(st *cluster.State, node string) []cluster.Move {
-	return Plan(st.WithFailed(node), nil, MoveBudget{})
+	return AfterDeathInClaim(st, node, "")
+}
+
+// AfterDeathInClaim is AfterDeath while another node claims. That one gets the buckets of its claim without steps: its
+// kernel has them, and would close those that the map lacks. claimant is empty for none.
+func AfterDeathInClaim(st *cluster.State, node, claimant string) []cluster.Move {
+	next := newStep(st.WithFailed(node))
+	next.claimant = claimant
+	return next.plan(nil, MoveBudget{})
 }
 
 // takers lists, by name, the nodes that can take buckets of the service now. A node that restarts

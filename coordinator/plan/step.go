@@ -44,12 +44,13 @@ func Full(st *cluster.State, moves []cluster.Move) bool {
 
 // step is what may still change on each node.
 type step struct {
-	state *cluster.State
-	left  map[string]int
+	state    *cluster.State
+	left     map[string]int
+	claimant string // empty for none
 }
 
 func newStep(st *cluster.State) step {
-	s := step{st, map[string]int{}}
+	s := step{state: st, left: map[string]int{}}
 	most := atOnce(st)
 	for name := range st.Nodes {
 		s.left[name] = most
@@ -59,8 +60,11 @@ func newStep(st *cluster.State) step {
 
 // take returns those of the buckets that can move to a node in this step. The old owner has to change
 // as much as the new one, if it lives.
-func (s step) take(m cluster.Map, buckets hashmode.Set, to string) (some hashmode.Set) {
-	for run := range m.Of(buckets) {
+func (s step) take(v cluster.Service, buckets hashmode.Set, to string) (some hashmode.Set) {
+	if to == s.claimant && s.state.ClaimableBy(to, v) {
+		return buckets
+	}
+	for run := range v.Map.Of(buckets) {
 		owner, known := s.state.Nodes[run.Owner]
 		gives := known && !owner.Failed && run.Owner != to
 		if run.Owner == "" && !s.state.Formed {
