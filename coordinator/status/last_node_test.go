@@ -85,6 +85,18 @@ func TestANodeBesideTheLastOneNamesIt(t *testing.T) {
 	})
 }
 
+func TestWhichNamesTheLastNodeAndNotTheOwnerInTheMap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := Reporter{Config: ofThree(t, &bystander{})}.Status(t.Context())
+		for service, want := range map[string]string{cluster.QuorumLossLastNode: "b", cluster.QuorumLossFence: ""} {
+			got := Judged(api.Which{Service: service, Node: "c"}, s)
+			if got.Node != want {
+				t.Errorf("%s: %q serves, want %q", service, got.Node, want)
+			}
+		}
+	})
+}
+
 func TestVoteWarningsWithLastNode(t *testing.T) {
 	after := func(dead ...string) string {
 		return VoteWarning(Reporter{Config: ofThree(t, &slowNode{}, dead...)}.Local())

@@ -41,7 +41,7 @@ func withoutClaim(t api.Trouble, st *cluster.State, node string, isolated bool) 
 	switch {
 	case t.Kind != api.NoQuorum || !st.HasLastNode():
 	case isolated:
-		t.Why = append(t.Why, "this node is isolated: it hears clients that other nodes serve")
+		t.Why = append(t.Why, "this node is isolated: it has heard clients that other nodes served, and takes over only when a TCP client repeats its SYN")
 		t.Next = "repair the network between the nodes, and look for port isolation on the switch"
 	case st.Nodes[node].Out:
 		t.Why = append(t.Why, "this node is out, so it does not take over")

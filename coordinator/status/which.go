@@ -49,6 +49,10 @@ func Judged(w api.Which, s api.Status) api.Which {
 		} else if v.Verdict.Unserved == "" { // otherwise the reason is that of other clients
 			w.Why = v.Verdict.Why
 		}
+		peerServes := s.Cluster.Survivor != "" && s.Cluster.Trouble != nil && !v.Verdict.Fails()
+		if peerServes { // this node's map does not have the claim
+			w.Node, w.From = s.Cluster.Survivor, []string{}
+		}
 	}
 	return w
 }
