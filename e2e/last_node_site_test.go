@@ -23,6 +23,7 @@ type lastSite struct {
 
 type lastOptions struct {
 	nodes        int // default 3
+	buckets      int // default 60
 	v6, unicast  bool
 	fenced       bool // secondAddr has a service with quorum_loss: fence
 	restartLease string
@@ -48,7 +49,7 @@ func eachLastSite(t *testing.T, all map[string]lastOptions, test func(*testing.T
 func newLastSite(t *testing.T, o lastOptions) *lastSite {
 	t.Helper()
 	service, vip := web("sourceip-sourceport", "tcp/80", "udp/7000"), serviceAddr
-	service.QuorumLoss, service.Buckets = "last_node", 60
+	service.QuorumLoss, service.Buckets = "last_node", cmp.Or(o.buckets, 60)
 	if o.v6 {
 		service.Address, vip = sixthAddr.String()+"/64", sixthAddr
 	}

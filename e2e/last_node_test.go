@@ -1,12 +1,15 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/e2e/internal/site"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
@@ -45,6 +48,38 @@ func TestMostNodesLosePowerAndReturnOneByOne(t *testing.T) {
 			s.keptBy(before, rest...)
 		}
 		s.neverTwice(w)
+	})
+}
+
+// An ordinary failover moves so many buckets in several steps.
+func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
+	sites := map[string]lastOptions{"two": {nodes: 2, buckets: 16384}, "three": {buckets: 16384}}
+	eachLastSite(t, sites, func(t *testing.T, s *lastSite) {
+		leader, err := s.Victim(t.Context(), false)
+		mustDo(t, err)
+		i := (slices.Index(s.Nodes, leader) + 1) % len(s.Nodes)
+		last, others := s.Nodes[i], slices.Concat(s.Nodes[:i], s.Nodes[i+1:])
+		mustDo(t, s.PowerOff(others...))
+		s.servedBy(last)
+		status, err := last.API.StatusWithoutFlows(t.Context())
+		mustDo(t, err)
+		if status.Cluster.Served != api.ServedAll {
+			t.Errorf("it serves all clients, and says %q", status.Warnings)
+		}
+		before := len(last.Log())
+		open := s.connect()
+		mustDo(t, site.Each(others, s.PowerOn))
+		lab.Eventually(t, moveLimit, "buckets begin to move back", func() error { // even shares take a minute
+			if !strings.Contains(last.Log()[before:], last.Name+" gave up") {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		s.serveFor(3)
+		s.keptBy(open, last)
+		if strings.Contains(last.Log()[before:], "lease lost") {
+			t.Error("it has lost its lease when the others returned")
+		}
 	})
 }
 

@@ -82,16 +82,18 @@ func (h *Holder) Quit() error {
 }
 
 // GrantWaits reports whether a leader has granted a lease for a map up to the index.
-func (h *Holder) GrantWaits(index uint64) bool {
+func (h *Holder) GrantWaits(index uint64) bool { return h.GrantedUntil(index).After(time.Now()) }
+
+// GrantedUntil returns the end of the longest of those leases, or zero.
+func (h *Holder) GrantedUntil(index uint64) (until time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now := time.Now()
 	for _, l := range h.grants.waiting {
-		if l.bound <= index && l.until.After(now) {
-			return true
+		if l.bound <= index {
+			until = protocol.Latest(until, l.until)
 		}
 	}
-	return false
+	return until
 }
 
 // EndClaim lets a leader's leases into the kernel again. One that waits follows the claim at once.

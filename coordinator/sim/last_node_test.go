@@ -108,6 +108,24 @@ func TestTheLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 	})
 }
 
+// A node that waits for its kernel has not stalled. Otherwise it would abandon each claim that it has just prepared.
+func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			surviving(t, setting{nodes: nodes, lastNode: true, clients: true}, func(w *world) {
+				last, write := w.followers()[0], 3*w.timing.Lease
+				w.checker.expect("the others lose power", 0)
+				last.kernel.takeTime(write)
+				powerOn := w.onEach(w.allBut(last), reboot)
+				w.awaitLastNode(w.lastNodeBound()+4*write, last)
+				last.kernel.takeTime(0)
+				time.Sleep(write)
+				powerOn()
+			})
+		})
+	}
+}
+
 func TestOneNodeBootsAloneL1L6(t *testing.T) {
 	lastNodeSites(t, func(w *world) {
 		last := w.pickNode()

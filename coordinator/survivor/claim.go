@@ -3,6 +3,8 @@ package survivor
 import (
 	"context"
 	"time"
+
+	"earshot/raftstore/cluster"
 )
 
 // advanceClaim takes a claim one step further, or announces one. It reports whether there was any such work.
@@ -50,7 +52,8 @@ func (s *Survivor) claim(ctx context.Context) {
 	}
 	s.setClaiming(true)
 	s.sendBeacon()
-	if err := s.Kernel.AnswerAll(ctx, s.seen.Load().state); err != nil {
+	err := s.writeRules(ctx, s.seen.Load().state)
+	if err != nil {
 		s.note("cannot take over from the peer", err)
 		s.failedAt = time.Now()
 		s.withdraw(ctx)
@@ -137,12 +140,40 @@ func (s *Survivor) renew(now time.Time, begins bool) {
 // enter lets the map in the kernel follow the log, which gives this node all buckets by now (rule
 // S12). The claim's lease runs until the leader's replaces it.
 func (s *Survivor) enter(ctx context.Context) {
-	if err := s.Kernel.AnswerAll(ctx, nil); err != nil {
+	err := s.writeRules(ctx, nil)
+	if err != nil {
 		s.note("cannot follow the map again", err)
 		return
 	}
 	s.endClaim()
 	s.Log.Info("the leader is back, and has committed this node's claim")
+}
+
+// writeRules has the kernel take the claim of a state, or with nil the map. That may take several leases, and must not
+// count as a stall. So the node goes on listening and speaking, and a committed claim runs on.
+func (s *Survivor) writeRules(ctx context.Context, claim *cluster.State) error {
+	written := make(chan error, 1)
+	go func() { written <- s.Kernel.AnswerAll(ctx, claim) }()
+	for {
+		select {
+		case err := <-written:
+			return err
+		case <-time.After(s.Timing.Renew):
+			s.rivalry().stayAwake()
+			s.prolong()
+		}
+	}
+}
+
+// prolong renews a committed claim, but not beyond the leader's grant: the map may open services that need a quorum.
+func (s *Survivor) prolong() {
+	st, now := s.Store.State(), time.Now()
+	granted := s.Lease.GrantedUntil(st.Index)
+	left := s.Lease.Left(now)
+	runsOn := left > 0 && granted.Sub(now) > left
+	if runsOn && st.ClaimEntered(s.Node) {
+		s.note("cannot renew the claim", s.Lease.Claim(granted))
+	}
 }
 
 // withdraw ends the lease first, then the rules of the claim, and only then tells the other node. If

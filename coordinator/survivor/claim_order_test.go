@@ -5,7 +5,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -61,5 +64,55 @@ func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
 		if steps != c.steps || l.claims() != c.after {
 			t.Errorf("%s: steps %q and claims %v, want %q and %v", name, steps, l.claims(), c.steps, c.after)
 		}
+	}
+}
+
+// slowMap is a kernel that takes three leases for a map, and a lease whose grants end at a fixed time.
+type slowMap struct {
+	fakeLease
+	fakeKernel
+	air
+	grantEnd time.Time
+	beacons  int
+}
+
+func (s *slowMap) GrantedUntil(uint64) time.Time { return s.grantEnd }
+
+func (*slowMap) AskKernel([]spec.Address) error { return nil }
+
+func (s *slowMap) SendBeacon([]spec.Address, []byte) error {
+	s.beacons++
+	return nil
+}
+
+func (*slowMap) AnswerAll(context.Context, *cluster.State) error {
+	time.Sleep(3 * testLease)
+	return nil
+}
+
+func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
+	for name, c := range map[string]struct {
+		claim, grant, want time.Duration
+		peerIsBack         bool
+	}{
+		"a longer grant":        {claim: testLease, grant: 2 * testLease, want: 2 * testLease},
+		"a shorter grant":       {claim: testLease, grant: testLease / 2, want: testLease},
+		"the claim has expired": {grant: 2 * testLease},
+		"the peer is back":      {claim: testLease, grant: 2 * testLease, want: testLease, peerIsBack: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, began := newLonely(t), time.Now()
+			if !c.peerIsBack {
+				l.history.Die("b")
+			}
+			parts := &slowMap{grantEnd: began.Add(c.grant)}
+			parts.until = began.Add(c.claim)
+			l.Lease, l.Kernel, l.Wire = parts, parts, parts
+			l.enter(t.Context())
+			got := parts.until.Sub(began)
+			if got != c.want || parts.beacons < int(3*testLease/interval) {
+				t.Errorf("%s: the claim lasts %v, want %v; %d beacons", name, got, c.want, parts.beacons)
+			}
+		})
 	}
 }

@@ -12,6 +12,8 @@ type rivalry interface {
 	transmit() error
 	// beforeRenewal makes sure that a beacon precedes each lease of a claim.
 	beforeRenewal()
+	// stayAwake is a step without decisions: it listens, probes and sends a beacon.
+	stayAwake()
 }
 
 func (s *Survivor) rivalry() rivalry {
@@ -55,6 +57,12 @@ func (s ofTwo) transmit() error { return s.Wire.SendBeacon(s.seen.Load().address
 
 func (s ofTwo) beforeRenewal() { s.sendBeacon() }
 
+func (s ofTwo) stayAwake() {
+	now := s.wakeAndListen()
+	s.askKernel(now)
+	s.sendBeacon()
+}
+
 // ofMany goes by the minority.
 type ofMany struct{ *Survivor }
 
@@ -74,3 +82,10 @@ func (s ofMany) transmit() error { return s.Neighbours.SendStanding(s.seen.Load(
 
 // beforeRenewal has nothing to do: each step begins with a beacon.
 func (ofMany) beforeRenewal() {}
+
+func (s ofMany) stayAwake() {
+	now := s.hearOthers()
+	s.judgeMinority(now)
+	s.sendBeacon()
+	s.probeAsLastNode(now)
+}

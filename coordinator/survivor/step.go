@@ -10,14 +10,7 @@ import (
 
 // step reads, judges and speaks. It returns when the next step is due.
 func (s *Survivor) step(ctx context.Context) time.Duration {
-	now := time.Now()
-	s.mu.Lock()
-	s.monitor.wake(now)
-	s.mu.Unlock()
-	s.listen()
-	if s.Neighbours != nil && s.seen.Load().state.HasLastNode() { // a pair listens for a third node
-		s.hearOthers()
-	}
+	now := s.wakeAndListen()
 	s.judgeFitness(now)
 	s.judgeLapse(now)
 	s.watch(now)
@@ -51,6 +44,19 @@ func (s *Survivor) step(ctx context.Context) time.Duration {
 		}
 	}
 	return max(due, time.Millisecond)
+}
+
+// wakeAndListen reads all beacons, and returns a time from before that.
+func (s *Survivor) wakeAndListen() (now time.Time) {
+	now = time.Now()
+	s.mu.Lock()
+	s.monitor.wake(now)
+	s.mu.Unlock()
+	s.listen()
+	if s.Neighbours != nil && s.seen.Load().state.HasLastNode() { // a pair listens for a third node
+		s.hearOthers()
+	}
+	return now
 }
 
 // follows is the step of a node that does not claim.

@@ -104,6 +104,8 @@ type Lease interface {
 	Revoke() error
 	// GrantWaits reports whether a leader has granted a lease for a map up to the index.
 	GrantWaits(index uint64) bool
+	// GrantedUntil returns the end of the longest of those leases, or zero.
+	GrantedUntil(index uint64) time.Time
 	// EndClaim lets grants into the kernel again.
 	EndClaim()
 }
