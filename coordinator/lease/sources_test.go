@@ -81,6 +81,7 @@ func TestGrantsThatWaitForAMapP3(t *testing.T) {
 		newest, _ := u.Ends()
 		expect(t, "newest grant", time.Until(newest), held)
 		expect(t, "one waits for map 7", u.GrantWaits(7), false)
+		expect(t, "granted for map 8", time.Until(u.GrantedUntil(8)), held)
 		u.MapApplied(8)
 		expect(t, "lease", u.kernelLeft(), held)
 	})
