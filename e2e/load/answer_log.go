@@ -29,6 +29,7 @@ type exchange struct {
 	ticklers     []string             // nodes whose first reply was a tickle
 	lateTickler  string               // the last node that tickled after the end
 	ended        bool                 // by a FIN or a reset
+	trace        trace
 }
 
 // answerLog has the questions of one client and their replies. It is not safe for concurrent use.
@@ -71,6 +72,7 @@ func (l *answerLog) addSent(f frame) {
 		key.id = 0
 		if key.id = l.current[key]; l.exchanges[key] != nil && f.flags&(flagFIN|flagRST) != 0 {
 			l.exchanges[key].ended = true
+			l.exchanges[key].trace.add(f, "client")
 		}
 		return
 	}
@@ -80,6 +82,7 @@ func (l *answerLog) addSent(f frame) {
 		l.exchanges[key] = x
 	}
 	x.times++
+	x.trace.add(f, "client")
 	id := key.id
 	key.id = 0
 	l.current[key] = id
@@ -104,6 +107,7 @@ func (l *answerLog) addReceived(f frame, node string) {
 	if x == nil {
 		return
 	}
+	x.trace.add(f, node)
 	if l.ticklesEnded(f, key) {
 		x.lateTickler = node
 		return
@@ -164,7 +168,7 @@ func (x *exchange) whyTwice(key questionKey) string {
 	case len(x.replies) > 1:
 		return "answered by " + x.replyTimes()
 	case len(x.sequences) > 1:
-		return fmt.Sprintf("%d SYN-ACKs with different sequence numbers from %s", len(x.sequences), join(x.replies))
+		return fmt.Sprintf("%d SYN-ACKs with different sequence numbers from %s (%s)", len(x.sequences), join(x.replies), x.trace)
 	case key.proto != TCP && total(x.replies) > x.times:
 		return fmt.Sprintf("asked %d times, answered %d times by %s", x.times, total(x.replies), join(x.replies))
 	}

@@ -208,3 +208,14 @@ func TestWaits(t *testing.T) {
 		t.Errorf("in words: %s", got)
 	}
 }
+
+func TestATraceHasTheSegmentsThatOpenAndClose(t *testing.T) {
+	var segments trace
+	for i, flags := range []uint8{flagSYN, flagACK, flagFIN | flagACK, flagRST} {
+		segments.add(frame{proto: TCP, flags: flags, sequence: 1, acked: 2, at: time.Unix(int64(i), 0)}, "n1")
+	}
+	const want = "0s n1 SYN seq 1 ack 2, 2s n1 FIN seq 1 ack 2, 3s n1 RST seq 1 ack 2"
+	if segments.String() != want {
+		t.Errorf("got %q", segments)
+	}
+}
