@@ -123,7 +123,8 @@ func (l *answerLog) addReceived(f frame, node string) {
 	}
 	x.senders[node] = true
 	// A successor does not know who has accepted a SYN that it released. After the grace it tickles what it has answered second.
-	again := len(x.replies) > 1 && x.replies[node] > 0
+	// And its kernel may accept a repeated SYN between its look at conntrack and the tickle (rule K5).
+	again := (len(x.replies) > 1 || x.times > 1) && x.replies[node] > 0
 	if tickle && x.replies[node] == 0 {
 		x.ticklers = append(x.ticklers, node)
 	}
