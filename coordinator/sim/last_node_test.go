@@ -108,6 +108,20 @@ func TestTheLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
 	})
 }
 
+// The leader's first grant has replaced the restart lease, so the claim does not wait for its end.
+func TestANodeThatHasJustRestartedClaimsInTimeL1(t *testing.T) {
+	lastNodeSites(t, func(w *world) {
+		last := w.followers()[0]
+		w.checker.expect("the others lose power after a restart", 0)
+		last.stop()
+		last.start()
+		time.Sleep(3 * w.timing.Lease)
+		powerOn := w.onEach(w.allBut(last), reboot)
+		w.awaitLastNode(w.lastNodeBound(), last)
+		powerOn()
+	})
+}
+
 // A node that waits for its kernel has not stalled. Otherwise it would abandon each claim that it has just prepared.
 func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
 	for _, nodes := range []int{2, 3} {

@@ -79,7 +79,7 @@ func (m *minority) patience() time.Duration { return 50 * m.lease }
 
 // wake notes that the agent runs. leaseEnd is that of an ordinary lease, or zero.
 func (m *minority) wake(now, leaseEnd time.Time) {
-	m.leaseEnd = protocol.Latest(m.leaseEnd, leaseEnd)
+	m.leaseEnd = cmp.Or(leaseEnd, m.leaseEnd) // it goes back when a grant replaces a restart lease
 	// After a longer stall, the socket may have dropped the newest beacons.
 	if now.Sub(protocol.Latest(m.lastStep, m.leaseEnd)) > 2*m.lease {
 		m.listeningSince, m.backlog = now, true
@@ -204,7 +204,8 @@ func (m *minority) judge(now time.Time, voters []cluster.Server) {
 	othersTurn := m.hearsMajority(now, voters) || m.anyRival(func(server string, r rival) bool {
 		return now.Sub(r.heard) <= m.gap() && m.goesFirst(server, r)
 	})
-	if cannotTell || othersTurn {
+	leaseMayBeShorter := m.quietSince.After(now) // a grant may have replaced a restart lease
+	if cannotTell || othersTurn || leaseMayBeShorter {
 		m.quietSince = now
 	}
 	for _, at := range []time.Time{m.lastService(), m.overheard, m.listeningSince} {

@@ -73,12 +73,17 @@ func TestWhatKeepsTheLastNodeFromAClaimL1L3(t *testing.T) {
 	equal := standing{ability: servesAll, index: 5}
 	majority := together(tells("c", standing{}), tells("d", standing{}))
 	for name, c := range (tickCases{
-		"nothing":               {silence, 18},
-		"a peer serves":         {hearsService, never},
-		"a peer has served":     {atTick(11, hearsService), 28},
-		"a kernel answers":      {kernelReplies, never},
-		"a leader":              {hearsLeader, never},
-		"its own lease":         {atTick(5, func(w *watcher) { w.wake(w.now(), tick(11)) }), 28},
+		"nothing":           {silence, 18},
+		"a peer serves":     {hearsService, never},
+		"a peer has served": {atTick(11, hearsService), 28},
+		"a kernel answers":  {kernelReplies, never},
+		"a leader":          {hearsLeader, never},
+		"its own lease":     {atTick(5, func(w *watcher) { w.wake(w.now(), tick(11)) }), 28},
+		"a replaced restart lease": {atTick(5, func(w *watcher) {
+			w.wake(w.now(), tick(200))
+			w.judge(w.now(), fiveVoters)
+			w.wake(w.now(), tick(11))
+		}), 28},
 		"a clone of itself":     {tells("b", equal), 18},
 		"a peer has a quorum":   {tells("c", standing{hasQuorum: true}), never},
 		"a peer claims":         {tells("c", standing{claims: true}), never},
