@@ -97,6 +97,22 @@ func TestWhichNamesTheLastNodeAndNotTheOwnerInTheMap(t *testing.T) {
 	})
 }
 
+func TestNobodyServesAServiceThatExcludesTheLastNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := Reporter{Config: ofThree(t, &bystander{})}
+		services := r.Store.State().Services
+		v := services[cluster.QuorumLossLastNode]
+		v.Nodes = []string{"a", "c"}
+		services[v.Name] = v
+		for _, s := range []api.Status{r.Status(t.Context()), r.Local()} {
+			got := Judged(api.Which{Service: v.Name, Node: "c"}, s)
+			if got.Node != "" || !strings.Contains(got.Why, "b is not among its nodes") {
+				t.Errorf("%q serves, because %q", got.Node, got.Why)
+			}
+		}
+	})
+}
+
 func TestVoteWarningsWithLastNode(t *testing.T) {
 	after := func(dead ...string) string {
 		return VoteWarning(Reporter{Config: ofThree(t, &slowNode{}, dead...)}.Local())

@@ -133,7 +133,7 @@ func (r Reporter) besideLastNode(s api.Status, peer string) api.Status {
 			all = append(all, fenced(st.Services[name]))
 		}
 	}
-	return conclude(s, all)
+	return conclude(s, append(all, closedTo(st, peer)...))
 }
 
 // Local is the cluster as this node knows it without asking another. It lacks flows, and the other nodes' leases
@@ -162,6 +162,7 @@ func (r Reporter) Local() api.Status {
 		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
 	case peer != "":
 		all = slices.Insert(all, 0, peerSurvives(peer))
+		all = append(all, closedTo(st, peer)...)
 	case !granted:
 		all = slices.Insert(all, 0, warning.NoLeader.New("no leader grants leases to %s", r.Name))
 	case !answers && self >= 0 && s.Nodes[self].Role != api.RoleWitness:

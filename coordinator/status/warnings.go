@@ -131,6 +131,17 @@ func fenced(v cluster.Service) warning.Warning {
 	return warning.Fenced.Of(v.Name, "service %s: no node serves it: %s", v.Name, WhyFenced(v))
 }
 
+// closedTo warns of the services that a last node may not serve. The map of a node that stands by does not show that.
+func closedTo(st *cluster.State, last string) (all []warning.Warning) {
+	for _, name := range st.ServiceNames() {
+		v := st.Services[name]
+		if !asLastNode.fences(st, v) && !v.Allows(last) {
+			all = append(all, warning.Fenced.Of(name, "service %s: no node serves it: there is no quorum, and %s is not among its nodes", name, last))
+		}
+	}
+	return all
+}
+
 // WhyFenced is the reason for a service of which Reporter.Fenced holds.
 func WhyFenced(v cluster.Service) string {
 	switch {

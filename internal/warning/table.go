@@ -38,7 +38,7 @@ var (
 		"The service's address has `mac_mode: unicast`, and no node receives its frames.",
 		"Start a node of any service at that address. Beside an older agent, see docs/upgrading.md.")
 	Fenced = row("fenced", Service, Critical, AllClients,
-		"The nodes have lost their leader, and this service is not served without one. Either it has `quorum_loss: fence`, or most of three or more nodes are gone and it lacks `quorum_loss: last_node`.",
+		"The nodes have lost their leader, and this service is not served without one. Either it has `quorum_loss: fence`, or most of three or more nodes are gone and it lacks `quorum_loss: last_node`. Or the node that has taken over is not among its `nodes`.",
 		"Repair the network between the nodes, or start the missing node. The first warning of `earshot status` says which.")
 	CannotServe = row("cannot_serve", Service, Warn, NoClients,
 		"The node's health check fails, its interface is missing or down, clients do not reach it, or their handshakes fail. Other nodes take its clients of this service, if they can.",
