@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// tickleDelay is how long a busy agent may take from its look at conntrack to a tickle.
+const tickleDelay = 250 * time.Millisecond
+
 // questionKey is one attempt of a client. A SYN with another sequence number is another question.
 type questionKey struct {
 	proto          Proto
@@ -124,7 +127,8 @@ func (l *answerLog) addReceived(f frame, node string) {
 	x.senders[node] = true
 	// A successor does not know who has accepted a SYN that it released. After the grace it tickles what it has answered second.
 	// And its kernel may accept a repeated SYN between its look at conntrack and the tickle (rule K5).
-	again := (len(x.replies) > 1 || x.times > 1) && x.replies[node] > 0
+	justAccepted := x.times > 1 && f.at.Sub(x.firstReplies[node]) < tickleDelay
+	again := (len(x.replies) > 1 || justAccepted) && x.replies[node] > 0
 	if tickle && x.replies[node] == 0 {
 		x.ticklers = append(x.ticklers, node)
 	}

@@ -52,6 +52,10 @@ func TestSecondAnswers(t *testing.T) {
 		f.acked = 1
 		return f
 	}
+	later := func(f frame) frame {
+		f.at = f.at.Add(tickleDelay)
+		return f
+	}
 	for name, c := range map[string]struct {
 		proto                           Proto
 		frames                          []frame
@@ -82,6 +86,7 @@ func TestSecondAnswers(t *testing.T) {
 		"tickle of a living node's connection": {TCP, []frame{syn, taken, tickle("n2")}, 1, 0, 0, 1},
 		"tickle of an own connection":          {TCP, []frame{syn, taken, tickle("n1")}, 1, 0, 1, 0},
 		"late tickle of a waiting client":      {TCP, []frame{syn, syn, taken, tickle("n1")}, 1, 0, 0, 0},
+		"tickle long after the handshake":      {TCP, []frame{syn, syn, taken, later(tickle("n1"))}, 1, 0, 1, 0},
 		"a waiting client is taken twice":      {TCP, []frame{syn, syn, taken, answers("n1", TCP, synAck, 9)}, 1, 0, 1, 0},
 		"tickle of an own closed connection":   {TCP, []frame{syn, taken, fin, tickle("n1")}, 1, 0, 0, 0},
 		"tickle of a closed connection":        {TCP, []frame{syn, taken, fin, tickle("n2"), answers("n2", TCP, flagRST, 8)}, 1, 0, 0, 0},
