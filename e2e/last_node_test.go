@@ -67,7 +67,7 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 			t.Errorf("it serves all clients, and says %q", status.Warnings)
 		}
 		before := len(last.Log())
-		open := s.connect()
+		open, news := s.connect(), generate(t, s.Lab, s.plan(load.HTTP))
 		mustDo(t, site.Each(others, s.PowerOn))
 		lab.Eventually(t, moveLimit, "buckets begin to move back", func() error { // even shares take a minute
 			if !strings.Contains(last.Log()[before:], last.Name+" gave up") {
@@ -76,6 +76,7 @@ func TestTheLastNodeKeepsALargeMapAndItsLeaseL6(t *testing.T) {
 			return nil
 		})
 		s.serveFor(3)
+		noFailure(t, "new connections", finish(t, "new connections", news))
 		s.keptBy(open, last)
 		if strings.Contains(last.Log()[before:], "lease lost") {
 			t.Error("it has lost its lease when the others returned")
