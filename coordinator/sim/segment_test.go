@@ -165,6 +165,20 @@ func TestADeadUplinkIsNotHealthyN6(t *testing.T) {
 	}
 }
 
+// A DHCP client replaces the route. The peers do not notice that, so they leave the gateway to this node.
+func TestAReplacedRouteDoesNotPauseTheGatewayProbeN6(t *testing.T) {
+	onSegment(t, 3, outside{}, func(w *world) {
+		w.checker.expect("a route is replaced", 0)
+		restore := routeLost(w, w.all()[0], 0)
+		time.Sleep(2 * w.beaconInterval())
+		restore()
+		repair := deadUplink(w, nil, 0)
+		time.Sleep(12 * w.beaconInterval())
+		w.warns("n1: the default gateway on")
+		repair()
+	})
+}
+
 // An agent that stands still sends no beacons, and a lossy segment drops some. Neither is a fault of
 // a node's port.
 func TestSilentAgentsAndLossMoveNothingN1(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 type gateway struct {
 	asking bool      // the network probes it, although no beacon is lost
 	next   time.Time // no probe before it
+	found  time.Time // when the interface last had a default gateway
 	silent time.Time // since when it does not reply; zero: it does, or nothing is known
 }
 
@@ -29,6 +30,17 @@ func (g *gateway) note(now time.Time, state spec.GatewayState) (back bool) {
 		g.silent = now
 	}
 	return back
+}
+
+// schedule pauses the probes if the default route uses another interface, which seldom changes. A route that has
+// just gone may be back in a moment, and no peer asks meanwhile.
+func (g *gateway) schedule(now time.Time, state spec.GatewayState, pace pace) {
+	switch {
+	case state != spec.GatewayNone:
+		g.found = now
+	case now.Sub(g.found) >= pace.stale():
+		g.next = now.Add(pace.stale())
+	}
 }
 
 // lost reports whether the silence has outlasted the probe's quick retries. A lossy link passes one.
@@ -87,9 +99,7 @@ func (m *Monitor) askGateway(p *path) spec.GatewayState {
 	if p.gateway.asking = true; err != nil {
 		m.Log.Debug("cannot probe the gateway", "address", p.Addr, "error", err)
 	}
-	if state == spec.GatewayNone { // the default route uses another interface, which seldom changes
-		p.gateway.next = time.Now().Add(m.pace.stale())
-	}
+	p.gateway.schedule(time.Now(), state, m.pace)
 	return state
 }
 
