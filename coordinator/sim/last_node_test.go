@@ -122,6 +122,19 @@ func TestANodeThatHasJustRestartedClaimsInTimeL1(t *testing.T) {
 	})
 }
 
+// Without a grant, the node keeps its restart lease: if it is only isolated, the leader waits for that lease's end.
+func TestAClaimFollowsARestartLeaseL1(t *testing.T) {
+	lastNodeSites(t, func(w *world) {
+		last := w.followers()[0]
+		w.checker.expect("the others lose power during a restart", 0)
+		last.stop()
+		powerOn := w.onEach(w.allBut(last), reboot)
+		last.start()
+		w.awaitLastNode(w.timing.RestartLease+w.lastNodeBound(), last)
+		powerOn()
+	})
+}
+
 // A node that waits for its kernel has not stalled. Otherwise it would abandon each claim that it has just prepared.
 func TestAClaimBeginsAlthoughItsRulesTakeLongS10(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
