@@ -38,6 +38,7 @@ func (h *Holder) BeginClaim() bool {
 	if !h.stopping && !h.held.continues(time.Now()) {
 		h.claiming = true
 		h.mapConfirmedAt = time.Time{}
+		h.grants.first = lease{}
 	}
 	return h.claiming
 }
@@ -101,9 +102,17 @@ func (h *Holder) EndClaim() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.claiming = false
-	if !h.stopping && h.held.continues(time.Now()) {
-		h.install(h.node.Applied())
+	if h.stopping || !h.held.continues(time.Now()) {
+		return
 	}
+	// The log has gone on while the kernel took the map, so all grants that still run may need a newer one. But the first
+	// one shows that this map is good, and the next request says so (rule P3).
+	applied := h.node.Applied()
+	if h.grants.first.hasMap(applied, h.node.Changed()) {
+		h.mapConfirmedAt = h.grants.first.sent
+	}
+	h.install(applied)
+	h.RenewNow()
 }
 
 // OrdinaryLeaseEnd is the end of the last lease, or zero if that was a claim, or an ordinary lease of the process before.

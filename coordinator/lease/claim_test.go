@@ -70,3 +70,32 @@ func TestANodeThatQuitsTakesNoFurtherLeaseP41(t *testing.T) {
 		expect(t, "claims", u.BeginClaim(), false)
 	})
 }
+
+// The log goes on while the kernel takes a large map. The next grant must not wait for another one.
+func TestTheMapThatEndsAClaimIsGoodForFurtherLeasesP3(t *testing.T) {
+	for name, c := range map[string]struct {
+		bound, died     uint64
+		revoked, goesOn bool
+	}{
+		"it has the first grant's map": {bound: 7, died: 7, goesOn: true},
+		"it lacks that map":            {bound: 8},
+		"it has died since":            {bound: 7, died: 8},
+		"it withdraws":                 {bound: 7, revoked: true},
+	} {
+		withHolder(t, name, func(t *testing.T, u *holding) {
+			u.grantFor(held, 1) // before the claim
+			time.Sleep(held)
+			expect(t, "claims", u.BeginClaim(), true)
+			u.grantFor(held, c.bound)
+			time.Sleep(held)
+			u.grantFor(held, 9)
+			expect(t, "renewed", u.Claim(time.Now().Add(held)) == nil, true)
+			u.changed = c.died
+			if c.revoked {
+				expect(t, "revoked", u.Revoke() == nil, true)
+			}
+			u.EndClaim()
+			expect(t, "goes on", u.GoesOn(), c.goesOn)
+		})
+	}
+}

@@ -16,6 +16,10 @@ type lease struct {
 	quorumEnds, uncovered bool
 }
 
+// hasMap reports whether the kernel's map is good for the lease. A grant may be older than the death of this node, which
+// has given its buckets away.
+func (l lease) hasMap(applied, changed uint64) bool { return max(l.bound, changed) <= applied }
+
 // leaseOf is the lease of a grant whose request was sent then.
 func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
 	return lease{
@@ -28,11 +32,16 @@ func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
 type grants struct {
 	// newest is the grant that ends last.
 	newest lease
+	// first is the first one since the last claim began.
+	first lease
 	// waiting are not in the kernel yet, mostly because it lacks their map.
 	waiting []lease
 }
 
 func (g *grants) add(l lease) {
+	if g.first.until.IsZero() {
+		g.first = l
+	}
 	if l.until.After(g.newest.until) {
 		g.newest = l
 	}
@@ -77,11 +86,9 @@ func (h *Holder) MapApplied(index uint64) {
 // need a map that is still to come: then an older one has to do. The caller has the lock.
 func (h *Holder) install(applied uint64) {
 	var longest lease
-	// A grant may be older than the death of this node, which has given its buckets away.
 	changed := h.node.Changed()
 	for _, l := range h.grants.waiting {
-		hasMap := max(l.bound, changed) <= applied
-		if hasMap && l.until.After(longest.until) && h.replaces(l) {
+		if l.hasMap(applied, changed) && l.until.After(longest.until) && h.replaces(l) {
 			longest = l
 		}
 	}

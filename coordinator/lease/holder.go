@@ -92,7 +92,7 @@ type Holder struct {
 	grants  grants
 	restart restartRequest
 	// mapConfirmedAt is when the last granted or promised lease was requested, which showed that the kernel's map was
-	// good. It is zero before the first one, and after a claim.
+	// good. It is zero before the first one, and from a claim on until the kernel has the map of a grant.
 	mapConfirmedAt time.Time
 	// claiming keeps all leases but claimed ones out of the kernel.
 	claiming bool
