@@ -42,6 +42,7 @@ func (r *statusText) sharesOf(s api.ServiceStatus) []share {
 		if !isWitness(r.find(n.Name)) {
 			one := shareOf(n)
 			one.own = one.own.Minus(ownerless) // a failed node keeps its buckets while no other can take them
+			one.given = one.given.Minus(ownerless)
 			all = append(all, one)
 		}
 	}

@@ -218,3 +218,13 @@ func TestOnProbationTheServerCanServe(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// A failed node keeps its buckets in the map while no other node can take them.
+func TestNobodyTakesOverBucketsWithoutAnOwner(t *testing.T) {
+	s := nodeFailed()
+	s.Services[1].Nodes[2].Own = s.Services[1].Ownerless
+	text := Status(s, View{})
+	if strings.Contains(text, "taking over") {
+		t.Error(text)
+	}
+}
