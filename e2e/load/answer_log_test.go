@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/coordinator/leader"
+	"earshot/coordinator/lease"
 )
 
 // One client, one service and two nodes.
@@ -146,10 +147,18 @@ func TestASecondSYNACKNeedsADeath(t *testing.T) {
 	line := func(seconds, node string) string {
 		return "time=2001-09-09T01:46:" + seconds + `Z level=WARN msg="` + leader.LogDead + `" node=` + node + " term=2\n"
 	}
-	for log, want := range map[string]int{"": 0, line("39.900", "n1"): 0, line("40.300", "n1"): 1, line("40.300", "n3"): 0, line("40.500", "n1"): 0} {
+	lapse := func(seconds string) string {
+		return "time=2001-09-09T01:46:" + seconds + `Z level=WARN msg="` + lease.LogLost + `"`
+	}
+	for log, want := range map[string]int{
+		"": 0, line("39.900", "n1"): 0, line("40.300", "n1"): 1, line("40.300", "n3"): 0, line("40.500", "n1"): 0,
+		// It has served by promises.
+		line("39.900", "n1") + lapse("40.200"): 1, line("39.900", "n1") + lapse("40.500"): 0, line("39.000", "n1") + lapse("40.200"): 0,
+	} {
 		l := newAnswerLog(clientMAC, map[[6]byte]string{nodeMACs["n1"]: "n1", nodeMACs["n2"]: "n2"})
 		l.declared = deaths{}
 		l.declared.read(deathLine, log)
+		l.declared.addLapses("n1", log)
 		first, second := answers("n1", TCP, flagSYN|flagACK, 7), answers("n2", TCP, flagSYN|flagACK, 9)
 		first.at, second.at = time.Unix(1e9, 0), time.Unix(1e9, 4e8)
 		l.add(asks(TCP, flagSYN, 1))

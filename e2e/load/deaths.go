@@ -10,7 +10,7 @@ import (
 )
 
 // deaths are the times at which nodes were declared dead or had their buckets claimed, by name. Either comes only
-// after the node's lease has ended.
+// after the node's lease has ended, unless it serves by promises.
 type deaths map[string][]time.Time
 
 // The first line is that of a leader, which writes it before it commits the death. A claimant writes its own when it
@@ -18,9 +18,13 @@ type deaths map[string][]time.Time
 var (
 	deathLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="(?:[^"]*giving its buckets away|node has stopped|node is forgotten)".* node=(\S+)`)
 	claimLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="peer unreachable: taking over all buckets".* silent=("[^"]*"|\S+)`)
+	lapseLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="lease lost`)
 )
 
 const claimLogged = 250 * time.Millisecond
+
+// promisesLast is how long a node may serve by promises after its death is declared.
+const promisesLast = time.Second
 
 func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 	declared, claimed = deaths{}, deaths{}
@@ -29,7 +33,22 @@ func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 		declared.read(deathLine, log)
 		claimed.read(claimLine, log)
 	}
+	for _, n := range l.Nodes {
+		declared.addLapses(n.Name, n.Log())
+	}
 	return declared, claimed
+}
+
+// addLapses adds the ends of a node's promised leases. The commit of its death has waited for them (rule Q2).
+func (d deaths) addLapses(node, log string) {
+	var lapses []time.Time
+	for _, m := range lapseLine.FindAllStringSubmatch(log, -1) {
+		at, err := time.Parse(time.RFC3339, m[1])
+		if err == nil && d.between(node, at.Add(-promisesLast), at) {
+			lapses = append(lapses, at)
+		}
+	}
+	d[node] = append(d[node], lapses...)
 }
 
 func (d deaths) read(line *regexp.Regexp, log string) {
