@@ -315,11 +315,12 @@ func (v *traffic) accept(n *node, p packet) {
 // mayAnswerTwice reports whether one of two nodes may answer a flow that the other one has.
 func (v *traffic) mayAnswerTwice(t, other *table, p packet) bool {
 	w := v.world
-	byClaim := t.claims || other.claims || p.amidClaim || other.flows[p.flow].claimed
+	first := other.flows[p.flow]
+	byClaim := t.claims || other.claims || p.amidClaim || first.claimed || first.amidClaim
 	if w.randomFaults && byClaim {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
 		// A packet that one node has answered in it may reach the other one late.
-		return w.maySplit(p.mask(), w.healsIn) || w.maySplitBefore(p.mask(), other.flows[p.flow].seen)
+		return w.maySplit(p.mask(), w.healsIn) || w.maySplitBefore(p.mask(), first.seen)
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
