@@ -114,9 +114,13 @@ func (h *Holder) logLoss(now time.Time) {
 		return
 	}
 	h.lossLogged = true
+	log := h.log
+	if h.held.source == promised {
+		log = log.With("served_by", "promises")
+	}
 	if applied := h.node.Applied(); applied < h.grants.newest.bound {
-		h.log.Warn(LogLost, "waits_for_map", h.grants.newest.bound, "applied", applied)
+		log.Warn(LogLost, "waits_for_map", h.grants.newest.bound, "applied", applied)
 		return
 	}
-	h.log.Warn(LogLost, "error", h.trouble.Err())
+	log.Warn(LogLost, "error", h.trouble.Err())
 }

@@ -3,6 +3,8 @@ package lease
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -242,4 +244,23 @@ func TestWhichGrantEndsARestartLeaseP33(t *testing.T) {
 		u.grantFor(moment, 7)
 		expect(t, "lease", u.kernelLeft(), held)
 	})
+}
+
+// Only a promised lease may outlast the leader's declaration of a death, so a reader of the logs must be able to tell.
+func TestTheLogSaysIfALostLeaseWasPromised(t *testing.T) {
+	for name, byPromises := range map[string]bool{"granted": false, "promised": true} {
+		withHolder(t, name, func(t *testing.T, u *holding) {
+			var log strings.Builder
+			u.log = slog.New(slog.NewTextHandler(&log, nil))
+			expect(t, "the promised lease", u.TakePromised(time.Now()), nil)
+			time.Sleep(moment)
+			if !byPromises {
+				u.grantFor(held, 0)
+			}
+			time.Sleep(held)
+			u.logLoss(time.Now())
+			expect(t, "the loss is logged", strings.Contains(log.String(), LogLost), true)
+			expect(t, "it names the promises", strings.Contains(log.String(), " served_by=promises"), byPromises)
+		})
+	}
 }

@@ -147,11 +147,14 @@ func TestASecondSYNACKNeedsADeath(t *testing.T) {
 	line := func(seconds, node string) string {
 		return "time=2001-09-09T01:46:" + seconds + `Z level=WARN msg="` + leader.LogDead + `" node=` + node + " term=2\n"
 	}
-	lapse := func(seconds string) string {
+	lost := func(seconds string) string {
 		return "time=2001-09-09T01:46:" + seconds + `Z level=WARN msg="` + lease.LogLost + `"`
 	}
+	lapse := func(seconds string) string { return lost(seconds) + " served_by=promises" }
 	for log, want := range map[string]int{
 		"": 0, line("39.900", "n1"): 0, line("40.300", "n1"): 1, line("40.300", "n3"): 0, line("40.500", "n1"): 0,
+		// No other lease may outlast the death.
+		line("39.900", "n1") + lost("40.200"): 0,
 		// It has served by promises.
 		line("39.900", "n1") + lapse("40.200"): 1, line("39.900", "n1") + lapse("40.500"): 0, line("39.000", "n1") + lapse("40.200"): 0,
 	} {

@@ -18,7 +18,7 @@ type deaths map[string][]time.Time
 var (
 	deathLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="(?:[^"]*giving its buckets away|node has stopped|node is forgotten)".* node=(\S+)`)
 	claimLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="peer unreachable: taking over all buckets".* silent=("[^"]*"|\S+)`)
-	lapseLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="lease lost`)
+	lapseLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="lease lost.* served_by=promises`)
 )
 
 const claimLogged = 250 * time.Millisecond
@@ -28,13 +28,15 @@ const promisesLast = time.Second
 
 func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 	declared, claimed = deaths{}, deaths{}
+	logs := map[string]string{}
 	for _, n := range l.Nodes {
 		log := n.Log()
+		logs[n.Name] = log
 		declared.read(deathLine, log)
 		claimed.read(claimLine, log)
 	}
-	for _, n := range l.Nodes {
-		declared.addLapses(n.Name, n.Log())
+	for node, log := range logs {
+		declared.addLapses(node, log)
 	}
 	return declared, claimed
 }
