@@ -130,7 +130,11 @@ func TestAClaimFollowsARestartLeaseL1(t *testing.T) {
 		last.stop()
 		powerOn := w.onEach(w.allBut(last), reboot)
 		last.start()
-		w.awaitLastNode(w.timing.RestartLease+w.lastNodeBound(), last)
+		time.Sleep(w.timing.RestartLease / 2)
+		if served := w.serves(last) & everything; served == 0 || served == everything {
+			w.checker.fail("%s serves the buckets %b under its restart lease, want its own", last.name, served)
+		}
+		w.awaitLastNode(w.timing.RestartLease/2+w.lastNodeBound(), last)
 		powerOn()
 	})
 }
