@@ -172,7 +172,7 @@ stories: ## run all tests, also the long ones: two hours, on an idle machine
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo
 
-bench: ## measure start, idle agents, frames, requests, failover and moves: most of an hour
+bench: ## measure start, idle agents, frames, requests, failover and moves: over an hour
 	@$(GO) run ./e2e/bench
 
 kernels: ## run tests on Debian's 5.10, 6.1, 6.12, arm64 and armhf kernels in QEMU: up to 35 minutes (KERNELFLAGS=-h)

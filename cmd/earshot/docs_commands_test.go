@@ -44,7 +44,7 @@ func TestEveryCommandOfTheGuidesHasATest(t *testing.T) {
 
 	for file, text := range pages(t) {
 		page := filepath.Base(file)
-		isGuide := page == "README.md" || filepath.Dir(file) == "../../docs" && page != "figures.md"
+		isGuide := page == "README.md" || filepath.Dir(file) == "../../docs"
 		if !isGuide {
 			continue
 		}

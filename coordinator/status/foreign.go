@@ -7,8 +7,8 @@ import (
 	"earshot/coordinator/api"
 )
 
-// savedPerFrame is about what XDP saves of a frame: docs/figures.md has both ways. A network card's
-// driver saves more than the virtual cable that was measured.
+// savedPerFrame is a low estimate of what XDP saves of a frame: docs/internals/benchmarks.md has both ways.
+// A network card's driver saves more than the virtual cable that was measured.
 const savedPerFrame = 280 * time.Nanosecond
 
 // XDPSaves is the part of a processor that `xdp: true` would save a node that is without.
