@@ -152,12 +152,14 @@ func isConflictProbe(v6 bool) clause {
 	}}
 }
 
-// isLeaseQuestion matches the question of another node whether this one has a lease.
+// isLeaseQuestion matches the question of another node whether this one has a lease. The kind comes before
+// the protocol, as the port does in isTestFrame.
 func isLeaseQuestion() clause {
-	c := isTestFrame()
-	c.text += fmt.Sprintf(" @th,%d,8 0x%x", 8*spec.TestKindAt, spec.LeaseQuestion)
-	c.exprs = append(c.exprs, load(expr.PayloadBaseTransportHeader, spec.TestKindAt, 1), equal(spec.LeaseQuestion))
-	return c
+	kind := clause{fmt.Sprintf("@th,%d,8 0x%x", 8*spec.TestKindAt, spec.LeaseQuestion), []expr.Any{
+		load(expr.PayloadBaseTransportHeader, spec.TestKindAt, 1), equal(spec.LeaseQuestion),
+	}}
+	frame := isTestFrame()
+	return clause{kind.text + " " + frame.text, append(kind.exprs, frame.exprs...)}
 }
 
 func inBy(ifname string) clause {

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -169,5 +170,15 @@ func TestMapWithSwappedKeysIsReplaced(t *testing.T) {
 	}))
 	if !write(t, tables, rs) || write(t, tables, rs) {
 		t.Error("the first write is to repair the map, and the second to find it right")
+	}
+}
+
+// nft 0.9.8 crashes when it lists such a rule, and with it the host's whole ruleset. Only make kernels has that nft.
+func TestNoRuleReadsAHeaderAfterAnUnknownProtocol(t *testing.T) {
+	crashes := regexp.MustCompile(`.*l4proto \d+ .*(@th,|\bth [sd]port).*`)
+	for name, rs := range examples() {
+		for _, found := range crashes.FindAllString(textOf(t, rs, spec.QueueTarget, true), -1) {
+			t.Errorf("%s: match the protocol last in: %s", name, strings.TrimSpace(found))
+		}
 	}
 }

@@ -104,6 +104,7 @@ func tests() []test {
 		{pkg: "nft", name: "TestGuestsOnABridge", except: arm},
 		{pkg: "nft", name: "TestSavedRelayRulesLoad"},
 		{pkg: "nft/rules", name: "TestPortRanges"},
+		{pkg: "nft/rules", name: "TestListingLoads", except: arm},
 		{pkg: "nft/rules", name: "TestListingLoadsAfterAnyRenewal", skips: needs516},
 		{pkg: "nft/rules", name: "TestListingLoadsDuringAMove"},
 		{pkg: "e2e", name: "TestListingsOfRunningNodesLoad", except: arm},
