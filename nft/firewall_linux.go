@@ -12,6 +12,7 @@ import (
 	"earshot/nft/conn"
 	"earshot/nft/internal/legacy"
 	"earshot/nft/internal/vrf"
+	"earshot/nft/rules"
 )
 
 // These serve the reader of the machine's own firewall.
@@ -69,6 +70,32 @@ func SetIsSmall(family, table, set string, most int) bool {
 	defer ns.Close()
 	families := map[string]nftables.TableFamily{"ip": nftables.TableFamilyIPv4, "ip6": nftables.TableFamilyIPv6, "inet": nftables.TableFamilyINet}
 	return ns.Lister().HasAtMost(families[family], table, set, most)
+}
+
+// OthersHaveTables reports whether nf_tables has a table that is not ours. In doubt, it has.
+func OthersHaveTables() bool {
+	ns, err := conn.CurrentNamespace()
+	if err != nil {
+		return true
+	}
+	defer ns.Close()
+	lister := ns.Lister()
+	defer lister.Close()
+	found := false
+	err = lister.Tables(func(name string) { found = found || name != rules.TableName })
+	return found || err != nil
+}
+
+// RulesetGeneration returns a number that changes with each transaction of nf_tables, or 0 if it is unknown.
+func RulesetGeneration() uint32 {
+	ns, err := conn.CurrentNamespace()
+	if err != nil {
+		return 0
+	}
+	defer ns.Close()
+	lister := ns.Lister()
+	defer lister.Close()
+	return lister.Generation()
 }
 
 // InVRF reports whether an interface belongs to a VRF.

@@ -71,6 +71,14 @@ func (l *Lister) generation() (id uint32, err error) {
 	return id, nil
 }
 
+// Tables reads the names of the tables of all families.
+func (l *Lister) Tables(take func(name string)) error {
+	all := func(m []byte) []byte { return m }
+	return l.dump(unix.NFT_MSG_GETTABLE, nftables.TableFamilyUnspecified, all, func(body []byte) {
+		take(Text(Attribute(body, unix.NFTA_TABLE_NAME)))
+	})
+}
+
 // Elements reads a set or map whose keys and values have 16 or 32 bits in the machine's byte order.
 // Without a value, it is 0.
 func (l *Lister) Elements(family nftables.TableFamily, table, set string, take func(key, value uint32)) error {

@@ -135,3 +135,20 @@ func TestServedClientsDisproveAReadingF2(t *testing.T) {
 		t.Error("it counts although later ones fail")
 	}
 }
+
+// A listing that never ends takes more CPU time than any other.
+func TestAFailedReadingCountsAgainstTheBudget(t *testing.T) {
+	const each, day = 5 * time.Second, 24 * time.Hour
+	var r readings
+	var used time.Duration
+	start := time.Now()
+	for at := start; at.Sub(start) < day; at = at.Add(time.Second) {
+		if r.due(at, true) {
+			r.note(at, each, nil, true)
+			used += each
+		}
+	}
+	if (used - day/readShare).Abs() > time.Minute {
+		t.Errorf("readings took %v of a day, want 2 %%", used)
+	}
+}

@@ -179,7 +179,8 @@ func (m *Monitor) read(ctx context.Context) {
 	}
 	began := time.Now()
 	found, cpu, err := m.Firewall.Obstacles(ctx, m.query)
-	if err != nil && ctx.Err() == nil {
+	firstFailure := err != nil && !m.readings.failed
+	if firstFailure && ctx.Err() == nil {
 		m.Log.Warn("cannot read the firewall: only clients can show a closed port", "error", err)
 	}
 	m.readings.note(began, cpu, found, err != nil)

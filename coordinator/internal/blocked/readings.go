@@ -15,7 +15,7 @@ const (
 	settleTime = 1500 * time.Millisecond
 	// Readings take one part in readShare of one CPU, over readWindow. Container engines change rules all day.
 	readShare, readWindow = 50, 5 * time.Minute
-	// retryAfter is the pause after a reading has failed.
+	// retryAfter is the shortest pause after a reading has failed.
 	retryAfter = time.Minute
 	// sampleDelay is how late the watch over handshakes may date a flow.
 	sampleDelay = 1200 * time.Millisecond
@@ -67,7 +67,7 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 	r.last, r.failed = began, failed
 	r.rested = protocol.Latest(r.rested, began.Add(-readWindow)).Add(readShare * cpu)
 	if failed {
-		r.rested = began.Add(retryAfter)
+		r.rested = protocol.Latest(r.rested, began.Add(retryAfter))
 	}
 }
 

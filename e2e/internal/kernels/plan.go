@@ -69,6 +69,7 @@ func tests() []test {
 		{pkg: "e2e", name: "TestOneNodeIsActiveO1O2", except: arm},
 		{pkg: "e2e", name: "TestOneActiveNodeNeedsLittleO3", except: arm},
 		{pkg: "e2e", name: "TestBondVLANAndBridge"},
+		{pkg: "e2e", name: "TestAFirewallThatCannotBeListedIsReported", except: append([]string{"6.1", "6.12"}, arm...)},
 		{pkg: "e2e", name: "TestCardBelowAnotherInterfaceIsNamed", except: arm},
 		{pkg: "nft", name: "TestInterfaceBelowAnother", except: arm},
 		{pkg: "nft", name: "TestBecomingAPortIsTold", except: arm},

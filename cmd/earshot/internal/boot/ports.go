@@ -41,6 +41,12 @@ func Reachable(ctx context.Context, cfg config.Config) error {
 func (m machine) firewall(ctx context.Context) []spec.Finding {
 	nodes, rules := m.nodes(ctx), firewall.Read(ctx)
 	later, findings := m.afterBoot(ctx, rules)
+	if rules.Unlisted() != nil {
+		findings = append(findings, spec.Finding{
+			Severity: spec.Warn, What: "it is unknown whether the firewall blocks a port: " + rules.Unlisted().Error(),
+			Fix: "before Linux 5.16, each renewal of the lease changes the ruleset: use a later kernel or a longer lease; `nft monitor` shows other changes",
+		})
+	}
 	foresee := func(service string, packets ...firewall.Packet) {
 		for _, packet := range packets {
 			what, fix := later(packet)

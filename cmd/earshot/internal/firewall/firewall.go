@@ -5,8 +5,9 @@ package firewall
 
 // Rules are the chains that an incoming packet meets.
 type Rules struct {
-	tables []table
-	unread []string // sets whose elements are not known, as "TABLE SET"
+	tables   []table
+	unread   []string // sets whose elements are not known, as "TABLE SET"
+	unlisted error
 }
 
 type table struct {

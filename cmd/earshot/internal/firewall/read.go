@@ -3,6 +3,7 @@ package firewall
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -37,14 +38,24 @@ func output(ctx context.Context, namespaces uintptr, args ...string) string {
 
 // Read lists the rules of this network namespace. What it cannot list closes no port.
 func Read(ctx context.Context) (r Rules) {
+	ctx, cancel := context.WithTimeoutCause(ctx, readLimit, fmt.Errorf("listing the rules takes over %v", readLimit))
+	defer cancel()
+	// Earshot's own tables may be too large to list, and close no port.
+	others := nft.OthersHaveTables()
 	for program, names := range map[string]string{"iptables": "ip_tables_names", "ip6tables": "ip6_tables_names"} {
 		if used, _ := os.ReadFile("/proc/net/" + names); len(used) > 0 { // else the program might load modules
 			r.tables = append(r.tables, parseIPTables(program+"-legacy", Exec(ctx, program+"-legacy-save"))...)
 		}
-		r.tables = append(r.tables, parseIPTables(program, Exec(ctx, program+"-nft-save"))...)
+		if others {
+			saved := r.list(ctx, program+"-nft-save")
+			r.tables = append(r.tables, parseIPTables(program, saved)...)
+		}
+	}
+	if !others {
+		return r
 	}
 	// Any other listing has nft fetch the elements of all sets, which takes seconds beside a long block list.
-	l := parseNFT(Exec(ctx, "nft", "--json", "--terse", "list", "ruleset"))
+	l := parseNFT(r.list(ctx, "nft", "--json", "--terse", "list", "ruleset"))
 	r.readSets(ctx, l)
 	r.addNFT(l)
 	return r
@@ -75,7 +86,8 @@ func (r *Rules) readSets(ctx context.Context, l listing) {
 			continue
 		}
 		left--
-		for _, full := range parseNFT(Exec(ctx, "nft", "--json", "list", kind, set.Family, set.Table, set.Name)).Nftables {
+		elements := r.list(ctx, "nft", "--json", "list", kind, set.Family, set.Table, set.Name)
+		for _, full := range parseNFT(elements).Nftables {
 			listed := cmp.Or(full.Set, full.Map)
 			switch {
 			case listed == nil:

@@ -3,6 +3,7 @@ package firewall
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -25,11 +26,16 @@ const readerArg = "--read-firewall"
 // maxReading limits the child's output, in bytes.
 const maxReading = 16 << 20
 
+// readerLimit lets the child reach its own limit first, so that it reports its CPU time.
+const readerLimit = readLimit + 10*time.Second
+
 type reading struct {
 	Obstacles []obstacle.Obstacle
 	// Unread are the sets whose elements do not count.
 	Unread []string
-	CPU    time.Duration
+	// Unlisted says why a listing did not end.
+	Unlisted string
+	CPU      time.Duration
 }
 
 // IsReader reports whether a Watch has started this process.
@@ -42,6 +48,9 @@ func RunReader(ctx context.Context, in io.Reader, out io.Writer) int {
 	if err == nil {
 		rules := Read(ctx)
 		r := reading{Obstacles: rules.Obstacles(q), Unread: rules.unread}
+		if rules.unlisted != nil {
+			r.Unlisted = rules.unlisted.Error()
+		}
 		r.CPU = cpuTime(syscall.RUSAGE_SELF) + cpuTime(syscall.RUSAGE_CHILDREN)
 		err = json.NewEncoder(out).Encode(r)
 	}
@@ -83,7 +92,7 @@ func (w *Watch) Obstacles(ctx context.Context, q obstacle.Query) (_ []obstacle.O
 		return nil, 0, err
 	}
 	result, err := w.Children.Run(ctx, subprocess.Command{
-		Args: []string{"/proc/self/exe", readerArg}, Stdin: query, Timeout: readLimit, MaxOutput: maxReading,
+		Args: []string{"/proc/self/exe", readerArg}, Stdin: query, Timeout: readerLimit, MaxOutput: maxReading,
 	})
 	if err != nil {
 		return nil, 0, err
@@ -92,6 +101,9 @@ func (w *Watch) Obstacles(ctx context.Context, q obstacle.Query) (_ []obstacle.O
 	err = json.Unmarshal(result.Output, &r)
 	if err != nil {
 		return nil, 0, fmt.Errorf("%v: %w", result, err)
+	}
+	if r.Unlisted != "" {
+		return nil, r.CPU, errors.New(r.Unlisted)
 	}
 	w.unread.Store(&r.Unread)
 	return r.Obstacles, r.CPU, nil

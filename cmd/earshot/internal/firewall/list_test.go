@@ -1,0 +1,22 @@
+package firewall
+
+import (
+	"testing"
+	"time"
+)
+
+// A burst of changes must not end a listing that is only slow.
+func TestOnlyChangesWithoutAPauseEndAListing(t *testing.T) {
+	const beforeTheEnd = 11
+	generations := []uint32{1, 2, 3, 4, 900, 900, 901, 902, 903, 904, 905, 906}
+	eachSecond := make(chan time.Time)
+	close(eachSecond)
+	asked := 0
+	restless := staysRestless(t.Context(), eachSecond, func() uint32 {
+		asked++
+		return generations[asked-1]
+	})
+	if !restless || asked != beforeTheEnd {
+		t.Errorf("restless is %v after the generations %v, want true after %v", restless, generations[:asked], generations[:beforeTheEnd])
+	}
+}
