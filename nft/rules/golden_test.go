@@ -232,7 +232,7 @@ func TestExamplesListWell(t *testing.T) {
 			list = regexp.MustCompile(`icmpv6 type nd-neighbor-(advert @th,64,128 0x[0-9a-f]+|solicit) @th,192,16 0x[0-9a-f]+ @th,208,48 (set )?0x[0-9a-f]+`).ReplaceAllString(list, "")
 			list = strings.ReplaceAll(list, " @nh,32,32 & 0x3fff == 0x0 ", " ")                                   // no fragment, see docs/internals/rules.md
 			list = regexp.MustCompile(`@th,64,128 0x[0-9a-f]+|@nh,(16|224),16 0x7440`).ReplaceAllString(list, "") // a target; spec.AgentMark
-			list = strings.ReplaceAll(list, " meta l4proto 253 @th,160,8 0x7 ", " ")                              // the kind of a test frame
+			list = strings.ReplaceAll(list, "@th,160,8 0x7 th dport 7440 meta l4proto 253 ", "")                  // the kind of a test frame
 			list = regexp.MustCompile(`@th,\d+,24 0x1e0c01 @th,\d+,24 set 0x1f0c00`).ReplaceAllString(list, "")   // MP_CAPABLE
 			for _, raw := range []string{"@nh,", "@th,", "@ll,", "unknown"} {
 				if strings.Contains(list, raw) {
