@@ -1,6 +1,8 @@
 package firewall
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 )
@@ -18,5 +20,16 @@ func TestOnlyChangesWithoutAPauseEndAListing(t *testing.T) {
 	})
 	if !restless || asked != beforeTheEnd {
 		t.Errorf("restless is %v after the generations %v, want true after %v", restless, generations[:asked], generations[:beforeTheEnd])
+	}
+}
+
+// Otherwise the agent would take the missing rules for an open firewall.
+func TestAReadingThatRunsOutOfTimeIsUnlisted(t *testing.T) {
+	late := errors.New("too late")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(late)
+	err := Read(ctx).Unlisted()
+	if !errors.Is(err, late) {
+		t.Errorf("unlisted because of %v, want %v", err, late)
 	}
 }

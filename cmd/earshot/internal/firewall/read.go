@@ -52,6 +52,7 @@ func Read(ctx context.Context) (r Rules) {
 		}
 	}
 	if !others {
+		r.unlisted = context.Cause(ctx) // a legacy listing may have used up the time
 		return r
 	}
 	// Any other listing has nft fetch the elements of all sets, which takes seconds beside a long block list.
