@@ -60,42 +60,37 @@ func (p *Plane) firewallChanged(set string) {
 	}
 }
 
+// listHere asks nf_tables in this network namespace. If that cannot be opened, the answer is unknown.
+func listHere[T any](unknown T, ask func(*conn.Lister) T) T {
+	ns, err := conn.CurrentNamespace()
+	if err != nil {
+		return unknown
+	}
+	defer ns.Close()
+	lister := ns.Lister()
+	defer lister.Close()
+	return ask(lister)
+}
+
 // SetIsSmall reports whether a set of the family ip, ip6 or inet has at most so many elements. A range counts twice.
 // It takes no longer for a large set.
 func SetIsSmall(family, table, set string, most int) bool {
-	ns, err := conn.CurrentNamespace()
-	if err != nil {
-		return false
-	}
-	defer ns.Close()
 	families := map[string]nftables.TableFamily{"ip": nftables.TableFamilyIPv4, "ip6": nftables.TableFamilyIPv6, "inet": nftables.TableFamilyINet}
-	return ns.Lister().HasAtMost(families[family], table, set, most)
+	return listHere(false, func(l *conn.Lister) bool { return l.HasAtMost(families[family], table, set, most) })
 }
 
 // OthersHaveTables reports whether nf_tables has a table that is not ours. In doubt, it has.
 func OthersHaveTables() bool {
-	ns, err := conn.CurrentNamespace()
-	if err != nil {
-		return true
-	}
-	defer ns.Close()
-	lister := ns.Lister()
-	defer lister.Close()
-	found := false
-	err = lister.Tables(func(name string) { found = found || name != rules.TableName })
-	return found || err != nil
+	return listHere(true, func(l *conn.Lister) bool {
+		found := false
+		err := l.Tables(func(name string) { found = found || name != rules.TableName })
+		return found || err != nil
+	})
 }
 
 // RulesetGeneration returns a number that changes with each transaction of nf_tables, or 0 if it is unknown.
 func RulesetGeneration() uint32 {
-	ns, err := conn.CurrentNamespace()
-	if err != nil {
-		return 0
-	}
-	defer ns.Close()
-	lister := ns.Lister()
-	defer lister.Close()
-	return lister.Generation()
+	return listHere(0, (*conn.Lister).Generation)
 }
 
 // InVRF reports whether an interface belongs to a VRF.

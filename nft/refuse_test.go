@@ -162,10 +162,17 @@ func (w *world) echo(target string) {
 // dial connects the client.
 func (w *world) dial(network, target string) net.Conn {
 	w.T.Helper()
+	return w.dialFrom(nil, network, target)
+}
+
+// dialFrom binds the client's socket first, unless local is nil.
+func (w *world) dialFrom(local net.Addr, network, target string) net.Conn {
+	w.T.Helper()
+	dialer := net.Dialer{LocalAddr: local, Timeout: 5 * time.Second}
 	var c net.Conn
 	w.Client.Do(func() {
 		var err error
-		c, err = net.DialTimeout(network, target, 5*time.Second)
+		c, err = dialer.Dial(network, target)
 		nfttest.Must(w.T, err)
 	})
 	w.T.Cleanup(func() { c.Close() })

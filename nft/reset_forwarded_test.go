@@ -60,12 +60,8 @@ func (p published) connect() (client, server net.Conn) {
 func (p published) connectTo(port netip.AddrPort) (client, server net.Conn) {
 	// A socket that binds first has its port alone. Otherwise clients of two addresses may share one. DNAT to the
 	// same server then changes one's port, and that connection cannot survive a flush of conntrack.
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{}, Timeout: 5 * time.Second}
-	var err error
-	p.Client.Do(func() { client, err = dialer.Dial("tcp", port.String()) })
-	nfttest.Must(p.T, err)
-	p.T.Cleanup(func() { client.Close() })
-	server, err = p.listener.Accept()
+	client = p.dialFrom(&net.TCPAddr{}, "tcp", port.String())
+	server, err := p.listener.Accept()
 	nfttest.Must(p.T, err)
 	p.T.Cleanup(func() { server.Close() })
 	for _, c := range []net.Conn{client, server} {
