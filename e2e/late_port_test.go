@@ -92,6 +92,27 @@ func TestANodeThatReturnsBreaksNoConnection(t *testing.T) {
 	}
 }
 
+// Rule G9: a busy proxy or NAT gateway soon uses a port again, while the node that is away remembers its last connection.
+func TestANodeThatReturnsResetsNoReusedPortG9(t *testing.T) {
+	longTest(t)
+	for _, way := range latePorts()[:2] {
+		t.Run(way.name, func(t *testing.T) {
+			t.Parallel()
+			s := web("sourceip-sourceport", "tcp/80", "udp/7000")
+			s.QuorumLoss, s.Address = "survive", sixthAddr.String()+"/64" // the IPv6 client has only one address
+			l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Lease: 300 * time.Millisecond, Mature: "0s"})
+			client := l.Clients[0].Namespace
+			mustDo(t, client.Sysctl("net/ipv4/ip_local_port_range", "40000 40050"))
+			mustDo(t, client.Sysctl("net/ipv4/tcp_max_tw_buckets", "0"))
+			startAgents(t, l)
+			singleVote(t, l)
+			for i := range 6 {
+				returnsLate(t, l, true, way, i%2 == 0, 700*time.Millisecond)
+			}
+		})
+	}
+}
+
 func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, length time.Duration) {
 	t.Helper()
 	armed(t, l)
@@ -110,6 +131,7 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 	}
 	flows := connections
 	flows.Kind, flows.Target, flows.Count, flows.Timeout = load.Flow, netip.AddrPortFrom(address, echoPort), 4, 50*time.Millisecond
+	flows.FreshPorts = true // from an earlier port, it would be a flow of both nodes
 	before := generate(t, l, connections)
 	if err := before.Await(4*connections.Count, takeOverLimit); err != nil {
 		t.Fatal(err)

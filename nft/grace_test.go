@@ -32,6 +32,8 @@ func graced(v6 bool, state string) spec.Service {
 		s.Own, s.Spared = all16(), all16()
 	case "inherit":
 		s.TakenOver = all16()
+	case "take":
+		s.TakingOver = all16()
 	case "drain":
 		s.Draining = all16()
 	case "fenced":

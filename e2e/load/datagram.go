@@ -9,10 +9,7 @@ import (
 
 // datagram sends one datagram from a port of its own and waits for all answers.
 func (p Plan) datagram(_ context.Context, number int, source netip.Addr, report func(Record)) {
-	r := Record{Start: time.Now(), Client: netip.AddrPortFrom(source, 0)}
-	if p.FirstPort != 0 {
-		r.Client = netip.AddrPortFrom(source, p.FirstPort+uint16(number))
-	}
+	r := Record{Start: time.Now(), Client: p.clientAt(source, number)}
 	r.finish(p.askDatagram(uint64(number), &r))
 	report(r)
 }

@@ -63,7 +63,9 @@ type Plan struct {
 	Size int
 	// Linger is how long UDP and ICMP wait for a second answer; default 50 ms.
 	Linger time.Duration
-	// FirstPort is the source port of the first datagram of UDP, and the others follow it. Start sets it.
+	// FreshPorts gives each Flow a source port that no earlier one had. UDP always has them.
+	FreshPorts bool
+	// FirstPort is the source port of the first datagram or flow, and the others follow it. Start sets it.
 	FirstPort uint16
 }
 

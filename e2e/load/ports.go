@@ -1,6 +1,7 @@
 package load
 
 import (
+	"net/netip"
 	"sync"
 
 	"earshot/e2e/lab"
@@ -28,4 +29,12 @@ func (p *portPool) reserve(host *lab.Namespace, count int) uint16 {
 	}
 	p.used[host] += count
 	return uint16(firstFreshPort + used)
+}
+
+// clientAt returns the address to which a client binds. With port 0, the kernel chooses.
+func (p Plan) clientAt(source netip.Addr, number int) netip.AddrPort {
+	if p.FirstPort == 0 {
+		return netip.AddrPortFrom(source, 0)
+	}
+	return netip.AddrPortFrom(source, p.FirstPort+uint16(number))
 }

@@ -27,7 +27,7 @@ func Start(n *lab.Namespace, p Plan) (*Run, error) {
 	if _, err := p.complete(); err != nil {
 		return nil, err
 	}
-	if p.Kind == UDP {
+	if p.Kind == UDP || p.FreshPorts {
 		p.FirstPort = sourcePorts.reserve(n, p.Count)
 	}
 	c, err := startRole(n, roleGenerate, p, "")

@@ -29,7 +29,7 @@ const (
 // notice an idle session that broke. A session ends with its first failure, unless it is lossy.
 func (p Plan) repeat(pace pacing, lossy bool, open func(number int, r *Record) (session, error)) client {
 	return func(ctx context.Context, number int, source netip.Addr, report func(Record)) {
-		r := Record{Start: time.Now(), Client: netip.AddrPortFrom(source, 0)}
+		r := Record{Start: time.Now(), Client: p.clientAt(source, number)}
 		s, err := open(number, &r)
 		if err != nil {
 			r.finish(err)

@@ -130,7 +130,7 @@ func canonical(f nftables.TableFamily, exprs []expr.Any) ([]byte, error) {
 	var all []byte
 	for _, e := range exprs {
 		switch v := e.(type) {
-		case *expr.Dup: // the library reads back neither this nor "fwd"
+		case *expr.Dup, *expr.Byteorder: // the library reads back neither these nor "fwd"
 			continue
 		case *expr.Payload:
 			if plain := *v; v.CsumType == conn.TransportChecksumOnly {

@@ -87,6 +87,7 @@ func reasonOf(comment string) spec.Reason {
 		{"take: ", spec.OldFlow},
 		{"drain: ", spec.OldFlow},
 		{"doubt: ", spec.OldFlow},
+		{"ended here", spec.OldFlow},
 		{"half open here", spec.OldFlow},
 		{"of a flow that a peer has", spec.OldFlow},
 		{"sent to a client that a peer has", spec.OldFlow},

@@ -49,8 +49,8 @@ func (t *table) addGrace(all []spec.Address, by means) {
 			leavingChain(inet, a, ctStatusConfirmed()))
 	}
 	t.chains = append(t.chains,
-		chain{name: chainOpenIn, rules: []rule{when(isTCP(), noSYN(), ctStatusAssured(), back()), when(goTo(chainLease))}},
-		openOutChain(when(isTCP(), tcpFlags("== rst", equal(flagRST)), goTo(chainDoubt))))
+		chain{name: chainOpenIn, rules: []rule{afterTheEnd(chainReuseUnleased), when(isTCP(), noSYN(), ctStatusAssured(), back()), when(goTo(chainLease))}},
+		openOutChain(when(isTCP(), bareRST(), goTo(chainDoubt))))
 	t.addDoubt(by.lease)
 }
 
@@ -105,6 +105,8 @@ func byGrace(a spec.Address, server end, open string) (rules []rule) {
 	return append(rules, when(goTo(next[main.Grace])))
 }
 
+func bareRST() clause { return tcpFlags("== rst", equal(flagRST)) }
+
 func noSYN() clause {
 	return clause{"tcp flags ! syn", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN), equal(0)}}
 }
@@ -120,6 +122,10 @@ const (
 	mostStrays = 1<<14 - 1
 )
 
+func straySet(name string, v6 bool) set {
+	return set{name: name, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: mostStrays}
+}
+
 // addDoubt holds back the reset for an unknown connection until a lease has passed (rule G7). A machine that was paused
 // with its clock still has the rest of its lease, and would reset what other nodes have accepted meanwhile.
 func (t *table) addDoubt(lease time.Duration) {
@@ -127,9 +133,7 @@ func (t *table) addDoubt(lease time.Duration) {
 	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(ctOriginal(), back()).because("this node has tickled the client")}
 	for _, v6 := range []bool{false, true} {
 		stray, doubted, ip, client := ofFamily(setStray, v6), ofFamily(setDoubted, v6), isIP(inet, v6), clientOf(dest(), v6)
-		for _, name := range []string{stray, doubted} {
-			t.sets = append(t.sets, set{name: name, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: mostStrays})
-		}
+		t.sets = append(t.sets, straySet(stray, v6), straySet(doubted, v6))
 		rules = append(rules,
 			dropped(why, ip, client, inSet(doubted)),
 			when(ip, client, inSet(stray), back()),

@@ -65,6 +65,7 @@ func inetTable(all []spec.Address, by means) table {
 	t.addTraffic(all, by)
 	t.addTestEnds(all, by)
 	t.addGrace(all, by)
+	t.addReuse(len(withGrace(all)) > 0, by)
 	return t
 }
 
@@ -263,6 +264,7 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 	if a.Single() {
 		return []chain{{name: chainFrom(a.Addr), rules: append(rules, singleAnswers(a, by)...)}}
 	}
+	rules = append(rules, dropResetOfReused(a.Addr.Is6()))
 	if a.Addr.Is6() && a.Relay().Unicast {
 		rules = append(rules, ownNeighbourRules(a, by)...)
 	} else if a.Addr.Is6() {

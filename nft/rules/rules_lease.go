@@ -98,13 +98,17 @@ func withLease(t table, lengths []time.Duration) table {
 	return t
 }
 
-// leaseChain returns to the calling chain under a lease, and drops the packet without one. The lease
-// may move to a set that was looked up before, so some are looked up again (see DESIGN.md, "One
-// look-up decides").
+// leaseChain returns to the calling chain under a lease, and drops the packet without one.
 func leaseChain() chain {
+	return chain{name: chainLease, rules: append(returnUnderLease(), dropped("no lease"))}
+}
+
+// returnUnderLease looks up some sets twice, because the lease may move to one that was looked up
+// before (see DESIGN.md, "One look-up decides").
+func returnUnderLease() []rule {
 	renewed := when(protocolIn(setLease), back())
 	in := func(s slot) rule { return when(protocolIn(s.selected()), protocolIn(s.lease()), back()) }
-	return chain{name: chainLease, rules: []rule{renewed, when(protocolIn(setSpare), back()), in(slotA), in(slotB), renewed, in(slotA), dropped("no lease")}}
+	return []rule{renewed, when(protocolIn(setSpare), back()), in(slotA), in(slotB), renewed, in(slotA)}
 }
 
 // renewWindow is the time for which a renewal is accepted after its first packet. The lease is

@@ -80,6 +80,7 @@ func inheritChain() chain {
 // Linux 6.1), and our kernel would reset the connection.
 func knownHere() []rule {
 	return []rule{
+		afterTheEnd(chainReuse),
 		when(ctStatusAssured(), accept()),
 		dropped("half open here: another node may have it", isTCP(), plainACK(), ctStatusConfirmed()),
 		when(ctStatusConfirmed(), accept()),

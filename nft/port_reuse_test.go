@@ -1,0 +1,116 @@
+package nft
+
+import (
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+
+	"earshot/nft/nfttest"
+	"earshot/nft/sysctl"
+)
+
+// A sharing is a situation in which a node knows its connections only by conntrack.
+type sharing struct {
+	state        string
+	grace, lease bool
+}
+
+func sharings() []sharing {
+	all := []sharing{{state: "own", grace: true}, {state: "spared", grace: true, lease: true}, {state: "fenced", grace: true, lease: true}}
+	for _, state := range []string{"inherit", "take", "drain"} {
+		all = append(all, sharing{state: state, lease: true}, sharing{state: state, grace: true, lease: true})
+	}
+	return all
+}
+
+func (s sharing) enter(t *testing.T, p *Plane, v6 bool) {
+	service := graced(v6, s.state)
+	service.Grace = s.grace
+	nfttest.Must(t, p.Apply(nfttest.WithQueue(2, service)))
+	if s.lease {
+		leaseLong(t, p)
+	} else {
+		nfttest.Must(t, p.EndLease())
+	}
+}
+
+// watchResets returns a function that reports whether a reset has left the node since this call.
+func (w *world) watchResets() func() bool {
+	_, err := w.Node.NFT("table inet resets {\nchain out {\ntype filter hook postrouting priority 2000\ntcp flags & rst != 0 counter\n}\n}\n", "-f", "-")
+	nfttest.Must(w.T, err)
+	return func() bool {
+		out, err := w.Node.NFT("", "list", "table", "inet", "resets")
+		nfttest.Must(w.T, err)
+		return !strings.Contains(out, "packets 0 ")
+	}
+}
+
+// closeByClient leaves no socket on the node: TIME_WAIT is the client's.
+func (c connected) closeByClient(t *testing.T) {
+	t.Helper()
+	for _, way := range [][2]net.Conn{{c.client, c.server}, {c.server, c.client}} {
+		nfttest.Must(t, way[0].(*net.TCPConn).CloseWrite())
+		nfttest.Must(t, way[1].SetReadDeadline(time.Now().Add(20*time.Second)))
+		_, err := io.ReadAll(way[1])
+		nfttest.Must(t, err)
+	}
+}
+
+// The node has missed the SYN with which a client has used its port again, with another node.
+func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		alone := sharing{state: "own", grace: true, lease: true}
+		for _, s := range append(sharings(), alone) {
+			w := newWorld(t)
+			p := w.plane()
+			leased(t, p, 1, graced(v6, "own"))
+			// Otherwise it depends on the kernel and on the sequence numbers whether conntrack matches the later connection.
+			w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
+			closed := w.connected(v6)
+			w.change(func(c *nftables.Conn) { c.FlushRuleset() }) // its entry falls back to the kernel's timeouts
+			p.Resync()
+			leased(t, p, 1, graced(v6, "own"))
+			closed.closeByClient(t)
+			o := w.Observer()
+			aborted := w.Handshake(o, nfttest.ClientOf(v6, ownAll().Hash, 3, 0))
+			aborted.Flags, aborted.Payload = nfttest.RST, nil
+			o.Passed(aborted)
+
+			s.enter(t, p, v6)
+			hasReset := w.watchResets()
+			for _, client := range []netip.AddrPort{closed.flow().Client, aborted.From} {
+				if o.Passed(nfttest.TCPTo80(client, nfttest.ACK)) != 1 {
+					t.Errorf("%+v: the segment is dropped, and so would be the last ACK of every connection", s)
+				}
+			}
+			if got, want := hasReset(), s == alone; got != want {
+				t.Errorf("%+v: reset is %v, want %v", s, got, want)
+			}
+		}
+	})
+}
+
+// A client that only writes learns of the end by a reset.
+func TestAClientThatWritesToAClosedSocketIsResetG9(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		for _, s := range sharings() {
+			w := newWorld(t)
+			p := w.plane()
+			leased(t, p, 1, graced(v6, "own"))
+			c := w.connected(v6)
+			s.enter(t, p, v6)
+			nfttest.Must(t, c.server.Close())
+			nfttest.Eventually(t, "a write fails in the state "+s.state, func() bool {
+				_, err := c.client.Write([]byte("x"))
+				return err != nil
+			})
+		}
+	})
+}
