@@ -44,7 +44,7 @@ func (m machine) firewall(ctx context.Context) []spec.Finding {
 	if rules.Unlisted() != nil {
 		findings = append(findings, spec.Finding{
 			Severity: spec.Warn, What: "it is unknown whether the firewall blocks a port: " + rules.Unlisted().Error(),
-			Fix: "before Linux 5.16, each renewal of the lease changes the ruleset: use a later kernel or a longer lease; `nft monitor` shows other changes",
+			Fix: "while lo is down, and before Linux 5.16, each lease renewal changes the ruleset: bring lo up, or use a later kernel or a longer lease; `nft monitor` shows other changes",
 		})
 	}
 	foresee := func(service string, packets ...firewall.Packet) {
