@@ -1,16 +1,21 @@
 package nft
 
 import (
+	"errors"
 	"io"
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/nftables"
 
+	"earshot/hashmode"
+	"earshot/internal/sockets"
 	"earshot/nft/nfttest"
+	"earshot/nft/spec"
 	"earshot/nft/sysctl"
 )
 
@@ -41,7 +46,7 @@ func (s sharing) enter(t *testing.T, p *Plane, v6 bool) {
 
 // watchResets returns a function that reports whether a reset has left the node since this call.
 func (w *world) watchResets() func() bool {
-	_, err := w.Node.NFT("table inet resets {\nchain out {\ntype filter hook postrouting priority 2000\ntcp flags & rst != 0 counter\n}\n}\n", "-f", "-")
+	_, err := w.Node.NFT("table inet resets {\nchain leaving {\ntype filter hook postrouting priority 2000\ntcp flags & rst != 0 counter\n}\n}\n", "-f", "-")
 	nfttest.Must(w.T, err)
 	return func() bool {
 		out, err := w.Node.NFT("", "list", "table", "inet", "resets")
@@ -107,10 +112,45 @@ func TestAClientThatWritesToAClosedSocketIsResetG9(t *testing.T) {
 			c := w.connected(v6)
 			s.enter(t, p, v6)
 			nfttest.Must(t, c.server.Close())
-			nfttest.Eventually(t, "a write fails in the state "+s.state, func() bool {
-				_, err := c.client.Write([]byte("x"))
-				return err != nil
-			})
+			err := c.client.SetWriteDeadline(time.Now().Add(20 * time.Second))
+			for err == nil {
+				_, err = c.client.Write([]byte("x"))
+			}
+			if !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
+				t.Fatalf("%+v: no reset: %v", s, err)
+			}
+		}
+	})
+}
+
+// A closed socket outlasts its conntrack entry by seconds. A restored entry would outlast the socket by an hour.
+func TestAClosedSocketGetsNoEntryG8(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p, s := w.plane(), graced(v6, "own")
+		leased(t, p, 1, s)
+		c := w.connected(v6)
+		restored := func() int {
+			nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()}))
+			n, err := p.flows.Restore([]spec.Service{s}, map[string]hashmode.Set{s.Name: all16()})
+			nfttest.Must(t, err)
+			return n
+		}
+		waitsForFIN := func() (is bool) {
+			w.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == sockets.FinWait2 })
+			return is
+		}
+		nfttest.Must(t, c.server.(*net.TCPConn).CloseWrite())
+		nfttest.Eventually(t, "the server's FIN is acknowledged", waitsForFIN)
+		if restored() != 1 {
+			t.Error("a server that still reads gets no entry")
+		}
+		nfttest.Must(t, c.server.Close())
+		// A child of a parallel test holds the socket until its exec.
+		nfttest.Eventually(t, "no entry is restored", func() bool { return restored() == 0 })
+		if !waitsForFIN() {
+			t.Error("the closed socket has got an entry until it expired")
 		}
 	})
 }

@@ -21,14 +21,18 @@ func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set
 	if err != nil {
 		return 0, err
 	}
-	open, err := t.sockets(sockets.Established | sockets.Closing)
+	var open []sockets.ID
+	err = t.eachSocket(sockets.Query{States: sockets.Established | sockets.Closing}, func(c sockets.Connection) {
+		// Such a socket expires without a segment. Its entry would stay, and match a later connection from that port.
+		finished := c.State == sockets.FinWait2 && !c.Held
+		service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsOf(c))
+		if ours && !finished && buckets[service].Has(bucket) {
+			open = append(open, c.ID)
+		}
+	})
 	if err != nil {
 		return 0, err
 	}
-	open = slices.DeleteFunc(open, func(s sockets.ID) bool {
-		service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsByID(s))
-		return !ours || !buckets[service].Has(bucket)
-	})
 	for ids := range slices.Chunk(open, atOnce) {
 		some := make([]spec.Flow, len(ids))
 		for i, s := range ids {
