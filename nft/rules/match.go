@@ -95,13 +95,18 @@ func (t *table) byAddress(name string, shared end, all []spec.Address, chainOf f
 	return rules
 }
 
+// clientSet is a set in which rules note a client's address and port for some time.
+func clientSet(name string, v6 bool, size int) set {
+	return set{name: name, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: size}
+}
+
 // aloneSets have the clients that are opening a connection and that this node alone hears. Their
 // answers must leave whatever the bucket is. They are forgotten when the kernel no longer repeats its
 // SYN-ACK.
 func aloneSets() []set {
 	var sets []set
 	for _, v6 := range []bool{false, true} {
-		sets = append(sets, set{name: ofFamily(setAlone, v6), key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: mostAlone})
+		sets = append(sets, clientSet(ofFamily(setAlone, v6), v6, mostAlone))
 	}
 	return sets
 }

@@ -122,10 +122,6 @@ const (
 	mostStrays = 1<<14 - 1
 )
 
-func straySet(name string, v6 bool) set {
-	return set{name: name, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: mostStrays}
-}
-
 // addDoubt holds back the reset for an unknown connection until a lease has passed (rule G7). A machine that was paused
 // with its clock still has the rest of its lease, and would reset what other nodes have accepted meanwhile.
 func (t *table) addDoubt(lease time.Duration) {
@@ -133,7 +129,7 @@ func (t *table) addDoubt(lease time.Duration) {
 	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(ctOriginal(), back()).because("this node has tickled the client")}
 	for _, v6 := range []bool{false, true} {
 		stray, doubted, ip, client := ofFamily(setStray, v6), ofFamily(setDoubted, v6), isIP(inet, v6), clientOf(dest(), v6)
-		t.sets = append(t.sets, straySet(stray, v6), straySet(doubted, v6))
+		t.sets = append(t.sets, clientSet(stray, v6, mostStrays), clientSet(doubted, v6, mostStrays))
 		rules = append(rules,
 			dropped(why, ip, client, inSet(doubted)),
 			when(ip, client, inSet(stray), back()),

@@ -35,7 +35,7 @@ func (t *table) addSampling() {
 	for _, v6 := range []bool{false, true} {
 		flows, hosts := ofFamily(setSampled, v6), ofFamily(setSampledHosts, v6)
 		t.sets = append(t.sets,
-			set{name: flows, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: size},
+			clientSet(flows, v6, size),
 			set{name: hosts, key: addressType(v6), timeout: true, dynamic: true, size: size})
 		t.chains = append(t.chains, chain{name: ofFamily(chainSample, v6), rules: []rule{when(isIP(inet, v6), within(mostLogged),
 			noted(flows, clientOf(source(), v6), spec.SampleTime), noted(hosts, sourceAddress(v6), hostPause), toAgent())}})

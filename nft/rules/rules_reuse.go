@@ -36,7 +36,7 @@ func (t *table) addReuse(grace bool, by means) {
 	}
 	for _, v6 := range []bool{false, true} {
 		reused := ofFamily(setReused, v6)
-		t.sets = append(t.sets, straySet(reused, v6))
+		t.sets = append(t.sets, clientSet(reused, v6, mostStrays))
 		rules = append(rules, when(isIP(inet, v6), noted(reused, clientOf(source(), v6), reusedTime)))
 	}
 	t.chains = append(t.chains, chain{name: chainReuse, rules: rules})
