@@ -1,7 +1,9 @@
 package lease
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -122,5 +124,5 @@ func (h *Holder) logLoss(now time.Time) {
 		log.Warn(LogLost, "waits_for_map", h.grants.newest.bound, "applied", applied)
 		return
 	}
-	log.Warn(LogLost, "error", h.trouble.Err())
+	log.Warn(LogLost, "error", cmp.Or(h.trouble.Err(), errors.New("no renewal came in time")))
 }

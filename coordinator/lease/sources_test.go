@@ -260,6 +260,7 @@ func TestTheLogSaysIfALostLeaseWasPromised(t *testing.T) {
 			time.Sleep(held)
 			u.logLoss(time.Now())
 			expect(t, "the loss is logged", strings.Contains(log.String(), LogLost), true)
+			expect(t, "its reason is empty", strings.Contains(log.String(), "<nil>"), false)
 			expect(t, "it names the promises", strings.Contains(log.String(), " served_by=promises"), byPromises)
 		})
 	}
