@@ -162,7 +162,7 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 45 minu
 	$(NEED_ROOT)
 	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(HEAVY_PARALLEL) -timeout 2h $(TESTFLAGS) ./e2e/machines'
 
-stories: ## run all tests, also the long ones: two hours, on an idle machine
+stories: ## run all tests, also the long ones: 2.5 hours, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
 	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -timeout=30m $(TESTFLAGS)' \
