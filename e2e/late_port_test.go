@@ -113,6 +113,69 @@ func TestANodeThatReturnsResetsNoReusedPortG9(t *testing.T) {
 	}
 }
 
+// Rule S4: when a partition heals, both nodes serve until the next beacon. Once the node that was away has rejoined,
+// it answers none of its old UDP flows, although it gets their buckets back.
+func TestANodeThatRejoinsAnswersNoOldUDPFlowS4(t *testing.T) {
+	longTest(t)
+	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
+	s.QuorumLoss = "survive"
+	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Mature: "0s"})
+	startAgents(t, l)
+	singleVote(t, l)
+	voter, other := leaderOf(t, l)
+	returnsWithFlows(t, l, voter, other)
+	returnsWithFlows(t, l, other, voter)
+}
+
+func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
+	t.Helper()
+	const flows = 32
+	armed(t, l)
+	run := generate(t, l, load.Plan{
+		Kind: load.Flow, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: l.Clients[0].SourceList(12),
+		Count: flows, Rate: 500, Interval: 20 * time.Millisecond, Timeout: 50 * time.Millisecond, FreshPorts: true,
+	})
+	mustDo(t, run.Await(10*flows, takeOverLimit))
+	mustDo(t, l.CutOffClients(away))
+	seesPeer(t, away, stays, false)
+	allServed(t, away.Name+" is away", visitorsOf(l), getsPage(webPort, stays.Name))
+	mustDo(t, run.AwaitMore(10*flows, takeOverLimit))
+	mustDo(t, l.Heal())
+	seesPeer(t, away, stays, true)
+	seesPeer(t, stays, away, true)
+	w := watch(t, l)
+	bothHaveShares(t, stays, away)
+	mustDo(t, run.AwaitMore(50*flows, takeOverLimit))
+	if finish(t, "flows", run).Summary().Nodes[away.Name] == 0 {
+		t.Errorf("%s had no flow", away.Name)
+	}
+	answers := answeredOnce(t, w, load.Datagram).Nodes
+	if answers[away.Name] > 0 || answers[stays.Name] == 0 {
+		t.Errorf("answers after the return of %s: %v", away.Name, answers)
+	}
+	whole(t, l, formLimit)
+}
+
+func seesPeer(t *testing.T, n, peer *lab.Node, alive bool) {
+	t.Helper()
+	becomes(t, formLimit, n, fmt.Sprintf("%s has %s alive: %t", n.Name, peer.Name, alive), func(s status) error {
+		if s.node(peer.Name).Alive != alive {
+			return fmt.Errorf("%+v", s.Nodes)
+		}
+		return nil
+	})
+}
+
+func bothHaveShares(t *testing.T, stays, away *lab.Node) {
+	t.Helper()
+	becomes(t, formLimit, stays, "both have their shares", func(s status) error {
+		if web := s.service("web"); s.Cluster.Survivor != "" || web.owned(away.Name) != web.Buckets/2 || !s.node(away.Name).Alive {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
+}
+
 func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, length time.Duration) {
 	t.Helper()
 	armed(t, l)
@@ -131,7 +194,7 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 	}
 	flows := connections
 	flows.Kind, flows.Target, flows.Count, flows.Timeout = load.Flow, netip.AddrPortFrom(address, echoPort), 4, 50*time.Millisecond
-	flows.FreshPorts = true // from an earlier port, it would be a flow of both nodes
+	flows.FreshPorts = true // for flows that both nodes have had, see TestANodeThatRejoinsAnswersNoOldUDPFlowS4
 	before := generate(t, l, connections)
 	if err := before.Await(4*connections.Count, takeOverLimit); err != nil {
 		t.Fatal(err)
@@ -145,12 +208,7 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 		t.Fatal(err)
 	}
 	t.Logf("%s: %s", time.Now().Format(time.StampMilli), what)
-	becomes(t, formLimit, stays, "both have their shares", func(s status) error {
-		if web := s.service("web"); s.Cluster.Survivor != "" || web.owned(away.Name) != web.Buckets/2 || !s.node(away.Name).Alive {
-			return fmt.Errorf("%+v", s)
-		}
-		return nil
-	})
+	bothHaveShares(t, stays, away)
 	tcp := slices.Concat(finish(t, "connections from before", before), finish(t, "connections from meanwhile", during))
 	// A datagram may be lost: the node that stays has no lease until it takes over.
 	moved := slices.DeleteFunc(finish(t, "flows", datagrams).Left(stays.Name), func(r load.Record) bool { return r.Failure == load.Timeout })
