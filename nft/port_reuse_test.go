@@ -66,6 +66,43 @@ func (c connected) closeByClient(t *testing.T) {
 	}
 }
 
+// halfClosed returns the client of a connection that only the server has closed, and whose socket there is gone.
+func (w *world) halfClosed(v6 bool) netip.AddrPort {
+	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
+	c := w.connected(v6)
+	nfttest.Must(w.T, c.server.Close())
+	nfttest.Eventually(w.T, "the socket is gone", func() (is bool) {
+		w.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == 0 })
+		return is
+	})
+	return c.flow().Client
+}
+
+// sendAfterPause sends a segment when the rules have forgotten the last one.
+func (w *world) sendAfterPause(o *nfttest.Observer, segment nfttest.Packet) {
+	set := "reused"
+	if segment.From.Addr().Is6() {
+		set += "6"
+	}
+	nfttest.Eventually(w.T, "the client has paused", func() bool {
+		out, err := w.Node.NFT("", "list", "set", "inet", "earshot", set)
+		nfttest.Must(w.T, err)
+		return !strings.Contains(out, "elements")
+	})
+	if o.Passed(segment) != 1 {
+		w.T.Errorf("%+v is dropped", segment)
+	}
+}
+
+// repeatUntil retransmits as a client does. Conntrack may find the reset of a made-up segment invalid, and then rule G7
+// holds it back for a lease.
+func (w *world) repeatUntil(hasReset func() bool, o *nfttest.Observer, segment nfttest.Packet) {
+	nfttest.Eventually(w.T, "a client that retransmits is reset", func() bool {
+		w.sendAfterPause(o, segment)
+		return hasReset()
+	})
+}
+
 // The node has missed the SYN with which a client has used its port again, with another node.
 func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
 	t.Parallel()
@@ -94,8 +131,46 @@ func TestAnEndedConnectionResetsNoLaterOneG9(t *testing.T) {
 					t.Errorf("%+v: the segment is dropped, and so would be the last ACK of every connection", s)
 				}
 			}
-			if got, want := hasReset(), s == alone; got != want {
-				t.Errorf("%+v: reset is %v, want %v", s, got, want)
+			data := nfttest.TCPTo80(aborted.From, nfttest.ACK|nfttest.PSH)
+			data.Payload = []byte("x")
+			for range 2 { // the other node's connection has lost a segment
+				w.sendAfterPause(o, data)
+			}
+			if s == alone {
+				w.repeatUntil(hasReset, o, data)
+			} else if hasReset() {
+				t.Errorf("%+v: a client that another node serves is reset", s)
+			}
+		}
+	})
+}
+
+// The node has also missed the client's end of the earlier connection. Its own socket has expired since.
+func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
+	t.Parallel()
+	kinds := []struct {
+		flags uint8
+		size  int
+	}{{nfttest.ACK, 0}, {nfttest.ACK | nfttest.PSH, 1}, {nfttest.ACK, 500}}
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		for i, s := range sharings() {
+			w, kind := newWorld(t), kinds[i%len(kinds)]
+			p := w.plane()
+			leased(t, p, 1, graced(v6, "own"))
+			w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
+			segment := nfttest.TCPTo80(w.halfClosed(v6), kind.flags)
+			segment.Payload = make([]byte, kind.size)
+			s.enter(t, p, v6)
+			o, hasReset := w.Observer(), w.watchResets()
+			for range 2 {
+				segment.Seq += uint32(kind.size)
+				w.sendAfterPause(o, segment)
+			}
+			if hasReset() {
+				t.Errorf("%+v, %+v: a client that another node serves is reset", s, kind)
+			}
+			if kind.size > 0 {
+				w.repeatUntil(hasReset, o, segment)
 			}
 		}
 	})

@@ -126,6 +126,7 @@ const (
 	flagFIN = 0x01
 	flagSYN = 0x02
 	flagRST = 0x04
+	flagPSH = 0x08
 	flagACK = 0x10
 )
 
@@ -145,6 +146,18 @@ func notSYNACK() clause { return tcpFlags("!= syn | ack", unequal(flagSYN|flagAC
 func tcpFlags(text string, compare expr.Any) clause {
 	return clause{"tcp flags & (fin | syn | rst | ack) " + text, []expr.Any{
 		load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagFIN | flagSYN | flagRST | flagACK), compare,
+	}}
+}
+
+// shorterThan and atLeast compare the size of a packet with a power of two.
+func shorterThan(size uint32) clause { return lengthBits(size, "==", equal(host32(0)...)) }
+func atLeast(size uint32) clause     { return lengthBits(size, "!=", unequal(host32(0)...)) }
+
+// lengthBits uses a mask, because the library cannot read back a rule that compares the size.
+func lengthBits(size uint32, sign string, compare expr.Any) clause {
+	above := ^(size - 1)
+	return clause{fmt.Sprintf("meta length & %#x %s 0", above, sign), []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyLEN, Register: reg}, masked(host32(above)...), compare,
 	}}
 }
 

@@ -257,6 +257,13 @@ func typeofICMPID(v6 bool) *typeof {
 	return typeField("icmp id", 4, 4)
 }
 
+// typeofSequence is the type of a TCP sequence number.
+func typeofSequence() *typeof {
+	t := typeField("tcp sequence", 8, 3)
+	t.key = nftables.TypeInteger
+	return t
+}
+
 // Numbers that nft gives to kinds of expressions.
 const (
 	typePayload = 7

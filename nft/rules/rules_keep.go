@@ -86,11 +86,7 @@ func keepChain(by means) chain {
 	for i := range rules {
 		rules[i].comment = fmt.Sprintf("%squeue %d", whyKept, spec.KeepQueueNumber)
 	}
-	const above = ^uint32(longestKept - 1) // the library cannot read back a rule that compares the size
-	large := clause{fmt.Sprintf("meta length & %#x != 0", above), []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyLEN, Register: reg}, masked(host32(above)...), unequal(host32(0)...),
-	}}
-	return chain{name: chainKeep, rules: slices.Concat([]rule{when(large, drop())}, rules, []rule{when(drop())})}
+	return chain{name: chainKeep, rules: slices.Concat([]rule{when(atLeast(longestKept), drop())}, rules, []rule{when(drop())})}
 }
 
 // longestKept limits the kernel's memory: a reassembled datagram, or a FIN with its data, may have 64 KiB.

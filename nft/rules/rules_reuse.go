@@ -16,9 +16,18 @@ import (
 const (
 	chainReuse         = "reuse"
 	chainReuseUnleased = "reuse_unleased"
+	chainReuseWriter   = "reuse_writer"
+	chainReuseNote     = "reuse_note"
 	setReused          = "reused"
+	setWriters         = "writers"
+	// setWritten has sequence numbers without their clients: nft 0.9.8 cannot load a plain number in a concatenation.
+	setWritten = "written"
 	// reusedTime covers the way to a server behind DNAT, and back.
 	reusedTime = 100 * time.Millisecond
+	// writerTime covers three retransmissions of a client whose timeout begins at a second.
+	writerTime = 10 * time.Second
+	// headersSize is more than the headers of a segment. A shorter one has data only at the end of a write, with PSH.
+	headersSize = 128
 )
 
 // No rule can read the TCP state of an entry, but its timeout shows it. These are the kernel's defaults. An entry
@@ -30,19 +39,44 @@ const (
 
 // addReuse adds the chains that note those clients.
 func (t *table) addReuse(grace bool, by means) {
-	closeWait := cmp.Or(time.Duration(by.timeouts[expr.CtStateTCPCLOSEWAIT])*time.Second, usualCloseWait)
-	rules := []rule{
-		when(ctExpiresAfter(closeWait-time.Second), ctExpiresBefore(closeWait+time.Second), back()).because("half closed: a client that writes needs its reset"),
-	}
+	var note []rule
 	for _, v6 := range []bool{false, true} {
 		reused := ofFamily(setReused, v6)
-		t.sets = append(t.sets, clientSet(reused, v6, mostStrays))
-		rules = append(rules, when(isIP(inet, v6), noted(reused, clientOf(source(), v6), reusedTime)))
+		t.sets = append(t.sets, clientSet(reused, v6, mostStrays), clientSet(ofFamily(setWriters, v6), v6, mostStrays))
+		note = append(note, when(isIP(inet, v6), noted(reused, clientOf(source(), v6), reusedTime)))
 	}
-	t.chains = append(t.chains, chain{name: chainReuse, rules: rules})
+	t.sets = append(t.sets, ofType(typeofSequence(), set{name: setWritten, timeout: true, dynamic: true, size: mostStrays}))
+	t.chains = append(t.chains, reuseChain(by), writerChain(), chain{name: chainReuseNote, rules: note})
 	if grace { // without a lease, another node may have any bucket
 		t.chains = append(t.chains, chain{name: chainReuseUnleased, rules: append(returnUnderLease(), when(goTo(chainReuse)))})
 	}
+}
+
+// reuseChain finds the clients that write to a half-closed connection. Only a reset tells them of its end. It
+// remembers them, because conntrack closes the entry at a reset, also at one that is dropped.
+func reuseChain(by means) chain {
+	closeWait := cmp.Or(time.Duration(by.timeouts[expr.CtStateTCPCLOSEWAIT])*time.Second, usualCloseWait)
+	from, to := ctExpiresAfter(closeWait-time.Second), ctExpiresBefore(closeWait+time.Second)
+	rules := []rule{when(isTCP(), noPSH(), shorterThan(headersSize), goTo(chainReuseNote)).because("no data")}
+	for _, v6 := range []bool{false, true} {
+		writers, ip, client := ofFamily(setWriters, v6), isIP(inet, v6), clientOf(source(), v6)
+		rules = append(rules,
+			when(from, to, ip, noted(writers, client, writerTime)).because("half closed"),
+			when(ip, client, inSet(writers), goTo(chainReuseWriter)))
+	}
+	return chain{name: chainReuse, rules: append(rules, when(from, to, back()).because("too many writers"), when(goTo(chainReuseNote)))}
+}
+
+// writerChain lets the reset leave when such a client retransmits: then no other node has acknowledged its data.
+// It looks only at the first segment after a pause, so that an upload does not fill the set.
+func writerChain() chain {
+	var rules []rule
+	for _, v6 := range []bool{false, true} {
+		rules = append(rules, when(isIP(inet, v6), clientOf(source(), v6), inSet(ofFamily(setReused, v6)), goTo(chainReuseNote)))
+	}
+	return chain{name: chainReuseWriter, rules: append(rules,
+		when(isTCP(), tcpSequence(), inSet(setWritten), back()).because("retransmitted: the client needs its reset"),
+		when(isTCP(), noted(setWritten, tcpSequence(), writerTime), goTo(chainReuseNote)))}
 }
 
 // afterTheEnd has the segments of an ended connection visit a chain.
@@ -53,6 +87,14 @@ func afterTheEnd(visit string) rule {
 // dropResetOfReused is for the packets that leave. Without a socket, the kernel's reset has no ACK.
 func dropResetOfReused(v6 bool) rule {
 	return dropped("ended here: another node may have the port", isIP(inet, v6), isTCP(), bareRST(), clientOf(dest(), v6), inSet(ofFamily(setReused, v6)))
+}
+
+func noPSH() clause {
+	return clause{"tcp flags ! psh", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagPSH), equal(0)}}
+}
+
+func tcpSequence() clause {
+	return clause{"tcp sequence", []expr.Any{load(expr.PayloadBaseTransportHeader, 4, 4)}}
 }
 
 func ctExpiresBefore(limit time.Duration) clause { return ctExpiration("<", expr.CmpOpLt, limit) }

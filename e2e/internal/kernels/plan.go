@@ -64,6 +64,7 @@ func tests() []test {
 		{pkg: "nft", name: "TestAnUnknownConnectionIsResetOnlyAfterALeaseG7", except: arm},
 		{pkg: "nft", name: "TestAFlushOfConntrackStopsNoConnectionG8", except: arm},
 		{pkg: "nft", name: "TestAnEndedConnectionResetsNoLaterOneG9", except: arm},
+		{pkg: "nft", name: "TestAHalfClosedConnectionResetsNoLaterOneG9", except: arm},
 		{pkg: "nft", name: "TestATicklePassesStrictFirewallsK5", except: arm},
 		{pkg: "nft", name: "TestAServiceHasItsOwnUDPTimeout", except: arm},
 		{pkg: "nft", name: "TestOnlyResetsLeaveAStandbyO2"},
