@@ -1,6 +1,7 @@
 package conntrack
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,25 +22,35 @@ func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set
 	if err != nil {
 		return 0, err
 	}
-	var open []sockets.ID
+	var open, closed []sockets.ID
 	err = t.eachSocket(sockets.Query{States: sockets.Established | sockets.Closing}, func(c sockets.Connection) {
-		// Such a socket expires without a segment. Its entry would stay, and match a later connection from that port.
-		finished := c.State == sockets.FinWait2 && !c.Held
 		service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsOf(c))
-		if ours && !finished && buckets[service].Has(bucket) {
+		switch {
+		case !ours || !buckets[service].Has(bucket):
+		case c.Held || c.State&(sockets.Established|sockets.CloseWait) != 0: // or it waits in the accept queue
 			open = append(open, c.ID)
+		case c.State != sockets.FinWait2: // it has something left to deliver
+			closed = append(closed, c.ID)
 		}
 	})
 	if err != nil {
 		return 0, err
 	}
-	for ids := range slices.Chunk(open, atOnce) {
+	restored, err = t.restoreAs(stateEstablished, open)
+	// A closed socket may expire without a segment. An established entry would stay, and match a later connection
+	// from that port (rule G9).
+	ended, endedErr := t.restoreAs(stateTimeWait, closed)
+	return restored + ended, cmp.Or(err, endedErr)
+}
+
+func (t *Table) restoreAs(state byte, all []sockets.ID) (restored int, err error) {
+	for ids := range slices.Chunk(all, atOnce) {
 		some := make([]spec.Flow, len(ids))
 		for i, s := range ids {
 			some[i] = spec.Flow{Protocol: spec.TCP, Client: endsByID(s).client, Server: endsByID(s).server}
 		}
 		if err := t.lists.use(func(c *conn.Netfilter) error {
-			n, err := restore(c, some)
+			n, err := restore(c, some, state)
 			restored += n
 			return err
 		}); err != nil {
@@ -49,7 +60,7 @@ func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set
 	return restored, nil
 }
 
-func restore(c *conn.Netfilter, flows []spec.Flow) (restored int, err error) {
+func restore(c *conn.Netfilter, flows []spec.Flow, state byte) (restored int, err error) {
 	status := make([]uint64, len(flows))
 	if err := find(c, flows, func(i int, e entry) { status[i] = e.status }); err != nil {
 		return 0, err
@@ -58,7 +69,7 @@ func restore(c *conn.Netfilter, flows []spec.Flow) (restored int, err error) {
 	missing := 0
 	for i, f := range flows {
 		if status[i]&statusAssured == 0 {
-			m = appendEstablished(m, uint32(missing), f, uint32(status[i]))
+			m = appendRestored(m, uint32(missing), f, state, uint32(status[i]))
 			missing++
 		}
 	}
@@ -77,10 +88,13 @@ func restore(c *conn.Netfilter, flows []spec.Flow) (restored int, err error) {
 	return restored, err
 }
 
-// appendEstablished appends a message that makes or completes the entry of an open connection.
-func appendEstablished(m []byte, seq uint32, f spec.Flow, status uint32) []byte {
-	const seconds = 3600 // the next packet brings the usual timeout
-	return appendEntry(m, seq, 0, f, stateEstablished, status|statusReplied|statusAssured, seconds)
+// appendRestored appends a message that makes or completes the entry of a socket.
+func appendRestored(m []byte, seq uint32, f spec.Flow, state byte, status uint32) []byte {
+	seconds := uint32(3600) // the next packet brings the usual timeout
+	if state == stateTimeWait {
+		seconds = 120
+	}
+	return appendEntry(m, seq, 0, f, state, status|statusReplied|statusAssured, seconds)
 }
 
 // appendEntry appends a message that makes the entry of a TCP connection.
