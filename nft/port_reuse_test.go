@@ -2,6 +2,7 @@ package nft
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -66,16 +67,19 @@ func (c connected) closeByClient(t *testing.T) {
 	}
 }
 
-// halfClosed returns the client of a connection that only the server has closed, and whose socket there is gone.
-func (w *world) halfClosed(v6 bool) netip.AddrPort {
+// closeAndExpire has only the server close a connection, and waits until its socket is gone.
+func (w *world) closeAndExpire(c connected) {
 	w.Node.Do(func() { nfttest.Must(w.T, sysctl.Write("net/ipv4/tcp_max_tw_buckets", 0)) }) // it expires at once
-	c := w.connected(v6)
 	nfttest.Must(w.T, c.server.Close())
-	nfttest.Eventually(w.T, "the socket is gone", func() (is bool) {
-		w.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == 0 })
+	w.awaitSocket(c, 0)
+}
+
+// awaitSocket waits for a state of the server's socket. State 0 is its end.
+func (w *world) awaitSocket(c connected, state sockets.States) {
+	nfttest.Eventually(w.T, fmt.Sprintf("the socket has state %#x", state), func() (is bool) {
+		w.Node.Do(func() { is = sockets.StateOf(c.flow().Server, c.flow().Client) == state })
 		return is
 	})
-	return c.flow().Client
 }
 
 // sendAfterPause sends a segment when the rules have forgotten the last one.
@@ -151,25 +155,29 @@ func TestAHalfClosedConnectionResetsNoLaterOneG9(t *testing.T) {
 	kinds := []struct {
 		flags uint8
 		size  int
-	}{{nfttest.ACK, 0}, {nfttest.ACK | nfttest.PSH, 1}, {nfttest.ACK, 500}}
+		read  uint32
+	}{{nfttest.ACK, 0, 500}, {nfttest.ACK | nfttest.PSH, 1, 0}, {nfttest.ACK, 500, 0}}
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		for i, s := range sharings() {
 			w, kind := newWorld(t), kinds[i%len(kinds)]
 			p := w.plane()
 			leased(t, p, 1, graced(v6, "own"))
 			w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/netfilter/nf_conntrack_tcp_be_liberal", 1)) })
-			segment := nfttest.TCPTo80(w.halfClosed(v6), kind.flags)
+			c := w.connected(v6)
+			w.closeAndExpire(c)
+			segment := nfttest.TCPTo80(c.flow().Client, kind.flags)
 			segment.Payload = make([]byte, kind.size)
 			s.enter(t, p, v6)
 			o, hasReset := w.Observer(), w.watchResets()
 			for range 2 {
 				segment.Seq += uint32(kind.size)
+				segment.Ack += kind.read
 				w.sendAfterPause(o, segment)
 			}
 			if hasReset() {
 				t.Errorf("%+v, %+v: a client that another node serves is reset", s, kind)
 			}
-			if kind.size > 0 {
+			if kind.size > 0 { // an ACK is too late: the dropped reset has closed the entry
 				w.repeatUntil(hasReset, o, segment)
 			}
 		}
@@ -194,6 +202,56 @@ func TestAClientThatWritesToAClosedSocketIsResetG9(t *testing.T) {
 			if !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
 				t.Fatalf("%+v: no reset: %v", s, err)
 			}
+		}
+	})
+}
+
+// The first keepalive must get the reset: the entry ends with that, also if it is dropped.
+func TestAKeepaliveToAClosedSocketIsResetG9(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		var hasReset []func() bool
+		for _, s := range sharings() {
+			w := newWorld(t)
+			p := w.plane()
+			leased(t, p, 1, graced(v6, "own"))
+			c := w.connected(v6)
+			s.enter(t, p, v6)
+			hasReset = append(hasReset, w.watchResets())
+			w.closeAndExpire(c)
+			nfttest.Must(t, c.client.(*net.TCPConn).SetKeepAlivePeriod(time.Second))
+		}
+		for i, s := range sharings() {
+			nfttest.Eventually(t, fmt.Sprintf("%+v: a reset", s), hasReset[i])
+		}
+	})
+}
+
+// A closed socket gives up without a segment if its FIN gets no ACK. Until then, it needs its entry.
+func TestTheEntryOfAClosedSocketIsRestoredAsEndedG8G9(t *testing.T) {
+	t.Parallel()
+	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
+		w := newWorld(t)
+		p, s := w.plane(), graced(v6, "drain")
+		leased(t, p, 1, graced(v6, "own"))
+		c := w.connected(v6)
+		// The FIN is lost. Conntrack sees none, as after the last retransmission.
+		_, err := w.Node.NFT("table inet unseen {\nchain leaving {\ntype filter hook output priority -300\ntcp flags & fin != 0 notrack\n}\n}\n", "-f", "-")
+		nfttest.Must(t, err)
+		_, err = w.Client.NFT("table inet deaf {\nchain arriving {\ntype filter hook input priority 0\ntcp sport 80 drop\n}\n}\n", "-f", "-")
+		nfttest.Must(t, err)
+		nfttest.Must(t, c.server.Close())
+		w.awaitSocket(c, sockets.FinWait1)
+		nfttest.Must(t, p.RemoveFlows([]spec.Flow{c.flow()}))
+		_, err = p.flows.Restore([]spec.Service{s}, map[string]hashmode.Set{s.Name: all16()})
+		nfttest.Must(t, err)
+		leased(t, p, 2, s)
+		w.Node.Do(func() { nfttest.Must(t, sysctl.Write("net/ipv4/tcp_orphan_retries", 1)) })
+		w.awaitSocket(c, 0)
+		o, hasReset := w.Observer(), w.watchResets()
+		w.sendAfterPause(o, nfttest.TCPTo80(c.flow().Client, nfttest.ACK))
+		if hasReset() {
+			t.Error("a client that another node serves is reset")
 		}
 	})
 }

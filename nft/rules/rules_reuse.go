@@ -17,11 +17,13 @@ const (
 	chainReuse         = "reuse"
 	chainReuseUnleased = "reuse_unleased"
 	chainReuseWriter   = "reuse_writer"
+	chainReuseIdle     = "reuse_idle"
 	chainReuseNote     = "reuse_note"
 	setReused          = "reused"
 	setWriters         = "writers"
-	// setWritten has sequence numbers without their clients: nft 0.9.8 cannot load a plain number in a concatenation.
+	// These have sequence numbers without their clients: nft 0.9.8 cannot load a plain number in a concatenation.
 	setWritten = "written"
+	setAcked   = "acked"
 	// reusedTime covers the way to a server behind DNAT, and back.
 	reusedTime = 100 * time.Millisecond
 	// writerTime covers three retransmissions of a client whose timeout begins at a second.
@@ -45,19 +47,27 @@ func (t *table) addReuse(grace bool, by means) {
 		t.sets = append(t.sets, clientSet(reused, v6, mostStrays), clientSet(ofFamily(setWriters, v6), v6, mostStrays))
 		note = append(note, when(isIP(inet, v6), noted(reused, clientOf(source(), v6), reusedTime)))
 	}
-	t.sets = append(t.sets, ofType(typeofSequence(), set{name: setWritten, timeout: true, dynamic: true, size: mostStrays}))
-	t.chains = append(t.chains, reuseChain(by), writerChain(), chain{name: chainReuseNote, rules: note})
+	for _, name := range []string{setWritten, setAcked} {
+		t.sets = append(t.sets, ofType(typeofSequence(), set{name: name, timeout: true, dynamic: true, size: mostStrays}))
+	}
+	closeWait := cmp.Or(time.Duration(by.timeouts[expr.CtStateTCPCLOSEWAIT])*time.Second, usualCloseWait)
+	t.chains = append(t.chains, reuseChain(closeWait),
+		repeatChain(chainReuseWriter, tcpSequence(), setWritten, writerTime),
+		repeatChain(chainReuseIdle, tcpAckSequence(), setAcked, closeWait+time.Second),
+		chain{name: chainReuseNote, rules: note})
 	if grace { // without a lease, another node may have any bucket
 		t.chains = append(t.chains, chain{name: chainReuseUnleased, rules: append(returnUnderLease(), when(goTo(chainReuse)))})
 	}
 }
 
-// reuseChain finds the clients that write to a half-closed connection. Only a reset tells them of its end. It
-// remembers them, because conntrack closes the entry at a reset, also at one that is dropped.
-func reuseChain(by means) chain {
-	closeWait := cmp.Or(time.Duration(by.timeouts[expr.CtStateTCPCLOSEWAIT])*time.Second, usualCloseWait)
+// reuseChain finds the clients of half-closed connections, which may need a reset to learn of the end. It remembers
+// those that write, because conntrack closes the entry at a reset, also at one that is dropped.
+func reuseChain(closeWait time.Duration) chain {
 	from, to := ctExpiresAfter(closeWait-time.Second), ctExpiresBefore(closeWait+time.Second)
-	rules := []rule{when(isTCP(), noPSH(), shorterThan(headersSize), goTo(chainReuseNote)).because("no data")}
+	rules := []rule{
+		when(isTCP(), noPSH(), shorterThan(headersSize), from, to, goTo(chainReuseIdle)).because("half closed, no data"),
+		when(isTCP(), noPSH(), shorterThan(headersSize), goTo(chainReuseNote)).because("no data"),
+	}
 	for _, v6 := range []bool{false, true} {
 		writers, ip, client := ofFamily(setWriters, v6), isIP(inet, v6), clientOf(source(), v6)
 		rules = append(rules,
@@ -67,16 +77,16 @@ func reuseChain(by means) chain {
 	return chain{name: chainReuse, rules: append(rules, when(from, to, back()).because("too many writers"), when(goTo(chainReuseNote)))}
 }
 
-// writerChain lets the reset leave when such a client retransmits: then no other node has acknowledged its data.
-// It looks only at the first segment after a pause, so that an upload does not fill the set.
-func writerChain() chain {
+// repeatChain lets the reset leave when such a client repeats a number, in a retransmission or a keepalive. One that
+// another node serves makes progress. Only the first segment after a pause counts, so no transfer fills the set.
+func repeatChain(name string, number clause, seen string, lasts time.Duration) chain {
 	var rules []rule
 	for _, v6 := range []bool{false, true} {
 		rules = append(rules, when(isIP(inet, v6), clientOf(source(), v6), inSet(ofFamily(setReused, v6)), goTo(chainReuseNote)))
 	}
-	return chain{name: chainReuseWriter, rules: append(rules,
-		when(isTCP(), tcpSequence(), inSet(setWritten), back()).because("retransmitted: the client needs its reset"),
-		when(isTCP(), noted(setWritten, tcpSequence(), writerTime), goTo(chainReuseNote)))}
+	return chain{name: name, rules: append(rules,
+		when(isTCP(), number, inSet(seen), noted(seen, number, lasts), back()).because("no progress: the client needs its reset"),
+		when(isTCP(), noted(seen, number, lasts), goTo(chainReuseNote)))}
 }
 
 // afterTheEnd has the segments of an ended connection visit a chain.
@@ -95,6 +105,10 @@ func noPSH() clause {
 
 func tcpSequence() clause {
 	return clause{"tcp sequence", []expr.Any{load(expr.PayloadBaseTransportHeader, 4, 4)}}
+}
+
+func tcpAckSequence() clause {
+	return clause{"tcp ackseq", []expr.Any{load(expr.PayloadBaseTransportHeader, 8, 4)}}
 }
 
 func ctExpiresBefore(limit time.Duration) clause { return ctExpiration("<", expr.CmpOpLt, limit) }

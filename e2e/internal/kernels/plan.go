@@ -65,6 +65,8 @@ func tests() []test {
 		{pkg: "nft", name: "TestAFlushOfConntrackStopsNoConnectionG8", except: arm},
 		{pkg: "nft", name: "TestAnEndedConnectionResetsNoLaterOneG9", except: arm},
 		{pkg: "nft", name: "TestAHalfClosedConnectionResetsNoLaterOneG9", except: arm},
+		{pkg: "nft", name: "TestAKeepaliveToAClosedSocketIsResetG9", except: arm},
+		{pkg: "nft", name: "TestTheEntryOfAClosedSocketIsRestoredAsEndedG8G9", except: arm},
 		{pkg: "nft", name: "TestATicklePassesStrictFirewallsK5", except: arm},
 		{pkg: "nft", name: "TestAServiceHasItsOwnUDPTimeout", except: arm},
 		{pkg: "nft", name: "TestOnlyResetsLeaveAStandbyO2"},
