@@ -154,11 +154,15 @@ func (s *Survivor) enter(ctx context.Context) {
 func (s *Survivor) writeRules(ctx context.Context, claim *cluster.State) error {
 	written := make(chan error, 1)
 	go func() { written <- s.Kernel.AnswerAll(ctx, claim) }()
+	tick := time.NewTicker(s.Timing.Renew)
+	defer tick.Stop()
 	for {
 		select {
 		case err := <-written:
 			return err
-		case <-time.After(s.Timing.Renew):
+		case <-s.Wire.News():
+			s.rivalry().hearNews()
+		case <-tick.C:
 			s.rivalry().stayAwake()
 			s.prolong()
 		}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -115,4 +116,26 @@ func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A voter whose port opens waits only half an interval for this reply. Then it accepts the claimant's clients.
+func TestAClaimantRepliesWhileItsRulesAreWrittenS17(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, parts := newLonely(t), &slowMap{}
+		parts.air = air{news: make(chan struct{}, 1), beacons: [][]byte{beacon{process: 9, number: 5}.encode(l.Key, "b")}}
+		l.Lease, l.Kernel, l.Wire = parts, parts, parts
+		written := make(chan error)
+		go func() { written <- l.writeRules(t.Context(), l.history.State) }()
+		for range 2 { // the second time, the beacon is old
+			protocol.Signal(parts.news)
+			synctest.Wait()
+			if parts.beacons != 1 {
+				t.Errorf("%d replies, want 1", parts.beacons)
+			}
+		}
+		err := <-written
+		if err != nil {
+			t.Error(err)
+		}
+	})
 }

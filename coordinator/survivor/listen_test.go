@@ -20,7 +20,10 @@ func (follower) LeaderHeard() time.Time { return time.Time{} }
 type air struct {
 	Wire
 	beacons [][]byte
+	news    chan struct{}
 }
+
+func (a air) News() <-chan struct{} { return a.news }
 
 func (a air) Beacons() [][]byte { return a.beacons }
 

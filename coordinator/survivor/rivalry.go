@@ -14,6 +14,8 @@ type rivalry interface {
 	beforeRenewal()
 	// stayAwake is a step without decisions: it listens, probes and sends a beacon.
 	stayAwake()
+	// hearNews reads the beacons that come between two such steps.
+	hearNews()
 }
 
 func (s *Survivor) rivalry() rivalry {
@@ -63,6 +65,17 @@ func (s ofTwo) stayAwake() {
 	s.sendBeacon()
 }
 
+// hearNews replies at once: a voter on guard soon takes silence for a death (rule S17).
+func (s ofTwo) hearNews() {
+	s.wakeAndListen()
+	s.mu.Lock()
+	due := s.monitor.beaconDue
+	s.mu.Unlock()
+	if due {
+		s.sendBeacon()
+	}
+}
+
 // ofMany goes by the minority.
 type ofMany struct{ *Survivor }
 
@@ -82,6 +95,9 @@ func (s ofMany) transmit() error { return s.Neighbours.SendStanding(s.seen.Load(
 
 // beforeRenewal has nothing to do: each step begins with a beacon.
 func (ofMany) beforeRenewal() {}
+
+// hearNews leaves them to the next step: no node waits for a reply.
+func (ofMany) hearNews() {}
 
 func (s ofMany) stayAwake() {
 	now := s.hearOthers()
