@@ -165,6 +165,9 @@ func (e *peerMonitor) hear(now time.Time, b beacon, wire bool, elected time.Time
 // noteAck takes in when this node sent the beacon that a new one acknowledges; zero if it acknowledges none.
 func (e *peerMonitor) noteAck(now, ackedAt time.Time) {
 	afterSilence := now.Sub(e.lastReceived) > e.claimTimeout()
+	// A peer on guard waits only half an interval for the reply (rule S17).
+	afterGap := now.Sub(e.lastReceived) > e.maxBeaconGap()
+	e.beaconDue = e.beaconDue || afterGap
 	e.lastReceived = now
 	if !ackedAt.IsZero() {
 		e.firstUnacked = time.Time{}

@@ -181,6 +181,18 @@ func TestTheEndOfASilenceBringsABeaconS4(t *testing.T) {
 	p.want("a beacon for the first word after T", p.a.beaconDue, true)
 }
 
+// The peer may be on guard after a gap shorter than T, while its beacons still acknowledge one of ours.
+func TestTheFirstBeaconAfterAGapGetsAReplyS17(t *testing.T) {
+	p := newPair(t)
+	p.talk(time.Second)
+	p.pass(testLease)
+	for _, first := range []bool{true, false} {
+		p.a.noteSent(p.now)
+		p.fromB(flags{})
+		p.want("a reply at once", p.a.beaconDue, first)
+	}
+}
+
 // What the other node heard T - L ago ends before it may claim, also if all is lost after that.
 func TestWhenANodeMayBeginS9(t *testing.T) {
 	p := newPair(t)
