@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,7 +75,7 @@ type slowMap struct {
 	fakeKernel
 	air
 	grantEnd time.Time
-	beacons  int
+	beacons  atomic.Int64
 }
 
 func (s *slowMap) GrantedUntil(uint64) time.Time { return s.grantEnd }
@@ -82,7 +83,7 @@ func (s *slowMap) GrantedUntil(uint64) time.Time { return s.grantEnd }
 func (*slowMap) AskKernel([]spec.Address) error { return nil }
 
 func (s *slowMap) SendBeacon([]spec.Address, []byte) error {
-	s.beacons++
+	s.beacons.Add(1)
 	return nil
 }
 
@@ -111,8 +112,8 @@ func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
 			l.Lease, l.Kernel, l.Wire = parts, parts, parts
 			l.enter(t.Context())
 			got := parts.until.Sub(began)
-			if got != c.want || parts.beacons < int(3*testLease/interval) {
-				t.Errorf("%s: the claim lasts %v, want %v; %d beacons", name, got, c.want, parts.beacons)
+			if got != c.want || parts.beacons.Load() < int64(3*testLease/interval) {
+				t.Errorf("%s: the claim lasts %v, want %v; %d beacons", name, got, c.want, parts.beacons.Load())
 			}
 		})
 	}
@@ -129,8 +130,8 @@ func TestAClaimantRepliesWhileItsRulesAreWrittenS17(t *testing.T) {
 		for range 2 { // the second time, the beacon is old
 			protocol.Signal(parts.news)
 			synctest.Wait()
-			if parts.beacons != 1 {
-				t.Errorf("%d replies, want 1", parts.beacons)
+			if parts.beacons.Load() != 1 {
+				t.Errorf("%d replies, want 1", parts.beacons.Load())
 			}
 		}
 		err := <-written
