@@ -92,6 +92,25 @@ func TestANodeThatReturnsBreaksNoConnection(t *testing.T) {
 	}
 }
 
+// Rule S17: the voter is cut off while it asks its peer about new flows. The packets in its queue do not show that it
+// reaches clients.
+func TestANodeThatReturnsWithQueuedPacketsBreaksNoConnectionS17(t *testing.T) {
+	longTest(t)
+	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
+	s.QuorumLoss = "survive"
+	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Lease: 300 * time.Millisecond, Mature: "0s"})
+	startAgents(t, l)
+	singleVote(t, l)
+	newFlows := generate(t, l, load.Plan{
+		Kind: load.UDP, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: l.Clients[0].SourceList(24)[12:],
+		Rate: 2000, Timeout: 50 * time.Millisecond,
+	})
+	for range 10 { // each return starts the drain that the next cut meets
+		returnsLate(t, l, false, latePorts()[0], true, 1500*time.Millisecond)
+	}
+	finish(t, "new flows", newFlows)
+}
+
 // Rule G9: a busy proxy or NAT gateway soon uses a port again, while the node that is away remembers its last connection.
 func TestANodeThatReturnsResetsNoReusedPortG9(t *testing.T) {
 	longTest(t)

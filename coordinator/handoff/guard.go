@@ -15,11 +15,12 @@ import (
 // All other parts of this package go by the ruleset without the guard.
 type guard struct {
 	changed chan struct{} // the kernel is to go on guard, or off it
-	held    chan struct{} // a packet waits because of the guard
+	held    chan struct{} // a packet that came while the nodes were apart waits because of the guard
 
 	mu        sync.Mutex
 	on, apart bool
 	passes    bool
+	parted    time.Time     // when the nodes last lost contact
 	applied   bool          // the kernel is on guard, or is just changing
 	lifted    time.Time     // when it last was
 	own       bucketSets    // the buckets of the last ruleset that no other node has flows in
@@ -36,6 +37,9 @@ func (n *Node) Guard(on, apart, passes bool) {
 	}
 	if apart != g.apart || passes != g.passes {
 		protocol.Signal(g.queue)
+	}
+	if apart && !g.apart {
+		g.parted = time.Now()
 	}
 	g.on, g.apart, g.passes = on, apart, passes
 }
@@ -88,6 +92,8 @@ func (g *guard) stepFor(p queuedPacket, leased bool) (next step, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
+	case len(p.others) > 0: // a drain has queued it
+		return stepDrop, false
 	case !g.own.has(bucketOf(p.QueuedPacket)) || !g.applied && p.came.Sub(g.lifted) > queueRetry:
 		return stepDrop, false
 	case !leased:
@@ -97,6 +103,9 @@ func (g *guard) stepFor(p queuedPacket, leased bool) (next step, ok bool) {
 	case g.on && !g.apart: // the bucket may go to the other node, and is not released while a packet waits
 		return stepDrop, true
 	}
-	protocol.Signal(g.held)
+	// A packet from before the fault does not show that this node reaches clients.
+	if !p.came.Before(g.parted) {
+		protocol.Signal(g.held)
+	}
 	return stepWait, true
 }

@@ -128,7 +128,7 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	var questions []question
 	leased := len(packets) > 0 && q.Lease.Left(now) > 0
 	for _, p := range packets {
-		if next, guarded := q.guard.stepFor(p, leased); guarded && len(p.others) == 0 {
+		if next, guarded := q.guard.stepFor(p, leased); guarded {
 			switch {
 			case next == stepPass:
 				decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Pass})
