@@ -72,3 +72,24 @@ func TestWhatANodeWithoutAClaimDoesS7S9S16S18S21(t *testing.T) {
 		})
 	}
 }
+
+// Renewals may overtake the first beacon that tells the peer's reach.
+func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
+	for _, declaredDead := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLonely(t)
+			l.store.Lead.Self = true
+			l.monitor.alone.lost = ago(testLease)
+			whole := l.history.State
+			if declaredDead {
+				l.history.Die("b")
+			}
+			l.meeting(time.Now(), &view{state: l.history.State, whole: whole})
+			l.seen.Store(&view{state: whole, whole: whole, active: true})
+			l.peerReachesClients()
+			if gives := l.givesWay(time.Now()); gives != declaredDead {
+				t.Errorf("the peer was declared dead: %t, the voter gives way: %t", declaredDead, gives)
+			}
+		})
+	}
+}

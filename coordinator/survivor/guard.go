@@ -144,7 +144,9 @@ func (s *Survivor) Owed() *cluster.State {
 // caller holds the lock.
 func (s *Survivor) givesWay(now time.Time) bool {
 	outranked := s.monitor.outranked(now, s.reach())
-	oneHasAll := s.monitor.otherClaims(now) || s.seen.Load().state.Other(s.Node).Failed
+	// The log may have the peer back already. Its buckets are still here then.
+	tookOver := s.taken != nil || s.seen.Load().state.Other(s.Node).Failed
+	oneHasAll := tookOver || s.monitor.otherClaims(now)
 	next, gives := s.monitor.alone.givingWay(outranked, oneHasAll)
 	s.monitor.alone = next
 	return gives
