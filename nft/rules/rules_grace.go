@@ -107,8 +107,10 @@ func byGrace(a spec.Address, server end, open string) (rules []rule) {
 
 func bareRST() clause { return tcpFlags("== rst", equal(flagRST)) }
 
-func noSYN() clause {
-	return clause{"tcp flags ! syn", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN), equal(0)}}
+func noSYN() clause { return withoutFlag("syn", flagSYN) }
+
+func withoutFlag(name string, flag byte) clause {
+	return clause{"tcp flags ! " + name, []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flag), equal(0)}}
 }
 
 const (

@@ -99,9 +99,7 @@ func dropResetOfReused(v6 bool) rule {
 	return dropped("ended here: another node may have the port", isIP(inet, v6), isTCP(), bareRST(), clientOf(dest(), v6), inSet(ofFamily(setReused, v6)))
 }
 
-func noPSH() clause {
-	return clause{"tcp flags ! psh", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagPSH), equal(0)}}
-}
+func noPSH() clause { return withoutFlag("psh", flagPSH) }
 
 func tcpSequence() clause {
 	return clause{"tcp sequence", []expr.Any{load(expr.PayloadBaseTransportHeader, 4, 4)}}
