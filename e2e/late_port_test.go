@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/netip"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/features"
 
+	"earshot/coordinator/leader"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/internal/release"
@@ -52,7 +54,7 @@ func latePorts() []latePort {
 }
 
 // Rules S17 to S19: the switch port of one of two nodes has link and forwards nothing, as under spanning tree.
-// When it opens, the other node loses no connection and no UDP flow.
+// When it opens, the other node loses no connection, and a UDP flow only as flowsTaken allows.
 func TestANodeThatReturnsBreaksNoConnection(t *testing.T) {
 	type cluster struct {
 		name, mode string
@@ -229,8 +231,7 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 	t.Logf("%s: %s", time.Now().Format(time.StampMilli), what)
 	bothHaveShares(t, stays, away)
 	tcp := slices.Concat(finish(t, "connections from before", before), finish(t, "connections from meanwhile", during))
-	// A datagram may be lost: the node that stays has no lease until it takes over.
-	moved := slices.DeleteFunc(finish(t, "flows", datagrams).Left(stays.Name), func(r load.Record) bool { return r.Failure == load.Timeout })
+	moved := flowsTaken(t, finish(t, "flows", datagrams), stays, away)
 	if left := append(tcp.Left(stays.Name), moved...); len(left) > 0 {
 		t.Fatalf("%s: %s lost %d, such as %+v", what, stays.Name, len(left), left[0])
 	}
@@ -238,6 +239,45 @@ func returnsLate(t *testing.T, l *lab.Lab, v6 bool, way latePort, voter bool, le
 		t.Fatalf("%s: %s had no connection", what, stays.Name)
 	}
 	whole(t, l, formLimit)
+}
+
+// flowsTaken returns the datagrams of the flows that the staying node has lost.
+//
+// A voter that is away declares its peer dead, which ends that node's UDP flows (I3). A flow that it has not answered
+// since then may start anew on the voter, but only after the voter has given way and rejoined.
+func flowsTaken(t *testing.T, flows load.Records, stays, away *lab.Node) load.Records {
+	t.Helper()
+	// A datagram may be lost: the node that stays has no lease until it takes over.
+	flows = slices.DeleteFunc(flows, func(r load.Record) bool { return r.Failure == load.Timeout })
+	died := lastLogged(t, away, leader.LogDead, stays)
+	rejoined := lastLogged(t, away, "node is back", away)
+	if !rejoined.After(died) {
+		return flows.Left(stays.Name)
+	}
+	var untilRejoin, sinceDeath load.Records
+	for _, r := range flows {
+		answered := r.Start.Add(r.Latency)
+		if answered.Before(rejoined) {
+			untilRejoin = append(untilRejoin, r)
+		}
+		if answered.After(died) {
+			sinceDeath = append(sinceDeath, r)
+		}
+	}
+	return slices.Concat(untilRejoin.Left(stays.Name), sinceDeath.Left(stays.Name))
+}
+
+// lastLogged is when n last logged a message about a node; zero if it never has.
+func lastLogged(t *testing.T, n *lab.Node, message string, about *lab.Node) time.Time {
+	t.Helper()
+	line := regexp.MustCompile(`(?m)^time=(\S+) .*msg="` + regexp.QuoteMeta(message) + `" node=` + about.Name + `\b`)
+	all := line.FindAllStringSubmatch(n.Log(), -1)
+	if len(all) == 0 {
+		return time.Time{}
+	}
+	at, err := time.Parse(time.RFC3339, all[len(all)-1][1])
+	mustDo(t, err)
+	return at
 }
 
 // A release says nothing of clients in its beacons. Beside it, either node still takes over from a dead one, and the
