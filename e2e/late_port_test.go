@@ -148,25 +148,64 @@ func TestANodeThatRejoinsAnswersNoOldUDPFlowS4(t *testing.T) {
 	returnsWithFlows(t, l, other, voter)
 }
 
-func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
+// Rule S18: a voter that is out could not take over, but still drains its flows. Its peer has served them meanwhile.
+func TestADrainingVoterThatReturnsGivesWayS18(t *testing.T) {
+	longTest(t)
+	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
+	s.QuorumLoss = "survive"
+	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Mature: "0s"})
+	startAgents(t, l)
+	singleVote(t, l)
+	voter, other := leaderOf(t, l)
+	run := flowsToBoth(t, l)
+	command(t, voter, "out")
+	allServed(t, voter.Name+" is out", visitorsOf(l), getsPage(webPort, other.Name))
+	mustDo(t, l.CutOffClients(voter))
+	survives(t, other)
+	mustDo(t, run.AwaitMore(10*lateFlows, takeOverLimit))
+	mustDo(t, l.Heal())
+	becomes(t, formLimit, other, "the voter has rejoined", func(s status) error {
+		if s.Cluster.Survivor != "" || !s.node(voter.Name).Alive {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
+	keepsAllFlows(t, watch(t, l), run, other, voter)
+}
+
+const lateFlows = 32
+
+func flowsToBoth(t *testing.T, l *lab.Lab) *load.Run {
 	t.Helper()
-	const flows = 32
 	armed(t, l)
 	run := generate(t, l, load.Plan{
 		Kind: load.Flow, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: l.Clients[0].SourceList(12),
-		Count: flows, Rate: 500, Interval: 20 * time.Millisecond, Timeout: 50 * time.Millisecond, FreshPorts: true,
+		Count: lateFlows, Rate: 500, Interval: 20 * time.Millisecond, Timeout: 50 * time.Millisecond, FreshPorts: true,
 	})
-	mustDo(t, run.Await(10*flows, takeOverLimit))
+	mustDo(t, run.Await(10*lateFlows, takeOverLimit))
+	return run
+}
+
+func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
+	t.Helper()
+	run := flowsToBoth(t, l)
 	mustDo(t, l.CutOffClients(away))
 	seesPeer(t, away, stays, false)
 	allServed(t, away.Name+" is away", visitorsOf(l), getsPage(webPort, stays.Name))
-	mustDo(t, run.AwaitMore(10*flows, takeOverLimit))
+	mustDo(t, run.AwaitMore(10*lateFlows, takeOverLimit))
 	mustDo(t, l.Heal())
 	seesPeer(t, away, stays, true)
 	seesPeer(t, stays, away, true)
 	w := watch(t, l)
 	bothHaveShares(t, stays, away)
-	mustDo(t, run.AwaitMore(50*flows, takeOverLimit))
+	keepsAllFlows(t, w, run, stays, away)
+	whole(t, l, formLimit)
+}
+
+// keepsAllFlows demands that the node that was away has had flows, and answers none during the capture.
+func keepsAllFlows(t *testing.T, w *load.Capture, run *load.Run, stays, away *lab.Node) {
+	t.Helper()
+	mustDo(t, run.AwaitMore(50*lateFlows, takeOverLimit))
 	if finish(t, "flows", run).Summary().Nodes[away.Name] == 0 {
 		t.Errorf("%s had no flow", away.Name)
 	}
@@ -174,7 +213,6 @@ func returnsWithFlows(t *testing.T, l *lab.Lab, stays, away *lab.Node) {
 	if answers[away.Name] > 0 || answers[stays.Name] == 0 {
 		t.Errorf("answers after the return of %s: %v", away.Name, answers)
 	}
-	whole(t, l, formLimit)
 }
 
 func seesPeer(t *testing.T, n, peer *lab.Node, alive bool) {

@@ -74,7 +74,10 @@ func (s *Survivor) watchClients(apart bool) bool {
 // reach is what this node tells of its reach. A low one is a promise that it is on guard, or serves nobody. The
 // caller holds the lock.
 func (s *Survivor) reach() reach {
-	if r := s.monitor.alone.reach; s.able && (r == reachNow || s.guarded) {
+	r := s.monitor.alone.reach
+	// reachNone outranks no peer. So a node that is out or not ready tells it, too, and gives way.
+	mayTell := s.able || r == reachNone
+	if mayTell && (r == reachNow || s.guarded) {
 		return r
 	}
 	return reachUntold

@@ -15,7 +15,7 @@ import (
 type reach uint8
 
 const (
-	reachUntold  reach = iota // it is not alone, could not take over, or is of release 0.3.0 or before
+	reachUntold  reach = iota // it is not alone, has clients but could not take over, or is of release 0.3.0 or before
 	reachNone                 // no client, and it is on guard
 	reachEarlier              // none lately, and it is on guard
 	reachNow

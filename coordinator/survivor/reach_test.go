@@ -95,6 +95,29 @@ func TestTheNodeThatReachedClientsGoesOnS18(t *testing.T) {
 	}
 }
 
+func TestWhichReachANodeTellsS18(t *testing.T) {
+	for _, c := range []struct {
+		has           reach
+		able, guarded bool
+		tells         reach
+	}{
+		{has: reachNow, able: true, tells: reachNow},
+		{has: reachNow},
+		{has: reachEarlier, able: true, guarded: true, tells: reachEarlier},
+		{has: reachEarlier, able: true},
+		{has: reachEarlier, guarded: true},
+		{has: reachNone, able: true, guarded: true, tells: reachNone},
+		{has: reachNone, able: true},
+		{has: reachNone, guarded: true, tells: reachNone},
+	} {
+		s := Survivor{able: c.able, guarded: c.guarded}
+		s.monitor.alone.reach = c.has
+		if got := s.reach(); got != c.tells {
+			t.Errorf("%+v: tells %d", c, got)
+		}
+	}
+}
+
 // Release 0.3.0 reads the three flags below the reach, and tells none itself.
 func TestTheReachIsBesideTheOtherFlags(t *testing.T) {
 	key := []byte("key")
