@@ -98,11 +98,7 @@ func TestANodeThatReturnsBreaksNoConnection(t *testing.T) {
 // reaches clients.
 func TestANodeThatReturnsWithQueuedPacketsBreaksNoConnectionS17(t *testing.T) {
 	longTest(t)
-	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
-	s.QuorumLoss = "survive"
-	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Lease: 300 * time.Millisecond, Mature: "0s"})
-	startAgents(t, l)
-	singleVote(t, l)
+	l := pairWithUDP(t, lab.Options{Lease: 300 * time.Millisecond})
 	newFlows := generate(t, l, load.Plan{
 		Kind: load.UDP, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: l.Clients[0].SourceList(24)[12:],
 		Rate: 2000, Timeout: 50 * time.Millisecond,
@@ -138,11 +134,7 @@ func TestANodeThatReturnsResetsNoReusedPortG9(t *testing.T) {
 // it answers none of its old UDP flows, although it gets their buckets back.
 func TestANodeThatRejoinsAnswersNoOldUDPFlowS4(t *testing.T) {
 	longTest(t)
-	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
-	s.QuorumLoss = "survive"
-	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Mature: "0s"})
-	startAgents(t, l)
-	singleVote(t, l)
+	l := pairWithUDP(t, lab.Options{})
 	voter, other := leaderOf(t, l)
 	returnsWithFlows(t, l, voter, other)
 	returnsWithFlows(t, l, other, voter)
@@ -151,11 +143,7 @@ func TestANodeThatRejoinsAnswersNoOldUDPFlowS4(t *testing.T) {
 // Rule S18: a voter that is out could not take over, but still drains its flows. Its peer has served them meanwhile.
 func TestADrainingVoterThatReturnsGivesWayS18(t *testing.T) {
 	longTest(t)
-	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
-	s.QuorumLoss = "survive"
-	l := newLab(t, lab.Options{Nodes: 2, Services: map[string]lab.Service{"web": s}, Mature: "0s"})
-	startAgents(t, l)
-	singleVote(t, l)
+	l := pairWithUDP(t, lab.Options{})
 	voter, other := leaderOf(t, l)
 	run := flowsToBoth(t, l)
 	command(t, voter, "out")
@@ -171,6 +159,18 @@ func TestADrainingVoterThatReturnsGivesWayS18(t *testing.T) {
 		return nil
 	})
 	keepsAllFlows(t, watch(t, l), run, other, voter)
+}
+
+// pairWithUDP starts two nodes that survive each other, and get their buckets back without probation.
+func pairWithUDP(t *testing.T, o lab.Options) *lab.Lab {
+	t.Helper()
+	s := web("sourceip-sourceport", "tcp/80", "udp/7000")
+	s.QuorumLoss = "survive"
+	o.Nodes, o.Services, o.Mature = 2, map[string]lab.Service{"web": s}, "0s"
+	l := newLab(t, o)
+	startAgents(t, l)
+	singleVote(t, l)
+	return l
 }
 
 const lateFlows = 32
