@@ -157,7 +157,7 @@ func TestAnUpgradeMovesNoClient(t *testing.T) {
 				n.SetBin(old)
 			}
 			startAgents(t, l)
-			if commit == release.Latest { // it gives an address one seed
+			if !release.Before(commit, release.Fifth) { // it gives an address one seed
 				command(t, n1, "service", "set", "web", "seed=7", "--yes")
 				whole(t, l, moveLimit)
 			}
@@ -170,7 +170,7 @@ func TestAnUpgradeMovesNoClient(t *testing.T) {
 			if !maps.Equal(web, nodesOf(t, l, load.HTTP, webPort)) || !maps.Equal(echo, nodesOf(t, l, load.UDP, echoPort)) {
 				t.Error("clients have changed their nodes")
 			}
-			if commit == release.First || commit == release.Latest {
+			if commit == release.First || !release.Before(commit, release.Fifth) {
 				r, err := n1.Run("check", "--config", n1.ConfigFile())
 				words := strings.Fields(regexp.MustCompile(`service set web seed=\d+`).FindString(r.Stdout))
 				if err != nil || len(words) == 0 {

@@ -99,7 +99,7 @@ func TestASplitBrainIsCriticalOnBothSides(t *testing.T) {
 			theirs := endsSplitBrain + " on n1, n2 of this side"
 			for _, n := range lost {
 				if c.released {
-					n.SetBin(releasedProgram(t, release.Latest))
+					n.SetBin(releasedProgram(t, release.Fifth))
 					theirs = "earshot flush"
 				}
 				hasPower(t, l, n)

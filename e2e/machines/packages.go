@@ -53,28 +53,36 @@ func architecture() string {
 // Deb returns the path of the package under test.
 func Deb() string { return os.Getenv(envDeb) }
 
-// buildReleasedDeb builds the package of the latest release, unless bin/ has it or its tests will not run.
-func buildReleasedDeb() error {
+// buildReleasedDebs builds the packages of the releases whose tests will run, unless bin/ has them.
+func buildReleasedDebs() error {
 	tests, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
 	chosen, err := regexp.Compile(tests)
-	unneeded := err == nil && !chosen.MatchString("TestUpgradeFromTheRelease") && !chosen.MatchString("TestGoingBackWithAnOutage")
-	if unneeded {
-		return nil
+	upgrades := err != nil || chosen.MatchString("TestUpgradeFromTheRelease")
+	switch {
+	case upgrades:
+		return errors.Join(buildReleasedDeb(release.Fifth), buildReleasedDeb(release.Latest))
+	case chosen.MatchString("TestGoingBackWithAnOutage"):
+		return buildReleasedDeb(release.Fifth)
 	}
-	deb, err := release.Derive(release.Latest, "earshot-"+release.Latest+".deb", func(output string) *exec.Cmd {
+	return nil
+}
+
+func buildReleasedDeb(commit string) error {
+	deb, err := release.Derive(commit, "earshot-"+commit+".deb", func(output string) *exec.Cmd {
 		return exec.Command("sh", "-c", `cmd/earshot/package/build 0.0.0 "$1" && mv bin/*.deb "$0"`, output, architecture())
 	})
 	if errors.Is(err, release.ErrNoHistory) {
 		return nil
 	}
-	return errors.Join(err, os.Setenv(envReleased, deb))
+	return errors.Join(err, os.Setenv(envReleased+commit, deb))
 }
 
-// ReleasedDeb returns the path of the latest release's package.
-func ReleasedDeb(t *testing.T) string {
+// ReleasedDeb returns the path of a release's package, which buildReleasedDebs has built.
+func ReleasedDeb(t *testing.T, commit string) string {
 	t.Helper()
-	if os.Getenv(envReleased) == "" {
-		testenv.Missing(t, "release %s is %v", release.Latest, release.ErrNoHistory)
+	deb := os.Getenv(envReleased + commit)
+	if deb == "" {
+		testenv.Missing(t, "release %s is %v", commit, release.ErrNoHistory)
 	}
-	return os.Getenv(envReleased)
+	return deb
 }

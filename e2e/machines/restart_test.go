@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"earshot/internal/release"
 )
 
 // All agents restart, 0 to 3 s apart, as Ansible and unattended upgrades have them do.
@@ -53,18 +55,23 @@ func (l *Lab) restartSkewed(t *testing.T, command string) {
 	}
 }
 
-// A cluster of the latest release is upgraded node by node.
+// A cluster of a release is upgraded node by node.
 func TestUpgradeFromTheRelease(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		name  string
-		nodes int
-		kind  Kind
-		suite Suite
-	}{{"3 nodes from files", 3, FromFiles, Debian13}, {"2 nodes joined", 2, Joined, Debian12}} {
-		t.Run(c.name, func(t *testing.T) {
+		commit, name string
+		nodes        int
+		kind         Kind
+		suite        Suite
+	}{
+		{release.Latest, "3 nodes from files", 3, FromFiles, Debian13},
+		{release.Latest, "2 nodes joined", 2, Joined, Debian12},
+		{release.Fifth, "3 nodes from files", 3, FromFiles, Debian13},
+		{release.Fifth, "2 nodes joined", 2, Joined, Debian12},
+	} {
+		t.Run(c.name+" of "+c.commit, func(t *testing.T) {
 			t.Parallel()
-			deb := ReleasedDeb(t)
+			deb := ReleasedDeb(t, c.commit)
 			l := Start(t, Options{Nodes: c.nodes, Suite: c.suite, Bare: true})
 			l.Each(func(m *Machine) { m.Install(deb) })
 			l.Form(c.kind)
@@ -111,10 +118,10 @@ func TestATypoAndARestartOnAllNodes(t *testing.T) {
 	}
 }
 
-// A cluster with today's defaults has a state that the latest release cannot read.
+// A cluster with today's defaults has a state that 0.5.0 cannot read.
 func TestGoingBackWithAnOutage(t *testing.T) {
 	t.Parallel()
-	deb := ReleasedDeb(t)
+	deb := ReleasedDeb(t, release.Fifth)
 	l := Start(t, Options{Nodes: 3})
 	l.Form(Joined, "drain=7m") // only the export has this setting
 	n1 := l.Nodes[0]

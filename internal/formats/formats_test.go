@@ -9,6 +9,7 @@ func TestReaders(t *testing.T) {
 		8:                "0.4.0 or later",
 		9:                "0.4.0 or later",
 		10:               "0.5.0 or later",
+		11:               "0.6.0 or later",
 		latest.Reads + 1: "a release after " + latest.Name,
 	} {
 		got := Readers(format)

@@ -20,14 +20,15 @@ const (
 	Third  = "12bdaf1"
 	Fourth = "72d0f63a"
 	Fifth  = "5d485982"
+	Sixth  = "be82485f"
 
 	// Latest is the release from which users upgrade.
-	Latest = Fifth
+	Latest = Sixth
 )
 
 // All lists the releases, the oldest first. Their agents work in one cluster with those of every
 // later version.
-func All() []string { return []string{First, Second, Third, Fourth, Fifth} }
+func All() []string { return []string{First, Second, Third, Fourth, Fifth, Sixth} }
 
 // Before reports whether a release is older than another one.
 func Before(commit, other string) bool {
