@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
-	"regexp"
 	"slices"
 )
 
@@ -19,6 +18,59 @@ var boundaries = map[token.Token]struct{ changed, call string }{
 
 // choosers return one of their two arguments.
 var choosers = map[string]string{"min": "switches.Min", "max": "switches.Max", "protocol.Latest": "protocol.Latest"}
+
+// changeExpression returns the text of an expression with all its mutants.
+func (r *rewriter) changeExpression(e ast.Expr, parent ast.Node) string {
+	if r.info.Types[e].Value != nil {
+		return r.changeArgument(e, parent, r.between(e.Pos(), e.End()))
+	}
+	text := r.changeOperator(e)
+	text = r.deleteCall(e, parent, text)
+	text = r.changeMoment(e, parent, text)
+	text = r.changeArgument(e, parent, text)
+	return r.changeValue(e, parent, text)
+}
+
+// changeArgument flips a boolean argument: a constant to the other one, and any other value to each. changeValue has
+// the arguments with an operator.
+func (r *rewriter) changeArgument(e ast.Expr, parent ast.Node, text string) string {
+	call, inCall := parent.(*ast.CallExpr)
+	isBoolean := r.hasType(e, "bool") || r.hasType(e, "untyped bool")
+	if !inCall || e == call.Fun || !isBoolean || isOperation(e) || r.isExemptCall(call) {
+		return text
+	}
+	what := r.oneLine(e) + " for " + types.ExprString(call.Fun)
+	constant := r.info.Types[e].Value
+	for _, forced := range []string{"true", "false"} {
+		if constant == nil || constant.String() != forced {
+			text = fmt.Sprintf("switches.Value(%q, %s, %s)", r.addNamed(e, what, forced), text, forced)
+		}
+	}
+	return text
+}
+
+// changeMoment takes the present for a time in a variable, where that is passed on or begins a period. A lease must
+// count from its request, however late the answer comes.
+func (r *rewriter) changeMoment(e ast.Expr, parent ast.Node, text string) string {
+	variable, isName := e.(*ast.Ident)
+	if !isName || variable.Name == "now" || !r.info.Types[e].IsValue() || !r.hasType(e, "time.Time") {
+		return text
+	}
+	switch parent := parent.(type) {
+	case *ast.ReturnStmt, *ast.KeyValueExpr:
+	case *ast.CallExpr:
+		if r.isExemptCall(parent) || r.callsPackage(parent, "time") {
+			return text
+		}
+	case *ast.SelectorExpr:
+		if parent.Sel.Name != "Add" {
+			return text
+		}
+	default:
+		return text
+	}
+	return fmt.Sprintf("switches.Now(%q, %s)", r.add(e, "time.Now()"), text)
+}
 
 // changeOperator returns the text of an expression with the mutants that need its operands.
 func (r *rewriter) changeOperator(e ast.Expr) string {
@@ -86,26 +138,17 @@ func forcedValues(e ast.Expr, parent ast.Node) (toTrue, toFalse bool) {
 	case *ast.IfStmt, *ast.CaseClause, *ast.ReturnStmt:
 		return toTrue, toFalse
 	case *ast.AssignStmt, *ast.ValueSpec, *ast.KeyValueExpr, *ast.CallExpr:
-		switch e.(type) {
-		case *ast.BinaryExpr, *ast.UnaryExpr:
+		if isOperation(e) {
 			return toTrue, toFalse
 		}
 	}
 	return false, false
 }
 
-// notification matches the functions that log, or wake another goroutine.
-var notification = regexp.MustCompile(`\.[lL]og\.(Debug|Info|Warn|Error)$|^protocol\.Signal$`)
-
-// onlyNotifies reports whether a statement does nothing but that. Its condition decides nothing about safety.
-func onlyNotifies(node ast.Node) bool {
-	switch node := node.(type) {
-	case *ast.ExprStmt:
-		call, isCall := node.X.(*ast.CallExpr)
-		return isCall && notification.MatchString(types.ExprString(call.Fun))
-	case *ast.IfStmt:
-		acts := func(s ast.Stmt) bool { return !onlyNotifies(s) }
-		return node.Else == nil && !slices.ContainsFunc(node.Body.List, acts)
+func isOperation(e ast.Expr) bool {
+	switch e.(type) {
+	case *ast.BinaryExpr, *ast.UnaryExpr:
+		return true
 	}
 	return false
 }

@@ -10,17 +10,38 @@ import (
 	"strings"
 )
 
-const (
-	functionsFile = "internal/mutants/functions.txt"
-	survivorsFile = "internal/mutants/survivors.txt"
-)
+// listsDir has a file for each package, with paragraphs of two kinds.
+//
+// A package, with a pattern for its tests if not all are to run. The indented words say what is changed: Function or
+// Type.Method, file.go, or * for the whole package. -Function exempts one that only logs or makes text, and its calls.
+//
+// Changes that may survive, as the report prints them. The indented text is the reason.
+const listsDir = "internal/mutants/lists"
 
-// A target is a package in the list of functions. One without functions only provides wider tests.
-type target struct {
-	dir       string   // relative to the module
-	tests     string   // a pattern as for go test -run
-	functions []string // Function or Type.Method
+// lists is all that listsDir says.
+type lists struct {
+	mutated []target
+	wider   []target          // without words: their tests run for the survivors of all packages
+	reasons map[string]string // by the name of a mutant
 }
+
+// A target is a package in the lists.
+type target struct {
+	dir   string // relative to the module
+	tests string // a pattern as for go test -run
+	words []string
+}
+
+// selects returns the words that have a function changed.
+func (t target) selects(file, function string) []string {
+	if t.exempts(function) {
+		return nil
+	}
+	unrelated := func(word string) bool { return !slices.Contains(t.words, word) }
+	return slices.DeleteFunc([]string{"*", file, function}, unrelated)
+}
+
+func (t target) exempts(function string) bool { return slices.Contains(t.words, "-"+function) }
 
 // A paragraph is some lines at the margin, and the indented lines that follow them.
 type paragraph struct{ heads, body []string }
@@ -29,7 +50,7 @@ type paragraph struct{ heads, body []string }
 func readParagraphs(path string) ([]paragraph, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: run this in the root of the repository", err)
+		return nil, err
 	}
 	var all []paragraph
 	for block := range strings.SplitSeq(string(data), "\n\n") {
@@ -53,25 +74,51 @@ func readParagraphs(path string) ([]paragraph, error) {
 	return all, nil
 }
 
-// readTargets returns the packages to mutate, and those with the wider tests.
-func readTargets(root string) (mutated, wider []target, err error) {
-	paragraphs, err := readParagraphs(filepath.Join(root, functionsFile))
+func readLists(root string) (*lists, error) {
+	dir := filepath.Join(root, listsDir)
+	files, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, nil, err
+		return nil, fmt.Errorf("%w: run this in the root of the repository", err)
 	}
-	for _, p := range paragraphs {
-		if len(p.heads) != 1 {
-			return nil, nil, fmt.Errorf("%s: a paragraph must start with one package: %v", functionsFile, p)
+	l := &lists{reasons: map[string]string{}}
+	for _, file := range files {
+		path := filepath.Join(dir, file.Name())
+		paragraphs, err := readParagraphs(path)
+		if err != nil {
+			return nil, err
 		}
-		t := target{functions: strings.Fields(strings.Join(p.body, " "))}
-		t.dir, t.tests, _ = strings.Cut(p.heads[0], " ")
-		if len(t.functions) > 0 {
-			mutated = append(mutated, t)
-		} else {
-			wider = append(wider, t)
+		for _, p := range paragraphs {
+			if err := l.add(p); err != nil {
+				return nil, fmt.Errorf("%s: %w: %v", path, err, p)
+			}
 		}
 	}
-	return mutated, wider, nil
+	return l, nil
+}
+
+func (l *lists) add(p paragraph) error {
+	body := strings.Join(p.body, " ")
+	listsChanges := len(p.heads) > 0 && strings.Contains(p.heads[0], " => ")
+	if listsChanges {
+		if body == "" {
+			return errors.New("changes need an indented reason")
+		}
+		for _, name := range p.heads {
+			l.reasons[name] = body
+		}
+		return nil
+	}
+	if len(p.heads) != 1 {
+		return errors.New("a paragraph must start with one package, or with changes")
+	}
+	t := target{words: strings.Fields(body)}
+	t.dir, t.tests, _ = strings.Cut(p.heads[0], " ")
+	if len(t.words) > 0 {
+		l.mutated = append(l.mutated, t)
+	} else {
+		l.wider = append(l.wider, t)
+	}
+	return nil
 }
 
 // selectPackages returns the directories that the arguments name, or all without arguments.
@@ -99,7 +146,7 @@ func selectPackages(root string, targets []target, args []string) (map[string]bo
 		}
 		if !found {
 			return nil, fmt.Errorf("%s lists no function of %s. Add some, or choose from:\n  ./%s",
-				functionsFile, arg, strings.Join(dirs, "\n  ./"))
+				listsDir, arg, strings.Join(dirs, "\n  ./"))
 		}
 	}
 	return selected, nil
@@ -122,26 +169,14 @@ func withinModule(root, arg string) (string, error) {
 }
 
 // addReasons gives the listed survivors their reasons. It fails for an entry that matches no mutant.
-func addReasons(root string, mutants []*mutant) error {
-	paragraphs, err := readParagraphs(filepath.Join(root, survivorsFile))
-	if err != nil {
-		return err
-	}
-	reasons := map[string]string{}
-	for _, p := range paragraphs {
-		if len(p.heads) == 0 || len(p.body) == 0 {
-			return fmt.Errorf("%s: a paragraph needs changes and an indented reason: %v", survivorsFile, p)
-		}
-		for _, name := range p.heads {
-			reasons[name] = strings.Join(p.body, " ")
-		}
-	}
+func (l *lists) addReasons(mutants []*mutant) (err error) {
+	reasons := maps.Clone(l.reasons)
 	for _, m := range mutants {
 		m.reason = reasons[m.name]
 		delete(reasons, m.name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
-		err = errors.Join(err, fmt.Errorf("%s: no mutant matches, so update or delete: %s", survivorsFile, name))
+		err = errors.Join(err, fmt.Errorf("%s: no mutant matches, so update or delete: %s", listsDir, name))
 	}
 	return err
 }

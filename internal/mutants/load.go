@@ -33,8 +33,8 @@ type goPackage struct {
 }
 
 // derive finds the mutants of the targets' functions, with their reasons. It writes no source file.
-func (w workspace) derive(ctx context.Context, targets []target) (*mutation, error) {
-	packages, err := w.listPackages(ctx, targets)
+func (w workspace) derive(ctx context.Context, l *lists) (*mutation, error) {
+	packages, err := w.listPackages(ctx, l.mutated)
 	if err != nil {
 		return nil, err
 	}
@@ -42,12 +42,12 @@ func (w workspace) derive(ctx context.Context, targets []target) (*mutation, err
 	open := func(path string) (io.ReadCloser, error) { return os.Open(packages[path].Export) }
 	checker := types.Config{Importer: importer.ForCompiler(positions, "gc", open)}
 	all := &mutation{files: map[string]string{}}
-	for _, t := range targets {
-		info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
+	for _, t := range l.mutated {
+		info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
 		var trees []*ast.File
 		var files []*rewriter
 		for _, name := range packages[module+t.dir].GoFiles {
-			r := &rewriter{path: filepath.Join(t.dir, name), info: info}
+			r := &rewriter{target: t, path: filepath.Join(t.dir, name), info: info}
 			if err := r.parse(w.root, positions); err != nil {
 				return nil, err
 			}
@@ -61,7 +61,7 @@ func (w workspace) derive(ctx context.Context, targets []target) (*mutation, err
 			return nil, err
 		}
 	}
-	return all, addReasons(w.root, all.mutants)
+	return all, l.addReasons(all.mutants)
 }
 
 func (r *rewriter) parse(root string, positions *token.FileSet) error {
@@ -82,17 +82,22 @@ func (r *rewriter) parse(root string, positions *token.FileSet) error {
 func (all *mutation) add(t target, files []*rewriter) error {
 	found := map[string]bool{}
 	for _, r := range files {
-		text := r.rewriteFile(t.functions)
+		text := r.rewriteFile()
+		for _, function := range r.declared {
+			found["-"+function] = true
+		}
 		for _, m := range r.mutants {
 			all.mutants = append(all.mutants, m)
 			all.files[r.path] = text
-			found[m.function] = true
+			for _, word := range t.selects(filepath.Base(m.path), m.function) {
+				found[word] = true
+			}
 		}
 	}
-	missing := slices.DeleteFunc(slices.Clone(t.functions), func(name string) bool { return found[name] })
+	missing := slices.DeleteFunc(slices.Clone(t.words), func(name string) bool { return found[name] })
 	if len(missing) > 0 {
 		return fmt.Errorf("%s: %s has nothing to change in %s: list the functions that decide in their place",
-			functionsFile, t.dir, strings.Join(missing, ", "))
+			listsDir, t.dir, strings.Join(missing, ", "))
 	}
 	return nil
 }
@@ -108,7 +113,7 @@ func (w workspace) listPackages(ctx context.Context, targets []target) (map[stri
 	cmd.Stderr = &problems
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("compile the packages of %s: %w\n%s", functionsFile, err, &problems)
+		return nil, fmt.Errorf("compile the packages of %s: %w\n%s", listsDir, err, &problems)
 	}
 	packages := map[string]goPackage{}
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {

@@ -1,12 +1,13 @@
-// Command mutants changes each condition of the functions in functions.txt, one at a time, and names the changes
+// Command mutants makes small changes in the code that the directory lists names, one at a time, and prints those
 // that no test notices:
 //
-//	mutants [-quick] [-v] [-run PATTERN] [PACKAGE...]
+//	mutants [-quick] [-v] [-run PATTERN] [-retry FILE] [PACKAGE...]
 //
-// It fails unless survivors.txt has a reason for exactly those. See docs/internals/contributing.md.
+// It fails unless the lists have a reason for exactly those. See docs/internals/contributing.md.
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -27,6 +28,7 @@ type job struct {
 	goTest         []string // the arguments of go that build tests
 	packages       []string
 	pattern        string
+	retry          string // a file with an earlier report
 	quick, verbose bool
 	out            io.Writer
 }
@@ -36,8 +38,9 @@ func main() {
 	flag.BoolVar(&j.quick, "quick", false, "run only the tests of a mutant's own package")
 	flag.BoolVar(&j.verbose, "v", false, "print every mutant, with the test that notices it or the reason")
 	flag.StringVar(&j.pattern, "run", "", "try only the mutants whose names match this `pattern`")
+	flag.StringVar(&j.retry, "retry", "", "try only the mutants that the report in this `file` names")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage: mutants [-quick] [-v] [-run PATTERN] [PACKAGE...]")
+		fmt.Fprintln(os.Stderr, "usage: mutants [-quick] [-v] [-run PATTERN] [-retry FILE] [PACKAGE...]")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -56,7 +59,7 @@ func main() {
 }
 
 func (j job) run(ctx context.Context) (err error) {
-	targets, wider, err := readTargets(j.checkout)
+	l, err := readLists(j.checkout)
 	if err != nil {
 		return err
 	}
@@ -66,21 +69,22 @@ func (j job) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 	w := workspace{root: filepath.Join(temp, "source"), temp: temp}
-	mutants, err := j.prepare(ctx, w, targets)
+	mutants, err := j.prepare(ctx, w, l)
 	if err != nil {
 		return err
 	}
-	for _, t := range targets {
+	for _, t := range l.mutated {
 		own := filter(mutants, func(m *mutant) bool { return filepath.Dir(m.path) == t.dir })
 		if err := j.test(ctx, w, t, own); err != nil {
 			return err
 		}
 	}
 	if j.quick {
-		wider = nil
+		return j.report(mutants)
 	}
-	for _, t := range wider {
-		if err := j.test(ctx, w, t, filter(mutants, (*mutant).unexplained)); err != nil {
+	for _, t := range l.wider {
+		untried := filter(mutants, func(m *mutant) bool { return m.unexplained() && filepath.Dir(m.path) != t.dir })
+		if err := j.test(ctx, w, t, untried); err != nil {
 			return err
 		}
 	}
@@ -88,27 +92,27 @@ func (j job) run(ctx context.Context) (err error) {
 }
 
 // prepare writes the source with the selected mutants into the workspace, and returns them.
-func (j job) prepare(ctx context.Context, w workspace, targets []target) ([]*mutant, error) {
-	selected, err := selectPackages(j.checkout, targets, j.packages)
+func (j job) prepare(ctx context.Context, w workspace, l *lists) ([]*mutant, error) {
+	selected, err := selectPackages(j.checkout, l.mutated, j.packages)
 	if err != nil {
 		return nil, err
 	}
-	pattern, err := regexp.Compile(j.pattern)
+	isWanted, err := j.nameFilter()
 	if err != nil {
-		return nil, fmt.Errorf("-run: %w", err)
+		return nil, err
 	}
 	if err := w.copySource(j.checkout); err != nil {
 		return nil, err
 	}
-	all, err := w.derive(ctx, targets)
+	all, err := w.derive(ctx, l)
 	if err != nil {
 		return nil, err
 	}
 	mutants := filter(all.mutants, func(m *mutant) bool {
-		return selected[filepath.Dir(m.path)] && pattern.MatchString(m.name)
+		return selected[filepath.Dir(m.path)] && isWanted(m.name)
 	})
 	if len(mutants) == 0 {
-		return nil, fmt.Errorf("no mutant matches %q: name a function of %s", j.pattern, functionsFile)
+		return nil, fmt.Errorf("no mutant matches -run and -retry: name a function of %s", listsDir)
 	}
 	for path, text := range all.files {
 		if !selected[filepath.Dir(path)] {
@@ -119,6 +123,24 @@ func (j job) prepare(ctx context.Context, w workspace, targets []target) ([]*mut
 		}
 	}
 	return mutants, nil
+}
+
+// nameFilter selects mutants by -run and -retry.
+func (j job) nameFilter() (func(name string) bool, error) {
+	pattern, err := regexp.Compile(j.pattern)
+	if err != nil {
+		return nil, fmt.Errorf("-run: %w", err)
+	}
+	if j.retry == "" {
+		return pattern.MatchString, nil
+	}
+	report, err := os.ReadFile(j.retry)
+	if err != nil {
+		return nil, fmt.Errorf("-retry: %w", err)
+	}
+	return func(name string) bool {
+		return pattern.MatchString(name) && bytes.Contains(report, []byte(": "+name+"\n"))
+	}, nil
 }
 
 // test tries mutants with the tests of one package.

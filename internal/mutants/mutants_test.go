@@ -20,11 +20,13 @@ func check(t *testing.T, err error) {
 // A function that is renamed, or a listed condition that changes, must not drop out of make mutants unseen.
 func TestTheListsMatchTheCode(t *testing.T) {
 	w := workspace{root: "../..", temp: t.TempDir()}
-	targets, _, err := readTargets(w.root)
+	l, err := readLists(w.root)
 	check(t, err)
-	_, err = w.derive(t.Context(), targets)
+	_, err = w.derive(t.Context(), l)
 	check(t, err)
 }
+
+const functionsFile, survivorsFile = listsDir + "/vote.txt", listsDir + "/survivors.txt"
 
 const sampleSource = `package vote
 
@@ -96,14 +98,89 @@ vote/vote.go:10: listed: vote.End: lease < 0 => false
 	None is negative.
 vote/vote.go:10: SURVIVES: vote.End: limit < 0 => false
 vote/vote.go:10: SURVIVES: vote.End: lease < 0 || limit < 0 => true
+vote/vote.go:11: SURVIVES: vote.End: sent => time.Now()
 vote/vote.go:13: SURVIVES: vote.End: sent.Add(min(lease, limit) - time.Second) => sent
+vote/vote.go:13: SURVIVES: vote.End: sent => time.Now() #2
 vote/vote.go:13: SURVIVES: vote.End: min(lease, limit) - time.Second => min(lease, limit)
 vote/vote.go:13: SURVIVES: vote.End: min(lease, limit) => lease
 vote/vote.go:13: SURVIVES: vote.End: min(lease, limit) => limit
-13 mutants: 5 noticed, 1 survive for a stated reason, 7 survive without one
+15 mutants: 5 noticed, 1 survive for a stated reason, 9 survive without one
 `
 	if err == nil || !strings.HasSuffix(out.String(), want) {
 		t.Errorf("error %v, and the output\n%s\nwant an error, and%s", err, out, want)
+	}
+}
+
+const connectingSource = `package vote
+
+import ("fmt"; "log/slog"; "sync"; "time")
+
+type Disk interface{ Save(armed, synced bool) error }
+
+type Node struct { Disk; mu sync.Mutex; Saves int; Until time.Time }
+
+func (n *Node) Arm(armed bool, asked time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err := n.Save(armed, true); err != nil {
+		slog.Warn(fmt.Sprint(armed, n.Saves > 1))
+	}
+	n.tell(armed)
+	n.count()
+	n.Until = asked.Add(time.Hour)
+}
+
+func (n *Node) count() { n.Saves++ }
+
+func (n *Node) tell(armed bool) {
+	if armed { n.count() }
+}
+`
+
+// The fake ignores an argument, and the test never looks at the count.
+const connectingTest = `package vote; import ("testing"; "time")
+type disk struct{ armed bool }
+func (d *disk) Save(armed, _ bool) error { d.armed = armed; return nil }
+func TestArm(t *testing.T) {
+	d := &disk{}
+	n := Node{Disk: d}
+	n.Arm(true, time.Time{})
+	if !d.armed || n.Until.Hour() != 1 || n.Until.Year() != 1 { t.Fail() }
+}`
+
+func TestAWholeFileLosesCallsAssignmentsAndArguments(t *testing.T) {
+	j, out := sample(t, map[string]string{
+		functionsFile:       "vote\n\tnode.go -Node.tell",
+		"vote/node.go":      connectingSource,
+		"vote/node_test.go": connectingTest,
+	})
+	err := j.run(t.Context())
+	const want = `
+vote/node.go:12: SURVIVES: vote.Node.Arm: armed for n.Save => true
+vote/node.go:12: noticed by TestArm: vote.Node.Arm: armed for n.Save => false
+vote/node.go:12: SURVIVES: vote.Node.Arm: true for n.Save => false
+vote/node.go:12: noticed by TestArm: vote.Node.Arm: n.Save(armed, true) => deleted
+vote/node.go:16: SURVIVES: vote.Node.Arm: n.count() => deleted
+vote/node.go:17: noticed by TestArm: vote.Node.Arm: asked.Add(time.Hour) => asked
+vote/node.go:17: noticed by TestArm: vote.Node.Arm: asked => time.Now()
+vote/node.go:17: noticed by TestArm: vote.Node.Arm: n.Until = asked.Add(time.Hour) => deleted
+vote/node.go:20: SURVIVES: vote.Node.count: n.Saves++ => deleted
+9 mutants: 5 noticed, 0 survive for a stated reason, 4 survive without one
+`
+	if err == nil || !strings.HasSuffix(out.String(), want) {
+		t.Errorf("error %v, and the output\n%s\nwant an error, and%s", err, out, want)
+	}
+}
+
+func TestRetryTriesOnlyWhatAReportNames(t *testing.T) {
+	j, out := sample(t, map[string]string{
+		"vote/vote_test.go": sampleTest("TestOwn", `if Wins(3, 5, true) { t.Fail() }`),
+		"report":            "vote/vote.go:6: SURVIVES: vote.Wins: !barred => true\n",
+	})
+	j.retry = filepath.Join(j.checkout, "report")
+	check(t, j.run(t.Context()))
+	if !strings.Contains(out.String(), "1 mutants: 1 noticed") {
+		t.Error(out)
 	}
 }
 
@@ -117,12 +194,13 @@ func TestAReasonMustBeNeeded(t *testing.T) {
 
 func TestBadInputGivesNoResult(t *testing.T) {
 	for want, files := range map[string]map[string]string{
-		"nothing to change in Loses": {functionsFile: "vote\n\tWins Loses"},
-		"lists no function of":       {functionsFile: "other\n\tWins"},
-		"no mutant matches":          {survivorsFile: "vote.Wins: !banned => true\n\tNobody is."},
-		"an indented reason":         {survivorsFile: "vote.Wins: !barred => true"},
-		"build the tests of vote":    {"vote/vote_test.go": sampleTest("TestOwn", `Wins()`)},
-		"fails without a mutant":     {"vote/vote_test.go": sampleTest("TestOwn", `t.Error(Wins(1, 1, true))`)},
+		"nothing to change in Loses":          {functionsFile: "vote\n\tWins Loses"},
+		"nothing to change in gone.go, -Gone": {functionsFile: "vote\n\t* gone.go -Gone"},
+		"lists no function of":                {functionsFile: "other\n\tWins"},
+		"no mutant matches":                   {survivorsFile: "vote.Wins: !banned => true\n\tNobody is."},
+		"an indented reason":                  {survivorsFile: "vote.Wins: !barred => true"},
+		"build the tests of vote":             {"vote/vote_test.go": sampleTest("TestOwn", `Wins()`)},
+		"fails without a mutant":              {"vote/vote_test.go": sampleTest("TestOwn", `t.Error(Wins(1, 1, true))`)},
 	} {
 		t.Run(want, func(t *testing.T) {
 			j, out := sample(t, files)

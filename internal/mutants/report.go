@@ -29,10 +29,10 @@ func (j job) report(mutants []*mutant) error {
 	fmt.Fprintf(j.out, "%d mutants: %d noticed, %d survive for a stated reason, %d survive without one\n",
 		len(mutants), noticed, len(mutants)-noticed-unexplained, unexplained)
 	if unexplained > 0 {
-		return fmt.Errorf("write a test for each survivor. If its change cannot matter, say why in %s", survivorsFile)
+		return fmt.Errorf("write a test for each survivor. If its change cannot matter, say why in %s", listsDir)
 	}
 	if len(filter(mutants, (*mutant).wronglyListed)) > 0 {
-		return fmt.Errorf("delete the changes that tests notice from %s", survivorsFile)
+		return fmt.Errorf("delete the changes that tests notice from %s", listsDir)
 	}
 	return nil
 }

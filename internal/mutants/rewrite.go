@@ -6,11 +6,10 @@ import (
 	"go/token"
 	"go/types"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
-// A mutant is one change of one expression.
+// A mutant is one change of one expression or statement.
 type mutant struct {
 	id       string // selects it at run time
 	name     string // names it without a line number, as in the list of survivors
@@ -23,6 +22,7 @@ type mutant struct {
 
 // A rewriter puts all mutants of one file into its text, each behind a switch.
 type rewriter struct {
+	target       target
 	path, source string
 	tree         *ast.File
 	positions    *token.File
@@ -31,17 +31,22 @@ type rewriter struct {
 	function string         // the one being rewritten
 	names    map[string]int // how often each name has occurred in it
 	mutants  []*mutant
+	declared []string // all functions of the file
 }
 
-func (r *rewriter) rewriteFile(functions []string) string {
+func (r *rewriter) rewriteFile() string {
 	from := r.tree.Name.End()
 	text := r.between(r.tree.FileStart, from) + `; import "` + module + `internal/mutants/switches"`
 	for _, declaration := range r.tree.Decls {
 		f, isFunction := declaration.(*ast.FuncDecl)
-		if !isFunction || !slices.Contains(functions, functionName(f)) {
+		if !isFunction {
 			continue
 		}
 		r.function = functionName(f)
+		r.declared = append(r.declared, r.function)
+		if len(r.target.selects(filepath.Base(r.path), r.function)) == 0 {
+			continue
+		}
 		r.names = map[string]int{}
 		text += r.between(from, f.Body.Pos()) + r.rewrite(f.Body, f)
 		from = f.End()
@@ -58,15 +63,30 @@ func functionName(f *ast.FuncDecl) string {
 
 // rewrite returns the text of a node with all its mutants.
 func (r *rewriter) rewrite(node, parent ast.Node) string {
-	e, isExpression := node.(ast.Expr)
-	isConstant := isExpression && r.info.Types[e].Value != nil
-	switch {
-	case isConstant, onlyNotifies(node):
+	if r.isText(node) {
 		return r.between(node.Pos(), node.End())
-	case isExpression:
-		return r.changeValue(e, parent, r.changeOperator(e))
+	}
+	switch node := node.(type) {
+	case ast.Expr:
+		return r.changeExpression(node, parent)
+	case *ast.IfStmt:
+		if r.onlyNotifies(node) {
+			return r.rewriteActions(node)
+		}
+	case ast.Stmt:
+		return r.deleteStatement(node, parent, r.rewriteChildren(node))
 	}
 	return r.rewriteChildren(node)
+}
+
+// rewriteActions changes the statements of an if, and leaves its condition alone.
+func (r *rewriter) rewriteActions(s *ast.IfStmt) string {
+	text, from := "", s.Pos()
+	if s.Init != nil {
+		text = r.between(from, s.Init.Pos()) + r.rewrite(s.Init, s)
+		from = s.Init.End()
+	}
+	return text + r.between(from, s.Body.Pos()) + r.rewrite(s.Body, s)
 }
 
 func (r *rewriter) rewriteChildren(node ast.Node) string {
@@ -82,8 +102,10 @@ func (r *rewriter) rewriteChildren(node ast.Node) string {
 }
 
 // add notes a mutant, and returns its id.
-func (r *rewriter) add(e ast.Expr, change string) string {
-	name := fmt.Sprintf("%s.%s: %s => %s", filepath.Base(filepath.Dir(r.path)), r.function, r.oneLine(e), change)
+func (r *rewriter) add(e ast.Node, change string) string { return r.addNamed(e, r.oneLine(e), change) }
+
+func (r *rewriter) addNamed(e ast.Node, what, change string) string {
+	name := fmt.Sprintf("%s.%s: %s => %s", filepath.Base(filepath.Dir(r.path)), r.function, what, change)
 	r.names[name]++
 	if r.names[name] > 1 {
 		name += fmt.Sprintf(" #%d", r.names[name])
@@ -98,6 +120,12 @@ func (r *rewriter) between(from, to token.Pos) string {
 	return r.source[r.positions.Offset(from):r.positions.Offset(to)]
 }
 
-func (r *rewriter) oneLine(e ast.Expr) string {
+func (r *rewriter) oneLine(e ast.Node) string {
 	return strings.Join(strings.Fields(r.between(e.Pos(), e.End())), " ")
+}
+
+// firstLine names a statement, which may hold a whole function.
+func (r *rewriter) firstLine(s ast.Node) string {
+	line, _, _ := strings.Cut(r.between(s.Pos(), s.End()), "\n")
+	return line
 }

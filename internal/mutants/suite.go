@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,7 +23,8 @@ import (
 type suite struct {
 	workspace
 	dir, binary string
-	tests       []*test // the quickest first
+	tests       []*test  // the quickest first
+	killers     sync.Map // by function, the test that has last noticed a change in it
 }
 
 // A test is what a run without a mutant has shown.
@@ -88,38 +90,64 @@ func (s *suite) measure(ctx context.Context, t *test) error {
 
 // try looks for a test that notices the mutant.
 func (s *suite) try(ctx context.Context, m *mutant) error {
-	for _, t := range s.tests {
-		if !t.differs[m.id] {
-			continue
-		}
-		failed, err := s.fails(ctx, t, m)
-		if failed { // one failure may be chance, in a test with a real clock
-			failed, err = s.fails(ctx, t, m)
+	for _, t := range s.candidates(m) {
+		result, err := s.run(ctx, t, m)
+		if result == failed { // one failure may be chance, in a test with a real clock
+			result, err = s.run(ctx, t, m)
 		}
 		if err != nil {
 			return err
 		}
-		if failed {
+		if result != passed {
 			m.killer = t.name
+			s.killers.Store(m.function, t)
 			return nil
 		}
 	}
 	return nil
 }
 
-// fails runs a test with a mutant. An endless loop fails by its CPU time, which a busy machine does not use up.
+// candidates returns the tests that can notice a mutant. The likeliest comes first, and then the quickest.
+func (s *suite) candidates(m *mutant) (tests []*test) {
+	likeliest, _ := s.killers.Load(m.function)
+	for _, t := range s.tests {
+		switch {
+		case !t.differs[m.id]:
+		case t == likeliest:
+			tests = slices.Insert(tests, 0, t)
+		default:
+			tests = append(tests, t)
+		}
+	}
+	return tests
+}
+
+// A result is how a test has ended under a mutant.
+type result int
+
+const (
+	passed result = iota
+	failed
+	looped
+)
+
+// run runs a test with a mutant. An endless loop fails by its CPU time, which a busy machine does not use up.
 // A test that only takes too long by the clock has noticed nothing.
-func (s *suite) fails(ctx context.Context, t *test, m *mutant) (bool, error) {
+func (s *suite) run(ctx context.Context, t *test, m *mutant) (result, error) {
 	limited, cancel := context.WithTimeout(ctx, time.Minute+10*t.wall)
 	defer cancel()
-	err := s.testCommand(limited, t, m.id, 2*time.Second+5*t.cpu).Run()
+	err := s.testCommand(limited, t, m.id, time.Second+5*t.cpu).Run()
 	if limited.Err() != nil {
-		return false, ctx.Err()
+		return passed, ctx.Err()
 	}
-	if _, exited := errors.AsType[*exec.ExitError](err); exited {
-		return true, nil
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	switch {
+	case !exited:
+		return passed, err
+	case exit.Exited():
+		return failed, nil
 	}
-	return false, err
+	return looped, nil // the limit has killed it
 }
 
 func (s *suite) testCommand(ctx context.Context, t *test, mutantID string, cpu time.Duration) *exec.Cmd {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"time"
 )
 
 const (
@@ -38,6 +39,20 @@ func Value[T comparable](id string, original, changed T) T {
 	}
 	return original
 }
+
+// Skips reports whether the mutant that deletes a statement is active.
+func Skips(id string) bool { return Value(id, false, true) }
+
+// Call is call(). The mutant leaves it out.
+func Call(id string, call func() error) error {
+	if Skips(id) {
+		return nil
+	}
+	return call()
+}
+
+// Now is t. The mutant is the present.
+func Now(id string, t time.Time) time.Time { return Value(id, t, time.Now()) }
 
 type integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
