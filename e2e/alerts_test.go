@@ -48,7 +48,6 @@ func TestEachCriticalCodePagesAndNoOther(t *testing.T) {
 // Prometheus has the shipped rules and the manual's scrape interval.
 func TestAFirewallOnAllNodesPagesWithinAMinute(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	s := newRoutedSite(t, lab.Options{Nodes: 3}, web("sourceip", "tcp/80"), func(c *lab.Config) { c.HTTP = ":7441" })
 	rules, err := filepath.Abs("../docs/earshot-alerts.yaml")
 	if err != nil {

@@ -59,7 +59,6 @@ func makeBridge(t *testing.T, l *lab.Lab, n *lab.Node, options string) {
 // one, is the first to learn that the old bridge has gone.
 func TestATakeoverAfterTheBridgesWereMadeAgain(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.Interface, service.MACMode, service.QuorumLoss = "br0", "unicast", "survive"
 	l := newLab(t, lab.Options{Nodes: 2, Mature: "0s", Services: map[string]lab.Service{"web": service}})

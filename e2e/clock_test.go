@@ -16,7 +16,7 @@ import (
 // while the agents run, and they also restart with it. Clients notice nothing, and commands and
 // invitations work.
 func TestAClockThatJumpsByYears(t *testing.T) {
-	longTest(t)
+	aloneTest(t) // it compiles the program with another standard library
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	bin := l.Nodes[0].Path("earshot-with-clock")
 	if err := lab.BuildWithClock(bin); err != nil {

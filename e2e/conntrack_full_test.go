@@ -18,7 +18,7 @@ import (
 // Datagrams from new ports fill a node's conntrack table. The kernel evicts them, so clients are served. The status
 // says both, and never that the node has no flows.
 func TestAConntrackTableFullOfQueries(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	l := newCluster(t, lab.Options{Nodes: 1, Services: webAndEcho("sourceip-sourceport")})
 	n, client := l.Nodes[0], l.Clients[0]
 	var injector *load.Injector

@@ -142,10 +142,9 @@ func TestTheSocketCheckSeesIntoAContainer(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.long {
-				longTest(t)
-			} else {
-				t.Parallel()
+				onlyInStories(t)
 			}
+			t.Parallel()
 			h := newContainerHost(t, tt.vip, 10+i, tt.match)
 			twin, err := lab.NewNamespace("twin") // it has the same addresses, and no server
 			mustDo(t, err)

@@ -48,9 +48,10 @@ func TestARuleForTheNodesOwnPacketsDoesNotFailItsServer(t *testing.T) {
 }
 
 func TestAQuietConnectionDoesNotMakeAContainerBusy(t *testing.T) {
+	longTest(t)
 	for i, dialed := range []string{"192.168.56.11", serviceAddr.String()} {
 		t.Run(dialed, func(t *testing.T) {
-			longTest(t)
+			t.Parallel()
 			h := newContainerHost(t, serviceAddr, 32+i, anyOwnAddress)
 			inhabit(t, h.container)
 			h.initAndLoseServer("tcp", ":80", "")
@@ -78,12 +79,13 @@ func TestAQuietConnectionDoesNotMakeAContainerBusy(t *testing.T) {
 }
 
 func TestAContainerIsCheckedBehindTheNodesFirewall(t *testing.T) {
+	longTest(t)
 	for i, tt := range []struct{ name, network, rule string }{
 		{"by interface", "tcp", "oifname pod0 ct state new drop"},
 		{"by address", "udp", "ip daddr 172.17.0.0/24 ct state new drop"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			longTest(t)
+			t.Parallel()
 			h := newContainerHost(t, serviceAddr, 34+i, anyOwnAddress)
 			inhabit(t, h.container)
 			h.initAndLoseServer(tt.network, ":80", "")

@@ -33,7 +33,6 @@ func TestANodeWithoutTheAddressMakesATestHandshakeH6(t *testing.T) {
 // The update of a container takes longer than clients need to show the fault, and less than the health check needs.
 func TestAHoldDownEndsWhenTheCheckSeesTheServerReturnH5(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	s := newDNSPair(t)
 	s.n1.sh("earshot service set dns check='{dns: 127.0.0.1, name: nas.home.arpa, interval: 500ms, fall: 100}' --yes")
 	awaitShares(t, "checked", s.n1, s.n2)

@@ -125,7 +125,7 @@ func TestOneOfTwoNodesDropsAllInputS21(t *testing.T) {
 	}{{true, load.HTTP, webPort}, {false, load.UDP, echoPort}, {false, load.HTTP, webPort}, {true, load.UDP, echoPort}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			if i > 1 {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			l := newCluster(t, lab.Options{Nodes: 2, Services: webAndEcho("sourceip"), Lease: 300 * time.Millisecond})

@@ -14,6 +14,7 @@ import (
 // Every routine job is one command on one node. No file is edited, and no request fails.
 func TestRoutineJobsUnderLoad(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	l := newLab(t, lab.Options{Nodes: 3})
 	serveAPI(t, l.Nodes...)
 	n1, n2, n3 := newMachine(t, l.Nodes[0]), newMachine(t, l.Nodes[1]), newMachine(t, l.Nodes[2])

@@ -51,7 +51,6 @@ func TestAnInterfaceInListenKeepsItsIPVersion(t *testing.T) {
 
 func TestAPairMeetsAgainAfterAnOutageOfDHCP(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	const outage = 12 * time.Second // each agent looks at its address twice
 	l := pairOnInterfaces(t)
 	for _, n := range l.Nodes {

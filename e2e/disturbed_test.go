@@ -191,7 +191,7 @@ func TestOtherRulesetsBesideOurs(t *testing.T) {
 // One node after another loads a firewall with a list of countries. No rule can be changed meanwhile, for
 // longer than a lease. But the leases do not depend on that, and no connection breaks.
 func TestLargeFirewallsOnAllNodes(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	w := watch(t, l)
 	news, old := generate(t, l, newConnections(l)), generate(t, l, openConnections(l))

@@ -24,7 +24,7 @@ func TestServersThatListenOnAnInterfaceServeTheVirtualIP(t *testing.T) {
 		m.stopServer()
 	}
 	t.Run("unbound", func(t *testing.T) {
-		longTest(t)
+		onlyInStories(t)
 		testenv.Tool(t, "unbound")
 		m := *m
 		m.t = t

@@ -262,7 +262,7 @@ func TestUnwantedUDPClientsMoveNothingH2F2(t *testing.T) {
 		for _, pause := range []time.Duration{5 * time.Second, often} {
 			t.Run(fmt.Sprintf("%s, a client every %v", name, pause), func(t *testing.T) {
 				if !strings.Contains(name, "VPN") || pause == often {
-					longTest(t)
+					onlyInStories(t)
 				}
 				t.Parallel()
 				s := newDNSPair(t)

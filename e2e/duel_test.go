@@ -100,13 +100,16 @@ func noneBroken(t *testing.T, r duel.Result) {
 	}
 }
 
-// runDuels has a subtest for each site, and below it one for each disturbance. The sites have the default lease,
-// so they run beside each other, but beside no other test.
+// runDuels has a subtest for each site, and below it one for each disturbance. The sites have the default lease.
+// So with -short, where other work shares the machine, they run beside each other, but beside no other test.
 func runDuels(t *testing.T, judge func(*testing.T, duel.Result), cases []duelCase) {
+	if !testing.Short() {
+		t.Parallel()
+	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			if c.short == nil {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel() // the sites mostly wait
 			disturbances := c.short
@@ -147,7 +150,7 @@ func newDuelSite(t *testing.T, o duel.Options) *duel.Site {
 		t.Fatal(err)
 	}
 	o.Bin, o.Patience = cmp.Or(o.Bin, bin), 10*time.Second
-	takePlaces(t, heavyLab)
+	takePlaces(t, duelLab)
 	site, err := duel.New(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

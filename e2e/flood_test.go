@@ -36,7 +36,7 @@ const (
 // and keep their flows, and the agents need little memory. Packets that find no room in the queue
 // only delay their clients.
 func TestAFloodAtMovingBuckets(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	undisturbed(t, func(t *testing.T) *clientMix {
 		c := handed(t)
 		frames := c.spoofed()

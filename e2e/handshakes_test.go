@@ -74,7 +74,6 @@ func TestANodeWhoseClientsFailGivesThemUp(t *testing.T) {
 // A firewall's reload may flush conntrack. The handshakes before it have completed all the same.
 func TestAFlushOfConntrackMovesNoBucketH1(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	const rate = 90 // each node's sample is full
 	s := newRoutedSite(t, lab.Options{Nodes: 3}, web("sourceip-sourceport", "tcp/80"))
 	client := s.Clients[0]
@@ -167,7 +166,6 @@ func TestCheckMakesAHandshakeWithEachNode(t *testing.T) {
 // With one bucket, one node owns that of every peer. It must not answer for a node whose port is closed.
 func TestOnlyTheNodeThatExpectsATestHandshakeAnswersH6(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	service := web("sourceip", "tcp/80")
 	service.Buckets = 1
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": service}})
@@ -225,7 +223,6 @@ func echoOnAllAddresses(t *testing.T, host *lab.Namespace, port string) {
 // As with Docker, a proxy has the port, and DNAT takes all requests past it to another host.
 func TestCheckAsksAPublishedUDPPort(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 1, Services: map[string]lab.Service{"dns": web("sourceip", "udp/53")}})
 	n, container := l.Nodes[0], l.Clients[0]
 	echoOnAllAddresses(t, n.Namespace, ":53")
@@ -260,7 +257,6 @@ func (s routedSite) letRun(run *load.Run) {
 // The node returns by a test handshake, or else tries clients ever more seldom.
 func TestALastingFaultFailsFewClients(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	for _, name := range []string{"a firewall drops", "policy routing"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -280,7 +276,6 @@ func TestALastingFaultFailsFewClients(t *testing.T) {
 
 func TestFloodsScansAndLossMoveNoBucket(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	for _, name := range []string{"a SYN flood", "a scan", "loss"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

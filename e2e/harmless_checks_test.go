@@ -70,6 +70,7 @@ func askWorkers(ctx context.Context, c *lab.Client, source netip.Addr, takes tim
 // no bucket, so they fail no further request.
 func TestChecksDoNoHarmUnderLoad(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	const requests = 12 // of each small client, one a second
 	for name, tt := range map[string]struct {
 		busy, small int           // parallel requests of one busy client; other clients

@@ -143,6 +143,7 @@ func TestTrafficIsShown(t *testing.T) {
 // With EARSHOT_SCREENSHOT, it saves a picture of that page to the named file.
 func TestThePageShowsAFailover(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	l := watchedCluster(t, 3)
 	b := startBrowser(t, l.Clients[0])
 	startAgents(t, l)

@@ -147,6 +147,7 @@ func TestRaisingTheMTUBreaksNothingU10(t *testing.T) {
 // Each node sends more than its link carries, so that a packet waits in its queue for over two leases.
 func TestASaturatedLinkCostsNoLease(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	l := newCluster(t, lab.Options{Nodes: 3, Services: relayedWeb()})
 	awaitFirstMoves(t, l)
 	sink, err := l.Clients[0].ListenPacket("udp", ":9")

@@ -125,7 +125,7 @@ func TestWhatImportWritesServesClients(t *testing.T) {
 	for name, s := range all {
 		t.Run(name, func(t *testing.T) {
 			if !s.short {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			for _, tool := range s.server.tools {

@@ -120,6 +120,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 	sizes, rotations := []int{3}, 2
 	if inFull(t) {
 		sizes, rotations = []int{2, 3}, 10
+		takePlaces(t, heavyLab)
 	}
 	for _, nodes := range sizes {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {

@@ -123,13 +123,15 @@ func kubernetesCommands(t *testing.T) (apiServer, ingress, reboot []string) {
 // Two machines follow the recipe with the real servers.
 func TestKubernetes(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	testenv.Tool(t, "nft")
 	apiServer, ingress, reboot := kubernetesCommands(t)
 	signing, err := rsa.GenerateKey(rand.Reader, 2048)
 	mustDo(t, err)
 	key := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(signing)})
 	l, m1, m2 := newMachines(t)
-	n1, n2 := newKubeNode(t, m1, "172.17.0.11", key), newKubeNode(t, m2, "172.17.0.12", key)
+	// The pods have numbers that no caller of newContainerHost takes.
+	n1, n2 := newKubeNode(t, m1, "172.17.0.41", key), newKubeNode(t, m2, "172.17.0.42", key)
 
 	invitation := n1.sh(apiServer[0]) // the address is there before any server
 	n1.sh(apiServer[1])

@@ -97,7 +97,7 @@ func TestANodeThatReturnsBreaksNoConnection(t *testing.T) {
 // Rule S17: the voter is cut off while it asks its peer about new flows. The packets in its queue do not show that it
 // reaches clients.
 func TestANodeThatReturnsWithQueuedPacketsBreaksNoConnectionS17(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	l := pairWithUDP(t, lab.Options{Lease: 300 * time.Millisecond})
 	newFlows := generate(t, l, load.Plan{
 		Kind: load.UDP, Target: netip.AddrPortFrom(serviceAddr, echoPort), Sources: l.Clients[0].SourceList(24)[12:],

@@ -87,6 +87,7 @@ func TestLeaveAndJoinAgain(t *testing.T) {
 // return with the key from before a rotation.
 func TestLeaveUnderLoad(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	l := newLab(t, lab.Options{Nodes: 5, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	witness := l.Nodes[4]
 	rest := l.Nodes[:4]

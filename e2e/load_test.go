@@ -25,6 +25,7 @@ func TestSkewedLoadOfShortConnectionsEvensOut(t *testing.T) { skewedLoad(t, 25, 
 // skewedLoad starts so many connections a second, and keeps so many open.
 func skewedLoad(t *testing.T, rate, stay int) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	service := web("sourceip", "tcp/80")
 	service.Balance = "load"
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": service}})

@@ -35,7 +35,7 @@ func TestFramesThatNeverComeAreNoticed(t *testing.T) {
 	for _, name := range []string{"a router refuses the cluster MAC", "ports check the MAC inside ARP", "a router sends to one node"} {
 		t.Run(name, func(t *testing.T) {
 			if strings.HasPrefix(name, "ports") {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			service := web("sourceip", "tcp/80")
@@ -68,7 +68,6 @@ func TestFramesThatNeverComeAreNoticed(t *testing.T) {
 // MTU 9000 is everywhere but on one node's switch port.
 func TestAPortThatDropsFullSizeFramesN7(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := newCluster(t, lab.Options{Nodes: 3, Apart: true, Mature: "0s", Services: webAndEcho("sourceip")})
 	raise := func(n *lab.Node) { runAtBridge(t, l, "ip", "link", "set", "dev", n.Port.SwitchPort(), "mtu", "9000") }
 	for i, n := range l.Nodes {
@@ -99,7 +98,7 @@ func TestInitIsNotFooledByARouter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.unicast {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			l := newLab(t, lab.Options{Nodes: 1})
@@ -128,7 +127,6 @@ func TestInitIsNotFooledByARouter(t *testing.T) {
 // The firewall is in front of the node, so only the wire tells.
 func TestJoinNamesAPortThatIsClosedOnTheWire(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 2})
 	for _, n := range l.Nodes {
 		if err := n.Refresh(); err != nil {
@@ -145,7 +143,6 @@ func TestJoinNamesAPortThatIsClosedOnTheWire(t *testing.T) {
 // The default route is on a management network, where nobody forwards the replies.
 func TestCheckNamesRepliesThatLeaveByAnotherInterface(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	s := newRoutedSite(t, lab.Options{Nodes: 2, Apart: true}, web("sourceip", "tcp/80"))
 	for _, n := range s.Nodes {
 		shell(t, n, fmt.Sprintf("ip route del %s && ip route replace default via 192.168.57.1", s.router.Sources))

@@ -15,6 +15,7 @@ func TestOutAndInBreakNoConnection(t *testing.T) {
 	rounds := 1
 	if inFull(t) {
 		rounds = 3
+		takePlaces(t, heavyLab)
 	}
 	l := newCluster(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	w := watch(t, l)

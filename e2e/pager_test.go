@@ -18,7 +18,6 @@ import (
 // Prometheus and Alertmanager run on a client, with the manual's configs. Only the pager's URL differs.
 func TestTheGuideToGettingPaged(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	const section = "../docs/monitoring.md#Get paged"
 	l := newLab(t, lab.Options{Nodes: 2})
 	n1, n2 := newMachine(t, l.Nodes[0]), newMachine(t, l.Nodes[1])

@@ -39,7 +39,7 @@ func inEachSeat(t *testing.T, short string, test func(t *testing.T, l *lab.Lab, 
 	for name, s := range seats {
 		t.Run(name, func(t *testing.T) {
 			if name != short {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			l := newCluster(t, lab.Options{Nodes: s.nodes, Mature: "200ms", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
@@ -286,7 +286,7 @@ func TestLostNodesBootAfterARecovery(t *testing.T) {
 	for _, size := range []int{2, 3, 5} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			if size == 5 {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			l := newLab(t, lab.Options{Nodes: size})
@@ -332,7 +332,6 @@ func initAndJoinAll(t *testing.T, l *lab.Lab) []*machine {
 // The manual's way back to an old state: without the recovery, the newer state of the others would win.
 func TestAWholeClusterIsRolledBackOnPurpose(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := threeNodes(t)
 	n := l.Nodes[0]
 	image := imageOf(t, n)

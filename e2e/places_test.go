@@ -13,9 +13,9 @@ import (
 // one or several.
 const (
 	lightLab = 1
+	// duelLab mostly waits, but has the default lease.
+	duelLab  = 2
 	heavyLab = 3
-	// longLab is the weight of every test without -short. Tests then do more, and the heaviest run alone.
-	longLab = 2
 )
 
 var (
@@ -32,9 +32,6 @@ func takePlaces(t *testing.T, weight int64) {
 	t.Helper()
 	if hasPlaces(t.Name()) {
 		return
-	}
-	if !testing.Short() {
-		weight = longLab
 	}
 	weight = min(weight, placeCount())
 	if err := places().Acquire(t.Context(), weight); err != nil {

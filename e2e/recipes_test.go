@@ -165,10 +165,9 @@ func TestRecipes(t *testing.T) {
 	for name, r := range recipes() {
 		t.Run(name, func(t *testing.T) {
 			if r.long {
-				longTest(t)
-			} else {
-				t.Parallel()
+				onlyInStories(t)
 			}
+			t.Parallel()
 			for _, tool := range r.tools {
 				testenv.Tool(t, tool)
 			}

@@ -13,7 +13,6 @@ import (
 // Most of the log is from a time in which the node's server was down, and its check is slower than the replay.
 func TestARestartDoesNotRepeatAnOldFault(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := newLab(t, lab.Options{Nodes: 3, Mature: "0s", Services: map[string]lab.Service{"web": web("sourceip", "tcp/80")}})
 	first, n := l.Nodes[0], l.Nodes[2]
 	service := web("sourceip", "tcp/80")

@@ -117,7 +117,7 @@ func TestNobodyNoticesACrash(t *testing.T) {
 // An agent starts within the default lease only if the machine has CPU time for it. If it comes just after the
 // end of the lease, the SYNs of that moment are lost.
 func TestNobodyNoticesACrashAtTheDefaultLease(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	nobodyNoticesACrash(t, 300*time.Millisecond, true)
 }
 

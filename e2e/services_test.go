@@ -88,13 +88,13 @@ func TestManyServicesAreReadySoon(t *testing.T) {
 // Large maps come into the kernels in steps that fit into a lease. So no node loses its lease, neither
 // while they come nor afterwards. Another hash moves all buckets of all services at once.
 func TestLargeMapsCostNoLease(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	costNoLease(t, 5, hashmode.MaxBuckets)
 }
 
 // Nor do many services, whose rules change with the hash.
 func TestManyServicesCostNoLease(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	costNoLease(t, 50, 1024, "tcp/80", "tcp/443", "tcp/8000", "tcp/8001", "tcp/8002", "tcp/8003", "tcp/8004", "tcp/8005", "tcp/8006", "udp/53")
 }
 

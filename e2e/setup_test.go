@@ -161,7 +161,7 @@ func TestASetUpThatFailsIsUndone(t *testing.T) {
 // A thousand machines with wrong codes get nothing, and the cluster does not notice them. The right
 // code still works.
 func TestWrongCodesChangeNothing(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	l := newCluster(t, lab.Options{Nodes: 3, Clients: 1, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	awaitFirstMoves(t, l)
 	awaitFormed(t, l)

@@ -15,7 +15,6 @@ import (
 // Wi-Fi repeats a lost unicast frame, and no multicast frame.
 func TestLossOfMulticastFramesIsAWarning(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	s := newRoutedSite(t, lab.Options{Nodes: 2}, web("sourceip", "udp/53"))
 	c := cause{atSwitch: true}
 	c.do, c.undo = filter("bridge", "wifi", "type filter hook forward priority 0", `oifname "PORT" meta pkttype multicast numgen random mod 5 0 drop`)

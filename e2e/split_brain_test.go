@@ -80,7 +80,7 @@ func TestASplitBrainIsCriticalOnBothSides(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.short {
-				longTest(t)
+				onlyInStories(t)
 			}
 			t.Parallel()
 			s := web("sourceip", "tcp/80")
@@ -126,7 +126,6 @@ func TestASplitBrainIsCriticalOnBothSides(t *testing.T) {
 // The snapshot has the only vote, which has moved since, and an old key. So both nodes lead, and have the same members.
 func TestARolledBackVoterThatServesIsCritical(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	s := web("sourceip", "tcp/80")
 	s.QuorumLoss = "fence"
 	l := monitoredCluster(t, 2, s)
@@ -144,7 +143,6 @@ func TestARolledBackVoterThatServesIsCritical(t *testing.T) {
 // A copy that cannot reach its original has the same server id.
 func TestACloneThatServesIsCritical(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := monitoredCluster(t, 1, web("sourceip", "tcp/80"))
 	original := l.Nodes[0]
 	clone := cloneOf(t, l, original)
@@ -157,7 +155,6 @@ func TestACloneThatServesIsCritical(t *testing.T) {
 // A claim ends when another kernel answers its probe. That asks for one address of a network, so the rival has the other.
 func TestAClaimantReportsAnotherCluster(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	l := monitoredCluster(t, 2, web("sourceip", "tcp/80"))
 	command(t, l.Nodes[0], "service", "add", secondAddr.String(), "80", "--name", "www", "check=none", "--yes")
 	singleVote(t, l)

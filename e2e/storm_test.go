@@ -108,7 +108,7 @@ func mostFalls(mature, within time.Duration) int {
 // often than the damping allows. When a node is killed meanwhile, the others take its clients over
 // as fast as usual.
 func TestAStormOfHealth(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	l := newStorm(t)
 	operator, dead := followers(t, l)
 	events := listen(t, operator)

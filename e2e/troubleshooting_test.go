@@ -93,7 +93,6 @@ func (c trouble) hasRow(page string) bool {
 // The status shows what the page says, and the page's advice brings the clients back.
 func TestTroubleshootingLeadsToTheCure(t *testing.T) {
 	longTest(t)
-	t.Parallel()
 	page, err := os.ReadFile("../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)

@@ -146,7 +146,7 @@ func TestUDPClientsLeaveADeadServer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.release != "" {
-				longTest(t) // the release asks again only after 10 s
+				onlyInStories(t) // the release asks again only after 10 s
 			}
 			t.Parallel()
 			f := newLogFarm(t, c.onFail, c.checked, c.release)

@@ -124,7 +124,7 @@ func (s ecmpSite) undisturbed(steps ...func()) {
 // Each of eight nodes receives at most a quarter of the clients' frames. The next hops may change at any time.
 // They are virtual IPs themselves, so that of a dead node moves.
 func TestECMPWithStaticRoutes(t *testing.T) {
-	longTest(t)
+	aloneTest(t)
 	const nodes, frames = 8, 20_000
 	hops := map[string]lab.Service{}
 	hop := func(i int) string { return fmt.Sprint("192.168.56.", 31+i) }
@@ -229,6 +229,7 @@ func (s ecmpSite) routesVia(nodes ...*lab.Node) {
 // and BFD takes away the route of a dead node.
 func TestECMPWithBIRD(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	testenv.Tool(t, "bird")
 	s := newECMPSite(t, 3, map[string]lab.Service{})
 	ofNode, ofRouter := birdConfigs(t)

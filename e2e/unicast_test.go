@@ -151,6 +151,7 @@ func (c crowd) end(t *testing.T, what string) (requests int) {
 // directions. None of 20,000 new connections fails or needs a second SYN. Open ones end only with their machine.
 func TestPlannedWorkInUnicastFailsNoConnection(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	const connections, between = 20_000, 300
 	l := newCluster(t, lab.Options{Nodes: 3, Strict: true, Lease: 2 * time.Second, Mature: "0s", Services: unicastServices()})
 	awaitFirstMoves(t, l)

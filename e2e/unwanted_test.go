@@ -260,7 +260,7 @@ func TestUnwantedClientsMoveNothingH2(t *testing.T) {
 		for _, pause := range []time.Duration{5 * time.Second, 50 * time.Millisecond} {
 			t.Run(fmt.Sprintf("%s, a client every %v", name, pause), func(t *testing.T) {
 				if name != "deferred" || pause > time.Second { // the unit tests have the others' kind
-					longTest(t)
+					onlyInStories(t)
 				}
 				if t.Parallel(); site.prefix != "" {
 					testenv.Tool(t, "mptcpize")

@@ -106,6 +106,7 @@ func script(t *testing.T, n *lab.Node, name, text string) string {
 // others answer.
 func TestAFarmOfSlowFlaskServers(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	testenv.Tool(t, "/usr/lib/python3/dist-packages/flask")
 	const python = "/usr/bin/python3" // the one that finds Debian's modules
 	service := web("sourceip", "tcp/80")
@@ -160,6 +161,7 @@ func TestAFarmOfSlowFlaskServers(t *testing.T) {
 // answer.
 func TestANodeJSClusterWithCrashingWorkers(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	node := testenv.Tool(t, "node")
 	service := web("sourceip", "tcp/80")
 	service.OnFail = "cut"

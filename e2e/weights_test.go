@@ -51,6 +51,7 @@ func byWeight(t *testing.T, l *lab.Lab, weights ...int) {
 // can have them.
 func TestWeightsFollowTheirFiles(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab)
 	l := newLab(t, lab.Options{Nodes: 3, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	for i, n := range l.Nodes {
 		n.Config.Weight = "file:" + n.Path("weight")
