@@ -19,6 +19,7 @@ type firewall struct {
 	program string
 	steps   []string // for a shell
 	repairs bool     // it removes our rules, and the agent has to write them again
+	long    bool     // its own reload takes long, above all on a busy machine
 }
 
 // The cluster's port and the service's are open in all firewalls.
@@ -37,7 +38,7 @@ func firewalls() []firewall {
 			"nft list set inet f2b-table addr-set-sshd | grep -q 203.0.113.20",
 			"nft delete table inet f2b-table",
 		}},
-		{name: "firewalld", program: "firewalld", steps: []string{
+		{name: "firewalld", program: "firewalld", long: true, steps: []string{
 			// All namespaces share /run. Programs of other tests would find this bus, and lose it when this test ends.
 			"mkdir -p /run/dbus && mount -t tmpfs bus /run/dbus && dbus-daemon --config-file=testdata/dbus.conf --fork --nopidfile",
 			"firewall-offline-cmd --add-port=80/tcp --add-port=7440/tcp",
@@ -73,7 +74,9 @@ func firewalls() []firewall {
 // Other programs load, reload and remove their firewalls on a node under load. No connection
 // breaks, and no request is answered twice. Who removes our rules is named in the log.
 func TestFirewallsOfOthers(t *testing.T) {
-	t.Parallel()
+	if inFull(t) {
+		takePlaces(t, heavyLab)
+	}
 	// ufw drops everything until its rules are loaded, for seconds on a busy machine.
 	l := newLab(t, lab.Options{Nodes: 3, Lease: 5 * time.Second, Services: map[string]lab.Service{"web": web("sourceip-sourceport", "tcp/80")}})
 	n := l.Node("n2")
@@ -85,6 +88,9 @@ func TestFirewallsOfOthers(t *testing.T) {
 	}
 	for _, other := range firewalls() {
 		t.Run(other.name, func(t *testing.T) {
+			if other.long {
+				onlyInStories(t)
+			}
 			testenv.Tool(t, other.program)
 			logged, w := len(n.Log()), watch(t, l)
 			clients := newConnections(l)

@@ -27,7 +27,6 @@ func tools() map[string]tool {
 		"iptables-nft":    {"iptables", Test},
 		"iptables-legacy": {"iptables", Test},
 		"ufw":             {"ufw", Test},
-		"firewalld":       {"firewalld", Test},
 		"nginx":           {"nginx", Test},
 		"dnsmasq":         {"dnsmasq-base", Test},
 		"bridge":          {"iproute2", Test},
@@ -38,6 +37,7 @@ func tools() map[string]tool {
 		"promtool":        {"prometheus", CI},
 
 		"node":                  {"nodejs", Long},
+		"firewalld":             {"firewalld", Long},
 		"fail2ban-server":       {"fail2ban", Long},
 		"mptcpize":              {"mptcpize", Long},
 		"haproxy":               {"haproxy", Long},
