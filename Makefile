@@ -162,12 +162,18 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 45 minu
 	$(NEED_ROOT)
 	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(HEAVY_PARALLEL) -timeout 2h $(TESTFLAGS) ./e2e/machines'
 
-stories: ## run all tests, also the long ones: 2.5 hours, on an idle machine
+# This runs a go test on what -short skips or shortens in some packages: $(call ON_LONG,PACKAGES,COMMAND,FLAGS).
+stories: ON_LONG = long=$$($(GO) run ./internal/longtests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
+# As a lane of .ci/run, this gets only the CPU time that the labs leave.
+stories: LOW = setsid -w nice -n 19 sh -c "{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec \"\$$@\"" sh
+# Long labs wait more than short ones, so they have more places.
+stories: PLACES = $(shell echo $$(( $(E2E_PARALLEL) * 5 / 3 )))
+stories: ## run the long tests, which CI skips or shortens: 1 hour, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
-	  '$(SEEDED) $(BUBBLES) -json -vet=off -count=1 -timeout=30m $(TESTFLAGS)' \
-	  '$(GOTEST) -count=1 -timeout 30m $(TESTFLAGS) $(filter-out $(BUBBLES),$(NOT_E2E))' \
-	  '$(GOTEST) -count=1 -p 1 -parallel $(E2E_PARALLEL) -timeout 3h $(TESTFLAGS) ./e2e/...'
+	  '$(call ON_LONG,$(BUBBLES),$(LOW) $(SEEDED),-json -vet=off -count=1 -timeout=2h) &' \
+	  '$(call ON_LONG,$(filter-out $(BUBBLES),$(NOT_E2E)),$(LOW) $(GOTEST),-count=1 -timeout 2h) &' \
+	  '$(call ON_LONG,./e2e/...,$(GOTEST),-count=1 -p 1 -parallel $(PLACES) -timeout 2h)'
 
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo
