@@ -129,11 +129,12 @@ integration: ## run vet, and the short tests of kernel, clusters and releases, a
 	  '$(GO) vet -tags kernels,machines,manual ./... &' \
 	  $(CPU_STEPS) $(LAB_STEPS)
 
-sweep: MINUTES ?= 10
-sweep: ## hunt with random faults and new seeds for MINUTES=10; with SEEDS=200 or 41-60, run the simulated tests under these
+BURSTS ?= 2000
+sweep: MINUTES ?= 0
+sweep: ## hunt with BURSTS=2000 bursts of random faults under a new seed; with SEEDS=200 or 41-60, run the simulated tests under these
 ifeq ($(SEEDS)$(PACKAGES)$(findstring -run,$(TESTFLAGS)),)
 	@$(GO) run ./internal/seeded -seed $(if $(filter file,$(origin SEED)),$$(date +%s),$(SEED)) ./coordinator/sim \
-	  -vet=off -count=1 -timeout=0 -v -run '^TestHunt$$' -sim.minutes=$(MINUTES) $(TESTFLAGS)
+	  -vet=off -count=1 -timeout=0 -v -run '^TestHunt$$' -sim.bursts=$(BURSTS) -sim.minutes=$(MINUTES) $(TESTFLAGS)
 else
 	@$(GO) run ./internal/seeded -sweep $(or $(SEEDS),200) $(or $(PACKAGES),$(BUBBLES)) -short $(TESTFLAGS)
 endif

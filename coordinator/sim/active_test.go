@@ -251,6 +251,7 @@ func (w *world) configureOne(p *process, cfg *coordinator.Config) {
 
 // TestOneActiveNodeUnderFaults makes some hundred faults, or as many as -sim.faults says.
 func TestOneActiveNodeUnderFaults(t *testing.T) {
+	skipIfShort(t)
 	wanted, faults, turns, hooks := max(option[int]("faults"), 150), 0, 0, 0
 	for seed := max(option[uint64]("seed"), 1); faults < wanted && !t.Failed(); seed++ {
 		s := setting{seed: seed, nodes: 3 + int(seed%5/3), lease: 300 * time.Millisecond, one: true, noClients: true, joined: seed%3 == 0}

@@ -107,9 +107,14 @@ func (w *world) countOutlasting(length, bound time.Duration) {
 	})
 }
 
+// needsLongFaults reports whether a third of a run's faults must outlast their bound. Those of -sim.only may have none.
+func (s setting) needsLongFaults() bool {
+	return s.schedule == mostlySingle && option[string]("only") == ""
+}
+
 // lacksLongFaults reports whether less than a third of the run's faults have outlasted their bound.
 func (w *world) lacksLongFaults() (lacks bool) {
-	if option[string]("only") != "" { // the chosen faults may have no bound
+	if !w.needsLongFaults() {
 		return false
 	}
 	w.count(func(c *coverage) { lacks = 3*c.OutlastBound < w.faults })

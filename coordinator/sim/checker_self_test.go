@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -94,6 +95,11 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 		w.air.change(func(a *air) { a.cut[0][1]-- })
 		time.Sleep(w.nextBeacon())
 	}
+	thirdApart := func(w *world) { w.air.change(func(a *air) { a.cut[0][2]++ }) }
+	thirdStillApart := func(w *world) {
+		thirdApart(w)
+		healed(w)
+	}
 	onlyBeaconsLost := func(w *world) {
 		apart(w)
 		w.air.change(func(a *air) { a.agentsTalk = true })
@@ -103,12 +109,17 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 		network           func(*world)
 		bucket            uint64
 		fencedDB, inTurns bool
+		noClaim           bool
 		want              string
 	}{
 		"web, apart":                {nodes: 2, network: apart, bucket: webBucket, fencedDB: true},
 		"web, whole":                {nodes: 2, network: whole, bucket: webBucket, want: "I1"},
 		"web, healed":               {nodes: 2, network: healed, bucket: webBucket, want: "I1"},
 		"web, TCP passes":           {nodes: 2, network: onlyBeaconsLost, bucket: webBucket, want: "I1"},
+		"web, apart, no claim":      {nodes: 2, network: apart, bucket: webBucket, noClaim: true, want: "I1"},
+		"web of three, apart":       {nodes: 3, network: apart, bucket: webBucket},
+		"web, a third is apart":     {nodes: 3, network: thirdApart, bucket: webBucket, want: "I1"},
+		"web, only these healed":    {nodes: 3, network: thirdStillApart, bucket: webBucket, want: "I1"},
 		"db, apart":                 {nodes: 2, network: apart, bucket: dbBucket},
 		"db of three, apart":        {nodes: 3, network: apart, bucket: dbBucket, want: "I1"},
 		"fenced db, apart":          {nodes: 2, network: apart, bucket: dbBucket, fencedDB: true, want: "I1"},
@@ -121,13 +132,48 @@ func TestSurviveExcusesOnlyItsServicesInAPartition(t *testing.T) {
 		o := bubble(t, s, func(w *world) {
 			c.network(w)
 			for _, i := range []int{0, 1, 0} {
-				w.checker.update(i, func(o *opening) { o.mask, o.until = c.bucket, time.Now().Add(s.lease) })
+				w.checker.update(i, func(o *opening) {
+					o.mask, o.until = c.bucket, time.Now().Add(s.lease)
+					o.claims = i == 1 && !c.noClaim
+				})
 				if c.inTurns {
 					time.Sleep(s.lease)
 				}
 			}
 		})
 		wantViolation(t, name, o, c.want)
+	}
+}
+
+// No agent runs here. The test itself has two kernels accept one datagram.
+func TestTwoNodesAnswerAFlowOnlyInAClaimAndApart(t *testing.T) {
+	for name, c := range map[string]struct {
+		claims  bool
+		cutFrom int // the first node does not reach this one
+		want    string
+	}{
+		"a claim, apart":   {claims: true, cutFrom: 1},
+		"no claim":         {cutFrom: 1, want: "I1"},
+		"a third is apart": {claims: true, cutFrom: 2, want: "I1"},
+	} {
+		for _, random := range []bool{false, true} {
+			o := bubble(t, setting{nodes: 3, lease: time.Second, quorumLoss: cluster.QuorumLossSurvive}, func(w *world) {
+				w.randomFaults = random
+				w.air.change(func(a *air) { a.cut[0][c.cutFrom]++ })
+				v := w.traffic
+				v.mu.Lock()
+				defer v.mu.Unlock()
+				p := v.syn("web", 0)
+				p.flow.Protocol = spec.UDP
+				for _, n := range w.all()[:2] {
+					w.checker.update(n.i, func(o *opening) { o.until = time.Now().Add(w.lease) })
+					v.table(n).sets["web"] = spec.Service{Own: hashmode.Range(0, 0)}
+					v.table(n).claims = c.claims && n.i == 1
+					v.accept(n, p)
+				}
+			})
+			wantViolation(t, name, o, c.want)
+		}
 	}
 }
 

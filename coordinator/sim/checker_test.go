@@ -22,6 +22,7 @@ type opening struct {
 	hidden      uint64 // the buckets whose frames are not relayed to it
 	relayFaults int    // how many faults keep relayed frames from it
 	outage      outage
+	claims      bool // its rules are those of a claim
 }
 
 // offered are the buckets in which a client that sends now is served.
@@ -37,6 +38,7 @@ type checker struct {
 	covered   [64]time.Time  // when a reachable node last had each open
 	bound     time.Duration  // for a bucket without an opener; 0: none
 	fault     string         // the fault that gaps come from
+	several   bool           // they come from more than one
 	waived    uint64         // buckets whose gaps count from the repair of that fault
 	repaired  time.Time      // zero while it lasts
 	claimed   uint64         // buckets that have the shorter bound of a survivor
@@ -139,7 +141,7 @@ func (j *checker) update(i int, change func(*opening)) {
 			continue
 		}
 		switch {
-		case j.world.maySplit(both, j.world.healsIn):
+		case (o.claims || p.claims) && j.world.maySplitBetween(i, other, both, j.world.healsIn):
 			j.world.excuse(splitBuckets)
 		case max(i, other) == cloneSlot && j.world.cloneJustConnected():
 			j.world.excuse(cloneConnected)
@@ -248,7 +250,7 @@ func (j *checker) expect(fault string, bound time.Duration) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.noteOpen(time.Now())
-	j.fault, j.bound = fault, bound
+	j.fault, j.bound, j.several = fault, bound, false
 	j.waived, j.claimed = 0, 0
 	j.commands = 0
 	clear(j.moves)
@@ -261,11 +263,13 @@ func (j *checker) waive(buckets uint64) {
 	j.waived, j.repaired = buckets, time.Time{}
 }
 
-// noteRepair notes that no fault lasts.
+// noteRepair notes that no fault lasts. If several come at once, another one may follow: see judgeRecovery.
 func (j *checker) noteRepair() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.repaired = time.Now()
+	if !j.several {
+		j.repaired = time.Now()
+	}
 }
 
 // requires reports whether a node has to open any of the buckets.

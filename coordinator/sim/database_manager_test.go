@@ -128,19 +128,27 @@ func databaseFaults() []fault {
 	}, 4)
 }
 
-// forcePrimary is the operator who compares the copies, and ends a bar with `move --force`. After a single promotion
+// needsForce reports whether a primary is barred, and may stay so until an operator acts. After a single promotion
 // that must not be needed, unless its agent or server was away.
-func (w *world) forcePrimary(primary *node) {
+func (w *world) needsForce(primary *node) bool {
 	w.database.mu.Lock()
 	unproven := w.database.promotions > 1 || w.database.wasAway[primary.i]
 	w.database.mu.Unlock()
-	leader := w.leader()
 	severalFaults := w.burst.Load() || w.olderDisks.Load()
-	if leader == nil || !severalFaults || !unproven {
-		return
-	}
-	barred := slices.Contains(leader.running().store.State().Services["db"].Barred, primary.name)
-	if w.excusedIf(barred, primaryUnproven) {
+	return severalFaults && unproven && w.checker.isBarred(primary)
+}
+
+// isBarred reports whether the log bars a node from db.
+func (j *checker) isBarred(n *node) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Contains(j.log.Services["db"].Barred, n.name)
+}
+
+// forcePrimary is the operator who compares the copies, and ends a bar with `move --force`.
+func (w *world) forcePrimary(primary *node) {
+	leader := w.leader()
+	if leader != nil && w.excusedIf(w.needsForce(primary), primaryUnproven) {
 		w.operator.propose(leader, cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: primary.name, Force: true}}, nil)
 	}
 }

@@ -13,7 +13,7 @@
 //     one flow, whatever was queued, asked about and accepted meanwhile (rule P24).
 //   - I2: no bucket is without an opener for longer than the bound after one fault, while a
 //     majority of the voters lives and a node can take the bucket. After several faults at once,
-//     the cluster must come to rest again.
+//     a bound counts from the last repair (recovery_test.go), and the cluster must come to rest again.
 //   - I3, where clients send packets: no kernel gives up a flow that lasts, or resets another
 //     node's, without an excuse. excuses_test.go lists those of all checkers.
 //   - I4: no kernel goes back to an older map under a lease.

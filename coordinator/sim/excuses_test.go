@@ -15,6 +15,8 @@ const (
 	splitFlow
 	cloneConnected
 	severalAtOnce
+	restartLost
+	historyLost
 	boundFromRepair
 	movedAgain
 	trialAwaited
@@ -53,11 +55,11 @@ const (
 // excuses has what a run prints for each, and the words with which the manual allows it.
 var excuses = [excuseCount]struct{ text, manual string }{
 	splitBuckets: {
-		"I1: two nodes open a bucket of a service with survive, in or just after a partition",
+		"I1: a claimant and another node open a bucket, in or just after a partition between them",
 		"each node serves the clients on its side",
 	},
 	splitFlow: {
-		"I1: two nodes answer a flow of such a service then",
+		"I1: two such nodes answer a flow",
 		"both serve the same clients",
 	},
 	cloneConnected: {
@@ -65,8 +67,16 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"Until they can, I1 and I8 hold only within each history",
 	},
 	severalAtOnce: {
-		"I2: a fault has no bound, because it comes with others",
-		"After several faults at once, the cluster only has to come to rest",
+		"I2: a fault's bound counts from the last repair, because it comes with others",
+		"several faults at once | none while any of them lasts",
+	},
+	restartLost: {
+		"I2: that bound has restart_lease on top, because a node lost its disk and its rules in a restart",
+		"A crash of the machine would go unnoticed until `restart_lease` ends",
+	},
+	historyLost: {
+		"I2: no bound, because two nodes boot from older disks, or the majority is lost for good",
+		"If several nodes boot from older disks, or the cluster needs `earshot recover`, it only has to become `healthy`",
 	},
 	boundFromRepair: {
 		"I2: a fault's bound counts from its repair, for all services or for those with fence",
@@ -181,7 +191,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"A voter that starts alone cannot know",
 	},
 	primaryUnproven: {
-		"O8: a primary needs move --force amid several faults, after several promotions or its own absence",
+		"O8, I2: a primary needs move --force amid several faults, after several promotions or its own absence",
 		"If it is promoted before that",
 	},
 	splitReset: {
@@ -200,6 +210,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 
 // coverage is what the checkers have met.
 type coverage struct {
+	Bursts  int // of 3 to 14 faults: see severalFaults
 	Flows   int // that a node has accepted
 	Drained int // of these, connections that were open when their bucket moved
 	// OutlastBound counts the faults that were judged against a bound, and lasted longer. OutlastGrace counts those
@@ -209,6 +220,7 @@ type coverage struct {
 }
 
 func (c *coverage) add(more coverage) {
+	c.Bursts += more.Bursts
 	c.Flows += more.Flows
 	c.Drained += more.Drained
 	c.OutlastBound += more.OutlastBound

@@ -7,11 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -30,6 +31,11 @@ func huntedSites() (all []setting) {
 	return append(all, setting{nodes: 2, one: true, quorumLoss: cluster.QuorumLossFence})
 }
 
+// huntedSchedules take turns, too. Their number is a prime that decides nothing else, so each kind of cluster meets each.
+func huntedSchedules() []schedule {
+	return append(slices.Repeat([]schedule{bursts, longBursts}, 5), mostlySingle)
+}
+
 // hunted is a hunt's cluster of that number.
 func hunted(number uint64) setting {
 	sites := huntedSites()
@@ -46,60 +52,97 @@ func hunted(number uint64) setting {
 		s.manager = managers[number/3%3]
 	}
 	s.grace = [5]time.Duration{2: 2 * s.lease, 4: cluster.NoGrace}[number%5]
+	schedules := huntedSchedules()
+	s.schedule = schedules[number%uint64(len(schedules))]
 	return s
 }
 
-// TestHunt is make sweep: random faults with clients for -sim.minutes of real time. Each cluster has a process, so
+// TestHunt is make sweep: random faults with clients, until there were -sim.bursts bursts. Each cluster has a process, so
 // a panic costs only that one. One thread for each is also faster than threads that share a process.
 func TestHunt(t *testing.T) {
-	minutes := option[float64]("minutes")
-	if minutes < 0 {
+	h := hunt{bursts: option[int]("bursts")}
+	if h.bursts < 0 {
 		t.Skip("runs on request: make sweep")
 	}
-	fmt.Printf("hunting for %v minutes on %d cores: %s\n", minutes, runtime.GOMAXPROCS(0), testCommand())
-	end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
-	results := make(chan findings)
+	if minutes := option[float64]("minutes"); minutes > 0 {
+		h.end = time.Now().Add(time.Duration(minutes * float64(time.Minute)))
+	}
+	fmt.Printf("hunting for %d bursts on %d cores: %s\n", h.bursts, runtime.GOMAXPROCS(0), testCommand())
 	var workers sync.WaitGroup
-	var last atomic.Uint64
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			for time.Now().Before(end) {
-				results <- huntInProcess(t, last.Add(1))
+			for number := h.next(); number != 0; number = h.next() {
+				h.add(huntInProcess(t, number))
 			}
 		})
 	}
-	go func() {
-		workers.Wait()
-		close(results)
-	}()
-	var total findings
-	for found := range results {
-		if total.add(found); total.Clusters%50 == 0 {
-			fmt.Printf("%d clusters, %d faults, %d violations\n", total.Clusters, total.Faults, total.Violations)
-		}
+	workers.Wait()
+	h.found.report(t)
+	testenv.Report(fmt.Sprintf("%s: %s", t.Name(), h.speed()))
+}
+
+// hunt gives out the clusters, and sums up what came of them.
+type hunt struct {
+	bursts int       // that it has to make
+	end    time.Time // zero: it takes as long as it needs
+
+	mu    sync.Mutex
+	last  uint64
+	found findings
+	cpu   time.Duration
+}
+
+// next returns the number of a cluster to run, or 0 at the end. A violation counts as a burst: a hunt must end even if
+// no cluster starts.
+func (h *hunt) next() uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	late := !h.end.IsZero() && time.Now().After(h.end)
+	enough := h.found.Coverage.Bursts+h.found.Violations >= h.bursts
+	lacksSites := testing.Short() && h.last < uint64(len(huntedSites()))
+	if late || enough && !lacksSites {
+		return 0
 	}
-	total.report(t)
+	h.last++
+	return h.last
+}
+
+func (h *hunt) add(found findings, cpu time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.found.add(found)
+	h.cpu += cpu
+	if found.Violations > 0 || h.found.Clusters%25 == 0 {
+		fmt.Printf("%v, %.0f s of CPU time\n", h.found, h.cpu.Seconds())
+	}
+}
+
+func (h *hunt) speed() string {
+	made, seconds := h.found.Coverage.Bursts, h.cpu.Seconds()
+	return fmt.Sprintf("%d bursts in %.0f s of CPU time, %.2f for each second", made, seconds, float64(made)/seconds)
 }
 
 // findingsMark precedes the findings that a process prints for TestHunt.
 const findingsMark = "findings: "
 
-func huntInProcess(t *testing.T, number uint64) findings {
+func huntInProcess(t *testing.T, number uint64) (found findings, cpu time.Duration) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestHuntedCluster$", fmt.Sprint("-sim.cluster=", number),
-		"-sim.only="+option[string]("only"), fmt.Sprint("-sim.events=", option[int]("events")))
+		"-sim.only="+option[string]("only"), fmt.Sprint("-sim.events=", option[int]("events")), fmt.Sprint("-test.short=", testing.Short()))
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	out, err := cmd.CombinedOutput()
-	var found findings
+	if ended := cmd.ProcessState; ended != nil {
+		cpu = ended.UserTime() + ended.SystemTime()
+	}
 	_, rest, _ := bytes.Cut(out, []byte(findingsMark))
 	if unread := json.NewDecoder(bytes.NewReader(rest)).Decode(&found); unread != nil || err != nil {
 		found.Clusters, found.Violations = 1, 1
-		t.Errorf("cluster %d: %v\n%s\nreplay: %s -run HuntedCluster -sim.cluster=%d -sim.only='%s'",
-			number, err, out, testCommand(), number, option[string]("only"))
+		t.Errorf("cluster %d: %v\n%s\nreplay: %s -run HuntedCluster -short=%v -sim.cluster=%d -sim.only='%s'",
+			number, err, out, testCommand(), testing.Short(), number, option[string]("only"))
 	}
-	return found
+	return found, cpu
 }
 
-// TestHuntedCluster runs one cluster of a hunt.
+// TestHuntedCluster runs one cluster of a hunt. Its life is short with -short, so that a small hunt meets each site.
 func TestHuntedCluster(t *testing.T) {
 	number := option[uint64]("cluster")
 	if number == 0 {
@@ -107,19 +150,55 @@ func TestHuntedCluster(t *testing.T) {
 	}
 	s := hunted(number)
 	s.debug = option[bool]("debug")
-	o := simulate(t, s, 3*time.Minute)
+	life := 3 * time.Minute
+	if testing.Short() {
+		life = 25 * time.Second
+	}
+	o := simulate(t, s, life)
 	o.report(t)
 	text, _ := json.Marshal(o.findings()) // numbers always encode
 	fmt.Printf("%s%s\n", findingsMark, text)
 }
 
-// The hunt's sites also meet some faults in every make test.
+func TestEachKindOfClusterMeetsEachSchedule(t *testing.T) {
+	type kind struct {
+		nodes                          int
+		unicast, one, checks, database bool
+	}
+	met := map[kind]map[schedule]bool{}
+	for number := range uint64(len(huntedSites()) * len(huntedSchedules())) {
+		s := hunted(number + 1)
+		k := kind{s.nodes, s.unicast, s.one, s.checks, s.manager != ""}
+		if met[k] == nil {
+			met[k] = map[schedule]bool{}
+		}
+		met[k][s.schedule] = true
+	}
+	for k, schedules := range met {
+		if !schedules[mostlySingle] || !schedules[bursts] || !schedules[longBursts] {
+			t.Errorf("%+v meets only %v", k, schedules)
+		}
+	}
+}
+
+// Each site meets single faults, which a small hunt has on few of them.
 func TestRandomFaultsOnEachSite(t *testing.T) {
+	skipIfShort(t)
 	var total findings
 	for number := range uint64(len(huntedSites())) {
-		o := simulate(t, hunted(number+1), 20*time.Second)
+		s := hunted(number + 1)
+		s.schedule = mostlySingle
+		o := simulate(t, s, 20*time.Second)
 		o.report(t)
 		total.add(o.findings())
 	}
 	total.report(t)
+}
+
+// skipIfShort is for tests of random faults. Under a fixed seed, they find less than a hunt of the same length.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("random faults are for make sweep and make stories")
+	}
 }

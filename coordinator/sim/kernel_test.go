@@ -157,7 +157,7 @@ func (k kernelPort) apply(rs spec.Ruleset) error {
 		if !time.Now().Before(o.until) {
 			o.until = time.Time{} // it has not opened what is in the mask now
 		}
-		o.mask, o.guarded, o.index = mask, guardedIn(rs), rs.Index
+		o.mask, o.guarded, o.index, o.claims = mask, guardedIn(rs), rs.Index, rs.Claim
 		if back && time.Now().Before(o.until) {
 			w.checker.violate("I4: the kernel of %s went back from map %d to %d under a lease", k.kernel.node.name, before, rs.Index)
 		}

@@ -36,24 +36,50 @@ func (w *world) onEach(nodes []*node, do func(*world, *node, time.Duration) func
 	}
 }
 
-// faultsOfTheLastNode takes most nodes away for a while. Every second time, other faults meet the claim and its end.
-func (w *world) faultsOfTheLastNode() bool {
-	w.checker.expect("most nodes are gone", 0)
-	w.burst.Store(true)
-	kinds := []fault{{name: "power lost", do: reboot}, {name: "stop", do: stop}, {name: "shutdown", do: planned((*node).shutDown)}}
+// faultsOfTheLastNode takes most nodes away for a while. Other faults may meet the claim and its end.
+func (w *world) faultsOfTheLastNode(thenBurst bool) bool {
 	stay := []*node{w.pickNode()}
 	if len(w.all()) >= 5 {
 		stay = append(stay, w.pickNode())
 	}
+	firstReturn := w.loseAllBut(stay...)
+	pause := w.faultRandom.upTo(14 * w.timing.Lease)
+	bounded := firstReturn // a node that returns makes the claim start again
+	if thenBurst {
+		bounded = min(firstReturn, pause)
+	}
+	time.Sleep(bounded)
+	w.checker.findGaps()
+	w.checker.expectSeveral("most nodes were gone")
+	if !thenBurst {
+		return w.recover("most nodes were gone")
+	}
+	time.Sleep(pause - bounded)
+	return w.severalFaults()
+}
+
+// expectLossOfAllBut demands that a node that stays serves within the bound of a last node, if one of them can.
+func (w *world) expectLossOfAllBut(stay ...*node) {
+	w.checker.expectSeveral("most nodes are gone")
+	w.burst.Store(true)
+	if slices.ContainsFunc(stay, w.checker.canServe) {
+		w.checker.expectLastNode()
+	} else {
+		w.excuse(severalAtOnce)
+	}
+}
+
+// loseAllBut takes the other nodes away, each for a time of its own.
+func (w *world) loseAllBut(stay ...*node) (firstReturn time.Duration) {
+	w.expectLossOfAllBut(stay...)
+	kinds := []fault{{name: "power lost", do: reboot}, {name: "stop", do: stop}, {name: "shutdown", do: planned((*node).shutDown)}}
+	var lengths []time.Duration
 	for _, n := range w.allBut(stay...) {
-		w.begin(kinds[w.faultRandom.below(len(kinds))], n, 4*w.timing.Lease+w.faultRandom.upTo(30*w.timing.Lease))
+		length := 4*w.timing.Lease + w.faultRandom.upTo(30*w.timing.Lease)
+		w.begin(kinds[w.faultRandom.below(len(kinds))], n, length)
+		lengths = append(lengths, length)
 	}
-	w.excuse(severalAtOnce)
-	time.Sleep(w.faultRandom.upTo(14 * w.timing.Lease))
-	if w.faultRandom.chance(0.5) {
-		return w.severalFaults()
-	}
-	return w.recover("most nodes are gone")
+	return slices.Min(lengths)
 }
 
 // lastNodeSites plays a script on clusters with quorum_loss: last_node.

@@ -164,7 +164,7 @@ func (w *world) bootFrom(b backup, nodes ...*node) {
 		w.checker.expect("older disks", 0)
 		w.olderDisks.Store(true)
 		defer w.olderDisks.Store(false)
-		w.excuse(severalAtOnce)
+		w.excuse(historyLost)
 	}
 	off := w.length()
 	w.hit.Store(1 << nodes[0].i)
@@ -237,7 +237,7 @@ func (w *world) servable() uint64 {
 // recoverOn loses all nodes but one, and recovers the cluster there.
 func (w *world) recoverOn(survivor *node) {
 	w.checker.expect("the majority is lost", 0)
-	w.excuse(severalAtOnce)
+	w.excuse(historyLost)
 	w.burst.Store(true)
 	defer w.burst.Store(false)
 	for _, n := range w.allBut(survivor) {

@@ -43,7 +43,7 @@ func (w *world) runDatabase() {
 			}
 		}
 		primary := w.database.soleRightPrimary(w.all())
-		if primary == nil || w.isDisabled(primary) {
+		if primary == nil || w.isDisabled(primary) || w.needsForce(primary) {
 			w.checker.restartGap(placeOf("db"))
 		} else if w.serves(primary)&dbBucket == 0 {
 			w.checker.findGaps()

@@ -132,10 +132,11 @@ func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
 	return w.recover(f.name)
 }
 
-// severalFaults makes several faults at once. The cluster only has to recover from them.
+// severalFaults makes a burst of faults, and waits until the cluster is at rest again.
 func (w *world) severalFaults() bool {
-	w.checker.expect("several faults", 0)
+	w.checker.expectSeveral("several faults")
 	w.burst.Store(true)
+	w.count(func(c *coverage) { c.Bursts++ })
 	all := w.chosenFaults()
 	for range 3 + w.faultRandom.below(12) {
 		w.begin(all[w.faultRandom.below(len(all))], w.pickNode(), w.length())
@@ -152,9 +153,26 @@ func (w *world) severalFaults() bool {
 	return w.recover("several faults")
 }
 
+// burstInLongFault begins a burst at any moment of a fault that outlasts its bound. So the burst meets that fault's
+// failover, the end of its grace, or its repair.
+func (w *world) burstInLongFault() bool {
+	w.checker.expectSeveral("a long fault")
+	w.burst.Store(true)
+	lasting := slices.DeleteFunc(w.chosenFaults(), fault.isEvent)
+	if len(lasting) > 0 { // -sim.only may leave none
+		f := lasting[w.faultRandom.below(len(lasting))]
+		length := w.longLength(f)
+		w.connectFor(length + 2*time.Second)
+		w.begin(f, w.pickNode(), length)
+		w.excuse(severalAtOnce)
+		time.Sleep(w.faultRandom.upTo(length))
+	}
+	return w.severalFaults()
+}
+
 // killAll kills all nodes at once.
 func (w *world) killAll() bool {
-	w.checker.expect("all killed", 0)
+	w.checker.expectSeveral("all killed")
 	w.log.fault("kill everything")
 	w.countFault()
 	w.excuse(severalAtOnce)
@@ -240,7 +258,19 @@ func (w *world) join() bool {
 	return w.settle("join", 60*time.Second+60*w.timing.Lease)
 }
 
-// run makes faults for so much simulated time, and until a third of them have outlasted their bound.
+// A schedule says how a run spends its time. All have the rare steps, such as a machine from the past.
+type schedule string
+
+const (
+	// mostlySingle judges single faults against their bounds. A third of all its faults outlast them.
+	mostlySingle schedule = ""
+	// bursts has one burst after another. The cluster comes to rest between them.
+	bursts schedule = "bursts"
+	// longBursts begins each during a long fault.
+	longBursts schedule = "long-bursts"
+)
+
+// run makes faults for so much simulated time, and until it has the long faults that its schedule demands.
 func (w *world) run(until time.Duration) {
 	w.randomFaults = true
 	if !w.startCluster() {
@@ -248,24 +278,31 @@ func (w *world) run(until time.Duration) {
 	}
 	for (time.Since(w.log.began) < until || w.lacksLongFaults()) && w.checker.ok() {
 		w.backups = append(w.backups, w.backUp())
-		x := w.faultRandom.float()
-		switch {
-		case w.faultRandom.chance(pastShare()):
-			w.randomPastFault()
-		case w.lacksLongFaults():
-			w.oneFault(true)
-		case x < 0.01 && !w.twoSurvive() && len(w.all()) < min(mostNodes, w.first+2):
-			w.join()
-		case x < 0.03:
-			w.killAll()
-		case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3 && w.manager == "":
-			w.faultsOfTheLastTwo()
-		case x < 0.25 && w.mayBeLast():
-			w.faultsOfTheLastNode()
-		case x < 0.4:
-			w.severalFaults()
-		default:
-			w.oneFault(x > 0.8)
-		}
+		w.step()
+	}
+}
+
+// step makes one fault or several, and ends with a cluster at rest.
+func (w *world) step() {
+	x := w.faultRandom.float()
+	switch {
+	case w.faultRandom.chance(pastShare()):
+		w.randomPastFault()
+	case w.lacksLongFaults():
+		w.oneFault(true)
+	case x < 0.01 && !w.twoSurvive() && len(w.all()) < min(mostNodes, w.first+2):
+		w.join()
+	case x < 0.03:
+		w.killAll()
+	case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3 && w.manager == "":
+		w.faultsOfTheLastTwo()
+	case x < 0.25 && w.mayBeLast():
+		w.faultsOfTheLastNode(w.schedule != mostlySingle || w.faultRandom.chance(0.5))
+	case w.schedule == longBursts:
+		w.burstInLongFault()
+	case w.schedule == bursts, x < 0.4:
+		w.severalFaults()
+	default:
+		w.oneFault(x > 0.8)
 	}
 }

@@ -32,6 +32,8 @@ func (p switchPort) reaches(to switchPort) bool {
 	return p.mute == 0 && to.filtered+to.deaf == 0 && (p.wrongVLAN > 0) == (to.wrongVLAN > 0)
 }
 
+func (p switchPort) losesBeacons() bool { return p.wrongVLAN+p.filtered+p.mute+p.deaf > 0 }
+
 // outside is what else the clients' network has.
 type outside struct {
 	idle      bool // no client sends anything
@@ -233,7 +235,11 @@ func (j *checker) failingFor() (longest time.Duration) {
 	j.noteOpen(now)
 	for m := j.all; m != 0; m &= m - 1 {
 		b := bits.TrailingZeros64(m)
-		if last := j.covered[b]; !last.IsZero() {
+		switch last := j.covered[b]; {
+		case last.IsZero():
+		case j.several: // the status has an allowance of its own for these
+			longest = max(longest, now.Sub(last))
+		default:
 			longest = max(longest, j.sinceRepair(b, now.Sub(last)))
 		}
 	}
@@ -294,7 +300,7 @@ func (w *world) judgeStatus() {
 func (j *checker) oneFault() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.bound > 0
+	return j.bound > 0 && !j.several
 }
 
 // starve delays the next beacon of the process.

@@ -10,16 +10,50 @@ import (
 // maySplit reports whether two nodes may both serve these buckets: a claim can include them all, and the two are
 // partitioned, or were until a moment ago.
 func (w *world) maySplit(buckets uint64, moment time.Duration) bool {
-	if moment > 0 {
-		moment = max(moment, w.beaconDelay())
-	}
-	return w.claimable(buckets) && w.air.excuses(time.Now(), moment)
+	return w.claimable(buckets) && w.air.excuses(time.Now(), w.untilBeacon(moment))
 }
 
-// maySplitBefore is maySplit for a moment of the last lease.
-func (w *world) maySplitBefore(buckets uint64, at time.Time) bool {
+// maySplitBetween is maySplit for two of any number of nodes. A fault between others does not excuse them.
+func (w *world) maySplitBetween(i, k int, buckets uint64, moment time.Duration) bool {
+	return w.maySplit(buckets, moment) && w.air.wereSeparated(i, k, w.untilBeacon(moment))
+}
+
+// maySplitBefore is maySplitBetween for a moment of the last lease.
+func (w *world) maySplitBefore(i, k int, buckets uint64, at time.Time) bool {
 	moment := max(w.healsIn, w.beaconDelay()) + time.Since(at)
-	return w.maySplit(buckets, min(moment, w.timing.Lease))
+	return w.maySplitBetween(i, k, buckets, min(moment, w.timing.Lease))
+}
+
+// untilBeacon lengthens a moment after a partition, if the first beacon may be late.
+func (w *world) untilBeacon(moment time.Duration) time.Duration {
+	if moment == 0 {
+		return 0
+	}
+	return max(moment, w.beaconDelay())
+}
+
+// separates reports whether a fault keeps one of these two nodes from hearing the other. The caller holds the lock.
+func (a *air) separates(i, k int) bool {
+	between := a.cut[i][k] + a.cut[k][i] + a.isolated[i][k] + a.isolated[k][i] + a.newMACs
+	return between > 0 || a.ports[i].losesBeacons() || a.ports[k].losesBeacons()
+}
+
+// noteSeparations comes before each change, which may be a repair. The caller holds the lock.
+func (a *air) noteSeparations() {
+	for i := range mostNodes {
+		for k := range mostNodes {
+			if a.separates(i, k) {
+				a.separated[i][k] = time.Now()
+			}
+		}
+	}
+}
+
+// wereSeparated reports whether a fault is between two nodes, or was until a moment ago.
+func (a *air) wereSeparated(i, k int, moment time.Duration) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.separates(i, k) || time.Since(a.separated[i][k]) < moment
 }
 
 // nextBeacon is how long it may take until a node has got a beacon, and acted on it.

@@ -74,7 +74,7 @@ func (w *world) splitBrain() uint64 { return w.serves(w.all()[0]) & w.serves(w.a
 
 // judgeHealing demands that the first beacon ends a split brain. The checker looks only when a kernel changes.
 func (w *world) judgeHealing() {
-	away := func(n *node) bool { p := n.running(); return p == nil || p.stopped() || !n.wants(p) } // one that ends sends no beacon
+	away := (*node).isAway // one that ends sends no beacon
 	for began := time.Now(); time.Since(began) < w.timing.Lease && !slices.ContainsFunc(w.all(), away); time.Sleep(time.Millisecond) {
 		w.air.mu.Lock()
 		broken, whole := w.air.broken(), protocol.Latest(w.air.healed, w.air.lost)

@@ -84,28 +84,38 @@ func (l *tallyLine) String() string {
 // findings are the sums that every run of random faults prints.
 type findings struct {
 	Clusters, Faults, Violations int
-	Coverage                     coverage
+	// LongMissing is how many more faults had to outlast their bound, for the share of a third.
+	LongMissing int
+	Coverage    coverage
 }
 
 func (o outcome) findings() findings {
-	return findings{Clusters: 1, Faults: o.faults, Violations: min(len(o.violation), 1), Coverage: o.coverage}
+	f := findings{Clusters: 1, Faults: o.faults, Violations: min(len(o.violation), 1), Coverage: o.coverage}
+	if o.needsLongFaults() {
+		f.LongMissing = max((o.faults+2)/3-o.coverage.OutlastBound, 0)
+	}
+	return f
 }
 
 func (f *findings) add(more findings) {
 	f.Clusters += more.Clusters
 	f.Faults += more.Faults
 	f.Violations += more.Violations
+	f.LongMissing += more.LongMissing
 	f.Coverage.add(more.Coverage)
+}
+
+func (f findings) String() string {
+	return fmt.Sprintf("%d clusters, %d bursts, %d faults, %d violations", f.Clusters, f.Coverage.Bursts, f.Faults, f.Violations)
 }
 
 // report prints them. A run without a flow has shown nothing, and fails.
 func (f findings) report(t testing.TB) {
-	testenv.Report(fmt.Sprintf("%s: %d clusters, %d faults, %d violations, %v", t.Name(), f.Clusters, f.Faults, f.Violations, f.Coverage))
+	testenv.Report(fmt.Sprintf("%s: %v, %v", t.Name(), f, f.Coverage))
 	if f.Coverage.Flows == 0 {
 		t.Error("no flow was judged")
 	}
-	complete := f.Violations == 0 && option[string]("only") == ""
-	if complete && 3*f.Coverage.OutlastBound < f.Faults {
-		t.Error("less than a third of the faults outlasted their bound")
+	if f.Violations == 0 && f.LongMissing > 0 {
+		t.Error("less than a third of the faults outlasted their bound, in the clusters with single faults")
 	}
 }

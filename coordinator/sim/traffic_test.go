@@ -290,7 +290,7 @@ func (v *traffic) accept(n *node, p packet) {
 			if p.tcp() && p.released && t.sets[p.service].Spared.Has(p.bucket) {
 				continue // the client ignores the second SYN-ACK, and opens judges it
 			}
-			if v.world.excusedIf(v.mayAnswerTwice(t, other, p), splitFlow) {
+			if v.world.excusedIf(v.mayAnswerTwice(n, o, p), splitFlow) {
 				continue
 			}
 			v.world.checker.fail("I1: %s and %s both answer %v of %s/%d (%s since %v)", n.name, o.name, p.flow, p.service, p.bucket, o.name, now.Sub(f.began))
@@ -312,19 +312,25 @@ func (v *traffic) accept(n *node, p packet) {
 	v.deliver(n, p)
 }
 
-// mayAnswerTwice reports whether one of two nodes may answer a flow that the other one has.
-func (v *traffic) mayAnswerTwice(t, other *table, p packet) bool {
-	w := v.world
+// mayAnswerTwice reports whether a node may answer a flow that another one has. One of them must claim, and the fault
+// must be between them.
+func (v *traffic) mayAnswerTwice(n, o *node, p packet) bool {
+	w, t, other := v.world, v.table(n), v.table(o)
 	first := other.flows[p.flow]
 	byClaim := t.claims || other.claims || p.amidClaim || first.claimed || first.amidClaim
-	if w.randomFaults && byClaim {
+	if !byClaim {
+		return false
+	}
+	if w.randomFaults {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
 		// A packet that one node has answered in it may reach the other one late.
-		return w.maySplit(p.mask(), w.healsIn) || w.maySplitBefore(p.mask(), first.seen)
+		return w.maySplitBetween(n.i, o.i, p.mask(), w.healsIn) || w.maySplitBefore(n.i, o.i, p.mask(), first.seen)
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
-	return (!p.tcp() || p.released && t.claims) && w.claimable(p.mask()) && w.air.excuses(time.Now(), w.timing.Renew*5/4)
+	beacon := w.timing.Renew * 5 / 4
+	unheard := w.air.excuses(time.Now(), beacon) && w.air.wereSeparated(n.i, o.i, beacon)
+	return (!p.tcp() || p.released && t.claims) && w.claimable(p.mask()) && unheard
 }
 
 func (t *table) index(n *node) uint64 { return n.world.checker.mapOf(n.i) }

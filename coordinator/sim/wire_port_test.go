@@ -31,6 +31,8 @@ type air struct {
 	// agentsTalk: the only fault has left TCP between the nodes whole, so it is no partition.
 	agentsTalk bool
 
+	separated [mostNodes][mostNodes]time.Time // when a fault was last between two nodes
+
 	healed  time.Time     // when it last began to carry all frames again
 	contact time.Time     // when anything last passed between two nodes
 	silence time.Duration // how long ago that was when it healed
@@ -41,6 +43,7 @@ func (a *air) change(f func(*air)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	was := a.broken()
+	a.noteSeparations()
 	if f(a); was && !a.broken() {
 		a.healed = time.Now()
 		a.silence = a.healed.Sub(a.contact)
@@ -52,9 +55,7 @@ func (a *air) broken() bool {
 	if a.survive && (a.isolated != [mostNodes][mostNodes]int{} || a.newMACs > 0) {
 		return true
 	}
-	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], func(p switchPort) bool {
-		return p.wrongVLAN+p.filtered+p.mute+p.deaf > 0
-	})
+	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], switchPort.losesBeacons)
 }
 
 // excuses reports whether two nodes may answer one client: each is answered once on its side of a

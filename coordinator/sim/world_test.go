@@ -91,6 +91,8 @@ type setting struct {
 	dbGrace time.Duration
 	// manager makes db a database with role_by: database.
 	manager manager
+	// schedule is that of random faults; empty: mostlySingle.
+	schedule schedule
 }
 
 func (s setting) twoSurvive() bool { return s.nodes == 2 && s.quorumLoss == cluster.QuorumLossSurvive }
@@ -270,6 +272,7 @@ func (w *world) settle(after string, limit time.Duration) bool {
 	deadline := began.Add(limit)
 	for w.checker.ok() {
 		synctest.Wait()
+		w.judgeRecovery()
 		why := w.unsettled()
 		if why == "" {
 			w.air.change(func(a *air) { a.survive = w.twoSurvive() })
