@@ -12,7 +12,7 @@ GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 export CGO_ENABLED ?= $(if $(filter -race,$(TESTFLAGS)),1,0)
 export GOFLAGS := -trimpath -gcflags=all=-dwarf=false $(shell GOTOOLCHAIN=local $(GO) env GOFLAGS 2>/dev/null)
 
-.PHONY: build bin install uninstall packages help unit test tests integration sweep mutants fuzz race machines stories kernels demo bench soak lint clean
+.PHONY: build bin install uninstall packages help check unit test tests integration sweep mutants fuzz race machines stories kernels demo bench soak lint clean
 .PHONY: ci-tools ci-cpu ci-labs ci-race-build
 
 build: bin ## make bin/earshot (the default)
@@ -97,6 +97,13 @@ MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_B
              -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
 LEFT_OUT = echo "Left out: a drain and a failover on the real kernel. They need root: sudo make test"
 
+# The linter runs gofmt and vet, too.
+check: ## run what is cheap and often fails: gofmt, vet, the linter, the exported names, the lists of mutants
+	@$(TESTRUN) \
+	  '$(GOTEST) -count=1 -short ./internal/release &' \
+	  '$(GOTEST) -count=1 -run TestTheListsMatchTheCode ./internal/mutants &' \
+	  '$(GO) run $(GOLANGCI) run'
+
 # Most tests wait for elections and leases, so more of them run at a time than there are cores.
 unit: ## run the unit tests alone
 	@$(TESTRUN) \
@@ -114,7 +121,6 @@ tests: test
 
 # These need only CPU time. A simulation uses one core, so it runs in two halves.
 CPU_STEPS = \
-  '$(GOTEST) -count=1 -short -timeout 1h $(TESTFLAGS) earshot/internal/release &' \
   '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -run="^TestA" -skip="$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &' \
   '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -skip="^TestA|$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &'
 # The end-to-end tests have real leases, so nothing runs beside them at their priority.
@@ -122,12 +128,9 @@ LAB_STEPS = \
   '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) $(REPEATS) earshot/internal/release,$(NOT_E2E))' \
   '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 30m $(TESTFLAGS) ./e2e/...'
 
-integration: ## run vet, and the short tests of kernel, clusters and releases, as root
+integration: ## run the short tests of kernel, clusters and releases, as root
 	$(NEED_ROOT)
-	@$(GO) run ./e2e/withtools $(TESTRUN) \
-	  '! "$$($(GO) env GOROOT)/bin/gofmt" -l cmd coordinator e2e hashmode internal nft raftstore | sed "s/^/run gofmt -w /" | grep .' \
-	  '$(GO) vet -tags kernels,machines,manual ./... &' \
-	  $(CPU_STEPS) $(LAB_STEPS)
+	@$(GO) run ./e2e/withtools $(TESTRUN) $(CPU_STEPS) $(LAB_STEPS)
 
 BURSTS ?= 2000
 sweep: MINUTES ?= 0
@@ -194,7 +197,7 @@ soak: ## random faults: HOURS=100 simulated hours, then MINUTES=60 on the real k
 lint: ## run the linter
 	$(GO) run $(GOLANGCI) run
 
-# .ci/run takes make integration apart, and leaves its gofmt and vet to make lint, which has both.
+# .ci/run takes make integration apart.
 ci-cpu:
 	@$(TESTRUN) $(CPU_STEPS)
 
