@@ -17,6 +17,7 @@ import (
 	"strings"
 )
 
+//nolint:forbidigo // a command ends its process
 func main() {
 	if len(os.Args) < 2 {
 		fmt.Fprintln(os.Stderr, "usage: longtests PACKAGE...")
