@@ -14,20 +14,6 @@ func onlyInStories(t *testing.T) {
 func longTest(t *testing.T) {
 	t.Helper()
 	onlyInStories(t)
-	ensureParallel(t)
-}
-
-// ensureParallel is t.Parallel for a helper, whose test may have begun already.
-func ensureParallel(t *testing.T) {
-	// If it held places while it waited for its turn, all tests that have their turn might wait for these places.
-	if hasPlaces(t.Name()) {
-		return
-	}
-	defer func() { // package testing says only by a panic that a test is parallel
-		if p := recover(); p != nil && p != "testing: t.Parallel called multiple times" {
-			panic(p)
-		}
-	}()
 	t.Parallel()
 }
 
@@ -44,24 +30,4 @@ func aloneTest(t *testing.T) {
 func inFull(t *testing.T) bool {
 	t.Parallel()
 	return !testing.Short()
-}
-
-func TestOnlyATestWithoutPlacesBecomesParallel(t *testing.T) {
-	t.Parallel()
-	// t.Run returns before a parallel subtest goes on.
-	isParallel := func(before func(*testing.T)) bool {
-		wentOn := make(chan bool, 1)
-		t.Run("", func(t *testing.T) {
-			before(t)
-			ensureParallel(t)
-			wentOn <- true
-		})
-		return len(wentOn) == 0
-	}
-	if isParallel(func(t *testing.T) { takePlaces(t, lightLab) }) {
-		t.Error("a test waits for its turn with places")
-	}
-	if !isParallel(func(*testing.T) {}) || !isParallel((*testing.T).Parallel) {
-		t.Error("a test without places is not parallel")
-	}
 }

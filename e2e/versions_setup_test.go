@@ -42,11 +42,7 @@ func TestRollingUpgradeAfterInitAndJoin(t *testing.T) {
 	for _, commit := range release.All()[1:] { // the first release has no `init`
 		for _, size := range []int{2, 4} {
 			t.Run(fmt.Sprintf("%s/%d nodes", commit, size), func(t *testing.T) {
-				if commit != release.Second {
-					t.Parallel()
-				} else {
-					longTest(t)
-				}
+				t.Parallel()
 				upgradeAfterInitAndJoin(t, releasedProgram(t, commit), size)
 			})
 		}
@@ -54,6 +50,7 @@ func TestRollingUpgradeAfterInitAndJoin(t *testing.T) {
 }
 
 func upgradeAfterInitAndJoin(t *testing.T, old string, size int) {
+	takePlaces(t, heavyLab)
 	l := newLab(t, lab.Options{Nodes: size})
 	current := l.Nodes[0].Bin()
 	var members []*machine

@@ -19,7 +19,7 @@ import (
 func releasedProgram(t *testing.T, commit string) string {
 	t.Helper()
 	if commit != release.Latest {
-		longTest(t)
+		onlyInStories(t)
 	}
 	bin, err := release.Build(commit)
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 	"strings"
 )
 
-//nolint:forbidigo // a command ends its process
 func main() {
 	if len(os.Args) < 2 {
 		fmt.Fprintln(os.Stderr, "usage: longtests PACKAGE...")
