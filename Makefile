@@ -88,10 +88,6 @@ SEED    ?= 1
 SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make test" >&2; exit 1; }
 
-# These repeat a schedule on several clusters. make test and make race run one of them, and make integration all.
-REPEATS  = earshot/coordinator/sim earshot/coordinator
-# Their longest tests, of which make test has run enough.
-UNREPEATED = TestOneActiveNodeUnderFaults|TestRandomFaultsOnEachSite|TestSequencesOfCommands|TestCampaign|TestAtRestHeartbeats|TestServingNeedsNoDisk|TestNodesServeWithoutTCP
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
 MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
              -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
@@ -119,13 +115,12 @@ test: ## run the unit tests and the short simulation; as root also a drain and a
 
 tests: test
 
-# These need only CPU time. A simulation uses one core, so it runs in two halves.
+# These need only CPU time.
 CPU_STEPS = \
-  '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -run="^TestA" -skip="$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &' \
-  '$(SEEDED) $(REPEATS) -json -vet=off -count=1 -short -p=2 -skip="^TestA|$(UNREPEATED)" -timeout=1h $(TESTFLAGS) &'
+  '$(SEEDED) earshot/coordinator/sim -json -vet=off -count=1 -short -run="^TestHunt\$$" -timeout=1h $(TESTFLAGS) -sim.bursts=40 &'
 # The end-to-end tests have real leases, so nothing runs beside them at their priority.
 LAB_STEPS = \
-  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) $(REPEATS) earshot/internal/release,$(NOT_E2E))' \
+  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) earshot/coordinator/sim earshot/internal/release,$(NOT_E2E))' \
   '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 30m $(TESTFLAGS) ./e2e/...'
 
 integration: ## run the short tests of kernel, clusters and releases, as root

@@ -6,7 +6,7 @@ import (
 )
 
 // Repeats returns the clusters or moments with which a simulated test repeats one schedule. That is all of them,
-// except in make test, race and sweep. There the seed picks one. List the package in the Makefile's REPEATS.
+// except in make test, race and sweep. There the seed picks one.
 func Repeats[T any](all ...T) []T {
 	seed, err := strconv.ParseUint(os.Getenv("SIMSWEEP"), 10, 64)
 	if err != nil {
