@@ -21,6 +21,7 @@ import (
 const (
 	webRate, echoRate = 120, 200 // requests per second
 	sources           = 500
+	clientTimeout     = 2 * time.Second
 	// rotation is the number of faults after which the clients and the capture start again, because
 	// the memory that they use grows.
 	rotation = 25
@@ -44,9 +45,9 @@ type campaign struct {
 	operator *operator
 	claims   []healthClaim // since the clients started
 
-	whole       kernelwatch.Moment     // when the cluster was first complete
-	checked     kernelwatch.Moment     // everything that ended before is checked
-	excused     []kernelwatch.Interval // times in which buckets may be without a node
+	whole       kernelwatch.Moment // when the cluster was first complete
+	checked     kernelwatch.Moment // everything that ended before is checked
+	outages     []outage
 	separations []separation
 	blocks      []block
 	yielded     time.Duration // the longest time for which both nodes answered after one
@@ -54,6 +55,10 @@ type campaign struct {
 	asked       int     // by the clients, on the wire
 	askedTwice  int     // the questions that both nodes answered just after a separation
 	violations  []error // found with -keep-going
+
+	losses          []loss
+	refusals        []loss // a firewall resets SYNs
+	lostConnections int    // that these explain
 }
 
 // newCampaign builds everything and waits until the cluster is complete. Call close at the end.
@@ -126,7 +131,7 @@ func (c *campaign) startClient(client *lab.Client) error {
 		{Kind: load.HTTP, Target: netip.AddrPortFrom(shared, 80), Rate: webRate / len(c.Clients)},
 		{Kind: load.UDP, Target: netip.AddrPortFrom(shared, 7000), Rate: echoRate / len(c.Clients)},
 	} {
-		p.Sources, p.Timeout = client.SourceList(sources), 2*time.Second
+		p.Sources, p.Timeout = client.SourceList(sources), clientTimeout
 		run, err := load.Start(client.Namespace, p)
 		if err != nil {
 			return err
@@ -136,7 +141,7 @@ func (c *campaign) startClient(client *lab.Client) error {
 	return nil
 }
 
-// stopClients stops the clients and checks that no question was answered twice.
+// stopClients stops the clients and checks that no question was answered twice, and no living node lost a connection.
 func (c *campaign) stopClients() error {
 	var errs []error
 	if c.one != nil {
@@ -159,6 +164,7 @@ func (c *campaign) stopClients() error {
 				first = v.FirstTwice
 			}
 			twice = append(twice, v.Twice...)
+			errs = append(errs, c.findResets(w, v.Mixed))
 			c.asked += v.Asked
 			c.askedTwice += v.Excused
 		}
@@ -203,6 +209,7 @@ func (c *campaign) run(ctx context.Context, count int) (err error) {
 	err = errors.Join(err, c.keepGoing(c.stopClients()))
 	fmt.Fprintf(c.out, "\n%s\n%d questions were asked, and %d commands succeeded; this machine stalled %d times for %v or more\n%s",
 		c.monitor.Precision(), c.asked, c.operator.acked, len(c.stallsWithin(kernelwatch.Interval{To: kernelwatch.Never})), lab.ShortestStall, c.statistics)
+	fmt.Fprintf(c.out, "%d connections were lost with their nodes\n", c.lostConnections)
 	if c.one != nil {
 		c.one.summarize(c.out)
 	}
@@ -249,12 +256,19 @@ func (c *campaign) inject(f fault) error {
 		return err
 	}
 	began := c.monitor.Now()
+	if f.losesQuorum {
+		c.beginOutage(began)
+	}
 	stopCommands := func() {}
 	if !f.byHand {
 		stopCommands = c.operator.commandMeanwhile()
 	}
 	stopAsking := c.watchStatus()
 	err := f.inject(a)
+	if err == nil && f.losesQuorum {
+		err = a.awaitCarrier(c.Nodes...)
+	}
+	c.endOutage(c.monitor.Now(), c.o.repairBound(f))
 	stopCommands()
 	if err != nil {
 		stopAsking()
@@ -263,13 +277,11 @@ func (c *campaign) inject(f fault) error {
 	mended := c.monitor.Now()
 	err = c.awaitWhole(ctx)
 	stopAsking()
+	c.noteAbsence(a.victims, began, c.monitor.Now())
 	if f.restartsAll {
 		err = errors.Join(err, c.awaitStartGrace(ctx))
 	}
 	whole, late := c.monitor.CatchUp(ctx)
-	if f.losesQuorum {
-		c.excused = append(c.excused, kernelwatch.Interval{From: began, To: whole})
-	}
 	gap, violations := c.findViolations(whole)
 	line := fmt.Sprintf("%9.3fs %s: %s; complete again after %.2f s; longest gap %.2f leases",
 		began.Seconds(), f.name, strings.Join(a.notes, " "), (whole - mended).Seconds(), float64(gap)/float64(c.o.lease))

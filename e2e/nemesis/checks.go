@@ -27,11 +27,11 @@ func (c *campaign) findViolations(until kernelwatch.Moment) (gap time.Duration, 
 		}
 	}
 	findGaps := func(r kernelwatch.Record, within kernelwatch.Interval, whose string) {
-		gaps := c.newFindings(r.Gaps(places, within, c.excused, 3*c.o.lease), until)
+		gaps := c.newFindings(r.Gaps(places, within, c.excused(), 3*c.o.lease), until)
 		gap = max(gap, kernelwatch.Longest(gaps))
 		for _, f := range kernelwatch.Longer(gaps, c.o.bound()) {
 			stalls := c.stallsWithin(kernelwatch.Interval{From: f.From - c.o.lease, To: f.To})
-			if most := allowance(stalls, c.o.lease, c.o.bound()); f.Length() > most {
+			if most := allowance(stalls, c.o.lease, c.gapBound(f.From)); f.Length() > most {
 				report(f, fmt.Sprintf("%s; at most %v is allowed, with %d stalls of this machine", whose, most, len(stalls)))
 			}
 		}

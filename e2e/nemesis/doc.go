@@ -3,6 +3,8 @@
 //
 //   - no two nodes accept new flows of one bucket at the same time (I1)
 //   - no bucket is without a node for longer than a bound (I2)
+//   - no node resets a connection of another one, unless that has lost its power or was away for
+//     the grace (I3)
 //   - no command is lost that succeeded meanwhile (I5)
 //   - with -one, no node serves after another one has begun to (I8), and in a planned move no server
 //     starts before the last one has stopped (rule R4)
@@ -42,6 +44,7 @@
 //     then both answer, as docs/failover.md says.
 //   - With -last-node, a node whose ports are blocked may have a lease beside the others. Only the
 //     capture shows that it answers nobody.
-//   - Some faults take the quorum away on purpose. Gaps during these are not checked, but overlaps
-//     are.
+//   - Some faults take the quorum away on purpose. Their gaps count from the repair, or from the
+//     fault if it lasts long enough for a claim (outages.go). Overlaps are always checked.
+//   - The clients' connections are short, so few are open when a fault begins.
 package main

@@ -83,7 +83,7 @@ func (a *injection) unplug(p *lab.Port) error {
 }
 
 func (a *injection) powerLoss(n *lab.Node) error {
-	err := a.servers.CutPower(n)
+	err := a.switchOff(n)
 	return errors.Join(err, a.last(100*time.Millisecond, 3*time.Second), a.servers.RestorePower(n))
 }
 

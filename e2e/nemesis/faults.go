@@ -16,7 +16,7 @@ import (
 type fault struct {
 	name   string
 	weight int // how often it is chosen, relative to the others
-	// losesQuorum: the quorum may be lost, so buckets may be without a node.
+	// losesQuorum: the quorum may be lost, so buckets may be without a node until the repair, or until a claim is due.
 	losesQuorum bool
 	// restartsAll: all agents start again.
 	restartsAll bool
@@ -83,9 +83,10 @@ func choose(all []fault, text string) ([]fault, error) {
 // injection is one fault that is being injected.
 type injection struct {
 	*campaign
-	ctx    context.Context
-	notes  []string // what was done, for people
-	broken []error  // rules that were broken beside those of findViolations
+	ctx     context.Context
+	victims []*lab.Node // nodes that the fault keeps from their clients or their peers
+	notes   []string    // what was done, for people
+	broken  []error     // rules that were broken beside those of findViolations
 }
 
 func (a *injection) note(format string, args ...any) {
@@ -123,6 +124,7 @@ func (a *injection) randomNode() (*lab.Node, error) {
 		role = ", the leader"
 	}
 	a.note("%s%s", n.Name, role)
+	a.victims = append(a.victims, n)
 	return n, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"time"
 
+	"earshot/e2e/kernelwatch"
 	"earshot/e2e/lab"
 )
 
@@ -31,7 +32,12 @@ func (a *injection) closePort(n *lab.Node, verdict string) error {
 		}
 		return err
 	}
-	return errors.Join(refuses(true), a.run(n.Namespace, "nft", rules), a.staysUnfit(n, web), a.run(n.Namespace, "nft", "delete table inet fault"), refuses(false))
+	from := a.monitor.Now()
+	err := errors.Join(refuses(true), a.run(n.Namespace, "nft", rules), a.staysUnfit(n, web), a.run(n.Namespace, "nft", "delete table inet fault"), refuses(false))
+	if verdict != "drop" {
+		a.refusals = append(a.refusals, loss{kernelwatch.Interval{From: from, To: a.monitor.Now()}, n.Name})
+	}
+	return err
 }
 
 // sendToOneNode gives the clients a stale ARP entry. Nothing can move, but judgeClaims demands that the status tells.

@@ -13,7 +13,7 @@ import (
 // lease beside the others, and no question may be answered twice.
 func lastNodeFaults(unicast bool) []fault {
 	all := []fault{
-		{name: "last node: most stay off", weight: 12, restartsAll: true, inject: (*injection).mostStayOff},
+		{name: "last node: most stay off", weight: 12, losesQuorum: true, restartsAll: true, inject: (*injection).mostStayOff},
 		{name: "last node: most reboot", weight: 10, losesQuorum: true, restartsAll: true, inject: (*injection).mostReboot},
 		{name: "last node: most pause", weight: 10, losesQuorum: true, inject: (*injection).mostPause},
 		{name: "last node: it pauses", weight: 6, losesQuorum: true, restartsAll: true, inject: (*injection).lastPauses},
@@ -51,37 +51,44 @@ func (a *injection) inTurn(nodes []*lab.Node, apart time.Duration, do func(*lab.
 }
 
 func (a *injection) cutPower(nodes []*lab.Node) error {
-	return a.inTurn(nodes, a.o.lease, a.servers.CutPower)
+	return a.inTurn(nodes, a.o.lease, a.switchOff)
 }
 
 func (a *injection) restorePower(nodes []*lab.Node) error {
 	return a.inTurn(nodes, a.o.claimBound(), a.servers.RestorePower)
 }
 
-// mostStayOff excuses gaps only until the claim is due. So the return of the others is checked, too.
+// aloneAroundClaim is aroundClaim for a node that is really the last one.
+func (a *injection) aloneAroundClaim(bound time.Duration) error {
+	return a.leaveAlone(bound/3, 2*bound, bound)
+}
+
 func (a *injection) mostStayOff() error {
 	most, _ := a.divide()
-	from := a.monitor.Now()
-	err := a.cutPower(most)
-	// The check of gaps allows the bound of any fault on top.
-	a.excused = append(a.excused, kernelwatch.Interval{From: from, To: a.monitor.Now() + max(a.o.claimBound()-a.o.bound(), 0)})
-	return errors.Join(err, a.last(2*a.o.claimBound(), 4*a.o.claimBound()), a.restorePower(most))
+	bound := a.o.claimBound()
+	return errors.Join(a.cutPower(most), a.leaveAlone(2*bound, 4*bound, bound), a.restorePower(most))
 }
 
 func (a *injection) mostReboot() error {
 	most, _ := a.divide()
-	return errors.Join(a.cutPower(most), a.aroundClaim(), a.restorePower(most))
+	return errors.Join(a.cutPower(most), a.aloneAroundClaim(a.o.claimBound()), a.restorePower(most))
 }
 
+// mostPause adds a lease to the bound: the kernels of the paused agents give signs of service for so long (rule L1).
 func (a *injection) mostPause() error {
 	most, _ := a.divide()
-	return errors.Join(a.inTurn(most, a.o.lease, (*lab.Node).Pause), a.aroundClaim(), a.inTurn(most, a.o.lease, (*lab.Node).Resume))
+	a.victims = most
+	return errors.Join(a.inTurn(most, a.o.lease, (*lab.Node).Pause), a.aloneAroundClaim(a.o.claimBound()+a.o.lease),
+		a.inTurn(most, a.o.lease, (*lab.Node).Resume))
 }
 
 // lastPauses has the others return while the claimant's agent stands still.
 func (a *injection) lastPauses() error {
 	most, rest := a.divide()
-	return errors.Join(a.cutPower(most), a.aroundClaim(), a.inTurn(rest, a.o.lease, (*lab.Node).Pause),
+	a.victims = rest
+	err := errors.Join(a.cutPower(most), a.aloneAroundClaim(a.o.claimBound()))
+	a.beginOutage(a.monitor.Now())
+	return errors.Join(err, a.inTurn(rest, a.o.lease, (*lab.Node).Pause),
 		a.restorePower(most), a.last(a.o.lease/3, a.o.claimBound()), a.inTurn(rest, a.o.lease, (*lab.Node).Resume))
 }
 

@@ -144,19 +144,32 @@ func answerInAllBuckets(n *lab.Node) error {
 	})
 }
 
-// Both checks find a node that answers in the buckets of others.
+// The checks find a node that resets a connection of another one, one that answers in the buckets of others, and a gap.
 func TestChecksFindViolations(t *testing.T) {
-	o := testOptions(t, 1)
-	c, err := newCampaign(context.Background(), o, io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.close(); err != nil {
-			t.Error(err)
+	c := startCampaign(t, testOptions(t, 1))
+	for _, failed := range []bool{false, true} {
+		accepter, err := c.resetAConnection()
+		if err != nil {
+			t.Fatal(err)
 		}
-	})
-	err = c.inject(fault{name: "usurp", inject: func(a *injection) error {
+		if failed {
+			c.noteLoss(accepter, c.whole, c.monitor.Now())
+		}
+		err = c.stopClients()
+		found := errors.Is(err, errViolation) && strings.Contains(err.Error(), "connections of living nodes were reset")
+		if found == failed {
+			t.Errorf("a reset on the wire, and its node has failed: %v: %v", failed, err)
+		}
+		if err := c.startClients(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, run := range c.clients { // the node answers only for the rest of its lease
+		if err := run.Await(10, wholeLimit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := c.inject(fault{name: "usurp", inject: func(a *injection) error {
 		return errors.Join(answerInAllBuckets(a.Nodes[1]), a.wait(time.Second), a.Nodes[1].Resume())
 	}})
 	if !errors.Is(err, errViolation) || !strings.Contains(err.Error(), "both accept new flows in web") {

@@ -54,6 +54,7 @@ func (c *campaign) allows(both kernelwatch.Finding) bool {
 // own segment, too.
 func (a *injection) halves() error {
 	first, second, from := a.Nodes[0], a.Nodes[1], a.monitor.Now()
+	a.victims = a.Nodes
 	i := a.rand.IntN(2)
 	near, far := a.Clients[i], a.Clients[1-i]
 	err := errors.Join(a.Isolate(first), a.Sever(first.Port, second.Port), a.Sever(near.Port, far.Port),
@@ -67,7 +68,7 @@ func (a *injection) allCables(n *lab.Node) error {
 	err := errors.Join(n.Port.Unplug(), n.Cluster.Unplug())
 	return errors.Join(err, a.last(100*time.Millisecond, 5*time.Second), a.rejoin(from, a.others(n), func() error {
 		err := errors.Join(n.Port.Replug(), n.Cluster.Replug())
-		return errors.Join(err, lab.Poll(a.ctx, wholeLimit, func() error { return connected(n) }))
+		return errors.Join(err, a.awaitCarrier(n))
 	}))
 }
 
@@ -150,18 +151,19 @@ func (a *injection) agree() error {
 	return nil
 }
 
-// powerCut takes the power from all nodes. They come back one after the other.
+// powerCut takes the power from all nodes. They come back one after the other, and the first one must serve alone.
 func (a *injection) powerCut() error {
+	const shortest, longest = 100 * time.Millisecond, 5 * time.Second
+	var err error
 	for _, n := range a.Nodes {
-		if err := a.servers.CutPower(n); err != nil {
-			return err
-		}
+		err = errors.Join(err, a.switchOff(n))
 	}
-	for _, n := range a.shuffled() {
-		a.note("%s", n.Name)
-		if err := errors.Join(a.last(100*time.Millisecond, 5*time.Second), a.servers.RestorePower(n)); err != nil {
-			return err
-		}
+	order := a.shuffled()
+	a.note("%s first", order[0].Name)
+	err = errors.Join(err, a.last(shortest, longest), a.servers.RestorePower(order[0]), a.awaitCarrier(order[0]))
+	err = errors.Join(err, a.leaveAlone(shortest, 2*a.o.bootBound(), a.o.bootBound()), a.servers.RestorePower(order[1]))
+	for _, n := range order[2:] {
+		err = errors.Join(err, a.last(shortest, longest), a.servers.RestorePower(n))
 	}
-	return nil
+	return err
 }

@@ -42,6 +42,7 @@ func (a *injection) isolatePorts(entry *lab.Node) error {
 	others := a.others(entry)
 	other, length := others[a.rand.IntN(len(others))], a.randomTime(700*time.Millisecond, 8*time.Second)
 	a.note("from %s for %v", other.Name, length)
+	a.victims = append(a.victims, other)
 	err := errors.Join(a.Sever(entry.Port, other.Port), a.wait(length))
 	if err == nil && length >= noticeLimit && a.o.lease <= time.Second {
 		err = a.checkOneYields(entry, other)
