@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -170,6 +171,10 @@ func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 			hold *= time.Second
 			p.kill("b")
 			time.Sleep(time.Second)
+			if n := p.statusOf("b"); n.State != api.StateFailed {
+				t.Errorf("failure %d: it is %s", i+1, n.State)
+			}
+			p.checkOwners()
 			p.revive("b")
 			came := time.Now()
 			time.Sleep(500 * time.Millisecond)
@@ -182,14 +187,18 @@ func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 			if err != nil || until.Sub(came.Add(hold)).Abs() > time.Second {
 				t.Errorf("failure %d: held until %q, %v, not %v", i+1, n.HeldUntil, err, came.Add(hold))
 			}
-			if share.HeldUntil != n.HeldUntil || share.Why == "" || n.Losses != i+1 {
-				t.Errorf("failure %d: %d losses, share %+v", i+1, n.Losses, share)
+			if n.State != api.StateIn || !n.Alive || n.Losses != i+1 {
+				t.Errorf("failure %d: it is back as %+v", i+1, n)
+			}
+			why := "it came back after " + []string{"a recent failure", "2 recent failures", "3 recent failures"}[i]
+			if share.HeldUntil != n.HeldUntil || share.Why != why || share.Own != "" {
+				t.Errorf("failure %d: share %+v", i+1, share)
 			}
 			p.hasBuckets("b", false)
 			time.Sleep(hold - time.Second)
 			p.hasBuckets("b", false)
 			time.Sleep(time.Second + 5*time.Second) // and some rounds
-			p.hasBuckets("b", true)
+			p.owns("b", 10)
 		}
 		d := someDamping()
 		time.Sleep(d.ForgetFailureAfter(3) + d.ForgetFailureAfter(2) + d.ForgetFailureAfter(1) + 10*time.Second)
@@ -199,16 +208,20 @@ func TestNodeThatFlapsIsKeptOutLongerEachTime(t *testing.T) {
 	})
 }
 
+// statusOf is what the status says of a node.
+func (p *troupe) statusOf(name string) api.NodeStatus {
+	return p.c.server.Reporter.Status(p.t.Context()).Nodes[slices.Index(p.names(), name)]
+}
+
+func (p *troupe) bucketsOf(name string) hashmode.Set {
+	m := p.Store.State().Services["web"].Map
+	return m.Where(m.Buckets(), func(s cluster.Slot) bool { return s.Owner == name })
+}
+
 // hasBuckets demands that a node has buckets, or none.
 func (p *troupe) hasBuckets(name string, some bool) {
 	p.t.Helper()
-	has := 0
-	for _, slot := range p.Store.State().Services["web"].Map.All() {
-		if slot.Owner == name {
-			has++
-		}
-	}
-	if has > 0 != some {
+	if has := p.bucketsOf(name).Len(); has > 0 != some {
 		p.t.Errorf("%s has %d buckets", name, has)
 	}
 }
@@ -228,6 +241,49 @@ func TestOperatorBringsAHeldNodeIn(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		p.hasBuckets("b", true)
+		if n := p.statusOf("b"); n.Losses != 0 || n.HeldUntil != "" {
+			t.Errorf("its failure is not forgotten: %+v", n)
+		}
+	})
+}
+
+// A node that comes in gets its share a few buckets at a time. It has the buckets that it prefers, as it had before.
+func TestSharesAreEvenedOutInRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const share = 40
+		d := someDamping()
+		rounds := share / d.MovesPerRound
+		p := perform(t, 3, 3*share, d)
+		defer p.stop()
+		preferred := hashmode.Range(70, 89)
+		hasPreferred := func() bool { return preferred.Within(p.bucketsOf("a")) }
+		setOut := func(out bool) {
+			if _, err := p.c.server.SetOut(t.Context(), api.WishRequest{Node: "a", Out: out}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if hasPreferred() {
+			t.Fatal("it has these buckets anyway: the test shows nothing")
+		}
+		p.c.node.setPrefer(map[string]string{"web": preferred.String()})
+		time.Sleep(startGrace*p.timing.Lease + 10*d.Round)
+		if !hasPreferred() {
+			t.Errorf("it prefers %v, and has %v", preferred, p.bucketsOf("a"))
+		}
+		setOut(true)
+		time.Sleep(2 * d.Round)
+		p.owns("a", 0)
+		setOut(false)
+		time.Sleep(d.Round / 2)
+		for round := 1; round <= rounds; round++ {
+			p.owns("a", round*d.MovesPerRound)
+			time.Sleep(d.Round)
+		}
+		p.owns("a", share)
+		if !hasPreferred() {
+			t.Errorf("it prefers %v, and has %v after its return", preferred, p.bucketsOf("a"))
+		}
+		p.checkPace()
 	})
 }
 
@@ -391,13 +447,7 @@ func TestNothingIsEvenedOutWhileANodeIsSilent(t *testing.T) {
 
 func (p *troupe) owns(name string, want int) {
 	p.t.Helper()
-	has := 0
-	for _, slot := range p.Store.State().Services["web"].Map.All() {
-		if slot.Owner == name {
-			has++
-		}
-	}
-	if has != want {
+	if has := p.bucketsOf(name).Len(); has != want {
 		p.t.Fatalf("%s has %d buckets, not %d", name, has, want)
 	}
 }

@@ -201,49 +201,11 @@ func TestServingDoesNotDependOnDisks(t *testing.T) {
 	}
 }
 
-// Two of three nodes are taken out and switched off, the leader first. The last one serves, and the cluster
-// grows again.
-func TestThreeNodesShrinkToOne(t *testing.T) {
-	longTest(t)
-	l := newCluster(t, lab.Options{Nodes: 3, Services: webAndEcho("sourceip"), Mature: "0s"})
-	on := slices.Clone(l.Nodes)
-	var off []*lab.Node
-	for len(on) > 1 {
-		n := l.Node(ask(t, on[0]).Cluster.Leader)
-		on = slices.DeleteFunc(on, func(m *lab.Node) bool { return m == n })
-		command(t, on[0], "out", n.Name, "--wait")
-		if err := errors.Join(n.Kill(), n.Flush()); err != nil {
-			t.Fatal(err)
-		}
-		off = append(off, n)
-		becomes(t, moveLimit, on[0], "a single vote", func(s status) error {
-			if !s.Cluster.Quorum || s.node(n.Name).State != "failed" || !strings.Contains(strings.Join(s.Warnings, "\n"), "has the only vote") {
-				return fmt.Errorf("%+v %q", s.Nodes, s.Warnings)
-			}
-			return nil
-		})
-	}
-	becomes(t, moveLimit, on[0], "everything with "+on[0].Name, alone(on[0]))
-	allAnswered(t, l, oneRequestEach(l, load.HTTP, webPort))
-	for _, n := range off {
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-		command(t, on[0], "in", n.Name)
-	}
-	whole(t, l, formLimit)
-	becomes(t, moveLimit, on[0], "three votes", func(s status) error {
-		if len(s.Warnings) > 0 {
-			return fmt.Errorf("warnings %q", s.Warnings)
-		}
-		return nil
-	})
-}
-
 // A new owner still asks about each flow (rule P24) when its buckets are moved back, to a node whose disk hangs.
 // It goes on asking and serving until that node has the map.
 func TestBucketsMoveBackToANodeWhoseDiskHangs(t *testing.T) {
 	longTest(t)
+	takePlaces(t, heavyLab) // no SYN may be late
 	c := newDiskCluster(t, 3)
 	leader, follower := c.roles()
 	moveAll := func(to *lab.Node) { command(t, leader, "move", "web", "0-1023", to.Name) }

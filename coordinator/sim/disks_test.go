@@ -2,11 +2,13 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
@@ -254,10 +256,11 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 		n.stop()
 		time.Sleep(n.world.timing.RestartLease * 11 / 10)
 	}
-	for _, c := range []struct {
+	type shrinking struct {
 		nodes int
 		off   func(*node)
-	}{{3, (*node).kill}, {3, stop}, {5, (*node).kill}} {
+	}
+	for _, c := range testenv.Repeats(shrinking{3, stop}, shrinking{3, (*node).kill}, shrinking{5, (*node).kill}) {
 		once(t, c.nodes, func(w *world) {
 			w.checker.expect("out and off", bounded(4)(w))
 			var off []*node
@@ -275,14 +278,32 @@ func TestAClusterShrinksToOneNode(t *testing.T) {
 				n.kernel.reboot()
 				off = append(off, n)
 				w.servedWithin(2 * time.Second)
+				w.wantGone(n)
+				if len(off) >= c.nodes-2 && !w.hasWarning("has the only vote") {
+					w.checker.fail("the status does not warn of the only vote, with %d nodes off", len(off))
+				}
 			}
 			w.servedWithin(15 * time.Second)
+			w.wantServes("the others are off", w.allBut(off...)[0], everything)
 			for _, n := range off {
 				n.start()
 				time.Sleep(time.Second)
 				w.setOut(n, false)
 			}
+			w.awaitHealthy()
 		})
+	}
+}
+
+// wantGone demands that the status has a quorum, and shows a node as failed.
+func (w *world) wantGone(n *node) {
+	var s api.Status
+	if leader := w.leader(); leader != nil {
+		s, _ = w.status(leader)
+	}
+	failed := slices.ContainsFunc(s.Nodes, func(m api.NodeStatus) bool { return m.Name == n.name && m.State == api.StateFailed })
+	if !s.Cluster.Quorum || !failed {
+		w.checker.fail("%s is off, and the status has %+v and %+v", n.name, s.Cluster, s.Nodes)
 	}
 }
 

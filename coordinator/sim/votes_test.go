@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"earshot/raftstore/cluster"
 )
 
 // A follower that is out stands still, and the other one dies just before it is declared dead. If it lost its vote,
@@ -36,6 +39,35 @@ func TestANodeThatAnswersKeepsItsVote(t *testing.T) {
 		time.Sleep(10 * w.timing.Lease)
 		if votes := voters(store.Servers()); votes != 3 {
 			w.checker.fail("%d nodes vote", votes)
+		}
+	})
+}
+
+// Five of six nodes vote. When one of them has been dead for a minute, the sixth gets its vote, and keeps it.
+func TestAVoteMovesFromANodeThatIsGone(t *testing.T) {
+	once(t, 6, func(w *world) {
+		store := w.leader().running().store
+		votes := func(n *node) bool {
+			id := store.State().Nodes[n.name].ServerID
+			return slices.ContainsFunc(store.Servers(), func(s cluster.Server) bool { return s.ID == id && s.Voter })
+		}
+		without := slices.DeleteFunc(w.followers(), votes)
+		if len(without) != 1 {
+			w.checker.fail("%d nodes have no vote", len(without))
+			return
+		}
+		heir := without[0]
+		gone := w.allBut(heir, w.leader())[0]
+		gone.kill()
+		time.Sleep(time.Minute)
+		if !votes(gone) || votes(heir) {
+			w.checker.fail("the vote of %s has moved within a minute", gone.name)
+		}
+		w.within(5*time.Second, "the vote moves", func() bool { return votes(heir) && !votes(gone) })
+		gone.start()
+		w.settle("its return", time.Minute)
+		if count := voters(store.Servers()); count != 5 || !votes(heir) {
+			w.checker.fail("%d nodes vote when %s is back: %+v", count, gone.name, store.Servers())
 		}
 	})
 }
