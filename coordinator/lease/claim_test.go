@@ -99,3 +99,39 @@ func TestTheMapThatEndsAClaimIsGoodForFurtherLeasesP3(t *testing.T) {
 		})
 	}
 }
+
+func TestTheLeaderHearsOfTheEndOfAClaimAtOnceP3(t *testing.T) {
+	withHolder(t, "a grant waits", func(t *testing.T, u *holding) {
+		u.start(t)
+		u.BeginClaim()
+		expect(t, "error", u.Claim(time.Now().Add(held)), nil)
+		u.until(60 * ms)
+		u.EndClaim()
+		synctest.Wait()
+		expect(t, "requests", u.askedAt(ordinary), "50 60")
+		expect(t, "goes on", u.lastRequest().GoesOn, true)
+	})
+}
+
+func TestWhichLeaseCountsAsOrdinary(t *testing.T) {
+	for name, c := range map[string]struct {
+		inherits time.Duration
+		take     func(*holding) error
+		want     time.Duration
+	}{
+		"its own":                    {0, func(u *holding) error { return u.TakePromised(time.Now()) }, held},
+		"that of the process before": {held, func(*holding) error { return nil }, noLease},
+		"an inherited restart lease": {time.Second, func(*holding) error { return nil }, time.Second},
+		"a claim": {0, func(u *holding) error {
+			u.BeginClaim()
+			return u.Claim(time.Now().Add(held))
+		}, noLease},
+	} {
+		withHolder(t, name, func(t *testing.T, u *holding) {
+			u.kernel.LeaseEnd = time.Now().Add(c.inherits)
+			u.start(t)
+			expect(t, "error", c.take(u), nil)
+			expect(t, "left", max(time.Until(u.OrdinaryLeaseEnd()), 0), c.want)
+		})
+	}
+}

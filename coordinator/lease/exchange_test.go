@@ -18,14 +18,8 @@ func exchanging(t *testing.T, f func(u *holding)) {
 			u.asked.Add(1)
 			return protocol.Grant{}, errors.New("not asked by a heartbeat")
 		}
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error, 1)
-		go func() { done <- u.Run(ctx) }()
+		u.start(t)
 		f(u)
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
 	})
 }
 
@@ -107,11 +101,9 @@ func TestALossIsLoggedWhileHeartbeatsBringLeases(t *testing.T) {
 			}
 			time.Sleep(25 * time.Millisecond)
 		}
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		if !u.lossLogged {
-			t.Error("not logged")
-		}
+		synctest.Wait()
+		expect(t, "losses in the log", u.logged(LogLost+`" waits_for_map=8 applied=7`), 1)
+		expect(t, "overdue", signalled(u.Overdue), true)
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"earshot/nft/spec"
 )
 
 func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
@@ -25,7 +27,7 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 	})
 	withHolder(t, "it cannot be read", func(t *testing.T, u *holding) {
 		u.Holder.kernel = unreadable{}
-		expect(t, "fails", errors.Is(u.inherit(), errors.ErrUnsupported), true)
+		expect(t, "fails", errors.Is(u.Run(within(t, time.Second)), errors.ErrUnsupported), true)
 	})
 }
 
@@ -48,6 +50,7 @@ func TestALeaseThatTheKernelRefusesIsNoneP3(t *testing.T) {
 	withHolder(t, "no rules", func(t *testing.T, u *holding) {
 		u.kernel.HasIndex = false
 		u.grantFor(held, 7)
+		expect(t, "status", u.status(), status{granted: true, reason: spec.ErrNoTable})
 		expect(t, "promises fail", u.TakePromised(time.Now()) != nil, true)
 		expect(t, "answers", u.Answers(time.Now()), false)
 		expect(t, "its map is confirmed", u.GoesOn(), false)

@@ -3,72 +3,15 @@ package lease
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"
 )
-
-// holding is a Holder with a model kernel. The test plays the leader and the rest of the node.
-type holding struct {
-	*Holder
-	kernel    *coordtest.ModelKernel
-	applied   uint64
-	changed   uint64
-	overruled bool // the log has no restart lease of the node
-	ofTwo     bool // the other node answers for both if this one is silent
-	contested bool // the other node may be about to claim
-	noMap     bool // the process has not brought its first map into the kernel
-	answer    func(ctx context.Context, r protocol.Renewal) (protocol.Grant, error)
-	announced int
-	asked     atomic.Int64 // how often answer was called, where the test counts
-	number    atomic.Uint64
-}
-
-func newHolding(t *testing.T) *holding {
-	timing, err := protocol.NewTiming(300*time.Millisecond, 4*time.Millisecond, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	u := &holding{kernel: &coordtest.ModelKernel{HasIndex: true}, applied: 7}
-	u.Holder = NewHolder(timing, u.kernel, u, u, protocol.NewProgressBoard(), slog.New(slog.DiscardHandler))
-	return u
-}
-
-func (u *holding) Renew(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
-	return u.answer(ctx, r)
-}
-
-func (u *holding) Renewal() protocol.Renewal {
-	return protocol.Renewal{Node: "a", Number: u.number.Add(1)}
-}
-
-func (u *holding) Applied() uint64 { return u.applied }
-
-func (u *holding) Changed() uint64 { return u.changed }
-
-func (u *holding) Restarting() bool { return !u.overruled }
-
-func (u *holding) HasMap() bool { return !u.noMap }
-
-func (u *holding) Announce() { u.announced++ }
-
-func (u *holding) MayBegin() bool { return !u.contested }
-
-func (u *holding) OfTwo() bool { return u.ofTwo }
-
-// kernelLeft is what the kernel says of the lease.
-func (u *holding) kernelLeft() time.Duration {
-	left, _ := u.kernel.LeaseLeft()
-	return left
-}
 
 func TestLeaseCountsFromTheSendingP1(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

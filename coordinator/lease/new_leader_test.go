@@ -8,16 +8,6 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// asks reports whether the node is to ask a new leader now.
-func (h *Holder) asks() bool {
-	select {
-	case <-h.newLeader:
-		return true
-	default:
-		return false
-	}
-}
-
 // A leader is new if its node or its term is. This node asks itself when it can grant leases.
 func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -37,10 +27,12 @@ func TestEachNewLeaderIsAskedOnceAtOnce(t *testing.T) {
 			{cluster.Leadership{Term: 2, Addr: "b:7440", Self: true}, true, false},
 			{cluster.Leadership{Term: 3, Addr: "b:7440", Self: true}, true, true},
 			{cluster.Leadership{Term: 4, Addr: "c:7440"}, false, true},
+			{cluster.Leadership{Term: 4, Addr: "d:7440"}, false, true},
+			{cluster.Leadership{Term: 5}, true, false},
 		} {
 			u.FollowLeader(tc.lead, tc.ready, 3)
 			time.Sleep(u.timing.Renew/10 + 1)
-			if got := u.asks(); got != tc.asks {
+			if got := signalled(u.newLeader); got != tc.asks {
 				t.Fatalf("%d, %+v: asks: %v, want %v", i, tc.lead, got, tc.asks)
 			}
 		}
@@ -59,7 +51,7 @@ func TestManyNodesDoNotAskANewLeaderAtTheSameMoment(t *testing.T) {
 		}
 		asking := func() (n int) {
 			for _, u := range nodes {
-				if u.asks() {
+				if signalled(u.newLeader) {
 					n++
 				}
 			}

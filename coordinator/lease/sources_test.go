@@ -3,43 +3,11 @@ package lease
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/protocol"
 )
-
-const (
-	held    = 270 * time.Millisecond // the lease without its margin
-	moment  = 10 * time.Millisecond
-	noLease = time.Duration(0)
-)
-
-// withHolder runs a subtest with a fake clock, and a leader that grants everything.
-func withHolder(t *testing.T, name string, test func(*testing.T, *holding)) {
-	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			u := newHolding(t)
-			u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{}, nil }
-			test(t, u)
-		})
-	})
-}
-
-func expect[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
-
-// grantFor brings a grant with that much time left, which needs a map.
-func (u *holding) grantFor(left time.Duration, bound uint64) {
-	u.take(u.leaseOf(time.Now().Add(left-held), protocol.Grant{Bound: bound}))
-}
 
 func TestWhatKeepsEveryLeaseOutOfTheKernelS9(t *testing.T) {
 	// The test reads the outcome from the kernel, so the errors say nothing new.
@@ -108,7 +76,8 @@ func TestAPromisedLeaseQ1(t *testing.T) {
 			time.Sleep(moment)
 			expect(t, "error", u.TakePromised(time.Now()), nil)
 		}
-		from, _ := u.PromisedFrom()
+		from, byPromises := u.PromisedFrom()
+		expect(t, "by promises", byPromises, true)
 		expect(t, "rest of the grant", time.Until(from), moment)
 		expect(t, "announcements", u.announced, 1)
 	})
@@ -118,6 +87,8 @@ func TestAPromisedLeaseQ1(t *testing.T) {
 		expect(t, "after a late grant", u.kernelLeft(), held)
 		u.grantFor(held-moment, 7)
 		expect(t, "after a fresh one", u.kernelLeft(), held-moment)
+		_, byPromises := u.PromisedFrom()
+		expect(t, "by promises", byPromises, false)
 	})
 	withHolder(t, "shortens no restart lease", func(t *testing.T, u *holding) {
 		u.held = heldLease{source: inherited, until: time.Now().Add(time.Second)}
@@ -250,8 +221,6 @@ func TestWhichGrantEndsARestartLeaseP33(t *testing.T) {
 func TestTheLogSaysIfALostLeaseWasPromised(t *testing.T) {
 	for name, byPromises := range map[string]bool{"granted": false, "promised": true} {
 		withHolder(t, name, func(t *testing.T, u *holding) {
-			var log strings.Builder
-			u.log = slog.New(slog.NewTextHandler(&log, nil))
 			expect(t, "the promised lease", u.TakePromised(time.Now()), nil)
 			time.Sleep(moment)
 			if !byPromises {
@@ -259,9 +228,9 @@ func TestTheLogSaysIfALostLeaseWasPromised(t *testing.T) {
 			}
 			time.Sleep(held)
 			u.logLoss(time.Now())
-			expect(t, "the loss is logged", strings.Contains(log.String(), LogLost), true)
-			expect(t, "its reason is empty", strings.Contains(log.String(), "<nil>"), false)
-			expect(t, "it names the promises", strings.Contains(log.String(), " served_by=promises"), byPromises)
+			expect(t, "the loss is logged", u.logged(LogLost) > 0, true)
+			expect(t, "its reason is empty", u.logged("<nil>") > 0, false)
+			expect(t, "it names the promises", u.logged(" served_by=promises") > 0, byPromises)
 		})
 	}
 }

@@ -89,8 +89,7 @@ func TestVoterSaysWhenItLastAnsweredAnEarlierTermP6(t *testing.T) {
 				t.Errorf("%s: it says %v, want %v", why, got, want)
 			}
 		}
-		v.moveTo(coordtest.Term)
-		time.Sleep(time.Second)
+		v.Voter = NewVoter("a", v, time.Now().Add(-time.Second))
 		want("what a process before this one answered is not known", v.probe(coordtest.Term, "b"), time.Second)
 		time.Sleep(time.Second)
 		want("the same leader", v.probe(coordtest.Term, "b"), 2*time.Second)
