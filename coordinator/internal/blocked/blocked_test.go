@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/coordinator/coordtest"
 	"earshot/internal/cause"
 	"earshot/internal/obstacle"
 	"earshot/raftstore/cluster"
@@ -15,9 +16,23 @@ func closed(ports ...string) (all []obstacle.Obstacle) {
 	var q obstacle.Query
 	q.Add("dns", netip.MustParseAddr("192.0.2.20"), "eth0", ports)
 	for _, p := range q.Ports {
-		all = append(all, obstacle.Obstacle{Port: p, Kind: obstacle.Closed, By: "ufw"})
+		all = append(all, obstacle.Obstacle{Port: p, Kind: obstacle.Closed, By: "ufw", Cure: "allow it"})
 	}
 	return all
+}
+
+func summary(o outcome) string {
+	var words []string
+	if cause.Of(o.reasons["dns"], false) == cause.Firewall {
+		words = append(words, "yields")
+	}
+	for _, w := range o.warnings {
+		words = append(words, w.Code, string(w.Clients))
+	}
+	if o.failing {
+		words = append(words, "failing")
+	}
+	return strings.Join(words, " ")
 }
 
 func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
@@ -30,33 +45,58 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 	}
 	admitsNodes := func(s *situation) { s.facts[0].AdmitsNodes = true }
 	unknown := func(s *situation) { s.peers = map[string]Report{} }
-	var buckets cluster.Map
-	err := buckets.UnmarshalJSON([]byte(`[{"n": 1, "owner": "a"}]`))
-	if err != nil {
-		t.Fatal(err)
+	yielded := func(s *situation) {
+		s.state.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
 	}
+	third := func(r Report) func(*situation) {
+		return func(s *situation) { s.state.Nodes["c"], s.peers["c"] = cluster.Node{}, r }
+	}
+	untracked := func(port string, settled bool) func(*situation) {
+		return func(s *situation) {
+			f := fact{Obstacle: closed(port)[0], settled: settled}
+			f.Kind = obstacle.Untracked
+			s.facts = append(s.facts, f)
+		}
+	}
+	tcpOfAnother := func(s *situation) {
+		f := fact{Obstacle: closed("tcp/53")[0], settled: true}
+		f.Service = "another"
+		s.facts = append(s.facts, f)
+	}
+	noBuckets := func(s *situation) {
+		dns := s.state.Services["dns"]
+		dns.Map = coordtest.MapOf(cluster.Slot{Owner: "b"})
+		s.state.Services["dns"] = dns
+	}
+	buckets := coordtest.MapOf(cluster.Slot{Owner: "a"})
 	type changes []func(*situation)
 	for name, c := range map[string]struct {
 		changes changes
 		want    string
 	}{
-		"the peer has it open":       {nil, "yields failing"},
-		"a reload":                   {changes{func(s *situation) { s.facts[0].settled = false }}, "failing"},
-		"no server":                  {changes{func(s *situation) { s.facts[0].used = false }}, ""},
-		"the peer is not asked yet":  {changes{func(s *situation) { s.peers = nil }}, "failing"},
-		"the peer is out":            {changes{func(s *situation) { s.state.Nodes["b"] = cluster.Node{Out: true} }}, "port_closed some failing"},
-		"watch_handshakes: false":    {changes{func(s *situation) { s.mayMove = false }}, "port_closed some"},
-		"closed on both":             {changes{alike}, "port_closed some"},
-		"all ports closed on both":   {changes{tcpToo, peerCloses("tcp/53", "udp/53")}, "port_closed all"},
-		"the peer closes another":    {changes{peerCloses("tcp/53")}, "port_closed some failing"},
-		"the peer closes fewer":      {changes{tcpToo, alike}, "yields failing"},
-		"both admit only nodes":      {changes{alike, admitsNodes}, "port_restricted maybe"},
-		"and a client comes":         {changes{alike, admitsNodes, func(s *situation) { s.facts[0].tried = true }}, "port_closed some"},
-		"an older peer":              {changes{unknown}, "port_closed some failing"},
-		"an older peer with clients": {changes{func(s *situation) { s.peers["b"] = Report{serves: []obstacle.Port{s.facts[0].Port}} }}, "yields failing"},
-		"a restart after the yield": {changes{unknown, func(s *situation) {
-			s.state.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
-		}}, "yields failing"},
+		"the peer has it open":               {nil, "yields failing"},
+		"a reload":                           {changes{func(s *situation) { s.facts[0].settled = false }}, "failing"},
+		"no server":                          {changes{func(s *situation) { s.facts[0].used = false }}, ""},
+		"the peer is not asked yet":          {changes{func(s *situation) { s.peers = nil }}, "failing"},
+		"the peer is out":                    {changes{func(s *situation) { s.state.Nodes["b"] = cluster.Node{Out: true} }}, "port_closed some failing"},
+		"watch_handshakes: false":            {changes{func(s *situation) { s.mayMove = false }}, "port_closed some"},
+		"closed on both":                     {changes{alike}, "port_closed some"},
+		"all ports closed on both":           {changes{tcpToo, peerCloses("tcp/53", "udp/53")}, "port_closed all"},
+		"the peer closes another":            {changes{peerCloses("tcp/53")}, "port_closed some failing"},
+		"the peer closes fewer":              {changes{tcpToo, alike}, "yields failing"},
+		"both admit only nodes":              {changes{alike, admitsNodes}, "port_restricted maybe"},
+		"and a client comes":                 {changes{alike, admitsNodes, func(s *situation) { s.facts[0].tried = true }}, "port_closed some"},
+		"an older peer":                      {changes{unknown}, "port_closed some failing"},
+		"an older peer with clients":         {changes{func(s *situation) { s.peers["b"] = Report{serves: []obstacle.Port{s.facts[0].Port}} }}, "yields failing"},
+		"a restart after the yield":          {changes{unknown, yielded}, "yields failing"},
+		"the peer closes it after the yield": {changes{alike, yielded}, "port_closed some"},
+		"the peer has the first port open":   {changes{tcpToo, peerCloses("tcp/53")}, "yields failing"},
+		"another service lacks its port":     {changes{tcpOfAnother, peerCloses("tcp/53")}, "port_closed some failing"},
+		"a third node has it open":           {changes{alike, third(Report{Read: true})}, "yields failing"},
+		"a third node cannot tell":           {changes{alike, third(Report{})}, "port_closed some"},
+		"it has no buckets":                  {changes{alike, noBuckets}, "port_restricted maybe"},
+		"NOTRACK closes no port":             {changes{untracked("tcp/53", false), peerCloses("tcp/53")}, "port_closed some failing"},
+		"NOTRACK on two ports":               {changes{untracked("tcp/53", true), untracked("udp/53", true)}, "yields port_untracked none failing"},
 	} {
 		dns := cluster.Service{Definition: cluster.Definition{Ports: []string{"tcp/53", "udp/53"}}, Map: buckets}
 		s := situation{
@@ -67,18 +107,8 @@ func TestWhenAClosedPortMovesAShareF2F3(t *testing.T) {
 		for _, change := range c.changes {
 			change(&s)
 		}
-		o := decide(s)
-		var got []string
-		if cause.Of(o.reasons["dns"], false) == cause.Firewall {
-			got = append(got, "yields")
-		}
-		for _, w := range o.warnings {
-			got = append(got, w.Code, string(w.Clients))
-		}
-		if o.failing {
-			got = append(got, "failing")
-		}
-		if strings.Join(got, " ") != c.want {
+		got := summary(decide(s))
+		if got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -1,82 +1,54 @@
 package blocked
 
 import (
-	"context"
-	"net/netip"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"earshot/internal/obstacle"
-	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
-// A slowFirewall is open, and takes its time to say so.
-type slowFirewall struct{ takes time.Duration }
-
-func (slowFirewall) Watch(ctx context.Context, _ func()) { <-ctx.Done() }
-func (slowFirewall) HasServer(obstacle.Port) bool        { return true }
-
-func (f slowFirewall) Obstacles(ctx context.Context, _ obstacle.Query) ([]obstacle.Obstacle, time.Duration, error) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(f.takes):
+// waits returns how long the node asks for no lease.
+func (m *machine) waits() time.Duration {
+	began := time.Now()
+	for m.Pending() && time.Since(began) < aWhile {
+		pass(ms)
 	}
-	return nil, 0, nil
+	return time.Since(began)
 }
 
 func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
-	for _, takes := range []time.Duration{30 * time.Millisecond, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
-			var state atomic.Pointer[cluster.State]
-			var judged atomic.Bool
-			state.Store(&cluster.State{})
-			dns := spec.Address{Addr: netip.MustParseAddr("192.0.2.20"), Services: []spec.Service{{Name: "dns"}}}
-			m := New(Config{
-				State: state.Load, Firewall: slowFirewall{takes}, Judged: func() { judged.Store(true) },
-				Addresses: func(st *cluster.State) []spec.Address { return []spec.Address{dns}[:len(st.Services)] },
-			})
-			go m.Run(t.Context()) //nolint:errcheck // it has none
-			time.Sleep(5 * time.Second)
-			if m.Pending() || judged.Load() {
-				t.Fatal("there is a reading without services")
-			}
-			state.Store(&cluster.State{Index: 1, Services: map[string]cluster.Service{"dns": {Definition: cluster.Definition{Ports: []string{"udp/53"}}}}})
-			began := time.Now()
-			for m.Pending() {
-				time.Sleep(time.Millisecond)
-				synctest.Wait()
-			}
-			waited := time.Since(began)
-			if waited != min(takes, firstReadingLimit) || judged.Load() != (waited == takes) {
-				t.Errorf("a reading of %v: waited %v, judged: %t", takes, waited, judged.Load())
-			}
+	for _, takes := range []time.Duration{30 * ms, time.Hour} {
+		onMachine(t, takes.String(), func(m *machine) {
+			services := m.cluster.Services
+			m.cluster.Services, m.readTakes = nil, takes
+			m.start()
+			pass(aWhile)
+			m.want("waits without services", m.Pending(), false)
+			m.want("verdicts without services", m.verdicts, 0)
+			m.commit(func(st *cluster.State) { st.Services = services })
+			m.want("waits", m.waits(), min(takes, time.Second))
+			m.want("has a verdict", m.verdicts == 1, takes < time.Second)
 		})
 	}
 }
 
 // A request from before the replay would bring a lease after it.
 func TestTheFirstLeaseWaitsForTheServicesInTheLogF1(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		st := &cluster.State{}
-		m := New(Config{
-			State: func() *cluster.State { return st }, Replays: func(st *cluster.State) bool { return st.Index < 2 },
-			Judged: func() { t.Error("the verdict on an old state counts") },
-		})
-		if !m.Pending() {
-			t.Error("the node does not wait for its log")
-		}
-		time.Sleep(firstReadingLimit)
-		if m.Pending() {
-			t.Error("a node without a leader waits for ever")
-		}
-		m.state = &cluster.State{Index: 1, Services: map[string]cluster.Service{"dns": {}}}
-		m.endFirstReading()
-		st = &cluster.State{Index: 2, Services: m.state.Services}
-		if !m.Pending() {
-			t.Error("the replay has used up the time of the reading")
-		}
+	replays := func(st *cluster.State) bool { return st.Index < 2 }
+	onMachine(t, "an empty state", func(m *machine) {
+		m.cluster, m.Replays = &cluster.State{}, replays
+		m.start()
+		m.want("waits without a leader", m.waits(), time.Second)
+	})
+	onMachine(t, "an old state", func(m *machine) {
+		m.Replays, m.readTakes = replays, 30*ms
+		m.start()
+		m.want("waits without a leader", m.waits(), time.Second)
+		m.want("verdicts on an old state", m.verdicts, 0)
+		m.commit(func(*cluster.State) {})
+		m.want("waits after the replay", m.Pending(), true)
+		pass(400 * ms)
+		m.want("waits after the verdict", m.Pending(), false)
+		m.want("verdicts", m.verdicts, 1)
 	})
 }
