@@ -3,6 +3,11 @@ package promise
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"net/netip"
+	"reflect"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,10 +15,12 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
 const (
+	ms        = time.Millisecond
 	testLease = 300 * time.Millisecond
 	held      = 270 * time.Millisecond // the lease without its margin
 )
@@ -26,33 +33,45 @@ type site struct {
 	state  *cluster.State
 	store  fakeStore
 	kernel fakeKernel
+	wire   fakeWire
 	timer  coordtest.ModelKernel // keeps the lease
+	log    strings.Builder
 
-	claims bool
+	claims  bool
+	listens []spec.Address
 }
 
+// A fakeStore has a log that may be ahead of its state.
 type fakeStore struct {
-	Store
-	state   *cluster.State
-	voters  string // one letter each
-	refuses bool
-	given   []cluster.Node
+	state, newest *cluster.State
+	voters        string // one letter each
+	refuses       bool
+	given         []cluster.Node
+	caughtUp      map[position]bool
 }
 
-func (s *fakeStore) State() *cluster.State  { return s.state }
-func (s *fakeStore) Newest() *cluster.State { return s.state }
-func (s *fakeStore) ServerID() string       { return "a" }
-func (s *fakeStore) LastChange() uint64     { return 9 }
+type position struct{ index, term uint64 }
 
-func (s *fakeStore) Servers() (all []cluster.Server) {
+func (s *fakeStore) State() *cluster.State         { return s.state }
+func (s *fakeStore) Newest() *cluster.State        { return s.newest }
+func (s *fakeStore) ServerID() string              { return "a" }
+func (s *fakeStore) LastChange() uint64            { return 9 }
+func (s *fakeStore) Applied() (index, term uint64) { return 9, 2 }
+func (s *fakeStore) CatchUp(index, term uint64)    { s.caughtUp[position{index, term}] = true }
+
+// Servers also has one without a vote.
+func (s *fakeStore) Servers() []cluster.Server {
+	all := []cluster.Server{{ID: "f"}}
 	for _, name := range s.voters {
 		all = append(all, cluster.Server{ID: string(name), Voter: true})
 	}
 	return all
 }
 
+func (s *fakeStore) votersSum() uint64 { return cluster.VotersSum(cluster.Voters(s.Servers())) }
+
 func (s *fakeStore) Promise(n cluster.Node, voters uint64) bool {
-	if s.refuses || voters != cluster.VotersSum(s.Servers()) {
+	if s.refuses || voters != s.votersSum() {
 		return false
 	}
 	s.given = append(s.given, n)
@@ -60,22 +79,91 @@ func (s *fakeStore) Promise(n cluster.Node, voters uint64) bool {
 }
 
 type fakeKernel struct {
-	Kernel
 	applied      uint64
 	slow, fenced bool
+	sought       []*cluster.State // the addresses of these
 }
 
+var virtualIPs = []spec.Address{{Addr: netip.MustParseAddr("192.0.2.20"), Interface: "eth0"}}
+
 func (k *fakeKernel) Applied() uint64 { return k.applied }
+
+func (k *fakeKernel) Addresses(st *cluster.State) []spec.Address {
+	k.sought = append(k.sought, st)
+	return virtualIPs
+}
 
 func (k *fakeKernel) Fence(on bool) bool {
 	k.fenced = on
 	return !k.slow
 }
 
+// A fakeWire keeps what is sent. The next Poll brings the promises for it.
+type fakeWire struct {
+	site *site
+
+	mu        sync.Mutex
+	promisers string // one letter each
+	open      []uint64
+	sent      []beacon
+	polls     int
+}
+
+type beacon struct {
+	message
+	to []spec.Address
+	at time.Time
+}
+
+func (w *fakeWire) SendPromises(to []spec.Address, data []byte) {
+	m, ok := decode(data)
+	w.site.want("the message can be read", ok, true)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sent = append(w.sent, beacon{m, to, time.Now()})
+	w.open = append(w.open, m.Request)
+}
+
+func (w *fakeWire) Poll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.polls++
+	for _, request := range w.open {
+		w.site.answer(request, w.promisers, 4)
+	}
+	w.open = nil
+}
+
+func (w *fakeWire) answeredBy(servers string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.promisers = servers
+}
+
+// take returns what was sent since the last call.
+func (w *fakeWire) take() []beacon {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	sent := w.sent
+	w.sent, w.polls = nil, 0
+	return sent
+}
+
 type fakeNode struct{ lease.Node }
 
-func (fakeNode) MayBegin() bool { return true }
-func (fakeNode) Announce()      {}
+func (fakeNode) MayBegin() bool            { return true }
+func (fakeNode) Announce()                 {}
+func (fakeNode) Renewal() protocol.Renewal { return protocol.Renewal{Number: 1} }
+func (fakeNode) Applied() uint64           { return 9 }
+func (fakeNode) Changed() uint64           { return 5 }
+func (fakeNode) HasMap() bool              { return false }
+func (fakeNode) Restarting() bool          { return false }
+
+type noLeader struct{}
+
+func (noLeader) Renew(context.Context, protocol.Renewal) (protocol.Grant, error) {
+	return protocol.Grant{}, protocol.ErrNotLeader
+}
 
 // onSite runs a subtest with a new site and a fake clock.
 func onSite(t *testing.T, name string, test func(*site)) {
@@ -90,26 +178,60 @@ func newSite(t *testing.T) *site {
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		s.state.Nodes[name] = cluster.Node{Name: name, ServerID: name, Changed: 5, Lease: testLease}
 	}
-	s.store = fakeStore{state: s.state, voters: "abc"}
+	s.store = fakeStore{state: s.state, newest: s.state, voters: "abc", caughtUp: map[position]bool{}}
+	s.wire.site = s
 	s.timer.HasIndex = true
 	timing, err := protocol.NewTiming(testLease, time.Millisecond, 0)
 	s.want("error", err, nil)
-	log := slog.New(slog.DiscardHandler)
+	log := slog.New(slog.NewTextHandler(&s.log, nil))
 	s.Exchange = New(Config{
-		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Log: log,
-		Lease:   lease.NewHolder(timing, &s.timer, nil, fakeNode{}, protocol.NewProgressBoard(), log),
+		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Wire: &s.wire, Log: log,
+		Lease:   lease.NewHolder(timing, &s.timer, noLeader{}, fakeNode{}, protocol.NewProgressBoard(), log),
 		Address: func() string { return "" }, Progress: protocol.NewProgressBoard(),
 		Claims: func() bool { return s.claims },
 		Faulty: func() bool { return false },
+		Listen: func(at []spec.Address) { s.listens = at },
 	})
 	return s
 }
 
 func (s *site) want(what string, got, want any) {
 	s.t.Helper()
-	if got != want {
+	if !reflect.DeepEqual(got, want) {
 		s.t.Errorf("%s: %v, want %v", what, got, want)
 	}
+}
+
+// survive adds a service that needs no quorum. From then on, the newest state is a copy.
+func (s *site) survive() {
+	s.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+	s.store.newest = new(*s.state)
+	s.store.newest.Nodes = maps.Clone(s.state.Nodes)
+}
+
+// start runs the Exchange until the test ends, or until stop is called.
+func (s *site) start() (stop func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	done := make(chan error)
+	go func() { done <- s.Run(ctx) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		s.want("error of Run", <-done, nil)
+	})
+	s.t.Cleanup(stop)
+	synctest.Wait()
+	return stop
+}
+
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// hear brings a message of a server.
+func (s *site) hear(server string, h header) {
+	s.Hear(server, message{header: h}.encode()[0])
+	synctest.Wait()
 }
 
 // inheritLease gives the node the rest of a leader's lease, as at the start of its agent.

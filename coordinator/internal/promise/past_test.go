@@ -70,7 +70,7 @@ func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
 		onSite(t, name, func(s *site) {
 			s.HasLeader = func() bool { return true }
 			c.before(s)
-			first := time.Now()
+			first := time.Now().Add(-ms)
 			end := first.Add(2 * testLease)
 			s.want("waits at first", s.afterLeader(first).IsZero(), c.waits)
 			s.want("waits to the end", s.afterLeader(end.Add(-1)).IsZero(), c.waits)

@@ -70,7 +70,9 @@ func TestWhichRequestAPromiseCountsForQ1(t *testing.T) {
 	})
 	onSite(t, "not in a truncated message", func(s *site) {
 		data := message{promised: []uint64{s.request()}}.encode()[0]
-		s.Hear("b", data[:len(data)-1])
+		for length := range data {
+			s.Hear("b", data[:length])
+		}
 		s.want("peers", len(s.peers), 0)
 	})
 }
@@ -154,13 +156,14 @@ func TestAPromisedLeaseWaitsForTheFenceQ7(t *testing.T) {
 		s.answer(s.request(), "b", 4)
 		s.renew(true)
 		s.want("fenced", s.kernel.fenced, true)
+		s.want("warnings that it serves", s.warnings(), 0)
 		s.want("lease", s.leaseLeft(), time.Duration(0))
 	})
 }
 
 // hearRequest brings a request of node b. Its terms differ from what this node's state has of b.
 func (s *site) hearRequest() {
-	h := header{Request: 1, Changed: 3, Lease: 2 * testLease, Epoch: 4, Voters: cluster.VotersSum(s.store.Servers())}
+	h := header{Request: 1, Changed: 3, Lease: 2 * testLease, Epoch: 4, Voters: s.store.votersSum()}
 	s.Hear("b", message{header: h}.encode()[0])
 }
 
@@ -179,10 +182,11 @@ func TestOnlyAVoterWithoutGrantsPromisesQ6(t *testing.T) {
 		s.want("lease", s.store.given[0].Lease, 2*testLease)
 	})
 	for name, obstacle := range map[string]func(*site){
-		"no request":      func(s *site) { s.peers["b"].Request = 0 },
-		"an old request":  func(*site) { time.Sleep(testLease) },
-		"it claims":       func(s *site) { s.claims = true },
-		"its log refuses": func(s *site) { s.store.refuses = true },
+		"no request":              func(s *site) { s.peers["b"].Request = 0 },
+		"an old request":          func(*site) { time.Sleep(testLease) },
+		"it claims":               func(s *site) { s.claims = true },
+		"it has this node's name": func(s *site) { s.state.Nodes = map[string]cluster.Node{"a": {Name: "a", ServerID: "b"}} },
+		"its log refuses":         func(s *site) { s.store.refuses = true },
 	} {
 		onSite(t, name, func(s *site) {
 			s.hearRequest()
