@@ -120,6 +120,7 @@ func TestAnEndingAgentSavesWhatIsLeftO12(t *testing.T) {
 		"all is saved":                {saveRetry / 2, 0, 1},
 		"a change in its last moment": {0, 0, 1},
 		"a retry is due":              {saveRetry / 2, 1, 2},
+		"a retry has worked":          {2 * saveRetry, 1, 2},
 		"the disk stays full":         {saveRetry / 2, 9, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -79,6 +79,10 @@ func TestWhichPrimaryCountsAsPromotedO8(t *testing.T) {
 func TestWhichDatabaseMayBeAStartingPrimaryO8(t *testing.T) {
 	expect(t, "a former primary that was away", Record{}.MayRecover(true), true)
 	expect(t, "it has no bar", Record{}.MayRecover(false), false)
-	expect(t, "its server has run all the time", Record{watched: true}.MayRecover(true), false)
+	var r Record
+	r.NotePrimary(Facts{}, time.Now())
+	expect(t, "its server has run all the time", r.MayRecover(true), false)
+	r.NoteDown()
+	expect(t, "its server was gone", r.MayRecover(true), true)
 	expect(t, "it was last a replica", Record{WasReplica: true}.MayRecover(true), false)
 }
