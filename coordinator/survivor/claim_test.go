@@ -1,187 +1,204 @@
 package survivor
 
 import (
-	"context"
-	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/protocol"
-	"earshot/nft/spec"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
-// longSilence is T of the protocol.
-const longSilence = testLease + 4*interval
-
-func ago(d time.Duration) time.Time { return time.Now().Add(-d) }
-
-// lonely is node a of two, which has every reason to claim. The test plays all other parts.
-type lonely struct {
-	*Survivor
-	history *coordtest.History
-	store   armedStore
-	lease   fakeLease
-	ready   notReady
-}
-
-type armedStore struct {
-	*coordtest.Store
-	armed bool
-}
-
-func (s *armedStore) Armed() bool { return s.armed }
-
-type notReady map[string]string
-
-func (n notReady) NotReady() (map[string]string, map[string]bool) { return n, nil }
-
-type fakeLease struct {
-	Lease
-	until   time.Time
-	granted bool
-}
-
-func (l *fakeLease) Left(now time.Time) time.Duration { return max(l.until.Sub(now), 0) }
-func (l *fakeLease) Answers(now time.Time) bool       { return l.Left(now) > 0 }
-func (l *fakeLease) GrantWaits(uint64) bool           { return l.granted }
-func (l *fakeLease) Revoke() error                    { return l.Claim(time.Time{}) }
-func (l *fakeLease) EndClaim()                        {}
-
-func (l *fakeLease) Claim(until time.Time) error {
-	l.until = until
-	return nil
-}
-
-type fakeKernel struct{ Kernel }
-
-func (fakeKernel) AnswerAll(context.Context, *cluster.State) error { return nil }
-
-func (air) SendBeacon([]spec.Address, []byte) error { return nil }
-
-func newLonely(t *testing.T) *lonely {
-	l := &lonely{history: coordtest.ShorterLease(t), ready: notReady{}}
-	l.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
-	l.store = armedStore{coordtest.NewStore(l.history), true}
-	l.Survivor = New(Config{
-		Node: "a", Key: []byte("key"), Timing: protocol.Timing{Lease: testLease, Renew: interval},
-		Store: &l.store, Wire: air{}, Lease: &l.lease, Kernel: fakeKernel{}, Ready: l.ready,
-		Log: slog.New(slog.DiscardHandler),
-	})
-	l.seen.Store(&view{state: l.history.State, active: true})
-	l.monitor.lastStep = time.Now()
-	l.monitor.listeningSince = ago(longSilence)
-	l.monitor.finalProbeAt = ago(interval)
-	return l
-}
-
-func (l *lonely) nothing()    {}
-func (l *lonely) hearPeer()   { l.monitor.lastSignOfLife = ago(longSilence - time.Millisecond) }
-func (l *lonely) endPair()    { l.PairEnded = func(*cluster.State) bool { return true } }
-func (l *lonely) standAside() { l.stoodAside = time.Now() }
-
-func (l *lonely) peerReachesClients() {
-	l.able, l.guarded = true, true
-	l.monitor.alone.reach = reachNone
-	l.monitor.hearReach(time.Now(), mark{}, reachNow)
+func TestAFollowerTakesOverFromADeadLeaderS8S10(t *testing.T) {
+	stories{
+		"with all parts": {
+			do(follower, leaderDies, wait(700)),
+			`300 tells fit none; 500 begin, tells claims fit none, open, serve, Serves web=aaaa since 500, Claimant [a], Alone true;
+			550..700/50 renew`,
+		},
+		"with the fewest": {
+			do(bare, follower, leaderDies, wait(700)),
+			`300 tells fit none; 500 begin, tells claims fit none, open, serve, Serves web=aaaa since 500, Claimant [a], Alone true;
+			550..700/50 renew`,
+		},
+		"it starts alone": {
+			wait(700),
+			`0 tells fit; 10 Serves nothing, Claimant [], Alone false; 300 tells fit none;
+			500 begin, tells claims fit none, open, serve, Serves web=aaaa since 500, Claimant [a], Alone true; 550..700/50 renew`,
+		},
+	}.check(t, "claim", "renew", "tells", "Serves", "Claimant", "Alone")
 }
 
 func TestWhatPreventsAClaimS7S8S15S18(t *testing.T) {
-	for name, obstacle := range map[string]func(*lonely){
-		"it leads":                   func(l *lonely) { l.store.Lead.Self = true },
-		"beacons never came through": func(l *lonely) { l.store.armed = false },
-		"it has a lease":             func(l *lonely) { l.lease.until = time.Now().Add(interval) },
-		"it cannot serve":            func(l *lonely) { l.ready["web"] = "its check fails" },
-		"its loop has stood still":   func(l *lonely) { l.monitor.lastStep = ago(3 * interval) },
-		"the peer's kernel answers":  func(l *lonely) { l.monitor.hearKernel(time.Now()) },
-		"the last probe is too new":  func(l *lonely) { l.monitor.finalProbeAt = ago(interval / 2) },
-		"the silence is too short":   (*lonely).hearPeer,
-		"the pair has ended":         (*lonely).endPair,
-		"the peer reaches clients":   (*lonely).peerReachesClients,
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			l := newLonely(t)
-			if !l.mayClaim(time.Now()) {
-				t.Fatal("no claim without an obstacle")
-			}
-			obstacle(l)
-			if l.mayClaim(time.Now()) {
-				t.Errorf("it may claim although %s", name)
-			}
-		})
-	}
+	stories{
+		"nothing":                    {wait(1500), `500 begin, open, serve`},
+		"it leads":                   {do(leads, wait(1500)), ``},
+		"beacons never came through": {do(unarmed, wait(1500)), ``},
+		"it has a lease":             {do(follower, peerDies, wait(1000), notGranted, wait(500)), `1270 begin, open, serve`},
+		"it is out":                  {do(nodeIs("a", out), wait(1500)), ``},
+		"it cannot serve":            {do(checkFails("web"), wait(1500)), ``},
+		"only what needs a quorum":   {do(hasService("db"), checkFails("web"), wait(1500)), ``},
+		"only one of two services":   {do(hasService("db", surviving), checkFails("web"), wait(1500)), `500 begin, open, serve`},
+		"no service wants it":        {do(serviceIs("web", fenced), wait(1500)), ``},
+		"its loop stands still":      {do(wait(300), stalls(200), wait(1200)), `1000 begin, open, serve`},
+		"its beacons cannot leave":   {do(fails("beacon"), wait(500), works("beacon"), wait(1000)), `1000 begin, open, serve`},
+		"the peer's kernel answers":  {do(kernelAnswers, wait(800), kernelStops, wait(700)), `1050 begin, open, serve`},
+		"Raft hears the peer":        {do(tcpWorks, wait(500), tcpStops, wait(1000)), `1000 begin, open, serve`},
+		"the peer asks something":    {do(repeat(500, peerSpeaks), wait(1000)), `1000 begin, open, serve`},
+		"the pair has ended":         {do(pairEnds, wait(1500)), ``},
+		"a deaf peer has clients":    {do(peerSays(flags{reach: reachNow}), peerIsDeaf, wait(1500)), ``},
+		"a deaf peer has none":       {do(peerSays(flags{reach: reachNone}), peerIsDeaf, wait(1500)), `1050 begin, open, serve`},
+		"a third node may claim":     {do(isOfPair, wait(1500)), `800 begin, open, serve`},
+		"it announces, and is deaf":  {do(isOfPair, says("c", standing{claims: true}), wait(1500)), `1350 begin, open, serve`},
+		"it serves as the last node": {do(isOfPair, says("c", servingClaim), wait(1500)), ``},
+	}.check(t, "claim")
 }
 
-func TestWhatPreventsAFirstLeaseS9(t *testing.T) {
-	for name, obstacle := range map[string]func(*lonely){
-		"it claims":                      func(l *lonely) { l.setClaiming(true) },
-		"it has given way":               func(l *lonely) { l.monitor.alone.commits = true },
-		"it stands aside":                (*lonely).standAside,
-		"the peer may be about to claim": (*lonely).hearPeer,
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			l := newLonely(t)
-			if !l.MayBegin() {
-				t.Fatal("no lease without an obstacle")
-			}
-			obstacle(l)
-			if l.MayBegin() {
-				t.Errorf("it may take a lease although %s", name)
-			}
-			l.history.Join("c", 1)
-			if !l.MayBegin() {
-				t.Errorf("%s: one of three nodes may take no lease", name)
-			}
-		})
-	}
-}
+// isOfPair has a third node that the pair leaves out, and that may claim as the last one.
+var isOfPair = do(joins("c"), serviceIs("web", lastNode), edits(func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }))
 
 func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
-	const whole = testLease * 9 / 10
-	granted := func(l *lonely) { l.lease.granted = true }
-	entered := func(l *lonely) { l.history.Die("b") }
-	both := func(l *lonely) {
-		entered(l)
-		granted(l)
+	claims := peerSays(flags{claims: true})
+	leaderReturns := do(follows, peerSays(flags{leads: true}))
+	byTCP := do(func(w *world) { w.peer.flags = leading }, tcpWorks)
+	stories{
+		"nothing happens": {do(claimer, wait(500)), ``},
+		"its lease expires": {
+			do(claimer, stalls(300), wait(1000)),
+			`270 lease false; 300 revoke, close, end; 800 begin, open, serve, lease true`,
+		},
+		"the peer serves":             {do(claimer, peerSays(leading), wait(200)), `50 revoke, close, end, lease false`},
+		"it says so by TCP":           {do(claimer, byTCP, wait(200)), `105 revoke, close, end; 110 lease false`},
+		"its kernel answers":          {do(claimer, kernelAnswers, wait(300)), `137.6 revoke, close, end; 140 lease false`},
+		"the peer reaches clients":    {do(claimer, peerSays(flags{reach: reachNow}), wait(200)), `50 revoke, close, end, lease false`},
+		"it has reached some earlier": {do(claimer, peerSays(flags{reach: reachEarlier}), wait(200)), `50 revoke, close, end, lease false`},
+		"but does not hear this node": {do(claimer, peerSays(flags{reach: reachEarlier}), peerIsDeaf, wait(200)), ``},
+		"neither has":                 {do(claimer, peerSays(flags{reach: reachNone}), wait(200)), ``},
+		"only this node does":         {do(clientsCome, claimer, kernelAnswers, peerSays(flags{answers: true, reach: reachNone}), wait(400)), ``},
+		"the first of two claimants":  {do(claimer, claims, kernelAnswers, wait(300), peerDies, wait(1000)), ``},
+		"the second of them":          {do(isSecond, claimer, claims, wait(200)), `50 revoke, close, end, lease false`},
+		"the pair has ended":          {do(claimer, pairEnds, wait(200)), `5 revoke, close, end; 10 lease false`},
+		"a grant without the entry":   {do(claimer, leaderReturns, granted, wait(500)), ``},
+		"the entry without a grant":   {do(claimer, leaderReturns, loggedDead("b"), wait(500)), ``},
+		"the entry is not applied":    {do(claimer, leaderReturns, applyingStops, loggedDead("b"), granted, wait(500)), ``},
+		"the leader takes over again": {do(claimer, leaderReturns, loggedDead("b"), granted, wait(500)), `100 close, end`},
+		"the service needs a quorum":  {do(claimer, serviceIs("web", fenced), wait(200)), `0 revoke, close, end; 10 lease false`},
+		"a third node joins":          {do(claimer, serviceIs("web", lastNode), joins("c"), wait(200)), `0 revoke, close, end; 10 lease false`},
+	}.check(t, "claim", "lease")
+}
+
+func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
+	failsAtFirst := func(step string) action {
+		return do(wait(450), fromHere, fails(step), wait(60), works(step), wait(140))
 	}
-	for name, c := range map[string]struct {
-		servedFor time.Duration
-		happens   func(*lonely)
-		claims    bool
-		lease     time.Duration
-	}{
-		"it begins":                   {0, (*lonely).nothing, true, whole},
-		"it begins again at once":     {0, func(l *lonely) { l.renewedAt = time.Now() }, true, whole},
-		"the peer is heard before":    {0, (*lonely).hearPeer, false, 0},
-		"no renewal is due":           {interval / 2, (*lonely).nothing, true, whole - interval/2},
-		"a renewal is due":            {interval, (*lonely).nothing, true, whole},
-		"its lease has expired":       {testLease, (*lonely).nothing, false, 0},
-		"the peer serves":             {interval, func(l *lonely) { l.monitor.peerServesAt = time.Now() }, false, 0},
-		"the peer reaches clients":    {interval, (*lonely).peerReachesClients, false, 0},
-		"it stands aside":             {interval, (*lonely).standAside, false, 0},
-		"the pair has ended":          {interval, (*lonely).endPair, false, 0},
-		"a grant without the entry":   {interval, granted, true, whole},
-		"the entry without a grant":   {interval, entered, true, whole},
-		"the leader takes over again": {interval, both, false, whole - interval},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			l := newLonely(t)
-			l.setClaiming(true)
-			began := time.Now()
-			if c.servedFor > 0 {
-				l.goOn(t.Context(), began)
-				time.Sleep(c.servedFor)
-			}
-			c.happens(l)
-			l.goOn(t.Context(), time.Now())
-			if left := l.lease.Left(time.Now()); l.claims() != c.claims || left != c.lease {
-				t.Errorf("%s: claims %v with a lease of %v, want %v and %v", name, l.claims(), left, c.claims, c.lease)
-			}
-			if c.claims && !l.since.Equal(began) {
-				t.Errorf("%s: the claim counts from %v, want %v", name, l.since, began)
-			}
-		})
+	yieldFails := func(step string) action {
+		return do(claimer, hasRole, fails(step), peerSays(leading), wait(50), beaconsStop, wait(70), works(step), wait(200))
+	}
+	stories{
+		"a grant is faster": {failsAtFirst("begin"), `50..60/5 begin fails; 65 begin, tells claims fit none, open, serve`},
+		"the kernel refuses rules": {
+			failsAtFirst("open"),
+			`50..60/5 begin, tells claims fit none, open fails, revoke, close, end, tells fit none; 65 begin, tells claims fit none, open, serve`,
+		},
+		"or the lease":        {failsAtFirst("serve"), `50 begin, tells claims fit none, open, serve fails; 55 serve fails; 60 serve fails; 65 serve`},
+		"the rules take long": {do(takes("open", 910), wait(450), fromHere, wait(1100)), `50 begin, tells claims fit none; 960 open, serve`},
+		"the peer is heard then": {
+			do(takes("open", 210), wait(450), fromHere, wait(100), peerSpeaks, wait(300)),
+			`50 begin, tells claims fit none; 260 open, revoke, close, end, tells none`,
+		},
+		"its lease stays": {
+			yieldFails("revoke"),
+			`50 revoke fails; 100 revoke fails; 125 revoke, close, yield roles, end, tells fit none; 175 tells fit`,
+		},
+		"its rules stay": {
+			yieldFails("close"),
+			`50 revoke, close fails; 100 revoke, close fails; 125 revoke, close, yield roles, end, tells fit none; 175 tells fit`,
+		},
+		"the map cannot be taken": {
+			do(claimer, fails("close"), loggedDead("b"), granted, wait(120), works("close"), wait(20)),
+			`55..120/5 close fails; 125 close, end, tells answers fit none`,
+		},
+		"no service wants it": {
+			do(claimer, fails("close"), serviceIs("web", fenced), wait(70), works("close"), wait(200)),
+			`0 revoke, close fails; 50 revoke, close fails; 100 revoke, close, end, tells fit none`,
+		},
+		"other rules apply": {
+			do(claimer, fails("close"), serviceIs("web", lastNode), joins("c"), wait(70), works("close"), wait(200)),
+			`0 revoke, close fails; 50 revoke, close fails; 100 revoke, close, end, tells nothing; 150 tells all`,
+		},
+	}.check(t, "claim", "tells")
+}
+
+func TestAClaimIsRenewedAfterABeaconS4S10(t *testing.T) {
+	stories{
+		"once in an interval": {
+			do(claimer, peerSays(flags{}), wait(100), fromHere, wait(20), nodeIs("b", out), wait(180)),
+			`25 beacon; 50..150/50 beacon, renew; 175 beacon; 200 beacon, renew`,
+		},
+		"a renewal fails": {
+			do(claimer, peerSays(flags{}), wait(100), fromHere, fails("renew"), wait(50), works("renew"), wait(100)),
+			`25 beacon; 50 beacon, renew fails; 100 beacon, renew; 150 beacon, renew`,
+		},
+	}.check(t, "beacon", "renew")
+	stories{"its lease counts from the last one": {do(claimer, fails("renew"), wait(280)), `270 lease false`}}.check(t, "lease")
+}
+
+func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
+	entered := do(takes("close", 910), claimer, loggedDead("b"), granted, wait(100))
+	stories{
+		"grants go on":          {do(entered, wait(1000)), `50 renew; 105..955/50 renew; 965 close, end`},
+		"they stop":             {do(entered, wait(100), notGranted, wait(500)), `50 renew; 105..205/50 renew; 470 lease false`},
+		"the claim has expired": {do(entered, notGranted, wait(400), granted, wait(300)), `50 renew; 105 renew; 370 lease false`},
+		"the peer is back":      {do(entered, loggedBack("b"), wait(500)), `50 renew; 320 lease false`},
+	}.check(t, "claim", "renew", "lease")
+}
+
+// A voter whose port opens waits only half an interval for the reply. Then it accepts the claimant's clients.
+func TestAClaimantRepliesWhileItsRulesAreWrittenS17(t *testing.T) {
+	writes := do(takes("open", 910), wait(500), fromHere)
+	stories{
+		"nobody is heard": {
+			do(writes, wait(310)),
+			`50 beacon; 100 beacon; 150 probe [1], beacon; 200 beacon; 250 beacon; 300 probe [1], beacon`,
+		},
+		"the peer returns": {do(writes, peerSays(flags{}), wait(160)), `50 beacon, beacon; 100 beacon; 150 probe [1], beacon`},
+	}.check(t, "beacon", "probe")
+}
+
+func TestTheOtherKernelIsAskedSparinglyS15(t *testing.T) {
+	stories{
+		"the peer is heard": {do(follower, wait(500)), ``},
+		"this node leads":   {do(voter, peerDies, wait(1000)), ``},
+		"before and in a claim": {
+			do(hasTwoNetworks, follower, leaderDies, wait(1000)),
+			`200..375/25 probe [1 3]; 525 probe [3]; 675 probe [1]; 825 probe [3]; 975 probe [1]`,
+		},
+		"a claimant that leads":   {do(claimer, leads, wait(500)), `125..425/150 probe [1]`},
+		"the peer restarts":       {do(follower, leaderDies, kernelAnswers, wait(1500)), `200..1025/25 probe [1]; 1175..1475/150 probe [1]`},
+		"a second silence":        {do(unarmed, wait(600), peerSpeaks, fromHere, wait(600)), `155..330/25 probe [1]; 480 probe [1]`},
+		"the node has no address": {do(func(w *world) { w.addresses = nil }, claimer, wait(300)), `125 probe []; 275 probe []`},
+	}.check(t, "probe")
+}
+
+// No leader can take a fault out of the log during a claim, although it may have ended with the peer.
+func TestWhichBucketsAClaimantShowsAsItsOwn(t *testing.T) {
+	faulty := nodeIs("a", func(n *cluster.Node) { n.NotReady = map[string]string{"web": cause.RouteText, "db": cause.RouteText} })
+	keepsFaults := func(w *world) { w.check(len(w.Newest().Nodes["a"].NotReady) == 2, "the log's state was changed") }
+	ofB := func(v *cluster.Service) { v.Map = coordtest.MapOf(cluster.Slot{Owner: "b"}) }
+	onlyOnB := func(v *cluster.Service) { v.Nodes = []string{"b"} }
+	claims := do(wait(10), fromHere, wait(1600))
+	stories{
+		"one of two":               {do(hasService("db"), claims), `490 Serves db=aaaa web=aaaa since 490`},
+		"despite a logged fault":   {do(hasService("db", ofB), faulty, claims, keepsFaults), `490 Serves db=b web=aaaa since 490`},
+		"but not of one active":    {do(hasService("db", surviving, oneActive, ofB), faulty, claims), `490 Serves db=b web=aaaa since 490`},
+		"nor of another's service": {do(hasService("db", surviving, onlyOnB, ofB), faulty, claims), `490 Serves db=b web=aaaa since 490`},
+		"after its restart":        {do(nodeIs("a", func(n *cluster.Node) { n.RestartLease = time.Minute }), claims), `490 Serves web=aaaa since 490`},
+		"a last node":              {do(ofThree, claims), `1590 Serves db=aabc web=aaaa since 1590`},
+	}.check(t, "Serves")
+}
+
+func TestWhomAClaimantDoesWithout(t *testing.T) {
+	for want, nodes := range map[string]action{"b": isOfPair, "b, c": ofThree} {
+		stories{want: {do(nodes, func(w *world) { w.check(Silent(w.Newest(), "a") == want, "other nodes are silent") }), ``}}.check(t)
 	}
 }

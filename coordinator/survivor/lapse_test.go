@@ -1,9 +1,7 @@
 package survivor
 
 import (
-	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"earshot/internal/incarnation"
@@ -54,55 +52,22 @@ func TestAPeerThatWasNeverHeardHasTakenNoRoleO11(t *testing.T) {
 }
 
 func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newLonely(t)
-		var reported []time.Duration
-		l.Lapsed = func(lapse time.Duration) { reported = append(reported, lapse) }
-		l.monitor.leaseEnd = ago(time.Second)
-		l.monitor.hear(time.Now(), beacon{process: 1, number: 1, flags: flags{claims: true}}, true, time.Time{})
-		for range 6 {
-			l.monitor.wake(time.Now())
-			l.judgeLapse(time.Now())
-			time.Sleep(interval)
-		}
-		if !slices.Equal(reported, []time.Duration{time.Second + interval}) {
-			t.Errorf("reported %v", reported)
-		}
-		l.Lapsed, l.monitor.peerDecided = nil, ago(testLease)
-		l.judgeLapse(time.Now())
-		if l.monitor.unloggedLapse(time.Now()) > 0 {
-			t.Error("without a listener, the lapse stays")
-		}
-	})
-}
-
-func TestWithoutACarrierThePeerCountsAsServingO11(t *testing.T) {
-	noCarrier := func(l *lonely) { l.monitor.sendFailsSince = ago(testLease) }
-	leaseEnds := func(l *lonely) { l.lease.until = time.Now().Add(interval / 2) }
-	for name, c := range map[string]struct {
-		given given
-		want  time.Duration
-	}{
-		"no carrier":        {given{noCarrier}, time.Second + interval},
-		"but still a lease": {given{noCarrier, leaseEnds}, 0},
-		"a carrier":         {nil, 0},
-	} {
-		c.given.then(t, name, func(t *testing.T, l *lonely) {
-			var lapse time.Duration
-			l.Lapsed = func(d time.Duration) { lapse = d }
-			l.monitor.leaseEnd = ago(time.Second)
-			l.judgeLapse(time.Now())
-			expect(t, "lapse", lapse, c.want)
-		})
-	}
+	unleased := do(follower, notGranted, wait(1000), leaderDies, wait(400))
+	stories{
+		"the leader has gone on":   {unleased, `1150 lapse 780`},
+		"nobody listens":           {do(bare, unleased), ``},
+		"it dies first":            {do(follower, leaderDies, wait(1000)), ``},
+		"after a restart lease":    {do(restartLease(500), peerSays(leading), wait(1000), leaderDies, wait(400)), `1150 lapse 600`},
+		"this node has no link":    {do(follower, leaderDies, fails("beacon"), wait(1000), works("beacon"), wait(400)), `1150 lapse 830`},
+		"but it still has a lease": {do(follower, leaderDies, fails("beacon"), fails("revoke"), wait(230), works("beacon"), wait(400)), ``},
+	}.check(t, "lapse")
 }
 
 func TestAClaimThatHasEndedWasHeardK4(t *testing.T) {
-	given{}.then(t, "after a stall", func(t *testing.T, l *lonely) {
-		l.monitor.hear(time.Now(), beacon{process: 1, number: 1, flags: flags{claims: true}}, true, time.Time{})
-		l.monitor.hear(time.Now(), beacon{process: 2, number: 1}, true, time.Time{})
-		expect(t, "at once", l.HeardClaim(), true)
-		time.Sleep(longSilence)
-		expect(t, "later", l.HeardClaim(), false)
-	})
+	stories{
+		"after a stall": {
+			do(voter, stalls(200), peerSays(flags{claims: true}), wait(50), peerSays(following), wait(800)),
+			`200 HeardClaim true; 700 HeardClaim false`,
+		},
+	}.check(t, "HeardClaim")
 }

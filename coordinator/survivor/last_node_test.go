@@ -1,351 +1,292 @@
 package survivor
 
 import (
-	"context"
-	"log/slog"
-	"maps"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
-	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
-// remnant is node a of three with quorum_loss: last_node. It plays its own network and kernel.
-type remnant struct {
-	*Survivor
-	history *coordtest.History
-	store   remnantStore
-	lease   claimSteps
-	ready   notReady
-	site    site
+// says has a peer send a standing in each interval, and serves has it send beacons without one.
+func says(node string, s standing) action {
+	return func(w *world) { w.standings["id-"+node] = s.encode() }
 }
 
-type remnantStore struct {
-	armedStore
-	leaderHeard time.Time
+func serves(node string) action { return func(w *world) { w.standings["id-"+node] = nil } }
+func silent(node string) action { return func(w *world) { delete(w.standings, "id-"+node) } }
+
+func hasVoters(ids ...string) action { return func(w *world) { w.servers = voters(ids...) } }
+
+// The beginnings of stories of a last node. It is quiet for 900 ms, and announces its claim for 700.
+var (
+	// ofThree has more voters than nodes, so that a node that hears one peer hears no majority.
+	ofThree = do(joins("c"), logs(func(h *coordtest.History) { h.Replan() }), serviceIs("web", lastNode), hasService("db"),
+		hasVoters("id-a", "id-b", "id-c", "id-d", "id-e"))
+
+	oneOfThree = do(ofThree, follows, serves("b"), serves("c"), tcpWorks, granted, wait(1000), fromHere)
+	othersDie  = do(silent("b"), silent("c"), leaderDies, wait(100), wakeUp)
+
+	lastOne     = do(ofThree, wait(1700), fromHere)
+	busyLastOne = do(clientsCome, lastOne)
+
+	servingClaim = standing{claims: true, begun: true, reached: true}
+)
+
+func wakeUp(w *world) {
+	w.s.Wake()
+	w.settle()
 }
 
-func (s *remnantStore) SetArmed(armed bool) error { s.armed = armed; return nil }
-func (s *remnantStore) LeaderHeard() time.Time    { return s.leaderHeard }
-func (s *remnantStore) Servers() []cluster.Server { return fiveVoters }
-
-type site struct {
-	air
-	fakeKernel
-	heard                            map[string]bool
-	clients, kernel, probed, guarded bool
-	overheard                        time.Time
-	reads                            func() // may be nil
+// A last node cannot know that its port is open. So its guard never lets a new flow pass.
+func TestALastNodeServesFromItsGuardToTheLogL4L6L7(t *testing.T) {
+	leaderGrants := do(follows, tcpWorks, granted)
+	stories{
+		"the others die": {
+			do(oneOfThree, othersDie, wait(2000)),
+			`300 tells quorum all, guard off apart; 600 tells all; 1200 guard on apart, begin, tells claims all, open; 1250 watch [1]; 1900 serve;
+			1950 tells claims begun all`,
+		},
+		"clients come and go": {
+			do(lastOne, clientsCome, wait(300), clientsPause, wait(5100)),
+			`250 guard off apart, ServesAsLastNode true; 300 tells claims begun reached all; 5300 guard on apart`,
+		},
+		"they come in the notice": {
+			do(ofThree, clientsCome, wait(800), fromHere, wait(1000)),
+			`100 guard on apart, begin, tells claims all, open; 150 watch [1]; 800 serve, guard off apart, ServesAsLastNode true;
+			850 tells claims begun reached all`,
+		},
+		"a packet is queued": {
+			do(lastOne, wait(10), packetWaits, wait(300)),
+			`250 guard off apart, ServesAsLastNode true; 300 tells claims begun reached all`,
+		},
+		"its agent ends": {do(lastOne, agentEnds, wait(100)), `50 guard off apart`},
+		"the log gets the claim": {
+			do(busyLastOne, loggedDead("b"), loggedDead("c"), leaderGrants, wait(300)),
+			`100 tells claims begun reached quorum all, close, end, tells no standing, ServesAsLastNode false; 150 watch [], guard off`,
+		},
+		"a grant without that": {
+			do(busyLastOne, leaderGrants, wait(300)),
+			`100 tells claims begun reached quorum all, revoke, close, end, tells quorum all, ServesAsLastNode false;
+			150 watch [], guard off, tells no standing`,
+		},
+		"a lease before a claim": {
+			do(ofThree, wait(1000), fromHere, serves("b"), leaderGrants, wait(300)),
+			`50 tells claims quorum all, revoke, close, end, tells quorum all, guard off apart; 100 watch [], guard off, tells no standing`,
+		},
+		"the rules take long": {
+			do(ofThree, takes("open", 1010), wait(800), fromHere, wait(1200)),
+			`100 guard on apart, begin, tells claims all; 150 watch [1]; 1110 open; 1160 serve`,
+		},
+		"a peer serves meanwhile": {
+			do(ofThree, takes("open", 1010), wait(1000), fromHere, kernelAnswers, wait(200), kernelStops, wait(1000)),
+			`910 open; 960 revoke, close, end, tells all, guard off apart; 1010 watch []; 1060 guard on apart, begin, tells claims all;
+			1110 watch [1]`,
+		},
+		"only two nodes are left": {
+			do(busyLastOne, edits(func(st *cluster.State) { delete(st.Nodes, "c") }), wait(100)),
+			`0 revoke, close, end, tells nothing; 10 ServesAsLastNode false; 50 tells fit`,
+		},
+	}.check(t, "claim", "guard", "watch", "tells", "ServesAsLastNode")
 }
 
-func (s *site) Poll() {
-	if s.reads != nil {
-		s.reads()
-	}
-}
-
-func (s *site) SendStanding([]spec.Address) error         { return nil }
-func (s *site) HeardLately(server string) bool            { return s.heard[server] }
-func (s *site) Overheard() (served, repeated time.Time)   { return s.overheard, repeated }
-func (s *site) OrdinaryLeaseEnd() time.Time               { return time.Time{} }
-func (s *site) ServerID() string                          { return "a" }
-func (s *site) AskKernel([]spec.Address) error            { s.probed = true; return nil }
-func (s *site) KernelAnswered() bool                      { return s.probed && s.kernel }
-func (s *site) WatchClients([]spec.Address) (bool, error) { return s.clients, nil }
-func (s *site) Guard(on, _, _ bool)                       { s.guarded = on }
-func (s *site) Held() <-chan struct{}                     { return nil }
-
-func newRemnant(t *testing.T) *remnant {
-	r := &remnant{history: coordtest.NewHistory(t), ready: notReady{}}
-	for _, name := range []string{"a", "b", "c"} {
-		r.history.Must(cluster.Command{Join: &cluster.Join{Name: name, ServerID: name, Weight: 1}})
-	}
-	for _, name := range []string{"web", "mail", "db"} {
-		r.history.Define(name, 4)
-		if name != "db" {
-			r.history.Change(name, func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossLastNode })
+func TestALastNodeGoesByAllItsFactsL1L2L3(t *testing.T) {
+	served := func(w *world) { w.overheard = time.Now() }
+	repeats := func(w *world) { w.synRepeats = time.Now() }
+	offered := func(w *world) { w.s.MayBegin() }
+	peerWith := func(newer int) action {
+		return func(w *world) {
+			says("b", standing{ability: servesAll, index: w.Newest().Index + uint64(newer)})(w)
 		}
 	}
-	r.store.armedStore = armedStore{coordtest.NewStore(r.history), true}
-	r.Survivor = New(Config{
-		Node: "a", Timing: protocol.Timing{Lease: testLease, Renew: interval}, Store: &r.store, Wire: &r.site, Kernel: &r.site,
-		Neighbours: &r.site, Lease: &r.lease, Ready: r.ready, Log: slog.New(slog.DiscardHandler),
-	})
-	return r
-}
-
-func (r *remnant) run(length time.Duration, news func(*remnant)) {
-	for end := time.Now().Add(length); time.Now().Before(end); {
-		news(r)
-		r.seen.Store(&view{state: r.history.State, last: true})
-		time.Sleep(r.stepAsLastNode(context.Background()))
-	}
-}
-
-func (r *remnant) nothing() {}
-
-func TestALastNodeGoesByAllItsFactsL1L2(t *testing.T) {
-	for name, obstacle := range map[string]func(*remnant){
-		"":                      (*remnant).nothing,
-		"it is not armed":       func(r *remnant) { r.store.armed = false },
-		"it leads":              func(r *remnant) { r.store.Lead.Self = true },
-		"it hears a leader":     func(r *remnant) { r.store.leaderHeard = time.Now() },
-		"a kernel answers":      func(r *remnant) { r.site.kernel = true },
-		"a peer serves":         func(r *remnant) { r.HearStanding("b", nil) },
-		"clients are served":    func(r *remnant) { r.site.overheard = time.Now() },
-		"it is offered a lease": func(r *remnant) { r.MayBegin() },
-		"its servers fail":      func(r *remnant) { r.ready["web"], r.ready["mail"] = "no answer", "no answer" },
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newRemnant(t)
-			r.run(2*time.Second, obstacle)
-			told, _ := decodeStanding(r.Standing(true))
-			if want := name == ""; r.lease.Answers(time.Now()) != want || told.begun != want || r.site.guarded != want {
-				t.Errorf("%q: lease until %v, standing %+v, on guard: %v", name, r.lease.until, told, r.site.guarded)
-			}
-		})
-	}
-}
-
-func TestOnlyAClaimWithClientsIsForTheLogL6L7(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRemnant(t)
-		want := func(what string, guarded, reached bool) {
-			if r.site.guarded != guarded || r.ServesAsLastNode() != reached {
-				t.Errorf("%s: on guard: %v, for the log: %v", what, r.site.guarded, r.ServesAsLastNode())
-			}
-		}
-		r.site.clients = true
-		r.run(1500*time.Millisecond, (*remnant).nothing)
-		want("during the notice", true, false)
-		r.run(time.Second, (*remnant).nothing)
-		want("with clients", false, true)
-		r.site.clients = false
-		r.run(6*time.Second, (*remnant).nothing)
-		want("after them", true, true)
-		r.lease.granted = true
-		r.run(interval, func(r *remnant) { r.store.leaderHeard = time.Now() })
-		want("after a grant", false, false)
-	})
+	starts := do(ofThree, wait(10))
+	stories{
+		"nothing":               {do(starts, wait(2000)), `900 begin, open; 1600 serve`},
+		"it is not armed":       {do(starts, unarmed, wait(2000)), ``},
+		"its servers fail":      {do(starts, checkFails("web"), wait(2000)), ``},
+		"it leads":              {do(starts, leads, wait(2000)), ``},
+		"it hears a leader":     {do(starts, tcpWorks, wait(2000)), ``},
+		"it is offered a lease": {do(starts, repeat(2000, offered)), ``},
+		"it has had one":        {do(restartLease(500), starts, wait(2500)), `1400 begin, open; 2100 serve`},
+		"a kernel answers":      {do(starts, kernelAnswers, wait(2000)), ``},
+		"a peer serves":         {do(starts, serves("b"), wait(2000)), ``},
+		"a majority runs":       {do(starts, hasVoters("id-a", "id-b", "id-c"), says("b", standing{}), wait(2000)), ``},
+		"a peer is as good":     {do(starts, peerWith(0), wait(2000)), `900 begin, open; 1600 serve`},
+		"its log is newer":      {do(starts, peerWith(1), wait(2000)), ``},
+		"it has no link":        {do(starts, fails("beacon"), wait(500), works("beacon"), wait(2000)), `1450 begin, open; 2150 serve`},
+	}.check(t, "claim")
+	stories{
+		"clients are served": {
+			do(starts, fromHere, wait(400), served, wait(1000), repeats, wait(2000)),
+			`440 Isolated true; 1440 Isolated false; 2290 begin, open; 2990 serve`,
+		},
+	}.check(t, "claim", "Isolated")
 }
 
 func TestWhatALastNodeCanServeL3(t *testing.T) {
-	for name, c := range map[string]struct {
-		fault func(*remnant)
-		want  ability
-	}{
-		"all":                  {(*remnant).nothing, servesAll},
-		"not a fenced service": {func(r *remnant) { r.ready["db"] = "no answer" }, servesAll},
-		"not one of two":       {func(r *remnant) { r.ready["mail"] = "no answer" }, servesSome},
-		"its clients fail":     {func(r *remnant) { r.Failing = func() bool { return true } }, servesSome},
-		"it is not armed":      {func(r *remnant) { r.store.armed = false }, unable},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newRemnant(t)
-			r.run(2*time.Second, c.fault)
-			if told, _ := decodeStanding(r.Standing(false)); told.ability != c.want || told.index != r.history.State.Index {
-				t.Errorf("%s: %+v", name, told)
-			}
-		})
-	}
+	starts := do(ofThree, hasService("mail", lastNode), wait(100), fromHere)
+	stories{
+		"not a fenced service": {do(starts, checkFails("db"), wait(100)), ``},
+		"not one of two":       {do(starts, checkFails("mail"), wait(100)), `50 tells some`},
+		"neither of them":      {do(starts, checkFails("mail"), checkFails("web"), wait(100)), `50 tells nothing`},
+		"its claim fails": {
+			do(lastOne, clientsFail, wait(100), recovers, wait(30100)),
+			`50 tells claims begun some; 30100 tells claims begun all`,
+		},
+		"it has no claim": {do(starts, clientsFail, wait(100)), ``},
+		"the kernel refuses one": {
+			do(starts, fails("open"), wait(800), works("open"), wait(1000)),
+			`800 tells claims all, tells all; 850 tells some, tells claims some; 1600 tells claims begun all`,
+		},
+	}.check(t, "tells")
 }
 
 func TestANodeTellsThatItHoldsBackL5(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRemnant(t)
-		if r.MayBegin() || !r.HoldsBack() {
-			t.Error("it serves before it has listened")
-		}
-		if told, _ := decodeStanding(r.Standing(false)); !told.hasQuorum || r.Standing(true) != nil {
-			t.Errorf("it tells %+v, and with a lease %v", told, r.Standing(true))
-		}
-		r.run(testLease, func(r *remnant) {
-			r.HearStanding("b", standing{}.encode())
-			r.HearStanding("c", standing{}.encode())
-		})
-		if !r.MayBegin() || r.HoldsBack() || r.HeardClaim() {
-			t.Error("it waits, although no peer claims")
-		}
-		r.HearStanding("c", standing{claims: true}.encode())
-		if r.MayBegin() || r.LastNode() != "" {
-			t.Error("an announcement must hold it back, and serves nobody")
-		}
-		r.HearStanding("c", standing{claims: true, begun: true, reached: true}.encode())
-		if r.MayBegin() || !r.HeardClaim() || r.LastNode() != "c" {
-			t.Error("it ignores a claim")
-		}
-	})
+	witness := func(n *cluster.Node) { n.Witness = true }
+	waits := says("b", standing{})
+	leased := do(oneOfThree, silent("c"))
+	stories{
+		"it hears nobody": {
+			do(ofThree, wait(900)),
+			`10 MayBegin false, HoldsBack true, HeardClaim false, LastNode []; 800 MayBegin true, HoldsBack false`,
+		},
+		"it hears all peers": {
+			do(ofThree, waits, says("c", standing{}), wait(100)),
+			`10 MayBegin false, HoldsBack true, HeardClaim false, LastNode []; 50 MayBegin true, HoldsBack false`,
+		},
+		"it hears one": {
+			do(ofThree, waits, wait(900)),
+			`10 MayBegin false, HoldsBack true, HeardClaim false, LastNode []; 800 MayBegin true, HoldsBack false`,
+		},
+		"the other is a witness": {
+			do(ofThree, nodeIs("c", witness), waits, wait(100)),
+			`10 MayBegin false, HoldsBack true, HeardClaim false, LastNode []; 50 MayBegin true, HoldsBack false`,
+		},
+		"a peer announces": {do(leased, says("c", standing{claims: true}), wait(100)), `50 MayBegin false, HoldsBack true`},
+		"it serves, and dies": {
+			do(leased, says("c", servingClaim), wait(100), silent("c"), wait(1000)),
+			`50 MayBegin false, HoldsBack true, HeardClaim true, LastNode [c]; 900 MayBegin true, HoldsBack false, HeardClaim false, LastNode []`,
+		},
+	}.check(t, "MayBegin", "HoldsBack", "HeardClaim", "LastNode")
 }
 
-func TestOneOfTwoMakesNoClaimBesideALastNodeL5(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newLonely(t)
-		l.Neighbours = &site{}
-		if !l.mayClaim(time.Now()) {
-			t.Error("no claim without an obstacle")
-		}
-		l.HearStanding("c", standing{claims: true}.encode())
-		if l.mayClaim(time.Now()) {
-			t.Error("a claim beside another one")
-		}
-	})
-}
-
-func TestOnlyBeaconsOfAllServingPeersArmALastNodeS7(t *testing.T) {
-	for name, c := range map[string]struct {
-		heard         map[string]bool
-		dead          []string
-		length        time.Duration
-		before, after bool
-	}{
-		"all are heard":        {map[string]bool{"b": true, "c": true}, nil, time.Second, false, true},
-		"one is not":           {map[string]bool{"b": true}, nil, time.Second, false, false},
-		"for a moment":         {map[string]bool{"b": true}, nil, 4 * time.Second, true, true},
-		"for long":             {map[string]bool{"b": true}, nil, 6 * time.Second, true, false},
-		"because it is dead":   {map[string]bool{"b": true}, []string{"c"}, time.Second, false, true},
-		"all are dead":         {nil, []string{"b", "c"}, 6 * time.Second, true, true},
-		"and were never heard": {nil, []string{"b", "c"}, 6 * time.Second, false, false},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newRemnant(t)
-			for _, node := range c.dead {
-				r.history.Die(node)
-			}
-			r.site.heard, r.store.armed, r.allHeard = c.heard, c.before, time.Now()
-			r.seen.Store(&view{state: r.history.State, last: true})
-			for range c.length / time.Second {
-				r.armAsLastNode(time.Now())
-				synctest.Wait()
-				time.Sleep(time.Second)
-			}
-			if r.store.armed != c.after {
-				t.Errorf("%s: armed is %v", name, r.store.armed)
-			}
-		})
-	}
-}
-
-func TestALastNodeIsAloneUntilAPeerServes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRemnant(t)
-		want := func(what string, alone, reclaims bool) {
-			if r.Alone() != alone || r.Reclaims() != reclaims {
-				t.Errorf("%s: alone: %v, reclaims: %v", what, r.Alone(), r.Reclaims())
-			}
-		}
-		r.run(interval, (*remnant).nothing)
-		want("at its start", false, false)
-		r.run(2*time.Second, (*remnant).nothing)
-		want("in its claim", true, false)
-		time.Sleep(time.Second)
-		r.run(interval, (*remnant).nothing)
-		want("after a stall", true, true)
-		r.run(interval, func(r *remnant) { r.HearStanding("b", nil) })
-		want("beside a peer", false, false)
-	})
-}
-
-func TestSilenceWithAnotherCauseDisarmsNoLastNodeS7(t *testing.T) {
-	each := func(change func(*cluster.Node)) func(*remnant) {
-		return func(r *remnant) {
-			for _, n := range r.history.State.Rivals("a") {
-				change(&n)
-				r.history.State.Nodes[n.Name] = n
-			}
-		}
-	}
-	for name, c := range map[string]struct {
-		cause     func(*remnant)
-		before    bool
-		claimants int
-	}{
-		"the peers restart":       {each(func(n *cluster.Node) { n.RestartLease = time.Minute }), true, 2},
-		"they are witnesses":      {each(func(n *cluster.Node) { n.Witness = true }), false, 0},
-		"this node was just away": {func(r *remnant) { r.leaseless = time.Now() }, true, 2},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r := newRemnant(t)
-			r.store.armed = c.before
-			c.cause(r)
-			r.seen.Store(&view{state: r.history.State, last: true})
-			r.armAsLastNode(time.Now())
-			synctest.Wait()
-			if !r.store.armed || len(r.possibleClaimants()) != c.claimants {
-				t.Errorf("%s: armed is %v, and it listens for %q", name, r.store.armed, r.possibleClaimants())
-			}
-		})
-	}
-}
-
-// The next node may have taken over meanwhile, and would yield to it.
-func TestAnExpiredClaimTellsOfNoClientsL7(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRemnant(t)
-		r.site.clients = true
-		r.run(2*time.Second, (*remnant).nothing)
-		for _, leased := range []bool{true, false} {
-			if told, _ := decodeStanding(r.Standing(leased)); !told.claims || told.begun != leased || told.reached != leased {
-				t.Errorf("with a lease: %v, it tells %+v", leased, told)
-			}
-		}
-	})
-}
-
-func TestALastNodeShowsNoTakeoverOfOtherServices(t *testing.T) {
-	h := newRemnant(t).history
-	h.Replan()
-	before := h.Counts("db")
-	h.State = entered(h.State, "a")
-	if h.Counts("web")["a"] != 4 || !maps.Equal(h.Counts("db"), before) {
-		t.Errorf("web: %v, db: %v", h.Counts("web"), h.Counts("db"))
-	}
+func TestWhatALastNodeTellsBetweenItsStepsL1L7(t *testing.T) {
+	offered := func(w *world) { w.s.MayBegin() }
+	stories{
+		"it is offered a lease": {
+			do(ofThree, wait(100), fromHere, stalls(500), offered, wait(400)),
+			`10 Standing quorum all; 300 Standing all`,
+		},
+		// The next node may have taken over meanwhile, and would yield to it.
+		"its claim expires": {do(busyLastOne, stalls(500), wait(400)), `270 Standing claims all`},
+	}.check(t, "Standing")
+	stories{
+		"it forgets a claimant": {
+			do(ofThree, says("c", servingClaim), wait(100), stalls(2000), silent("c"), wait(1000)),
+			`10 LastNode []; 100 LastNode [c]; 900 LastNode []`,
+		},
+	}.check(t, "LastNode")
+	stories{"and an unused lease": {do(ofThree, wait(10), offered, wait(400)), `10 HoldsBack false; 20 HoldsBack true; 310 HoldsBack false`}}.check(t, "HoldsBack")
 }
 
 // A full socket drops the newest beacons, which may tell of a claim.
 func TestBeaconsThatHaveWaitedThroughAStallProveNothingL5(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRemnant(t)
-		r.site.reads = func() {
-			time.Sleep(interval)
-			r.HearStanding("b", nil)
-		}
-		if r.MayBegin() {
-			t.Error("a slow reading makes an old beacon count")
-		}
-		if !r.MayBegin() {
-			t.Error("the next beacon does not count")
-		}
-	})
-}
-
-// It would stand aside for a peer that returns, and nobody would serve meanwhile.
-func TestAnEarlierFaultDoesNotCountAgainstANewClaimL3(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRemnant(t)
-		r.failedAt = time.Now()
-		r.run(2*time.Second, (*remnant).nothing)
-		told, _ := decodeStanding(r.Standing(true))
-		if !told.begun || told.ability != servesAll {
-			t.Errorf("it tells %+v", told)
-		}
-	})
+	asks := func(w *world) {
+		w.unread["id-b"] = nil
+		w.note("asks", words("may waits", w.s.MayBegin(), w.s.HoldsBack()))
+	}
+	stories{"a slow reading": {do(ofThree, stalls(5000), wait(10), takes("poll", 50), asks, asks), `60 waits; 110 may`}}.check(t, "asks")
 }
 
 func TestAPeerCountsAsAClaimantUntilItHasALeaseG6(t *testing.T) {
-	r := newRemnant(t)
-	served := standing{claims: true, reached: true}.encode()
-	r.HearStanding("c", served)
-	for i, step := range []struct {
-		part []byte
-		want bool
-	}{{standing{claims: true}.encode(), false}, {served, true}, {served, true}, {standing{}.encode(), true}, {nil, false}} {
-		r.HearStanding("b", step.part)
-		if r.HasClaimed("b") != step.want || !r.HasClaimed("c") || len(r.minority.claimants) > 2 {
-			t.Errorf("step %d: the claimants are %v", i, r.minority.claimants)
-		}
+	in := func(a action) action { return do(a, wait(100)) }
+	stories{"two claimants": {
+		do(ofThree, in(says("c", servingClaim)), in(says("b", standing{claims: true})), in(says("b", servingClaim)), in(says("b", standing{})), in(serves("b"))),
+		`10 HasClaimed nothing; 100 HasClaimed c; 300 HasClaimed b c; 500 HasClaimed c`,
+	}}.check(t, "HasClaimed")
+}
+
+func TestALastNodeIsAloneUntilAPeerServes(t *testing.T) {
+	stories{
+		"at its start": {do(ofThree, wait(1000)), `10 Alone false, Reclaims false; 900 Alone true`},
+		"after a stall": {
+			do(lastOne, stalls(1000), wait(1200), serves("b"), wait(200)),
+			`1000 Reclaims true; 1300 Alone false, Reclaims false`,
+		},
+		"it gets a lease": {
+			do(ofThree, unarmed, wait(1000), fromHere, func(w *world) { w.leaseEnd = time.Now().Add(time.Second) }, wait(100)),
+			`50 Alone false`,
+		},
+		"it may not claim": {do(ofThree, unarmed, wait(1000), fromHere, serviceIs("web", fenced), wait(100)), `10 Alone false`},
+		"a majority runs":  {do(ofThree, hasVoters("id-a", "id-b"), says("b", standing{}), wait(1500)), `10 Alone false, Reclaims false`},
+	}.check(t, "Alone", "Reclaims")
+}
+
+func TestOnlyTheLastNodeWhoseTurnItIsProbesS15(t *testing.T) {
+	stories{
+		"before a claim":      {do(hasTwoNetworks, ofThree, wait(800)), `300 probe [3]; 450 probe [1]; 600 probe [3]; 750 probe [1]`},
+		"it cannot serve":     {do(ofThree, unarmed, wait(1000)), ``},
+		"a peer serves":       {do(ofThree, serves("b"), wait(1000)), ``},
+		"its rules take long": {do(ofThree, takes("open", 1010), wait(900), fromHere, wait(500)), `50..500/150 probe [1]`},
+		"the first client":    {do(lastOne, clientsCome, wait(700)), `50..200/50 probe [1]; 350..650/150 probe [1]`},
+		"its servers fail":    {do(busyLastOne, checkFails("web"), wait(500)), `50..500/150 probe [1]`},
+	}.check(t, "probe")
+}
+
+// A rest ends at a point of the grid, about a second later.
+func TestALastNodeWithALeaseRestsL5L7(t *testing.T) {
+	rests := do(oneOfThree, wait(100), fromHere)
+	contested := do(says("c", standing{claims: true}), loggedDead("c"), wait(700))
+	stories{
+		"after its first lease": {do(ofThree, serves("b"), granted, wait(1500)), `0..750/50 wakes`},
+		"it has rested":         {do(rests, wait(3000)), `724..2734/1005 wakes`},
+		"its lease may end":     {do(rests, notGranted, wait(150), wakeUp, wait(20), wakeUp, wait(200)), `150..350/50 wakes`},
+	}.check(t, "wakes")
+	stories{
+		"its lease is new":     {do(ofThree, serves("b"), granted, wait(1500)), `0 beacon, beacon; 50..700/50 beacon`},
+		"a failed node claims": {do(rests, contested), `50..700/50 beacon`},
+		"a living one":         {do(rests, says("c", standing{claims: true}), wait(400)), ``},
+		"a claimant meets a peer": {
+			do(busyLastOne, wait(20), arrives("b", standing{}), wait(10), arrives("b", standing{}), wait(50)),
+			`20 beacon; 70 beacon`,
+		},
+		"another node does not": {do(ofThree, loggedDead("c"), wait(100), fromHere, wait(20), arrives("b", standing{}), wait(40)), `50 beacon`},
+		"its rules take long":   {do(ofThree, takes("open", 1010), wait(900), fromHere, wait(300)), `50..300/50 beacon`},
+	}.check(t, "beacon")
+	stories{
+		"unicast":       {do(hasUnicast, rests, contested), `50..650/300 announce`},
+		"a cluster MAC": {do(rests, contested), ``},
+		"no claim":      {do(hasUnicast, rests, wait(1500)), ``},
+	}.check(t, "announce")
+}
+
+// arrives has one beacon come between two intervals.
+func arrives(node string, s standing) action {
+	return func(w *world) {
+		w.unread["id-"+node] = s.encode()
+		protocol.Signal(w.news)
+		w.settle()
 	}
+}
+
+func TestOnlyBeaconsOfAllServingPeersArmALastNodeS7(t *testing.T) {
+	witness := func(n *cluster.Node) { n.Witness = true }
+	notReady := func(n *cluster.Node) { n.NotReady = map[string]string{"web": "its check fails"} }
+	elsewhere := func(v *cluster.Service) { v.Nodes = []string{"b", "c"} }
+	cIsSilent := do(oneOfThree, silent("c"))
+	allSilent := do(cIsSilent, silent("b"))
+	stories{
+		"all are heard":            {do(oneOfThree, unarmed, wait(1100)), `824.1 arm`},
+		"one is not":               {do(cIsSilent, unarmed, wait(5000)), ``},
+		"for long":                 {do(oneOfThree, wait(2000), silent("c"), wait(5000)), `4844.1 disarm`},
+		"since this node is back":  {do(ofThree, serves("b"), granted, wait(5000)), `3834.1 disarm`},
+		"because it is dead":       {do(cIsSilent, unarmed, loggedDead("c"), wait(100)), `0.1 arm`},
+		"it restarts":              {do(cIsSilent, unarmed, nodeIs("c", restarting), wait(100)), `0.1 arm`},
+		"it serves nothing shared": {do(cIsSilent, unarmed, nodeIs("c", notReady), wait(100)), `0.1 arm`},
+		"this node does not":       {do(cIsSilent, unarmed, serviceIs("web", elsewhere), wait(100)), `0.1 arm`},
+		"all are dead":             {do(allSilent, loggedDead("b"), loggedDead("c"), wait(5000)), ``},
+		"and were never heard":     {do(allSilent, loggedDead("b"), loggedDead("c"), unarmed, wait(5000)), ``},
+		"all are witnesses":        {do(allSilent, nodeIs("b", witness), unarmed, nodeIs("c", witness), wait(100)), `0.1 arm`},
+	}.check(t, "armed")
 }

@@ -75,6 +75,10 @@ func TestBeaconIsSigned(t *testing.T) {
 			t.Errorf("byte %d changed: taken as %+v", i, got)
 		}
 	}
+	unversioned := append([]byte{0}, message[1:beaconSize]...)
+	if _, err := decode(append(unversioned, sign(unversioned, key, "a")...), key, "a"); err == nil {
+		t.Error("taken without a version")
+	}
 	if _, err := decode(message, []byte("other"), "a"); err == nil {
 		t.Error("taken with another key")
 	}

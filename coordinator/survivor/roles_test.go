@@ -2,231 +2,93 @@ package survivor
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
 
-type claimedRoles []string
-
-func (r *claimedRoles) ClaimedRoles() []string { return *r }
-func (r *claimedRoles) YieldRoles()            { *r = nil }
-
-// given are the things that happen to a lonely node.
-type given []func(*lonely)
-
-// then runs a subtest with a fake clock.
-func (all given) then(t *testing.T, name string, test func(*testing.T, *lonely)) {
-	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			l := newLonely(t)
-			for _, happen := range all {
-				happen(l)
-			}
-			test(t, l)
-		})
-	})
-}
-
-func expect[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %+v, want %+v", what, got, want)
-	}
-}
-
-func hasRole(l *lonely)    { l.Roles = &claimedRoles{"db"} }
-func hasNoRole(l *lonely)  { l.Roles = &claimedRoles{} }
-func isClaiming(l *lonely) { l.setClaiming(true) }
-func hasServed(l *lonely)  { l.served = l.history.State }
-func hasLease(l *lonely)   { l.lease.until = time.Now().Add(testLease) }
-func checkFails(l *lonely) { l.ready["web"] = "its check fails" }
-func peerServes(l *lonely) { l.monitor.peerServesAt = time.Now() }
-func peerClaims(l *lonely) { l.monitor.peerClaimsAt = time.Now() }
-func noViewYet(l *lonely)  { l.seen.Store(&view{state: cluster.NewState()}) }
-
 func TestAClaimedRoleIsAnnouncedAsAClaimO12(t *testing.T) {
-	givesWay := func(l *lonely) { l.monitor.alone.commits = true }
-	for name, c := range map[string]struct {
-		given    given
-		beacon   flags
-		claimant string
-	}{
-		"nothing":               {given{hasNoRole}, flags{}, ""},
-		"a lease":               {given{hasLease}, flags{answers: true}, ""},
-		"a claim":               {given{isClaiming, hasLease}, flags{claims: true}, "a"},
-		"a role":                {given{hasRole}, flags{claims: true}, "a"},
-		"the peer claims, too":  {given{hasRole, peerClaims}, flags{claims: true}, "b"},
-		"the node gives way":    {given{givesWay}, flags{}, "b"},
-		"its agent starts":      {given{noViewYet}, flags{}, ""},
-		"it starts with a role": {given{noViewYet, hasRole}, flags{claims: true}, ""},
-	} {
-		c.given.then(t, name, func(t *testing.T, l *lonely) {
-			b, err := decode(l.beacon(), l.Key, "a")
-			expect(t, "error", err, nil)
-			expect(t, "beacon", b.flags, c.beacon)
-			expect(t, "the renewal claims", l.BeforeRenewal(), c.beacon.claims)
-			expect(t, "claimant", l.Claimant(), c.claimant)
-		})
-	}
-}
-
-func TestABeaconGoesBeforeARenewalS4(t *testing.T) {
-	for name, c := range map[string]struct {
-		given given
-		last  time.Duration
-		sent  uint32
-	}{
-		"one of two":           {nil, interval, 1},
-		"it has just sent one": {nil, interval / 4, 0},
-		"it watches no peer":   {given{noViewYet}, interval, 0},
-	} {
-		c.given.then(t, name, func(t *testing.T, l *lonely) {
-			l.monitor.lastSent = ago(c.last)
-			l.BeforeRenewal()
-			expect(t, "beacons", l.monitor.number, c.sent)
-		})
-	}
+	renews := func(w *world) { w.note("renewal", "renewal "+words("claims", w.s.BeforeRenewal())) }
+	stories{
+		"a lease": {do(follower, renews), `0 renewal nothing`},
+		"a claim": {do(claimer, renews), `0 renewal claims`},
+		"a role":  {do(hasRole, wait(10), renews), `0 tells claims fit; 10 Claimant [a], renewal claims`},
+		"the peer claims, too": {
+			do(hasRole, peerSays(flags{claims: true}), wait(50), renews),
+			`0 tells claims fit; 10 Claimant [a]; 50 Claimant [b], renewal claims`,
+		},
+		"it watches no peer": {
+			do(serviceIs("web", fenced), wait(10), renews, hasRole, wait(10), renews),
+			`10 Claimant [], renewal nothing; 20 renewal claims`,
+		},
+	}.check(t, "tells", "renewal", "Claimant")
 }
 
 func TestOnlyAYieldEndsAClaimedRoleO12S13(t *testing.T) {
-	for name, c := range map[string]struct {
-		given given
-		keeps bool
-	}{
-		"the claim expires":                  {given{hasServed}, true},
-		"the peer is heard before it begins": {given{(*lonely).hearPeer}, true},
-		"the peer serves":                    {given{hasServed, hasLease, peerServes}, false},
-		"the pair has ended":                 {given{hasServed, hasLease, (*lonely).endPair}, false},
-	} {
-		append(given{hasRole, isClaiming}, c.given...).then(t, name, func(t *testing.T, l *lonely) {
-			l.judgeRoles(time.Now())
-			expect(t, "held while the kernel has the claim", l.holdsRoles(), true)
-			l.goOn(t.Context(), time.Now())
-			expect(t, "claims", l.claims(), false)
-			expect(t, "held after that", l.holdsRoles(), c.keeps)
-		})
-	}
-	given{hasRole}.then(t, "without a claim", func(t *testing.T, l *lonely) {
-		l.judgeRoles(time.Now())
-		expect(t, "held while the peer is silent", l.holdsRoles(), true)
-		peerServes(l)
-		l.judgeRoles(time.Now())
-		expect(t, "held when it serves", l.holdsRoles(), false)
-	})
-	given{peerServes}.then(t, "without a role", func(t *testing.T, l *lonely) {
-		l.judgeRoles(time.Now())
-		expect(t, "held", l.holdsRoles(), false)
-	})
-}
-
-// peerSays has the peer answer each beacon for a while.
-func peerSays(f flags, d time.Duration) func(*lonely) {
-	return func(l *lonely) {
-		for range d / interval {
-			own := l.monitor.next(time.Now(), flags{})
-			answer := beacon{process: 1, number: own.number, heard: mark{own.process, own.number}, flags: f}
-			l.monitor.hear(time.Now(), answer, true, time.Time{})
-			oneInterval(l)
-		}
-	}
-}
-
-func oneInterval(l *lonely) {
-	time.Sleep(interval)
-	l.monitor.wake(time.Now())
+	yieldedBefore := do(claimer, peerSays(leading), wait(100), leaderDies, wait(1000), fromHere)
+	stories{
+		"the claim expires":       {do(claimer, hasRole, stalls(300), wait(400)), `300 revoke, close, end`},
+		"after an earlier yield":  {do(yieldedBefore, hasRole, stalls(300), wait(400)), `300 revoke, close, end`},
+		"it does not begin":       {do(hasRole, takes("open", 210), wait(550), peerSpeaks, wait(300)), `500 begin; 710 open, revoke, close, end`},
+		"the peer serves":         {do(claimer, hasRole, peerSays(leading), wait(100)), `50 revoke, close, yield roles, end`},
+		"the pair has ended":      {do(claimer, hasRole, pairEnds, wait(100)), `5 revoke, close, yield roles, end`},
+		"there are no roles":      {do(bare, claimer, peerSays(leading), wait(100)), `50 revoke, close, end`},
+		"no claim, a silent peer": {do(hasRole, wait(400)), ``},
+		"no claim, and it serves": {do(hasRole, wait(100), peerSays(leading), wait(100)), `150 yield roles`},
+		"its kernel serves":       {do(hasRole, kernelAnswers, wait(400)), `162.6 yield roles`},
+		"that of a claimant":      {do(hasRole, kernelAnswers, peerSays(flags{claims: true}), wait(50), beaconsStop, wait(400), kernelStops, wait(200)), ``},
+	}.check(t, "claim")
 }
 
 func TestAClaimBeginsAgainIfThePeerOnlyWaitsO12(t *testing.T) {
-	waits, waitsBriefly := peerSays(flags{}, longSilence), peerSays(flags{}, longSilence-interval)
-	stalls := func(l *lonely) { l.monitor.begin(time.Now()) }
-	peerRestarts := func(l *lonely) { l.monitor.hear(time.Now(), beacon{process: 2, number: 1}, true, time.Time{}) }
-	for name, c := range map[string]struct {
-		given  given
-		claims bool
-	}{
-		"it has waited for T":             {given{waits}, true},
-		"and this node's check fails":     {given{waits, checkFails}, true},
-		"this node has no role":           {given{waits, hasNoRole}, false},
-		"for less than T":                 {given{waitsBriefly}, false},
-		"it serves":                       {given{waits, peerSays(flags{answers: true}, interval)}, false},
-		"it has served until lately":      {given{peerSays(flags{answers: true}, longSilence), waitsBriefly}, false},
-		"and has waited since":            {given{peerSays(flags{answers: true}, interval), waits}, true},
-		"it claims":                       {given{waits, peerSays(flags{claims: true}, interval)}, false},
-		"its new agent has heard nothing": {given{waits, peerRestarts}, false},
-		"beacons are lost":                {given{waits, oneInterval, oneInterval}, false},
-		"they were lost in between":       {given{waits, oneInterval, oneInterval, waitsBriefly}, false},
-		"this node has stood still":       {given{waits, stalls}, false},
-	} {
-		append(given{hasRole}, c.given...).then(t, name, func(t *testing.T, l *lonely) {
-			expect(t, "may claim", l.mayClaim(time.Now()), c.claims)
-		})
+	waits := peerSays(flags{})
+	peerRestarts := func(w *world) { w.peer.beacon = beacon{process: 10} }
+	interrupted := func(by action, ms time.Duration) action {
+		return do(hasRole, waits, wait(300), by, wait(ms), waits, wait(800))
 	}
+	stories{
+		"it has waited for T":         {do(hasRole, waits, wait(700)), `550 begin, open, serve`},
+		"and this node's check fails": {do(hasRole, checkFails("web"), waits, wait(700)), `550 begin, open, serve`},
+		"this node has no role":       {do(waits, wait(700)), ``},
+		"it has served":               {do(peerSays(following), wait(300), waits, wait(100), hasRole, wait(700)), `850 begin, open, serve`},
+		"it claims in between":        {interrupted(peerSays(flags{claims: true}), 50), `900 begin, open, serve`},
+		"its new agent hears nothing": {interrupted(do(peerRestarts, peerIsDeaf), 50), `900 begin, open, serve`},
+		"beacons are lost in between": {interrupted(beaconsStop, 150), `1000 begin, open, serve`},
+		"they are lost at the end":    {do(hasRole, checkFails("web"), waits, wait(350), beaconsStop, wait(700)), ``},
+		"this node stands still":      {interrupted(stalls(110), 100), `950 begin, open, serve`},
+	}.check(t, "claim")
 }
 
 func TestAnExpiredClaimIsNoNewsOfThePeerO12(t *testing.T) {
-	expires := func(l *lonely) { l.noteExpiry(time.Now()) }
-	for name, c := range map[string]struct {
-		given    given
-		reclaims bool
-	}{
-		"it has never claimed": {nil, false},
-		"its claim expires":    {given{expires}, true},
-		"it serves again":      {given{expires, hasServed}, false},
-		"the peer is back":     {given{expires, oneInterval, (*lonely).Hear}, false},
-	} {
-		c.given.then(t, name, func(t *testing.T, l *lonely) { expect(t, "reclaims", l.Reclaims(), c.reclaims) })
-	}
+	expires := do(claimer, stalls(300), wait(400))
+	stories{
+		"it serves again":  {do(expires, wait(600)), `300 Reclaims true; 800 Reclaims false`},
+		"the peer is back": {do(expires, peerSpeaks, wait(100)), `300 Reclaims true; 410 Reclaims false`},
+	}.check(t, "Reclaims")
 }
 
 func TestAVoterAwaitsAPeerThatMayHaveItsRoleO12(t *testing.T) {
-	const grace = 3 * time.Second
-	service := func(change func(*cluster.Service)) func(*lonely) {
-		return func(l *lonely) {
-			v := l.history.State.Services["web"]
-			change(&v)
-			l.history.State.Services["web"] = v
-		}
+	ownedBy := func(node string) func(*cluster.Service) {
+		return func(v *cluster.Service) { v.Map = coordtest.MapOf(cluster.Slot{Owner: node}) }
 	}
-	ownedBy := func(node string) func(*lonely) {
-		return service(func(v *cluster.Service) { v.Map = coordtest.MapOf(cluster.Slot{Owner: node}) })
-	}
-	oneActive := service(func(v *cluster.Service) { v.Active, v.Grace = cluster.ActiveOne, grace })
-	longGrace := service(func(v *cluster.Service) { v.Grace = time.Hour })
-	allActive := service(func(v *cluster.Service) { v.Active = "" })
-	fenced := service(func(v *cluster.Service) { v.QuorumLoss = cluster.QuorumLossFence })
-	starts := func(l *lonely) { l.monitor.begun, l.monitor.listeningSince = time.Now(), time.Now() }
-	heard := func(f flags) func(*lonely) {
-		return func(l *lonely) {
-			l.monitor.hear(time.Now(), beacon{process: 1, number: 1, flags: f}, true, time.Time{})
-		}
-	}
-	peerDead := func(l *lonely) { l.history.State.Nodes["b"] = cluster.Node{Name: "b", Failed: true} }
-	for name, c := range map[string]struct {
-		given given
-		added time.Duration
-	}{
-		"it has never heard the peer":   {nil, grace},
-		"last with a claim":             {given{oneInterval, heard(flags{claims: true})}, grace},
-		"last without one":              {given{heard(flags{})}, 0},
-		"the log has the peer dead":     {given{peerDead}, 0},
-		"a long grace":                  {given{longGrace}, 10 * time.Second},
-		"the peer has the role":         {given{ownedBy("b")}, 0},
-		"all nodes are active":          {given{allActive}, 0},
-		"only another service survives": {given{fenced}, 0},
-	} {
-		append(given{anotherSurvives, oneActive, ownedBy("a"), starts}, c.given...).then(t, name, func(t *testing.T, l *lonely) {
-			began := time.Now()
-			for !l.MayBegin() && time.Since(began) < time.Minute {
-				oneInterval(l)
-			}
-			expect(t, "the wait beyond T", time.Since(began)-longSilence, c.added)
-		})
-	}
-}
-
-func anotherSurvives(l *lonely) {
-	l.history.State.Services["mail"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+	grace := func(d time.Duration) func(*cluster.Service) { return func(v *cluster.Service) { v.Grace = d } }
+	starts := do(leads, hasService("db", surviving, oneActive, ownedBy("a"), grace(time.Second)))
+	hears := func(f flags) action { return do(wait(50), peerSays(f), wait(50), beaconsStop) }
+	stories{
+		"it has never heard the peer": {do(starts, wait(1700)), `10 MayBegin false; 1500 MayBegin true`},
+		"last with a claim":           {do(starts, hears(flags{claims: true}), wait(1700)), `10 MayBegin false; 1600 MayBegin true`},
+		"last without one": {
+			do(starts, hears(flags{}), wait(1700)),
+			`10 MayBegin false; 100 MayBegin true; 310 MayBegin false; 600 MayBegin true`,
+		},
+		"the log has the peer dead": {do(starts, loggedDead("b"), wait(600)), `10 MayBegin false; 500 MayBegin true`},
+		"a long grace":              {do(starts, serviceIs("db", grace(time.Hour)), wait(10600)), `10 MayBegin false; 10500 MayBegin true`},
+		"the peer has the role":     {do(starts, serviceIs("db", ownedBy("b")), wait(600)), `10 MayBegin false; 500 MayBegin true`},
+		"all nodes are active": {
+			do(starts, serviceIs("db", func(v *cluster.Service) { v.Active = "" }), wait(600)),
+			`10 MayBegin false; 500 MayBegin true`,
+		},
+		"only another service survives": {do(starts, serviceIs("db", fenced), wait(600)), `10 MayBegin false; 500 MayBegin true`},
+	}.check(t, "MayBegin")
 }

@@ -2,62 +2,115 @@ package survivor
 
 import (
 	"testing"
-	"time"
 
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
-func peerCouldServe(l *lonely) { l.monitor.lastAckedOnWire, l.monitor.peerFit = time.Now(), true }
+var peerCouldServe = peerSays(flags{fit: true})
 
 func TestWhoStandsAsideS21O12(t *testing.T) {
-	leads := func(l *lonely) { l.store.Lead.Self = true }
-	peerDead := func(l *lonely) { l.history.State.Nodes["b"] = cluster.Node{Name: "b", Failed: true} }
-	ofDatabase := func(l *lonely) {
-		l.history.State.Services["db"] = cluster.Service{Definition: cluster.Definition{Active: cluster.ActiveOne, RoleBy: cluster.RoleByDatabase}}
-	}
-	for name, c := range map[string]struct {
-		given given
-		aside bool
-	}{
-		"a claimant":                 {given{isClaiming}, true},
-		"with a role":                {given{isClaiming, hasRole}, true},
-		"that of a primary":          {given{isClaiming, hasRole, ofDatabase}, false},
-		"it can serve":               {given{isClaiming, func(l *lonely) { clear(l.ready) }}, false},
-		"it has no lease":            {given{isClaiming, func(l *lonely) { l.lease.until = time.Time{} }}, false},
-		"TCP works again":            {given{isClaiming, (*lonely).standAside, (*lonely).Hear}, false},
-		"the peer is silent":         {given{isClaiming, func(l *lonely) { l.monitor.lastAckedOnWire = ago(longSilence) }}, false},
-		"the peer cannot serve":      {given{isClaiming, func(l *lonely) { l.monitor.peerFit = false }}, false},
-		"a voter with all buckets":   {given{leads, peerDead}, true},
-		"one with its share":         {given{leads}, false},
-		"neither voter nor claimant": {given{peerDead}, false},
-	} {
-		append(given{checkFails, hasLease, peerCouldServe}, c.given...).then(t, name, func(t *testing.T, l *lonely) {
-			l.judgeFitness(time.Now())
-			expect(t, "stands aside", l.standsAside(time.Now()), c.aside)
-			began := l.stoodAside
-			oneInterval(l)
-			l.judgeFitness(time.Now())
-			expect(t, "since", l.stoodAside, began)
-		})
-	}
+	fault := do(checkFails("web"), peerCouldServe, wait(400))
+	replica := func(w *world) { w.notReady["db"] = cause.ReplicaText }
+	stopped := func(w *world) { w.notReady["web"] = cause.StopText }
+	aside, stays := `50 revoke, close, end`, ``
+	stories{
+		"a claimant":                 {do(claimer, fault), aside},
+		"with the fewest parts":      {do(bare, claimer, fault), aside},
+		"its clients fail":           {do(claimer, clientsFail, peerCouldServe, wait(400)), aside},
+		"it is out":                  {do(claimer, nodeIs("a", out), peerCouldServe, wait(400)), aside},
+		"with a role":                {do(hasService("db", oneActive), claimer, hasRole, fault), `50 revoke, close, yield roles, end`},
+		"that of a primary":          {do(hasService("db", database), claimer, hasRole, fault), stays},
+		"it can serve":               {do(claimer, peerCouldServe, wait(400)), stays},
+		"its absence is planned":     {do(claimer, stopped, peerCouldServe, wait(400)), stays},
+		"TCP works":                  {do(claimer, peerSpeaks, tcpWorks, fault), stays},
+		"the peer hears nothing":     {do(claimer, checkFails("web"), peerCouldServe, peerIsDeaf, wait(400)), stays},
+		"the peer cannot serve":      {do(claimer, checkFails("web"), peerSays(flags{}), wait(400)), stays},
+		"a voter with all buckets":   {do(loneVoter, fault), `50 revoke`},
+		"one with its share":         {do(voter, tcpStops, fault), stays},
+		"neither voter nor claimant": {do(loneVoter, follows, fault), stays},
+
+		"only it can serve another service": {do(hasService("db"), loneVoter, fault), stays},
+		"it cannot serve that either":       {do(hasService("db"), loneVoter, checkFails("db"), fault), `50 revoke`},
+		"a claim does not include that":     {do(hasService("db"), claimer, fault), aside},
+		"it is a primary":                   {do(hasService("db", surviving, database), loneVoter, fault), stays},
+		"it is a replica":                   {do(hasService("db", surviving, database), loneVoter, replica, fault), `50 revoke`},
+		"a replica is no fault":             {do(hasService("db", surviving, database), loneVoter, replica, peerCouldServe, wait(400)), stays},
+		"it has only databases":             {do(hasService("db"), serviceIs("web", database), checkFails("db"), loneVoter, fault), `50 revoke`},
+	}.check(t, "claim")
 }
 
-func TestANodeWhoseClientsFailedOffersItselfLaterS21(t *testing.T) {
-	for name, clients := range map[string]bool{"its check fails": false, "its clients fail": true} {
-		given{isClaiming, checkFails, hasLease, peerCouldServe}.then(t, name, func(t *testing.T, l *lonely) {
-			fit := func() bool {
-				l.judgeFitness(time.Now())
-				return l.fit
+func TestANodeStandsAsideUntilItsPeerHasTakenOverS21(t *testing.T) {
+	aside := do(clientsFail, peerCouldServe, wait(50))
+	stories{
+		"the peer does not claim": {
+			do(loneVoter, aside, wait(1550)),
+			`5..45/5 beacon; 50 beacon, MayBegin false; 1550 beacon, MayBegin true; 1550.1 call; 1600 MayBegin false`,
+		},
+		"it claims": {
+			do(loneVoter, aside, peerSays(flags{claims: true}), wait(1200)),
+			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1250/50 beacon`,
+		},
+		"TCP works again": {
+			do(loneVoter, aside, wait(200), tcpWorks, wait(200)),
+			`5..45/5 beacon; 50 beacon, MayBegin false; 300.1 call; 310 MayBegin true; 350..450/50 beacon`,
+		},
+		"a follower still speaks": {do(claimer, aside, wait(200)), `5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`},
+		"it has had no lease": {
+			do(loneVoter, notGranted, wait(300), fromHere, aside, wait(200)),
+			`5..45/5 beacon; 50 beacon, beacon; 100..250/50 beacon`,
+		},
+	}.check(t, "beacon", "call", "MayBegin")
+}
+
+func TestWhenANodeOffersItselfS21(t *testing.T) {
+	blocked := do(peerSays(leading), wait(100), fromHere)
+	stoodAside := func(fault action) action {
+		return do(claimer, fault, peerCouldServe, wait(100), recovers, fromHere, wait(31000))
+	}
+	stories{
+		"TCP stops and works": {do(follower, tcpStops, wait(400), tcpWorks, wait(200)), `300 tells answers fit; 500 tells answers`},
+		"it is not armed":     {do(blocked, unarmed, wait(100)), `50 tells nothing`},
+		"it is out":           {do(blocked, nodeIs("a", out), wait(100)), `50 tells nothing`},
+		"one service fails": {
+			do(hasService("db", surviving), blocked, checkFails("db"), wait(100), recovers, checkFails("web"), wait(500)),
+			`50 tells nothing`,
+		},
+		"its check has failed":   {stoodAside(checkFails("web")), `50 tells fit`},
+		"its clients had failed": {stoodAside(clientsFail), `30000 tells fit`},
+	}.check(t, "tells")
+}
+
+// The services come in any order, so each of many has the deciding one.
+func TestOneServiceDecidesTheFitnessS21(t *testing.T) {
+	names := []string{"1", "2", "3", "4", "5", "6", "7", "8"}
+	for _, c := range []struct {
+		kind       func(*cluster.Service)
+		allFail    bool // but for one, which does the opposite
+		fit, unfit bool
+	}{
+		{kind: surviving, unfit: true},
+		{kind: fenced, allFail: true},
+		{kind: func(v *cluster.Service) { surviving(v); database(v) }, allFail: true},
+	} {
+		for _, odd := range names {
+			st, notReady := cluster.NewState(), map[string]string{}
+			for _, name := range names {
+				v := cluster.Service{Definition: cluster.Definition{Name: name}}
+				c.kind(&v)
+				st.Services[name] = v
+				if (name == odd) != c.allFail {
+					notReady[name] = "its check fails"
+				}
 			}
-			l.Failing = func() bool { return clients }
-			expect(t, "fit with the fault", fit(), false)
-			l.Failing = nil
-			clear(l.ready)
-			expect(t, "right after it", fit(), !clients)
-			time.Sleep(time.Minute)
-			expect(t, "a minute later", fit(), true)
-			l.Hear()
-			expect(t, "with TCP, when the leader decides", fit(), false)
-		})
+			st.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
+			if c.allFail {
+				notReady["web"] = "its check fails"
+			}
+			fit, unfit := fitnessBy(st, notReady, false)
+			if fit != c.fit || unfit != c.unfit {
+				t.Errorf("not ready for %v: fit %v, unfit %v", notReady, fit, unfit)
+			}
+		}
 	}
 }

@@ -85,11 +85,11 @@ func TestBeaconsThatAcknowledgeNothingS5(t *testing.T) {
 	p.pass(interval)
 	hear(beacon{process: 10, number: 1})
 	p.want("silence after the peer's restart", p.a.silence(p.now), time.Duration(0))
-	p.pass(2 * longSilence)
+	p.pass(2 * p.a.claimTimeout())
 	hear(beacon{process: 10, number: 2})
 	p.want("silence after the first since long", p.a.silence(p.now), time.Duration(0))
 
-	p.pass(longSilence)
+	p.pass(p.a.claimTimeout())
 	hear(beacon{process: 10, number: 3})
 	p.pass(interval)
 	p.a.read = mark{} // as when the node meets its peer anew
@@ -107,4 +107,27 @@ func TestAFormerLeadersBeaconShowsNoSecondLeaderS9(t *testing.T) {
 	p.elected = p.now
 	p.fromB(flags{leads: true})
 	p.want("before it knows of the election", p.a.bothLeadAt, time.Time{})
+}
+
+func TestALongLeaseSlowsTheProbesOfAClaimS15(t *testing.T) {
+	e := peerMonitor{lease: 6 * time.Second, interval: time.Second}
+	newPair(t).want("between two probes", e.asksEvery(time.Now(), true, false), time.Second)
+}
+
+func TestTheFirstAnswerOfAKernelCountsS13(t *testing.T) {
+	p := newPair(t)
+	p.a.hearKernel(p.now)
+	p.pass(interval / 4)
+	p.a.hearKernel(p.now)
+	p.want("yields", p.a.yields(p.now, reachUntold), true)
+}
+
+func TestEachRestartOfThePeerGetsItsTimeS5(t *testing.T) {
+	p := newPair(t)
+	for range 2 {
+		p.b.process.Increment()
+		p.a.hear(p.now, beacon{process: uint64(p.b.process.Load()), flags: flags{claims: true}}, true, time.Time{})
+		p.want("its first beacon counts", p.a.otherClaims(p.now), true)
+		p.talk(time.Second)
+	}
 }

@@ -1,0 +1,206 @@
+package survivor
+
+import (
+	"testing"
+	"time"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/plan"
+	"earshot/raftstore/cluster"
+)
+
+func TestANodeWithoutItsPeerIsOnGuardUntilItReachesClientsS17(t *testing.T) {
+	cut := do(voter, peerDies, wait(400), fromHere)
+	stories{
+		"no client": {
+			do(voter, peerDies, wait(1000)),
+			`175 watch [1], guard off apart; 300 guard on apart, tells answers leads fit none; 555 tells answers leads none`,
+		},
+		"clients all the time": {
+			do(clientsCome, voter, peerDies, wait(1000)),
+			`175 watch [1], guard off apart; 200 guard off apart passes; 275 guard off apart, tells answers leads now;
+			325 tells answers leads fit now; 580 tells answers leads now`,
+		},
+		"they come and go": {
+			do(cut, clientsCome, wait(200), clientsPause, wait(5100), clientsCome, wait(200)),
+			`75 guard on apart passes; 150 guard off apart, tells answers leads fit now; 155 tells answers leads now;
+			5200 guard on apart, tells answers leads earlier; 5330 guard on apart passes; 5405 guard off apart, tells answers leads now`,
+		},
+		"a packet is queued": {
+			do(cut, wait(10), packetWaits, wait(5200)),
+			`35 guard on apart passes; 110 guard off apart, tells answers leads fit now; 165 tells answers leads now;
+			5010 guard on apart, tells answers leads earlier`,
+		},
+		"it cannot watch": {
+			do(cut, fails("watch"), wait(200)),
+			`75 guard on apart passes; 150 guard off apart, tells answers leads fit now; 155 tells answers leads now`,
+		},
+		"a claimant passes none":   {do(claimer, clientsCome, wait(200)), `105 guard off apart, tells claims fit now`},
+		"it stalls after a client": {do(cut, packetWaits, stalls(200), wait(400)), `250 tells answers leads none`},
+		"it could not take over": {
+			do(checkFails("web"), cut, clientsCome, wait(200)),
+			`75 guard on apart passes; 150 guard off apart, tells answers leads`,
+		},
+		"it is not armed": {
+			do(unarmed, wait(400), fromHere, clientsCome, wait(200)),
+			`75 guard on apart passes; 150 guard off apart, tells nothing`,
+		},
+		"its agent ends":      {do(cut, agentEnds, wait(100)), `50 guard off apart, tells answers leads fit`},
+		"no service wants it": {do(cut, serviceIs("web", fenced), wait(100)), `0 watch [], guard off`},
+		"the peer restarts": {
+			do(voter, nodeIs("b", restarting), peerDies, wait(1000)),
+			`175 watch [1], guard off apart; 300 tells answers leads fit; 505 tells answers leads`,
+		},
+		"and this node claims": {
+			do(nodeIs("b", restarting), wait(400), fromHere, wait(200)),
+			`100 tells claims fit, guard on apart, tells claims fit none`,
+		},
+	}.check(t, "guard", "watch", "tells")
+}
+
+func TestWhatCountsAsContactS17(t *testing.T) {
+	answeredLate := func(w *world) { w.s.Answered(time.Now().Add(-testLease)) }
+	stories{
+		"a follower's leases": {do(follower, beaconsStop, wait(1000)), ``},
+		"not without TCP":     {do(follower, peerDies, wait(1000)), `175 guard off apart; 300 guard on apart`},
+		"nor TCP without leases": {
+			do(follower, beaconsStop, notGranted, takes("call", 5000), wait(1000)),
+			`175 guard off apart; 300 guard on apart`,
+		},
+		"answers to a leader":    {do(voter, beaconsStop, wait(1000)), ``},
+		"not late ones":          {do(voter, peerDies, repeat(1000, answeredLate)), `175 guard off apart; 300 guard on apart`},
+		"nor requests":           {do(voter, peerDies, repeat(1000, peerSpeaks)), `175 guard off apart; 300 guard on apart`},
+		"but for a claimant":     {do(claimer, repeat(200, peerSpeaks)), `55 guard on`},
+		"no deaf peer's beacons": {do(voter, tcpStops, peerIsDeaf, wait(1000)), `175 guard off apart; 300 guard on apart`},
+	}.check(t, "guard")
+}
+
+func TestALinkThatOnlyReceivesKeepsANodeOnGuardS17(t *testing.T) {
+	oneWay := func(r reach) action { return do(peerSays(flags{claims: true, reach: r}), peerIsDeaf) }
+	stories{
+		"the peer has the clients": {
+			do(clientsCome, voter, tcpStops, oneWay(reachNow), wait(1500)),
+			`175 guard off apart; 300 guard on apart, revoke`,
+		},
+		"the peer has none": {
+			do(clientsCome, voter, tcpStops, oneWay(reachNone), wait(1500)),
+			`175 guard off apart; 200 guard off apart passes; 300 guard on apart passes; 750 guard off apart`,
+		},
+		"and this node gets some": {
+			do(loneVoter, oneWay(reachNone), wait(100), clientsCome, wait(400)),
+			`175 guard on apart passes; 400 guard off apart`,
+		},
+		"it gets them before T": {
+			do(clientsCome, voter, peerDies, wait(300), oneWay(reachNow), wait(400)),
+			`175 guard off apart; 200 guard off apart passes; 275 guard off apart; 500 guard on apart, revoke`,
+		},
+		"or right after this node": {do(loneVoter, wait(40), packetWaits, oneWay(reachNow), wait(10), beaconsStop, wait(500)), `50 revoke`},
+		"it gets them later":       {do(clientsCome, loneVoter, oneWay(reachNow), wait(500)), `150 guard on apart, revoke`},
+		"but this node stalls":     {do(clientsCome, loneVoter, oneWay(reachNow), wait(100), stalls(200), wait(500)), `400 guard on apart, revoke`},
+		"and loses them again": {
+			do(loneVoter, oneWay(reachNow), wait(300), beaconsStop, clientsCome, wait(500)),
+			`50 revoke; 475 guard on apart passes; 550 guard off apart`,
+		},
+	}.check(t, "guard", "claim")
+}
+
+func TestANodeAnnouncesItsAddressesAgainstADeafPeerS18(t *testing.T) {
+	oneWay := func(r reach) action { return do(voter, tcpStops, peerSays(flags{reach: r}), peerIsDeaf, wait(1000)) }
+	stories{
+		"unicast":              {do(hasUnicast, oneWay(reachNone)), `175 announce; 500 announce; 800 announce`},
+		"a cluster MAC":        {oneWay(reachNone), ``},
+		"the peer has clients": {do(hasUnicast, oneWay(reachNow)), ``},
+		"the peer hears it":    {do(hasUnicast, voter, peerSays(flags{reach: reachNone}), wait(1000)), ``},
+	}.check(t, "announce")
+}
+
+// Renewals may overtake the first beacon that tells the peer's reach.
+func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
+	meets := do(peerSays(flags{reach: reachNow}), wait(200))
+	stories{
+		"it was declared dead": {do(loneVoter, loggedBack("b"), meets), `50 revoke`},
+		"it never was":         {do(voter, peerDies, wait(1000), fromHere, meets), ``},
+		"that was long ago":    {do(loneVoter, peerSays(following), wait(500), loggedBack("b"), peerDies, wait(1000), fromHere, meets), ``},
+	}.check(t, "claim")
+}
+
+func TestAMeetingLastsUntilOneNodeGoesOnS18(t *testing.T) {
+	better, worse := peerSays(flags{claims: true, reach: reachNow}), peerSays(flags{reach: reachNone})
+	gaveWay := do(loneVoter, better, wait(100), fromHere, peerSays(following))
+	stories{
+		"the peer has served clients": {do(loneVoter, better, wait(1500)), `50 guard on, revoke, tells leads none, Claimant [b]`},
+		"by a claim that is too new": {
+			do(voter, peerDies, wait(400), fromHere, better, wait(200)),
+			`50 guard on, revoke, tells leads fit none, Claimant [b]`,
+		},
+		"the log gets that": {
+			do(gaveWay, wait(300), loggedBack("b"), loggedDead("a"), wait(200)),
+			`300 guard off; 310 Claimant []; 350 tells leads; 400 tells answers leads; 450 tells answers leads fit`,
+		},
+		"it does not": {
+			do(gaveWay, wait(1200)),
+			`950 guard off, tells leads, Claimant []; 1000 tells answers leads; 1050 tells answers leads fit`,
+		},
+		"they meet at the first client": {
+			do(loneVoter, wait(40), packetWaits, peerSays(flags{claims: true}), wait(100), peerDies, wait(300)),
+			`50 guard on, Claimant [b]; 100 tells answers leads fit none; 275 guard on apart`,
+		},
+		"the peer restarts all the time": {
+			do(voter, nodeIs("b", restarting), peerDies, wait(1000), fromHere, tcpWorks, wait(200)),
+			`55 guard off`,
+		},
+		"the peer is lost again": {do(gaveWay, peerDies, wait(800)), `175 guard on apart; 500 Claimant []; 505 tells answers leads none`},
+		"this node does not lead": {
+			do(unarmed, wait(600), fromHere, better, wait(100), peerSays(following), wait(500)),
+			`50 guard on, Claimant [b]; 250 guard off, tells nothing, Claimant []`,
+		},
+		"the peer tells nothing": {
+			do(loneVoter, peerSays(following), wait(200)),
+			`50 guard off, tells answers leads; 100 tells answers leads fit`,
+		},
+		"but claims": {
+			do(loneVoter, peerSays(flags{claims: true}), wait(1200)),
+			`50 guard on, Claimant [b]; 100 tells answers leads fit none; 1050 guard off, tells answers leads fit`,
+		},
+		"they meet by TCP alone": {do(loneVoter, tcpWorks, wait(1200)), `55 guard on; 1055 guard off, tells answers leads`},
+		"and the peer restarts":  {do(loneVoter, tcpWorks, wait(100), nodeIs("b", restarting), wait(300)), `55 guard on`},
+		"this node has served": {
+			do(clientsCome, loneVoter, worse, wait(200)),
+			`50 guard off, tells answers leads; 100 tells answers leads fit`,
+		},
+		"but has no lease yet": {
+			do(clientsCome, loneVoter, notGranted, wait(300), fromHere, worse, wait(300), granted, wait(200)),
+			`50 guard off; 400 tells answers leads; 450 tells answers leads fit`,
+		},
+		"neither has a lease": {do(unarmed, wait(600), fromHere, worse, wait(200)), `50 guard off, tells nothing`},
+		"a claimant goes on":  {do(claimer, peerSays(flags{}), wait(1200)), `50 guard on`},
+	}.check(t, "guard", "claim", "tells", "Claimant")
+}
+
+func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
+	givesBack := func(w *world) {
+		moves := plan.GiveBack(w.s.Owed(), w.Newest(), "b")
+		logs(func(h *coordtest.History) {
+			h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: moves}})
+		})(w)
+	}
+	released := func(is bool) action { return func(w *world) { w.unreleased = !is } }
+	idle := peerSays(flags{reach: reachNone})
+	meets := do(loneVoter, idle, wait(100), peerSays(following), wait(100))
+	stories{
+		"at once": {do(meets, loggedBack("b"), wait(100), givesBack, wait(100)), `50 guard on, Owed web=aabb; 300 guard off; 310 Owed nothing`},
+		"its kernel is slow": {
+			do(meets, released(false), loggedBack("b"), givesBack, wait(200), released(true), wait(100)),
+			`50 guard on, Owed web=aabb; 450 guard off, Owed nothing`,
+		},
+		"the log has it dead":    {do(meets, wait(1000)), `50 guard on, Owed web=aabb; 1050 guard off, Owed nothing`},
+		"the peer is lost again": {do(meets, peerDies, wait(300)), `50 guard on, Owed web=aabb; 375 guard on apart; 380 Owed nothing`},
+		"it was never dead": {
+			do(voter, peerDies, wait(400), fromHere, idle, wait(300), peerSays(following), wait(100)),
+			`50 guard on; 350 guard off`,
+		},
+		"the peer tells nothing": {do(loneVoter, peerSays(flags{}), wait(200)), `50 guard off`},
+		"this node has clients":  {do(clientsCome, loneVoter, idle, wait(200)), `50 guard off`},
+		"this node follows":      {do(loneVoter, follows, idle, wait(200)), `50 guard off`},
+	}.check(t, "guard", "Owed")
+}
