@@ -17,6 +17,7 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 			expect(t, "error", u.inherit(), nil)
 			expect(t, "answers", u.Answers(time.Now()), true)
 			expect(t, "its own", u.Left(time.Now()), noLease)
+			expect(t, "status", u.status(), status{})
 			expect(t, "tells of a restart", u.request(time.Now()).Restarting, isRestart)
 			expect(t, "may be prolonged", u.mayHave(), isRestart)
 		})

@@ -81,6 +81,13 @@ func TestAPromisedLeaseQ1(t *testing.T) {
 		expect(t, "rest of the grant", time.Until(from), moment)
 		expect(t, "announcements", u.announced, 1)
 	})
+	withHolder(t, "and that of an inherited lease", func(t *testing.T, u *holding) {
+		u.kernel.LeaseEnd = time.Now().Add(moment)
+		u.start(t)
+		expect(t, "error", u.TakePromised(time.Now()), nil)
+		from, _ := u.PromisedFrom()
+		expect(t, "its rest", time.Until(from), moment)
+	})
 	withHolder(t, "gives way to a fresh grant", func(t *testing.T, u *holding) {
 		expect(t, "error", u.TakePromised(time.Now()), nil)
 		u.grantFor(moment, 7)

@@ -146,6 +146,10 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 	}
 	noServer := func(m *machine) { m.servers = closed("tcp/53") }
 	byHook := func(m *machine) { m.define(func(v *cluster.Service) { v.RoleBy = cluster.RoleByHook }) }
+	followsHook := func(m *machine) {
+		m.cluster.Services["db"] = cluster.Service{Definition: cluster.Definition{Name: "db", RoleBy: cluster.RoleByHook}}
+		m.define(func(v *cluster.Service) { v.Follows = "db" })
+	}
 	unwatched := func(m *machine) { m.Clients, m.b.err = nil, protocol.ErrOldVersion }
 	forNodes := func(m *machine) { m.obstacles[0].AdmitsNodes, m.b = true, closesUDP }
 	untracked := func(m *machine) { m.obstacles[0].Kind = obstacle.Untracked }
@@ -154,14 +158,15 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 		changes      changes
 		shows, tells string
 	}{
-		"clients are served":           {changes{clients(2*time.Second, 2*time.Second)}, "", tellsOpen},
-		"they were, and fail":          {changes{clients(5*time.Second, 2*time.Second)}, "yields failing", tellsClosed},
-		"no server":                    {changes{noServer}, "", tellsClosed},
-		"a hook would start one":       {changes{noServer, byHook}, "yields failing", tellsClosed},
-		"nobody watches the clients":   {changes{unwatched}, "port_closed some", tellsClosed},
-		"only nodes pass":              {changes{forNodes, clients(-time.Second, -time.Second)}, "port_restricted maybe", tellsClosed},
-		"and another client has come":  {changes{forNodes, clients(time.Second, -time.Second)}, "port_closed some", tellsClosed},
-		"the port is open but NOTRACK": {changes{untracked}, "port_untracked none", tellsOpen},
+		"clients are served":             {changes{clients(2*time.Second, 2*time.Second)}, "", tellsOpen},
+		"they were, and fail":            {changes{clients(5*time.Second, 2*time.Second)}, "yields failing", tellsClosed},
+		"no server":                      {changes{noServer}, "", tellsClosed},
+		"a hook would start one":         {changes{noServer, byHook}, "yields failing", tellsClosed},
+		"or that of the leading service": {changes{noServer, followsHook}, "yields failing", tellsClosed},
+		"nobody watches the clients":     {changes{unwatched}, "port_closed some", tellsClosed},
+		"only nodes pass":                {changes{forNodes, clients(-time.Second, -time.Second)}, "port_restricted maybe", tellsClosed},
+		"and another client has come":    {changes{forNodes, clients(time.Second, -time.Second)}, "port_closed some", tellsClosed},
+		"the port is open but NOTRACK":   {changes{untracked}, "port_untracked none", tellsOpen},
 	} {
 		onMachine(t, name, func(m *machine) {
 			m.obstacles = closed("udp/53")

@@ -6,6 +6,7 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
 )
 
 func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
@@ -14,6 +15,8 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 	h.Define("web", 4)
 	h.Replan()
 	moved := h.State.Index
+	// No node has released anything for a move that is not committed.
+	later := map[string]cluster.Service{"web": {Map: coordtest.MapOf(cluster.Slot{Owner: "a", MovedAt: moved + 1})}}
 	for name, c := range map[string]struct {
 		had, has uint64
 		promises bool
@@ -26,6 +29,8 @@ func TestNoPromiseForAStateOlderThanAReleaseV2(t *testing.T) {
 	} {
 		onSite(t, name, func(s *site) {
 			s.state.Services = h.State.Services
+			s.store.newest = new(*s.state)
+			s.store.newest.Services = later
 			s.Progress.Learn(protocol.ProgressOfAll{"b": {Applied: c.had}})
 			s.hearRequest()
 			s.peers["b"].Index = c.has

@@ -79,13 +79,17 @@ func TestWhichRequestAPromiseCountsForQ1(t *testing.T) {
 
 func TestANodeAsksOnlyWithAGoodMapQ5(t *testing.T) {
 	self := func(n cluster.Node) func(*site) { return func(s *site) { s.state.Nodes["a"] = n } }
+	stateLags := func(s *site) {
+		s.store.newest = new(*s.state)
+		s.state.Index = 8
+	}
 	for name, c := range map[string]struct {
 		change       func(*site)
 		served, asks bool
 	}{
 		"it starts with the last change": {change: func(*site) {}, asks: true},
 		"its kernel lacks that":          {change: func(s *site) { s.kernel.applied = 8 }},
-		"its state lacks that":           {change: func(s *site) { s.state.Index = 8 }},
+		"its state lacks that":           {change: stateLags},
 		"it goes on under its map":       {change: func(s *site) { s.kernel.applied = 5 }, served: true, asks: true},
 		"it has died since its map":      {change: func(s *site) { s.kernel.applied = 4 }, served: true},
 		"it is dead":                     {change: self(cluster.Node{ServerID: "a", Failed: true})},
@@ -227,12 +231,15 @@ func TestANodeOfAFormerPairGetsTimeToNoticeS23(t *testing.T) {
 		from, until time.Duration // how long ago this node could be heard
 		noticed     bool
 	}{
-		"for long":           {"b", 2 * testLease, 0, true},
-		"for barely a lease": {"b", testLease + time.Millisecond, 0, false},
-		"not lately":         {"b", 3 * testLease, testLease, false},
-		"by itself":          {"a", 0, 0, true},
+		"for long":                {"b", 2 * testLease, 0, true},
+		"for barely a lease":      {"b", testLease + time.Millisecond, 0, false},
+		"not lately":              {"b", 3 * testLease, testLease, false},
+		"for less than its lease": {"c", 2 * testLease, 0, false},
+		"by itself":               {"a", 0, 0, true},
 	} {
 		onSite(t, name, func(s *site) {
+			s.state.Nodes["c"] = cluster.Node{Lease: 2 * testLease}
+			s.store.newest = new(*s.state) // the entry that ends the wait is not committed
 			s.state.Pair.Unaware = []string{c.unaware}
 			s.present.from, s.present.until = time.Now().Add(-c.from), time.Now().Add(-c.until)
 			s.want("noticed", s.Noticed(), c.noticed)

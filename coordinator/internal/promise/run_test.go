@@ -51,9 +51,11 @@ func TestANodeServesByPromisesUntilALeaderIsBackQ1Q7(t *testing.T) {
 			s.want("warnings", s.warnings(), outages+1)
 
 			s.wire.answeredBy("")
-			pass(testLease)
+			pass(2 * testLease)
 			s.want("lease without promises", s.leaseLeft(), time.Duration(0))
 			s.want("serves without promises", s.serving() != nil, false)
+			sent := s.wire.take()
+			s.want("says that it serves", sent[len(sent)-1].Serves, false)
 
 			s.grantFor(9)
 			s.wire.answeredBy("b")
