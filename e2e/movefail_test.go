@@ -44,17 +44,14 @@ func (c handMove) handOver() {
 	}
 }
 
-// awaitTakeOver waits until every bucket is answered, and passes each status to the functions. In a
-// cluster that has just started, the first leader gives no buckets away for eleven leases.
-func (c *clientMix) awaitTakeOver(by *lab.Node, looks ...func(status)) {
+// awaitTakeOver waits until every bucket is answered. In a cluster that has just started, the
+// first leader gives no buckets away for eleven leases.
+func (c *clientMix) awaitTakeOver(by *lab.Node) {
 	c.t.Helper()
 	took := lab.Eventually(c.t, moveLimit, "every bucket is taken", func() error {
 		s, err := statusOf(by)
 		if err != nil {
 			return err
-		}
-		for _, look := range looks {
-			look(s)
 		}
 		for _, v := range s.Services {
 			if _, err := v.owners(); err != nil {
@@ -72,15 +69,12 @@ func (c *clientMix) awaitTakeOver(by *lab.Node, looks ...func(status)) {
 }
 
 // awaitDeath waits until the node is declared dead.
-func (c *clientMix) awaitDeath(dead, operator *lab.Node, looks ...func(status)) {
+func (c *clientMix) awaitDeath(dead, operator *lab.Node) {
 	c.t.Helper()
 	lab.Eventually(c.t, moveLimit, dead.Name+" is declared dead", func() error {
 		s, err := statusOf(operator)
 		if err != nil {
 			return err
-		}
-		for _, look := range looks {
-			look(s)
 		}
 		if s.node(dead.Name).Alive {
 			return errors.New("still alive")
@@ -90,10 +84,10 @@ func (c *clientMix) awaitDeath(dead, operator *lab.Node, looks ...func(status)) 
 }
 
 // othersTookOver waits until the node is declared dead and others own its buckets.
-func (c *clientMix) othersTookOver(dead, operator *lab.Node, looks ...func(status)) {
+func (c *clientMix) othersTookOver(dead, operator *lab.Node) {
 	c.t.Helper()
-	c.awaitDeath(dead, operator, looks...)
-	c.awaitTakeOver(operator, looks...)
+	c.awaitDeath(dead, operator)
+	c.awaitTakeOver(operator)
 }
 
 // killDuring kills a node, runs the given functions, waits until others own its buckets, and starts
