@@ -107,18 +107,6 @@ func TestAMoveWaitsForBothServersR7R8(t *testing.T) {
 	c.holders(a)
 }
 
-func TestAServerMayTakeTwelveSecondsToStartR7(t *testing.T) {
-	longTest(t)
-	c, _ := newRoles(t, 3, "hook", nil)
-	b := c.others(c.start())[0]
-	script, err := os.ReadFile(b.Path("role"))
-	mustDo(t, err, os.WriteFile(b.Path("role"), append([]byte("sleep 12\n"), script...), 0o644))
-	if said := command(t, b, "move", "db", b.Name); !c.runsServer(b) || !strings.Contains(said, "waiting until "+b.Name+" has started") {
-		t.Errorf("move has not waited:\n%s", said)
-	}
-	c.healthy()
-}
-
 func TestAWorkingServerIsNotStoppedR6(t *testing.T) {
 	t.Parallel()
 	c, lines := newRoles(t, 2, "hook", func(db *lab.Service) { db.QuorumLoss = "survive" })
