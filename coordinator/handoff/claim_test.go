@@ -45,6 +45,17 @@ func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
 	expect(t, "a barred one", claimed(t, append(primary, barred).build(t).node, "db").Own.String(), "")
 }
 
+func TestAClaimantSendsNoLocalClientToItsPeer(t *testing.T) {
+	n, h, _ := mixedSite(t)
+	h.Must(cluster.Command{Join: &cluster.Join{Name: "b", ServerID: "id-b", Listen: "192.0.2.2:7440", Weight: 1}})
+	h.Change("web", func(d *cluster.Definition) { d.LocalClients = cluster.LocalClientsRedirect })
+	self := h.State.Nodes["a"]
+	self.NotReady, self.FallbackReady = map[string]string{"web": "refused"}, map[string]bool{"web": false}
+	h.State.Nodes["a"] = self
+	expect(t, "by the map", h.State.RedirectTarget("a", "web"), "b")
+	expect(t, "in a claim", claimed(t, n, "web").RedirectTo.IsValid(), false)
+}
+
 func TestAClaimKeepsGracesG6(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	h.Join("b", 1)

@@ -109,6 +109,8 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 		"the log lacks the claim":            {steps{byHook, peerOwns, logMoves}, true, true},
 		"the log has the claim":              {steps{byHook, peerOwns, logMoves, peerDead}, false, false},
 		"but the role was taken before":      {steps{byHook, peerOwns, logMoves, peerDead, hasTaken}, true, true},
+		"a taken role's server fails":        {steps{byHook, peerOwns, hasTaken, dbFails}, true, true},
+		"a primary has taken the role":       {steps{byDatabase, peerOwns, hasTaken}, true, true},
 		"but there is no role_by":            {steps{peerOwns, logMoves, peerDead}, true, true},
 		"no role_by, and its check fails":    {steps{peerOwns, dbFails}, false, false},
 	} {

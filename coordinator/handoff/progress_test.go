@@ -33,6 +33,7 @@ func TestAReleaseWaitsForABarrierThatBeganAfterItP24(t *testing.T) {
 	expect(t, "during the barrier", p.own().Released, 1)
 	expect(t, "the barrier releases", p.endBarrier(true), true)
 	expect(t, "after it", p.own().Released, 4)
+	expect(t, "still releasing", n.Releasing(), false)
 	expect(t, "the time is noted", p.lastRelease().IsZero(), false)
 
 	release(4, true)

@@ -123,6 +123,21 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 			s.wantRuns("after it", "standby")
 		}
 		expect(s.t, "reported", s.report().StopFails, true)
+		s.hookFails = false
+		s.pass(time.Minute)
+		expect(s.t, "reported after a success", s.report().StopFails, false)
+	})
+	withHook(t, "a start ends a forced stop", nil, func(s *hookScene) {
+		for range 2 {
+			s.hookFails = false
+			s.become(true)
+			expect(s.t, "reported after a start", s.report().StopFails, false)
+			s.hookFails = true
+			s.become(false)
+			stopped, _ := s.node.ServerStopped(s.t.Context(), "db")
+			expect(s.t, "the next node may start", stopped, false)
+			s.node.WaiveStop("db")
+		}
 	})
 }
 

@@ -108,6 +108,12 @@ func TestWithoutACheckAServerAtTheFirstPortCountsR7(t *testing.T) {
 			s.pass(serverPoll)
 		}
 		expect(s.t, "starting", s.report().Pending, false)
+		s.become(false)
+		for range 5 {
+			s.pass(time.Second)
+			verdict, _ := s.Readiness.Server("db")
+			expect(s.t, "the verdict that the next server begins with", verdict.State, health.Unknown)
+		}
 	})
 }
 
