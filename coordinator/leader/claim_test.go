@@ -31,6 +31,7 @@ func TestAClaimIsEnteredAfterThePeersGrantsS12(t *testing.T) {
 			s.wantError("commit", s.commitClaim(ctx, "b", cluster.Command{NodeDead: &dead}), c.want)
 			s.want("wait", time.Since(granted), min(sceneWait, c.patience))
 			s.want("dead", s.history.State.Nodes["a"].Failed, c.want == nil)
+			s.wantError("a grant afterwards", s.renew(s.request("a")), nil)
 		})
 	}
 	inScene(t, "the leader's own claim", func(s *scene) {
@@ -39,7 +40,9 @@ func TestAClaimIsEnteredAfterThePeersGrantsS12(t *testing.T) {
 		s.wantDeathAfter(sceneWait)
 		dead := cluster.Command{NodeDead: &cluster.NodeDead{Node: "b"}}
 		s.wantError("a second death", s.commitClaim(s.t.Context(), "a", dead), errDeclaredDead)
+		before := s.history.State.Index
 		s.wantError("another step", s.commitClaim(s.t.Context(), "a", cluster.Command{NoOp: &cluster.NoOp{}}), nil)
+		s.want("it is committed", s.history.State.Index, before+1)
 	})
 }
 
@@ -53,13 +56,19 @@ func TestAClaimantGetsNoGrantBeforeTheLogHasItsRolesS12(t *testing.T) {
 			s.wantError("its peer is dead", s.renew(r), nil)
 			time.Sleep(sceneLease / 2)
 		}
-		s.history.State.Services["db"] = database()
+		db := database()
+		db.Buckets = 1
+		s.history.State.Services["db"] = db
 		r.Roles = map[string]protocol.Role{"db": {}}
 		s.wantError("it may still take a role", s.renew(r), errClaims)
 		r.Knows = s.history.State.Index
 		s.wantError("it has taken none", s.renew(r), nil)
 		r.Roles["db"] = protocol.Role{Claimed: true}
 		s.wantError("it has taken one", s.renew(r), errClaims)
+		s.parts.claimant, s.parts.silent = "b", true
+		s.enterClaim(s.t.Context())
+		s.want("the active node", s.history.State.Services["db"].Map.At(0).Owner, "b")
+		s.wantError("the log has that", s.renew(r), nil)
 	})
 }
 

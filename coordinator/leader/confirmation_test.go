@@ -30,6 +30,7 @@ func TestAGrantNeedsAConfirmationP2(t *testing.T) {
 	}{
 		"the voter confirms":           {func(*scene) {}, nil},
 		"it refuses":                   {func(s *scene) { s.answer = refuseProbe }, errNoQuorum},
+		"and says why":                 {func(s *scene) { s.answer = refuseProbe }, protocol.ErrNotLeader},
 		"it has a later term":          {answer(func(a *protocol.ProbeAnswer) { a.Term++ }), errNoQuorum},
 		"it answers an earlier probe":  {answer(func(a *protocol.ProbeAnswer) { a.Nonce-- }), errNoQuorum},
 		"Raft steps down in this term": {stepDown(sceneTerm), nil},
@@ -42,17 +43,57 @@ func TestAGrantNeedsAConfirmationP2(t *testing.T) {
 			s.wantError("grant", err, c.want)
 		})
 	}
+	inScene(t, "no answer fits two rounds", func(s *scene) {
+		s.raft.voters = "ab"
+		for range 2 {
+			s.wantError("round", s.ConfirmedBy(sceneTerm, s.raft.Servers()), nil)
+		}
+		s.want("the same nonce", s.probes[0].Nonce == s.probes[1].Nonce, false)
+	})
 	inScene(t, "a follower probes nobody", func(s *scene) {
+		s.raft.voters = "ab"
 		stepDown(sceneTerm + 1)(s)
 		_, err := s.Grant(s.t.Context(), s.request("b"))
 		s.wantError("grant", err, protocol.ErrNotLeader)
-		s.want("probes", s.quorum.nonce.Load(), uint64(0))
+		s.want("probes", len(s.probes), 0)
 		s.wantError("a request that was confirmed before", s.renew(s.request("b")), protocol.ErrNotLeader)
 	})
 	inScene(t, "a round confirms only its own term", func(s *scene) {
 		go func() { s.wantError("this term", s.quorum.confirm(s.t.Context(), sceneTerm), nil) }()
 		time.Sleep(time.Millisecond)
 		s.wantError("the term before", s.quorum.confirm(s.t.Context(), sceneTerm-1), errNoQuorum)
+	})
+}
+
+func TestARequestCountsFromItsArrivalP1V3(t *testing.T) {
+	inScene(t, "its lease", func(s *scene) {
+		time.Sleep(sceneLease / 2)
+		s.raft.voters, s.answer = "ab", slowVoter(sceneLease/20)
+		came := time.Now()
+		_, err := s.Grant(s.t.Context(), s.request("b"))
+		s.wantError("grant", err, nil)
+		s.wantDeathAfter(sceneWait - time.Since(came))
+	})
+	inScene(t, "one that was overtaken is no snapshot's", func(s *scene) {
+		r := s.request("b")
+		r.Lease, r.Number = sceneLease, 2
+		s.wantError("the later one", s.renew(r), nil)
+		time.Sleep(sceneLease * 9 / 10)
+		s.raft.voters, s.answer = "ab", slowVoter(sceneLease/4)
+		r.Number = 1
+		_, err := s.Grant(s.t.Context(), r)
+		s.wantError("the earlier one", err, nil)
+	})
+}
+
+func TestAGrantPassesOnHowFarTheOthersAreP13(t *testing.T) {
+	inScene(t, "b has released", func(s *scene) {
+		r := s.request("b")
+		r.Released = r.Applied
+		s.wantError("b's grant", s.renew(r), nil)
+		g, err := s.Grant(s.t.Context(), s.request("a"))
+		s.wantError("a's grant", err, nil)
+		s.want("released", g.Progress["b"].Released, r.Released)
 	})
 }
 
@@ -128,8 +169,26 @@ func TestWhichRequestsHeartbeatsConfirmP2(t *testing.T) {
 			s.heartbeatBringsRequest("id-b")
 			time.Sleep(s.timing.Renew)
 			s.want("granted", s.heartbeatGrants(), confirms)
+			s.Confirmed(sceneTerm, "id-c", time.Now(), nil)
+			s.want("granted by a later heartbeat", s.heartbeatGrants(), !confirms)
 		})
 	}
+	inScene(t, "probes under way confirm none", func(s *scene) {
+		second := time.Now().Add(sceneLease / 20)
+		s.raft.voters = "abcde"
+		s.answer = func(voter string, a *protocol.ProbeAnswer) error {
+			if time.Now().After(second) {
+				return refuseProbe(voter, a)
+			}
+			return slowVoter(sceneLease/10)(voter, a)
+		}
+		go func() { _ = s.confirmRequests(s.t.Context()) }()
+		s.heartbeatBringsRequest("id-b")
+		time.Sleep(time.Until(second))
+		s.heartbeatBringsRequest("id-b")
+		time.Sleep(s.timing.Renew)
+		s.want("granted", s.heartbeatGrants(), false)
+	})
 }
 
 func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
@@ -137,6 +196,7 @@ func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
 		s.raft.voters = "bc"
 		s.NoteVoters()
 		time.Sleep(time.Minute)
+		s.raft.voters = "cb" // another order is no change
 		s.answer = func(voter string, a *protocol.ProbeAnswer) error {
 			a.Before = new(time.Second)
 			if voter == "c" {

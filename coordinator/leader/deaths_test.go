@@ -174,3 +174,15 @@ func TestAnOrdinaryGrantEndsTheCoverOfANodeP33(t *testing.T) {
 		})
 	}
 }
+
+func TestAForgetThatHasTimedOutCanBeRepeatedInALaterEpochP4(t *testing.T) {
+	inScene(t, "before the loop's next step", func(s *scene) {
+		s.history.Die("b")
+		s.raft.lost = true
+		s.wantError("the first", s.Forget(s.t.Context(), "b"), cluster.ErrOutcomeUnknown)
+		s.raft.lost = false
+		s.history.Join("c", 1)
+		s.wantError("the second", s.Forget(s.t.Context(), "b"), nil)
+		s.want("b's name", s.b().Name, "")
+	})
+}

@@ -77,6 +77,8 @@ func TestTheLeaderCommitsBarsAndTheEndOfAGraceO8O9(t *testing.T) {
 			s.report("b", protocol.Role{Passes: 1})
 			s.commitRoles(s.t.Context(), time.Now())
 			s.want("owner", s.history.State.Services["db"].Map.At(0).Owner, owner)
+			_, permitted := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
+			s.want("a plan may move the role", permitted, owner == "b")
 			time.Sleep(time.Second)
 		}
 	})

@@ -3,6 +3,8 @@ package leader
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,12 +29,23 @@ type scene struct {
 	parts   sceneParts
 	// answer may change a voter's confirmation, or refuse it.
 	answer func(voter string, a *protocol.ProbeAnswer) error
+
+	mu     sync.Mutex
+	probes []protocol.Probe
 }
 
 type sceneStore struct {
 	*coordtest.Store
 	voters   string // one letter each
 	copiedAt time.Time
+	lost     bool // commands time out, and are never committed
+}
+
+func (s *sceneStore) Propose(ctx context.Context, c cluster.Command) (uint64, error) {
+	if s.lost {
+		return 0, cluster.ErrOutcomeUnknown
+	}
+	return s.Store.Propose(ctx, c)
 }
 
 func (s *sceneStore) Digest() cluster.Digest { return cluster.Digest{Index: s.State().Index} }
@@ -50,8 +63,11 @@ type sceneParts struct {
 	otherParts
 	silent   bool
 	claimant string
-	cut      string // the services, one after another
+	cut      string        // the services, one after another
+	steps    *atomic.Int64 // of the leader's loop
 }
+
+func (p *sceneParts) FollowLeader(cluster.Leadership, bool, int) { p.steps.Add(1) }
 
 func (p *sceneParts) CutRole(service string) { p.cut += service }
 
@@ -62,7 +78,7 @@ func (p *sceneParts) Claimant() string { return p.claimant }
 func inScene(t *testing.T, name string, test func(*scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &scene{t: t, history: coordtest.ShorterLease(t)}
+			s := &scene{t: t, history: coordtest.ShorterLease(t), parts: sceneParts{steps: &atomic.Int64{}}}
 			s.raft = &sceneStore{Store: coordtest.NewLeader(s.history), voters: "a"}
 			s.Leader = newLeaderAmong(t, sceneLease, s.raft, s)
 			s.node, s.term = &s.parts, sceneTerm
@@ -74,13 +90,27 @@ func inScene(t *testing.T, name string, test func(*scene)) {
 	})
 }
 
-func (s *scene) Call(_ context.Context, addr, _ string, request, answer any) error {
+func (s *scene) Call(_ context.Context, addr, path string, request, answer any) error {
 	probe, a := request.(protocol.Probe), answer.(*protocol.ProbeAnswer)
+	s.want("path", path, protocol.PathProbe)
+	s.want("the voter that a probe is meant for", probe.Voter, "id-"+addr)
+	s.want("the leader that it names", probe.Leader, "a")
+	s.mu.Lock()
+	s.probes = append(s.probes, probe)
+	s.mu.Unlock()
 	a.Term, a.Nonce = probe.Term, probe.Nonce
 	if s.answer == nil {
 		return nil
 	}
 	return s.answer(addr, a)
+}
+
+// slowVoter confirms after that time.
+func slowVoter(takes time.Duration) func(string, *protocol.ProbeAnswer) error {
+	return func(string, *protocol.ProbeAnswer) error {
+		time.Sleep(takes)
+		return nil
+	}
 }
 
 func refuseProbe(string, *protocol.ProbeAnswer) error { return protocol.ErrNotLeader }
