@@ -89,6 +89,18 @@ func TestTheVerdictOnAServerOfTheHookR7(t *testing.T) {
 	}
 }
 
+func TestAPassOfTheLastServerSaysNothingOfTheNextR7(t *testing.T) {
+	storedCheck := func(s *scene) { s.db.Checks = []cluster.Check{{Kind: "socket", Target: s.db.Ports[0]}} }
+	given{byHook, hasHook, started, portOpen, storedCheck}.then(t, "a stored check", func(t *testing.T, s *scene) {
+		v, _ := s.server()
+		expect(t, "the last server", v.State, health.Passing)
+		s.SetStarted("db", false)
+		v, guessed := s.Server("db")
+		expect(t, "the next one", v.State, health.Unknown)
+		expect(t, "by its port", guessed, false)
+	})
+}
+
 func TestAServerWithASocketGetsNoConnectionsR7(t *testing.T) {
 	given{byHook, hasHook, portClosed}.then(t, "it starts slowly", func(t *testing.T, s *scene) {
 		s.server()

@@ -139,6 +139,18 @@ func TestBothSidesNameTheSameNodes(t *testing.T) {
 	x.advises(t, "a of the other side")
 }
 
+func TestRivalsAreNamedInOrder(t *testing.T) {
+	var w greetingWire
+	a := w.add(t, "a", "b", "c", "d")
+	for _, name := range []string{"z", "y", "x"} {
+		w.add(t, name)
+	}
+	w.rounds(5)
+	for range 20 { // the order of a map must not matter
+		a.advises(t, "x, y, z of the other side")
+	}
+}
+
 func TestLostNodesDoNotNameTheRecoveredOne(t *testing.T) {
 	var w greetingWire
 	lost, recovered := w.add(t, "a", "b", "c"), w.add(t, "c", "a", "b")
