@@ -29,7 +29,7 @@ type holding struct {
 	*Holder
 	kernel    *coordtest.ModelKernel
 	board     *protocol.ProgressBoard
-	written   strings.Builder // the log
+	written   logText
 	began     time.Time
 	applied   uint64
 	changed   uint64
@@ -180,7 +180,23 @@ func signalled(ch chan struct{}) bool {
 	}
 }
 
-func (u *holding) logged(text string) int { return strings.Count(u.written.String(), text) }
+// A logText can be read while the Holder runs.
+type logText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *logText) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (u *holding) logged(text string) int {
+	u.written.mu.Lock()
+	defer u.written.mu.Unlock()
+	return strings.Count(u.written.text.String(), text)
+}
 
 func (u *holding) Renewal() protocol.Renewal {
 	return protocol.Renewal{Node: "a", Number: u.number.Add(1)}

@@ -24,7 +24,7 @@ func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
 			m.start()
 			pass(aWhile)
 			m.want("waits without services", m.Pending(), false)
-			m.want("verdicts without services", m.verdicts, 0)
+			m.with(func() { m.want("verdicts without services", m.verdicts, 0) })
 			m.commit(func(st *cluster.State) { st.Services = services })
 			m.want("waits", m.waits(), min(takes, time.Second))
 			m.want("has a verdict", m.verdicts == 1, takes < time.Second)
@@ -44,7 +44,7 @@ func TestTheFirstLeaseWaitsForTheServicesInTheLogF1(t *testing.T) {
 		m.Replays, m.readTakes = replays, 30*ms
 		m.start()
 		m.want("waits without a leader", m.waits(), time.Second)
-		m.want("verdicts on an old state", m.verdicts, 0)
+		m.with(func() { m.want("verdicts on an old state", m.verdicts, 0) })
 		m.commit(func(*cluster.State) {})
 		m.want("waits after the replay", m.Pending(), true)
 		pass(400 * ms)

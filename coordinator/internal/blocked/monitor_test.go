@@ -40,7 +40,8 @@ func TestANodeYieldsUntilItsFirewallIsRepairedF1F2(t *testing.T) {
 			pass(1500 * ms)
 			m.want("it may be a reload", m.shows(), "failing")
 			pass(100 * ms)
-			m.want("reasons", m.yielded, map[string]string{"dns": cause.FirewallText + "ufw blocks udp/53: allow it"})
+			reasons := map[string]string{"dns": cause.FirewallText + "ufw blocks udp/53: allow it"}
+			m.with(func() { m.want("reasons", m.yielded, reasons) })
 			pass(aWhile)
 			m.want("it lasts", m.shows(), "yields failing")
 			m.load(nil)

@@ -37,12 +37,15 @@ type site struct {
 	timer  coordtest.ModelKernel // keeps the lease
 	log    strings.Builder
 
+	// records is held by want, and by each fake that writes a record. So a test may read these while Run sleeps.
+	records sync.Mutex
 	claims  bool
 	listens []spec.Address
 }
 
 // A fakeStore has a log that may be ahead of its state.
 type fakeStore struct {
+	site          *site
 	state, newest *cluster.State
 	voters        string // one letter each
 	refuses       bool
@@ -57,7 +60,10 @@ func (s *fakeStore) Newest() *cluster.State        { return s.newest }
 func (s *fakeStore) ServerID() string              { return "a" }
 func (s *fakeStore) LastChange() uint64            { return 9 }
 func (s *fakeStore) Applied() (index, term uint64) { return 9, 2 }
-func (s *fakeStore) CatchUp(index, term uint64)    { s.caughtUp[position{index, term}] = true }
+
+func (s *fakeStore) CatchUp(index, term uint64) {
+	s.site.record(func() { s.caughtUp[position{index, term}] = true })
+}
 
 // Servers also has one without a vote.
 func (s *fakeStore) Servers() []cluster.Server {
@@ -74,11 +80,12 @@ func (s *fakeStore) Promise(n cluster.Node, voters uint64) bool {
 	if s.refuses || voters != s.votersSum() {
 		return false
 	}
-	s.given = append(s.given, n)
+	s.site.record(func() { s.given = append(s.given, n) })
 	return true
 }
 
 type fakeKernel struct {
+	site         *site
 	applied      uint64
 	slow, fenced bool
 	sought       []*cluster.State // the addresses of these
@@ -89,12 +96,12 @@ var virtualIPs = []spec.Address{{Addr: netip.MustParseAddr("192.0.2.20"), Interf
 func (k *fakeKernel) Applied() uint64 { return k.applied }
 
 func (k *fakeKernel) Addresses(st *cluster.State) []spec.Address {
-	k.sought = append(k.sought, st)
+	k.site.record(func() { k.sought = append(k.sought, st) })
 	return virtualIPs
 }
 
 func (k *fakeKernel) Fence(on bool) bool {
-	k.fenced = on
+	k.site.record(func() { k.fenced = on })
 	return !k.slow
 }
 
@@ -127,7 +134,7 @@ func (w *fakeWire) SendPromises(to []spec.Address, data []byte) {
 func (w *fakeWire) Poll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.polls++
+	w.site.record(func() { w.polls++ })
 	for _, request := range w.open {
 		w.site.answer(request, w.promisers, 4)
 	}
@@ -179,24 +186,38 @@ func newSite(t *testing.T) *site {
 		s.state.Nodes[name] = cluster.Node{Name: name, ServerID: name, Changed: 5, Lease: testLease}
 	}
 	s.store = fakeStore{state: s.state, newest: s.state, voters: "abc", caughtUp: map[position]bool{}}
-	s.wire.site = s
+	s.store.site, s.kernel.site, s.wire.site = s, s, s
 	s.timer.HasIndex = true
 	timing, err := protocol.NewTiming(testLease, time.Millisecond, 0)
 	s.want("error", err, nil)
-	log := slog.New(slog.NewTextHandler(&s.log, nil))
+	log := slog.New(slog.NewTextHandler(s, nil))
 	s.Exchange = New(Config{
 		Node: "a", Timing: timing, Store: &s.store, Kernel: &s.kernel, Wire: &s.wire, Log: log,
 		Lease:   lease.NewHolder(timing, &s.timer, noLeader{}, fakeNode{}, protocol.NewProgressBoard(), log),
 		Address: func() string { return "" }, Progress: protocol.NewProgressBoard(),
 		Claims: func() bool { return s.claims },
 		Faulty: func() bool { return false },
-		Listen: func(at []spec.Address) { s.listens = at },
+		Listen: func(at []spec.Address) { s.record(func() { s.listens = at }) },
 	})
 	return s
 }
 
+func (s *site) record(write func()) {
+	s.records.Lock()
+	defer s.records.Unlock()
+	write()
+}
+
+// Write takes a line of the log.
+func (s *site) Write(line []byte) (n int, err error) {
+	s.record(func() { n, err = s.log.Write(line) })
+	return n, err
+}
+
 func (s *site) want(what string, got, want any) {
 	s.t.Helper()
+	s.records.Lock()
+	defer s.records.Unlock()
 	if !reflect.DeepEqual(got, want) {
 		s.t.Errorf("%s: %v, want %v", what, got, want)
 	}

@@ -23,7 +23,7 @@ func TestANodeServesByPromisesUntilALeaderIsBackQ1Q7(t *testing.T) {
 		s.survive()
 		s.wire.answeredBy("b")
 		overdue := 0
-		s.Overdue = func() { overdue++ }
+		s.Overdue = func() { s.record(func() { overdue++ }) }
 		s.grantFor(9)
 		s.start()
 		for outages := range 2 {
