@@ -1,6 +1,7 @@
 package survivor
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -31,26 +32,27 @@ func TestAFollowerTakesOverFromADeadLeaderS8S10(t *testing.T) {
 
 func TestWhatPreventsAClaimS7S8S15S18(t *testing.T) {
 	stories{
-		"nothing":                    {wait(1500), `500 begin, open, serve`},
-		"it leads":                   {do(leads, wait(1500)), ``},
-		"beacons never came through": {do(unarmed, wait(1500)), ``},
-		"it has a lease":             {do(follower, peerDies, wait(1000), notGranted, wait(500)), `1270 begin, open, serve`},
-		"it is out":                  {do(nodeIs("a", out), wait(1500)), ``},
-		"it cannot serve":            {do(checkFails("web"), wait(1500)), ``},
-		"only what needs a quorum":   {do(hasService("db"), checkFails("web"), wait(1500)), ``},
-		"only one of two services":   {do(hasService("db", surviving), checkFails("web"), wait(1500)), `500 begin, open, serve`},
-		"no service wants it":        {do(serviceIs("web", fenced), wait(1500)), ``},
-		"its loop stands still":      {do(wait(300), stalls(200), wait(1200)), `1000 begin, open, serve`},
-		"its beacons cannot leave":   {do(fails("beacon"), wait(500), works("beacon"), wait(1000)), `1000 begin, open, serve`},
-		"the peer's kernel answers":  {do(kernelAnswers, wait(800), kernelStops, wait(700)), `1050 begin, open, serve`},
-		"Raft hears the peer":        {do(tcpWorks, wait(500), tcpStops, wait(1000)), `1000 begin, open, serve`},
-		"the peer asks something":    {do(repeat(500, peerSpeaks), wait(1000)), `1000 begin, open, serve`},
-		"the pair has ended":         {do(pairEnds, wait(1500)), ``},
-		"a deaf peer has clients":    {do(peerSays(flags{reach: reachNow}), peerIsDeaf, wait(1500)), ``},
-		"a deaf peer has none":       {do(peerSays(flags{reach: reachNone}), peerIsDeaf, wait(1500)), `1050 begin, open, serve`},
-		"a third node may claim":     {do(isOfPair, wait(1500)), `800 begin, open, serve`},
-		"it announces, and is deaf":  {do(isOfPair, says("c", standing{claims: true}), wait(1500)), `1350 begin, open, serve`},
-		"it serves as the last node": {do(isOfPair, says("c", servingClaim), wait(1500)), ``},
+		"nothing":                      {wait(1500), `500 begin, open, serve`},
+		"it leads":                     {do(leads, wait(1500)), ``},
+		"beacons never came through":   {do(unarmed, wait(1500)), ``},
+		"it has a lease":               {do(follower, peerDies, wait(1000), notGranted, wait(500)), `1270 begin, open, serve`},
+		"it is out":                    {do(nodeIs("a", out), wait(1500)), ``},
+		"it cannot serve":              {do(checkFails("web"), wait(1500)), ``},
+		"only what needs a quorum":     {do(hasService("db"), checkFails("web"), wait(1500)), ``},
+		"only one of two services":     {do(hasService("db", surviving), checkFails("web"), wait(1500)), `500 begin, open, serve`},
+		"no service wants it":          {do(serviceIs("web", fenced), wait(1500)), ``},
+		"its loop stands still":        {do(wait(300), stalls(200), wait(1200)), `1000 begin, open, serve`},
+		"its beacons cannot leave":     {do(fails("beacon"), wait(500), works("beacon"), wait(1000)), `1000 begin, open, serve`},
+		"the peer's kernel answers":    {do(kernelAnswers, wait(800), kernelStops, wait(700)), `1050 begin, open, serve`},
+		"Raft hears the peer":          {do(tcpWorks, wait(500), tcpStops, wait(1000)), `1000 begin, open, serve`},
+		"the peer asks something":      {do(repeat(500, peerSpeaks), wait(1000)), `1000 begin, open, serve`},
+		"the pair has ended":           {do(pairEnds, wait(1500)), ``},
+		"a deaf peer has clients":      {do(peerSays(flags{reach: reachNow}), peerIsDeaf, wait(1500)), ``},
+		"a deaf peer has none":         {do(peerSays(flags{reach: reachNone}), peerIsDeaf, wait(1500)), `1050 begin, open, serve`},
+		"the node cannot hear a third": {do(bare, isOfPair, wait(600)), `500 begin, open, serve`},
+		"a third node may claim":       {do(isOfPair, wait(1500)), `800 begin, open, serve`},
+		"it announces, and is deaf":    {do(isOfPair, says("c", standing{claims: true}), wait(1500)), `1350 begin, open, serve`},
+		"it serves as the last node":   {do(isOfPair, says("c", servingClaim), wait(1500)), ``},
 	}.check(t, "claim")
 }
 
@@ -173,10 +175,12 @@ func TestTheOtherKernelIsAskedSparinglyS15(t *testing.T) {
 			do(hasTwoNetworks, follower, leaderDies, wait(1000)),
 			`200..375/25 probe [1 3]; 525 probe [3]; 675 probe [1]; 825 probe [3]; 975 probe [1]`,
 		},
-		"a claimant that leads":   {do(claimer, leads, wait(500)), `125..425/150 probe [1]`},
-		"the peer restarts":       {do(follower, leaderDies, kernelAnswers, wait(1500)), `200..1025/25 probe [1]; 1175..1475/150 probe [1]`},
-		"a second silence":        {do(unarmed, wait(600), peerSpeaks, fromHere, wait(600)), `155..330/25 probe [1]; 480 probe [1]`},
-		"the node has no address": {do(func(w *world) { w.addresses = nil }, claimer, wait(300)), `125 probe []; 275 probe []`},
+		"a claim that begins again": {do(hasTwoNetworks, hasRole, peerSays(flags{}), wait(750)), `550 probe [3]; 700 probe [1]`},
+		"a probe takes long":        {do(takes("probe", 30), wait(260)), `180..242/31 probe [1]`},
+		"a claimant that leads":     {do(claimer, leads, wait(500)), `125..425/150 probe [1]`},
+		"the peer restarts":         {do(follower, leaderDies, kernelAnswers, wait(1500)), `200..1025/25 probe [1]; 1175..1475/150 probe [1]`},
+		"a second silence":          {do(unarmed, wait(600), peerSpeaks, fromHere, wait(600)), `155..330/25 probe [1]; 480 probe [1]`},
+		"the node has no address":   {do(func(w *world) { w.addresses = nil }, claimer, wait(300)), `125 probe []; 275 probe []`},
 	}.check(t, "probe")
 }
 
@@ -195,6 +199,20 @@ func TestWhichBucketsAClaimantShowsAsItsOwn(t *testing.T) {
 		"after its restart":        {do(nodeIs("a", func(n *cluster.Node) { n.RestartLease = time.Minute }), claims), `490 Serves web=aaaa since 490`},
 		"a last node":              {do(ofThree, claims), `1590 Serves db=aabc web=aaaa since 1590`},
 	}.check(t, "Serves")
+}
+
+// All parts of the agent read a state without a lock. Only the race detector sees a write of the same value.
+func TestAClaimWritesNothingToAStateThatHasIt(t *testing.T) {
+	reads := func(w *world) {
+		st := w.Newest()
+		before := owners(st)
+		var both sync.WaitGroup
+		for range 2 {
+			both.Go(func() { w.check(owners(entered(st, "a")) == before, "the claim moves buckets") })
+		}
+		both.Wait()
+	}
+	stories{"a last node": {do(ofThree, loggedDead("b"), loggedDead("c"), reads), ``}}.check(t)
 }
 
 func TestWhomAClaimantDoesWithout(t *testing.T) {

@@ -23,6 +23,11 @@ func TestWhenANodeSendsBeaconsS4S17(t *testing.T) {
 		"a sign of life after T": {do(unarmed, wait(600), fromHere, peerSpeaks, wait(110)), `5..105/50 beacon`},
 		"the peer hears none":    {do(peerSays(flags{}), peerIsDeaf, wait(150)), `0 beacon; 50..150/50 beacon, beacon`},
 		"the first client":       {do(voter, peerDies, wait(300), fromHere, wait(20), packetWaits, wait(130)), `20..120/50 beacon`},
+		"it comes with a probe":  {do(wait(210), fromHere, clientsCome, wait(50)), `15 beacon`},
+		"the node has reached it": {
+			do(voter, peerDies, wait(300), fromHere, wait(20), packetWaits, wait(30), renews, wait(100)),
+			`20 beacon; 50 beacon; 100 beacon; 120 beacon`,
+		},
 		"it has failed to leave": {
 			do(follower, fails("beacon"), wait(70), works("beacon"), nodeIs("b", out), wait(100)),
 			`50 beacon fails; 70..170/50 beacon`,
@@ -51,13 +56,14 @@ func TestAnIdleNodeWakesUpSeldom(t *testing.T) {
 	}
 	interrupted := do(wait(20), drained, news, wait(80))
 	stories{
-		"with a lease":        {do(follower, interrupted), `50 wakes; 100 wakes`},
-		"without one":         {do(follower, notGranted, wait(500), fromHere, interrupted), `20 wakes; 50 wakes; 100 wakes`},
-		"a voter that is cut": {do(voter, peerDies, wait(400), fromHere, interrupted), `20 wakes; 50 wakes; 100 wakes`},
-		"a claimant":          {do(claimer, peerSays(flags{}), wait(1000), fromHere, interrupted), `20 wakes; 25 wakes; 50 wakes; 100 wakes`},
-		"it watches no peer":  {do(serviceIs("web", fenced), interrupted), `0 wakes`},
-		"a last node":         {do(ofThree, wait(100), fromHere, interrupted), `50 wakes; 100 wakes`},
-		"packets wait":        {do(loneVoter, peerSpeaks, wait(10), fromHere, wait(10), packetWaits, wait(10), packetWaits, wait(10)), `10 wakes`},
+		"with a lease":             {do(follower, interrupted), `50 wakes; 100 wakes`},
+		"without one":              {do(follower, notGranted, wait(500), fromHere, interrupted), `20 wakes; 50 wakes; 100 wakes`},
+		"a voter that is cut":      {do(voter, peerDies, wait(400), fromHere, interrupted), `20 wakes; 50 wakes; 100 wakes`},
+		"a claimant":               {do(claimer, peerSays(flags{}), wait(1000), fromHere, interrupted), `20 wakes; 25 wakes; 50 wakes; 100 wakes`},
+		"it watches no peer":       {do(serviceIs("web", fenced), interrupted), `0 wakes`},
+		"one that was never alone": {do(hasRole, peerSays(flags{}), wait(600), fromHere, interrupted), `20 wakes; 50 wakes; 100 wakes`},
+		"a last node":              {do(ofThree, wait(100), fromHere, interrupted), `50 wakes; 100 wakes`},
+		"packets wait":             {do(loneVoter, peerSpeaks, wait(10), fromHere, wait(10), packetWaits, wait(10), packetWaits, wait(10)), `10 wakes`},
 	}.check(t, "wakes")
 }
 
@@ -74,7 +80,7 @@ func TestWhenANodeEndsItsLeaseS9S16(t *testing.T) {
 		"its rival has no lease":    {do(isSecond, voter, peerSays(flags{leads: true}), wait(300)), ``},
 		"its follower serves":       {do(isSecond, voter, wait(300)), ``},
 		"it has stepped down": {
-			do(isSecond, voter, fails("revoke"), peerSays(leading), wait(100), beaconsStop, follows, wait(300)),
+			do(isSecond, voter, fails("revoke"), peerSays(leading), wait(50), beaconsStop, wait(50), follows, wait(300)),
 			`100 revoke fails`,
 		},
 	}.check(t, "claim")
@@ -91,7 +97,12 @@ func TestWhatArmsOneOfTwoS7(t *testing.T) {
 		},
 		"a vote is handed over":    {do(follower, handsOverVote, beaconsStop, wait(1000)), ``},
 		"and beacons come through": {do(follower, handsOverVote, unarmed, wait(200)), `50.1 arm, b is reachable on the clients' network`},
-		"its leader may be dead":   {do(clientsCome, follower, peerDies, wait(1000)), ``},
+		"they have come until lately": {
+			do(clientsCome, follower, peerDies, wait(400), unarmed, wait(100)),
+			`425.1 arm, b is reachable on the clients' network`,
+		},
+		"a claimant hears only TCP": {do(claimer, repeat(500, peerSpeaks)), ``},
+		"its leader may be dead":    {do(clientsCome, follower, peerDies, wait(1000)), ``},
 		"it leads": {
 			do(clientsCome, voter, peerDies, wait(1000)),
 			`575.1 disarm, b is unreachable on the clients' network; 580 OtherWouldClaim false`,

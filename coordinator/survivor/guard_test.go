@@ -47,6 +47,17 @@ func TestANodeWithoutItsPeerIsOnGuardUntilItReachesClientsS17(t *testing.T) {
 		},
 		"its agent ends":      {do(cut, agentEnds, wait(100)), `50 guard off apart, tells answers leads fit`},
 		"no service wants it": {do(cut, serviceIs("web", fenced), wait(100)), `0 watch [], guard off`},
+		"it stands aside": {
+			do(clientsCome, claimer, clientsFail, peerCouldServe, wait(100), beaconsStop, wait(400)),
+			`5 tells claims now; 50 watch [], guard off, tells now; 100 tells nothing; 275 watch [1], guard off apart;
+			312.5 guard off apart passes; 387.5 guard off apart`,
+		},
+		"the log tells of a restart": {do(cut, nodeIs("b", restarting), wait(100)), `0 guard off apart; 50 tells answers leads fit`},
+		"a service wants it again": {
+			do(cut, serviceIs("web", fenced), wait(100), serviceIs("web", surviving), wait(400)),
+			`0 watch [], guard off; 100 tells answers leads fit; 200 tells answers leads; 275 watch [1], guard off apart;
+			400 guard on apart, tells answers leads none`,
+		},
 		"the peer restarts": {
 			do(voter, nodeIs("b", restarting), peerDies, wait(1000)),
 			`175 watch [1], guard off apart; 300 tells answers leads fit; 505 tells answers leads`,
@@ -67,11 +78,13 @@ func TestWhatCountsAsContactS17(t *testing.T) {
 			do(follower, beaconsStop, notGranted, takes("call", 5000), wait(1000)),
 			`175 guard off apart; 300 guard on apart`,
 		},
-		"answers to a leader":    {do(voter, beaconsStop, wait(1000)), ``},
-		"not late ones":          {do(voter, peerDies, repeat(1000, answeredLate)), `175 guard off apart; 300 guard on apart`},
-		"nor requests":           {do(voter, peerDies, repeat(1000, peerSpeaks)), `175 guard off apart; 300 guard on apart`},
-		"but for a claimant":     {do(claimer, repeat(200, peerSpeaks)), `55 guard on`},
-		"no deaf peer's beacons": {do(voter, tcpStops, peerIsDeaf, wait(1000)), `175 guard off apart; 300 guard on apart`},
+		"answers to a leader":       {do(voter, beaconsStop, wait(1000)), ``},
+		"not late ones":             {do(voter, peerDies, repeat(1000, answeredLate)), `175 guard off apart; 300 guard on apart`},
+		"nor requests":              {do(voter, peerDies, repeat(1000, peerSpeaks)), `175 guard off apart; 300 guard on apart`},
+		"also one that leads":       {do(claimer, leads, repeat(200, peerSpeaks)), `55 guard on`},
+		"a late answer undoes none": {do(voter, beaconsStop, repeat(1000, answeredLate)), ``},
+		"but for a claimant":        {do(claimer, repeat(200, peerSpeaks)), `55 guard on`},
+		"no deaf peer's beacons":    {do(voter, tcpStops, peerIsDeaf, wait(1000)), `175 guard off apart; 300 guard on apart`},
 	}.check(t, "guard")
 }
 
@@ -96,7 +109,11 @@ func TestALinkThatOnlyReceivesKeepsANodeOnGuardS17(t *testing.T) {
 		},
 		"or right after this node": {do(loneVoter, wait(40), packetWaits, oneWay(reachNow), wait(10), beaconsStop, wait(500)), `50 revoke`},
 		"it gets them later":       {do(clientsCome, loneVoter, oneWay(reachNow), wait(500)), `150 guard on apart, revoke`},
-		"but this node stalls":     {do(clientsCome, loneVoter, oneWay(reachNow), wait(100), stalls(200), wait(500)), `400 guard on apart, revoke`},
+		"Raft still hears the peer": {
+			do(clientsCome, unarmed, tcpWorks, takes("call", 5000), wait(1000), fromHere, oneWay(reachNow), wait(300)),
+			`150 guard on apart`,
+		},
+		"but this node stalls": {do(clientsCome, loneVoter, oneWay(reachNow), wait(100), stalls(200), wait(500)), `400 guard on apart, revoke`},
 		"and loses them again": {
 			do(loneVoter, oneWay(reachNow), wait(300), beaconsStop, clientsCome, wait(500)),
 			`50 revoke; 475 guard on apart passes; 550 guard off apart`,
@@ -118,9 +135,10 @@ func TestANodeAnnouncesItsAddressesAgainstADeafPeerS18(t *testing.T) {
 func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
 	meets := do(peerSays(flags{reach: reachNow}), wait(200))
 	stories{
-		"it was declared dead": {do(loneVoter, loggedBack("b"), meets), `50 revoke`},
-		"it never was":         {do(voter, peerDies, wait(1000), fromHere, meets), ``},
-		"that was long ago":    {do(loneVoter, peerSays(following), wait(500), loggedBack("b"), peerDies, wait(1000), fromHere, meets), ``},
+		"it was declared dead":    {do(loneVoter, loggedBack("b"), meets), `50 revoke`},
+		"before this agent began": {do(loggedDead("b"), leads, granted, wait(1000), fromHere, meets), `50 revoke`},
+		"it never was":            {do(voter, peerDies, wait(1000), fromHere, meets, peerSays(following), wait(300)), ``},
+		"that was long ago":       {do(loneVoter, peerSays(following), wait(500), loggedBack("b"), peerDies, wait(1000), fromHere, meets), ``},
 	}.check(t, "claim")
 }
 
@@ -153,6 +171,14 @@ func TestAMeetingLastsUntilOneNodeGoesOnS18(t *testing.T) {
 		"this node does not lead": {
 			do(unarmed, wait(600), fromHere, better, wait(100), peerSays(following), wait(500)),
 			`50 guard on, Claimant [b]; 250 guard off, tells nothing, Claimant []`,
+		},
+		"it has lost them before they meet": {
+			do(loneVoter, better, peerIsDeaf, wait(100), peerSays(following), peerIsDeaf, wait(200), peerSays(following), wait(200)),
+			`50 revoke, tells leads none, Claimant [b]; 250 Claimant []; 350 guard off; 400 tells answers leads; 450 tells answers leads fit`,
+		},
+		"its beacon names an older one": {
+			do(loneVoter, peerSays(following), wait(40), peerIsDeaf, wait(60)),
+			`50 guard off, tells answers leads; 100 tells answers leads fit`,
 		},
 		"the peer tells nothing": {
 			do(loneVoter, peerSays(following), wait(200)),
@@ -195,6 +221,10 @@ func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
 		},
 		"the log has it dead":    {do(meets, wait(1000)), `50 guard on, Owed web=aabb; 1050 guard off, Owed nothing`},
 		"the peer is lost again": {do(meets, peerDies, wait(300)), `50 guard on, Owed web=aabb; 375 guard on apart; 380 Owed nothing`},
+		"it waits long for its lease": {
+			do(voter, peerDies, wait(400), fromHere, idle, wait(100), peerSays(flags{}), wait(400), peerSays(following), wait(100)),
+			`50 guard on; 550 guard off`,
+		},
 		"it was never dead": {
 			do(voter, peerDies, wait(400), fromHere, idle, wait(300), peerSays(following), wait(100)),
 			`50 guard on; 350 guard off`,

@@ -134,7 +134,9 @@ func TestWhatALastNodeCanServeL3(t *testing.T) {
 			do(lastOne, clientsFail, wait(100), recovers, wait(30100)),
 			`50 tells claims begun some; 30100 tells claims begun all`,
 		},
-		"it has no claim": {do(starts, clientsFail, wait(100)), ``},
+		"nothing judges its clients": {do(configured(func(c *Config) { c.Failing = nil }), lastOne, wait(100)), ``},
+		"it leads":                   {do(starts, leads, wait(100)), `50 tells quorum all`},
+		"it has no claim":            {do(starts, clientsFail, wait(100)), ``},
 		"the kernel refuses one": {
 			do(starts, fails("open"), wait(800), works("open"), wait(1000)),
 			`800 tells claims all, tells all; 850 tells some, tells claims some; 1600 tells claims begun all`,
@@ -225,12 +227,13 @@ func TestALastNodeIsAloneUntilAPeerServes(t *testing.T) {
 
 func TestOnlyTheLastNodeWhoseTurnItIsProbesS15(t *testing.T) {
 	stories{
-		"before a claim":      {do(hasTwoNetworks, ofThree, wait(800)), `300 probe [3]; 450 probe [1]; 600 probe [3]; 750 probe [1]`},
-		"it cannot serve":     {do(ofThree, unarmed, wait(1000)), ``},
-		"a peer serves":       {do(ofThree, serves("b"), wait(1000)), ``},
-		"its rules take long": {do(ofThree, takes("open", 1010), wait(900), fromHere, wait(500)), `50..500/150 probe [1]`},
-		"the first client":    {do(lastOne, clientsCome, wait(700)), `50..200/50 probe [1]; 350..650/150 probe [1]`},
-		"its servers fail":    {do(busyLastOne, checkFails("web"), wait(500)), `50..500/150 probe [1]`},
+		"before a claim":            {do(hasTwoNetworks, ofThree, wait(800)), `300 probe [3]; 450 probe [1]; 600 probe [3]; 750 probe [1]`},
+		"it cannot serve":           {do(ofThree, unarmed, wait(1000)), ``},
+		"a peer serves":             {do(ofThree, serves("b"), wait(1000)), ``},
+		"its rules take long":       {do(ofThree, takes("open", 1010), wait(900), fromHere, wait(500)), `50..500/150 probe [1]`},
+		"a packet before the claim": {do(ofThree, wait(300), fromHere, packetWaits, wait(300)), `150 probe [1]; 300 probe [1]`},
+		"the first client":          {do(lastOne, clientsCome, wait(700)), `50..200/50 probe [1]; 350..650/150 probe [1]`},
+		"its servers fail":          {do(busyLastOne, checkFails("web"), wait(500)), `50..500/150 probe [1]`},
 	}.check(t, "probe")
 }
 

@@ -279,3 +279,11 @@ func TestALastNodeIsOnGuardUntilItServesClientsL7(t *testing.T) {
 		}
 	}
 }
+
+func TestALongClaimTakesNoMoreMemoryG6(t *testing.T) {
+	w := newWatcher()
+	w.ticksUntil(w.mayClaim, tells("a", servingClaim))
+	if len(w.claimants) != 1 {
+		t.Errorf("%d claimants", len(w.claimants))
+	}
+}

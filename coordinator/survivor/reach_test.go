@@ -128,3 +128,14 @@ func TestTheReachIsBesideTheOtherFlags(t *testing.T) {
 		}
 	}
 }
+
+// When a partition heals, the peer's first beacon names none of this node's, however long ago the last step was.
+func TestOneBeaconDoesNotShowThatANodeIsUnheardS17(t *testing.T) {
+	p := newPair(t)
+	p.talk(time.Second)
+	p.hearsClients(true, time.Second, nil)
+	p.pass(2 * interval)
+	p.fromB(flags{reach: reachNow})
+	p.a.judgeReach(p.now, true)
+	p.want("reach", p.a.alone.reach, reachNow)
+}

@@ -50,6 +50,12 @@ func TestAClaimBeginsAgainIfThePeerOnlyWaitsO12(t *testing.T) {
 	stories{
 		"it has waited for T":         {do(hasRole, waits, wait(700)), `550 begin, open, serve`},
 		"and this node's check fails": {do(hasRole, checkFails("web"), waits, wait(700)), `550 begin, open, serve`},
+		"this node leads":             {do(hasRole, leads, waits, wait(700)), ``},
+		"the peer claims":             {do(hasRole, peerSays(flags{claims: true}), wait(700)), ``},
+		"a beacon cannot leave": {
+			do(hasRole, waits, wait(300), fails("beacon"), wait(50), works("beacon"), wait(700)),
+			`850 begin, open, serve`,
+		},
 		"this node has no role":       {do(waits, wait(700)), ``},
 		"it has served":               {do(peerSays(following), wait(300), waits, wait(100), hasRole, wait(700)), `850 begin, open, serve`},
 		"it claims in between":        {interrupted(peerSays(flags{claims: true}), 50), `900 begin, open, serve`},

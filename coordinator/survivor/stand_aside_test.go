@@ -51,6 +51,10 @@ func TestANodeStandsAsideUntilItsPeerHasTakenOverS21(t *testing.T) {
 			do(loneVoter, aside, peerSays(flags{claims: true}), wait(1200)),
 			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1250/50 beacon`,
 		},
+		"its lease stays": {
+			do(loneVoter, fails("revoke"), aside, wait(100), peerSays(flags{claims: true}), wait(1200)),
+			`5..45/5 beacon; 50 beacon, MayBegin false; 1100..1350/50 beacon`,
+		},
 		"TCP works again": {
 			do(loneVoter, aside, wait(200), tcpWorks, wait(200)),
 			`5..45/5 beacon; 50 beacon, MayBegin false; 300.1 call; 310 MayBegin true; 350..450/50 beacon`,

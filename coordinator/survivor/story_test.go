@@ -246,7 +246,7 @@ func pairEnds(w *world)     { w.pairEnded = true }
 func hasRole(w *world)      { w.roles = []string{"db"} }
 func isSecond(w *world)     { w.self, w.other = "b", "a" }
 func leads(w *world)        { w.lead = cluster.Leadership{Self: true, Since: time.Now()} }
-func follows(w *world)      { w.lead = cluster.Leadership{Addr: w.other + ":7440"} }
+func follows(w *world)      { w.lead.Self, w.lead.Addr = false, w.other+":7440" }
 func hasNoLeader(w *world)  { w.lead = cluster.Leadership{} }
 func agentEnds(w *world)    { w.s.Leave() }
 

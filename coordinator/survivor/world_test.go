@@ -411,6 +411,7 @@ func (w *world) Beacons() [][]byte {
 }
 
 func (w *world) AskKernel(about []spec.Address) error {
+	w.delay("probe")
 	defer w.lock()()
 	w.add("probe", "probe "+hosts(about))
 	if w.peer.kernel {
