@@ -106,8 +106,10 @@ func TestTheOnlyVoterGrantsNothingWhileItWaitsP40(t *testing.T) {
 			}
 		}
 		after(startGrace, true)
+		time.Sleep(n.cfg.Timing.Renew / 4) // the wait is to end between two regular renewals
 		n.process.Pass(n.process.Load())
 		after(doubtLeases-1, false)
-		after(2, true)
+		time.Sleep(n.cfg.Timing.Renew / 4)
+		after(1, true)
 	})
 }

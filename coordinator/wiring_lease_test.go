@@ -1,0 +1,435 @@
+package coordinator
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+	"earshot/raftstore"
+	"earshot/raftstore/cluster"
+)
+
+func webWith(quorumLoss string) []cluster.Definition {
+	return []cluster.Definition{service("web", quorumLoss)}
+}
+
+func TestWiredHeartbeatsAloneRenewAllLeases(t *testing.T) {
+	for names, shares := range map[string]string{"abc": "a2 b2 c2", "abw": "a3 b3", "ab": "a3 b3"} {
+		onLAN(t, names, webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+			l.start()
+			for _, m := range l.machines {
+				take(m, &m.calls)
+				take(m, &m.renewals)
+			}
+			l.keepsShares(3*lanLease, "web", shares)
+			for _, m := range l.machines {
+				m.wantView("answers")
+				if calls := take(m, &m.calls); slices.Contains(calls, protocol.PathRenew) || slices.Contains(calls, protocol.PathProbe) {
+					t.Errorf("%s of %s has called %q", m.name, names, calls)
+				}
+				if n := m.facts(); n.OfTwo() || n.Owed() != nil || len(n.Report().Warnings) > 0 {
+					t.Errorf("%s of %s: one of two: %v, warnings: %v", m.name, names, n.OfTwo(), n.Report().Warnings)
+				}
+			}
+			if last := l.machines[len(names)-1]; last.served() != l.state() || last.facts().hasClaimed("id-a") || last.facts().reclaims() {
+				t.Errorf("%s of %s goes by a claim", last.name, names)
+			}
+			b := l.node("b")
+			if asked := len(take(b, &b.renewals)); asked != int(3*lanLease/l.timing.Renew) {
+				t.Errorf("b of %s has asked %d times in three leases", names, asked)
+			}
+		})
+	}
+}
+
+// The leader knows a node by nothing else.
+func TestWiredRenewalTellsOfItsNode(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		b, weight, prefer := l.node("b"), 3, map[string]string{"web": "0-2"}
+		b.configure = func(c *Config) { c.Weight, c.Prefer = func() (int, error) { return weight, nil }, prefer }
+		b.kernel.XDPWorks = true
+		l.start()
+		b.check("web", ill)
+		l.awaitShares("web", "a6")
+		time.Sleep(lanLease)
+		b.suffer(faults{diskHangs: time.Minute})
+		take(b, &b.renewals)
+		l.await("two requests", func() bool { return len(read(b, &b.renewals)) > 1 })
+		all, st, own := take(b, &b.renewals), l.state(), b.facts().Report().Warnings
+		want := protocol.Renewal{
+			Node: "b", ServerID: "id-b", Listen: "b:7440", Version: "v-b", Lease: lanLease, Process: read(b, &b.process), Number: all[0].Number + 1,
+			Progress: all[0].Progress, Knows: st.Index, KnownRestarts: []int64{0}, Confirms: b.agent.store.Term(), GoesOn: true,
+			NotReady: map[string]string{"web": ill.Reason}, FallbackReady: map[string]bool{"web": false},
+			Problems: warning.Texts(own), Tags: warning.Tags(own), Queue: 0.25, Disk: time.Minute, Foreign: protocol.ForeignFrames{XDP: true},
+			Settings: &protocol.NodeSettings{Weight: &weight, Prefer: prefer},
+		}
+		if !reflect.DeepEqual(all[1], want) || len(own) != 2 || want.Applied != st.Index {
+			t.Errorf("got\n%+v, want\n%+v", all[1], want)
+		}
+	})
+}
+
+// An election leaves little of the leases, and a new weight or preference is to count soon.
+func TestWiredNewsIsToldAtOnce(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		b, file := l.node("b"), &configFile{}
+		b.configure = func(c *Config) { c.File = file }
+		l.start()
+		elected := cluster.Leadership{Term: 99, Addr: "b:7440", Self: true}
+		reload := func() {
+			if _, err := b.agent.Reload(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i, step := range []struct {
+			do   func()
+			asks bool
+		}{
+			{func() { b.facts().FollowLeader(elected, false, 2) }, false},
+			{func() { b.facts().FollowLeader(elected, true, 2) }, true},
+			{reload, false},
+			{func() { file.next.Prefer = map[string]string{"web": "0"}; reload() }, true},
+		} {
+			take(b, &b.calls)
+			synctest.Wait()
+			step.do()
+			time.Sleep(lanPoll)
+			if calls := take(b, &b.calls); slices.Contains(calls, protocol.PathRenew) != step.asks {
+				t.Errorf("step %d: b calls %q", i, calls)
+			}
+		}
+	})
+}
+
+func TestWiredFollowerConfirmsOnlyTheNewestLeaderP2(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		b := l.node("b")
+		b.suffer(faults{noTCP: true})
+		term := read(b, &b.term)
+		for _, row := range []struct {
+			message        string
+			term, confirms uint64
+			asks           bool
+		}{{"{}", term, term, true}, {"{}", term - 1, 0, true}, {"{no", term, 0, false}} {
+			time.Sleep(l.timing.Renew)
+			if got := b.agent.Confirm(row.term, "id-a"); got != (row.term == term) {
+				t.Errorf("%+v: confirmed: %v", row, got)
+			}
+			var r protocol.Renewal
+			asks := json.Unmarshal(b.agent.Answer(row.term, "id-a", []byte(row.message)), &r) == nil
+			if asks != row.asks || r.Confirms != row.confirms {
+				t.Errorf("%+v: asks: %v, and confirms %d", row, asks, r.Confirms)
+			}
+			if again := b.agent.Answer(row.term, "id-a", []byte(row.message)); again != nil {
+				t.Errorf("%+v: asks again at once: %s", row, again)
+			}
+		}
+		for i, name := range slices.Repeat([]string{"c", "a"}, 8) {
+			next := term + uint64(i) + 1
+			b.agent.Confirm(next, "id-"+name)
+			if got := b.facts().voter.FormerLeader(next + 1); got != name {
+				t.Errorf("it has confirmed %s, and remembers %q", name, got)
+			}
+		}
+	})
+}
+
+func TestWiredLateAnswerConfirmsNoLaterRequestP2(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		a, term := l.node("a").agent, l.node("a").agent.store.Term()
+		before := time.Now()
+		time.Sleep(time.Millisecond)
+		a.MessageTo("id-b", term)
+		b := l.node("b")
+		r := b.facts().Renewal()
+		r.Process = read(b, &b.process)
+		request, _ := json.Marshal(r)
+		a.Confirmed(term, "id-b", before, request)
+		a.Confirmed(term, "id-c", before, nil)
+		if told := string(a.MessageTo("id-b", term)); told != "{}" {
+			t.Errorf("b is told %s", told)
+		}
+		a.Confirmed(term, "id-c", time.Now(), nil)
+		var g protocol.HeartbeatGrant
+		if err := json.Unmarshal(a.MessageTo("id-b", term), &g); err != nil || g.Number != r.Number {
+			t.Errorf("the grant for request %d is %+v (%v)", r.Number, g, err)
+		}
+	})
+}
+
+// The wait for a dead leader counts from its last heartbeat, unless the voters have changed since.
+func TestWiredNextLeaderWaitsOneLeaseP6(t *testing.T) {
+	onLAN(t, "abcd", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		c, d := l.node("c"), l.node("d")
+		d.voter = false
+		l.start()
+		l.locked(func() { c.voter, d.voter = false, true })
+		time.Sleep(2 * lanBeat)
+		l.node("a").powerOff()
+		l.throughout(lanLease-lanBeat, "a lives", func() bool { return !l.state().Nodes["a"].Failed })
+		l.within(2*lanBeat, "a is dead", func() bool { return l.state().Nodes["a"].Failed })
+	})
+}
+
+func TestWiredNamesakeIsAdmittedOnlyForADeadNodeP7(t *testing.T) {
+	for _, outcome := range []error{errors.New("refused"), cluster.ErrOutcomeUnknown} {
+		onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+			l.start()
+			a, b := l.node("a").agent, l.node("b")
+			admit := func(name, id string) (func(error), error) {
+				return a.Admit(t.Context(), cluster.Join{Name: name, ServerID: id, Term: a.store.Term()})
+			}
+			for _, row := range []struct {
+				name, id string
+				want     error
+			}{{"b", "id-b", nil}, {"d", "id-d", nil}, {"b", "new", raftstore.ErrNameTaken}} {
+				if _, err := admit(row.name, row.id); !errors.Is(err, row.want) {
+					t.Errorf("%+v: %v", row, err)
+				}
+			}
+			if _, err := a.Admit(t.Context(), cluster.Join{Name: "d", ServerID: "id-d"}); err != nil {
+				t.Errorf("a new name needs no term: %v", err)
+			}
+			b.suffer(faults{noTCP: true})
+			l.awaitShares("web", "a6")
+			settled, err := admit("b", "new")
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.suffer(faults{})
+			l.throughout(2*lanLease, "b has no lease", func() bool { return !b.kernel.leased() })
+			settled(outcome)
+			time.Sleep(2 * lanLease)
+			if b.kernel.leased() == errors.Is(outcome, cluster.ErrOutcomeUnknown) {
+				t.Errorf("the join ends with %v, and b has a lease: %v", outcome, b.kernel.leased())
+			}
+		})
+	}
+}
+
+func TestWiredStoreReachesLeaderAndKernel(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		a, b := l.node("a"), l.node("b")
+		term, voters := a.agent.store.Term(), a.agent.store.Servers()
+		b.suffer(faults{noTCP: true})
+		if err := a.agent.ConfirmedBy(term, voters); err != nil {
+			t.Errorf("a and c are a majority: %v", err)
+		}
+		if a.agent.ConfirmedBy(term, voters[:2]) == nil {
+			t.Error("a is a majority of a and b")
+		}
+		b.suffer(faults{})
+		time.Sleep(2 * lanLease)
+		before := b.kernel.announcements()
+		b.agent.AnnounceAgain()
+		l.within(lanPoll, "b announces", func() bool { return b.kernel.announcements() > before })
+
+		lost := &cluster.State{Services: map[string]cluster.Service{"db": {Barred: []string{"b"}}, "other": {Barred: []string{"a"}}}}
+		if kept := string(b.agent.GiveUp(lost)); kept != `{"db":{"barred":true}}` {
+			t.Errorf("of its roles, b keeps %s", kept)
+		}
+		l.throughout(2*lanLease, "b has given its lease up", func() bool { return !b.kernel.leased() })
+	})
+}
+
+// A node that was off has no lease until its kernel has the map of its return, and then announces itself.
+func TestWiredNodeReturnsP3(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		b := l.node("b")
+		b.kill()
+		l.awaitShares("web", "a3 c3")
+		before := b.kernel.announcements()
+		b.start()
+		if n := b.facts(); n.HasMap() || n.Restarting() {
+			t.Errorf("a new agent has a map: %v, restarts: %v", n.HasMap(), n.Restarting())
+		}
+		b.wantView("leaderless")
+		l.awaitShares("web", "a2 b2 c2")
+		if n := b.facts(); !n.HasMap() || n.Changed() != l.state().Nodes["b"].Changed || b.kernel.announcements() == before {
+			t.Errorf("b has a map: %v, has changed at %d, has announced %d times", n.HasMap(), n.Changed(), b.kernel.announcements()-before)
+		}
+	})
+}
+
+// end has an agent prepare its end, and returns how long that took.
+func (m *machine) end(prepare func(*Coordinator, context.Context)) time.Duration {
+	ctx, cancel := context.WithTimeout(m.lan.t.Context(), time.Minute)
+	defer cancel()
+	began := time.Now()
+	prepare(m.agent.Coordinator, ctx)
+	took := time.Since(began)
+	m.kill()
+	return took
+}
+
+func TestWiredKernelsServeWhileAgentsRestartP33(t *testing.T) {
+	for _, row := range []struct {
+		names, quorumLoss, shares string
+		ofTwo                     bool
+	}{
+		{"abc", cluster.QuorumLossFence, "a2 b2 c2", false},
+		{"abc", cluster.QuorumLossLastNode, "a2 b2 c2", true},
+		{"ab", cluster.QuorumLossSurvive, "a3 b3", true},
+	} {
+		onLAN(t, row.names, webWith(row.quorumLoss), func(t *testing.T, l *lan) {
+			l.start()
+			a, b := l.node("a"), l.node("b")
+			a.end((*Coordinator).Leave)
+			if read(b, &l.leader) != b {
+				t.Errorf("%+v: b does not lead", row)
+			}
+			if extended := a.kernel.extended > 0; extended != row.ofTwo {
+				t.Errorf("%+v: the restart lease only extends a running one: %v", row, extended)
+			}
+			b.end((*Coordinator).Leave) // the quorum ends with it
+			l.keepsShares(2*lanLease, "web", row.shares)
+			a.start()
+			b.start()
+			l.keepsShares(4*lanLease, "web", row.shares)
+			for name, n := range l.state().Nodes {
+				if n.Restarting() || n.Failed {
+					t.Errorf("%+v: %s is %+v", row, name, n)
+				}
+			}
+		})
+	}
+}
+
+func TestWiredAgentThatEndsHandsAllOverP35(t *testing.T) {
+	services := []cluster.Definition{service("web", cluster.QuorumLossFence), service("db", cluster.QuorumLossFence, oneActive(cluster.RoleByEarshot))}
+	for name, row := range map[string]struct {
+		prepare               func(*Coordinator, context.Context)
+		restartLease          time.Duration
+		keepsLease, handsOver bool
+	}{
+		"stop":                           {(*Coordinator).Stop, 10 * time.Second, true, true},
+		"stop without restart leases":    {(*Coordinator).Stop, 0, false, true},
+		"shutdown":                       {(*Coordinator).Retire, 10 * time.Second, false, true},
+		"restart without restart leases": {(*Coordinator).Leave, 0, false, false},
+	} {
+		onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+			l.timing.RestartLease = row.restartLease
+			l.start()
+			a := l.node("a")
+			l.awaitShares("db", "a1")
+			take(a, &a.kernel.tickled)
+			took := a.end(row.prepare)
+			left, _ := a.kernel.LeaseLeft()
+			if left > lanLease != row.keepsLease || l.state().Nodes["a"].Restarting() != row.keepsLease {
+				t.Errorf("%s: the lease lasts %v, and the log has %+v", name, left, l.state().Nodes["a"])
+			}
+			asked := read(a, &a.renewals)
+			last := asked[len(asked)-1]
+			if !last.Leaving || read(a, &l.leader) == a || took > 4*lanLease {
+				t.Errorf("%s: it has taken %v, its last request is %+v", name, took, last)
+			}
+			if last.Process != a.process {
+				t.Errorf("%s: a request for a restart lease has failed", name)
+			}
+			if !row.handsOver {
+				return
+			}
+			if got := l.shares("web"); got != "b6" || a.roles[len(a.roles)-1] != "db false" || len(a.kernel.tickled) == 0 {
+				t.Errorf("%s: web is served by %s, on_role was told %q, tickled: %v", name, got, a.roles, a.kernel.tickled)
+			}
+		})
+	}
+}
+
+// Its peers would wait for the next agent.
+func TestWiredAgentFinishesItsMovesBeforeARestartP34(t *testing.T) {
+	services := slices.Concat(webWith(cluster.QuorumLossFence), dbWithRole(0))
+	services[1].QuorumLoss = cluster.QuorumLossFence
+	pin := func(service, buckets, node string) cluster.Command {
+		return cluster.Command{Pin: &cluster.Pin{Service: service, Buckets: buckets, Node: node}}
+	}
+	for name, row := range map[string]struct {
+		move         cluster.Command
+		restartLease time.Duration
+		lists, waits bool
+	}{
+		"it gives buckets":                    {pin("web", "0-4", "a"), time.Minute, true, true},
+		"it gives buckets, and ends for good": {pin("web", "0-4", "a"), 0, false, true},
+		"it takes buckets, and ends for good": {pin("web", "0-5", "b"), 0, false, false},
+		"it takes a role":                     {pin("db", "0", "b"), time.Minute, false, false},
+	} {
+		onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+			l.timing.RestartLease = row.restartLease
+			b := l.node("b")
+			b.kernel.FlowCounts = map[string]map[hashmode.Bucket]spec.FlowCount{"web": {}}
+			for bucket := range hashmode.Bucket(lanBuckets) {
+				b.kernel.FlowCounts["web"][bucket] = spec.FlowCount{Active: 1}
+			}
+			l.history.Must(pin("web", "5", "b"))
+			l.start()
+			l.locked(func() {
+				l.onCommit = func(st *cluster.State, c cluster.Command) {
+					if c.RestartLease == nil {
+						return
+					}
+					told := protocol.ProgressOfAll{"b": b.renewals[len(b.renewals)-1].Progress}
+					unreleased := func(s cluster.Slot) bool { return slices.Contains(s.FormerOwners, "b") && !told.Released(s) }
+					if st.Services["web"].Map.Any(unreleased) || len(st.Services["db"].Map.At(0).FormerOwners) > 0 {
+						t.Errorf("%s: it restarts during the move", name)
+					}
+				}
+			})
+			l.commit(row.move)
+			time.Sleep(time.Millisecond)
+			began := time.Now()
+			b.agent.Leave(t.Context())
+			took, lists := time.Since(began), slices.Contains(read(b, &b.calls), protocol.PathFlowList)
+			if lists != row.lists || took >= lanLease != row.waits {
+				t.Errorf("%s: it takes %v, and lists its flows: %v", name, took, lists)
+			}
+			l.commit(pin("web", "5", "a"))
+			time.Sleep(lanLease / 2)
+			if !b.kernel.Service("web").Own.Has(5) {
+				t.Errorf("%s: it closes a bucket that it cannot release any more", name)
+			}
+		})
+	}
+}
+
+// Nothing moves without a quorum, so the agent does not wait for that. But it stops its server.
+func TestWiredAgentWithoutAQuorumEndsSoonR6(t *testing.T) {
+	services := []cluster.Definition{service("db", cluster.QuorumLossFence, oneActive(cluster.RoleByEarshot), func(d *cluster.Definition) { d.Grace = time.Minute })}
+	for name, prepare := range map[string]func(*Coordinator, context.Context){"stop": (*Coordinator).Stop, "shutdown": (*Coordinator).Retire} {
+		onLAN(t, "abc", services, func(t *testing.T, l *lan) {
+			l.start()
+			a := l.node("a")
+			l.awaitShares("db", "a1")
+			l.node("b").powerOff()
+			l.node("c").powerOff()
+			took := a.end(prepare)
+			if took > 2*stepTime || a.roles[len(a.roles)-1] != "db false" {
+				t.Errorf("%s: it takes %v, and on_role was told %q", name, took, a.roles)
+			}
+		})
+	}
+}
+
+func TestWiredAgentWithAQuorumGoesOnWaitingP35(t *testing.T) {
+	onLAN(t, "a", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		a := l.node("a")
+		l.start()
+		done := time.Now().Add(2 * l.timing.Tick)
+		a.agent.awaitWithQuorum(t.Context(), func() bool { return time.Now().After(done) })
+		if time.Now().Before(done) {
+			t.Error("it gives up although it gets leases")
+		}
+	})
+}

@@ -1,0 +1,399 @@
+package coordinator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/event"
+	"earshot/coordinator/health"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// greets has a machine hear that another one answers for web.
+func (m *machine) greets(to *machine) {
+	g := spec.Greeting{Node: m.name, ServerID: "id-" + m.name, Address: service("web", "").Address.Addr()}
+	m.lan.locked(func() { to.agent.wire.greetings = []spec.Greeting{g} })
+}
+
+// events returns the node's own events of these types since the agent's start.
+func (m *machine) events(types ...event.Type) (all []event.Type) {
+	for _, e := range m.facts().history.Latest(1000) {
+		if slices.Contains(types, e.Type) {
+			all = append(all, e.Type)
+		}
+	}
+	return all
+}
+
+func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		l.start()
+		a, b := l.node("a"), l.node("b")
+		b.wantView("answers")
+		a.powerOff()
+		l.awaitShares("web", "b6")
+		began := time.Now()
+		time.Sleep(lanLease)
+		b.wantView("answers alone waits claims survives=a claimant=b leaderless")
+		b.check("web", health.Verdict{State: health.Failing, Reason: "too slow", Alive: true})
+		s := b.status()
+		if _, since := b.facts().Survives(); began.Sub(since).Abs() > lanPoll || s.Cluster.Survivor != "b" || s.Nodes[0].Alive {
+			t.Errorf("it has claimed for %v, and the status is %+v", time.Since(since), s)
+		}
+		earlier := b.served()
+		b.check("web", well)
+		if now, was := b.served().Nodes["b"], earlier.Nodes["b"]; !now.Serves("web") || was.NotReady["web"] != "too slow" || !was.FallbackReady["web"] {
+			t.Errorf("the status goes by %+v, and went by %+v", now, was)
+		}
+
+		a.start()
+		l.await("a hears of the claim", func() bool { return a.view() == "waits peer-claims claimant=b" })
+		l.throughout(4*lanLease, "web is served", func() bool { return l.shares("web") != "" && l.shares("web") != "a3 b6" })
+		l.awaitShares("web", "a3 b3")
+		a.wantView("answers")
+		b.wantView("answers")
+		if got := b.events(event.Survive, event.Survived); !slices.Equal(got, []event.Type{event.Survive, event.Survived}) {
+			t.Errorf("events: %q", got)
+		}
+	})
+}
+
+// A claim that expires and begins again is one for the operator.
+func TestWiredClaimThatExpiresIsNoNewsS10(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		l.start()
+		b := l.node("b")
+		l.node("a").powerOff()
+		l.awaitShares("web", "b6")
+		time.Sleep(4 * lanLease)
+		b.suffer(faults{noLeases: true})
+		time.Sleep(5 * lanLease)
+		b.wantView("alone waits claims claimant=b leaderless")
+		b.suffer(faults{})
+		l.awaitShares("web", "b6")
+		time.Sleep(4 * lanLease)
+		if got := b.events(event.Survive, event.Survived); !slices.Equal(got, []event.Type{event.Survive}) {
+			t.Errorf("events: %q", got)
+		}
+	})
+}
+
+// Only a node that leads or claims knows that a dead node must not answer.
+func TestWiredDeadNodeThatAnswersIsWarnedOf(t *testing.T) {
+	for _, names := range []string{"ab", "abc"} {
+		onLAN(t, names, webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+			if names == "abc" {
+				l.history.Die("a")
+			}
+			for _, m := range l.machines[1:] {
+				m.armed = true
+				m.start()
+				l.node("a").greets(m)
+			}
+			time.Sleep(4500 * time.Millisecond)
+			for _, m := range l.machines[1:] {
+				if warns := len(m.warns(warning.OtherCluster)) > 0; warns != (m.name == "b") {
+					t.Errorf("%s of %s warns: %v", m.name, names, m.facts().Report().Problems)
+				}
+			}
+		})
+	}
+}
+
+// It has applied nothing, so it goes by its log: for its interfaces, its firewall, its checks and its hook.
+func TestWiredOneOfTwoStartsAloneS8(t *testing.T) {
+	services := []cluster.Definition{service("web", cluster.QuorumLossSurvive), service("mail", cluster.QuorumLossSurvive, only("a"))}
+	onLAN(t, "ab", services, func(t *testing.T, l *lan) {
+		b := l.node("b")
+		b.armed = true
+		b.configure = func(c *Config) { c.Segment = nil } // promises would have it listen, too
+		b.start()
+		l.within(4*lanLease, "b takes over", func() bool { return l.shares("web") == "b6" })
+		notReady := b.facts().Renewal().NotReady
+		if w := b.agent.wire; !slices.Equal(w.interfaces, []string{"eth1"}) || len(w.readings) == 0 || notReady["mail"] != cluster.NotInNodes {
+			t.Errorf("it listens on %q, has read the firewall for %v, and is not ready for %q", w.interfaces, w.readings, notReady)
+		}
+	})
+}
+
+func TestWiredNodesThatHearNoBeaconsWarnS7(t *testing.T) {
+	for names, quorumLoss := range map[string]string{"ab": cluster.QuorumLossSurvive, "abc": cluster.QuorumLossLastNode} {
+		onLAN(t, names, webWith(quorumLoss), func(t *testing.T, l *lan) {
+			a := l.node("a")
+			a.noBeacons = true
+			l.start()
+			warns := func() bool { return len(a.warns(warning.PeerUnheard)) == 1 }
+			l.throughout(10*lanLease, "a is patient", func() bool { return a.warns(warning.PeerUnheard) == nil && !a.facts().Alone() })
+			l.await("a warns", warns)
+			a.wantWarnings(warning.FramesLost)
+			a.suffer(faults{})
+			l.await("the warning ends", func() bool { return !warns() })
+		})
+	}
+}
+
+func TestWiredLastNodeAwaitsThePeersThatShareAServiceS7(t *testing.T) {
+	services := []cluster.Definition{service("web", cluster.QuorumLossLastNode), service("dns", cluster.QuorumLossFence)}
+	onLAN(t, "abc", services, func(t *testing.T, l *lan) {
+		a := l.node("a")
+		l.node("b").noBeacons = true
+		l.start()
+		for name, row := range map[string]struct {
+			change func(*cluster.State)
+			want   string
+		}{
+			"b is unheard":        {func(*cluster.State) {}, "b"},
+			"a is armed":          {func(*cluster.State) { a.armed = true }, ""},
+			"a and b are a pair":  {func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }, ""},
+			"only two are left":   {func(st *cluster.State) { delete(st.Nodes, "a") }, ""},
+			"b restarts":          {changeNode("b", func(b *cluster.Node) { b.RestartLease = time.Second }), ""},
+			"b serves only dns":   {changeNode("b", func(b *cluster.Node) { b.NotReady = map[string]string{"web": "ill"} }), ""},
+			"a may not serve web": {servedOnlyBy("b", "c"), ""},
+		} {
+			synctest.Wait()
+			a.armed = false
+			if got := strings.Join(a.facts().awaitedPeers(a.suppose(row.change)), " "); got != row.want {
+				t.Errorf("%s: it awaits %q", name, got)
+			}
+		}
+	})
+}
+
+// claimsInTime is for the last node, whose peers have just died.
+func (m *machine) claimsInTime() {
+	l := m.lan
+	l.t.Helper()
+	l.await("its lease ends", func() bool { return !m.kernel.leased() })
+	l.throughout(5*lanLease, "it waits", func() bool { return !m.kernel.leased() })
+	l.within(lanLease, "it takes over", func() bool { return l.shares("web") == m.name+"6" })
+}
+
+// Without a leader, no news of the store wakes the survivor.
+func TestWiredLastNodeClaimsInTimeAfterPromisesL1(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lan) {
+		l.start()
+		c := l.node("c")
+		for _, m := range l.machines {
+			m.suffer(faults{noTCP: true})
+		}
+		l.keepsShares(2*lanLease, "web", "a2 b2 c2")
+		take(c, &c.agent.wire.watched)
+		l.await("the survivor makes a step with a fresh lease, and rests", func() bool {
+			left, _ := c.kernel.LeaseLeft()
+			return len(take(c, &c.agent.wire.watched)) == 1 && left > lanLease*2/3
+		})
+		l.node("a").powerOff()
+		l.node("b").powerOff()
+		c.claimsInTime()
+	})
+}
+
+func TestWiredLastNodeServesUntilTheOthersReturnL1L6(t *testing.T) {
+	grace := func(d *cluster.Definition) { d.Grace = time.Second }
+	onLAN(t, "abc", []cluster.Definition{service("web", cluster.QuorumLossLastNode, grace)}, func(t *testing.T, l *lan) {
+		l.start()
+		a, b, c := l.node("a"), l.node("b"), l.node("c")
+		a.powerOff()
+		b.powerOff()
+		c.claimsInTime()
+		time.Sleep(lanLease)
+		c.wantView("answers alone waits claims as-last holds-back survives=a, b leaderless")
+
+		b.suffer(faults{noTCP: true})
+		b.start()
+		time.Sleep(lanLease)
+		b.wantView("waits holds-back peer-claims last=c leaderless")
+		if parts := b.facts(); !parts.hasClaimed("id-c") || parts.hasClaimed("id-a") {
+			t.Errorf("c has claimed: %v, a has: %v", parts.hasClaimed("id-c"), parts.hasClaimed("id-a"))
+		}
+		l.keepsShares(3*lanLease, "web", "c6")
+
+		b.suffer(faults{})
+		l.await("the log has the claim", func() bool { return l.state().Nodes["b"].Failed })
+		l.awaitShares("web", "b3 c3")
+		time.Sleep(3 * lanLease)
+		c.wantView("answers")
+	})
+}
+
+func TestWiredNodeThatOverhearsServedClientsDoesNotClaimL2(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossLastNode), func(t *testing.T, l *lan) {
+		l.start()
+		c := l.node("c")
+		c.suffer(faults{noTCP: true, noBeacons: true})
+		time.Sleep(3 * lanLease)
+		overhear := func(kinds ...spec.KeptKind) {
+			for _, kind := range kinds {
+				l.locked(func() { c.agent.wire.kept = []spec.KeptPacket{{Kind: kind, Service: "web"}} })
+				time.Sleep(2 * lanLease)
+			}
+		}
+		overhear(spec.KeptSYN, spec.KeptEnd)
+		l.keepsShares(8*lanLease, "web", "a3 b3")
+		if s := c.agent.server.Reporter.Status(t.Context()); !strings.Contains(strings.Join(s.Warnings, "\n"), "this node is isolated") {
+			t.Errorf("the status says %q", s.Warnings)
+		}
+		overhear(spec.KeptSYN, spec.KeptSYN)
+		l.await("c claims when a client fails", c.kernel.leased)
+		c.suffer(faults{noTCP: true, deaf: true})
+		time.Sleep(lanLease)
+		l.node("a").wantView("answers waits holds-back peer-claims")
+	})
+}
+
+func TestWiredVoterThatFailsItsClientsStandsAsideS21(t *testing.T) {
+	for name, row := range map[string]struct {
+		fault     faults
+		configure func(*Config)
+		want      string
+	}{
+		"no fault":        {want: "a6"},
+		"closed ports":    {fault: faults{portsClosed: true}, want: "b6"},
+		"refused clients": {fault: faults{refusesClients: true}, want: "b6"},
+		"lost segments":   {fault: faults{dropsSegments: true}, want: "b6"},
+		"no client watch": {faults{dropsSegments: true}, func(c *Config) { c.Handshakes = nil }, "a6"},
+		"no other watch":  {faults{}, func(c *Config) { c.Firewall, c.Segment = nil, nil }, "a6"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+				a := l.node("a")
+				a.configure = row.configure
+				l.node("b").configure = row.configure
+				l.start()
+				a.suffer(faults{noTCP: true})
+				l.awaitShares("web", "a6")
+				row.fault.noTCP = true
+				a.suffer(row.fault)
+				if a.facts().survivor.PairEnded(l.state()) {
+					t.Error("the pair has ended")
+				}
+				l.awaitShares("web", row.want)
+				l.keepsShares(5*lanLease, "web", row.want)
+			})
+		})
+	}
+}
+
+// The voter has declared its peer dead, although it was the one that was cut off.
+func TestWiredPeerGetsItsBucketsBackAtOnceS19(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		a, b := l.node("a"), l.node("b")
+		a.configure = func(c *Config) { c.Damping.Probation = time.Hour }
+		l.start()
+		a.suffer(faults{noTCP: true, noBeacons: true, noClients: true})
+		b.suffer(faults{noClients: true})
+		l.await("b is dead", func() bool { return l.state().Nodes["b"].Failed })
+		time.Sleep(3 * lanLease)
+		a.suffer(faults{noClients: true})
+		l.awaitShares("web", "a3 b3")
+	})
+}
+
+// The voter has taken over while it was cut off, and hears its peer again before that one claims.
+func TestWiredVoterGivesWayWithoutAClaimS18(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		l.start()
+		a := l.node("a")
+		a.suffer(faults{noTCP: true, noBeacons: true, noClients: true})
+		l.await("b is dead", func() bool { return l.state().Nodes["b"].Failed })
+		time.Sleep(l.timing.Renew * 3 / 2) // b may need so much longer to count its clients as reached
+		a.suffer(faults{noTCP: true})
+		l.within(lanLease, "a gives way", func() bool { return !a.kernel.leased() })
+		a.wantView("waits peer-claims claimant=b")
+	})
+}
+
+// Only an agent lets new flows pass a guard.
+func TestWiredAgentEndsOffGuardS17(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		l.timing.RestartLease = 0 // the wait for one would hide a missing wait for the kernel
+		l.start()
+		a := l.node("a")
+		guarded := a.kernel.guarded
+		a.suffer(faults{noClients: true})
+		l.node("b").powerOff()
+		asked := time.Now()
+		l.await("a is on guard", guarded)
+		l.throughout(2*lanLease, "a late answer shows no contact", func() bool {
+			a.agent.Confirmed(a.agent.store.Term(), "id-b", asked, nil)
+			watched := read(a, &a.agent.wire.watched)
+			return guarded() && len(watched[len(watched)-1]) > 0
+		})
+		took := a.end((*Coordinator).Leave)
+		if guarded() || took > 3*lanLease {
+			t.Errorf("it has ended after %v, on guard: %v", took, guarded())
+		}
+	})
+}
+
+func TestWiredVoterWhoseDiskHangsEndsOnlyIfThatHelpsP10(t *testing.T) {
+	survive := []cluster.Definition{
+		service("web", cluster.QuorumLossSurvive), service("mail", cluster.QuorumLossSurvive, only("a")), service("dns", cluster.QuorumLossSurvive, only("b")),
+	}
+	nothing := func(*lan) {}
+	for name, row := range map[string]struct {
+		before      func(*lan)
+		fault       faults
+		well, other bool // its server runs; the fault is that of b
+		ends        bool
+	}{
+		"its server is dead":    {before: nothing, ends: true},
+		"it has no lease":       {before: nothing, fault: faults{noLeases: true}, well: true, ends: true},
+		"it serves":             {before: nothing, well: true},
+		"it has no vote":        {before: nothing, other: true},
+		"the peer is off":       {before: peerDiesUnlogged},
+		"the peer is out":       {before: func(l *lan) { l.commit(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}}) }},
+		"the peer is ill":       {before: func(l *lan) { l.node("b").check("dns", ill); time.Sleep(lanLease) }},
+		"the peer is not armed": {before: func(l *lan) { l.node("b").suffer(faults{noBeacons: true}); time.Sleep(3 * lanLease) }},
+		"the peer claims":       {before: peerClaimsBeforeABoot},
+		"no service survives":   {before: fenceAll},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLAN(t, "ab", survive, func(t *testing.T, l *lan) {
+				l.start()
+				row.before(l)
+				m := l.node("a")
+				if row.other {
+					m = l.node("b")
+				}
+				agent := m.agent
+				row.fault.diskHangs = time.Minute
+				m.suffer(row.fault)
+				if !row.well {
+					m.check("web", ill)
+				}
+				time.Sleep(1500 * time.Millisecond)
+				if ends := read(m, &m.agent) == nil; ends != row.ends || ends && !strings.Contains(agent.err.Error(), "cannot write to its disk") {
+					t.Errorf("the agent ends: %v, with %v", ends, agent.err)
+				}
+			})
+		})
+	}
+}
+
+func peerDiesUnlogged(l *lan) {
+	l.node("a").suffer(faults{diskHangs: time.Millisecond})
+	l.node("b").powerOff()
+	time.Sleep(2 * lanLease)
+}
+
+func peerClaimsBeforeABoot(l *lan) {
+	l.node("a").powerOff()
+	l.awaitShares("web", "b6")
+	l.node("a").start()
+}
+
+func fenceAll(l *lan) {
+	var changes []cluster.ServiceChange
+	for name, v := range l.state().Services {
+		was, now := v.Definition, v.Definition
+		now.QuorumLoss = cluster.QuorumLossFence
+		changes = append(changes, cluster.ServiceChange{Service: name, Was: &was, Definition: &now})
+	}
+	l.commit(cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: changes}})
+}
