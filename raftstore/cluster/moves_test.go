@@ -21,6 +21,26 @@ func TestP12AMoveAddsAFormerOwner(t *testing.T) {
 	if slot.Owner != "a" || !slices.Equal(slot.FormerOwners, []string{"b", "c"}) {
 		t.Errorf("back at a: %+v", slot)
 	}
+	s = must(t, s, assign(s, "3", "b"))
+	expect(t, "former owners, sorted", s.Services["web"].Map.At(3).FormerOwners, []string{"a", "c"})
+}
+
+func TestTheLastMoveOfABucketCountsP12(t *testing.T) {
+	s := three(t)
+	moves := []Move{{Service: "web", Buckets: "0-1", To: "b"}, {Service: "web", Buckets: "1-2", To: "c"}}
+	s = must(t, s, Command{Assign: &Assign{Epoch: s.Epoch, Moves: moves}})
+	expect(t, "owners", ownersIn(s), "bccaaaaa")
+	expect(t, "former owners", s.Services["web"].Map.At(1).FormerOwners, []string{"a"})
+}
+
+func TestABucketRemembersWhoHadToGiveItUpG5(t *testing.T) {
+	s := three(t)
+	editService(s, "web", func(v *Service) { v.Grace = time.Second })
+	s = must(t, s, assign(s, "0", "b"))
+	failChecks(s, "web", "a")
+	s = must(t, s, assign(s, "1", "b"))
+	expect(t, "after a move from a node that serves", s.Services["web"].Map.At(0).Home, "")
+	expect(t, "after a failed check", s.Services["web"].Map.At(1).Home, "a")
 }
 
 func TestP15APlanOfAnotherEpochIsRefused(t *testing.T) {

@@ -101,7 +101,9 @@ func TestWhoMayGetTheRoleO7O8O10(t *testing.T) {
 
 func TestTheLogBarsFormerPrimariesO8(t *testing.T) {
 	s := withRole(t, RoleByDatabase)
+	failChecks(s, "db", "b") // the last that a leader has heard of it
 	s = must(t, s, setRole(s, SetRole{Active: "b"}))
+	expect(t, "the claimant serves", s.Nodes["b"].Serves("db"), true)
 	expect(t, "after a move", s.Services["db"].Barred, []string{"a"})
 	expect(t, "the follower's", s.Services["admin"].Barred, nil)
 	expect(t, "the follower has a primary of its own", s.Services["admin"].FollowsPrimary(), false)
@@ -150,6 +152,8 @@ func TestAFollowerMovesInTheEntryOfItsLeadO10(t *testing.T) {
 			expect(t, name, v.Map.At(0), want)
 		}
 	}
+	pinned := must(t, alive, Command{Pin: &Pin{Service: "db", Buckets: "0", Node: "b"}})
+	expect(t, "the follower's pin", pinned.Services["admin"].Map.At(0).Pin, "b")
 	editService(alive, "db", func(v *Service) { v.Nodes = []string{"a", "b"} })
 	s := must(t, alive, join("d"))
 	expect(t, "a node that the lead lacks", s.Nodes["c"].NotReady["admin"], NotInNodes)
