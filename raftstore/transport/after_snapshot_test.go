@@ -75,6 +75,14 @@ func TestRaftGetsOnlyWholeSnapshotsI5(t *testing.T) {
 			t.Errorf("passed on: %v, error %v, want %v", passed, answer.Error, want)
 		}
 	}
+	tr := NewTransport(nil, time.Second)
+	passed, answer := offerSnapshot(tr, &raft.InstallSnapshotRequest{Size: 5}, strings.NewReader("state"))
+	if !passed {
+		t.Fatalf("a whole one is not passed on: %v", answer.Error)
+	}
+	if err := iotest.TestReader((<-tr.queue).Reader, []byte("state")); err != nil {
+		t.Error(err)
+	}
 }
 
 // offerSnapshot reports whether Raft gets it, and what the transport answers by itself.

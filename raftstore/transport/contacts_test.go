@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -9,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A watchedPeer answers after a time, and notes what the contacts learn.
+// A watchedPeer answers after a time, and notes what the contacts learn. Its answer repeats the call.
 type watchedPeer struct {
 	Network
 	takes time.Duration
@@ -17,12 +19,15 @@ type watchedPeer struct {
 	news  chan string
 }
 
-func (p watchedPeer) Voted(string, uint64) { p.news <- "voted " }
-func (p watchedPeer) Broke(string)         { p.news <- "broke " }
-func (p watchedPeer) Silent()              { p.news <- "silent " }
+func (p watchedPeer) Voted(id string, term uint64) {
+	p.news <- fmt.Sprintf("%s voted in %d ", id, term)
+}
+func (p watchedPeer) Broke(id string) { p.news <- id + " broke " }
+func (p watchedPeer) Silent()         { p.news <- "silent " }
 
-func (p watchedPeer) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+func (p watchedPeer) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	time.Sleep(p.takes)
+	a.ID, a.Addr, a.Term = []byte(id), []byte(at), q.Term
 	return p.err
 }
 
@@ -37,24 +42,29 @@ func TestWhichCallsEndAnApprovalP40(t *testing.T) {
 	}{
 		"a heartbeat":      {0, lease/4 - 1, nil, ""},
 		"a late one":       {0, lease/4 + 1, nil, "silent "},
-		"a lost one":       {0, slow + lease, io.EOF, "silent broke "},
-		"entries are lost": {1, slow - 1, io.EOF, "broke "},
+		"a lost one":       {0, slow + lease, io.EOF, "silent b broke "},
+		"entries are lost": {1, slow - 1, io.EOF, "b broke "},
 		"a slow disk":      {1, slow, io.EOF, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := watchedPeer{takes: c.takes, err: c.err, news: make(chan string, 2)}
 			from := NewTransport(p, lease)
-			q := &raft.AppendEntriesRequest{Entries: make([]*raft.Log, c.entries)}
-			_ = from.watchedAppend("b", "b", q, nil) // it works without contacts, too
-			from.SetContacts(p)
-			err := from.watchedAppend("b", "b", q, nil)
+			q := &raft.AppendEntriesRequest{Term: 7, Entries: make([]*raft.Log, c.entries)}
+			for _, contacts := range []Contacts{nil, p} {
+				from.SetContacts(contacts)
+				var a raft.AppendEntriesResponse
+				err := from.watchedAppend("b", "address", q, &a)
+				if !errors.Is(err, c.err) || string(a.ID) != "b" || string(a.Addr) != "address" || a.Term != q.Term {
+					t.Errorf("%s: the answer is %+v: %v", name, a, err)
+				}
+			}
 			time.Sleep(lease)
 			got := ""
 			for len(p.news) > 0 {
 				got += <-p.news
 			}
-			if got != c.want || (err == nil) != (c.err == nil) {
-				t.Errorf("%s: %q and %v, want %q", name, got, err, c.want)
+			if got != c.want {
+				t.Errorf("%s: %q, want %q", name, got, c.want)
 			}
 		})
 	}
