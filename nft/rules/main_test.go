@@ -24,11 +24,16 @@ func TestMain(m *testing.M) {
 // programs.
 func open(w *nfttest.World) *Tables {
 	w.T.Helper()
+	return openWithLease(w, usual)
+}
+
+func openWithLease(w *nfttest.World, lease time.Duration) *Tables {
+	w.T.Helper()
 	var tables *Tables
 	w.Node.Do(func() {
 		ns, err := conn.CurrentNamespace()
 		nfttest.Must(w.T, err)
-		tables, err = New(slog.New(slog.NewTextHandler(w.T.Output(), nil)), ns, 300*time.Millisecond, true)
+		tables, err = New(slog.New(slog.NewTextHandler(w.T.Output(), nil)), ns, lease, true)
 		nfttest.Must(w.T, err)
 		w.T.Cleanup(func() { tables.Close(); ns.Close() })
 	})
