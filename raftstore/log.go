@@ -51,7 +51,6 @@ func newLogStore(inner raft.LogStore, failures diskFailures) (*logStore, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
-	l.used.Store(last > 0)
 	return l, l.scan(last)
 }
 
