@@ -20,15 +20,16 @@ type replacement struct {
 	t                *testing.T
 	leader, newcomer *node
 	request          joinRequest
-	refusal          error // of the leader's coordinator
-	asked            bool
+	refusal          error          // of the leader's coordinator
+	asked            []cluster.Join // what that was asked
+	settled          []error        // and the outcomes that it was told
 }
 
 func newReplacement(t *testing.T) *replacement {
 	r := &replacement{t: t, leader: testCluster(t, 1)[0]}
-	r.leader.agent.admits = func() error {
-		r.asked = true
-		return r.refusal
+	r.leader.agent.admits = func(j cluster.Join) (func(error), error) {
+		r.asked = append(r.asked, j)
+		return func(outcome error) { r.settled = append(r.settled, outcome) }, r.refusal
 	}
 	settle(t, []*node{r.leader.start()})
 	r.addMember("n2", "old", cluster.CommandFormat)
@@ -92,8 +93,12 @@ func TestAReplacementCountsOnlyInItsTermP4(t *testing.T) {
 				r := newReplacement(t)
 				r.addMember("n3", "third", reads)
 				err := r.leader.admit(t.Context(), r.request)
-				if err != nil || !r.asked || r.hasServer("old") || !r.hasServer(r.request.ServerID) {
+				if err != nil || len(r.asked) != 1 || r.hasServer("old") || !r.hasServer(r.request.ServerID) {
 					t.Fatalf("error %v, asked %v, servers %v", err, r.asked, r.leader.Servers())
+				}
+				j := r.asked[0]
+				if j.Name != "n2" || j.ServerID != r.request.ServerID || j.Term != r.leader.Term() || !slices.Equal(r.settled, []error{nil}) {
+					t.Errorf("the coordinator is asked for %+v, and told %v", j, r.settled)
 				}
 				if term := r.loggedTerm(); (term == r.leader.Term()) != (reads == cluster.CommandFormat) {
 					t.Errorf("the join has term %d", term)
@@ -182,3 +187,5 @@ func TestADiskRunsAtOneAddressOnlyI1(t *testing.T) {
 type fixedNetwork struct{ Network }
 
 func (fixedNetwork) Addr() string { return "a" }
+
+func (fixedNetwork) Client() *http.Client { return nil }

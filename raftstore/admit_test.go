@@ -29,6 +29,11 @@ func TestAdmit(t *testing.T) {
 	}
 	resumed := r("n2", "old", at(2), 1)
 	resumed.Resumed = true
+	with := func(change func(*joinRequest)) joinRequest {
+		again := r("n2", "id2", at(2), 1)
+		change(&again)
+		return again
+	}
 	for _, c := range []struct {
 		name    string
 		servers []cluster.Server
@@ -43,6 +48,9 @@ func TestAdmit(t *testing.T) {
 		{"a sixth", five, r("n3", "id3", at(3), 1), admission{add: true, propose: true}, nil},
 		{"again", servers, r("n2", "id2", at(2), 1), admission{vote: true}, nil},
 		{"another weight", servers, r("n2", "id2", at(2), 4), admission{vote: true, propose: true}, nil},
+		{"another release", servers, with(func(r *joinRequest) { r.Reads++ }), admission{vote: true, propose: true}, nil},
+		{"another kernel", servers, with(func(r *joinRequest) { r.NoQueue = true }), admission{vote: true, propose: true}, nil},
+		{"a longer lease", servers, with(func(r *joinRequest) { r.Lease++ }), admission{vote: true, propose: true}, nil},
 		{"another address", servers, r("n2", "id2", at(6), 1), admission{add: true, vote: true, propose: true}, nil},
 		{"a wiped disk: the other node is a majority only without it", two, r("n2", "id7", at(2), 1), admission{ask: true, remove: []string{"id2"}, add: true, propose: true}, nil},
 		{"a wiped disk of five voters", five, r("n2", "id7", at(2), 1), admission{ask: true, remove: []string{"id2"}, add: true, vote: true, propose: true}, nil},

@@ -116,7 +116,7 @@ func TestAWitnessIsOneForGood(t *testing.T) {
 }
 
 // A later process has a greater number, even if the clock was set back.
-func TestProcessesAreNumberedInOrder(t *testing.T) {
+func TestProcessesAreNumberedInOrderV1(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	var last int64
 	for _, at := range []time.Time{now, now, now.Add(-2 * time.Hour), now.Add(time.Second), now.AddDate(10, 0, 0), now, now.AddDate(-10, 0, 0)} {

@@ -39,6 +39,24 @@ func TestAFailedWriteIsNotAcknowledgedI5(t *testing.T) {
 		v.want("last change", v.LastChange(), uint64(2))
 		v.want("failures that end the agent", len(v.logs.failures), 1)
 	})
+	asVoter(t, "a truncation", func(v *loneVoter) {
+		v.write(joinEntry("c"))
+		v.medium.endError = errMedium
+		v.wantError(v.raftLog.DeleteRange(3, 3), errMedium)
+		v.medium.endError, v.medium.writeError = nil, syscall.EIO
+		v.wantError(v.raftLog.DeleteRange(3, 3), syscall.EIO)
+		v.want("last command", v.LastCommand(), uint64(3))
+		v.want("failures that end the agent", len(v.logs.failures), 1)
+	})
+	asVoter(t, "a candidate", func(v *loneVoter) {
+		d, _ := v.revert(0, "")
+		stable := &stableStore{StableStore: &dyingDisk{d, 2}, failures: make(diskFailures, 1)}
+		v.wantError(stable.Set([]byte(keyVoteCandidate), []byte("a")), nil)
+		v.wantError(stable.Set([]byte(keyVoteCandidate), []byte("b")), errMedium)
+		stored, _ := d.Get([]byte(keyVoteCandidate))
+		v.want("on the disk", string(stored), "a")
+		v.want("failures that end the agent", len(stable.failures), 1)
+	})
 	asVoter(t, "a vote", func(v *loneVoter) {
 		stable := &stableStore{}
 		answers := func(written error) bool {

@@ -103,3 +103,18 @@ func TestACopyEndsAtItsFirstErrorP41(t *testing.T) {
 		v.wantError(copyFile(file, file), os.ErrExist)
 	})
 }
+
+func TestACopyLeavesNoFileOpenP41(t *testing.T) {
+	dir := t.TempDir()
+	from := filepath.Join(dir, "from")
+	if err := errors.Join(os.WriteFile(from, nil, 0o600), copyFile(from, filepath.Join(dir, "to"))); err != nil {
+		t.Fatal(err)
+	}
+	descriptors, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
+	for _, descriptor := range descriptors {
+		file, _ := os.Readlink(descriptor) // another test may have closed it
+		if filepath.Dir(file) == dir {
+			t.Errorf("%s is open", file)
+		}
+	}
+}

@@ -1,7 +1,7 @@
 package raftstore
 
 import (
-	"net/http/httptest"
+	"net/http"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -14,6 +14,9 @@ func TestACloneEndsItsLeaseP40(t *testing.T) {
 		err := m.resume(m.t.Context())
 		m.wantError(m.endIfCopied(err), nil)
 		m.wantEnd(ErrCopied)
+		m.running = nil // so it knows no member
+		m.tellGone(m.t.Context(), "")
+		m.want("the original is told", m.requests[len(m.requests)-1], "gone")
 	})
 	inMeeting(t, "another error ends no history", nil, func(m *meeting) {
 		m.wantError(m.endIfCopied(errMedium), errMedium)
@@ -29,11 +32,13 @@ type announcingAgent struct {
 func (a *announcingAgent) AnnounceAgain() { a.announced++ }
 
 func TestANodeAnnouncesWhenALoserHasGoneP41U6(t *testing.T) {
-	var s Store
-	s.serveGone(httptest.NewRecorder(), nil) // it works without an agent, too
 	agent := &announcingAgent{}
-	s.agent = agent
-	s.serveGone(httptest.NewRecorder(), nil)
+	for name, a := range map[string]Coordinator{"with an agent": agent, "without one": nil} {
+		inMeeting(t, name, nil, func(m *meeting) {
+			m.agent = a
+			m.want("status", m.serve(pathGone, struct{}{}), http.StatusOK)
+		})
+	}
 	if agent.announced != 1 {
 		t.Errorf("%d announcements, want 1", agent.announced)
 	}

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -22,12 +23,14 @@ import (
 type meeting struct {
 	*loneVoter
 	testAgent
-	peer     history
-	failures map[int]error // by the number of the request, from 1
-	before   func()        // each answer
-	requests []string
-	told     meetRequest
-	gaveUp   int
+	peer        history
+	failures    map[int]error // by the number of the request, from 1
+	before      func()        // each answer
+	requests    []string
+	told        meetRequest
+	reconnected bool    // the idle connections were closed before the first request
+	served      summary // the last answer of this node
+	gaveUp      []*cluster.State
 }
 
 // A twist changes a meeting before it begins.
@@ -73,10 +76,12 @@ func (m *meeting) leadWith(b raft.ServerSuffrage) {
 	m.leads.Store(&cluster.Leadership{Self: true, Term: r.CurrentTerm(), Addr: "a", ServerID: "a"})
 }
 
-func (m *meeting) GiveUp(*cluster.State) []byte {
-	m.gaveUp++
-	return nil
+func (m *meeting) GiveUp(lost *cluster.State) []byte {
+	m.gaveUp = append(m.gaveUp, lost)
+	return []byte("its next roles")
 }
+
+func (m *meeting) CloseIdleConnections() { m.reconnected = len(m.requests) == 0 }
 
 func (m *meeting) RoundTrip(q *http.Request) (*http.Response, error) {
 	if q.URL.Host != "b" {
@@ -113,7 +118,11 @@ func (m *meeting) wantEnd(want error) {
 	default:
 	}
 	m.wantError(e.err, want)
-	m.want("gave up once", m.gaveUp == 1, want != nil)
+	m.want("gave up once", len(m.gaveUp) == 1, want != nil)
+	m.want("keeps its next roles", string(e.roles) == "its next roles", want != nil)
+	for _, lost := range m.gaveUp {
+		m.want("what it has lost", lost.Sum(), m.Newest().Sum())
+	}
 	m.want("hides its history", m.serve(pathLog, logRequest{}) != http.StatusOK, want != nil)
 }
 
@@ -121,7 +130,9 @@ func (m *meeting) serve(path string, request any) (status int) {
 	q, err := jsonhttp.NewRequest(m.t.Context(), http.MethodPost, "https://a"+path, request)
 	m.wantError(err, nil)
 	w := httptest.NewRecorder()
-	map[string]http.HandlerFunc{pathLog: m.serveLog, pathMeet: m.serveMeet}[path](w, q)
+	map[string]http.HandlerFunc{pathLog: m.serveLog, pathMeet: m.serveMeet, pathGone: m.serveGone}[path](w, q)
+	m.served = summary{}
+	m.wantError(json.Unmarshal(w.Body.Bytes(), &m.served), nil)
 	return w.Code
 }
 
@@ -346,8 +357,10 @@ func TestWhoLooksForOtherHistoriesP40(t *testing.T) {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
 			defer cancel()
 			m.meetGivenUp(ctx)
+			givenUp := len(m.requests)
 			m.wantError(m.meetSilent(ctx), nil)
 			m.want("requests", len(m.requests), c.requests)
+			m.want("new connections after a silence", m.reconnected, c.requests > givenUp)
 		})
 	}
 }

@@ -1,9 +1,11 @@
 package raftstore
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -81,6 +83,32 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestADiskThatBeginsAnewKeepsOnlyItsRolesP41(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openNew(t)
+		err := errors.Join(s.SetArmed(true), s.disk.writeSnapshot(&cluster.State{Index: 5}, 7, configuration("a")),
+			s.stable.SetUint64(keyCurrentTerm, 7),
+			s.stable.SetUint64([]byte(keyVoteTerm), 7), s.stable.Set([]byte(keyVoteCandidate), []byte("a")))
+		winner := historyOf("B", "BC", "BC")
+		winner.Servers = onlyServer("C", at(3))
+		if err := errors.Join(err, s.replaceHistory(ending{winner: winner, at: at(2), roles: []byte("barred")})); err != nil {
+			t.Fatal(err)
+		}
+		s = reopen(t, s)
+		if isNew, err := s.disk.isNew(); !isNew || s.Armed() || string(s.Roles()) != "barred" {
+			t.Errorf("new: %v, armed: %v, roles %q: %v", isNew, s.Armed(), s.Roles(), err)
+		}
+		term, errTerm := s.stable.GetUint64(keyCurrentTerm)
+		voted, errVoted := s.stable.GetUint64([]byte(keyVoteTerm))
+		if err := errors.Join(errTerm, errVoted); err != nil || term != 0 || voted > 1 {
+			t.Errorf("it is in term %d, and has voted in %d: %v", term, voted, err)
+		}
+		if !slices.Equal(s.options.Peers, []string{at(2), at(3)}) {
+			t.Errorf("it joins at %v", s.options.Peers)
+		}
+	})
 }
 
 func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"testing"
@@ -41,6 +42,7 @@ func TestANodeTellsOnlyWhatIsCommittedP39(t *testing.T) {
 				v.want("entries", [2]entrySum(h.Entries), [2]entrySum{v.sumOf(last), v.sumOf(change)})
 				v.want("has that state", h.state != nil && h.state.Index == last, withState)
 				v.want("leaderless", h.Leaderless, true)
+				v.want("its epoch", h.Epoch, cmp.Or(h.state, v.State()).Epoch)
 			}
 		}
 		v.write(joinEntry("c"))
@@ -110,6 +112,14 @@ func (l halfReadLog) GetLog(index uint64, entry *raft.Log) error {
 func TestHowAHistoryIsFetchedP39(t *testing.T) {
 	inMeeting(t, "a garbled request", nil, func(m *meeting) {
 		m.want("status", m.serve(pathLog, map[string]string{"with_state": "?"}), http.StatusConflict)
+	})
+	inMeeting(t, "the state comes on request", nil, func(m *meeting) {
+		m.write(votersEntry("ab"))
+		m.serve(pathLog, logRequest{})
+		m.want("a state without one", m.served.State != nil, false)
+		m.serve(pathLog, logRequest{WithState: true})
+		m.want("a state", m.served.State != nil, true)
+		m.want("the entry of its servers", m.served.ServersIndex, uint64(3))
 	})
 	inMeeting(t, "0.5.0 tells no name", nil, func(m *meeting) {
 		m.peer.Name = ""

@@ -13,17 +13,17 @@ import (
 func TestANodeWithoutALeaderMeetsTheOnlyVoterP40(t *testing.T) {
 	moved := func(m *meeting) { m.raftSees("", raft.Server{ID: "a", Address: "b"}) }
 	for name, c := range map[string]struct {
-		change twist
-		meets  bool
+		change   twist
+		requests int
 	}{
-		"no leader":             {func(m *meeting) { m.losesVote() }, true},
-		"a leader":              {func(m *meeting) { m.leadQuickly("b") }, false},
-		"several voters":        {func(m *meeting) { m.raftSees("ba") }, false},
-		"the only voter itself": {moved, false},
+		"no leader":             {func(m *meeting) { m.losesVote() }, 1},
+		"a leader":              {func(m *meeting) { m.leadQuickly("b") }, 0},
+		"several voters":        {func(m *meeting) { m.raftSees("ba") }, 0},
+		"the only voter itself": {moved, 0},
 	} {
 		inMeeting(t, name, []twist{notLeading, c.change}, func(m *meeting) {
 			m.meetVoter(m.t.Context())
-			m.want("meets", len(m.requests) > 0, c.meets)
+			m.want("requests", len(m.requests), c.requests)
 		})
 	}
 }
@@ -42,6 +42,7 @@ func TestOneMemberWithTheSameHistoryIsEnoughP40(t *testing.T) {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
 			defer cancel()
 			m.want("shares", m.SharesHistory(ctx), c.shares)
+			m.want("over new connections", m.reconnected, true)
 			m.want("waits for the silent node", ctx.Err() != nil, !c.shares)
 		})
 	}

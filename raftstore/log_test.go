@@ -1,7 +1,10 @@
 package raftstore
 
 import (
+	"errors"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -43,6 +46,9 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		{"an entry of Raft's again", func() error { return l.StoreLog(entry(4, raft.LogNoop)) }, 3, 0},
 		{"a restart", func() (err error) { l, err = newLogStore(disk, failed); return err }, 3, 0},
 		{"the beginning goes, after a snapshot", func() error { return l.DeleteRange(1, 3) }, 3, 0},
+		{"an entry of Raft's comes and goes", func() error {
+			return errors.Join(l.StoreLog(entry(5, raft.LogNoop)), l.DeleteRange(5, 5))
+		}, 3, 0},
 		{"a restart without the command, and the snapshot", func() (err error) {
 			l, err = newLogStore(disk, failed)
 			l.restored(3)
@@ -59,6 +65,8 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 			return err
 		}, 22, 21},
 		{name: "a snapshot up to a Tick", do: func() error { l.restored(22); return nil }, want: 22},
+		{name: "an older snapshot", do: func() error { l.restored(3); return nil }, want: 22},
+		{name: "the log goes", do: func() error { return l.DeleteRange(21, 22) }, want: 22},
 	} {
 		if err := step.do(); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
@@ -74,6 +82,43 @@ func TestP3TheLogKnowsItsNewestCommand(t *testing.T) {
 		}
 		if got := l.change.Load(); got != step.change {
 			t.Errorf("%s: newest change %d, want %d", step.name, got, step.change)
+		}
+	}
+}
+
+// Another goroutine of Raft's restores snapshots.
+func TestASnapshotDuringAWriteStaysTheNewestP3(t *testing.T) {
+	for name, write := range map[string]func(v *loneVoter, meanwhile func()){
+		"a new entry": func(v *loneVoter, meanwhile func()) {
+			v.medium.onWrite = meanwhile
+			v.write(joinEntry("d"))
+		},
+		"a truncation": func(v *loneVoter, meanwhile func()) {
+			v.medium.onRead = func(uint64) { meanwhile() }
+			v.wantError(v.logs.DeleteRange(3, 3), nil)
+		},
+	} {
+		asVoter(t, name, func(v *loneVoter) {
+			v.write(joinEntry("c"))
+			write(v, sync.OnceFunc(func() {
+				go v.logs.restored(9)
+				synctest.Wait()
+			}))
+			synctest.Wait()
+			v.want("last command", v.LastCommand(), uint64(9))
+		})
+	}
+}
+
+func TestASnapshotMakesAnEmptyLogAMembersP41(t *testing.T) {
+	l, err := newLogStore(raft.NewInmemStore(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, index := range []uint64{9, 3} {
+		l.restored(index)
+		if !l.used.Load() || l.base.Load() != index {
+			t.Errorf("after snapshot %d: used: %v, and the transport leaves out entries up to %d", index, l.used.Load(), l.base.Load())
 		}
 	}
 }

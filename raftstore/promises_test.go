@@ -162,6 +162,11 @@ func TestAVoterThatStartsHasPromisedAllNodesQ4(t *testing.T) {
 			time.Sleep(time.Second)
 			v.promiseTo(v.State().Nodes["b"])
 		}, time.Second + promised},
+		"it gets its vote later": {func(v *loneVoter) {
+			v.losesVote()
+			v.write(votersEntry("ab"))
+			v.raftSees("ab")
+		}, 0},
 		"it writes before it knows its vote": {func(v *loneVoter) {
 			v.losesVote()
 			v.write(joinEntry("c"))

@@ -22,6 +22,7 @@ type flakyDisk struct {
 	*revertedDisk
 	failsIn int  // counts down. 1: the next access fails
 	garbled bool // the snapshot
+	open    int  // snapshots that are not closed yet
 }
 
 func (d *flakyDisk) access() error {
@@ -58,7 +59,18 @@ func (d *flakyDisk) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if d.garbled {
 		source = io.NopCloser(strings.NewReader("?"))
 	}
-	return meta, source, errors.Join(err, d.access())
+	d.open++
+	return meta, openSnapshot{source, d}, errors.Join(err, d.access())
+}
+
+type openSnapshot struct {
+	io.Reader
+	disk *flakyDisk
+}
+
+func (s openSnapshot) Close() error {
+	s.disk.open--
+	return nil
 }
 
 // lostCluster leaves a snapshot with nodes a and b, and a log with the join of c and with its vote.
@@ -66,7 +78,7 @@ func (v *loneVoter) lostCluster() *flakyDisk {
 	reverted, _ := v.revert(0, "a")
 	d := &flakyDisk{revertedDisk: reverted}
 	v.disk.db, v.disk.snapshots = d, d
-	v.disk.rec.Name, v.disk.rec.Joined = "a", true
+	v.wantError(v.disk.update(func(r *record) { r.Name, r.Joined = "a", true }), nil)
 	v.wantError(v.disk.writeSnapshot(v.State(), 1, configuration("ab")), nil)
 	v.write(joinEntry("c"))
 	v.write(votersEntry("abc"))
@@ -86,6 +98,8 @@ func TestARecoveryHasTheWholeLogOrFailsI5(t *testing.T) {
 		r, err := v.readForRecovery()
 		v.wantError(err, nil)
 		v.want("nodes, servers, skipped", [3]int{len(r.State.Nodes), len(r.Servers), len(r.Skipped)}, [3]int{3, 3, 0})
+		v.want("last entry", position{r.Index, r.Term}, position{4, 1})
+		v.want("open snapshots", d.open, 0)
 		accesses := -d.failsIn
 		for i := range accesses {
 			d.failsIn = i + 1

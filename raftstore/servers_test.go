@@ -1,15 +1,18 @@
 package raftstore
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 
-func TestVotesComeAndGo(t *testing.T) {
+func TestVotesComeAndGoP38(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		other := follower(nodes, leader)
@@ -78,9 +81,13 @@ func TestEveryChangeOfVotersIsConfirmedP38(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, _ := newCluster(t, 3)
 		var asked []cluster.Server
+		var askedIn uint64
 		for _, n := range nodes {
 			n.stop()
-			n.agent.confirms = func(voters []cluster.Server) error { asked = voters; return errors.New("1 of 2") }
+			n.agent.confirms = func(term uint64, voters []cluster.Server) error {
+				askedIn, asked = term, voters
+				return errors.New("1 of 2")
+			}
 			n.start()
 		}
 		leader := settle(t, nodes)
@@ -104,9 +111,33 @@ func TestEveryChangeOfVotersIsConfirmedP38(t *testing.T) {
 			if !errors.Is(err, errUnconfirmed) || errors.Is(err, cluster.ErrOutcomeUnknown) || !slices.Equal(asked, c.leaves) || !slices.Equal(leader.Servers(), before) {
 				t.Errorf("%s: %v, asked %v, servers %v", name, err, asked, leader.Servers())
 			}
+			if askedIn != leader.Term() {
+				t.Errorf("%s: asked for term %d in term %d", name, askedIn, leader.Term())
+			}
 		}
 		if err := leader.addServer(t.Context(), cluster.Server{ID: spare.ID, Addr: spare.Addr}); err != nil {
 			t.Errorf("a server without a vote: %v", err)
+		}
+	})
+}
+
+// Raft begins no change while the one before is not committed.
+func TestAChangeThatWaitsIsConfirmedAgainP38(t *testing.T) {
+	inMeeting(t, "four times in a lease", []twist{bothVote}, func(m *meeting) {
+		m.raft().AddNonvoter("d", "d", 0, 0) // b never answers
+		confirmations := 0
+		m.confirms = func(uint64, []cluster.Server) error {
+			confirmations++
+			return nil
+		}
+		for _, agent := range []Coordinator{m, nil} {
+			m.agent = agent
+			ctx, cancel := context.WithCancel(m.t.Context())
+			time.AfterFunc(testLease*7/8, cancel)
+			m.wantError(m.addServer(ctx, cluster.Server{ID: "c", Addr: "c", Voter: true}), context.Canceled)
+			time.Sleep(testLease) // no further attempt follows
+			synctest.Wait()
+			m.want("confirmations", confirmations, 4)
 		}
 	})
 }

@@ -72,10 +72,10 @@ func TestMain(m *testing.M) {
 // testAgent is the coordinator of a store under test.
 type testAgent struct {
 	api     http.Handler
-	refuses error        // what Admit returns
-	admits  func() error // if set, it decides in place of refuses
+	refuses error                                               // what Admit returns
+	admits  func(cluster.Join) (settled func(error), err error) // if set, it is Admit
 	// confirms is ConfirmedBy. Nil: all voters confirm.
-	confirms func(voters []cluster.Server) error
+	confirms func(term uint64, voters []cluster.Server) error
 }
 
 func (a testAgent) PeerAPI() http.Handler {
@@ -85,18 +85,18 @@ func (a testAgent) PeerAPI() http.Handler {
 	return a.api
 }
 
-func (a testAgent) Admit(context.Context, cluster.Join) (func(error), error) {
+func (a testAgent) Admit(_ context.Context, j cluster.Join) (func(error), error) {
 	if a.admits != nil {
-		return func(error) {}, a.admits()
+		return a.admits(j)
 	}
 	return func(error) {}, a.refuses
 }
 
-func (a testAgent) ConfirmedBy(_ uint64, voters []cluster.Server) error {
+func (a testAgent) ConfirmedBy(term uint64, voters []cluster.Server) error {
 	if a.confirms == nil {
 		return nil
 	}
-	return a.confirms(voters)
+	return a.confirms(term, voters)
 }
 
 func (a testAgent) GiveUp(*cluster.State) []byte { return nil }

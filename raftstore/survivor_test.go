@@ -1,38 +1,148 @@
 package raftstore
 
 import (
+	"strconv"
 	"testing"
+
+	"github.com/hashicorp/raft"
 
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )
 
-// What one of two nodes needs without a leader outlives its process: whether it heard the other one, and
-// the commands in its log.
-func TestANodeWithoutALeaderKnowsItsLog(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, transport.GenerateKey(), "n1", freeAddress(t)).start()
-	settle(t, []*node{n})
-	if n.Armed() {
-		t.Error("a new node is armed")
-	}
-	if err := n.SetArmed(true); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: "n1"}}); err != nil {
-		t.Fatal(err)
-	}
-	want := n.State().Epoch
-	n.stop()
-	s, err := Open(n.options)
+// reopen ends the process of a store that does not run, and returns the store of the next one.
+func reopen(t *testing.T, s *Store) *Store {
+	t.Helper()
+	_ = s.Close() // the test may have closed it
+	next, err := Open(s.options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
-	if !s.Armed() {
-		t.Error("not armed after a restart")
+	t.Cleanup(func() { _ = next.Close() })
+	return next
+}
+
+func openNew(t *testing.T) *Store {
+	t.Helper()
+	s, err := Open(newNode(t, transport.GenerateKey(), "n1", freeAddress(t)).options)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if st := s.Newest(); st.Epoch != want || st.Nodes["n1"].Name != "n1" {
-		t.Errorf("epoch %d and nodes %v, want epoch %d", st.Epoch, st.Nodes, want)
+	return s
+}
+
+func TestTheDiskKnowsWhetherTheNodeIsArmedS7(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openNew(t)
+		if s.Armed() {
+			t.Error("a new node is armed")
+		}
+		for _, armed := range []bool{true, false, true} {
+			err := s.SetArmed(armed)
+			stored, _ := s.disk.db.Get([]byte("EarshotArmed")) // disks have this key, so it never changes
+			if err != nil || s.Armed() != armed || string(stored) != strconv.FormatBool(armed) {
+				t.Errorf("set to %v: the store has %v and its database %q: %v", armed, s.Armed(), stored, err)
+			}
+			s.Close()
+			err = s.SetArmed(!armed)
+			if err == nil || s.Armed() != armed {
+				t.Errorf("set to %v, and after a failed write %v: %v", armed, s.Armed(), err)
+			}
+			s = reopen(t, s)
+			if s.Armed() != armed {
+				t.Errorf("set to %v, and after a restart %v", armed, s.Armed())
+			}
+		}
+	})
+}
+
+// An illegibleDisk cannot read one key.
+type illegibleDisk struct {
+	*flakyDisk
+	key string
+}
+
+func (d illegibleDisk) Get(key []byte) ([]byte, error) {
+	if string(key) == d.key {
+		return nil, errMedium
 	}
+	return d.flakyDisk.Get(key)
+}
+
+// A node must not start as if it had saved nothing.
+func TestAStoreThatCannotReadItsDiskDoesNotOpenS7O12Q4(t *testing.T) {
+	open := func(d illegibleDisk) error {
+		parts := Parts{Disk: d, Snapshots: d, Network: fixedNetwork{}}
+		_, err := Assemble(Options{Name: "a", Listen: at(1), Lease: testLease}, parts)
+		return err
+	}
+	for _, key := range [][]byte{keyArmed, keyRoles, keyOrigins} {
+		asVoter(t, string(key), func(v *loneVoter) {
+			v.wantError(open(illegibleDisk{v.lostCluster(), string(key)}), errMedium)
+		})
+	}
+	asVoter(t, "its log or its snapshots", func(v *loneVoter) {
+		d := illegibleDisk{flakyDisk: v.lostCluster()}
+		const savesProcess = 1 // the last access, which may fail
+		d.failsIn = 0
+		v.wantError(open(d), nil)
+		for failing := range -d.failsIn - savesProcess {
+			d.failsIn = failing + 1
+			v.wantError(open(d), errMedium)
+		}
+	})
+}
+
+// One of two nodes goes by the commands in its log, also before Raft runs.
+func TestANodeWithoutALeaderKnowsItsLogS8(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		_, n := newCluster(t, 1)
+		_, err := n.Propose(t.Context(), cluster.Command{Join: &cluster.Join{Name: "n2", ServerID: "2"}})
+		want := n.State()
+		n.stop()
+		s := reopen(t, n.Store)
+		if st := s.Newest(); err != nil || st.Index != want.Index || st.Sum() != want.Sum() {
+			t.Errorf("the state is %+v, want %+v: %v", st, want, err)
+		}
+		if s.State().Index != 0 || !s.LeaderHeard().IsZero() {
+			t.Errorf("without a leader, %d is committed, and one was heard at %v", s.State().Index, s.LeaderHeard())
+		}
+	})
+}
+
+func TestTheNewestStateFollowsTheLogQ3(t *testing.T) {
+	asVoter(t, "it grows, and its end is replaced", func(v *loneVoter) {
+		v.write(raft.Log{Type: raft.LogNoop})
+		v.write(joinEntry("c"))
+		v.want("nodes", namesIn(v.Newest()), "abc")
+		v.want("committed nodes", namesIn(v.State()), "ab")
+		v.medium.onRead = func(index uint64) { v.t.Errorf("entry %d is read again", index) }
+		v.want("nodes again", namesIn(v.Newest()), "abc")
+		v.medium.onRead = nil
+		v.wantError(v.raftLog.DeleteRange(4, 4), nil)
+		v.write(joinEntry("d"))
+		v.want("with another entry at that index", namesIn(v.Newest()), "abd")
+		v.write(joinEntry("e"))
+		v.want("with a further one", namesIn(v.Newest()), "abde")
+	})
+	for name, spoil := range map[string]func(*loneVoter){
+		"an unreadable command": func(v *loneVoter) { v.write(raft.Log{Data: []byte("?")}) },
+		"a failed read": func(v *loneVoter) {
+			v.write(joinEntry("x"))
+			v.medium.unreadable = 4
+		},
+	} {
+		asVoter(t, "it stops at "+name, func(v *loneVoter) {
+			v.write(joinEntry("c"))
+			spoil(v)
+			v.write(joinEntry("d"))
+			v.want("nodes", namesIn(v.Newest()), "abc")
+			v.want("index", v.Newest().Index, uint64(3))
+		})
+	}
+	asVoter(t, "a snapshot replaces the log meanwhile", func(v *loneVoter) {
+		v.write(joinEntry("c"))
+		v.medium.onRead = func(uint64) { v.wantError(v.restore(stateOf(9, "xy")), nil) }
+		v.want("nodes", namesIn(v.Newest()), "xy")
+	})
 }

@@ -98,6 +98,7 @@ func TestATransferEndsWithTheLead(t *testing.T) {
 			end(v, peers)
 			v.signal()
 			v.wantError(<-result, nil)
+			v.want("listeners that are left", len(v.listeners), 0)
 		})
 	}
 	asVoter(t, "it never had the lead", func(v *loneVoter) {

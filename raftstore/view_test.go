@@ -1,9 +1,17 @@
 package raftstore
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
 )
 
 // A node that cannot read its weight joins with the one that the cluster knows.
@@ -24,4 +32,167 @@ func TestUnknownWeightIsTheOneThatTheClusterKnows(t *testing.T) {
 	if got := s.ownWeight(); got != 0 {
 		t.Errorf("a last resort has weight %d", got)
 	}
+}
+
+func TestAProcessStartsAboveTheNumberThatWasSavedV1(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openNew(t)
+		first, id := s.Process(), s.ServerID()
+		s = reopen(t, s) // at the same time
+		if first < time.Now().UnixNano() || s.Process() <= first || s.ServerID() != id {
+			t.Errorf("server %s has process %d, and then server %s has %d", id, first, s.ServerID(), s.Process())
+		}
+		taken := first + int64(24*time.Hour)
+		err := s.SaveProcess(taken)
+		s.Close()
+		if err != nil || s.SaveProcess(taken+1) == nil {
+			t.Errorf("a write fails with %v, or one to a closed store does not", err)
+		}
+		if got := reopen(t, s).Process(); got <= taken {
+			t.Errorf("process %d after %d", got, taken)
+		}
+	})
+}
+
+func TestANodeIsWhatItsOptionsSayI1(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openNew(t)
+		s.options.JoinOnly, s.options.Witness, s.options.Weight = true, true, 7
+		s = reopen(t, s)
+		if !s.joinOnly || s.ownJoin().Weight != 7 {
+			t.Errorf("it only joins: %v, with weight %d", s.joinOnly, s.ownJoin().Weight)
+		}
+		err := errors.Join(os.WriteFile(filepath.Join(s.options.DataDir, LeaveToForm), nil, 0o600), s.disk.bootstrap(s.Listen()))
+		s = reopen(t, s)
+		if err != nil || s.joinOnly {
+			t.Errorf("it only joins, although it may form a cluster: %v", err)
+		}
+		s.Close()
+		s.options.Witness = false
+		if _, err := Open(s.options); !errors.Is(err, ErrOtherRole) {
+			t.Errorf("a witness becomes a node: %v", err)
+		}
+	})
+}
+
+func TestOnlyANodeWithAPortInvitesI7(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openNew(t)
+		defer s.Close()
+		i := transport.Invitation{Until: time.Now().Add(time.Minute)}
+		if code, err := s.Invite(i); err != nil || code == (transport.Code{}) {
+			t.Errorf("code %v: %v", code, err)
+		}
+		simulated := Store{network: fixedNetwork{}}
+		if _, err := simulated.Invite(i); err == nil {
+			t.Error("a simulated node invites")
+		}
+	})
+}
+
+// signalled takes the signal of Changed, if there is one.
+func signalled(changed <-chan struct{}) bool {
+	select {
+	case <-changed:
+		return true
+	default:
+		return false
+	}
+}
+
+func TestEachListenerHearsOfANewStateP3(t *testing.T) {
+	asVoter(t, "until it leaves", func(v *loneVoter) {
+		first, _ := v.Changed()
+		second, leave := v.Changed()
+		third, _ := v.Changed()
+		heard := func() [3]bool { return [3]bool{signalled(first), signalled(second), signalled(third)} }
+		v.want("at first", heard(), [3]bool{})
+		v.commit(joinEntry("c"))
+		v.commit(joinEntry("d"))
+		v.want("after two changes", heard(), [3]bool{true, true, true})
+		v.want("a second signal", heard(), [3]bool{})
+		leave()
+		v.commit(joinEntry("e"))
+		v.want("after one has left", heard(), [3]bool{true, false, true})
+	})
+}
+
+// follow returns the leadership that a listener of the node has read at its last signal.
+func (n *node) follow() func() cluster.Leadership {
+	changed, leave := n.Changed()
+	s, ctx := n.Store, n.t.Context()
+	seen := make(chan cluster.Leadership)
+	go func() {
+		defer leave()
+		for last := s.Leadership(); ctx.Err() == nil; {
+			select {
+			case <-changed:
+				last = s.Leadership()
+			case seen <- last:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return func() cluster.Leadership {
+		synctest.Wait()
+		return <-seen
+	}
+}
+
+func TestEveryNodeTellsWhoLeadsP2P6(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes, old := newCluster(t, 3)
+		told := map[*node]func() cluster.Leadership{}
+		for _, n := range nodes {
+			told[n] = n.follow()
+		}
+		time.Sleep(testLease)
+		began, oldTerm := time.Now(), old.Term()
+		if err := old.Transfer(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		leader := settle(t, nodes)
+		elected := time.Now()
+		time.Sleep(testLease)
+		for _, n := range nodes {
+			got := told[n]()
+			want := cluster.Leadership{Term: oldTerm + 1, Addr: leader.Listen(), ServerID: leader.ServerID()}
+			if n == leader && !got.Since.Before(began) && !got.Since.After(elected) {
+				want.Self, want.Since = true, got.Since
+			}
+			if got != want || n.Term() != want.Term {
+				t.Errorf("%s tells %+v in term %d, want %+v", n.options.Name, got, n.Term(), want)
+			}
+			server := cluster.Server{ID: n.ServerID(), Addr: n.options.Listen, Voter: true}
+			if !slices.Contains(old.Servers(), server) {
+				t.Errorf("%+v is not among %+v", server, old.Servers())
+			}
+		}
+
+		for _, n := range nodes {
+			if n != old {
+				n.stop()
+			}
+		}
+		if got := told[leader](); got != (cluster.Leadership{}) || leader.Term() != 0 || leader.Servers() != nil {
+			t.Errorf("a stopped leader tells %+v in term %d, of %v", got, leader.Term(), leader.Servers())
+		}
+		stopped := time.Now()
+		testenv.Eventually(t, "no leader", func() bool { return told[old]() == cluster.Leadership{Term: old.Term()} })
+		if heard := old.LeaderHeard(); !heard.After(elected) || heard.After(stopped) {
+			t.Errorf("the leader was heard at %v, but led from %v to %v", heard, elected, stopped)
+		}
+	})
+}
+
+// Raft changes its role and its term a moment before the store learns of that.
+func TestOnlyTheLeaderOfTheTermSaysThatItLeadsP2(t *testing.T) {
+	inMeeting(t, "it led an earlier term", nil, func(m *meeting) {
+		m.leads.Store(&cluster.Leadership{Self: true, Term: m.Term() - 1})
+		m.want("leadership", m.Leadership(), cluster.Leadership{Term: m.Term()})
+	})
+	asVoter(t, "it has stepped down", func(v *loneVoter) {
+		v.leads.Store(&cluster.Leadership{Self: true, Term: v.Term()})
+		v.want("leadership", v.Leadership(), cluster.Leadership{Term: v.Term()})
+	})
 }

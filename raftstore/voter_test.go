@@ -24,6 +24,9 @@ type loneVoter struct {
 type faultyLog struct {
 	raft.LogStore
 	writeError error
+	endError   error // of LastIndex
+	onWrite    func()
+	unreadable uint64 // the index of an entry that is read with an error
 	onRead     func(index uint64)
 }
 
@@ -31,14 +34,33 @@ func (l *faultyLog) StoreLogs(entries []*raft.Log) error {
 	if l.writeError != nil {
 		return l.writeError
 	}
+	if l.onWrite != nil {
+		l.onWrite()
+	}
 	return l.LogStore.StoreLogs(entries)
+}
+
+func (l *faultyLog) DeleteRange(first, last uint64) error {
+	if l.writeError != nil {
+		return l.writeError
+	}
+	return l.LogStore.DeleteRange(first, last)
+}
+
+func (l *faultyLog) LastIndex() (uint64, error) {
+	last, err := l.LogStore.LastIndex()
+	return last, errors.Join(err, l.endError)
 }
 
 func (l *faultyLog) GetLog(index uint64, entry *raft.Log) error {
 	if l.onRead != nil {
 		l.onRead(index)
 	}
-	return l.LogStore.GetLog(index, entry)
+	err := l.LogStore.GetLog(index, entry)
+	if index == l.unreadable {
+		return errMedium
+	}
+	return err
 }
 
 // asVoter runs a subtest with a fake clock.
@@ -49,7 +71,7 @@ func asVoter(t *testing.T, name string, test func(*loneVoter)) {
 }
 
 func newLoneVoter(t *testing.T) *loneVoter {
-	s := &Store{began: time.Now(), promises: promises{until: map[string]time.Time{}}}
+	s := &Store{log: logger("a"), began: time.Now(), promises: promises{until: map[string]time.Time{}}}
 	s.disk = &disk{rec: record{ServerID: "a"}, snapshots: raft.NewInmemSnapshotStore()}
 	s.state.Store(cluster.NewState())
 	v := &loneVoter{Store: s, t: t, medium: &faultyLog{LogStore: raft.NewInmemStore()}}
