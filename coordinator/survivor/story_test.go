@@ -33,7 +33,9 @@ func (all stories) check(t *testing.T, topics ...string) {
 				w := newWorld(t)
 				w.topics = topics
 				story.script(w)
+				w.mu.Lock()
 				got := w.String()
+				w.mu.Unlock()
 				if got != strings.Join(strings.Fields(story.want), " ") {
 					t.Errorf("\n got: %s\nwant: %s", got, story.want)
 				}
