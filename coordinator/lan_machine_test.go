@@ -83,7 +83,8 @@ type lanWire struct {
 	news, rulesChanged chan struct{}
 
 	interfaces      []string // on which it listens
-	beacons, relays [][]byte
+	beacons, relays [][]byte // that have come
+	sent            [][]byte
 	answered        bool
 	watched         [][]spec.Address // by each step of the survivor
 	closeError      error
@@ -138,6 +139,7 @@ func (w *lanWire) sendMessage(by spec.Address, message []byte, queue func(*lanWi
 }
 
 func (w *lanWire) SendBeacon(to []spec.Address, message []byte) error {
+	w.m.lan.locked(func() { w.sent = append(w.sent, message) })
 	return w.sendMessage(to[0], message, func(w *lanWire) *[][]byte { return &w.beacons })
 }
 

@@ -35,6 +35,11 @@ func TestWiredOneOfTwoServesUntilTheVoterReturnsS8S12(t *testing.T) {
 		l.start()
 		a, b := l.node("a"), l.node("b")
 		b.wantView("answers")
+		for _, beacon := range read(b, &b.agent.wire.sent) {
+			if !strings.Contains(string(beacon), "id-b") {
+				t.Fatalf("the survivor sends beside the segment test, which names the sender: %q", beacon)
+			}
+		}
 		a.powerOff()
 		l.awaitShares("web", "b6")
 		began := time.Now()
