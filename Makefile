@@ -75,9 +75,10 @@ GOTEST   = $(GO) test -json -vet=off
 E2E_PARALLEL ?= $(if $(filter 1 2,$(shell nproc)),6,8)
 # Labs with systemd are heavier, so half as many run at a time.
 HEAVY_PARALLEL = $(shell echo $$(( ($(E2E_PARALLEL) + 1) / 2 )))
-# The unit tier leaves out what needs the kernel (it imports nfttest), Git's history, or minutes of CPU time.
+# The unit tier leaves out what needs the kernel (it imports nfttest), Git's history, or minutes of CPU time,
+# and the tools whose tests build programs.
 UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
-             grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/release)[ /]' | cut -d' ' -f1)
+             grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/(release|mutants|seeded|testrun))[ /]' | cut -d' ' -f1)
 # These start no goroutine, and their long computations are ten times slower under the race detector.
 PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/coordinator/internal/promise earshot/cmd/earshot/importer
 NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
@@ -88,6 +89,13 @@ SEED    ?= 1
 SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make test" >&2; exit 1; }
 
+# These take half of the CPU time of the short tests without a kernel. So make test leaves them to make integration.
+SLOW_TESTS = SequencesOfCommands EitherOfTwoServesAlone NodesServeWithoutTCP OfTwoNodesTheWorkingOneWins StopAndStartOnAllNodes \
+  APlannedAbsenceIsNoFailure ServingNeedsNoDisk AStopCutsNoFlow OneOfTwoNodesTakesAllWithoutTCP AShutdownWithoutAQuorumWaits \
+  TheLastTwoNodesSurviveEachOther AVoterFromASnapshotTakes TheCheckerDecides AnEndedPairMakes StoppedNodesRefuseNobody \
+  LeaderEvensOutASkewedLoad AnUnknownWordGives ChangedConfigsGive WorkGrowsLinearly MovesOfASteadyLoadEnd
+SLOW     = ^Test($(shell echo $(SLOW_TESTS) | tr ' ' '|'))
+WITH_SLOW = $(addprefix earshot/,$(shell grep -rlE --include='*_test.go' '$(subst ^,^func ,$(SLOW))' . | xargs dirname | cut -c3- | sort -u))
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
 MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
              -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
@@ -109,14 +117,16 @@ unit: ## run the unit tests alone
 # The simulation takes longest, so it starts first.
 test: ## run the unit tests and the short simulation; as root also a drain and a failover: 3 minutes
 	@$(TESTRUN) \
-	  'SIMSWEEP=$(SEED) $(SEEDED) earshot/coordinator/sim $(filter $(BUBBLES),$(UNIT)) -json -vet=off -count=1 -short -p=2 -parallel=8 -timeout=1h $(TESTFLAGS) &' \
-	  '$(GOTEST) -count=1 -short -p 2 -parallel 8 -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT)) &' \
+	  'SIMSWEEP=$(SEED) $(SEEDED) earshot/coordinator/sim $(filter $(BUBBLES),$(UNIT)) -json -vet=off -count=1 -short -skip="$(SLOW)" -p=2 -parallel=8 -timeout=1h $(TESTFLAGS) &' \
+	  '$(GOTEST) -count=1 -short -skip="$(SLOW)" -p 2 -parallel 8 -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT)) &' \
 	  '$(if $(filter 0,$(shell id -u)),$(MAIN_JOB),$(LEFT_OUT))'
 
 tests: test
 
 # These need only CPU time.
 CPU_STEPS = \
+  'SIMSWEEP=$(SEED) $(SEEDED) $(filter $(BUBBLES),$(WITH_SLOW)) -json -vet=off -count=1 -short -run="$(SLOW)" -timeout=1h $(TESTFLAGS) &' \
+  '$(GOTEST) -count=1 -short -run="$(SLOW)" -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(WITH_SLOW)) &' \
   '$(SEEDED) earshot/coordinator/sim -json -vet=off -count=1 -short -run="^TestHunt\$$" -timeout=1h $(TESTFLAGS) -sim.bursts=40 &'
 # The end-to-end tests have real leases, so nothing runs beside them at their priority.
 LAB_STEPS = \
