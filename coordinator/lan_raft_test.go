@@ -186,6 +186,8 @@ type lanStore struct {
 	changed []chan struct{}
 	weight  int
 	halted  error
+	// meanwhile happens once, while the node makes its next request for a lease.
+	meanwhile func()
 }
 
 func (s *lanStore) State() *cluster.State          { return read(s.m, &s.applied) }
@@ -317,7 +319,14 @@ func (s *lanStore) Outlook(context.Context) raftstore.Outlook {
 
 // No scenario depends on the rest.
 
-func (s *lanStore) Digest() cluster.Digest                   { return cluster.Digest{} }
+func (s *lanStore) Digest() cluster.Digest {
+	event := take(s.m, &s.meanwhile)
+	if event != nil {
+		s.m.lan.locked(event)
+	}
+	return cluster.Digest{}
+}
+
 func (s *lanStore) FetchState(context.Context) error         { return nil }
 func (s *lanStore) ConfirmVote(context.Context) error        { return nil }
 func (s *lanStore) TestDisk(context.Context) error           { return nil }

@@ -168,6 +168,43 @@ func TestWiredLateAnswerConfirmsNoLaterRequestP2(t *testing.T) {
 	})
 }
 
+// A confirmation from before the lease's start could be older than another leader's election.
+func TestWiredFollowerConfirmsAfterItsLeaseHasBegunP2(t *testing.T) {
+	for _, laterTerms := range []uint64{0, 1} {
+		onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+			l.start()
+			b := l.node("b")
+			term := b.agent.store.Term()
+			b.suffer(faults{noTCP: true})
+			time.Sleep(l.timing.Renew) // so the next request is due
+			synctest.Wait()
+			l.locked(func() { b.agent.store.meanwhile = func() { b.term += laterTerms } })
+			var r protocol.Renewal
+			err := json.Unmarshal(b.agent.Answer(term, "id-a", []byte("{}")), &r)
+			if confirms := r.Confirms == term; err != nil || confirms != (laterTerms == 0) {
+				t.Errorf("%d later terms: the request confirms term %d of %d (%v)", laterTerms, r.Confirms, term, err)
+			}
+		})
+	}
+}
+
+// A leader may yet replace an entry that is not committed.
+func TestWiredLeaseAndChecksGoByCommittedEntriesP3(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		l.start()
+		b := l.node("b")
+		synctest.Wait()
+		committed := b.suppose(changeNode("b", func(n *cluster.Node) { n.Changed, n.RestartLease = 77, time.Second }))
+		n := b.facts()
+		if n.Changed() != 77 || !n.Restarting() {
+			t.Errorf("b has changed at %d, and restarts: %v", n.Changed(), n.Restarting())
+		}
+		if (knownStore{b.agent.store, n}).State() != committed {
+			t.Error("the checks go by the log's state of the same index")
+		}
+	})
+}
+
 // The wait for a dead leader counts from its last heartbeat, unless the voters have changed since.
 func TestWiredNextLeaderWaitsOneLeaseP6(t *testing.T) {
 	onLAN(t, "abcd", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {

@@ -139,6 +139,12 @@ func TestWhichWritesWaitForAPromiseQ2(t *testing.T) {
 			v.want("wait", time.Since(v.began), c.wait)
 		})
 	}
+	asVoter(t, "the replacement of a node that only the log has", func(v *loneVoter) {
+		v.write(joinEntry("c"))
+		v.want("promises", v.promiseTo(v.Newest().Nodes["c"]), true)
+		v.write(commandEntry(cluster.Command{Join: &cluster.Join{Name: "c", ServerID: "another", Lease: testLease}}))
+		v.want("wait", time.Since(v.began), promised)
+	})
 	asVoter(t, "new voters wait for the longest", func(v *loneVoter) {
 		for i := range 20 { // the order of a map must not matter
 			v.promises.give(cluster.Node{Name: fmt.Sprint(i), Lease: testLease}, 0)

@@ -69,6 +69,10 @@ func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 			do(claimer, stalls(300), wait(1000)),
 			`270 lease false; 300 revoke, close, end; 800 begin, open, serve, lease true`,
 		},
+		"it counts from before the beacons are read": {
+			do(claimer, takes("read", 190), wait(500)),
+			`270 lease false; 386 serve; 390 lease true; 470 lease false`,
+		},
 		"the peer serves":             {do(claimer, peerSays(leading), wait(200)), `50 revoke, close, end, lease false`},
 		"it says so by TCP":           {do(claimer, byTCP, wait(200)), `105 revoke, close, end; 110 lease false`},
 		"its kernel answers":          {do(claimer, kernelAnswers, wait(300)), `137.6 revoke, close, end; 140 lease false`},

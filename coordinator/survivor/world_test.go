@@ -404,6 +404,7 @@ func (w *world) SendBeacon(to []spec.Address, message []byte) error {
 }
 
 func (w *world) Beacons() [][]byte {
+	defer w.delay("read")
 	defer w.lock()()
 	all := w.inbox
 	w.inbox = nil
