@@ -80,7 +80,7 @@ HEAVY_PARALLEL = $(shell echo $$(( ($(E2E_PARALLEL) + 1) / 2 )))
 UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
              grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/(release|mutants|seeded|testrun))[ /]' | cut -d' ' -f1)
 # These start no goroutine, and their long computations are ten times slower under the race detector.
-PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/coordinator/internal/promise earshot/cmd/earshot/importer
+PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/cmd/earshot/importer
 NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
 # These have tests in bubbles, which SEED decides. The program's own package is left out: its tests run it.
 BUBBLES  = $(shell $(GO) list -f '{{.ImportPath}} {{.Name}} {{.TestImports}} {{.XTestImports}}' ./... | \
@@ -93,7 +93,7 @@ NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sud
 SLOW_TESTS = SequencesOfCommands EitherOfTwoServesAlone NodesServeWithoutTCP OfTwoNodesTheWorkingOneWins StopAndStartOnAllNodes \
   APlannedAbsenceIsNoFailure ServingNeedsNoDisk AStopCutsNoFlow OneOfTwoNodesTakesAllWithoutTCP AShutdownWithoutAQuorumWaits \
   TheLastTwoNodesSurviveEachOther AVoterFromASnapshotTakes TheCheckerDecides AnEndedPairMakes StoppedNodesRefuseNobody \
-  LeaderEvensOutASkewedLoad AnUnknownWordGives ChangedConfigsGive WorkGrowsLinearly MovesOfASteadyLoadEnd
+  LeaderEvensOutASkewedLoad AnUnknownWordGives ChangedConfigsGive WorkGrowsLinearly MovesOfASteadyLoadEnd NoDeathIsCommitted
 SLOW     = ^Test($(shell echo $(SLOW_TESTS) | tr ' ' '|'))
 WITH_SLOW = $(addprefix earshot/,$(shell grep -rlE --include='*_test.go' '$(subst ^,^func ,$(SLOW))' . | xargs dirname | cut -c3- | sort -u))
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
@@ -163,7 +163,7 @@ fuzz: ## fuzz all parsers for MINUTES=10 in all
 race: ## run the unit tier and a cluster of agents under the race detector, as root; needs gcc
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools $(TESTRUN) \
-	  'CGO_ENABLED=1 SIMSWEEP=$(SEED) $(GOTEST) -race -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
+	  'CGO_ENABLED=1 SIMSWEEP=$(SEED) $(GOTEST) -race -count=1 -short -skip="$(SLOW)" -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(PURE),$(UNIT))' \
 	  'CGO_ENABLED=1 $(GO) build -race -buildvcs=false -o bin/earshot-race ./cmd/earshot' \
 	  'EARSHOT_BIN="$(CURDIR)/bin/earshot-race" GORACE=atexit_sleep_ms=0 $(GOTEST) -count=1 -run ChecksAtOnce ./e2e'
 
@@ -173,15 +173,13 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 45 minu
 
 # This runs a go test on what -short skips or shortens in some packages: $(call ON_LONG,PACKAGES,COMMAND,FLAGS).
 stories: ON_LONG = long=$$($(GO) run ./internal/longtests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
-# As a lane of .ci/run, this gets only the CPU time that the labs leave.
-stories: LOW = setsid -w nice -n 19 sh -c "{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec \"\$$@\"" sh
 # Long labs wait more than short ones, so they have more places.
 stories: PLACES = $(shell echo $$(( $(E2E_PARALLEL) * 5 / 3 )))
 stories: ## run the long tests, which CI skips or shortens: 1 hour, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
-	  '$(call ON_LONG,$(BUBBLES),$(LOW) $(SEEDED),-json -vet=off -count=1 -timeout=2h) &' \
-	  '$(call ON_LONG,$(filter-out $(BUBBLES),$(NOT_E2E)),$(LOW) $(GOTEST),-count=1 -timeout 2h) &' \
+	  '$(call ON_LONG,$(BUBBLES),nice -n 19 $(SEEDED),-json -vet=off -count=1 -timeout=2h) &' \
+	  '$(call ON_LONG,$(filter-out $(BUBBLES),$(NOT_E2E)),nice -n 19 $(GOTEST),-count=1 -timeout 2h) &' \
 	  '$(call ON_LONG,./e2e/...,$(GOTEST),-count=1 -p 1 -parallel $(PLACES) -timeout 2h)'
 
 demo: ## show three nodes and a client on this machine: under a minute

@@ -71,7 +71,7 @@ func TestHunt(t *testing.T) {
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			for number := h.next(); number != 0; number = h.next() {
+			for number := h.nextCluster(); number != 0; number = h.nextCluster() {
 				h.add(huntInProcess(t, number))
 			}
 		})
@@ -92,9 +92,9 @@ type hunt struct {
 	cpu   time.Duration
 }
 
-// next returns the number of a cluster to run, or 0 at the end. A violation counts as a burst: a hunt must end even if
+// nextCluster returns the number of a cluster to run, or 0 at the end. A violation counts as a burst: a hunt must end even if
 // no cluster starts.
-func (h *hunt) next() uint64 {
+func (h *hunt) nextCluster() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	late := !h.end.IsZero() && time.Now().After(h.end)
