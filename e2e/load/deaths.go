@@ -19,6 +19,8 @@ var (
 	deathLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="(?:[^"]*giving its buckets away|node has stopped|node is forgotten)".* node=(\S+)`)
 	claimLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="peer unreachable: taking over all buckets".* silent=("[^"]*"|\S+)`)
 	lapseLine = regexp.MustCompile(`(?m)^time=(\S+) .*msg="lease lost.* served_by=promises`)
+	stepLine  = regexp.MustCompile(`(?m)^time=(\S+) .*msg="committed a step of the claim`)
+	failLine  = regexp.MustCompile(`(?m)^time=(\S+) .* event=fail node=(\S+)`)
 )
 
 const claimLogged = 250 * time.Millisecond
@@ -33,6 +35,7 @@ func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 		log := n.Log()
 		logs[n.Name] = log
 		declared.read(deathLine, log)
+		declared.addEntered(log)
 		claimed.read(claimLine, log)
 	}
 	for node, log := range logs {
@@ -51,6 +54,21 @@ func (d deaths) addLapses(node, log string) {
 		}
 	}
 	d[node] = append(d[node], lapses...)
+}
+
+// addEntered adds the deaths that a leader has committed as steps of a claim. The claimant logs nothing if that comes
+// before it serves. Other nodes may log the event long after the death, so only the one beside the step counts.
+func (d deaths) addEntered(log string) {
+	failed := deaths{}
+	failed.read(failLine, log)
+	for _, m := range stepLine.FindAllStringSubmatch(log, -1) {
+		at, err := time.Parse(time.RFC3339, m[1])
+		for node := range failed {
+			if err == nil && failed.between(node, at.Add(-claimLogged), at.Add(claimLogged)) {
+				d[node] = append(d[node], at)
+			}
+		}
+	}
 }
 
 func (d deaths) read(line *regexp.Regexp, log string) {
