@@ -89,13 +89,15 @@ SEED    ?= 1
 SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make test" >&2; exit 1; }
 
-# These take half of the CPU time of the short tests without a kernel. So make test leaves them to make integration.
-SLOW_TESTS = SequencesOfCommands EitherOfTwoServesAlone NodesServeWithoutTCP OfTwoNodesTheWorkingOneWins StopAndStartOnAllNodes \
-  APlannedAbsenceIsNoFailure ServingNeedsNoDisk AStopCutsNoFlow OneOfTwoNodesTakesAllWithoutTCP AShutdownWithoutAQuorumWaits \
-  TheLastTwoNodesSurviveEachOther AVoterFromASnapshotTakes TheCheckerDecides AnEndedPairMakes StoppedNodesRefuseNobody \
-  LeaderEvensOutASkewedLoad AnUnknownWordGives ChangedConfigsGive WorkGrowsLinearly MovesOfASteadyLoadEnd NoDeathIsCommitted
+# Of the simulation, make test runs the schedules of the rules for leases and moves, and make integration the others.
+MAIN_RULES = P[0-9]+\$$
+# Each of these takes several seconds of CPU time, so make test leaves them to make integration, too.
+SLOW_TESTS = APlannedAbsenceIsNoFailure ServingNeedsNoDisk AVoterFromASnapshotTakes LeaderEvensOutASkewedLoad NoDeathIsCommitted \
+  AnUnknownWordGives ChangedConfigsGive WorkGrowsLinearly MovesOfASteadyLoadEnd
 SLOW     = ^Test($(shell echo $(SLOW_TESTS) | tr ' ' '|'))
 WITH_SLOW = $(addprefix earshot/,$(shell grep -rlE --include='*_test.go' '$(subst ^,^func ,$(SLOW))' . | xargs dirname | cut -c3- | sort -u))
+# This runs the short tests of some packages. Of a schedule that repeats on several clusters, the seed picks one.
+ONE_REPEAT = SIMSWEEP=$(SEED) $(SEEDED) $(1) -json -vet=off -count=1 -short -timeout=1h $(TESTFLAGS)
 # A drain and a failover. The long lease is for a busy machine, and with EARSHOT_BIN no release is built.
 MAIN_JOB = $(GO) build -buildvcs=false -o bin/earshot ./cmd/earshot && EARSHOT_BIN="$(CURDIR)/bin/earshot" $(GOTEST) -count=1 -short \
              -run "TestOutAndInBreakNoConnection|TestOthersTakeOverFromADeadNode" $(TESTFLAGS) ./e2e -lease=3s
@@ -114,18 +116,21 @@ unit: ## run the unit tests alone
 	  '$(SEEDED) $(filter $(BUBBLES),$(UNIT)) -json -vet=off -p=2 -parallel=32 -timeout=10m $(TESTFLAGS) &' \
 	  '$(GOTEST) -short -p 3 -parallel 32 -timeout 10m $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT))'
 
-# The simulation takes longest, so it starts first.
-test: ## run the unit tests and the short simulation; as root also a drain and a failover: 3 minutes
+# The steps with a seed share what they compile, so one follows the other.
+test: ## run the unit tests and the main schedules of the simulation; as root also a drain and a failover: 2 minutes
 	@$(TESTRUN) \
-	  'SIMSWEEP=$(SEED) $(SEEDED) earshot/coordinator/sim $(filter $(BUBBLES),$(UNIT)) -json -vet=off -count=1 -short -skip="$(SLOW)" -p=2 -parallel=8 -timeout=1h $(TESTFLAGS) &' \
 	  '$(GOTEST) -count=1 -short -skip="$(SLOW)" -p 2 -parallel 8 -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT)) &' \
+	  '$(call ONE_REPEAT,$(filter $(BUBBLES),$(UNIT))) -skip="$(SLOW)" -parallel=8' \
+	  '$(call ONE_REPEAT,earshot/coordinator/sim) -run="$(MAIN_RULES)" -skip="$(SLOW)" &' \
 	  '$(if $(filter 0,$(shell id -u)),$(MAIN_JOB),$(LEFT_OUT))'
 
 tests: test
 
-# These need only CPU time.
+# These need only CPU time. A simulation uses one core, so it runs in parts.
 CPU_STEPS = \
-  'SIMSWEEP=$(SEED) $(SEEDED) $(filter $(BUBBLES),$(WITH_SLOW)) -json -vet=off -count=1 -short -run="$(SLOW)" -timeout=1h $(TESTFLAGS) &' \
+  '$(call ONE_REPEAT,earshot/coordinator/sim) -run="^TestA" -skip="$(MAIN_RULES)" &' \
+  '$(call ONE_REPEAT,earshot/coordinator/sim) -skip="^TestA|$(MAIN_RULES)" &' \
+  '$(call ONE_REPEAT,$(filter $(BUBBLES),$(WITH_SLOW))) -run="$(SLOW)" &' \
   '$(GOTEST) -count=1 -short -run="$(SLOW)" -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(WITH_SLOW)) &' \
   '$(SEEDED) earshot/coordinator/sim -json -vet=off -count=1 -short -run="^TestHunt\$$" -timeout=1h $(TESTFLAGS) -sim.bursts=40 &'
 # The end-to-end tests have real leases, so nothing runs beside them at their priority.
