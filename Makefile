@@ -117,7 +117,7 @@ unit: ## run the unit tests alone
 	  '$(GOTEST) -short -p 3 -parallel 32 -timeout 10m $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT))'
 
 # The steps with a seed share what they compile, so one follows the other.
-test: ## run the unit tests and the main schedules of the simulation; as root also a drain and a failover: 2 minutes
+test: ## run the unit tests and the main schedules of the simulation; as root also a drain and a failover: 3 minutes
 	@$(TESTRUN) \
 	  '$(GOTEST) -count=1 -short -skip="$(SLOW)" -p 2 -parallel 8 -timeout 1h $(TESTFLAGS) $(filter-out $(BUBBLES),$(UNIT)) &' \
 	  '$(call ONE_REPEAT,$(filter $(BUBBLES),$(UNIT))) -skip="$(SLOW)" -parallel=8' \
