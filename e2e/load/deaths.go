@@ -47,9 +47,8 @@ func deathsIn(l *lab.Lab) (declared, claimed deaths) {
 // addLapses adds the ends of a node's promised leases. The commit of its death has waited for them (rule Q2).
 func (d deaths) addLapses(node, log string) {
 	var lapses []time.Time
-	for _, m := range lapseLine.FindAllStringSubmatch(log, -1) {
-		at, err := time.Parse(time.RFC3339, m[1])
-		if err == nil && d.between(node, at.Add(-promisesLast), at) {
+	for _, at := range timesOf(lapseLine, log) {
+		if d.between(node, at.Add(-promisesLast), at) {
 			lapses = append(lapses, at)
 		}
 	}
@@ -61,14 +60,24 @@ func (d deaths) addLapses(node, log string) {
 func (d deaths) addEntered(log string) {
 	failed := deaths{}
 	failed.read(failLine, log)
-	for _, m := range stepLine.FindAllStringSubmatch(log, -1) {
-		at, err := time.Parse(time.RFC3339, m[1])
+	for _, at := range timesOf(stepLine, log) {
 		for node := range failed {
-			if err == nil && failed.between(node, at.Add(-claimLogged), at.Add(claimLogged)) {
+			if failed.between(node, at.Add(-claimLogged), at.Add(claimLogged)) {
 				d[node] = append(d[node], at)
 			}
 		}
 	}
+}
+
+// timesOf returns when a log has such a line.
+func timesOf(line *regexp.Regexp, log string) (times []time.Time) {
+	for _, m := range line.FindAllStringSubmatch(log, -1) {
+		at, err := time.Parse(time.RFC3339, m[1])
+		if err == nil {
+			times = append(times, at)
+		}
+	}
+	return times
 }
 
 func (d deaths) read(line *regexp.Regexp, log string) {
