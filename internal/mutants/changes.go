@@ -35,8 +35,11 @@ func (r *rewriter) changeExpression(e ast.Expr, parent ast.Node) string {
 // the arguments with an operator.
 func (r *rewriter) changeArgument(e ast.Expr, parent ast.Node, text string) string {
 	call, inCall := parent.(*ast.CallExpr)
+	if !inCall || r.isExemptCall(call) {
+		return text
+	}
 	isBoolean := r.hasType(e, "bool") || r.hasType(e, "untyped bool")
-	if !inCall || e == call.Fun || !isBoolean || isOperation(e) || r.isExemptCall(call) {
+	if !isBoolean || isOperation(e) {
 		return text
 	}
 	what := r.oneLine(e) + " for " + types.ExprString(call.Fun)
