@@ -127,8 +127,14 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	var left []queuedPacket
 	var questions []question
 	leased := len(packets) > 0 && q.Lease.Left(now) > 0
+	// After a restart, the kernel queues by a map that the state may not have yet. An old state lacks former owners (rule P11).
+	replays := o.index == 0 || st.Index < o.index
 	for _, p := range packets {
-		if next, guarded := q.guard.stepFor(p, leased); guarded {
+		next, guarded := q.guard.stepFor(p, leased)
+		if replays && !guarded {
+			next = stepWait
+		}
+		if guarded || replays {
 			switch {
 			case next == stepPass:
 				decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Pass})

@@ -117,6 +117,7 @@ func queueTestOf(t *testing.T, h *coordtest.History) *queueTest {
 	}
 	n := newNode("b", protocol.Timing{}, h, q.kernel, q.around)
 	q.packetQueue, q.store = &n.queue, n.shared.Store.(*coordtest.Store)
+	n.applier.published.Store(&openBuckets{index: h.State.Index})
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	go func() { _ = q.run(ctx) }()
@@ -179,6 +180,37 @@ func TestAHeldPacketWaitsForTheReleaseAndTheAnswer(t *testing.T) {
 			t.Errorf("verdict %d about a flow of nobody", v)
 		}
 	})
+}
+
+// An agent that has restarted replays its log, while the kernel queues by a newer map. In the old state, the bucket has
+// no former owner that could have the flow.
+func TestAPacketWaitsUntilTheLogHasTheKernelsMapP11(t *testing.T) {
+	for name, kernel := range map[string]*openBuckets{"before the first map": nil, "a state from before the map": {index: 1000}} {
+		synctest.Test(t, func(t *testing.T) {
+			h := coordtest.NewHistory(t)
+			h.Join("a", 1)
+			h.Join("b", 1)
+			h.Define("web", 1)
+			h.Pin("0", "b")
+			h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
+			q := queueTestOf(t, h)
+			q.applier.published.Store(kernel)
+			q.theirs[flowOf(spec.UDP, "192.0.2.1:1")] = true
+			q.packet(1, "192.0.2.1:1")
+			if v := q.after(queueRetry, 1); v != -1 {
+				t.Fatalf("%s: verdict %d by an old state", name, v)
+			}
+			q.seen(func() {
+				q.Pin("0", "a")
+				q.Pin("0", "b")
+			})
+			q.Board.Learn(coordtest.Released("a", 1000))
+			q.applier.published.Store(&openBuckets{index: q.State.Index})
+			if v := q.after(2*queueRetry, 1); v != spec.PeerOwns {
+				t.Errorf("%s: verdict %d about the former owner's flow", name, v)
+			}
+		})
+	}
 }
 
 func TestAQuestionWithoutAnAnswerCostsThePacketAndNoMore(t *testing.T) {
