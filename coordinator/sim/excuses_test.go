@@ -71,7 +71,7 @@ var excuses = [excuseCount]struct{ text, manual string }{
 		"several faults at once | none while any of them lasts",
 	},
 	restartLost: {
-		"I2: that bound has restart_lease on top, because a node lost its disk and its rules in a restart",
+		"I2: that bound has up to restart_lease on top, because a node lost its disk in a restart",
 		"A crash of the machine would go unnoticed until `restart_lease` ends",
 	},
 	historyLost: {

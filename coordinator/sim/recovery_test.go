@@ -65,16 +65,23 @@ func (j *checker) noteLastRepair() {
 	}
 	w := j.world
 	j.bound, j.waived, j.repaired = recoveryBound(w), allBuckets, time.Now()
-	if w.excusedIf(slices.ContainsFunc(w.all(), j.lostInRestart), restartLost) {
-		j.bound += w.timing.RestartLease
+	var unserved time.Duration
+	for _, n := range w.all() {
+		unserved = max(unserved, j.lostInRestart(n))
 	}
+	w.excusedIf(unserved > 0, restartLost)
+	j.bound += unserved
 }
 
-// lostInRestart reports whether a node has lost its disk and its lease while its agent restarted. It returns as a new
-// server, so the leader cannot know that the former one's kernel is silent. The caller holds the lock.
-func (j *checker) lostInRestart(n *node) bool {
-	silent := !time.Now().Before(j.openings[n.i].until)
-	return silent && n.wiped.Load() && j.log.Nodes[n.name].Restarting()
+// lostInRestart is for how long the leader may wait for a kernel that is silent, because the node has lost its disk while
+// its agent restarted. It returns as a new server, which cannot end that restart. A new leader counts the restart lease
+// from its election (rule P6). The caller holds the lock.
+func (j *checker) lostInRestart(n *node) time.Duration {
+	if !n.wiped.Load() || !j.log.Nodes[n.name].Restarting() {
+		return 0
+	}
+	stillServes := max(time.Until(j.openings[n.i].until), 0)
+	return j.world.timing.RestartLease - stillServes
 }
 
 // No TCP passes, and the checker is not told of that fault. The gap begins amid the faults, where it has no bound.
