@@ -180,12 +180,15 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 45 minu
 stories: ON_LONG = long=$$($(GO) run ./internal/longtests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
 # Long labs wait more than short ones, so they have more places.
 stories: PLACES = $(shell echo $$(( $(E2E_PARALLEL) * 5 / 3 )))
+# These need an idle machine, so they run before all else.
+stories: ALONE = ^($(shell grep -hE '^func Test|^.aloneTest' e2e/*_test.go | grep -B1 '^.aloneTest' | grep -oE '\bTest\w+' | paste -sd '|'))\$$
 stories: ## run the long tests, which CI skips or shortens: 1 hour, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
+	  '$(GOTEST) -count=1 -timeout 1h -run="$(ALONE)" $(TESTFLAGS) ./e2e' \
 	  '$(call ON_LONG,$(BUBBLES),nice -n 19 $(SEEDED),-json -vet=off -count=1 -timeout=2h) &' \
 	  '$(call ON_LONG,$(filter-out $(BUBBLES),$(NOT_E2E)),nice -n 19 $(GOTEST),-count=1 -timeout 2h) &' \
-	  '$(call ON_LONG,./e2e/...,$(GOTEST),-count=1 -p 1 -parallel $(PLACES) -timeout 2h)'
+	  '$(call ON_LONG,./e2e/...,$(GOTEST),-count=1 -p 1 -parallel $(PLACES) -timeout 2h -skip="$(ALONE)")'
 
 demo: ## show three nodes and a client on this machine: under a minute
 	@$(GO) run ./e2e/demo
