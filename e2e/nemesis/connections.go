@@ -74,6 +74,9 @@ func (c *campaign) findResets(w *load.Capture, mixed []string) error {
 	var broken []string
 	for _, line := range mixed {
 		ports, senders, _ := strings.Cut(line, ": frames came from ")
+		if strings.HasSuffix(ports, " to "+writerAt.String()) { // each move of the role is a cut, and the writer has its own judge
+			continue
+		}
 		excused := slices.ContainsFunc(byPorts[ports], func(q load.Question) bool {
 			return c.mayBreak(mixedConnection{q.Answered.Sub(c.momentZero), accepterOf(w, q), strings.Split(senders, " and ")})
 		})
