@@ -188,7 +188,7 @@ func (g *guests) giveClients(m *machine) {
 	g.t.Helper()
 	s, err := m.API.Status(g.t.Context())
 	g.must(err)
-	if s.Services[0].ActiveNode == "" {
+	if s.Services[0].Active == "" { // ActiveNode is empty during a move, too
 		awaitShares(g.t, "both have clients", g.both()...)
 		return
 	}
