@@ -149,6 +149,9 @@ type Store interface {
 	SaveProcess(process int64) error
 	// SharesHistory reports whether a living member has answered, and has the same history.
 	SharesHistory(ctx context.Context) bool
+	// Losses are what ended histories had, until ClearLosses says that an operator has seen them (rule P41).
+	Losses() []raftstore.Loss
+	ClearLosses() error
 	// Listen is the address at which this process runs.
 	Listen() string
 }

@@ -26,6 +26,7 @@ import (
 	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/internal/meter"
 	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
@@ -84,6 +85,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Observer: c.observer, Reporter: c.server.Reporter, ConfigOK: node.configOK, HTTPNames: node.file.httpNames,
 	}
 	c.proposer = services.NewProposer(cfg.Node, cfg.all(), store, node.client, log)
+	c.proposer.Lost = func() []cluster.Definition { return watch.LostServices(store.Losses()) }
 	c.pages = web.Pages(cfg.Node, c.meter, cfg.Page)
 	return c
 }
@@ -174,6 +176,9 @@ func (c *Coordinator) GiveUp(lost *cluster.State) (roles []byte) {
 	}
 	return c.node.ready.Memory().KeepBars(lost, c.node.cfg.Node)
 }
+
+// Answers reports whether this node answers clients. The store asks when its history ends.
+func (c *Coordinator) Answers() bool { return c.node.Answers() }
 
 // AnnounceAgain tells the network where the addresses are. The store calls it when another machine has stopped serving them.
 func (c *Coordinator) AnnounceAgain() { c.node.handoff.AnnounceAgain() }

@@ -331,6 +331,8 @@ func (s *lanStore) FetchState(context.Context) error         { return nil }
 func (s *lanStore) ConfirmVote(context.Context) error        { return nil }
 func (s *lanStore) TestDisk(context.Context) error           { return nil }
 func (s *lanStore) SharesHistory(context.Context) bool       { return true }
+func (s *lanStore) Losses() []raftstore.Loss                 { return nil }
+func (s *lanStore) ClearLosses() error                       { return s.unexpected("ClearLosses", "") }
 func (s *lanStore) Resign()                                  {}
 func (s *lanStore) Expel(_ context.Context, id string) error { return s.unexpected("Expel", id) }
 func (s *lanStore) Reach(_ context.Context, at string) error { return s.unexpected("Reach", at) }

@@ -55,6 +55,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		all = append(all, n.handshakes.Warnings()...)
 	}
 	all = append(all, n.others.Warnings()...)
+	all = append(all, watch.LossWarnings(st, n.store.Losses())...)
 	current, _, _ := n.holder.Status(time.Now())
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
 		return all

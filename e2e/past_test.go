@@ -342,8 +342,9 @@ func TestAWholeClusterIsRolledBackOnPurpose(t *testing.T) {
 	mustDo(t, n.Wipe(), os.CopyFS(n.Config.DataDir, os.DirFS(image)))
 	command(t, n, "recover", "--config", n.ConfigFile(), "--yes")
 	mustDo(t, n.Start(), n.AwaitReady(formLimit), l.StartAll())
+	statusSays(t, n, "n2 gave up a history", "n3 gave up a history", "service new existed")
+	command(t, n, "status", "--seen")
 	allHealthy(t, 1, l.Nodes...)
-	mustSay(t, l.Nodes[1].Log(), "service new existed")
 
 	// The manual's undo, after the others have rejoined.
 	for _, each := range l.Nodes {

@@ -23,6 +23,7 @@ type origin struct {
 	ServerID string   `json:"server_id"`
 	Index    uint64   `json:"index"`             // that it knew to be committed
 	Members  []string `json:"members,omitempty"` // the server ids of its cluster
+	Order    entrySum `json:"order,omitzero"`    // the last one in its log
 }
 
 // loneChanges is how many changes of a lone voter do not count. Without a peer it declares deaths and moves buckets,
@@ -48,6 +49,38 @@ func nameOf(st *cluster.State, id string) string {
 		}
 	}
 	return ""
+}
+
+// isApartFrom reports that two clusters were made apart, with the same key. Each has drawn its own server ids, and the
+// seeds of its services. The seeds outlast a recovery and the replacement of all disks.
+func (h history) isApartFrom(other history) bool {
+	return !overlap(h.serverIDs(), other.serverIDs()) && !overlap(h.seeds(), other.seeds())
+}
+
+// serverIDs are all that the history knows of, also from before a recovery.
+func (h history) serverIDs() []string {
+	all := []string{h.ServerID}
+	for _, n := range h.state.Nodes {
+		all = append(all, n.ServerID)
+	}
+	for _, server := range serversOf(h.Servers) {
+		all = append(all, server.ID)
+	}
+	for _, o := range h.Origins {
+		all = append(all, o.Members...)
+	}
+	return slices.DeleteFunc(all, func(id string) bool { return id == "" })
+}
+
+func (h history) seeds() (all []uint32) {
+	for _, v := range h.state.Services {
+		all = append(all, v.Seed)
+	}
+	return all
+}
+
+func overlap[T comparable](some, others []T) bool {
+	return slices.ContainsFunc(some, func(one T) bool { return slices.Contains(others, one) })
 }
 
 // hasGivenUp reports that a recovery has left the other node's name without a data directory.
@@ -77,6 +110,8 @@ func (h history) lagsBehind(other history) bool {
 // entry of the peer, and that Raft will not bring it.
 func (h history) losesTo(peer history, forked bool) bool {
 	switch {
+	case h.isApartFrom(peer): // their indices and epochs say nothing of each other
+		return false
 	case peer.hasLaterDiskOf(h):
 		return true
 	case h.hasLaterDiskOf(peer):
@@ -96,7 +131,7 @@ func (h history) losesTo(peer history, forked bool) bool {
 	case peer.hasGivenUp(h) || h.hasGivenUp(peer): // both were recovered
 		return h.isOlder(peer)
 	}
-	// All disks have been replaced since. Or it is another cluster with the same key, which must not end one that has a quorum.
+	// All disks have been replaced since. Or an operator has given another cluster the same seed: that must not end one that has a quorum.
 	return h.votesAlone() && !peer.Leaderless && peer.state.Index > h.state.Index
 }
 
@@ -155,7 +190,7 @@ func (h history) isRecoveredFrom(old history) bool {
 	return sharesMember && (h.hasGivenUp(old) || !h.Leaderless)
 }
 
-// sharesPast is false for a cluster that was built anew with the same names and key.
+// sharesPast is false for a cluster that was built anew with the same names, key and seed.
 func (h history) sharesPast(old history) bool {
 	known := func(id string) bool { return nameOf(old.state, id) != "" }
 	wasRecovered := skipsGap(0, old.state.Index) // so it has none of its first ids

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -68,9 +69,9 @@ func copyFile(from, to string) error {
 	return errors.Join(err, target.Sync(), target.Close())
 }
 
-// lostChanges words what operators had set otherwise in the lost state.
-func lostChanges(lost, kept *cluster.State) string {
-	var all []string
+// lostChanges words what operators had set otherwise in the lost state. The services that are gone come first.
+func lostChanges(lost, kept *cluster.State) []string {
+	var gone, all []string
 	note := func(differs bool, format string, args ...any) {
 		if differs {
 			all = append(all, fmt.Sprintf(format, args...))
@@ -79,7 +80,9 @@ func lostChanges(lost, kept *cluster.State) string {
 	for name, v := range lost.Services {
 		now, stays := kept.Services[name]
 		differences := v.Differences(now.Definition)
-		note(!stays, "service %s existed at %s", name, v.Address.Addr())
+		if !stays {
+			gone = append(gone, fmt.Sprintf("service %s existed at %s", name, v.Address.Addr()))
+		}
 		note(stays && len(differences) > 0, "service %s had %s", name, strings.Join(differences, " and "))
 		note(stays && pinsOf(v) != pinsOf(now), "service %s had other pins", name)
 		note(stays && v.FollowsPrimary() && v.Map.At(0).Owner != now.Map.At(0).Owner, "%s was the primary of %s", v.Map.At(0).Owner, name)
@@ -97,10 +100,12 @@ func lostChanges(lost, kept *cluster.State) string {
 		_, was := lost.Nodes[name]
 		note(!was, "%s was no member", name)
 	}
-	note(len(all) == 0, "nothing")
+	slices.Sort(gone)
 	slices.Sort(all)
-	return strings.Join(all, "; ")
+	return append(gone, all...)
 }
+
+func inWords(changes []string) string { return cmp.Or(strings.Join(changes, "; "), "nothing") }
 
 func pinsOf(v cluster.Service) string {
 	var pins strings.Builder

@@ -47,10 +47,10 @@ func TestTheLostChangesAreNamedP41(t *testing.T) {
 	lost.Removed = map[string]bool{"old": true}
 	lost.Services["new"], kept.Services["old"] = serviceWith(t, "a", ""), serviceWith(t, "a", "")
 	lost.Services["db"], kept.Services["db"] = serviceWith(t, "a", "a"), serviceWith(t, "b", "")
-	want := "a was out; a was the primary of db; b was in; c was a member; d was no member; " +
-		"service db had other pins; service new existed at 192.0.2.1; service old was removed"
+	want := "service new existed at 192.0.2.1; a was out; a was the primary of db; b was in; c was a member; d was no member; " +
+		"service db had other pins; service old was removed"
 	for other, want := range map[*cluster.State]string{kept: want, lost: "nothing"} {
-		got := lostChanges(lost, other)
+		got := inWords(lostChanges(lost, other))
 		if got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
@@ -78,8 +78,8 @@ func TestOnlyWhatAnOperatorCanRepeatIsNamedP41(t *testing.T) {
 	}
 	before.Definition, now.Definition = cluster.Definition{Buckets: 1}, cluster.Definition{Buckets: 2}
 	lost.Services["web"], kept.Services["web"] = before, now
-	got := lostChanges(lost, kept)
-	want := "c was a member; service gone existed at 192.0.2.1; service web had buckets: 1, not 2"
+	got := inWords(lostChanges(lost, kept))
+	want := "service gone existed at 192.0.2.1; c was a member; service web had buckets: 1, not 2"
 	if got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -16,6 +16,11 @@ import (
 
 const pathGone = "/form/gone"
 
+// A goneRequest has a loss if the sender may not join the receiver's history. 0.6.0 does not read it.
+type goneRequest struct {
+	Loss *Loss `json:"loss,omitempty"`
+}
+
 // An announcer is a Coordinator that has addresses.
 type announcer interface{ AnnounceAgain() }
 
@@ -28,21 +33,54 @@ func (s *Store) endIfCopied(err error) error {
 	return nil
 }
 
+// depart runs when the history has ended, and Raft still runs. It returns what is lost, or nil.
+func (s *Store) depart(ctx context.Context, e ending) *Loss {
+	var telling sync.WaitGroup
+	defer telling.Wait()
+	telling.Go(func() { s.tellGone(ctx, e.at) })
+	if e.at != "" {
+		telling.Go(func() { s.tellMembers(ctx, e.at) })
+	}
+	loss := s.lossBy(ctx, e)
+	if loss != nil && e.isRefusal() {
+		s.handOver(ctx, e.at, loss)
+	}
+	return loss
+}
+
+// handOver leaves a loss with the winner, because no status will show this node again.
+func (s *Store) handOver(ctx context.Context, winner string, loss *Loss) {
+	s.log.Warn("this node's history had services that its cluster lacks", "lost", inWords(loss.Changes))
+	err := s.post(ctx, winner, pathGone, goneRequest{Loss: loss}, &struct{}{})
+	if err != nil {
+		s.log.Error("cannot tell the cluster of these services", "listen", winner, "error", err)
+	}
+}
+
 func (s *Store) tellGone(ctx context.Context, winner string) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease))
 	defer cancel()
 	original, _ := s.past.original.Load().(string) // only a clone has one
 	var telling sync.WaitGroup
 	for _, address := range distinctOthers(s.addr(), slices.Concat(s.members(), []string{winner, original})) {
-		telling.Go(func() { _ = s.post(ctx, address, pathGone, struct{}{}, &struct{}{}) }) // announcements repeat anyway
+		telling.Go(func() { _ = s.post(ctx, address, pathGone, goneRequest{}, &struct{}{}) }) // announcements repeat anyway
 	}
 	telling.Wait()
 }
 
-func (s *Store) serveGone(w http.ResponseWriter, _ *http.Request) {
+func (s *Store) serveGone(w http.ResponseWriter, r *http.Request) {
 	agent, announces := s.agent.(announcer)
 	if announces {
 		agent.AnnounceAgain()
+	}
+	var q goneRequest
+	err := jsonhttp.ReadRequest(w, r, &q)
+	if err == nil {
+		err = s.noteLoss(q.Loss)
+	}
+	if err != nil {
+		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
+		return
 	}
 	jsonhttp.Respond(w, http.StatusOK, struct{}{})
 }

@@ -1,9 +1,11 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"sync"
 
@@ -35,15 +37,21 @@ func (q meetRequest) showsFork(lead cluster.Leadership) bool {
 var (
 	errPeerYields = errors.New("the other node gives up its history")
 	errUnsettled  = errors.New("the other node has another history of the cluster")
+	errApart      = fmt.Errorf("%w: the two were made apart", errUnsettled)
 )
 
 // An ending is why this node's history does not go on.
 type ending struct {
 	err    error
-	winner history // for ErrRolledBack
+	winner history // if there was a comparison
 	at     string  // the winner's address
 	roles  []byte
+	served bool // the node answered clients until then
+	loss   *Loss
 }
+
+// isRefusal reports that the node cannot go on in the winner's history.
+func (e ending) isRefusal() bool { return !errors.Is(e.err, ErrRolledBack) }
 
 // meet compares this node's history with that at an address, and returns the server id there. With doubt, it compares
 // them also if this node lacks nothing.
@@ -71,6 +79,10 @@ func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string
 	ctx, cancel := s.past.unhurried()
 	defer cancel()
 	err = s.judge(ctx, address, s.mustHaveAll)
+	if errors.Is(err, errApart) { // asked to compare, 0.6.0 might give way
+		s.limit.Log(slog.LevelWarn, "apart "+address, "a node belongs to another cluster with the same key", "node", peer.Name, "listen", address)
+		return peer.ServerID, err
+	}
 	if !errors.Is(err, errUnsettled) {
 		return peer.ServerID, err
 	}
@@ -138,10 +150,7 @@ func (s *Store) judge(ctx context.Context, address string, mustHaveAll func(summ
 		}
 	}
 	refusal := peer.admits(own, s.addr())
-	if refusal != nil {
-		return s.end(ending{err: refusal, at: address})
-	}
-	return s.end(ending{err: ErrRolledBack, winner: peer, at: address})
+	return s.end(ending{err: cmp.Or(refusal, ErrRolledBack), winner: peer, at: address})
 }
 
 // findLoss returns both histories, and no error if this node's loses.
@@ -159,6 +168,8 @@ func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(s
 		if own.state.Index == 0 || !own.losesTo(peer, false) {
 			err = errUnsettled
 		}
+	case own.isApartFrom(peer):
+		err = errApart
 	case !own.losesTo(peer, mustHaveAll(peer.summary) && s.lacks(peer.summary)):
 		err = errUnsettled
 	}
@@ -172,6 +183,8 @@ func (s *Store) end(e ending) error {
 		return ErrRolledBack
 	}
 	s.past.yielding.Store(true)
+	agent, tells := s.agent.(answerer)
+	e.served = tells && agent.Answers()
 	if s.agent != nil {
 		e.roles = s.agent.GiveUp(s.Newest())
 	}

@@ -43,7 +43,7 @@ func inMeeting(t *testing.T, name string, twists []twist, test func(*meeting)) {
 		v.revert(0, "")
 		v.past.init()
 		v.network, v.client, v.agent = fixedNetwork{}, &http.Client{Transport: m}, m
-		v.options.Name, v.options.Lease = "a", testLease
+		v.options.Name, v.options.Lease, v.limit = "a", testLease, transport.NewLogLimit(v.log)
 		m.leadWith(raft.Nonvoter)
 		for _, change := range twists {
 			change(m)
@@ -193,6 +193,7 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 		"several beside 0.5.0":     {[]twist{peerIs(historyOf("b", "ab", "ab").ofOlderRelease()), bothVote}, "log", nil, nil},
 		"a recovery":               {[]twist{peerRecovered, bothVote, notLeading}, "log log log", ErrRolledBack, ErrRolledBack},
 		"a log without stamps":     {[]twist{peerRecovered, bothVote, notLeading, unstamped}, "log log log", ErrRolledBack, ErrRolledBack},
+		"another cluster":          {[]twist{peerIs(historyOf("B", "B", "AB"))}, "log log", errApart, nil},
 		"it is forgotten":          {[]twist{peerIs(historyOf("b", "cde", "bcde"))}, "log log log", ErrRolledBack, ErrForgotten},
 		"it has ended":             {[]twist{peerLoses, hasEnded}, "log log", ErrRolledBack, ErrCopied},
 		"it ends once":             {[]twist{retired, hasEnded}, "log", ErrRolledBack, ErrCopied},
@@ -291,7 +292,8 @@ func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
 		"an older release":       {[]twist{failing(1, errNoSuchPath)}, 2, true},
 		"another server":         {[]twist{peerIs(historyOf("c", "", "").at(0, 0))}, 1, false},
 		"Raft does not run":      {[]twist{func(m *meeting) { m.running = nil }}, 0, false},
-		"nothing was settled":    {[]twist{peerIs(historyOf("x", "", "").leaderless()), failing(3, errSilent), asked}, 3, false},
+		"nothing was settled":    {[]twist{peerIs(historyOf("x", "", "xb").leaderless()), failing(3, errSilent), asked}, 3, false},
+		"another cluster":        {[]twist{peerIs(historyOf("x", "x", "x")), asked}, 2, false},
 		"a second later":         {[]twist{peerLoses, failing(3, errSilent), asked, waited}, 6, false},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {

@@ -36,8 +36,8 @@ type rejoin struct {
 // replaceHistory runs when Raft has stopped.
 func (s *Store) replaceHistory(e ending) error {
 	s.log.Warn(ErrRolledBack.Error()+": going on with the history of another node. Repeat the lost changes that you still want",
-		"node", e.winner.Name, "lost", lostChanges(s.Newest(), e.winner.state), "copy", s.keepCopy())
-	err := s.SetRoles(e.roles)
+		"node", e.winner.Name, "lost", inWords(lostChanges(s.Newest(), e.winner.state)), "copy", s.keepCopy())
+	err := errors.Join(s.noteLoss(e.loss), s.SetRoles(e.roles))
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (s *Store) openPast() error {
 		s.joinOnly = true
 		s.options.Peers = slices.Concat(s.options.Peers, r.Peers)
 	}
-	return errors.Join(err, s.disk.installTaken(), s.disk.getJSON(keyOrigins, &s.past.origins))
+	return errors.Join(err, s.disk.installTaken(), s.disk.getJSON(keyOrigins, &s.past.origins), s.readLosses())
 }
 
 // beginAnew makes the disk that of a new server (rule P9). It can be repeated after a crash.

@@ -19,7 +19,8 @@ import (
 const pathLog = "/form/log"
 
 type logRequest struct {
-	WithState bool `json:"with_state,omitempty"`
+	WithState bool     `json:"with_state,omitempty"`
+	Order     entrySum `json:"order,omitzero"` // the sender's last one, if its history has ended
 }
 
 // A summary is what a node tells of its history.
@@ -43,6 +44,8 @@ type summary struct {
 	ServersIndex uint64          `json:"servers_index,omitempty"`
 	// Through is the last of Raft's own committed entries that follow the state.
 	Through entrySum `json:"through,omitzero"`
+	// HasOrder: the history has the order of the request. 0.6.0 does not say.
+	HasOrder bool `json:"has_order,omitempty"`
 }
 
 // entrySum stands for an entry. A reverted voter may use a term twice, so index and term do not.
@@ -99,7 +102,11 @@ func (s *Store) sumOf(index uint64) entrySum {
 	if cmp.Or(gap, err) != nil {
 		return entrySum{Index: index}
 	}
-	return entrySum{index, entry.Term, crc32.ChecksumIEEE(entry.Data)}
+	return sumOfEntry(entry)
+}
+
+func sumOfEntry(entry raft.Log) entrySum {
+	return entrySum{entry.Index, entry.Term, crc32.ChecksumIEEE(entry.Data)}
 }
 
 // through finds the last committed entry before the next command. Nodes that took the state without these entries could elect
@@ -147,6 +154,7 @@ func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
 	err := jsonhttp.ReadRequest(w, r, &q)
 	if err == nil {
 		own, err = s.ownHistory(q.WithState)
+		own.HasOrder = s.hasOrder(q.Order)
 	}
 	if own.state != nil {
 		own.State, err = own.state.Encode()

@@ -35,7 +35,14 @@ func (h history) recovered(lost string) history {
 
 // from says that the recovery was on this node, at index 100 of a cluster of these servers.
 func (h history) from(members string) history {
-	h.Origins = []origin{{h.Name, 100, strings.Split(members, "")}}
+	h.Origins = []origin{{ServerID: h.Name, Index: 100, Members: strings.Split(members, "")}}
+	return h
+}
+
+// seeded has a service with this seed.
+func (h history) seeded(seed uint32) history {
+	h = h.at(h.state.Index, h.state.Epoch)
+	h.state.Services = map[string]cluster.Service{"web": {Seed: seed}}
 	return h
 }
 
@@ -62,7 +69,7 @@ func (h history) ofOlderRelease() history {
 }
 
 func TestWhichHistoryEndsP39(t *testing.T) {
-	h := historyOf
+	h := func(id, voters, members string) history { return historyOf(id, voters, members).seeded(1) }
 	a, b := h("a", "abc", "abc"), h("b", "abc", "abc")
 	voter, other := h("a", "a", "ab"), h("b", "a", "ab")
 	survivor := h("C", "C", "C").recovered("ab").from("abc")
@@ -84,7 +91,7 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"the old log has grown":           {a.at(recoveryGap+1, 200), survivor.at(2*recoveryGap-1, 100)},
 		"the lost nodes are forgotten":    {a, tidied},
 		"from before the survivor came":   {h("a", "abd", "abd"), survivor},
-		"a wiped node runs alone":         {h("A", "A", "A"), survivor},
+		"a later disk runs alone":         {h("A", "A", "A"), survivor},
 		"a member of the recovered one":   {a, h("B", "C", "BC").recovered("a").leaderless()},
 		"it has replaced the lost node":   {a, h("B", "ABC", "ABC").recovered("")},
 		"a forgotten node's recovery":     {survivor, h("a", "abd", "abd").at(101, 100)},
@@ -93,7 +100,7 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 		"and the other way round":         {h("C", "C", "C").at(101, 99).recovered(""), h("A", "A", "A").recovered("c")},
 		"one was recovered twice":         {h("A", "ABD", "ABD").recovered("c"), survivor.recovered("")},
 		"the image of a former server":    {b.leaderless(), h("a", "aBc", "aBc").at(101, 100)},
-		"and of another cluster's":        {b.leaderless(), h("A", "ABC", "ABC").at(101, 1)},
+		"all servers are new since":       {b.leaderless(), h("A", "ABC", "ABC").at(101, 1)},
 		"from before a disk was replaced": {a.at(200, 99), h("B", "aBc", "aBc").leaderless()},
 		"that of a former only voter":     {voter.at(100, 200).votersSince(1), h("b", "b", "Ab").at(101, 1)},
 		"from before it got the vote":     {other.leaderless(), h("c", "b", "bc").at(101, 100).leaderless()},
@@ -140,12 +147,42 @@ func TestWhichHistoryEndsP39(t *testing.T) {
 	}
 }
 
+// Each pair has one loser if the two have anything in common.
+func TestClustersThatWereMadeApartStayApartP39(t *testing.T) {
+	h := historyOf
+	survivor := func() history { return h("C", "C", "C").recovered("ab") }
+	for name, c := range map[string]struct{ loser, winner history }{
+		"a new cluster beside the old voter":  {h("B", "B", "B").at(9, 9), h("a", "a", "ab")},
+		"the old voter beside a busy new one": {h("a", "a", "ab"), h("B", "B", "B").at(200, 200)},
+		"a new member that has no leader":     {h("C", "CDE", "CDE").at(9, 9).leaderless(), h("a", "abc", "abc")},
+		"a new cluster beside a recovery":     {h("A", "A", "A"), survivor().from("abc")},
+	} {
+		old, same, other := c.winner.seeded(1), c.loser.seeded(1), c.loser.seeded(2)
+		if !same.losesTo(old, true) {
+			t.Errorf("%s: with the same seed, it goes on", name)
+		}
+		if other.losesTo(old, true) || old.losesTo(other, true) {
+			t.Errorf("%s: one ends", name)
+		}
+	}
+	for name, related := range map[string]history{
+		"itself": h("a", "", ""), "a node": h("x", "", "xa"), "a server": h("x", "xa", ""), "before a recovery": survivor().from("ac"),
+	} {
+		if related.isApartFrom(h("y", "", "ya").recovered("b")) {
+			t.Errorf("%s in common does not count", name)
+		}
+	}
+	if !survivor().isApartFrom(h("y", "y", "y").recovered("b")) {
+		t.Error("two nodes without a disk count as one")
+	}
+}
+
 func TestTwoHistoriesNeverBothLose(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	pick := func(all ...string) string { return all[random.IntN(len(all))] }
 	some := func(id string) history {
 		members := pick("a", "A", "") + pick("b", "B", "") + pick("c", "C", "") + id
-		h := historyOf(id, pick(id, members, members[:1]), members)
+		h := historyOf(id, pick(id, members, members[:1]), members).seeded(random.Uint32N(3) / 2)
 		if random.IntN(2) == 0 {
 			h = h.recovered(pick("", "a", "b", "c"))
 		}

@@ -29,6 +29,9 @@ type past struct {
 	silence  chan struct{} // a heartbeat has no answer
 	ending   chan ending
 
+	losses atomic.Value  // []Loss
+	noting chan struct{} // held while they are written
+
 	mu        sync.Mutex
 	approvals map[string]approval // by server id
 }
@@ -46,6 +49,7 @@ type approval struct {
 func (p *past) init() {
 	p.running = context.Background()
 	p.judging, p.silence, p.ending = make(chan struct{}, 1), make(chan struct{}, 1), make(chan ending, 1)
+	p.noting = make(chan struct{}, 1)
 	p.approvals = map[string]approval{}
 	p.apart.Store(true)
 }

@@ -191,7 +191,8 @@ func (r *Recovery) commit(address string) error {
 	return r.disk.deleteLog()
 }
 
-// noteOrigin lets the node find out later whether the cluster had removed it already (rule P39).
+// noteOrigin lets the node find out later whether the cluster had removed it already (rule P39), and tell a lost node
+// whether it has all its orders (rule P41).
 func (r *Recovery) noteOrigin() error {
 	var origins []origin
 	err := r.disk.getJSON(keyOrigins, &origins)
@@ -199,7 +200,7 @@ func (r *Recovery) noteOrigin() error {
 		return err
 	}
 	own := r.disk.record()
-	o := origin{ServerID: own.ServerID, Index: max(r.committed, r.State.Nodes[own.Name].Changed)}
+	o := origin{ServerID: own.ServerID, Index: max(r.committed, r.State.Nodes[own.Name].Changed), Order: lastOrder(r.disk.db, r.Index)}
 	for _, server := range r.Servers {
 		o.Members = append(o.Members, server.ID)
 	}

@@ -163,9 +163,9 @@ func TestARecoveryDeletesTheLogLastI5(t *testing.T) {
 		v.wantError(r.Commit(backup, "a"), fs.ErrExist)
 		d.snapshotError = errMedium
 		v.wantError(commit(), errMedium)
-		d.snapshotError, d.failsIn = nil, 1 // the origin
+		d.snapshotError, d.failsIn = nil, 3 // the origin, after two reads for its last order
 		v.wantError(commit(), errMedium)
-		d.failsIn = 2 // the record
+		d.failsIn = 4 // the record
 		v.wantError(commit(), errMedium)
 		v.wantError(d.GetLog(3, &raft.Log{}), nil)
 

@@ -72,6 +72,7 @@ func TestMain(m *testing.M) {
 // testAgent is the coordinator of a store under test.
 type testAgent struct {
 	api     http.Handler
+	answers bool                                                // its node serves clients
 	refuses error                                               // what Admit returns
 	admits  func(cluster.Join) (settled func(error), err error) // if set, it is Admit
 	// confirms is ConfirmedBy. Nil: all voters confirm.
@@ -98,6 +99,8 @@ func (a testAgent) ConfirmedBy(term uint64, voters []cluster.Server) error {
 	}
 	return a.confirms(term, voters)
 }
+
+func (a testAgent) Answers() bool { return a.answers }
 
 func (a testAgent) GiveUp(*cluster.State) []byte { return nil }
 

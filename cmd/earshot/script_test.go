@@ -137,12 +137,14 @@ func (a *scriptAgent) handler() http.Handler {
 			a.file(w, "examine.json")
 		}
 	})
-	mux.HandleFunc("POST /v1/forget", func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		if a.note(w, "forget "+string(body)) {
-			_, _ = w.Write([]byte("{}"))
-		}
-	})
+	for _, name := range []string{"forget", "seen"} {
+		mux.HandleFunc("POST /v1/"+name, func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if a.note(w, name+" "+string(body)) {
+				_, _ = w.Write([]byte("{}"))
+			}
+		})
+	}
 	return mux
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os/signal"
@@ -16,13 +17,14 @@ import (
 	"earshot/cmd/earshot/render"
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
+	"earshot/internal/warning"
 )
 
 // watchInterval is how often --watch asks.
 const watchInterval = time.Second
 
 func (a *app) statusCommand() *cobra.Command {
-	var asJSON, watch, all bool
+	var asJSON, watch, all, seen bool
 	cmd := &cobra.Command{
 		Use:   "status [SERVICE]",
 		Short: "Show the nodes, and which share of the clients each one serves",
@@ -47,7 +49,11 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON (docs/cli-json.md); with --watch one line each time")
 	cmd.Flags().BoolVar(&watch, "watch", false, "keep showing the status until interrupted")
 	cmd.Flags().BoolVar(&all, "all", false, "list every node, also in a large cluster")
+	cmd.Flags().BoolVar(&seen, "seen", false, "show the warning history_lost for the last time, and clear it")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
+		if seen && watch {
+			return hint.Misusef("--seen and --watch do not go together")
+		}
 		show := func(w io.Writer, s api.Status) (err error) {
 			if len(args) > 0 {
 				if s, err = statusOf(s, args[0]); err != nil {
@@ -65,7 +71,11 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 			if err != nil {
 				return err
 			}
-			return show(a.stdout, s)
+			err = show(a.stdout, s)
+			if err != nil || !seen {
+				return err
+			}
+			return clearLosses(cmd.Context(), c, s, a.stderr)
 		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
@@ -76,6 +86,23 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 		}
 		return watchStatus(ctx, c.Status, out, away, show)
 	})
+}
+
+// clearLosses ends the warnings history_lost of a status that the operator has seen.
+func clearLosses(ctx context.Context, c *api.Client, s api.Status, notes io.Writer) error {
+	losses := slices.DeleteFunc(slices.Clone(s.Details), func(w api.Warning) bool { return !w.Is(warning.HistoryLost) })
+	if len(losses) == 0 {
+		fmt.Fprintln(notes, "nothing to clear: this status has no warning history_lost")
+	}
+	var failed error
+	for _, w := range losses {
+		err := c.Seen(ctx, api.SeenRequest{Node: w.Node})
+		if err == nil {
+			fmt.Fprintf(notes, "cleared history_lost on %s\n", w.Node)
+		}
+		failed = errors.Join(failed, err)
+	}
+	return failed
 }
 
 // statusOf is a status without the other services and their warnings.

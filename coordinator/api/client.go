@@ -119,6 +119,16 @@ func (c *Client) Forget(ctx context.Context, r ForgetRequest) error {
 	return c.do(ctx, "/v1/forget", r)
 }
 
+// SeenRequest says that an operator has seen what the history of a node has lost.
+type SeenRequest struct {
+	Node string `json:"node"`
+}
+
+// Seen ends the warning history_lost of a node. It needs no leader.
+func (c *Client) Seen(ctx context.Context, r SeenRequest) error {
+	return c.do(ctx, "/v1/seen", r)
+}
+
 // Examine has all nodes exchange test frames and check themselves. It takes some seconds.
 func (c *Client) Examine(ctx context.Context) (Examination, error) {
 	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", struct{}{})

@@ -107,6 +107,8 @@ func (s *Store) Vote(context.Context, cluster.Server, bool) error { return nil }
 func (s *Store) Expel(context.Context, string) error              { return nil }
 func (s *Store) ServerID() string                                 { return "id-a" }
 func (s *Store) SharesHistory(context.Context) bool               { return true }
+func (s *Store) Losses() []raftstore.Loss                         { return nil }
+func (s *Store) ClearLosses() error                               { return nil }
 func (s *Store) SaveProcess(int64) error                          { return nil }
 func (s *Store) Listen() string                                   { return "" }
 func (s *Store) Process() int64                                   { return time.Now().UnixNano() }

@@ -3,6 +3,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -33,6 +34,9 @@ const commandTimeout = 5 * time.Second
 
 // Proposer proposes the services that this node's config has and the cluster has not.
 type Proposer struct {
+	// Lost returns the services of a history that has ended. They count like those of the config. Nil: there are none.
+	Lost func() []cluster.Definition
+
 	node   string
 	file   []cluster.Definition
 	store  Store
@@ -53,9 +57,10 @@ func (p *Proposer) Run(ctx context.Context) error {
 	for {
 		st := p.store.State()
 		var retry <-chan time.Time
-		if _, member := st.Nodes[p.node]; member && p.lacksServices(st) {
+		own := p.own()
+		if _, member := st.Nodes[p.node]; member && lacksServices(st, own) {
 			// Nobody sees a plan here, so no default may raise the stored format.
-			wanted := filled(downgrade.AsOldest(st), p.file)
+			wanted := filled(downgrade.AsOldest(st), own)
 			p.propose(ctx, slices.DeleteFunc(wanted, func(d cluster.Definition) bool {
 				return st.Removed[d.Name] || d.Interface == "" || !p.tries.due(d.Name, time.Now())
 			}))
@@ -70,9 +75,24 @@ func (p *Proposer) Run(ctx context.Context) error {
 	}
 }
 
-// lacksServices reports whether the file has a service that the cluster has never had.
-func (p *Proposer) lacksServices(st *cluster.State) bool {
-	return slices.ContainsFunc(p.file, func(d cluster.Definition) bool {
+// own are the services of the file and the lost ones, each name once.
+func (p *Proposer) own() []cluster.Definition {
+	if p.Lost == nil {
+		return p.file
+	}
+	all := slices.Clip(p.file)
+	for _, d := range p.Lost() {
+		if !slices.ContainsFunc(all, func(e cluster.Definition) bool { return e.Name == d.Name }) {
+			d.Grace = cmp.Or(d.Grace, cluster.NoGrace) // as a file says it
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// lacksServices reports whether one of the services is one that the cluster has never had.
+func lacksServices(st *cluster.State, own []cluster.Definition) bool {
+	return slices.ContainsFunc(own, func(d cluster.Definition) bool {
 		_, known := st.Services[d.Name]
 		return !known && !st.Removed[d.Name]
 	})

@@ -62,3 +62,32 @@ func TestAServiceIsProposedAgainWhileTheLogRests(t *testing.T) {
 		}
 	})
 }
+
+// committing is a leader that commits each command.
+type committing struct{ *coordtest.Store }
+
+func (c committing) Execute(_ context.Context, cmd cluster.Command) (err error) {
+	c.Change(func() { err = c.History.Apply(cmd) })
+	return err
+}
+
+func TestLostServicesAreDefinedAsTheyWere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := coordtest.NewHistory(t)
+		h.Must(cluster.Command{Join: &cluster.Join{Name: "a", ServerID: "id-a", Weight: 1, Reads: cluster.CommandFormat}})
+		h.State.Removed = map[string]bool{"removed": true}
+		store := coordtest.NewStore(h)
+		file, lost := coordtest.Definition("ns", 4), coordtest.Definition("mail", 8) // without a grace
+		p := NewProposer("a", []cluster.Definition{file}, store, committing{store}, slog.New(slog.DiscardHandler))
+		p.Lost = func() []cluster.Definition {
+			return []cluster.Definition{coordtest.Definition("ns", 8), lost, coordtest.Definition("mail", 4), coordtest.Definition("removed", 4)}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		err := p.Run(ctx)
+		got := store.State().Services
+		if err != nil || len(got) != 2 || got["ns"].Buckets != file.Buckets || len(got["mail"].Differences(lost)) > 0 {
+			t.Errorf("the services are %+v: %v", got, err)
+		}
+	})
+}

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"earshot/coordinator/api"
 	"earshot/hashmode"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
@@ -101,12 +103,13 @@ func (w *world) pinSome(to *node) {
 // healingTime is 30 s at the default lease.
 func (w *world) healingTime() time.Duration { return max(30*time.Second, 100*w.timing.Lease) }
 
-// awaitHealthy demands that all nodes are members again, and that the status says healthy.
+// awaitHealthy demands that all nodes are members again, and that the status says healthy once the operator has seen what was lost.
 func (w *world) awaitHealthy() {
 	end := time.Now().Add(w.healingTime())
 	for w.checker.ok() {
 		time.Sleep(w.timing.Lease)
 		w.checker.findGaps()
+		w.seeLosses()
 		why := w.unhealthy()
 		if why == "" {
 			return
@@ -114,6 +117,29 @@ func (w *world) awaitHealthy() {
 		if time.Now().After(end) {
 			w.checker.fail("not healthy within %v: %s", w.healingTime(), why)
 		}
+	}
+}
+
+// losses are the warnings history_lost in the leader's status.
+func (w *world) losses() []warning.Warning {
+	leader := w.leader()
+	if leader == nil {
+		return nil
+	}
+	s, _ := w.status(leader) // the next look may get one
+	return slices.DeleteFunc(s.Details, func(one warning.Warning) bool { return !one.Is(warning.HistoryLost) })
+}
+
+// seeLosses is `earshot status --seen` on the leader.
+func (w *world) seeLosses() {
+	leader := w.leader()
+	for _, loss := range w.losses() {
+		if leader == nil || leader.running() == nil {
+			return
+		}
+		_, err := tell[struct{}](leader, "/v1/seen", api.SeenRequest{Node: loss.Node})
+		w.log.fault("operator: has seen %q: %v", loss.Text, err)
+		w.lossesSeen.Add(1)
 	}
 }
 

@@ -120,7 +120,7 @@ func (n *node) label() string {
 // isolateClone puts a clone into a network of its own, without clients and without a gateway.
 func (w *world) isolateClone(c *node) (connect func()) {
 	set := func(by int) {
-		w.air.change(func(a *air) { a.cloneApart, a.cloneConnected = by > 0, time.Now() })
+		w.air.change(func(a *air) { a.apart[c.i], a.cloneConnected = by > 0, time.Now() })
 		for _, n := range w.all() {
 			w.network.change(c.i, n.i, func(l *link) { l.cut += by })
 			w.network.change(n.i, c.i, func(l *link) { l.cut += by })
@@ -137,9 +137,9 @@ func (w *world) cloneJustConnected() bool {
 	return w.nodes == 2 && time.Since(w.air.cloneConnected) < time.Second+4*w.timing.Lease
 }
 
-// isApart reports whether the machine is a clone in a network of its own.
+// isApart reports whether the machine is in a network of its own.
 func (a *air) isApart(i int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.cloneApart && i == cloneSlot
+	return a.apart[i]
 }

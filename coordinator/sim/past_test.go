@@ -2,11 +2,14 @@ package sim
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"earshot/internal/testenv"
+	"earshot/raftstore/cluster"
 )
 
 // A member is one node of a cluster of some size.
@@ -42,8 +45,64 @@ func TestAMachineFromThePastSplitsNoCluster(t *testing.T) {
 			if w.comeToRest() {
 				w.judgePastFault(f, n, old)
 			}
+			if w.lossesSeen.Load() > 0 && !strings.Contains(f.name, "recover") {
+				w.checker.fail("a warning has named a loss, and the cluster has had all that the backup has")
+			}
 		})
 	})
+}
+
+// A node in the wrong VLAN is recovered, while the others work and get a service.
+func TestARecoveryTakesAWorkingServiceAlongP41(t *testing.T) {
+	for _, size := range testenv.Repeats(3, 2, 5) {
+		surviving(t, setting{nodes: size, joined: true, noClients: true}, func(w *world) {
+			n, leader := w.followers()[0], w.leader()
+			others := w.allBut(n)
+			added := services(w)[0]
+			added.Name, added.Address, added.Buckets, added.Managed = "db", netip.MustParsePrefix("192.0.2.22/24"), 1, true
+			w.checker.expect("the wrong VLAN", 0)
+			w.air.change(func(a *air) { a.apart[n.i] = true })
+			repair := cutOff(w, n, 0)
+			time.Sleep(10 * w.timing.Lease)
+			w.operator.propose(leader, cluster.Command{Define: &cluster.Define{Definition: added, Seed: 5}}, nil)
+			n.kill()
+			n.recoverDisk()
+			n.start()
+			time.Sleep(20 * w.timing.Lease)
+
+			repair() // the checker leaves the node out until the others have given way
+			w.within(w.healingTime(), "the others give way", func() bool {
+				return !slices.ContainsFunc(others, func(o *node) bool { return o.running() == nil || len(o.running().store.Losses()) == 0 })
+			})
+			w.air.change(func(a *air) { a.apart[n.i] = false })
+			warns := func() bool {
+				losses := w.losses()
+				return len(losses) == len(others) && strings.Contains(losses[0].Text, "taken along: db")
+			}
+			w.within(w.healingTime(), "the warnings", warns)
+			w.within(w.healingTime(), "db is served", func() bool {
+				return slices.ContainsFunc(w.all(), func(o *node) bool { return w.serves(o)&dbBucket != 0 })
+			})
+			for _, o := range w.all() {
+				reboot(w, o, 0)
+			}
+			for _, o := range w.all() {
+				o.start()
+			}
+			w.within(w.healingTime(), "the warnings after a power cut", warns)
+			if !w.checker.ok() {
+				return
+			}
+			kept := w.leader().running().store.State().Services["db"].Definition
+			if len(kept.Differences(added)) > 0 {
+				w.checker.fail("db has %v", kept.Differences(added))
+			}
+			removal := cluster.ChangeServices{Changes: []cluster.ServiceChange{{Service: "db", Was: &kept}}}
+			w.operator.propose(w.leader(), cluster.Command{ChangeServices: &removal}, nil)
+			w.comeToRest() // so no note has brought it back
+			w.awaitHealthy()
+		})
+	}
 }
 
 // No disk is of today. The change between the two backups must stay, whichever node has it.

@@ -100,6 +100,13 @@ func (s storePort) Expel(ctx context.Context, id string) error {
 
 func (s storePort) SharesHistory(ctx context.Context) bool { return s.store.SharesHistory(ctx) }
 
+func (s storePort) Losses() []raftstore.Loss { return s.store.Losses() }
+
+func (s storePort) ClearLosses() error {
+	s.pass()
+	return s.store.ClearLosses()
+}
+
 func (s storePort) ConfirmVote(ctx context.Context) error {
 	s.pass()
 	return s.store.ConfirmVote(ctx)

@@ -22,7 +22,7 @@ type air struct {
 	strict   bool                      // the switch carries no cluster MAC
 	newMACs  int                       // that the other one of two nodes does not know
 
-	cloneApart     bool // see isolateClone
+	apart          [mostNodes]bool // see isApart
 	cloneConnected time.Time
 
 	ports   [mostNodes]switchPort

@@ -41,6 +41,7 @@ type world struct {
 	randomFaults bool          // no script makes the faults
 	calm         atomic.Bool   // no random fault has begun since the cluster was at rest
 	burst        atomic.Bool   // several have, at once
+	lossesSeen   atomic.Int32  // by the operator, in the warning history_lost
 	olderDisks   atomic.Bool   // two nodes boot from a backup at once
 	hit          atomic.Uint64 // see fault.hits
 

@@ -131,6 +131,9 @@ var (
 	StateDiffers = row("state_differs", Node, Warn, NoClients,
 		"The node's copy of the cluster's state is corrupt. It gets no lease for the seconds that it takes to fetch the leader's.",
 		"The node repairs itself. Check its disk and memory.")
+	HistoryLost = row("history_lost", Node, Warn, NoClients,
+		"Parts of the cluster were changed while they were apart, as after `earshot recover` or a restore, and one part has given way. The warning says what that part had otherwise. If it was serving, the cluster takes along the services that only it had. Clients of any other such service get no reply.",
+		"Repeat the changes that you still want. Then run `earshot status --seen` on any node. Until then the warning stays, also after a restart.")
 	LogHalted = row("log_halted", Node, Critical, MaybeClients,
 		"The node cannot apply the cluster's log, mostly because its version is too old for a change.",
 		"Upgrade the node and restart its agent. `journalctl -u earshot` names the entry.")
@@ -154,8 +157,8 @@ var (
 		"A host outside the cluster has the virtual IP. Clients that learn its MAC go there.",
 		"Take the address from the host with the named MAC, or choose another virtual IP.")
 	OtherCluster = row("other_cluster", Address, Critical, SomeClients,
-		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or their agents are too old.",
-		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. The warning names these nodes, and says the same on both sides. It keeps a side on which `earshot recover` ran, otherwise the larger one, and otherwise the newer one. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
+		"Two clusters serve the virtual IP, so clients get two replies. Either two groups of nodes formed a cluster each, as when a node of a former cluster boots, or a clone, a snapshot or nodes that `earshot recover` gave up cannot rejoin: TCP is blocked, the keys differ, or their agents are too old.",
+		"Run `systemctl disable --now earshot && earshot flush` on the nodes of one side only. The warning names these nodes, and says the same on both sides. It keeps a side on which `earshot recover` ran, otherwise the larger one, and otherwise the one with more changes. That may be a former cluster: compare `earshot service list` on both sides first, and keep the side that you want. The warning ends about 15 s later. Remove the cause before you enable those agents again; nodes of another cluster need an empty `data_dir` and `earshot join`.")
 	Unresolved = row("unresolved", Address, Critical, SomeClients,
 		"The gateway or another host keeps asking for the virtual IP by ARP or neighbour discovery, so it does not get or accept the replies. For another host this is critical only if it ignores ARP from the cluster MAC and no client comes. With `active: one`, the gateway may also answer the active node, but not the virtual IP: that is critical if no client has come for a minute.",
 		"Run `earshot service set SERVICE mac_mode=unicast`, or give the router a static entry: `earshot check --for VENDOR` prints it. With ARP inspection, make the nodes' switch ports trusted. If the ports filter addresses, allow the virtual IP there: on OpenStack, as an allowed address pair.")

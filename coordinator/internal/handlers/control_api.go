@@ -56,6 +56,7 @@ func (s *Server) ControlAPI() http.Handler {
 	mux.Handle("POST /v1/move", api.ServeChange(s.tooOld, s.Move))
 	mux.Handle("POST /v1/move/force", api.ServeChange(s.tooOld, s.forceMove))
 	mux.Handle("POST /v1/forget", api.ServeChange(s.tooOld, s.Forget))
+	mux.Handle("POST /v1/seen", api.ServeChange(s.tooOld, s.seen))
 	mux.Handle("POST /v1/invite", api.ServeChange(s.tooOld, s.invite))
 	mux.Handle("POST /v1/leave/plan", api.ServeChange(s.tooOld, s.planLeave))
 	mux.Handle("POST /v1/leave", api.ServeChange(s.tooOld, s.leave))

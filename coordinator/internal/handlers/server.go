@@ -82,6 +82,7 @@ type Store interface {
 	Reach(ctx context.Context, address string) error
 	Reads(ctx context.Context, n cluster.Node) (int, error)
 	TestDisk(ctx context.Context) error
+	ClearLosses() error
 }
 
 // Kernel is this node's kernel.

@@ -87,6 +87,6 @@ func (s side) warning(address netip.Addr, rivals []spec.Greeting) warning.Warnin
 		names = append(names, fmt.Sprintf("%s (MAC %s on %s)", g.Node, g.MAC, g.Interface))
 	}
 	return warning.OtherCluster.Of(address.String(),
-		"another cluster serves %s, too: %s; to end this split brain, run `systemctl disable --now earshot && earshot flush` on %s",
+		"another cluster serves %s, too: %s; to end this split brain, compare `earshot service list` on both sides, and run `systemctl disable --now earshot && earshot flush` on %s",
 		address, strings.Join(names, ", "), s.toStop(rivals))
 }

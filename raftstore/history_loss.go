@@ -1,0 +1,154 @@
+package raftstore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
+)
+
+// A history that ends may have had what an operator still wants. A node keeps a note of that until the operator has
+// seen it (rule P41).
+
+// keyLosses is in raft.db. It is no part of the record, so older versions ignore it.
+var keyLosses = []byte("EarshotLosses")
+
+// A Loss is what a history had that has ended.
+type Loss struct {
+	Time time.Time `json:"time"`
+	// Node is the one that has given the history up.
+	Node string `json:"node"`
+	// Changes say in words how it differed from the history that goes on.
+	Changes []string `json:"changes"`
+	// Services are to be defined again, because clients were using them.
+	Services []cluster.Definition `json:"services,omitempty"`
+}
+
+// An answerer is a Coordinator that can tell whether its node answers clients.
+type answerer interface{ Answers() bool }
+
+// Losses are those that no operator has seen, the oldest first. It does not wait.
+func (s *Store) Losses() []Loss {
+	all, _ := s.past.losses.Load().([]Loss) // nil before the first one
+	return all
+}
+
+// ClearLosses is for an operator who has seen them.
+func (s *Store) ClearLosses() error {
+	return s.editLosses(func([]Loss) []Loss { return nil })
+}
+
+// noteLoss notes a loss once. A node may tell of it at each start, and all nodes of a history tell the same.
+func (s *Store) noteLoss(loss *Loss) error {
+	if loss == nil {
+		return nil
+	}
+	return s.editLosses(func(all []Loss) []Loss {
+		i := slices.IndexFunc(all, func(l Loss) bool { return slices.Equal(l.Changes, loss.Changes) })
+		switch {
+		case i < 0:
+			return append(all, *loss)
+		case len(loss.Services) > 0:
+			all[i] = *loss
+		}
+		return all
+	})
+}
+
+func (s *Store) editLosses(edit func([]Loss) []Loss) error {
+	s.past.noting <- struct{}{}
+	defer func() { <-s.past.noting }()
+	all := edit(slices.Clone(s.Losses()))
+	err := s.disk.setJSON(keyLosses, all)
+	if err != nil {
+		return err
+	}
+	s.past.losses.Store(all)
+	s.signal()
+	return nil
+}
+
+func (s *Store) readLosses() error {
+	var all []Loss
+	err := s.disk.getJSON(keyLosses, &all)
+	s.past.losses.Store(all)
+	return err
+}
+
+// lossBy returns what is lost with this node's history, or nil. An old image differs from the cluster, too, but the
+// cluster has had all of it.
+func (s *Store) lossBy(ctx context.Context, e ending) *Loss {
+	if e.winner.state == nil {
+		return nil
+	}
+	lost := s.Newest()
+	changes, missing := lostChanges(lost, e.winner.state), neverHad(e.winner.state, lost)
+	// The cluster that has removed a node wants none of its settings.
+	harmless := len(missing) == 0 && (len(changes) == 0 || e.isRefusal() || s.hasAllOrders(ctx, e.at))
+	if harmless {
+		return nil
+	}
+	loss := &Loss{Time: time.Now(), Node: s.options.Name, Changes: changes}
+	for _, v := range missing {
+		// A history that has not served since its start may have been rolled back on purpose. And a new service has no
+		// bars, so it might go to a database with old data.
+		if e.served && len(v.Barred) == 0 {
+			loss.Services = append(loss.Services, v.Definition)
+		}
+	}
+	return loss
+}
+
+// neverHad lists the services of a lost state that the kept one neither has nor has removed.
+func neverHad(kept, lost *cluster.State) (missing []cluster.Service) {
+	for _, name := range lost.ServiceNames() {
+		_, has := kept.Services[name]
+		if !has && !kept.Removed[name] {
+			missing = append(missing, lost.Services[name])
+		}
+	}
+	return missing
+}
+
+// hasAllOrders asks whether the history at an address has the last order of this one, and so all before it. It is false
+// if that node cannot tell, as after a snapshot or with an older release.
+func (s *Store) hasAllOrders(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease)+s.options.Lease)
+	defer cancel()
+	var peer summary
+	err := s.post(ctx, address, pathLog, logRequest{Order: lastOrder(s.logs, s.LastCommand())}, &peer)
+	return err == nil && peer.HasOrder
+}
+
+// hasOrder reports whether an entry is in this node's log, or was the last order before a recovery on it.
+func (s *Store) hasOrder(e entrySum) bool {
+	recovered := slices.ContainsFunc(s.past.origins, func(o origin) bool { return o.Order == e })
+	return e.Term > 0 && (recovered || s.sumOf(e.Index) == e)
+}
+
+// lastOrder finds the last order up to an index. In a log without one, the oldest entry stands for all before it.
+func lastOrder(log raft.LogStore, last uint64) (found entrySum) {
+	for at := last; at > 0; at-- {
+		var entry raft.Log
+		err := log.GetLog(at, &entry)
+		if err != nil {
+			break
+		}
+		found = sumOfEntry(entry)
+		if isOrder(entry) {
+			break
+		}
+	}
+	return found
+}
+
+// isOrder reports whether an entry comes from an operator's command or config file. A leader makes all others by itself.
+func isOrder(entry raft.Log) bool {
+	c, _ := cluster.DecodeCommand(entry.Data) // Raft's own entries are no command
+	ofService := c.Define != nil || c.ChangeServices != nil || c.Pin != nil
+	return ofService || c.Join != nil || c.Forget != nil || c.SetOut != nil
+}

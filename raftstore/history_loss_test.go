@@ -1,0 +1,292 @@
+package raftstore
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/hashmode"
+	"earshot/internal/testenv"
+	"earshot/raftstore/cluster"
+)
+
+// addService has the seed as the last byte of its address, too.
+func addService(name string, seed uint32) cluster.Command {
+	return cluster.Command{Define: &cluster.Define{Seed: seed, Definition: cluster.Definition{
+		Name: name, Address: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", seed)), Interface: "eth1", Hash: hashmode.SourceIP, Buckets: 4,
+		MAC: fmt.Sprintf("01:00:5e:00:02:%02x", seed), MACMode: "multicast", OnFail: cluster.OnFailDrain, QuorumLoss: cluster.QuorumLossFence,
+	}}}
+}
+
+func noOps(count int) []cluster.Command {
+	return slices.Repeat([]cluster.Command{{NoOp: &cluster.NoOp{}}}, count)
+}
+
+// wordsOf has the changes of each loss, and the services to take along in brackets.
+func wordsOf(losses []Loss) string {
+	var all []string
+	for _, loss := range losses {
+		text := strings.Join(loss.Changes, "; ")
+		for _, d := range loss.Services {
+			text += " [" + d.Name + "]"
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, " | ")
+}
+
+func (n *node) wantLosses(want string) {
+	n.t.Helper()
+	got := wordsOf(n.Losses())
+	if got != want {
+		n.t.Errorf("%s has noted %q, want %q", n.options.Name, got, want)
+	}
+}
+
+// staysUp gives the nodes time to meet.
+func staysUp(t *testing.T, nodes ...*node) {
+	t.Helper()
+	time.Sleep(10 * testLease)
+	for _, n := range nodes {
+		select {
+		case <-n.ended:
+			t.Errorf("%s has ended: %v", n.options.Name, n.wait())
+		default:
+		}
+	}
+}
+
+// The voter of two is dead, and the other node starts a new cluster with the same key, name and address.
+func TestANewClusterStaysApartFromTheOldVoter(t *testing.T) {
+	for _, entries := range []int{0, 50} { // the second one has the higher index
+		t.Run(fmt.Sprint(entries), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				nodes := usualCluster(t, 2)
+				old, anew := nodes[0], nodes[1]
+				commitOn(t, old, nodes, append(noOps(10), addService("web", 1))...)
+				stopAll(nodes)
+				err := os.RemoveAll(anew.options.DataDir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				anew.options.Peers = nil
+				settle(t, []*node{anew.start()})
+				commitOn(t, anew, nil, addService("new", 2))
+				commitOn(t, anew, nil, noOps(entries)...)
+				old.start().awaitLead()
+				staysUp(t, nodes...)
+			})
+		})
+	}
+}
+
+// cutOffAndRecovered is a cluster of three. The first two have got these commands without the third, which was recovered.
+// No node runs.
+func cutOffAndRecovered(t *testing.T, commands ...cluster.Command) (others []*node, survivor *node) {
+	t.Helper()
+	nodes := usualCluster(t, 3)
+	commitOn(t, leaderOf(t, nodes), nodes, addService("web", 1))
+	others, survivor = nodes[:2], nodes[2]
+	survivor.stop()
+	commitOn(t, leaderOf(t, others), others, append(commands, cluster.Command{NoOp: &cluster.NoOp{}})...)
+	stopAll(others)
+	recoverNode(t, survivor)
+	return others, survivor
+}
+
+func TestWhatARecoveryEndsIsNotedUntilItIsSeen(t *testing.T) {
+	const gone = "service new existed at 192.0.2.2"
+	for name, c := range map[string]struct {
+		lost    []cluster.Command
+		answers bool
+		want    string
+	}{
+		"a service with clients": {[]cluster.Command{addService("new", 2)}, true, gone + "; n2 was in [new]"},
+		"a rollback on purpose":  {[]cluster.Command{addService("new", 2)}, false, gone + "; n2 was in"},
+		"a setting":              {[]cluster.Command{takeOut("n1")}, true, "n1 was out; n2 was in"},
+		"nothing":                {nil, true, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				others, survivor := cutOffAndRecovered(t, c.lost...)
+				survivor.start().awaitLead()
+				testenv.Eventually(t, "its state", survivor.isKnown)
+				commitOn(t, survivor, nil, takeOut("n2")) // the histories differ by that, whatever is lost
+				for _, n := range others {
+					n.agent.answers = c.answers
+					n.start().endsWith(ErrRolledBack).start()
+				}
+				settle(t, append(others, survivor))
+				survivor.wantLosses("")
+				n := others[0]
+				n.stop()
+				n.start().wantLosses(c.want)
+				err := n.ClearLosses()
+				if err != nil {
+					t.Fatal(err)
+				}
+				n.wantLosses("")
+				n.stop()
+				n.start().wantLosses("")
+				others[1].wantLosses(c.want)
+			})
+		})
+	}
+}
+
+// The manual says to forget the lost nodes after a recovery. Then they end, and no status would have their notes.
+func TestForgottenNodesLeaveTheirServicesWithTheWinner(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost cluster.Command
+		want string
+	}{
+		"a service": {addService("new", 2), "service new existed at 192.0.2.2; n1 was a member; n2 was a member [new]"},
+		"a setting": {takeOut("n1"), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				others, survivor := cutOffAndRecovered(t, c.lost)
+				survivor.start().awaitLead()
+				testenv.Eventually(t, "its state", survivor.isKnown)
+				for _, n := range others {
+					kill(t, survivor, n.options.Name)
+					err := forget(survivor, n.options.Name)
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+				for _, answers := range []bool{false, true, false} {
+					others[0].agent.answers = answers
+					others[0].start().endsWith(ErrForgotten)
+				}
+				survivor.stop()
+				survivor.start().wantLosses(c.want)
+			})
+		})
+	}
+}
+
+// The image differs from the cluster, but only in what the cluster has changed since.
+func TestAnOldImageLosesOnlyWhatItWasToldSince(t *testing.T) {
+	for want, alone := range map[string][]cluster.Command{"": nil, "service new existed at 192.0.2.2; n2 was in": {addService("new", 2)}, "n1 was out; n2 was in": {takeOut("n1")}} {
+		t.Run(want, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				nodes := usualCluster(t, 2)
+				voter, other := nodes[0], nodes[1]
+				commitOn(t, voter, nodes, addService("web", 1))
+				voter.stop()
+				image := voter.image()
+				voter.start().awaitLead()
+				commitOn(t, voter, nodes, takeOut("n2"), cluster.Command{NoOp: &cluster.NoOp{}})
+				stopAll(nodes)
+				voter.options.DataDir = image
+				voter.start().awaitLead()
+				commitOn(t, voter, nil, alone...)
+				other.start()
+				voter.endsWith(ErrRolledBack).start().wantLosses(want)
+			})
+		})
+	}
+}
+
+func TestWhatCountsAsLostP41(t *testing.T) {
+	const gone = "service db existed at 192.0.2.1"
+	database := func(barred ...string) twist {
+		return func(m *meeting) {
+			v := serviceWith(m.t, "a", "")
+			v.Name, v.Barred = "db", barred
+			m.Newest().Services["db"] = v
+		}
+	}
+	out := func(m *meeting) { m.peer.state.Nodes["b"] = cluster.Node{Out: true} }
+	removed := func(m *meeting) { m.peer.state.Removed = map[string]bool{"db": true} }
+	hasOrders := func(m *meeting) { m.peer.HasOrder = true }
+	served := ending{err: ErrRolledBack, served: true}
+	for name, c := range map[string]struct {
+		twists []twist
+		end    ending
+		want   string
+	}{
+		"no difference":             {nil, served, ""},
+		"an image":                  {[]twist{out, hasOrders}, served, ""},
+		"the winner cannot tell":    {[]twist{out}, served, "b was in"},
+		"or does not answer":        {[]twist{out, hasOrders, failing(1, errSilent)}, served, "b was in"},
+		"a removed node's settings": {[]twist{out}, ending{err: ErrForgotten}, ""},
+		"its service":               {[]twist{database()}, ending{err: ErrForgotten}, gone},
+		"a service with clients":    {[]twist{database(), hasOrders}, served, gone + " [db]"},
+		"a database with a bar":     {[]twist{database("b")}, served, gone},
+		"a service removed since":   {[]twist{database(), removed, hasOrders}, served, ""},
+		"and added again here":      {[]twist{database(), removed}, served, gone},
+	} {
+		inMeeting(t, name, c.twists, func(m *meeting) {
+			c.end.winner, c.end.at = m.peer, "b"
+			m.wantError(m.noteLoss(m.lossBy(m.t.Context(), c.end)), nil)
+			m.want("noted", wordsOf(m.Losses()), c.want)
+			m.want("without a comparison", m.lossBy(m.t.Context(), ending{err: ErrCopied}) == nil, true)
+		})
+	}
+}
+
+func TestEachLossIsNotedOnceP41(t *testing.T) {
+	inMeeting(t, "by the winner", nil, func(m *meeting) {
+		changed, cancel := m.Changed()
+		defer cancel()
+		with := Loss{Changes: []string{"x"}, Services: []cluster.Definition{{Name: "new"}}}
+		for _, loss := range []Loss{{Changes: []string{"x"}}, {Changes: []string{"y"}}, with, {Changes: []string{"x"}}} {
+			m.want("status", m.serve(pathGone, goneRequest{Loss: &loss}), http.StatusOK)
+		}
+		m.want("the agent is told", len(changed), 1)
+		m.want("a garbled request", m.serve(pathGone, json.RawMessage(`{"loss":{"changes":["z"],"node":1}}`)), http.StatusConflict)
+		m.want("noted", wordsOf(m.Losses()), "x [new] | y")
+		d, _ := m.revert(0, "")
+		m.disk.db = &dyingDisk{d, 1}
+		m.wantError(m.ClearLosses(), errMedium)
+		m.want("after a failed write", wordsOf(m.Losses()), "x [new] | y")
+	})
+}
+
+func TestTheLastOrderStandsForALogP41(t *testing.T) {
+	noOp := cluster.Command{NoOp: &cluster.NoOp{}}
+	logOf := func(commands ...cluster.Command) *raft.InmemStore {
+		log := raft.NewInmemStore()
+		for i, c := range commands {
+			data, err := c.Encode()
+			err = errors.Join(err, log.StoreLog(&raft.Log{Index: uint64(5 + i), Term: 2, Data: data}))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		return log
+	}
+	for _, c := range []cluster.Command{
+		addService("web", 1), takeOut("a"), {ChangeServices: &cluster.ChangeServices{}}, {Pin: &cluster.Pin{}}, {Join: &cluster.Join{}}, {Forget: &cluster.Forget{}},
+	} {
+		got := lastOrder(logOf(takeOut("b"), c, cluster.Command{NodeDead: &cluster.NodeDead{}}, noOp), 8)
+		if got.Index != 6 {
+			t.Errorf("%+v: entry %d", c, got.Index)
+		}
+	}
+	for last, want := range map[uint64]uint64{6: 5, 9: 0} {
+		got := lastOrder(logOf(noOp, noOp), last)
+		if got.Index != want {
+			t.Errorf("without an order up to %d: entry %d, want %d", last, got.Index, want)
+		}
+	}
+	inMeeting(t, "the winner looks it up", nil, func(m *meeting) {
+		own, recovered := m.sumOf(2), entrySum{70, 1, 1}
+		m.past.origins = []origin{{}, {Order: recovered}}
+		for e, want := range map[entrySum]bool{own: true, recovered: true, {own.Index, own.Term, own.Sum + 1}: false, {Index: 99}: false, {}: false} {
+			m.serve(pathLog, logRequest{Order: e})
+			m.want(fmt.Sprint(e), m.served.HasOrder, want)
+		}
+	})
+}
