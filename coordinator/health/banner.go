@@ -25,6 +25,8 @@ type protocol struct {
 	hear func(*bufio.Reader) ([]byte, error)
 	// bye ends the session. Without it the server logs a lost connection.
 	bye string
+	// locksOut: the server may lock out a host that often connects without a login.
+	locksOut bool
 }
 
 func protocols() map[string]protocol {
@@ -33,9 +35,9 @@ func protocols() map[string]protocol {
 		"ftp":      {port: "21", hear: line("220"), bye: "QUIT\r\n"},
 		"pop3":     {port: "110", hear: line("+OK"), bye: "QUIT\r\n"},
 		"imap":     {port: "143", hear: line("* OK", "* PREAUTH"), bye: "a LOGOUT\r\n"},
-		"ssh":      {port: "22", hear: line("SSH-")},
+		"ssh":      {port: "22", hear: line("SSH-"), locksOut: true},
 		"redis":    {port: "6379", say: []byte("PING\r\n"), hear: line("+PONG", "-NOAUTH")},
-		"mysql":    {port: "3306", hear: mysqlGreeting},
+		"mysql":    {port: "3306", hear: mysqlGreeting, locksOut: true},
 		"postgres": {port: "5432", say: postgresStartup(), hear: postgresAnswer},
 	}
 }
@@ -48,13 +50,15 @@ func (b *builder) banner() probe {
 		b.refuse(string(kindBanner), "unknown protocol %q (use %s)", s.Target, strings.Join(known, ", "))
 		return nil
 	}
-	return bannerProbe(p, b.address("address", cmp.Or(s.Address, "127.0.0.1"), p.port), b.expect())
+	address := b.address("address", cmp.Or(s.Address, "127.0.0.1"), p.port)
+	expect := b.expect()
+	return b.connecting(address, func(connect connector) probe { return bannerProbe(p, connect, address, expect) })
 }
 
 // bannerProbe checks the greeting of a server.
-func bannerProbe(p protocol, address string, expect expectation) probe {
+func bannerProbe(p protocol, connect connector, address string, expect expectation) probe {
 	return func(ctx context.Context) error {
-		conn, err := dial(ctx, address)
+		conn, err := connect(ctx, address)
 		if err != nil {
 			return err
 		}
@@ -123,8 +127,11 @@ var (
 	errNoPostgres = errors.New("does not answer like a PostgreSQL server")
 )
 
-// mysqlNoAccount is the error of a healthy server that has no account for this host.
-const mysqlNoAccount = 1130
+// The errors of a healthy server that refuses only this host.
+const (
+	mysqlBlocked   = 1129 // the check itself causes that, because it does not log in
+	mysqlNoAccount = 1130
+)
 
 // mysqlGreeting reads the first packet of a MySQL or MariaDB server: a length of 3 bytes,
 // a number, and the protocol's version or an error.
@@ -150,7 +157,7 @@ func mysqlGreeting(r *bufio.Reader) ([]byte, error) {
 		return version, nil
 	case 0xff:
 		number := binary.LittleEndian.Uint16(packet[1:3])
-		if number == mysqlNoAccount {
+		if number == mysqlBlocked || number == mysqlNoAccount {
 			return packet[3:], nil
 		}
 		return nil, fmt.Errorf("refuses: error %d: %s", number, shorten(string(packet[3:])))

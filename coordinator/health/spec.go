@@ -156,7 +156,7 @@ func (b *builder) probe() probe {
 	case kindHTTP, kindHTTPS:
 		return b.http()
 	case kindTCP:
-		return tcpProbe(b.address(string(kindTCP), s.Target, ""))
+		return b.tcp()
 	case kindDNS:
 		return b.dns()
 	case kindExec:

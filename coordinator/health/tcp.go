@@ -14,7 +14,11 @@ func dialer() *net.Dialer { return &net.Dialer{Control: sockets.MarkCheck} }
 
 // dial opens a connection that ends with the context.
 func dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := dialer().DialContext(ctx, "tcp", address)
+	return dialBy(ctx, dialer(), address)
+}
+
+func dialBy(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
+	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, inTime(ctx, err)
 	}
@@ -31,10 +35,15 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 	return conn, nil
 }
 
+func (b *builder) tcp() probe {
+	address := b.address(string(kindTCP), b.spec.Target, "")
+	return b.connecting(address, func(connect connector) probe { return tcpProbe(connect, address) })
+}
+
 // tcpProbe checks whether the server accepts connections.
-func tcpProbe(address string) probe {
+func tcpProbe(connect connector, address string) probe {
 	return func(ctx context.Context) error {
-		conn, err := dial(ctx, address)
+		conn, err := connect(ctx, address)
 		if err != nil {
 			return err
 		}
