@@ -45,6 +45,7 @@ type check struct {
 	probe    probe
 	port     port             // of a socket check
 	behind   container.Finder // where that port leads
+	standby  standby          // what it remembers with one active node
 	blind    atomic.Bool      // the last look has neither seen nor heard the server there
 	locate   func() Service   // nil outside a Monitor
 }

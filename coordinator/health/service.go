@@ -9,6 +9,8 @@ type Service struct {
 	Has func(network string, port uint16) bool
 	// AsksRole: the checks pass on a database's primary, and their answers may show a replica.
 	AsksRole bool
+	// OneActive: a standby does not have the address, so its server may have no socket there.
+	OneActive bool
 }
 
 func (s Service) has(p port) bool { return s.Has != nil && s.Has(p.network, p.number) }

@@ -50,7 +50,7 @@ var errNoListener = errors.New("no server listens")
 var errCutOff = errors.New("this node's firewall keeps the proxy")
 
 // errUnsure is neither a success nor a failure. It lasts for a few seconds at most.
-var errUnsure = errors.New("its container may still be starting")
+var errUnsure = errors.New("its server may still be starting")
 
 // look lists this machine's sockets on the port of a socket check, and says where a port of the service leads.
 func (c *check) look(ctx context.Context) (own []sockets.Listener, behind container.View, err error) {
@@ -76,13 +76,23 @@ func (c *check) serving(ctx context.Context) ([]Listener, error) {
 	case behind.Barred:
 		return nil, fmt.Errorf("%w on %s, which leads to %s; if one works behind NAT there, let this node's firewall pass packets to it", errNoListener, c.port, behind.At)
 	case behind.Sight == container.Direct:
-		return takers(asListeners(own), c.port, c.served().addressAt(c.port))
+		return c.direct(asListeners(own))
 	case behind.Sight != container.Gone:
 		return asListeners(behind.Listeners), nil
 	case behind.At.IsValid():
 		return nil, fmt.Errorf("%w on %s, which leads to %s", errNoListener, c.port, behind.At)
 	}
 	return nil, fmt.Errorf("%w on %s, which leads to port %d of a container", errNoListener, c.port, behind.At.Port())
+}
+
+// direct selects among this machine's sockets those that get the service's clients.
+func (c *check) direct(own []Listener) ([]Listener, error) {
+	s := c.served()
+	address := s.addressAt(c.port)
+	if s.OneActive && address.IsValid() {
+		return c.standby.takers(own, c.port, address, ownAddresses()[address])
+	}
+	return takers(own, c.port, address)
 }
 
 // takers selects the sockets that take packets to an address. Without an address, those are all but the ones

@@ -77,9 +77,10 @@ func located(d cluster.Definition) health.Service {
 		}
 		return all
 	})
-	return health.Service{Address: d.Address.Addr(), AsksRole: d.FollowsPrimary(), Has: func(network string, port uint16) bool {
+	has := func(network string, port uint16) bool {
 		return len(d.Ports) == 0 || slices.ContainsFunc(ports(), hashmode.Ports{Protocol: network, First: port, Last: port}.Meets)
-	}}
+	}
+	return health.Service{Address: d.Address.Addr(), Has: has, AsksRole: d.FollowsPrimary(), OneActive: d.OneActive()}
 }
 
 // follow starts and stops checks to match a state. The caller holds the lock.

@@ -99,9 +99,18 @@ func (n *Node) tryStored(ctx context.Context, d cluster.Definition, checks []clu
 		case err == nil:
 		case ctx.Err() != nil:
 			return "", noResult
+		case mayWait(ctx, s, d):
+			unknown = fmt.Sprintf("its server must listen on %s at %s as soon as the node has that address", s.Target, d.Address.Addr())
 		default:
 			return err.Error(), ""
 		}
 	}
 	return "", unknown
+}
+
+// mayWait reports whether a socket check of equal peers may fail only because this node does not have their address yet.
+func mayWait(ctx context.Context, s health.Spec, d cluster.Definition) bool {
+	asStandby := located(d)
+	asStandby.OneActive = true
+	return s.Kind == "socket" && !d.OneActive() && s.TryAt(ctx, asStandby) == nil
 }

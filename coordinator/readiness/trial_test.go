@@ -1,7 +1,11 @@
 package readiness
 
 import (
+	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
+	"strings"
 	"testing"
 
 	"earshot/coordinator/coordtest"
@@ -29,4 +33,31 @@ func TestATrialOfOneActiveNodeDoubtsWhatFailsForEqualPeers(t *testing.T) {
 	expect(one, Trial{Unknown: "with equal peers, no relay"})
 	n.SetUnreachable(map[string]string{"web": "no carrier"})
 	expect(one, Trial{Fails: "no carrier"})
+}
+
+// BIND opens its socket when the node gets the address, which a new service does not have yet.
+func TestATrialAllowsForAServerThatWaitsForItsAddress(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	port := fmt.Sprint("tcp/", netip.MustParseAddrPort(ln.Addr().String()).Port())
+	n := newNode(t)
+	n.cfg.Store = coordtest.NewStore(coordtest.NewHistory(t))
+	peers := cluster.Definition{Name: "dns", Address: netip.MustParsePrefix("198.51.100.20/24"), Checks: []cluster.Check{{Kind: "socket", Target: port}}}
+	one := peers
+	one.Active = cluster.ActiveOne
+	if got := n.Try(t.Context(), one, false); got != (Trial{}) {
+		t.Errorf("with one active node: %+v", got)
+	}
+	if got := n.Try(t.Context(), peers, false); got.Fails != "" || !strings.Contains(got.Unknown, "as soon as the node has that address") {
+		t.Errorf("with equal peers: %+v", got)
+	}
+	ln.Close()
+	for _, d := range []cluster.Definition{one, peers} {
+		if got := n.Try(t.Context(), d, false); !strings.Contains(got.Fails, "no server listens") {
+			t.Errorf("without a server, and with active %q: %+v", d.Active, got)
+		}
+	}
 }

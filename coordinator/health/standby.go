@@ -1,0 +1,84 @@
+package health
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Some servers open a socket for each address, when the machine gets that: BIND, and dnsmasq with bind-dynamic. A standby
+// lacks the virtual IP, so there a socket check goes by the other sockets of the port.
+
+// bindLimit is how long such a server may take to notice the virtual IP. ntpd takes two or three seconds.
+const bindLimit = 5 * time.Second
+
+// standby is what a socket check remembers of a service with one active node.
+type standby struct {
+	mu      sync.Mutex
+	address netip.Addr
+	lacked  bool      // the node lacked the address at the last look
+	gained  time.Time // the first look after that
+	// unrelated has the inodes of sockets that are known to be no sign of a server for the address. Without them, a node whose
+	// server has failed would pass as soon as it stands by, and could get the role again and again.
+	unrelated []uint32
+}
+
+// takers selects the sockets that get the clients of an address, or that show a server which waits for it. has reports
+// whether this node has the address.
+func (s *standby) takers(all []Listener, p port, address netip.Addr, has bool) ([]Listener, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.follow(address, has)
+	taking, err := takers(slices.Clone(all), p, address)
+	if err == nil {
+		// Another unit may have the port at another address, as the backend of a proxy does.
+		s.unrelated = inodes(slices.DeleteFunc(all, func(l Listener) bool { return l.Cgroup == taking[0].Cgroup }))
+		return taking, nil
+	}
+	others := slices.DeleteFunc(all, func(l Listener) bool { return !mayWaitFor(l, address) })
+	if len(others) == 0 {
+		return nil, err
+	}
+	waiting := slices.DeleteFunc(slices.Clone(others), func(l Listener) bool { return slices.Contains(s.unrelated, l.Inode) })
+	switch {
+	case len(waiting) == 0:
+	case !has:
+		return waiting, nil
+	case time.Since(s.gained) < bindLimit:
+		return nil, errUnsure
+	}
+	s.unrelated = inodes(others)
+	return nil, fmt.Errorf("%w on %s at %s, only at %s: make the server listen there, and restart it", errNoListener, p, address, others[0].Address.Addr())
+}
+
+// follow notes whether the node has the address. The caller holds the lock.
+func (s *standby) follow(address netip.Addr, has bool) {
+	if address != s.address {
+		s.address, s.unrelated = address, nil
+	}
+	if has && s.lacked {
+		s.gained = time.Now()
+	}
+	s.lacked = !has
+}
+
+// mayWaitFor reports whether a socket that does not take an address may be of a server that will.
+func mayWaitFor(l Listener, address netip.Addr) bool {
+	own := l.Address.Addr()
+	switch {
+	case own.IsLoopback(): // systemd-resolved has 127.0.0.53
+		return own.Is6() || own == loopbackFor(own)
+	case own.IsUnspecified(): // one that is bound to an interface takes the address when that has it
+		return own.Is4() == address.Is4() || l.DualStack
+	}
+	return true
+}
+
+func inodes(all []Listener) (numbers []uint32) {
+	for _, l := range all {
+		numbers = append(numbers, l.Inode)
+	}
+	return numbers
+}

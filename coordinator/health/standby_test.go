@@ -1,0 +1,108 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// socketsAt reads addresses. A name behind a slash is the socket's unit, and each mark ' stands for a restart.
+func socketsAt(list string) (all []Listener) {
+	for word := range strings.FieldsSeq(list) {
+		at, unit, _ := strings.Cut(strings.TrimRight(word, "'"), "/")
+		all = append(all, Listener{
+			Address: netip.AddrPortFrom(netip.MustParseAddr(at), 53),
+			Inode:   crc32.ChecksumIEEE([]byte(word)), Cgroup: uint64(crc32.ChecksumIEEE([]byte(unit))),
+		})
+	}
+	return all
+}
+
+func TestASocketCheckOnAStandby(t *testing.T) {
+	const (
+		vip4, vip6      = "192.0.2.20", "2001:db8::20"
+		active, standBy = true, false
+		bind            = "127.0.0.1 192.0.2.11"
+	)
+	type look struct {
+		after         time.Duration
+		has           bool
+		sockets, want string
+	}
+	for name, tt := range map[string]struct {
+		vip   string
+		looks []look
+	}{
+		"BIND takes over, and hands back": {vip4, []look{
+			{0, standBy, bind, "passes"},
+			{time.Hour, active, bind, "unsure"},
+			{bindLimit - time.Second, active, bind, "unsure"},
+			{0, active, bind + " " + vip4, "passes"},
+			{time.Hour, standBy, bind + " " + vip4, "passes"},
+			{time.Hour, standBy, bind, "passes"},
+			{time.Hour, active, bind, "unsure"},
+		}},
+		"dnsmasq has only loopback":        {vip6, []look{{0, standBy, "127.0.0.1", "passes"}, {0, standBy, "::1", "passes"}}},
+		"no server":                        {vip4, []look{{0, standBy, "", "fails"}, {0, standBy, "127.0.0.53", "fails"}, {0, active, "", "fails"}}},
+		"the other family":                 {vip6, []look{{0, standBy, "0.0.0.0", "fails"}}},
+		"the first look of an active node": {vip4, []look{{0, active, bind, "fails"}}},
+		"a server ignores the address until its restart": {vip4, []look{
+			{0, standBy, bind, "passes"},
+			{0, active, bind, "unsure"},
+			{bindLimit, active, bind, "fails"},
+			{time.Hour, standBy, bind, "fails"},
+			{0, standBy, "127.0.0.1' 192.0.2.11'", "passes"},
+		}},
+		"a server is very late": {vip4, []look{
+			{0, active, bind, "fails"}, {0, active, bind + " " + vip4, "passes"}, {0, standBy, bind, "passes"},
+		}},
+		"the active proxy ends, and its backend stays": {vip4, []look{
+			{0, active, vip4 + " 192.0.2.11", "passes"}, {0, active, "192.0.2.11", "fails"}, {0, standBy, "192.0.2.11", "fails"},
+		}},
+		"the proxy of a standby ends": {vip4, []look{
+			{0, standBy, vip4 + "/haproxy 192.0.2.11/backend", "passes"},
+			{0, standBy, "192.0.2.11/backend", "fails"},
+			{0, standBy, vip4 + "/haproxy' 192.0.2.11/backend", "passes"},
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var s standby
+			for i, l := range tt.looks {
+				after(l.after)
+				found, err := s.takers(socketsAt(l.sockets), port{"udp", 53}, netip.MustParseAddr(tt.vip), l.has)
+				got := map[string]bool{"passes": err == nil && len(found) > 0, "unsure": errors.Is(err, errUnsure), "fails": errors.Is(err, errNoListener)}
+				if !got[l.want] {
+					t.Errorf("%s: look %d: %v, %v, want: %s", name, i, found, err, l.want)
+				}
+			}
+		})
+	}
+}
+
+func TestOnlyAStandbyNeedsNoSocketAtTheAddress(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	spec := Spec{Kind: kindSocket, Target: fmt.Sprint("tcp/", portOf(ln.Addr()))}
+	for _, tt := range []struct {
+		address           string
+		oneActive, passes bool
+	}{{"198.51.100.20", true, true}, {"198.51.100.20", false, false}, {"::1", true, false}} {
+		address := netip.MustParseAddr(tt.address)
+		if address.IsLoopback() && !ownAddresses()[address] {
+			continue // this machine has no IPv6
+		}
+		err := spec.TryAt(t.Context(), Service{Address: address, OneActive: tt.oneActive, Has: func(string, uint16) bool { return true }})
+		if (err == nil) != tt.passes {
+			t.Errorf("%+v: %v", tt, err)
+		}
+	}
+}
