@@ -65,6 +65,8 @@ func tools() map[string]tool {
 		"bird":           {"bird2", Long},
 		"kamailio":       {"kamailio", Long},
 		"mariadbd":       {"mariadb-server", Long},
+		"named":          {"bind9", Long},
+		"ntpd":           {"ntpsec", Long},
 
 		"prometheus-alertmanager": {"prometheus-alertmanager", Long},
 

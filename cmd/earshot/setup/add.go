@@ -73,10 +73,10 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	}
 	status, _ := agent.Status(ctx) // it only refines the draft
 	d.own = cmp.Or(ownAddress(status), d.own)
-	d.blind = runsBefore06(status.Nodes)
+	d.blind, d.oldStandbys = runsBefore(status.Nodes, 6), runsBefore(status.Nodes, 7)
 	s := NewService{m: m, draft: d}
 	if len(checks) == 0 && !d.sets("follows") { // the lead has those of the server
-		s.choices = chooseChecks(ctx, vip, d.ports, d.blind)
+		s.choices = d.chooseChecks(ctx)
 	}
 	var inherited []string
 	switch mode, like := modeOn(have, d.at.iface); {
@@ -133,15 +133,15 @@ func (m Machine) quorumLoss(ctx context.Context, agent *api.Client, service clus
 // RefusesLastNode reports whether an agent answers, and knows of a node that is too old for last_node.
 func RefusesLastNode(ctx context.Context, agent *api.Client) bool {
 	status, err := agent.StatusWithoutFlows(ctx)
-	return err == nil && runsBefore06(status.Nodes)
+	return err == nil && runsBefore(status.Nodes, 6)
 }
 
 // sayPending says which checks can be chosen only later.
 func (s NewService) sayPending() {
 	for _, c := range s.choices {
 		switch {
-		case c.afterUpgrade:
-			s.m.note("a node is too old to see the server in the container of "+c.port,
+		case c.tooOldTo != "":
+			s.m.note("a node is too old to "+c.tooOldTo,
 				"after the upgrade, add the check {socket: "+c.port+"} with `earshot service set`")
 		case c.later && len(c.checks) == 0 && !s.draft.oneActive():
 			s.m.say("", "%s is tried again when this node has %s", c.port, s.draft.address.Addr())

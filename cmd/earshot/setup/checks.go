@@ -28,20 +28,20 @@ type choice struct {
 	about string
 	// later: more can be tried when this machine has the virtual IP.
 	later bool
-	// afterUpgrade: it lacks a socket check because of an older node.
-	afterUpgrade bool
+	// tooOldTo is what an older node cannot do, if the port lacks a socket check because of that.
+	tooOldTo string
 }
 
-// chooseChecks finds the health checks for the ports of a service. blind: see runsBefore06.
-func chooseChecks(ctx context.Context, vip netip.Addr, ports []string, blind bool) []choice {
-	if len(ports) == 0 {
+// chooseChecks finds the health checks for the ports of a service.
+func (d draft) chooseChecks(ctx context.Context) []choice {
+	if len(d.ports) == 0 {
 		return []choice{{port: "all ports", about: "name the ports behind the address to get health checks"}}
 	}
-	single, skipped := singlePorts(ports)
+	single, skipped := singlePorts(d.ports)
 	choices := make([]choice, len(single))
 	var trying sync.WaitGroup
 	for i, s := range findServers(single) {
-		trying.Go(func() { choices[i] = s.followed(ctx, vip).choose(ctx, vip, blind) })
+		trying.Go(func() { choices[i] = s.followed(ctx, d.address.Addr()).choose(ctx, d) })
 	}
 	trying.Wait()
 	for _, text := range skipped {
@@ -54,26 +54,41 @@ func chooseChecks(ctx context.Context, vip netip.Addr, ports []string, blind boo
 	return choices
 }
 
-func (s server) choose(ctx context.Context, vip netip.Addr, blind bool) choice {
-	c := choice{port: s.port.String()}
-	if len(s.public()) == 0 || s.published() {
-		return s.chooseBehind(ctx, vip, blind)
+func (s server) choose(ctx context.Context, d draft) choice {
+	c, vip := choice{port: s.port.String()}, d.address.Addr()
+	public := len(s.public()) > 0
+	// With one active node the checks are not chosen again. The server may open its socket when the node gets the virtual IP.
+	mayWait := d.oneActive() && !s.takes(vip) && (public || len(s.onLoopback()) > 0)
+	if s.published() || !public && !mayWait {
+		return s.chooseBehind(ctx, vip, d.blind)
 	}
 	socket := health.Spec{Kind: "socket", Target: c.port}
-	if err := socket.Try(ctx); err != nil {
-		c.about = err.Error()
-		return c
+	if public {
+		if err := socket.Try(ctx); err != nil {
+			c.about = err.Error()
+			return c
+		}
 	}
-	c.checks, c.about = []health.Spec{socket}, s.name()+" listens and takes its clients"
 	var elsewhere string
-	if !s.takes(vip) {
+	switch {
+	case mayWait:
+		elsewhere = fmt.Sprintf("; on the active node it must listen at %s", vip)
+	case !s.takes(vip):
 		elsewhere = fmt.Sprintf(", but not yet on %s", vip)
 	}
-	c.about, c.later = c.about+elsewhere, !s.takes(vip)
+	c.checks, c.about, c.later = []health.Spec{socket}, s.name()+" listens and takes its clients"+elsewhere, !s.takes(vip)
+	if mayWait && d.oldStandbys {
+		c.checks, c.about, c.tooOldTo = nil, s.name()+" listens"+elsewhere, "check a standby's socket of "+c.port
+	}
 	at := s.reachedAt(vip)
 	p := protocolOf(s, at)
-	if p.name == "" || !at.IsValid() {
-		c.later = c.later || p.name != ""
+	switch {
+	case p.name == "", !s.mayAsk(at):
+		return c
+	case !public && s.port.First != 53: // any other server may leave loopback when it is told to listen on the virtual IP
+		return c
+	case !at.IsValid():
+		c.later = true
 		return c
 	}
 	request, err := firstThatPasses(ctx, p.checks)
@@ -81,9 +96,15 @@ func (s server) choose(ctx context.Context, vip netip.Addr, blind bool) choice {
 		c.about += fmt.Sprintf("; its %s answers are not checked: %v", p.name, err)
 		return c
 	}
-	request = paced(request, s.program != "") // an unknown program may be an engine's proxy
+	request = paced(request, s.program != "" && len(c.checks) > 0) // an unknown program may be an engine's proxy
 	c.checks, c.about = append(c.checks, request), fmt.Sprintf("%s listens and answers %s%s", s.name(), p.name, elsewhere)
 	return c
+}
+
+// mayAsk reports whether the server takes regular requests at an address. One that locks hosts out exempts its own
+// loopback, from which no request reaches a container.
+func (s server) mayAsk(at netip.Addr) bool {
+	return !protocolOf(s, at).any.RisksLockout() || at.IsLoopback() && !s.published()
 }
 
 // paced sets how often a request is sent. watched: a socket check beside it finds a hung server.

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"earshot/coordinator/health"
+	"earshot/hashmode"
+	"earshot/internal/container"
 )
 
 func TestPort53MeansBothProtocols(t *testing.T) {
@@ -52,7 +54,7 @@ func TestEachPortGetsACheckOrAReason(t *testing.T) {
 		{fmt.Sprint("udp/", tcp), "no server listens", 0},
 		{"sctp/3868", "no built-in check", 0},
 	} {
-		got := chooseChecks(t.Context(), netip.MustParseAddr("192.0.2.20"), []string{tt.port}, false)
+		got := draft{address: netip.MustParsePrefix("192.0.2.20/24"), ports: []string{tt.port}}.chooseChecks(t.Context())
 		if len(got) != 1 || len(got[0].checks) != tt.checks || !strings.Contains(got[0].about, tt.about) {
 			t.Errorf("%s: %+v, want %d checks and %q", tt.port, got, tt.checks, tt.about)
 		}
@@ -117,5 +119,70 @@ func TestChecksOfTheInvitingNodeAreFound(t *testing.T) {
 		if got := testedHost([]health.Spec{{Target: target}}, hosts); (got != "") != slices.Contains(named, target) {
 			t.Errorf("%s: %q", target, got)
 		}
+	}
+}
+
+// serverAt is a server whose sockets are at these addresses. The real one on loopback answers the requests.
+func serverAt(port uint16, addresses ...string) server {
+	s := server{port: hashmode.Ports{Protocol: "tcp", First: port, Last: port}, program: "httpd"}
+	for _, at := range addresses {
+		s.sockets = append(s.sockets, health.Listener{Address: netip.AddrPortFrom(netip.MustParseAddr(at), port)})
+	}
+	return s
+}
+
+func TestChecksSuitAStandby(t *testing.T) {
+	web := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	web.Listener.Close()
+	var err error
+	if web.Listener, err = net.Listen("tcp", ":0"); err != nil {
+		t.Fatal(err)
+	}
+	web.Start()
+	defer web.Close()
+	port := netip.MustParseAddrPort(web.Listener.Addr().String()).Port()
+	for _, tt := range []struct {
+		sockets, active string
+		oldStandbys     bool
+		want            string
+	}{
+		{"127.0.0.1 192.0.2.11", "one", false, "socket 0s, http 10s"},
+		{"127.0.0.1", "one", false, "socket 0s"},
+		{"::1", "one", false, "socket 0s"},
+		{"127.0.0.53", "one", false, ""},
+		{"127.0.0.1", "all", false, ""},
+		{"127.0.0.1 192.0.2.11", "one", true, "http 2s"},
+		{"0.0.0.0", "one", true, "socket 0s, http 10s"},
+		{"127.0.0.1 192.0.2.11", "all", true, "socket 0s, http 10s"},
+	} {
+		d := draft{address: netip.MustParsePrefix("192.0.2.20/24"), settings: []string{"active=" + tt.active}, oldStandbys: tt.oldStandbys}
+		c := serverAt(port, strings.Fields(tt.sockets)...).choose(t.Context(), d)
+		var got []string
+		for _, check := range c.checks {
+			got = append(got, fmt.Sprint(check.Kind, " ", check.Interval))
+		}
+		if strings.Join(got, ", ") != tt.want || (c.tooOldTo != "") != (tt.want == "http 2s") {
+			t.Errorf("%+v: %+v", tt, c)
+		}
+	}
+}
+
+// The socket check is enough for a server that would count each request against the host that sends it.
+func TestNoRequestRisksALockout(t *testing.T) {
+	vip := netip.MustParseAddr("192.0.2.20")
+	for _, tt := range []struct {
+		port uint16
+		at   string
+		want bool
+	}{{3306, "127.0.0.1", true}, {3306, "::1", true}, {3306, vip.String(), false}, {22, vip.String(), false}, {25, vip.String(), true}} {
+		at := netip.MustParseAddr(tt.at)
+		if got := serverAt(tt.port, "0.0.0.0").mayAsk(at); got != tt.want {
+			t.Errorf("%+v: %v", tt, got)
+		}
+	}
+	contained := serverAt(3306, "0.0.0.0")
+	contained.behind.Sight = container.Seen
+	if contained.mayAsk(loopback(vip)) {
+		t.Error("a container is asked, to which no request comes from loopback")
 	}
 }

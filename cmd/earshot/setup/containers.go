@@ -44,7 +44,9 @@ func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) ch
 	if onLoopback || s.publishedElsewhere(vip) || s.behind.Sight == container.Gone {
 		return c
 	}
-	c.afterUpgrade = s.listensBehind() && blind
+	if s.listensBehind() && blind {
+		c.tooOldTo = "see the server in the container of " + c.port
+	}
 	watched := s.behind.Sight == container.Seen && !blind
 	if s.listensBehind() && !blind {
 		c.checks = []health.Spec{{Kind: "socket", Target: c.port}}
@@ -55,6 +57,9 @@ func (s server) chooseBehind(ctx context.Context, vip netip.Addr, blind bool) ch
 	}
 	entrances := s.entrances(vip)
 	for _, at := range entrances {
+		if watched && !s.mayAsk(at) { // otherwise only the request finds a dead server
+			continue
+		}
 		p := protocolOf(s, at)
 		request, err := firstThatPasses(ctx, p.checks)
 		if err == nil && p.name != "" {
@@ -89,11 +94,11 @@ func (s server) entrances(vip netip.Addr) (all []netip.Addr) {
 	return all
 }
 
-// runsBefore06 reports whether a node may run a release before 0.6. Its socket check sees only the node's own sockets.
-func runsBefore06(nodes []api.NodeStatus) bool {
+// runsBefore reports whether a node may run an older release than 0.release.
+func runsBefore(nodes []api.NodeStatus, release int) bool {
 	return slices.ContainsFunc(nodes, func(n api.NodeStatus) bool {
 		var major, minor int
 		_, _ = fmt.Sscanf(n.Version, "v%d.%d", &major, &minor) // only releases up to 0.3 lack a number: later ones have it in their source
-		return n.Version != "" && major == 0 && minor < 6
+		return n.Version != "" && major == 0 && minor < release
 	})
 }

@@ -110,7 +110,8 @@ type draft struct {
 	unicast bool
 	// answered: something answers for the address. oldNodes: the cluster cannot take the latest keys.
 	answered, oldNodes bool
-	blind              bool // see runsBefore06
+	// blind: a node's socket check sees no container. oldStandbys: it wants a socket at the address on a standby, too.
+	blind, oldStandbys bool
 	// settings are the operator's "KEY=VALUE", and given their lines in the config.
 	settings, given []string
 }
@@ -119,7 +120,7 @@ type draft struct {
 func (m Machine) found(ctx context.Context, d draft) error {
 	var choices []choice
 	if !d.sets("check") {
-		choices = chooseChecks(ctx, d.address.Addr(), d.ports, d.blind)
+		choices = d.chooseChecks(ctx)
 	}
 	d, err := m.settled(d, choices)
 	if err != nil {
@@ -195,7 +196,7 @@ func chooseAgain(ctx context.Context, d draft, choices []choice) []choice {
 	if d.oneActive() || !slices.ContainsFunc(choices, func(c choice) bool { return c.later }) {
 		return choices
 	}
-	again := chooseChecks(ctx, d.address.Addr(), d.ports, d.blind)
+	again := d.chooseChecks(ctx)
 	for i, c := range choices {
 		if len(again[i].checks) < len(c.checks) {
 			again[i] = c

@@ -57,7 +57,11 @@ func findServers(ports []hashmode.Ports) []server {
 	for _, p := range ports {
 		s := server{port: p}
 		s.sockets, s.err = health.Listeners(p.Protocol, p.First)
-		for _, l := range s.public() {
+		own := s.public()
+		if len(own) == 0 {
+			own = s.onLoopback()
+		}
+		for _, l := range own {
 			if name := programs[l.Inode]; name != "" {
 				s.program = name
 			}
@@ -111,6 +115,11 @@ func (s server) name() string {
 // public are the sockets that other machines can reach.
 func (s server) public() []health.Listener {
 	return slices.DeleteFunc(slices.Clone(s.sockets), func(l health.Listener) bool { return l.Address.Addr().IsLoopback() })
+}
+
+// onLoopback are the sockets at 127.0.0.1 and ::1. systemd-resolved has another address of loopback.
+func (s server) onLoopback() []health.Listener {
+	return slices.DeleteFunc(slices.Clone(s.sockets), func(l health.Listener) bool { return l.Address.Addr() != loopback(l.Address.Addr()) })
 }
 
 func (s server) takes(address netip.Addr) bool {
