@@ -99,12 +99,12 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	})
 	n.successor = successor.New(successor.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
-		PeerClaims: n.peerClaims,
+		PeerClaims: n.peerClaims, Doubts: n.doubts,
 	})
 	n.handoff = handoff.New(handoff.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
-		Heard: n.lastBeacon, Stalled: n.stalled, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
+		Heard: n.lastBeacon, Stalled: n.stalled, CutOff: n.cutOff, Rejoined: n.rejoined, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
 	})
 	n.handoff.SetInitial(cfg.Initial)
 	wire := cfg.Wire
@@ -256,6 +256,30 @@ func (n *thisNode) stalled(serverID, service string) time.Duration {
 	}
 	return n.segment.Stalled(serverID, service)
 }
+
+func (n *thisNode) cutOff(service string) time.Time {
+	if n.segment == nil {
+		return time.Time{}
+	}
+	return n.segment.CutOff(service)
+}
+
+// CutOff implements leader.Node. A leader that is known to be cut off says nothing about the node that would take over.
+func (n *thisNode) CutOff(service string) time.Time {
+	if n.ready.Unreachable(service) {
+		return time.Time{}
+	}
+	return n.cutOff(service)
+}
+
+func (n *thisNode) rejoined() time.Time {
+	if n.segment == nil {
+		return time.Time{}
+	}
+	return n.segment.Rejoined()
+}
+
+func (n *thisNode) doubts() bool { return n.segment != nil && n.segment.Doubts() }
 
 // Applied is the index of the newest map in this node's kernel.
 func (n *thisNode) Applied() uint64 { return n.handoff.Applied() }

@@ -30,7 +30,7 @@ func (a *applier) claimsRole(service string) bool {
 		facts.Incumbent = role.Self
 	case leaderDecides:
 		return false
-	case time.Since(a.claimedAt) < lead.Grace:
+	case lead.Grace > 0 && time.Since(protocol.Latest(a.claimedAt, a.cutOff(lead.Name))) < lead.Grace:
 		facts.Incumbent = role.InGrace
 	default:
 		facts.Incumbent = role.Gone

@@ -25,7 +25,7 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 		"its own":               {steps{claims, withSurvive, byHook}, nil},
 		"nobody's":              {steps{claims, withSurvive, byHook, noOwner}, nil},
 		"one without role_by":   {steps{claims, withSurvive, peerOwns}, nil},
-		"one with fence":        {steps{claims, byHook, peerOwns}, nil},
+		"one with fence":        {steps{claimsWeb, byHook, peerOwns}, nil},
 		"the nodes are no pair": {steps{claims, withSurvive, byHook, peerOwns, peerWitness}, nil},
 	} {
 		built := c.steps.build(t)

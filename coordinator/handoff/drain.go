@@ -1,6 +1,7 @@
 package handoff
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -31,6 +32,8 @@ type drainer struct {
 	udp      *udpMover
 	graces   *graces
 	wake     chan struct{}
+	// outages has when clients could last reach no node, by service; zero while that lasts. Only run uses it.
+	outages map[string]time.Time
 
 	mu    sync.Mutex
 	cut   map[string]uint64 // connections that were reset, by service
@@ -117,6 +120,7 @@ func (d *drainer) follow() {
 	if d.progress.own().Released > 0 { // the log has caught up with the kernel
 		d.limits.follow(d.Store.State(), time.Now())
 	}
+	d.followOutages(d.Store.State())
 	d.giveUp(false)
 	d.udp.lookNow()
 }
@@ -125,8 +129,10 @@ func (d *drainer) follow() {
 // them. The operator says so (earshot out --now), or the service's on_fail, or no packet of the
 // flows reaches this node.
 func (d *drainer) flowsLost(st *cluster.State, service string) bool {
-	return st.Nodes[d.Node].DropFlows || st.Services[service].OnFail == cluster.OnFailCut && d.serverFails(st, service) ||
-		d.Readiness.FlowsLost(service) && !d.mayBeRepaired(service)
+	v := st.Services[service]
+	cutByCheck := v.OnFail == cluster.OnFailCut && d.serverFails(st, service)
+	unreachable := d.Readiness.FlowsLost(service) && !d.mayBeRepaired(service) && !d.awaitsOthers(v)
+	return st.Nodes[d.Node].DropFlows || cutByCheck || unreachable
 }
 
 // serverFails reports that on_fail decides about the node's flows. The log has one cause, which may hide the check.
@@ -139,6 +145,33 @@ func (s *shared) serverFails(st *cluster.State, service string) bool {
 func (d *drainer) mayBeRepaired(service string) bool {
 	since, released := d.Readiness.UnreachableSince(service), d.progress.lastRelease()
 	return !since.IsZero() && time.Since(released) < segment.RepairTime(d.Timing.Lease, released.Sub(since))
+}
+
+// awaitsOthers reports that the node is unreachable, and that its peers have been so within the grace. A switch may have
+// taken all carriers, and the grace counts only the time in which clients could reach another node (rule G3).
+func (d *drainer) awaitsOthers(v cluster.Service) bool {
+	outage, known := d.outages[v.Name]
+	lately := known && (outage.IsZero() || time.Since(outage) < v.FlowGrace())
+	return lately && v.FlowGrace() > 0 && d.Readiness.Unreachable(v.Name)
+}
+
+// followOutages notes the services that no node can be reached for, and when that ends.
+func (d *drainer) followOutages(st *cluster.State) {
+	before := d.outages
+	d.outages = map[string]time.Time{}
+	for name := range st.Services {
+		reachable := false
+		for _, n := range st.Nodes {
+			reachable = reachable || n.In() && n.Cause(name).Row().Flows != cause.Lost
+		}
+		ended, known := before[name]
+		switch {
+		case !reachable:
+			d.outages[name] = time.Time{}
+		case known:
+			d.outages[name] = cmp.Or(ended, time.Now())
+		}
+	}
 }
 
 // giveUp ends the drains whose flows are lost, or get no time at all, without counting these. While counts are resting,

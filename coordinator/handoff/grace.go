@@ -22,6 +22,8 @@ type graces struct {
 	silent map[string]silence
 	claim  *cluster.State      // by which this node claims; nil if it does not
 	over   map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
+	// rejoined is the end of the last partition that over has taken in.
+	rejoined time.Time
 	// unlogged: the node has accepted connections in a claim, and the log may not say so (rule G6).
 	unlogged bool
 	// endsUntil is until when the log may get the end of a drain from before that claim. It would drop those connections.
@@ -67,14 +69,16 @@ func (g *graces) run(ctx context.Context) error {
 
 // look returns the commands that are due, and whether there may be more without any news.
 func (g *graces) look() (due []cluster.Command, waits bool) {
-	// A node that is cut off or on guard may be the silent one itself.
+	// A node without a lease or on guard may be the silent one itself.
 	leased := g.Lease.Left(time.Now()) > 0
 	sure := leased && !g.guard.active()
 	due = g.keepLastNodesFlows()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.followPartitions()
 	if g.claim != nil {
-		return nil, g.lookInClaim(sure)
+		g.lookInClaim(sure)
+		return nil, true // a peer may be heard again
 	}
 	st := g.Store.State()
 	g.noteDeaths(st)
@@ -95,7 +99,7 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
 			switch {
 			case slices.Contains(g.over[name], node), v.Grace <= 0:
-			case n.Failed && (n.DropFlows || sure && g.expired(v, n)):
+			case n.Failed && (n.DropFlows || g.expired(v, n) && sure):
 				end.Died = n.Changed
 			default:
 				waits = waits || n.Failed
@@ -123,18 +127,29 @@ func (g *graces) noteDeaths(st *cluster.State) {
 }
 
 // expired reports whether a node's grace is over. Its beacons renew it up to the drain time, as long as clients reach its
-// connections. The caller holds the lock.
+// connections. It starts again when this node has been cut off. The caller holds the lock.
 func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
-	age := time.Since(g.silent[n.Name].since)
 	var stall time.Duration
 	if g.Stalled != nil {
 		stall = g.Stalled(n.ServerID, v.Name)
 	}
+	// This is asked second: the beacon that has told the stall may have ended a partition.
+	inReach := time.Since(g.cutOff(v.Name))
+	age := min(time.Since(g.silent[n.Name].since), inReach)
+	stall = min(stall, inReach)
 	if age < v.Grace { // a deaf voter may be declared dead seconds late
 		return stall >= v.Grace+time.Second
 	}
 	unheard := g.Heard == nil || time.Since(g.Heard(n.ServerID)) >= v.Grace
 	return age >= v.Drain || unheard || stall >= v.Grace
+}
+
+// cutOff is Config.CutOff, or zero.
+func (s *shared) cutOff(service string) time.Time {
+	if s.CutOff == nil {
+		return time.Time{}
+	}
+	return s.CutOff(service)
 }
 
 // fencedIn has the buckets of an owner by the nodes that are fenced there.

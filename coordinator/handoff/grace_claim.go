@@ -39,25 +39,35 @@ func (g *graces) claims() bool {
 	return g.claim != nil
 }
 
-// lookInClaim ends the graces that are over, and reports whether one still runs. The caller holds the lock.
-func (g *graces) lookInClaim(sure bool) (waits bool) {
+// followPartitions takes back the ends of graces that the log does not have, when a peer is heard again after a partition.
+// This node may have had no client but a guest on its own hypervisor. The caller holds the lock.
+func (g *graces) followPartitions() {
+	if g.Rejoined == nil {
+		return
+	}
+	rejoined := g.Rejoined()
+	if rejoined.After(g.rejoined) && len(g.over) > 0 {
+		clear(g.over)
+		protocol.Signal(g.rewrite)
+	}
+	g.rejoined = rejoined
+}
+
+// lookInClaim ends the graces that are over. The caller holds the lock.
+func (g *graces) lookInClaim(sure bool) {
 	rivals := g.claim.Rivals(g.Node)
 	for name, v := range g.claim.Services {
 		if v.Grace <= 0 || !g.claim.ClaimableBy(g.Node, v) {
 			continue
 		}
 		for _, peer := range rivals {
-			switch {
-			case slices.Contains(g.over[name], peer.Name):
-			case sure && g.expired(v, peer):
+			runs := !slices.Contains(g.over[name], peer.Name)
+			if runs && g.expired(v, peer) && sure {
 				g.over[name] = append(g.over[name], peer.Name)
 				protocol.Signal(g.rewrite)
-			default:
-				waits = true
 			}
 		}
 	}
-	return waits
 }
 
 // spared returns those of a claim's buckets in which a peer's grace still runs. At first that is all of them, because the

@@ -55,6 +55,10 @@ type Config struct {
 	Heard func(serverID string) time.Time
 	// Stalled is for how long nothing has reached that server's connections, by its beacons; may be nil.
 	Stalled func(serverID, service string) time.Duration
+	// CutOff is when this node may last have been cut off from a service's clients, and Rejoined when a partition has
+	// last ended. Both may be nil.
+	CutOff   func(service string) time.Time
+	Rejoined func() time.Time
 	// LastNode names the peer that serves by such a claim while this node has no lease; may be nil.
 	LastNode func() string
 	// HasClaimed reports whether a server has done so since its last ordinary lease; may be nil.

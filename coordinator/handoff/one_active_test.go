@@ -80,7 +80,8 @@ func movedBack(c *roleCase) { c.slot.MovedAt = 8 }
 func wasDead(c *roleCase)   { c.self.Changed = 7 }
 func isDead(c *roleCase)    { c.self.Changed, c.self.Failed = 7, true }
 func demoted(c *roleCase)   { c.self.NotReady = map[string]string{"db": "read only"} }
-func claims(c *roleCase)    { c.claim = true }
+func claims(c *roleCase)    { c.claim, c.db.QuorumLoss = true, cluster.QuorumLossSurvive }
+func claimsWeb(c *roleCase) { c.claim = true }
 func logMoves(c *roleCase)  { c.state.Index++ }
 func noQuorum(c *roleCase)  { c.node.shared.fence.on = true }
 func resigned(c *roleCase)  { c.node.applier.posts.resigned = true }
@@ -151,22 +152,27 @@ func TestWhenAPostOpensAndClosesO2O10R6(t *testing.T) {
 		steps steps
 		want  outcome
 	}{
-		"a standby":                      {idle, false, steps{peerOwns}, waits},
-		"a new owner":                    {idle, true, nil, serves},
-		"another address is not free":    {idle, true, steps{adminWaits}, waits},
-		"a claim waits for nobody":       {idle, true, steps{adminWaits, claims}, serves},
-		"its agent ends":                 {serving, true, steps{resigned}, resets},
-		"its hook has failed":            {serving, true, steps{dbFails}, resets},
-		"the service was changed":        {serving, true, steps{byHook, remapped}, resets},
-		"it has no quorum":               {serving, true, steps{noQuorum}, outcome{serving, true, false}},
-		"it is dead":                     {serving, false, steps{isDead}, resets},
-		"it was dead, and claims":        {serving, true, steps{wasDead, claims}, serves},
-		"it is dead with the role":       {serving, false, steps{byHook, isDead}, outcome{stage: serving}},
-		"it is dead, and its agent ends": {serving, true, steps{byHook, isDead, resigned}, outcome{stage: serving}},
-		"it is dead, and claims":         {serving, true, steps{byHook, isDead, claims}, serves},
-		"it is dead without the role":    {serving, false, steps{byHook, isDead, peerOwns}, resets},
-		"it was dead with the role":      {serving, true, steps{byHook, wasDead}, serves},
-		"the peer had the role between":  {serving, true, steps{byHook, wasDead, movedBack}, resets},
+		"a standby":                       {idle, false, steps{peerOwns}, waits},
+		"a new owner":                     {idle, true, nil, serves},
+		"another address is not free":     {idle, true, steps{adminWaits}, waits},
+		"a claim waits for nobody":        {idle, true, steps{adminWaits, claims}, serves},
+		"its agent ends":                  {serving, true, steps{resigned}, resets},
+		"its hook has failed":             {serving, true, steps{dbFails}, resets},
+		"the service was changed":         {serving, true, steps{byHook, remapped}, resets},
+		"it has no quorum":                {serving, true, steps{noQuorum}, outcome{serving, true, false}},
+		"it is dead":                      {serving, false, steps{withSurvive, isDead}, resets},
+		"it is dead, and no claim has db": {serving, false, steps{isDead}, outcome{stage: serving}},
+		"then it returns":                 {serving, true, steps{wasDead}, serves},
+		"but the peer may have claimed":   {serving, true, steps{withSurvive, wasDead}, resets},
+		"it claims another service":       {serving, false, steps{claimsWeb}, outcome{stage: serving}},
+		"and the peer has db":             {serving, false, steps{claimsWeb, peerOwns}, resets},
+		"it was dead, and claims":         {serving, true, steps{wasDead, claims}, serves},
+		"it is dead with the role":        {serving, false, steps{byHook, isDead}, outcome{stage: serving}},
+		"it is dead, and its agent ends":  {serving, true, steps{byHook, isDead, resigned}, outcome{stage: serving}},
+		"it is dead, and claims":          {serving, true, steps{byHook, isDead, claims}, serves},
+		"it is dead without the role":     {serving, false, steps{byHook, isDead, peerOwns}, resets},
+		"it was dead with the role":       {serving, true, steps{byHook, wasDead}, serves},
+		"the peer had the role between":   {serving, true, steps{byHook, wasDead, movedBack}, resets},
 	} {
 		built := c.steps.build(t)
 		posts := &built.node.applier.posts

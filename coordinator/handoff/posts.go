@@ -143,18 +143,22 @@ func (t turn) firstPlace(service string) place {
 }
 
 // next is the place of a service under the new ruleset.
-func (t turn) next(p place, service string, wanted, claim bool) place {
+func (t turn) next(p place, service string, wanted, nodeClaims bool) place {
 	v := t.state.Services[service]
+	// Only the log moves a role that no claim includes. To such a role, a claim is a time without a lease.
+	claimable := t.state.ClaimableBy(t.node, v)
+	claim := nodeClaims && claimable
 	self, lead := t.state.Nodes[t.node], t.state.Lead(service)
 	// After a death, or if the kernel has missed two moves, another node may have served in between.
 	aliveSinceClaim := p.claimedAt > 0 && self.Changed <= p.claimedAt
 	aliveSinceMap := t.opened.numbersHold(v) && t.opened.index >= self.Changed
 	unbroken := claim || p.claimed || aliveSinceClaim || aliveSinceMap
-	// With role_by, a node that is silent keeps all until another one has the role (rule R6).
-	keeps := v.RoleBy != "" && v.Map.At(0).Owner == t.node && v.Map.At(0).MovedAt <= t.opened.index && t.opened.numbersHold(v)
+	// A node that is silent keeps all until another one has the role (rule R6). Without role_by, a peer's claim takes that at once.
+	unmoved := v.Map.At(0).Owner == t.node && v.Map.At(0).MovedAt <= t.opened.index && t.opened.numbersHold(v)
+	keeps := unmoved && (v.RoleBy != "" || !claimable)
 	// A starting agent applies states from before its claim first.
 	holdsClaim := aliveSinceClaim && (t.state.Index < p.claimedAt || t.ready.Memory().Of(lead.Name).Holds(lead))
-	rests := !claim && (keeps && self.Failed || holdsClaim)
+	rests := !claim && (keeps && (self.Failed || nodeClaims) || holdsClaim)
 	switch {
 	case p.stage == serving && !rests && !(wanted && (unbroken || keeps)):
 		p.stage = closed
@@ -174,7 +178,7 @@ func (t turn) next(p place, service string, wanted, claim bool) place {
 	case !holdsClaim:
 		p.claimedAt = 0
 	}
-	if !claim && active.Stops(v, t.node) {
+	if !nodeClaims && active.Stops(v, t.node) {
 		p.former = t.state.Index
 	}
 	return p

@@ -3,12 +3,13 @@ package handoff
 import (
 	"testing"
 
+	"earshot/coordinator/coordtest"
 	"earshot/raftstore/cluster"
 )
 
 func TestStagesOfAPostO1O2(t *testing.T) {
 	st := cluster.NewState()
-	st.Services["db"] = cluster.Service{Definition: cluster.Definition{Name: "db"}}
+	st.Services["db"] = cluster.Service{Definition: cluster.Definition{Name: "db"}, Map: coordtest.MapOf(cluster.Slot{Owner: "a", MovedAt: 5})}
 	st.Nodes["a"] = cluster.Node{Name: "a", Changed: 5}
 	open, shut := place{stage: serving, holds: true}, place{stage: closed, holds: true}
 	for name, c := range map[string]struct {

@@ -27,6 +27,9 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 		return false
 	}
 	for l.claimant() == claimant { // a write may outlast the claim
+		if claimant != l.quorum.node {
+			l.spared.note(time.Now(), l.quorum.node)
+		}
 		c, needed := plan.EnterClaim(l.store.State(), claimant, l.term)
 		if taken := l.taken.Load(); !needed && taken != nil {
 			c, needed = plan.EnterRoles(l.store.State(), claimant, *taken)
@@ -65,7 +68,9 @@ func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Com
 	if c.NodeDead == nil {
 		return l.commit(ctx, c)
 	}
-	d, expired, err := l.leases.declareSilent(time.Now(), l.store.State().Nodes[c.NodeDead.Node])
+	st := l.store.State()
+	c.NodeDead.Moves, _ = l.spare(st.WithFailed(c.NodeDead.Node), c.NodeDead.Moves)
+	d, expired, err := l.leases.declareSilent(time.Now(), st.Nodes[c.NodeDead.Node])
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 		default:
 			l.log.Warn(LogDead, "node", d.node, "term", l.term)
 		}
-		moves := plan.AfterDeathInClaim(st, d.node, l.claimant())
+		moves, _ := l.spare(st.WithFailed(d.node), plan.AfterDeathInClaim(st, d.node, l.claimant()))
 		command := cluster.Command{NodeDead: &cluster.NodeDead{Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: moves}}
 		// An `earshot forget` has timed out. Its node stays locked out until the command is carried out or void.
 		if seen.Nodes[d.node].Failed {

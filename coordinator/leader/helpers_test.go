@@ -28,6 +28,8 @@ func (otherParts) Owed() *cluster.State { return nil }
 
 func (otherParts) CutRole(string) {}
 
+func (otherParts) CutOff(string) time.Time { return time.Time{} }
+
 type testStore interface {
 	Store
 	lease.VoterStore

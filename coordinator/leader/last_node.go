@@ -62,6 +62,7 @@ func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
 	case claimant == "", st.Nodes[r.Node].Witness:
 		return nil
 	case r.Node != claimant:
+		l.spared.note(now, r.Node)
 		return errLastNodeServes
 	case !st.ClaimEntered(claimant):
 		l.leases.keepAlive(now, st.Nodes[claimant])

@@ -90,3 +90,14 @@ func TestANodeThatListensForClaimsMayLeaveItsGrantsUnusedL5(t *testing.T) {
 		}
 	})
 }
+
+func TestARivalIsSparedUntilItCouldHaveReturnedL6(t *testing.T) {
+	var s spared
+	asked := time.Now()
+	s.note(asked.Add(-time.Second), "a")
+	s.note(asked, "a")
+	end := asked.Add(returnWithin * time.Second)
+	if before, after := s.nodes(end.Add(-1), time.Second), s.nodes(end, time.Second); len(before) != 1 || len(after) != 0 {
+		t.Errorf("spares %v until its time is over, and then %v", before, after)
+	}
+}

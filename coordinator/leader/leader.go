@@ -95,6 +95,8 @@ type Node interface {
 	Owed() *cluster.State
 	// CutRole ends the node's connections of a service with one active node, because a peer has served it.
 	CutRole(service string)
+	// CutOff is when the node may last have been cut off from a service's clients.
+	CutOff(service string) time.Time
 }
 
 // Leader is this node as the leader of the cluster.
@@ -124,6 +126,7 @@ type Leader struct {
 	doubted     atomic.Bool              // a command was not committed in time: see proveCommit
 	taken       atomic.Pointer[[]string] // the roles that a claimant has named last
 	last        lastNode
+	spared      spared
 	// installing is the index of a full plan until all nodes have it; 0 for none.
 	installing atomic.Uint64
 

@@ -56,7 +56,7 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 	}
 	l.installing.Store(0)
 	budget, busy := l.moveBudget(now, st), handedOver(st, known)
-	planned, all := l.roles.permitted(plan.Plan(st, busy, budget))
+	planned, all := l.permitted(st, plan.Plan(st, busy, budget))
 	switch {
 	case len(planned) > 0:
 		l.log.Info("moving buckets", "epoch", st.Epoch, "moves", planned)
@@ -72,6 +72,13 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 	default:
 		m.settled, m.settledUntil = st, budget.Until
 	}
+}
+
+// permitted leaves out the moves against which the leader knows more than the log.
+func (l *Leader) permitted(st *cluster.State, planned []cluster.Move) (moves []cluster.Move, all bool) {
+	moves, allRoles := l.roles.permitted(planned)
+	moves, allSpared := l.spare(st, moves)
+	return moves, allRoles && allSpared
 }
 
 // replaceMains gives an address another main service if no node can answer for its present one. It waits until

@@ -10,6 +10,7 @@ import (
 	"earshot/coordinator/internal/role"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
 
@@ -25,6 +26,7 @@ type seatID struct{ service, node string }
 type seat struct {
 	streak   role.Streak
 	standing role.Standing
+	early    bool // see isEarly
 }
 
 func (r *roles) noteDeaths(now time.Time, st *cluster.State) {
@@ -37,9 +39,13 @@ func (r *roles) noteDeaths(now time.Time, st *cluster.State) {
 	}
 }
 
-func (r *roles) graceOver(now time.Time, st *cluster.State, v cluster.Service) bool {
-	died := r.deaths[st.Nodes[v.Map.At(0).Owner].Changed]
-	return role.Awaited(st, v) && now.Sub(died) >= v.Grace
+// graceOver reports whether a silent active node has had its time. That starts again when this node has been cut off.
+func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) bool {
+	if !role.Awaited(st, v) {
+		return false
+	}
+	died := l.roles.deaths[st.Nodes[v.Map.At(0).Owner].Changed]
+	return now.Sub(protocol.Latest(died, l.node.CutOff(v.Name))) >= v.Grace
 }
 
 // commitRoles has the log follow the role table: its bars (rule O8), and the end of a grace (rule O9).
@@ -54,7 +60,7 @@ func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
 		if !v.HasOwnRole() {
 			continue
 		}
-		if l.roles.graceOver(now, st, v) {
+		if l.graceOver(now, st, v) {
 			over = append(over, name)
 		}
 		l.commitBars(ctx, l.judge(now, st, v, before))
@@ -72,11 +78,12 @@ func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, befo
 			continue
 		}
 		id := seatID{v.Name, node}
-		facts := reports.Facts(st, v, node, l.roles.graceOver(now, st, v))
+		facts := reports.Facts(st, v, node, l.graceOver(now, st, v))
 		sample := role.Sample{At: now, Answer: facts.Answer, Tenure: role.Tenure(v), Passes: passes}
 		var s seat
 		s.streak, facts.Lasting = before[id].streak.Next(sample, l.timing.Lease)
 		s.standing = role.Decide(facts)
+		s.early = isEarly(st, v, now.Sub(l.leases.lastNotReady(node, v.Name)))
 		l.roles.seats[id] = s
 		switch {
 		case s.standing.Barred() == facts.Barred:
@@ -87,6 +94,24 @@ func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, befo
 		}
 	}
 	return c
+}
+
+// isEarly reports whether a standby that has been ready for so long must still wait for an active node without a link.
+// The links of all nodes may have failed, and the grace counts only the time in which clients could reach another one.
+func isEarly(st *cluster.State, v cluster.Service, ready time.Duration) bool {
+	owner := st.Nodes[v.Map.At(0).Owner]
+	unreachable := owner.In() && owner.Cause(v.Name).Row().Flows == cause.Lost
+	return v.EarshotDecides() && unreachable && ready < v.Grace
+}
+
+// lastNotReady is when a node has last said that it cannot serve a service, or zero.
+func (t *leaseTable) lastNotReady(node, service string) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.nodes[node]; e != nil {
+		return e.probation.notReady[service]
+	}
+	return time.Time{}
 }
 
 func (l *Leader) commitBars(ctx context.Context, c cluster.SetRole) {
@@ -102,7 +127,7 @@ func (l *Leader) endGraces(ctx context.Context, services []string) {
 		return
 	}
 	st := l.store.State()
-	moves, _ := l.roles.permitted(plan.AfterGrace(st, services))
+	moves, _ := l.permitted(st, plan.AfterGrace(st, services))
 	if len(moves) > 0 {
 		l.log.Warn("the active node's grace is over", "moves", moves)
 		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
@@ -114,7 +139,7 @@ func (r *roles) permitted(moves []cluster.Move) (_ []cluster.Move, all bool) {
 	planned := len(moves)
 	moves = slices.DeleteFunc(moves, func(m cluster.Move) bool {
 		s, judged := r.seats[seatID{m.Service, m.To}]
-		return judged && !s.standing.MayServe()
+		return judged && (s.early || !s.standing.MayServe())
 	})
 	return moves, len(moves) == planned
 }

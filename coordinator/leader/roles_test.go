@@ -185,3 +185,30 @@ func TestTheLastWorkingServerIsNotTakenOutR7(t *testing.T) {
 		})
 	}
 }
+
+func TestAStandbyWhoseLinkHasJustReturnedWaitsO9(t *testing.T) {
+	const grace, noLink = 6 * time.Second, "interface eth1 has no carrier"
+	for name, c := range map[string]struct {
+		roleBy, ownerFault string
+		ownerOut           bool
+		ready              time.Duration
+		want               bool
+	}{
+		"within the grace":         {cluster.RoleByHook, noLink, false, grace - 1, true},
+		"after it":                 {cluster.RoleByHook, noLink, false, grace, false},
+		"the owner's server fails": {cluster.RoleByHook, "connection refused", false, 0, false},
+		"the owner is out":         {cluster.RoleByHook, noLink, true, 0, false},
+		"a promoted replica":       {cluster.RoleByDatabase, noLink, false, 0, false},
+	} {
+		v, st := database(), cluster.NewState()
+		v.RoleBy, v.Grace = c.roleBy, grace
+		owner := cluster.Node{Name: "a", Out: c.ownerOut, NotReady: map[string]string{v.Name: c.ownerFault}}
+		if c.ownerFault != noLink { // the result of a check comes with that of its fallback
+			owner.FallbackReady = map[string]bool{v.Name: false}
+		}
+		st.Nodes["a"] = owner
+		if got := isEarly(st, v, c.ready); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"earshot/coordinator/internal/absence"
+	"earshot/hashmode"
 	"earshot/raftstore/cluster"
 )
 
@@ -30,6 +31,27 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 		c.NodeDead = &cluster.NodeDead{Node: silent, Term: term, Epoch: st.Epoch, Moves: AfterDeathInClaim(st, silent, claimant)}
 	}
 	return c, true
+}
+
+// BesideClaim leaves some nodes their buckets of the services that no claim includes. It reports whether all moves remain.
+func BesideClaim(st *cluster.State, moves []cluster.Move, nodes []string) (rest []cluster.Move, all bool) {
+	if len(nodes) == 0 {
+		return moves, true
+	}
+	all = true
+	for _, m := range moves {
+		v := st.Services[m.Service]
+		planned, _ := hashmode.ParseSet(m.Buckets, v.Map.Len()) // the plan wrote the text
+		stay := v.Map.Where(planned, func(slot cluster.Slot) bool {
+			return slices.Contains(nodes, slot.Owner) && !st.ClaimableBy(slot.Owner, v)
+		})
+		all = all && stay.Empty()
+		if left := planned.Minus(stay); !left.Empty() {
+			m.Buckets = left.String()
+			rest = append(rest, m)
+		}
+	}
+	return rest, all
 }
 
 // GiveBack returns the moves that give a node the buckets which it had in an earlier state, as far as it can have them.

@@ -108,3 +108,21 @@ func TestTheLogGetsOneDeathForEachRivalS12L6(t *testing.T) {
 		t.Errorf("needs more commands: %v; buckets: %v", needed, h.Counts("web"))
 	}
 }
+
+func TestARivalKeepsTheServicesBesideAClaimL6(t *testing.T) {
+	for value, kept := range map[string]int{cluster.QuorumLossLastNode: 0, cluster.QuorumLossSurvive: 2, cluster.QuorumLossFence: 2} {
+		h := coordtest.NewHistory(t)
+		for _, name := range []string{"a", "b", "c"} {
+			h.Join(name, 1)
+		}
+		h.Define("web", 6)
+		h.Change("web", func(d *cluster.Definition) { d.QuorumLoss = value })
+		h.Replan()
+		dead := h.State.WithFailed("a").WithFailed("c")
+		moves, all := plan.BesideClaim(dead, plan.Plan(dead, nil, plan.MoveBudget{}), []string{"a"})
+		h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: moves}})
+		if counts := h.Counts("web"); counts["a"] != kept || counts["b"] != 6-kept || all != (kept == 0) {
+			t.Errorf("%s: the nodes have %v; all moves remain: %v", value, counts, all)
+		}
+	}
+}

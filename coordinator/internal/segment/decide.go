@@ -33,8 +33,10 @@ func (m *Monitor) decide(paths []*path, peers []peer) (cutOff, draining map[stri
 			warnings = append(warnings, large...)
 			continue
 		}
+		// The grace of this node's flows runs only while their clients can reach another one (rule G3).
+		allCutOff := !p.Single() && !slices.ContainsFunc(others, side.isReachable)
 		for _, s := range services {
-			if m.keepsFlows(p, s, lost) {
+			if allCutOff || m.keepsFlows(p, s, lost) {
 				draining[s] = p.reason
 			} else {
 				cutOff[s] = p.reason

@@ -120,6 +120,8 @@ type Monitor struct {
 	peers    map[string]*peer      // the other living nodes that serve clients, by name
 	names    map[string]string     // of these, by server id
 	last     map[string]lastBeacon // of all nodes, by server id
+	rejoined time.Time             // see Rejoined
+	linkBack map[string]time.Time  // when a link that was down may have returned, by service
 	number   uint32                // of the last beacon
 	relayed  [][]byte              // messages for the survivor
 	warnings []warning.Warning
@@ -137,6 +139,7 @@ func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
 		known: map[netip.Addr]uint64{}, last: map[string]lastBeacon{}, contacts: map[netip.Addr]*contact{},
+		linkBack: map[string]time.Time{},
 	}
 }
 
@@ -146,6 +149,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer m.calls.Wait()
 	for protocol.Pause(ctx, grid.Near(m.pace.interval)) {
 		m.follow()
+		m.noteLinks()
 		paths := m.allPaths()
 		// The reports are older than the observations that they are compared with.
 		peers := m.reports(time.Now())

@@ -6,12 +6,17 @@ import (
 	"earshot/nft/spec"
 )
 
-// watch looks for clients and gateway as long as beacons between this node and a peer are lost.
+// watch looks for clients and gateway as long as beacons between this node and a peer are lost, or a grace runs.
 func (m *Monitor) watch(p *path, peers []peer) {
-	if !m.troubled(p, peers) {
-		if !p.outside.polled.IsZero() {
-			m.unwatch(p)
-		}
+	troubled, inGrace := m.troubled(p, peers), m.followGrace(p)
+	wanted := troubled || inGrace
+	// What has come before a fault would put this node on the right side.
+	newFault := troubled && !p.troubled
+	p.troubled = troubled
+	if (!wanted || newFault) && !p.outside.polled.IsZero() {
+		m.unwatch(p)
+	}
+	if !wanted {
 		return
 	}
 	began := time.Now()
@@ -19,11 +24,27 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	if err != nil {
 		m.Log.Debug("cannot watch for client traffic", "address", p.Addr, "error", err)
 		m.unwatch(p)
-		return
+		got = spec.Outside{Partial: true}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p.outside.note(began, time.Now(), got)
+	if inGrace {
+		p.reach.note(time.Now(), got, p.patience(), m.pace)
+	}
+	if err == nil {
+		p.outside.note(began, time.Now(), got)
+	}
+}
+
+// followGrace reports whether a grace runs, and forgets what an earlier one has seen.
+func (m *Monitor) followGrace(p *path) (runs bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	runs = time.Since(p.reachAsked) < m.pace.window()
+	if !runs {
+		p.reach = reach{regained: p.reach.regained}
+	}
+	return runs
 }
 
 // lookOutside asks only the gateway for an address with one active node. Clients come to that node alone, so they say

@@ -26,10 +26,14 @@ type path struct {
 	route    route
 	delivery delivery
 
-	outside outside
-	gateway gateway
-	verdict verdict // of the last step
-	reason  string  // of the verdict that is in effect
+	reach      reach
+	reachAsked time.Time // see CutOff
+
+	troubled bool // beacons are lost
+	outside  outside
+	gateway  gateway
+	verdict  verdict // of the last step
+	reason   string  // of the verdict that is in effect
 }
 
 // hearing is the last beacon of a peer.

@@ -158,6 +158,9 @@ func (m *Monitor) hear(message []byte, relayed bool) {
 		}
 		last := m.last[b.server]
 		if ok && b.newer(last.mark) {
+			if b.server != m.Store.ServerID() && last.endsPartition(time.Now(), b.mark, m.pace) {
+				m.rejoined = time.Now()
+			}
 			last.mark, last.came = b.mark, time.Now()
 			m.last[b.server] = last
 			if m.Standings != nil && b.server != m.Store.ServerID() {

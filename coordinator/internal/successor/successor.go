@@ -67,7 +67,9 @@ type Config struct {
 	Lease  Lease
 	// PeerClaims reports that the other one of two nodes, or a last node, serves in this one's place. It may be nil.
 	PeerClaims func() bool
-	Log        *slog.Logger
+	// Doubts reports that a grace waits for the first sign of a client. It may be nil.
+	Doubts func() bool
+	Log    *slog.Logger
 }
 
 // Successor is this node's part in the failovers of the others.
@@ -248,7 +250,8 @@ func (s *Successor) settle(l *ledger) (more bool, err error) {
 		}
 	}
 	lost := l.lost(now, tickleBatch)
-	all := slices.Concat(lost, l.again(now, tickleBatch-len(lost)), l.probes(now))
+	doubts := s.Doubts != nil && s.Doubts()
+	all := slices.Concat(lost, l.again(now, tickleBatch-len(lost)), l.probes(now, doubts))
 	if len(all) == 0 {
 		return false, nil
 	}

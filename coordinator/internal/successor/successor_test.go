@@ -224,7 +224,7 @@ func TestANodeOnGuardResetsNothingK5(t *testing.T) {
 		v := viewOf(st, theirs)
 		v.claim, v.guarded = true, guarded
 		l.follow(v)
-		probes := l.probes(time.Now())
+		probes := l.probes(time.Now(), false)
 		if lost := l.lost(time.Now(), 10); (len(lost) == 0) != guarded || (len(probes) == 1 && probes[0].Probe) != guarded {
 			t.Errorf("on guard %v: %v, probes %v", guarded, lost, probes)
 		}

@@ -77,10 +77,11 @@ func (l *ledger) again(now time.Time, most int) (all []spec.Tickle) {
 	return all
 }
 
-// probes returns a few of those connections while the node is on guard. If all clients only read, their replies are
-// the only sign that it reaches any (rule S17).
-func (l *ledger) probes(now time.Time) (all []spec.Tickle) {
-	if !l.view.guarded || now.Sub(l.probed) < tickleEvery {
+// probes returns a few of those connections while the node is on guard, or a grace waits for a client. If all clients only
+// read, their replies are the only sign that it reaches any (rules S17, G3).
+func (l *ledger) probes(now time.Time, doubts bool) (all []spec.Tickle) {
+	needsSign := l.view.guarded || doubts
+	if !needsSign || now.Sub(l.probed) < tickleEvery {
 		return nil
 	}
 	for f, o := range l.connections.all() {

@@ -1,0 +1,139 @@
+package segment
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/nft/spec"
+)
+
+// A node that hears nothing of a peer may be cut off itself, as all nodes are while their switch reboots. The clients of
+// that peer then reach no other node, and would gain nothing from a reset. So a grace counts only the time in which
+// clients can reach the node that counts it (rule G3).
+//
+// The gateway's replies show that best, because a guest on the node's own hypervisor is a client, too. Without a gateway,
+// any client counts.
+
+// The gateway may have died with the peer. So it counts as absent after a silence of this length.
+const (
+	// longestBoot covers the boot of a switch. New connections are served meanwhile.
+	longestBoot = 5 * time.Minute
+	// longestRoleWait is shorter, because nobody serves a role until its grace is over.
+	longestRoleWait = time.Minute
+)
+
+// reach is what a path has seen of the outside while a grace runs. Its methods read no clock.
+type reach struct {
+	watched time.Time // since when; zero: nothing is watched
+	silent  time.Time // since when the gateway does not reply
+	clients bool      // any frame of theirs has come
+	shown   bool      // clients can reach this node
+	// regained is when that was shown after a time in which it was not.
+	regained time.Time
+}
+
+// note takes in one look. patience is for a silent gateway.
+func (r *reach) note(now time.Time, got spec.Outside, patience time.Duration, pace pace) {
+	r.watched = cmp.Or(r.watched, now)
+	r.clients = r.clients || got.Clients
+	if got.Gateway == spec.GatewayPending {
+		return
+	}
+	r.silent = cmp.Or(r.silent, now)
+	if got.Gateway != spec.GatewaySilent {
+		r.silent = time.Time{}
+	}
+	noGateway := got.Gateway == spec.GatewayNone || !r.silent.IsZero() && now.Sub(r.silent) >= patience
+	// A node that cannot see all clients must not wait for one.
+	shown := got.Gateway == spec.GatewayAnswers || noGateway && (r.clients || got.Partial)
+	late := now.Sub(r.watched) > pace.firstSign()
+	if shown && !r.shown && late {
+		r.regained = now
+	}
+	r.shown = shown
+}
+
+// doubts reports that the gateway and the clients that send have had their time, and nothing has come.
+func (r reach) doubts(now time.Time, pace pace) bool {
+	return !r.shown && !r.watched.IsZero() && now.Sub(r.watched) >= pace.interval*3/2
+}
+
+// firstSign is how long a node that is not cut off may take to show that. Its idle clients need a probe (rule K5).
+func (p pace) firstSign() time.Duration { return p.window() + p.interval/2 }
+
+// patience is how long the path waits for a silent gateway.
+func (p *path) patience() time.Duration {
+	if p.Single() {
+		return longestRoleWait
+	}
+	return longestBoot
+}
+
+// CutOff is when this node may last have been cut off from the clients of a service. The watch for them runs while
+// somebody asks this several times a second.
+func (m *Monitor) CutOff(service string) time.Time {
+	m.read()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	last := protocol.Latest(m.rejoined, m.linkBack[service])
+	if last.After(now) {
+		return now
+	}
+	for _, p := range m.paths {
+		if !slices.Contains(p.services, service) {
+			continue
+		}
+		p.reachAsked = now
+		if !p.reach.shown {
+			return now
+		}
+		return protocol.Latest(last, p.reach.regained)
+	}
+	return last
+}
+
+// noteLinks takes in which services have no link. That holds until the next look.
+func (m *Monitor) noteLinks() {
+	for service := range m.state.Services {
+		if m.Ready.LinkDown(service) {
+			m.mu.Lock()
+			m.linkBack[service] = time.Now().Add(m.pace.interval)
+			m.mu.Unlock()
+		}
+	}
+}
+
+// isReachable reports whether a peer's report shows that clients can reach it.
+func (s side) isReachable() bool {
+	return s.Gateway == spec.GatewayAnswers || s.Gateway == spec.GatewayNone && s.Clients
+}
+
+// Doubts reports that a grace waits for the first sign of a client.
+func (m *Monitor) Doubts() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.paths {
+		if p.reach.doubts(time.Now(), m.pace) {
+			return true
+		}
+	}
+	return false
+}
+
+// Rejoined is when a partition has last ended. Either side may have been the one without clients.
+func (m *Monitor) Rejoined() time.Time {
+	m.read()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rejoined
+}
+
+// endsPartition reports whether the network has lost the beacons between this one and a newer one. An agent that has
+// stood still has sent none, and one that has restarted has another process number.
+func (l lastBeacon) endsPartition(now time.Time, b mark, pace pace) bool {
+	lost := b.process == l.process && b.number-l.number > minSent
+	return lost && now.Sub(l.came) >= pace.window()
+}

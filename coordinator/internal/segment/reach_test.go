@@ -1,0 +1,78 @@
+package segment
+
+import (
+	"testing"
+	"time"
+
+	"earshot/nft/spec"
+)
+
+func TestWhenClientsCanReachANodeG3(t *testing.T) {
+	const patience, never = time.Minute, time.Duration(-1)
+	pace := paceOf(300 * time.Millisecond)
+	var (
+		pending, answers = spec.Outside{Gateway: spec.GatewayPending}, spec.Outside{Gateway: spec.GatewayAnswers}
+		silent, guest    = spec.Outside{Gateway: spec.GatewaySilent}, spec.Outside{Gateway: spec.GatewaySilent, Clients: true}
+		quiet, client    = spec.Outside{}, spec.Outside{Clients: true}
+	)
+	type look struct {
+		at  time.Duration
+		got spec.Outside
+	}
+	for name, c := range map[string]struct {
+		looks []look
+		since time.Duration // when the grace begins
+	}{
+		"the gateway replies":             {[]look{{0, pending}, {pace.interval, answers}}, 0},
+		"it has not yet":                  {[]look{{0, pending}, {pace.interval, spec.Outside{Gateway: spec.GatewayPending, Clients: true}}}, never},
+		"it replies late":                 {[]look{{0, pending}, {time.Second, silent}, {9 * time.Second, answers}}, 9 * time.Second},
+		"it falls silent":                 {[]look{{0, answers}, {2 * time.Second, silent}}, never},
+		"and replies again":               {[]look{{0, answers}, {2 * time.Second, silent}, {3 * time.Second, answers}}, 3 * time.Second},
+		"a new probe changes nothing":     {[]look{{0, answers}, {2 * time.Second, pending}, {3 * time.Second, answers}}, 0},
+		"a guest is no uplink":            {[]look{{0, guest}, {patience - 1, guest}}, never},
+		"but the gateway may be dead":     {[]look{{0, guest}, {patience, silent}}, patience},
+		"each silence counts by itself":   {[]look{{0, guest}, {2 * time.Second, answers}, {patience, guest}}, never},
+		"that needs a client":             {[]look{{0, silent}, {patience, silent}}, never},
+		"no gateway and no client":        {[]look{{0, quiet}, {time.Hour, quiet}}, never},
+		"a client replies to a probe":     {[]look{{0, quiet}, {pace.firstSign(), client}, {time.Hour, quiet}}, 0},
+		"the first client comes late":     {[]look{{0, quiet}, {9 * time.Second, client}}, 9 * time.Second},
+		"clients are not to be seen":      {[]look{{0, spec.Outside{Partial: true}}}, 0},
+		"the gateway counts all the same": {[]look{{0, spec.Outside{Partial: true, Gateway: spec.GatewaySilent}}}, never},
+	} {
+		var r reach
+		began := time.Now()
+		for _, l := range c.looks {
+			r.note(began.Add(l.at), l.got, patience, pace)
+		}
+		since := never
+		if r.shown {
+			since = max(r.regained.Sub(began), 0)
+		}
+		if since != c.since {
+			t.Errorf("%s: the grace begins at %v, want %v", name, since, c.since)
+		}
+		if early, late := r.doubts(began.Add(pace.interval), pace), r.doubts(began.Add(2*pace.interval), pace); early || late != (c.since == never) {
+			t.Errorf("%s: clients are probed after one look: %v, after two: %v", name, early, late)
+		}
+	}
+}
+
+func TestWhichBeaconEndsAPartitionG3(t *testing.T) {
+	pace, now := paceOf(300*time.Millisecond), time.Now()
+	for name, c := range map[string]struct {
+		pause time.Duration
+		next  mark
+		want  bool
+	}{
+		"beacons were lost":       {pace.window(), mark{7, 100 + minSent + 1}, true},
+		"only a few":              {pace.window(), mark{7, 100 + minSent}, false},
+		"only for a moment":       {pace.window() - 1, mark{7, 200}, false},
+		"the agent stood still":   {time.Minute, mark{7, 101}, false},
+		"the agent has restarted": {time.Minute, mark{8, 200}, false},
+	} {
+		last := lastBeacon{mark: mark{7, 100}, came: now.Add(-c.pause)}
+		if got := last.endsPartition(now, c.next, pace); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
