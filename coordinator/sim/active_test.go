@@ -125,7 +125,14 @@ func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmod
 		return 0, nil
 	}
 	open := n.world.checker.mask(n.i)&dbBucket != 0
-	n.world.writers.change(n, func(w *writer) { w.connected, w.stale, w.resets = open, false, w.resets+1 })
+	var had bool
+	n.world.writers.change(n, func(w *writer) {
+		had = w.connected
+		w.connected, w.stale, w.resets = open, false, w.resets+1
+	})
+	if harm := n.world.harm(n, n.world.dbGraceInEffect()); had && harm != "" {
+		n.world.checker.fail("%s resets the connections of db: %s", n.name, harm)
+	}
 	return 0, nil
 }
 

@@ -31,7 +31,7 @@ func (w *world) awaitRepair(f fault, victim *node) uint64 {
 	switch {
 	case f.isOneOf("lossy links", "slow links"): // they can spoil any number of elections and renewals in a row
 		return allBuckets
-	case f.isOneOf("dead uplink"):
+	case f.isOneOf("dead uplink", switchReboots):
 		return allBuckets
 	case f.isOneOf(noTCP) && !twoNodes:
 		return ^w.survivingBuckets() | w.movingBuckets()

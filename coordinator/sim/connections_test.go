@@ -80,9 +80,13 @@ func (v *traffic) lose(n *node, f flow, by *node) {
 	}
 	f.lost = true
 	v.table(n).flows[f.flow] = f
-	if e := v.excuseFor(n, f, by); !v.world.excusedIf(e != noExcuse, e) {
-		v.world.checker.fail("I3: map %d of %s cuts %v in %s/%d, which began %v ago on %s",
-			v.table(by).index(by), by.name, f.flow, f.service, f.bucket, time.Since(f.began), n.name)
+	e, harm := v.excuseFor(n, f, by), ""
+	if f.tcp() && e != drainLimit { // the drains here are shorter than a grace
+		harm = v.world.harm(n, v.world.grace)
+	}
+	if !v.world.excusedIf(e != noExcuse && harm == "", e) {
+		v.world.checker.fail("I3: map %d of %s cuts %v in %s/%d, which began %v ago on %s %s",
+			v.table(by).index(by), by.name, f.flow, f.service, f.bucket, time.Since(f.began), n.name, harm)
 	}
 }
 

@@ -66,6 +66,7 @@ func faults() []fault {
 		{"port sends nothing", segmentBound, lasting(sendsNothing)},
 		{"default route lost", segmentBound, lasting(routeLost)},
 		{"dead uplink", segmentBound, lasting(deadUplink)},
+		{switchReboots, handshakeBound, lasting(rebootSwitch)},
 		{"firewall drops clients", handshakeBound, amidClients(4*time.Second, firewall(spec.StepDropped))},
 		{"firewall resets clients", handshakeBound, amidClients(2*time.Second, firewall(spec.StepReset))},
 		{"gateway sends to one node", one, amidClients(time.Second, straysTo)},

@@ -118,6 +118,7 @@ func (w *world) judgeFault(f fault, victim *node, length time.Duration) bool {
 		w.checker.waive(waiting)
 	}
 	w.hit.Store(f.hits(victim))
+	w.site.rest()
 	w.begin(f, victim, length)
 	for range w.faultRandom.below(mostCommands + 1) {
 		time.Sleep(w.faultRandom.upTo(w.timing.Lease))
@@ -170,6 +171,31 @@ func (w *world) burstInLongFault() bool {
 	return w.severalFaults()
 }
 
+// faultsOfTheSwitch has a healthy site meet a switch that reboots for longer than any grace, and perhaps further faults
+// of ports and uplink.
+func (w *world) faultsOfTheSwitch() bool {
+	kinds := slices.DeleteFunc(w.chosenFaults(), func(f fault) bool { return !f.leavesSiteHealthy() })
+	reboots := slices.IndexFunc(kinds, func(f fault) bool { return f.name == switchReboots })
+	if reboots < 0 { // -sim.only has left it out
+		return w.severalFaults()
+	}
+	w.checker.expect("rest", 0)
+	if !w.comeToRest() {
+		return false
+	}
+	length := w.longLength(kinds[reboots])
+	w.connectFor(length + 6*time.Second)
+	w.site.rest()
+	w.checker.expectSeveral("faults of the switch")
+	w.burst.Store(true)
+	w.begin(kinds[reboots], w.pickNode(), length)
+	for range w.faultRandom.below(3) {
+		time.Sleep(w.faultRandom.upTo(length / 2))
+		w.begin(kinds[w.faultRandom.below(len(kinds))], w.pickNode(), w.length())
+	}
+	return w.recover("faults of the switch")
+}
+
 // killAll kills all nodes at once.
 func (w *world) killAll() bool {
 	w.checker.expectSeveral("all killed")
@@ -206,6 +232,12 @@ func (w *world) isCalm() bool {
 
 // countFault tells the checkers that a fault is about to come.
 func (w *world) countFault() {
+	w.site.disturb()
+	w.countSwitchFault()
+}
+
+// countSwitchFault is countFault for one that leaves the site healthy.
+func (w *world) countSwitchFault() {
 	w.faults++
 	w.calm.Store(false)
 }
@@ -213,7 +245,11 @@ func (w *world) countFault() {
 // begin makes a fault, and ends it when its time is over.
 func (w *world) begin(f fault, victim *node, length time.Duration) {
 	synctest.Wait()
-	w.countFault()
+	if f.leavesSiteHealthy() {
+		w.countSwitchFault()
+	} else {
+		w.countFault()
+	}
 	role := "a follower"
 	if victim == w.leader() {
 		role = "the leader"
@@ -298,6 +334,8 @@ func (w *world) step() {
 		w.faultsOfTheLastTwo()
 	case x < 0.25 && w.mayBeLast():
 		w.faultsOfTheLastNode(w.schedule != mostlySingle || w.faultRandom.chance(0.5))
+	case x > 0.9:
+		w.faultsOfTheSwitch()
 	case w.schedule == longBursts:
 		w.burstInLongFault()
 	case w.schedule == bursts, x < 0.4:

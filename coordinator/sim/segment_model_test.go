@@ -38,12 +38,20 @@ func (p switchPort) losesBeacons() bool { return p.wrongVLAN+p.filtered+p.mute+p
 type outside struct {
 	idle      bool // no client sends anything
 	noGateway bool
+	// silentGateway: the nodes have a default route, and its router is dead.
+	silentGateway bool
+}
+
+// answers reports whether the gateway replies to a request from a port.
+func (o outside) answers(from switchPort) bool {
+	return !o.silentGateway && from.wrongVLAN == 0 && from.mute == 0
 }
 
 // changePort changes a node's port, and tells the checker whether clients are served through it.
 func (w *world) changePort(n *node, change func(*switchPort)) {
 	var now switchPort
 	w.air.change(func(a *air) { change(&a.ports[n.i]); now = a.ports[n.i] })
+	w.site.notePort(w.all(), n.i, now)
 	w.checker.update(n.i, func(o *opening) { o.unreachable = now != switchPort{smallMTU: now.smallMTU} }) // small requests pass
 	w.fabric.refresh()
 }
@@ -153,11 +161,12 @@ func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {
 		}
 		p.watched[a.Addr] = since
 	}
-	got := spec.Outside{Clients: watched && !world.idle && switchPort{}.reaches(port), Gateway: spec.GatewayPending}
+	clients := !world.idle && switchPort{}.reaches(port) || p.node.world.air.hasGuest(p.node)
+	got := spec.Outside{Clients: watched && clients, Gateway: spec.GatewayPending}
 	switch {
 	case port.noRoute > 0 || world.noGateway:
 		got.Gateway = spec.GatewayNone
-	case watched && port.wrongVLAN == 0 && port.mute == 0:
+	case watched && world.answers(port):
 		got.Gateway = spec.GatewayAnswers
 	case time.Since(since) >= 3*p.node.world.beaconInterval():
 		got.Gateway = spec.GatewaySilent
@@ -182,7 +191,8 @@ func (p *wirePort) WatchDelivery(_ spec.Address, to []netip.Addr) (delivered, dr
 // WatchClients: clients send all the time, unless the network is idle.
 func (p *wirePort) WatchClients(to []spec.Address) (bool, error) {
 	port, world := p.port()
-	heard := len(to) > 0 && !world.idle && !port.noCarrier && switchPort{}.reaches(port) && p.node.world.fabric.getsFrames(p.node)
+	fromOutside := !world.idle && !port.noCarrier && switchPort{}.reaches(port) && p.node.world.fabric.getsFrames(p.node)
+	heard := len(to) > 0 && (fromOutside || p.node.world.air.hasGuest(p.node))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	heard, p.watches = heard && p.watches, len(to) > 0
@@ -204,7 +214,7 @@ func (p *wirePort) Gateway(spec.Address) (spec.GatewayState, error) {
 	switch {
 	case port.noRoute > 0 || world.noGateway:
 		return spec.GatewayNone, nil
-	case port.wrongVLAN == 0 && port.mute == 0:
+	case world.answers(port):
 		p.probe = gatewayProbe{spec.GatewayAnswers, now.Add(time.Second + 3*interval)}
 	case !now.Before(p.probe.until):
 		p.probe.state = spec.GatewaySilent

@@ -26,6 +26,7 @@ type air struct {
 	cloneConnected time.Time
 
 	ports   [mostNodes]switchPort
+	guests  [mostNodes]int // clients on the node's side of its port
 	outside outside
 	survive bool // of two nodes, one may claim: then a faulty port is a partition, too
 	// agentsTalk: the only fault has left TCP between the nodes whole, so it is no partition.

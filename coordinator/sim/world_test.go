@@ -27,6 +27,7 @@ type world struct {
 	log          *eventLog
 	network      *network
 	air          air
+	site         portHistory
 	handshakes   handshakes
 	fabric       fabric
 	writers      writers

@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// This file checks that Earshot does no harm to a healthy site: all machines and servers work, nobody runs a command,
+// and only ports and uplinks fail. A node then loses a connection or a role only if it was away for the grace while
+// clients could reach another node. That no service is lost is a condition of each rest: see unsettled.
+
+// portHistory has what the ports have done since the cluster was at rest. It takes no other lock.
+type portHistory struct {
+	mu      sync.Mutex
+	healthy bool
+	ports   [mostNodes]switchPort
+	looked  time.Time
+	// replaceable is for how long the node's port has failed while clients could reach another node.
+	replaceable [mostNodes]time.Duration
+	// outvoted: its port has failed while a quorum could declare it dead.
+	outvoted [mostNodes]bool
+}
+
+// leavesSiteHealthy reports whether the fault is one of the switch.
+func (f fault) leavesSiteHealthy() bool {
+	return f.isOneOf(switchReboots, "dead uplink", "wrong VLAN", "no carrier", "port opens late", "cables out")
+}
+
+// rest begins a time in which the site is healthy.
+func (s *portHistory) rest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.healthy, s.looked = true, time.Now()
+	s.replaceable, s.outvoted = [mostNodes]time.Duration{}, [mostNodes]bool{}
+}
+
+// disturb ends it, because a machine or a server fails, or an operator acts.
+func (s *portHistory) disturb() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.healthy = false
+}
+
+// notePort takes in the new state of a port.
+func (s *portHistory) notePort(nodes []*node, i int, port switchPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.account(nodes)
+	s.ports[i] = port
+}
+
+// account counts the time since the last look. The caller holds the lock.
+func (s *portHistory) account(nodes []*node) {
+	passed := time.Since(s.looked)
+	s.looked = time.Now()
+	if passed == 0 {
+		return
+	}
+	for _, n := range nodes {
+		if s.ports[n.i] == (switchPort{}) {
+			continue
+		}
+		servesClients := func(o *node) bool { return !o.witness && s.ports[o.i] == switchPort{} }
+		if slices.ContainsFunc(nodes, servesClients) {
+			s.replaceable[n.i] += passed
+		}
+		// The only voter of two is a quorum by itself.
+		votes := func(o *node) bool { return o != n && s.ports[o.i].mute+s.ports[o.i].deaf == 0 }
+		s.outvoted[n.i] = s.outvoted[n.i] || len(nodes) == 2 || slices.ContainsFunc(nodes, votes)
+	}
+}
+
+// harm says why a node must not lose the connections of a service with that grace; empty if it may.
+func (w *world) harm(n *node, grace time.Duration) string {
+	nodes, s := w.all(), &w.site
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.account(nodes)
+	away := s.replaceable[n.i]
+	// The cluster takes a moment to have a node back, or to notice that it is cut off itself.
+	graceIsOver := away > 0 && away+sameOutage >= grace
+	// Without a grace, a death is final at once.
+	died := grace <= 0 && s.outvoted[n.i]
+	if !s.healthy || graceIsOver || died {
+		return ""
+	}
+	return fmt.Sprintf("the site is healthy, and %s was away for %v while clients could reach another node; the grace is %v", n.name, away, grace)
+}
+
+// dbGraceInEffect is that of the service db.
+func (w *world) dbGraceInEffect() time.Duration {
+	if w.manager != "" || w.roles() {
+		return w.roleGrace()
+	}
+	return 0
+}

@@ -1,0 +1,219 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"earshot/hashmode"
+	"earshot/internal/testenv"
+	"earshot/raftstore/cluster"
+)
+
+// switchSites are clusters of each size, quorum_loss and mac_mode.
+func switchSites() (all []setting) {
+	const survive = cluster.QuorumLossSurvive
+	for _, unicast := range []bool{false, true} {
+		all = append(all,
+			setting{nodes: 3, quorumLoss: survive, lastNode: true, unicast: unicast},
+			setting{nodes: 2, quorumLoss: survive, unicast: unicast},
+			setting{nodes: 3, quorumLoss: survive, unicast: unicast},
+			setting{nodes: 2, unicast: unicast},
+		)
+	}
+	return append(all, setting{nodes: 5, quorumLoss: survive, lastNode: true})
+}
+
+// throughReboot gives each bucket a long connection, and makes the fault. No connection may break.
+func throughReboot(t *testing.T, s setting, around outside, length time.Duration, how func(*world) switchReboot) {
+	t.Helper()
+	s.lease, s.debug = 300*time.Millisecond, option[bool]("debug")
+	name := fmt.Sprintf("%d nodes, %s, last node %v, unicast %v, gateway %v", s.nodes, s.quorumLoss, s.lastNode, s.unicast, !around.noGateway)
+	t.Run(name, func(t *testing.T) {
+		bubble(t, s, func(w *world) {
+			w.drain, w.air.outside = time.Minute, around
+			if !w.startCluster() {
+				return
+			}
+			time.Sleep(20 * s.lease)
+			w.connect(hashmode.Range(0, webBuckets-1), length+20*time.Second)
+			w.site.rest()
+			w.checker.expect(switchReboots, 0)
+			open := how(w).begin(w)
+			time.Sleep(length)
+			open()
+			time.Sleep(15 * time.Second)
+			w.wantWhole(webBuckets)
+			w.settle(switchReboots, time.Minute)
+		}).report(t)
+	})
+}
+
+// wantWhole demands that the nodes have so many connections, and that none is cut.
+func (w *world) wantWhole(want int) {
+	whole := 0
+	for _, n := range w.all() {
+		all, cut := w.connections(n)
+		whole += all - cut
+	}
+	if whole != want {
+		w.checker.fail("%d connections are whole, want %d", whole, want)
+	}
+}
+
+// inTurn has the ports open a second apart. The leader's is the first or the last.
+func (w *world) inTurn(leaderFirst bool) (opens [mostNodes]time.Duration) {
+	order := append(w.followers(), w.leader())
+	if leaderFirst {
+		order = append([]*node{w.leader()}, w.followers()...)
+	}
+	for i, n := range order {
+		opens[n.i] = time.Duration(i) * time.Second
+	}
+	return opens
+}
+
+func TestASwitchRebootBreaksNoConnectionG3(t *testing.T) {
+	for name, c := range map[string]struct {
+		how          func(w *world) switchReboot
+		needsGateway bool
+	}{
+		"the leader's port opens first": {how: func(w *world) switchReboot { return switchReboot{opens: w.inTurn(true)} }},
+		"the leader's port opens last":  {how: func(w *world) switchReboot { return switchReboot{opens: w.inTurn(false)} }},
+		"ports send before they open": {how: func(w *world) switchReboot {
+			return switchReboot{opens: w.inTurn(true), sendsFirst: 500 * time.Millisecond}
+		}},
+		"a guest beside each node": {how: func(w *world) switchReboot { return switchReboot{guests: w.all()} }, needsGateway: true},
+		"guests, and ports that open in turn": {needsGateway: true, how: func(w *world) switchReboot {
+			return switchReboot{guests: w.all(), opens: w.inTurn(true)}
+		}},
+		"a majority stays together": {how: func(w *world) switchReboot { return switchReboot{together: w.allBut(w.followers()[0])} }},
+		"and has a guest": {needsGateway: true, how: func(w *world) switchReboot {
+			return switchReboot{together: w.allBut(w.followers()[0]), guests: []*node{w.leader()}}
+		}},
+		"the carriers go": {how: func(w *world) switchReboot { return switchReboot{carrier: true, opens: w.inTurn(true)} }},
+		"the carriers go, and the agents talk": {how: func(w *world) switchReboot {
+			return switchReboot{carrier: true, management: true, opens: w.inTurn(true)}
+		}},
+		"a majority stays together, and the agents talk": {how: func(w *world) switchReboot {
+			return switchReboot{management: true, together: w.allBut(w.followers()[0])}
+		}},
+		"the ports block, and the agents talk": {how: func(w *world) switchReboot { return switchReboot{management: true, opens: w.inTurn(false)} }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, s := range testenv.Repeats(switchSites()...) {
+				throughReboot(t, s, outside{}, 14*time.Second, c.how)
+				if !c.needsGateway {
+					throughReboot(t, s, outside{noGateway: true}, 14*time.Second, c.how)
+				}
+			}
+		})
+	}
+}
+
+// Without a gateway, each claimant takes its guest for the clients, and its peers' grace ends. The log never has that.
+func TestAPeerThatIsHeardAgainKeepsItsConnectionsG6(t *testing.T) {
+	for _, s := range testenv.Repeats(setting{nodes: 3}, setting{nodes: 5}, setting{nodes: 3, unicast: true}) {
+		s.quorumLoss, s.lastNode = cluster.QuorumLossSurvive, true
+		throughReboot(t, s, outside{noGateway: true}, 14*time.Second, func(w *world) switchReboot { return switchReboot{guests: w.all()} })
+	}
+}
+
+// The seeds of the sites with db decide about its role_by.
+const (
+	seedWithoutRoleBy = 2
+	seedWithHook      = 6
+)
+
+// activeOn makes a node the active one of db, without a pin.
+func (w *world) activeOn(n *node) {
+	for _, pin := range []string{n.name, ""} {
+		w.operator.propose(w.leader(), cluster.Command{Pin: &cluster.Pin{Service: "db", Buckets: "0", Node: pin}}, nil)
+		w.settle("a move of db", time.Minute)
+	}
+	w.site.rest()
+}
+
+// One of the other nodes has a guest, so the log gets its claim. The check of a healthy site sees each reset of db.
+func TestAClaimMovesOnlyItsOwnServicesL6(t *testing.T) {
+	for _, s := range []setting{{seed: seedWithoutRoleBy}, {seed: seedWithoutRoleBy, asInit: true}, {seed: seedWithHook}} {
+		s.nodes, s.quorumLoss, s.lastNode, s.one, s.fencedDB = 3, cluster.QuorumLossSurvive, true, true, true
+		for _, length := range testenv.Repeats(3*time.Second, 14*time.Second) {
+			throughReboot(t, s, outside{}, length, func(w *world) switchReboot {
+				w.activeOn(w.all()[0])
+				return switchReboot{guests: w.all()[2:]}
+			})
+		}
+	}
+}
+
+// The voter gives way to a peer that has had a guest.
+func TestAClaimOfOneOfTwoLeavesAFencedRoleS12(t *testing.T) {
+	s := setting{seed: seedWithoutRoleBy, nodes: 2, quorumLoss: cluster.QuorumLossSurvive, one: true, fencedDB: true}
+	throughReboot(t, s, outside{}, 3*time.Second, func(w *world) switchReboot {
+		voter := w.leader()
+		w.activeOn(voter)
+		resets := w.resetsOf(voter)
+		w.after(10*time.Second, func() {
+			if !w.over() && (w.resetsOf(voter) != resets || w.serves(voter)&dbBucket == 0) {
+				w.checker.fail("%s has lost the role or its connections", voter.name)
+			}
+		})
+		return switchReboot{guests: w.followers()}
+	})
+}
+
+func (w *world) resetsOf(n *node) (resets int) {
+	w.writers.change(n, func(me *writer) { resets = me.resets })
+	return resets
+}
+
+func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
+	const survive = cluster.QuorumLossSurvive
+	for name, how := range map[string]func(w *world, active *node) switchReboot{
+		"the other ports open first": func(_ *world, active *node) (r switchReboot) {
+			r.opens[active.i] = 2 * time.Second
+			return r
+		},
+		"the others stay together": func(w *world, active *node) switchReboot { return switchReboot{together: w.allBut(active)} },
+		"the carriers go, and the agents talk": func(_ *world, active *node) switchReboot {
+			r := switchReboot{carrier: true, management: true}
+			r.opens[active.i] = 2 * time.Second
+			return r
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, s := range testenv.Repeats(setting{nodes: 3, quorumLoss: survive, lastNode: true, fencedDB: true}, setting{nodes: 2}, setting{nodes: 2, quorumLoss: survive}) {
+				for _, leads := range []bool{true, false} {
+					s.seed, s.one, s.dbGrace = seedWithHook, true, cluster.DefaultGrace
+					throughReboot(t, s, outside{}, 14*time.Second, func(w *world) switchReboot {
+						active := map[bool]*node{true: w.leader(), false: w.followers()[0]}[leads]
+						w.activeOn(active)
+						return how(w, active)
+					})
+				}
+			}
+		})
+	}
+}
+
+// The router has run on the machine that has died. Clients on the nodes' own network must get their resets in the end.
+func TestASilentGatewayDelaysAGraceForALimitedTimeG3(t *testing.T) {
+	bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
+		w.drain = time.Hour
+		if !w.startCluster() {
+			return
+		}
+		time.Sleep(12 * w.timing.Lease)
+		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		dead := w.followers()[0]
+		had := w.owned(dead).Len()
+		w.checker.expect("a node and the gateway die", 0)
+		w.air.change(func(a *air) { a.outside.silentGateway = true })
+		defer stop(w, dead, 0)()
+		time.Sleep(5 * time.Minute)
+		w.wantConnections(dead, had, 0)
+		time.Sleep(w.grace + 4*time.Second)
+		w.wantConnections(dead, had, had)
+	}).report(t)
+}
