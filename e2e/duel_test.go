@@ -54,6 +54,20 @@ func TestAHiccupBreaksNoConnection(t *testing.T) {
 	})
 }
 
+// No machine fails, and each node is back within the grace of the first one. So no open connection breaks (rule G3).
+func TestASwitchRebootBreaksNoConnection(t *testing.T) {
+	const s = time.Second
+	reboot, hosts := duel.SwitchReboot(14*s, 2*s), duel.Hypervisors(14*s)
+	runDuels(t, noneBroken, []duelCase{
+		{"2 nodes", duel.Options{Nodes: 2}, nil, ofEither(reboot)},
+		{"3 nodes", duel.Options{Nodes: 3}, nil, inTurn(reboot, hosts)},
+		{"survive on 3", duel.Options{Nodes: 3, QuorumLoss: "survive"}, nil, inTurn(reboot)},
+		{"unicast on 2", duel.Options{Nodes: 2, MACMode: "unicast"}, nil, inTurn(reboot)},
+		{"unicast on 3", duel.Options{Nodes: 3, MACMode: "unicast"}, nil, inTurn(reboot, hosts)},
+		{"IPv6 on 3", duel.Options{Nodes: 3, IPv6: true}, nil, inTurn(reboot, hosts)},
+	})
+}
+
 // Open connections need no agent, not even if their clients have to ask for the MAC again.
 func TestOpenConnectionsGoOnWithoutAgents(t *testing.T) {
 	brief, long := inTurn(duel.KillAgents(8*time.Second)), inTurn(duel.KillAgents(30*time.Second))
@@ -80,6 +94,7 @@ func TestAPowerLossResetsTheNodesConnections(t *testing.T) {
 		{"2 nodes", duel.Options{Nodes: 2}, nil, either},
 		{"3 nodes", duel.Options{Nodes: 3}, inTurn(duel.PowerLoss()), either},
 		{"quiet on 2", duel.Options{Nodes: 2, Quiet: true}, inTurn(duel.PowerLoss()), either},
+		{"quiet on 3", duel.Options{Nodes: 3, Quiet: true}, nil, either},
 	})
 }
 

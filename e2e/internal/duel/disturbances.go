@@ -34,6 +34,7 @@ func All() []Disturbance {
 		Stun(s / 5), Stun(s / 2), Stun(s / 2).OfFollower(), Stun(2 * s), Stun(5 * s), Stun(5 * s).OfFollower(), StunAll(2 * s),
 		Stall(2 * s), Flap(s / 5), Flap(2 * s), Flap(5 * s), Loss(20, 8*s), BlockTCP(6 * s), BlockAgents(6 * s), Isolate(5 * s),
 		StallAll(2 * s), KillAgents(30 * s), BadConfig(14 * s), DropInput(10 * s), FlushInDrain(), ReloadFirewalls(),
+		SwitchReboot(14*s, 2*s), Hypervisors(14 * s),
 		PowerLoss(), PowerLoss().OfFollower(), OneOutOneDies(), OneOutOneDies().OfFollower(), oneBoots(), Isolate(120 * s),
 	}, ofMost()...)
 }

@@ -37,6 +37,7 @@ type Options struct {
 	Bin        string
 	IPv6       bool
 	MACMode    string
+	QuorumLoss string // in place of what init writes
 	XDP        bool
 	Containers bool // the servers are behind DNAT; not with IPv6
 }
@@ -75,6 +76,9 @@ func (o Options) ofSite() site.Options {
 	}
 	if o.MACMode != "" {
 		s.Init = append(s.Init, "mac_mode="+o.MACMode)
+	}
+	if o.QuorumLoss != "" {
+		s.Init = append(s.Init, "quorum_loss="+o.QuorumLoss)
 	}
 	if o.Containers {
 		s.Init = append(s.Init, fmt.Sprintf("check=tcp://%s:%d", containerAddress, port))
