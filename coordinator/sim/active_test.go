@@ -130,8 +130,8 @@ func (k kernelPort) ResetFlows(_ []spec.Service, service string, buckets hashmod
 		had = w.connected
 		w.connected, w.stale, w.resets = open, false, w.resets+1
 	})
-	if harm := n.world.harm(n, n.world.dbGraceInEffect()); had && harm != "" {
-		n.world.checker.fail("%s resets the connections of db: %s", n.name, harm)
+	if had {
+		n.world.judgeRoleCut(n)
 	}
 	return 0, nil
 }

@@ -81,7 +81,8 @@ func (v *traffic) lose(n *node, f flow, by *node) {
 	f.lost = true
 	v.table(n).flows[f.flow] = f
 	e, harm := v.excuseFor(n, f, by), ""
-	if f.tcp() && e != drainLimit { // the drains here are shorter than a grace
+	hasGrace := f.tcp() && f.mask()&roleBuckets == 0 && v.world.grace > 0
+	if hasGrace && e != drainLimit { // the drains here are shorter than a grace
 		harm = v.world.harm(n, v.world.grace)
 	}
 	if !v.world.excusedIf(e != noExcuse && harm == "", e) {

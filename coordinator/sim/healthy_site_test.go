@@ -21,6 +21,7 @@ type portHistory struct {
 	replaceable [mostNodes]time.Duration
 	// outvoted: its port has failed while a quorum could declare it dead.
 	outvoted [mostNodes]bool
+	roleCut  bool // an active node has reset its connections
 }
 
 // leavesSiteHealthy reports whether the fault is one of the switch.
@@ -32,7 +33,7 @@ func (f fault) leavesSiteHealthy() bool {
 func (s *portHistory) rest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.healthy, s.looked = true, time.Now()
+	s.healthy, s.roleCut, s.looked = true, false, time.Now()
 	s.replaceable, s.outvoted = [mostNodes]time.Duration{}, [mostNodes]bool{}
 }
 
@@ -81,12 +82,24 @@ func (w *world) harm(n *node, grace time.Duration) string {
 	away := s.replaceable[n.i]
 	// The cluster takes a moment to have a node back, or to notice that it is cut off itself.
 	graceIsOver := away > 0 && away+sameOutage >= grace
-	// Without a grace, a death is final at once.
+	// A role without a grace moves at the death.
 	died := grace <= 0 && s.outvoted[n.i]
 	if !s.healthy || graceIsOver || died {
 		return ""
 	}
 	return fmt.Sprintf("the site is healthy, and %s was away for %v while clients could reach another node; the grace is %v", n.name, away, grace)
+}
+
+// judgeRoleCut judges an active node that resets its connections. After one move for a cause, a pin may bring the role back.
+func (w *world) judgeRoleCut(n *node) {
+	harm, s := w.harm(n, w.dbGraceInEffect()), &w.site
+	s.mu.Lock()
+	first := !s.roleCut
+	s.roleCut = true
+	s.mu.Unlock()
+	if first && harm != "" {
+		w.checker.fail("%s resets the connections of db: %s", n.name, harm)
+	}
 }
 
 // dbGraceInEffect is that of the service db.

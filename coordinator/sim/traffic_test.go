@@ -324,7 +324,12 @@ func (v *traffic) mayAnswerTwice(n, o *node, p packet) bool {
 	if w.randomFaults {
 		// Clients reach both sides of a partition here. It is the split brain that checker.update allows.
 		// A packet that one node has answered in it may reach the other one late.
-		return w.maySplitBetween(n.i, o.i, p.mask(), w.healsIn) || w.maySplitBefore(n.i, o.i, p.mask(), first.seen)
+		if w.maySplitBetween(n.i, o.i, p.mask(), w.healsIn) || w.maySplitBefore(n.i, o.i, p.mask(), first.seen) {
+			return true
+		}
+		// So may one from the last moment of a claim that outlasts the partition a little, and then yields.
+		justYielded := first.claimed && !other.claims && time.Since(other.claimEnded) < w.timing.Lease/2
+		return justYielded && p.tcp() && w.maySplitBetween(n.i, o.i, p.mask(), w.timing.Lease)
 	}
 	// The other one had the flow before it was cut off, and has not heard a beacon yet. A claimant may release a SYN
 	// that its peer has answered: opens judges that (rule K4).
