@@ -50,6 +50,10 @@ type Obstacle struct {
 	Cure string
 	// AdmitsNodes: a member could pass. That may be an allow-list for a service whose only clients are the nodes.
 	AdmitsNodes bool
+	// SparesOpen: the rules may pass the TCP connections that are open already.
+	SparesOpen bool
+	// Loading: the firewall is in the middle of a reload, so these are not its final rules.
+	Loading bool
 }
 
 // What names the obstacle.

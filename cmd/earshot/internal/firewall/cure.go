@@ -23,12 +23,12 @@ func zoneOf(chain string) string {
 func (t table) isUFW() bool {
 	_, v4 := t.chains["ufw-user-input"]
 	_, v6 := t.chains["ufw6-user-input"]
-	return v4 || v6
+	return v4 || v6 || t.lacksUserRules("ufw") || t.lacksUserRules("ufw6")
 }
 
 func (t table) isFirewalld() bool {
 	_, iptables := t.chains["INPUT_direct"]
-	return t.name == "firewalld" || iptables
+	return t.name == "firewalld" || t.name == firewalldGuard || iptables
 }
 
 // Firewalld reports whether firewalld has made rules.
@@ -61,6 +61,12 @@ func (b Block) Cure(p hashmode.Ports) string {
 	numbers := strings.TrimPrefix(p.String(), p.Protocol+"/")
 	withColon := strings.Replace(numbers, "-", ":", 1)
 	switch t, last := b.table, b.path[len(b.path)-1]; {
+	case b.loading && t.isUFW():
+		return "its reload has not ended: wait, or run `sudo ufw reload` to see what fails"
+	case b.loading:
+		return "its reload has not ended: wait, or run `sudo firewall-cmd --reload` to see what fails"
+	case t.panics():
+		return "sudo firewall-cmd --panic-off"
 	case t.isUFW() && strings.HasSuffix(last, "-user-input"):
 		return "delete the rule that denies it: `sudo ufw status numbered` shows it, and `sudo ufw delete NUMBER` deletes it"
 	case t.isUFW():

@@ -3,6 +3,8 @@
 // counts as closed only if every way through the rules drops the packet.
 package firewall
 
+import "slices"
+
 // Rules are the chains that an incoming packet meets.
 type Rules struct {
 	tables   []table
@@ -52,6 +54,8 @@ type Block struct {
 	table table
 	// path has the chains through which the packet surely goes, from the entry to its end.
 	path []string
+	// loading: the table's firewall is in the middle of a reload.
+	loading bool
 }
 
 // Blocks reports whether the rules surely drop a packet.
@@ -60,7 +64,8 @@ func (r Rules) Blocks(p Packet) (Block, bool) {
 	if diverted || len(blocks) == 0 {
 		return Block{}, false
 	}
-	return blocks[0], true
+	lasting := slices.IndexFunc(blocks, func(b Block) bool { return !b.loading })
+	return blocks[max(lasting, 0)], true
 }
 
 // Diverts reports whether a packet may go to another address or port, of which nothing is known.
@@ -86,7 +91,7 @@ func (r Rules) follow(p Packet) (blocks []Block, diverted bool) {
 				f.may = f.may&^back | e.policy
 			}
 			if diverted = diverted || f.may&divert != 0; f.may == drop {
-				blocks = append(blocks, Block{table: t, path: f.path})
+				blocks = append(blocks, Block{table: t, path: f.path, loading: r.isLoading(t)})
 			}
 		}
 	}

@@ -172,6 +172,7 @@ func (s sets) compare(left any, f field, right any) match {
 		if _, isPort := parts[0].(json.Number); isPort && strings.HasSuffix(text(at(at(left, "payload"), "field")), "port") {
 			return f(text(parts[0]) + ":" + text(parts[1]))
 		}
+	case right == "*": // the element that matches what no other one does
 	case kind == "":
 		return f(strings.Replace(text(right), "*", "+", 1))
 	}

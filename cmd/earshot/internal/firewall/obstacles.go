@@ -22,7 +22,10 @@ func (r Rules) Obstacles(q obstacle.Query) (all []obstacle.Obstacle) {
 			continue
 		}
 		admitsNodes := slices.ContainsFunc(q.Nodes, func(node netip.Addr) bool { return r.admits(node, client) })
-		all = append(all, obstacle.Obstacle{Port: port, Kind: obstacle.Closed, By: block.By(), Cure: block.Cure(port.Numbers), AdmitsNodes: admitsNodes})
+		all = append(all, obstacle.Obstacle{
+			Port: port, Kind: obstacle.Closed, By: block.By(), Cure: block.Cure(port.Numbers),
+			AdmitsNodes: admitsNodes, SparesOpen: r.sparesOpen(client), Loading: block.loading,
+		})
 	}
 	return all
 }
@@ -41,4 +44,11 @@ func (r Rules) admits(host netip.Addr, p Packet) bool {
 	p.From, p.NotFrom = netip.PrefixFrom(host, host.BitLen()), nil
 	_, blocked := r.Blocks(p)
 	return host.Is4() == p.To.Is4() && !blocked
+}
+
+// sparesOpen reports whether a connection may go on that the packet has opened under other rules.
+func (r Rules) sparesOpen(p Packet) bool {
+	p.open = true
+	_, blocked := r.Blocks(p)
+	return p.Ports.Protocol == "tcp" && !blocked
 }

@@ -18,6 +18,7 @@ type Packet struct {
 	Interface string         // "" for any but loopback
 
 	reply     bool // it is the reply to that packet
+	open      bool // it is a later segment of that connection
 	untracked bool // conntrack may not see it
 }
 
@@ -98,7 +99,10 @@ func outInterface(name string) match { return byDirection(unknown, inInterface(n
 
 func state(name string) match {
 	return func(p Packet) answer {
-		if p.reply || strings.EqualFold(name, "untracked") || p.untracked && strings.EqualFold(name, "new") {
+		if p.open && !p.untracked {
+			return sure(strings.EqualFold(name, "established"))
+		}
+		if p.reply || p.open || strings.EqualFold(name, "untracked") || p.untracked && strings.EqualFold(name, "new") {
 			return maybe
 		}
 		return sure(strings.EqualFold(name, "new"))
@@ -112,7 +116,7 @@ func synFlags(mask, set string) match {
 	}
 	justSYN := slices.Contains(names(mask), "syn") && slices.Equal(names(set), []string{"syn"})
 	return func(p Packet) answer {
-		if justSYN && !p.reply {
+		if justSYN && !p.reply && !p.open {
 			return yes
 		}
 		return maybe
