@@ -216,6 +216,8 @@ func (*lanWire) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 	return spec.ReplyRoute{Way: spec.WayDirect}, nil
 }
 
+func (*lanWire) RepliesBy(spec.Address, string, []netip.Addr) ([]netip.Addr, error) { return nil, nil }
+
 func (*lanWire) Watch(spec.Address) (spec.Outside, error)                    { return spec.Outside{Clients: true}, nil }
 func (*lanWire) Unwatch(spec.Address)                                        {}
 func (*lanWire) Gateway(spec.Address) (spec.GatewayState, error)             { return spec.GatewayNone, nil }

@@ -136,6 +136,9 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
 		})
 	}
+	if n.segment != nil && n.handshakes != nil {
+		n.segment.Clients = n.handshakes
+	}
 	if cfg.Firewall != nil {
 		n.addFirewall()
 	}
@@ -153,6 +156,7 @@ func (n *thisNode) addFirewall() {
 	n.firewall = blocked.New(blocked.Config{
 		Node: n.cfg.Node, State: servedStore{knownStore{n.store, n}, n}.State, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
 		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Replays: replayOf(n.store), Peers: n.peers, Log: n.log,
+		AwaitsHook: n.ready.AwaitsHook,
 	})
 	n.holder.Unprepared = n.firewall.Pending
 	if n.handshakes != nil {

@@ -91,6 +91,11 @@ func (t NetworkTest) ReplyRoute(from spec.Address) (spec.ReplyRoute, error) {
 	return t.frames.ReplyRoute(from)
 }
 
+// RepliesBy is that of [frames.Tester].
+func (t NetworkTest) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
+	return t.frames.RepliesBy(from, ifname, hosts)
+}
+
 // HasDefaultRoute, Gateway, Watch, Unwatch and SetNodes serve the running test of the clients' segment.
 // See package frames.
 func (t NetworkTest) HasDefaultRoute(from spec.Address) (bool, error) {

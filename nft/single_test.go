@@ -78,5 +78,12 @@ func TestAStandbyKnowsItsRouteAndItsGateway(t *testing.T) {
 		if has, err := p.NetworkTest().HasDefaultRoute(all[0]); has || err != nil {
 			t.Errorf("default route after its removal: %v, %v", has, err)
 		}
+		far := netip.MustParseAddr(map[bool]string{false: "198.51.100.7", true: "2001:db8:7::7"}[v6])
+		for ifname, want := range map[string]netip.Addr{"": far, all[0].Interface: gateway} {
+			got, err := p.NetworkTest().RepliesBy(all[0], ifname, []netip.Addr{gateway, far})
+			if len(got) != 1 || got[0] != want || err != nil {
+				t.Errorf("replies by %q go to %v, want %v: %v", ifname, got, want, err)
+			}
+		}
 	})
 }

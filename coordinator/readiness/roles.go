@@ -100,6 +100,14 @@ func (n *Node) SetStarted(service string, started bool) {
 	n.stored.followRoles(n.cfg.Store.State())
 }
 
+// AwaitsHook reports that the node has the hook on_role, and that this has not made it active for a service.
+func (n *Node) AwaitsHook(service string) bool {
+	st := n.cfg.Store.State()
+	n.stored.mu.Lock()
+	defer n.stored.mu.Unlock()
+	return n.stored.hasHook && st.Services[service].OneActive() && !n.stored.started[st.Lead(service).Name]
+}
+
 // Server is the verdict on a server that the hook has started. Any other passes. guessed: the service has no check, so
 // the verdict is about its first port.
 func (n *Node) Server(service string) (v health.Verdict, guessed bool) {

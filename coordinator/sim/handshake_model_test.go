@@ -27,6 +27,7 @@ type handshakes struct {
 	mu      sync.Mutex
 	rate    int // new connections a second, to all nodes
 	clients int
+	local   int     // above 0, they are on the nodes' own network
 	flood   int     // spoofed SYNs a second
 	scan    int     // SYNs a second of one host that never answers
 	banned  int     // SYNs a second of hosts that some nodes reject, and the others drop
@@ -179,8 +180,6 @@ func inBucket(v cluster.Service, addr netip.Addr, bucket int) netip.Addr {
 
 func (p *wirePort) HalfOpen(spec.Flow) bool { return true }
 
-func (p *wirePort) OpenConnections(netip.AddrPort) map[netip.Addr]time.Duration { return nil }
-
 // connect decides how a connection goes, and returns what the rules log at once. The caller holds the lock.
 func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real, banned bool) []spec.Sighting {
 	s, b := &p.sampler, blockage{step: spec.StepComplete}
@@ -248,6 +247,9 @@ func (p *wirePort) Questions() (all []spec.Question) {
 func (p *wirePort) GatewayOf(spec.Address) netip.Addr { return gatewayAddr }
 
 func (p *wirePort) Listening(netip.Addr) (queued map[uint16]int, _ error) {
+	if p.OpenConnections(modelServer) != nil {
+		queued = map[uint16]int{80: 0}
+	}
 	p.node.world.handshakes.change(func(h *handshakes) {
 		if slices.ContainsFunc(h.blocked[p.node.i], func(b *blockage) bool { return b.queued }) {
 			queued = map[uint16]int{80: 128}

@@ -30,6 +30,7 @@ type node struct {
 	disk   *disk
 	limits *drainLimits
 	stalls stalls
+	facts  facts
 	slow   float64 // the part of its time that its clock loses
 	// original is set for a clone.
 	original *node
@@ -122,6 +123,7 @@ func giveInitsKeys(all []cluster.Definition) {
 			d.UDPRepeat, d.UDPTimeout = true, 2*time.Second
 		case "db":
 			d.RoleBy = cluster.RoleByEarshot
+			d.Ports = []string{"tcp/80-81"} // for a single port, the agent would look at this machine's sockets
 		}
 	}
 }
@@ -155,6 +157,7 @@ func (n *node) start() {
 	cfg.Load = idle{}
 	w.traffic.configure(n, &cfg)
 	w.configureOne(p, &cfg)
+	w.configureFirewall(p, &cfg)
 	// Short times, so that every fault meets nodes on probation, and the cluster comes to rest
 	// between two faults.
 	cfg.Damping = plan.Damping{Probation: w.timing.Lease / 4, Round: w.timing.Lease, MovesPerRound: 5}

@@ -35,7 +35,7 @@ func (w *world) pickNode() *node {
 
 // chosenFaults are the faults of the run, as far as -sim.only allows them.
 func (w *world) chosenFaults() []fault {
-	all := w.faultKinds()
+	all := append(w.faultKinds(), w.factFaults()...)
 	if w.unicast {
 		all = unicastFaults(all)
 	}

@@ -143,7 +143,7 @@ func (p *wirePort) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 	if port.noRoute > 0 || world.noGateway {
 		return spec.ReplyRoute{Way: spec.WayNone}, nil
 	}
-	return spec.ReplyRoute{Way: spec.WayDirect}, nil
+	return p.node.defaultRoute(), nil
 }
 
 func (p *wirePort) Watch(a spec.Address) (spec.Outside, error) {

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -43,8 +45,16 @@ func remoteHost(like netip.Addr) net.IP {
 // replyRoute returns the route of a reply from a virtual IP on an interface to a remote client; nil if there
 // is none. A look-up follows the rules of policy routing, which a list of the main table would not.
 func replyRoute(h *netlink.Handle, from spec.Address, index int) (*netlink.Route, error) {
-	routes, err := h.RouteGetWithOptions(remoteHost(from.Addr),
-		&netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.Of(h, index).Index})
+	return routeTo(h, remoteHost(from.Addr), replyOptions(h, from, index))
+}
+
+func replyOptions(h *netlink.Handle, from spec.Address, index int) *netlink.RouteGetOptions {
+	return &netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.Of(h, index).Index}
+}
+
+// routeTo returns nil if there is no route.
+func routeTo(h *netlink.Handle, host net.IP, options *netlink.RouteGetOptions) (*netlink.Route, error) {
+	routes, err := h.RouteGetWithOptions(host, options)
 	for _, none := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL} { // also prohibit and blackhole
 		if errors.Is(err, none) {
 			return nil, nil
@@ -84,10 +94,9 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 
 // ReplyRoute says how they leave.
 func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
-	toAddress := func(f spec.Flow) bool { return f.Server.Addr() == from.Addr }
 	err = t.taps.ns.Do(func() error {
 		r, err = findReplyRoute(from)
-		r.Strands = r.Way == spec.WayTunnel && leadsInto(r.By, from.Addr, t.taps.sampled.take(toAddress))
+		r.Filtered = filtersRequests(from, r.Way)
 		return err
 	})
 	if err != nil {
@@ -96,27 +105,58 @@ func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 	return r, nil
 }
 
-// leadsInto reports whether the replies of any of these flows leave by an interface.
-func leadsInto(ifname string, from netip.Addr, flows []spec.Flow) (found bool) {
-	_ = askRoutes(func(h *netlink.Handle) error { // without an answer none is known
-		link, err := h.LinkByName(ifname)
-		found = err == nil && slices.ContainsFunc(flows, func(f spec.Flow) bool {
-			routes, _ := h.RouteGetWithOptions(f.Client.Addr().AsSlice(), &netlink.RouteGetOptions{SrcAddr: from.AsSlice()})
-			return len(routes) > 0 && routes[0].LinkIndex == link.Attrs().Index
+// filtersRequests reports whether rp_filter drops the requests of hosts whose replies go this way.
+func filtersRequests(to spec.Address, way spec.Way) bool {
+	const off, strict = "0", "1"
+	if way == spec.WayDirect || to.Addr.Is6() {
+		return false
+	}
+	mode := off
+	for _, name := range []string{"all", to.Interface} {
+		text, _ := os.ReadFile("/proc/sys/net/ipv4/conf/" + name + "/rp_filter") // an interface that is gone gets no requests
+		mode = max(mode, strings.TrimSpace(string(text)))
+	}
+	return mode == strict || mode != off && way == spec.WayNone
+}
+
+// RepliesBy returns the hosts to which replies from a virtual IP leave by an interface. With an empty name, it returns
+// those to which there is no route.
+func (t *Tester) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) (found []netip.Addr, err error) {
+	err = t.taps.ns.Do(func() error {
+		return askRoutes(func(h *netlink.Handle) error {
+			options, wanted := replyOptions(h, from, linkIndex(h, from.Interface)), linkIndex(h, ifname)
+			for _, host := range hosts {
+				r, err := routeTo(h, host.AsSlice(), options)
+				if err != nil {
+					return err
+				}
+				takes := r == nil && ifname == "" || r != nil && r.LinkIndex == wanted
+				if takes && !host.IsLinkLocalUnicast() {
+					found = append(found, host)
+				}
+			}
+			return nil
 		})
-		return err
 	})
-	return found
+	if err != nil {
+		return nil, fmt.Errorf("look up the routes from %s: %w", from.Addr, err)
+	}
+	return found, nil
+}
+
+// linkIndex is 0 for an interface that is missing.
+func linkIndex(h *netlink.Handle, name string) int {
+	link, err := h.LinkByName(name)
+	if err != nil {
+		return 0
+	}
+	return link.Attrs().Index
 }
 
 // findReplyRoute serves both the agent's watch and `earshot check`.
 func findReplyRoute(from spec.Address) (found spec.ReplyRoute, _ error) {
 	err := askRoutes(func(h *netlink.Handle) error {
-		index := 0
-		link, err := h.LinkByName(from.Interface)
-		if err == nil { // otherwise there is no route from its address
-			index = link.Attrs().Index
-		}
+		index := linkIndex(h, from.Interface)
 		r, err := replyRoute(h, from, index)
 		switch {
 		case r == nil:

@@ -79,11 +79,8 @@ func (t *Taps) hearSample(hook byte, frame []byte) {
 	case !ok:
 	case hook == unix.NF_INET_LOCAL_IN, hook == unix.NF_INET_FORWARD:
 		t.passed.put(s.Flow)
-	case s.Test, s.Refusal != "":
-		t.sightings.put(s)
 	default:
 		t.sightings.put(s)
-		t.sampled.put(s.Flow)
 	}
 }
 

@@ -28,7 +28,6 @@ type Taps struct {
 	sightings inbox[spec.Sighting]
 	questions inbox[spec.Question]
 	passed    lastFlows // of test datagrams, behind the firewall
-	sampled   lastFlows // of clients
 
 	mu     sync.Mutex // guards what follows
 	open   map[*tap]bool

@@ -7,7 +7,11 @@ type ReplyRoute struct {
 	By string
 	// Overrides: the detour has taken the place of a default route that the virtual IP's own interface has.
 	Overrides bool
-	// Strands: the tunnel takes the replies to a client that has come lately.
+	// Filtered: rp_filter drops the requests of the hosts whose replies would take this route.
+	Filtered bool
+	// Strands is always false.
+	//
+	// Deprecated: RepliesBy of the network tells which clients take a detour.
 	Strands bool
 }
 

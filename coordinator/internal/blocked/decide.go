@@ -16,7 +16,11 @@ type fact struct {
 	settled bool // it is no reload
 	used    bool // the port is closed, and has a server
 	tried   bool // a client has come since it is closed
+	spared  bool // its clients have connections that go on, and no new one has failed
 }
+
+// harms reports that clients fail at the port, or will as soon as they come.
+func (f fact) harms() bool { return !f.spared && (f.settled || !f.Loading) }
 
 // A situation is all that decide goes by.
 type situation struct {
@@ -44,7 +48,7 @@ func decide(s situation) (o outcome) {
 		switch {
 		case f.used:
 			closed[f.Service] = append(closed[f.Service], f)
-			o.failing = o.failing || s.mayMove && !s.closedOnAllPeers(f)
+			o.failing = o.failing || s.mayMove && f.harms() && !s.closedOnAllPeers(f)
 		case f.Kind == obstacle.Untracked && f.settled && !untracked[f.Service]:
 			untracked[f.Service] = true
 			o.warnings = append(o.warnings, warning.PortUntracked.Of(f.Service, "service %s: %s: %s", f.Service, f.What(), f.Cure))
@@ -52,7 +56,7 @@ func decide(s situation) (o outcome) {
 	}
 	for _, service := range slices.Sorted(maps.Keys(closed)) {
 		facts := slices.DeleteFunc(closed[service], func(f fact) bool { return !f.settled })
-		worse := slices.IndexFunc(facts, s.hasBetterPeer)
+		worse := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && s.hasBetterPeer(f) })
 		switch {
 		case worse >= 0 && s.mayMove:
 			o.reasons[service] = cause.FirewallText + facts[worse].What() + ": " + facts[worse].Cure
@@ -100,13 +104,15 @@ func (s situation) closedOnAllPeers(f fact) bool {
 
 // warning is for the closed ports of one service.
 func (s situation) warning(facts []fact) warning.Warning {
-	sure := slices.IndexFunc(facts, func(f fact) bool { return !f.AdmitsNodes || f.tried })
+	sure := slices.IndexFunc(facts, func(f fact) bool { return f.harms() && (!f.AdmitsNodes || f.tried) })
 	f := facts[max(sure, 0)]
 	v := s.state.Services[f.Service]
 	hasClients := v.Map.Any(func(slot cluster.Slot) bool { return slot.Owner == s.node })
 	switch {
 	case !hasClients:
 		return warning.PortRestricted.Of(f.Service, "service %s: %s, so this node could not take over: %s", f.Service, f.What(), f.Cure)
+	case f.spared:
+		return warning.PortRestricted.Of(f.Service, "service %s: %s, so only open connections are served: %s", f.Service, f.What(), f.Cure)
 	case sure < 0:
 		return warning.PortRestricted.Of(f.Service, "service %s: %s for all hosts but the nodes: %s", f.Service, f.What(), f.Cure)
 	}

@@ -38,7 +38,9 @@ type machine struct {
 	readTakes    time.Duration
 	readCPU      time.Duration
 	servers      []obstacle.Obstacle // at their ports
-	came, served time.Time           // the last clients of udp/53
+	came, served time.Time           // the last clients of port 53
+	connected    bool                // clients have connections to tcp/53
+	awaitsHook   bool
 	b            peer
 	// What it has done.
 	notify   func() // nil while it does not watch
@@ -74,7 +76,7 @@ func newMachine(t *testing.T) *machine {
 		Services: map[string]cluster.Service{"dns": {Definition: dns, Map: coordtest.MapOf(cluster.Slot{Owner: "a"})}},
 	}
 	m.Monitor = New(Config{
-		Node: "a", State: m.currentState, Addresses: m.addresses, Firewall: m, Clients: m, Peers: m,
+		Node: "a", State: m.currentState, Addresses: m.addresses, Firewall: m, Clients: m, Peers: m, AwaitsHook: m.standsBy,
 		Yield: m.yield, Judged: func() { m.with(func() { m.verdicts++ }) },
 		Log: slog.New(slog.NewTextHandler(&m.log, nil)),
 	})
@@ -213,10 +215,20 @@ func (m *machine) HasServer(p obstacle.Port) bool {
 }
 
 func (m *machine) LastClient(service, port string) (came, served time.Time) {
-	if service == "dns" && port == "udp/53" {
+	if service == "dns" && (port == "udp/53" || port == "tcp/53") {
 		m.with(func() { came, served = m.came, m.served })
 	}
 	return came, served
+}
+
+func (m *machine) HasConnections(to netip.Addr, port string) (has bool) {
+	m.with(func() { has = m.connected && to == closed(port)[0].Address && port == "tcp/53" })
+	return has
+}
+
+func (m *machine) standsBy(service string) (awaits bool) {
+	m.with(func() { awaits = m.awaitsHook && service == "dns" })
+	return awaits
 }
 
 func (m *machine) ServedBy(_ context.Context, listen, service, port string) bool {

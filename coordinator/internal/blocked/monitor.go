@@ -1,12 +1,13 @@
 // Package blocked acts on what this node's own firewall does to the ports of its services. That needs no client.
 //
 // A node whose firewall closes a port gives the service up to a peer that has it open. Otherwise the status warns.
-// All that it changes is the node's readiness, so it cannot break I1. docs/internals/protocol.md has the rules F1 to F3.
+// All that it changes is the node's readiness, so it cannot break I1. docs/internals/protocol.md has the rules F1 to F4.
 package blocked
 
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,8 @@ type Config struct {
 	Firewall  Firewall
 	// Clients is nil if the node watches none. Then nothing can disprove a reading, so nothing moves.
 	Clients Clients
+	// AwaitsHook reports that the node stands by for a service, and has a hook that will make it active.
+	AwaitsHook func(service string) bool
 	// Yield takes the services that the node gives up, with the reasons.
 	Yield func(reasons map[string]string)
 	// Judged is called once, after the first verdict.
@@ -52,6 +55,8 @@ type Firewall interface {
 type Clients interface {
 	// LastClient says when the last sampled flow to a port began, and the last one that was served.
 	LastClient(service, port string) (came, served time.Time)
+	// HasConnections reports whether clients are connected to a port.
+	HasConnections(to netip.Addr, port string) bool
 	// ServedBy reports whether the peer at an address has served clients of a port lately.
 	ServedBy(ctx context.Context, listen, service, port string) bool
 }
@@ -189,25 +194,50 @@ func (m *Monitor) read(ctx context.Context) {
 // facts adds to the obstacles what servers and clients say of them, and has the peers told.
 func (m *Monitor) facts() (all []fact) {
 	report := Report{Read: m.readings.known(), Closed: map[string][]string{}}
-	for _, f := range m.readings.found {
-		one := fact{Obstacle: f.Obstacle, settled: f.settled || hasYielded(m.state, m.Node, f.Service)}
-		if f.Kind == obstacle.Closed {
-			var came, served time.Time
-			if m.Clients != nil {
-				came, served = m.Clients.LastClient(f.Service, f.Numbers.String())
-			}
-			if f.disprovedBy(came, served) {
-				continue
-			}
-			// A standby may start its server only with the role.
-			one.used = m.Firewall.HasServer(f.Port) || m.state.Lead(f.Service).RoleBy == cluster.RoleByHook
-			one.tried = came.After(f.since)
-			report.Closed[f.Service] = append(report.Closed[f.Service], f.Numbers.String())
+	for i := range m.readings.found {
+		f := &m.readings.found[i]
+		one, holds := m.factOf(f)
+		if !holds {
+			continue
 		}
 		all = append(all, one)
+		if f.Kind == obstacle.Closed {
+			report.Closed[f.Service] = append(report.Closed[f.Service], f.Numbers.String())
+		}
 	}
 	m.report.Store(&report)
 	return all
+}
+
+// factOf is rule F4 for one finding.
+func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
+	yielded := hasYielded(m.state, m.Node, f.Service)
+	if f.Kind != obstacle.Closed {
+		return fact{Obstacle: f.Obstacle, settled: f.settled}, true
+	}
+	var came, served time.Time
+	if m.Clients != nil {
+		came, served = m.Clients.LastClient(f.Service, f.Numbers.String())
+	}
+	if f.disprovedBy(came, served) {
+		return fact{}, false
+	}
+	used := m.isUsed(f.Port)
+	f.follow(time.Now(), used)
+	one := fact{Obstacle: f.Obstacle, settled: f.settled || yielded, used: used, tried: came.After(f.since)}
+	failed := came.After(served) && f.since.Sub(came) < sampleDelay // the rules are a little older than their reading
+	maySpare := used && f.SparesOpen && !failed && !yielded && m.Clients != nil
+	one.spared = maySpare && m.Clients.HasConnections(f.Address, f.Numbers.String())
+	return one, true
+}
+
+// isUsed reports whether clients lose by a closed port. The hook may start a standby's server, or open its port, so that
+// node is judged when it is active. One that has yielded then stays out until the port is open.
+func (m *Monitor) isUsed(p obstacle.Port) bool {
+	if m.AwaitsHook(p.Service) {
+		return m.shown.Load().reasons[p.Service] != ""
+	}
+	return m.Firewall.HasServer(p)
 }
 
 func (m *Monitor) show(facts []fact) {

@@ -146,11 +146,7 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 		return func(m *machine) { m.came, m.served = time.Now().Add(came), time.Now().Add(served) }
 	}
 	noServer := func(m *machine) { m.servers = closed("tcp/53") }
-	byHook := func(m *machine) { m.define(func(v *cluster.Service) { v.RoleBy = cluster.RoleByHook }) }
-	followsHook := func(m *machine) {
-		m.cluster.Services["db"] = cluster.Service{Definition: cluster.Definition{Name: "db", RoleBy: cluster.RoleByHook}}
-		m.define(func(v *cluster.Service) { v.Follows = "db" })
-	}
+	standby := func(m *machine) { m.awaitsHook = true }
 	unwatched := func(m *machine) { m.Clients, m.b.err = nil, protocol.ErrOldVersion }
 	forNodes := func(m *machine) { m.obstacles[0].AdmitsNodes, m.b = true, closesUDP }
 	untracked := func(m *machine) { m.obstacles[0].Kind = obstacle.Untracked }
@@ -159,15 +155,14 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 		changes      changes
 		shows, tells string
 	}{
-		"clients are served":             {changes{clients(2*time.Second, 2*time.Second)}, "", tellsOpen},
-		"they were, and fail":            {changes{clients(5*time.Second, 2*time.Second)}, "yields failing", tellsClosed},
-		"no server":                      {changes{noServer}, "", tellsClosed},
-		"a hook would start one":         {changes{noServer, byHook}, "yields failing", tellsClosed},
-		"or that of the leading service": {changes{noServer, followsHook}, "yields failing", tellsClosed},
-		"nobody watches the clients":     {changes{unwatched}, "port_closed some", tellsClosed},
-		"only nodes pass":                {changes{forNodes, clients(-time.Second, -time.Second)}, "port_restricted maybe", tellsClosed},
-		"and another client has come":    {changes{forNodes, clients(time.Second, -time.Second)}, "port_closed some", tellsClosed},
-		"the port is open but NOTRACK":   {changes{untracked}, "port_untracked none", tellsOpen},
+		"clients are served":           {changes{clients(2*time.Second, 2*time.Second)}, "", tellsOpen},
+		"they were, and fail":          {changes{clients(5*time.Second, 2*time.Second)}, "yields failing", tellsClosed},
+		"no server":                    {changes{noServer}, "", tellsClosed},
+		"a hook may open the port":     {changes{standby}, "", tellsClosed},
+		"nobody watches the clients":   {changes{unwatched}, "port_closed some", tellsClosed},
+		"only nodes pass":              {changes{forNodes, clients(-time.Second, -time.Second)}, "port_restricted maybe", tellsClosed},
+		"and another client has come":  {changes{forNodes, clients(time.Second, -time.Second)}, "port_closed some", tellsClosed},
+		"the port is open but NOTRACK": {changes{untracked}, "port_untracked none", tellsOpen},
 	} {
 		onMachine(t, name, func(m *machine) {
 			m.obstacles = closed("udp/53")
@@ -178,6 +173,95 @@ func TestWhatServersAndClientsSayOfAnObstacleF2F3(t *testing.T) {
 			pass(aWhile)
 			m.want("it shows", m.shows(), c.shows)
 			m.want("it tells", m.tells(), c.tells)
+		})
+	}
+}
+
+func TestANodeWithAHookIsJudgedWhenItIsActiveF4(t *testing.T) {
+	for name, begin := range map[string]func(*machine, bool){
+		"the hook ends":     func(m *machine, on bool) { m.awaitsHook = !on },
+		"the server starts": func(m *machine, on bool) { m.servers = map[bool][]obstacle.Obstacle{true: closed("udp/53")}[on] },
+	} {
+		onMachine(t, name, func(m *machine) {
+			m.obstacles = closed("udp/53")
+			begin(m, false)
+			m.start()
+			pass(aWhile)
+			m.with(func() { begin(m, true) })
+			pass(1400 * ms)
+			m.want("the port may open in a moment", m.shows(), "failing")
+			pass(aWhile)
+			m.want("it has not", m.shows(), "yields failing")
+			m.with(func() { m.awaitsHook = true })
+			pass(aWhile)
+			m.want("the role has gone", m.shows(), "yields failing")
+			m.load(nil)
+			pass(aWhile)
+			m.load(closed("udp/53"))
+			pass(aWhile)
+			m.want("after a repair, it is a standby like any other", m.shows(), "")
+		})
+	}
+	onMachine(t, "an older agent has yielded as a standby", func(m *machine) {
+		m.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
+		m.obstacles, m.awaitsHook = closed("udp/53"), true
+		m.start()
+		pass(aWhile)
+		m.want("it shows", m.shows(), "")
+	})
+}
+
+func TestAReloadCountsOnlyIfItHangsF1(t *testing.T) {
+	loading := closed("udp/53")
+	loading[0].Loading = true
+	onMachine(t, "the agent starts in it", func(m *machine) {
+		m.obstacles = loading
+		m.start()
+		pass(29 * time.Second)
+		m.want("while it may end", m.shows(), "")
+		pass(2 * time.Second)
+		m.want("it hangs", m.shows(), "yields failing")
+	})
+	onMachine(t, "it ends with a closed port", func(m *machine) {
+		m.start()
+		m.load(loading)
+		pass(aWhile)
+		m.load(closed("udp/53"))
+		pass(time.Second)
+		m.want("at first", m.shows(), "failing")
+		pass(time.Second)
+		m.want("it lasts", m.shows(), "yields failing")
+	})
+}
+
+func TestOpenConnectionsKeepAClosedPortUntilAClientFailsF4(t *testing.T) {
+	const stays, yields = "port_restricted maybe", "yields failing"
+	clients := func(came, served time.Duration) func(*machine) {
+		return func(m *machine) { m.came, m.served = time.Now().Add(came), time.Now().Add(served) }
+	}
+	for name, c := range map[string]struct {
+		change func(*machine)
+		want   string
+	}{
+		"no client comes":              {func(*machine) {}, stays},
+		"the last one was served":      {clients(0, 0), stays},
+		"one has failed long ago":      {clients(-time.Minute, -time.Hour), stays},
+		"one fails":                    {clients(time.Second, -time.Second), yields},
+		"just before the reading":      {clients(-time.Second, -time.Minute), yields},
+		"there is no connection":       {func(m *machine) { m.connected = false }, yields},
+		"the rules drop open ones too": {func(m *machine) { m.obstacles[0].SparesOpen = false }, yields},
+		"nobody watches the clients":   {func(m *machine) { m.Clients = nil }, "port_closed some"},
+		"it has yielded, and they drain": {func(m *machine) {
+			m.cluster.Nodes["a"] = cluster.Node{NotReady: map[string]string{"dns": cause.FirewallText}}
+		}, yields},
+	} {
+		onMachine(t, name, func(m *machine) {
+			m.obstacles, m.connected = closed("tcp/53"), true
+			m.obstacles[0].SparesOpen = true
+			c.change(m)
+			m.start()
+			pass(aWhile)
+			m.want("it shows", m.shows(), c.want)
 		})
 	}
 }

@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// settleTime is how long an obstacle must last. ufw and firewalld drop everything while they load their rules.
+	// settleTime is how long an obstacle must last. A script may drop everything while it loads its rules.
 	settleTime = 1500 * time.Millisecond
+	// longestReload is that time for a firewall that shows its reload. One that takes longer has failed.
+	longestReload = 30 * time.Second
 	// Readings take one part in readShare of one CPU, over readWindow. Container engines change rules all day.
 	readShare, readWindow = 50, 5 * time.Minute
 	// retryAfter is the shortest pause after a reading has failed.
@@ -33,6 +35,24 @@ type finding struct {
 	obstacle.Obstacle
 	since   time.Time
 	settled bool
+	idle    bool // the port was not in use at the last look
+}
+
+// lasted reports that the finding is no reload.
+func (f finding) lasted(now time.Time) bool {
+	if f.Loading {
+		return now.Sub(f.since) >= longestReload
+	}
+	return now.Sub(f.since) >= settleTime
+}
+
+// follow notes whether the port is in use. The time of a finding begins with that use, because whatever starts a server may
+// open its port next.
+func (f *finding) follow(now time.Time, used bool) {
+	if used && f.idle {
+		f.since, f.settled = now, false
+	}
+	f.idle = !used
 }
 
 // disprovedBy reports that clients pass all the same: rules that the reader cannot see admit them.
@@ -47,7 +67,7 @@ func (r *readings) unsettled() bool {
 }
 
 func (r *readings) due(now time.Time, changed bool) bool {
-	confirm := slices.ContainsFunc(r.found, func(f finding) bool { return !f.settled && now.Sub(f.since) >= settleTime })
+	confirm := slices.ContainsFunc(r.found, func(f finding) bool { return !f.settled && f.lasted(now) })
 	return (changed || confirm || r.failed) && !now.Before(r.rested)
 }
 
@@ -56,11 +76,11 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 	before := r.found
 	r.found = nil
 	for _, o := range all {
-		f := finding{Obstacle: o, since: began, settled: r.last.IsZero()}
-		i := slices.IndexFunc(before, func(was finding) bool { return was.Port == o.Port && was.Kind == o.Kind })
+		f := finding{Obstacle: o, since: began, settled: r.last.IsZero() && !o.Loading}
+		i := slices.IndexFunc(before, func(was finding) bool { return was.Port == o.Port && was.Kind == o.Kind && was.Loading == o.Loading })
 		if i >= 0 {
-			f.since = before[i].since
-			f.settled = before[i].settled || began.Sub(f.since) >= settleTime
+			f.since, f.idle = before[i].since, before[i].idle
+			f.settled = before[i].settled || f.lasted(began)
 		}
 		r.found = append(r.found, f)
 	}

@@ -33,6 +33,7 @@ type address struct {
 	gatewayAt   time.Time // the last look-up
 	probing     bool      // an asker is being probed
 	tests       gatewayTests
+	hosts       hosts
 }
 
 type asker struct {

@@ -2,6 +2,8 @@ package handshake
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -26,6 +28,13 @@ func (m *Monitor) LastClient(service, port string) (came, served time.Time) {
 		}
 	}
 	return came, served
+}
+
+// HasConnections reports whether clients are connected to a port or a range. It lists the machine's sockets.
+func (m *Monitor) HasConnections(to netip.Addr, ports string) bool {
+	at, err := spec.ParsePort(ports)
+	servers := m.servers(to, func(p spec.Port) bool { return err == nil && p.Meets(at) })
+	return slices.ContainsFunc(servers, func(server netip.AddrPort) bool { return len(m.Network.OpenConnections(server)) > 0 })
 }
 
 // ServedBy reports whether the peer at an address has served clients of a port lately.

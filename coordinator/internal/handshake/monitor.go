@@ -232,6 +232,7 @@ func (m *Monitor) takeIn(now time.Time, fresh []spec.Sighting, ended []result, q
 	for _, r := range ended {
 		if s := m.serviceOf(r.Flow); s != nil {
 			s.record(r)
+			s.at.hosts = s.at.hosts.note(r)
 		}
 	}
 }

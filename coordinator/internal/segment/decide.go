@@ -69,7 +69,7 @@ func (m *Monitor) weigh(p *path, self side, others []side, peers []peer) (v verd
 		} else {
 			found = judge(self, other, others)
 		}
-		if found == fine && m.hasWorseRoute(p, other) {
+		if found == fine && p.hasWorseRoute(other) {
 			found = routeLost
 		}
 		at := peers[slices.IndexFunc(peers, func(q peer) bool { return q.name == other.name })]

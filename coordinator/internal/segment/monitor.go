@@ -41,6 +41,7 @@ type Config struct {
 	// Promises takes the messages of SendPromises, each once. It must not block, and may be nil.
 	Promises  func(server string, message []byte)
 	Standings Standings // may be nil
+	Clients   Clients   // nil if the node watches none
 	Log       *slog.Logger
 }
 
@@ -71,6 +72,8 @@ type Network interface {
 	SendShortRelayTest(to spec.Address, message []byte) error
 	// ReplyRoute says how replies from the address leave for other networks.
 	ReplyRoute(from spec.Address) (spec.ReplyRoute, error)
+	// RepliesBy returns the hosts to which replies leave by an interface; with an empty name, those that have no route.
+	RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error)
 	// Gateway reports whether the default gateway replies. It sends a request a second until Unwatch is called.
 	Gateway(a spec.Address) (spec.GatewayState, error)
 	// Watch reports what came from outside the cluster since the last call. It slows every frame
@@ -154,7 +157,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		// The reports are older than the observations that they are compared with.
 		peers := m.reports(time.Now())
 		for _, p := range paths {
-			m.lookUpRoute(p)
+			m.lookUpRoute(p, peers)
 			m.sendDue(p)
 			m.sendFull(p)
 		}

@@ -20,8 +20,12 @@ type route struct {
 	last     spec.Way  // by the last look-up. Peers go by it, so that a change on all nodes moves nothing
 	at       time.Time // the last look-up
 	worse    int       // look-ups in a row that found a worse way
-	since    time.Time // when it got this way
+	doubted  time.Time // the first of these
+	since    time.Time // when it was first seen this way
+	changed  bool      // it was another way before
+	presumed bool      // it does harm unless clients show otherwise: it was lost, or the last agent has yielded for it
 	compared time.Time // when the node last began to ask its peers about a detour
+	routeClients
 }
 
 const (
@@ -38,24 +42,27 @@ const (
 func (r *route) note(now time.Time, found spec.ReplyRoute) {
 	r.at, r.last = now, found.Way
 	inDoubt := found.Way < r.Way || found.Way == spec.WayNone && r.Way == spec.WayUnknown
+	if r.worse == 0 {
+		r.doubted = now
+	}
 	if inDoubt && r.worse+1 < routeLookups {
 		r.worse++
 		return
 	}
-	if found.Way != r.Way {
-		r.since = now
-	}
 	if found.Way != r.Way || now.Sub(r.compared) >= compareEvery {
 		r.compared = now
 	}
-	found.Strands = found.Strands || r.Strands && found.By == r.By
+	if found.Way != r.Way || found.By != r.By {
+		r.since, r.changed, r.routeClients = r.doubted, r.Way != spec.WayUnknown, routeClients{}
+		r.presumed = r.changed && found.Way == spec.WayNone || !r.changed && r.presumed
+	}
 	r.ReplyRoute, r.best, r.worse = found, max(r.best, found.Way), 0
 }
 
 func (r *route) present() bool { return r.Way > spec.WayNone }
 
 // lookUpRoute does so at every second step, unless the route is changing. A detour takes more requests to the kernel.
-func (m *Monitor) lookUpRoute(p *path) {
+func (m *Monitor) lookUpRoute(p *path, peers []peer) {
 	every := 2 * m.pace.interval
 	if p.route.Way.Detour() {
 		every *= 2
@@ -69,8 +76,9 @@ func (m *Monitor) lookUpRoute(p *path) {
 		return
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	p.route.note(time.Now(), found)
+	m.mu.Unlock()
+	m.judgeRoute(p, peers)
 }
 
 // way is that of a peer. One of 0.5.0 or before tells only whether it has a route.
@@ -93,29 +101,11 @@ func (p *path) wantsRouteOf(name string, of *peer) bool {
 	return p.route.Way == spec.WayNone
 }
 
-// suspect reports that a detour is no mere matter of a node with two networks.
+// suspect reports that a route is no mere matter of a node with two networks, or of a network without a router.
 func (r *route) suspect() bool { return r.Way == spec.WayTunnel || r.Overrides || r.Way < r.best }
 
-// hasWorseRoute reports whether a peer's route is better. A node without any must have lost it, or be the only
-// such node. The caller holds the lock.
-func (m *Monitor) hasWorseRoute(p *path, than side) bool {
-	if p.route.Way == spec.WayUnknown || than.way() <= p.route.Way {
-		return false
-	}
-	if p.route.Way.Detour() { // otherwise it may have routes of their own for its clients
-		return p.route.suspect()
-	}
-	if p.route.best > spec.WayNone {
-		return true
-	}
-	for name := range m.peers {
-		h, heard := p.heard[name]
-		if heard && !h.route {
-			return false
-		}
-	}
-	return true
-}
+// hasWorseRoute reports whether the route harms clients, and a peer's is better.
+func (p *path) hasWorseRoute(than side) bool { return p.route.harms() && than.way() > p.route.Way }
 
 // routeFault is the reason of a node that yields.
 func (p *path) routeFault() string {
@@ -133,17 +123,26 @@ func (p *path) detourFault() string {
 		cause.DetourText, p.route.By, p.Interface, netcheck.DetourCommand(p.Addr, p.Interface))
 }
 
-// routeWarnings are for a node that does not yield. A better peer is out then, or not ready.
+// routeWarnings are for a node that does not yield. Its route may do no harm, or a better peer is out or not ready.
 func (p *path) routeWarnings(others []side) []warning.Warning {
-	betterPeer := p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.way() > p.route.Way })
+	r := &p.route
+	betterPeer := p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.way() > r.Way })
+	isTaken := r.effect == taken || r.effect == losesSome
+	var w warning.Warning
 	switch {
-	case p.route.Way == spec.WayNone && (betterPeer || p.route.best > spec.WayNone):
-		return []warning.Warning{p.warning(warning.RouteLost,
-			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")}
-	case p.route.Strands && p.verdict == fine && p.route.at.Sub(p.route.since) > strandsAfter:
-		return []warning.Warning{p.warning(warning.RepliesLost, p.detourFault())}
-	case p.route.Way.Detour() && (betterPeer || p.route.suspect()):
-		return []warning.Warning{p.warning(warning.RouteDetour, p.detourFault())}
+	case r.Way == spec.WayNone && (r.best > spec.WayNone || betterPeer && r.effect != notTaken):
+		w = p.warning(warning.RouteLost,
+			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
+	case r.Way == spec.WayTunnel && isTaken && p.verdict == fine && r.at.Sub(r.since) > strandsAfter:
+		w = p.warning(warning.RepliesLost, p.detourFault())
+	case r.Way.Detour() && isTaken && (betterPeer || r.suspect()), r.Way == spec.WayTunnel && r.effect == noClient:
+		w = p.warning(warning.RouteDetour, p.detourFault())
+	default:
+		return nil
 	}
-	return nil
+	watched := !r.listed.IsZero()
+	if watched && !isTaken && !r.harms() {
+		w.Clients = warning.NoClients
+	}
+	return []warning.Warning{w}
 }

@@ -129,7 +129,7 @@ func (m *Monitor) replacePaths(targets []target, unknown map[string]string) map[
 		if p == nil || p.Interface != t.Interface || !slices.Equal(p.MAC, t.MAC) || p.unicast != t.unicast || p.Single() != t.Single() {
 			p = &path{unicast: t.unicast, listens: time.Now(), heard: map[string]hearing{}}
 			if m.state.Nodes[m.Node].Cause(t.services[0]) == cause.Route { // it had some route before a restart
-				p.route.best = spec.WayTunnel
+				p.route.best, p.route.presumed = spec.WayTunnel, true
 			}
 		} else {
 			delete(before, t.Addr)

@@ -1,0 +1,230 @@
+package sim
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"earshot/coordinator"
+	"earshot/internal/cause"
+	"earshot/internal/obstacle"
+	"earshot/nft/spec"
+)
+
+// facts are what an agent can read of its machine: routes, firewall and sockets. What becomes of the clients is a blockage.
+type facts struct {
+	mu sync.Mutex
+	factsNow
+}
+
+type factsNow struct {
+	routes []*spec.ReplyRoute // that have taken the default route's place, the newest last
+	closed int                // rules that close all ports of the services
+	loads  int                // reloads of the firewall
+	// connected: a client has an idle connection to each server.
+	connected bool
+}
+
+func (f *facts) change(do func(*factsNow)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	do(&f.factsNow)
+}
+
+var (
+	bySecondUplink = spec.ReplyRoute{Way: spec.WayOtherNetwork, By: "eth2", Overrides: true}
+	byTunnel       = spec.ReplyRoute{Way: spec.WayTunnel, By: "wg0", Overrides: true}
+	byNoRoute      = spec.ReplyRoute{Way: spec.WayNone}
+)
+
+// hasSecondUplink reports whether a node prefers a second card from its boot on. Either router reaches the clients.
+// Of seven sites with random faults, one has such a node, and on one all are so.
+func (n *node) hasSecondUplink() bool {
+	w := n.world
+	return w.randomFaults && (w.seed%7 == 2 && n.i == 1 || w.seed%7 == 5)
+}
+
+// hookOpensPort reports whether the port of db is open only while on_role runs its server, as a container's is.
+func (w *world) hookOpensPort() bool { return w.asInit && w.roles() && w.seed%3 == 1 }
+
+func (n *node) defaultRoute() spec.ReplyRoute {
+	r := spec.ReplyRoute{Way: spec.WayDirect}
+	if n.hasSecondUplink() {
+		r = bySecondUplink
+	}
+	n.facts.change(func(f *factsNow) {
+		if len(f.routes) > 0 {
+			r = *f.routes[len(f.routes)-1]
+		}
+	})
+	return r
+}
+
+// RepliesBy takes all hosts for routed, unless the clients are local. Banned hosts never are.
+func (p *wirePort) RepliesBy(_ spec.Address, _ string, hosts []netip.Addr) (routed []netip.Addr, _ error) {
+	if !p.pass() {
+		return nil, errGone
+	}
+	p.node.world.handshakes.change(func(h *handshakes) {
+		routed = slices.DeleteFunc(slices.Clone(hosts), func(host netip.Addr) bool {
+			number := int(host.As4()[2])<<8 + int(host.As4()[3])
+			return h.local > 0 && number < h.clients
+		})
+	})
+	return routed, nil
+}
+
+func (p *wirePort) OpenConnections(netip.AddrPort) (idle map[netip.Addr]time.Duration) {
+	p.node.facts.change(func(f *factsNow) {
+		if f.connected {
+			idle = map[netip.Addr]time.Duration{netip.MustParseAddr("198.19.0.0"): time.Hour}
+		}
+	})
+	return idle
+}
+
+// configureFirewall gives an agent the firewall of its machine, if the services name ports.
+func (w *world) configureFirewall(p *process, cfg *coordinator.Config) {
+	if w.asInit && !p.node.witness {
+		cfg.Firewall = firewallPort{p}
+	}
+}
+
+type firewallPort struct{ *process }
+
+// firewallRules say what is closed. Open connections always pass.
+type firewallRules struct{ all, db, loading bool }
+
+func (p firewallPort) rules() (r firewallRules) {
+	n := p.node
+	n.facts.change(func(f *factsNow) { r.all, r.loading = f.closed+f.loads > 0, f.closed == 0 && f.loads > 0 })
+	n.world.writers.change(n, func(me *writer) { r.db = n.world.hookOpensPort() && !me.started })
+	return r
+}
+
+// Watch hears of a change a little late.
+func (p firewallPort) Watch(ctx context.Context, changed func()) {
+	for known := p.rules(); wait(300*time.Millisecond, ctx.Done()) == nil; {
+		now := p.rules()
+		if now != known {
+			changed()
+		}
+		known = now
+	}
+}
+
+func (p firewallPort) Obstacles(_ context.Context, q obstacle.Query) (found []obstacle.Obstacle, cpu time.Duration, _ error) {
+	cpu = 20 * time.Millisecond
+	if !p.sleep(cpu) || !p.pass() {
+		return nil, 0, errGone
+	}
+	r := p.rules()
+	for _, port := range q.Ports {
+		if r.all || r.db && isRole(port.Service) {
+			found = append(found, obstacle.Obstacle{Port: port, Kind: obstacle.Closed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
+		}
+	}
+	return found, cpu, nil
+}
+
+func (p firewallPort) HasServer(port obstacle.Port) (runs bool) {
+	n := p.node
+	n.world.writers.change(n, func(me *writer) { runs = me.started || !n.world.roles() || !isRole(port.Service) })
+	return runs
+}
+
+func isRole(service string) bool { return service == "db" || service == "db6" }
+
+// A factChange is what a fault does.
+type factChange = func(*world, *node, time.Duration) (repair func())
+
+// reroute gives a node another default route.
+func reroute(r spec.ReplyRoute) factChange {
+	return func(_ *world, n *node, _ time.Duration) func() {
+		mine := r
+		n.facts.change(func(f *factsNow) { f.routes = append(f.routes, &mine) })
+		return func() {
+			n.facts.change(func(f *factsNow) {
+				f.routes = slices.DeleteFunc(f.routes, func(other *spec.ReplyRoute) bool { return other == &mine })
+			})
+		}
+	}
+}
+
+func closingRule(_ *world, n *node, _ time.Duration) func() {
+	n.facts.change(func(f *factsNow) { f.closed++ })
+	return func() { n.facts.change(func(f *factsNow) { f.closed-- }) }
+}
+
+func reloadingRules(_ *world, n *node, _ time.Duration) func() {
+	n.facts.change(func(f *factsNow) { f.loads++ })
+	return func() { n.facts.change(func(f *factsNow) { f.loads-- }) }
+}
+
+func localClients(w *world, _ *node, _ time.Duration) func() {
+	w.handshakes.change(func(h *handshakes) { h.local++ })
+	return func() { w.handshakes.change(func(h *handshakes) { h.local-- }) }
+}
+
+// together makes several changes at once.
+func together(all ...factChange) factChange {
+	return func(w *world, n *node, length time.Duration) func() {
+		var repairs []func()
+		for _, do := range all {
+			repairs = append(repairs, do(w, n, length))
+		}
+		return func() {
+			for _, repair := range repairs {
+				repair()
+			}
+		}
+	}
+}
+
+var (
+	repliesLost = block(blockage{step: spec.StepNoACK, routed: true})
+	synsDropped = block(blockage{step: spec.StepDropped})
+
+	tunnelTakesReplies = together(reroute(byTunnel), repliesLost)
+	portClosed         = together(closingRule, synsDropped)
+)
+
+// harmless is for a change under which all clients are served. If it comes alone, no node may yield for it (rule F4).
+func harmless(do factChange) factChange {
+	return func(w *world, n *node, length time.Duration) func() {
+		repair := do(w, n, length)
+		return func() {
+			defer repair()
+			p := n.running()
+			if p == nil || !w.checker.oneFault() {
+				return
+			}
+			st := p.store.State()
+			for _, service := range st.ServiceNames() {
+				c := st.Nodes[n.name].Cause(service)
+				if c == cause.Route || c == cause.Firewall {
+					w.checker.fail("F4: %s serves its clients, and has given up %s: %s", n.name, service, st.Nodes[n.name].NotReady[service])
+				}
+			}
+		}
+	}
+}
+
+// factFaults change the routes and the firewall of a node.
+func (w *world) factFaults() []fault {
+	const judged = 4 * time.Second
+	all := []fault{
+		{"second uplink takes the route", bounded(4), amidClients(judged, harmless(reroute(bySecondUplink)))},
+		{"VPN beside local clients", bounded(4), amidClients(judged, harmless(together(reroute(byTunnel), localClients)))},
+		{"VPN takes the replies", handshakeBound, amidClients(judged, tunnelTakesReplies)},
+	}
+	if w.asInit {
+		all = append(all, fault{"rules are reloaded", bounded(4), lasting(harmless(reloadingRules))})
+	}
+	if w.asInit && !w.hookOpensPort() { // otherwise no standby can show that it does better
+		all = append(all, fault{"rules close the ports", handshakeBound, lasting(portClosed)})
+	}
+	return all
+}
