@@ -196,7 +196,7 @@ func (h *handshakes) connect(p *wirePort, syn spec.Sighting, real, banned bool) 
 		b.step = spec.StepNoACK
 	case banned && p.node.i%2 == 1:
 		b.step = spec.StepUnreachable
-	case banned && b.step == spec.StepComplete:
+	case banned && (b.step == spec.StepComplete || b.routed):
 		b.step = spec.StepDropped
 	case !real && b.step == spec.StepComplete:
 		b.step = spec.StepNoACK
