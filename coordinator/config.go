@@ -154,6 +154,11 @@ type Store interface {
 	ClearLosses() error
 	// Listen is the address at which this process runs.
 	Listen() string
+	// SetPendingIn saves an `earshot in` without a quorum, and PendingIn reports that the log has no later word on this node.
+	SetPendingIn() error
+	PendingIn() bool
+	// AwaitLeadersLog waits until this node's log has all that the leader's has now.
+	AwaitLeadersLog(ctx context.Context) error
 }
 
 // Kernel is this node's kernel. A witness has none.

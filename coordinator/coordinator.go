@@ -119,6 +119,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 	g.Go(func() error { return c.hooks.Run(ctx, hooked) })
 	if c.node.survivor != nil {
 		g.Go(func() error { return c.node.survivor.Run(ctx) })
+		g.Go(func() error { return c.node.commitPendingIn(ctx) })
 	}
 	side := func(part string, run func(context.Context) error) {
 		g.Go(func() error { return supervisor.Keep(ctx, part, run) })

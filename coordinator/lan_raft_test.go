@@ -214,6 +214,11 @@ func (s *lanStore) Process() int64 {
 	return read(s.m, &s.m.process)
 }
 
+// The log of a lan has no entries to compare, so the simulation tests an `earshot in` without a quorum.
+func (s *lanStore) SetPendingIn() error                   { return errors.ErrUnsupported }
+func (s *lanStore) PendingIn() bool                       { return false }
+func (s *lanStore) AwaitLeadersLog(context.Context) error { return nil }
+
 func (s *lanStore) SetArmed(armed bool) error {
 	if read(s.m, &s.m.diskHangs) > 0 {
 		return errors.New("the disk hangs")

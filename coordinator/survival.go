@@ -53,8 +53,10 @@ func (s servedStore) State() *cluster.State {
 			return s.withOwnReadiness(s.withOwnRoles(st))
 		}
 	}
-	return s.Store.State()
+	return s.node.withPendingIn(s.Store.State())
 }
+
+func (s servedStore) Newest() *cluster.State { return s.node.withPendingIn(s.Store.Newest()) }
 
 // withOwnRoles enters those that the claim has taken since it began.
 func (s servedStore) withOwnRoles(st *cluster.State) *cluster.State {
@@ -105,6 +107,12 @@ func (n *thisNode) Survives() (silent string, since time.Time) {
 	}
 	return survivor.Silent(st, n.cfg.Node), since
 }
+
+// HearsNobody implements status.Node.
+func (n *thisNode) HearsNobody() bool { return n.survivor != nil && n.survivor.HearsNobody() }
+
+// Armed implements status.Node.
+func (n *thisNode) Armed() bool { return n.store.Armed() }
 
 // LastNode names the peer that claims as the last node while this one has no lease; empty for none.
 func (n *thisNode) LastNode() string {

@@ -23,6 +23,7 @@ import (
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
+	"earshot/coordinator/status"
 	"earshot/coordinator/survivor"
 	"earshot/coordinator/web"
 	"earshot/internal/incarnation"
@@ -121,8 +122,9 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
 			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
-			Lapsed: n.handoff.CutRoles, Roles: n.handoff, Process: n.process,
+			Lapsed: n.handoff.CutRoles, Roles: n.handoff, Process: n.process, PendingIn: store.PendingIn,
 		})
+		n.holder.Abstains = n.survivor.ClaimsByPendingIn
 		if n.segment != nil {
 			n.survivor.Neighbours = neighbours{n.segment, n}
 			n.segment.Standings = n.survivor
@@ -184,6 +186,11 @@ func (n *thisNode) leadsOrClaims() bool {
 
 // historyFile is the name of the event history in the data directory.
 const historyFile = "events.jsonl"
+
+// HeardNobody reports whether the last agent with this data directory ended as a claimant that had heard no client.
+func HeardNobody(dataDir string) bool {
+	return status.HeardNobody(event.ReadHistory(filepath.Join(dataDir, historyFile)))
+}
 
 // newHistory returns a history that begins with the start of this agent.
 func newHistory(cfg Config, log *slog.Logger) *event.History {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
+	"earshot/e2e/load"
 	"earshot/raftstore/transport"
 )
 
@@ -17,6 +18,7 @@ func TestALostVoterReturnsAfterARotation(t *testing.T) {
 	voter, other := leaderOf(t, l)
 	losesPower(t, l, voter)
 	survives(t, other)
+	servedSoon(t, l, load.HTTP, webPort) // until a client has come, no hint names a recovery
 	mustSay(t, refusedCommand(t, other, "invite"), "earshot recover")
 	mustDo(t, other.Stop())
 	command(t, other, "recover", "--config", other.ConfigFile(), "--yes")

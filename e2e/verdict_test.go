@@ -96,6 +96,7 @@ func TestASurvivorsVerdictFollowsItsServer(t *testing.T) {
 	voter, survivor := leaderOf(t, w.Lab)
 	losesPower(t, w.Lab, voter)
 	survives(t, survivor)
+	servedSoon(t, w.Lab, load.HTTP, webPort) // until a client has come, the verdict is unknown
 	for _, want := range []string{api.ServedAll, api.ServedNone, api.ServedAll} {
 		w.setAlive(survivor, want == api.ServedAll)
 		lab.Eventually(t, moveLimit, "the verdict is "+want, func() error {

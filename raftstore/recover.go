@@ -24,6 +24,7 @@ type Recovery struct {
 	Servers     []cluster.Server // of the old Raft cluster
 	Index, Term uint64           // of the last log entry
 	Skipped     []uint64         // entries that crash this program
+	Armed       bool             // see Store.Armed
 
 	committed uint64 // the last index that is known to be
 	disk      *disk
@@ -75,7 +76,18 @@ func (r *Recovery) read() error {
 	if own := r.disk.record(); !own.Joined && r.State.Nodes[own.Name].ServerID != own.ServerID {
 		return ErrNoCluster
 	}
-	return nil
+	return r.readOwnKeys()
+}
+
+// readOwnKeys reads what the node knows beside its log. An `earshot in` without a quorum goes into the new cluster.
+func (r *Recovery) readOwnKeys() error {
+	var in pendingIn
+	err := errors.Join(r.disk.getJSON(keyArmed, &r.Armed), r.disk.getJSON(keyPendingIn, &in))
+	own := r.disk.record()
+	if in.ServerID == own.ServerID && !in.settledBy(r.disk.db, r.Index, own.Name) {
+		r.State = r.State.WithIn(own.Name)
+	}
+	return err
 }
 
 // readLog applies what follows the snapshot.

@@ -76,7 +76,7 @@ func TestAStoreThatCannotReadItsDiskDoesNotOpenS7O12Q4(t *testing.T) {
 		_, err := Assemble(Options{Name: "a", Listen: at(1), Lease: testLease}, parts)
 		return err
 	}
-	for _, key := range [][]byte{keyArmed, keyRoles, keyOrigins} {
+	for _, key := range [][]byte{keyArmed, keyRoles, keyOrigins, keyPendingIn} {
 		asVoter(t, string(key), func(v *loneVoter) {
 			v.wantError(open(illegibleDisk{v.lostCluster(), string(key)}), errMedium)
 		})

@@ -16,16 +16,25 @@ func (a *app) inCommand() *cobra.Command {
 		Short: "Bring a node back in (default: this one)",
 		Long: `Bring a node back in that was taken out. Without NODE it is this node. It gets its
 share of the clients again. Open flows stay on their nodes. It also ends the node's
-probation and hold-downs, so run it after a repair.`,
+probation and hold-downs, so run it after a repair.
+
+It also works without a quorum, if you run it on the node itself, and that node may then
+serve alone: see quorum_loss.`,
 		Args:              byUse,
 		ValidArgsFunction: a.completeNodes(0),
 	}
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, args []string) error {
-		node, err := c.Wish(cmd.Context(), api.WishRequest{Node: typed.Word(optional(args))})
+		node, notes, err := c.In(cmd.Context(), typed.Word(optional(args)))
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(a.stdout, "%s is in\n", node)
+		for _, note := range notes {
+			fmt.Fprintf(a.stdout, "note: %s\n", note)
+		}
+		if len(notes) > 0 { // no leader has a status
+			return nil
+		}
 		s, _ := c.StatusWithoutFlows(cmd.Context()) // without it there is nothing to add
 		if slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Gone() }) {
 			fmt.Fprintf(a.stdout, "note: %s is down, and gets clients when its agent runs\n", node)

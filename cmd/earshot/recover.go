@@ -16,6 +16,7 @@ import (
 
 	"earshot/cmd/earshot/config"
 	"earshot/cmd/earshot/hint"
+	"earshot/coordinator"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore"
@@ -31,7 +32,8 @@ func (a *app) recoverCommand() *cobra.Command {
 		Short: "Change a cluster whose voters are gone for good",
 		Long: `Make this node the only voter, so that a cluster whose nodes are gone for good can be changed
 again. It is not for a power cut or a network fault: if the nodes can return, start them or
-wait. Meanwhile any node that is left serves the services with quorum_loss: last_node.
+wait. Meanwhile any node that is left serves the services with quorum_loss: last_node. One
+that is out does so after "earshot in", which needs no quorum for that.
 
 Stop the agent on every node that is left, and run the command on each. It shows the term
 and index of that node's log, and asks. Confirm on one node only: the one with the highest
@@ -79,7 +81,11 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 		r.State = rest
 	}
 	describeRecovery(a.stdout, cfg, r, backup)
-	noteClaimable(a.stdout, r.State, cfg.Node)
+	noteClaimable(a.stdout, r, cfg.Node)
+	if coordinator.HeardNobody(cfg.DataDir) {
+		fmt.Fprintf(a.stdout, "WARNING: the other nodes may be alive. When its agent stopped, %s heard no client either, so it may only be cut off.\n"+
+			"Check its switch port, and run `earshot status` on the other nodes first.\n", cfg.Node)
+	}
 	warnOfDatabases(a.stdout, r.State)
 	if len(drop) > 0 {
 		fmt.Fprintf(a.stdout, "It also removes these services for good: %s\n", strings.Join(drop, ", "))
@@ -96,14 +102,21 @@ func (a *app) recover(cfg config.Config, yes bool, now time.Time, drop ...string
 		return err
 	}
 	fmt.Fprintf(a.stdout, "recovered; start the agent: systemctl start earshot\n")
+	if r.State.Nodes[cfg.Node].Out {
+		fmt.Fprintf(a.stdout, "%s is out; to let it serve: earshot in\n", cfg.Node)
+	}
 	return nil
 }
 
 // noteClaimable names the services whose clients need no recovery.
-func noteClaimable(w io.Writer, st *cluster.State, node string) {
-	names := slices.DeleteFunc(st.ServiceNames(), func(name string) bool { return !st.ClaimableBy(node, st.Services[name]) })
-	if len(names) > 0 {
-		fmt.Fprintf(w, "A node that is left can serve these without a recovery: %s\n", strings.Join(names, ", "))
+func noteClaimable(w io.Writer, r *raftstore.Recovery, node string) {
+	names := strings.Join(r.State.ServedAloneBy(node), ", ")
+	switch {
+	case names == "", !r.Armed:
+	case r.State.Nodes[node].Out:
+		fmt.Fprintf(w, "%s is out. Start its agent and run `earshot in`, and it serves these without a recovery: %s\n", node, names)
+	default:
+		fmt.Fprintf(w, "A node that is left can serve these without a recovery: %s\n", names)
 	}
 }
 
@@ -170,6 +183,13 @@ func describeRecovery(w io.Writer, cfg config.Config, r *raftstore.Recovery, bac
 	if voters == 1 {
 		instead = "If the only voter can still start, start it instead."
 	}
+	then := "and then serves all clients"
+	switch self := st.Nodes[cfg.Node]; {
+	case self.Witness:
+		then = "but a witness serves no clients"
+	case self.Out:
+		then = "but serves no client until `earshot in`"
+	}
 	fmt.Fprintf(w, `The cluster as %s knows it, at the end of its log (index %d, term %d):
   nodes     %s
   voters    %d
@@ -178,7 +198,7 @@ func describeRecovery(w io.Writer, cfg config.Config, r *raftstore.Recovery, bac
 The recovery will
   copy      %s to %s
   change    %s becomes the only voter of a new cluster with the same services and map.
-            Its agent declares every other node dead, and then serves all clients.
+            Its agent declares every other node dead, %s.
 
 You lose changes that the other nodes made and %s does not know yet, and all open
 connections on the other nodes.
@@ -193,7 +213,7 @@ Before you continue:
   - For each node that never comes back: earshot forget NODE.
 
 `, cfg.Node, r.Index, r.Term, strings.Join(nodes, ", "), voters, describeServices(st),
-		cfg.DataDir, backup, cfg.Node, cfg.Node, instead, rest)
+		cfg.DataDir, backup, cfg.Node, then, cfg.Node, instead, rest)
 }
 
 func describeServices(st *cluster.State) string {

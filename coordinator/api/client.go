@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"syscall"
 
 	"earshot/coordinator/netcheck"
@@ -90,6 +91,15 @@ type WishRequest struct {
 func (c *Client) Wish(ctx context.Context, r WishRequest) (string, error) {
 	answer, err := ask[struct{ Node string }](ctx, c, http.MethodPost, "/v1/wish", r)
 	return answer.Node, err
+}
+
+// In is Wish for a node that is to come in. There are notes if it is in without a quorum, so that nothing is committed yet.
+func (c *Client) In(ctx context.Context, node string) (name string, notes []string, err error) {
+	answer, err := ask[struct{ Node, Notes string }](ctx, c, http.MethodPost, "/v1/wish", WishRequest{Node: node})
+	if answer.Notes != "" {
+		notes = strings.Split(answer.Notes, "\n")
+	}
+	return answer.Node, notes, err
 }
 
 // MoveRequest asks to pin buckets to a node, or to unpin them if the node is empty.

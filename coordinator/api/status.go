@@ -57,6 +57,9 @@ type ClusterStatus struct {
 	// when that began, as RFC 3339. Only that node knows it.
 	Survivor      string `json:"survivor,omitempty"`
 	SurvivorSince string `json:"survivor_since,omitempty"`
+	// HearsNobody: this node is the Survivor, and no client has reached it. So it may be cut off while the nodes that it
+	// lists as failed serve all clients.
+	HearsNobody bool `json:"hears_nobody,omitempty"`
 	// Frozen: this node has no leader, and serves by the last bucket map and its peers' promises.
 	Frozen bool `json:"frozen,omitempty"`
 	// Node is the node that was asked.

@@ -119,6 +119,9 @@ func (s *Store) Armed() bool                                      { return false
 func (s *Store) Roles() []byte                                    { return nil }
 func (s *Store) SetRoles([]byte) error                            { return nil }
 func (s *Store) SetArmed(bool) error                              { return nil }
+func (s *Store) SetPendingIn() error                              { return nil }
+func (s *Store) PendingIn() bool                                  { return false }
+func (s *Store) AwaitLeadersLog(context.Context) error            { return nil }
 func (s *Store) Copied(uint64) bool                               { return true }
 func (s *Store) Transfer(context.Context) error                   { return nil }
 func (s *Store) Disk() raftstore.DiskState                        { return raftstore.DiskState{} }

@@ -243,6 +243,9 @@ func (d *derivation) self() {
 	if is.LastNode { // some of the others may run
 		why = "most voters are silent"
 	}
+	if is.HearsNobody {
+		why += ", and it hears no client either"
+	}
 	d.addTurn(was.Silent != "", is.Silent != "", Event{Type: Survive, Node: node, Reason: why}, Event{Type: Survived, Node: node})
 	if is.Repairs > was.Repairs {
 		d.add(Event{Type: Repair, Node: node})

@@ -48,6 +48,15 @@ func (f *historyFile) read() (entries []entry, damaged int, err error) {
 	return entries, damaged, err
 }
 
+// ReadHistory returns those events of a stopped agent's file that can be read.
+func ReadHistory(path string) (events []Event) {
+	entries, _, _ := (&historyFile{path: path}).read()
+	for _, e := range entries {
+		events = append(events, e.Event)
+	}
+	return events
+}
+
 // readTail reads the last bytes of a file. cut: there is more before them.
 func readTail(path string, limit int64) (data []byte, cut bool, err error) {
 	file, err := os.Open(path)

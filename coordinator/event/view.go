@@ -21,6 +21,8 @@ type View struct {
 	Silent string
 	// LastNode: this node does so as the last one of a larger cluster.
 	LastNode bool
+	// HearsNobody: no client has reached it meanwhile.
+	HearsNobody bool
 	// Repairs counts how often the node's kernel was repaired.
 	Repairs uint64
 	// Details are the warnings of the status. Warnings are further ones that have only a text.

@@ -26,6 +26,9 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 		l.taken.Store(nil)
 		return false
 	}
+	if l.mayComeIn(claimant) {
+		return true
+	}
 	for l.claimant() == claimant { // a write may outlast the claim
 		if claimant != l.quorum.node {
 			l.spared.note(time.Now(), l.quorum.node)
@@ -49,6 +52,13 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 		l.log.Warn("committed a step of the claim of a node that has taken over all buckets", "node", claimant)
 	}
 	return true
+}
+
+// mayComeIn reports that one of two nodes claims although it is out, and has asked for no lease yet. It would get no
+// bucket now, and first has its `earshot in` committed (rule S24).
+func (l *Leader) mayComeIn(claimant string) bool {
+	st := l.store.State()
+	return st.OfTwo(claimant) && st.Nodes[claimant].Out && l.taken.Load() == nil
 }
 
 // claimant names the node whose claim counts. If this node answers clients, the other one will yield.

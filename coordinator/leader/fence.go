@@ -86,6 +86,11 @@ func (l *Leader) proposeFenced(ctx context.Context, c protocol.FencedCommand) (a
 // ExecuteInOrder has the leader commit a command of an operator's. If it returns, with success or
 // without, the command does not undo a later one.
 func (c *Client) ExecuteInOrder(ctx context.Context, cmd cluster.Command) error {
+	return c.ExecuteIf(ctx, cmd, func(context.Context) error { return nil })
+}
+
+// ExecuteIf is ExecuteInOrder with a condition. No other command of an operator's comes between its test and the commit.
+func (c *Client) ExecuteIf(ctx context.Context, cmd cluster.Command, holds func(context.Context) error) error {
 	cmd.Version = cmd.Format()
 	fenced := protocol.FencedCommand{Command: cmd}
 	return c.insist(ctx, func() error {
@@ -103,6 +108,10 @@ func (c *Client) ExecuteInOrder(ctx context.Context, cmd cluster.Command) error 
 			case errors.Is(err, protocol.ErrOldVersion):
 				return c.execute(ctx, cmd)
 			case err != nil || answer == protocol.FencedAnswer{}:
+				return err
+			}
+			err = holds(ctx)
+			if err != nil {
 				return err
 			}
 			fenced.Token = answer.Token

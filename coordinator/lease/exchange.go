@@ -33,7 +33,7 @@ func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bo
 		default: // the kernel is slow; the next grant is newer
 		}
 	}
-	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.suspended.Load() || !h.mu.TryLock() {
+	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.asksForNone() || !h.mu.TryLock() {
 		return r, false
 	}
 	standing, starts := h.standing(now), h.starts(now)

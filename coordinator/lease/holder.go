@@ -65,6 +65,8 @@ type Holder struct {
 	Process *incarnation.Number
 	// Unprepared may be set before Run. While it holds, the node asks for no first lease. It must not block.
 	Unprepared func() bool
+	// Abstains may be set before Run. While it holds, the node asks for no ordinary lease at all. It must not block.
+	Abstains func() bool
 
 	timing   protocol.Timing
 	kernel   Kernel

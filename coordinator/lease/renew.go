@@ -74,6 +74,9 @@ func (h *Holder) RenewNow() { protocol.Signal(h.news) }
 // Suspend stops or resumes the renewals. A node that leaves the cluster lets its lease expire.
 func (h *Holder) Suspend(suspend bool) { h.suspended.Store(suspend) }
 
+// asksForNone reports that no renewal is to leave now.
+func (h *Holder) asksForNone() bool { return h.suspended.Load() || h.Abstains != nil && h.Abstains() }
+
 // starts reports that the node has no lease to lose, and may wait until it is prepared. The caller holds the lock.
 func (h *Holder) starts(now time.Time) bool {
 	return h.Unprepared != nil && h.held.ownUntil().IsZero() && !h.held.runs(now)
@@ -85,7 +88,7 @@ func (h *Holder) renew(ctx context.Context) {
 	h.mu.Lock()
 	starts := h.starts(time.Now())
 	h.mu.Unlock()
-	if h.suspended.Load() || starts && h.Unprepared() {
+	if h.asksForNone() || starts && h.Unprepared() {
 		return
 	}
 	lasts := h.timing.HoldFor(h.timing.Lease)

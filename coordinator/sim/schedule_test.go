@@ -332,6 +332,8 @@ func (w *world) step() {
 		w.killAll()
 	case x < 0.07 && w.quorumLoss == cluster.QuorumLossSurvive && len(w.all()) == 3 && w.manager == "":
 		w.faultsOfTheLastTwo()
+	case x > 0.95 && (w.twoSurvive() || w.mayBeLast()) && w.manager == "":
+		w.faultsAfterAnIn()
 	case x < 0.25 && w.mayBeLast():
 		w.faultsOfTheLastNode(w.schedule != mostlySingle || w.faultRandom.chance(0.5))
 	case x > 0.9:

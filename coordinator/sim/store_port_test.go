@@ -123,6 +123,18 @@ func (s storePort) SetArmed(armed bool) error {
 	return s.store.SetArmed(armed)
 }
 
+func (s storePort) SetPendingIn() error {
+	s.pass()
+	return s.store.SetPendingIn()
+}
+
+func (s storePort) PendingIn() bool { return s.store.PendingIn() }
+
+func (s storePort) AwaitLeadersLog(ctx context.Context) error {
+	s.pass()
+	return s.store.AwaitLeadersLog(ctx)
+}
+
 func (s storePort) Roles() []byte { return s.store.Roles() }
 
 func (s storePort) SetRoles(data []byte) error {

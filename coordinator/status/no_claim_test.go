@@ -5,22 +5,68 @@ import (
 	"testing"
 
 	"earshot/coordinator/api"
+	"earshot/coordinator/coordtest"
+	"earshot/internal/warning"
 	"earshot/raftstore/cluster"
 )
 
-func TestTheStatusSaysWhyALastNodeDoesNotTakeOver(t *testing.T) {
-	st := &cluster.State{
-		Nodes:    map[string]cluster.Node{"a": {}, "b": {Out: true}, "c": {}},
-		Services: map[string]cluster.Service{"web": {Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossLastNode}}},
+type isolation bool
+
+func (i isolation) Isolated() bool { return bool(i) }
+
+func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
+	lost := trouble(api.NoQuorum, "start them"+orRecover, "2 of 3 voters are missing")
+	for name, c := range map[string]struct {
+		node, quorumLoss   string
+		isolated, peersRun bool
+		why, next          string
+	}{
+		"isolated":         {"a", cluster.QuorumLossLastNode, true, false, "is isolated", "repair the network between the nodes, and look for port isolation on the switch"},
+		"out":              {"b", cluster.QuorumLossLastNode, false, false, "is out", inLetsItServe + "; for the missing voters: start them"},
+		"out beside peers": {"b", cluster.QuorumLossLastNode, false, true, "is out", lost.Next},
+		"out with fence":   {"b", cluster.QuorumLossFence, false, false, "only after `earshot in`", lost.Next},
+		"any other":        {"a", cluster.QuorumLossLastNode, false, false, "are missing", lost.Next},
+	} {
+		st := &cluster.State{
+			Nodes:    map[string]cluster.Node{"a": {}, "b": {Out: true}, "c": {}},
+			Services: map[string]cluster.Service{"web": {Definition: cluster.Definition{QuorumLoss: c.quorumLoss}}},
+		}
+		r := Reporter{Config: Config{Name: c.node, Node: &slowNode{}, Store: still{st}, Survivor: isolation(c.isolated)}}
+		got := r.withoutClaim(lost, c.peersRun)
+		if got.Next != c.next || !strings.Contains(got.Why[len(got.Why)-1], c.why) {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
-	lost := trouble(api.NoQuorum, "earshot recover", "2 of 3 voters are missing")
-	if got := withoutClaim(lost, st, "a", true); strings.Contains(got.Next, "recover") || len(got.Why) != 2 {
-		t.Errorf("an isolated node: %+v", got)
+}
+
+func TestAnOutageThatInWouldEndNamesIt(t *testing.T) {
+	ill := func(node string) cluster.Command {
+		return cluster.Command{SetReadiness: &cluster.SetReadiness{Node: node, NotReady: map[string]string{"web": "refused"}}}
 	}
-	if got := withoutClaim(lost, st, "b", false); !strings.Contains(strings.Join(got.Why, " "), "is out") {
-		t.Errorf("one that is out: %+v", got)
-	}
-	if got := withoutClaim(lost, st, "a", false); got.Next != lost.Next || len(got.Why) != 1 {
-		t.Errorf("any other: %+v", got)
+	for name, c := range map[string]struct {
+		ill, dead []string
+		named     bool
+	}{
+		"the other one is dead": {dead: []string{"b"}, named: true},
+		"the other one is ill":  {ill: []string{"b"}, named: true},
+		"both are ill":          {ill: []string{"a", "b"}},
+		"both are dead":         {dead: []string{"a", "b"}},
+	} {
+		h := coordtest.NewHistory(t)
+		h.Join("b", 1)
+		h.Define("web", 4)
+		h.Replan()
+		h.Join("a", 1)
+		h.Must(cluster.Command{SetOut: &cluster.SetOut{Node: "a", Out: true}})
+		for _, node := range c.ill {
+			h.Must(ill(node))
+		}
+		for _, node := range c.dead {
+			h.State = h.State.WithFailed(node)
+		}
+		said := warning.Texts(serviceWarnings(h.State, byLeader))
+		if len(said) != 1 || strings.HasSuffix(said[0], "a is out, and serves after `earshot in a`") != c.named {
+			t.Errorf("%s: %q", name, said)
+		}
 	}
 }

@@ -75,9 +75,15 @@ func (o *Observer) look(now time.Time) {
 	if !o.began && !answers {
 		return
 	}
-	silent, _ := o.Node.Survives()
+	silent, since := o.Node.Survives()
+	if o.awaitsClients(now, since) {
+		return
+	}
 	before := o.mapped
 	next := o.view(o.mode())
+	if o.Node.HearsNobody() {
+		next = o.ownPart(next)
+	}
 	next.Silent, next.LastNode = silent, o.mapped.mode == asLastNode
 	reclaims := o.last.Silent != "" && o.Reclaims != nil && o.Reclaims()
 	idle := silent == "" && !granted && !answers
@@ -93,6 +99,9 @@ func (o *Observer) look(now time.Time) {
 	next.Quorum, next.Lease = granted, answers
 	if reason != nil {
 		next.WhyNoLease = reason.Error()
+	}
+	if reason != nil && !granted && o.claimsIfIn(o.mapped.state) {
+		next.WhyNoLease += "; it is out: if the other nodes are down, " + inLetsItServe
 	}
 	if !o.began {
 		o.began = true

@@ -80,6 +80,10 @@ func (*slowNode) LeaseStatus(time.Time) (granted, answers bool, reason error) { 
 
 func (*slowNode) LastNode() string { return "" }
 
+func (*slowNode) HearsNobody() bool { return false }
+
+func (*slowNode) Armed() bool { return true }
+
 func (*slowNode) Hears(string) bool { return false }
 
 func (*slowNode) Report() leader.NodeReport { return leader.NodeReport{} }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"earshot/coordinator/api"
@@ -36,18 +37,27 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 	return t
 }
 
-// withoutClaim adds why a node does not take over as the last one.
-func withoutClaim(t api.Trouble, st *cluster.State, node string, isolated bool) api.Trouble {
+// withoutClaim adds why this node does not take over. peersRun: it hears some that TCP does not reach.
+func (r Reporter) withoutClaim(t api.Trouble, peersRun bool) api.Trouble {
+	st := r.Store.Newest()
+	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
 	switch {
-	case t.Kind != api.NoQuorum || !st.HasLastNode():
+	case t.Kind != api.NoQuorum:
 	case isolated:
 		t.Why = append(t.Why, "this node is isolated: it has heard clients that other nodes served, and takes over only when a TCP client repeats its SYN")
 		t.Next = "repair the network between the nodes, and look for port isolation on the switch"
-	case st.Nodes[node].Out:
+	case r.claimsIfIn(st):
 		t.Why = append(t.Why, "this node is out, so it does not take over")
+		if !peersRun && r.Node.LastNode() == "" {
+			t.Next = inLetsItServe + "; for the missing voters: " + strings.TrimSuffix(t.Next, orRecover)
+		}
+	case st.Nodes[r.Name].Out:
+		t.Why = append(t.Why, "this node is out: with a quorum, too, it serves only after `earshot in`")
 	}
 	return t
 }
+
+const orRecover = "; only if they are gone for good, make this node the only voter: systemctl stop earshot && earshot recover && systemctl start earshot"
 
 func trouble(kind, next, format string, args ...any) api.Trouble {
 	return api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}
@@ -113,7 +123,7 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 			"this node hears %s on the clients' network, but TCP does not reach %d of %d voters", warning.Some(blocked, 8), len(missing), voters)
 	case noMajority:
 		// A witness sends no beacons, and neither does a node that has just started and has only services with `fence`.
-		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run; only if they are gone for good, make this node the only voter: systemctl stop earshot && earshot recover && systemctl start earshot", "%d of %d voters are missing", len(missing), voters)
+		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run"+orRecover, "%d of %d voters are missing", len(missing), voters)
 	case now.Sub(o.Since) < startTime:
 		t = trouble(api.Starting, "", "this node has just started, or lost its leader, and looks for one")
 	case led:

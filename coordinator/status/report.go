@@ -64,6 +64,10 @@ type Node interface {
 	// Survives names the nodes for which this one answers by a claim, and says since when. The
 	// name is empty while it does not.
 	Survives() (silent string, since time.Time)
+	// HearsNobody reports that no client has reached this node during that claim.
+	HearsNobody() bool
+	// Armed reports whether this node heard its peers when it last had a lease. Otherwise it never claims.
+	Armed() bool
 	// LastNode names the peer that claims as the last node while this one has no lease; empty for none.
 	LastNode() string
 	// Promised reports whether this node serves by its peers' promises. It has the other servers that serve, and for each
@@ -76,6 +80,8 @@ type Reporter struct {
 	Config
 	// NoFlows has no node count its flows, which reads all of conntrack.
 	NoFlows bool
+	// TrustsClaim judges a claim as if a client had confirmed it.
+	TrustsClaim bool
 }
 
 // flowsTimeout is how long a status waits for the nodes to count their flows.
@@ -110,7 +116,7 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 	for i := range s.Nodes {
 		s.Nodes[i].Contact = contact(outlook, s.Nodes[i])
 	}
-	t = withoutClaim(t, r.Store.Newest(), r.Name, r.Survivor != nil && r.Survivor.Isolated())
+	t = r.withoutClaim(t, len(blocked) > 0)
 	s.Cluster.Trouble = &t
 	if peer := r.Node.LastNode(); peer != "" {
 		return r.besideLastNode(s, peer)
@@ -155,11 +161,14 @@ func (r Reporter) Local() api.Status {
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
 	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
+		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
+		if r.Node.HearsNobody() && !r.TrustsClaim {
+			return r.cutOffMaybe(s, st)
+		}
 		if !answers {
 			all = append(all, noLease(r.Name))
 		}
 		all = slices.Insert(all, 0, by.survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
-		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
 	case peer != "":
 		all = slices.Insert(all, 0, peerSurvives(peer))
 		all = append(all, closedTo(st, peer)...)

@@ -99,7 +99,7 @@ func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 			all = append(all, warning.FallbackOnly.Of(name, "service %s: no node passes its check: its clients go to those that still respond", name))
 		}
 	}
-	return all
+	return namingIn(st, all)
 }
 
 // nodesWarnings say where a service's `nodes` do not mean what they say.
@@ -144,13 +144,21 @@ func closedTo(st *cluster.State, last string) (all []warning.Warning) {
 
 // WhyFenced is the reason for a service of which Reporter.Fenced holds.
 func WhyFenced(v cluster.Service) string {
+	if v.NeedsQuorum() || v.OneActive() {
+		return WhyNeedsQuorum(v) + ", and there is no quorum"
+	}
+	return WhyNeedsQuorum(v) + ", and most voters are gone"
+}
+
+// WhyNeedsQuorum says which key keeps a service out of a claim.
+func WhyNeedsQuorum(v cluster.Service) string {
 	switch {
 	case v.NeedsQuorum():
-		return "it has quorum_loss: fence, and there is no quorum"
+		return "it has quorum_loss: fence"
 	case v.OneActive():
-		return "it has one active node, and there is no quorum"
+		return "it has one active node"
 	}
-	return "it lacks quorum_loss: last_node, and most voters are gone"
+	return "it lacks quorum_loss: last_node"
 }
 
 func refusing(service string) warning.Warning {

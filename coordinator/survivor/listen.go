@@ -250,3 +250,21 @@ func (s *Survivor) Claimant() string {
 	}
 	return ""
 }
+
+// CountsAsIn reports that this node goes by an `earshot in` that the log lacks. It does not block.
+func (s *Survivor) CountsAsIn() bool { return s.seen.Load().pendingIn }
+
+// ClaimsByPendingIn reports that its claim does so. It then asks for no lease: the leader would commit the claim, and
+// give no bucket to a node that is out (rule S24).
+func (s *Survivor) ClaimsByPendingIn() bool { return s.CountsAsIn() && (s.claims() || s.holdsRoles()) }
+
+// HearsNobody reports that this node claims, and has heard no client since it lost its peers.
+func (s *Survivor) HearsNobody() bool {
+	last, reached := s.asLastNode()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !last {
+		reached = s.monitor.alone.reach != reachNone
+	}
+	return s.served != nil && !reached
+}

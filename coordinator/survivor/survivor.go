@@ -48,6 +48,8 @@ type Config struct {
 	// Lapsed is called when the peer has fallen silent, after it served for so long beyond this node's lease. It may be nil.
 	Lapsed func(time.Duration)
 	Roles  Roles // may be nil
+	// PendingIn reports that the operator has brought this node in, and the log lacks that (rule S24). It may be nil.
+	PendingIn func() bool
 	// Neighbours may be nil. Then only one of two nodes claims.
 	Neighbours Neighbours
 	Log        *slog.Logger
@@ -179,7 +181,9 @@ type Survivor struct {
 
 // view is the cluster as this node knows it.
 type view struct {
-	state     *cluster.State
+	logged    *cluster.State
+	pendingIn bool
+	state     *cluster.State // logged, with the pending `earshot in`
 	active    bool           // one of two nodes is to survive the other
 	last      bool           // this node is not one of two, and may claim as the last one
 	addresses []spec.Address // where to send beacons
@@ -269,16 +273,21 @@ func (s *Survivor) Run(ctx context.Context) error {
 // that has just started may have none yet, and a claim must not end because of that. follow reports
 // whether the node had to watch the other one before, and has to now.
 func (s *Survivor) follow() (was, is bool) {
+	pendingIn := s.PendingIn != nil && s.PendingIn() // before the state, which then has the entry that settles it
 	before, st := s.seen.Load(), s.Store.State()
 	if lead := s.Store.Leadership(); s.claims() || !lead.Self && lead.Addr == "" {
 		st = s.Store.Newest()
 	}
 	watched := before.active || before.last
 	lost := watched && s.lostAddresses()
-	if st == before.state && !lost {
+	if st == before.logged && pendingIn == before.pendingIn && !lost {
 		return before.active, before.active
 	}
-	now := &view{state: st, addresses: before.addresses, returned: before.returned, whole: before.whole}
+	now := &view{logged: st, pendingIn: pendingIn, addresses: before.addresses, returned: before.returned, whole: before.whole}
+	if pendingIn {
+		st = st.WithIn(s.Node)
+	}
+	now.state = st
 	if !st.Other(s.Node).Failed {
 		now.whole = st
 	}

@@ -119,6 +119,18 @@ func (s *State) WithFailed(node string) *State {
 	return c
 }
 
+// WithIn returns the state as if the node were not out.
+func (s *State) WithIn(node string) *State {
+	n := s.Nodes[node]
+	if !n.Out {
+		return s
+	}
+	c := s.clone()
+	n.Out, n.DropFlows = false, false
+	c.Nodes[node] = n
+	return c
+}
+
 // Drained returns the state as if all drains had ended, or nil if there is none.
 func (s *State) Drained() *State {
 	drained, some := s.clone(), false

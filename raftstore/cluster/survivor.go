@@ -62,6 +62,14 @@ func (s *State) ClaimableBy(node string, v Service) bool {
 	return v.QuorumLoss == QuorumLossLastNode || s.Claimable(v) && s.OfTwo(node)
 }
 
+// ServedAloneBy names the services that the node may serve by a claim, if it is in.
+func (s *State) ServedAloneBy(node string) []string {
+	return slices.DeleteFunc(s.ServiceNames(), func(name string) bool {
+		v := s.Services[name]
+		return !s.ClaimableBy(node, v) || !v.Allows(node) || s.Nodes[node].Witness
+	})
+}
+
 // Rivals are the nodes whose place a claim of this one takes, by name.
 func (s *State) Rivals(node string) (all []Node) {
 	if s.OfTwo(node) {

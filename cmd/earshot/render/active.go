@@ -23,6 +23,10 @@ func changesNode(s api.ServiceStatus) bool {
 func (r *statusText) roles(s api.ServiceStatus, ports string) {
 	r.line("")
 	r.line("%s  %s  %s  one active node%s", r.paint(bold, s.Name), s.Address, ports, chosenBy(s))
+	if r.Cluster.HearsNobody && s.ActiveNode == "" { // another node may be
+		r.line("  %s", r.paint(yellow, s.Verdict.Why))
+		return
+	}
 	r.line("%s", r.paint(dim, fmt.Sprintf("%-*s  %-8s  %5s  %6s", r.nameWidth(), "NODE", "ROLE", "FLOWS", "CONN/S")))
 	shares, rest := r.sharesOf(s), 0
 	for _, n := range shares {

@@ -86,6 +86,8 @@ func isWitness(n api.NodeStatus) bool { return n.Role == api.RoleWitness }
 // state is the node's state in a word.
 func (r *statusText) state(n api.NodeStatus) (string, color) {
 	switch {
+	case n.State == api.StateFailed && r.Cluster.HearsNobody:
+		return "silent", yellow
 	case n.State == api.StateFailed:
 		return n.State, red
 	case n.Restarting:

@@ -49,6 +49,7 @@ type serviceData struct {
 	Notes        []string
 	OneActive    bool
 	NoneActive   string // why
+	Unknown      bool   // other nodes may serve, so the verdict's reason stands for the shares
 }
 
 // shareBar is one node's part of the bar that shows all shares side by side.
@@ -95,6 +96,7 @@ func (p *page) data(now time.Time) pageData {
 		if card.Served, card.Tone = p.served(s.Verdict); p.stale() {
 			card.LastKnownBy, card.You = p.Cluster.Node, web.You{}
 		}
+		card.Unknown = p.Cluster.HearsNobody
 		d.Services = append(d.Services, card)
 	}
 	return d
@@ -121,6 +123,8 @@ func (p *page) verdict() (mark, text, tone string) {
 	switch {
 	case p.stale():
 		return p.withoutQuorum()
+	case p.Cluster.HearsNobody:
+		return "! ", p.Cluster.Survivor + " hears no client: it may be cut off", "warn"
 	case p.Cluster.Served == api.ServedNone:
 		return "!! ", "No clients are served", "bad"
 	case p.Cluster.Served == api.ServedSome:

@@ -68,6 +68,10 @@ func (r *statusText) service(s api.ServiceStatus) {
 	}
 	r.line("")
 	r.line("%s  %s  %s  %s, hash %s", r.paint(bold, s.Name), s.Address, ports, Plural(s.Buckets, "bucket"), hash)
+	if r.Cluster.HearsNobody { // its shares would say that it serves all clients
+		r.line("  %s", r.paint(yellow, s.Verdict.Why))
+		return
+	}
 	r.shares(shares, s.Buckets)
 	if lost := r.unserved(s); !lost.Empty() && !s.Refuses {
 		r.line("  %s", r.paint(red, "no node serves "+Plural(lost.Len(), "bucket")))

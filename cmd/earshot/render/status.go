@@ -67,6 +67,8 @@ var outages = map[string]string{api.ServedNone: "OUTAGE", api.ServedSome: "PARTI
 func (r *statusText) summary(warnings int) {
 	state := r.paint(green, "healthy")
 	switch {
+	case r.Cluster.HearsNobody:
+		state = r.paint(red, r.Cluster.Survivor+" ALONE") + ", and hears no client"
 	case r.Cluster.Survivor != "":
 		state = r.paint(red, r.Cluster.Survivor+" ALONE")
 	case r.Cluster.Frozen && r.Cluster.Served == api.ServedAll:

@@ -155,7 +155,7 @@ func (s *Server) changeable(ctx context.Context) error {
 		}
 		return &api.RemoteError{
 			Message: fmt.Sprintf("most voters are unreachable, and %s serves as the last node: nothing can be changed until they are back", claimant),
-			Hint:    "start them again, or repair the network; only if they are gone for good, see `earshot recover`",
+			Hint:    s.unlessCutOff("start them again, or repair the network; only if they are gone for good, see `earshot recover`"),
 		}
 	}
 	silent := st.Other(claimant).Name
@@ -164,8 +164,16 @@ func (s *Server) changeable(ctx context.Context) error {
 	}
 	return &api.RemoteError{
 		Message: fmt.Sprintf("%s has the only vote and is unreachable: nothing can be changed until it is back", silent),
-		Hint:    fmt.Sprintf("start %s again, or repair the network; only if it is gone for good, see `earshot recover`", silent),
+		Hint:    s.unlessCutOff(fmt.Sprintf("start %s again, or repair the network; only if it is gone for good, see `earshot recover`", silent)),
 	}
+}
+
+// unlessCutOff replaces a hint that takes the other nodes for dead, while no client has confirmed that.
+func (s *Server) unlessCutOff(hint string) string {
+	if s.Reporter.Node.HearsNobody() {
+		return "this node hears no client either, so it may be cut off: check its switch port, and run the command on another node"
+	}
+	return hint
 }
 
 // claimant names the node that answers for all; empty for none.
@@ -218,9 +226,16 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 	if r.Node == "" {
 		r.Node = s.Node
 	}
-	err := s.execute(ctx, cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: r.Out, DropFlows: r.Cut}})
+	answer := map[string]string{"node": r.Node}
+	if r.Out {
+		return answer, s.execute(ctx, cluster.Command{SetOut: &cluster.SetOut{Node: r.Node, Out: true, DropFlows: r.Cut}})
+	}
+	notes, err := s.bringIn(ctx, r.Node)
+	if len(notes) > 0 {
+		answer["notes"] = strings.Join(notes, "\n")
+	}
 	switch n := s.Store.State().Nodes[r.Node]; {
-	case err != nil, r.Out:
+	case err != nil:
 	case r.Node == s.Node:
 		s.Ready.EndHoldDowns()
 	case !n.Failed && (len(n.NotReady) > 0 || len(s.Handoff.Roles()) > 0 || s.Witness):
@@ -230,7 +245,7 @@ func (s *Server) SetOut(ctx context.Context, r api.WishRequest) (map[string]stri
 			s.Log.Warn("cannot end the hold-downs of a node: a restart of its agent does", "node", r.Node, "error", err)
 		}
 	}
-	return map[string]string{"node": r.Node}, err
+	return answer, err
 }
 
 // Move pins buckets to a node.

@@ -83,6 +83,9 @@ type Store interface {
 	Reads(ctx context.Context, n cluster.Node) (int, error)
 	TestDisk(ctx context.Context) error
 	ClearLosses() error
+	LeaderHeard() time.Time
+	Armed() bool
+	SetPendingIn() error
 }
 
 // Kernel is this node's kernel.

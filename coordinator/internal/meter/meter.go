@@ -86,7 +86,9 @@ func (m *Meter) page(now time.Time) []byte {
 	m.aboutMachine(&t)
 	m.aboutCluster(&t, st)
 	m.aboutBuckets(&t, st)
-	m.aboutClients(&t, m.Reporter.Local())
+	alerts := m.Reporter
+	alerts.TrustsClaim = true // an outage must page before the first client meets it
+	m.aboutClients(&t, alerts.Local())
 	m.aboutFlows(&t)
 	m.aboutPackets(&t, now)
 	m.aboutTraffic(&t, st)

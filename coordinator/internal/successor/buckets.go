@@ -31,6 +31,9 @@ type buckets map[layout]hashmode.Set
 // It calls rest after each plan, with the time that it took.
 func bucketsOf(st *cluster.State, node string, rest func(took time.Duration)) buckets {
 	all := buckets{}
+	if st.HasLastNode() { // a node that is out may be brought in without a quorum, and must know whether others serve (rule L2)
+		st = st.WithIn(node)
+	}
 	if !st.Nodes[node].In() {
 		return all
 	}

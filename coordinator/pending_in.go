@@ -1,0 +1,77 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+// A node that was brought in without a quorum has the next leader commit that (rule S24). It sends the operator's
+// ordinary command, so the leader may be of an older release.
+
+var errInSettled = errors.New("the log has a later command for this node")
+
+// commitPendingIn does so until ctx ends.
+func (n *thisNode) commitPendingIn(ctx context.Context) error {
+	changed, cancel := n.store.Changed()
+	defer cancel()
+	for wasPending := false; ; {
+		var retry <-chan time.Time
+		pending := n.store.PendingIn()
+		if pending {
+			n.proposeIn(ctx)
+			retry = time.After(n.cfg.Timing.Renew)
+		}
+		if wasPending && !pending {
+			n.logSettledIn()
+		}
+		wasPending = pending
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-retry:
+		}
+	}
+}
+
+func (n *thisNode) proposeIn(ctx context.Context) {
+	lead := n.store.Leadership()
+	if !lead.Self && lead.Addr == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTime)
+	defer cancel()
+	in := cluster.Command{SetOut: &cluster.SetOut{Node: n.cfg.Node}}
+	err := n.client.ExecuteIf(ctx, in, n.stillPending)
+	if err != nil {
+		n.log.Debug("`earshot in` not committed", "error", err)
+	}
+}
+
+// stillPending makes sure that no leader has taken this node out meanwhile.
+func (n *thisNode) stillPending(ctx context.Context) error {
+	err := n.store.AwaitLeadersLog(ctx)
+	if err == nil && !n.store.PendingIn() {
+		return errInSettled
+	}
+	return err
+}
+
+func (n *thisNode) logSettledIn() {
+	if n.store.Newest().Nodes[n.cfg.Node].Out {
+		n.log.Warn("this node is out again: the cluster may have an `earshot out` that is later than its `earshot in` without a quorum; run `earshot in` again if it is to serve")
+		return
+	}
+	n.log.Info("the cluster has recorded that this node is in")
+}
+
+// withPendingIn is a state as the operator expects it.
+func (n *thisNode) withPendingIn(st *cluster.State) *cluster.State {
+	if n.survivor != nil && n.survivor.CountsAsIn() {
+		return st.WithIn(n.cfg.Node)
+	}
+	return st
+}

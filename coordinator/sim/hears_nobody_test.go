@@ -1,0 +1,58 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/hashmode"
+)
+
+func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
+	sitesOfAClaim(t, func(w *world) {
+		n := w.followers()[0]
+		w.checker.expect("a port is blocked", 0)
+		defer w.onEach([]*node{n}, late(wrongVLAN))()
+		time.Sleep(2 * w.lastNodeBound())
+		s := w.statusOf(n)
+		if !s.Cluster.HearsNobody || s.Cluster.Served != api.ServedUnknown || len(s.Details) == 0 {
+			w.checker.fail("the status is %+v", s)
+			return
+		}
+		w.wantText("the first warning", s.Details[0].Text, n.name+" hears no peer and no client", true)
+		for _, d := range s.Details {
+			for _, untrue := range []string{"recover", "failed", "serves all"} {
+				w.wantText("a warning", d.Text+d.Remedy, untrue, false)
+			}
+		}
+		refusal, refused := w.wish(n, true).(*api.RemoteError)
+		if !refused || !strings.Contains(refusal.Hint, "may be cut off") {
+			w.checker.fail("out: %+v", refusal)
+		}
+	})
+}
+
+func TestTheFirstClientConfirmsAClaim(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		surviving(t, setting{nodes: nodes, lastNode: true, noClients: true}, func(w *world) {
+			n := w.followers()[0]
+			w.checker.expect("the others lose power", 0)
+			w.air.change(func(a *air) { a.outside.idle = true })
+			defer w.onEach(w.allBut(n), reboot)()
+			time.Sleep(2 * w.lastNodeBound())
+			if s := w.statusOf(n); !s.Cluster.HearsNobody {
+				w.checker.fail("without a client: %+v", s.Cluster)
+			}
+			w.air.change(func(a *air) { a.outside.idle = false })
+			w.connect(hashmode.Range(0, webBuckets-1), time.Second)
+			time.Sleep(w.timing.Lease)
+			s := w.statusOf(n)
+			failed := slices.ContainsFunc(s.Details, func(d api.Warning) bool { return strings.HasPrefix(d.Text, "failed: ") })
+			if s.Cluster.HearsNobody || s.Cluster.Served != api.ServedAll || !failed {
+				w.checker.fail("with clients: %+v, %q", s.Cluster, s.Warnings)
+			}
+		})
+	}
+}

@@ -1,0 +1,112 @@
+package e2e
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/e2e/lab"
+	"earshot/e2e/load"
+	"earshot/internal/release"
+)
+
+// outAndAlone takes the node without a vote out, and the voter's power away.
+func outAndAlone(t *testing.T, l *lab.Lab) (voter, left *lab.Node) {
+	t.Helper()
+	voter, left = leaderOf(t, l)
+	command(t, left, "out", "--wait")
+	losesPower(t, l, voter)
+	statusSays(t, left, "NO QUORUM", "this node is out", "next: `earshot in` lets this node serve alone")
+	return voter, left
+}
+
+// comesIn demands that `earshot in` ends the outage, and that the voter's return costs no connection.
+func comesIn(t *testing.T, l *lab.Lab, voter, left *lab.Node) {
+	t.Helper()
+	p := newConnections(l)
+	p.Timeout = takeOverLimit
+	began := time.Now()
+	if said := command(t, left, "in"); !strings.Contains(said, "there is no quorum: "+left.Name+" takes over web") {
+		t.Errorf("in: %s", said)
+	}
+	news := generate(t, l, p)
+	wait(t, news)
+	t.Logf("clients were served %v after the start of `earshot in`", time.Since(began))
+	statusSays(t, left, "ALONE", left.Name+" serves all clients")
+	open := generate(t, l, openConnections(l))
+	wait(t, open)
+	hasPower(t, l, voter)
+	whole(t, l, formLimit)
+	wait(t, news)
+	noFailure(t, "open connections", finish(t, "open connections", open))
+	noFailure(t, "new connections", finish(t, "new connections", news))
+	if state := ask(t, voter).node(left.Name).State; state != "in" {
+		t.Errorf("the cluster has %s %s", left.Name, state)
+	}
+}
+
+func TestInEndsTheOutageOfTwoNodes(t *testing.T) {
+	t.Parallel()
+	l := survivors(t, lab.Options{})
+	w := watch(t, l)
+	voter, left := outAndAlone(t, l)
+	comesIn(t, l, voter, left)
+	v, err := w.Answers(load.TCP)
+	if err != nil || v.Asked == 0 || len(v.Twice) > 0 {
+		t.Errorf("answered twice: %q, %v", v.Twice, err)
+	}
+}
+
+func TestInWithoutAQuorumBesideTheLatestRelease(t *testing.T) {
+	longTest(t)
+	old := releasedProgram(t, release.Latest)
+	l := survivors(t, lab.Options{})
+	voter, left := outAndAlone(t, l)
+	voter.SetBin(old)
+	comesIn(t, l, voter, left)
+
+	// The release opens a data directory with such a command.
+	voter, left = outAndAlone(t, l)
+	command(t, left, "in")
+	mustDo(t, left.Stop())
+	left.SetBin(old)
+	mustDo(t, left.Start())
+	hasPower(t, l, voter)
+	statusSays(t, left, "healthy", left.Name+" out")
+}
+
+func TestRecoverOnANodeThatIsOutAndCutOff(t *testing.T) {
+	longTest(t)
+	l := survivors(t, lab.Options{})
+	_, left := outAndAlone(t, l)
+	explains := func(want string, has bool) {
+		t.Helper()
+		mustDo(t, left.Stop())
+		r, err := left.Run("recover", "--config", left.ConfigFile()) // without a terminal it only explains
+		if err != nil || strings.Contains(r.Stdout, want) != has {
+			t.Errorf("recover says %q: %v, %v\n%s%s", want, !has, err, r.Stdout, r.Stderr)
+		}
+		mustDo(t, left.Start())
+	}
+	explains("run `earshot in`, and it serves these without a recovery: web", true)
+	statusSays(t, left, "this node is out")
+	command(t, left, "in")
+	statusSays(t, left, "ALONE, and hears no client", left.Name+" hears no peer and no client")
+	logs := func(text string, times int) {
+		t.Helper()
+		lab.Eventually(t, moveLimit, "the log has "+text, func() error {
+			if strings.Count(left.Log(), text) < times {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+	}
+	logs("hears no peer and no client", 1)
+	explains("the other nodes may be alive", true)
+	logs("hears no peer and no client", 2)
+	news := generate(t, l, newConnections(l))
+	logs("over: "+left.Name+" hears no peer", 1)
+	finish(t, "new connections", news)
+	explains("the other nodes may be alive", false)
+}

@@ -1,0 +1,124 @@
+package raftstore
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"earshot/raftstore/cluster"
+)
+
+func TestWhatSettlesAPendingInS24(t *testing.T) {
+	out := func(node string) cluster.Command {
+		return cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: true}}
+	}
+	type entry struct {
+		index, term uint64
+		command     cluster.Command
+	}
+	for name, c := range map[string]struct {
+		log     []entry
+		last    uint64
+		settled bool
+	}{
+		"the out that the node knew":   {[]entry{{5, 2, out("a")}}, 5, false},
+		"the out of another node":      {[]entry{{5, 2, out("a")}, {6, 3, out("b")}}, 6, false},
+		"a later out":                  {[]entry{{5, 2, out("a")}, {6, 2, out("a")}, {7, 3, out("b")}}, 7, true},
+		"a later in":                   {[]entry{{5, 2, out("a")}, {6, 3, cluster.Command{SetOut: &cluster.SetOut{Node: "a"}}}}, 6, true},
+		"an out in a replaced end":     {[]entry{{3, 2, out("b")}, {4, 3, out("a")}, {5, 3, out("b")}}, 5, true},
+		"a replaced end without one":   {[]entry{{3, 2, out("a")}, {4, 3, out("b")}}, 4, false},
+		"a snapshot of known entries":  {[]entry{{6, 3, out("b")}}, 6, false},
+		"a snapshot of unknown ones":   {[]entry{{5, 2, out("a")}, {7, 3, out("b")}}, 7, true},
+		"nothing but such a snapshot":  {nil, 6, true},
+		"nothing but the old snapshot": {nil, 5, false},
+	} {
+		log := raft.NewInmemStore()
+		for _, e := range c.log {
+			data, err := e.command.Encode()
+			if err == nil {
+				err = log.StoreLog(&raft.Log{Index: e.index, Term: e.term, Type: raft.LogCommand, Data: data})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := (pendingIn{Index: 5, Term: 2}).settledBy(log, c.last, "a"); got != c.settled {
+			t.Errorf("%s: settled: %v", name, got)
+		}
+	}
+}
+
+func TestAPendingInLastsUntilTheLogHasALaterWordS24(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		nodes, leader := newCluster(t, 3)
+		n := follower(nodes, leader)
+		name := n.options.Name
+		want := func(when string, pending bool) {
+			t.Helper()
+			err := n.AwaitLeadersLog(t.Context())
+			if err != nil || n.PendingIn() != pending {
+				t.Fatalf("%s: pending: %v, %v", when, n.PendingIn(), err)
+			}
+		}
+		setOut := func(node string, out bool) {
+			t.Helper()
+			_, err := settle(t, nodes).Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: node, Out: out}})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		restart := func() {
+			n.stop()
+			n.start()
+			settle(t, nodes)
+		}
+		setOut(name, true)
+		want("at first", false)
+		err := n.SetPendingIn()
+		if err != nil {
+			t.Fatal(err)
+		}
+		want("after the command", true)
+		setOut(leader.options.Name, false)
+		restart()
+		want("after a restart", true)
+		setOut(name, true)
+		want("after another out", false)
+		restart()
+		want("after the next restart", false)
+	})
+}
+
+func TestARecoveryKeepsAPendingInS24(t *testing.T) {
+	inBubble(t, func(t *testing.T) { recoversOut(t, true) })
+}
+
+func TestARecoveryLeavesANodeOutS24(t *testing.T) {
+	inBubble(t, func(t *testing.T) { recoversOut(t, false) })
+}
+
+func recoversOut(t *testing.T, pending bool) {
+	nodes, leader := newCluster(t, 3)
+	name := leader.options.Name
+	_, err := leader.Propose(t.Context(), cluster.Command{SetOut: &cluster.SetOut{Node: name, Out: true}})
+	if err == nil && pending {
+		err = leader.SetPendingIn()
+	}
+	if err == nil {
+		err = leader.SetArmed(pending)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range nodes {
+		n.stop()
+	}
+	r, err := OpenRecovery(leader.options.DataDir, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if out := r.State.Nodes[name].Out; out == pending || r.Armed != pending {
+		t.Errorf("pending and armed: %v; it is out: %v, and armed: %v", pending, out, r.Armed)
+	}
+}
