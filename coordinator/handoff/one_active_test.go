@@ -86,6 +86,10 @@ func logMoves(c *roleCase)  { c.state.Index++ }
 func noQuorum(c *roleCase)  { c.node.shared.fence.on = true }
 func resigned(c *roleCase)  { c.node.applier.posts.resigned = true }
 func hasPost(c *roleCase)   { c.node.applier.posts.post("db") }
+func noLink(c *roleCase)    { c.self.NotReady = map[string]string{"db": "interface eth1 has no carrier"} }
+func failsCheck(c *roleCase) {
+	c.self.NotReady, c.self.FallbackReady = map[string]string{"db": "read only"}, map[string]bool{"db": false}
+}
 func hasTaken(c *roleCase) {
 	c.node.shared.memory().Change("db", func(r *role.Record) { r.ClaimedAt = 9 })
 }
@@ -162,6 +166,9 @@ func TestWhenAPostOpensAndClosesO2O10R6(t *testing.T) {
 		"it has no quorum":                {serving, true, steps{noQuorum}, outcome{serving, true, false}},
 		"it is dead":                      {serving, false, steps{withSurvive, isDead}, resets},
 		"it is dead, and no claim has db": {serving, false, steps{isDead}, outcome{stage: serving}},
+		"its primary has no link":         {serving, false, steps{byDatabase, noLink}, outcome{stage: serving}},
+		"the peer takes over then":        {serving, false, steps{byDatabase, noLink, peerOwns}, resets},
+		"its primary fails its check":     {serving, false, steps{byDatabase, failsCheck}, resets},
 		"then it returns":                 {serving, true, steps{wasDead}, serves},
 		"but the peer may have claimed":   {serving, true, steps{withSurvive, wasDead}, resets},
 		"it claims another service":       {serving, false, steps{claimsWeb}, outcome{stage: serving}},

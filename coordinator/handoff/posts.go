@@ -158,7 +158,10 @@ func (t turn) next(p place, service string, wanted, nodeClaims bool) place {
 	keeps := unmoved && (v.RoleBy != "" || !claimable)
 	// A starting agent applies states from before its claim first.
 	holdsClaim := aliveSinceClaim && (t.state.Index < p.claimedAt || t.ready.Memory().Of(lead.Name).Holds(lead))
-	rests := !claim && (keeps && (self.Failed || nodeClaims) || holdsClaim)
+	// The switch may have failed for all nodes. A reset would reach no client, and the role may stay.
+	unreachable := self.Cause(service).Row().Flows == cause.Lost && !wanted
+	away := self.Failed || nodeClaims || unreachable
+	rests := !claim && (keeps && away || holdsClaim)
 	switch {
 	case p.stage == serving && !rests && !(wanted && (unbroken || keeps)):
 		p.stage = closed

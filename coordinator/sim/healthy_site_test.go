@@ -24,9 +24,10 @@ type portHistory struct {
 	roleCut  bool // an active node has reset its connections
 }
 
-// leavesSiteHealthy reports whether the fault is one of the switch.
+// leavesSiteHealthy reports whether the fault is one of the switch, or a change that fails no client.
 func (f fault) leavesSiteHealthy() bool {
-	return f.isOneOf(switchReboots, "dead uplink", "wrong VLAN", "no carrier", "port opens late", "cables out")
+	return f.isOneOf(switchReboots, "dead uplink", "wrong VLAN", "no carrier", "port opens late", "cables out",
+		"second uplink takes the route", "VPN beside local clients", "rules are reloaded")
 }
 
 // rest begins a time in which the site is healthy.
@@ -42,6 +43,15 @@ func (s *portHistory) disturb() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.healthy = false
+}
+
+// outvoteAll says that the leader may take any node for the only one with a fault.
+func (s *portHistory) outvoteAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.outvoted {
+		s.outvoted[i] = true
+	}
 }
 
 // notePort takes in the new state of a port.

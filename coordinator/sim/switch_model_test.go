@@ -26,6 +26,9 @@ type switchReboot struct {
 // begin returns what opens the ports. The fault lasts until the last of them is open.
 func (r switchReboot) begin(w *world) (open func()) {
 	w.setGuests(r.guests, 1)
+	if r.carrier && r.management { // the leader may hear of the active node's link before the others'
+		w.site.outvoteAll()
+	}
 	var steps []func()
 	later := func(d time.Duration, do func()) {
 		steps = append(steps, func() {

@@ -197,6 +197,12 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 	}
 }
 
+// Rule O4 closes the service of a primary that cannot serve. Its connections must outlast that.
+func TestAPrimaryWithoutACarrierKeepsItsConnectionsO4(t *testing.T) {
+	s := setting{nodes: 3, one: true, manager: sentinel, dbGrace: time.Second}
+	throughReboot(t, s, outside{}, 14*time.Second, func(*world) switchReboot { return switchReboot{carrier: true, management: true} })
+}
+
 // The router has run on the machine that has died. Clients on the nodes' own network must get their resets in the end.
 func TestASilentGatewayDelaysAGraceForALimitedTimeG3(t *testing.T) {
 	bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
