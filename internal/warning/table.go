@@ -71,7 +71,7 @@ var (
 		"The node's firewall closes a port of the service for every client. No ready node is known to do better, so nothing moves.",
 		"Run the command in the warning on that node. If the port is closed on purpose, remove it from the service: `earshot service set SERVICE ports=...`.")
 	PortRestricted = row("port_restricted", Service, Warn, MaybeClients,
-		"The node's firewall closes a port of the service, but no client is known to fail. The node has no buckets, or it admits the other nodes and no other host has come.",
+		"The node's firewall closes a port of the service, but no client is known to fail. The node has no buckets, only has open connections that the rules pass, or admits the other nodes and no other host has come.",
 		"Run the command in the warning on that node. If the nodes are the only clients, admit their network in place of their addresses.")
 	PortUntracked = row("port_untracked", Service, Warn, NoClients,
 		"A NOTRACK rule exempts a port of the service from connection tracking. During a drain, its open connections hang and new ones fail.",
@@ -178,10 +178,10 @@ var (
 		"The default gateway does not reply. All nodes may have lost their uplink.",
 		"Check the router, and the uplink and VLAN of the nodes' switch.")
 	RouteLost = row("route_lost", Interface, Warn, MaybeClients,
-		"The node has lost its default route, so clients in other networks get no replies. No other node can take them.",
+		"The node has lost its default route, so clients in other networks get no replies. It has no such clients, or no other node can take them.",
 		"Add the route. If it was removed on purpose, restart the agent.")
 	RouteDetour = row("route_detour", Interface, Warn, MaybeClients,
-		"Replies to other networks leave by another interface than the requests come by, as when a VPN takes the default route. No other node can take these clients.",
+		"Replies to other networks leave by another interface than the requests come by, as when a VPN takes the default route. No client has shown that they arrive, or that they are lost.",
 		"Limit the VPN to its own networks, or add the routing rules in the warning. Put them into the machine's network configuration, too: with wg-quick, into `PostUp`.")
 	RepliesLost = row("replies_lost", Interface, Critical, SomeClients,
 		"A tunnel has taken the node's default route, and replies to clients go into it.",
