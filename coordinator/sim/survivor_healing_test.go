@@ -193,3 +193,25 @@ func TestAnInheritedLeaseEndsWithoutCablesS16(t *testing.T) {
 		w.wantServes("without cables", voter, 0)
 	})
 }
+
+// The grant that ends a claim is late, and no other one follows. The claim's lease would outlast it.
+func TestAClaimEndsWithTheGrantThatReplacesItS12(t *testing.T) {
+	twoSurviveWithoutClients(t, func(w *world) {
+		voter, other := w.leader(), w.followers()[0]
+		w.checker.expect("the voter returns over a slow link", 0)
+		start := reboot(w, voter, 0)
+		time.Sleep(4 * w.timing.Lease)
+		slow := w.timing.Lease / 5
+		delay := func(by time.Duration) { w.network.change(voter.i, other.i, func(l *link) { l.slow += by }) }
+		delay(slow)
+		start()
+		for other.kernel.answersAll() {
+			time.Sleep(time.Millisecond)
+		}
+		granted := w.timing.HoldFor(w.timing.Lease) - slow
+		if left := w.checker.leaseLeft(other.i); left > granted+jiffy {
+			w.checker.fail("%s has a lease of %v, and no grant can last for more than %v", other.name, left, granted)
+		}
+		delay(-slow)
+	})
+}

@@ -26,7 +26,7 @@ type switchReboot struct {
 // begin returns what opens the ports. The fault lasts until the last of them is open.
 func (r switchReboot) begin(w *world) (open func()) {
 	w.setGuests(r.guests, 1)
-	if r.carrier && r.management { // the leader may hear of the active node's link before the others'
+	if r.management { // a quorum stays, and may hear of the active node's fault before the others'
 		w.site.outvoteAll()
 	}
 	var steps []func()

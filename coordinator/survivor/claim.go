@@ -140,13 +140,26 @@ func (s *Survivor) renew(now time.Time, begins bool) {
 // enter lets the map in the kernel follow the log, which gives this node all buckets by now (rule
 // S12). The claim's lease runs until the leader's replaces it.
 func (s *Survivor) enter(ctx context.Context) {
-	err := s.writeRules(ctx, nil)
+	err := s.endWithGrant()
+	if err == nil {
+		err = s.writeRules(ctx, nil)
+	}
 	if err != nil {
 		s.note("cannot follow the map again", err)
 		return
 	}
 	s.endClaim()
 	s.Log.Info("the leader is back, and has committed this node's claim")
+}
+
+// endWithGrant cuts the claim's lease to that of the leader, who counts from the request of a grant that may have come late.
+func (s *Survivor) endWithGrant() error {
+	now := time.Now()
+	granted := s.Lease.GrantedUntil(s.Store.State().Index)
+	if s.Lease.Left(now) <= granted.Sub(now) {
+		return nil
+	}
+	return s.Lease.Claim(granted)
 }
 
 // writeRules has the kernel take the claim of a state, or with nil the map. That may take several leases, and must not
