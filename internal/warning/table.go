@@ -94,7 +94,7 @@ var (
 var (
 	NoQuorum = row("no_quorum", Cluster, Critical, AllClients,
 		"This node reaches less than a majority of the voters. Without a majority, leases end and nothing can be changed.",
-		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. `earshot status` on this node has the next step, also for voters that are gone for good. With `quorum_loss: last_node`, a node that is left takes over, unless it sees that others serve, cannot serve, or had `peer_unheard`.")
+		"Run `earshot status` on the other nodes: they may have a quorum without this one. Start the missing voters, or repair the network. `earshot status` on this node has the next step, also for voters that are gone for good. With `quorum_loss: last_node`, a node that is left takes over, unless it sees that others serve, cannot serve, or had `peer_unheard`. A node that is out takes over after `earshot in`, which needs no quorum.")
 	NoLeader = row("no_leader", Cluster, Warn, MaybeClients,
 		"This node has no leader that grants leases: it is starting, waits for peers, is refused or cut off, or an election is under way.",
 		"A start or an election takes seconds. If it lasts, `earshot status` on this node has the reason and the next step.")
