@@ -69,8 +69,8 @@ func TestATakeoverAfterTheBridgesWereMadeAgain(t *testing.T) {
 	startAgents(t, l)
 	singleVote(t, l)
 	armed(t, l)
-	// A connection whose end is lost with the bridge would keep its bucket draining.
-	awaitStatus(t, l.Nodes[0], "no flow is left", sharesPass("web", func(share api.ShareStatus) bool { return share.Flows == 0 }))
+	// With br_netfilter, conntrack lists the beacons. As flows they would keep a bucket draining for ever.
+	awaitStatus(t, l.Nodes[0], "no node has a flow", sharesPass("web", func(share api.ShareStatus) bool { return share.Flows == 0 }))
 	for _, n := range l.Nodes {
 		paused := n.Pause()
 		inNode(t, n, "ip", "link", "delete", "br0")

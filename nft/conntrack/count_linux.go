@@ -41,7 +41,9 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 	err = t.eachConnection(shared, sockets.Query{States: sockets.Open},
 		func(e entry) {
 			flow := addresses(shared).fromClient(e)
-			if !onlyLocal(e.protocol, flow) {
+			// A bridge with br_netfilter shows beacons to conntrack before the rules drop them, and they never end.
+			isBeacon := e.protocol == spec.TestProtocol
+			if !isBeacon && !onlyLocal(e.protocol, flow) {
 				count(e.protocol, flow, spec.FlowCount{Other: 1, Oldest: e.began})
 			}
 		},
