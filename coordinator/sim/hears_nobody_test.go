@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -27,7 +28,7 @@ func TestAClaimantThatIsCutOffSaysJustThat(t *testing.T) {
 				w.wantText("a warning", d.Text+d.Remedy, untrue, false)
 			}
 		}
-		refusal, refused := w.wish(n, true).(*api.RemoteError)
+		refusal, refused := errors.AsType[*api.RemoteError](w.wish(n, true))
 		if !refused || !strings.Contains(refusal.Hint, "may be cut off") {
 			w.checker.fail("out: %+v", refusal)
 		}
