@@ -25,6 +25,8 @@ type factsNow struct {
 	loads  int                // reloads of the firewall
 	// connected: a client has an idle connection to each server.
 	connected bool
+	// read is what an agent has read since the last look of its watch.
+	read *firewallRules
 }
 
 func (f *facts) change(do func(*factsNow)) {
@@ -104,11 +106,13 @@ func (p firewallPort) rules() (r firewallRules) {
 	return r
 }
 
-// Watch hears of a change a little late.
+// Watch hears of a change a little late. That includes one that a reading has seen, and that was undone between two looks.
 func (p firewallPort) Watch(ctx context.Context, changed func()) {
 	for known := p.rules(); wait(300*time.Millisecond, ctx.Done()) == nil; {
 		now := p.rules()
-		if now != known {
+		undone := false
+		p.node.facts.change(func(f *factsNow) { undone, f.read = f.read != nil && *f.read != now, nil })
+		if now != known || undone {
 			changed()
 		}
 		known = now
@@ -121,6 +125,7 @@ func (p firewallPort) Obstacles(_ context.Context, q obstacle.Query) (found []ob
 		return nil, 0, errGone
 	}
 	r := p.rules()
+	p.node.facts.change(func(f *factsNow) { f.read = &r })
 	for _, port := range q.Ports {
 		if r.all || r.db && isRole(port.Service) {
 			found = append(found, obstacle.Obstacle{Port: port, Kind: obstacle.Closed, By: "ufw", Cure: "open it", SparesOpen: true, Loading: r.loading})
