@@ -182,7 +182,7 @@ stories: ON_LONG = long=$$($(GO) run ./internal/longtests $(1)) && $(2) $$long $
 stories: PLACES = $(shell echo $$(( $(E2E_PARALLEL) * 5 / 3 )))
 # These need an idle machine, so they run before all else.
 stories: ALONE = ^($(shell grep -hE '^func Test|^.aloneTest' e2e/*_test.go | grep -B1 '^.aloneTest' | grep -oE '\bTest\w+' | paste -sd '|'))\$$
-stories: ## run the long tests, which CI skips or shortens: 1 hour, on an idle machine
+stories: ## run the long tests, which CI skips or shortens: 70 minutes, on an idle machine
 	$(NEED_ROOT)
 	@$(GO) run ./e2e/withtools -long $(TESTRUN) \
 	  '$(GOTEST) -count=1 -timeout 1h -run="$(ALONE)" $(TESTFLAGS) ./e2e' \
