@@ -254,44 +254,6 @@ func (n *thisNode) confirm(term uint64, server string) bool {
 	return err == nil
 }
 
-func (n *thisNode) lastBeacon(serverID string) time.Time {
-	if n.segment == nil {
-		return time.Time{}
-	}
-	return n.segment.LastBeacon(serverID)
-}
-
-func (n *thisNode) stalled(serverID, service string) time.Duration {
-	if n.segment == nil {
-		return 0
-	}
-	return n.segment.Stalled(serverID, service)
-}
-
-func (n *thisNode) cutOff(service string) time.Time {
-	if n.segment == nil {
-		return time.Time{}
-	}
-	return n.segment.CutOff(service)
-}
-
-// CutOff implements leader.Node. A leader that is known to be cut off says nothing about the node that would take over.
-func (n *thisNode) CutOff(service string) time.Time {
-	if n.ready.Unreachable(service) {
-		return time.Time{}
-	}
-	return n.cutOff(service)
-}
-
-func (n *thisNode) rejoined() time.Time {
-	if n.segment == nil {
-		return time.Time{}
-	}
-	return n.segment.Rejoined()
-}
-
-func (n *thisNode) doubts() bool { return n.segment != nil && n.segment.Doubts() }
-
 // Applied is the index of the newest map in this node's kernel.
 func (n *thisNode) Applied() uint64 { return n.handoff.Applied() }
 
