@@ -127,7 +127,8 @@ func (g *graces) noteDeaths(st *cluster.State) {
 }
 
 // expired reports whether a node's grace is over. Its beacons renew it up to the drain time, as long as clients reach its
-// connections. It starts again when this node has been cut off. The caller holds the lock.
+// connections. It starts again when this node has been cut off. Ask also while the node is unsure: that keeps the watch
+// for clients running. The caller holds the lock.
 func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	var stall time.Duration
 	if g.Stalled != nil {

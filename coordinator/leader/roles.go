@@ -73,12 +73,13 @@ func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, befo
 	c := cluster.SetRole{Service: v.Name, Epoch: st.Epoch}
 	reports := l.leases.rolesIn(now, v.Name)
 	passes := reports[v.Map.At(0).Owner].Passes
+	graceOver := l.graceOver(now, st, v)
 	for _, node := range st.NodeNames() {
 		if st.Nodes[node].Witness {
 			continue
 		}
 		id := seatID{v.Name, node}
-		facts := reports.Facts(st, v, node, l.graceOver(now, st, v))
+		facts := reports.Facts(st, v, node, graceOver)
 		sample := role.Sample{At: now, Answer: facts.Answer, Tenure: role.Tenure(v), Passes: passes}
 		var s seat
 		s.streak, facts.Lasting = before[id].streak.Next(sample, l.timing.Lease)

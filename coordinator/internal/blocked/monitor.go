@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/grid"
@@ -225,9 +226,9 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	used := m.isUsed(f.Port)
 	f.follow(time.Now(), used)
 	one := fact{Obstacle: f.Obstacle, settled: f.settled || yielded, used: used, tried: came.After(f.since)}
-	failed := came.After(served) && f.since.Sub(came) < sampleDelay // the rules are a little older than their reading
-	maySpare := used && f.SparesOpen && !failed && !yielded && m.Clients != nil
-	one.spared = maySpare && m.Clients.HasConnections(f.Address, f.Numbers.String())
+	failed := came.After(served) && f.since.Sub(came) < handshake.SampleDelay // the rules are a little older than their reading
+	stillServes := used && f.SparesOpen && !failed && !yielded
+	one.spared = stillServes && m.Clients != nil && m.Clients.HasConnections(f.Address, f.Numbers.String())
 	return one, true
 }
 

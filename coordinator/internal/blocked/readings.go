@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/handshake"
 	"earshot/coordinator/protocol"
 	"earshot/internal/obstacle"
 	"earshot/nft/spec"
@@ -19,8 +20,6 @@ const (
 	readShare, readWindow = 50, 5 * time.Minute
 	// retryAfter is the shortest pause after a reading has failed.
 	retryAfter = time.Minute
-	// sampleDelay is how late the watch over handshakes may date a flow.
-	sampleDelay = 1200 * time.Millisecond
 )
 
 // readings says what the firewall does, and when to read it again (rule F1). Its methods read no clock.
@@ -57,7 +56,7 @@ func (f *finding) follow(now time.Time, used bool) {
 
 // disprovedBy reports that clients pass all the same: rules that the reader cannot see admit them.
 func (f finding) disprovedBy(came, served time.Time) bool {
-	return served.Sub(f.since) > sampleDelay && came.Sub(served) < 2*sampleDelay
+	return served.Sub(f.since) > handshake.SampleDelay && came.Sub(served) < 2*handshake.SampleDelay
 }
 
 func (r *readings) known() bool { return !r.last.IsZero() && !r.failed }

@@ -10,6 +10,9 @@ import (
 	"earshot/nft/spec"
 )
 
+// SampleDelay is how late the watch may date a flow.
+const SampleDelay = 1200 * time.Millisecond
+
 // These tell the watch over the firewall what clients have shown.
 
 // LastClient says when the last sampled flow to a port or a range began, and the last one that was served.

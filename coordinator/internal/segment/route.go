@@ -128,6 +128,8 @@ func (p *path) routeWarnings(others []side) []warning.Warning {
 	r := &p.route
 	betterPeer := p.verdict == fine && slices.ContainsFunc(others, func(o side) bool { return o.way() > r.Way })
 	isTaken := r.effect == taken || r.effect == losesSome
+	takenDetour := r.Way.Detour() && isTaken && (betterPeer || r.suspect())
+	untriedTunnel := r.Way == spec.WayTunnel && r.effect == noClient
 	var w warning.Warning
 	switch {
 	case r.Way == spec.WayNone && (r.best > spec.WayNone || betterPeer && r.effect != notTaken):
@@ -135,7 +137,7 @@ func (p *path) routeWarnings(others []side) []warning.Warning {
 			"it has lost its default route, so clients in other networks get no replies: add the route, or restart the agent if that is intended")
 	case r.Way == spec.WayTunnel && isTaken && p.verdict == fine && r.at.Sub(r.since) > strandsAfter:
 		w = p.warning(warning.RepliesLost, p.detourFault())
-	case r.Way.Detour() && isTaken && (betterPeer || r.suspect()), r.Way == spec.WayTunnel && r.effect == noClient:
+	case takenDetour, untriedTunnel:
 		w = p.warning(warning.RouteDetour, p.detourFault())
 	default:
 		return nil

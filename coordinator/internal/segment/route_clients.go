@@ -32,8 +32,6 @@ const (
 )
 
 const (
-	// sampleDelay is how late the watch over handshakes may date a flow.
-	sampleDelay = 1200 * time.Millisecond
 	// confirmTime is how long clients get to show that a new detour reaches them.
 	confirmTime = 2200 * time.Millisecond
 	// A host is a present client for so long after its last flow.
@@ -116,7 +114,7 @@ func (m *Monitor) takersAmong(p *path, hosts []handshake.Host) ([]handshake.Host
 
 // judge takes the witnesses, and those among them whose replies take the route.
 func (r *route) judge(hosts, takers []handshake.Host) {
-	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > sampleDelay }
+	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > handshake.SampleDelay }
 	isLost := func(h handshake.Host) bool { return !h.Received.IsZero() && h.Missed.After(r.since) }
 	// A detour that the agent has found at its start may have served a host all along.
 	mayKnowIt := func(h handshake.Host) bool { return r.Way.Detour() && !r.changed && !h.Came.After(h.Received) }

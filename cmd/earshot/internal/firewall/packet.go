@@ -102,7 +102,9 @@ func state(name string) match {
 		if p.open && !p.untracked {
 			return sure(strings.EqualFold(name, "established"))
 		}
-		if p.reply || p.open || strings.EqualFold(name, "untracked") || p.untracked && strings.EqualFold(name, "new") {
+		notFirst := p.reply || p.open
+		trackingDecides := strings.EqualFold(name, "untracked") || p.untracked && strings.EqualFold(name, "new")
+		if notFirst || trackingDecides {
 			return maybe
 		}
 		return sure(strings.EqualFold(name, "new"))
