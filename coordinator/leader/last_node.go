@@ -63,6 +63,7 @@ func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
 		return nil
 	case r.Node != claimant:
 		l.spared.note(now, r.Node)
+		l.leases.endRestart(now, l.store, r)
 		return errLastNodeServes
 	case !st.ClaimEntered(claimant):
 		l.leases.keepAlive(now, st.Nodes[claimant])
@@ -86,5 +87,23 @@ func (t *leaseTable) keepAlive(now time.Time, n cluster.Node) {
 	if t.term != 0 {
 		e := t.entry(now, n)
 		e.until = protocol.Latest(e.until, now.Add(t.deadAfter(n)))
+	}
+}
+
+// endRestart stops waiting for the restart lease of a node that is granted nothing, if the request shows that this lease
+// is over (rule V4). The node's death, and so the commit of the claim, would otherwise wait for the whole restart_lease.
+// The state is read under the lock, as in grant.
+func (t *leaseTable) endRestart(now time.Time, log stateLog, r protocol.Renewal) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := log.State().Nodes[r.Node]
+	said := nodeLease{process: r.Process, restarting: r.Restarting, knownRestarts: r.KnownRestarts}
+	if t.term == 0 || !said.restartOver(n) {
+		return
+	}
+	e := t.entry(now, n)
+	expired := now.Add(t.deadAfter(n))
+	if expired.Before(e.until) {
+		e.until = expired
 	}
 }

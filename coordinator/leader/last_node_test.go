@@ -101,3 +101,48 @@ func TestARivalIsSparedUntilItCouldHaveReturnedL6(t *testing.T) {
 		t.Errorf("spares %v until its time is over, and then %v", before, after)
 	}
 }
+
+// The claim is committed as the death of b, which has rebooted during a restart.
+func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
+	const restart = 20 * sceneLease
+	for name, c := range map[string]struct {
+		change func(*protocol.Renewal)
+		over   bool
+	}{
+		"its kernel has no lease":  {func(*protocol.Renewal) {}, true},
+		"its kernel has the lease": {func(r *protocol.Renewal) { r.Restarting = true }, false},
+		"the same process asks":    {func(r *protocol.Renewal) { r.Process = 1 }, false},
+		"an earlier life asks":     {func(r *protocol.Renewal) { r.KnownRestarts = []int64{7} }, false},
+	} {
+		inScene(t, name, func(s *scene) {
+			s.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: restart, Process: 1}})
+			claim := s.request("a")
+			claim.Claims, claim.LastNode = true, true
+			s.wantError("the claimant", s.renew(claim), errClaims)
+			r := s.request("b")
+			r.NoLease, r.Process, r.KnownRestarts = true, 2, []int64{1}
+			c.change(&r)
+			s.wantError("the other node", s.renew(r), errLastNodeServes)
+			if c.over {
+				s.wantDeathAfter(sceneWait)
+				return
+			}
+			time.Sleep(restart)
+			s.want("dead during its restart lease", s.declaresB(), false)
+		})
+	}
+}
+
+func TestRefusedRequestsDoNotDelayTheDeathThatAClaimNeedsL6(t *testing.T) {
+	inScene(t, "b asks again", func(s *scene) {
+		r := s.request("b")
+		r.NoLease = true
+		s.wantError("before the claim", s.renew(r), nil)
+		time.Sleep(sceneLease / 2)
+		claim := s.request("a")
+		claim.Claims, claim.LastNode = true, true
+		s.wantError("the claimant", s.renew(claim), errClaims)
+		s.wantError("during the claim", s.renew(r), errLastNodeServes)
+		s.wantDeathAfter(sceneWait - sceneLease/2)
+	})
+}
