@@ -54,7 +54,10 @@ func (m *Monitor) lookOutside(p *path) (got spec.Outside, err error) {
 		return m.Network.Watch(p.Address)
 	}
 	if p.outside.polled.IsZero() {
-		m.unwatch(p) // a reply from before the fault would put this node on the right side
+		// A reply from before the fault would put this node on the right side. The probe is one for the whole network,
+		// so another path may have started it.
+		m.Network.Unwatch(p.Address)
+		p.gateway.asking = false
 	}
 	got.Partial = true
 	got.Gateway, err = m.Network.Gateway(p.Address)

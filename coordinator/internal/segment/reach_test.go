@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -74,5 +75,31 @@ func TestWhichBeaconEndsAPartitionG3(t *testing.T) {
 		if got := last.endsPartition(now, c.next, pace); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
+	}
+}
+
+// sharedProbe is a network whose one probe of the gateway remembers a reply until it is ended.
+type sharedProbe struct {
+	Network
+	state spec.GatewayState
+}
+
+func (n *sharedProbe) Gateway(spec.Address) (spec.GatewayState, error) { return n.state, nil }
+func (n *sharedProbe) Unwatch(spec.Address)                            { n.state = spec.GatewayPending }
+
+// The probe has run for another address. Its reply would make the active node yield to a standby that is cut off, too.
+func TestAReplyOfTheGatewayFromBeforeAFaultDoesNotCountN2(t *testing.T) {
+	network := &sharedProbe{state: spec.GatewayAnswers}
+	m := New(Config{Node: "a", Network: network})
+	p := &path{Address: spec.Address{Services: []spec.Service{{Single: true}}}}
+	deafPeer := []peer{{name: "b", report: Report{Paths: map[netip.Addr]PathReport{p.Addr: {}}}}}
+	m.watch(p, deafPeer)
+	if p.outside.gateway != spec.GatewayPending {
+		t.Errorf("at the fault the gateway has the state %v, want pending", p.outside.gateway)
+	}
+	network.state = spec.GatewayAnswers
+	m.watch(p, deafPeer)
+	if p.outside.gateway != spec.GatewayAnswers {
+		t.Errorf("after a new reply the gateway has the state %v", p.outside.gateway)
 	}
 }
