@@ -34,7 +34,7 @@ func (w *world) untilBeacon(moment time.Duration) time.Duration {
 
 // separates reports whether a fault keeps one of these two nodes from hearing the other. The caller holds the lock.
 func (a *air) separates(i, k int) bool {
-	between := a.cut[i][k] + a.cut[k][i] + a.isolated[i][k] + a.isolated[k][i] + a.newMACs
+	between := a.cut[i][k] + a.cut[k][i] + a.isolated[i][k] + a.isolated[k][i] + a.newMACs[i] + a.newMACs[k]
 	return between > 0 || a.ports[i].losesBeacons() || a.ports[k].losesBeacons()
 }
 

@@ -52,12 +52,10 @@ func (w *world) spoilRelay(n *node, by int) {
 
 // macChanges is a bond that takes the MAC of another card, say.
 func macChanges(w *world, n *node, _ time.Duration) func() {
-	// Until the state has the MAC, relayed frames are lost, and the beacons of the other one of two nodes.
+	// Until the state has the MAC, relayed frames are lost, and so are the beacons to this node.
 	unknown := func(by int) {
 		w.spoilRelay(n, by)
-		if w.twoSurvive() {
-			w.air.change(func(a *air) { a.newMACs += by })
-		}
+		w.air.change(func(a *air) { a.newMACs[n.i] += by })
 	}
 	unknown(1)
 	w.timers.Go(func() {

@@ -20,7 +20,7 @@ type air struct {
 
 	isolated [mostNodes][mostNodes]int // the same by the switch: both nodes have all clients
 	strict   bool                      // the switch carries no cluster MAC
-	newMACs  int                       // that the other one of two nodes does not know
+	newMACs  [mostNodes]int            // that the state lacks, so beacons go to the node's old MAC
 
 	apart          [mostNodes]bool // see isApart
 	cloneConnected time.Time
@@ -53,7 +53,7 @@ func (a *air) change(f func(*air)) {
 
 // broken reports whether a node does not hear another one. The caller holds the lock.
 func (a *air) broken() bool {
-	if a.survive && (a.isolated != [mostNodes][mostNodes]int{} || a.newMACs > 0) {
+	if a.survive && (a.isolated != [mostNodes][mostNodes]int{} || a.newMACs != [mostNodes]int{}) {
 		return true
 	}
 	return a.cut != [mostNodes][mostNodes]int{} || a.survive && slices.ContainsFunc(a.ports[:], switchPort.losesBeacons)
