@@ -84,7 +84,7 @@ func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, befo
 		var s seat
 		s.streak, facts.Lasting = before[id].streak.Next(sample, l.timing.Lease)
 		s.standing = role.Decide(facts)
-		s.early = isEarly(st, v, now.Sub(l.leases.lastNotReady(node, v.Name)))
+		s.early = isEarly(st, v, l.leases.readyFor(now, node, v.Name))
 		l.roles.seats[id] = s
 		switch {
 		case s.standing.Barred() == facts.Barred:
@@ -105,14 +105,16 @@ func isEarly(st *cluster.State, v cluster.Service, ready time.Duration) bool {
 	return v.EarshotDecides() && unreachable && ready < v.Grace
 }
 
-// lastNotReady is when a node has last said that it cannot serve a service, or zero.
-func (t *leaseTable) lastNotReady(node, service string) time.Time {
+// readyFor is for how long a node has been heard without a break, and has said that it can serve a service. The log is no
+// evidence: it has a node as ready that lost its link while it could not reach the leader.
+func (t *leaseTable) readyFor(now time.Time, node, service string) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.nodes[node]; e != nil {
-		return e.probation.notReady[service]
+	e := t.nodes[node]
+	if e == nil || e.heard.IsZero() {
+		return 0
 	}
-	return time.Time{}
+	return now.Sub(e.probation.reliableSince(service))
 }
 
 func (l *Leader) commitBars(ctx context.Context, c cluster.SetRole) {

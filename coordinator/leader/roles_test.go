@@ -186,6 +186,29 @@ func TestTheLastWorkingServerIsNotTakenOutR7(t *testing.T) {
 	}
 }
 
+func TestAStandbyIsReadyOnlyByItsOwnWordO9(t *testing.T) {
+	inScene(t, "the active node has no link", func(s *scene) {
+		db := database()
+		db.RoleBy, db.Grace = cluster.RoleByHook, 4*sceneLease
+		s.history.State.Services["db"] = db
+		a := s.history.State.Nodes["a"]
+		a.NotReady = map[string]string{"db": "interface eth1 has no carrier"}
+		s.history.State.Nodes["a"] = a
+		mayMove := func() bool {
+			s.commitRoles(s.t.Context(), time.Now())
+			_, permitted := s.roles.permitted([]cluster.Move{{Service: "db", To: "b"}})
+			return permitted
+		}
+		s.leases.entry(time.Now(), s.b())
+		s.want("before the standby is heard", mayMove(), false)
+		for heard := time.Duration(0); heard <= db.Grace; heard += sceneLease / 2 {
+			s.report("b", protocol.Role{Passes: 1})
+			s.want("after "+heard.String(), mayMove(), heard == db.Grace)
+			time.Sleep(sceneLease / 2)
+		}
+	})
+}
+
 func TestAStandbyWhoseLinkHasJustReturnedWaitsO9(t *testing.T) {
 	const grace, noLink = 6 * time.Second, "interface eth1 has no carrier"
 	for name, c := range map[string]struct {

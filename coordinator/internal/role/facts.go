@@ -33,7 +33,9 @@ func Awaited(st *cluster.State, v cluster.Service) bool {
 		return false
 	}
 	n := st.Nodes[v.Map.At(0).Owner]
-	return n.Failed && !n.Out && n.NotReady[v.Name] == ""
+	// A node that has reported a lost link and still has the role has had no standby with a link: their switch has failed.
+	keptWithoutLink := v.EarshotDecides() && n.Cause(v.Name).Row().Flows == cause.Lost
+	return n.Failed && !n.Out && (n.NotReady[v.Name] == "" || keptWithoutLink)
 }
 
 // Reports has what each node has last said of a service. Those of silent nodes have no answer.

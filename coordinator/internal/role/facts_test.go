@@ -76,6 +76,19 @@ func TestOnlyOneActiveNodeWithAGraceIsAwaitedO9(t *testing.T) {
 	expect(t, "with a grace", Awaited(st, v), true)
 	expect(t, "without one", Awaited(st, noGrace), false)
 	expect(t, "equal peers", Awaited(st, peers), false)
+
+	owner, byHook := st.Nodes[v.Map.At(0).Owner], v
+	byHook.RoleBy = cluster.RoleByHook
+	reports := func(fault string) {
+		owner.NotReady = map[string]string{v.Name: fault}
+		st.Nodes[owner.Name] = owner
+	}
+	reports("interface eth1 has no carrier")
+	expect(t, "after a lost link", Awaited(st, byHook), true)
+	expect(t, "a primary after a lost link", Awaited(st, v), false)
+	owner.FallbackReady = map[string]bool{v.Name: false}
+	reports("connection refused")
+	expect(t, "after a failed check", Awaited(st, byHook), false)
 }
 
 func TestTheFactsOfAStandbyDatabaseO8(t *testing.T) {
