@@ -122,7 +122,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 			Node: cfg.Node, Timing: cfg.Timing, Key: cfg.BeaconKey, Keys: cfg.BeaconKeys, Store: store, Wire: wire, Peers: peers,
 			Lease: n.holder, Kernel: n.handoff, Ready: n.ready, Learned: func() { protocol.Signal(n.learned) }, Log: log,
 			Failing: n.clientsFail, PairEnded: func(st *cluster.State) bool { return n.promises != nil && n.promises.PairEnded(st) },
-			Lapsed: n.handoff.CutRoles, Roles: n.handoff, Process: n.process, PendingIn: store.PendingIn,
+			Lapsed: n.handoff.CutRoles, Unplugged: n.handoff.DoubtRoles, Roles: n.handoff, Process: n.process, PendingIn: store.PendingIn,
 		})
 		n.holder.Abstains = n.survivor.ClaimsByPendingIn
 		if n.segment != nil {

@@ -124,6 +124,9 @@ func (a *applier) untilNext(err error) time.Duration {
 	if a.claimed != nil && slices.ContainsFunc(a.last.Services, func(s spec.Service) bool { return s.Single }) {
 		wait = serverPoll // no entry of the log tells of a promotion
 	}
+	if len(a.posts.doubted()) > 0 {
+		wait = serverPoll
+	}
 	if a.departing.waits {
 		wait = departingLook
 	}

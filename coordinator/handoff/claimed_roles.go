@@ -112,6 +112,49 @@ func (n *Node) CutRoles(lapse time.Duration) {
 	n.cutPosts(st, func(lead cluster.Service) bool { return st.Claimable(lead) && lapse > lead.Grace })
 }
 
+// DoubtRoles closes each role that the peer may have taken while this node had no link for so long. The switch may have
+// failed for both nodes, so the connections are reset only if the peer stays silent for the grace (rule O11). 0 ends the doubt.
+func (n *Node) DoubtRoles(unplugged time.Duration) {
+	st := n.shared.served()
+	ps := &n.applier.posts
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, p := range ps.all {
+		lead := st.Lead(name)
+		mayBeTaken := st.Claimable(lead) && unplugged > lead.Grace && p.stage == serving
+		doubted := unplugged > 0 && (p.doubted || mayBeTaken)
+		if doubted != p.doubted {
+			p.doubted = doubted
+			protocol.Signal(n.applier.moved)
+		}
+	}
+}
+
+// doubted names the services whose role waits for the peer.
+func (ps *posts) doubted() (services []string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for name, p := range ps.all {
+		if p.doubted {
+			services = append(services, name)
+		}
+	}
+	return services
+}
+
+// endDoubts cuts the roles whose peer has stayed silent, although clients have reached this node for the grace.
+func (a *applier) endDoubts(st *cluster.State) {
+	for _, name := range a.posts.doubted() {
+		lead := st.Lead(name)
+		if time.Since(a.cutOff(lead.Name)) < lead.Grace {
+			continue
+		}
+		a.posts.mu.Lock()
+		a.posts.all[name].outdated = true
+		a.posts.mu.Unlock()
+	}
+}
+
 // CutRole ends the connections of a role that the peer has served.
 func (n *Node) CutRole(service string) {
 	n.cutPosts(n.shared.served(), func(lead cluster.Service) bool { return lead.Name == service })

@@ -156,6 +156,40 @@ func TestACutEndsTheConnectionsAndOpensAgainO11(t *testing.T) {
 	})
 }
 
+func TestARoleRestsAfterALostLinkUntilThePeerTellsO11(t *testing.T) {
+	const grace = 2 * time.Second
+	serve := func(s *liveScene) {
+		s.defineDB("a", survives, func(d *cluster.Definition) { d.Grace = grace })
+		s.start()
+		s.want(dbInKernel, "absent, reset, open")
+	}
+	live(t, "the link was down for the grace", func(s *liveScene) {
+		serve(s)
+		s.DoubtRoles(grace)
+		s.pass(2 * grace)
+		s.want(dbInKernel, "")
+	})
+	live(t, "the peer is back", func(s *liveScene) {
+		serve(s)
+		s.cutOff.Store(time.Now())
+		s.DoubtRoles(grace + 1)
+		s.pass(grace - serverPoll)
+		s.want(dbInKernel, "absent")
+		s.DoubtRoles(0)
+		s.pass(2 * grace)
+		s.want(dbInKernel, "open")
+	})
+	live(t, "it stays silent", func(s *liveScene) {
+		serve(s)
+		s.cutOff.Store(time.Now())
+		s.DoubtRoles(grace + 1)
+		s.pass(grace - serverPoll)
+		s.want(dbInKernel, "absent")
+		s.pass(2*serverPoll + moment)
+		s.want(dbInKernel, "reset, reset, open")
+	})
+}
+
 func TestOnlyARoleThatTheKernelHasOpenNeedsNoResetO2R2O12(t *testing.T) {
 	for name, byClaim := range map[string]bool{"a map has opened it": false, "a claim has": true} {
 		live(t, name, func(s *liveScene) {

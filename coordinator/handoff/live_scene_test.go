@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +31,7 @@ const (
 // A liveScene is node a, which runs and has a lease. It has buckets 2-3 of web, and b has 0-1. The test plays the log,
 // the kernel, the hook and b, which has each map at once and releases nothing.
 type liveScene struct {
+	cutOff atomic.Value // the time.Time of Config.CutOff
 	*Node
 	t        *testing.T
 	store    *coordtest.Store
@@ -80,9 +82,11 @@ func (s *liveScene) start() {
 	expect(s.t, "timing", err, nil)
 	log, board := slog.New(slog.DiscardHandler), protocol.NewProgressBoard()
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
+	s.cutOff.Store(time.Time{})
 	s.Node = New(Config{
 		Node: "a", Timing: timing, Store: s.store, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
 		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Health: s.verdicts, Log: log}),
+		CutOff:    func(string) time.Time { return s.cutOff.Load().(time.Time) },
 	})
 	s.OnRole(s, s.store.State)
 	ended := make(chan error)

@@ -33,7 +33,9 @@ type post struct {
 	role duty
 	told duty // what the last run of the hook that has ended was told
 	// outdated: another node may have served since the post opened, although no map says so (rule O11).
-	outdated  bool
+	outdated bool
+	// doubted: the same may have happened while this node had no link. The post rests until the peer tells, or is taken for dead.
+	doubted   bool
 	succeeded predecessor     // the last one that needs no more waiting
 	failedOn  map[string]bool // the nodes whose last server has failed
 	// servedByClaim: the post has been open under the claim that still runs.
@@ -85,6 +87,7 @@ type turn struct {
 	leased    bool
 	lease     time.Duration
 	fenced    func(cluster.Service) bool
+	doubted   bool              // of the post that is being placed
 	inherited map[string]uint64 // see applier
 }
 
@@ -108,14 +111,17 @@ func (ps *posts) over(rs spec.Ruleset, t turn) (_ spec.Ruleset, done func()) {
 			continue
 		}
 		was, wanted := t.firstPlace(s.Name), !s.Own.Empty() && !ps.resigned
+		t.doubted = false
 		if p := ps.all[s.Name]; p != nil && !p.gone {
 			was, wanted = p.place, wanted && !t.ready.Has(t.state.Lead(s.Name).Name, cause.Role)
+			t.doubted = p.doubted && !p.outdated
 			if p.outdated && was.stage == serving {
 				was.stage = closed
 			}
 			was.predecessor = t.predecessor(s.Name, was.predecessor)
 			wanted = wanted && (was.stage == serving || !p.waitsFor(was))
 		}
+		wanted = wanted && !t.doubted
 		now := t.next(was, s.Name, wanted, rs.Claim)
 		if now.stage != serving || !wanted {
 			s.Own = hashmode.Set{}
@@ -161,7 +167,8 @@ func (t turn) next(p place, service string, wanted, nodeClaims bool) place {
 	// The switch may have failed for all nodes. A reset would reach no client, and the role may stay.
 	unreachable := self.Cause(service).Row().Flows == cause.Lost && !wanted
 	away := self.Failed || nodeClaims || unreachable
-	rests := !claim && (keeps && away || holdsClaim)
+	awaitsPeer := t.doubted && (claim || unmoved)
+	rests := awaitsPeer || !claim && (keeps && away || holdsClaim)
 	switch {
 	case p.stage == serving && !rests && !(wanted && (unbroken || keeps)):
 		p.stage = closed
@@ -211,7 +218,7 @@ func (ps *posts) enter(places map[string]place, t turn) {
 			now.stage = p.stage
 		}
 		if now.stage != serving {
-			p.outdated = false
+			p.outdated, p.doubted = false, false
 		}
 		p.servedByClaim = now.claimed && (p.servedByClaim || now.stage == serving && now.holds)
 		if p.place != now {
@@ -275,6 +282,7 @@ func (p *post) stopped() bool {
 
 // overPosts is posts.over for the applier.
 func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
+	a.endDoubts(st)
 	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
 	return a.posts.over(rs, turn{
 		state: st, node: a.Node, opened: a.opened, before: a.last, inherited: a.inherited,

@@ -25,14 +25,25 @@ func (e *peerMonitor) unloggedLapse(now time.Time) time.Duration {
 	return max(lastChance.Sub(e.leaseEnd), 0)
 }
 
-// judgeLapse reports such a lapse once. That is more than a lease before the silence lets this node serve.
+// noteLink returns for how long this node has had neither link nor lease. It cannot hear meanwhile whether its peer serves,
+// or has lost its link, too. The time is 0 once the node has an ordinary lease beside its peer: then the log tells.
+func (e *peerMonitor) noteLink(now time.Time, answers, claims bool) (unplugged time.Duration, isNews bool) {
+	if e.cutOff(now) && !answers {
+		e.wasUnplugged = true
+		return now.Add(e.interval).Sub(e.leaseEnd), true
+	}
+	rejoined := answers && !claims && now.Sub(e.lastSignOfLife) < e.maxBeaconGap()
+	isNews = e.wasUnplugged && rejoined
+	e.wasUnplugged = e.wasUnplugged && !rejoined
+	return 0, isNews
+}
+
+// judgeLapse reports an unlogged lapse once. That is more than a lease before the silence lets this node serve.
 func (s *Survivor) judgeLapse(now time.Time) {
 	answers, left := s.Lease.Answers(now), s.Lease.Left(now)
 	s.mu.Lock()
 	s.monitor.noteLease(now, answers, left)
-	if s.monitor.cutOff(now) && !answers { // it cannot hear whether its peer serves
-		s.monitor.peerDecided = now
-	}
+	unplugged, isNews := s.monitor.noteLink(now, answers, s.claiming)
 	lapse := s.monitor.unloggedLapse(now)
 	if lapse > 0 {
 		s.monitor.peerDecided = time.Time{}
@@ -40,5 +51,8 @@ func (s *Survivor) judgeLapse(now time.Time) {
 	s.mu.Unlock()
 	if lapse > 0 && s.Lapsed != nil {
 		s.Lapsed(lapse)
+	}
+	if isNews && s.Unplugged != nil {
+		s.Unplugged(unplugged)
 	}
 }

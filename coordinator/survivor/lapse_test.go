@@ -58,9 +58,19 @@ func TestALapseIsReportedOnceWhenThePeerFallsSilentO11(t *testing.T) {
 		"nobody listens":           {do(bare, unleased), ``},
 		"it dies first":            {do(follower, leaderDies, wait(1000)), ``},
 		"after a restart lease":    {do(restartLease(500), peerSays(leading), wait(1000), leaderDies, wait(400)), `1150 lapse 600`},
-		"this node has no link":    {do(follower, leaderDies, fails("beacon"), wait(1000), works("beacon"), wait(400)), `1150 lapse 830`},
+		"this node has no link":    {do(follower, leaderDies, fails("beacon"), wait(1000), works("beacon"), wait(400)), ``},
 		"but it still has a lease": {do(follower, leaderDies, fails("beacon"), fails("revoke"), wait(230), works("beacon"), wait(400)), ``},
 	}.check(t, "lapse")
+}
+
+func TestATimeWithoutALinkIsReportedUntilThePeerIsBackO11(t *testing.T) {
+	const whileUnplugged = `287.5 unplugged 67.5; 300 unplugged 80; 350 unplugged 130; 400 unplugged 180; 450 unplugged 230`
+	unplugged := do(follower, leaderDies, fails("beacon"), wait(400), works("beacon"))
+	stories{
+		"the peer stays silent": {do(unplugged, wait(2000)), whileUnplugged},
+		"it leads again":        {do(unplugged, wait(100), peerSays(leading), tcpWorks, granted, wait(1000)), whileUnplugged + `; 600 unplugged 0`},
+		"nobody listens":        {do(bare, unplugged), ``},
+	}.check(t, "unplugged")
 }
 
 func TestAClaimThatHasEndedWasHeardK4(t *testing.T) {

@@ -57,6 +57,8 @@ type peerMonitor struct {
 	peerDecided time.Time // when the peer last served as leader or claimant
 	claimHeard  time.Time // when the peer last claimed, also if that claim has ended
 	waitsSince  time.Time // see peerWaits
+
+	wasUnplugged bool // see noteLink
 }
 
 // A sentBeacon has its whole mark, because the process may take another number.

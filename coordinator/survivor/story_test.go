@@ -232,7 +232,7 @@ func configured(adapt func(*Config)) action { return func(w *world) { w.adapt = 
 // bare leaves out all that a Config may lack.
 var bare = configured(func(c *Config) {
 	c.Key, c.Keys = c.Keys()[0], nil
-	c.Learned, c.Failing, c.PairEnded, c.Lapsed, c.Roles, c.Neighbours = nil, nil, nil, nil, nil, nil
+	c.Learned, c.Failing, c.PairEnded, c.Lapsed, c.Unplugged, c.Roles, c.Neighbours = nil, nil, nil, nil, nil, nil, nil
 })
 
 // What happens to this node.

@@ -47,7 +47,10 @@ type Config struct {
 	PairEnded func(*cluster.State) bool
 	// Lapsed is called when the peer has fallen silent, after it served for so long beyond this node's lease. It may be nil.
 	Lapsed func(time.Duration)
-	Roles  Roles // may be nil
+	// Unplugged is called while this node has neither link nor lease, with the length of that time. It is called with 0
+	// when the node has a lease beside its peer again. It may be nil.
+	Unplugged func(time.Duration)
+	Roles     Roles // may be nil
 	// PendingIn reports that the operator has brought this node in, and the log lacks that (rule S24). It may be nil.
 	PendingIn func() bool
 	// Neighbours may be nil. Then only one of two nodes claims.

@@ -125,6 +125,7 @@ func (w *world) start() {
 		PairEnded: func(st *cluster.State) bool { return st.OfTwo(w.self) && read(w, &w.pairEnded) },
 		Learned:   func() { w.note("lookup", "learned") },
 		Lapsed:    func(d time.Duration) { w.note("lapse", "lapse "+millis(d)) },
+		Unplugged: func(d time.Duration) { w.note("unplugged", "unplugged "+millis(d)) },
 	}
 	if w.adapt != nil {
 		w.adapt(&c)
