@@ -20,6 +20,32 @@ type gateway struct {
 	silent time.Time // since when it does not reply; zero: it does, or nothing is known
 }
 
+// A network has one default gateway.
+type network struct {
+	ifname string
+	ipv6   bool
+}
+
+func (p *path) network() network { return network{p.Interface, p.Addr.Is6()} }
+
+// existence says whether the default route of a network names a real host.
+type existence struct {
+	replied bool // ever, since the node has had a default route
+	// absent: it has never replied, although peers were heard. Its silence then says nothing about a fault (rule G3).
+	absent bool
+}
+
+// noteExistence takes in the state of a path's probe.
+func (m *Monitor) noteExistence(p *path, state spec.GatewayState) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e := m.gateways[p.network()]
+	e.replied = p.route.present() && (e.replied || state == spec.GatewayAnswers)
+	silentBesidePeers := p.gateway.lost(time.Now(), m.pace) && m.hearsAll(p)
+	e.absent = !e.replied && (e.absent || silentBesidePeers)
+	m.gateways[p.network()] = e
+}
+
 // note takes in the state of the probe, and reports whether the gateway is back.
 func (g *gateway) note(now time.Time, state spec.GatewayState) (back bool) {
 	switch {
@@ -66,17 +92,32 @@ func (m *Monitor) askGateways(paths []*path) {
 			m.unwatch(p)
 		}
 		announce = p.gateway.note(time.Now(), state) && (p.unicast || p.Single()) || announce
+		m.noteExistence(p, state)
 	}
 	if announce {
 		m.Kernel.AnnounceAgain()
 	}
 }
 
+// hearsAll reports whether there are living peers, and the beacons of all of them arrive. The caller holds the lock.
+func (m *Monitor) hearsAll(p *path) bool {
+	for name := range m.peers {
+		if time.Since(p.heard[name].at) >= m.pace.suspect() {
+			return false
+		}
+	}
+	return len(m.peers) > 0
+}
+
 // asksGateway reports whether this node asks for all that it hears: the first by name with a default
-// route. Requests are broadcasts, so their number must not grow with the cluster. An entry node asks, too.
+// route. Requests are broadcasts, so their number must not grow with the cluster. An entry node asks, too, and so does
+// each node until its first reply.
 func (m *Monitor) asksGateway(p *path) bool {
 	if !p.route.present() {
 		return false
+	}
+	if !m.gateways[p.network()].replied {
+		return true
 	}
 	if (p.unicast || p.Single()) && slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return m.entries[a] == m.Node }) {
 		return true

@@ -130,11 +130,12 @@ type Monitor struct {
 	warnings []warning.Warning
 
 	// Only Run uses these.
-	state   *cluster.State
-	targets []target
-	entries map[netip.Addr]string
-	known   map[netip.Addr]uint64 // the index of a state that has the address
-	calls   sync.WaitGroup
+	state    *cluster.State
+	targets  []target
+	entries  map[netip.Addr]string
+	known    map[netip.Addr]uint64 // the index of a state that has the address
+	gateways map[network]existence
+	calls    sync.WaitGroup
 }
 
 // New returns the Monitor of a node. Nothing runs before Run.
@@ -142,7 +143,7 @@ func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, pace: paceOf(c.Lease), paths: map[netip.Addr]*path{}, peers: map[string]*peer{},
 		known: map[netip.Addr]uint64{}, last: map[string]lastBeacon{}, contacts: map[netip.Addr]*contact{},
-		linkBack: map[string]time.Time{},
+		linkBack: map[string]time.Time{}, gateways: map[network]existence{},
 	}
 }
 

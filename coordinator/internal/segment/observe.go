@@ -29,7 +29,7 @@ func (m *Monitor) watch(p *path, peers []peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if inGrace {
-		p.reach.note(time.Now(), got, p.patience(), m.pace)
+		p.reach.note(time.Now(), got, m.patience(p), m.pace)
 	}
 	if err == nil {
 		p.outside.note(began, time.Now(), got)

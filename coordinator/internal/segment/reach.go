@@ -63,12 +63,28 @@ func (r reach) doubts(now time.Time, pace pace) bool {
 // firstSign is how long a node that is not cut off may take to show that. Its idle clients need a probe (rule K5).
 func (p pace) firstSign() time.Duration { return p.window() + p.interval/2 }
 
-// patience is how long the path waits for a silent gateway.
-func (p *path) patience() time.Duration {
-	if p.Single() {
-		return longestRoleWait
+// patience is how long a path waits for a silent gateway. The caller holds the lock.
+func (m *Monitor) patience(p *path) time.Duration {
+	switch {
+	case m.gateways[p.network()].absent:
+		return 0
+	case !p.Single():
+		return longestBoot
+	case m.hearsAll(p) && m.hasClientsIn(p.network()):
+		// The switch works, and hosts on it wait for the role. A standby sees only the clients of other services.
+		return 0
 	}
-	return longestBoot
+	return longestRoleWait
+}
+
+// hasClientsIn reports whether a client's frame has come in a network since a grace began. The caller holds the lock.
+func (m *Monitor) hasClientsIn(in network) bool {
+	for _, p := range m.paths {
+		if p.network() == in && p.reach.clients {
+			return true
+		}
+	}
+	return false
 }
 
 // CutOff is when this node may last have been cut off from the clients of a service. The watch for them runs while
