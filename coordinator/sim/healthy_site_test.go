@@ -19,6 +19,10 @@ type portHistory struct {
 	looked  time.Time
 	// replaceable is for how long the node's port has failed while clients could reach another node.
 	replaceable [mostNodes]time.Duration
+	// guests are the nodes with a client on their side of the port. besideGuests is for how long the node's port has
+	// failed while such a client could reach two other nodes.
+	guests       [mostNodes]bool
+	besideGuests [mostNodes]time.Duration
 	// outvoted: its port has failed while a quorum could declare it dead.
 	outvoted [mostNodes]bool
 	roleCut  bool // an active node has reset its connections
@@ -36,6 +40,15 @@ func (s *portHistory) rest() {
 	defer s.mu.Unlock()
 	s.healthy, s.roleCut, s.looked = true, false, time.Now()
 	s.replaceable, s.outvoted = [mostNodes]time.Duration{}, [mostNodes]bool{}
+	s.besideGuests = [mostNodes]time.Duration{}
+}
+
+// noteGuest takes in whether a node has a guest.
+func (s *portHistory) noteGuest(nodes []*node, n *node, has bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.account(nodes)
+	s.guests[n.i] = has
 }
 
 // disturb ends it, because a machine or a server fails, or an operator acts.
@@ -77,8 +90,13 @@ func (s *portHistory) account(nodes []*node) {
 		if slices.ContainsFunc(nodes, servesClients) {
 			s.replaceable[n.i] += passed
 		}
-		// The only voter of two is a quorum by itself.
 		votes := func(o *node) bool { return o != n && s.ports[o.i].mute+s.ports[o.i].deaf == 0 }
+		together := slices.DeleteFunc(slices.Clone(nodes), func(o *node) bool { return !votes(o) })
+		hasGuest := func(o *node) bool { return s.guests[o.i] }
+		if len(together) > 1 && slices.ContainsFunc(together, hasGuest) {
+			s.besideGuests[n.i] += passed
+		}
+		// The only voter of two is a quorum by itself.
 		s.outvoted[n.i] = s.outvoted[n.i] || len(nodes) == 2 || slices.ContainsFunc(nodes, votes)
 	}
 }
@@ -106,8 +124,10 @@ func (w *world) judgeRoleCut(n *node) {
 	s.mu.Lock()
 	first := !s.roleCut
 	s.roleCut = true
+	// A role has one place for all clients, so it may follow those that reach other nodes.
+	guestsWaited := s.besideGuests[n.i] > 0 && s.besideGuests[n.i]+s.replaceable[n.i]+sameOutage >= w.dbGraceInEffect()
 	s.mu.Unlock()
-	if first && harm != "" {
+	if first && harm != "" && !guestsWaited {
 		w.checker.fail("%s resets the connections of db: %s", n.name, harm)
 	}
 }

@@ -62,8 +62,12 @@ func (r switchReboot) closePort(w *world, n *node) (sends, receives func()) {
 	}
 	speak, hear, link := sendsNothing(w, n, 0), getsNothing(w, n, 0), func() {}
 	if r.carrier {
-		n.kernel.setNoCarrier(true)
-		link = func() { n.kernel.setNoCarrier(w.air.isUnplugged(n)) }
+		setLink := func(by int) {
+			w.air.change(func(a *air) { a.unplugged[n.i] += by })
+			n.kernel.setNoCarrier(w.air.isUnplugged(n))
+		}
+		setLink(1)
+		link = func() { setLink(-1) }
 	}
 	connect, beacons := func() {}, func() {}
 	if !r.management {
@@ -88,6 +92,9 @@ func (w *world) setGuests(beside []*node, by int) {
 			a.guests[n.i] += by
 		}
 	})
+	for _, n := range beside {
+		w.site.noteGuest(w.all(), n, w.air.hasGuest(n))
+	}
 }
 
 // hasGuest reports whether a client sends to the node from its own side of the port.

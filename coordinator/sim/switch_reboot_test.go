@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -176,6 +177,18 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 			return r
 		},
 		"the others stay together": func(w *world, active *node) switchReboot { return switchReboot{together: w.allBut(active)} },
+		"the carriers go, and the active node's port opens last": func(_ *world, active *node) switchReboot {
+			r := switchReboot{carrier: true}
+			r.opens[active.i] = 2 * time.Second
+			return r
+		},
+		"the carriers go, and its port opens first": func(w *world, active *node) switchReboot {
+			r := switchReboot{carrier: true}
+			for _, n := range w.allBut(active) {
+				r.opens[n.i] = 2 * time.Second
+			}
+			return r
+		},
 		"the carriers go, and the agents talk": func(_ *world, active *node) switchReboot {
 			r := switchReboot{carrier: true, management: true}
 			r.opens[active.i] = 2 * time.Second
@@ -193,6 +206,22 @@ func TestASwitchRebootMovesNoRoleO9(t *testing.T) {
 					})
 				}
 			}
+		})
+	}
+}
+
+// The management switch is back first, port by port. The log still has the last node as ready.
+func TestARebootOfBothSwitchesMovesNoRoleO9(t *testing.T) {
+	s := setting{seed: seedWithHook, nodes: 3, one: true, dbGrace: cluster.DefaultGrace}
+	for last := range 2 {
+		throughReboot(t, s, outside{}, 16*time.Second, func(w *world) switchReboot {
+			w.activeOn(w.all()[0])
+			late := w.all()[1+last]
+			for _, n := range w.allBut(late) {
+				w.after(8*time.Second, cutOff(w, n, 0))
+			}
+			w.after(10*time.Second, cutOff(w, late, 0))
+			return switchReboot{carrier: true, management: true}
 		})
 	}
 }
@@ -221,5 +250,42 @@ func TestASilentGatewayDelaysAGraceForALimitedTimeG3(t *testing.T) {
 		w.wantConnections(dead, had, 0)
 		time.Sleep(w.grace + 4*time.Second)
 		w.wantConnections(dead, had, had)
+	}).report(t)
+}
+
+// The default route names a host that does not exist, so its silence says nothing about the switch.
+func TestAGatewayThatHasNeverRepliedDelaysNoGraceG3(t *testing.T) {
+	bubble(t, setting{nodes: 3, lease: time.Second}, func(w *world) {
+		w.drain, w.air.outside = time.Hour, outside{noGateway: true}
+		if !w.startCluster() {
+			return
+		}
+		w.air.change(func(a *air) { a.outside = outside{silentGateway: true} })
+		time.Sleep(12 * w.timing.Lease)
+		w.connect(hashmode.Range(0, webBuckets-1), time.Hour)
+		dead := w.all()[0] // it asks the gateway for all
+		had := w.owned(dead).Len()
+		w.checker.expect("a node dies", 0)
+		defer stop(w, dead, 0)()
+		time.Sleep(w.grace + 6*time.Second)
+		w.wantConnections(dead, had, had)
+	}).report(t)
+}
+
+// The router has run beside the active node. Hosts on the nodes' own network still reach the others.
+func TestARoleDoesNotWaitForADeadGatewayWhileClientsComeO9(t *testing.T) {
+	s := setting{seed: seedWithHook, nodes: 3, lease: 300 * time.Millisecond, one: true, dbGrace: cluster.DefaultGrace}
+	bubble(t, s, func(w *world) {
+		if !w.startCluster() {
+			return
+		}
+		dead := w.followers()[0]
+		w.activeOn(dead)
+		w.site.disturb()
+		w.checker.expect("the active node and the gateway die", 0)
+		w.air.change(func(a *air) { a.outside.silentGateway = true })
+		defer reboot(w, dead, 0)()
+		isActive := func(n *node) bool { return w.serves(n)&dbBucket != 0 }
+		w.within(s.dbGrace+3*time.Second, "another node is active", func() bool { return slices.ContainsFunc(w.allBut(dead), isActive) })
 	}).report(t)
 }
