@@ -3,6 +3,8 @@ package handoff
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/role"
@@ -136,5 +138,45 @@ func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
 		claimed := &cluster.State{Index: index}
 		s.lastClaim.Store(claimed)
 		expect(t, "the claim's state counts", s.served() == claimed, counts)
+	}
+}
+
+func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
+	for name, c := range map[string]struct {
+		grace, inReach time.Duration
+		takes          bool
+	}{
+		"they have for the grace":    {time.Minute, time.Minute, true},
+		"it was cut off in between":  {time.Minute, time.Minute - 1, false},
+		"no grace waits for clients": {0, 0, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			built := steps{byHook, peerOwns, func(r *roleCase) { r.db.Grace = c.grace }}.build(t)
+			a, asked := &built.node.applier, ""
+			a.claimed = built.state
+			a.CutOff = func(service string) time.Time {
+				asked = service
+				return time.Now().Add(-c.inReach)
+			}
+			time.Sleep(time.Hour)
+			expect(t, name, a.claimsRole("admin"), c.takes)
+			expect(t, name+": it watches for the clients of db", asked == "db", c.grace > 0)
+		})
+	}
+}
+
+func TestAnOpenPostKeepsItsConnectionsO2R6(t *testing.T) {
+	backWithTheMap := func(c *roleCase) { c.self.Changed = 5 }
+	for name, c := range map[string]struct {
+		steps           steps
+		wanted, address bool
+	}{
+		"the kernel has the map of its return":   {steps{withSurvive, backWithTheMap}, true, true},
+		"it is dead, and role_by keeps the role": {steps{withSurvive, byHook, isDead}, false, false},
+		"it serves although the log has no link": {steps{byHook, noLink}, true, true},
+	} {
+		p := c.steps.build(t).turn().next(place{stage: serving, holds: true}, "db", c.wanted, false)
+		expect(t, name, p.stage, serving)
+		expect(t, name+": it has the address", p.holds, c.address)
 	}
 }

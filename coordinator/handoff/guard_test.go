@@ -36,3 +36,17 @@ func TestOnlyAPacketFromAfterTheFaultShowsAClientS17(t *testing.T) {
 		})
 	}
 }
+
+// A node that starts alone claims by a state that no leader has let it apply.
+func TestTheGuardDecidesWhileTheLogIsReplayedS17P11(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueueTest(t)
+		q.Lease = runningLease{q.around}
+		q.applier.published.Store(&openBuckets{index: 1000})
+		(&Node{shared: q.shared}).Guard(true, true, true)
+		_, applied := q.guard.over(spec.Ruleset{Services: []spec.Service{{Name: "web", Own: hashmode.NewSet(0)}}})
+		applied()
+		q.packet(1, "192.0.2.1:1")
+		expect(t, "verdict", q.after(time.Millisecond, 1), spec.Pass)
+	})
+}

@@ -127,3 +127,15 @@ func TestALeaderInDoubtOfItsHistoryGrantsNothingP40(t *testing.T) {
 		s.wantError("afterwards", s.renew(s.request("a")), nil)
 	})
 }
+
+func TestTheLeaderKeepsTheServicesBesideItsPeersClaimS12(t *testing.T) {
+	inScene(t, "b claims web", func(s *scene) {
+		s.history.Define("db", 4)
+		s.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossSurvive })
+		s.history.Replan()
+		s.parts.claimant, s.parts.silent = "b", true
+		s.enterClaim(s.t.Context())
+		s.want("a's buckets of web", s.history.Counts("web")["a"], 0)
+		s.want("a's buckets of db", s.history.Counts("db")["a"], 2)
+	})
+}

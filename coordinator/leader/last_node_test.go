@@ -2,6 +2,7 @@ package leader
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -105,6 +106,7 @@ func TestARivalIsSparedUntilItCouldHaveReturnedL6(t *testing.T) {
 // The claim is committed as the death of b, which has rebooted during a restart.
 func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 	const restart = 20 * sceneLease
+	const settled = 2 * sceneLease // the wait for a former leader's grants is over
 	for name, c := range map[string]struct {
 		change func(*protocol.Renewal)
 		over   bool
@@ -116,6 +118,7 @@ func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 	} {
 		inScene(t, name, func(s *scene) {
 			s.history.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "b", For: restart, Process: 1}})
+			time.Sleep(settled)
 			claim := s.request("a")
 			claim.Claims, claim.LastNode = true, true
 			s.wantError("the claimant", s.renew(claim), errClaims)
@@ -127,7 +130,7 @@ func TestAClaimDoesNotWaitForARestartLeaseThatIsOverL6V4(t *testing.T) {
 				s.wantDeathAfter(sceneWait)
 				return
 			}
-			time.Sleep(restart)
+			time.Sleep(restart - settled)
 			s.want("dead during its restart lease", s.declaresB(), false)
 		})
 	}
@@ -144,5 +147,37 @@ func TestRefusedRequestsDoNotDelayTheDeathThatAClaimNeedsL6(t *testing.T) {
 		s.wantError("the claimant", s.renew(claim), errClaims)
 		s.wantError("during the claim", s.renew(r), errLastNodeServes)
 		s.wantDeathAfter(sceneWait - sceneLease/2)
+	})
+}
+
+func TestANodeThatHasNeverLedNotesNoRestartL6V4(t *testing.T) {
+	h := coordtest.ShorterLease(t)
+	l := &Leader{store: coordtest.NewStore(h), timing: protocol.Timing{Lease: sceneLease}}
+	now := time.Now()
+	_ = l.checkLastNode(now, protocol.Renewal{Node: "a", ServerID: "id-a", LastNode: true})
+	err := l.checkLastNode(now, protocol.Renewal{Node: "b", ServerID: "id-b", NoLease: true, Process: 2})
+	if !errors.Is(err, errLastNodeServes) || len(l.leases.nodes) > 0 {
+		t.Errorf("b gets %v, and the table has %v", err, l.leases.nodes)
+	}
+}
+
+func TestRivalsThatRunKeepTheServicesBesideALastNodesClaimL6(t *testing.T) {
+	inScene(t, "b and c ask, and d is silent", func(s *scene) {
+		s.history.Join("c", 1)
+		s.history.Join("d", 1)
+		s.history.Define("db", 4)
+		s.history.Change("web", func(d *cluster.Definition) { d.QuorumLoss = cluster.QuorumLossLastNode })
+		s.history.Replan()
+		for range 6 {
+			for _, node := range []string{"a", "b", "c"} {
+				r := s.request(node)
+				r.Claims, r.LastNode, r.NoLease = node == "a", node == "a", node != "a"
+				_ = s.renew(r) // refused until the log has the claim
+			}
+			time.Sleep(sceneLease / 2)
+			s.enterClaim(s.t.Context())
+		}
+		s.want("web", fmt.Sprint(s.history.Counts("web")), "map[a:4]")
+		s.want("db", fmt.Sprint(s.history.Counts("db")), "map[a:2 b:1 c:1]")
 	})
 }

@@ -36,6 +36,12 @@ func TestWhenANodeAsksItsLeader(t *testing.T) {
 		expect(t, "suspended", u.Suspended(), false)
 		expect(t, "requests", u.askedAt(ordinary), "50 50 550 550")
 	})
+	withHolder(t, "not while it abstains", func(t *testing.T, u *holding) {
+		u.Abstains = func() bool { return time.Since(u.began) < 510*ms }
+		u.start(t)
+		u.until(560 * ms)
+		expect(t, "requests", u.askedAt(ordinary), "550 550")
+	})
 	withHolder(t, "not after it has quit", func(t *testing.T, u *holding) {
 		u.start(t)
 		expect(t, "error", u.Quit(), nil)

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -124,5 +125,16 @@ func TestARivalKeepsTheServicesBesideAClaimL6(t *testing.T) {
 		if counts := h.Counts("web"); counts["a"] != kept || counts["b"] != 6-kept || all != (kept == 0) {
 			t.Errorf("%s: the nodes have %v; all moves remain: %v", value, counts, all)
 		}
+	}
+}
+
+func TestAMoveOfSparedBucketsAloneIsLeftOutL6(t *testing.T) {
+	h := coordtest.ShorterLease(t)
+	h.Pin("0-1", "a")
+	h.Pin("2-3", "b")
+	spared, other := cluster.Move{Service: "web", Buckets: "0-1", To: "c"}, cluster.Move{Service: "web", Buckets: "2-3", To: "c"}
+	rest, all := plan.BesideClaim(h.State, []cluster.Move{spared, other}, []string{"a"})
+	if all || !reflect.DeepEqual(rest, []cluster.Move{other}) {
+		t.Errorf("%+v remain; those are all: %v", rest, all)
 	}
 }

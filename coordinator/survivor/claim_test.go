@@ -159,6 +159,25 @@ func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
 	}.check(t, "claim", "renew", "lease")
 }
 
+// The leader counts from the request, so a grant that has come late ends before the claim's lease.
+func TestACommittedClaimEndsWithItsGrantS12(t *testing.T) {
+	lateGrant := do(follows, peerSays(flags{leads: true}), func(w *world) { w.grant(time.Now().Add(120 * time.Millisecond)) })
+	stories{
+		"the lease is cut": {do(claimer, lateGrant, loggedDead("b"), wait(200)), `0 close, end; 120 lease false`},
+		"the map waits for that": {
+			do(claimer, fails("renew"), lateGrant, loggedDead("b"), wait(70), works("renew"), wait(130)),
+			`100 close, end; 120 lease false`,
+		},
+	}.check(t, "claim", "lease")
+}
+
+func TestAClaimantHearsNobodyUntilAClientComesS17L4(t *testing.T) {
+	stories{
+		"one of two":  {do(wait(800), clientsCome, wait(500)), `10 HearsNobody false; 500 HearsNobody true; 910 HearsNobody false`},
+		"a last node": {do(ofThree, wait(1700), clientsCome, wait(500)), `10 HearsNobody false; 1600 HearsNobody true; 1950 HearsNobody false`},
+	}.check(t, "HearsNobody")
+}
+
 // A voter whose port opens waits only half an interval for the reply. Then it accepts the claimant's clients.
 func TestAClaimantRepliesWhileItsRulesAreWrittenS17(t *testing.T) {
 	writes := do(takes("open", 910), wait(500), fromHere)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -305,7 +306,8 @@ func (w *world) EndClaim() {
 func (w *world) AnswerAll(_ context.Context, st *cluster.State) error {
 	step := words("open close", st != nil, st == nil)
 	newest := w.Newest()
-	w.check(st == nil || st == newest && read(w, &w.announced), "rules of an old state, or before the announcement")
+	isNewest := st == newest || newest.Nodes[w.self].Out && reflect.DeepEqual(st, newest.WithIn(w.self))
+	w.check(st == nil || isNewest && read(w, &w.announced), "rules of an old state, or before the announcement")
 	w.delay(step)
 	defer w.lock()()
 	err := w.try("claim", step)

@@ -274,6 +274,32 @@ func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
 		m.want("subject", m.Warnings()[0].Subject, "dns")
 		m.want("text", m.Warnings()[0].Text, "service dns: ufw blocks udp/53, so this node's clients get no answer: allow it")
 	})
+	for want, ports := range map[string][]string{
+		"service dns: ufw blocks udp/53, so this node's clients get no answer: allow it": {"tcp/53", "udp/53"},
+		"service dns: ufw blocks tcp/53, so only open connections are served: allow it":  {"tcp/53"},
+	} {
+		onMachine(t, "connections go on at tcp/53", func(m *machine) {
+			m.obstacles, m.b, m.connected = closed(ports...), peer{}, true
+			m.obstacles[0].SparesOpen = true
+			m.start()
+			m.want("text", m.Warnings()[0].Text, want)
+		})
+	}
+}
+
+// A standby may keep its port closed for months.
+func TestAClosedPortWithoutAServerLetsTheMonitorRestF4(t *testing.T) {
+	onMachine(t, "for a minute", func(m *machine) {
+		steps := 0
+		m.obstacles, m.servers = closed("udp/53"), nil
+		m.State = func() *cluster.State {
+			m.with(func() { steps++ })
+			return m.currentState()
+		}
+		m.start()
+		pass(time.Minute)
+		m.with(func() { m.want("more than two steps in a second", steps > 120, false) })
+	})
 }
 
 func TestWhenTheFirewallIsReadF1(t *testing.T) {
