@@ -174,6 +174,10 @@ func (w *lanWire) WatchClients(to []spec.Address) (bool, error) {
 	return len(to) > 0 && !read(w.m, &w.m.noClients), nil
 }
 
+func (w *lanWire) Watch(spec.Address) (spec.Outside, error) {
+	return spec.Outside{Clients: !read(w.m, &w.m.noUplink)}, nil
+}
+
 func (w *lanWire) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
 	watches, drops := slices.Contains(to, at.Addr), read(w.m, &w.m.dropsSegments)
 	return watches && !drops, watches && drops, nil
@@ -218,7 +222,6 @@ func (*lanWire) ReplyRoute(spec.Address) (spec.ReplyRoute, error) {
 
 func (*lanWire) RepliesBy(spec.Address, string, []netip.Addr) ([]netip.Addr, error) { return nil, nil }
 
-func (*lanWire) Watch(spec.Address) (spec.Outside, error)                    { return spec.Outside{Clients: true}, nil }
 func (*lanWire) Unwatch(spec.Address)                                        {}
 func (*lanWire) Gateway(spec.Address) (spec.GatewayState, error)             { return spec.GatewayNone, nil }
 func (*lanWire) GatewayOf(spec.Address) netip.Addr                           { return netip.Addr{} }

@@ -21,11 +21,13 @@ import (
 
 // disk is what a machine's store keeps.
 type disk struct {
-	logged  *cluster.State
-	term    uint64
-	armed   bool
-	saved   []byte // the roles
-	process int64
+	logged    *cluster.State
+	term      uint64
+	armed     bool
+	saved     []byte // the roles
+	process   int64
+	pendingIn bool
+	losses    []raftstore.Loss
 }
 
 const (
@@ -214,10 +216,23 @@ func (s *lanStore) Process() int64 {
 	return read(s.m, &s.m.process)
 }
 
-// The log of a lan has no entries to compare, so the simulation tests an `earshot in` without a quorum.
-func (s *lanStore) SetPendingIn() error                   { return errors.ErrUnsupported }
-func (s *lanStore) PendingIn() bool                       { return false }
-func (s *lanStore) AwaitLeadersLog(context.Context) error { return nil }
+// The log of a lan has no entries to compare, so Propose settles a pending in.
+func (s *lanStore) SetPendingIn() error {
+	return s.write(func() {
+		s.m.pendingIn = true
+		s.signal()
+	})
+}
+
+func (s *lanStore) PendingIn() bool          { return read(s.m, &s.m.pendingIn) }
+func (s *lanStore) Losses() []raftstore.Loss { return read(s.m, &s.m.losses) }
+
+func (s *lanStore) AwaitLeadersLog(context.Context) error {
+	if read(s.m, &s.m.logLags) {
+		return errors.New("the log lags")
+	}
+	return nil
+}
 
 func (s *lanStore) SetArmed(armed bool) error {
 	if read(s.m, &s.m.diskHangs) > 0 {
@@ -260,6 +275,9 @@ func (s *lanStore) Propose(ctx context.Context, c cluster.Command) (uint64, erro
 		l.onCommit(l.history.State, c)
 	}
 	err := l.history.Apply(c)
+	if err == nil && c.SetOut != nil {
+		l.node(c.SetOut.Node).pendingIn = false
+	}
 	l.replicate()
 	return l.history.State.Index, err
 }
@@ -336,7 +354,6 @@ func (s *lanStore) FetchState(context.Context) error         { return nil }
 func (s *lanStore) ConfirmVote(context.Context) error        { return nil }
 func (s *lanStore) TestDisk(context.Context) error           { return nil }
 func (s *lanStore) SharesHistory(context.Context) bool       { return true }
-func (s *lanStore) Losses() []raftstore.Loss                 { return nil }
 func (s *lanStore) ClearLosses() error                       { return s.unexpected("ClearLosses", "") }
 func (s *lanStore) Resign()                                  {}
 func (s *lanStore) Expel(_ context.Context, id string) error { return s.unexpected("Expel", id) }

@@ -85,6 +85,8 @@ type faults struct {
 	portsClosed, refusesClients, dropsSegments bool
 	wrongSource                                bool // replies leave from another address
 	noClients                                  bool
+	noUplink                                   bool // the segment test sees neither a client nor a gateway
+	logLags                                    bool // it cannot make sure that it has all of the leader's log
 }
 
 // An agent is one process.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"earshot/hashmode"
 	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
+	"earshot/raftstore/transport"
 )
 
 // addService has the seed as the last byte of its address, too.
@@ -210,6 +212,9 @@ func TestWhatCountsAsLostP41(t *testing.T) {
 	out := func(m *meeting) { m.peer.state.Nodes["b"] = cluster.Node{Out: true} }
 	removed := func(m *meeting) { m.peer.state.Removed = map[string]bool{"db": true} }
 	hasOrders := func(m *meeting) { m.peer.HasOrder = true }
+	both := func(m *meeting) { m.peer.state.Services = m.Newest().Services }
+	slow := func(m *meeting) { m.before = func() { time.Sleep(transport.DialTimeout(testLease) + testLease/2) } }
+	garbled := func(m *meeting) { m.client = &http.Client{Transport: fixedAnswer(`{"has_order":true,"has_order":1}`)} }
 	served := ending{err: ErrRolledBack, served: true}
 	for name, c := range map[string]struct {
 		twists []twist
@@ -220,6 +225,9 @@ func TestWhatCountsAsLostP41(t *testing.T) {
 		"an image":                  {[]twist{out, hasOrders}, served, ""},
 		"the winner cannot tell":    {[]twist{out}, served, "b was in"},
 		"or does not answer":        {[]twist{out, hasOrders, failing(1, errSilent)}, served, "b was in"},
+		"or sends nonsense":         {[]twist{out, garbled}, served, "b was in"},
+		"it answers late":           {[]twist{out, hasOrders, slow}, served, ""},
+		"a service that both have":  {[]twist{database(), both}, served, ""},
 		"a removed node's settings": {[]twist{out}, ending{err: ErrForgotten}, ""},
 		"its service":               {[]twist{database()}, ending{err: ErrForgotten}, gone},
 		"a service with clients":    {[]twist{database(), hasOrders}, served, gone + " [db]"},
@@ -231,8 +239,53 @@ func TestWhatCountsAsLostP41(t *testing.T) {
 			c.end.winner, c.end.at = m.peer, "b"
 			m.wantError(m.noteLoss(m.lossBy(m.t.Context(), c.end)), nil)
 			m.want("noted", wordsOf(m.Losses()), c.want)
+			m.want("there is a note", len(m.Losses()) > 0, c.want != "")
 			m.want("without a comparison", m.lossBy(m.t.Context(), ending{err: ErrCopied}) == nil, true)
 		})
+	}
+}
+
+// A fixedAnswer is the body of each response.
+type fixedAnswer string
+
+func (a fixedAnswer) RoundTrip(*http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	_, err := w.WriteString(string(a))
+	return w.Result(), err
+}
+
+func TestAnEndingKnowsWhetherItsNodeServedP41(t *testing.T) {
+	for _, answers := range []bool{false, true} {
+		inMeeting(t, fmt.Sprint(answers), nil, func(m *meeting) {
+			m.answers = answers
+			hasEnded(m)
+			m.want("served", (<-m.past.ending).served, answers)
+		})
+	}
+}
+
+func TestALossOutlastsItsHistoryP41(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := openNew(t)
+		err := s.replaceHistory(ending{winner: historyOf("B", "BC", "BC"), at: at(2), loss: &Loss{Changes: []string{"x"}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := wordsOf(reopen(t, s).Losses())
+		if got != "x" {
+			t.Errorf("it has noted %q", got)
+		}
+	})
+}
+
+func TestLostServicesAreNamedInOrderP41(t *testing.T) {
+	lost := cluster.NewState()
+	for _, name := range strings.Split("qwertyuiopasdfghjkl", "") {
+		lost.Services[name] = serviceWith(t, "a", "")
+	}
+	got := lostChanges(lost, cluster.NewState())
+	if len(got) != len(lost.Services) || !slices.IsSorted(got) {
+		t.Errorf("%q", got)
 	}
 }
 

@@ -23,6 +23,7 @@ func TestWhatSettlesAPendingInS24(t *testing.T) {
 	}{
 		"the out that the node knew":   {[]entry{{5, 2, out("a")}}, 5, false},
 		"the out of another node":      {[]entry{{5, 2, out("a")}, {6, 3, out("b")}}, 6, false},
+		"a command of another kind":    {[]entry{{5, 2, out("a")}, {6, 3, cluster.Command{NoOp: &cluster.NoOp{}}}}, 6, false},
 		"a later out":                  {[]entry{{5, 2, out("a")}, {6, 2, out("a")}, {7, 3, out("b")}}, 7, true},
 		"a later in":                   {[]entry{{5, 2, out("a")}, {6, 3, cluster.Command{SetOut: &cluster.SetOut{Node: "a"}}}}, 6, true},
 		"an out in a replaced end":     {[]entry{{3, 2, out("b")}, {4, 3, out("a")}, {5, 3, out("b")}}, 5, true},

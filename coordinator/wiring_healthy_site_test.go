@@ -1,0 +1,144 @@
+package coordinator
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"earshot/coordinator/api"
+	"earshot/coordinator/event"
+	"earshot/internal/warning"
+	"earshot/raftstore"
+	"earshot/raftstore/cluster"
+)
+
+func TestWiredInWithoutAQuorumIsCommittedBeforeTheClaimS24(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		a, b := l.node("a"), l.node("b")
+		l.start()
+		l.commit(cluster.Command{SetOut: &cluster.SetOut{Node: "b", Out: true}})
+		l.awaitShares("web", "a6")
+		a.powerOff()
+		_, err := b.agent.server.SetOut(t.Context(), api.WishRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.awaitShares("web", "b6")
+
+		b.suffer(faults{logLags: true})
+		take(b, &b.renewals)
+		a.start()
+		l.keepsShares(6*lanLease, "web", "b6")
+		if asked := read(b, &b.renewals); len(asked) > 0 {
+			t.Errorf("b asks for a lease while the log has it out: %+v", asked[0])
+		}
+		b.suffer(faults{})
+		l.awaitShares("web", "a3 b3")
+	})
+}
+
+func TestWiredStatusKnowsWhetherANodeIsArmedS7(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		b := l.node("b")
+		b.start()
+		l.throughout(4*lanLease, "b is not armed", func() bool { return !b.facts().Armed() })
+		l.node("a").start()
+		l.await("b is armed", b.facts().Armed)
+	})
+}
+
+func TestWiredClaimantHearsNobodyUntilAClientComesS17(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossSurvive), func(t *testing.T, l *lan) {
+		b := l.node("b")
+		l.start()
+		b.suffer(faults{noClients: true})
+		l.node("a").powerOff()
+		l.await("b hears nobody", func() bool { return b.status().Cluster.HearsNobody })
+		b.suffer(faults{})
+		l.await("a client confirms the claim", func() bool { return !b.status().Cluster.HearsNobody })
+	})
+}
+
+func TestWiredRecoveryLearnsThatTheLastAgentHeardNobody(t *testing.T) {
+	for last, want := range map[event.Type]bool{event.Warning: true, event.Cleared: false} {
+		dir := t.TempDir()
+		e := event.Event{Time: time.Now(), Type: last}
+		e.Code = warning.Survivor.Code
+		line, err := json.Marshal(e)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, historyFile), append(line, '\n'), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := HeardNobody(dir); got != want {
+			t.Errorf("after the event %s: %v", last, got)
+		}
+	}
+}
+
+func TestWiredLostServiceIsTakenAlongAndWarnedOfP41(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		b := l.node("b")
+		b.losses = []raftstore.Loss{{Node: "b", Services: []cluster.Definition{service("mail", cluster.QuorumLossFence)}}}
+		l.start()
+		l.awaitShares("mail", "a3 b3")
+		if len(b.warns(warning.HistoryLost)) != 1 {
+			t.Errorf("b warns of %q", b.facts().Report().Problems)
+		}
+	})
+}
+
+func TestWiredStoreLearnsWhetherItsNodeServesP41(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		b := l.node("b").agent
+		l.await("b answers", b.Answers)
+		l.node("a").powerOff()
+		l.await("b has lost its lease", func() bool { return !b.Answers() })
+	})
+}
+
+func TestWiredGraceWaitsWhileNoClientReachesItsNodeG3O9(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		a := l.node("a")
+		n := a.facts()
+		waits := func() bool { return time.Since(n.CutOff("web")) == 0 }
+		a.suffer(faults{noUplink: true})
+		l.throughout(4*lanLease, "the grace waits", waits)
+		l.await("idle clients are probed", n.doubts)
+		a.suffer(faults{})
+		l.await("the grace runs, without probes", func() bool { return !waits() && !n.doubts() })
+
+		n.ready.SetUnreachable(map[string]string{"web": "interface eth1 has no carrier"})
+		if at := n.CutOff("web"); !at.IsZero() {
+			t.Errorf("a leader that is known to be cut off delays the grace of a role until %v", at)
+		}
+	})
+}
+
+func TestWiredEndOfAPartitionIsNotedG3(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		a, b := l.node("a"), l.node("b")
+		b.suffer(faults{noBeacons: true})
+		time.Sleep(10 * lanLease)
+		repaired := time.Now()
+		b.suffer(faults{})
+		l.await("a has rejoined b", func() bool { return !a.facts().rejoined().Before(repaired) })
+	})
+}
+
+func TestWiredRoutesAreJudgedByTheWatchOverClientsF4(t *testing.T) {
+	onLAN(t, "ab", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.node("b").configure = func(c *Config) { c.Handshakes = nil }
+		l.start()
+		with, without := l.node("a").facts(), l.node("b").facts()
+		if with.segment.Clients != with.handshakes || without.segment.Clients != nil {
+			t.Errorf("the segment test asks %T, and without that watch %T", with.segment.Clients, without.segment.Clients)
+		}
+	})
+}
