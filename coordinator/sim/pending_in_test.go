@@ -352,6 +352,10 @@ func TestTheVoterReturnsWithoutTCPAfterSuchAnInS24(t *testing.T) {
 		powerOn()
 		w.connect(hashmode.Range(0, webBuckets-1), 12*time.Second)
 		w.staysServed(5 * time.Second)
+		voter := w.allBut(n)[0]
+		if voter.running().store.State().Nodes[voter.name].Failed {
+			w.checker.fail("the log has the claim of %s, which is out", n.name)
+		}
 		connect()
 		w.staysServed(5 * time.Second)
 		w.wantOut(n, false)
