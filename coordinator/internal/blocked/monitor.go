@@ -223,6 +223,7 @@ func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
 	if f.disprovedBy(came, served) {
 		return fact{}, false
 	}
+	f.ofRole = m.state.Services[f.Service].OneActive()
 	used := m.isUsed(f.Port)
 	f.follow(time.Now(), used)
 	one := fact{Obstacle: f.Obstacle, settled: f.settled || yielded, used: used, tried: came.After(f.since)}

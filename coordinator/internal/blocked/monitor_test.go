@@ -266,6 +266,33 @@ func TestOpenConnectionsKeepAClosedPortUntilAClientFailsF4(t *testing.T) {
 	}
 }
 
+func TestAScriptGetsLongerBesideTheConnectionsOfARoleF1(t *testing.T) {
+	for name, c := range map[string]struct {
+		active     string
+		sparesOpen bool
+		want       time.Duration
+	}{
+		"one active node":         {cluster.ActiveOne, true, roleSettleTime},
+		"its connections are cut": {cluster.ActiveOne, false, settleTime},
+		"equal peers":             {"", true, settleTime},
+	} {
+		onMachine(t, name, func(m *machine) {
+			dns := m.cluster.Services["dns"]
+			dns.Active = c.active
+			m.cluster.Services["dns"] = dns
+			m.start()
+			pass(aWhile)
+			rules := closed("tcp/53")
+			rules[0].SparesOpen = c.sparesOpen
+			m.load(rules)
+			pass(c.want)
+			m.want("before that time", m.shows(), "failing")
+			pass(3 * busyStep)
+			m.want("after it", m.shows(), "yields failing")
+		})
+	}
+}
+
 func TestTheWarningNamesAPortThatIsSureToFailF3(t *testing.T) {
 	onMachine(t, "the other one admits the nodes", func(m *machine) {
 		m.obstacles, m.b = closed("tcp/53", "udp/53"), peer{}

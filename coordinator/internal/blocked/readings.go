@@ -14,6 +14,9 @@ import (
 const (
 	// settleTime is how long an obstacle must last. A script may drop everything while it loads its rules.
 	settleTime = 1500 * time.Millisecond
+	// roleSettleTime is that time for an active node whose open connections pass. A move would reset them all, so a script
+	// gets as long as the 5 s for a closed port allow.
+	roleSettleTime = 3500 * time.Millisecond
 	// longestReload is that time for a firewall that shows its reload. One that takes longer has failed.
 	longestReload = 30 * time.Second
 	// Readings take one part in readShare of one CPU, over readWindow. Container engines change rules all day.
@@ -35,12 +38,16 @@ type finding struct {
 	since   time.Time
 	settled bool
 	idle    bool // the port was not in use at the last look
+	ofRole  bool // its service has one active node
 }
 
 // lasted reports that the finding is no reload.
 func (f finding) lasted(now time.Time) bool {
 	if f.Loading {
 		return now.Sub(f.since) >= longestReload
+	}
+	if f.ofRole && f.SparesOpen {
+		return now.Sub(f.since) >= roleSettleTime
 	}
 	return now.Sub(f.since) >= settleTime
 }
@@ -78,7 +85,7 @@ func (r *readings) note(began time.Time, cpu time.Duration, all []obstacle.Obsta
 		f := finding{Obstacle: o, since: began, settled: r.last.IsZero() && !o.Loading}
 		i := slices.IndexFunc(before, func(was finding) bool { return was.Port == o.Port && was.Kind == o.Kind && was.Loading == o.Loading })
 		if i >= 0 {
-			f.since, f.idle = before[i].since, before[i].idle
+			f.since, f.idle, f.ofRole = before[i].since, before[i].idle, before[i].ofRole
 			f.settled = before[i].settled || f.lasted(began)
 		}
 		r.found = append(r.found, f)
