@@ -72,13 +72,14 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 			a.claimed, a.told = asked.state, false
 			a.graces.setClaim(asked.state)
 		}
+		began := time.Now()
 		err := a.apply()
 		if asked.done != nil {
 			asked.done <- err
 		}
 		a.note(err)
 		a.Readiness.SetUnreachable(a.unreachable())
-		if wait := a.untilNext(err); wait > 0 {
+		if wait := a.untilNext(began, err); wait > 0 {
 			due.Reset(wait)
 		}
 		if err != nil || !a.told {
@@ -115,10 +116,10 @@ func (a *applier) start() error {
 	return nil
 }
 
-// untilNext is the time until something has to be done without any news; 0 for never.
-func (a *applier) untilNext(err error) time.Duration {
+// untilNext is the time until something has to be done without any news; 0 for never. began is when the last attempt did.
+func (a *applier) untilNext(began time.Time, err error) time.Duration {
 	var wait time.Duration
-	if next := a.newBuckets.next(); !next.IsZero() {
+	if next := a.newBuckets.next(began); !next.IsZero() {
 		wait = max(time.Until(next), time.Nanosecond)
 	}
 	if a.claimed != nil && slices.ContainsFunc(a.last.Services, func(s spec.Service) bool { return s.Single }) {

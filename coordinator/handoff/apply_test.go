@@ -8,6 +8,7 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/protocol"
+	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -83,5 +84,18 @@ func TestAProofWritesNothingToTheKernel(t *testing.T) {
 				t.Errorf("the node says that it has map %d, the newest is %d", applied, newest)
 			}
 		}
+	})
+}
+
+// A claim begins within a lease of a handoff, so nothing looks at the new buckets again.
+func TestTheApplierRestsWhenTheTimeOfNewBucketsIsOverP24(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &applier{newBuckets: newBuckets{time: time.Second, since: bucketsBy[time.Time]{}}}
+		a.newBuckets.since.put(time.Now(), "web", hashmode.NewSet(0))
+		began := time.Now()
+		expect(t, "the wait at first", a.untilNext(began, nil), time.Second)
+		time.Sleep(time.Second)
+		expect(t, "the time ends during an attempt", a.untilNext(began, nil), time.Nanosecond)
+		expect(t, "after the next attempt", a.untilNext(time.Now(), nil), 0)
 	})
 }

@@ -44,11 +44,13 @@ func (n *newBuckets) look(st *cluster.State, node string, known protocol.Progres
 	return fresh
 }
 
-// next is when the time of the next bucket is over; zero if there is none.
-func (n *newBuckets) next() time.Time {
+// next is the first time after a moment at which that of a bucket is over; zero if there is none. Earlier ones are left
+// over if the applier has not looked, as during a claim. To wait for them would be a busy loop.
+func (n *newBuckets) next(after time.Time) time.Time {
 	var first time.Time
 	for since := range n.since {
-		if at := since.Add(n.time); first.IsZero() || at.Before(first) {
+		at := since.Add(n.time)
+		if at.After(after) && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}
