@@ -83,7 +83,7 @@ linters:
             - {pkg: github.com/mdlayher, desc: "nft alone talks to the kernel"}
   exclusions:
     rules:
-      - path: ^(cmd|e2e|internal/testrun|internal/seeded|internal/mutants|internal/longtests)/
+      - path: ^(cmd|e2e|internal/devtools)/
         text: only cmd ends the process
       # TestMain ends the process; inside testing/synctest, sleeping takes no time.
       - path: _test\.go$

@@ -69,7 +69,7 @@ help: ## list the targets
 
 # Every tier runs all its steps, also after a failure, and ends with a summary. Its log stays in LOGS.
 LOGS    ?= bin/test-logs
-TESTRUN  = $(GO) run ./internal/testrun -log $(LOGS)/$@.json
+TESTRUN  = $(GO) run ./internal/devtools/testrun -log $(LOGS)/$@.json
 GOTEST   = $(GO) test -json -vet=off
 # How many places the end-to-end tests share. A lab that mostly waits takes one, and a busy one three.
 E2E_PARALLEL ?= $(if $(filter 1 2,$(shell nproc)),6,8)
@@ -78,7 +78,7 @@ HEAVY_PARALLEL = $(shell echo $$(( ($(E2E_PARALLEL) + 1) / 2 )))
 # The unit tier leaves out what needs the kernel (it imports nfttest), Git's history, or minutes of CPU time,
 # and the tools whose tests build programs.
 UNIT     = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | \
-             grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/(release|mutants|seeded|testrun))[ /]' | cut -d' ' -f1)
+             grep -Ev '/nfttest|^earshot/(e2e|coordinator/sim|internal/devtools/(release|mutants|seeded|testrun))[ /]' | cut -d' ' -f1)
 # These start no goroutine, and their long computations are ten times slower under the race detector.
 PURE     = earshot/hashmode earshot/raftstore/cluster earshot/coordinator/plan earshot/cmd/earshot/importer
 NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
@@ -86,7 +86,7 @@ NOT_E2E  = $(shell $(GO) list ./... | grep -v /e2e)
 BUBBLES  = $(shell $(GO) list -f '{{.ImportPath}} {{.Name}} {{.TestImports}} {{.XTestImports}}' ./... | \
              grep testing/synctest | grep -Ev '^[^ ]* main |^earshot/e2e' | cut -d' ' -f1)
 SEED    ?= 1
-SEEDED   = $(GO) run ./internal/seeded -seed $(SEED)
+SEEDED   = $(GO) run ./internal/devtools/seeded -seed $(SEED)
 NEED_ROOT = @test "$$(id -u)" = 0 || { echo "make $@ needs root: run it with sudo, or run make test" >&2; exit 1; }
 
 # Of the simulation, make test runs the schedules of the rules for leases and moves, and make integration the others.
@@ -106,8 +106,8 @@ LEFT_OUT = echo "Left out: a drain and a failover on the real kernel. They need 
 # The linter runs gofmt and vet, too.
 check: ## run what is cheap and often fails: gofmt, vet, the linter, the exported names, the lists of mutants
 	@$(TESTRUN) \
-	  '$(GOTEST) -count=1 -short ./internal/release &' \
-	  '$(GOTEST) -count=1 -run TestTheListsMatchTheCode ./internal/mutants &' \
+	  '$(GOTEST) -count=1 -short ./internal/devtools/release &' \
+	  '$(GOTEST) -count=1 -run TestTheListsMatchTheCode ./internal/devtools/mutants &' \
 	  '$(GO) run $(GOLANGCI) run'
 
 # Most tests wait for elections and leases, so more of them run at a time than there are cores.
@@ -135,7 +135,7 @@ CPU_STEPS = \
   '$(SEEDED) earshot/coordinator/sim -json -vet=off -count=1 -short -run="^TestHunt\$$" -timeout=1h $(TESTFLAGS) -sim.bursts=40 &'
 # The end-to-end tests have real leases, so nothing runs beside them at their priority.
 LAB_STEPS = \
-  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) earshot/coordinator/sim earshot/internal/release,$(NOT_E2E))' \
+  '$(GOTEST) -count=1 -short -p 3 -parallel 8 -timeout 15m $(TESTFLAGS) $(filter-out $(UNIT) earshot/coordinator/sim earshot/internal/devtools/release,$(NOT_E2E))' \
   '$(GOTEST) -count=1 -short -p 1 -parallel $(E2E_PARALLEL) -timeout 30m $(TESTFLAGS) ./e2e/...'
 
 integration: ## run the short tests of kernel, clusters and releases, as root
@@ -146,14 +146,14 @@ BURSTS ?= 2000
 sweep: MINUTES ?= 0
 sweep: ## hunt with BURSTS=2000 bursts of random faults under a new seed; with SEEDS=200 or 41-60, run the simulated tests under these
 ifeq ($(SEEDS)$(PACKAGES)$(findstring -run,$(TESTFLAGS)),)
-	@$(GO) run ./internal/seeded -seed $(if $(filter file,$(origin SEED)),$$(date +%s),$(SEED)) ./coordinator/sim \
+	@$(GO) run ./internal/devtools/seeded -seed $(if $(filter file,$(origin SEED)),$$(date +%s),$(SEED)) ./coordinator/sim \
 	  -vet=off -count=1 -timeout=0 -v -run '^TestHunt$$' -sim.bursts=$(BURSTS) -sim.minutes=$(MINUTES) $(TESTFLAGS)
 else
-	@$(GO) run ./internal/seeded -sweep $(or $(SEEDS),200) $(or $(PACKAGES),$(BUBBLES)) -short $(TESTFLAGS)
+	@$(GO) run ./internal/devtools/seeded -sweep $(or $(SEEDS),200) $(or $(PACKAGES),$(BUBBLES)) -short $(TESTFLAGS)
 endif
 
 mutants: ## change the safety code in small ways, and list the changes that no test notices (PACKAGES, MUTANTFLAGS=-h)
-	@$(GO) run ./internal/mutants $(MUTANTFLAGS) $(PACKAGES) $(PACKAGE)
+	@$(GO) run ./internal/devtools/mutants $(MUTANTFLAGS) $(PACKAGES) $(PACKAGE)
 
 # Go fuzzes one target at a time, so they share the time.
 FUZZED = $(shell grep -roE --include='*_test.go' '^func Fuzz\w+' cmd coordinator hashmode internal nft raftstore | sed -E 's,/[^/]*:func ,:,' | sort)
@@ -177,7 +177,7 @@ machines: ## run the deb on Debian machines with systemd, as root: up to 45 minu
 	@$(TESTRUN) '$(GOTEST) -tags machines -count=1 -parallel $(HEAVY_PARALLEL) -timeout 2h $(TESTFLAGS) ./e2e/machines'
 
 # This runs a go test on what -short skips or shortens in some packages: $(call ON_LONG,PACKAGES,COMMAND,FLAGS).
-stories: ON_LONG = long=$$($(GO) run ./internal/longtests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
+stories: ON_LONG = long=$$($(GO) run ./internal/devtools/longtests $(1)) && $(2) $$long $(3) $(TESTFLAGS)
 # Long labs wait more than short ones, so they have more places.
 stories: PLACES = $(shell echo $$(( $(E2E_PARALLEL) * 5 / 3 )))
 # These need an idle machine, so they run before all else.
@@ -220,7 +220,7 @@ ci-race-build:
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps $(filter-out $(PURE),$(UNIT)) >/dev/null
 
 ci-tools: bin
-	$(GO) build -buildvcs=false -o bin/ ./internal/testrun ./e2e/withtools
+	$(GO) build -buildvcs=false -o bin/ ./internal/devtools/testrun ./e2e/withtools
 
 clean: ## remove bin/
 	rm -rf bin

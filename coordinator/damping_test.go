@@ -11,7 +11,7 @@ import (
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/plan"
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -15,7 +15,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/internal/writers"
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // addService adds a service at serviceAddr whose server is on all nodes.

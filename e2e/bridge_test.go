@@ -9,7 +9,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // Each of two nodes has its address on a bridge, as a host of virtual machines does. The nodes hear each other,

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // browser is Chromium on a client, which the test drives by the DevTools protocol.

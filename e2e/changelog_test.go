@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // releasedCommands returns the commands of a release's program.

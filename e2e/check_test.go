@@ -16,7 +16,7 @@ import (
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // snoopLimit is the time limit until a snooping bridge with a querier stops sending multicast

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // A containerHost is a fresh machine whose port 3000 leads to port 80 of a container, by DNAT alone.

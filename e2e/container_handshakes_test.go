@@ -9,7 +9,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // Its kernel would reset the SYN-ACK, and kube-proxy drops the segments that follow as invalid.

@@ -14,9 +14,9 @@ import (
 	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/supervisor"
-	"earshot/internal/testenv"
 )
 
 func noneFailed(t *testing.T, r duel.Result) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // pairOnInterfaces starts two nodes with `listen: eth1`. Each has an IPv6 address there, too.

@@ -16,7 +16,7 @@ import (
 	"earshot/e2e/internal/faultydisk"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // diskRate is the number of requests a second, of TCP and of UDP each.

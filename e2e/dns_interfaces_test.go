@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // DNS servers that are told to listen on an interface take the virtual IP for one of its addresses.

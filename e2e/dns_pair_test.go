@@ -17,7 +17,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 const dnsmasqWithName = dnsmasqUnit + " --address=/nas.home.arpa/192.168.56.5"

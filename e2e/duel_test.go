@@ -10,7 +10,7 @@ import (
 	"github.com/cilium/ebpf/features"
 
 	"earshot/e2e/internal/duel"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // duelCase is a site from init and join, and what happens to it: with -short, and else.

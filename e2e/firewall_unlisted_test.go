@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // Before Linux 5.16, and while lo is down, each renewal of the lease is a transaction. It restarts every listing,

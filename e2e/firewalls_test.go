@@ -10,7 +10,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // A firewall is another program that writes rules into a node's kernel.

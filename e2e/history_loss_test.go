@@ -9,7 +9,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // A history that works meets one from the past, and has a service that the other has never had.

@@ -17,7 +17,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func runOn(t *testing.T, n *lab.Node, line string) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 func TestImportWritesLastNodeUnlessAnOlderAgentRuns(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // A shape is a kind of old cluster. In its files, VIP is the virtual IP, N1 and N2 are the machines with the server, and N3 is a backend.

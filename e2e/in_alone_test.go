@@ -8,7 +8,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // outAndAlone takes the node without a vote out, and the voter's power away.

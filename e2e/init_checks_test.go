@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // This file shows with Debian's servers that the checks of `init` prevent no failover, and do not lock themselves out.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func mustSay(t *testing.T, output string, texts ...string) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/transport"
 )
 

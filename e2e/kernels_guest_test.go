@@ -20,7 +20,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // guestLease is the product's default. A guest's clock counts instructions, so a busy host costs no

@@ -13,7 +13,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // rotationLimit is the time limit for a key rotation, also after a crash.

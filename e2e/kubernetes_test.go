@@ -17,8 +17,8 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/guide"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/guide"
+	"earshot/internal/devtools/testenv"
 )
 
 // kubeLimit is the time limit for a program of Kubernetes to start on a busy machine.

@@ -18,7 +18,7 @@ import (
 	"earshot/coordinator/leader"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 var lateRounds = flag.Int("late-rounds", 1, "how often each node of each cluster returns in each way, without -short")

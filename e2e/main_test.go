@@ -9,7 +9,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 var labLease = flag.Duration("lease", testLease, "the lease of tests that name none")

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/guide"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/guide"
+	"earshot/internal/devtools/testenv"
 )
 
 // The sh blocks of these pages have commands for a running cluster. Each must succeed, in the page's order.

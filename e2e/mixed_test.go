@@ -11,7 +11,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // leads makes one of the nodes the leader. A leader that stops hands over to a node that runs, so the

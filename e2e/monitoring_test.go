@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // prometheus is a real one that runs on the client and scrapes all nodes.

@@ -9,7 +9,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // ovn is a chassis with the userspace datapath, which needs no kernel module. Its logical router is the nodes' gateway.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/guide"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/guide"
+	"earshot/internal/devtools/testenv"
 )
 
 // Prometheus and Alertmanager run on a client, with the manual's configs. Only the pager's URL differs.

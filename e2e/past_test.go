@@ -17,7 +17,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // Machines from the past: nodes that a recovery gave up, snapshots, images and clones.

@@ -10,7 +10,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // guests are two fresh machines with servers, in a hypervisor's network. Their clients are behind the default gateway.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/guide"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/guide"
+	"earshot/internal/devtools/testenv"
 )
 
 // A recipe is a section of docs/recipes.md, with what systemd and the package would do in the lab. The

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/secret"
-	"earshot/internal/testenv"
 )
 
 // reportOf returns the files of a node's report by name.

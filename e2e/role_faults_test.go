@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // survivorOfTwo has the active voter lose its power, and returns when the other node serves.

@@ -15,7 +15,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 var siteLease = flag.Duration("handshakes.lease", 0, "the lease of clusters behind a router; 0: that of the other tests")

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // Wi-Fi repeats a lost unicast frame, and no multicast frame.

@@ -9,7 +9,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 	"earshot/internal/warning"
 	"earshot/raftstore/transport"
 )

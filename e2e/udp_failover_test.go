@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/guide"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/guide"
+	"earshot/internal/devtools/testenv"
 )
 
 // ecmpRecipe is what these tests follow.

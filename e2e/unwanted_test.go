@@ -18,7 +18,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // A webSite is two machines with nginx, set up by init and join.

@@ -14,7 +14,7 @@ import (
 	"earshot/coordinator/api"
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // The one server of web1 and web2 fails its check on all nodes. Every report says that no client is served, and each

@@ -9,7 +9,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // After an upgrade, a node is taken out and switched off, and the agents restart with a further service in their

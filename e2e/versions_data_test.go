@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // An agent starts with a whole data directory of 0.3.0 or a later release. It has the rotated key and the

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // upgrade restarts a machine's agent with another program.

@@ -10,8 +10,8 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/release"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // releasedProgram returns the program of a release, which TestMain has built. Short runs meet only the latest

@@ -13,7 +13,7 @@ import (
 
 	"earshot/e2e/lab"
 	"earshot/e2e/load"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // flaskFarm is a server that handles one request at a time, each in five seconds.

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/frames"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"

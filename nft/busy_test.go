@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 	"earshot/nft/sysctl"

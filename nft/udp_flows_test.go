@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )

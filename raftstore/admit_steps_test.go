@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/jsonhttp"
-	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -3,7 +3,7 @@ package raftstore
 import (
 	"testing"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

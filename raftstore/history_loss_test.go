@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )

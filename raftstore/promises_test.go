@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"earshot/internal/devtools/testenv"
 	"earshot/internal/pledge"
-	"earshot/internal/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func TestWhoHasResignedCanLeadAgainP10(t *testing.T) {

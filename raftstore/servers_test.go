@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

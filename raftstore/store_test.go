@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"earshot/internal/mutants/switches"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/mutants/switches"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 	"earshot/raftstore/transport"
 )

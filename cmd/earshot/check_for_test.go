@@ -9,7 +9,7 @@ import (
 
 	"earshot/cmd/earshot/cmdtest"
 	"earshot/hashmode"
-	"earshot/internal/guide"
+	"earshot/internal/devtools/guide"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/guide"
+	"earshot/internal/devtools/guide"
 )
 
 // singledOut lists the sections whose tests know each command. If the number changes, extend the test.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"earshot/internal/guide"
+	"earshot/internal/devtools/guide"
 )
 
 // pages are the pages of the manual, by path, with their text.

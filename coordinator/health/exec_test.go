@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/coordinator/subprocess"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // The test binary becomes the programs that it starts, as the agent does.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func TestFile(t *testing.T) {

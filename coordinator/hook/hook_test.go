@@ -15,7 +15,7 @@ import (
 
 	"earshot/coordinator/event"
 	"earshot/coordinator/subprocess"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // patience is long, because the machine may be busy with other tests.

@@ -8,7 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/status"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -43,7 +43,7 @@
 // docs/internals/protocol.md has the rules, and the test that fails without each.
 //
 // Be aware:
-//   - A seed repeats a run only under internal/seeded: see docs/internals/contributing.md. With plain go test,
+//   - A seed repeats a run only under internal/devtools/seeded: see docs/internals/contributing.md. With plain go test,
 //     the order of goroutines and Raft's random times differ each time.
 //   - A process that is stopped gets no further than its next call outwards. Its timers still run
 //     until then. Raft's next step is a line in its log, so a stopped leader still leads when it

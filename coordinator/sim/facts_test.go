@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/api"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )

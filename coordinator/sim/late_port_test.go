@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/hashmode"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 
-// overlaySeed is the seed that internal/seeded gave to Go's runtime, or 1 without it.
+// overlaySeed is the seed that internal/devtools/seeded gave to Go's runtime, or 1 without it.
 func overlaySeed() (seed uint64, ok bool) {
 	seed, err := strconv.ParseUint(os.Getenv("SIMSEED"), 10, 64)
 	if err != nil {
@@ -45,7 +45,7 @@ func trace(t *testing.T, seed uint64) string {
 // and runs the seeds at the same time. If this fails, see docs/internals/contributing.md.
 func TestSeedsRepeat(t *testing.T) {
 	if _, ok := overlaySeed(); !ok {
-		t.Skip("seeds repeat only with the overlay: go run ./internal/seeded ./coordinator/sim")
+		t.Skip("seeds repeat only with the overlay: go run ./internal/devtools/seeded ./coordinator/sim")
 	}
 	var seeds []uint64
 	for seed := range uint64(option[int]("repeat")) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/protocol"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/raftstore/cluster"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // The test binary is its own helper, as the agent is. It becomes the program on another

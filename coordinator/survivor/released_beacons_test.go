@@ -3,7 +3,7 @@ package survivor
 import (
 	"testing"
 
-	"earshot/internal/beacontest"
+	"earshot/internal/devtools/beacontest"
 )
 
 func TestReleasedBeaconsOfTwoNodes(t *testing.T) {

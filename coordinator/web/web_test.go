@@ -20,7 +20,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/protocol"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // node is the node n1 that the pages are about.

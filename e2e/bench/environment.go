@@ -14,7 +14,7 @@ import (
 	"earshot/e2e/internal/duel"
 	"earshot/e2e/lab"
 	"earshot/hashmode"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/release"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // DefaultBin is the path of the earshot program, from the module's root.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // startVictim starts a second program with a lab of its own, and waits until its processes run. The

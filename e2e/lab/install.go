@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // installLimit is the time limit for all packages, on a busy machine.

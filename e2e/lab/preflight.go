@@ -13,7 +13,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // roleTry is the role of the child process that tries whether namespaces work.

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 const (

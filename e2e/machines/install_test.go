@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/release"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // The ways to install. e2e/packages has the container, and checks the files in the packages.

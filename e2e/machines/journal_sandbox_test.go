@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"earshot/coordinator/api"
-	"earshot/internal/guide"
+	"earshot/internal/devtools/guide"
 )
 
 const namesSandbox = "the sandbox of the systemd unit "

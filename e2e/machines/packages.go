@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/release"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/release"
+	"earshot/internal/devtools/testenv"
 )
 
 // version is that of the working tree's packages. The release's is older.

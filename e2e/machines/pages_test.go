@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/guide"
+	"earshot/internal/devtools/guide"
 )
 
 // A reader does what a page of the manual says. The page has three kinds of steps:

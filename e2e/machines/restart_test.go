@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // All agents restart, 0 to 3 s apart, as Ansible and unattended upgrades have them do.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // Suite is a release of Debian.

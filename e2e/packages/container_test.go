@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 var joinLine = regexp.MustCompile(`(?m)^  sudo earshot (join \S+ \S+)$`)

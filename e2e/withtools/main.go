@@ -3,7 +3,7 @@
 //	go run ./e2e/withtools [-long] go test ./nft/...
 //
 // What is missing is installed for that command alone: the machine stays as it is. What cannot be
-// installed is named, and its tests are skipped, or fail in CI. internal/testenv lists the tools.
+// installed is named, and its tests are skipped, or fail in CI. internal/devtools/testenv lists the tools.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 	"syscall"
 
 	"earshot/e2e/lab"
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func main() {

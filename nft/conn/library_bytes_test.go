@@ -14,7 +14,7 @@ import (
 )
 
 // TransactWith patches and sends what the library's test hook sees: each message once, without the
-// marks of the batch, and asking for an acknowledgement but for no echo. See internal/pinned.
+// marks of the batch, and asking for an acknowledgement but for no echo. See internal/devtools/pinned.
 func TestTheLibraryWritesKnownBytes(t *testing.T) {
 	messages, err := messagesOf(func(c *nftables.Conn) ([]netlink.Message, error) {
 		table := &nftables.Table{Name: "t", Family: nftables.TableFamilyINet}

@@ -11,7 +11,7 @@ import (
 	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
 
-	"earshot/internal/beacontest"
+	"earshot/internal/devtools/beacontest"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )

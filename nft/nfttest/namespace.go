@@ -18,7 +18,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 	"earshot/nft/conn"
 )
 

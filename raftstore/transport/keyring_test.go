@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func portWith(t *testing.T, keys ...Key) *Port {

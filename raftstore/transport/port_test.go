@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // I7: bad bytes and half-open connections cost no more than a log line.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func TestMemoryOfTheAgentStaysInRAM(t *testing.T) {

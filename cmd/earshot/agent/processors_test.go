@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // An agent has one processor while it has little to do, and all of them when it works.

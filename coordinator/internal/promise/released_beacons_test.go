@@ -3,7 +3,7 @@ package promise
 import (
 	"testing"
 
-	"earshot/internal/beacontest"
+	"earshot/internal/devtools/beacontest"
 )
 
 func TestReleasedBeaconsWithPromises(t *testing.T) {

@@ -3,7 +3,7 @@ package segment
 import (
 	"testing"
 
-	"earshot/internal/beacontest"
+	"earshot/internal/devtools/beacontest"
 )
 
 func TestReleasedBeaconsOfTheSegmentTest(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"earshot/coordinator/internal/segment"
-	"earshot/internal/beacontest"
+	"earshot/internal/devtools/beacontest"
 	"earshot/internal/incarnation"
 	"earshot/nft/spec"
 )

@@ -15,7 +15,7 @@ import (
 	"regexp"
 	"strings"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // The files of an image.

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"earshot/e2e/lab"
-	"earshot/internal/release"
+	"earshot/internal/devtools/release"
 )
 
 // readerSource is a program that writes down what its version reads from a data directory.

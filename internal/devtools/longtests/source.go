@@ -13,7 +13,7 @@ import (
 )
 
 // shorteners are the functions by which a test learns that it should do less.
-var shorteners = []string{"testing.Short", "earshot/internal/testenv.Repeats"}
+var shorteners = []string{"testing.Short", "earshot/internal/devtools/testenv.Repeats"}
 
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 

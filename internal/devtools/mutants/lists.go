@@ -16,7 +16,7 @@ import (
 // Type.Method, file.go, or * for the whole package. -Function exempts one that only logs or makes text, and its calls.
 //
 // Changes that may survive, as the report prints them. The indented text is the reason.
-const listsDir = "internal/mutants/lists"
+const listsDir = "internal/devtools/mutants/lists"
 
 // lists is all that listsDir says.
 type lists struct {

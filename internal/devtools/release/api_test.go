@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // apidiffVersion is pinned here and not in go.mod, whose versions of other modules it would raise.

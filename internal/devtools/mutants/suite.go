@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"earshot/internal/mutants/switches"
+	"earshot/internal/devtools/mutants/switches"
 )
 
 // A suite is the compiled tests of one package.

@@ -34,7 +34,7 @@ type job struct {
 }
 
 func main() {
-	j := job{checkout: ".", goTest: []string{"run", "./internal/seeded"}, out: os.Stdout}
+	j := job{checkout: ".", goTest: []string{"run", "./internal/devtools/seeded"}, out: os.Stdout}
 	flag.BoolVar(&j.quick, "quick", false, "run only the tests of a mutant's own package")
 	flag.BoolVar(&j.verbose, "v", false, "print every mutant, with the test that notices it or the reason")
 	flag.StringVar(&j.pattern, "run", "", "try only the mutants whose names match this `pattern`")

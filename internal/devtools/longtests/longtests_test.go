@@ -12,7 +12,7 @@ func inModule(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	files["go.mod"] = "module earshot\n"
-	files["internal/testenv/repeats.go"] = "package testenv"
+	files["internal/devtools/testenv/repeats.go"] = "package testenv"
 	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func TestEachWayToAShortenerIsFound(t *testing.T) {
 			func (s site) watch() { skip() }
 			func (s site) skip() {}`,
 		"a/a_test.go": `package a
-			import ("testing"; "earshot/internal/testenv")
+			import ("testing"; "earshot/internal/devtools/testenv")
 			func TestDirect(t *testing.T) { _ = testing.Short() }
 			func TestSubtest(t *testing.T) { t.Run("", func(*testing.T) { skip() }) }
 			func TestMethod(t *testing.T) { newSite().watch() }

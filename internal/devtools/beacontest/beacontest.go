@@ -53,7 +53,7 @@ func Key(t testing.TB) []byte {
 func CheckWritten(t testing.TB, name string, written []byte) {
 	t.Helper()
 	if recorded()[name] == "" {
-		t.Fatalf("add this line to internal/beacontest/testdata/released.txt:\n%s: %x", name, written)
+		t.Fatalf("add this line to internal/devtools/beacontest/testdata/released.txt:\n%s: %x", name, written)
 	}
 	want := Bytes(t, name)
 	if !bytes.Equal(written, want) {

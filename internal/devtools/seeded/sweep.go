@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // A binary is the compiled tests of a package.

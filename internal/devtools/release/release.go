@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // The commits of the releases.

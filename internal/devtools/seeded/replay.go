@@ -74,7 +74,7 @@ func replay(seed uint64, pkg string, flags, tests []string) string {
 	if len(tests) > 0 {
 		words = append(words, "-run", only(tests))
 	}
-	command := fmt.Sprintf("replay: go run ./internal/seeded -seed %d %s", seed, pkg)
+	command := fmt.Sprintf("replay: go run ./internal/devtools/seeded -seed %d %s", seed, pkg)
 	for _, word := range words {
 		if !plainWord.MatchString(word) {
 			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

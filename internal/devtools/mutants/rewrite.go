@@ -36,7 +36,7 @@ type rewriter struct {
 
 func (r *rewriter) rewriteFile() string {
 	from := r.tree.Name.End()
-	text := r.between(r.tree.FileStart, from) + `; import "` + module + `internal/mutants/switches"`
+	text := r.between(r.tree.FileStart, from) + `; import "` + module + `internal/devtools/mutants/switches"`
 	for _, declaration := range r.tree.Decls {
 		f, isFunction := declaration.(*ast.FuncDecl)
 		if !isFunction {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // sample is a module with a package for each way in which tests end.

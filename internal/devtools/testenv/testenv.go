@@ -41,7 +41,7 @@ func Tool(t T, name string) string {
 	t.Helper()
 	tool, listed := tools()[name]
 	if !listed {
-		t.Fatalf("no make target installs %s: add it to internal/testenv/tools.go", name)
+		t.Fatalf("no make target installs %s: add it to internal/devtools/testenv/tools.go", name)
 		return ""
 	}
 	path, err := Find(name)

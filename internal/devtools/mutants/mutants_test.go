@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func check(t *testing.T, err error) {
@@ -19,7 +19,7 @@ func check(t *testing.T, err error) {
 
 // A function that is renamed, or a listed condition that changes, must not drop out of make mutants unseen.
 func TestTheListsMatchTheCode(t *testing.T) {
-	w := workspace{root: "../..", temp: t.TempDir()}
+	w := workspace{root: "../../..", temp: t.TempDir()}
 	l, err := readLists(w.root)
 	check(t, err)
 	_, err = w.derive(t.Context(), l)
@@ -54,7 +54,7 @@ func sample(t *testing.T, changedFiles map[string]string) (job, *strings.Builder
 		functionsFile:  "vote\n\tWins\n\nwide",
 		survivorsFile:  "",
 
-		"internal/mutants/switches/switches.go": string(switches),
+		"internal/devtools/mutants/switches/switches.go": string(switches),
 	}
 	w := workspace{root: t.TempDir(), temp: t.TempDir()}
 	for _, files := range []map[string]string{usual, changedFiles} {

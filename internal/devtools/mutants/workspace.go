@@ -15,7 +15,7 @@ import (
 type workspace struct{ root, temp string }
 
 // copySource fills the workspace from a checkout. Unlike an overlay, a copy also takes the files that failing tests
-// write, and does not conflict with the overlay of internal/seeded.
+// write, and does not conflict with the overlay of internal/devtools/seeded.
 func (w workspace) copySource(checkout string) error {
 	source := os.DirFS(checkout)
 	return fs.WalkDir(source, ".", func(path string, entry fs.DirEntry, err error) error {

@@ -31,14 +31,14 @@ func TestTheBuildUsesTheCheckedVersions(t *testing.T) {
 			t.Fatalf("go list -m %s: %v", module, err)
 		}
 		if used := strings.TrimSpace(string(out)); used != checked {
-			t.Errorf("the build uses %s %s, but we rely on internals of %s: go through the list in internal/pinned/doc.go", module, used, checked)
+			t.Errorf("the build uses %s %s, but we rely on internals of %s: go through the list in internal/devtools/pinned/doc.go", module, used, checked)
 		}
 	}
 }
 
 func TestTheListedFilesExist(t *testing.T) {
 	for _, m := range matches(t, `(?m)^//   - (\S+\.go):`) {
-		if _, err := os.Stat(filepath.Join("..", "..", m[1])); err != nil {
+		if _, err := os.Stat(filepath.Join("..", "..", "..", m[1])); err != nil {
 			t.Error(err)
 		}
 	}

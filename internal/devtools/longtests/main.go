@@ -1,6 +1,6 @@
 // Command longtests names the tests that a short run skips or shortens, as arguments for go test:
 //
-//	go test $(go run ./internal/longtests PACKAGE...)
+//	go test $(go run ./internal/devtools/longtests PACKAGE...)
 //
 // It prints the packages that have such tests, and then a -run flag. So make stories runs what CI has left, and no
 // list is kept by hand.

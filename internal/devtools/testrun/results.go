@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 // event is a line of `go test -json`, see `go doc test2json` and `go help buildjson`.
@@ -49,7 +49,7 @@ type results struct {
 	passed  int
 	failed  []failure
 	skipped map[string][]id // by reason
-	replays []string        // the commands that repeat failures, from internal/seeded
+	replays []string        // the commands that repeat failures, from internal/devtools/seeded
 }
 
 func newResults(out io.Writer) *results {

@@ -21,7 +21,7 @@ import (
 	"strings"
 	"time"
 
-	"earshot/internal/testenv"
+	"earshot/internal/devtools/testenv"
 )
 
 func main() {
