@@ -22,13 +22,13 @@ import (
 // A lanKernel adds the faults of its machine to the model, and counts calls. The lan's lock guards its own fields.
 type lanKernel struct {
 	*coordtest.ModelKernel
-	m *machine
+	m *lanMachine
 
 	extended, packetsRead, trafficRead int
 	tickled                            []map[string]hashmode.Set
 }
 
-func newLANKernel(m *machine) *lanKernel {
+func newLANKernel(m *lanMachine) *lanKernel {
 	return &lanKernel{m: m, ModelKernel: &coordtest.ModelKernel{MAC: spec.NodeMAC{2, 0, 0, 0, 0, m.name[0]}}}
 }
 
@@ -79,7 +79,7 @@ func (k *lanKernel) leased() bool {
 
 // A lanWire is an agent's view of the clients' network and of its firewall. The lan's lock guards it.
 type lanWire struct {
-	m                  *machine
+	m                  *lanMachine
 	news, rulesChanged chan struct{}
 
 	interfaces      []string // on which it listens
@@ -94,12 +94,12 @@ type lanWire struct {
 	readings        []obstacle.Query
 }
 
-func newLANWire(m *machine) *lanWire {
+func newLANWire(m *lanMachine) *lanWire {
 	return &lanWire{m: m, news: make(chan struct{}, 1), rulesChanged: make(chan struct{}, 1)}
 }
 
 // take empties a field.
-func take[T any](m *machine, field *T) (was T) {
+func take[T any](m *lanMachine, field *T) (was T) {
 	m.lan.locked(func() { was, *field = *field, was })
 	return was
 }
@@ -112,7 +112,7 @@ func (w *lanWire) Run(ctx context.Context, interfaces []string) error {
 }
 
 // send has a frame reach the other machines.
-func (w *lanWire) send(by spec.Address, arrive func(to *machine)) error {
+func (w *lanWire) send(by spec.Address, arrive func(to *lanMachine)) error {
 	l := w.m.lan
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,7 +129,7 @@ func (w *lanWire) send(by spec.Address, arrive func(to *machine)) error {
 
 // sendMessage puts a message into a queue of each agent that listens.
 func (w *lanWire) sendMessage(by spec.Address, message []byte, queue func(*lanWire) *[][]byte) error {
-	return w.send(by, func(to *machine) {
+	return w.send(by, func(to *lanMachine) {
 		if to.agent != nil && len(to.agent.wire.interfaces) > 0 {
 			q := queue(to.agent.wire)
 			*q = append(*q, message)
@@ -156,7 +156,7 @@ func (w *lanWire) SendShortRelayTest(to spec.Address, message []byte) error {
 }
 
 func (w *lanWire) AskKernel(about []spec.Address) error {
-	return w.send(about[0], func(to *machine) {
+	return w.send(about[0], func(to *lanMachine) {
 		if to.kernel.leased() && !w.m.deaf {
 			w.answered = true
 			protocol.Signal(w.news)
@@ -283,7 +283,7 @@ func (f lanFirewall) Obstacles(ctx context.Context, q obstacle.Query) (found []o
 func (lanFirewall) HasServer(p obstacle.Port) bool { return p.Numbers.String() == "tcp/80" }
 
 // lanHealth has the verdicts that a scenario sets. The next renewal tells them.
-type lanHealth struct{ m *machine }
+type lanHealth struct{ m *lanMachine }
 
 func (lanHealth) Run(context.Context, func()) error     { return nil }
 func (h lanHealth) Measure() map[string]health.Measured { return read(h.m, &h.m.measured) }
@@ -294,7 +294,7 @@ func (h lanHealth) Verdicts() (all map[string]health.Verdict) {
 }
 
 // lanRoleHook notes each run of on_role when it ends.
-type lanRoleHook struct{ m *machine }
+type lanRoleHook struct{ m *lanMachine }
 
 const lanHookTime = 100 * time.Millisecond
 

@@ -37,12 +37,12 @@ const (
 )
 
 // reaches reports whether TCP passes between two agents. The caller holds the lock.
-func (m *machine) reaches(to *machine) bool {
+func (m *lanMachine) reaches(to *lanMachine) bool {
 	return m.agent != nil && to.agent != nil && (m == to || !m.noTCP && !to.noTCP)
 }
 
 // hasMajority is for a caller that holds the lock.
-func (m *machine) hasMajority() bool {
+func (m *lanMachine) hasMajority() bool {
 	lead := 0
 	for _, v := range m.lan.machines {
 		switch {
@@ -89,7 +89,7 @@ func (l *lan) keepLeader() {
 }
 
 // elect is for a caller that holds the lock.
-func (l *lan) elect(m *machine) {
+func (l *lan) elect(m *lanMachine) {
 	l.history.Term++
 	l.leader, l.elected = m, time.Now()
 }
@@ -124,7 +124,7 @@ func (l *lan) replicate() {
 }
 
 // heartbeat returns what package transport does for one. The caller holds the lock, but not for that.
-func (l *lan) heartbeat(m *machine) func() {
+func (l *lan) heartbeat(m *lanMachine) func() {
 	leader, follower, term, late := l.leader.agent, m.agent, l.history.Term, m.lateGrants
 	from, to := "id-"+l.leader.name, "id-"+m.name
 	return func() {
@@ -142,11 +142,11 @@ func (l *lan) heartbeat(m *machine) func() {
 }
 
 // lanPeers reaches the agents of the other machines through their PeerAPI.
-func lanPeers(m *machine) protocol.Peers { return api.NewPeers(&http.Client{Transport: lanTCP{m}}) }
+func lanPeers(m *lanMachine) protocol.Peers { return api.NewPeers(&http.Client{Transport: lanTCP{m}}) }
 
 var errNoTCP = errors.New("connection refused")
 
-type lanTCP struct{ m *machine }
+type lanTCP struct{ m *lanMachine }
 
 func (c lanTCP) RoundTrip(r *http.Request) (*http.Response, error) {
 	m, to := c.m, c.m.lan.node(strings.TrimSuffix(r.URL.Host, ":7440"))
@@ -181,7 +181,7 @@ func (c lanTCP) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // A lanStore is the Store of one agent. The lan's lock guards it.
 type lanStore struct {
-	m       *machine
+	m       *lanMachine
 	applied *cluster.State
 	lead    cluster.Leadership
 	heard   time.Time

@@ -30,14 +30,14 @@ import (
 type lan struct {
 	t        *testing.T
 	timing   protocol.Timing
-	machines []*machine
+	machines []*lanMachine
 	running  sync.WaitGroup
 
 	mu      sync.Mutex // guards what follows, and the fields of all machines
 	history *coordtest.History
 	// onCommit is called with each command and the state before it. It may be nil.
 	onCommit func(*cluster.State, cluster.Command)
-	leader   *machine
+	leader   *lanMachine
 	elected  time.Time
 	journal  bytes.Buffer
 }
@@ -51,7 +51,7 @@ const (
 )
 
 // A machine outlasts its agents.
-type machine struct {
+type lanMachine struct {
 	lan    *lan
 	name   string
 	kernel *lanKernel
@@ -133,7 +133,7 @@ func onLAN(t *testing.T, names string, services []cluster.Definition, play func(
 				Name: name, ServerID: "id-" + name, Listen: name + ":7440", Weight: 1, Witness: name == witnessName,
 				Reads: cluster.CommandFormat, Lease: lanLease,
 			}})
-			m := &machine{lan: l, name: name, voter: i == 0 || len(names) > 2, verdict: map[string]health.Verdict{}}
+			m := &lanMachine{lan: l, name: name, voter: i == 0 || len(names) > 2, verdict: map[string]health.Verdict{}}
 			m.kernel = newLANKernel(m)
 			l.machines = append(l.machines, m)
 		}
@@ -171,8 +171,8 @@ func (l *lan) Write(line []byte) (int, error) {
 	return l.journal.Write(line)
 }
 
-func (l *lan) node(name string) *machine {
-	return l.machines[slices.IndexFunc(l.machines, func(m *machine) bool { return m.name == name })]
+func (l *lan) node(name string) *lanMachine {
+	return l.machines[slices.IndexFunc(l.machines, func(m *lanMachine) bool { return m.name == name })]
 }
 
 // locked reads or changes the fields of the lan and its machines.
@@ -183,7 +183,7 @@ func (l *lan) locked(do func()) {
 }
 
 // read returns a field of a machine.
-func read[T any](m *machine, field *T) T {
+func read[T any](m *lanMachine, field *T) T {
 	m.lan.mu.Lock()
 	defer m.lan.mu.Unlock()
 	return *field
@@ -272,7 +272,7 @@ func (l *lan) start() {
 }
 
 // start starts an agent. It has applied nothing until it hears a leader.
-func (m *machine) start() {
+func (m *lanMachine) start() {
 	l := m.lan
 	ctx, end := context.WithCancel(l.t.Context())
 	a := &agent{store: &lanStore{m: m, applied: cluster.NewState()}, wire: newLANWire(m), end: end, ended: make(chan struct{})}
@@ -298,7 +298,7 @@ func (m *machine) start() {
 }
 
 // kill ends the agent at once. The kernel keeps its lease.
-func (m *machine) kill() {
+func (m *lanMachine) kill() {
 	a := read(m, &m.agent)
 	if a == nil {
 		return
@@ -311,7 +311,7 @@ func (m *machine) kill() {
 }
 
 // powerOff also empties the kernel.
-func (m *machine) powerOff() {
+func (m *lanMachine) powerOff() {
 	m.kill()
 	k := m.kernel
 	k.Mu.Lock()
@@ -320,7 +320,7 @@ func (m *machine) powerOff() {
 }
 
 // suffer replaces the faults of a machine.
-func (m *machine) suffer(f faults) {
+func (m *lanMachine) suffer(f faults) {
 	m.lan.locked(func() { m.faults = f })
 	if a := read(m, &m.agent); a != nil {
 		protocol.Signal(a.wire.rulesChanged)
@@ -331,12 +331,12 @@ func (m *machine) suffer(f faults) {
 var unchecked = health.Verdict{State: health.Unknown}
 
 // check sets the verdict of a health check.
-func (m *machine) check(service string, v health.Verdict) {
+func (m *lanMachine) check(service string, v health.Verdict) {
 	m.lan.locked(func() { m.verdict[service] = v })
 }
 
 // suppose gives the agent another state than the log has, and tells none of its parts.
-func (m *machine) suppose(change func(*cluster.State)) *cluster.State {
+func (m *lanMachine) suppose(change func(*cluster.State)) *cluster.State {
 	st, _ := m.lan.state().Apply(m.lan.state().Index, 0, cluster.Command{NoOp: &cluster.NoOp{}})
 	change(st)
 	m.lan.locked(func() { m.agent.store.applied = st })
@@ -361,7 +361,7 @@ func changeNode(name string, change func(*cluster.Node)) func(*cluster.State) {
 }
 
 // noteRenewal keeps a request for a lease, as it has left the machine.
-func (m *machine) noteRenewal(message []byte) {
+func (m *lanMachine) noteRenewal(message []byte) {
 	var r protocol.Renewal
 	if json.Unmarshal(message, &r) == nil && r.Node != "" {
 		m.lan.locked(func() { m.renewals = append(m.renewals, r) })
@@ -371,16 +371,16 @@ func (m *machine) noteRenewal(message []byte) {
 // The scenarios look into an agent by the methods below.
 
 // facts are what the parts of the agent can learn of their node.
-func (m *machine) facts() *thisNode { return read(m, &m.agent).node }
+func (m *lanMachine) facts() *thisNode { return read(m, &m.agent).node }
 
 // status is what the node knows without asking another.
-func (m *machine) status() api.Status { return read(m, &m.agent).server.Reporter.Local() }
+func (m *lanMachine) status() api.Status { return read(m, &m.agent).server.Reporter.Local() }
 
 // served is the state that its status shows.
-func (m *machine) served() *cluster.State { return read(m, &m.agent).server.Reporter.Store.State() }
+func (m *lanMachine) served() *cluster.State { return read(m, &m.agent).server.Reporter.Store.State() }
 
 // warns returns the subjects of the node's own warnings of a kind.
-func (m *machine) warns(kind warning.Kind) (subjects []string) {
+func (m *lanMachine) warns(kind warning.Kind) (subjects []string) {
 	for _, w := range m.facts().Report().Warnings {
 		if w.Is(kind) {
 			subjects = append(subjects, w.Subject)
@@ -390,7 +390,7 @@ func (m *machine) warns(kind warning.Kind) (subjects []string) {
 }
 
 // view names those of the facts that hold.
-func (m *machine) view() string {
+func (m *lanMachine) view() string {
 	n := m.facts()
 	silent, _ := n.Survives()
 	_, promised := n.Promised()
@@ -414,7 +414,7 @@ func when(holds bool, word string) string {
 	return ""
 }
 
-func (m *machine) wantView(want string) {
+func (m *lanMachine) wantView(want string) {
 	m.lan.t.Helper()
 	if got := m.view(); got != want {
 		m.lan.t.Errorf("%s: %q, want %q", m.name, got, want)

@@ -302,7 +302,7 @@ func TestWiredNodeReturnsP3(t *testing.T) {
 }
 
 // end has an agent prepare its end, and returns how long that took.
-func (m *machine) end(prepare func(*Coordinator, context.Context)) time.Duration {
+func (m *lanMachine) end(prepare func(*Coordinator, context.Context)) time.Duration {
 	ctx, cancel := context.WithTimeout(m.lan.t.Context(), time.Minute)
 	defer cancel()
 	began := time.Now()

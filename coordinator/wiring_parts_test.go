@@ -35,7 +35,7 @@ func faultySettings() Settings {
 }
 
 // wantWarnings fails unless the node warns of each kind.
-func (m *machine) wantWarnings(kinds ...warning.Kind) {
+func (m *lanMachine) wantWarnings(kinds ...warning.Kind) {
 	m.lan.t.Helper()
 	for _, kind := range kinds {
 		if m.warns(kind) == nil {
@@ -137,7 +137,7 @@ func TestWiredReloadReachesEachPart(t *testing.T) {
 		b.start()
 		l.awaitShares("db", "a1")
 		time.Sleep(2 * lanLease)
-		reload := func(m *machine) {
+		reload := func(m *lanMachine) {
 			t.Helper()
 			if _, err := m.agent.Reload(); err != nil {
 				t.Fatal(err)

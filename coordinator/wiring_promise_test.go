@@ -26,7 +26,7 @@ func TestWiredNodesServeWithoutTCPQ1Q7(t *testing.T) {
 		l.keepsShares(3*lanLease, "web", "a2 b2 c2")
 		l.keepsShares(lanLease, "dns", "")
 		a.wantView("answers promised leaderless")
-		fails := func(m *machine, want bool) {
+		fails := func(m *lanMachine, want bool) {
 			t.Helper()
 			time.Sleep(2 * lanLease)
 			got, _ := a.facts().Promised()

@@ -15,13 +15,13 @@ import (
 )
 
 // greets has a machine hear that another one answers for web.
-func (m *machine) greets(to *machine) {
+func (m *lanMachine) greets(to *lanMachine) {
 	g := spec.Greeting{Node: m.name, ServerID: "id-" + m.name, Address: service("web", "").Address.Addr()}
 	m.lan.locked(func() { to.agent.wire.greetings = []spec.Greeting{g} })
 }
 
 // events returns the node's own events of these types since the agent's start.
-func (m *machine) events(types ...event.Type) (all []event.Type) {
+func (m *lanMachine) events(types ...event.Type) (all []event.Type) {
 	for _, e := range m.facts().history.Latest(1000) {
 		if slices.Contains(types, e.Type) {
 			all = append(all, e.Type)
@@ -170,7 +170,7 @@ func TestWiredLastNodeAwaitsThePeersThatShareAServiceS7(t *testing.T) {
 }
 
 // claimsInTime is for the last node, whose peers have just died.
-func (m *machine) claimsInTime() {
+func (m *lanMachine) claimsInTime() {
 	l := m.lan
 	l.t.Helper()
 	l.await("its lease ends", func() bool { return !m.kernel.leased() })
