@@ -8,11 +8,11 @@ import (
 	"earshot/coordinator/api"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/blocked"
-	"earshot/coordinator/internal/handshake"
+	"earshot/coordinator/internal/detect/firewall"
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/role"
-	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
@@ -55,7 +55,7 @@ type Config struct {
 	// Handshakes is the same network, for the watch over its clients. Nil: there is no watch.
 	Handshakes handshake.Network
 	// Firewall is that of the machine. Nil: it is not watched.
-	Firewall blocked.Firewall
+	Firewall firewall.Firewall
 	// Successor has the packets that the kernel keeps for a failover, and KeepSYNs is their budget. Nil or 0: none are kept.
 	Successor successor.Kernel
 	KeepSYNs  int

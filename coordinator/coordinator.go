@@ -21,12 +21,12 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/blocked"
-	"earshot/coordinator/internal/handlers"
-	"earshot/coordinator/internal/handshake"
-	"earshot/coordinator/internal/meter"
-	"earshot/coordinator/internal/segment"
-	"earshot/coordinator/internal/watch"
+	"earshot/coordinator/internal/detect/firewall"
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/coordinator/internal/detect/machine"
+	"earshot/coordinator/internal/detect/segment"
+	"earshot/coordinator/internal/httpapi/handlers"
+	"earshot/coordinator/internal/httpapi/meter"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/services"
 	"earshot/coordinator/status"
@@ -85,7 +85,7 @@ func New(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog
 		Observer: c.observer, Reporter: c.server.Reporter, ConfigOK: node.configOK, HTTPNames: node.file.httpNames,
 	}
 	c.proposer = services.NewProposer(cfg.Node, cfg.all(), store, node.client, log)
-	c.proposer.Lost = func() []cluster.Definition { return watch.LostServices(store.Losses()) }
+	c.proposer.Lost = func() []cluster.Definition { return machine.LostServices(store.Losses()) }
 	c.pages = web.Pages(cfg.Node, c.meter, cfg.Page)
 	return c
 }
@@ -132,7 +132,7 @@ func (c *Coordinator) Run(ctx context.Context, control net.Listener, ready func(
 		side(handshake.Part, c.node.handshakes.Run)
 	}
 	if c.node.firewall != nil {
-		side(blocked.Part, c.node.firewall.Run)
+		side(firewall.Part, c.node.firewall.Run)
 	}
 	side("resource watch", c.node.resources.Run)
 	side("disk watch", c.node.disk.Run)

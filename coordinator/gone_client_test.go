@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"earshot/coordinator/api"
-	"earshot/coordinator/internal/handlers"
+	"earshot/coordinator/internal/httpapi/handlers"
 )
 
 // The agent stood still while an operator gave a command and gave it up. It does nothing when it wakes up.

@@ -5,9 +5,9 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/event"
-	"earshot/coordinator/internal/blocked"
-	"earshot/coordinator/internal/handlers"
-	"earshot/coordinator/internal/handshake"
+	"earshot/coordinator/internal/detect/firewall"
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -38,7 +38,7 @@ func TestMessagesBetweenNodes(t *testing.T) {
 		formattest.Line(t, handshake.ClientPath+" answer", spec.TestClient{}),
 		formattest.Line(t, handshake.TestPath, handshake.TestRequest{}),
 		formattest.Line(t, handshake.DatagramPath, handshake.TestRequest{}),
-		formattest.Line(t, blocked.Path+" answer", blocked.Report{}),
+		formattest.Line(t, firewall.Path+" answer", firewall.Report{}),
 		formattest.Line(t, protocol.PathLoad+" answer", protocol.LoadAnswer{}),
 		formattest.Line(t, protocol.PathTraffic, protocol.TrafficNews{}),
 		formattest.Line(t, protocol.PathBeacon, protocol.Beacon{}),

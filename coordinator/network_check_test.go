@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/handlers"
+	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/netcheck"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"

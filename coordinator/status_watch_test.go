@@ -12,7 +12,7 @@ import (
 
 	"earshot/coordinator/api"
 	"earshot/coordinator/coordtest"
-	"earshot/coordinator/internal/handlers"
+	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/raftstore/cluster"

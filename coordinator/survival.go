@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/survivor"

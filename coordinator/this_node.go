@@ -11,13 +11,13 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/handoff"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/blocked"
-	"earshot/coordinator/internal/handshake"
+	"earshot/coordinator/internal/detect/firewall"
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/coordinator/internal/detect/machine"
+	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/role"
-	"earshot/coordinator/internal/segment"
 	"earshot/coordinator/internal/successor"
-	"earshot/coordinator/internal/watch"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/metrics"
@@ -56,15 +56,15 @@ type thisNode struct {
 	promises   *promise.Exchange              // nil on a witness
 	beaconsAt  atomic.Pointer[[]spec.Address] // where the promises travel
 	handshakes *handshake.Monitor             // nil on a witness, and with watch_handshakes: false
-	firewall   *blocked.Monitor               // nil on a witness
+	firewall   *firewall.Monitor              // nil on a witness
 	learned    chan struct{}                  // beacons may be needed for other virtual IPs
 	prefer     atomic.Pointer[map[string]string]
 	file       *fileState
-	disk       *watch.Disk
-	resources  *watch.Resources
-	foreign    *watch.ForeignFrames
-	traffic    *watch.Traffic
-	others     *watch.OtherClusters
+	disk       *machine.Disk
+	resources  *machine.Resources
+	foreign    *machine.ForeignFrames
+	traffic    *machine.Traffic
+	others     *machine.OtherClusters
 	history    *event.History
 	web        *web.Server
 	hooks      *hook.Hooks
@@ -155,7 +155,7 @@ func replayOf(store Store) func(*cluster.State) bool {
 }
 
 func (n *thisNode) addFirewall() {
-	n.firewall = blocked.New(blocked.Config{
+	n.firewall = firewall.New(firewall.Config{
 		Node: n.cfg.Node, State: servedStore{knownStore{n.store, n}, n}.State, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
 		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Replays: replayOf(n.store), Peers: n.peers, Log: n.log,
 		AwaitsHook: n.ready.AwaitsHook,
@@ -167,13 +167,13 @@ func (n *thisNode) addFirewall() {
 }
 
 func (n *thisNode) addWatchers() {
-	n.disk = &watch.Disk{Dir: n.cfg.DataDir, Lease: n.cfg.Timing.Lease, Store: n.store, BlocksOther: n.blocksOtherNode}
-	n.resources = &watch.Resources{DataDir: n.cfg.DataDir, Table: n.kernel, Listen: n.listen, KeyFile: n.cfg.KeyFile}
-	n.foreign = &watch.ForeignFrames{Kernel: n.kernel}
-	n.traffic = &watch.Traffic{
+	n.disk = &machine.Disk{Dir: n.cfg.DataDir, Lease: n.cfg.Timing.Lease, Store: n.store, BlocksOther: n.blocksOtherNode}
+	n.resources = &machine.Resources{DataDir: n.cfg.DataDir, Table: n.kernel, Listen: n.listen, KeyFile: n.cfg.KeyFile}
+	n.foreign = &machine.ForeignFrames{Kernel: n.kernel}
+	n.traffic = &machine.Traffic{
 		Node: n.cfg.Node, Kernel: n.kernel, Leader: n.client, State: servedStore{n.store, n}.State, Shown: n.file.hasPage, Log: n.log,
 	}
-	n.others = &watch.OtherClusters{
+	n.others = &machine.OtherClusters{
 		Node: n.cfg.Node, Store: servedStore{n.store, n}, Network: n.cfg.NetworkTest, Answers: n.Answers, Decides: n.leadsOrClaims,
 		Services: n.handoff.Services, Log: n.log,
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"earshot/coordinator/internal/watch"
+	"earshot/coordinator/internal/detect/machine"
 	"earshot/coordinator/services"
 	"earshot/internal/cause"
 	"earshot/internal/supervisor"
@@ -31,7 +31,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		}
 	}
 	if n.kernel != nil {
-		all = append(all, watch.KernelWarnings(n.kernel)...)
+		all = append(all, machine.KernelWarnings(n.kernel)...)
 	}
 	all = append(all, n.ready.Warnings()...)
 	all = append(all, n.blindCheckWarnings()...)
@@ -47,7 +47,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 	all = append(all, n.file.warnings()...)
 	all = append(all, warning.HTTPFailed.Each(n.web.Problems())...)
 	all = append(all, n.hooks.Warnings()...)
-	all = append(all, watch.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
+	all = append(all, machine.LeaseWarnings(st, n.cfg.Node, n.cfg.Timing.Lease)...)
 	if n.firewall != nil {
 		all = append(all, n.firewall.Warnings()...)
 	}
@@ -55,7 +55,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		all = append(all, n.handshakes.Warnings()...)
 	}
 	all = append(all, n.others.Warnings()...)
-	all = append(all, watch.LossWarnings(st, n.store.Losses())...)
+	all = append(all, machine.LossWarnings(st, n.store.Losses())...)
 	current, _, _ := n.holder.Status(time.Now())
 	if n.cfg.Witness || !current || st.Index < n.progress.All()[n.cfg.Node].Applied { // the state may be old
 		return all
@@ -70,7 +70,7 @@ func (n *thisNode) warningsOfParts() []warning.Warning {
 		}
 		all = append(all, n.unarmed.warnings(time.Now(), n.cfg.Timing.Lease, n.awaitedPeers(st))...)
 	}
-	all = append(all, watch.RedirectWarnings(st, n.cfg.Node)...)
+	all = append(all, machine.RedirectWarnings(st, n.cfg.Node)...)
 	all = append(all, services.PreferWarnings(st, *n.prefer.Load())...)
 	return append(all, n.file.differences(n.cfg.Node, st)...)
 }

@@ -17,7 +17,7 @@ import (
 	"earshot/coordinator/event"
 	"earshot/coordinator/health"
 	"earshot/coordinator/hook"
-	"earshot/coordinator/internal/handlers"
+	"earshot/coordinator/internal/httpapi/handlers"
 	"earshot/coordinator/subprocess"
 	"earshot/coordinator/web"
 	"earshot/internal/warning"

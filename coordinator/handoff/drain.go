@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"earshot/coordinator/internal/segment"
+	"earshot/coordinator/internal/detect/segment"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/internal/cause"

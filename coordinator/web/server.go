@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"earshot/coordinator/internal/idle"
+	"earshot/coordinator/internal/httpapi/idle"
 	"earshot/coordinator/protocol"
 )
 

@@ -1,0 +1,256 @@
+// Package firewall acts on what this node's own firewall does to the ports of its services. That needs no client.
+//
+// A node whose firewall closes a port gives the service up to a peer that has it open. Otherwise the status warns.
+// All that it changes is the node's readiness, so it cannot break I1. docs/internals/protocol.md has the rules F1 to F4.
+package firewall
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/coordinator/protocol"
+	"earshot/internal/cause"
+	"earshot/internal/grid"
+	"earshot/internal/obstacle"
+	"earshot/internal/supervisor"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// Config is what a Monitor works with.
+type Config struct {
+	Node  string
+	State func() *cluster.State
+	// Replays reports that a state is older than the log was when this process started. It may be nil.
+	Replays func(*cluster.State) bool
+	// Addresses are the virtual IPs of a state, as this node has them.
+	Addresses func(*cluster.State) []spec.Address
+	Firewall  Firewall
+	// Clients is nil if the node watches none. Then nothing can disprove a reading, so nothing moves.
+	Clients Clients
+	// AwaitsHook reports that the node stands by for a service, and has a hook that will make it active.
+	AwaitsHook func(service string) bool
+	// Yield takes the services that the node gives up, with the reasons.
+	Yield func(reasons map[string]string)
+	// Judged is called once, after the first verdict.
+	Judged func()
+	Peers  protocol.Peers
+	Log    *slog.Logger
+}
+
+// Firewall is that of this machine.
+type Firewall interface {
+	// Watch calls changed whenever Obstacles may have another result, until ctx ends.
+	Watch(ctx context.Context, changed func())
+	Obstacles(ctx context.Context, q obstacle.Query) (found []obstacle.Obstacle, cpu time.Duration, err error)
+	HasServer(p obstacle.Port) bool
+}
+
+// Clients is the watch over handshakes.
+type Clients interface {
+	// LastClient says when the last sampled flow to a port began, and the last one that was served.
+	LastClient(service, port string) (came, served time.Time)
+	// HasConnections reports whether clients are connected to a port.
+	HasConnections(to netip.Addr, port string) bool
+	// ServedBy reports whether the peer at an address has served clients of a port lately.
+	ServedBy(ctx context.Context, listen, service, port string) bool
+}
+
+// Part names the watch for the supervisor.
+const Part = "firewall watch"
+
+const (
+	// idleStep is the time between two steps, and busyStep that time while a reading is due.
+	idleStep, busyStep = time.Second, 200 * time.Millisecond
+	// placesEvery is how often the interfaces are compared. They change without the state.
+	placesEvery = 10 * time.Second
+)
+
+// A Monitor watches the firewall of one node.
+type Monitor struct {
+	Config
+	changed atomic.Bool // since the last reading began
+	wake    chan struct{}
+	shown   atomic.Pointer[outcome]
+	report  atomic.Pointer[Report]
+	first   firstReading
+
+	// Only Run uses these.
+	state    *cluster.State
+	followed time.Time
+	query    obstacle.Query
+	readings readings
+	answers  map[string]Report // the last of each peer
+}
+
+// New returns the Monitor of a node. Nothing runs before Run.
+func New(c Config) *Monitor {
+	m := &Monitor{Config: c, wake: make(chan struct{}, 1)}
+	m.shown.Store(&outcome{})
+	m.report.Store(&Report{})
+	return m
+}
+
+// Warnings are the obstacles for which nothing moves.
+func (m *Monitor) Warnings() []warning.Warning { return m.shown.Load().warnings }
+
+// Failing reports that a port is closed here, and as far as is known not on all peers (rule S21).
+func (m *Monitor) Failing() bool { return m.shown.Load().failing }
+
+// Run watches until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() { _ = supervisor.Keep(ctx, Part, m.watch) }) // it has no error
+	for ctx.Err() == nil {
+		m.step(ctx)
+		m.endFirstReading()
+		m.pause(ctx)
+	}
+	return nil
+}
+
+func (m *Monitor) watch(ctx context.Context) error {
+	m.Firewall.Watch(ctx, m.noteChange)
+	return nil
+}
+
+func (m *Monitor) noteChange() {
+	m.changed.Store(true)
+	protocol.Signal(m.wake)
+}
+
+func (m *Monitor) pause(ctx context.Context) {
+	idle := idleStep
+	if m.state.Index == 0 {
+		idle = busyStep
+	}
+	if !m.changed.Load() && !m.readings.unsettled() {
+		select {
+		case <-ctx.Done():
+		case <-m.wake:
+		case <-time.After(grid.Near(idle)):
+			return
+		}
+	}
+	if m.first.done.Load() || !m.readings.last.IsZero() {
+		protocol.Pause(ctx, busyStep) // most changes come in a burst
+	}
+}
+
+func (m *Monitor) step(ctx context.Context) {
+	m.follow()
+	if m.readings.due(time.Now(), m.changed.Load()) {
+		m.read(ctx)
+	}
+	facts := m.facts()
+	if len(facts) == 0 {
+		m.answers = nil
+	}
+	// First by the peers' last answers: a firewall that drops all input lets each request time out.
+	m.show(facts)
+	if len(facts) > 0 {
+		m.askPeers(ctx, facts)
+		m.show(facts)
+	}
+}
+
+// follow makes the query match the newest state.
+func (m *Monitor) follow() {
+	st := m.State()
+	if st == m.state && time.Since(m.followed) < placesEvery {
+		return
+	}
+	m.state, m.followed = st, time.Now()
+	q := queryOf(st, m.Node, m.Addresses(st))
+	if !sameQuery(q, m.query) {
+		m.query = q
+		m.changed.Store(true)
+	}
+}
+
+func (m *Monitor) read(ctx context.Context) {
+	m.changed.Store(false)
+	if len(m.query.Ports) == 0 {
+		m.readings.found = nil
+		return
+	}
+	began := time.Now()
+	found, cpu, err := m.Firewall.Obstacles(ctx, m.query)
+	firstFailure := err != nil && !m.readings.failed
+	if firstFailure && ctx.Err() == nil {
+		m.Log.Warn("cannot read the firewall: only clients can show a closed port", "error", err)
+	}
+	m.readings.note(began, cpu, found, err != nil)
+}
+
+// facts adds to the obstacles what servers and clients say of them, and has the peers told.
+func (m *Monitor) facts() (all []fact) {
+	report := Report{Read: m.readings.known(), Closed: map[string][]string{}}
+	for i := range m.readings.found {
+		f := &m.readings.found[i]
+		one, holds := m.factOf(f)
+		if !holds {
+			continue
+		}
+		all = append(all, one)
+		if f.Kind == obstacle.Closed {
+			report.Closed[f.Service] = append(report.Closed[f.Service], f.Numbers.String())
+		}
+	}
+	m.report.Store(&report)
+	return all
+}
+
+// factOf is rule F4 for one finding.
+func (m *Monitor) factOf(f *finding) (_ fact, holds bool) {
+	yielded := hasYielded(m.state, m.Node, f.Service)
+	if f.Kind != obstacle.Closed {
+		return fact{Obstacle: f.Obstacle, settled: f.settled}, true
+	}
+	var came, served time.Time
+	if m.Clients != nil {
+		came, served = m.Clients.LastClient(f.Service, f.Numbers.String())
+	}
+	if f.disprovedBy(came, served) {
+		return fact{}, false
+	}
+	f.ofRole = m.state.Services[f.Service].OneActive()
+	used := m.isUsed(f.Port)
+	f.follow(time.Now(), used)
+	one := fact{Obstacle: f.Obstacle, settled: f.settled || yielded, used: used, tried: came.After(f.since)}
+	failed := came.After(served) && f.since.Sub(came) < handshake.SampleDelay // the rules are a little older than their reading
+	stillServes := used && f.SparesOpen && !failed && !yielded
+	one.spared = stillServes && m.Clients != nil && m.Clients.HasConnections(f.Address, f.Numbers.String())
+	return one, true
+}
+
+// isUsed reports whether clients lose by a closed port. The hook may start a standby's server, or open its port, so that
+// node is judged when it is active. One that has yielded then stays out until the port is open.
+func (m *Monitor) isUsed(p obstacle.Port) bool {
+	if m.AwaitsHook(p.Service) {
+		return m.shown.Load().reasons[p.Service] != ""
+	}
+	return m.Firewall.HasServer(p)
+}
+
+func (m *Monitor) show(facts []fact) {
+	next := decide(situation{state: m.state, node: m.Node, facts: facts, peers: m.answers, mayMove: m.Clients != nil})
+	before := m.shown.Swap(&next)
+	if len(before.reasons)+len(next.reasons) > 0 {
+		m.Yield(next.reasons)
+	}
+}
+
+// hasYielded reports that the log has this node's yield, perhaps from the agent before.
+func hasYielded(st *cluster.State, node, service string) bool {
+	return st.Nodes[node].Cause(service) == cause.Firewall
+}

@@ -1,0 +1,114 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/internal/grid"
+	"earshot/internal/warning"
+	"earshot/nft/spec"
+	"earshot/raftstore"
+)
+
+// Resources watches what the agent needs of its machine: room on the log's disk and in the kernel's table of
+// flows, and its own address. A renewal must not wait for a disk or for a long table, so it reads what was
+// found last.
+type Resources struct {
+	DataDir string
+	Table   flowTable     // nil on a witness
+	Listen  func() string // the node's address for the others
+	// KeyFile says what is wrong with the agent's key file, and what to do. Nil: it has none.
+	KeyFile func() error
+	found   atomic.Pointer[[]warning.Warning]
+	use     atomic.Pointer[spec.ConntrackUse] // at the last look
+}
+
+// flowTable tells how full the kernel's table of flows is.
+type flowTable interface {
+	Conntrack() (spec.ConntrackUse, error)
+}
+
+// resourcesInterval is the time between two looks.
+const resourcesInterval = 5 * time.Second
+
+// Run looks until ctx ends.
+func (r *Resources) Run(ctx context.Context) error {
+	for {
+		r.Look()
+		if !protocol.Pause(ctx, grid.Near(resourcesInterval)) {
+			return nil
+		}
+	}
+}
+
+// Look looks now.
+func (r *Resources) Look() {
+	found := lostAddress(r.Listen())
+	if free, size, err := raftstore.DiskSpace(r.DataDir); err == nil && free < min(enoughSpace, size/10) {
+		found = append(found, warning.DiskLow.New("the file system of %s has only %d MiB left: make room, because changes wait when it is full and the reserve of raft.db is spent", r.DataDir, free>>20))
+	}
+	if r.Table != nil {
+		if use, err := r.Table.Conntrack(); err == nil {
+			found = append(found, conntrackWarnings(r.use.Swap(&use), use)...)
+		}
+	}
+	if r.KeyFile != nil {
+		if err := r.KeyFile(); err != nil {
+			found = append(found, warning.KeyFileStale.New("%v", err))
+		}
+	}
+	r.found.Store(&found)
+}
+
+// conntrackWarnings say what a full table has done since the look before. It harms clients only if the kernel finds
+// nothing to evict.
+func conntrackWarnings(before *spec.ConntrackUse, use spec.ConntrackUse) []warning.Warning {
+	if !use.NearlyFull() {
+		return nil
+	}
+	if before == nil {
+		before = &use
+	}
+	size := fmt.Sprintf("conntrack has %d of %d entries", use.Count, use.Max)
+	room := fmt.Sprintf("`sysctl -w net.netfilter.nf_conntrack_max=%d` makes room", 2*uint64(use.Max))
+	switch dropped, evicted := use.Dropped-before.Dropped, use.Evicted-before.Evicted; {
+	case dropped > 0:
+		return []warning.Warning{warning.ConntrackFull.New("%s, and has just dropped %d packets: %s", size, dropped, room)}
+	case evicted > 0:
+		return []warning.Warning{warning.ConntrackEvicts.New("%s: it evicts short flows, and has dropped no new one; %s, and so does `udp_timeout` for DNS", size, room)}
+	}
+	return []warning.Warning{warning.ConntrackFull.New("%s: when it is full of established flows, new ones are dropped; %s", size, room)}
+}
+
+// lostAddress says that the machine has given up the address at which the agent listens.
+func lostAddress(listen string) []warning.Warning {
+	at, err := netip.ParseAddrPort(listen)
+	if err != nil {
+		return nil
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil || slices.ContainsFunc(own, func(a net.Addr) bool {
+		p, err := netip.ParsePrefix(a.String())
+		return err == nil && p.Addr().Unmap() == at.Addr().Unmap()
+	}) {
+		return nil
+	}
+	return []warning.Warning{warning.ListenLost.New("the agent listens on %s, which this machine does not have any more: restart the agent", at.Addr())}
+}
+
+// enoughSpace is what a large file system must have left. It is enough to warn in time.
+const enoughSpace = 64 << 20
+
+// Warnings are those of the last look.
+func (r *Resources) Warnings() []warning.Warning {
+	if found := r.found.Load(); found != nil {
+		return *found
+	}
+	return nil
+}

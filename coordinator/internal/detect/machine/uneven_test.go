@@ -1,0 +1,47 @@
+package machine
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/raftstore/cluster"
+)
+
+func TestUnevenLoadIsNotedAfterMinutes(t *testing.T) {
+	for name, c := range map[string]struct {
+		a, b   float64
+		weight int
+		steps  int
+		want   string
+	}{
+		"skewed":      {90, 10, 1, 30, "a has had 1.8 times its share of new connections for 2 minutes. If a client may use several nodes: `earshot service set web hash=sourceip-sourceport`"},
+		"a burst":     {90, 10, 1, 10, ""},
+		"nearly even": {60, 40, 1, 30, ""},
+		"by weight":   {90, 10, 9, 30, ""},
+		"few clients": {4, 0, 1, 30, ""},
+	} {
+		v := cluster.Service{Definition: cluster.Definition{Name: "web", Hash: hashmode.SourceIP}}
+		st := &cluster.State{
+			Nodes: map[string]cluster.Node{"a": {Name: "a", Weight: c.weight}, "b": {Name: "b", Weight: 1}}, Services: map[string]cluster.Service{"web": v},
+		}
+		var u unevenLoad
+		now := time.Now()
+		for range c.steps {
+			now = now.Add(trafficStep)
+			u.note(now, st, protocol.TrafficNews{"a": {Connections: map[string]float64{"web": c.a}}, "b": {Connections: map[string]float64{"web": c.b}}})
+		}
+		if got := u.text(now, v); !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: %q", name, got)
+		}
+		for range 3 {
+			now = now.Add(trafficStep)
+			u.note(now, st, protocol.TrafficNews{"b": {Connections: map[string]float64{"web": 100}}})
+		}
+		if got := u.text(now, v); got != "" {
+			t.Errorf("%s, and then a burst on b: %q", name, got)
+		}
+	}
+}

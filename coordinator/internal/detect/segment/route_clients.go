@@ -1,0 +1,147 @@
+package segment
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/nft/spec"
+)
+
+// A route is a fact about this node, so it moves nothing while the node's clients are served (rule F4). They may all be
+// on its own network, or have routes of their own, and a detour may reach them.
+
+// Clients is the watch over handshakes.
+type Clients interface {
+	// Sampled has the last hosts that came to a virtual IP, and Connected those with a connection. That takes longer.
+	Sampled(to netip.Addr) []handshake.Host
+	Connected(to netip.Addr) []handshake.Host
+}
+
+// An effect is what a route does to the clients.
+type effect int
+
+const (
+	unjudged  effect = iota
+	noClient         // none is known
+	notTaken         // the replies to all of them have other routes
+	delivers         // a client has got replies by it
+	taken            // replies take it, and no client has shown that they arrive
+	losesSome        // and a client fails that was served before
+)
+
+const (
+	// confirmTime is how long clients get to show that a new detour reaches them.
+	confirmTime = 2200 * time.Millisecond
+	// A host is a present client for so long after its last flow.
+	presentFor = 3 * time.Minute
+	// listEvery is the time between two lists of the open connections.
+	listEvery = time.Minute
+)
+
+// routeClients is what clients have shown of one route.
+type routeClients struct {
+	effect    effect
+	takers    []handshake.Host
+	connected []handshake.Host
+	listed    time.Time
+}
+
+// judgeRoute finds the effect of a route that is in doubt.
+func (m *Monitor) judgeRoute(p *path, peers []peer) {
+	r, now := p.route, time.Now()
+	betterPeer := slices.ContainsFunc(peers, func(of peer) bool { return of.report.Paths[p.Addr].way() > r.Way })
+	inDoubt := r.Way != spec.WayUnknown && (r.suspect() || betterPeer)
+	tooEarly := r.Way.Detour() && now.Sub(r.since) < confirmTime
+	if !inDoubt || tooEarly || r.effect == delivers {
+		return
+	}
+	var sampled []handshake.Host
+	if m.Clients != nil {
+		sampled = m.Clients.Sampled(p.Addr)
+	}
+	if m.Clients != nil && now.Sub(r.listed) >= listEvery {
+		r.connected, r.listed = m.Clients.Connected(p.Addr), now
+	}
+	hosts := r.witnesses(now, sampled, p.reason != "")
+	takers, err := m.takersAmong(p, hosts)
+	if err != nil {
+		m.Log.Debug("cannot look up the routes to clients", "address", p.Addr, "error", err)
+		return
+	}
+	r.judge(hosts, takers)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p.route.routeClients = r.routeClients
+}
+
+// witnesses are the hosts that count: the present clients, or else the former ones. A node that has yielded gets no
+// clients, so it keeps those for which it did.
+func (r *route) witnesses(now time.Time, sampled []handshake.Host, yielded bool) []handshake.Host {
+	unwanted := func(h handshake.Host) bool { return !h.Admitted && !r.Filtered }
+	sampled = slices.DeleteFunc(sampled, unwanted)
+	present := slices.Clone(r.connected)
+	for _, h := range sampled {
+		if now.Sub(h.Came) < presentFor {
+			present = append(present, h)
+		}
+	}
+	for _, h := range r.takers {
+		known := slices.ContainsFunc(present, func(other handshake.Host) bool { return other.Addr == h.Addr })
+		if yielded && !known {
+			present = append(present, h)
+		}
+	}
+	if len(present) == 0 {
+		return sampled
+	}
+	return present
+}
+
+// takersAmong returns the hosts whose replies take the path's route.
+func (m *Monitor) takersAmong(p *path, hosts []handshake.Host) ([]handshake.Host, error) {
+	if len(hosts) == 0 {
+		return nil, nil
+	}
+	var addresses []netip.Addr
+	for _, h := range hosts {
+		addresses = append(addresses, h.Addr)
+	}
+	found, err := m.Network.RepliesBy(p.Address, p.route.By, addresses)
+	return slices.DeleteFunc(slices.Clone(hosts), func(h handshake.Host) bool { return !slices.Contains(found, h.Addr) }), err
+}
+
+// judge takes the witnesses, and those among them whose replies take the route.
+func (r *route) judge(hosts, takers []handshake.Host) {
+	receives := func(h handshake.Host) bool { return r.Way.Detour() && h.Received.Sub(r.since) > handshake.SampleDelay }
+	isLost := func(h handshake.Host) bool { return !h.Received.IsZero() && h.Missed.After(r.since) }
+	// A detour that the agent has found at its start may have served a host all along.
+	mayKnowIt := func(h handshake.Host) bool { return r.Way.Detour() && !r.changed && !h.Came.After(h.Received) }
+	delivered := slices.ContainsFunc(takers, receives)
+	r.takers = slices.DeleteFunc(takers, mayKnowIt)
+	switch {
+	case delivered:
+		r.effect = delivers
+	case slices.ContainsFunc(r.takers, isLost):
+		r.effect = losesSome
+	case len(r.takers) > 0:
+		r.effect = taken
+	case len(hosts) > 0:
+		r.effect = notTaken
+	default:
+		r.effect = noClient
+	}
+}
+
+// harms reports whether the node should yield for its route. Most sites deliver what leaves by another network, and few
+// what goes into a tunnel.
+func (r *route) harms() bool {
+	switch r.effect {
+	case noClient:
+		return r.presumed && r.Way != spec.WayOtherNetwork
+	case taken:
+		return r.Way != spec.WayOtherNetwork
+	}
+	return r.effect == losesSome
+}

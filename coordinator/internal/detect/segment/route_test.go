@@ -1,0 +1,136 @@
+package segment
+
+import (
+	"cmp"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"earshot/coordinator/internal/detect/handshake"
+	"earshot/nft/spec"
+)
+
+var nearHost, farHost = netip.MustParseAddr("192.0.2.7"), netip.MustParseAddr("198.51.100.7")
+
+// A site is a node's routes and clients. Only farHost takes the default route.
+type site struct {
+	Network
+	route              spec.ReplyRoute
+	sampled, connected []handshake.Host
+	monitor            *Monitor
+	path               *path
+}
+
+func (s *site) ReplyRoute(spec.Address) (spec.ReplyRoute, error) { return s.route, nil }
+func (s *site) Sampled(netip.Addr) []handshake.Host              { return slices.Clone(s.sampled) }
+func (s *site) Connected(netip.Addr) []handshake.Host            { return slices.Clone(s.connected) }
+
+func (s *site) RepliesBy(_ spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
+	return slices.DeleteFunc(hosts, func(h netip.Addr) bool { return h != farHost || ifname != s.route.By }), nil
+}
+
+var directPeer = side{PathReport: PathReport{Way: spec.WayDirect}}
+
+// run takes the steps of some time, beside a peer with a direct route.
+func (s *site) run(d time.Duration) {
+	peers := []peer{{report: Report{Paths: map[netip.Addr]PathReport{{}: directPeer.PathReport}}}}
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(s.monitor.pace.interval) {
+		s.monitor.lookUpRoute(s.path, peers)
+		s.path.reason = map[bool]string{true: "yields"}[s.path.hasWorseRoute(directPeer)]
+	}
+}
+
+func (s *site) result() string {
+	for _, w := range s.path.routeWarnings([]side{directPeer}) {
+		return cmp.Or(s.path.reason, w.Code+" "+string(w.Clients))
+	}
+	return s.path.reason
+}
+
+func TestWhatClientsSayOfARouteF4N5(t *testing.T) {
+	type step func(*site)
+	way := func(w spec.Way, by string) step {
+		return func(s *site) { s.route = spec.ReplyRoute{Way: w, By: by, Overrides: by != ""} }
+	}
+	direct, none, tunnel, card := way(spec.WayDirect, ""), way(spec.WayNone, ""), way(spec.WayTunnel, "wg0"), way(spec.WayOtherNetwork, "eth2")
+	comes := func(addr netip.Addr, admitted, receives, misses bool) step {
+		return func(s *site) {
+			i := slices.IndexFunc(s.sampled, func(h handshake.Host) bool { return h.Addr == addr })
+			if i < 0 {
+				i, s.sampled = len(s.sampled), append(s.sampled, handshake.Host{Addr: addr})
+			}
+			h := &s.sampled[i]
+			h.Came, h.Admitted = time.Now(), h.Admitted || admitted
+			if receives {
+				h.Received = h.Came
+			}
+			if misses {
+				h.Missed = h.Came
+			}
+		}
+	}
+	near, far := comes(nearHost, true, true, false), comes(farHost, true, true, false)
+	farUDP, farFails, farBanned := comes(farHost, true, false, false), comes(farHost, true, false, true), comes(farHost, false, false, true)
+	holds := func(addr netip.Addr) step {
+		return func(s *site) {
+			s.connected = append(s.connected, handshake.Host{Addr: addr, Admitted: true, Received: time.Now()})
+		}
+	}
+	filtered := func(s *site) { s.route.Filtered = true }
+	pause := func(s *site) { s.run(presentFor) }
+	both := func(a, b step) step { return func(s *site) { a(s); s.run(400 * time.Millisecond); b(s) } }
+	hasYielded := func(s *site) { s.path.route.presumed = true }
+	unwatched := func(s *site) { s.monitor.Clients = nil }
+	type steps []step
+	for name, c := range map[string]struct {
+		steps steps
+		want  string
+	}{
+		"a tunnel without clients":               {steps{direct, tunnel}, "route_detour none"},
+		"nobody watches them":                    {steps{unwatched, direct, tunnel}, "route_detour maybe"},
+		"local clients":                          {steps{direct, near, tunnel}, ""},
+		"local connections":                      {steps{direct, holds(nearHost), tunnel}, ""},
+		"a routed client":                        {steps{direct, near, far, tunnel}, "yields"},
+		"its sample is late":                     {steps{direct, both(tunnel, far)}, "yields"},
+		"a routed connection":                    {steps{direct, near, holds(farHost), tunnel}, "yields"},
+		"a routed client of long ago":            {steps{direct, far, pause, near, tunnel}, ""},
+		"and none since":                         {steps{direct, far, pause, tunnel}, "yields"},
+		"the yield outlasts the client":          {steps{direct, holds(nearHost), far, tunnel, pause}, "yields"},
+		"a banned host":                          {steps{tunnel, near, farBanned}, ""},
+		"and no other":                           {steps{tunnel, farBanned}, "route_detour none"},
+		"rp_filter drops it":                     {steps{tunnel, filtered, near, farBanned}, "yields"},
+		"the tunnel delivers":                    {steps{tunnel, far, farFails}, ""},
+		"another one takes its place":            {steps{tunnel, far, way(spec.WayTunnel, "wg1")}, "yields"},
+		"the agent starts beside connections":    {steps{both(holds(farHost), tunnel)}, ""},
+		"the last agent has yielded":             {steps{hasYielded, tunnel}, "yields"},
+		"for a second card":                      {steps{hasYielded, card}, ""},
+		"and the next tunnel has to do harm":     {steps{hasYielded, tunnel, direct, tunnel}, "route_detour none"},
+		"a second card":                          {steps{direct, card}, ""},
+		"it delivers":                            {steps{direct, far, card, far}, ""},
+		"UDP cannot show that":                   {steps{direct, card, farUDP}, "route_detour maybe"},
+		"a stranger fails":                       {steps{direct, card, farFails}, "route_detour maybe"},
+		"a served client fails":                  {steps{direct, far, card, farFails}, "yields"},
+		"the route is lost without clients":      {steps{direct, none}, "yields"},
+		"or where nobody watches them":           {steps{unwatched, direct, none}, "yields"},
+		"beside local clients":                   {steps{direct, near, none}, "route_lost none"},
+		"it has never had one":                   {steps{none}, "route_lost none"},
+		"and needs none":                         {steps{none, near}, ""},
+		"until rp_filter drops a routed request": {steps{none, filtered, near, farBanned}, "yields"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &site{path: &path{}}
+			s.monitor = New(Config{Network: s, Clients: s, Log: slog.New(slog.DiscardHandler)})
+			for _, do := range c.steps {
+				do(s)
+				s.run(4 * time.Second)
+			}
+			got := s.result()
+			if got != c.want {
+				t.Errorf("%s: %q, want %q", name, got, c.want)
+			}
+		})
+	}
+}
