@@ -266,7 +266,7 @@ func (n *thisNode) Restarting() bool { return n.store.State().Nodes[n.cfg.Node].
 // HasMap reports whether this process has brought a map into the kernel.
 func (n *thisNode) HasMap() bool { return n.handoff.HasMap() }
 
-// Announce tells the network that this node has the shared addresses.
+// Announce tells the network that this node has the virtual IPs.
 func (n *thisNode) Announce() { n.handoff.Announce() }
 
 // FollowLeader says who leads.

@@ -20,7 +20,7 @@ var badFor = flag.Duration("badfor", 5*time.Second, "how long bad frames come")
 
 const badRate = 10000 // frames per second
 
-// Bad frames arrive at the shared addresses, ten thousand a second, in both families. No agent
+// Bad frames arrive at the virtual IPs, ten thousand a second, in both families. No agent
 // ends, the kernel logs no warning, and clients are answered as usual (I7).
 func TestBadFramesUnderLoad(t *testing.T) {
 	t.Parallel()

@@ -45,7 +45,7 @@ func TestOwnConnectionsLeaveWithTheNodesOwnAddress(t *testing.T) {
 	}
 }
 
-// A node's ARP requests have its own address. For the shared address it sends the cluster MAC, at
+// A node's ARP requests have its own address. For the virtual IP it sends the cluster MAC, at
 // the start, after repairs, and when its interface gets another MAC.
 func TestWhatNodesSayByARP(t *testing.T) {
 	t.Parallel()
@@ -96,7 +96,7 @@ func TestWhatNodesSayByARP(t *testing.T) {
 	})
 }
 
-// announcements counts the unasked ARP messages about the shared address from an interface.
+// announcements counts the unasked ARP messages about the virtual IP from an interface.
 func announcements(t *testing.T, w *load.Capture, from net.HardwareAddr, cluster string) int {
 	t.Helper()
 	all, err := w.ARPs()
@@ -158,7 +158,7 @@ func checkARP(t *testing.T, l *lab.Lab, w *load.Capture, cluster string) {
 	}
 }
 
-// Another host uses a shared address and sends nothing by itself. The nodes find it: the status
+// Another host uses a virtual IP and sends nothing by itself. The nodes find it: the status
 // names it, and the log does once.
 func TestAStrangerWithASharedAddressIsFound(t *testing.T) {
 	t.Parallel()

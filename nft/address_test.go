@@ -14,7 +14,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// harms are ways to lose a shared address.
+// harms are ways to lose a virtual IP.
 func harms() map[string]func(t testing.TB, link netlink.Link, a net.IP) {
 	return map[string]func(testing.TB, netlink.Link, net.IP){
 		"removed": removeAddress,
@@ -36,7 +36,7 @@ func removeAddress(t testing.TB, link netlink.Link, ip net.IP) {
 	}
 }
 
-// Watch reports that a shared address is lost, and Apply puts it back.
+// Watch reports that a virtual IP is lost, and Apply puts it back.
 func TestAddressComesBack(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {

@@ -61,7 +61,7 @@ func TestBadFrames(t *testing.T) {
 	})
 }
 
-// voice returns a function that looks for frames since then that came from the shared address or gave
+// voice returns a function that looks for frames since then that came from the virtual IP or gave
 // a MAC for it.
 func (w *world) voice(s spec.Service) func() string {
 	w.T.Helper()

@@ -81,7 +81,7 @@ func TestGuestsOnABridge(t *testing.T) {
 	}
 }
 
-// hears reports whether a datagram to the shared address and a MAC gets from one host to another.
+// hears reports whether a datagram to the virtual IP and a MAC gets from one host to another.
 func hears(t *testing.T, from, to *nfttest.Namespace, mac net.HardwareAddr) bool {
 	t.Helper()
 	open := func(n *nfttest.Namespace) (conn *packet.Conn, own net.HardwareAddr) {

@@ -15,7 +15,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// accepted connects the client to port 80 of the shared address, and returns both ends. The server is in a namespace.
+// accepted connects the client to port 80 of the virtual IP, and returns both ends. The server is in a namespace.
 func (w *world) accepted(in *nfttest.Namespace, v6 bool) (client, server net.Conn) {
 	w.T.Helper()
 	var l net.Listener

@@ -44,7 +44,7 @@ func TestAClaimIsNoMap(t *testing.T) {
 }
 
 // Beacons arrive by the clients' network. They pass no rule, and need no lease. A kernel answers for a
-// shared address only with a lease.
+// virtual IP only with a lease.
 func TestTwoNodesWatchEachOther(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newWorld(t)

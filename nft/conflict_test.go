@@ -15,7 +15,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// take gives the client the shared address, without an announcement. It returns when the client
+// take gives the client the virtual IP, without an announcement. It returns when the client
 // answers probes: for IPv6, the kernel first has to join a multicast group.
 func (w *world) take(v6 bool) {
 	w.T.Helper()
@@ -30,7 +30,7 @@ func (w *world) take(v6 bool) {
 	})
 }
 
-// Another host with the shared address is found because it answers a probe, or because it
+// Another host with the virtual IP is found because it answers a probe, or because it
 // announces itself.
 func TestAddressConflictIsFound(t *testing.T) {
 	t.Parallel()

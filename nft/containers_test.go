@@ -245,7 +245,7 @@ func TestAServerInAContainer(t *testing.T) {
 	})
 }
 
-// publish sends UDP packets for the shared address to a container.
+// publish sends UDP packets for the virtual IP to a container.
 func (w *world) publish(to netip.AddrPort) {
 	w.Node.Do(func() {
 		nfttest.Must(w.T, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))

@@ -197,7 +197,7 @@ func TestAServerBeginsNoFlowInAnothersBucket(t *testing.T) {
 	}
 }
 
-// serverSends sends a datagram from the shared address to a client that did not ask.
+// serverSends sends a datagram from the virtual IP to a client that did not ask.
 func (w *world) serverSends(client netip.AddrPort) (err error) {
 	w.T.Helper()
 	w.Node.Do(func() {

@@ -1,9 +1,9 @@
-// Package nft is the data plane of a node: it makes the kernel answer for the shared addresses. A
+// Package nft is the data plane of a node: it makes the kernel answer for the virtual IPs. A
 // [spec.Ruleset] says what the node is to answer, and [Plane.Apply] brings it into the kernel. The
 // parts of the kernel have packages of their own:
 //
 //   - rules: the nf_tables tables, with the map and the lease
-//   - iface: the shared addresses on interfaces, with their MACs
+//   - iface: the virtual IPs on interfaces, with their MACs
 //   - queue: packets that wait until another node has been asked about their flow
 //   - conntrack: the flows that this node has
 //   - frames: announcements, address conflicts and test frames
@@ -14,5 +14,5 @@
 //   - Only one process may call Apply and Lease in a network namespace.
 //   - Somebody else's changes in our tables are undone. Other tables are left alone.
 //   - A UDP server that listens on all addresses answers from the node's own address. It must
-//     listen on the shared address, or use IP_PKTINFO.
+//     listen on the virtual IP, or use IP_PKTINFO.
 package nft

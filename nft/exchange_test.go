@@ -56,7 +56,7 @@ func TestExchange(t *testing.T) {
 				if got := client.From["me"]; got.Cluster == 0 || got.Broadcast == 0 {
 					t.Errorf("client heard %+v", got)
 				}
-				// The gateway answers two pings from the shared address, as any host would.
+				// The gateway answers two pings from the virtual IP, as any host would.
 				var answers uint64
 				if v6 {
 					answers++ // its advertisement

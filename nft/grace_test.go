@@ -42,10 +42,10 @@ func graced(v6 bool, state string) spec.Service {
 	return s
 }
 
-// A connected pair has both ends of a connection to the shared address.
+// A connected pair has both ends of a connection to the virtual IP.
 type connected struct{ client, server net.Conn }
 
-// connected also leaves the listener open. It is bound to the shared address.
+// connected also leaves the listener open. It is bound to the virtual IP.
 func (w *world) connected(v6 bool) (c connected) {
 	at := netip.AddrPortFrom(nfttest.SharedIP(v6), 80).String()
 	var listener net.Listener

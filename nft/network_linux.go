@@ -8,11 +8,11 @@ import (
 	"earshot/nft/spec"
 )
 
-// Announce tells the networks of the services where the shared addresses are. See
+// Announce tells the networks of the services where the virtual IPs are. See
 // [frames.Announce].
 func (p *Plane) Announce(services []spec.Service) error { return frames.Announce(p.ns, services) }
 
-// AddressConflicts lists the other hosts that claim a shared address. They are found while Watch
+// AddressConflicts lists the other hosts that claim a virtual IP. They are found while Watch
 // runs.
 func (p *Plane) AddressConflicts() []spec.Conflict { return p.conflicts.Conflicts() }
 

@@ -101,7 +101,7 @@ func openLinks() (*conn.Namespace, *netlink.Handle, error) {
 
 // endStrayLease ends a lease that no leader has granted:
 //   - One from a file. `nft list ruleset` lists the lease with the rules, and a machine may load that
-//     when it boots. Then it has no shared address yet.
+//     when it boots. Then it has no virtual IP yet.
 //   - That of a claim, which an earlier process can no longer give up (rule S11). Then the kernel has
 //     no map.
 func (p *Plane) endStrayLease() error {
@@ -271,7 +271,7 @@ func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 	return nil
 }
 
-// removeUnguarded removes the shared addresses that have no rules. It is for when no ruleset can be
+// removeUnguarded removes the virtual IPs that have no rules. It is for when no ruleset can be
 // written in place of rules that somebody has removed. The caller has the lock.
 func (p *Plane) removeUnguarded() error {
 	present, err := p.addresses.Present()
@@ -286,7 +286,7 @@ func (p *Plane) removeUnguarded() error {
 	return p.addresses.Withhold(unguarded)
 }
 
-// Withdraw removes the shared addresses for which this node no longer answers. Call it when the
+// Withdraw removes the virtual IPs for which this node no longer answers. Call it when the
 // agent ends, because nobody repairs the rules then. An ordinary lease is waited for until it ends.
 // The others get the form in which every release knows them.
 func (p *Plane) Withdraw() error { return errors.Join(p.WithdrawUnused(), p.addresses.Park()) }

@@ -149,7 +149,7 @@ func BenchmarkQueue(b *testing.B) {
 	nfttest.Must(b, <-ended)
 }
 
-// queueAll queues all datagrams to the shared address, without the rate of our rules.
+// queueAll queues all datagrams to the virtual IP, without the rate of our rules.
 func (w *world) queueAll(kind spec.QueueKind) {
 	var queue expr.Any = &expr.Queue{Num: spec.QueueNumber, Total: 1}
 	if kind == spec.QueueTarget {

@@ -191,7 +191,7 @@ func talk(c net.Conn) error {
 	return err
 }
 
-// answers returns a function that lists the clients that the shared addresses have answered. It
+// answers returns a function that lists the clients that the virtual IPs have answered. It
 // reads until the marked client is answered.
 func (w *world) answers() func(marker netip.Addr) map[netip.Addr]bool {
 	w.T.Helper()

@@ -225,7 +225,7 @@ func TestKernelAnnouncesNoUnicastAddress(t *testing.T) {
 	})
 }
 
-// Rule U7: a node that asks for a client's MAC does not do it from the shared address. The client's kernel
+// Rule U7: a node that asks for a client's MAC does not do it from the virtual IP. The client's kernel
 // takes the question, so its checksum is right.
 func TestNodeAsksFromItsOwnAddress(t *testing.T) {
 	t.Parallel()

@@ -166,7 +166,7 @@ func (r *relayWorld) expectOf(what string, frames [][]byte, want string) {
 	}
 }
 
-// question asks for the shared address as a host does that has a MAC.
+// question asks for the virtual IP as a host does that has a MAC.
 func (r *relayWorld) question(from net.HardwareAddr) []byte {
 	a := r.s.Address
 	if a.Is6() {
@@ -179,7 +179,7 @@ func (r *relayWorld) question(from net.HardwareAddr) []byte {
 		[]byte{192, 168, 56, 2}, make([]byte, 6), a.AsSlice(), make([]byte, 18))
 }
 
-// told returns the MAC that the node gives for the shared address after some frames, or "".
+// told returns the MAC that the node gives for the virtual IP after some frames, or "".
 func (r *relayWorld) told(frames ...[]byte) string {
 	r.T.Helper()
 	for _, f := range r.exchange(frames...) {

@@ -23,7 +23,7 @@ import (
 )
 
 // A client learns the cluster MAC and is served over TCP. The node's own connections do not use the
-// shared address.
+// virtual IP.
 func TestServing(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {

@@ -23,7 +23,7 @@ const lookEvery = 400 * time.Millisecond
 // everything. The first call comes as soon as Watch listens, because of changes before that. Calls
 // do not overlap.
 //
-// Watch also renews the shared addresses and finds address conflicts. It returns when ctx is done,
+// Watch also renews the virtual IPs and finds address conflicts. It returns when ctx is done,
 // or with an error that keeps it from watching.
 func (p *Plane) Watch(ctx context.Context, changed func()) error {
 	rules, err := p.subscribe(unix.NETLINK_NETFILTER)

@@ -27,7 +27,7 @@ func (w *world) listen(v6 bool) *tap {
 	return &tap{w, v6, conn}
 }
 
-// answers are the kinds of frames from the shared address since the last
+// answers are the kinds of frames from the virtual IP since the last
 // call, sorted: "mac" for what says that the address is at the cluster MAC,
 // "echo", "own" for what the node itself sends from it. A frame from the node
 // tells that all have come.
@@ -94,7 +94,7 @@ func kindOf(t testing.TB, f []byte, v6 bool) string {
 	return ""
 }
 
-// speak has the node send from the shared address of its own accord.
+// speak has the node send from the virtual IP of its own accord.
 func (w *world) speak(v6 bool) {
 	w.T.Helper()
 	w.Node.Do(func() {

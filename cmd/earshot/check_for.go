@@ -82,7 +82,7 @@ const unicastNeeds = `# mac_mode: unicast needs no static entry: remove any for 
 # nodes must pass IP protocol 253, and connections of which they see only one direction.
 `
 
-// write prints the recipe for each shared address.
+// write prints the recipe for each virtual IP.
 func (r recipe) write(w io.Writer, all []sharedAddress) {
 	fmt.Fprintf(w, "# %s\n", r.about)
 	for _, s := range all {

@@ -79,7 +79,7 @@ func (a *applier) answerAll() error {
 	return nil
 }
 
-// Addresses are the shared addresses of a state, also those that only other nodes have.
+// Addresses are the virtual IPs of a state, also those that only other nodes have.
 func (n *Node) Addresses(st *cluster.State) []spec.Address {
 	k := knowledge{interfaces: n.shared.ownInterfaces(), places: n.shared.placesIn(st), macs: n.shared.ownMACs(), everyAddress: true}
 	all, err := spec.Addresses(desired(st, n.shared.Node, k).Services)

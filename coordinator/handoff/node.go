@@ -219,7 +219,7 @@ func (n *Node) GiveUpFlows() {
 	n.drains.lookNow()
 }
 
-// Announce tells the network where the shared addresses are. The node has just got its lease.
+// Announce tells the network where the virtual IPs are. The node has just got its lease.
 func (n *Node) Announce() {
 	n.shared.Successor.Leased()
 	n.drains.lookNow()

@@ -95,7 +95,7 @@ func newAddress(before, now spec.Ruleset) bool {
 	})
 }
 
-// announce tells the network where the shared addresses are.
+// announce tells the network where the virtual IPs are.
 func (s *shared) announce() {
 	if s.Kernel == nil {
 		return

@@ -46,7 +46,7 @@ type Node interface {
 	Restarting() bool
 	// HasMap reports whether this process has brought a map into the kernel.
 	HasMap() bool
-	// Announce tells the network that this node has the shared addresses.
+	// Announce tells the network that this node has the virtual IPs.
 	Announce()
 	// MayBegin reports whether a node without a lease may take one (rule S9).
 	MayBegin() bool

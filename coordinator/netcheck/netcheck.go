@@ -14,7 +14,7 @@ import (
 // A Report has the results of one node.
 type Report struct {
 	Node string `json:"node"`
-	// Heard has the result of the test exchange for each shared address.
+	// Heard has the result of the test exchange for each virtual IP.
 	Heard []spec.TestResult `json:"heard"`
 	// Relayed has a result for each unicast address.
 	Relayed []RelayResult `json:"relayed,omitempty"`

@@ -117,7 +117,7 @@ func describe(q *spec.Querier) string {
 }
 
 // checkSenders finds hosts and routers that send to the MAC of one node, because they learned it for
-// the shared address.
+// the virtual IP.
 func (n *network) checkSenders() {
 	type wrong struct{ from, to string } // MACs
 	var all []wrong
@@ -179,7 +179,7 @@ func (n *network) refuses(g spec.Gateway) bool {
 	return len(asked) > 0 && !slices.ContainsFunc(asked, func(node node) bool { return !node.GatewayRefuses })
 }
 
-// sent counts the packets of a host to the shared address: at the cluster MAC, and at others.
+// sent counts the packets of a host to the virtual IP: at the cluster MAC, and at others.
 func (n *network) sent(mac string) (cluster, other int) {
 	for _, node := range n.nodes {
 		for _, s := range node.Senders {
@@ -191,7 +191,7 @@ func (n *network) sent(mac string) (cluster, other int) {
 	return cluster, other
 }
 
-// fails reports a gateway that has not sent to the shared address the right way, although it should have, or is known
+// fails reports a gateway that has not sent to the virtual IP the right way, although it should have, or is known
 // not to learn that. An entry from the time before Earshot leads to one node's MAC, and proves nothing.
 func (n *network) fails(g spec.Gateway) bool {
 	cluster, other := n.sent(g.MAC)
@@ -201,7 +201,7 @@ func (n *network) fails(g spec.Gateway) bool {
 	return cluster == 0 && (n.pings(g) || n.refuses(g) || other > 0)
 }
 
-// checkGateways finds default gateways that do not answer, or not at the shared address.
+// checkGateways finds default gateways that do not answer, or not at the virtual IP.
 func (n *network) checkGateways() {
 	for _, g := range n.gateways() {
 		var nodes []string

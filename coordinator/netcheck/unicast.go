@@ -91,7 +91,7 @@ func NeedUnicast(reports []Report) (services []string) {
 	return services
 }
 
-// GatewayFails reports whether a gateway answers a node, but not a shared address.
+// GatewayFails reports whether a gateway answers a node, but not a virtual IP.
 func GatewayFails(reports []Report) bool {
 	return slices.ContainsFunc(servicesOf(reports), func(service string) bool { return networkOf(service, reports).gatewayFails() })
 }

@@ -120,7 +120,7 @@ type Kernel interface {
 	// AnswerAll has the kernel answer every client under a lease, for the services of a state that
 	// want it. With nil it follows the map again.
 	AnswerAll(ctx context.Context, st *cluster.State) error
-	// Addresses are the shared addresses of a state, as this node has them.
+	// Addresses are the virtual IPs of a state, as this node has them.
 	Addresses(st *cluster.State) []spec.Address
 	// Guard has the kernel reset no connection, and queue the packets that open a flow. These pass, or
 	// wait while the nodes are apart, or are dropped. Held signals that one waits.

@@ -196,7 +196,7 @@ func dropByNFT(_ context.Context, n *lab.Namespace) error {
 // frameLease is longer than a round takes on a busy machine. Packets renew it, as those of the agent do.
 const frameLease = time.Minute
 
-// frameLife is how long the shared addresses last without an agent that renews them.
+// frameLife is how long the virtual IPs last without an agent that renews them.
 const frameLife = time.Hour
 
 // earshotRules installs Earshot's rules with a lease.
@@ -296,7 +296,7 @@ func needRuleTools(log io.Writer) {
 	}
 }
 
-// sharedHere gives the node the shared address.
+// sharedHere gives the node the virtual IP.
 func sharedHere(n *lab.Namespace) error {
 	return n.Do(func() error {
 		link, err := netlink.LinkByName(frameDevice)

@@ -193,7 +193,7 @@ func clientsOf(c *lab.Client, s api.ServiceStatus, node string) ([]netip.Addr, e
 	return clients[:probed], nil
 }
 
-// setClusterMAC gives the current namespace a permanent neighbour entry of the shared address.
+// setClusterMAC gives the current namespace a permanent neighbour entry of the virtual IP.
 func setClusterMAC(device string) error {
 	link, err := netlink.LinkByName(device)
 	if err != nil {

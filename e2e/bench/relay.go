@@ -104,7 +104,7 @@ func relayWay(name string, full bool) *frameWay {
 	return w
 }
 
-// dnatRules make the node a router that translates the shared address to one of two servers. It does not
+// dnatRules make the node a router that translates the virtual IP to one of two servers. It does not
 // translate the source, and so sees only the clients' frames, as a relay does.
 func dnatRules(ctx context.Context, n *lab.Namespace) error {
 	err := n.Do(func() error {

@@ -33,7 +33,7 @@ type failoverSite interface {
 	PowerOn(*lab.Node) error
 }
 
-// webSite has the benchmark's servers at the shared address, behind Earshot or keepalived.
+// webSite has the benchmark's servers at the virtual IP, behind Earshot or keepalived.
 type webSite struct{ *site.Site }
 
 // startSite starts the servers and the agents of a cluster. They end when the cluster is closed.

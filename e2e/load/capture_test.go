@@ -17,7 +17,7 @@ import (
 // groupMAC reaches all nodes at once.
 var groupMAC = net.HardwareAddr{0x01, 0x00, 0x5e, 0x28, 0x38, 0x14}
 
-// holdShared gives the current namespace the shared address, and lets it accept all frames to the
+// holdShared gives the current namespace the virtual IP, and lets it accept all frames to the
 // group.
 func holdShared() error {
 	link, err := netlink.LinkByName("eth1")
@@ -56,7 +56,7 @@ func pointAtGroup() error {
 	})
 }
 
-// allAnswer is a lab in which every node answers at the shared address.
+// allAnswer is a lab in which every node answers at the virtual IP.
 func allAnswer(t *testing.T, nodes int) *lab.Lab {
 	t.Helper()
 	l := start(t, nodes)

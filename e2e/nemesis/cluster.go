@@ -46,7 +46,7 @@ func services() map[string]lab.Service {
 // testCluster is the cluster in which faults are injected. Its agents have a segment of their own.
 type testCluster struct {
 	*lab.Lab
-	// Clients are those of the shared address. With -one, the lab has one more for each node.
+	// Clients are those of the virtual IP. With -one, the lab has one more for each node.
 	Clients  []*lab.Client
 	one      *oneActive // nil without -one
 	servers  *load.Servers

@@ -65,10 +65,10 @@ func (t *Table) Use() (use spec.ConntrackUse, err error) {
 	return use, nil
 }
 
-// addresses are the shared addresses of this node with their services.
+// addresses are the virtual IPs of this node with their services.
 type addresses map[netip.Addr]spec.Address
 
-// fromClient returns the direction in which packets go to a shared address. A server may have sent
+// fromClient returns the direction in which packets go to a virtual IP. A server may have sent
 // the first packet, as TFTP does from a port of its own. TCP connections that the server opened are
 // not connections of clients.
 func (a addresses) fromClient(e entry) tuple {

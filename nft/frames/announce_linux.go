@@ -1,4 +1,4 @@
-// Package frames sends and reads raw Ethernet frames: announcements of the shared addresses, probes
+// Package frames sends and reads raw Ethernet frames: announcements of the virtual IPs, probes
 // for address conflicts, and test frames between nodes.
 package frames
 

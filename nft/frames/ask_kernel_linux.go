@@ -10,7 +10,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// A kernel with a lease answers ARP and neighbour discovery for the shared addresses, also while its
+// A kernel with a lease answers ARP and neighbour discovery for the virtual IPs, also while its
 // agent does not run. For a unicast address it also sends a test frame back, which no switch does in its place.
 
 // question is a socket for answers about one address.

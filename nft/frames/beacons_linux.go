@@ -128,7 +128,7 @@ func (t *Tester) Beacons() [][]byte {
 	return all
 }
 
-// SendBeacon sends a message to the other nodes, once in each network of the shared addresses. For a
+// SendBeacon sends a message to the other nodes, once in each network of the virtual IPs. For a
 // unicast address it goes to the MAC of each peer. It returns an error if no beacon has left.
 func (t *Tester) SendBeacon(to []spec.Address, message []byte) error {
 	tried := spec.OnePerNetwork(to)

@@ -8,7 +8,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// ProbeConflict asks whether another host has a shared address. Nodes of the cluster answer with
+// ProbeConflict asks whether another host has a virtual IP. Nodes of the cluster answer with
 // the cluster MAC, or not at all for a unicast address, and so are not taken for one.
 func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 	f := spec.Finding{Service: a.Services[0].Name, Severity: spec.OK, What: fmt.Sprintf("no other host has %s", a.Addr)}

@@ -17,7 +17,7 @@ import (
 // the other host announces itself or asks for a neighbour.
 const probeEvery = 15 * time.Second
 
-// A ConflictWatcher finds other hosts that claim a shared address: address conflict detection as in
+// A ConflictWatcher finds other hosts that claim a virtual IP: address conflict detection as in
 // RFC 5227. It never gives the address up: the admin has to decide.
 type ConflictWatcher struct {
 	taps      *Taps
@@ -31,7 +31,7 @@ type ConflictWatcher struct {
 	seen observations
 }
 
-// Addresses are the shared addresses of this node.
+// Addresses are the virtual IPs of this node.
 type Addresses interface {
 	// Wanted returns those that the node should have now.
 	Wanted() []spec.Address
@@ -42,7 +42,7 @@ func NewConflictWatcher(taps *Taps, addresses Addresses, log *slog.Logger) *Conf
 	return &ConflictWatcher{taps: taps, addresses: addresses, log: log, seen: observations{}}
 }
 
-// Conflicts lists the hosts that claim a shared address, by address.
+// Conflicts lists the hosts that claim a virtual IP, by address.
 func (w *ConflictWatcher) Conflicts() []spec.Conflict {
 	w.mu.Lock()
 	defer w.mu.Unlock()

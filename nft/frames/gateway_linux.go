@@ -25,7 +25,7 @@ import (
 const pingTime = 300 * time.Millisecond
 
 // askGateway finds the MAC of the default gateway, and whether it answers pings of this node. It also
-// pings it from the shared address. Some routers never learn a multicast MAC by ARP (RFC 1812), so
+// pings it from the virtual IP. Some routers never learn a multicast MAC by ARP (RFC 1812), so
 // they cannot answer that one. An answer shows among the senders to the address. Many gateways answer no
 // ping at all, so it is also asked by ARP or neighbour discovery from the cluster MAC. A port filter may drop that.
 func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses bool) {
@@ -71,7 +71,7 @@ func (t *Tester) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error
 	return refusesClusterMAC(t.taps.ns, a, host)
 }
 
-// refusesClusterMAC asks for a host as the shared address would. One that answers has learned the cluster
+// refusesClusterMAC asks for a host as the virtual IP would. One that answers has learned the cluster
 // MAC, also in place of an older entry. Its reply goes to that MAC, which the rules may drop after this socket.
 func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (bool, error) {
 	p, err := newEarlyProber(ns, a.Interface, host, replyFilter(host, a.Addr))

@@ -9,7 +9,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// Nodes that answer for a shared address say so on its network. This shows two clusters with the same
+// Nodes that answer for a virtual IP say so on its network. This shows two clusters with the same
 // address: their cluster MACs are the same, too, so ARP does not show them.
 
 // greeting is the kind of test frame for that. Older versions ignore it.
@@ -62,7 +62,7 @@ func (t *Tester) Greet(services []spec.Service, node, serverID string) error {
 	return t.SendGreeting(services, spec.Greeting{Node: node, ServerID: serverID})
 }
 
-// SendGreeting tells the networks of the shared addresses that this node answers for them. The receiver fills in
+// SendGreeting tells the networks of the virtual IPs that this node answers for them. The receiver fills in
 // address, interface and MAC.
 func (t *Tester) SendGreeting(services []spec.Service, g spec.Greeting) error {
 	text := []byte(g.Node + " " + g.ServerID + "\n" + g.Nonce + " " + g.Rank + "\n")

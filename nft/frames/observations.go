@@ -23,7 +23,7 @@ const (
 	maxHosts = 16
 )
 
-// A place is where a shared address is watched.
+// A place is where a virtual IP is watched.
 type place struct {
 	addr        netip.Addr
 	ifname, mac string // the interface and the cluster MAC

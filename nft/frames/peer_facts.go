@@ -34,7 +34,7 @@ func (f facts) nonce() uint64 {
 	return nonce
 }
 
-// A sender is a node in the network of a shared address. The VLANs of a card have the same MAC.
+// A sender is a node in the network of a virtual IP. The VLANs of a card have the same MAC.
 type sender struct {
 	mac spec.NodeMAC
 	at  netip.Addr

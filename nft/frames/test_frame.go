@@ -12,7 +12,7 @@ import (
 )
 
 // A testFrame shows whether the network brings the frame of a client to every node. It is an IP
-// packet to the shared address, from the node's own MAC, of a protocol for experiments (RFC 3692)
+// packet to the virtual IP, from the node's own MAC, of a protocol for experiments (RFC 3692)
 // that no host answers. Our rules drop it after the sockets of Exchange have seen it.
 type testFrame struct {
 	kind  testKind

@@ -86,7 +86,7 @@ func (t *Tester) hear(ifname string, frame []byte) {
 	t.greetings.hear(ifname, frame)
 }
 
-// Exchange sends test frames for each shared address, and returns what this node heard meanwhile.
+// Exchange sends test frames for each virtual IP, and returns what this node heard meanwhile.
 // All nodes must do so at the same time. An error about one address is in its result.
 func (t *Tester) Exchange(ctx context.Context, q spec.TestRequest) []spec.TestResult {
 	q.Window = min(q.Window, maxWindow)
@@ -163,7 +163,7 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 	return err
 }
 
-// A segment is the network of a shared address, as a test needs it.
+// A segment is the network of a virtual IP, as a test needs it.
 type segment struct {
 	spec.Address
 	ifi       *net.Interface
@@ -220,7 +220,7 @@ func (s segment) send(ctx context.Context, q spec.TestRequest, until time.Time) 
 }
 
 // receive counts the test frames of other nodes until the deadline. It returns the senders of other
-// packets to the shared address.
+// packets to the virtual IP.
 func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts, firstPeer func(neighbour)) (all []spec.Sender) {
 	senders := map[string]*spec.Sender{}
 	greeted := false

@@ -27,7 +27,7 @@ func (s *Addresses) put6(link netlink.Link, a spec.Address, here []assigned) (ad
 	return err == nil, err
 }
 
-// assign6 gives an interface a shared address for some seconds, or renews it. Duplicate address
+// assign6 gives an interface a virtual IP for some seconds, or renews it. Duplicate address
 // detection is off, because it would fail on the second node. The address is deprecated from the
 // start, so that the kernel does not choose it for the node's own connections. The node becomes a
 // member of an address that is a multicast group.

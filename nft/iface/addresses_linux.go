@@ -1,4 +1,4 @@
-// Package iface puts the shared addresses on network interfaces, with what they need there: the
+// Package iface puts the virtual IPs on network interfaces, with what they need there: the
 // cluster MAC, its multicast group and the setting arp_announce.
 package iface
 
@@ -20,7 +20,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// Addresses are the shared addresses of one network namespace. Its methods may be called from
+// Addresses are the virtual IPs of one network namespace. Its methods may be called from
 // several goroutines.
 type Addresses struct {
 	log   *slog.Logger
@@ -42,7 +42,7 @@ type Addresses struct {
 	lookAgain time.Time           // when one of them needs a Put; zero for none
 }
 
-// New returns the shared addresses of a namespace, as an earlier process left them. They outlast
+// New returns the virtual IPs of a namespace, as an earlier process left them. They outlast
 // the agent by the longest lease that may run there, and a little more. The caller closes links
 // after them.
 func New(log *slog.Logger, ns *conn.Namespace, links *netlink.Handle, lease time.Duration) *Addresses {
@@ -52,14 +52,14 @@ func New(log *slog.Logger, ns *conn.Namespace, links *netlink.Handle, lease time
 	}
 }
 
-// Wanted returns the shared addresses that the node is to have, or stands by for.
+// Wanted returns the virtual IPs that the node is to have, or stands by for.
 func (s *Addresses) Wanted() []spec.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.wanted
 }
 
-// Remove removes the shared addresses that are not to be kept, or are to be elsewhere, each with its MAC
+// Remove removes the virtual IPs that are not to be kept, or are to be elsewhere, each with its MAC
 // unless another address needs it. recorded are the places that nf_tables has. Call it before the rules
 // change.
 func (s *Addresses) Remove(recorded map[netip.Addr]spec.Place, keep []spec.Address) error {
@@ -84,7 +84,7 @@ func (s *Addresses) Remove(recorded map[netip.Addr]spec.Place, keep []spec.Addre
 	return s.removeBut(placed, keep)
 }
 
-// Withhold removes some shared addresses until the next Put.
+// Withhold removes some virtual IPs until the next Put.
 func (s *Addresses) Withhold(addrs []netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +96,7 @@ func (s *Addresses) Withhold(addrs []netip.Addr) error {
 	return s.removeBut(placed, s.wanted)
 }
 
-// places finds some shared addresses by their marks. The MAC of one that another process added is a guess.
+// places finds some virtual IPs by their marks. The MAC of one that another process added is a guess.
 func (s *Addresses) places(which func(netip.Addr) bool) (map[netip.Addr]spec.Place, error) {
 	all, err := s.listKnown()
 	placed := map[netip.Addr]spec.Place{}
@@ -159,7 +159,7 @@ func (s *Addresses) removeBut(placed map[netip.Addr]spec.Place, keep []spec.Addr
 	return nil
 }
 
-// removeElsewhere removes a shared address from all interfaces but one, and returns their names.
+// removeElsewhere removes a virtual IP from all interfaces but one, and returns their names.
 func (s *Addresses) removeElsewhere(addr netip.Addr, but string) (from []string, err error) {
 	all, err := s.listKnown()
 	if err != nil {
@@ -192,7 +192,7 @@ func (s *Addresses) remove(a assigned) error {
 	return s.keepingRoutes(link.Attrs(), remove)
 }
 
-// Put gives the interfaces the shared addresses with what these need. The rules must be there
+// Put gives the interfaces the virtual IPs with what these need. The rules must be there
 // already. added is the number of addresses that were not there. failed has the addresses that this
 // node cannot have. With an error, some could not be checked: try again.
 func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]error, err error) {
@@ -246,7 +246,7 @@ func (s *Addresses) putTwice(a spec.Address, waits map[netip.Addr]wait) (missing
 	return append(missing, more...), err
 }
 
-// put gives an interface the shared address, its MAC and its settings. It returns, in words, what
+// put gives an interface the virtual IP, its MAC and its settings. It returns, in words, what
 // was missing. waits are those of the last Put.
 func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []string, err error) {
 	// This comes first: an interface that no longer has the service must not answer ARP for it.

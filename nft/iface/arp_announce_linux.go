@@ -13,7 +13,7 @@ import (
 )
 
 // ARP requests must carry the node's own address: strict routers ignore a request whose sender is
-// the shared address. The setting arp_announce does this. It is raised on the interfaces of the
+// the virtual IP. The setting arp_announce does this. It is raised on the interfaces of the
 // services, and nf_tables keeps its former value, so that any later process can set it back.
 
 // ownARPSource is the value of arp_announce with which the kernel always takes the best local
@@ -23,7 +23,7 @@ const ownARPSource = 2
 func arpAnnounce(ifname string) string { return "net/ipv4/conf/" + ifname + "/arp_announce" }
 
 // KeepARPAnnounce returns the values of arp_announce to remember, by interface, while the addresses
-// are shared. recorded are those that nf_tables has. Interfaces without a shared address get theirs
+// are shared. recorded are those that nf_tables has. Interfaces without a virtual IP get theirs
 // back.
 func (s *Addresses) KeepARPAnnounce(recorded map[string]int, all []spec.Address) (map[string]int, error) {
 	s.mu.Lock()

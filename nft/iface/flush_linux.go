@@ -10,7 +10,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// Flush removes every shared address with its MAC, sets arp_announce back, and returns in words
+// Flush removes every virtual IP with its MAC, sets arp_announce back, and returns in words
 // what it did. placed and former are what nf_tables has recorded. Without a record, the marks of
 // the addresses tell.
 func (s *Addresses) Flush(placed map[netip.Addr]spec.Place, former map[string]int) (removed []string, err error) {

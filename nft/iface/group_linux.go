@@ -24,7 +24,7 @@ import (
 // membership by a socket would end with the agent, while the kernel still answers. So an address
 // holds it, by the flag IFA_F_MCAUTOJOIN.
 //
-// For IPv4, this is the shared address, with the group as its peer. An address in 239.x of its own
+// For IPv4, this is the virtual IP, with the group as its peer. An address in 239.x of its own
 // would be the first one on the interface, and programs would take it for the node's. An IPv6
 // address cannot have such a peer, so its group is an address of its own. That one stays until it
 // is removed: when the life of an address ends, the kernel does not leave the group, and no later

@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 
-// open returns the shared addresses of the node, which stay for half a minute longer than the
+// open returns the virtual IPs of the node, which stay for half a minute longer than the
 // lease.
 func open(w *nfttest.World, lease time.Duration) *Addresses {
 	w.T.Helper()
@@ -34,7 +34,7 @@ func open(w *nfttest.World, lease time.Duration) *Addresses {
 	return s
 }
 
-// putShared gives the node the shared address.
+// putShared gives the node the virtual IP.
 func putShared(t *testing.T, s *Addresses, v6 bool) {
 	t.Helper()
 	none := hashmode.Set{}
@@ -45,7 +45,7 @@ func putShared(t *testing.T, s *Addresses, v6 bool) {
 	}
 }
 
-// life reads for how many seconds the shared address stays; zero if it is not there.
+// life reads for how many seconds the virtual IP stays; zero if it is not there.
 func life(w *nfttest.World, v6 bool) (seconds int) {
 	w.Node.Do(func() {
 		all, err := netlink.AddrList(nil, unix.AF_UNSPEC)
@@ -59,7 +59,7 @@ func life(w *nfttest.World, v6 bool) (seconds int) {
 	return seconds
 }
 
-// Where no agent renews the shared address, it goes by itself. Otherwise the node would answer
+// Where no agent renews the virtual IP, it goes by itself. Otherwise the node would answer
 // every client once somebody has flushed the rules.
 func TestAnAddressThatNobodyRenewsGoes(t *testing.T) {
 	t.Parallel()

@@ -113,7 +113,7 @@ func (s *Addresses) listOn(index int) (here []assigned, err error) {
 	return here, err
 }
 
-// Present returns the shared addresses that interfaces have.
+// Present returns the virtual IPs that interfaces have.
 func (s *Addresses) Present() (present []netip.Addr, err error) {
 	all, err := s.list()
 	for _, a := range all {

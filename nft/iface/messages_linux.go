@@ -14,7 +14,7 @@ import (
 	"earshot/nft/conn"
 )
 
-// metricMark marks shared addresses. The kernel keeps the metric and does not use it, because these
+// metricMark marks virtual IPs. The kernel keeps the metric and does not use it, because these
 // addresses make no route. Package netlink cannot read or write it, so addresses have messages of their
 // own here.
 const metricMark = 7440

@@ -14,7 +14,7 @@ import (
 	"earshot/nft/sysctl"
 )
 
-// Probe checks whether the node can have a shared address: its interface, the node's own addresses,
+// Probe checks whether the node can have a virtual IP: its interface, the node's own addresses,
 // settings of the kernel and bridges of this machine. It changes nothing.
 func (s *Addresses) Probe(a spec.Address) []spec.Finding {
 	findings := s.probe(a)
@@ -81,7 +81,7 @@ func probeLink(link netlink.Link) spec.Finding {
 }
 
 // probeSource looks for the IPv6 address that the node's own connections come from. The kernel
-// avoids the shared address, because it is deprecated, but takes it if the interface has no other.
+// avoids the virtual IP, because it is deprecated, but takes it if the interface has no other.
 func probeSource(link netlink.Link, all []assigned) spec.Finding {
 	name := link.Attrs().Name
 	const unusable = unix.IFA_F_DEPRECATED | unix.IFA_F_DADFAILED
@@ -95,14 +95,14 @@ func probeSource(link netlink.Link, all []assigned) spec.Finding {
 }
 
 // hasNetwork reports whether the node has an address of its own on the interface, in the network of
-// the shared address.
+// the virtual IP.
 func hasNetwork(link netlink.Link, shared netip.Addr, all []assigned) bool {
 	return slices.ContainsFunc(all, func(have assigned) bool {
 		return have.LinkIndex == link.Attrs().Index && !have.shared() && have.Contains(shared.AsSlice())
 	})
 }
 
-// settings are the settings of the kernel that matter for a shared address. ownNetwork is the result
+// settings are the settings of the kernel that matter for a virtual IP. ownNetwork is the result
 // of hasNetwork.
 func settings(a spec.Address, ownNetwork bool) []sysctl.Check {
 	zero := func(v int) bool { return v == 0 }

@@ -23,7 +23,7 @@ func (a assigned) precedesShared() bool {
 	return a.ip.Is4() && !a.shared() && a.Scope == unix.RT_SCOPE_UNIVERSE && a.Flags&unix.IFA_F_SECONDARY == 0
 }
 
-// scopeAmong is the scope for a shared address that is added to those of an interface.
+// scopeAmong is the scope for a virtual IP that is added to those of an interface.
 func scopeAmong(here []assigned) uint8 {
 	if slices.ContainsFunc(here, assigned.precedesShared) {
 		return unix.RT_SCOPE_UNIVERSE

@@ -81,7 +81,7 @@ func stackedOn(lower netlink.Link, all []netlink.Link) []netlink.Link {
 	return found[1:]
 }
 
-// probeUpper warns if the network of the shared address is on an interface above that of the service,
+// probeUpper warns if the network of the virtual IP is on an interface above that of the service,
 // such as a VLAN.
 func probeUpper(shared netip.Addr, link netlink.Link, links []netlink.Link, all []assigned) []spec.Finding {
 	if hasNetwork(link, shared, all) {

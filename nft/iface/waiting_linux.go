@@ -17,7 +17,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// A shared address waits until the machine has configured its interface. NetworkManager takes any address on
+// A virtual IP waits until the machine has configured its interface. NetworkManager takes any address on
 // an idle interface for somebody else's configuration, and never activates its own profile again. avahi
 // publishes an interface's only address, and so do the other nodes, which costs them their names. Nothing is
 // lost by waiting: without an address or a route, no reply leaves by the interface.
@@ -29,11 +29,11 @@ const settleTime = 3 * time.Second
 // networkManagerDevices has a file for each interface that NetworkManager knows, named by its index.
 const networkManagerDevices = "/run/NetworkManager/devices"
 
-// A setup is what the machine has done for an interface, as one shared address sees it.
+// A setup is what the machine has done for an interface, as one virtual IP sees it.
 type setup struct {
-	v6, present bool // of the shared address
+	v6, present bool // of the virtual IP
 	carrier     bool
-	// An address of the node's own that is not link-local: of the shared address's family, and of the other.
+	// An address of the node's own that is not link-local: of the virtual IP's family, and of the other.
 	own, ownOther bool
 	had, hadOther bool // at any time since the agent started
 	tentative     bool // duplicate address detection runs for an own address
@@ -50,7 +50,7 @@ var (
 	errManagerIdle = errors.New("waits for NetworkManager: activate a profile for it, or add a route to the clients by this interface")
 )
 
-// whyWait returns nil if the interface may have the shared address.
+// whyWait returns nil if the interface may have the virtual IP.
 func (u setup) whyWait() error {
 	switch {
 	case u.own:
@@ -79,7 +79,7 @@ type side struct {
 	v6    bool
 }
 
-// A wait is that of one shared address for its interface.
+// A wait is that of one virtual IP for its interface.
 type wait struct {
 	why   error     // nil: the address stays for a route alone
 	since time.Time // with a carrier
@@ -120,7 +120,7 @@ func (s *Addresses) managerIdle(index int) bool {
 	return strings.Contains(string(state), "\nmanaged=true") && !strings.Contains(string(state), "\nconnection-uuid=")
 }
 
-// hold reports whether a shared address has to wait for its interface, and then keeps it off. before is its
+// hold reports whether a virtual IP has to wait for its interface, and then keeps it off. before is its
 // wait at the last Put. The error is for a wait that others have to know of.
 func (s *Addresses) hold(link netlink.Link, a spec.Address, here []assigned, before map[netip.Addr]wait) (held bool, err error) {
 	u, err := s.setupOf(link, a.Addr, here)

@@ -89,7 +89,7 @@ func (s *Addresses) WatchLinks() *LinkWatch {
 	return w
 }
 
-// Concerns reports whether a message is about a change that matters to a shared address: its
+// Concerns reports whether a message is about a change that matters to a virtual IP: its
 // removal, another state of its interface, or a change of the node's own addresses there.
 func (w *LinkWatch) Concerns(m route.Message) bool {
 	switch m.Header.Type {
@@ -140,7 +140,7 @@ func (w *LinkWatch) linkChanged(m route.Message) bool {
 	return renamed || w.needs(name) && (!known || was != now)
 }
 
-// needs reports whether a shared address is on the interface.
+// needs reports whether a virtual IP is on the interface.
 func (w *LinkWatch) needs(ifname string) bool {
 	return slices.ContainsFunc(w.addresses.Wanted(), func(a spec.Address) bool { return a.Interface == ifname })
 }

@@ -35,7 +35,7 @@ func (b *BadFrames) Next() []byte {
 	return frame
 }
 
-// good returns a valid frame of a random kind to the shared address.
+// good returns a valid frame of a random kind to the virtual IP.
 func (b *BadFrames) good() []byte {
 	v6 := b.address.Is6()
 	client := netip.AddrPortFrom(b.client(b.r.Uint32N(1<<20)), uint16(1024+b.r.IntN(60000)))

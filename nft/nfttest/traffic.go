@@ -38,7 +38,7 @@ func (w *World) RawOn(n *Namespace, ifname string) (*packet.Conn, *net.Interface
 }
 
 // Sender returns a function that sends a packet from the client: to the
-// cluster MAC if it goes to the shared address, else to the node's own.
+// cluster MAC if it goes to the virtual IP, else to the node's own.
 func (w *World) Sender() func(Packet) {
 	w.T.Helper()
 	w.T.Cleanup(Pin(w.T))
@@ -108,7 +108,7 @@ func Load(base expr.PayloadBase, offset, length uint32) expr.Any {
 // Equal compares register 1.
 func Equal(data ...byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
 
-// Counters are the packets so far to the shared addresses and to the node's own.
+// Counters are the packets so far to the virtual IPs and to the node's own.
 func (o *Observer) Counters() (toShared, toNode uint64) {
 	o.t.Helper()
 	rules, err := o.conn.GetRules(o.table, o.chain)
@@ -140,22 +140,22 @@ func (o *Observer) Passed(p Packet) int {
 	return int(after - before)
 }
 
-// ToShared is the shared address that a client of this family speaks to.
+// ToShared is the virtual IP that a client of this family speaks to.
 func ToShared(from netip.AddrPort, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(SharedIP(from.Addr().Is6()), port)
 }
 
-// TCPTo80 is a segment to port 80 of the shared address.
+// TCPTo80 is a segment to port 80 of the virtual IP.
 func TCPTo80(from netip.AddrPort, flags uint8) Packet {
 	return Packet{From: from, To: ToShared(from, 80), Protocol: TCP, Flags: flags, Seq: 1000}
 }
 
-// UDPTo is a datagram to a port of the shared address.
+// UDPTo is a datagram to a port of the virtual IP.
 func UDPTo(from netip.AddrPort, port uint16) Packet {
 	return Packet{From: from, To: ToShared(from, port), Protocol: UDP, Payload: make([]byte, 64)}
 }
 
-// ESPTo is a packet of a protocol without ports to the shared address.
+// ESPTo is a packet of a protocol without ports to the virtual IP.
 func ESPTo(from netip.AddrPort) Packet {
 	return Packet{From: from, To: ToShared(from, 0), Protocol: ESP, Payload: append([]byte{1, 2, 3, 4}, make([]byte, 36)...)}
 }

@@ -90,7 +90,7 @@ func (w *World) Addresses() {
 	w.Client.Address("c1", ClientIP6+"/64")
 }
 
-// Share gives the node the shared addresses, for tests without a data plane that does.
+// Share gives the node the virtual IPs, for tests without a data plane that does.
 func (w *World) Share() {
 	w.Node.Address("eth1", SharedIP(false).String()+"/32")
 	w.Node.Address("eth1", SharedIP(true).String()+"/128")
@@ -167,7 +167,7 @@ func Eventually(t testing.TB, what string, f func() bool) {
 	}
 }
 
-// Web is a service on tcp/80 and udp/80 of the shared address with 16 buckets.
+// Web is a service on tcp/80 and udp/80 of the virtual IP with 16 buckets.
 func Web(v6 bool, own, inherit, drain hashmode.Set) spec.Service {
 	name := "web"
 	if v6 {

@@ -13,7 +13,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// drawPacket draws a packet of any protocol to the shared address.
+// drawPacket draws a packet of any protocol to the virtual IP.
 func drawPacket(t *rapid.T, v6 bool) nfttest.Packet {
 	p := nfttest.Packet{
 		From:     netip.AddrPortFrom(nfttest.Remote(v6, rapid.Uint32Range(1, 1<<16).Draw(t, "client")), uint16(rapid.IntRange(1024, 65535).Draw(t, "port"))),

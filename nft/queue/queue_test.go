@@ -31,7 +31,7 @@ type reader struct {
 	flows *conntrack.Table
 }
 
-// open returns a reader of the node's queue. The node has the shared addresses.
+// open returns a reader of the node's queue. The node has the virtual IPs.
 func open(w *nfttest.World) reader {
 	w.T.Helper()
 	r := reader{t: w.T}

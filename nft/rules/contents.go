@@ -41,7 +41,7 @@ type notes map[string]string
 // A Record is what the tables note about changes outside of them, so that any later process can
 // undo those.
 type Record struct {
-	Places      map[netip.Addr]spec.Place // of the shared addresses
+	Places      map[netip.Addr]spec.Place // of the virtual IPs
 	ARPAnnounce map[string]int            // former values of the setting, by interface
 	Programs    []uint32                  // XDP programs on interfaces
 }

@@ -65,7 +65,7 @@ func headerProtocol(v6 bool) field {
 	return field{"ip protocol", false, load(expr.PayloadBaseNetworkHeader, 9, 1)}
 }
 
-// byAddress sends packets to the chains of their shared addresses. It compares a few addresses one
+// byAddress sends packets to the chains of their virtual IPs. It compares a few addresses one
 // by one. With more, one look-up in a map for each version of IP does it, whatever their number.
 func (t *table) byAddress(name string, shared end, all []spec.Address, chainOf func(netip.Addr) string) []rule {
 	var rules []rule

@@ -50,7 +50,7 @@ const (
 
 // Maps from addresses to chains.
 const (
-	mapTo   = "to"   // of packets to a shared address
+	mapTo   = "to"   // of packets to a virtual IP
 	mapFrom = "from" // of packets from one
 )
 

@@ -9,7 +9,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// arpTable writes the cluster MAC into ARP packets about a shared address. They leave only by the
+// arpTable writes the cluster MAC into ARP packets about a virtual IP. They leave only by the
 // interface of the service. The frame keeps the interface's own MAC as its source, so that no switch
 // learns the cluster MAC.
 //
@@ -44,7 +44,7 @@ func arpTable(all []spec.Address, by means) table {
 // arpOut is NF_ARP_OUT.
 const arpOut nftables.ChainHook = 1
 
-// questionChain drops ARP questions for the shared addresses of an interface without a lease. So the
+// questionChain drops ARP questions for the virtual IPs of an interface without a lease. So the
 // kernel answers none. Packets whose sender says that it has the address pass: they ask nothing, and
 // show an address conflict. A client that checks a known stealth MAC sends its question to that MAC.
 func questionChain(ifname string, all []spec.Address) chain {

@@ -158,7 +158,7 @@ func setState(s state) clause {
 	}}
 }
 
-// packetChains decide about packets to a shared address, and about those to each of its services. In
+// packetChains decide about packets to a virtual IP, and about those to each of its services. In
 // an own bucket, the kernel also gets packets of no flow: it answers with a reset, so that clients of
 // a dead node learn of its death at once.
 func packetChains(a spec.Address, by means, withOwn bool) []chain {
@@ -247,7 +247,7 @@ func errorChain() chain {
 	}}
 }
 
-// answerChains decide about packets from a shared address, and about those from each of its
+// answerChains decide about packets from a virtual IP, and about those from each of its
 // services. Packets that begin a flow leave only from buckets of this node: SYN-ACKs (rules P17 and
 // P18), and datagrams of a server, whose client may have another node by now. What this node only
 // forwards is the answer of another node, unless a firewall sent the flow to a container here.
@@ -294,7 +294,7 @@ func answerChains(a spec.Address, by means, withKnown bool) []chain {
 	return append([]chain{{name: chainFrom(a.Addr), rules: rules}}, services...)
 }
 
-// neighbourRules write the cluster MAC into neighbour discovery about a shared address. This
+// neighbourRules write the cluster MAC into neighbour discovery about a virtual IP. This
 // includes the solicitation that a node sends before it answers a client whose MAC it does not
 // know. Otherwise the client would learn the node's own MAC from it, and send all its frames only
 // to this node.

@@ -11,7 +11,7 @@ import (
 	"earshot/hashmode"
 )
 
-// An Address is a shared address with all of its services.
+// An Address is a virtual IP with all of its services.
 type Address struct {
 	Addr      netip.Addr
 	Interface string
@@ -91,7 +91,7 @@ func (a Address) Decider(protocol uint8, dport uint16) (Service, hashmode.Spec) 
 	return hashmode.Decide(a.Services, Port{Protocol: p, Number: dport}, p.HasPorts())
 }
 
-// A Place is where a node has a shared address.
+// A Place is where a node has a virtual IP.
 type Place struct {
 	Interface string
 	MAC       net.HardwareAddr

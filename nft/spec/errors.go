@@ -18,9 +18,9 @@ var (
 	ErrLeased = errors.New("a lease runs")
 	// ErrNoTable: the kernel has no rules of Earshot.
 	ErrNoTable = errors.New("no ruleset in the kernel")
-	// ErrOwnAddress: the shared address is an address of this node.
+	// ErrOwnAddress: the virtual IP is an address of this node.
 	ErrOwnAddress = errors.New("the address belongs to this node itself")
-	// ErrAddressInUse: another host answers for the shared address.
+	// ErrAddressInUse: another host answers for the virtual IP.
 	ErrAddressInUse = errors.New("address in use")
 	// ErrNoInterface: the interface of the service does not exist.
 	ErrNoInterface = errors.New("no such interface")

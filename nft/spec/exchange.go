@@ -14,7 +14,7 @@ type TestRequest struct {
 	Services []Service
 }
 
-// A TestResult is what this node received in the network of one shared address.
+// A TestResult is what this node received in the network of one virtual IP.
 type TestResult struct {
 	// Service has the names of the address's services: "echo, web".
 	Service   string     `json:"service"`
@@ -28,14 +28,14 @@ type TestResult struct {
 	// Queriers are those heard since the agent started, but for Listening at most.
 	Queriers  []Querier     `json:"queriers,omitempty"`
 	Listening time.Duration `json:"listening"`
-	// Senders are the hosts that sent packets to the shared address.
+	// Senders are the hosts that sent packets to the virtual IP.
 	Senders []Sender `json:"senders,omitempty"`
 	// Gateway is the default gateway on the interface, or nil.
 	Gateway *Gateway `json:"gateway,omitempty"`
 	// GatewayPings: the gateway answers pings from this node's own address. It was also pinged from the
-	// shared address, so it is among the senders if it can answer there.
+	// virtual IP, so it is among the senders if it can answer there.
 	GatewayPings bool `json:"gateway_pings,omitempty"`
-	// GatewayRefuses: it answers ARP from this node, but not from the shared address at the cluster MAC.
+	// GatewayRefuses: it answers ARP from this node, but not from the virtual IP at the cluster MAC.
 	GatewayRefuses bool `json:"gateway_refuses,omitempty"`
 	// PeerReplyPasses and PeerReplyDropped tell the fate of other nodes' ARP replies or neighbour advertisements with the
 	// cluster MAC. Only nodes without a gateway test that.
@@ -49,7 +49,7 @@ type TestResult struct {
 
 // TestCounts has the number of test frames from one node, by their destination.
 type TestCounts struct {
-	Cluster   int `json:"cluster"`   // to the cluster MAC and the shared address, like a client's
+	Cluster   int `json:"cluster"`   // to the cluster MAC and the virtual IP, like a client's
 	Broadcast int `json:"broadcast"` // to all hosts
 	Group     int `json:"group"`     // to the cluster MAC and the IP address of its multicast group
 	// Foreign are broadcasts from an IP address of no node.
@@ -77,7 +77,7 @@ type Gateway struct {
 	MAC     string     `json:"mac,omitempty"` // empty if the gateway did not answer
 }
 
-// A Greeting is what a node says that answers for a shared address.
+// A Greeting is what a node says that answers for a virtual IP.
 type Greeting struct {
 	Node, ServerID string
 	Address        netip.Addr

@@ -36,7 +36,7 @@ func (f Finding) Text() string {
 	return f.What + ": " + f.Err.Error()
 }
 
-// A Conflict is another host that claims a shared address with a MAC of its own.
+// A Conflict is another host that claims a virtual IP with a MAC of its own.
 type Conflict struct {
 	Address   netip.Addr
 	Interface string

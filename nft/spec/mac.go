@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// DefaultMAC returns the multicast cluster MAC of a shared address.
+// DefaultMAC returns the multicast cluster MAC of a virtual IP.
 //
 // For IPv4 it is 01:00:5e and the low 23 bits of the address, so that a multicast group has it.
 // 01:00:5e:00:00:xx belongs to the protocols of 224.0.0.x: bit 0x40 of the fourth byte avoids it.
@@ -31,7 +31,7 @@ func DefaultMAC(a netip.Addr) net.HardwareAddr {
 	return mac
 }
 
-// StealthMAC returns the stealth MAC of a shared address: 02, a byte for the IP version, and the
+// StealthMAC returns the stealth MAC of a virtual IP: 02, a byte for the IP version, and the
 // low 32 bits of the address.
 func StealthMAC(a netip.Addr) net.HardwareAddr {
 	a = a.Unmap()

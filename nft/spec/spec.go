@@ -1,7 +1,7 @@
 // Package spec has the plain values of the data plane: what the kernel of this node is to do, and
 // what was found there. Begin here to learn what Earshot does with packets.
 //
-// A packet to a shared address reaches every node, because its frame goes to a MAC that all of them
+// A packet to a virtual IP reaches every node, because its frame goes to a MAC that all of them
 // listen to. Each node hashes the packet to a bucket, and looks up what to do with the bucket:
 //
 //	Own         answer: this node owns the bucket
@@ -55,11 +55,11 @@ type Ruleset struct {
 	Services []Service
 }
 
-// A Service is a shared address, or some of its ports, with this node's part of the buckets.
+// A Service is a virtual IP, or some of its ports, with this node's part of the buckets.
 type Service struct {
 	// Name is part of the names of the service's sets, such as web_states.
 	Name string
-	// Address is the shared address.
+	// Address is the virtual IP.
 	Address netip.Addr
 	// Interface leads to the clients.
 	Interface string

@@ -14,7 +14,7 @@ import (
 	"earshot/hashmode"
 )
 
-// Service is a shared address with its ports, and the owners of its buckets.
+// Service is a virtual IP with its ports, and the owners of its buckets.
 type Service struct {
 	Definition
 	Seed uint32 `json:"seed"`

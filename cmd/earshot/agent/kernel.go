@@ -61,7 +61,7 @@ func openKernel(cfg config.Config, log *slog.Logger) (kernel, error) {
 // their scope host.
 const lastFormatOfHostScope = 5
 
-// close removes the shared addresses and lets go of the kernel. store may be nil.
+// close removes the virtual IPs and lets go of the kernel. store may be nil.
 func (k kernel) close(log *slog.Logger, store *raftstore.Store) {
 	if k.plane == nil {
 		return

@@ -8,7 +8,7 @@ import (
 	"earshot/hashmode"
 )
 
-// address reads a shared address with its prefix length.
+// address reads a virtual IP with its prefix length.
 func (v value) address() netip.Prefix {
 	if v.text() == "" {
 		v.advise("choose an address that no machine has, as in 192.168.56.20/24", "missing")

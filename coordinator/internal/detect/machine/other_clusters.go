@@ -31,7 +31,7 @@ const (
 	keptNonces = 16
 )
 
-// OtherClusters knows rivals: nodes that answer for a shared address without this cluster's consent. Each client then gets
+// OtherClusters knows rivals: nodes that answer for a virtual IP without this cluster's consent. Each client then gets
 // two answers. That happens when two groups of nodes do not list each other, or when two histories of one cluster
 // cannot talk.
 type OtherClusters struct {
