@@ -211,7 +211,8 @@ func (c *Coordinator) Reload() (api.Reloaded, error) {
 	}
 	n.ready.SetFile(next.Services, n.cfg.File.StartChecks)
 	sameRole := c.hooks.RoleIs(next.Hooks)
-	if c.hooks.Set(next.Hooks); !sameRole {
+	c.hooks.Set(next.Hooks)
+	if !sameRole {
 		n.handoff.TellRoles()
 	}
 	n.ready.FollowWeight(next.Weight)

@@ -186,7 +186,8 @@ func (p *Plane) apply(rs spec.Ruleset) error {
 	if !quick {
 		p.stale = true // until all that follows is done
 		var err error
-		if record, err = p.tables.Read(); err != nil {
+		record, err = p.tables.Read()
+		if err != nil {
 			return err
 		}
 	}

@@ -62,7 +62,8 @@ func (p *Plane) probeConntrack() []spec.Finding {
 		findings = append(findings, spec.Finding{Severity: spec.OK, What: "settings of conntrack"})
 	}
 	use, useErr := p.Conntrack()
-	if err = errors.Join(err, useErr); err != nil {
+	err = errors.Join(err, useErr)
+	if err != nil {
 		return append(findings, spec.Finding{Severity: spec.Warn, What: "size of conntrack", Err: err,
 			Fix: sysctl.ModuleHint("a kernel with CONFIG_NF_CT_NETLINK", "nf_conntrack_netlink") + "; without it, nobody notices that conntrack is full"})
 	}

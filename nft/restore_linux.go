@@ -33,7 +33,8 @@ func (r *restorer) look() {
 	}
 	rest := usualRest * r.took
 	use, _ := p.flows.Use() // the pass reports what is wrong with conntrack
-	if r.entries = max(r.entries, use.Count); use.Count < r.entries-r.entries/4 {
+	r.entries = max(r.entries, use.Count)
+	if use.Count < r.entries-r.entries/4 {
 		rest = urgentRest * r.took
 	}
 	began := time.Now()

@@ -113,7 +113,8 @@ func (p *Plane) lookForMissing(ctx context.Context, tell func()) {
 		}
 		p.gates.Renew()
 		before := missing
-		if missing = p.addresses.Missing(); missing != "" && missing != before {
+		missing = p.addresses.Missing()
+		if missing != "" && missing != before {
 			tell()
 		}
 		flows.look()

@@ -155,7 +155,8 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 		return err
 	}
 	if a.propose {
-		if _, joined = s.Propose(ctx, cluster.Command{Join: &r.Join}); joined != nil {
+		_, joined = s.Propose(ctx, cluster.Command{Join: &r.Join})
+		if joined != nil {
 			return joined
 		}
 		s.log.Info("node joined", "node", r.Name, "listen", r.Listen, "voter", a.vote, "witness", r.Witness)
@@ -194,7 +195,8 @@ func (s *Store) checkNoCopy(ctx context.Context, r joinRequest) error {
 		n := s.ownInfo()
 		if server.Addr != n.Listen { // even if the id is this node's own: this node may be the copy
 			var err error
-			if n, err = s.askNode(ctx, server.Addr); err != nil {
+			n, err = s.askNode(ctx, server.Addr)
+			if err != nil {
 				continue // the node has moved
 			}
 		}

@@ -43,7 +43,8 @@ func checkDatabase(path string) (err error) {
 	defer func() { err = errors.Join(err, db.Close()) }()
 	return db.View(func(tx *bbolt.Tx) error {
 		// An agent that was just stopping may have written until now.
-		if info, err = os.Stat(path); err != nil {
+		info, err = os.Stat(path)
+		if err != nil {
 			return err
 		}
 		if tx.Size() > info.Size() {

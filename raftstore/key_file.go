@@ -71,7 +71,8 @@ func decodeKeys(data []byte) (k keyState, err error) {
 		return k, cluster.ErrVersion
 	}
 	k = keyState{switched: s.Switched && s.Next != "", former: s.Former, notices: s.Notices}
-	if k.key, err = transport.ParseKey(s.Key); err == nil && s.Next != "" {
+	k.key, err = transport.ParseKey(s.Key)
+	if err == nil && s.Next != "" {
 		k.next, err = transport.ParseKey(s.Next)
 	}
 	if err != nil {
@@ -97,7 +98,8 @@ func saveKeys(dir string, k keyState) error {
 		return err
 	}
 	_, err = f.Write(append(data, '\n'))
-	if err = errors.Join(err, f.Chmod(0o600), f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Chmod(0o600), f.Sync(), f.Close())
+	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

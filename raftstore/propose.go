@@ -38,7 +38,8 @@ func (s *Store) Propose(ctx context.Context, c cluster.Command) (uint64, error) 
 	err = s.callRaft(ctx, func(r *runningRaft) error {
 		term := r.raft.CurrentTerm()
 		var err error
-		if future, err = s.enqueue(ctx, r, data); err != nil {
+		future, err = s.enqueue(ctx, r, data)
+		if err != nil {
 			return err
 		}
 		err = future.Error()

@@ -98,7 +98,8 @@ func (s *Store) changeServer(ctx context.Context, what string, server cluster.Se
 			}
 			soon, cancel := context.WithTimeout(ctx, s.options.Lease/4)
 			err := change(r.raft, enqueueTimeout(soon)).Error()
-			if cancel(); !errors.Is(err, raft.ErrEnqueueTimeout) {
+			cancel()
+			if !errors.Is(err, raft.ErrEnqueueTimeout) {
 				return err
 			}
 		}

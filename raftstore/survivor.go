@@ -55,7 +55,8 @@ func (s *Store) Newest() *cluster.State {
 	if known := s.newest.Load(); known != nil && known.truncations == truncations && known.Index >= max(last, st.Index) {
 		return known.State
 	}
-	if st = s.replay(st, last); st.Index < s.State().Index { // a snapshot has just replaced the log
+	st = s.replay(st, last)
+	if st.Index < s.State().Index { // a snapshot has just replaced the log
 		return s.State()
 	}
 	s.newest.Store(&loggedState{st, truncations})

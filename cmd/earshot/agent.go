@@ -95,7 +95,8 @@ func newLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 		return nil, fmt.Errorf("--log-level: unknown level %q (use debug, info, warn, error)", level)
 	}
 	options := &slog.HandlerOptions{Level: l}
-	switch format = typed.Word(format); format {
+	format = typed.Word(format)
+	switch format {
 	case "text":
 		if _, stamps := w.(agent.Journal); stamps {
 			options.ReplaceAttr = withoutTime

@@ -67,7 +67,8 @@ func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Confi
 		stored = map[string]bool{}
 		for _, d := range have.Services {
 			inFile := slices.ContainsFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == d.Name })
-			if d.Interface = have.Interfaces[d.Name]; !inFile && d.Interface != "" {
+			d.Interface = have.Interfaces[d.Name]
+			if !inFile && d.Interface != "" {
 				cfg.Services, stored[d.Name] = append(cfg.Services, d), true
 			}
 		}

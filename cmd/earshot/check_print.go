@@ -80,7 +80,8 @@ func fold(findings []netcheck.Finding) []netcheck.Finding {
 		}
 	}
 	add("this machine", ofMachine)
-	if services = slices.Compact(services); len(services) == 1 {
+	services = slices.Compact(services)
+	if len(services) == 1 {
 		add("service "+services[0], ofServices)
 	} else {
 		add(render.Plural(len(services), "service"), ofServices)

@@ -39,7 +39,8 @@ in no shell's history.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 && args[0] == "-" {
 			line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-			if args = strings.Fields(line); len(args) == 0 {
+			args = strings.Fields(line)
+			if len(args) == 0 {
 				return hint.Add(fmt.Errorf("nothing comes from standard input: %w", cmp.Or(err, io.EOF)), "earshot invite -q | earshot join -")
 			}
 		}
@@ -70,7 +71,8 @@ for half an hour, and while this node's agent runs.`,
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the host and the code, for earshot join -")
 	return a.clientCommand(cmd, func(cmd *cobra.Command, c *api.Client, _ []string) error {
 		var err error
-		if request.For, err = typed.Duration(limit); err != nil {
+		request.For, err = typed.Duration(limit)
+		if err != nil {
 			return hint.Misuse(fmt.Errorf("--for: %w", err))
 		}
 		i, err := c.Invite(cmd.Context(), request)

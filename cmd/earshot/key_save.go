@@ -47,8 +47,11 @@ or locked out, --stdin takes the key of another node.`,
 			var text []byte
 			text, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxKeyInput))
 			given.Key = string(text)
-		} else if given, err = c.Key(cmd.Context()); errors.Is(err, api.ErrNoAgent) {
-			err = hint.Add(err, "start the agent, or take another node's key: ssh NODE sudo earshot key show | sudo earshot key save --stdin")
+		} else {
+			given, err = c.Key(cmd.Context())
+			if errors.Is(err, api.ErrNoAgent) {
+				err = hint.Add(err, "start the agent, or take another node's key: ssh NODE sudo earshot key show | sudo earshot key save --stdin")
+			}
 		}
 		var key transport.Key
 		if err == nil {

@@ -132,7 +132,8 @@ func (l leaving) plan(ctx context.Context) (plan api.LeavePlan, err error) {
 func (l leaving) remove(ctx context.Context, plan api.LeavePlan) error {
 	err := l.drain(ctx, plan)
 	if err == nil && !l.now {
-		if err = l.awaitSenders(ctx, l.agent, plan.Node); err != nil {
+		err = l.awaitSenders(ctx, l.agent, plan.Node)
+		if err != nil {
 			return hint.Add(fmt.Errorf("%s is out, but has not left: %w", plan.Node, err), hint.Of(err)+"; `earshot leave --now` goes on regardless")
 		}
 	}
@@ -194,9 +195,10 @@ func (l leaving) cleanUp(ctx context.Context) error {
 	defer cancel()
 	var err error
 	protocol.Await(ending, pollInterval, func() bool {
+		err = nil
 		if agentRuns(ctx, l.agent) {
 			err = hint.Add(errors.New("the agent still runs"), "stop it, and run `earshot leave` again")
-		} else if err = nil; !l.cfg.Witness {
+		} else if !l.cfg.Witness {
 			_, err = l.kernel.Flush() // it refuses until the agent has let go of the kernel
 		}
 		return err == nil

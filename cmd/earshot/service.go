@@ -195,7 +195,8 @@ func (a *app) findService(ctx context.Context, c *api.Client, flags changeFlags,
 func pickService[S any](all []S, nameOf func(S) string, name string) (none S, _ error) {
 	var names []string
 	for _, s := range all {
-		if names = append(names, nameOf(s)); nameOf(s) == typed.Word(name) {
+		names = append(names, nameOf(s))
+		if nameOf(s) == typed.Word(name) {
 			return s, nil
 		}
 	}

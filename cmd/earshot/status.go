@@ -56,7 +56,8 @@ serves it. Warnings are at the top, marked with a "!". Each ends with its code:
 		}
 		show := func(w io.Writer, s api.Status) (err error) {
 			if len(args) > 0 {
-				if s, err = statusOf(s, args[0]); err != nil {
+				s, err = statusOf(s, args[0])
+				if err != nil {
 					return err
 				}
 			}

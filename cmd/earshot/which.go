@@ -48,12 +48,14 @@ client can reach.`,
 			return err
 		}
 		if port != "" {
-			if port, err = typed.Port(port); err != nil {
+			port, err = typed.Port(port)
+			if err != nil {
 				return hint.Misusef("--port: %w", err)
 			}
 		}
 		if len(services) == 0 {
-			if services, err = reachable(cmd.Context(), c, client); err != nil {
+			services, err = reachable(cmd.Context(), c, client)
+			if err != nil {
 				return err
 			}
 		}

@@ -211,7 +211,8 @@ func (h *History) save() error {
 	}
 	written, err := h.file.append(fresh)
 	if errors.Is(err, errRewrite) {
-		if err = h.file.replace(all); err == nil {
+		err = h.file.replace(all)
+		if err == nil {
 			written = len(fresh)
 		}
 	}

@@ -105,7 +105,8 @@ func (f *historyFile) append(entries []entry) (written int, err error) {
 		f.torn = lines[n-1] != '\n'
 	}
 	for _, e := range entries {
-		if end += e.size; end-1 <= n { // the next write ends the line
+		end += e.size
+		if end-1 <= n { // the next write ends the line
 			written++
 		}
 	}
@@ -123,10 +124,12 @@ func (f *historyFile) replace(entries []entry) error {
 	for _, e := range entries {
 		lines = appendLine(lines, e.Event)
 	}
-	if _, err = file.Write(lines); err == nil {
+	_, err = file.Write(lines)
+	if err == nil {
 		err = file.Sync()
 	}
-	if err = errors.Join(err, file.Close()); err == nil {
+	err = errors.Join(err, file.Close())
+	if err == nil {
 		err = os.Rename(next, f.path)
 	}
 	if err != nil {

@@ -77,7 +77,8 @@ func (q *packetQueue) ask(ctx context.Context, nodes string, questions []questio
 func (q *packetQueue) answered(nodes string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open[nodes]--; q.open[nodes] == 0 {
+	q.open[nodes]--
+	if q.open[nodes] == 0 {
 		delete(q.open, nodes)
 	}
 	if q.turnedAway[nodes] {

@@ -74,7 +74,8 @@ func (all bucketsBy[T]) parts(service string, buckets hashmode.Set) iter.Seq2[T,
 			if some.Empty() {
 				continue
 			}
-			if left = left.Minus(some); !yield(known, some) {
+			left = left.Minus(some)
+			if !yield(known, some) {
 				return
 			}
 		}

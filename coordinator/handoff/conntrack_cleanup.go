@@ -167,7 +167,8 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	var err error
 	if buckets.any() {
 		// A packet that is under way now may still make a conntrack entry.
-		if err = c.kernel.Barrier(); err == nil {
+		err = c.kernel.Barrier()
+		if err == nil {
 			err = c.kernel.DeleteFlows(services, buckets)
 		}
 		c.cleaned(buckets)

@@ -59,7 +59,8 @@ func (e *drainEnds) add(v cluster.Service, buckets hashmode.Set, end drainEnd) {
 				sets[v.Name] = sets[v.Name].Minus(some) // of an earlier drain
 			}
 		}
-		if end.since = moved; !some.Empty() {
+		end.since = moved
+		if !some.Empty() {
 			e.all.put(end, v.Name, some)
 			protocol.Signal(e.added)
 		}
@@ -155,7 +156,8 @@ func (e *drainEnds) closed() (all, open bucketSets) {
 		if end.stage != endClosed {
 			continue
 		}
-		if all.merge(ending); end.open {
+		all.merge(ending)
+		if end.open {
 			open.merge(ending)
 		}
 	}

@@ -52,11 +52,13 @@ func (n *Node) ListFlows(ctx context.Context) {
 			others[run.Owner] = true
 		}
 	}
-	if delete(others, s.Node); len(others) == 0 {
+	delete(others, s.Node)
+	if len(others) == 0 {
 		return
 	}
 	flows, err := s.Kernel.OtherFlows(s.byMap(st).Services, draining)
-	if flows = append(flows, n.udp.leavingFlows()...); err != nil || len(flows) > mostListed {
+	flows = append(flows, n.udp.leavingFlows()...)
+	if err != nil || len(flows) > mostListed {
 		s.Log.Warn("new UDP flows in this node's draining buckets are dropped until its agent is back", "flows", len(flows), "limit", mostListed, "error", err)
 		return
 	}

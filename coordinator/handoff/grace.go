@@ -58,7 +58,8 @@ func (g *graces) run(ctx context.Context) error {
 				break
 			}
 		}
-		if poll = nil; waits {
+		poll = nil
+		if waits {
 			poll = time.After(gracePoll)
 		}
 		if len(due) > 0 { // the state here may lag behind the commit
@@ -120,7 +121,8 @@ func (g *graces) noteDeaths(st *cluster.State) {
 		if !n.Failed {
 			continue
 		}
-		if g.silent[name] = before[name]; before[name].died != n.Changed {
+		g.silent[name] = before[name]
+		if before[name].died != n.Changed {
 			g.silent[name] = silence{n.Changed, time.Now()}
 		}
 	}

@@ -40,7 +40,8 @@ func (a *applier) findPlaces(st *cluster.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	found, sought := a.seekPlaces(st, a.unsupported)
-	if p.sought = sought; !maps.Equal(found, p.found) {
+	p.sought = sought
+	if !maps.Equal(found, p.found) {
 		p.found = found
 	}
 }

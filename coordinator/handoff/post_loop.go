@@ -56,7 +56,8 @@ func (k *postKeeper) run(ctx context.Context) error {
 			protocol.Signal(k.applier.moved)
 		}
 		var due <-chan time.Time
-		if had = left > 0; had && (len(started) > 0 || !known && k.applier.published.Load() == nil) {
+		had = left > 0
+		if had && (len(started) > 0 || !known && k.applier.published.Load() == nil) {
 			due = time.After(min(left, k.Timing.Lease)) // a lease may also be revoked
 		}
 		select {
@@ -108,7 +109,8 @@ func (k *postKeeper) work(ctx context.Context, service string, p *post) {
 		switch {
 		case at.gone:
 		case at.stage == closed || at.stage == released:
-			if done = k.resetAll(service, at.stage); done {
+			done = k.resetAll(service, at.stage)
+			if done {
 				ps.mu.Lock()
 				if p.stage == at.stage {
 					p.stage++
@@ -120,7 +122,8 @@ func (k *postKeeper) work(ctx context.Context, service string, p *post) {
 		case waits && at.stage == idle:
 			k.awaitPredecessor(ctx, service, p, at.predecessor)
 		case stopped && at.former > told:
-			if done = k.drains.tellEnd(ctx, service, hashmode.Range(0, 0), at.former); done {
+			done = k.drains.tellEnd(ctx, service, hashmode.Range(0, 0), at.former)
+			if done {
 				told = at.former
 			}
 		}
@@ -146,7 +149,8 @@ func (k *postKeeper) resetAll(service string, at stage) bool {
 		}
 	}
 	for _, s := range k.byMap(k.served()).Services {
-		if s.Absent = at == released; s.Name == service && s.Single {
+		s.Absent = at == released
+		if s.Name == service && s.Single {
 			k.drains.resetIn([]spec.Service{s}, service, hashmode.Range(0, 0))
 		}
 	}

@@ -88,7 +88,8 @@ func (t *roleTeller) edit(change func(*post)) post {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	before := t.post.server
-	if change(t.post); t.post.patience > 0 && t.post.server != before {
+	change(t.post)
+	if t.post.patience > 0 && t.post.server != before {
 		t.Lease.RenewNow()
 	}
 	return *t.post
@@ -130,7 +131,8 @@ func (t *roleTeller) run(ctx context.Context, p post) (ok bool) {
 
 func (t *roleTeller) noteTold(told duty) {
 	t.edit(func(p *post) {
-		if p.told = told; p.role.turn == 0 { // the service has changed to active: all meanwhile
+		p.told = told
+		if p.role.turn == 0 { // the service has changed to active: all meanwhile
 			p.told = duty{}
 		}
 	})

@@ -160,7 +160,8 @@ func (m *udpMover) announceEnd(ctx context.Context, st *cluster.State, l *leavin
 	err := m.Kernel.Barrier()
 	protocol.Pause(ctx, lag)
 	safe := time.Now().Add(longestWait)
-	if err = errors.Join(err, m.tell(ctx, st, l)); err != nil {
+	err = errors.Join(err, m.tell(ctx, st, l))
+	if err != nil {
 		m.Log.Debug("UDP flows move some seconds later", "error", err)
 		protocol.Pause(ctx, time.Until(safe))
 	}

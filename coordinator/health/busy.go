@@ -39,7 +39,8 @@ type patience struct {
 func (p *patience) judge(now time.Time, answer error, failing bool, look func() work) (excused bool, _ error) {
 	if !late(answer) {
 		if answer == nil {
-			if p.passed = now; p.lateSince {
+			p.passed = now
+			if p.lateSince {
 				p.recovered = now
 			}
 		}

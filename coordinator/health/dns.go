@@ -20,10 +20,12 @@ func (b *builder) dns() probe {
 		b.refuse("name", "%q is not a domain name", s.Name)
 	}
 	var known bool
-	if q.kind, known = dns.StringToType[strings.ToUpper(cmp.Or(s.Type, "A"))]; !known {
+	q.kind, known = dns.StringToType[strings.ToUpper(cmp.Or(s.Type, "A"))]
+	if !known {
 		b.refuse("type", "%q is not a type of record (write it as in A, AAAA, MX or SOA)", s.Type)
 	}
-	if q.network = cmp.Or(s.Transport, "udp"); q.network != "udp" && q.network != "tcp" {
+	q.network = cmp.Or(s.Transport, "udp")
+	if q.network != "udp" && q.network != "tcp" {
 		b.refuse("transport", "unknown value %q (use udp, tcp)", s.Transport)
 	}
 	if s.Status != "" {

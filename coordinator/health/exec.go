@@ -14,7 +14,8 @@ func (b *builder) exec() probe {
 	args := s.Command
 	if len(args) == 0 {
 		var err error
-		if args, err = subprocess.Words(s.Target); err != nil {
+		args, err = subprocess.Words(s.Target)
+		if err != nil {
 			b.advise(`to use a shell: exec: [sh, -c, "…"]`, string(kindExec), "%v", err)
 			return nil
 		}

@@ -172,7 +172,8 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		if raw != nil {
 			m.log.Debug("check failed", "check", check.name, "error", raw, "excused", excused)
 		}
-		if excuses++; !excused {
+		excuses++
+		if !excused {
 			excuses = 0
 		}
 		asksRole := check.served().AsksRole

@@ -108,7 +108,8 @@ func takers(all []Listener, p port, address netip.Addr) ([]Listener, error) {
 	other := all[0].Address.Addr()
 	// The kernel prefers a socket of the very address to a wildcard.
 	exact := slices.ContainsFunc(all, func(l Listener) bool { return l.Address.Addr() == address })
-	if all = slices.DeleteFunc(all, func(l Listener) bool { return !l.Takes(address) || exact && l.Address.Addr() != address }); len(all) == 0 {
+	all = slices.DeleteFunc(all, func(l Listener) bool { return !l.Takes(address) || exact && l.Address.Addr() != address })
+	if len(all) == 0 {
 		return nil, fmt.Errorf("%w on %s at %s, only at %s", errNoListener, p, address, other)
 	}
 	return all, nil
@@ -137,7 +138,8 @@ func socketProbe(p port, list func() ([]Listener, error)) probe {
 			if err != nil {
 				return err
 			}
-			if stuck = stillStuck(stuck, all); len(stuck) == 0 {
+			stuck = stillStuck(stuck, all)
+			if len(stuck) == 0 {
 				return nil
 			}
 			select {

@@ -101,7 +101,8 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 		v.streak, v.other = 0, 0
 		return v
 	case v.State == Failing:
-		if v.streak, v.other = 0, v.other+1; v.other < r.fall {
+		v.streak, v.other = 0, v.other+1
+		if v.other < r.fall {
 			return v
 		}
 	case v.State == Unknown && age < r.grace:

@@ -145,7 +145,8 @@ func (h *Hooks) next(ctx context.Context, t event.Type) (event.Event, Config, fa
 		return event.Event{}, Config{}, nil, false
 	}
 	e := q.events[0]
-	if q.events = q.events[1:]; len(q.events) == 0 {
+	q.events = q.events[1:]
+	if len(q.events) == 0 {
 		e.Missed, q.missed = q.missed, 0
 	}
 	return e, h.config, h.failed, true

@@ -22,7 +22,8 @@ var errMayServe = errors.New("the silent node's restart lease may still run")
 // else is decided meanwhile.
 func (l *Leader) enterClaim(ctx context.Context) bool {
 	claimant := l.claimant()
-	if l.leases.claimed.Store(claimant != ""); claimant == "" {
+	l.leases.claimed.Store(claimant != "")
+	if claimant == "" {
 		l.taken.Store(nil)
 		return false
 	}
@@ -84,7 +85,8 @@ func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Com
 	if err != nil {
 		return err
 	}
-	if err = errClaimOver; protocol.Pause(ctx, time.Until(expired)) && l.claimant() == claimant {
+	err = errClaimOver
+	if protocol.Pause(ctx, time.Until(expired)) && l.claimant() == claimant {
 		err = l.commit(ctx, c)
 	}
 	l.leases.endDeath(l.term, d, c.NodeDead.Epoch, err)

@@ -71,7 +71,8 @@ func (l *Leader) othersCanWrite(ctx context.Context, limit time.Duration) bool {
 	for range voters {
 		// An older version cannot tell. It ends its agent if it is elected and cannot commit either.
 		if err := <-answers; err == nil || errors.Is(err, protocol.ErrOldVersion) {
-			if needed--; needed == 0 {
+			needed--
+			if needed == 0 {
 				return true
 			}
 		}

@@ -34,7 +34,8 @@ type surroundings struct {
 func (g *lag) hear(now time.Time, r protocol.Renewal, newest bool, st *cluster.State) {
 	if r.Applied > g.applied {
 		// It could not begin with the map that is due while it wrote this one.
-		if g.since = g.since.Add(protocol.WriteTime(g.writing)); g.since.After(now) {
+		g.since = g.since.Add(protocol.WriteTime(g.writing))
+		if g.since.After(now) {
 			g.since = now
 		}
 		g.applied, g.awaited = r.Applied, false

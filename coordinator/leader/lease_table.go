@@ -172,7 +172,8 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 		protocol.Signal(l.wake) // the next step may begin
 	}
 	g := protocol.Grant{Term: term, Bound: bound, Progress: l.progress.All()}
-	if g.QuorumEnds, g.Uncovered = l.restarts(time.Now()); !g.QuorumEnds && r.Covered {
+	g.QuorumEnds, g.Uncovered = l.restarts(time.Now())
+	if !g.QuorumEnds && r.Covered {
 		l.leases.uncover(r.Node)
 	}
 	return g, nil

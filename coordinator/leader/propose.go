@@ -35,7 +35,8 @@ func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 	if c.Define != nil || c.ChangeServices != nil {
 		var err error
 		fresh := c.ChangeServices != nil && c.ChangeServices.Fresh
-		if c, err = l.prepareServices(ctx, c); err != nil || fresh && len(c.ChangeServices.Changes) == 0 {
+		c, err = l.prepareServices(ctx, c)
+		if err != nil || fresh && len(c.ChangeServices.Changes) == 0 {
 			return err
 		}
 	}
@@ -143,7 +144,8 @@ func (l *Leader) prepareServices(ctx context.Context, c cluster.Command) (cluste
 		}
 		c.ChangeServices = missing
 	}
-	if c = plan.BesideOthers(st, c); c.ChangeServices != nil {
+	c = plan.BesideOthers(st, c)
+	if c.ChangeServices != nil {
 		c.ChangeServices = new(plan.KeepAddresses(st, *c.ChangeServices))
 	}
 	return c, plan.CheckAddresses(st, c)

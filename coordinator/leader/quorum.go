@@ -157,7 +157,8 @@ func (q *quorum) ask(servers []cluster.Server, p protocol.Probe, take func(proto
 			last = r.err
 			continue
 		}
-		if yes++; yes > voters/2 {
+		yes++
+		if yes > voters/2 {
 			return nil
 		}
 	}

@@ -68,7 +68,8 @@ func Handshakes(reports []Report) (findings []Finding) {
 				passed = append(passed, h.node)
 			}
 		}
-		if slices.Sort(passed); len(passed) == len(results[key]) {
+		slices.Sort(passed)
+		if len(passed) == len(results[key]) {
 			what := "another node completes a handshake with"
 			if results[key][0].isUDP() {
 				what = "another node's datagram passes the firewalls of"

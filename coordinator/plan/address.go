@@ -33,7 +33,8 @@ func KeepAddresses(st *cluster.State, c cluster.ChangeServices) cluster.ChangeSe
 	}
 	maps.DeleteFunc(main, func(name string, threatened bool) bool { return !threatened || removed[name] })
 	kept := c
-	if kept.Main = slices.Sorted(maps.Keys(main)); st.CheckReadable(cluster.Command{ChangeServices: &kept}, nil) != nil {
+	kept.Main = slices.Sorted(maps.Keys(main))
+	if st.CheckReadable(cluster.Command{ChangeServices: &kept}, nil) != nil {
 		return c // the first by name decides, as older nodes have it
 	}
 	return kept

@@ -122,7 +122,8 @@ type specs struct{ checks, fallbacks []health.Spec }
 // read takes in those of a state. The caller holds the lock.
 func (c *clusterChecks) read(st *cluster.State, v cluster.Service) {
 	checks, why := c.runnable(st, v.Checks)
-	if c.specs[v.Name] = (specs{checks: checks}); why != "" {
+	c.specs[v.Name] = (specs{checks: checks})
+	if why != "" {
 		c.barred[v.Name] = why
 	}
 	fallbacks, _ := c.runnable(st, v.FallbackChecks) // without them the node is no fallback

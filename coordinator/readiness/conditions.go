@@ -50,7 +50,8 @@ func (n *Node) change(service string, edit func(*conditions)) {
 	now := time.Now()
 	n.mu.Lock()
 	all := cmp.Or(n.found[service], &conditions{})
-	switch edit(all); {
+	edit(all)
+	switch {
 	case all.first(losesFlows) == "":
 		all.unreachable = time.Time{}
 	case all.unreachable.IsZero() && all.of[cause.CutOff].holds():
@@ -63,7 +64,8 @@ func (n *Node) change(service string, edit func(*conditions)) {
 		all.absent = time.Time{}
 	}
 	was, is := all.logged, all.first(anyCause)
-	if n.found[service], all.logged = all, is; *all == (conditions{}) {
+	n.found[service], all.logged = all, is
+	if *all == (conditions{}) {
 		delete(n.found, service)
 	}
 	n.mu.Unlock()
@@ -123,7 +125,8 @@ func (n *Node) SetFirewall(reasons map[string]string) {
 // SetRoleFailed takes in whether the hook on_role has failed to make the node active (rule R5).
 func (n *Node) SetRoleFailed(service string, failed bool) {
 	n.change(service, func(all *conditions) {
-		if all.of[cause.Role] = (condition{}); failed {
+		all.of[cause.Role] = (condition{})
+		if failed {
 			all.of[cause.Role].text = cause.RoleText
 		}
 	})
@@ -136,10 +139,12 @@ const relapseWithin = 10 * time.Minute
 func (n *Node) HoldDown(service string, c cause.Cause, text string, longest bool) (wait time.Duration) {
 	n.change(service, func(all *conditions) {
 		one, ladder := &all.of[c], c.Row().HoldDown
-		if one.relapses++; time.Since(one.until) > relapseWithin {
+		one.relapses++
+		if time.Since(one.until) > relapseWithin {
 			one.relapses = 0
 		}
-		if wait = ladder.After(one.relapses); longest {
+		wait = ladder.After(one.relapses)
+		if longest {
 			wait = ladder.Longest
 		}
 		one.text, one.until = text, time.Now().Add(wait)

@@ -147,10 +147,12 @@ func (n *Node) verdicts() (st *cluster.State, verdicts, fallbacks map[string]hea
 
 // allVerdicts are those of the main checks. The caller holds the lock of the stored ones.
 func (n *Node) allVerdicts() (st *cluster.State, verdicts map[string]health.Verdict) {
-	if st = n.cfg.Store.State(); !n.cfg.Witness {
+	st = n.cfg.Store.State()
+	if !n.cfg.Witness {
 		n.stored.follow(st)
 	}
-	if verdicts = n.stored.verdicts(st); n.cfg.Health != nil {
+	verdicts = n.stored.verdicts(st)
+	if n.cfg.Health != nil {
 		maps.Copy(verdicts, n.cfg.Health.Verdicts())
 	}
 	return st, verdicts

@@ -55,7 +55,8 @@ func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 	if after, _ := st.After(change); err == nil {
 		p = withEffects(st, after, p, moving)
 	}
-	if err = cmp.Or(plan.CheckAddresses(st, command), err, st.CheckReadable(command, nil)); err != nil {
+	err = cmp.Or(plan.CheckAddresses(st, command), err, st.CheckReadable(command, nil))
+	if err != nil {
 		p.Refused, p.Hint = err.Error(), api.HintFor(err)
 	} else {
 		p.NoWayBack = downgrade.RuledOut(st, command)

@@ -22,7 +22,8 @@ func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStat
 	s.Active, s.ActiveNode = v.Active, activeNode(f.state, v, f.mode)
 	slot, lead := v.Map.At(0), f.state.Lead(v.Name).Name
 	starts := s.ActiveNode != "" && f.nodes[s.ActiveNode].Roles[lead].Pending
-	if s.RoleBy, s.Follows = v.RoleBy, v.Follows; starts {
+	s.RoleBy, s.Follows = v.RoleBy, v.Follows
+	if starts {
 		s.ActiveNode = ""
 	}
 	for i := range s.Nodes {

@@ -230,14 +230,16 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapped {
 				share = handoff.Share{}
 			}
 			if v.OneActive() {
-				if share = (handoff.Share{}); node == activeNode(st, v, by) {
+				share = (handoff.Share{})
+				if node == activeNode(st, v, by) {
 					share[handoff.Own] = everyBucket(1)
 				}
 			}
 			s.Shares[node] = event.Share{Open: share[handoff.Own].Union(share[handoff.TakenOver]), Drain: share[handoff.Draining]}
 			m.waiting = m.waiting || !share[handoff.TakingOver].Empty()
 		}
-		if m.services[name] = s; v.OneActive() {
+		m.services[name] = s
+		if v.OneActive() {
 			delete(m.entries, v.Address.Addr().String()) // the active node is, and that has an event of its own
 		}
 	}

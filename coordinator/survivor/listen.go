@@ -37,7 +37,8 @@ func (s *Survivor) listen() {
 // heard yet that it is one of three, would make this node deaf to it.
 func (s *Survivor) fromOther(message []byte) (b beacon, err error) {
 	for _, key := range s.Keys.Or(s.Key) {
-		if b, err = decode(message, key, s.seen.Load().state.Other(s.Node).Name); err == nil {
+		b, err = decode(message, key, s.seen.Load().state.Other(s.Node).Name)
+		if err == nil {
 			break
 		}
 	}

@@ -111,7 +111,8 @@ func (s *Server) follow(now serving, pages http.Handler) (serving, error) {
 	var address string
 	if resolve := *s.address.Load(); resolve != nil {
 		var err error
-		if address, err = resolve(); err != nil {
+		address, err = resolve()
+		if err != nil {
 			return now, err
 		}
 	}

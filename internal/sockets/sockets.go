@@ -100,7 +100,8 @@ func list(network string, states States, port uint16) (all []Listener, err error
 		return nil, fmt.Errorf("list %s sockets: %w", network, errors.ErrUnsupported)
 	}
 	if !lacks.Load() {
-		if all, err = askListeners(network, states, port); Missing(err) {
+		all, err = askListeners(network, states, port)
+		if Missing(err) {
 			lacks.Store(true)
 		}
 	}

@@ -92,7 +92,8 @@ func note(log *slog.Logger, part string, cause any) {
 	process.mu.Lock()
 	defer process.mu.Unlock()
 	c := process.parts[part]
-	if c.count, c.last = c.count+1, time.Now(); c.last.Sub(c.logged) >= logEvery {
+	c.count, c.last = c.count+1, time.Now()
+	if c.last.Sub(c.logged) >= logEvery {
 		c.logged = c.last
 		log.Error("a part of the agent has crashed, and starts again", "part", part, "panic", fmt.Sprint(cause), "times", c.count, "stack", string(debug.Stack()))
 	}

@@ -51,7 +51,8 @@ func bucketMessages(kind netlink.HeaderType, flags netlink.HeaderFlags, s *nftab
 			data = appendValue(data, unix.NFTA_SET_ELEM_DATA, value)
 		}
 		EndNested(data, element)
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			EndNested(data, list)
 			all = append(all, netlink.Message{Header: header, Data: data})
 		}

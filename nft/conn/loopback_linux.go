@@ -34,7 +34,8 @@ func (n *Namespace) DialLoopback(protocol uint8, source uint16) (*Loopback, erro
 	_ = append(append(p, localhost[:]...), localhost[:]...)
 	const kind = unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
 	err := n.Do(func() (err error) {
-		if l.ip, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|kind, unix.IPPROTO_RAW); err != nil {
+		l.ip, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|kind, unix.IPPROTO_RAW)
+		if err != nil {
 			return err
 		}
 		if err := unix.Connect(l.ip, &unix.SockaddrInet4{Addr: localhost}); err != nil {

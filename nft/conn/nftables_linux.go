@@ -68,7 +68,8 @@ func (t *NFTables) setUp(c *netlink.Conn) error {
 	var nameErr error
 	if err := raw.Control(func(fd uintptr) {
 		var sa unix.Sockaddr
-		if sa, nameErr = unix.Getsockname(int(fd)); nameErr == nil {
+		sa, nameErr = unix.Getsockname(int(fd))
+		if nameErr == nil {
 			t.ns.notePort(sa.(*unix.SockaddrNetlink).Pid)
 		}
 	}); err != nil {

@@ -31,7 +31,8 @@ func ownAddress(ifi *net.Interface, shared netip.Addr) netip.Addr {
 	for _, have := range addrs {
 		if n, ok := have.(*net.IPNet); ok {
 			addr, _ := netip.AddrFromSlice(n.IP)
-			if addr = addr.Unmap(); addr.Is6() == shared.Is6() && addr != shared {
+			addr = addr.Unmap()
+			if addr.Is6() == shared.Is6() && addr != shared {
 				return addr
 			}
 		}

@@ -124,7 +124,8 @@ func (b *beacons) question(a spec.Address) (*question, error) {
 	}
 	q = &question{prober: prober{Address: a}, last: time.Now()}
 	var err error
-	if q.tap, err = openTap(b.ns, a.Interface, protocolAbout(a.Addr), false, claimFilter(a.Addr), func(frame []byte) { b.hearKernel(q, frame) }); err != nil {
+	q.tap, err = openTap(b.ns, a.Interface, protocolAbout(a.Addr), false, claimFilter(a.Addr), func(frame []byte) { b.hearKernel(q, frame) })
+	if err != nil {
 		return nil, err
 	}
 	q.conn, q.ifi = q.tap.conn, q.tap.ifi

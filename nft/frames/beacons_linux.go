@@ -96,7 +96,8 @@ func (b *beacons) listenBy(in network, t *tap) {
 	defer b.signal()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.taps[in] = t; t == nil {
+	b.taps[in] = t
+	if t == nil {
 		delete(b.taps, in)
 	}
 }

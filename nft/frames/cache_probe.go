@@ -30,12 +30,14 @@ func (c *cacheProbe) ask(now time.Time) (marked bool) {
 	case c.marked && c.answered:
 		c.hits, c.misses = min(c.hits+1, cacheHits), 0
 	case c.marked:
-		if c.misses++; c.hits < cacheHits || c.misses >= cacheMisses {
+		c.misses++
+		if c.hits < cacheHits || c.misses >= cacheMisses {
 			c.hits, c.misses = 0, 0
 		}
 	}
 	c.marked = c.hits > 0 || c.answered && !c.returned && now.Sub(c.tried) >= cacheProbeEvery
-	if c.answered, c.returned = false, false; c.marked {
+	c.answered, c.returned = false, false
+	if c.marked {
 		c.tried = now
 	}
 	return c.marked

@@ -134,7 +134,8 @@ func (e exits) send(out *packet.Conn, f ethernet.Frame) error {
 	}
 	failed := []error{errors.New("no port of the bridge forwards")}
 	for _, p := range e.ports {
-		if f.VLAN = nil; p.tag != 0 {
+		f.VLAN = nil
+		if p.tag != 0 {
 			f.VLAN = &ethernet.VLAN{ID: p.tag}
 		}
 		data, err := f.MarshalBinary()

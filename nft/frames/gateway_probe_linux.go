@@ -36,7 +36,8 @@ func (t *Tester) Gateway(a spec.Address) (state spec.GatewayState, err error) {
 	defer w.mu.Unlock()
 	// Most calls only read the reply. The look-ups of link and route cost many times more.
 	if g := w.gateways[network{a.Interface, a.Addr.Is6()}]; g != nil {
-		if g.read(time.Now()); !g.due(time.Now(), len(w.gateways)) {
+		g.read(time.Now())
+		if !g.due(time.Now(), len(w.gateways)) {
 			return g.state, nil
 		}
 	}
@@ -70,7 +71,8 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 		g = &gatewayProbe{counter: c, prober: prober{Address: spec.Address{Addr: gateway}, conn: c.conn, ifi: ifi}, from: from, state: spec.GatewayPending}
 		w.gateways[in] = g
 	}
-	if g.read(now); g.due(now, len(w.gateways)) {
+	g.read(now)
+	if g.due(now, len(w.gateways)) {
 		g.last = now
 		g.unanswered++
 		_ = g.prober.request(g.from) // one that cannot leave gets no reply

@@ -201,7 +201,8 @@ func (c caller) shake(whole bool) (spec.Step, error) {
 		ack := tcpSegment{flags: tcpACK, seq: first + 1, ack: reply.seq + 1}
 		err = c.send(ack)
 		ack.flags |= tcpFIN
-		if _, step, _ = c.exchange(ack, false); step == spec.StepComplete {
+		_, step, _ = c.exchange(ack, false)
+		if step == spec.StepComplete {
 			end.seq++
 		} else {
 			step = spec.StepNoACK
@@ -222,7 +223,8 @@ func (c caller) exchange(s tcpSegment, refusable bool) (reply tcpSegment, step s
 			reply, step = got, spec.StepComplete
 		}
 	}}
-	if in.raw, err = c.conn.SyscallConn(); err != nil {
+	in.raw, err = c.conn.SyscallConn()
+	if err != nil {
 		return reply, "", err
 	}
 	for try := 0; try < segmentTries && step == spec.StepNoReply; try++ {

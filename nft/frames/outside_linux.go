@@ -81,12 +81,14 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 			if !w.watchesClients(in) {
 				w.forgetGateway(in) // a reply from before the fault would put this node on the right side
 			}
-			if c, err = newCounter(link.Interface, in, unix.ETH_P_ALL, clientFilter(a)); err != nil {
+			c, err = newCounter(link.Interface, in, unix.ETH_P_ALL, clientFilter(a))
+			if err != nil {
 				return err
 			}
 			w.clients[a.Addr] = c
 		}
-		if got.Clients, err = c.got(); err != nil {
+		got.Clients, err = c.got()
+		if err != nil {
 			return err
 		}
 		got.Partial, got.Gateway = link.xdp, w.askGateway(link.Interface, a)

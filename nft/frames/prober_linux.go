@@ -30,7 +30,8 @@ type prober struct {
 func newProber(ns *conn.Namespace, a spec.Address) (prober, error) {
 	p := prober{Address: a, marked: a.MAC != nil} // without a cluster MAC, the caller asks for anybody
 	err := ns.Do(func() (err error) {
-		if p.ifi, err = net.InterfaceByName(a.Interface); err != nil {
+		p.ifi, err = net.InterfaceByName(a.Interface)
+		if err != nil {
 			return err
 		}
 		p.conn, err = listen(p.ifi, protocolAbout(a.Addr), claimFilter(a.Addr))

@@ -210,7 +210,8 @@ func gatewayOn(ifi *net.Interface, virtual spec.Address) (gateway, own netip.Add
 		return err
 	})
 	// A request from the virtual IP would put this node's MAC into the gateway's cache.
-	if gateway, own = gateway.Unmap(), own.Unmap(); own == virtual.Addr || gateway.Is6() != virtual.Addr.Is6() {
+	gateway, own = gateway.Unmap(), own.Unmap()
+	if own == virtual.Addr || gateway.Is6() != virtual.Addr.Is6() {
 		return netip.Addr{}, netip.Addr{}
 	}
 	return gateway, own

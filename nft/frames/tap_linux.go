@@ -25,7 +25,8 @@ type tap struct {
 func openTap(ns *conn.Namespace, ifname string, protocol int, resting bool, filter []bpf.Instruction, take func([]byte)) (*tap, error) {
 	t := &tap{reader: reader{take: take}, protocol: protocol, resting: resting}
 	err := ns.Do(func() (err error) {
-		if t.ifi, err = net.InterfaceByName(ifname); err == nil {
+		t.ifi, err = net.InterfaceByName(ifname)
+		if err == nil {
 			t.conn, err = listen(t.ifi, t.heard(), filter)
 		}
 		return err
@@ -34,7 +35,8 @@ func openTap(ns *conn.Namespace, ifname string, protocol int, resting bool, filt
 		return nil, err
 	}
 	t.interruptAt = t.conn.SetReadDeadline
-	if t.raw, err = t.conn.SyscallConn(); err != nil {
+	t.raw, err = t.conn.SyscallConn()
+	if err != nil {
 		return nil, errors.Join(err, t.conn.Close())
 	}
 	return t, nil

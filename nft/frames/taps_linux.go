@@ -113,7 +113,8 @@ func (t *Taps) ReadLog(ctx context.Context) {
 	})
 	log, bound := newLog(c, t.give, t.hearSample), false
 	again(ctx, func() {
-		if bound = bound || bindLog(c) == nil; bound {
+		bound = bound || bindLog(c) == nil
+		if bound {
 			t.readBy(log)
 			log.run(ctx)
 		}

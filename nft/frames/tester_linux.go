@@ -177,13 +177,15 @@ type segment struct {
 func (t *Tester) open(a spec.Address) (segment, error) {
 	s := segment{Address: a}
 	err := t.taps.ns.Do(func() (err error) {
-		if s.ifi, err = net.InterfaceByName(a.Interface); err != nil {
+		s.ifi, err = net.InterfaceByName(a.Interface)
+		if err != nil {
 			return spec.NoInterface(a.Interface)
 		}
 		s.own, s.gateway = ownAddress(s.ifi, a.Addr), defaultGateway(s.ifi, a.Addr.Is6())
 		replies, _ := findReplyRoute(a) // without an answer no detour is known
 		s.exits, s.repliesBy = exitsTo(a, s.ifi.Index), replies.By
-		if s.conn, err = listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr)); err != nil {
+		s.conn, err = listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr))
+		if err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)
 		}
 		return nil

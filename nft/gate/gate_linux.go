@@ -66,14 +66,17 @@ func (g *gate) load() error {
 	if err != nil {
 		return err
 	}
-	if g.memory, err = memory.Memory(); err != nil {
+	g.memory, err = memory.Memory()
+	if err != nil {
 		return err
 	}
 	f := files{memory: memory.FD()}
-	if f.services4, err = g.newServices(4, false); err != nil {
+	f.services4, err = g.newServices(4, false)
+	if err != nil {
 		return err
 	}
-	if f.services6, err = g.newServices(16, true); err != nil {
+	f.services6, err = g.newServices(16, true)
+	if err != nil {
 		return err
 	}
 	spec := ebpf.ProgramSpec{Name: programName, Type: ebpf.XDP, License: "Apache-2.0", Instructions: g.instructions(f), Flags: unix.BPF_F_XDP_HAS_FRAGS}

@@ -86,7 +86,8 @@ func (t *table) classify() {
 	}
 	class, named := uint16(0), 0
 	for port := range t.classes {
-		if named += change[port]; named == 0 {
+		named += change[port]
+		if named == 0 {
 			continue
 		}
 		if edge[port] {

@@ -215,7 +215,8 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 		switch {
 		case a.Absent():
 		case err == nil && s.waits[a.Addr].why == nil:
-			if placed[a.Addr] = placeOf(a); !known && !slices.Contains(missing, missingAddress) {
+			placed[a.Addr] = placeOf(a)
+			if !known && !slices.Contains(missing, missingAddress) {
 				found[a.Addr] = placeOf(a)
 			}
 		case known:
@@ -262,7 +263,8 @@ func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []st
 	}
 	added := false
 	if !a.Absent() {
-		if added, err = s.addMAC(placeOf(a)); err != nil {
+		added, err = s.addMAC(placeOf(a))
+		if err != nil {
 			return missing, err
 		}
 	}

@@ -72,7 +72,8 @@ func (s *Addresses) restoreARPAnnounce(ifname string, was int) (bool, error) {
 func (s *Addresses) raiseARPAnnounce(ifname string) bool {
 	now, err := s.readSetting(arpAnnounce(ifname))
 	if err == nil && now < ownARPSource {
-		if err = s.setARPAnnounce(ifname, ownARPSource); err == nil {
+		err = s.setARPAnnounce(ifname, ownARPSource)
+		if err == nil {
 			return true
 		}
 	}

@@ -67,7 +67,8 @@ func (s *Addresses) put4(link netlink.Link, a spec.Address, here []assigned) (ad
 		err = s.assign4(s.request4(index, a.Addr, group, scope))
 		if err != nil && group.IsValid() {
 			s.warnNoGroup(a, err)
-			if group, err = (netip.Addr{}), nil; !holds(same, group) {
+			group, err = (netip.Addr{}), nil
+			if !holds(same, group) {
 				err = s.assign4(s.request4(index, a.Addr, group, scope))
 			}
 		}

@@ -137,7 +137,8 @@ func (s *Addresses) hold(link netlink.Link, a spec.Address, here []assigned, bef
 	}
 	lasting := u.carrier && time.Since(now.since) >= settleTime
 	u.settled = lasting || !waited && !u.had
-	if now.why = u.whyWait(); now.why == nil && !u.had {
+	now.why = u.whyWait()
+	if now.why == nil && !u.had {
 		return false, nil
 	}
 	s.waits[a.Addr] = now

@@ -113,7 +113,8 @@ func New(t testing.TB) *Namespace {
 			return err
 		}
 		defer before.Close()
-		if n.Handle, err = netns.New(); err != nil {
+		n.Handle, err = netns.New()
+		if err != nil {
 			return err
 		}
 		// Link-local addresses are usable at once, too.

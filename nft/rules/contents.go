@@ -196,7 +196,8 @@ func (c contents) towards(want contents, elements int) contents {
 	}
 	next := contents{map[setID]hashmode.Set{}, c.notes}
 	for id, buckets := range want.buckets {
-		if next.buckets[id] = c.buckets[id]; !buckets.Equal(c.buckets[id]) {
+		next.buckets[id] = c.buckets[id]
+		if !buckets.Equal(c.buckets[id]) {
 			next.buckets[id] = c.buckets[id].Minus(some).Union(buckets.Intersect(some))
 		}
 	}

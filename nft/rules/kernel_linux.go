@@ -57,14 +57,16 @@ func (t *Tables) readKernel(before kernel) (kernel, error) {
 			kt := before.tables[ours.Family]
 			if !unchanged || kt.sets == nil {
 				same := kt.chains
-				if kt, err = k.readTable(c, ours); err != nil {
+				kt, err = k.readTable(c, ours)
+				if err != nil {
 					return err
 				}
 				if unchanged {
 					kt.chains = same
 				}
 			}
-			if kt.chains, err = readChains(c, ours, kt.chains); err != nil {
+			kt.chains, err = readChains(c, ours, kt.chains)
+			if err != nil {
 				return err
 			}
 			k.tables[ours.Family] = kt
@@ -133,7 +135,8 @@ func readChains(c *nftables.Conn, t *nftables.Table, known map[string]kernelChai
 		}
 		was, same := known[ch.Name]
 		if !same {
-			if was.rules, err = c.GetRules(t, ch); err != nil {
+			was.rules, err = c.GetRules(t, ch)
+			if err != nil {
 				return nil, fmt.Errorf("read chain %s: %w", ch.Name, err)
 			}
 		}

@@ -60,7 +60,8 @@ func (l *KernelLease) begin(ns *conn.Namespace, tick time.Duration, missing erro
 	if l.unable == nil && l.surely <= 0 {
 		l.unable = fmt.Errorf("the kernel's timers tick only every %v", tick)
 	}
-	if l.kernelLacks = l.unable != nil; !l.kernelLacks {
+	l.kernelLacks = l.unable != nil
+	if !l.kernelLacks {
 		l.loopback, l.unable = ns.DialLoopback(spec.TestProtocol, uint16(rand.Uint32()))
 	}
 	if l.unable != nil {
@@ -107,7 +108,8 @@ func (l *KernelLease) Lease(until time.Time) error {
 		err = l.slots.endAt(until)
 	case !errors.Is(err, spec.ErrLate):
 		problem := err
-		if ends, err = l.slots.lease(until); err == nil {
+		ends, err = l.slots.lease(until)
+		if err == nil {
 			l.note(problem)
 		}
 		if err == nil && errors.Is(problem, errLong) {

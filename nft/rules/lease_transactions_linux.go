@@ -46,7 +46,8 @@ func (s *slots) replace(until time.Time, renewed bool) (ends time.Time, err erro
 	ends, err = s.install(until, func(c *nftables.Conn, f nftables.TableFamily) error {
 		running := s.active.lease()
 		if renewed {
-			if running = setLease; f == arp {
+			running = setLease
+			if f == arp {
 				return nil
 			}
 		}

@@ -82,7 +82,8 @@ func (t *table) byAddress(name string, shared end, all []spec.Address, chainOf f
 				m.fixed = append(m.fixed, element{key: string(a.Addr.AsSlice()), chain: chainOf(a.Addr)})
 			}
 		}
-		if m.size = len(m.fixed); m.size == 0 {
+		m.size = len(m.fixed)
+		if m.size == 0 {
 			continue
 		}
 		t.sets = append(t.sets, m)

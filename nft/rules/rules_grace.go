@@ -37,7 +37,8 @@ func withGrace(all []spec.Address) []spec.Address {
 
 // addGrace adds those chains to the table inet.
 func (t *table) addGrace(all []spec.Address, by means) {
-	if all = withGrace(all); len(all) == 0 {
+	all = withGrace(all)
+	if len(all) == 0 {
 		return
 	}
 	for _, a := range all {
@@ -56,7 +57,8 @@ func (t *table) addGrace(all []spec.Address, by means) {
 
 // addEgressGrace adds those of the table netdev, which has no conntrack.
 func (t *table) addEgressGrace(all []spec.Address) {
-	if all = withGrace(all); len(all) == 0 {
+	all = withGrace(all)
+	if len(all) == 0 {
 		return
 	}
 	for _, a := range all {

@@ -65,7 +65,8 @@ func (t *table) addRedirects(all []spec.Address) {
 	wanted := false
 	for _, a := range all {
 		for _, s := range a.Services {
-			if wanted = wanted || s.MayRedirect; !s.MayRedirect || !s.RedirectTo.IsValid() {
+			wanted = wanted || s.MayRedirect
+			if !s.MayRedirect || !s.RedirectTo.IsValid() {
 				continue
 			}
 			ip := isIP(inet, a.Addr.Is6())

@@ -87,7 +87,8 @@ func (t *table) addRelay(r relay, by means) {
 			t.chains = append(t.chains, entry)
 		}
 	}
-	if r.addresses = slices.DeleteFunc(r.addresses, spec.Address.Single); by.cannotRelay || len(r.addresses) == 0 {
+	r.addresses = slices.DeleteFunc(r.addresses, spec.Address.Single)
+	if by.cannotRelay || len(r.addresses) == 0 {
 		return
 	}
 	for _, a := range r.addresses {

@@ -32,7 +32,8 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 	}
 	if away != nil {
 		// A commit raises the generation first, and sends its messages last.
-		if before = t.generation(); t.conn.AwaitCommit() != nil {
+		before = t.generation()
+		if t.conn.AwaitCommit() != nil {
 			before = 0
 		}
 		_ = away.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
@@ -77,7 +78,8 @@ func (t *Tables) generation() (id uint32) {
 
 // rewrite writes the rules anew. rs and by are those of the tables.
 func (t *Tables) rewrite(rs spec.Ruleset, by means, missing map[string]error, tables []table, want contents) error {
-	if by.filling = t.rehashed(rs, tables, want); len(by.filling) > 0 {
+	by.filling = t.rehashed(rs, tables, want)
+	if len(by.filling) > 0 {
 		if err := t.refill(rs, by, missing, want); err != nil {
 			return err
 		}

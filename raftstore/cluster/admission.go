@@ -62,7 +62,8 @@ func (n Node) withReason(service, why string) Node {
 	}
 	reasons, fallback := map[string]string{}, maps.Clone(n.FallbackReady)
 	maps.Copy(reasons, n.NotReady)
-	if reasons[service] = why; why == "" {
+	reasons[service] = why
+	if why == "" {
 		delete(reasons, service)
 	}
 	delete(fallback, service)

@@ -143,7 +143,8 @@ func (s *State) changeService(c ServiceChange) error {
 	case !known && c.Seed == 0:
 		return fmt.Errorf("%w: service %s has no seed", ErrDefinition, c.Service)
 	case !known:
-		if delete(s.Removed, c.Service); len(s.Removed) == 0 {
+		delete(s.Removed, c.Service)
+		if len(s.Removed) == 0 {
 			s.Removed = nil // as in a state from a snapshot
 		}
 		have.Seed = c.Seed

@@ -115,7 +115,8 @@ func (k Key) Of(d Definition) any {
 
 // Set gives a value to a key that is a switch, or is shared.
 func (k Key) Set(d *Definition, word string) {
-	if *k.word(d) = word; k.Other != "" && word == k.Default {
+	*k.word(d) = word
+	if k.Other != "" && word == k.Default {
 		*k.word(d) = ""
 	}
 }

@@ -143,7 +143,8 @@ func (m Map) edit(buckets hashmode.Set, f func(Slot) Slot) Map {
 	return m.replace(buckets, func(first, last hashmode.Bucket) iter.Seq[Run] {
 		return func(yield func(Run) bool) {
 			for r := range m.Between(first, last) {
-				if r.Slot = f(r.Slot); !yield(r) {
+				r.Slot = f(r.Slot)
+				if !yield(r) {
 					return
 				}
 			}
@@ -197,7 +198,8 @@ func (s Slot) moved(to string, index uint64) Slot {
 		former = append(former, s.Owner)
 	}
 	slices.Sort(former)
-	if s.Owner, s.MovedAt, s.FormerOwners = to, index, slices.Compact(former); s.Home == to {
+	s.Owner, s.MovedAt, s.FormerOwners = to, index, slices.Compact(former)
+	if s.Home == to {
 		s.Home = ""
 	}
 	return s.without(to)

@@ -64,7 +64,8 @@ func (s *State) move(index uint64, moves []Move) error {
 	buckets := make([]hashmode.Set, len(moves))
 	for i, m := range moves {
 		var err error
-		if buckets[i], err = s.checkMove(m); err != nil {
+		buckets[i], err = s.checkMove(m)
+		if err != nil {
 			return err
 		}
 	}

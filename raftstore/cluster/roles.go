@@ -135,7 +135,8 @@ func (s *State) settleRoles(index uint64, before *State) {
 		}
 		was, led := v.Definition, lead.Map.At(0)
 		v.Definition = v.WithRoleOf(lead.Definition)
-		if s.Services[name] = v; !slices.Equal(was.Nodes, v.Nodes) {
+		s.Services[name] = v
+		if !slices.Equal(was.Nodes, v.Nodes) {
 			s.admit(index, name, &was)
 		}
 		s.activate(index, name, led.Owner)

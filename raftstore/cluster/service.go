@@ -153,7 +153,8 @@ func (d Definition) HardwareAddr() net.HardwareAddr {
 
 // Differences lists, in words, the keys that differ in two definitions of a service.
 func (d Definition) Differences(e Definition) []string {
-	if e.Interface = d.Interface; d.Follows != "" && d.Follows == e.Follows {
+	e.Interface = d.Interface
+	if d.Follows != "" && d.Follows == e.Follows {
 		e = e.WithRoleOf(d)
 	}
 	if reflect.DeepEqual(d, e) {

@@ -124,7 +124,8 @@ func (s *State) dropMACs(relays map[netip.Addr]Relay) {
 			continue
 		}
 		n.MACs = maps.Clone(n.MACs)
-		if maps.DeleteFunc(n.MACs, gone); len(n.MACs) == 0 {
+		maps.DeleteFunc(n.MACs, gone)
+		if len(n.MACs) == 0 {
 			n.MACs = nil // as in a state from a snapshot
 		}
 		s.Nodes[name] = n

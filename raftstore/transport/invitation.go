@@ -66,7 +66,8 @@ type invitations struct {
 func (p *Port) Invite(i Invitation) (Code, error) {
 	code := newCode()
 	var err error
-	if i.identity, err = issueIdentity(code.derive("join ca 1", 32), p.options.Name, code.id()); err != nil {
+	i.identity, err = issueIdentity(code.derive("join ca 1", 32), p.options.Name, code.id())
+	if err != nil {
 		return Code{}, err
 	}
 	p.invited.mu.Lock()
@@ -81,13 +82,15 @@ func (p *Port) Invite(i Invitation) (Code, error) {
 		if other.Nodes <= 0 { // it only waits for machines that are joining
 			continue
 		}
-		if open++; i.Shared && other.Shared {
+		open++
+		if i.Shared && other.Shared {
 			other.Until = i.Until
 			return other.code, nil
 		}
 	}
 	i.Nodes = max(i.Nodes, 1)
-	if i.code = code; i.Secret == nil {
+	i.code = code
+	if i.Secret == nil {
 		i.Secret = []byte(p.keys.Load().held[0].key.Text())
 	}
 	if open >= maxInvitations {
@@ -114,7 +117,8 @@ func (v *invitations) take(id string, ticket *Ticket) error {
 		if i.Nodes <= 0 {
 			return false
 		}
-		if i.Nodes--; ticket != nil {
+		i.Nodes--
+		if ticket != nil {
 			i.joining = append(i.joining, *ticket)
 		}
 		return true

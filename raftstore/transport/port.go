@@ -195,7 +195,8 @@ func (p *Port) handshakeEnded(from netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.pending--
-	if p.handshakes[from]--; p.handshakes[from] == 0 {
+	p.handshakes[from]--
+	if p.handshakes[from] == 0 {
 		delete(p.handshakes, from)
 	}
 }
@@ -240,7 +241,8 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn) {
 
 // logRefused logs a failed handshake, unless this node is stopping.
 func (p *Port) logRefused(ctx context.Context, from netip.Addr, err error) {
-	switch err = explain(from.String(), err); {
+	err = explain(from.String(), err)
+	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 	case errors.Is(err, ErrWrongKey):
 		p.limit.Log(slog.LevelWarn, "key "+from.String(), "refused a node", "error", err)

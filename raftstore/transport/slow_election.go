@@ -67,7 +67,8 @@ func (e *slowElection) won(q *raft.RequestPreVoteRequest, voters int) bool {
 	if e.round != q {
 		return false
 	}
-	if e.granted++; e.granted != voters/2 {
+	e.granted++
+	if e.granted != voters/2 {
 		return false
 	}
 	e.by, e.at = raft.ServerID(q.ID), time.Now()

@@ -46,7 +46,8 @@ func (i inviter) Invite(r api.InviteRequest) (api.Invitation, error) {
 	if r.For < time.Minute || r.For > longestInvitation {
 		return api.Invitation{}, misuse("an invitation is valid for 1m to %vh, not %v", longestInvitation.Hours(), r.For)
 	}
-	if r.Nodes = max(r.Nodes, 1); r.Nodes > mostInvited {
+	r.Nodes = max(r.Nodes, 1)
+	if r.Nodes > mostInvited {
 		return api.Invitation{}, misuse("an invitation is for 1 to %d nodes, not %d", mostInvited, r.Nodes)
 	}
 	own, member := i.store.State().Nodes[i.cfg.Node]

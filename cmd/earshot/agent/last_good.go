@@ -39,7 +39,8 @@ type lastGood struct {
 // LoadConfig reads the config file. With useLastGood it returns the last good one in place of an error, if it can.
 func LoadConfig(file string, useLastGood bool) (config.Config, error) {
 	cfg, err := loadConfig(file)
-	if cfg.File, cfg.LastGood = file, useLastGood; err == nil {
+	cfg.File, cfg.LastGood = file, useLastGood
+	if err == nil {
 		return cfg, nil
 	}
 	if good, _, found := findLastGood(cfg, err); found {
@@ -72,7 +73,8 @@ func findLastGood(wrong config.Config, fault error) (cfg config.Config, key tran
 		}
 		cfg, errConfig := config.Parse(wrong.File, good.Config)
 		key, errKey := transport.ParseKey(good.Key)
-		if cfg.Text, cfg.LastGood, cfg.Fault = string(good.Config), true, fault; errConfig == nil && errKey == nil && (Removal{cfg.DataDir}).has("raft.db") {
+		cfg.Text, cfg.LastGood, cfg.Fault = string(good.Config), true, fault
+		if errConfig == nil && errKey == nil && (Removal{cfg.DataDir}).has("raft.db") {
 			return cfg, key, true
 		}
 	}
@@ -114,7 +116,8 @@ func openOrLastGood(cfg config.Config, open func(config.Config) (*node, error)) 
 		if !found || good.Text == cfg.Text {
 			return nil, err
 		}
-		if n, _ = open(good); n == nil {
+		n, _ = open(good)
+		if n == nil {
 			return nil, err
 		}
 	}
@@ -162,7 +165,8 @@ func (n *node) saveLastGood(text string) error {
 		return err
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
 	return os.Rename(f.Name(), path)

@@ -72,11 +72,13 @@ func open(ctx context.Context, cfg config.Config, prepare func(), log *slog.Logg
 	if err != nil {
 		return nil, err
 	}
-	if n.control, err = listenControl(cfg.Socket); err != nil {
+	n.control, err = listenControl(cfg.Socket)
+	if err != nil {
 		return nil, err
 	}
 	prepare()
-	if n.kernel, err = openKernel(cfg, log); err != nil {
+	n.kernel, err = openKernel(cfg, log)
+	if err != nil {
 		return nil, err
 	}
 	n.store, err = raftstore.Open(raftstore.Options{

@@ -39,7 +39,8 @@ func switched(d cluster.Definition, settings []string) cluster.Definition {
 	}
 	for _, s := range settings {
 		if key, value, _ := CutSetting(s); key == "follows" {
-			if d.Follows = typed.Word(value); d.Follows == cluster.KeyOf(key).None {
+			d.Follows = typed.Word(value)
+			if d.Follows == cluster.KeyOf(key).None {
 				d.Follows = ""
 			}
 			one = one || d.Follows != ""
@@ -76,7 +77,8 @@ func (v value) refuseCheckOfVIP(s *service) {
 
 // follows also stands for active: one.
 func (v value) follows(s *service) {
-	if s.Follows = v.text(); s.Follows == "" {
+	s.Follows = v.text()
+	if s.Follows == "" {
 		return
 	}
 	if err := CheckServiceName(s.Follows); err != nil {

@@ -49,8 +49,11 @@ func LoadServices(file string) (_ []cluster.Definition, warnings []string, err e
 	var data []byte
 	if file != "-" {
 		data, err = readLimited(file)
-	} else if data, err = io.ReadAll(io.LimitReader(os.Stdin, maxSize+1)); len(data) > maxSize {
-		err = errTooLarge
+	} else {
+		data, err = io.ReadAll(io.LimitReader(os.Stdin, maxSize+1))
+		if len(data) > maxSize {
+			err = errTooLarge
+		}
 	}
 	l := newLoader(file)
 	if err != nil {
@@ -61,7 +64,8 @@ func LoadServices(file string) (_ []cluster.Definition, warnings []string, err e
 }
 
 func (l *loader) onlyServices(data []byte) (_ []cluster.Definition, warnings []string, _ error) {
-	if l.readFile(data); l.refused("") {
+	l.readFile(data)
+	if l.refused("") {
 		return nil, nil, l.err()
 	}
 	if l.lines["services"] == 0 { // with --prune, an empty backup would remove everything

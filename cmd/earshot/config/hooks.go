@@ -21,7 +21,8 @@ func (v value) command() []string {
 	args := v.list()
 	if line, ok := v.raw.(string); ok {
 		var err error
-		if args, err = subprocess.Words(line); err != nil {
+		args, err = subprocess.Words(line)
+		if err != nil {
 			v.advise(`to use a shell, write a list: [sh, -c, "…"]`, "%v", err)
 			return nil
 		}

@@ -89,7 +89,8 @@ func (v value) normal(k kind) any {
 		return v.items()
 	case ports:
 		items := v.items()
-		if items, err = typed.Ports(items); err == nil {
+		items, err = typed.Ports(items)
+		if err == nil {
 			return items
 		}
 	default:
@@ -128,7 +129,8 @@ func describe(n *yaml.Node) string {
 // describeItems names the first item of a list that is no text.
 func describeItems(n *yaml.Node) string {
 	for i, item := range n.Content {
-		if item = resolve(item); n.Kind == yaml.SequenceNode && item.Kind != yaml.ScalarNode {
+		item = resolve(item)
+		if n.Kind == yaml.SequenceNode && item.Kind != yaml.ScalarNode {
 			return fmt.Sprintf("a list whose item %d is %s", i+1, describe(item))
 		}
 	}

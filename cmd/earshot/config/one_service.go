@@ -26,7 +26,8 @@ func ParseService(name string, lines []string) (_ cluster.Definition, warnings [
 	}
 	l := newLoader("")
 	s, prefix := service{Definition: cluster.Definition{Name: name}}, serviceKey(name, "")
-	if readMapping(l, keys, serviceKeys(), prefix); len(l.problems) == 0 {
+	readMapping(l, keys, serviceKeys(), prefix)
+	if len(l.problems) == 0 {
 		assign(l, &s, serviceKeys(), prefix)
 	}
 	if why := l.whyLocal(s); why != "" && len(l.problems) == 0 {
@@ -55,7 +56,8 @@ func mappingOf(lines []string) (*yaml.Node, error) {
 		if err := yaml.Unmarshal(typed.Clean([]byte(text)), &doc); err != nil {
 			return nil, hint.Add(hint.Misusef("%s: cannot read %.80q", key, strings.TrimSpace(text)), "write the value as in the config file; quote it for the shell")
 		}
-		if order, values[key] = append(slices.DeleteFunc(order, func(k string) bool { return k == key }), key), nil; len(doc.Content) > 0 {
+		order, values[key] = append(slices.DeleteFunc(order, func(k string) bool { return k == key }), key), nil
+		if len(doc.Content) > 0 {
 			values[key] = doc.Content[0]
 		}
 	}
@@ -86,7 +88,8 @@ func Change(d cluster.Definition, settings []string) (_ cluster.Definition, warn
 		if err := settable(key, found, set); err != nil {
 			return d, nil, err
 		}
-		if set[key] = true; typed.Trim(value) == "" || typed.Word(value) == cluster.KeyOf(key).None {
+		set[key] = true
+		if typed.Trim(value) == "" || typed.Word(value) == cluster.KeyOf(key).None {
 			value = cluster.KeyOf(key).DefaultFor(base)
 		}
 		lines = append(lines, key+": "+value)

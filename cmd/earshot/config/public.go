@@ -39,7 +39,8 @@ func hasKey[T any](keys []key[T], name string) bool {
 func (c Config) WithoutSecrets(err error) string {
 	values := map[string]string{}
 	for key, v := range c.Values {
-		if values[key] = v.Text; key == "hooks" || strings.HasSuffix(key, "check") {
+		values[key] = v.Text
+		if key == "hooks" || strings.HasSuffix(key, "check") {
 			values[key] = secret.Hidden
 		}
 	}

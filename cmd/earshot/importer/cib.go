@@ -89,7 +89,8 @@ func (p *pacemaker) walk(elements []*line, parent *resource) {
 				"update-user have-quorum dc-uuid execution-date").body, nil)
 		case "primitive", "template", "group", "clone", "master":
 			r := p.define(l, strings.Replace(l.key(), "master", "ms", 1), l.element("provider").attribute("id"))
-			if r.agent = l.attribute("type"); l.attribute("class") == "stonith" {
+			r.agent = l.attribute("type")
+			if l.attribute("class") == "stonith" {
 				r.agent = "stonith:" + r.agent
 			}
 			if template := l.attribute("template"); template != "" {

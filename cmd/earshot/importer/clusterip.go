@@ -41,7 +41,8 @@ func readClusterIP(d *draft, files []File) error {
 			l.use(0)
 		case target == "CLUSTERIP":
 			if ip, rule, ok := d.clusterRule(l); ok {
-				if rules[ip] = append(rules[ip], rule); len(rules[ip]) == 1 {
+				rules[ip] = append(rules[ip], rule)
+				if len(rules[ip]) == 1 {
 					addresses = append(addresses, ip)
 				}
 			}
@@ -117,7 +118,8 @@ func (d *draft) clusterRule(l *line) (ip netip.Addr, rule clusterRule, ok bool) 
 		d.explain(l, "ignored: it deletes a rule")
 		return ip, rule, false
 	}
-	if ip, _, ok = d.address(l, options["-d"]); !ok {
+	ip, _, ok = d.address(l, options["-d"])
+	if !ok {
 		return ip, rule, false
 	}
 	if len(others) > 0 {
@@ -181,7 +183,8 @@ func (d *draft) clusterService(ip netip.Addr, rules []clusterRule, added *line) 
 
 // clusterMAC returns the key that keeps the MAC of CLUSTERIP, if Earshot can have it.
 func (d *draft) clusterMAC(at *line, mac string) [][2]string {
-	if mac = strings.ToLower(mac); strings.HasPrefix(mac, "01:00:5e:") {
+	mac = strings.ToLower(mac)
+	if strings.HasPrefix(mac, "01:00:5e:") {
 		return [][2]string{{"mac", quoted(mac)}}
 	}
 	if mac != "" {

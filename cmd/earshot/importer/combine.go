@@ -100,7 +100,8 @@ func (d *draft) bindWildcards() {
 	}
 	var wildcards []*service
 	for _, s := range d.services {
-		if take(s); s.address.IsUnspecified() {
+		take(s)
+		if s.address.IsUnspecified() {
 			wildcards = append(wildcards, s)
 		}
 	}
@@ -222,7 +223,8 @@ func (d *draft) ownService(v *vip) {
 	if v.doubt != "" {
 		s.doubt = v.doubt
 	}
-	if s.runsWith(v); v.shared {
+	s.runsWith(v)
+	if v.shared {
 		return
 	}
 	switch name := dataStoreIn(v.context); {

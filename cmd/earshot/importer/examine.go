@@ -78,7 +78,8 @@ func (s *service) examine(passed bool) error {
 		return isRefused(part)
 	})
 	for _, k := range s.keys { // a key may need an earlier one
-		if bare.keys = append(bare.keys, k); isRefused(bare) {
+		bare.keys = append(bare.keys, k)
+		if isRefused(bare) {
 			bare.keys = bare.keys[:len(bare.keys)-1]
 		}
 	}

@@ -111,7 +111,8 @@ func (c *httpCheck) expects(l *line) bool {
 				statuses = append(statuses, n)
 			}
 		}
-		if c.statuses = statuses; statuses == nil {
+		c.statuses = statuses
+		if statuses == nil {
 			return false
 		}
 	case negated || c.expect != "" || pattern == "":

@@ -70,7 +70,8 @@ func (h *haproxy) split(files []File) []*line {
 			last.body, last.end = append(last.body, l), l.no
 			continue
 		}
-		if all = append(all, l); len(open) > 0 {
+		all = append(all, l)
+		if len(open) > 0 {
 			conditions[l] = open[0]
 		}
 	}
@@ -94,7 +95,8 @@ func (h *haproxy) split(files []File) []*line {
 
 // firstUnknown returns the first line of global that is not harmless, or nil.
 func (h *haproxy) firstUnknown(global *line) *line {
-	if global.use(0); len(global.words) > 1 {
+	global.use(0)
+	if len(global.words) > 1 {
 		return global
 	}
 	for _, l := range global.body {
@@ -162,11 +164,13 @@ func (s *section) probeSize() int {
 func (h *haproxy) translate(s *section, l *line) {
 	switch l.key() {
 	case "mode":
-		if s.mode = l; isOneOf("tcp", "http")(l.word(1)) {
+		s.mode = l
+		if isOneOf("tcp", "http")(l.word(1)) {
 			l.useWords(0, 2)
 		}
 	case "balance":
-		if s.balance = l; isOneOf("roundrobin", "static-rr", "leastconn", "random", "source", "first", "uri")(l.word(1)) {
+		s.balance = l
+		if isOneOf("roundrobin", "static-rr", "leastconn", "random", "source", "first", "uri")(l.word(1)) {
 			l.useWords(0, 2)
 		}
 	case "default_backend":

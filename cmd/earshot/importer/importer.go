@@ -78,7 +78,8 @@ func Import(files []File, as string) (config string, refused []error, err error)
 func ImportWith(files []File, as, quorumLoss string) (config string, refused []error, err error) {
 	files, size := slices.Clone(files), 0
 	for i, f := range files {
-		if size += len(f.Text); size > MaxSize {
+		size += len(f.Text)
+		if size > MaxSize {
 			return "", nil, hint.Misuse(fmt.Errorf("%s: %w", f.Name, errTooLarge))
 		}
 		files[i].Text = string(typed.Clean([]byte(f.Text)))
@@ -95,11 +96,13 @@ func ImportWith(files []File, as, quorumLoss string) (config string, refused []e
 			return "", nil, hint.Misuse(err)
 		}
 	}
-	if d.combine(); !d.spend(0) {
+	d.combine()
+	if !d.spend(0) {
 		return "", nil, hint.Misuse(fmt.Errorf("%s: %w", files[0].Name, errExpands))
 	}
 	d.spent = 0 // the notes of examine must not be lost
-	if d.examine(); len(d.services) > 0 {
+	d.examine()
+	if len(d.services) > 0 {
 		d.assignRoles()
 		return d.text(found), d.refused, nil
 	}

@@ -48,7 +48,8 @@ func configIDs(files []File) []string {
 	seen, negated := map[string]bool{}, false
 	for _, f := range files {
 		for _, m := range condition.FindAllStringSubmatch(f.Text, -1) {
-			if negated = negated || m[1] != ""; !seen[m[2]] {
+			negated = negated || m[1] != ""
+			if !seen[m[2]] {
 				ids, seen[m[2]] = append(ids, m[2]), true
 			}
 		}
@@ -72,7 +73,8 @@ func (d *draft) expandKeepalived(files []File, host string) ([]*line, error) {
 			e.lines = nil
 			e.file(f, 0)
 			blocks, err := nest(e.lines)
-			if err = cmp.Or(e.err, err); err != nil {
+			err = cmp.Or(e.err, err)
+			if err != nil {
 				return nil, err
 			}
 			all = append(all, blocks...)
@@ -249,7 +251,8 @@ func (e *expansion) loop(at *line, kind, arguments, body string, depth int) bool
 	}
 	names, values := fields[:count], fields[count:]
 	if kind != "LST" {
-		if values = e.sequence(values, kind == "SEQx"); values == nil || count > 1 {
+		values = e.sequence(values, kind == "SEQx")
+		if values == nil || count > 1 {
 			return false
 		}
 	}

@@ -42,7 +42,8 @@ func usualPort(service string) string {
 func newLdirectordCheck(l *line, s *service, port, protocol string, own, defaults map[string]string) ldirectordCheck {
 	c := ldirectordCheck{protocol: protocol, virtualPort: port}
 	isKind := isOneOf("negotiate", "connect", "ping", "off", "on", "external", "external-perl")
-	if c.kind = l.get(func(v string) bool { return isKind(v) || isNumber(v) }, "checktype"); !isKind(c.kind) {
+	c.kind = l.get(func(v string) bool { return isKind(v) || isNumber(v) }, "checktype")
+	if !isKind(c.kind) {
 		c.kind = "negotiate" // a number mixes it with connect
 	}
 	isService := func(v string) bool { return usualPort(v) != "" || v == "none" || v == "simpletcp" }

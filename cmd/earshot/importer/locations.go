@@ -31,7 +31,8 @@ func (p *pacemaker) crmNode(l *line) {
 }
 
 func (p *pacemaker) addNode(name string) {
-	if name = strings.ToLower(clean(name)); name != "" && len(p.nodes) < mostNodes && !slices.Contains(p.nodes, name) {
+	name = strings.ToLower(clean(name))
+	if name != "" && len(p.nodes) < mostNodes && !slices.Contains(p.nodes, name) {
 		p.nodes = append(p.nodes, name)
 	}
 }

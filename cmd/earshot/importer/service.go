@@ -66,7 +66,8 @@ func (d *draft) add(at *line, ip netip.Addr, ports ...string) *service {
 		return s
 	}
 	if len(d.services) == mostServices {
-		if at.settled = true; !d.full {
+		at.settled = true
+		if !d.full {
 			d.refuse(at, "more than %d services: this one and all further ones are left out", mostServices)
 		}
 		d.full = true

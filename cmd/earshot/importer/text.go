@@ -16,7 +16,8 @@ const longestQuote = 160
 func clean(text string) string {
 	letters := 0
 	for i := range text {
-		if letters++; letters > longestQuote {
+		letters++
+		if letters > longestQuote {
 			text = text[:i] + "…"
 			break
 		}

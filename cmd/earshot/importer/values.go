@@ -73,7 +73,8 @@ func maskLength(mask string, ip netip.Addr) (length int, ok bool) {
 func addressRange(first, last netip.Addr, most int) []netip.Addr {
 	var all []netip.Addr
 	for ip := first; ip.IsValid() && ip.BitLen() == last.BitLen() && len(all) < most; ip = ip.Next() {
-		if all = append(all, ip); ip == last {
+		all = append(all, ip)
+		if ip == last {
 			return all
 		}
 	}

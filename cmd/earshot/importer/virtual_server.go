@@ -16,7 +16,8 @@ type endpoint struct {
 
 // endpoints returns where a virtual_server is. It may name a group of addresses.
 func (k *keepalived) endpoints(l *line) []endpoint {
-	if l.use(0); l.word(1) != "group" {
+	l.use(0)
+	if l.word(1) != "group" {
 		return k.endpointsAt(l, 1)
 	}
 	group := k.groups.find(l, l.useWords(1, 2).word(2))
@@ -119,7 +120,8 @@ func (k *keepalived) balance(s *service, l *line, port, method string) {
 	s.hashed = sticky
 	netmask := ""
 	if p := l.last("persistence_timeout"); p != nil { // without a number: 6 minutes
-		if p.use(0); isNumber(p.word(1)) {
+		p.use(0)
+		if isNumber(p.word(1)) {
 			p.use(1)
 		}
 		if p.word(1) != "0" {
@@ -144,7 +146,8 @@ func (k *keepalived) balance(s *service, l *line, port, method string) {
 		s.realServer(r, host, own, weight)
 		s.forwarding(s.from, host, lvsMethod(r, method) == "NAT")
 		c := inherited.within(r)
-		if c.server = host; isPort(own) {
+		c.server = host
+		if isPort(own) {
 			c.port = own
 		}
 		s.setChecks(r, k.serverChecks(s, r, c)...)

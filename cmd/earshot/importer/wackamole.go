@@ -15,7 +15,8 @@ func readWackamole(d *draft, files []File) error {
 			return err
 		}
 		for _, l := range lines {
-			if l.words[0] = strings.ToLower(l.key()); isOneOf("virtualinterfaces", "virtualinterface", "vifs", "vif")(l.key()) {
+			l.words[0] = strings.ToLower(l.key())
+			if isOneOf("virtualinterfaces", "virtualinterface", "vifs", "vif")(l.key()) {
 				d.wackamole(l.useWords(0, 1))
 			}
 		}

@@ -104,7 +104,8 @@ func (r *statusText) standbyNotes(shares []share) (lines []string) {
 			if s.Unfit == "" && s.HeldUntil == "" && cause.Of(s.Why, false) != cause.NotInNodes { // it can, if no other one does
 				head = s.Name + " is not preferred"
 			}
-			if why = strings.TrimPrefix(why, "it cannot serve: "); why != "" {
+			why = strings.TrimPrefix(why, "it cannot serve: ")
+			if why != "" {
 				why = ": " + why
 			}
 			lines = append(lines, words.Replace(head)+why)

@@ -93,7 +93,8 @@ func (p *page) data(now time.Time) pageData {
 	d.Events, d.OlderEvents = eventRows(p.past.Events, now)
 	for _, s := range p.Services {
 		card := p.section(s)
-		if card.Served, card.Tone = p.served(s.Verdict); p.stale() {
+		card.Served, card.Tone = p.served(s.Verdict)
+		if p.stale() {
 			card.LastKnownBy, card.You = p.Cluster.Node, web.You{}
 		}
 		card.Unknown = p.Cluster.HearsNobody

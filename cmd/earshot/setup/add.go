@@ -68,7 +68,8 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 			beside, first.Interface = cmp.Or(beside, &other), cmp.Or(first.Interface, have.Interfaces[other.Name])
 		}
 	}
-	if d, err = m.placed(d, first.Interface); err != nil {
+	d, err = m.placed(d, first.Interface)
+	if err != nil {
 		return NewService{}, err
 	}
 	status, _ := agent.Status(ctx) // it only refines the draft
@@ -90,17 +91,21 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	default:
 		s.untested = true
 	}
-	if d.oldNodes = d.hasOldNodes(ctx, agent, inherited); d.oldNodes {
+	d.oldNodes = d.hasOldNodes(ctx, agent, inherited)
+	if d.oldNodes {
 		m.note("a node is too old for udp_repeat, so a failover loses requests",
 			"after the upgrade: sudo earshot service set "+d.name+" udp_repeat=true udp_timeout="+d.udpTimeout())
 	}
-	if s.Definition, err = d.definition(s.choices, inherited...); err != nil {
+	s.Definition, err = d.definition(s.choices, inherited...)
+	if err != nil {
 		return NewService{}, err
 	}
-	if s.Definition, err = m.withSettings(s.Definition, checks, settings); err != nil {
+	s.Definition, err = m.withSettings(s.Definition, checks, settings)
+	if err != nil {
 		return NewService{}, err
 	}
-	if s.Definition.RoleBy = d.roleBy(s.Definition); !d.sets("role_by") && s.Definition.RoleBy != "" && tooNew(ctx, agent, s.Definition, "role_by") {
+	s.Definition.RoleBy = d.roleBy(s.Definition)
+	if !d.sets("role_by") && s.Definition.RoleBy != "" && tooNew(ctx, agent, s.Definition, "role_by") {
 		m.note("a node is too old for role_by", "after the upgrade: sudo earshot service set "+d.name+" role_by="+s.Definition.RoleBy)
 		s.Definition.RoleBy = ""
 	}

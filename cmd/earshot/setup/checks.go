@@ -145,7 +145,8 @@ func firstThatPasses(ctx context.Context, checks []health.Spec) (_ health.Spec, 
 	defer cancel()
 	for _, c := range checks {
 		c.Timeout = max(c.Timeout, tryLimit) // a server that has passed must not fail for lack of time
-		if err = try(ctx, c); err == nil {
+		err = try(ctx, c)
+		if err == nil {
 			return c, nil
 		}
 		if ctx.Err() != nil {

@@ -41,7 +41,8 @@ func (m Machine) Init(ctx context.Context, first First) error {
 		return err
 	}
 	d.settings = settings
-	if m.Node, err = m.nodeName(); err != nil {
+	m.Node, err = m.nodeName()
+	if err != nil {
 		return err
 	}
 	if !m.DryRun {
@@ -55,10 +56,12 @@ func (m Machine) Init(ctx context.Context, first First) error {
 			return err
 		}
 	}
-	if d, err = m.placed(d, first.Interface); err != nil {
+	d, err = m.placed(d, first.Interface)
+	if err != nil {
 		return err
 	}
-	if d.answered, err = m.checkNoCluster(d.at.iface, d.address.Addr()); err != nil {
+	d.answered, err = m.checkNoCluster(d.at.iface, d.address.Addr())
+	if err != nil {
 		return err
 	}
 	return m.found(ctx, d)
@@ -88,7 +91,8 @@ func (m Machine) placed(d draft, iface string) (draft, error) {
 	if err != nil {
 		return d, err
 	}
-	if d.at, err = findPlace(all, d.address.Addr(), iface); err != nil {
+	d.at, err = findPlace(all, d.address.Addr(), iface)
+	if err != nil {
 		return d, err
 	}
 	m.say("interface", "%s, on which this machine is %s", d.at.iface, d.at.own.Addr())
@@ -304,7 +308,8 @@ func listensAt(own, vip netip.Addr, ports []string) bool {
 	for _, p := range single {
 		sockets, _ := health.Listeners(p.Protocol, p.First)
 		if s := (server{sockets: sockets}); len(s.public()) > 0 {
-			if found = true; !s.takes(own) {
+			found = true
+			if !s.takes(own) {
 				return false
 			}
 		}

@@ -58,7 +58,8 @@ func (s server) ask(ctx context.Context, vip netip.Addr) spec.Finding {
 	var err error
 	switch p, request := protocolOf(s, vip), datagramFor(s.port.First); {
 	case s.port.Protocol == "tcp" && p.name != "":
-		if err = try(ctx, p.any); err != nil && s.takes(vip) && !s.speaks(ctx, vip) {
+		err = try(ctx, p.any)
+		if err != nil && s.takes(vip) && !s.speaks(ctx, vip) {
 			return s.listening(vip, nil) // it has another protocol than its port suggests
 		}
 	case s.port.Protocol == "tcp":

@@ -46,7 +46,8 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	case waits && !m.DryRun && !hasUnit(ctx):
 		return hint.Add(errors.New("an agent runs on this machine, and waits for a cluster"), "stop it, and type this command again")
 	}
-	if m.Node, err = m.nodeName(); err != nil {
+	m.Node, err = m.nodeName()
+	if err != nil {
 		return err
 	}
 	if !m.DryRun && !waits && m.hasState() {
@@ -72,7 +73,8 @@ func (m Machine) Join(ctx context.Context, host, code string, witness bool) erro
 	resume := func() {}
 	defer func() { resume() }()
 	if waits && !m.DryRun {
-		if resume, err = m.stopWaiting(ctx); err != nil {
+		resume, err = m.stopWaiting(ctx)
+		if err != nil {
 			return err
 		}
 		if m.hasState() { // the agent had locked it
@@ -180,7 +182,8 @@ func (m Machine) textFor(w Welcome, local net.Addr, witness bool) (text, whole [
 		f.peers = append(f.peers, WithoutPort(n.Listen))
 	}
 	if !witness {
-		if f.services, err = m.servicesHere(w, all, own); err != nil {
+		f.services, err = m.servicesHere(w, all, own)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

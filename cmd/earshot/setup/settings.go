@@ -19,7 +19,8 @@ func (f First) withSettingsApart() (_ First, settings []string, _ error) {
 		case !isSetting:
 			f.Ports = append(f.Ports, word)
 		case key == "ports":
-			if value = strings.Trim(typed.Word(value), "[]"); value != "all" {
+			value = strings.Trim(typed.Word(value), "[]")
+			if value != "all" {
 				f.Ports = append(f.Ports, value)
 			}
 		case key == "interface" && f.Interface == "":

@@ -83,7 +83,8 @@ func NewWelcome(cfg config.Config, st *cluster.State) Welcome {
 		d := st.Services[name].Definition
 		o := offer{Name: name, Address: d.Address.Addr(), Lines: config.StoredLines(d), Stored: true, Nodes: d.Nodes}
 		if i := slices.IndexFunc(cfg.Services, func(e cluster.Definition) bool { return e.Name == name }); i >= 0 {
-			if d.Interface = cmp.Or(cfg.Services[i].Interface, d.Interface); !cfg.Initial[name] {
+			d.Interface = cmp.Or(cfg.Services[i].Interface, d.Interface)
+			if !cfg.Initial[name] {
 				o.Lines, o.Stored = config.Lines(d, cfg.Checks[name], cfg.FallbackChecks[name]), false
 			}
 		}

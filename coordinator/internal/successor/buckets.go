@@ -62,7 +62,8 @@ func (b buckets) addInherited(st *cluster.State, node string, rest func(took tim
 			v := st.Services[m.Service]
 			set, _ := hashmode.ParseSet(m.Buckets, hashmode.MaxBuckets) // the plan wrote the text
 			// A plan also moves buckets that are about to move anyway.
-			if set = v.Map.Where(set, func(slot cluster.Slot) bool { return slot.Owner == name }); !set.Empty() {
+			set = v.Map.Where(set, func(slot cluster.Slot) bool { return slot.Owner == name })
+			if !set.Empty() {
 				b[layoutOf(v)] = b[layoutOf(v)].Union(set)
 			}
 		}
@@ -79,7 +80,8 @@ func (b buckets) towards(want buckets, most int) buckets {
 			if most == 0 {
 				break
 			}
-			if most--; want[l].Has(bucket) {
+			most--
+			if want[l].Has(bucket) {
 				set.Add(bucket)
 			} else {
 				set.Remove(bucket)
@@ -108,7 +110,8 @@ func (s *Successor) planBuckets(ctx context.Context) {
 			next := have.towards(want, mostAtOnce)
 			s.buckets.Store(&next)
 			protocol.Signal(s.Changed)
-			if have = next; !protocol.Pause(ctx, stepPause) {
+			have = next
+			if !protocol.Pause(ctx, stepPause) {
 				return
 			}
 		}

@@ -48,7 +48,8 @@ func (c *connections) add(f flow, o opening) {
 	if c.newer == nil {
 		c.newer = map[flow]opening{}
 	}
-	if c.newer[f] = o; len(c.newer) >= generation {
+	c.newer[f] = o
+	if len(c.newer) >= generation {
 		clear(c.older) // a flood makes no garbage
 		c.newer, c.older = c.older, c.newer
 	}

@@ -197,7 +197,8 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			case !p.mayPass:
 			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
 			case fate.unanswered() && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
-				if ids = append(ids, p.id); !p.datagram && fate == orphaned && l.spared(p.flow, p.opening) {
+				ids = append(ids, p.id)
+				if !p.datagram && fate == orphaned && l.spared(p.flow, p.opening) {
 					spared = append(spared, p)
 				}
 			}

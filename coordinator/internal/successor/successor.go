@@ -110,7 +110,8 @@ func (s *Successor) on() bool { return s.Kernel != nil && s.Budget > 0 }
 // Over adds to the ruleset of a state what the kernel is to keep. Rules must not give packets to a queue that
 // another program has, so it waits for Run's first attempt to get it.
 func (s *Successor) Over(st *cluster.State, rs spec.Ruleset) spec.Ruleset {
-	if <-s.tried; !s.open.Load() {
+	<-s.tried
+	if !s.open.Load() {
 		return rs
 	}
 	rs.KeepSYNs, rs.Services = s.Budget, slices.Clone(rs.Services)

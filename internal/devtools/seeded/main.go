@@ -63,7 +63,8 @@ func run(ctx context.Context, out io.Writer, seed uint64, seeds string, args []s
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	if j.toolchain, err = installedGo(); err != nil {
+	j.toolchain, err = installedGo()
+	if err != nil {
 		return err
 	}
 	// The overlay switches goroutines only where they block, which would hide races.

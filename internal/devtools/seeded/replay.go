@@ -27,7 +27,8 @@ func each(ctx context.Context, cmd *exec.Cmd, f func(line string)) error {
 	// No Scanner: lines have no maximum length.
 	for lines := bufio.NewReader(output); err == nil; {
 		var line string
-		if line, err = lines.ReadString('\n'); line != "" {
+		line, err = lines.ReadString('\n')
+		if line != "" {
 			f(line)
 		}
 	}

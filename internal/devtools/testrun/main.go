@@ -88,7 +88,8 @@ func (r *results) runAll(steps []string) error {
 		if err != nil {
 			return err
 		}
-		if beside = append(beside, s); background && i < len(steps)-1 {
+		beside = append(beside, s)
+		if background && i < len(steps)-1 {
 			continue
 		}
 		for ; len(beside) > 0; beside = beside[:len(beside)-1] {

@@ -125,7 +125,8 @@ func (m machine) afterBoot(ctx context.Context, rules firewall.Rules) (_ func(fi
 	var loaded firewall.Rules
 	if m.hasSystemd() {
 		if rules.Firewalld() {
-			if zones = firewall.AskFirewalld(ctx, firewall.Exec); zones.Silent() {
+			zones = firewall.AskFirewalld(ctx, firewall.Exec)
+			if zones.Silent() {
 				unknown = append(unknown, spec.Finding{
 					Severity: spec.Warn, What: "firewalld does not answer, so it is unknown which ports are open after the next boot",
 					Fix: "sudo firewall-cmd --permanent --list-all",
@@ -195,7 +196,8 @@ func nodePort(cfg config.Config, nodes []netip.Addr) []port {
 			continue
 		}
 		from := packet
-		if from.From = netip.PrefixFrom(node, node.BitLen()); !network.Contains(node) {
+		from.From = netip.PrefixFrom(node, node.BitLen())
+		if !network.Contains(node) {
 			from.Interface = ""
 		}
 		p.packets, p.used = append(p.packets, from), true

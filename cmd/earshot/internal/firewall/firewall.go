@@ -90,7 +90,8 @@ func (r Rules) follow(p Packet) (blocks []Block, diverted bool) {
 			if f.may&back != 0 {
 				f.may = f.may&^back | e.policy
 			}
-			if diverted = diverted || f.may&divert != 0; f.may == drop {
+			diverted = diverted || f.may&divert != 0
+			if f.may == drop {
 				blocks = append(blocks, Block{table: t, path: f.path, loading: r.isLoading(t)})
 			}
 		}

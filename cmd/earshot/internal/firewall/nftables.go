@@ -188,7 +188,8 @@ func (s sets) elements(v any) []any {
 		return s[name]
 	}
 	if set := at(v, "set"); set != nil {
-		if v = set; s.elements(v) == nil {
+		v = set
+		if s.elements(v) == nil {
 			return []any{v}
 		}
 	}

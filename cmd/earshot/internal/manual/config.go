@@ -22,7 +22,8 @@ func configPage(text string) string {
 			page.WriteString(strings.Replace(strings.Replace(line, "### ", "## ", 1), "## ", "# ", 1))
 			continue
 		}
-		if row++; row <= 2 { // the titles of the columns, and the line below them
+		row++
+		if row <= 2 { // the titles of the columns, and the line below them
 			continue
 		}
 		term := "**" + strings.Trim(strings.TrimSpace(cells[0]), "`") + "**"

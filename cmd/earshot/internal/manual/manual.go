@@ -58,7 +58,8 @@ func toMarkdown(c *cobra.Command) {
 		if indented != inTable {
 			long.WriteString("\n")
 		}
-		if inTable = indented; inTable {
+		inTable = indented
+		if inTable {
 			long.WriteString("    " + line)
 		} else {
 			long.WriteString(escape(line))

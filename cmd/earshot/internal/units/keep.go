@@ -41,10 +41,12 @@ func (s Systemd) Keep(ctx context.Context, sockets func() ([]Socket, error), log
 			if ctx.Err() != nil || errors.Is(err, errNotMain) {
 				return
 			}
-			if seen, due = now, time.Now().Add(askPause); err != nil {
+			seen, due = now, time.Now().Add(askPause)
+			if err != nil {
 				due = time.Now().Add(retryPause)
 			}
-			if err = errors.Join(err, unlisted); err != nil && err.Error() != said {
+			err = errors.Join(err, unlisted)
+			if err != nil && err.Error() != said {
 				said = err.Error()
 				log.Warn("cannot make the agent stop before its servers: a reboot may fail clients", "error", err)
 			}
@@ -95,7 +97,8 @@ func (k *keeper) update(ctx context.Context, sockets, hooked []Socket) error {
 		if err != nil {
 			return err
 		}
-		if k.isMain = own["MainPID"] == strconv.Itoa(os.Getpid()); !k.isMain {
+		k.isMain = own["MainPID"] == strconv.Itoa(os.Getpid())
+		if !k.isMain {
 			return errNotMain
 		}
 	}
@@ -103,7 +106,8 @@ func (k *keeper) update(ctx context.Context, sockets, hooked []Socket) error {
 	if err != nil {
 		return err
 	}
-	if servers, err = k.withoutHooked(ctx, servers, hooked); err != nil {
+	servers, err = k.withoutHooked(ctx, servers, hooked)
+	if err != nil {
 		return err
 	}
 	o, err := k.Order(ctx, k.agent, servers)

@@ -38,7 +38,8 @@ func (s Systemd) Order(ctx context.Context, agent string, servers []Server) (o O
 	if err != nil {
 		return o, err
 	}
-	if o.later, err = s.startLater(ctx, own.List("Before")); err != nil {
+	o.later, err = s.startLater(ctx, own.List("Before"))
+	if err != nil {
 		return o, err
 	}
 	if slices.ContainsFunc(servers, Server.unknown) {

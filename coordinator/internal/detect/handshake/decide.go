@@ -40,7 +40,8 @@ func (m *Monitor) decide(ctx context.Context, now time.Time, s *service, alone b
 			return cmp.Or(a.nextVerdict.Compare(b.nextVerdict), a.test.at.Compare(b.test.at))
 		})
 		for _, p := range ports {
-			if m.examine(ctx, now, s, p); s.inquiring {
+			m.examine(ctx, now, s, p)
+			if s.inquiring {
 				return
 			}
 		}
@@ -59,7 +60,8 @@ func (m *Monitor) inquire(s *service, work func() (result func(now time.Time))) 
 		defer m.mu.Unlock()
 		m.results = append(m.results, func(now time.Time) {
 			s.inquiring = false
-			if m.inquiries--; m.services[s.name] == s {
+			m.inquiries--
+			if m.services[s.name] == s {
 				result(now)
 			}
 		})
@@ -83,7 +85,8 @@ func (m *Monitor) examine(ctx context.Context, now time.Time, s *service, p *por
 		m.inquire(s, func() func(time.Time) {
 			c = m.compare(ctx, s.name, p.Port, server, e, c)
 			return func(now time.Time) {
-				if p.nextVerdict = now.Add(min(busyStep+now.Sub(cmp.Or(p.suspectSince, now))/4, retest)); !s.ownsSince.IsZero() {
+				p.nextVerdict = now.Add(min(busyStep+now.Sub(cmp.Or(p.suspectSince, now))/4, retest))
+				if !s.ownsSince.IsZero() {
 					m.conclude(now, s, p, p.evidence(now, s.ownsSince, c.open), c)
 				}
 			}
@@ -117,7 +120,8 @@ func (m *Monitor) compare(ctx context.Context, service string, at spec.Port, ser
 	}
 	// If all clients pause, the peers' last ones come a moment after this node's.
 	q := Request{Service: service, Port: at.String(), Since: e.silence - shortestQuiet/2, Direct: c.entry}
-	if q.Test, q.Whole = e.test != testSaysNothing, e.step == spec.StepNoACK; e.failures > 0 {
+	q.Test, q.Whole = e.test != testSaysNothing, e.step == spec.StepNoACK
+	if e.failures > 0 {
 		q.Since = time.Since(e.first)
 	}
 	c.peers = m.reports(ctx, m.somePeers(service), q)

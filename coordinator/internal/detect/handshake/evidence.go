@@ -49,7 +49,8 @@ type evidence struct {
 func (p *port) evidence(now, ownsSince time.Time, open map[netip.Addr]time.Duration) (e evidence) {
 	e.run, e.silence = p.run(now), now.Sub(protocol.Latest(p.lastServed, ownsSince))
 	if t := p.test; fails(t.step) && !t.unwanted && now.Sub(t.at) < 2*retest {
-		if e.test = testFailsHere; !t.arrived && now.Sub(p.lastSYNACK) >= shortestQuiet {
+		e.test = testFailsHere
+		if !t.arrived && now.Sub(p.lastSYNACK) >= shortestQuiet {
 			e.test = testIsLost
 		}
 	}
@@ -76,7 +77,8 @@ func (e *evidence) countClients(p *port, now, ownsSince time.Time, open map[neti
 		if _, failing := p.failingSince[host]; failing {
 			continue
 		}
-		if e.connected++; idle < e.silence/2 && idle < now.Sub(e.first)/2 { // the fault may have begun a little later
+		e.connected++
+		if idle < e.silence/2 && idle < now.Sub(e.first)/2 { // the fault may have begun a little later
 			e.receiving++
 		}
 	}

@@ -129,7 +129,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 	clear(m.samples)
 	m.stepped = time.Now()
 	for pause := idleStep; protocol.Pause(ctx, grid.Near(pause)); {
-		if pause = idleStep; m.step(ctx) {
+		pause = idleStep
+		if m.step(ctx) {
 			pause = busyStep
 		}
 	}
@@ -158,7 +159,8 @@ func (m *Monitor) step(ctx context.Context) (busy bool) {
 	now := time.Now()
 	// Without a lease clients fail, and that is known. The others have forgotten nothing meanwhile.
 	blind := !m.Answers() || now.Sub(m.stepped) > stalled
-	if m.stepped = now; blind {
+	m.stepped = now
+	if blind {
 		clear(m.samples)
 		sightings, questions = nil, nil
 	}

@@ -75,8 +75,10 @@ func (p *port) run(now time.Time) (r run) {
 			r.first = o.began
 		}
 		r.failures, r.last = r.failures+1, protocol.Latest(r.last, o.began)
-		if r.byHost[host]++; o.kind == failed {
-			if r.proven++; r.proven == 1 {
+		r.byHost[host]++
+		if o.kind == failed {
+			r.proven++
+			if r.proven == 1 {
 				r.step = o.step
 			}
 		}

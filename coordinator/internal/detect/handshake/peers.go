@@ -52,7 +52,8 @@ func (m *Monitor) Answer(ctx context.Context, q Request) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	if r, err = m.report(q, at); err == nil && q.Test && !r.Troubled {
+	r, err = m.report(q, at)
+	if err == nil && q.Test && !r.Troubled {
 		r.Test = m.test(ctx, q.Service, at, q.Whole, q.Direct)
 	}
 	return r, err
@@ -172,7 +173,8 @@ func (m *Monitor) surveyIfDue(ctx context.Context, now time.Time) {
 		return
 	}
 	peers := m.others()
-	if m.survey.last = now; len(peers) == 0 {
+	m.survey.last = now
+	if len(peers) == 0 {
 		return
 	}
 	m.survey.open, m.survey.turn = true, (m.survey.turn+1)%len(peers)

@@ -120,7 +120,8 @@ func (p *port) noteVisit(v visit) {
 			same++
 		}
 		if same == missedVisits || i == 0 && len(p.visits) == maxVisits {
-			if p.visits = slices.Delete(p.visits, i, i+1); !p.hasServed(was.client.Addr()) {
+			p.visits = slices.Delete(p.visits, i, i+1)
+			if !p.hasServed(was.client.Addr()) {
 				p.forgotten = was.at
 			}
 			break
@@ -184,7 +185,8 @@ func (p *port) needsCalibration(now time.Time) bool {
 // wantsTest reports whether a test handshake is due, and whether a whole one.
 func (p *port) wantsTest(now, ownsSince time.Time, r run) (due, whole bool) {
 	pause, suspect := retest, r.failures >= suspectFailures
-	switch whole = suspect && r.step == spec.StepNoACK; {
+	whole = suspect && r.step == spec.StepNoACK
+	switch {
 	case whole && now.Before(p.test.nextWhole):
 		return false, false
 	case suspect && r.step == spec.StepReset && p.fault == nil && !p.test.unwanted:

@@ -86,7 +86,8 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 		}
 		r := result{Flow: f, began: s.began, step: s.found, proven: s.repeated}
 		late := now.Sub(s.began) >= patience
-		switch s.due = false; {
+		s.due = false
+		switch {
 		// A server with TCP_DEFER_ACCEPT repeats its SYN-ACK, too. But it takes the ACK for that one.
 		case s.refusal == spec.StepNoACK && now.Sub(s.refused) < roundTrip:
 			s.due = true
@@ -103,7 +104,8 @@ func (all samples) judge(now time.Time, flows []spec.Flow, steps []spec.Step, ha
 		}
 		s.final = s.final || r.proven
 		s.reported = s.final || late
-		if r.early = !s.reported; s.reported || r.answered() {
+		r.early = !s.reported
+		if s.reported || r.answered() {
 			ended = append(ended, r)
 		}
 	}

@@ -165,7 +165,8 @@ func (s *service) followMap(v cluster.Service, node string) {
 
 // follow notes whether clients can come.
 func (s *service) follow(now time.Time, leased bool) {
-	if s.ownsSince = cmp.Or(s.ownsSince, now); !s.owns || !leased {
+	s.ownsSince = cmp.Or(s.ownsSince, now)
+	if !s.owns || !leased {
 		s.ownsSince = time.Time{}
 	}
 }
@@ -207,7 +208,8 @@ func (s *service) expectsClients(now time.Time) bool {
 func (s *service) warnings() (found []warning.Warning) {
 	for _, p := range s.allPorts() {
 		if f := p.fault; f != nil && (found == nil || !f.doubtful) {
-			if found = []warning.Warning{f.warning(s, p.Port)}; !f.doubtful {
+			found = []warning.Warning{f.warning(s, p.Port)}
+			if !f.doubtful {
 				break
 			}
 		}

@@ -116,7 +116,8 @@ func (m *Monitor) test(ctx context.Context, service string, at spec.Port, whole,
 			m.Log.Debug("no test handshake", "service", service, "from", client.Name, "error", err)
 			continue
 		}
-		if failures++; found == spec.StepComplete || failures == 2 {
+		failures++
+		if found == spec.StepComplete || failures == 2 {
 			return found
 		}
 	}

@@ -68,7 +68,8 @@ func (c *trafficChart) advance(steps int, news protocol.TrafficNews, st *cluster
 		for service, rate := range n.Connections {
 			if member, known := st.Nodes[node]; known && !member.Failed && rate > 0 {
 				id := seriesID{service, node}
-				if rates[id] = rate; c.series[id] == nil {
+				rates[id] = rate
+				if c.series[id] == nil {
 					c.series[id] = make([]float64, c.points)
 				}
 			}
@@ -79,7 +80,8 @@ func (c *trafficChart) advance(steps int, news protocol.TrafficNews, st *cluster
 	for id, s := range c.series {
 		// A new slice each time: pages that are being written have the old one.
 		s = slices.Concat(s[len(s)+steps-c.points:], slices.Repeat([]float64{rates[id]}, steps))
-		if c.series[id] = s; slices.Max(s) == 0 {
+		c.series[id] = s
+		if slices.Max(s) == 0 {
 			delete(c.series, id)
 		}
 	}

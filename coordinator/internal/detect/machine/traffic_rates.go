@@ -37,7 +37,8 @@ func (r *trafficRates) read(kernel trafficCounter) (sums map[string]spec.Traffic
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := len(r.readings); n == 0 || time.Since(r.readings[n-1].at) >= readingsEvery {
-		if sums, err = kernel.Traffic(); err != nil {
+		sums, err = kernel.Traffic()
+		if err != nil {
 			return nil, nil, err
 		}
 		r.readings = append(r.readings, trafficReading{time.Now(), sums})

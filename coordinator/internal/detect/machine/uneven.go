@@ -38,7 +38,8 @@ func (u *unevenLoad) note(now time.Time, st *cluster.State, news protocol.Traffi
 	for name, v := range st.Services {
 		was := before[name]
 		b := busiestOf(st, v, news, was.node)
-		if b.since = now; was.node != "" { // one calm moment does not end it
+		b.since = now
+		if was.node != "" { // one calm moment does not end it
 			b.times, b.since = (b.times+3*was.times)/4, was.since
 		}
 		if b.node != "" && b.times >= unevenFrom {

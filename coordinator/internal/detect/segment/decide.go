@@ -23,7 +23,8 @@ func (m *Monitor) decide(paths []*path, peers []peer) (cutOff, draining map[stri
 		self, others := sideOf(m.Node, m.pathReport(now, p), now, now), sidesOf(now, p.Addr, peers)
 		v, services := m.weigh(p, self, others, peers)
 		lost := lostWith(self, others)
-		if p.settle(v, lost); p.reason == "" {
+		p.settle(v, lost)
+		if p.reason == "" {
 			warnings = append(warnings, p.warnings(self, others)...)
 			if p.gateway.lost(now, m.pace) {
 				warnings = append(warnings, p.warning(warning.GatewaySilent, gatewayFault(p)))

@@ -137,7 +137,8 @@ func (m *Monitor) askGateway(p *path) spec.GatewayState {
 		return spec.GatewayNone
 	}
 	state, err := m.Network.Gateway(p.Address)
-	if p.gateway.asking = true; err != nil {
+	p.gateway.asking = true
+	if err != nil {
 		m.Log.Debug("cannot probe the gateway", "address", p.Addr, "error", err)
 	}
 	p.gateway.schedule(time.Now(), state, m.pace)

@@ -182,7 +182,8 @@ func (m *Monitor) call(ctx context.Context, name string, of *peer, listen, via s
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	of.calling = false
-	if of.calls++; of.calls >= quickCalls {
+	of.calls++
+	if of.calls >= quickCalls {
 		of.next = asked.Add(m.pace.slow())
 	}
 	if err != nil || m.peers[name] != of {

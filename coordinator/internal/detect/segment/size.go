@@ -50,9 +50,11 @@ type fullHearing struct {
 
 // note takes in a beacon. The count begins anew if none has come for a while, or the peer's has.
 func (h fullHearing) note(s size, anew bool) fullHearing {
-	switch h.peerGets = s.gets; {
+	h.peerGets = s.gets
+	switch {
 	case s.full:
-		if h.inARow++; !anew && (s.sent-h.last)%fullModulus > 1 {
+		h.inARow++
+		if !anew && (s.sent-h.last)%fullModulus > 1 {
 			h.gaps, h.inARow = h.gaps+1, 0
 		} else if h.inARow >= soundAfter {
 			h.gaps = 0
@@ -79,7 +81,8 @@ func (m *Monitor) sendFull(p *path) {
 	err := m.Network.SendFullBeacon(p.Address, b.encode(m.Keys.Or(m.Key)[0], nil))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if p.triedFull = time.Now(); left(err) {
+	p.triedFull = time.Now()
+	if left(err) {
 		p.sentFull = b.size.sent
 	}
 }
@@ -134,7 +137,8 @@ func (m *Monitor) judgeSize(now time.Time, p *path) (reasons map[string]string, 
 			suspects = append(suspects, slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return !serves(s)(name) })...)
 		}
 	}
-	if slices.Sort(suspects); len(suspects) > 0 {
+	slices.Sort(suspects)
+	if len(suspects) > 0 {
 		warnings = append(warnings, p.warning(warning.LargeFramesLost, fmt.Sprintf(
 			"full-size frames from %s do not arrive on %s, so large requests or replies may hang: raise the MTU of the switch ports, or lower it on all nodes with `ip link set dev %s mtu SIZE`",
 			netcheck.Names(slices.Compact(suspects)), p.Interface, p.Interface)))

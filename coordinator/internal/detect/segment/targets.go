@@ -69,7 +69,8 @@ func (m *Monitor) follow() {
 		m.state, m.targets = st, targetsOf(st, m.Kernel.Addresses(st))
 		known := map[netip.Addr]uint64{}
 		for _, t := range m.targets {
-			if known[t.Addr] = m.known[t.Addr]; known[t.Addr] == 0 {
+			known[t.Addr] = m.known[t.Addr]
+			if known[t.Addr] == 0 {
 				known[t.Addr] = st.Index
 			}
 		}

@@ -112,7 +112,8 @@ func (m *Monitor) send(a spec.Address, survivor []byte) error {
 	case unicast && survivor != nil: // it must pass where full frames do not, so it tests nothing
 		return m.Network.SendBeacon([]spec.Address{a}, message)
 	case unicast:
-		if err = m.Network.SendRelayTest(a, message); left(err) {
+		err = m.Network.SendRelayTest(a, message)
+		if left(err) {
 			err = nil
 		}
 		if doubts {

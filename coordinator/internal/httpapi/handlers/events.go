@@ -23,7 +23,8 @@ func (s *Server) streamHistory(w http.ResponseWriter, r *http.Request) {
 	}
 	var listener *event.Listener
 	if r.URL.Query().Get("follow") == "true" { // before the history is read, so that no event is in neither
-		if listener, err = s.Events.Listen(); err != nil {
+		listener, err = s.Events.Listen()
+		if err != nil {
 			api.WriteError(w, err)
 			return
 		}

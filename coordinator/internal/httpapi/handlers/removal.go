@@ -91,7 +91,8 @@ func (s *Server) removalStep(ctx context.Context) error {
 		wait = errors.New("it is not drained")
 	case s.Store.Leadership().Self:
 		s.Holder.Suspend(false)
-		if wait = s.Leader.GiveUpLead(ctx); wait == nil {
+		wait = s.Leader.GiveUpLead(ctx)
+		if wait == nil {
 			wait = errors.New("it is still the leader")
 		}
 	case votes && len(voters) <= 2:
@@ -148,7 +149,8 @@ func checkRemoval(st *cluster.State, servers []cluster.Server, node string) erro
 			unserved = append(unserved, name)
 		}
 	}
-	if slices.Sort(unserved); len(unserved) > 0 {
+	slices.Sort(unserved)
+	if len(unserved) > 0 {
 		return refuse("`earshot status` says why the others cannot; fix that, or remove the service",
 			"no other node can serve %s", netcheck.Names(unserved))
 	}

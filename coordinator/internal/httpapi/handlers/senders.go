@@ -38,7 +38,8 @@ func (s *Server) askSenders(ctx context.Context, r api.SendersRequest) (found []
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if err = s.Peers.Call(ctx, n.Listen, pathSenders, struct{}{}, &found); errors.Is(err, protocol.ErrOldVersion) {
+	err = s.Peers.Call(ctx, n.Listen, pathSenders, struct{}{}, &found)
+	if errors.Is(err, protocol.ErrOldVersion) {
 		return nil, nil
 	}
 	return found, err
@@ -48,7 +49,8 @@ func (s *Server) askSenders(ctx context.Context, r api.SendersRequest) (found []
 func (s *Server) senders(ctx context.Context, _ struct{}) (all []api.Sender, _ error) {
 	watch, sees := s.NetworkTest.(senderWatch)
 	addresses, _ := spec.Addresses(s.Handoff.Services()) // the cluster has accepted them
-	if addresses = slices.DeleteFunc(addresses, func(a spec.Address) bool { return !a.Relay().On() || a.Single() }); !sees || len(addresses) == 0 {
+	addresses = slices.DeleteFunc(addresses, func(a spec.Address) bool { return !a.Relay().On() || a.Single() })
+	if !sees || len(addresses) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendersTime)

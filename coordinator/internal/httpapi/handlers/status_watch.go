@@ -66,7 +66,8 @@ type summaryPeers struct {
 
 func (p *summaryPeers) Call(ctx context.Context, address, path string, request, answer any) error {
 	err := p.Peers.Call(ctx, address, PathSummary, request, answer)
-	if p.costly = errors.Is(err, protocol.ErrOldVersion); p.costly {
+	p.costly = errors.Is(err, protocol.ErrOldVersion)
+	if p.costly {
 		return p.Peers.Call(ctx, address, path, request, answer)
 	}
 	return err

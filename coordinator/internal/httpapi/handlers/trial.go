@@ -73,7 +73,8 @@ func (s *Server) tried(ctx context.Context, p api.ApplyPlan, err error) (api.App
 	}
 	for i, c := range p.Effects {
 		if c.Definition != nil {
-			if p.Services[i], err = withTrials(st, p.Services[i], c, replies); err != nil {
+			p.Services[i], err = withTrials(st, p.Services[i], c, replies)
+			if err != nil {
 				return p, err
 			}
 		}
@@ -116,7 +117,8 @@ func withTrials(st *cluster.State, shown api.ServiceChange, c cluster.ServiceCha
 		default:
 			t.Serves = api.TrialYes
 		}
-		if shown.Nodes = append(shown.Nodes, t); found.OwnChecks {
+		shown.Nodes = append(shown.Nodes, t)
+		if found.OwnChecks {
 			ownChecks = append(ownChecks, name)
 		}
 	}
@@ -160,7 +162,8 @@ func (s *Server) try(ctx context.Context, wanted []cluster.Definition) (map[stri
 
 // tryOne takes a definition through all that the node would do with it, short of the kernel. iface may be empty.
 func (s *Server) tryOne(ctx context.Context, st *cluster.State, d cluster.Definition, iface string) (found nodeTrial) {
-	if found.OwnHost = ownHost(st, d); s.Witness || !d.Allows(s.Node) {
+	found.OwnHost = ownHost(st, d)
+	if s.Witness || !d.Allows(s.Node) {
 		return found
 	}
 	if iface == "" {
