@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/internal/detect/segment"
+	"earshot/coordinator/internal/view"
 	"earshot/coordinator/plan"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/survivor"
@@ -46,22 +47,24 @@ type servedStore struct {
 	node *thisNode
 }
 
-// State is the newest state. While the node answers for all, it is as if the log said so.
-func (s servedStore) State() *cluster.State {
-	if s.node.survivor != nil {
-		if st, _ := s.node.survivor.Serves(); st != nil {
-			return s.withOwnReadiness(s.withOwnRoles(st))
-		}
-	}
-	return s.node.withPendingIn(s.Store.State())
-}
+func (s servedStore) State() *cluster.State { return s.node.served() }
 
 func (s servedStore) Newest() *cluster.State { return s.node.withPendingIn(s.Store.Newest()) }
 
+// served is the view's state. During a claim it has that claim, as if the log did.
+func (n *thisNode) served() *cluster.State {
+	if n.survivor != nil {
+		if st, _ := n.survivor.Serves(); st != nil {
+			return n.withOwnReadiness(n.withOwnRoles(st))
+		}
+	}
+	return n.withPendingIn(n.view.State())
+}
+
 // withOwnRoles enters those that the claim has taken since it began.
-func (s servedStore) withOwnRoles(st *cluster.State) *cluster.State {
-	for _, service := range protocol.Claimed(s.node.handoff.Roles()) {
-		if c, needed := plan.EnterRoles(st, s.node.cfg.Node, []string{service}); needed {
+func (n *thisNode) withOwnRoles(st *cluster.State) *cluster.State {
+	for _, service := range protocol.Claimed(n.handoff.Roles()) {
+		if c, needed := plan.EnterRoles(st, n.cfg.Node, []string{service}); needed {
 			st, _ = st.Apply(st.Index, 0, c) // a refused one changes nothing
 		}
 	}
@@ -69,31 +72,21 @@ func (s servedStore) withOwnRoles(st *cluster.State) *cluster.State {
 }
 
 // withOwnReadiness enters what this node can serve now. No leader does that while it answers for all.
-func (s servedStore) withOwnReadiness(st *cluster.State) *cluster.State {
-	now, self := *st, st.Nodes[s.node.cfg.Node]
-	self.NotReady, self.FallbackReady = s.node.ready.NotReady()
+func (n *thisNode) withOwnReadiness(st *cluster.State) *cluster.State {
+	now, self := *st, st.Nodes[n.cfg.Node]
+	self.NotReady, self.FallbackReady = n.ready.NotReady()
 	now.Nodes = maps.Clone(st.Nodes)
-	now.Nodes[s.node.cfg.Node] = self
+	now.Nodes[n.cfg.Node] = self
 	return &now
 }
 
-// knownStore has the state by which this node runs its health checks.
-type knownStore struct {
+// viewStore is the store with the view's state.
+type viewStore struct {
 	Store
-	node *thisNode
+	view *view.View
 }
 
-// State is the newest state. One of two nodes that starts alone has applied none, and must not take over
-// without the checks that the cluster stores.
-func (s knownStore) State() *cluster.State {
-	st := s.Store.State()
-	if s.node.survivor != nil {
-		if known, _ := s.node.survivor.Known(); known != nil && known.Index > st.Index {
-			return known
-		}
-	}
-	return st
-}
+func (s viewStore) State() *cluster.State { return s.view.State() }
 
 // Survives names the node that is silent while this one answers for both, and says since when. The
 // name is empty while this node does not.

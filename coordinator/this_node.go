@@ -18,6 +18,7 @@ import (
 	"earshot/coordinator/internal/promise"
 	"earshot/coordinator/internal/role"
 	"earshot/coordinator/internal/successor"
+	"earshot/coordinator/internal/view"
 	"earshot/coordinator/leader"
 	"earshot/coordinator/lease"
 	"earshot/coordinator/metrics"
@@ -36,6 +37,7 @@ import (
 type thisNode struct {
 	cfg      Config
 	store    Store
+	view     *view.View
 	kernel   Kernel
 	peers    protocol.Peers
 	log      *slog.Logger
@@ -75,7 +77,7 @@ type thisNode struct {
 // returns.
 func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, log *slog.Logger) *thisNode {
 	n := &thisNode{
-		cfg: cfg, store: store, kernel: kernel, peers: peers, log: log,
+		cfg: cfg, store: store, view: view.New(store), kernel: kernel, peers: peers, log: log,
 		process: incarnation.New(store.Process()), progress: protocol.NewProgressBoard(), file: newFileState(cfg.Settings),
 		commits: metrics.NewTimes(), web: web.NewServer(cfg.HTTP, log), history: newHistory(cfg, log),
 		learned: make(chan struct{}, 1),
@@ -94,16 +96,15 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	n.holder = lease.NewHolder(cfg.Timing, kernel, n.client, n, n.progress, log)
 	n.holder.Process = n.process
 	n.ready = readiness.New(readiness.Config{
-		Node: cfg.Node, Store: knownStore{store, n}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
+		Node: cfg.Node, Store: viewStore{store, n.view}, Lease: n.holder, Health: cfg.Health, Fallback: cfg.Fallback, Weight: cfg.Weight,
 		Pace: cfg.Timing.Renew, File: cfg.Services, Witness: cfg.Witness, Memory: role.Recall(store, log), Leased: n.isCurrent, Log: log,
-		Replays: replayOf(store),
 	})
 	n.successor = successor.New(successor.Config{
 		Node: cfg.Node, Timing: cfg.Timing, Budget: cfg.KeepSYNs, Kernel: cfg.Successor, Lease: n.holder, Log: log,
 		PeerClaims: n.peerClaims, Doubts: n.doubts,
 	})
 	n.handoff = handoff.New(handoff.Config{
-		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, Kernel: kernel, Peers: peers,
+		Node: cfg.Node, Timing: cfg.Timing, Services: cfg.Services, Store: store, View: n.view, Kernel: kernel, Peers: peers,
 		Board: n.progress, Readiness: n.ready, Lease: n.holder, Leader: n.client, Successor: n.successor, Work: cfg.Work, Log: log,
 		Heard: n.lastBeacon, Stalled: n.stalled, CutOff: n.cutOff, Rejoined: n.rejoined, LastNode: n.LastNode, HasClaimed: n.hasClaimed,
 	})
@@ -133,7 +134,7 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	}
 	if cfg.Handshakes != nil {
 		n.handshakes = handshake.New(handshake.Config{
-			Node: cfg.Node, State: servedStore{store, n}.State, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
+			Node: cfg.Node, State: n.served, Network: cfg.Handshakes, Addresses: n.handoff.Addresses, Ready: n.ready,
 			Answers: n.Answers, Alone: n.Alone, Peers: peers, Log: log,
 			Released: func() uint64 { released, _ := n.successor.Counts(); return released },
 		})
@@ -148,16 +149,10 @@ func newThisNode(cfg Config, store Store, kernel Kernel, peers protocol.Peers, l
 	return n
 }
 
-// replayOf returns a test for the states through which a process passes while it applies the log that it has found.
-func replayOf(store Store) func(*cluster.State) bool {
-	found := store.LastCommand()
-	return func(st *cluster.State) bool { return st.Index < min(found, store.LastCommand()) } // a leader may cut the log's end
-}
-
 func (n *thisNode) addFirewall() {
 	n.firewall = firewall.New(firewall.Config{
-		Node: n.cfg.Node, State: servedStore{knownStore{n.store, n}, n}.State, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
-		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Replays: replayOf(n.store), Peers: n.peers, Log: n.log,
+		Node: n.cfg.Node, State: n.served, Addresses: n.handoff.Addresses, Firewall: n.cfg.Firewall,
+		Yield: n.ready.SetFirewall, Judged: n.holder.RenewNow, Peers: n.peers, Log: n.log,
 		AwaitsHook: n.ready.AwaitsHook,
 	})
 	n.holder.Unprepared = n.firewall.Pending
@@ -171,7 +166,7 @@ func (n *thisNode) addWatchers() {
 	n.resources = &machine.Resources{DataDir: n.cfg.DataDir, Table: n.kernel, Listen: n.listen, KeyFile: n.cfg.KeyFile}
 	n.foreign = &machine.ForeignFrames{Kernel: n.kernel}
 	n.traffic = &machine.Traffic{
-		Node: n.cfg.Node, Kernel: n.kernel, Leader: n.client, State: servedStore{n.store, n}.State, Shown: n.file.hasPage, Log: n.log,
+		Node: n.cfg.Node, Kernel: n.kernel, Leader: n.client, State: n.served, Shown: n.file.hasPage, Log: n.log,
 	}
 	n.others = &machine.OtherClusters{
 		Node: n.cfg.Node, Store: servedStore{n.store, n}, Network: n.cfg.NetworkTest, Answers: n.Answers, Decides: n.leadsOrClaims,
@@ -378,7 +373,7 @@ func (n *thisNode) listen() string {
 
 // hasRoleBy is hook.Hooks.Patient.
 func (n *thisNode) hasRoleBy(service string) bool {
-	for name, v := range (knownStore{n.store, n}).State().Services {
+	for name, v := range n.view.State().Services {
 		if v.OneActive() && v.RoleBy != "" && (name == service || service == "") {
 			return true
 		}

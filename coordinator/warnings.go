@@ -87,7 +87,7 @@ func (n *thisNode) blindCheckWarnings() (all []warning.Warning) {
 }
 
 func (n *thisNode) configOK() bool {
-	st := knownStore{n.store, n}.State()
+	st := n.view.State()
 	nothingToCompare := n.cfg.Witness || st.Index == 0 // an agent without a leader may have applied nothing
 	return len(n.file.warnings()) == 0 && (nothingToCompare || len(n.file.differences(n.cfg.Node, st)) == 0)
 }

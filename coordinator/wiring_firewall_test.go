@@ -54,18 +54,19 @@ func TestWiredFirstLeaseFollowsTheFirstReadingF1(t *testing.T) {
 	})
 }
 
-// The faults in a state that a starting agent replays may be long over.
-func TestWiredReplayEndsWithTheLogThatWasFound(t *testing.T) {
-	onLAN(t, "a", nil, func(t *testing.T, l *lan) {
-		a := l.node("a")
-		at := func(index uint64) *cluster.State { return &cluster.State{Index: index} }
-		l.locked(func() { a.logged = at(10) })
-		replays := replayOf(&lanStore{m: a})
-		for end, firstCurrent := range map[uint64]uint64{10: 10, 20: 10, 5: 5} {
-			l.locked(func() { a.logged = at(end) })
-			if !replays(at(firstCurrent-1)) || replays(at(firstCurrent)) {
-				t.Errorf("the log ends at %d, and the replay not at %d", end, firstCurrent)
-			}
+// Without a leader nothing is applied. The checks, the firewall's watch and the metrics go by the log all the same.
+func TestWiredNodeThatStartsAloneGoesByItsLogF1(t *testing.T) {
+	onLAN(t, "abc", webWith(cluster.QuorumLossFence), func(t *testing.T, l *lan) {
+		l.start()
+		for _, m := range l.machines {
+			m.powerOff()
+		}
+		b := l.node("b")
+		b.suffer(faults{portsClosed: true})
+		b.start()
+		l.await("b warns", func() bool { return b.warns(warning.PortClosed) != nil })
+		if applied, served := b.facts().store.State(), b.served(); len(applied.Services) > 0 || len(served.Services) == 0 {
+			t.Errorf("b has applied %d services, and reports %d", len(applied.Services), len(served.Services))
 		}
 	})
 }

@@ -199,7 +199,7 @@ func TestWiredLeaseAndChecksGoByCommittedEntriesP3(t *testing.T) {
 		if n.Changed() != 77 || !n.Restarting() {
 			t.Errorf("b has changed at %d, and restarts: %v", n.Changed(), n.Restarting())
 		}
-		if (knownStore{b.agent.store, n}).State() != committed {
+		if n.view.State() != committed {
 			t.Error("the checks go by the log's state of the same index")
 		}
 	})

@@ -34,7 +34,7 @@ func (a *applier) answerAll() error {
 	if !a.told { // a node that starts alone has applied no state with the services
 		a.findPlaces(a.claimed)
 	}
-	a.lastClaim.Store(a.claimed)
+	a.View.Raise(a.claimed.Index)
 	a.readMACs(a.claimed)
 	want := a.byMap(a.claimed)
 	want.Claim = true

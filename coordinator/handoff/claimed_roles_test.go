@@ -8,6 +8,7 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/role"
+	"earshot/coordinator/internal/view"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -131,15 +132,25 @@ func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 }
 
 func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
-	built := steps{}.build(t)
-	s := built.node.shared
-	expect(t, "no claim", s.served(), built.state)
-	for index, counts := range map[uint64]bool{8: false, 9: false, 10: true} {
-		claimed := &cluster.State{Index: index}
-		s.lastClaim.Store(claimed)
-		expect(t, "the claim's state counts", s.served() == claimed, counts)
-	}
+	live(t, "an entry is not committed", func(s *liveScene) {
+		s.defineDB("a", survives)
+		applied, logged := s.store.State(), *s.store.State()
+		logged.Index++
+		log := &growingLog{applied, applied}
+		s.view = view.New(log)
+		log.newest = &logged
+		s.start()
+		expect(s.t, "no claim", s.shared.served() == applied, true)
+		s.claim(&logged)
+		expect(s.t, "the claim's state counts", s.shared.served() == &logged, true)
+	})
 }
+
+type growingLog struct{ applied, newest *cluster.State }
+
+func (l *growingLog) State() *cluster.State  { return l.applied }
+func (l *growingLog) Newest() *cluster.State { return l.newest }
+func (l *growingLog) LastCommand() uint64    { return l.newest.Index }
 
 func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 	for name, c := range map[string]struct {

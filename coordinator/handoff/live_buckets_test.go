@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"earshot/coordinator/internal/view"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -28,6 +29,7 @@ func TestBucketsThatNoMapOfThisClusterHasOpenedWaitForTheirReleaseP13(t *testing
 		h.Pin("0", "a")
 		newest := h.State
 		h.State = cluster.NewState()
+		s.view = view.New(&growingLog{h.State, newest})
 		s.kernel.inherit(newest.Index, "web", 0)
 		s.start()
 		s.claim(newest)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/view"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
 	"earshot/hashmode"
@@ -31,6 +32,7 @@ const (
 // A liveScene is node a, which runs and has a lease. It has buckets 2-3 of web, and b has 0-1. The test plays the log,
 // the kernel, the hook and b, which has each map at once and releases nothing.
 type liveScene struct {
+	view   *view.View   // nil unless the log has more than is applied
 	cutOff atomic.Value // the time.Time of Config.CutOff
 	*Node
 	t        *testing.T
@@ -84,7 +86,7 @@ func (s *liveScene) start() {
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
 	s.cutOff.Store(time.Time{})
 	s.Node = New(Config{
-		Node: "a", Timing: timing, Store: s.store, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
+		Node: "a", Timing: timing, Store: s.store, View: s.view, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
 		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Health: s.verdicts, Log: log}),
 		CutOff:    func(string) time.Time { return s.cutOff.Load().(time.Time) },
 	})

@@ -28,6 +28,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"earshot/coordinator/internal/successor"
+	"earshot/coordinator/internal/view"
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
@@ -43,7 +44,8 @@ type Config struct {
 	// Services are those of this node's config file, which names the node's interfaces.
 	Services  []cluster.Definition
 	Store     Store
-	Kernel    Kernel // nil on a witness
+	View      *view.View // nil: the applied state is taken for the whole log
+	Kernel    Kernel     // nil on a witness
 	Peers     protocol.Peers
 	Board     *protocol.ProgressBoard // the progress of all nodes
 	Readiness *readiness.Node
@@ -75,6 +77,11 @@ type Store interface {
 	// LastCommand is the index of the newest command in this node's log.
 	LastCommand() uint64
 }
+
+// appliedLog is a log that has only what is applied.
+type appliedLog struct{ Store }
+
+func (l appliedLog) Newest() *cluster.State { return l.State() }
 
 // Lease is this node's lease.
 type Lease interface {
@@ -117,6 +124,9 @@ type Node struct {
 func New(c Config) *Node {
 	if c.Successor == nil {
 		c.Successor = successor.New(successor.Config{})
+	}
+	if c.View == nil {
+		c.View = view.New(appliedLog{c.Store})
 	}
 	n := &Node{shared: &shared{Config: c}}
 	n.shared.setInterfaces(c.Services)

@@ -18,20 +18,13 @@ type shared struct {
 	interfaces atomic.Pointer[map[string]string] // see ownInterfaces
 	macs       atomic.Pointer[nodeMACs]
 	entry      atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
-	lastClaim  atomic.Pointer[cluster.State]
 	places     places
 	guard      guard
 	fence      fence
 }
 
-// served is the state whose services are in the kernel. A claimant that has started alone has applied an older one, or none.
-func (s *shared) served() *cluster.State {
-	st := s.Store.State()
-	if claim := s.lastClaim.Load(); claim != nil && claim.Index > st.Index {
-		return claim
-	}
-	return st
-}
+// served is the state whose services are in the kernel, or are about to be.
+func (s *shared) served() *cluster.State { return s.View.State() }
 
 // ownInterfaces are this node's own interfaces by service, as its config file names them. The map
 // is never written to.

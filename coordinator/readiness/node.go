@@ -42,7 +42,8 @@ type Config struct {
 	// Memory has this node's past roles, and Leased reports whether it has a lease for this process' state. Both may be nil.
 	Memory *role.Memory
 	Leased func() bool
-	// Replays reports that a state is older than the log was when this process started. It may be nil.
+	// Replays reports that a state is older than the log was when this process started. It is nil if Store
+	// has no such states, as in the agent.
 	Replays func(*cluster.State) bool
 	Log     *slog.Logger
 }

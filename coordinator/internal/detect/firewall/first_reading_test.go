@@ -31,24 +31,3 @@ func TestTheFirstLeaseWaitsForTheFirstReadingF1(t *testing.T) {
 		})
 	}
 }
-
-// A request from before the replay would bring a lease after it.
-func TestTheFirstLeaseWaitsForTheServicesInTheLogF1(t *testing.T) {
-	replays := func(st *cluster.State) bool { return st.Index < 2 }
-	onMachine(t, "an empty state", func(m *machine) {
-		m.cluster, m.Replays = &cluster.State{}, replays
-		m.start()
-		m.want("waits without a leader", m.waits(), time.Second)
-	})
-	onMachine(t, "an old state", func(m *machine) {
-		m.Replays, m.readTakes = replays, 30*ms
-		m.start()
-		m.want("waits without a leader", m.waits(), time.Second)
-		m.with(func() { m.want("verdicts on an old state", m.verdicts, 0) })
-		m.commit(func(*cluster.State) {})
-		m.want("waits after the replay", m.Pending(), true)
-		pass(400 * ms)
-		m.want("waits after the verdict", m.Pending(), false)
-		m.want("verdicts", m.verdicts, 1)
-	})
-}

@@ -27,8 +27,6 @@ import (
 type Config struct {
 	Node  string
 	State func() *cluster.State
-	// Replays reports that a state is older than the log was when this process started. It may be nil.
-	Replays func(*cluster.State) bool
 	// Addresses are the virtual IPs of a state, as this node has them.
 	Addresses func(*cluster.State) []spec.Address
 	Firewall  Firewall

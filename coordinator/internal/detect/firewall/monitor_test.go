@@ -354,18 +354,15 @@ func TestWhenTheFirewallIsReadF1(t *testing.T) {
 		m.want("another interface, at once", len(m.reads(aWhile)), 0)
 		m.want("and after ten seconds", len(m.reads(aWhile)), 1)
 	})
-	for name, replays := range map[string]bool{"once after a burst of changes": false, "also during the replay": true} {
-		onMachine(t, name, func(m *machine) {
-			m.Replays = func(*cluster.State) bool { return replays }
-			m.start()
-			m.reads(aWhile)
-			for range 10 {
-				m.load(nil)
-				pass(10 * ms)
-			}
-			m.want("readings", len(m.reads(aWhile)), 1)
-		})
-	}
+	onMachine(t, "once after a burst of changes", func(m *machine) {
+		m.start()
+		m.reads(aWhile)
+		for range 10 {
+			m.load(nil)
+			pass(10 * ms)
+		}
+		m.want("readings", len(m.reads(aWhile)), 1)
+	})
 	onMachine(t, "after a change during a reading", func(m *machine) {
 		m.readTakes = 100 * ms
 		m.start()

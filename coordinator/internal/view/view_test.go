@@ -1,0 +1,36 @@
+package view
+
+import (
+	"testing"
+
+	"earshot/raftstore/cluster"
+)
+
+type fakeLog struct{ applied, last uint64 }
+
+func (l *fakeLog) State() *cluster.State  { return &cluster.State{Index: l.applied} }
+func (l *fakeLog) Newest() *cluster.State { return &cluster.State{Index: l.last} }
+func (l *fakeLog) LastCommand() uint64    { return l.last }
+
+func TestAViewNeverGoesBackBehindItsFloor(t *testing.T) {
+	log := &fakeLog{last: 9}
+	v := New(log)
+	for _, step := range []struct {
+		name        string
+		log         fakeLog
+		raise, want uint64
+	}{
+		{name: "no leader", log: fakeLog{0, 9}, want: 9},
+		{name: "during the replay", log: fakeLog{4, 9}, want: 9},
+		{name: "the leader has truncated the log", log: fakeLog{8, 8}, want: 8},
+		{name: "the replay has ended", log: fakeLog{9, 9}, want: 9},
+		{name: "an entry that is not committed", log: fakeLog{9, 10}, want: 9},
+		{name: "a takeover by that entry", log: fakeLog{9, 10}, raise: 10, want: 10},
+	} {
+		*log = step.log
+		v.Raise(step.raise)
+		if got := v.State().Index; got != step.want {
+			t.Errorf("%s: index %d, want %d", step.name, got, step.want)
+		}
+	}
+}
