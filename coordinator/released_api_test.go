@@ -278,3 +278,10 @@ func TestReleasedAPI(*testing.T) {
 	var _ uint64 = event.Event{}.Seq
 	var _ uint64 = raftstore.Service{}.Remapped
 }
+
+// The types of these fields are internal and have moved. A program sets them as the agent of 0.6.0 did.
+func TestAProgramSetsTheDetectorsOfConfig(*testing.T) {
+	var network nft.NetworkTest
+	first := coordinator.Config{Segment: network, Handshakes: network, Firewall: nil}
+	_ = coordinator.Config{Segment: first.Segment, Handshakes: first.Handshakes, Firewall: first.Firewall}
+}

@@ -25,6 +25,8 @@ var allowed = regexp.MustCompile(strings.Join([]string{
 	`^- package earshot/cmd/manual: removed$`,
 	// A new method of an interface. Our interfaces only join our own packages.
 	`: added( unexported method)?$`,
+	// These fields have internal types, which no program can name. TestAProgramSetsTheDetectorsOfConfig sets them.
+	`^- \./coordinator\.Config\.(Firewall|Handshakes|Segment): changed from earshot/coordinator/internal/\w+\.\w+ to earshot/coordinator/internal/detect/`,
 	// This constant is the newest format, so it grows.
 	`^- \./raftstore/cluster\.CommandFormat: value changed`,
 }, "|"))
@@ -108,6 +110,7 @@ func TestWhichChangesBreakThePromise(t *testing.T) {
 		"- ./coordinator/status.Latest: removed":                       true,
 		"- ./raftstore/cluster.MaxVoters: value changed from 5 to 7":   true,
 		"- package earshot/coordinator/doctor: removed":                true,
+		"- ./coordinator.Config.Segment: removed":                      true,
 		"- ./coordinator/lease.Kernel.Renew: added":                    false,
 		"- ./e2e/lab.Build: removed":                                   false,
 		"- ./nft/nfttest.Main: removed":                                false,
