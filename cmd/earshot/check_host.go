@@ -58,7 +58,7 @@ func checkHost(cfg config.Config) []spec.Finding {
 	return findings
 }
 
-// withClusterServices is a config with the services that this node serves: those of its file, and those that
+// withClusterServices is a config with the services that this node serves: the services in its file, and the ones that
 // its agent has from the cluster. stored names the ones that go by the cluster's definition.
 func withClusterServices(ctx context.Context, cfg config.Config) (_ config.Config, stored map[string]bool) {
 	stored = cfg.Initial
@@ -193,7 +193,7 @@ func voteFinding(cfg config.Config, s *api.Status) []netcheck.Finding {
 	return []netcheck.Finding{{Severity: spec.Warn, What: what + ": " + warning}}
 }
 
-// ownerOf returns the user ID of a file's owner, or that of this process if it is not
+// ownerOf returns the user ID of a file's owner, or this process's user ID if the owner is not
 // known. Root can read every file, but not within the limits of the systemd unit.
 func ownerOf(file string) int {
 	if info, err := os.Stat(file); err == nil {

@@ -47,7 +47,7 @@ With active=one, one node serves at a time and the others stand by, as a databas
 	return cmd
 }
 
-// machineFlags are those of the commands that make this machine a node.
+// machineFlags adds the flags of the commands that make this machine a node.
 func (a *app) machineFlags(cmd *cobra.Command, m *setup.Machine) {
 	a.configFlag(cmd, &m.Config)
 	cmd.Flags().StringVar(&m.Node, "node", "", "the name of this node; by default the host name")

@@ -96,7 +96,7 @@ save" on each node.`,
 }
 
 // rotateKey makes a rotation of its own even if one is under way: a node that has left meanwhile may
-// have the key of that one.
+// have the key of the running rotation.
 func (a *app) rotateKey(ctx context.Context, c *api.Client, underWay bool) error {
 	if underWay {
 		fmt.Fprintln(a.stdout, "waiting for an earlier rotation to finish")

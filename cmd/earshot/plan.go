@@ -70,7 +70,7 @@ func describeApply(w io.Writer, p api.ApplyPlan) {
 }
 
 // valuesOf has the values of a service before and after a plan, as they are typed. The plan's own texts
-// are those of the JSON.
+// have the form of the JSON.
 func valuesOf(p api.ApplyPlan, s api.ServiceChange) (from, to map[string]string) {
 	from, to = map[string]string{}, map[string]string{}
 	for _, k := range s.Keys {

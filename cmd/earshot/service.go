@@ -39,7 +39,7 @@ stores each service with its health check, so no config file needs an edit.`,
 	return cmd
 }
 
-// changeFlags are those of the commands that change a service.
+// changeFlags are the flags of the commands that change a service.
 type changeFlags struct{ dryRun, yes, json bool }
 
 func (f *changeFlags) addTo(cmd *cobra.Command) {
@@ -214,7 +214,7 @@ type serviceChanged struct {
 	Undo     []string            `json:"undo,omitempty"`
 	// UndoMore are further commands, for the other services of the address.
 	UndoMore [][]string `json:"undo_more,omitempty"`
-	// NoWayBack is that of the plan.
+	// NoWayBack is copied from the plan.
 	NoWayBack []string `json:"no_way_back,omitempty"`
 }
 

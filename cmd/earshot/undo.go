@@ -12,7 +12,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// commandLine writes an earshot command for a shell. It goes to the agent that this one has talked to.
+// commandLine writes an earshot command for a shell. It goes to the agent that the running command has talked to.
 func (a *app) commandLine(words []string) string {
 	if a.socket != "" && a.socket != config.AgentSocket() {
 		words = append(slices.Clone(words), "--socket", a.socket)

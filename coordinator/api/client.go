@@ -60,7 +60,7 @@ func NewClient(socket string) *Client {
 	return &Client{socket: socket, http: http.Client{Transport: &http.Transport{DialContext: dial}}}
 }
 
-// Status asks for the cluster's status: that of the leader, or else what this agent knows.
+// Status asks for the cluster's status: the leader's view, or else what this agent knows.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return ask[Status](ctx, c, http.MethodGet, "/v1/status", nil)
 }
@@ -144,7 +144,7 @@ func (c *Client) Examine(ctx context.Context) (Examination, error) {
 	return ask[Examination](ctx, c, http.MethodPost, "/v1/examine", struct{}{})
 }
 
-// Stacks returns those of the agent's goroutines.
+// Stacks returns the stacks of the agent's goroutines.
 func (c *Client) Stacks(ctx context.Context) (string, error) {
 	return ask[string](ctx, c, http.MethodGet, "/v1/stacks", nil)
 }

@@ -15,7 +15,7 @@ type ClusterKey struct {
 
 // KeyState says whether all members have one and the same key.
 type KeyState struct {
-	// ID is that of the key; empty while they have not, or a member does not answer.
+	// ID identifies the key; empty while they have not, or a member does not answer.
 	ID string `json:"id,omitempty"`
 	// Waits says why there is no ID.
 	Waits string `json:"waits,omitempty"`

@@ -13,7 +13,7 @@ type Status struct {
 	Services []ServiceStatus `json:"services"`
 	// Warnings say in words what an operator should do something about.
 	Warnings []string `json:"warnings"`
-	// Details are those warnings with their codes, and also those of failed nodes, missing leases and mixed
+	// Details are the same warnings with their codes, and also warnings about failed nodes, missing leases and mixed
 	// versions. It is empty from an agent of 0.3.0 or earlier.
 	Details []Warning `json:"warning_details"`
 }
@@ -49,7 +49,7 @@ type ClusterStatus struct {
 	Epoch  uint64 `json:"epoch"`
 	// Quorum: this node can reach a leader that a majority of the voters follows.
 	Quorum bool `json:"quorum"`
-	// Survives: each of two nodes answers for both if the other one is silent.
+	// Survives: each of two nodes serves for both if its peer is silent.
 	Survives bool `json:"survives,omitempty"`
 	// LastNode: any node that is left serves the services with `quorum_loss: last_node`. Two nodes have Survives instead.
 	LastNode bool `json:"last_node,omitempty"`
@@ -128,7 +128,7 @@ type NodeStatus struct {
 	// Restarting: the others wait for the node while its agent restarts.
 	Restarting bool   `json:"restarting,omitempty"`
 	Version    string `json:"version,omitempty"`
-	// Contact is how the asked node reaches this one: "answers", or why not. It is empty with a quorum.
+	// Contact is how the asked node reaches this node: "answers", or why not. It is empty with a quorum.
 	Contact string `json:"contact,omitempty"`
 	// Queue is the length of the node's run queue per processor.
 	Queue float64 `json:"queue"`
@@ -185,12 +185,12 @@ type ServiceStatus struct {
 // ShareStatus is a node's part of a service. Buckets are written as sorted ranges.
 type ShareStatus struct {
 	Name string `json:"name"`
-	// Own are the buckets that the node has. In those of Inherit, former owners may still have
-	// flows. Those of Waiting it cannot take over before their former owners have released them.
+	// Own are the buckets that the node has. In the buckets of Inherit, former owners may still have
+	// flows. The node cannot take over the buckets of Waiting before their former owners have released them.
 	Own     string `json:"own"`
 	Inherit string `json:"inherit"`
 	Waiting string `json:"waiting,omitempty"`
-	// Drain are buckets of other nodes in which this one still has flows.
+	// Drain are buckets of other nodes in which this node still has flows.
 	Drain  string `json:"drain"`
 	Pinned string `json:"pinned,omitempty"`
 	// Unfit is why the node cannot serve the service: its check fails, the interface is missing or
@@ -213,7 +213,7 @@ type ShareStatus struct {
 	OldestMS int64 `json:"oldest_ms,omitempty"`
 	// DrainLeftMS is the time until the last of the node's drains ends, at the latest.
 	DrainLeftMS int64 `json:"drain_left_ms,omitempty"`
-	// HeldUntil and HeldMS are those of the node, or of the node with this service.
+	// HeldUntil and HeldMS apply to the whole node, or to the node with this service.
 	HeldUntil string `json:"held_until,omitempty"`
 	HeldMS    int64  `json:"held_ms,omitempty"`
 	// Why says in words why the node gets no buckets.

@@ -120,13 +120,13 @@ type Event struct {
 	Count   int    `json:"count,omitempty"`
 	// Reason is a text for people.
 	Reason string `json:"reason,omitempty"`
-	// Epoch is that of the state that brought the event.
+	// Epoch numbers the state that brought the event.
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Missed is the number of events that are missing here.
 	Missed uint64 `json:"missed,omitempty"`
 	// SilentMS is the length of a hiccup.
 	SilentMS int64 `json:"silent_ms,omitempty"`
-	// Code, Severity and Subject are those of the warning that has come or gone.
+	// Code, Severity and Subject describe the warning that has come or gone.
 	Code     string `json:"code,omitempty"`
 	Severity string `json:"severity,omitempty"`
 	Subject  string `json:"subject,omitempty"`

@@ -17,7 +17,7 @@ type View struct {
 	// Quorum and Lease are the node's own. WhyNoLease is the reason if it has no lease.
 	Quorum, Lease bool
 	WhyNoLease    string
-	// Silent is the other one of two nodes while this one answers for both.
+	// Silent names the peer while this node serves for both of two nodes.
 	Silent string
 	// LastNode: this node does so as the last one of a larger cluster.
 	LastNode bool
@@ -42,6 +42,6 @@ type Service struct {
 
 // Share is a node's part of a service.
 type Share struct {
-	// Open are the buckets whose new flows the node answers. In those of Drain it keeps old flows.
+	// Open are the buckets whose new flows the node accepts. In the buckets of Drain it keeps old flows.
 	Open, Drain hashmode.Set
 }

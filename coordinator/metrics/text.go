@@ -10,10 +10,10 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// ContentType is that of the text which Text makes.
+// ContentType is the media type of the text which Text makes.
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// prefix begins the names of all metrics but those of the process, which have the same names in all
+// prefix begins the names of all metrics but the process's, which have the same names in all
 // programs.
 const prefix = "earshot_"
 

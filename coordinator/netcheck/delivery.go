@@ -119,7 +119,7 @@ func (n *network) explainFilter(r node) Finding {
 	}
 }
 
-// getsOnlyGroup reports whether frames to the cluster MAC arrive only if their IP address is that of
+// getsOnlyGroup reports whether frames to the cluster MAC arrive only if they are addressed to
 // the multicast group.
 func (r node) getsOnlyGroup() bool {
 	for _, from := range r.From {

@@ -18,7 +18,7 @@ type Report struct {
 	Heard []spec.TestResult `json:"heard"`
 	// Relayed has a result for each unicast address.
 	Relayed []RelayResult `json:"relayed,omitempty"`
-	// Handshakes are the test handshakes that other nodes have made with this one.
+	// Handshakes are the test handshakes that other nodes have made with this node.
 	Handshakes []Handshake `json:"handshakes,omitempty"`
 	// Ignored are the addresses that only this node has, and that its gateway does not answer.
 	Ignored []IgnoredAddress `json:"ignored,omitempty"`

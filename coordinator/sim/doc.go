@@ -15,7 +15,7 @@
 //     majority of the voters lives and a node can take the bucket. After several faults at once,
 //     a bound counts from the last repair (recovery_test.go), and the cluster must come to rest again.
 //   - I3, where clients send packets: no kernel gives up a flow that lasts, or resets another
-//     node's, without an excuse. excuses_test.go lists those of all checkers.
+//     node's, without an excuse. excuses_test.go lists the excuses of all checkers.
 //   - I4: no kernel goes back to an older map under a lease.
 //   - I5: acknowledged commands are in every node's state when the cluster is at rest, and all
 //     states of one index are equal.
@@ -24,7 +24,7 @@
 // has ended, as much again for the wait after an election whose beginning nobody knows (P6), and an
 // election (0.45 L until it begins; two rounds with split votes are counted in). 250 ms are for what
 // does not depend on the lease. A disk or a kernel that hangs is found by its effect first (P5, P10:
-// 2 L each), so its bound is 7 L and 250 ms. So is that of a node that is cut off in part. While links lose or
+// 2 L each), so its bound is 7 L and 250 ms. So is the bound for a node that is cut off in part. While links lose or
 // delay messages there is no bound: it counts from their repair. For a node that does not come back from
 // its restart, a part of the restart lease comes on top: it ends earlier than it is waited for.
 //

@@ -17,7 +17,7 @@ import (
 type Site interface {
 	// Status asks all nodes how the cluster is.
 	Status(ctx context.Context) api.Status
-	// Metrics are those of this node, as text for Prometheus.
+	// Metrics returns this node's metrics, as text for Prometheus.
 	Metrics() []byte
 	// Answers returns nil if the node does its part now, else why not.
 	Answers() error

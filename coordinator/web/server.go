@@ -140,7 +140,7 @@ func (s *Server) listen(address string, pages http.Handler) (serving, error) {
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: answerTimeout,
 		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
-	// Browsers keep connections open. A hundred tabs would take those of all others.
+	// Browsers keep connections open. A hundred tabs would leave no connection for other clients.
 	server.SetKeepAlivesEnabled(false)
 	s.log.Info("status page and metrics", "url", "http://"+listener.Addr().String()+"/")
 	now := serving{address: address, server: server, ended: make(chan struct{})}

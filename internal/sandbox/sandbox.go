@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limits are those of a process. The zero value has none.
+// limits restrict a process. The zero value has none.
 type limits struct {
 	mounts []mount
 	// unprivileged: root cannot override permissions.

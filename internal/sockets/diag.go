@@ -102,7 +102,7 @@ type ID struct {
 	id     [idSize]byte
 }
 
-// Ends are those of the socket.
+// Ends returns the socket's two addresses.
 func (s ID) Ends() (local, peer netip.AddrPort) {
 	m := [idAt + idSize]byte{s.family}
 	copy(m[idAt:], s.id[:])

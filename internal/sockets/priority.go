@@ -10,7 +10,7 @@ import (
 // Unlike a mark, it means nothing to policy routing.
 const CheckPriority = 0xea45_c000
 
-// TicklePriority is that of the segments by which the agent has an end of a connection send an ACK.
+// TicklePriority marks the segments by which the agent has an end of a connection send an ACK.
 const TicklePriority = 0xea45_d000
 
 // MarkCheck gives a socket CheckPriority. It is for the Control field of a net.Dialer.

@@ -88,7 +88,7 @@ func Listeners(network string, port uint16) ([]Listener, error) {
 	return list(network, listening, port)
 }
 
-// BoundUDP lists all UDP sockets: also the connected ones, and those of the kernel's tunnels.
+// BoundUDP lists all UDP sockets: also connected sockets, and the sockets of the kernel's tunnels.
 func BoundUDP() ([]Listener, error) { return list("udp", unconnected|Established, 0) }
 
 // noDiag has the protocols for which the kernel lacks sock_diag. Each further request would run modprobe.
@@ -119,7 +119,7 @@ func Missing(err error) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPROTONOSUPPORT)
 }
 
-// A Connection is a TCP socket with a peer. IPv4 addresses are plain, also those of a server on [::].
+// A Connection is a TCP socket with a peer. IPv4 addresses are plain, also for a server on [::].
 type Connection struct {
 	Local, Peer netip.AddrPort
 	State       States
@@ -146,7 +146,7 @@ type Data struct {
 
 // Unanswered reports that the client has spoken last.
 func (d Data) Unanswered() bool {
-	// The times are in ticks, and a first request may come in that of the handshake. Any later tie counts as
+	// The times are in ticks, and a first request may come in the tick of the handshake. Any later tie counts as
 	// answered: each quick reply makes one, and tcp_info does not have the order within a tick.
 	return d.SinceIn < d.SinceOut || d.In > 0 && d.Out == 0
 }

@@ -21,7 +21,7 @@ const (
 	Critical Severity = "critical" // act now
 )
 
-// Impact says which clients fail because of a warning: of those of its node, if it has one, and of its service.
+// Impact says which clients of its service fail because of a warning. If it names a node, only that node's clients count.
 type Impact string
 
 // The impacts.

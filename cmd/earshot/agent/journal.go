@@ -22,7 +22,7 @@ func IsJournal(file *os.File) bool {
 // The runtime writes a crash by itself. The unit's SyslogLevel= is the priority of those lines.
 type Journal struct {
 	To io.Writer
-	// Level is that of lines that are no log records: DEBUG, INFO, WARN or ERROR.
+	// Level is the level for lines that are no log records: DEBUG, INFO, WARN or ERROR.
 	Level string
 }
 

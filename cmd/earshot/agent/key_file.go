@@ -9,7 +9,7 @@ import (
 )
 
 // checkKeyFile says what is wrong with the key file, and what to do. The file may have a key that is to replace a
-// leaked one. So each text says which key counts, and that `earshot key save` keeps that one.
+// leaked one. So each text says which key counts, and that `earshot key save` keeps that key.
 func (n *node) checkKeyFile() error {
 	file, inUse := n.cfg.KeyFile, n.store.Keys().Current().ID()
 	key, err := transport.ReadKeyFile(file)

@@ -15,7 +15,7 @@ import (
 const addressInterval = 5 * time.Second
 
 // awaitMove returns an error when the interface in `listen` has got another address. The other nodes
-// cannot reach this one any more: the next process tells them the new address.
+// cannot reach this node any more: the next process tells them the new address.
 func awaitMove(ctx context.Context, listen string, cfg config.Config) error {
 	for {
 		select {

@@ -16,7 +16,7 @@ const (
 	// bootWait is how long a boot waits for the node to be back in its cluster.
 	bootWait = 3 * time.Second
 	// startWait is the same for `systemctl start` and `restart`. So a rolling restart goes on to the next
-	// node when this one is back, and a start without a quorum does not hang.
+	// node when this node is back, and a start without a quorum does not hang.
 	startWait = 10 * time.Second
 )
 

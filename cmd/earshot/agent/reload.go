@@ -38,7 +38,7 @@ func (f *configFile) Read() (coordinator.Settings, error) {
 	return settingsOf(next), nil
 }
 
-// StartChecks replaces the health checks with those of the file.
+// StartChecks replaces the health checks with the file's checks.
 func (f *configFile) StartChecks() {
 	if err := f.setChecks(); err != nil {
 		f.log.Error("health checks stay as they were", "error", err)

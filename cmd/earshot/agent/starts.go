@@ -38,7 +38,7 @@ func (s starts) run(ctx context.Context, words LastWords, log *slog.Logger, agen
 		s.end() // not deferred: a panic must not get here
 		return err
 	}
-	if s.write(count) != nil { // the next start will not know, so this one pauses
+	if s.write(count) != nil { // the next start will not know, so this start pauses
 		protocol.Pause(ctx, time.Second)
 	}
 	return err

@@ -54,7 +54,7 @@ type Config struct {
 	WatchConfig bool
 	// KeepSYNs is how many SYNs a second the node keeps for the failover of another one.
 	KeepSYNs int
-	// IgnoreHandshakes: the node neither watches those of its clients, nor takes part in test handshakes.
+	// IgnoreHandshakes: the node neither watches its clients' handshakes, nor takes part in test handshakes.
 	IgnoreHandshakes bool
 	// XDP: programs on the interfaces drop other nodes' frames.
 	XDP bool

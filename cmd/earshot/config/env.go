@@ -115,7 +115,7 @@ func envWord(name string) string {
 }
 
 // checksFromEnviron reads health checks from a variable, which has them as YAML in
-// one line. They replace those of the file.
+// one line. They replace the file's checks.
 func (l *loader) checksFromEnviron(key, name, text string) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil || len(doc.Content) == 0 {

@@ -99,7 +99,7 @@ type service struct {
 	check, fallbackCheck []health.Spec
 }
 
-// serviceKeys are the keys of each service. Those of the cluster have their defaults in its table.
+// serviceKeys are the keys of each service. The keys that the cluster stores have their defaults in package cluster.
 func serviceKeys() []key[service] {
 	ofCluster := func(name string, k kind, set func(*service, value)) key[service] {
 		return key[service]{name: name, kind: k, fallback: cluster.KeyOf(name).Default, effect: api.AfterApply, set: set}

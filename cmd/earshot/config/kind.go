@@ -103,7 +103,7 @@ func (v value) normal(k kind) any {
 	return fmt.Sprint(is)
 }
 
-// items are those of a list. Each of them, and a text in place of the list, may have several.
+// items returns the items of a list. Each entry, and a text in place of the list, may hold several items.
 func (v value) items() []string {
 	all := []string{}
 	for _, item := range v.list() {

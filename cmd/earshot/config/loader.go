@@ -18,7 +18,7 @@ import (
 // A loader has what is known of a configuration while it is read.
 type loader struct {
 	file string
-	// viper has the values of the file and those of the environment, by key, such as
+	// viper has the values from the file and the environment, by key, such as
 	// "services.web.hash". They are as somebody typed them: a text, a list of texts, or health checks.
 	viper *viper.Viper
 	// lines has the line of each key of the file, vars the environment variable of

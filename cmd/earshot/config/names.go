@@ -17,7 +17,7 @@ const (
 	maxInterface   = 15 // IFNAMSIZ without the final zero
 )
 
-// nodeName is the name given, or that of the host.
+// nodeName is the name given, or the host's name.
 func (v value) nodeName() string {
 	if v.given() {
 		if err := checkNodeName(v.text()); err != nil {

@@ -83,7 +83,7 @@ func ResolvePeers(ctx context.Context, peers []string, node, listen string) ([]s
 	return all, missing
 }
 
-// isOwnName reports whether a name in the peers is that of this node or its host.
+// isOwnName reports whether a name in the peers means this node or its host.
 func isOwnName(name, node string) bool {
 	host, _ := os.Hostname()
 	label := func(name string) string { first, _, _ := strings.Cut(name, "."); return first }

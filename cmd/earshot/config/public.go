@@ -35,7 +35,7 @@ func hasKey[T any](keys []key[T], name string) bool {
 	return slices.ContainsFunc(keys, func(k key[T]) bool { return k.name == name })
 }
 
-// WithoutSecrets lists the values of a config. err is that of Load: values with a fault are left out.
+// WithoutSecrets lists the values of a config. err is Load's error: values with a fault are left out.
 func (c Config) WithoutSecrets(err error) string {
 	values := map[string]string{}
 	for key, v := range c.Values {

@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// AgentSocket returns the socket at which the commands look for the agent: that of the
-// environment, of the config file, or the default one. The file may have errors, which are for
+// AgentSocket returns the socket at which the commands look for the agent: the one from the
+// environment, from the config file, or the default one. The file may have errors, which are for
 // other commands to tell.
 func AgentSocket() string {
 	if socket := os.Getenv(EnvSocket); socket != "" {

@@ -72,7 +72,7 @@ func (l *line) attribute(name string) string {
 	return ""
 }
 
-// element uses the name of an element, and those of its attributes that say nothing about the cluster.
+// element uses the name of an element, and the attributes that say nothing about the cluster.
 func (l *line) element(attributes string) *line {
 	for name := range strings.FieldsSeq("id description " + attributes) {
 		l.attribute(name)

@@ -247,7 +247,7 @@ func (d *draft) ownService(v *vip) {
 // floats reports that only a script knows the virtual IP.
 func (d *draft) floats() bool { return len(d.floating) > 0 && len(d.vips) == 0 && len(d.missing) == 0 }
 
-// addFloating drafts one service for such an address. It has all ports, also those of HAProxy's wildcards.
+// addFloating drafts one service for such an address. It has all ports, also the ports of HAProxy's wildcards.
 func (d *draft) addFloating() {
 	if !d.floats() {
 		return

@@ -222,7 +222,7 @@ func (s *section) test(server haproxyServer, bindPort string) (test string, obst
 	return tcpTest(host, port), nil
 }
 
-// timing is that of a server's check. Without "timeout check", an attempt may take the whole interval.
+// timing returns the times of a server's check. Without "timeout check", an attempt may take the whole interval.
 func (s *section) timing(server haproxyServer) timing {
 	return timing{server.interval, cmp.Or(s.checkTimeout, server.interval), server.fall, server.rise}
 }

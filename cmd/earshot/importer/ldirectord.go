@@ -147,7 +147,7 @@ func (d *draft) ldirectord(l *line, defaults map[string]string) {
 }
 
 // ldirectordServer reads real=ADDRESS[->ADDRESS][:PORT] gate|masq|ipip [WEIGHT] ["REQUEST", "RECEIVE"].
-// It returns how many servers that is, without those of weight 0.
+// It returns how many servers that is, without servers of weight 0.
 func ldirectordServer(s *service, r *line, c ldirectordCheck) int {
 	hosts, port := cutPort(r.useWords(0, 2).word(1))
 	port = typed.PortNumber(port)

@@ -36,7 +36,7 @@ func roleHookFor(key string) string {
 	return inRoleHook + "runs this when EARSHOT_ROLE is standby, which stands for backup, fault and stop. It may run twice in a row"
 }
 
-// suspectWriter marks a service that one machine at a time has to serve.
+// suspectWriter marks a service that must be served by one machine at a time.
 func (s *service) suspectWriter(sign string) {
 	if s.writer == "" {
 		s.writer = sign

@@ -47,7 +47,7 @@ func (p *pacemaker) define(at *line, kind, name string) *resource {
 	return r
 }
 
-// set returns the name that stands for all resources that run with this one.
+// set returns the name that stands for all resources that run with the named resource.
 func (p *pacemaker) set(name string) string {
 	root := name
 	for p.together[root] != "" {
@@ -131,7 +131,7 @@ var addressAgent = isOneOf("IPaddr", "IPaddr2", "IPaddr3", "IPv6addr")
 var storageAgent = isOneOf(strings.Fields("drbd drbddisk drbdlinks Filesystem LVM LVM-activate ZFS Raid1 mdraid ManageRAID ServeRAID LinuxSCSI ICP " +
 	"exportfs nfsserver iscsi iSCSITarget iSCSILogicalUnit sfex sg_persist crypt")...) //nolint:misspell // agents are called so
 
-// hasOneWriter reports data that one machine at a time has, or a server with one primary.
+// hasOneWriter reports data that belongs to one machine at a time, or a server with one primary.
 func (r *resource) hasOneWriter() bool {
 	chain := r.chain()
 	promotable := chain[len(chain)-1].kind == "ms" || isTrue(r.metaValue("promotable"))

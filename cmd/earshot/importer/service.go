@@ -53,7 +53,7 @@ type service struct {
 	promoted bool     // another cluster manager decides where the writer runs
 }
 
-// add adds a service. If one has the same address and ports, that one is returned: the files of
+// add adds a service. It returns an earlier service with the same address and ports instead: the files of
 // several nodes have the same services. The result is nil if it is refused.
 func (d *draft) add(at *line, ip netip.Addr, ports ...string) *service {
 	parsed, err := parsePorts(ports)

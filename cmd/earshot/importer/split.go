@@ -19,7 +19,7 @@ type syntax struct {
 	continues bool   // a backslash at the end of a line joins the next one
 }
 
-// shellSyntax is also that of crm, haresources and Wackamole.
+// shellSyntax also fits crm, haresources and Wackamole.
 func shellSyntax() syntax { return syntax{comments: "#", escapes: ` "'\$#`, continues: true} }
 
 // words splits a line at white space. Quotes keep words together, and a comment ends the line.

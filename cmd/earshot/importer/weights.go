@@ -33,7 +33,7 @@ func (s *service) machines() int {
 	return len(hosts)
 }
 
-// weights are those of the servers that had clients.
+// weights returns the range of weights among the servers that had clients.
 func (s *service) weights() (lightest, heaviest int) {
 	for _, server := range s.servers {
 		if w := server.weight; w > 0 {

@@ -194,7 +194,7 @@ func (p *page) members() foldingTable {
 	}
 	for _, n := range p.Nodes {
 		state, c := p.state(n)
-		if p.Cluster.Trouble != nil && p.stale() { // the states are those of before
+		if p.Cluster.Trouble != nil && p.stale() { // the states are outdated
 			state, c = p.contact(n)
 		}
 		cells := []pageCell{{state, tones(c)}, {Value: p.vote(n)}, {Value: n.Listen}}

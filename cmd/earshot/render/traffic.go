@@ -59,7 +59,7 @@ type chartArea struct{ Node, Color, Points string }
 
 const (
 	chartHeight = 200
-	// minChart is the shortest time that a chart spans. That of an agent that has just started grows from there.
+	// minChart is the shortest time that a chart spans. The chart of an agent that has just started grows from there.
 	minChart = 2 * time.Minute
 )
 
@@ -85,7 +85,7 @@ func chartOf(c web.Chart, colors map[string]string) *chartData {
 		Label: fmt.Sprintf("New connections per second in the last %.0f minutes: %s now, %s at the peak",
 			span.Minutes(), short(totals[len(totals)-1]), short(slices.Max(totals))),
 	}
-	// Each area reaches down to the axis and lies behind those of the nodes before it, so there are no seams.
+	// Each area reaches down to the axis and lies behind the areas of the nodes before it, so there are no seams.
 	for _, node := range slices.Backward(slices.Sorted(maps.Keys(c.Nodes))) {
 		d.Areas = append(d.Areas, chartArea{Node: node, Color: cmp.Or(colors[node], "n7"), Points: outline(totals, top, width)})
 		for i, rate := range c.Nodes[node] {

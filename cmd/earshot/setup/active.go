@@ -83,7 +83,7 @@ func (m Machine) offerFollows(d draft, have []cluster.Definition, checks []strin
 	}
 }
 
-// followerName is the first free one after that of the lead.
+// followerName is the first free name that derives from the lead's.
 func followerName(lead string, address netip.Addr, have []cluster.Definition) string {
 	for i := 2; ; i++ {
 		name := fmt.Sprintf("%.20s-%d", lead, i)

@@ -76,7 +76,7 @@ func (m Machine) Draft(ctx context.Context, agent *api.Client, first First, chec
 	d.own = cmp.Or(ownAddress(status), d.own)
 	d.blind, d.oldStandbys = runsBefore(status.Nodes, 6), runsBefore(status.Nodes, 7)
 	s := NewService{m: m, draft: d}
-	if len(checks) == 0 && !d.sets("follows") { // the lead has those of the server
+	if len(checks) == 0 && !d.sets("follows") { // the lead has the server's checks
 		s.choices = d.chooseChecks(ctx)
 	}
 	var inherited []string

@@ -139,7 +139,7 @@ func (s server) whyNone(vip netip.Addr) string {
 	return fmt.Sprintf("no server listens; when one does, add the check {socket: %s} with `earshot service set`", s.port)
 }
 
-// firstThatPasses tries checks in their order. The error is that of the last one tried.
+// firstThatPasses tries checks in their order. The error comes from the last check tried.
 func firstThatPasses(ctx context.Context, checks []health.Spec) (_ health.Spec, err error) {
 	ctx, cancel := context.WithTimeout(ctx, tryLimit) // a hung server would fail each of them slowly
 	defer cancel()

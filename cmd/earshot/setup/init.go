@@ -219,7 +219,7 @@ func (f First) withPortApart() First {
 }
 
 // checkNoCluster refuses an address at which a cluster answers. A second one would answer the same clients.
-// answered reports any other MAC: that of a host, which the probe finds, or of a node with unicast or one active node.
+// answered reports any other MAC. It belongs to a host, which the probe finds, or to a node with unicast or one active node.
 func (m Machine) checkNoCluster(iface string, address netip.Addr) (answered bool, _ error) {
 	mac, err := m.Kernel.WhoHas(iface, address)
 	if err != nil || !bytes.Equal(mac, spec.DefaultMAC(address)) {

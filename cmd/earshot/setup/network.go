@@ -152,7 +152,7 @@ func (l link) freeHint(own netip.Prefix) string {
 	return "choose an address that no machine has: all nodes share it, and each keeps its own"
 }
 
-// listenOn is the value of listen for an own address: the interface, if its first address is that one.
+// listenOn is the value of listen for an own address: the interface, if that is its first address.
 func listenOn(all []link, own netip.Addr) string {
 	for _, l := range all {
 		if l.first == own {

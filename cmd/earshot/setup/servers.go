@@ -15,7 +15,7 @@ import (
 )
 
 // longestRange is the longest range of ports that is taken for so many servers. The ports of a longer
-// one come and go, as those of FTP and RTP do.
+// range come and go, as with FTP and RTP.
 const longestRange = 16
 
 // A server is what listens on one port of a service on this machine.

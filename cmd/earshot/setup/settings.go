@@ -73,7 +73,7 @@ func (m Machine) settled(d draft, choices []choice) (draft, error) {
 	return d, nil
 }
 
-// overridden replaces the lines that init has chosen with those of the settings.
+// overridden replaces the lines that init has chosen with the user's settings.
 func (d draft) overridden(lines []string) []string {
 	lines = slices.DeleteFunc(lines, func(line string) bool { return d.sets(keyOf(line)) || line[0] == '#' && d.sets("check") })
 	return append(lines, d.given...)

@@ -10,7 +10,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// udpLines are the keys for a service whose only UDP ports are those of DNS and NTP. Their requests may be answered
+// udpLines are the keys for a service whose only UDP ports are for DNS and NTP. Their requests may be answered
 // twice, and no flow outlasts its answer.
 func (d draft) udpLines() []string {
 	udp := slices.DeleteFunc(slices.Clone(d.ports), func(port string) bool { return !strings.HasPrefix(port, "udp/") })

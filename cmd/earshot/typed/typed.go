@@ -40,7 +40,7 @@ func CheckStray(text string) error {
 	return nil
 }
 
-// Trim removes white space around a text, with that of web pages.
+// Trim removes white space around a text, also the kinds that web pages use.
 func Trim(text string) string { return strings.TrimFunc(text, isSpace) }
 
 func isSpace(r rune) bool { return unicode.IsSpace(r) || invisible(r) != "" }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Read returns the text of a page, or with "FILE#HEADING" that of a section with its subsections.
+// Read returns the text of a page, or with "FILE#HEADING" the text of a section with its subsections.
 func Read(t testing.TB, name string) string {
 	t.Helper()
 	file, heading, _ := strings.Cut(name, "#")

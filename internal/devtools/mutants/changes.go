@@ -31,7 +31,7 @@ func (r *rewriter) changeExpression(e ast.Expr, parent ast.Node) string {
 	return r.changeValue(e, parent, text)
 }
 
-// changeArgument flips a boolean argument: a constant to the other one, and any other value to each. changeValue has
+// changeArgument flips a boolean argument: a constant to its opposite, and any other value to each. changeValue has
 // the arguments with an operator.
 func (r *rewriter) changeArgument(e ast.Expr, parent ast.Node, text string) string {
 	call, inCall := parent.(*ast.CallExpr)

@@ -26,7 +26,7 @@ const (
 	Latest = Sixth
 )
 
-// All lists the releases, the oldest first. Their agents work in one cluster with those of every
+// All lists the releases, the oldest first. Their agents work in one cluster with the agents of every
 // later version.
 func All() []string { return []string{First, Second, Third, Fourth, Fifth, Sixth} }
 

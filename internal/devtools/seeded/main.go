@@ -3,7 +3,7 @@
 //	seeded [-seed N] PACKAGE... [FLAG...]
 //	seeded -sweep FROM-TO PACKAGE... [FLAG...]
 //
-// The flags are those of go test. It edits a few lines of Go's runtime with -overlay, for these test
+// It takes the flags of go test. It edits a few lines of Go's runtime with -overlay, for these test
 // binaries only. See docs/internals/contributing.md.
 package main
 

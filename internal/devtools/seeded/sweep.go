@@ -127,7 +127,7 @@ func (j job) runSeed(ctx context.Context, seed uint64, binaries []*binary) (repl
 	return replays, nil
 }
 
-// flags turns flags of go test into those of the binary. Tests without a bubble do not depend on
+// flags turns flags of go test into flags of the test binary. Tests without a bubble do not depend on
 // the seed, so they are left out once they are known.
 func (b *binary) flags(ofGoTest []string) []string {
 	flags := []string{"-test.timeout=10m"}

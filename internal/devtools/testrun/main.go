@@ -4,7 +4,7 @@
 //	testrun -report FILE...
 //
 // A step is a shell command, usually `go test -json`. Every step runs, also after a failure. One that
-// ends in & runs beside the next, and its output follows that one's. The log has all events in the
+// ends in & runs beside the next, and its output follows the next step's. The log has all events in the
 // format of `go test -json`. With -report, testrun prints the failures and the summary of earlier logs.
 package main
 

@@ -49,7 +49,7 @@ func here(cfg config.Config) machine {
 
 func (m machine) hasSystemd() bool { return m.system && m.Runs() }
 
-// units checks the agent's unit and those of the servers.
+// units checks the units of the agent and of the servers.
 func (m machine) units(ctx context.Context) []spec.Finding {
 	if !m.hasSystemd() {
 		return nil
@@ -74,7 +74,7 @@ func (m machine) units(ctx context.Context) []spec.Finding {
 	return findings
 }
 
-// startedBy reports whether a unit is the one of this node. Another config is that of another agent.
+// startedBy reports whether a unit runs this node's agent. A unit with another config runs another agent.
 func (m machine) startedBy(unit units.Properties) bool {
 	file, _ := filepath.Abs(m.cfg.File)
 	start := unit["ExecStart"]

@@ -19,7 +19,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// A port is that of the nodes.
+// A port is the TCP port on which the nodes talk.
 type port struct {
 	// packets are what must pass: one of each other node, or of any host in this node's network.
 	packets []firewall.Packet

@@ -86,7 +86,7 @@ func zoneWith(zones map[string]section, iface string) string {
 	return ""
 }
 
-// grants are those of the zones that may get a packet: by its source, or else that of its interface.
+// grants lists what the zones allow that may get a packet: the zones of its source, or else the zone of its interface.
 func (f *Firewalld) grants(ctx context.Context, zones map[string]section, zone string, p Packet) (all []grant) {
 	for _, z := range zones {
 		for _, source := range z["sources"] {

@@ -179,7 +179,7 @@ func (s sets) compare(left any, f field, right any) match {
 	return unknown
 }
 
-// elements are those of a set or a list of flags. For another value it returns nil.
+// elements returns the elements of a set or a list of flags. For another value it returns nil.
 func (s sets) elements(v any) []any {
 	if name, _ := v.(string); strings.HasPrefix(name, "@") {
 		if s[name] == nil { // it is not read, or rules or programs fill it later

@@ -1,4 +1,4 @@
-// Package units knows the systemd units of a node: those of its servers, and the agent's own. It orders
+// Package units knows the systemd units of a node's servers and of its agent. It orders
 // them so that the agent stops first.
 package units
 
@@ -42,7 +42,7 @@ func (s Systemd) Runs() bool {
 
 func (s Systemd) path(name string) string { return filepath.Join(s.Root, name) }
 
-// Properties are those of a unit. One that has several lines keeps them.
+// Properties describe a unit. A property that has several lines keeps them.
 type Properties map[string]string
 
 // Show returns some properties of units, and their Id. A name may be a pattern.

@@ -1,4 +1,4 @@
-// Package switches selects a mutant at run time, so that one test binary has all of them.
+// Package switches selects a mutant at run time, so that a single test binary has all of them.
 // Only the rewritten copy of the source calls it. The product does not.
 package switches
 
@@ -67,7 +67,7 @@ func Less[T integer](id string, a, b T) bool { return Value(id, a < b, a <= b) }
 // Greater is a > b. The mutant is a >= b.
 func Greater[T integer](id string, a, b T) bool { return Value(id, a > b, a >= b) }
 
-// Either is choose(a, b). One mutant always takes a, and the other one b.
+// Either is choose(a, b). One mutant always takes a, and a second always takes b.
 func Either[T comparable](idA, idB string, choose func(T, T) T, a, b T) T {
 	return Value(idB, Value(idA, choose(a, b), a), b)
 }
