@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/coordinator/internal/active/switchover"
 	"earshot/coordinator/metrics"
 	"earshot/coordinator/protocol"
 	"earshot/nft/spec"
@@ -26,7 +27,7 @@ type applier struct {
 	entries    entries
 	announcer  *announcer
 	wakeQueue  chan struct{}
-	posts      posts
+	roles      *switchover.Controller
 	removals   removals
 
 	drifted   chan struct{} // another program changed our tables
@@ -34,9 +35,6 @@ type applier struct {
 	claims    chan claim
 	claimed   *cluster.State // the node answers every client by this state; nil: it follows the map
 	claimedAt time.Time
-	// inherited has the roles that the claim of the process before has left open, each with the index of its state.
-	inherited map[string]uint64
-	newest    func() *cluster.State // with all commands in the log, committed or not
 
 	told   bool         // the kernel has last, as far as we know
 	last   spec.Ruleset // what the kernel was told last
@@ -114,7 +112,7 @@ func (a *applier) bring(st *cluster.State) error {
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
 		busy:  busy,
 	})
-	drained, entered := a.overPosts(st, drained)
+	drained, entered := a.overRoles(st, drained)
 	ended, lost := a.drains.ends.of(st, a.Node)
 	if lost.any() {
 		a.cleaner.lose(drained, lost)
@@ -139,7 +137,7 @@ func (a *applier) bring(st *cluster.State) error {
 		}
 	}
 	entered()
-	a.settleClaims(st)
+	a.roles.SettleClaims(st)
 	a.opened.decidable = decidable // the news of a release alone changes no set
 	a.publish(st, now)
 	a.announcer.note(st, want) // before a lease may come, with which the node announces

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"earshot/coordinator/internal/active/switchover"
 	"earshot/nft/spec"
 )
 
@@ -106,7 +107,7 @@ func (a *applier) start() error {
 	if found && index == 0 { // a claim
 		a.graces.accepted()
 		a.claimedLog = a.Store.LastCommand()
-		if err := a.inheritClaim(); err != nil {
+		if err := a.roles.InheritClaim(); err != nil {
 			return fmt.Errorf("read the kernel's claim: %w", err)
 		}
 	}
@@ -123,10 +124,10 @@ func (a *applier) untilNext(began time.Time, err error) time.Duration {
 		wait = max(time.Until(next), time.Nanosecond)
 	}
 	if a.claimed != nil && slices.ContainsFunc(a.last.Services, func(s spec.Service) bool { return s.Single }) {
-		wait = serverPoll // no entry of the log tells of a promotion
+		wait = switchover.ServerPoll // no entry of the log tells of a promotion
 	}
-	if len(a.posts.doubted()) > 0 {
-		wait = serverPoll
+	if a.roles.Doubts() {
+		wait = switchover.ServerPoll
 	}
 	if a.departing.waits {
 		wait = departingLook

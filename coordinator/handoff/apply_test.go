@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/active/switchover"
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
@@ -91,6 +92,7 @@ func TestAProofWritesNothingToTheKernel(t *testing.T) {
 func TestTheApplierRestsWhenTheTimeOfNewBucketsIsOverP24(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &applier{newBuckets: newBuckets{time: time.Second, since: bucketsBy[time.Time]{}}}
+		a.roles = switchover.New(switchover.Config{})
 		a.newBuckets.since.put(time.Now(), "web", hashmode.NewSet(0))
 		began := time.Now()
 		expect(t, "the wait at first", a.untilNext(began, nil), time.Second)

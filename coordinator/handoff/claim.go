@@ -48,7 +48,7 @@ func (a *applier) answerAll() error {
 			s.Spared = a.graces.spared(a.claimed.Services[s.Name], s.Own)
 		}
 		if s.Single {
-			if !a.claimsRole(s.Name) {
+			if !a.roles.ClaimsRole(a.claimed, a.claimedAt, s.Name) {
 				s.Own = hashmode.Set{}
 			}
 		} else if s.Relay.Unicast { // rule U8
@@ -56,7 +56,7 @@ func (a *applier) answerAll() error {
 		}
 		want.Services[i] = s
 	}
-	want, entered := a.overPosts(a.claimed, want)
+	want, entered := a.overRoles(a.claimed, want)
 	if a.told && reflect.DeepEqual(want, a.last) {
 		entered()
 		return nil

@@ -3,6 +3,7 @@ package handoff
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"earshot/coordinator/coordtest"
@@ -36,13 +37,19 @@ func TestAClaimOpensOnlyServicesThatSurviveS8(t *testing.T) {
 }
 
 func TestAClaimOpensNoBarredDatabaseO8(t *testing.T) {
-	standby := func(c *roleCase) {
-		survives(&c.db.Definition)
-		c.node.applier.posts.post("db").place = place{stage: idle}
+	for barred, want := range map[string]string{"b": "0", "a": ""} {
+		synctest.Test(t, func(t *testing.T) {
+			n, st := oneActive(t, cluster.Slot{Owner: "b", MovedAt: 5})
+			db := st.Services["db"]
+			survives(&db.Definition)
+			db.RoleBy, db.Barred = cluster.RoleByDatabase, []string{barred}
+			st.Services["db"] = db
+			go func() { _ = n.applier.roles.Run(t.Context()) }()
+			claimed(t, n, "db")
+			synctest.Wait() // the connections are reset
+			expect(t, barred+" is barred", claimed(t, n, "db").Own.String(), want)
+		})
 	}
-	primary := steps{byDatabase, peerOwns, standby}
-	expect(t, "a primary", claimed(t, primary.build(t).node, "db").Own.String(), "0")
-	expect(t, "a barred one", claimed(t, append(primary, barred).build(t).node, "db").Own.String(), "")
 }
 
 func TestAClaimantSendsNoLocalClientToItsPeer(t *testing.T) {

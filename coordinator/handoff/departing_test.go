@@ -9,6 +9,7 @@ import (
 	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
 )
 
 // A bucket was just released to b, which still asks about each flow, and moves on to c. Until c has
@@ -196,7 +197,8 @@ func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
 }
 
 func TestAnEndingAgentClosesNoBucketP13(t *testing.T) {
-	st, bucket := steps{}.build(t).state, hashmode.Range(0, 0)
+	_, st := oneActive(t, cluster.Slot{Owner: "a", MovedAt: 5})
+	bucket := hashmode.Range(0, 0)
 	busy := bucketSets{"db": bucket}
 	var d departing
 	kept, done := d.kept(st, busy)

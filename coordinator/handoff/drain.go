@@ -181,7 +181,7 @@ func (d *drainer) giveUp(resting bool) {
 	due := d.askedUntil()
 	for name, v := range st.Services {
 		lost := d.flowsLost(st, name)
-		if v.OneActive() || !lost && v.Drain > 0 && !resting { // the former has no drain: see posts.go
+		if v.OneActive() || !lost && v.Drain > 0 && !resting { // the former has no drain: see package switchover
 			continue
 		}
 		ending := shareOf(v.Map, d.Node, nil)[Draining]

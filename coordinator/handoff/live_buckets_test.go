@@ -53,22 +53,22 @@ func TestAClaimantDrawsClientsAndForgetsThemWhenItYieldsU8S12(t *testing.T) {
 		})
 		s.start()
 		s.pass(cleanupAgain + time.Second)
-		s.news(forgotten)
+		s.kernel.forgotten()
 		s.kernel.set(func() { s.kernel.Announced = nil })
 		s.claim(s.store.State())
 		s.pass(moment)
 		s.kernel.set(func() { expect(s.t, "announced", s.kernel.Announced, []string{"web"}) })
-		s.want(forgotten, "")
+		expect(s.t, "conntrack forgets", s.kernel.forgotten(), "")
 		s.claim(nil)
 		s.pass(moment)
-		s.want(forgotten, "web 0-1")
+		expect(s.t, "conntrack forgets", s.kernel.forgotten(), "web 0-1")
 	})
 }
 
 func TestAFenceClosesAtOnceAndCostsNoFlowQ7(t *testing.T) {
 	live(t, "on and off", func(s *liveScene) {
 		s.start()
-		s.news(forgotten)
+		s.kernel.forgotten()
 		for _, step := range []struct {
 			on   bool
 			open string
@@ -77,7 +77,7 @@ func TestAFenceClosesAtOnceAndCostsNoFlowQ7(t *testing.T) {
 			s.pass(moment)
 			expect(s.t, "done", s.Fence(step.on), true)
 			expect(s.t, "open", s.kernel.Service("web").Own.String(), step.open)
-			s.want(forgotten, "")
+			expect(s.t, "conntrack forgets", s.kernel.forgotten(), "")
 		}
 	})
 }

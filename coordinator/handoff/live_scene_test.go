@@ -2,13 +2,10 @@ package handoff
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,33 +27,14 @@ const (
 )
 
 // A liveScene is node a, which runs and has a lease. It has buckets 2-3 of web, and b has 0-1. The test plays the log,
-// the kernel, the hook and b, which has each map at once and releases nothing.
+// the kernel and b, which has each map at once and releases nothing.
 type liveScene struct {
-	view   *view.View   // nil unless the log has more than is applied
-	cutOff atomic.Value // the time.Time of Config.CutOff
 	*Node
-	t        *testing.T
-	store    *coordtest.Store
-	kernel   *watchedKernel
-	verdicts fixedVerdicts
-
-	mu          sync.Mutex
-	seen        map[neighbour][]string
-	since       time.Time // the last look at the hook's runs
-	hookFails   string    // for this role
-	hookTakes   time.Duration
-	peerStopped bool
+	t      *testing.T
+	view   *view.View // nil unless the log has more than is applied
+	store  *coordtest.Store
+	kernel *watchedKernel
 }
-
-// A neighbour sees a part of what the node does.
-type neighbour string
-
-const (
-	dbInKernel neighbour = "db in the kernel"
-	hookRuns   neighbour = "the hook is told"
-	drainsOver neighbour = "the leader is told the end of"
-	forgotten  neighbour = "conntrack forgets"
-)
 
 // live runs a subtest with a fake clock. The test calls start.
 func live(t *testing.T, name string, test func(*liveScene)) {
@@ -68,11 +46,8 @@ func live(t *testing.T, name string, test func(*liveScene)) {
 			h.Define("web", 4)
 			h.Pin("0-1", "b")
 			h.Pin("2-3", "a")
-			s := &liveScene{
-				t: t, store: coordtest.NewStore(h), verdicts: fixedVerdicts{"db": serverPasses},
-				seen: map[neighbour][]string{}, since: time.Now(),
-			}
-			s.kernel = &watchedKernel{ModelKernel: &coordtest.ModelKernel{LeaseEnd: time.Now().Add(time.Hour)}, scene: s, db: "none"}
+			s := &liveScene{t: t, store: coordtest.NewStore(h)}
+			s.kernel = &watchedKernel{ModelKernel: &coordtest.ModelKernel{LeaseEnd: time.Now().Add(time.Hour)}}
 			test(s)
 		})
 	})
@@ -84,62 +59,19 @@ func (s *liveScene) start() {
 	expect(s.t, "timing", err, nil)
 	log, board := slog.New(slog.DiscardHandler), protocol.NewProgressBoard()
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
-	s.cutOff.Store(time.Time{})
 	s.Node = New(Config{
 		Node: "a", Timing: timing, Store: s.store, View: s.view, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
-		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Health: s.verdicts, Log: log}),
-		CutOff:    func(string) time.Time { return s.cutOff.Load().(time.Time) },
+		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Log: log}),
 	})
-	s.OnRole(s, s.store.State)
 	ended := make(chan error)
 	go func() { ended <- s.Run(s.t.Context(), func() {}) }()
 	s.t.Cleanup(func() { expect(s.t, "the node's end", <-ended, nil) })
 	s.pass(time.Second)
 }
 
-// serve starts the node as the active one of db.
-func (s *liveScene) serve(roleBy string) {
-	s.defineDB("a", func(d *cluster.Definition) { d.RoleBy = roleBy })
-	s.start()
-	s.want(dbInKernel, "absent, reset, open")
-	runs := s.news(hookRuns)
-	if roleBy == "" { // such a hook may be told of the time of the reset, too
-		runs = strings.TrimPrefix(runs, "standby 0s, ")
-	}
-	expect(s.t, "the hook is told at first", runs, "active 0s")
-}
-
 func (s *liveScene) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
-}
-
-// set changes what the neighbours do.
-func (s *liveScene) set(change func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	change()
-}
-
-func (s *liveScene) note(who neighbour, what string) {
-	s.set(func() { s.seen[who] = append(s.seen[who], what) })
-}
-
-// news is what a neighbour has seen since the last call.
-func (s *liveScene) news(who neighbour) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := strings.Join(s.seen[who], ", ")
-	delete(s.seen, who)
-	if who == hookRuns {
-		s.since = time.Now()
-	}
-	return all
-}
-
-func (s *liveScene) want(who neighbour, want string) {
-	s.t.Helper()
-	expect(s.t, string(who), s.news(who), want)
 }
 
 // commit makes the next state.
@@ -175,23 +107,19 @@ func (s *liveScene) defineDB(owner string, changes ...func(*cluster.Definition))
 	})
 }
 
-func (s *liveScene) moveDB(from, to string) {
-	slot := cluster.Slot{Owner: to, FormerOwners: []string{from}, MovedAt: s.store.State().Index + 1}
-	s.changeService("db", func(v *cluster.Service) { v.Map = coordtest.MapOf(slot) })
-}
-
 // claim has the node answer for all by a state, or by the map again.
 func (s *liveScene) claim(st *cluster.State) {
 	s.t.Helper()
 	expect(s.t, "claim", s.AnswerAll(s.t.Context(), st), nil)
 }
 
-func (*liveScene) MapApplied(uint64)          {}
-func (*liveScene) RenewNow()                  {}
-func (*liveScene) ProgressChanged()           {}
-func (*liveScene) Granted() bool              { return true }
-func (*liveScene) HasRole() bool              { return true }
-func (*liveScene) Limit(string) time.Duration { return startLimit }
+func (*liveScene) MapApplied(uint64) {}
+func (*liveScene) RenewNow()         {}
+func (*liveScene) ProgressChanged()  {}
+func (*liveScene) Granted() bool     { return true }
+
+func (*liveScene) Execute(context.Context, cluster.Command) error       { return nil }
+func (*liveScene) Call(context.Context, string, string, any, any) error { return nil }
 
 func (s *liveScene) Left(now time.Time) time.Duration {
 	s.kernel.Mu.Lock()
@@ -199,74 +127,26 @@ func (s *liveScene) Left(now time.Time) time.Duration {
 	return max(s.kernel.LeaseEnd.Sub(now), 0)
 }
 
-func (s *liveScene) Execute(_ context.Context, c cluster.Command) error {
-	s.note(drainsOver, fmt.Sprintf("%s %s on %s", c.EndDrain.Service, c.EndDrain.Buckets, c.EndDrain.Node))
-	return nil
-}
-
-func (s *liveScene) Call(_ context.Context, addr, path string, request, answer any) error {
-	if path == protocol.PathServerStopped {
-		expect(s.t, "asked for a stop", fmt.Sprint(addr, " ", request), "b:7440 db")
-		s.set(func() { *answer.(*bool) = s.peerStopped })
-	}
-	return nil
-}
-
-// Role notes each run with its second.
-func (s *liveScene) Role(ctx context.Context, service string, active bool) (ok bool) {
-	expect(s.t, "the hook's service", service, "db")
-	role := map[bool]string{true: "active", false: "standby"}[active]
-	var at, takes time.Duration
-	s.set(func() { at, takes, ok = time.Since(s.since), s.hookTakes, role != s.hookFails })
-	s.note(hookRuns, fmt.Sprint(role, " ", at.Truncate(time.Second)))
-	return protocol.Pause(ctx, takes) && ok
-}
-
-// A watchedKernel tells its scene what clients would notice.
+// A watchedKernel notes what conntrack forgets, and lets the test queue packets.
 type watchedKernel struct {
 	*coordtest.ModelKernel
-	scene *liveScene
-	db    string // as noted last
-	queue func([]spec.QueuedPacket)
-}
-
-func (k *watchedKernel) Apply(rs spec.Ruleset) error {
-	err := k.ModelKernel.Apply(rs)
-	if now := stageOf(k.Service("db")); now != k.db {
-		k.db = now
-		k.scene.note(dbInKernel, now)
-	}
-	return err
-}
-
-func stageOf(s spec.Service) string {
-	switch {
-	case s.Name == "":
-		return "none"
-	case s.Own.Empty() && s.Absent:
-		return "absent"
-	case s.Own.Empty():
-		return "closed"
-	case s.Absent:
-		return "open without the address"
-	}
-	return "open"
-}
-
-func (k *watchedKernel) ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
-	if service == "db" && buckets.Has(0) {
-		k.scene.note(dbInKernel, "reset")
-	}
-	return k.ModelKernel.ResetFlows(services, service, buckets)
+	forgot []string
+	queue  func([]spec.QueuedPacket)
 }
 
 func (k *watchedKernel) DeleteFlows(services []spec.Service, buckets map[string]hashmode.Set) error {
 	for _, s := range services {
 		if !buckets[s.Name].Empty() {
-			k.scene.note(forgotten, s.Name+" "+buckets[s.Name].String())
+			k.set(func() { k.forgot = append(k.forgot, s.Name+" "+buckets[s.Name].String()) })
 		}
 	}
 	return nil
+}
+
+// forgotten returns what conntrack has forgotten since the last call.
+func (k *watchedKernel) forgotten() (all string) {
+	k.set(func() { all, k.forgot = strings.Join(k.forgot, ", "), nil })
+	return all
 }
 
 func (k *watchedKernel) ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error {

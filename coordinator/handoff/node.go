@@ -27,6 +27,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"earshot/coordinator/internal/active/switchover"
 	"earshot/coordinator/internal/successor"
 	"earshot/coordinator/internal/view"
 	"earshot/coordinator/metrics"
@@ -117,7 +118,6 @@ type Node struct {
 	udp       udpMover
 	idle      idleMover
 	announcer announcer
-	posts     postKeeper
 }
 
 // New joins the parts. Nothing runs before Run.
@@ -153,13 +153,14 @@ func New(c Config) *Node {
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
 		drifted: make(chan struct{}, 1), moved: make(chan struct{}, 1), claims: make(chan claim),
-		newest: func() *cluster.State { return c.Store.State() },
 	}
 	n.graces = graces{shared: n.shared, wake: make(chan struct{}, 1), rewrite: n.applier.moved}
 	n.redirects = redirects{shared: n.shared, graces: &n.graces, drains: &n.drains, members: map[netip.Addr]bool{}}
-	n.applier.posts = posts{wake: make(chan struct{}, 1), all: map[string]*post{}}
 	n.applier.removals = removals{shared: n.shared, drains: &n.drains, wake: make(chan struct{}, 1)}
-	n.posts = postKeeper{shared: n.shared, applier: &n.applier, drains: &n.drains}
+	n.applier.roles = switchover.New(switchover.Config{
+		Node: c.Node, Timing: c.Timing, Store: c.Store, Lease: c.Lease, Readiness: c.Readiness, Peers: c.Peers,
+		Applier: switchoverApplier{&n.applier}, CutOff: n.shared.cutOff,
+	})
 	n.counter = flowCounter{shared: n.shared, drains: &n.drains, turn: make(chan struct{}, 1)}
 	return n
 }
@@ -183,7 +184,7 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.applier.removals.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
-	g.Go(func() error { return n.posts.run(ctx) })
+	g.Go(func() error { return n.applier.roles.Run(ctx) })
 	g.Go(func() error { return n.announcer.run(ctx) })
 	g.Go(func() error { return n.shared.Kernel.Watch(ctx, n.applier.drift) })
 	return g.Wait()
@@ -234,7 +235,7 @@ func (n *Node) Announce() {
 	n.shared.Successor.Leased()
 	n.drains.lookNow()
 	n.applier.announce()
-	protocol.Signal(n.applier.posts.wake)
+	n.applier.roles.Wake()
 }
 
 // AnnounceAgain does so if the node has a lease. The network may have missed the last announcement.
@@ -276,7 +277,7 @@ func (n *Node) Problems() []string { return warning.Texts(n.Warnings()) }
 
 // Warnings are the same with their codes.
 func (n *Node) Warnings() []warning.Warning {
-	all := n.serverWarnings()
+	all := n.applier.roles.Warnings()
 	if err := n.applier.trouble.Err(); err != nil {
 		all = append(all, warning.MapNotApplied.New("%v", err))
 	}

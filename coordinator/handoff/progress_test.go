@@ -158,7 +158,7 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 		n, h, kernel := mixedSite(t)
 		kernel.HasIndex, kernel.Rules.Claim = true, true
 		a, log := &n.applier, &longerLog{coordtest.NewStore(h), h.State.Index + 2}
-		a.Store, a.newest = log, a.Store.State
+		a.Store = log
 		stays := func(when string, want bool) {
 			t.Helper()
 			expect(t, "error", a.apply(), nil)
@@ -178,7 +178,7 @@ func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	kernel.HasIndex, kernel.Rules.Claim = true, true
 	a := &n.applier
-	a.Store, a.newest = &longerLog{coordtest.NewStore(h), h.State.Index}, a.Store.State
+	a.Store = &longerLog{coordtest.NewStore(h), h.State.Index}
 	expect(t, "start", a.start(), nil)
 	expect(t, "error", a.apply(), nil)
 	expect(t, "the claim stays", kernel.Rules.Claim, false)

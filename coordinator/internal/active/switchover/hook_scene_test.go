@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"earshot/coordinator/coordtest"
 	"earshot/coordinator/health"
 	"earshot/coordinator/protocol"
 	"earshot/coordinator/readiness"
@@ -23,7 +22,7 @@ const (
 type hookScene struct {
 	*roleTeller
 	t         *testing.T
-	node      *Node
+	node      *Controller
 	verdicts  fixedVerdicts
 	runs      []string
 	hookFails bool
@@ -36,13 +35,6 @@ func (fixedVerdicts) Run(context.Context, func()) error     { return nil }
 func (fixedVerdicts) Measure() map[string]health.Measured   { return nil }
 func (v fixedVerdicts) Verdicts() map[string]health.Verdict { return v }
 
-type countedLease struct {
-	Lease
-	renewals *int
-}
-
-func (l countedLease) RenewNow() { *l.renewals++ }
-
 // withHook runs a subtest with a fake clock.
 func withHook(t *testing.T, name string, more steps, test func(*hookScene)) {
 	allPorts := func(c *roleCase) { c.db.Ports = nil } // so only the check tells whether the server listens
@@ -50,12 +42,10 @@ func withHook(t *testing.T, name string, more steps, test func(*hookScene)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := append(steps{byHook, allPorts}, more...).build(t)
 			s := &hookScene{t: t, node: c.node, verdicts: fixedVerdicts{"db": serverPasses}}
-			s.roleTeller = &roleTeller{postKeeper: &c.node.posts, service: "db", post: c.node.applier.posts.post("db")}
+			s.roleTeller = &roleTeller{Controller: c.node, service: "db", post: c.node.posts.post("db")}
 			s.post.place = place{holds: true, allowed: true, watched: true, claimed: c.claim, patience: scenePatience}
-			s.Readiness = readiness.New(readiness.Config{
-				Node: "a", Store: s.Store.(*coordtest.Store), Lease: s.Lease, Health: s.verdicts, Log: s.Log,
-			})
-			s.Lease = countedLease{s.Lease, &s.renewals}
+			s.Readiness = newReadiness(c.applier.store, readiness.Config{Health: s.verdicts})
+			s.Lease = countedLease{&s.renewals}
 			c.node.OnRole(hookFunc(s.onRole), s.Store.State)
 			test(s)
 		})

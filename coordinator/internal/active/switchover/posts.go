@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"slices"
@@ -82,23 +82,12 @@ type turn struct {
 	ready     *readiness.Node
 	state     *cluster.State
 	node      string
-	opened    openBuckets
-	before    spec.Ruleset // the last one
+	opened    Installed
 	leased    bool
 	lease     time.Duration
 	fenced    func(cluster.Service) bool
 	doubted   bool              // of the post that is being placed
-	inherited map[string]uint64 // see applier
-}
-
-// soleShare is what is left of a share if only one node may have flows. A new owner waits until there is no
-// former one. A former one goes on until its successor has the map, as in any move.
-func soleShare(st *cluster.State, v cluster.Service, node string, share Share) (sole Share) {
-	open := hashmode.UnionOf(share[Own], share[TakenOver])
-	if slot := v.Map.At(0); (slot.Owner != node || len(slot.FormerOwners) == 0) && active.May(st, node, v.Name) {
-		sole[Own] = open
-	}
-	return sole
+	inherited map[string]uint64 // see Controller
 }
 
 // over changes a ruleset by the stages of the posts. Call done when the kernel has it.
@@ -137,10 +126,10 @@ func (t turn) firstPlace(service string) place {
 	if index, open := t.inherited[service]; open {
 		return place{stage: serving, holds: true, claimedAt: index}
 	}
-	if !t.opened.open[service].Empty() {
+	if !t.opened.Open[service].Empty() {
 		return place{stage: serving, holds: true}
 	}
-	for _, s := range t.before.Services {
+	for _, s := range t.opened.Ruleset.Services {
 		if s.Name == service && !s.Heard().Empty() {
 			return place{stage: closed, holds: true}
 		}
@@ -157,10 +146,10 @@ func (t turn) next(p place, service string, wanted, nodeClaims bool) place {
 	self, lead := t.state.Nodes[t.node], t.state.Lead(service)
 	// After a death, or if the kernel has missed two moves, another node may have served in between.
 	aliveSinceClaim := p.claimedAt > 0 && self.Changed <= p.claimedAt
-	aliveSinceMap := t.opened.numbersHold(v) && t.opened.index >= self.Changed
+	aliveSinceMap := t.opened.numbersHold(v) && t.opened.Index >= self.Changed
 	unbroken := claim || p.claimed || aliveSinceClaim || aliveSinceMap
 	// A node that is silent keeps all until another one has the role (rule R6). Without role_by, a peer's claim takes that at once.
-	unmoved := v.Map.At(0).Owner == t.node && v.Map.At(0).MovedAt <= t.opened.index && t.opened.numbersHold(v)
+	unmoved := v.Map.At(0).Owner == t.node && v.Map.At(0).MovedAt <= t.opened.Index && t.opened.numbersHold(v)
 	keeps := unmoved && (v.RoleBy != "" || !claimable)
 	// A starting agent applies states from before its claim first.
 	holdsClaim := aliveSinceClaim && (t.state.Index < p.claimedAt || t.ready.Memory().Of(lead.Name).Holds(lead))
@@ -280,12 +269,12 @@ func (p *post) stopped() bool {
 	return p.stage == idle && !p.role.active && p.lapsed.IsZero() && (p.told == p.role || p.waived)
 }
 
-// overPosts is posts.over for the applier.
-func (a *applier) overPosts(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
+// Over changes a ruleset by the stage of each service. Call done when the kernel has it.
+func (a *Controller) Over(st *cluster.State, rs spec.Ruleset, has Installed) (_ spec.Ruleset, done func()) {
 	a.endDoubts(st)
-	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.leaseLeft() > 0
+	leased := slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.Single }) && a.Applier.LeaseLeft() > 0
 	return a.posts.over(rs, turn{
-		state: st, node: a.Node, opened: a.opened, before: a.last, inherited: a.inherited,
-		leased: leased, lease: a.Timing.Lease, fenced: a.fence.closes, ready: a.Readiness,
+		state: st, node: a.Node, opened: has, inherited: a.inherited,
+		leased: leased, lease: a.Timing.Lease, fenced: a.Applier.Fenced, ready: a.Readiness,
 	})
 }

@@ -1,11 +1,10 @@
-package handoff
+package switchover
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"earshot/coordinator/coordtest"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -13,8 +12,8 @@ import (
 
 func TestAPostBeginsWithWhatTheKernelHasO2(t *testing.T) {
 	bucket := hashmode.Range(0, 0)
-	now := turn{opened: openBuckets{open: bucketSets{"open": bucket}}}
-	now.before.Services = []spec.Service{{Name: "draining", Draining: bucket}, {Name: "standby"}}
+	now := turn{opened: Installed{Open: map[string]hashmode.Set{"open": bucket}}}
+	now.opened.Ruleset.Services = []spec.Service{{Name: "draining", Draining: bucket}, {Name: "standby"}}
 	expect(t, "open", now.firstPlace("open"), place{stage: serving, holds: true})
 	expect(t, "draining", now.firstPlace("draining"), place{stage: closed, holds: true})
 	expect(t, "standby", now.firstPlace("standby"), place{stage: reset})
@@ -102,11 +101,11 @@ func TestAServerStopsWithItsPostUnlessAllNodesServe(t *testing.T) {
 func TestOnlyANodeWithALeaseHasTheAddressO1R2(t *testing.T) {
 	for _, left := range []time.Duration{0, time.Hour} {
 		built := steps{}.build(t)
-		a := &built.node.applier
-		a.Kernel = &coordtest.ModelKernel{LeaseEnd: time.Now().Add(left)}
+		a := built.node
+		built.applier.leaseLeft = left
 		a.posts.post("db").place = place{stage: idle}
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
-		rs, _ := a.overPosts(built.state, spec.Ruleset{Services: []spec.Service{db}})
+		rs, _ := a.Over(built.state, spec.Ruleset{Services: []spec.Service{db}}, Installed{})
 		expect(t, "the address is absent", rs.Services[0].Absent, left == 0)
 	}
 }

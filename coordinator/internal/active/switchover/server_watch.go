@@ -1,11 +1,10 @@
-package handoff
+package switchover
 
 import (
 	"time"
 
 	"earshot/coordinator/health"
 	"earshot/coordinator/internal/active"
-	"earshot/coordinator/protocol"
 	"earshot/internal/cause"
 	"earshot/internal/warning"
 )
@@ -77,7 +76,7 @@ func (t *roleTeller) watch(p post) {
 // watchFollowers judges the further addresses. One that has never passed here only warns: the next node would have
 // the same fault.
 func (t *roleTeller) watchFollowers(standbys int) {
-	for _, name := range t.served().Group(t.service)[1:] {
+	for _, name := range t.Applier.Served().Group(t.service)[1:] {
 		v, checked := t.Readiness.Follower(name)
 		t.passed[name] = checked && (t.passed[name] || v.State == health.Passing)
 		if v.State == health.Failing && t.passed[name] && standbys > 0 {
@@ -95,7 +94,7 @@ func (t *roleTeller) setChecks(on bool) {
 }
 
 func (t *roleTeller) countStandbys() (standbys, untried int) {
-	st, ps := t.Store.State(), &t.applier.posts
+	st, ps := t.Store.State(), &t.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, n := range st.Nodes {
@@ -125,16 +124,16 @@ func (p *post) noteFailures(service string, t turn) {
 func (t *roleTeller) giveUp(why string) {
 	t.Readiness.SetStartFailed(t.service, !t.passed[t.service])
 	t.started, t.unbar = time.Time{}, time.After(t.Readiness.HoldDown(t.service, cause.Role, why, false))
-	protocol.Signal(t.applier.moved)
+	t.Applier.Reapply()
 }
 
-// serverWarnings name the servers that stay active although they fail, and those that run beside the active one.
-func (n *Node) serverWarnings() (all []warning.Warning) {
-	st := n.shared.Store.State()
-	for name, p := range n.applier.posts.snapshot() {
+// Warnings name the servers that stay active although they fail, and those that run beside the active one.
+func (n *Controller) Warnings() (all []warning.Warning) {
+	st := n.Store.State()
+	for name, p := range n.posts.snapshot() {
 		var own health.Verdict
 		if p.follows { // this reads all verdicts, at each renewal
-			own, _ = n.shared.Readiness.Follower(name)
+			own, _ = n.Readiness.Follower(name)
 		}
 		if own.State == health.Failing {
 			p.fails = own.Reason
@@ -145,7 +144,7 @@ func (n *Node) serverWarnings() (all []warning.Warning) {
 		hasServer := p.watched && !p.follows
 		mayRun := p.told.active || p.stopFails
 		stops := hasServer && mayRun && !p.role.active
-		if next := active.Node(st, name); stops && next != "" && next != n.shared.Node {
+		if next := active.Node(st, name); stops && next != "" && next != n.Node {
 			all = append(all, warning.StopPending.Of(name, "its server for %s has not stopped, and %s has the role", name, next))
 		}
 	}

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"context"
@@ -44,12 +44,12 @@ func (p *post) lapse() {
 	}
 }
 
-// serverPoll is the time between two looks at the verdict on a server.
-const serverPoll = 100 * time.Millisecond
+// ServerPoll is the time between two looks at the verdict on a server.
+const ServerPoll = 100 * time.Millisecond
 
 // A roleTeller runs the hook of one post.
 type roleTeller struct {
-	*postKeeper
+	*Controller
 	service string
 	post    *post
 
@@ -63,12 +63,12 @@ type roleTeller struct {
 }
 
 // tellRoles runs the hook until the node has reached its present role (rule R1).
-func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
-	t := &roleTeller{postKeeper: k, service: service, post: p}
+func (k *Controller) tellRoles(ctx context.Context, service string, p *post) {
+	t := &roleTeller{Controller: k, service: service, post: p}
 	for {
 		var due <-chan time.Time
 		if again := t.step(ctx); again {
-			due = time.After(serverPoll)
+			due = time.After(ServerPoll)
 		}
 		select {
 		case <-ctx.Done():
@@ -77,14 +77,14 @@ func (k *postKeeper) tellRoles(ctx context.Context, service string, p *post) {
 		case <-due:
 		case <-t.unbar:
 			k.Readiness.EndHoldDown(service, cause.Role, false)
-			protocol.Signal(k.applier.moved)
+			k.Applier.Reapply()
 		}
 	}
 }
 
 // edit changes the post, and returns a copy. It tells the leader what is new.
 func (t *roleTeller) edit(change func(*post)) post {
-	ps := &t.applier.posts
+	ps := &t.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	before := t.post.server
@@ -175,13 +175,13 @@ func (t *roleTeller) stop(ctx context.Context, p post) {
 }
 
 // Roles has this node's part in the services with role_by.
-func (n *Node) Roles() map[string]protocol.Role {
+func (n *Controller) Roles() map[string]protocol.Role {
 	all := map[string]protocol.Role{}
-	for name, p := range n.applier.posts.snapshot() {
+	for name, p := range n.posts.snapshot() {
 		if p.patience > 0 && !p.follows {
 			all[name] = protocol.Role{
 				Pending: !p.repeats && !(p.up && p.role.active), StopFails: p.stopFails,
-				StartFailed: n.shared.memory().Of(name).StartFailed, ServedByClaim: p.servedByClaim,
+				StartFailed: n.memory().Of(name).StartFailed, ServedByClaim: p.servedByClaim,
 			}
 		}
 	}
@@ -195,8 +195,8 @@ func (n *Node) Roles() map[string]protocol.Role {
 
 // WaiveStop lets the next node start although the former one has not stopped its server. Its address goes first all the
 // same. Both nodes are told.
-func (n *Node) WaiveStop(service string) {
-	st, ps := n.shared.Store.State(), &n.applier.posts
+func (n *Controller) WaiveStop(service string) {
+	st, ps := n.Store.State(), &n.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, name := range st.Group(service) {
@@ -205,5 +205,5 @@ func (n *Node) WaiveStop(service string) {
 			protocol.Signal(p.work)
 		}
 	}
-	protocol.Signal(n.applier.moved)
+	n.Applier.Reapply()
 }

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func TestAPostOpensOnlyAfterItsPredecessorO9(t *testing.T) {
 		"it is open by now": {serving, b, earlier, serving},
 	} {
 		built := steps{byHook, longGrace, peerDiedSince}.build(t)
-		posts := &built.node.applier.posts
+		posts := &built.node.posts
 		p := posts.post("db")
 		p.place, p.succeeded = place{stage: c.was, predecessor: c.awaited}, c.succeeded
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
@@ -114,7 +114,7 @@ func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
 		"the move is forced":    {&post{role: standby, server: server{waived: true}}, true, nil},
 	} {
 		node := steps{}.build(t).node
-		node.applier.posts.all["db"] = c.post
+		node.posts.all["db"] = c.post
 		stopped, err := node.ServerStopped(t.Context(), "db")
 		expect(t, name, stopped, c.stopped)
 		expect(t, name+": error", err, c.err)

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"context"
@@ -34,11 +34,11 @@ func (t turn) predecessor(service string, was predecessor) predecessor {
 }
 
 // awaitPredecessor asks until the post waits for another one or none, the server has stopped, or the grace is over.
-func (k *postKeeper) awaitPredecessor(ctx context.Context, service string, p *post, awaited predecessor) {
-	ps := &k.applier.posts
+func (k *Controller) awaitPredecessor(ctx context.Context, service string, p *post, awaited predecessor) {
+	ps := &k.posts
 	heard := time.Now()
 	for protocol.Pause(ctx, k.Timing.Renew) {
-		lead := k.served().Lead(service)
+		lead := k.Applier.Served().Lead(service)
 		stopped, err := k.askStopped(ctx, awaited.node, lead.Name)
 		if err == nil {
 			heard = time.Now()
@@ -51,16 +51,16 @@ func (k *postKeeper) awaitPredecessor(ctx context.Context, service string, p *po
 		waits := p.waitsFor(p.place) && p.predecessor == awaited
 		ps.mu.Unlock()
 		if !waits {
-			protocol.Signal(k.applier.moved)
+			k.Applier.Reapply()
 			return
 		}
 	}
 }
 
-func (k *postKeeper) askStopped(ctx context.Context, node, service string) (stopped bool, err error) {
+func (k *Controller) askStopped(ctx context.Context, node, service string) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, k.Timing.Lease/2)
 	defer cancel()
-	err = k.Peers.Call(ctx, k.served().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
+	err = k.Peers.Call(ctx, k.Applier.Served().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
 	if errors.Is(err, protocol.ErrOldVersion) {
 		return true, nil // only the log can tell
 	}
@@ -73,8 +73,8 @@ func (p *post) waitsFor(at place) bool {
 }
 
 // ServerStopped answers protocol.PathServerStopped.
-func (n *Node) ServerStopped(_ context.Context, service string) (bool, error) {
-	ps := &n.applier.posts
+func (n *Controller) ServerStopped(_ context.Context, service string) (bool, error) {
+	ps := &n.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.all[service]

@@ -1,4 +1,4 @@
-package handoff
+package switchover_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/active/switchover"
 	"earshot/internal/cause"
 	"earshot/raftstore/cluster"
 )
@@ -173,7 +174,7 @@ func TestARoleRestsAfterALostLinkUntilThePeerTellsO11(t *testing.T) {
 		serve(s)
 		s.cutOff.Store(time.Now())
 		s.DoubtRoles(grace + 1)
-		s.pass(grace - serverPoll)
+		s.pass(grace - switchover.ServerPoll)
 		s.want(dbInKernel, "absent")
 		s.DoubtRoles(0)
 		s.pass(2 * grace)
@@ -183,9 +184,9 @@ func TestARoleRestsAfterALostLinkUntilThePeerTellsO11(t *testing.T) {
 		serve(s)
 		s.cutOff.Store(time.Now())
 		s.DoubtRoles(grace + 1)
-		s.pass(grace - serverPoll)
+		s.pass(grace - switchover.ServerPoll)
 		s.want(dbInKernel, "absent")
-		s.pass(2*serverPoll + moment)
+		s.pass(2*switchover.ServerPoll + moment)
 		s.want(dbInKernel, "reset, reset, open")
 	})
 }

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"context"
@@ -45,7 +45,7 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 		if !c.noRoleBy {
 			p.patience = time.Second
 		}
-		teller := roleTeller{postKeeper: &node.posts, service: "db", post: p}
+		teller := roleTeller{Controller: node, service: "db", post: p}
 		teller.stop(ctx, *p)
 		cancel()
 		expect(t, name, p.stopped(), c.stopped)
@@ -79,10 +79,10 @@ func TestAServerStopsWhenItsLeaseStaysAwayR6(t *testing.T) {
 		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 		defer cancel()
 		go s.tellRoles(ctx, "db", s.post)
-		time.Sleep(scenePatience - serverPoll)
+		time.Sleep(scenePatience - ServerPoll)
 		synctest.Wait()
-		expect(s.t, "stopped early", s.applier.posts.snapshot()["db"].told, duty{true, 1})
-		time.Sleep(serverPoll)
+		expect(s.t, "stopped early", s.posts.snapshot()["db"].told, duty{true, 1})
+		time.Sleep(ServerPoll)
 		synctest.Wait()
 		s.wantRuns("in the end", "active standby")
 	})
@@ -265,7 +265,7 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
 	node := steps{hasTaken}.build(t).node
 	own := place{patience: time.Second}
-	node.applier.posts.all = map[string]*post{
+	node.posts.all = map[string]*post{
 		"no role_by": {},
 		"follower":   {place: place{patience: time.Second, follows: true}},
 		"inherited":  {place: own, server: server{repeats: true}},
@@ -278,7 +278,7 @@ func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
 func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
 	for _, active := range []bool{false, true} {
 		node := steps{byHook}.build(t).node
-		p := node.applier.posts.post("admin")
+		p := node.posts.post("admin")
 		p.role.active, p.predecessor = active, predecessor{"b", 5}
 		node.WaiveStop("db")
 		expect(t, "its own stop is waived", p.waived, !active)

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"time"
@@ -11,26 +11,26 @@ import (
 // A claimant cannot write its roles to the log. It keeps them until the log has them or its peer serves, also while
 // the claim has lapsed or no agent runs (rule O12).
 
-// claimsRole reports whether a claim makes this node the active one.
-func (a *applier) claimsRole(service string) bool {
-	lead := a.claimed.Lead(service)
+// ClaimsRole reports whether a claim makes this node the active one.
+func (a *Controller) ClaimsRole(claimed *cluster.State, since time.Time, service string) bool {
+	lead := claimed.Lead(service)
 	notReady, _ := a.Readiness.NotReady()
 	ready := notReady[lead.Name] == "" && (notReady[service] == "" || lead.EarshotDecides())
 	if lead.RoleBy == "" {
 		return ready
 	}
-	facts := role.Logged(a.claimed, lead, a.Node, false)
+	facts := role.Logged(claimed, lead, a.Node, false)
 	if ready {
 		facts.Answer = role.Primary
 	}
 	st := a.Store.State()
-	leaderDecides := st.Index > a.claimed.Index && st.ClaimEntered(a.Node)
+	leaderDecides := st.Index > claimed.Index && st.ClaimEntered(a.Node)
 	switch {
 	case facts.Incumbent == role.Self, a.memory().Of(lead.Name).Holds(lead):
 		facts.Incumbent = role.Self
 	case leaderDecides:
 		return false
-	case lead.Grace > 0 && time.Since(protocol.Latest(a.claimedAt, a.cutOff(lead.Name))) < lead.Grace:
+	case lead.Grace > 0 && time.Since(protocol.Latest(since, a.CutOff(lead.Name))) < lead.Grace:
 		facts.Incumbent = role.InGrace
 	default:
 		facts.Incumbent = role.Gone
@@ -38,7 +38,7 @@ func (a *applier) claimsRole(service string) bool {
 	return role.Decide(facts).MayServe()
 }
 
-func (s *shared) memory() *role.Memory { return s.Readiness.Memory() }
+func (s *Controller) memory() *role.Memory { return s.Readiness.Memory() }
 
 // claimable reports whether a claim can take this service's own role from the peer.
 func claimable(st *cluster.State, v cluster.Service, node string) bool {
@@ -53,8 +53,8 @@ func (t turn) noteClaimed(service string) {
 	}
 }
 
-// settleClaims forgets the claimed roles that the kernel's map has moved, or that no leader could enter.
-func (a *applier) settleClaims(st *cluster.State) {
+// SettleClaims forgets the claimed roles that the kernel's map has moved, or that no leader could enter.
+func (a *Controller) SettleClaims(st *cluster.State) {
 	for name, r := range a.memory().All() {
 		if r.ClaimedAt == 0 {
 			continue
@@ -67,14 +67,14 @@ func (a *applier) settleClaims(st *cluster.State) {
 	}
 }
 
-func (a *applier) forgetClaim(service string) {
+func (a *Controller) forgetClaim(service string) {
 	a.memory().Change(service, func(r *role.Record) { r.ClaimedAt = 0 })
-	protocol.Signal(a.moved)
+	a.Applier.Reapply()
 }
 
 // ClaimedRoles names the services whose role this node has taken without the log.
-func (n *Node) ClaimedRoles() (services []string) {
-	for name, r := range n.shared.memory().All() {
+func (n *Controller) ClaimedRoles() (services []string) {
+	for name, r := range n.memory().All() {
 		if r.ClaimedAt > 0 {
 			services = append(services, name)
 		}
@@ -83,16 +83,16 @@ func (n *Node) ClaimedRoles() (services []string) {
 }
 
 // YieldRoles gives them up, because the peer serves.
-func (n *Node) YieldRoles() {
+func (n *Controller) YieldRoles() {
 	for _, name := range n.ClaimedRoles() {
-		n.applier.forgetClaim(name)
+		n.forgetClaim(name)
 	}
 }
 
-// inheritClaim goes on with the roles that the claim of the process before has left open.
-func (a *applier) inheritClaim() error {
+// InheritClaim goes on with the roles that the claim of the process before has left open.
+func (a *Controller) InheritClaim() error {
 	st := a.newest()
-	open, err := a.Kernel.OpenBuckets(st.ServiceNames())
+	open, err := a.Applier.OpenBuckets(st.ServiceNames())
 	if err != nil {
 		return err
 	}
@@ -107,16 +107,16 @@ func (a *applier) inheritClaim() error {
 
 // CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
 // so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
-func (n *Node) CutRoles(lapse time.Duration) {
-	st := n.shared.served()
+func (n *Controller) CutRoles(lapse time.Duration) {
+	st := n.Applier.Served()
 	n.cutPosts(st, func(lead cluster.Service) bool { return st.Claimable(lead) && lapse > lead.Grace })
 }
 
 // DoubtRoles closes each role that the peer may have taken while this node had no link for so long. The switch may have
 // failed for both nodes, so the connections are reset only if the peer stays silent for the grace (rule O11). 0 ends the doubt.
-func (n *Node) DoubtRoles(unplugged time.Duration) {
-	st := n.shared.served()
-	ps := &n.applier.posts
+func (n *Controller) DoubtRoles(unplugged time.Duration) {
+	st := n.Applier.Served()
+	ps := &n.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, p := range ps.all {
@@ -125,7 +125,7 @@ func (n *Node) DoubtRoles(unplugged time.Duration) {
 		doubted := unplugged > 0 && (p.doubted || mayBeTaken)
 		if doubted != p.doubted {
 			p.doubted = doubted
-			protocol.Signal(n.applier.moved)
+			n.Applier.Reapply()
 		}
 	}
 }
@@ -142,11 +142,14 @@ func (ps *posts) doubted() (services []string) {
 	return services
 }
 
+// Doubts reports whether a role waits for the peer.
+func (a *Controller) Doubts() bool { return len(a.posts.doubted()) > 0 }
+
 // endDoubts cuts the roles whose peer has stayed silent, although clients have reached this node for the grace.
-func (a *applier) endDoubts(st *cluster.State) {
+func (a *Controller) endDoubts(st *cluster.State) {
 	for _, name := range a.posts.doubted() {
 		lead := st.Lead(name)
-		if time.Since(a.cutOff(lead.Name)) < lead.Grace {
+		if time.Since(a.CutOff(lead.Name)) < lead.Grace {
 			continue
 		}
 		a.posts.mu.Lock()
@@ -156,18 +159,18 @@ func (a *applier) endDoubts(st *cluster.State) {
 }
 
 // CutRole ends the connections of a role that the peer has served.
-func (n *Node) CutRole(service string) {
-	n.cutPosts(n.shared.served(), func(lead cluster.Service) bool { return lead.Name == service })
+func (n *Controller) CutRole(service string) {
+	n.cutPosts(n.Applier.Served(), func(lead cluster.Service) bool { return lead.Name == service })
 }
 
-func (n *Node) cutPosts(st *cluster.State, outdated func(lead cluster.Service) bool) {
-	ps := &n.applier.posts
+func (n *Controller) cutPosts(st *cluster.State, outdated func(lead cluster.Service) bool) {
+	ps := &n.posts
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, p := range ps.all {
 		if outdated(st.Lead(name)) {
 			p.outdated = true
-			protocol.Signal(n.applier.moved)
+			n.Applier.Reapply()
 		}
 	}
 }

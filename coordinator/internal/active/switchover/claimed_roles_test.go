@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"errors"
@@ -6,11 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/role"
-	"earshot/coordinator/internal/view"
 	"earshot/hashmode"
-	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
 
@@ -34,7 +31,7 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 		built := c.steps.build(t)
 		built.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
 		open := place{stage: serving, holds: true, claimed: built.claim}
-		built.node.applier.posts.enter(map[string]place{"db": open, "admin": open}, built.turn())
+		built.node.posts.enter(map[string]place{"db": open, "admin": open}, built.turn())
 		expect(t, name, built.node.ClaimedRoles(), c.want)
 	}
 }
@@ -55,22 +52,22 @@ func TestAClaimedRoleIsKeptUntilTheLogMovesItO12(t *testing.T) {
 		if c.replays {
 			applied = cluster.NewState()
 		}
-		built.node.applier.settleClaims(applied)
+		built.node.SettleClaims(applied)
 		expect(t, name, len(built.node.ClaimedRoles()) > 0, c.keeps)
 	}
 }
 
 func TestAYieldKeepsTheDatabasesPastO12(t *testing.T) {
 	built := steps{byDatabase, hasTaken}.build(t)
-	node, a := built.node, &built.node.applier
-	a.memory().Change("db", func(r *role.Record) { r.ReplicaIn = 5 })
+	node := built.node
+	node.memory().Change("db", func(r *role.Record) { r.ReplicaIn = 5 })
 	node.YieldRoles()
 	expect(t, "claimed", node.ClaimedRoles(), nil)
-	expect(t, "record", a.memory().Of("db"), role.Record{ReplicaIn: 5})
-	expect(t, "the applier wakes up", len(a.moved), 1)
-	a.moved = make(chan struct{}, 1)
-	a.settleClaims(built.state)
-	expect(t, "and wakes itself again", len(a.moved), 0)
+	expect(t, "record", node.memory().Of("db"), role.Record{ReplicaIn: 5})
+	expect(t, "the applier wakes up", built.applier.wakeUps, 1)
+	built.applier.wakeUps = 0
+	node.SettleClaims(built.state)
+	expect(t, "and wakes itself again", built.applier.wakeUps, 0)
 }
 
 func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
@@ -104,12 +101,6 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 	}
 }
 
-type unreadableKernel struct{ Kernel }
-
-func (unreadableKernel) OpenBuckets([]string) (map[string]hashmode.Set, error) {
-	return nil, errors.ErrUnsupported
-}
-
 func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 	allActive := func(c *roleCase) { c.db.Active = "" }
 	for name, c := range map[string]struct {
@@ -120,37 +111,17 @@ func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 		"without":                     {nil, place{stage: reset}},
 		"an address for the replicas": {steps{byDatabase, allActive}, place{stage: reset}},
 	} {
-		a := &c.steps.build(t).node.applier
-		a.Kernel = &coordtest.ModelKernel{Rules: spec.Ruleset{Services: []spec.Service{{Name: "db", Own: hashmode.Range(0, 0)}}}}
-		expect(t, name+": error", a.inheritClaim(), nil)
+		built := c.steps.build(t)
+		a := built.node
+		built.applier.open = map[string]hashmode.Set{"db": hashmode.Range(0, 0)}
+		expect(t, name+": error", a.InheritClaim(), nil)
 		now := turn{inherited: a.inherited}
 		expect(t, name, now.firstPlace("db"), c.want)
 		expect(t, name+": a closed bucket", now.firstPlace("admin"), place{stage: reset})
-		a.Kernel = unreadableKernel{}
-		expect(t, name+": the kernel's error", a.inheritClaim(), errors.ErrUnsupported)
+		built.applier.err = errors.ErrUnsupported
+		expect(t, name+": the kernel's error", a.InheritClaim(), errors.ErrUnsupported)
 	}
 }
-
-func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
-	live(t, "an entry is not committed", func(s *liveScene) {
-		s.defineDB("a", survives)
-		applied, logged := s.store.State(), *s.store.State()
-		logged.Index++
-		log := &growingLog{applied, applied}
-		s.view = view.New(log)
-		log.newest = &logged
-		s.start()
-		expect(s.t, "no claim", s.shared.served() == applied, true)
-		s.claim(&logged)
-		expect(s.t, "the claim's state counts", s.shared.served() == &logged, true)
-	})
-}
-
-type growingLog struct{ applied, newest *cluster.State }
-
-func (l *growingLog) State() *cluster.State  { return l.applied }
-func (l *growingLog) Newest() *cluster.State { return l.newest }
-func (l *growingLog) LastCommand() uint64    { return l.newest.Index }
 
 func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -163,14 +134,14 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			built := steps{byHook, peerOwns, func(r *roleCase) { r.db.Grace = c.grace }}.build(t)
-			a, asked := &built.node.applier, ""
-			a.claimed = built.state
+			a, asked := built.node, ""
+			since := time.Now()
 			a.CutOff = func(service string) time.Time {
 				asked = service
 				return time.Now().Add(-c.inReach)
 			}
 			time.Sleep(time.Hour)
-			expect(t, name, a.claimsRole("admin"), c.takes)
+			expect(t, name, a.ClaimsRole(built.state, since, "admin"), c.takes)
 			expect(t, name+": it watches for the clients of db", asked == "db", c.grace > 0)
 		})
 	}

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"reflect"
@@ -7,7 +7,6 @@ import (
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/role"
-	"earshot/coordinator/protocol"
 	"earshot/hashmode"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
@@ -27,7 +26,8 @@ type roleCase struct {
 	slot        cluster.Slot
 	adminFormer []string
 	self, peer  cluster.Node
-	node        *Node
+	node        *Controller
+	applier     *fakeApplier
 	state       *cluster.State
 	claim       bool
 }
@@ -40,10 +40,9 @@ func (all steps) build(t *testing.T) *roleCase {
 		db:   cluster.Service{Definition: coordtest.Definition("db", 1)},
 		slot: cluster.Slot{Owner: "a", MovedAt: 5},
 		self: cluster.Node{Name: "a"}, peer: cluster.Node{Name: "b"}, state: h.State,
-		node: newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &surroundings{}),
 	}
 	c.db.Active, c.state.Index = cluster.ActiveOne, 9
-	c.node.applier.claimedAt = time.Now()
+	c.node, c.applier = newController(h)
 	for _, step := range all {
 		step(c)
 	}
@@ -57,10 +56,9 @@ func (all steps) build(t *testing.T) *roleCase {
 }
 
 func (c *roleCase) turn() turn {
-	a := &c.node.applier
 	return turn{
-		state: c.state, node: "a", opened: openBuckets{index: 5},
-		leased: true, fenced: a.fence.closes, ready: a.Readiness,
+		state: c.state, node: "a", opened: Installed{Index: 5},
+		leased: true, fenced: c.applier.Fenced, ready: c.node.Readiness,
 	}
 }
 
@@ -83,18 +81,18 @@ func demoted(c *roleCase)   { c.self.NotReady = map[string]string{"db": "read on
 func claims(c *roleCase)    { c.claim, c.db.QuorumLoss = true, cluster.QuorumLossSurvive }
 func claimsWeb(c *roleCase) { c.claim = true }
 func logMoves(c *roleCase)  { c.state.Index++ }
-func noQuorum(c *roleCase)  { c.node.shared.fence.on = true }
-func resigned(c *roleCase)  { c.node.applier.posts.resigned = true }
-func hasPost(c *roleCase)   { c.node.applier.posts.post("db") }
+func noQuorum(c *roleCase)  { c.applier.noQuorum = true }
+func resigned(c *roleCase)  { c.node.posts.resigned = true }
+func hasPost(c *roleCase)   { c.node.posts.post("db") }
 func noLink(c *roleCase)    { c.self.NotReady = map[string]string{"db": "interface eth1 has no carrier"} }
 func failsCheck(c *roleCase) {
 	c.self.NotReady, c.self.FallbackReady = map[string]string{"db": "read only"}, map[string]bool{"db": false}
 }
 func hasTaken(c *roleCase) {
-	c.node.shared.memory().Change("db", func(r *role.Record) { r.ClaimedAt = 9 })
+	c.node.memory().Change("db", func(r *role.Record) { r.ClaimedAt = 9 })
 }
-func dbFails(c *roleCase)    { c.node.shared.Readiness.SetRoleFailed("db", true) }
-func adminFails(c *roleCase) { c.node.shared.Readiness.SetRoleFailed("admin", true) }
+func dbFails(c *roleCase)    { c.node.Readiness.SetRoleFailed("db", true) }
+func adminFails(c *roleCase) { c.node.Readiness.SetRoleFailed("admin", true) }
 
 func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -120,27 +118,10 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 		"no role_by, and its check fails":    {steps{peerOwns, dbFails}, false, false},
 	} {
 		built := c.steps.build(t)
-		a := &built.node.applier
-		a.claimed = new(*built.state)
-		a.claimed.Index = 9
-		expect(t, name+": db", a.claimsRole("db"), c.db)
-		expect(t, name+": admin", a.claimsRole("admin"), c.admin)
-	}
-}
-
-func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
-	for name, c := range map[string]struct {
-		steps steps
-		open  bool
-	}{
-		"the owner":                          {nil, true},
-		"it fails its check":                 {steps{demoted}, false},
-		"the former owner has only released": {steps{peerStops}, false},
-		"the next owner lacks the map":       {steps{givenAway}, true},
-	} {
-		opened := openBuckets{index: 5, answered: true, open: bucketSets{"db": hashmode.Range(0, 0)}}
-		rs := desired(c.steps.build(t).state, "a", knowledge{progress: coordtest.Released("b", 5), opened: opened})
-		expect(t, name, !setsOf(rs, spec.Service.Heard)["db"].Empty(), c.open)
+		claimed := new(*built.state)
+		claimed.Index = 9
+		expect(t, name+": db", built.node.ClaimsRole(claimed, time.Now(), "db"), c.db)
+		expect(t, name+": admin", built.node.ClaimsRole(claimed, time.Now(), "admin"), c.admin)
 	}
 }
 
@@ -182,7 +163,7 @@ func TestWhenAPostOpensAndClosesO2O10R6(t *testing.T) {
 		"the peer had the role between":   {serving, true, steps{byHook, wasDead, movedBack}, resets},
 	} {
 		built := c.steps.build(t)
-		posts := &built.node.applier.posts
+		posts := &built.node.posts
 		posts.post("db").place = place{stage: c.was, holds: c.was == serving}
 		db := spec.Service{Name: "db", Single: true}
 		if c.owns {
@@ -199,11 +180,11 @@ func TestWhenAPostOpensAndClosesO2O10R6(t *testing.T) {
 }
 
 func TestANewPostResetsBeforeItOpensO2(t *testing.T) {
-	returns := func(c *roleCase) { c.node.applier.posts.post("db").stage = idle }
+	returns := func(c *roleCase) { c.node.posts.post("db").stage = idle }
 	for name, steps := range map[string]steps{"a new service": nil, "one that was removed": {returns}} {
 		built := steps.build(t)
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
-		rs, _ := built.node.applier.posts.over(spec.Ruleset{Services: []spec.Service{db}}, built.turn())
+		rs, _ := built.node.posts.over(spec.Ruleset{Services: []spec.Service{db}}, built.turn())
 		expect(t, name+" is closed", rs.Services[0].Own.Empty(), true)
 	}
 }
@@ -245,7 +226,7 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 		"a reset is done":  {reset, steps{withSurvive}, released},
 	} {
 		built := c.steps.build(t)
-		posts := &built.node.applier.posts
+		posts := &built.node.posts
 		post := posts.post("db")
 		apply := func(was stage) stage {
 			post.place = place{stage: was}
@@ -262,7 +243,7 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 
 func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
 	node := steps{withSurvive}.build(t).node
-	post := node.applier.posts.post("db")
+	post := node.posts.post("db")
 	node.CutRole("mail")
 	expect(t, "cut for another service", post.outdated, false)
 	node.CutRole("db")
@@ -271,7 +252,7 @@ func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
 
 func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
 	built := steps{withSurvive}.build(t)
-	posts := &built.node.applier.posts
+	posts := &built.node.posts
 	for _, c := range []struct {
 		name   string
 		now    place

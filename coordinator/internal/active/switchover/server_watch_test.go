@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"fmt"
@@ -105,7 +105,7 @@ func TestWithoutACheckAServerAtTheFirstPortCountsR7(t *testing.T) {
 		go func() { _ = s.Readiness.Run(s.t.Context()) }()
 		s.become(true)
 		for range 50 {
-			s.pass(serverPoll)
+			s.pass(ServerPoll)
 		}
 		expect(s.t, "starting", s.report().Pending, false)
 		s.become(false)
@@ -156,7 +156,7 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 		"and there is no standby": {steps{peerDead}, results{serverPasses, serverDead}, false, true},
 	} {
 		withHook(t, name, c.steps, func(s *hookScene) {
-			s.applier.posts.post("admin").follows = true
+			s.posts.post("admin").follows = true
 			s.become(true)
 			for _, v := range c.results {
 				s.check("admin", v)
@@ -192,13 +192,13 @@ func TestTheStatusWarnsUntilTheOldServerHasStoppedR8(t *testing.T) {
 		"this node is the next one": {nil, nothing, false},
 	} {
 		node := c.steps.build(t).node
-		p := node.applier.posts.post("db")
+		p := node.posts.post("db")
 		p.watched, p.told, p.role = true, duty{true, 1}, duty{false, 2}
 		c.change(p)
 		expect(t, name, warns(node, warning.StopPending, "db"), c.warns)
 	}
 }
 
-func warns(n *Node, of warning.Kind, service string) bool {
-	return slices.ContainsFunc(n.serverWarnings(), func(w warning.Warning) bool { return w.Is(of) && w.Subject == service })
+func warns(n *Controller, of warning.Kind, service string) bool {
+	return slices.ContainsFunc(n.Warnings(), func(w warning.Warning) bool { return w.Is(of) && w.Subject == service })
 }

@@ -1,4 +1,4 @@
-package handoff
+package switchover
 
 import (
 	"testing"
@@ -30,7 +30,7 @@ func TestStagesOfAPostO1O2(t *testing.T) {
 	} {
 		c.want.wanted = c.wanted
 		c.want.allowed = true
-		now := turn{state: st, node: "a", opened: openBuckets{index: c.kernelsMap}, leased: !c.unleased}
+		now := turn{state: st, node: "a", opened: Installed{Index: c.kernelsMap}, leased: !c.unleased}
 		if got := now.next(c.was, "db", c.wanted, false); got != c.want {
 			t.Errorf("%s: %+v", name, got)
 		}

@@ -1,0 +1,124 @@
+package handoff
+
+import (
+	"context"
+	"time"
+
+	"earshot/coordinator/internal/active"
+	"earshot/coordinator/internal/active/switchover"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// This file connects package switchover, which runs the services with `active: one`, to the applier and to Node.
+
+// soleShare is what is left of a share if only one node may have flows. A new owner waits until there is no
+// former one. A former one goes on until its successor has the map, as in any move.
+func soleShare(st *cluster.State, v cluster.Service, node string, share Share) (sole Share) {
+	open := hashmode.UnionOf(share[Own], share[TakenOver])
+	if slot := v.Map.At(0); (slot.Owner != node || len(slot.FormerOwners) == 0) && active.May(st, node, v.Name) {
+		sole[Own] = open
+	}
+	return sole
+}
+
+// overRoles changes a ruleset for the services with one active node. Call done when the kernel has it.
+func (a *applier) overRoles(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset, done func()) {
+	return a.roles.Over(st, rs, switchover.Installed{Index: a.opened.index, Open: a.opened.open, Ruleset: a.last})
+}
+
+// switchoverApplier implements [switchover.Applier].
+type switchoverApplier struct{ *applier }
+
+func (a switchoverApplier) Served() *cluster.State        { return a.served() }
+func (a switchoverApplier) HasMap() bool                  { return a.published.Load() != nil }
+func (a switchoverApplier) Reapply()                      { protocol.Signal(a.moved) }
+func (a switchoverApplier) Fenced(v cluster.Service) bool { return a.fence.closes(v) }
+
+func (a switchoverApplier) OpenBuckets(services []string) (map[string]hashmode.Set, error) {
+	return a.Kernel.OpenBuckets(services)
+}
+
+func (a switchoverApplier) LeaseLeft() time.Duration {
+	if a.Lease.Granted() {
+		return a.Lease.Left(time.Now())
+	}
+	left, _ := a.Kernel.LeaseLeft() // after an error the node counts as fenced
+	return left
+}
+
+func (a switchoverApplier) ResetConnections(service string, addressGone bool) bool {
+	if !addressGone {
+		if err := a.Kernel.Barrier(); err != nil {
+			a.Log.Error("cannot end drains: retrying", "error", err)
+			return false
+		}
+	}
+	for _, s := range a.byMap(a.served()).Services {
+		s.Absent = addressGone
+		if s.Name == service && s.Single {
+			a.drains.resetIn([]spec.Service{s}, service, hashmode.Range(0, 0))
+		}
+	}
+	return true
+}
+
+func (a switchoverApplier) EndDrain(ctx context.Context, service string, index uint64) bool {
+	return a.drains.tellEnd(ctx, service, hashmode.Range(0, 0), index)
+}
+
+// A RoleHook tells an operator's program the role of this node.
+type RoleHook interface {
+	// Role returns when the program has ended, and says whether it has succeeded. Without a program it has.
+	Role(ctx context.Context, service string, active bool) (ok bool)
+	HasRole() bool
+	// Limit is how long a server may take to start.
+	Limit(service string) time.Duration
+}
+
+// OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
+func (n *Node) OnRole(hook RoleHook, newest func() *cluster.State) {
+	n.applier.roles.OnRole(hook, newest)
+}
+
+// TellRoles runs the hook again for each service. Call it when the operator has configured another program.
+func (n *Node) TellRoles() { n.applier.roles.TellRoles() }
+
+// Roles returns what this node reports to the leader about its services with role_by.
+func (n *Node) Roles() map[string]protocol.Role { return n.applier.roles.Roles() }
+
+// Changing reports that this node takes part in a switchover. Clients wait for its end.
+func (n *Node) Changing() bool { return n.applier.roles.Changing() }
+
+// Resign ends the active role in all services if there is a hook, because no later process may come to run it.
+func (n *Node) Resign() { n.applier.roles.Resign() }
+
+// Resigned reports that Resign has taken effect, and the hook has ended.
+func (n *Node) Resigned() bool { return n.applier.roles.Resigned() }
+
+// WaiveStop lets the next active node start although the previous active node has not stopped its server.
+func (n *Node) WaiveStop(service string) { n.applier.roles.WaiveStop(service) }
+
+// ServerStopped handles protocol.PathServerStopped.
+func (n *Node) ServerStopped(ctx context.Context, service string) (bool, error) {
+	return n.applier.roles.ServerStopped(ctx, service)
+}
+
+// ClaimedRoles names the services whose role this node has taken by a claim that the log does not have yet.
+func (n *Node) ClaimedRoles() (services []string) { return n.applier.roles.ClaimedRoles() }
+
+// YieldRoles gives up the claimed roles, because the peer serves.
+func (n *Node) YieldRoles() { n.applier.roles.YieldRoles() }
+
+// CutRole resets the connections of a role that the peer has served.
+func (n *Node) CutRole(service string) { n.applier.roles.CutRole(service) }
+
+// CutRoles resets the connections of each role that a silent peer may have taken. lapse is the time for which this
+// node had no lease.
+func (n *Node) CutRoles(lapse time.Duration) { n.applier.roles.CutRoles(lapse) }
+
+// DoubtRoles suspends each role that the peer may have taken. unplugged is the time for which this node had no link,
+// and 0 ends the doubt.
+func (n *Node) DoubtRoles(unplugged time.Duration) { n.applier.roles.DoubtRoles(unplugged) }

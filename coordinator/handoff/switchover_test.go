@@ -1,0 +1,64 @@
+package handoff
+
+import (
+	"testing"
+
+	"earshot/coordinator/coordtest"
+	"earshot/coordinator/internal/view"
+	"earshot/coordinator/protocol"
+	"earshot/hashmode"
+	"earshot/nft/spec"
+	"earshot/raftstore/cluster"
+)
+
+// oneActive returns node a of two, with the service db and its follower admin. The state has index 9.
+func oneActive(t *testing.T, slot cluster.Slot) (*Node, *cluster.State) {
+	h := coordtest.NewHistory(t)
+	db := cluster.Service{Definition: coordtest.Definition("db", 1), Map: coordtest.MapOf(slot)}
+	db.Active, h.State.Index = cluster.ActiveOne, 9
+	admin := db
+	admin.Name, admin.Follows = "admin", "db"
+	h.State.Services = map[string]cluster.Service{"db": db, "admin": admin}
+	h.State.Nodes = map[string]cluster.Node{"a": {Name: "a"}, "b": {Name: "b"}}
+	return newNode("a", protocol.Timing{}, h, &coordtest.ModelKernel{}, &surroundings{}), h.State
+}
+
+func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
+	for name, c := range map[string]struct {
+		slot     cluster.Slot
+		notReady map[string]string
+		open     bool
+	}{
+		"the owner":                          {cluster.Slot{Owner: "a", MovedAt: 5}, nil, true},
+		"it fails its check":                 {cluster.Slot{Owner: "a", MovedAt: 5}, map[string]string{"db": "read only"}, false},
+		"the former owner has only released": {cluster.Slot{Owner: "a", FormerOwners: []string{"b"}, MovedAt: 5}, nil, false},
+		"the next owner lacks the map":       {cluster.Slot{Owner: "b", FormerOwners: []string{"a"}, MovedAt: 8}, nil, true},
+	} {
+		_, st := oneActive(t, c.slot)
+		st.Nodes["a"] = cluster.Node{Name: "a", NotReady: c.notReady}
+		opened := openBuckets{index: 5, answered: true, open: bucketSets{"db": hashmode.Range(0, 0)}}
+		rs := desired(st, "a", knowledge{progress: coordtest.Released("b", 5), opened: opened})
+		expect(t, name, !setsOf(rs, spec.Service.Heard)["db"].Empty(), c.open)
+	}
+}
+
+func TestANodeThatStartsAloneGoesByItsClaimsStateO12(t *testing.T) {
+	live(t, "an entry is not committed", func(s *liveScene) {
+		s.defineDB("a", survives)
+		applied, logged := s.store.State(), *s.store.State()
+		logged.Index++
+		log := &growingLog{applied, applied}
+		s.view = view.New(log)
+		log.newest = &logged
+		s.start()
+		expect(s.t, "no claim", s.shared.served() == applied, true)
+		s.claim(&logged)
+		expect(s.t, "the claim's state counts", s.shared.served() == &logged, true)
+	})
+}
+
+type growingLog struct{ applied, newest *cluster.State }
+
+func (l *growingLog) State() *cluster.State  { return l.applied }
+func (l *growingLog) Newest() *cluster.State { return l.newest }
+func (l *growingLog) LastCommand() uint64    { return l.newest.Index }
