@@ -12,25 +12,25 @@ import (
 // the claim has lapsed or no agent runs (rule O12).
 
 // ClaimsRole reports whether a claim makes this node the active one.
-func (a *Controller) ClaimsRole(claimed *cluster.State, since time.Time, service string) bool {
+func (c *Controller) ClaimsRole(claimed *cluster.State, since time.Time, service string) bool {
 	lead := claimed.Lead(service)
-	notReady, _ := a.Readiness.NotReady()
+	notReady, _ := c.Readiness.NotReady()
 	ready := notReady[lead.Name] == "" && (notReady[service] == "" || lead.EarshotDecides())
 	if lead.RoleBy == "" {
 		return ready
 	}
-	facts := role.Logged(claimed, lead, a.Node, false)
+	facts := role.Logged(claimed, lead, c.Node, false)
 	if ready {
 		facts.Answer = role.Primary
 	}
-	st := a.Store.State()
-	leaderDecides := st.Index > claimed.Index && st.ClaimEntered(a.Node)
+	st := c.Store.State()
+	leaderDecides := st.Index > claimed.Index && st.ClaimEntered(c.Node)
 	switch {
-	case facts.Incumbent == role.Self, a.memory().Of(lead.Name).Holds(lead):
+	case facts.Incumbent == role.Self, c.memory().Of(lead.Name).Holds(lead):
 		facts.Incumbent = role.Self
 	case leaderDecides:
 		return false
-	case lead.Grace > 0 && time.Since(protocol.Latest(since, a.CutOff(lead.Name))) < lead.Grace:
+	case lead.Grace > 0 && time.Since(protocol.Latest(since, c.CutOff(lead.Name))) < lead.Grace:
 		facts.Incumbent = role.InGrace
 	default:
 		facts.Incumbent = role.Gone
@@ -38,7 +38,7 @@ func (a *Controller) ClaimsRole(claimed *cluster.State, since time.Time, service
 	return role.Decide(facts).MayServe()
 }
 
-func (s *Controller) memory() *role.Memory { return s.Readiness.Memory() }
+func (c *Controller) memory() *role.Memory { return c.Readiness.Memory() }
 
 // claimable reports whether a claim can take this service's own role from the peer.
 func claimable(st *cluster.State, v cluster.Service, node string) bool {
@@ -46,35 +46,35 @@ func claimable(st *cluster.State, v cluster.Service, node string) bool {
 }
 
 // noteClaimed remembers a role that a claim has opened.
-func (t turn) noteClaimed(service string) {
-	v := t.state.Services[service]
-	if claimable(t.state, v, t.node) && v.Map.At(0).Owner != t.node {
-		t.ready.Memory().Change(service, func(r *role.Record) { r.ClaimedAt = t.state.Index })
+func (in applyInput) noteClaimed(service string) {
+	v := in.state.Services[service]
+	if claimable(in.state, v, in.node) && v.Map.At(0).Owner != in.node {
+		in.ready.Memory().Change(service, func(r *role.Record) { r.ClaimedAt = in.state.Index })
 	}
 }
 
 // SettleClaims forgets the claimed roles that the kernel's map has moved, or that no leader could enter.
-func (a *Controller) SettleClaims(st *cluster.State) {
-	for name, r := range a.memory().All() {
+func (c *Controller) SettleClaims(st *cluster.State) {
+	for name, r := range c.memory().All() {
 		if r.ClaimedAt == 0 {
 			continue
 		}
-		newest := a.newest() // a starting agent applies old states first
+		newest := c.newest() // a starting agent applies old states first
 		moved := st.Index > r.ClaimedAt && !r.Holds(st.Services[name])
-		if moved || !claimable(newest, newest.Services[name], a.Node) {
-			a.forgetClaim(name)
+		if moved || !claimable(newest, newest.Services[name], c.Node) {
+			c.forgetClaim(name)
 		}
 	}
 }
 
-func (a *Controller) forgetClaim(service string) {
-	a.memory().Change(service, func(r *role.Record) { r.ClaimedAt = 0 })
-	a.Applier.Reapply()
+func (c *Controller) forgetClaim(service string) {
+	c.memory().Change(service, func(r *role.Record) { r.ClaimedAt = 0 })
+	c.Applier.Reapply()
 }
 
 // ClaimedRoles names the services whose role this node has taken without the log.
-func (n *Controller) ClaimedRoles() (services []string) {
-	for name, r := range n.memory().All() {
+func (c *Controller) ClaimedRoles() (services []string) {
+	for name, r := range c.memory().All() {
 		if r.ClaimedAt > 0 {
 			services = append(services, name)
 		}
@@ -83,23 +83,23 @@ func (n *Controller) ClaimedRoles() (services []string) {
 }
 
 // YieldRoles gives them up, because the peer serves.
-func (n *Controller) YieldRoles() {
-	for _, name := range n.ClaimedRoles() {
-		n.forgetClaim(name)
+func (c *Controller) YieldRoles() {
+	for _, name := range c.ClaimedRoles() {
+		c.forgetClaim(name)
 	}
 }
 
 // InheritClaim goes on with the roles that the claim of the process before has left open.
-func (a *Controller) InheritClaim() error {
-	st := a.newest()
-	open, err := a.Applier.OpenBuckets(st.ServiceNames())
+func (c *Controller) InheritClaim() error {
+	st := c.newest()
+	open, err := c.Applier.OpenBuckets(st.ServiceNames())
 	if err != nil {
 		return err
 	}
-	a.inherited = map[string]uint64{}
+	c.inherited = map[string]uint64{}
 	for name, v := range st.Services {
 		if v.OneActive() && v.RoleBy != "" && !open[name].Empty() {
-			a.inherited[name] = st.Index
+			c.inherited[name] = st.Index
 		}
 	}
 	return nil
@@ -107,35 +107,35 @@ func (a *Controller) InheritClaim() error {
 
 // CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
 // so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
-func (n *Controller) CutRoles(lapse time.Duration) {
-	st := n.Applier.Served()
-	n.cutPosts(st, func(lead cluster.Service) bool { return st.Claimable(lead) && lapse > lead.Grace })
+func (c *Controller) CutRoles(lapse time.Duration) {
+	st := c.Applier.Served()
+	c.markOutdated(st, func(lead cluster.Service) bool { return st.Claimable(lead) && lapse > lead.Grace })
 }
 
 // DoubtRoles closes each role that the peer may have taken while this node had no link for so long. The switch may have
 // failed for both nodes, so the connections are reset only if the peer stays silent for the grace (rule O11). 0 ends the doubt.
-func (n *Controller) DoubtRoles(unplugged time.Duration) {
-	st := n.Applier.Served()
-	ps := &n.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	for name, p := range ps.all {
+func (c *Controller) DoubtRoles(unplugged time.Duration) {
+	st := c.Applier.Served()
+	table := &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	for name, r := range table.all {
 		lead := st.Lead(name)
-		mayBeTaken := st.Claimable(lead) && unplugged > lead.Grace && p.stage == serving
-		doubted := unplugged > 0 && (p.doubted || mayBeTaken)
-		if doubted != p.doubted {
-			p.doubted = doubted
-			n.Applier.Reapply()
+		mayBeTaken := st.Claimable(lead) && unplugged > lead.Grace && r.stage == serving
+		doubted := unplugged > 0 && (r.doubted || mayBeTaken)
+		if doubted != r.doubted {
+			r.doubted = doubted
+			c.Applier.Reapply()
 		}
 	}
 }
 
 // doubted names the services whose role waits for the peer.
-func (ps *posts) doubted() (services []string) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	for name, p := range ps.all {
-		if p.doubted {
+func (table *roleTable) doubted() (services []string) {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	for name, r := range table.all {
+		if r.doubted {
 			services = append(services, name)
 		}
 	}
@@ -143,34 +143,34 @@ func (ps *posts) doubted() (services []string) {
 }
 
 // Doubts reports whether a role waits for the peer.
-func (a *Controller) Doubts() bool { return len(a.posts.doubted()) > 0 }
+func (c *Controller) Doubts() bool { return len(c.table.doubted()) > 0 }
 
 // endDoubts cuts the roles whose peer has stayed silent, although clients have reached this node for the grace.
-func (a *Controller) endDoubts(st *cluster.State) {
-	for _, name := range a.posts.doubted() {
+func (c *Controller) endDoubts(st *cluster.State) {
+	for _, name := range c.table.doubted() {
 		lead := st.Lead(name)
-		if time.Since(a.CutOff(lead.Name)) < lead.Grace {
+		if time.Since(c.CutOff(lead.Name)) < lead.Grace {
 			continue
 		}
-		a.posts.mu.Lock()
-		a.posts.all[name].outdated = true
-		a.posts.mu.Unlock()
+		c.table.mu.Lock()
+		c.table.all[name].outdated = true
+		c.table.mu.Unlock()
 	}
 }
 
 // CutRole ends the connections of a role that the peer has served.
-func (n *Controller) CutRole(service string) {
-	n.cutPosts(n.Applier.Served(), func(lead cluster.Service) bool { return lead.Name == service })
+func (c *Controller) CutRole(service string) {
+	c.markOutdated(c.Applier.Served(), func(lead cluster.Service) bool { return lead.Name == service })
 }
 
-func (n *Controller) cutPosts(st *cluster.State, outdated func(lead cluster.Service) bool) {
-	ps := &n.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	for name, p := range ps.all {
+func (c *Controller) markOutdated(st *cluster.State, outdated func(lead cluster.Service) bool) {
+	table := &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	for name, r := range table.all {
 		if outdated(st.Lead(name)) {
-			p.outdated = true
-			n.Applier.Reapply()
+			r.outdated = true
+			c.Applier.Reapply()
 		}
 	}
 }

@@ -30,8 +30,8 @@ func TestWhichRolesAClaimantSavesO12(t *testing.T) {
 	} {
 		built := c.steps.build(t)
 		built.state.Services["web"] = cluster.Service{Definition: cluster.Definition{QuorumLoss: cluster.QuorumLossSurvive}}
-		open := place{stage: serving, holds: true, claimed: built.claim}
-		built.node.posts.enter(map[string]place{"db": open, "admin": open}, built.turn())
+		open := kernelState{stage: serving, hasVIP: true, claimed: built.claim}
+		built.node.table.record(map[string]kernelState{"db": open, "admin": open}, built.input())
 		expect(t, name, built.node.ClaimedRoles(), c.want)
 	}
 }
@@ -96,8 +96,8 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 		"the log has the role":            {steps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
 	} {
 		built := append(steps{byHook}, c.steps...).build(t)
-		p := built.turn().next(place{stage: serving, holds: true, claimedAt: c.claimedAt}, "db", c.wanted, built.claim)
-		expect(t, name, outcome{p.stage, p.holds, p.claimedAt}, c.want)
+		p := built.input().next(kernelState{stage: serving, hasVIP: true, claimedAt: c.claimedAt}, "db", c.wanted, built.claim)
+		expect(t, name, outcome{p.stage, p.hasVIP, p.claimedAt}, c.want)
 	}
 }
 
@@ -105,19 +105,19 @@ func TestANewAgentGoesOnWithTheKernelsClaimO12(t *testing.T) {
 	allActive := func(c *roleCase) { c.db.Active = "" }
 	for name, c := range map[string]struct {
 		steps steps
-		want  place
+		want  kernelState
 	}{
-		"with role_by":                {steps{byHook}, place{stage: serving, holds: true, claimedAt: 9}},
-		"without":                     {nil, place{stage: reset}},
-		"an address for the replicas": {steps{byDatabase, allActive}, place{stage: reset}},
+		"with role_by":                {steps{byHook}, kernelState{stage: serving, hasVIP: true, claimedAt: 9}},
+		"without":                     {nil, kernelState{stage: reset}},
+		"an address for the replicas": {steps{byDatabase, allActive}, kernelState{stage: reset}},
 	} {
 		built := c.steps.build(t)
 		a := built.node
 		built.applier.open = map[string]hashmode.Set{"db": hashmode.Range(0, 0)}
 		expect(t, name+": error", a.InheritClaim(), nil)
-		now := turn{inherited: a.inherited}
-		expect(t, name, now.firstPlace("db"), c.want)
-		expect(t, name+": a closed bucket", now.firstPlace("admin"), place{stage: reset})
+		now := applyInput{inherited: a.inherited}
+		expect(t, name, now.initialState("db"), c.want)
+		expect(t, name+": a closed bucket", now.initialState("admin"), kernelState{stage: reset})
 		built.applier.err = errors.ErrUnsupported
 		expect(t, name+": the kernel's error", a.InheritClaim(), errors.ErrUnsupported)
 	}
@@ -147,7 +147,7 @@ func TestAClaimantsGraceRunsWhileClientsReachItG3O9(t *testing.T) {
 	}
 }
 
-func TestAnOpenPostKeepsItsConnectionsO2R6(t *testing.T) {
+func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 	backWithTheMap := func(c *roleCase) { c.self.Changed = 5 }
 	for name, c := range map[string]struct {
 		steps           steps
@@ -157,8 +157,8 @@ func TestAnOpenPostKeepsItsConnectionsO2R6(t *testing.T) {
 		"it is dead, and role_by keeps the role": {steps{withSurvive, byHook, isDead}, false, false},
 		"it serves although the log has no link": {steps{byHook, noLink}, true, true},
 	} {
-		p := c.steps.build(t).turn().next(place{stage: serving, holds: true}, "db", c.wanted, false)
+		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, "db", c.wanted, false)
 		expect(t, name, p.stage, serving)
-		expect(t, name+": it has the address", p.holds, c.address)
+		expect(t, name+": it has the address", p.hasVIP, c.address)
 	}
 }

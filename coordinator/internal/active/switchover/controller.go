@@ -73,13 +73,13 @@ type Installed struct {
 	Ruleset spec.Ruleset            // the last ruleset that this process has written
 }
 
-// numbersHold reports that the service's hash has not changed since the installed map.
-func (k Installed) numbersHold(v cluster.Service) bool { return k.Index >= v.Remapped }
+// sameHash reports that the service's hash has not changed since the installed map.
+func (k Installed) sameHash(v cluster.Service) bool { return k.Index >= v.Remapped }
 
 // A Controller has the stage and the role of each service with one active node.
 type Controller struct {
 	Config
-	posts  posts
+	table  roleTable
 	hook   Hook
 	newest func() *cluster.State // with all commands in the log, committed or not
 	// inherited has the roles that the previous agent's claim has left open, each with the index of its state. Only
@@ -90,10 +90,10 @@ type Controller struct {
 // New returns the Controller of a node. Nothing runs before Run.
 func New(c Config) *Controller {
 	return &Controller{
-		Config: c, posts: posts{wake: make(chan struct{}, 1), all: map[string]*post{}},
+		Config: c, table: roleTable{wake: make(chan struct{}, 1), all: map[string]*serviceRole{}},
 		newest: func() *cluster.State { return c.Store.State() },
 	}
 }
 
 // Wake says that the lease has begun, or covers other services.
-func (k *Controller) Wake() { protocol.Signal(k.posts.wake) }
+func (c *Controller) Wake() { protocol.Signal(c.table.wake) }

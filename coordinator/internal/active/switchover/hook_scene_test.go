@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	startLimit    = time.Minute
-	scenePatience = 4 * time.Second
+	startLimit     = time.Minute
+	sceneStopDelay = 4 * time.Second
 )
 
 // A hookScene is the post db of a roleCase with role_by: hook. The test plays the applier, the hook and the checks.
 type hookScene struct {
-	*roleTeller
+	*hookRunner
 	t         *testing.T
 	node      *Controller
 	verdicts  fixedVerdicts
@@ -42,8 +42,8 @@ func withHook(t *testing.T, name string, more steps, test func(*hookScene)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := append(steps{byHook, allPorts}, more...).build(t)
 			s := &hookScene{t: t, node: c.node, verdicts: fixedVerdicts{"db": serverPasses}}
-			s.roleTeller = &roleTeller{Controller: c.node, service: "db", post: c.node.posts.post("db")}
-			s.post.place = place{holds: true, allowed: true, watched: true, claimed: c.claim, patience: scenePatience}
+			s.hookRunner = &hookRunner{Controller: c.node, service: "db", role: c.node.table.get("db")}
+			s.role.kernelState = kernelState{hasVIP: true, allowed: true, hookStartsServer: true, claimed: c.claim, stopDelay: sceneStopDelay}
 			s.Readiness = newReadiness(c.applier.store, readiness.Config{Health: s.verdicts})
 			s.Lease = countedLease{&s.renewals}
 			c.node.OnRole(hookFunc(s.onRole), s.Store.State)
@@ -66,7 +66,7 @@ func (s *hookScene) settle() (polls bool) {
 }
 
 func (s *hookScene) become(active bool) {
-	s.post.set(active)
+	s.role.setActive(active)
 	s.settle()
 }
 

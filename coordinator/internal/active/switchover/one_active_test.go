@@ -55,9 +55,9 @@ func (all steps) build(t *testing.T) *roleCase {
 	return c
 }
 
-func (c *roleCase) turn() turn {
-	return turn{
-		state: c.state, node: "a", opened: Installed{Index: 5},
+func (c *roleCase) input() applyInput {
+	return applyInput{
+		state: c.state, node: "a", installed: Installed{Index: 5},
 		leased: true, fenced: c.applier.Fenced, ready: c.node.Readiness,
 	}
 }
@@ -82,8 +82,8 @@ func claims(c *roleCase)    { c.claim, c.db.QuorumLoss = true, cluster.QuorumLos
 func claimsWeb(c *roleCase) { c.claim = true }
 func logMoves(c *roleCase)  { c.state.Index++ }
 func noQuorum(c *roleCase)  { c.applier.noQuorum = true }
-func resigned(c *roleCase)  { c.node.posts.resigned = true }
-func hasPost(c *roleCase)   { c.node.posts.post("db") }
+func resigned(c *roleCase)  { c.node.table.resigned = true }
+func hasEntry(c *roleCase)  { c.node.table.get("db") }
 func noLink(c *roleCase)    { c.self.NotReady = map[string]string{"db": "interface eth1 has no carrier"} }
 func failsCheck(c *roleCase) {
 	c.self.NotReady, c.self.FallbackReady = map[string]string{"db": "read only"}, map[string]bool{"db": false}
@@ -106,7 +106,7 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 		"a demoted owner":                    {steps{byDatabase, dbFails}, false, false},
 		"the hook's owner fails":             {steps{byHook, dbFails}, true, true},
 		"the hook's follower fails":          {steps{byHook, peerOwns, adminFails}, true, true},
-		"the peer's grace runs":              {steps{byHook, peerOwns, longGrace, hasPost}, false, false},
+		"the peer's grace runs":              {steps{byHook, peerOwns, longGrace, hasEntry}, false, false},
 		"an owner waits for no grace":        {steps{byDatabase, longGrace}, true, true},
 		"the peer was dead before the claim": {steps{byHook, peerOwns, peerDead}, true, true},
 		"the log lacks the claim":            {steps{byHook, peerOwns, logMoves}, true, true},
@@ -125,7 +125,7 @@ func TestWhenAClaimTakesARoleO4O7O8O9(t *testing.T) {
 	}
 }
 
-func TestWhenAPostOpensAndClosesO2O10R6(t *testing.T) {
+func TestWhenARoleOpensAndClosesO2O10R6(t *testing.T) {
 	type outcome struct {
 		stage         stage
 		open, address bool
@@ -163,52 +163,52 @@ func TestWhenAPostOpensAndClosesO2O10R6(t *testing.T) {
 		"the peer had the role between":   {serving, true, steps{byHook, wasDead, movedBack}, resets},
 	} {
 		built := c.steps.build(t)
-		posts := &built.node.posts
-		posts.post("db").place = place{stage: c.was, holds: c.was == serving}
+		table := &built.node.table
+		table.get("db").kernelState = kernelState{stage: c.was, hasVIP: c.was == serving}
 		db := spec.Service{Name: "db", Single: true}
 		if c.owns {
 			db.Own = hashmode.Range(0, 0)
 		}
 		web := spec.Service{Name: "web", Own: hashmode.Range(0, 3)}
-		rs, done := posts.over(spec.Ruleset{Claim: built.claim, Services: []spec.Service{db, web}}, built.turn())
+		rs, done := table.over(spec.Ruleset{Claim: built.claim, Services: []spec.Service{db, web}}, built.input())
 		done()
 		db = rs.Services[0]
-		expect(t, name, outcome{posts.all["db"].stage, !db.Own.Empty(), !db.Absent}, c.want)
+		expect(t, name, outcome{table.all["db"].stage, !db.Own.Empty(), !db.Absent}, c.want)
 		expect(t, name+": answers ARP", db.Relay.Entry, c.want == serves)
 		expect(t, name+": another service", rs.Services[1], web)
 	}
 }
 
-func TestANewPostResetsBeforeItOpensO2(t *testing.T) {
-	returns := func(c *roleCase) { c.node.posts.post("db").stage = idle }
+func TestANewRoleResetsBeforeItOpensO2(t *testing.T) {
+	returns := func(c *roleCase) { c.node.table.get("db").stage = idle }
 	for name, steps := range map[string]steps{"a new service": nil, "one that was removed": {returns}} {
 		built := steps.build(t)
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
-		rs, _ := built.node.posts.over(spec.Ruleset{Services: []spec.Service{db}}, built.turn())
+		rs, _ := built.node.table.over(spec.Ruleset{Services: []spec.Service{db}}, built.input())
 		expect(t, name+" is closed", rs.Services[0].Own.Empty(), true)
 	}
 }
 
 func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
-	now := steps{byHook, givenAway}.build(t).turn()
-	expect(t, "a former owner", now.next(place{}, "db", false, false).former, 9)
-	expect(t, "a claimant", now.next(place{}, "db", true, true).former, 0)
-	follower := now.next(place{}, "admin", false, false)
-	expect(t, "no former owner", follower.former, 0)
-	expect(t, "it follows the hook's server", follower.watched && follower.follows, true)
+	now := steps{byHook, givenAway}.build(t).input()
+	expect(t, "a former owner", now.next(kernelState{}, "db", false, false).formerOwnerAt, 9)
+	expect(t, "a claimant", now.next(kernelState{}, "db", true, true).formerOwnerAt, 0)
+	follower := now.next(kernelState{}, "admin", false, false)
+	expect(t, "no former owner", follower.formerOwnerAt, 0)
+	expect(t, "it follows the hook's server", follower.hookStartsServer && follower.follows, true)
 
 	for name, c := range map[string]struct {
-		change  func(*post)
+		change  func(*serviceRole)
 		stopped bool
 	}{
-		"the hook has ended":      {func(*post) {}, true},
-		"connections may be left": {func(p *post) { p.stage = released }, false},
-		"it is active":            {func(p *post) { p.role.active, p.told.active = true, true }, false},
-		"its server runs on":      {func(p *post) { p.lapsed = time.Now() }, false},
-		"the hook is due":         {func(p *post) { p.role.turn++ }, false},
-		"the move is forced":      {func(p *post) { p.role.turn, p.waived = 1, true }, true},
+		"the hook has ended":      {func(*serviceRole) {}, true},
+		"connections may be left": {func(p *serviceRole) { p.stage = released }, false},
+		"it is active":            {func(p *serviceRole) { p.target.active, p.reached.active = true, true }, false},
+		"its server runs on":      {func(p *serviceRole) { p.leaseLostAt = time.Now() }, false},
+		"the hook is due":         {func(p *serviceRole) { p.target.generation++ }, false},
+		"the move is forced":      {func(p *serviceRole) { p.target.generation, p.stopWaived = 1, true }, true},
 	} {
-		p := &post{place: place{stage: idle}}
+		p := &serviceRole{kernelState: kernelState{stage: idle}}
 		c.change(p)
 		expect(t, name, p.stopped(), c.stopped)
 	}
@@ -226,14 +226,14 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 		"a reset is done":  {reset, steps{withSurvive}, released},
 	} {
 		built := c.steps.build(t)
-		posts := &built.node.posts
-		post := posts.post("db")
+		table := &built.node.table
+		p := table.get("db")
 		apply := func(was stage) stage {
-			post.place = place{stage: was}
+			p.kernelState = kernelState{stage: was}
 			db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
-			_, done := posts.over(spec.Ruleset{Services: []spec.Service{db}}, built.turn())
+			_, done := table.over(spec.Ruleset{Services: []spec.Service{db}}, built.input())
 			done()
-			return post.stage
+			return p.stage
 		}
 		built.node.CutRoles(time.Hour)
 		expect(t, name, apply(c.was), c.want)
@@ -243,29 +243,29 @@ func TestWhichRolesALapseCutsO11(t *testing.T) {
 
 func TestOnlyTheNamedRoleIsCutO11(t *testing.T) {
 	node := steps{withSurvive}.build(t).node
-	post := node.posts.post("db")
+	p := node.table.get("db")
 	node.CutRole("mail")
-	expect(t, "cut for another service", post.outdated, false)
+	expect(t, "cut for another service", p.outdated, false)
 	node.CutRole("db")
-	expect(t, "cut", post.outdated, true)
+	expect(t, "cut", p.outdated, true)
 }
 
 func TestAClaimRemembersThatItHasServedO11(t *testing.T) {
 	built := steps{withSurvive}.build(t)
-	posts := &built.node.posts
+	table := &built.node.table
 	for _, c := range []struct {
 		name   string
-		now    place
+		now    kernelState
 		served bool
 	}{
-		{"open by the map", place{stage: serving, holds: true}, false},
-		{"closed in a claim", place{stage: closed, holds: true, claimed: true}, false},
-		{"open without the address", place{stage: serving, claimed: true}, false},
-		{"open in the claim", place{stage: serving, holds: true, claimed: true}, true},
-		{"closed since", place{stage: closed, claimed: true}, true},
-		{"the claim is over", place{stage: closed}, false},
+		{"open by the map", kernelState{stage: serving, hasVIP: true}, false},
+		{"closed in a claim", kernelState{stage: closed, hasVIP: true, claimed: true}, false},
+		{"open without the address", kernelState{stage: serving, claimed: true}, false},
+		{"open in the claim", kernelState{stage: serving, hasVIP: true, claimed: true}, true},
+		{"closed since", kernelState{stage: closed, claimed: true}, true},
+		{"the claim is over", kernelState{stage: closed}, false},
 	} {
-		posts.enter(map[string]place{"db": c.now}, built.turn())
-		expect(t, c.name, posts.post("db").servedByClaim, c.served)
+		table.record(map[string]kernelState{"db": c.now}, built.input())
+		expect(t, c.name, table.get("db").servedByClaim, c.served)
 	}
 }

@@ -19,48 +19,48 @@ type predecessor struct {
 }
 
 // predecessor returns the one of a service's role. was is that of the last turn.
-func (t turn) predecessor(service string, was predecessor) predecessor {
-	lead := t.state.Lead(service)
+func (in applyInput) predecessor(service string, was predecessor) predecessor {
+	lead := in.state.Lead(service)
 	slot := lead.Map.At(0)
 	switch {
-	case lead.RoleBy != cluster.RoleByHook, lead.Grace <= 0, slot.Owner != t.node:
+	case lead.RoleBy != cluster.RoleByHook, lead.Grace <= 0, slot.Owner != in.node:
 		return predecessor{}
 	case len(slot.FormerOwners) > 0:
 		return predecessor{slot.FormerOwners[0], slot.MovedAt}
-	case t.state.Nodes[was.node].Changed > slot.MovedAt: // it has died since
+	case in.state.Nodes[was.node].Changed > slot.MovedAt: // it has died since
 		return was
 	}
 	return predecessor{}
 }
 
 // awaitPredecessor asks until the post waits for another one or none, the server has stopped, or the grace is over.
-func (k *Controller) awaitPredecessor(ctx context.Context, service string, p *post, awaited predecessor) {
-	ps := &k.posts
+func (c *Controller) awaitPredecessor(ctx context.Context, service string, r *serviceRole, awaited predecessor) {
+	table := &c.table
 	heard := time.Now()
-	for protocol.Pause(ctx, k.Timing.Renew) {
-		lead := k.Applier.Served().Lead(service)
-		stopped, err := k.askStopped(ctx, awaited.node, lead.Name)
+	for protocol.Pause(ctx, c.Timing.Renew) {
+		lead := c.Applier.Served().Lead(service)
+		stopped, err := c.askStopped(ctx, awaited.node, lead.Name)
 		if err == nil {
 			heard = time.Now()
 		}
-		over := stopped || time.Since(heard) >= lead.Grace+k.Timing.Lease
-		ps.mu.Lock()
+		over := stopped || time.Since(heard) >= lead.Grace+c.Timing.Lease
+		table.mu.Lock()
 		if over {
-			p.succeeded = awaited
+			r.waitedOut = awaited
 		}
-		waits := p.waitsFor(p.place) && p.predecessor == awaited
-		ps.mu.Unlock()
+		waits := r.waitsFor(r.kernelState) && r.predecessor == awaited
+		table.mu.Unlock()
 		if !waits {
-			k.Applier.Reapply()
+			c.Applier.Reapply()
 			return
 		}
 	}
 }
 
-func (k *Controller) askStopped(ctx context.Context, node, service string) (stopped bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, k.Timing.Lease/2)
+func (c *Controller) askStopped(ctx context.Context, node, service string) (stopped bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timing.Lease/2)
 	defer cancel()
-	err = k.Peers.Call(ctx, k.Applier.Served().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
+	err = c.Peers.Call(ctx, c.Applier.Served().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
 	if errors.Is(err, protocol.ErrOldVersion) {
 		return true, nil // only the log can tell
 	}
@@ -68,20 +68,20 @@ func (k *Controller) askStopped(ctx context.Context, node, service string) (stop
 }
 
 // waitsFor reports whether the post must not open in that place. The caller holds the lock.
-func (p *post) waitsFor(at place) bool {
-	return at.predecessor != predecessor{} && at.predecessor != p.succeeded
+func (r *serviceRole) waitsFor(at kernelState) bool {
+	return at.predecessor != predecessor{} && at.predecessor != r.waitedOut
 }
 
 // ServerStopped answers protocol.PathServerStopped.
-func (n *Controller) ServerStopped(_ context.Context, service string) (bool, error) {
-	ps := &n.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	p := ps.all[service]
-	if p == nil || p.role.turn == 0 || p.role.active {
+func (c *Controller) ServerStopped(_ context.Context, service string) (bool, error) {
+	table := &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	r := table.all[service]
+	if r == nil || r.target.generation == 0 || r.target.active {
 		return false, errNotStopping
 	}
-	return p.told == p.role || p.waived, nil
+	return r.reached == r.target || r.stopWaived, nil
 }
 
 // errNotStopping counts as silence. A node that does not follow the map must not hold its successor up for ever.

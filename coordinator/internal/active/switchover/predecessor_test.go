@@ -27,17 +27,17 @@ func TestWhoseServerANewOwnerWaitsForO9(t *testing.T) {
 		"no hook stops the server":  {steps{byDatabase, longGrace, peerStops}, none, none},
 		"another node is the owner": {steps{byHook, longGrace, givenAway}, none, none},
 	} {
-		now := c.steps.build(t).turn()
+		now := c.steps.build(t).input()
 		expect(t, name, now.predecessor("db", c.was), c.want)
 		expect(t, name+": a follower", now.predecessor("admin", c.was), c.want)
 	}
 }
 
-func TestAPostOpensOnlyAfterItsPredecessorO9(t *testing.T) {
+func TestARoleOpensOnlyAfterItsPredecessorO9(t *testing.T) {
 	b, earlier := predecessor{"b", 5}, predecessor{"b", 3}
 	for name, c := range map[string]struct {
 		was                stage
-		awaited, succeeded predecessor
+		awaited, waitedOut predecessor
 		want               stage
 	}{
 		"it waits":          {idle, b, earlier, idle},
@@ -46,11 +46,11 @@ func TestAPostOpensOnlyAfterItsPredecessorO9(t *testing.T) {
 		"it is open by now": {serving, b, earlier, serving},
 	} {
 		built := steps{byHook, longGrace, peerDiedSince}.build(t)
-		posts := &built.node.posts
-		p := posts.post("db")
-		p.place, p.succeeded = place{stage: c.was, predecessor: c.awaited}, c.succeeded
+		table := &built.node.table
+		p := table.get("db")
+		p.kernelState, p.waitedOut = kernelState{stage: c.was, predecessor: c.awaited}, c.waitedOut
 		db := spec.Service{Name: "db", Single: true, Own: hashmode.Range(0, 0)}
-		_, done := posts.over(spec.Ruleset{Services: []spec.Service{db}}, built.turn())
+		_, done := table.over(spec.Ruleset{Services: []spec.Service{db}}, built.input())
 		done()
 		expect(t, name, p.stage, c.want)
 	}
@@ -79,42 +79,42 @@ func TestHowLongAPredecessorIsAskedO9(t *testing.T) {
 	} {
 		withHook(t, name, steps{withGrace}, func(s *hookScene) {
 			s.Timing = protocol.Timing{Lease: lease, Renew: renew}
-			s.post.predecessor = predecessor{"b", 5}
+			s.role.predecessor = predecessor{"b", 5}
 			change := time.Now().Add(stopsFor)
 			s.Peers = stoppingPeer(func() (bool, error) {
 				if !time.Now().After(change) {
 					return false, nil
 				}
 				if c.moves {
-					s.post.predecessor.movedAt++
+					s.role.predecessor.movedAt++
 				}
 				return c.stopped, c.err
 			})
 			ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 			defer cancel()
-			s.awaitPredecessor(ctx, "db", s.post, s.post.predecessor)
+			s.awaitPredecessor(ctx, "db", s.role, s.role.predecessor)
 			expect(s.t, "asks on for", time.Since(change), c.want)
-			expect(s.t, "still waits", s.post.waitsFor(s.post.place), c.moves)
+			expect(s.t, "still waits", s.role.waitsFor(s.role.kernelState), c.moves)
 		})
 	}
 }
 
 func TestWhatAPredecessorAnswersO9R8(t *testing.T) {
-	isActive, standby := duty{true, 1}, duty{false, 2}
+	isActive, standby := hookRole{true, 1}, hookRole{false, 2}
 	for name, c := range map[string]struct {
-		post    *post
+		role    *serviceRole
 		stopped bool
 		err     error
 	}{
 		"its agent starts":      {nil, false, errNotStopping},
-		"its role is not known": {&post{}, false, errNotStopping},
-		"it lacks the map":      {&post{role: isActive, told: isActive}, false, errNotStopping},
-		"its hook runs":         {&post{role: standby, told: isActive}, false, nil},
-		"that has ended":        {&post{role: standby, told: standby}, true, nil},
-		"the move is forced":    {&post{role: standby, server: server{waived: true}}, true, nil},
+		"its role is not known": {&serviceRole{}, false, errNotStopping},
+		"it lacks the map":      {&serviceRole{target: isActive, reached: isActive}, false, errNotStopping},
+		"its hook runs":         {&serviceRole{target: standby, reached: isActive}, false, nil},
+		"that has ended":        {&serviceRole{target: standby, reached: standby}, true, nil},
+		"the move is forced":    {&serviceRole{target: standby, serverState: serverState{stopWaived: true}}, true, nil},
 	} {
 		node := steps{}.build(t).node
-		node.posts.all["db"] = c.post
+		node.table.all["db"] = c.role
 		stopped, err := node.ServerStopped(t.Context(), "db")
 		expect(t, name, stopped, c.stopped)
 		expect(t, name+": error", err, c.err)

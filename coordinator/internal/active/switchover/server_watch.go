@@ -12,8 +12,8 @@ import (
 // The active node watches the server that its hook has started, and gives the role away if another node may do
 // better (rule R7).
 
-// A serverCase is what is known of that server.
-type serverCase struct {
+// A serverFacts is what is known of that server.
+type serverFacts struct {
 	check   health.Verdict
 	listens bool // at the service's port
 	passed  bool // since its start
@@ -31,7 +31,7 @@ const (
 	giveUpServer
 )
 
-func (c serverCase) action() serverAction {
+func (c serverFacts) action() serverAction {
 	switch {
 	case c.check.State == health.Passing:
 		return keepServer
@@ -46,63 +46,63 @@ func (c serverCase) action() serverAction {
 }
 
 // watch judges a server that should run.
-func (t *roleTeller) watch(p post) {
-	t.setChecks(p.holds) // a check may need the virtual IP
-	if !p.holds {
+func (h *hookRunner) watch(r serviceRole) {
+	h.setChecks(r.hasVIP) // a check may need the virtual IP
+	if !r.hasVIP {
 		return
 	}
-	c := serverCase{passed: t.passed[t.service], late: t.hook == nil || time.Since(t.started) >= t.hook.Limit(t.service)}
-	c.check, _ = t.Readiness.Server(t.service)
-	c.listens = t.Readiness.Listens(t.service, c.check)
-	c.standbys, c.untried = t.countStandbys()
-	fails := ""
+	c := serverFacts{passed: h.passed[h.service], late: h.hook == nil || time.Since(h.started) >= h.hook.Limit(h.service)}
+	c.check, _ = h.Readiness.Server(h.service)
+	c.listens = h.Readiness.Listens(h.service, c.check)
+	c.standbys, c.untried = h.countStandbys()
+	failure := ""
 	switch c.action() {
 	case awaitServer:
 		return
 	case giveUpServer:
-		t.giveUp(cause.ServerText + c.check.Reason)
+		h.giveUp(cause.ServerText + c.check.Reason)
 		return
 	case warnOfServer:
-		fails = c.check.Reason
+		failure = c.check.Reason
 	case keepServer:
-		t.passed[t.service] = true
-		t.Readiness.SetRoleFailed(t.service, false)
-		t.Readiness.SetStartFailed(t.service, false)
+		h.passed[h.service] = true
+		h.Readiness.SetRoleFailed(h.service, false)
+		h.Readiness.SetStartFailed(h.service, false)
 	}
-	t.edit(func(p *post) { p.up, p.fails = true, fails })
-	t.watchFollowers(c.standbys)
+	h.edit(func(r *serviceRole) { r.up, r.checkFailure = true, failure })
+	h.watchFollowers(c.standbys)
 }
 
 // watchFollowers judges the further addresses. One that has never passed here only warns: the next node would have
 // the same fault.
-func (t *roleTeller) watchFollowers(standbys int) {
-	for _, name := range t.Applier.Served().Group(t.service)[1:] {
-		v, checked := t.Readiness.Follower(name)
-		t.passed[name] = checked && (t.passed[name] || v.State == health.Passing)
-		if v.State == health.Failing && t.passed[name] && standbys > 0 {
-			t.giveUp(cause.ServerText + v.Reason)
+func (h *hookRunner) watchFollowers(standbys int) {
+	for _, name := range h.Applier.Served().Group(h.service)[1:] {
+		v, checked := h.Readiness.Follower(name)
+		h.passed[name] = checked && (h.passed[name] || v.State == health.Passing)
+		if v.State == health.Failing && h.passed[name] && standbys > 0 {
+			h.giveUp(cause.ServerText + v.Reason)
 			return
 		}
 	}
 }
 
-func (t *roleTeller) setChecks(on bool) {
-	if on != t.checks {
-		t.checks = on
-		t.Readiness.SetStarted(t.service, on)
+func (h *hookRunner) setChecks(on bool) {
+	if on != h.checks {
+		h.checks = on
+		h.Readiness.SetStarted(h.service, on)
 	}
 }
 
-func (t *roleTeller) countStandbys() (standbys, untried int) {
-	st, ps := t.Store.State(), &t.posts
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
+func (h *hookRunner) countStandbys() (standbys, untried int) {
+	st, table := h.Store.State(), &h.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
 	for name, n := range st.Nodes {
-		if name == t.Node || t.post.claimed || !n.Serves(t.service) {
+		if name == h.Node || h.role.claimed || !n.Serves(h.service) {
 			continue
 		}
 		standbys++
-		if !t.post.failedOn[name] {
+		if !h.role.failedOn[name] {
 			untried++
 		}
 	}
@@ -111,40 +111,40 @@ func (t *roleTeller) countStandbys() (standbys, untried int) {
 
 // noteFailures keeps which nodes have given the role up. The log has that only during their hold-down. The caller holds
 // the lock.
-func (p *post) noteFailures(service string, t turn) {
-	delete(p.failedOn, active.Node(t.state, service))
-	for name, n := range t.state.Nodes {
+func (r *serviceRole) noteFailures(service string, in applyInput) {
+	delete(r.failedOn, active.Node(in.state, service))
+	for name, n := range in.state.Nodes {
 		if n.Cause(service) == cause.Role {
-			p.failedOn[name] = true
+			r.failedOn[name] = true
 		}
 	}
 }
 
 // giveUp has the node wait, so that another one tries (rule R5).
-func (t *roleTeller) giveUp(why string) {
-	t.Readiness.SetStartFailed(t.service, !t.passed[t.service])
-	t.started, t.unbar = time.Time{}, time.After(t.Readiness.HoldDown(t.service, cause.Role, why, false))
-	t.Applier.Reapply()
+func (h *hookRunner) giveUp(why string) {
+	h.Readiness.SetStartFailed(h.service, !h.passed[h.service])
+	h.started, h.holdDownEnds = time.Time{}, time.After(h.Readiness.HoldDown(h.service, cause.Role, why, false))
+	h.Applier.Reapply()
 }
 
 // Warnings name the servers that stay active although they fail, and those that run beside the active one.
-func (n *Controller) Warnings() (all []warning.Warning) {
-	st := n.Store.State()
-	for name, p := range n.posts.snapshot() {
+func (c *Controller) Warnings() (all []warning.Warning) {
+	st := c.Store.State()
+	for name, r := range c.table.snapshot() {
 		var own health.Verdict
-		if p.follows { // this reads all verdicts, at each renewal
-			own, _ = n.Readiness.Follower(name)
+		if r.follows { // this reads all verdicts, at each renewal
+			own, _ = c.Readiness.Follower(name)
 		}
 		if own.State == health.Failing {
-			p.fails = own.Reason
+			r.checkFailure = own.Reason
 		}
-		if p.fails != "" {
-			all = append(all, warning.FallbackOnly.Of(name, "its server for %s fails its check, and stays active: %s", name, p.fails))
+		if r.checkFailure != "" {
+			all = append(all, warning.FallbackOnly.Of(name, "its server for %s fails its check, and stays active: %s", name, r.checkFailure))
 		}
-		hasServer := p.watched && !p.follows
-		mayRun := p.told.active || p.stopFails
-		stops := hasServer && mayRun && !p.role.active
-		if next := active.Node(st, name); stops && next != "" && next != n.Node {
+		hasServer := r.hookStartsServer && !r.follows
+		mayRun := r.reached.active || r.stopFails
+		stops := hasServer && mayRun && !r.target.active
+		if next := active.Node(st, name); stops && next != "" && next != c.Node {
 			all = append(all, warning.StopPending.Of(name, "its server for %s has not stopped, and %s has the role", name, next))
 		}
 	}

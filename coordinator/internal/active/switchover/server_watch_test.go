@@ -23,18 +23,18 @@ var (
 
 func TestWhenAServerGivesTheRoleAwayR7(t *testing.T) {
 	for name, c := range map[string]struct {
-		server serverCase
+		server serverFacts
 		want   serverAction
 	}{
-		"it passes":                        {serverCase{check: serverPasses}, keepServer},
-		"its check has no result":          {serverCase{passed: true, late: true}, awaitServer},
-		"it starts":                        {serverCase{check: serverDead}, awaitServer},
-		"it never comes up":                {serverCase{check: serverDead, late: true}, giveUpServer},
-		"it dies after a pass":             {serverCase{check: serverDead, passed: true}, giveUpServer},
-		"it answers, and has no standby":   {serverCase{check: serverSick, passed: true}, warnOfServer},
-		"it has passed, and has one":       {serverCase{check: serverSick, listens: true, passed: true, standbys: 1}, giveUpServer},
-		"it never passes, like all others": {serverCase{check: serverSick, listens: true, late: true, standbys: 1}, warnOfServer},
-		"one standby has not tried":        {serverCase{check: serverSick, listens: true, late: true, standbys: 2, untried: 1}, giveUpServer},
+		"it passes":                        {serverFacts{check: serverPasses}, keepServer},
+		"its check has no result":          {serverFacts{passed: true, late: true}, awaitServer},
+		"it starts":                        {serverFacts{check: serverDead}, awaitServer},
+		"it never comes up":                {serverFacts{check: serverDead, late: true}, giveUpServer},
+		"it dies after a pass":             {serverFacts{check: serverDead, passed: true}, giveUpServer},
+		"it answers, and has no standby":   {serverFacts{check: serverSick, passed: true}, warnOfServer},
+		"it has passed, and has one":       {serverFacts{check: serverSick, listens: true, passed: true, standbys: 1}, giveUpServer},
+		"it never passes, like all others": {serverFacts{check: serverSick, listens: true, late: true, standbys: 1}, warnOfServer},
+		"one standby has not tried":        {serverFacts{check: serverSick, listens: true, late: true, standbys: 2, untried: 1}, giveUpServer},
 	} {
 		expect(t, name, c.server.action(), c.want)
 	}
@@ -76,7 +76,7 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 	})
 	withHook(t, "the node has no address", nil, func(s *hookScene) {
 		s.become(true)
-		s.post.holds = false
+		s.role.hasVIP = false
 		s.check("db", serverDead)
 		expect(s.t, "given up", s.gaveUp(), false)
 		expect(s.t, "the checks run", s.checks, false)
@@ -132,7 +132,7 @@ func TestAFaultThatNoStandbyWouldMendOnlyWarnsR7(t *testing.T) {
 	} {
 		withHook(t, name, c.now, func(s *hookScene) {
 			for _, state := range c.past {
-				s.post.noteFailures("db", state.build(s.t).turn())
+				s.role.noteFailures("db", state.build(s.t).input())
 			}
 			s.check("db", serverSick)
 			s.become(true)
@@ -156,7 +156,7 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 		"and there is no standby": {steps{peerDead}, results{serverPasses, serverDead}, false, true},
 	} {
 		withHook(t, name, c.steps, func(s *hookScene) {
-			s.posts.post("admin").follows = true
+			s.table.get("admin").follows = true
 			s.become(true)
 			for _, v := range c.results {
 				s.check("admin", v)
@@ -176,24 +176,24 @@ func TestAFollowerThatHasNeverPassedOnlyWarnsO10(t *testing.T) {
 }
 
 func TestTheStatusWarnsUntilTheOldServerHasStoppedR8(t *testing.T) {
-	nothing := func(*post) {}
+	nothing := func(*serviceRole) {}
 	for name, c := range map[string]struct {
 		steps  steps
-		change func(*post)
+		change func(*serviceRole)
 		warns  bool
 	}{
 		"the hook runs":             {steps{peerOwns}, nothing, true},
-		"it has ended":              {steps{peerOwns}, func(p *post) { p.told = p.role }, false},
-		"it fails for a new agent":  {steps{peerOwns}, func(p *post) { p.told, p.stopFails = duty{}, true }, true},
-		"it stops no server":        {steps{peerOwns}, func(p *post) { p.watched = false }, false},
-		"a following address":       {steps{peerOwns}, func(p *post) { p.follows = true }, false},
-		"the kernel lacks the map":  {steps{peerOwns}, func(p *post) { p.role = p.told }, false},
+		"it has ended":              {steps{peerOwns}, func(p *serviceRole) { p.reached = p.target }, false},
+		"it fails for a new agent":  {steps{peerOwns}, func(p *serviceRole) { p.reached, p.stopFails = hookRole{}, true }, true},
+		"it stops no server":        {steps{peerOwns}, func(p *serviceRole) { p.hookStartsServer = false }, false},
+		"a following address":       {steps{peerOwns}, func(p *serviceRole) { p.follows = true }, false},
+		"the kernel lacks the map":  {steps{peerOwns}, func(p *serviceRole) { p.target = p.reached }, false},
 		"the next node waits":       {steps{givenAway}, nothing, false},
 		"this node is the next one": {nil, nothing, false},
 	} {
 		node := c.steps.build(t).node
-		p := node.posts.post("db")
-		p.watched, p.told, p.role = true, duty{true, 1}, duty{false, 2}
+		p := node.table.get("db")
+		p.hookStartsServer, p.reached, p.target = true, hookRole{true, 1}, hookRole{false, 2}
 		c.change(p)
 		expect(t, name, warns(node, warning.StopPending, "db"), c.warns)
 	}

@@ -40,13 +40,13 @@ func TestAPlannedMoveWaitsUntilTheHookHasStoppedTheServerR4(t *testing.T) {
 			}
 			return c.succeeds
 		}), nil)
-		p := &post{place: place{stage: idle, allowed: true}, told: duty{true, 1}, role: duty{false, 2}}
-		p.waived = c.forced
+		p := &serviceRole{kernelState: kernelState{stage: idle, allowed: true}, reached: hookRole{true, 1}, target: hookRole{false, 2}}
+		p.stopWaived = c.forced
 		if !c.noRoleBy {
-			p.patience = time.Second
+			p.stopDelay = time.Second
 		}
-		teller := roleTeller{Controller: node, service: "db", post: p}
-		teller.stop(ctx, *p)
+		runner := hookRunner{Controller: node, service: "db", role: p}
+		runner.stop(ctx, *p)
 		cancel()
 		expect(t, name, p.stopped(), c.stopped)
 	}
@@ -68,41 +68,41 @@ func TestHowLongAServerRunsWithoutALeaseR6(t *testing.T) {
 			st.Nodes[string(node)] = cluster.Node{}
 		}
 		v := cluster.Service{Definition: cluster.Definition{RoleBy: c.roleBy, Grace: c.grace}}
-		expect(t, name, patienceFor(st, v, 2*s), c.want)
+		expect(t, name, stopDelayFor(st, v, 2*s), c.want)
 	}
 }
 
 func TestAServerStopsWhenItsLeaseStaysAwayR6(t *testing.T) {
 	withHook(t, "the loop", nil, func(s *hookScene) {
-		s.post.set(true)
-		s.post.lapse()
+		s.role.setActive(true)
+		s.role.loseLease()
 		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 		defer cancel()
-		go s.tellRoles(ctx, "db", s.post)
-		time.Sleep(scenePatience - ServerPoll)
+		go s.runHook(ctx, "db", s.role)
+		time.Sleep(sceneStopDelay - ServerPoll)
 		synctest.Wait()
-		expect(s.t, "stopped early", s.posts.snapshot()["db"].told, duty{true, 1})
+		expect(s.t, "stopped early", s.table.snapshot()["db"].reached, hookRole{true, 1})
 		time.Sleep(ServerPoll)
 		synctest.Wait()
 		s.wantRuns("in the end", "active standby")
 	})
 }
 
-func TestATellerPollsOnlyWhileTimeMattersR6R7R8(t *testing.T) {
-	for name, c := range map[string]struct{ active, watched, lapsed, polls bool }{
-		"the hook's server":  {active: true, watched: true, polls: true},
+func TestAHookRunnerPollsOnlyWhileTimeMattersR6R7R8(t *testing.T) {
+	for name, c := range map[string]struct{ active, byHook, leaseLost, polls bool }{
+		"the hook's server":  {active: true, byHook: true, polls: true},
 		"another server":     {active: true},
-		"which has no lease": {active: true, lapsed: true, polls: true},
-		"a new agent":        {watched: true},
-		"that has no lease":  {lapsed: true, polls: true},
+		"which has no lease": {active: true, leaseLost: true, polls: true},
+		"a new agent":        {byHook: true},
+		"that has no lease":  {leaseLost: true, polls: true},
 	} {
 		withHook(t, name, nil, func(s *hookScene) {
-			s.post.watched = c.watched
+			s.role.hookStartsServer = c.byHook
 			if c.active {
 				s.become(true)
 			}
-			if c.lapsed {
-				s.post.lapse()
+			if c.leaseLost {
+				s.role.loseLease()
 			}
 			expect(s.t, "polls", s.settle(), c.polls)
 		})
@@ -142,18 +142,18 @@ func TestAFailedStopIsRepeatedWithLongerPausesR8(t *testing.T) {
 }
 
 func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
-	for name, c := range map[string]struct{ hookFails, repeats, noRoleBy, serverDead, givesUp bool }{
+	for name, c := range map[string]struct{ hookFails, alreadyRuns, noRoleBy, serverDead, givesUp bool }{
 		"it succeeds":                        {},
 		"it fails":                           {hookFails: true, givesUp: true},
-		"a repetition starts a dead server":  {repeats: true, serverDead: true},
-		"a repetition fails":                 {hookFails: true, repeats: true},
-		"and so does the server":             {hookFails: true, repeats: true, serverDead: true, givesUp: true},
-		"a repetition fails without role_by": {hookFails: true, repeats: true, noRoleBy: true, givesUp: true},
+		"a repetition starts a dead server":  {alreadyRuns: true, serverDead: true},
+		"a repetition fails":                 {hookFails: true, alreadyRuns: true},
+		"and so does the server":             {hookFails: true, alreadyRuns: true, serverDead: true, givesUp: true},
+		"a repetition fails without role_by": {hookFails: true, alreadyRuns: true, noRoleBy: true, givesUp: true},
 	} {
 		withHook(t, name, nil, func(s *hookScene) {
-			s.hookFails, s.post.repeats = c.hookFails, c.repeats
+			s.hookFails, s.role.alreadyRuns = c.hookFails, c.alreadyRuns
 			if c.noRoleBy {
-				s.post.patience = 0
+				s.role.stopDelay = 0
 			}
 			if c.serverDead {
 				s.check("db", serverDead)
@@ -161,7 +161,7 @@ func TestWhenAFailedStartCostsTheRoleR5R6(t *testing.T) {
 			s.become(true)
 			s.wantRuns("once", "active")
 			expect(s.t, "given up", s.gaveUp(), c.givesUp)
-			expect(s.t, "it never came up", s.report().StartFailed, c.givesUp && !c.repeats)
+			expect(s.t, "it never came up", s.report().StartFailed, c.givesUp && !c.alreadyRuns)
 		})
 	}
 }
@@ -179,7 +179,7 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 		expect(s.t, "reported, after a pass", s.report().StartFailed, false)
 	})
 	withHook(t, "without role_by, the hook", nil, func(s *hookScene) {
-		s.post.patience = 0
+		s.role.stopDelay = 0
 		s.hookFails = true
 		s.become(true)
 		s.become(false)
@@ -193,17 +193,17 @@ func TestWhatShowsTheRepairOfAFailedStartR5R7(t *testing.T) {
 	})
 }
 
-func TestWhichPostsRunTheHookR1O10(t *testing.T) {
+func TestWhichRolesRunTheHookR1O10(t *testing.T) {
 	withHook(t, "a standby", nil, func(s *hookScene) {
 		s.become(false)
 		s.wantRuns("after the agent's start", "standby")
-		s.post.follows = true
+		s.role.follows = true
 		s.node.TellRoles()
 		s.settle()
 		s.wantRuns("as a follower", "")
 	})
 	withHook(t, "a node outside the service's nodes", nil, func(s *hookScene) {
-		s.post.allowed = false
+		s.role.allowed = false
 		s.become(false)
 		s.wantRuns("as a standby", "")
 		s.become(true)
@@ -211,7 +211,7 @@ func TestWhichPostsRunTheHookR1O10(t *testing.T) {
 		s.wantRuns("until it has a successor", "active standby")
 	})
 	withHook(t, "a following address", nil, func(s *hookScene) {
-		s.post.follows = true
+		s.role.follows = true
 		s.become(true)
 		s.check("db", serverDead)
 		expect(s.t, "it judges the server", s.gaveUp(), false)
@@ -220,7 +220,7 @@ func TestWhichPostsRunTheHookR1O10(t *testing.T) {
 	})
 	withHook(t, "an active service begins to follow", nil, func(s *hookScene) {
 		s.become(true)
-		s.post.follows = true
+		s.role.follows = true
 		s.node.TellRoles()
 		s.settle()
 		s.wantRuns("while it is active", "active")
@@ -236,7 +236,7 @@ func TestWhichPostsRunTheHookR1O10(t *testing.T) {
 	withHook(t, "one that was never started does", nil, func(s *hookScene) {
 		s.hookFails = true
 		s.become(false)
-		s.post.follows = true
+		s.role.follows = true
 		s.pass(time.Minute)
 		s.wantRuns("before that", "standby")
 	})
@@ -246,14 +246,14 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 	withHook(t, "the agent ends", nil, func(s *hookScene) {
 		ctx, cancel := context.WithCancel(s.t.Context())
 		cancel()
-		s.post.set(true)
+		s.role.setActive(true)
 		s.step(ctx)
-		expect(s.t, "told", s.post.told, duty{})
+		expect(s.t, "told", s.role.reached, hookRole{})
 		expect(s.t, "given up", s.gaveUp(), false)
 	})
 	withHook(t, "all nodes become active", nil, func(s *hookScene) {
 		s.hook = hookFunc(func(active bool) bool {
-			s.post.role = duty{}
+			s.role.target = hookRole{}
 			return s.onRole(active)
 		})
 		s.become(true)
@@ -264,12 +264,12 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 
 func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
 	node := steps{hasTaken}.build(t).node
-	own := place{patience: time.Second}
-	node.posts.all = map[string]*post{
+	own := kernelState{stopDelay: time.Second}
+	node.table.all = map[string]*serviceRole{
 		"no role_by": {},
-		"follower":   {place: place{patience: time.Second, follows: true}},
-		"inherited":  {place: own, server: server{repeats: true}},
-		"stopping":   {place: own, server: server{up: true}},
+		"follower":   {kernelState: kernelState{stopDelay: time.Second, follows: true}},
+		"inherited":  {kernelState: own, serverState: serverState{alreadyRuns: true}},
+		"stopping":   {kernelState: own, serverState: serverState{up: true}},
 	}
 	want := map[string]protocol.Role{"db": {Claimed: true}, "inherited": {}, "stopping": {Pending: true}}
 	expect(t, "roles", node.Roles(), want)
@@ -278,21 +278,21 @@ func TestWhichRolesTheLeaderIsToldR2R7O12(t *testing.T) {
 func TestAForcedMoveWaitsForNoStopR8(t *testing.T) {
 	for _, active := range []bool{false, true} {
 		node := steps{byHook}.build(t).node
-		p := node.posts.post("admin")
-		p.role.active, p.predecessor = active, predecessor{"b", 5}
+		p := node.table.get("admin")
+		p.target.active, p.predecessor = active, predecessor{"b", 5}
 		node.WaiveStop("db")
-		expect(t, "its own stop is waived", p.waived, !active)
-		expect(t, "it waits for its predecessor", p.waitsFor(p.place), active)
+		expect(t, "its own stop is waived", p.stopWaived, !active)
+		expect(t, "it waits for its predecessor", p.waitsFor(p.kernelState), active)
 	}
 }
 
 func TestAStopIsNewsForTheLeaderOnlyWithRoleByR7(t *testing.T) {
-	for name, patience := range map[string]time.Duration{"role_by stays": scenePatience, "it is removed": 0} {
+	for name, stopDelay := range map[string]time.Duration{"role_by stays": sceneStopDelay, "it is removed": 0} {
 		withHook(t, name, nil, func(s *hookScene) {
 			s.become(true)
-			s.post.patience, s.renewals = patience, 0
+			s.role.stopDelay, s.renewals = stopDelay, 0
 			s.become(false)
-			expect(s.t, "the leader is told", s.renewals > 0, patience > 0)
+			expect(s.t, "the leader is told", s.renewals > 0, stopDelay > 0)
 		})
 	}
 }

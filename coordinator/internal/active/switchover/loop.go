@@ -1,0 +1,172 @@
+package switchover
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"earshot/coordinator/internal/active"
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// Run gives each post its goroutines until ctx ends. It also has the applier look when the lease runs out.
+func (c *Controller) Run(ctx context.Context) error {
+	table := &c.table
+	var running sync.WaitGroup
+	defer running.Wait()
+	started := map[*serviceRole]bool{}
+	for had, known, woken := false, false, false; ; {
+		left := c.Applier.LeaseLeft()
+		if left == 0 && !known {
+			known = true
+			c.standByWithoutMap()
+		}
+		table.mu.Lock()
+		for name, r := range table.all {
+			if (left == 0 || c.Applier.Fenced(c.Store.State().Services[name])) && r.target.active { // the applier may be stuck
+				r.loseLease()
+			}
+			if !started[r] {
+				started[r] = true
+				running.Go(func() { c.runCut(ctx, name, r) })
+				running.Go(func() { c.runHook(ctx, name, r) })
+			}
+		}
+		table.mu.Unlock()
+		if (woken || had != (left > 0)) && len(started) > 0 {
+			c.Applier.Reapply()
+		}
+		var due <-chan time.Time
+		had = left > 0
+		if had && (len(started) > 0 || !known && !c.Applier.HasMap()) {
+			due = time.After(min(left, c.Timing.Lease)) // a lease may also be revoked
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-table.wake:
+			woken = true
+		case <-due:
+			woken = false
+		}
+	}
+}
+
+// standByWithoutMap is for an agent that has neither a lease nor a map. It may be cut off for long, while a server
+// that the last process started still runs.
+func (c *Controller) standByWithoutMap() {
+	if c.hook == nil || !c.hook.HasRole() || c.Applier.HasMap() {
+		return
+	}
+	st, table := c.newest(), &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	for name, v := range st.Services {
+		if v.OneActive() && v.Allows(c.Node) && table.all[name] == nil {
+			r := table.get(name)
+			r.allowed, r.follows, r.stopDelay = true, v.Follows != "", stopDelayFor(st, v, c.Timing.Lease)
+			r.loseLease()
+		}
+	}
+}
+
+// runCut resets the connections of a post that has closed, and tells the end of its drain.
+func (c *Controller) runCut(ctx context.Context, service string, r *serviceRole) {
+	table := &c.table
+	for committed := uint64(0); ; {
+		table.mu.Lock()
+		at, stopped, waits := r.kernelState, r.stopped(), r.waitsFor(r.kernelState)
+		table.mu.Unlock()
+		done := true
+		switch {
+		case at.removed:
+		case at.stage == closed || at.stage == released:
+			done = c.Applier.ResetConnections(service, at.stage == released)
+			if done {
+				table.mu.Lock()
+				if r.stage == at.stage {
+					r.stage++
+				}
+				table.mu.Unlock()
+				c.Applier.Reapply()
+				continue
+			}
+		case waits && at.stage == idle:
+			c.awaitPredecessor(ctx, service, r, at.predecessor)
+		case stopped && at.formerOwnerAt > committed:
+			done = c.Applier.EndDrain(ctx, service, at.formerOwnerAt)
+			if done {
+				committed = at.formerOwnerAt
+			}
+		}
+		var again <-chan time.Time
+		if !done {
+			again = time.After(c.Timing.Renew)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wakeCut:
+		case <-again:
+		}
+	}
+}
+
+// OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
+func (c *Controller) OnRole(hook Hook, newest func() *cluster.State) {
+	c.hook, c.newest = hook, newest
+	c.Readiness.SetHook(hook.HasRole())
+}
+
+// TellRoles has the hook run for each service again, because it is another program.
+func (c *Controller) TellRoles() {
+	c.Readiness.SetHook(c.hook.HasRole())
+	table := &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	for _, r := range table.all {
+		if r.target.generation > 0 && !r.removed {
+			r.alreadyRuns = r.alreadyRuns || r.target.active && r.reached == r.target
+			r.target.generation++
+			protocol.Signal(r.wakeHook)
+		}
+	}
+}
+
+// Resign ends the active role in all services if there is a hook, because no later process may come to run it.
+func (c *Controller) Resign() {
+	table := &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	table.resigned = c.hook != nil && c.hook.HasRole()
+	for _, r := range table.all {
+		if table.resigned && !r.leaseLostAt.IsZero() {
+			r.setActive(false)
+		}
+	}
+	c.Applier.Reapply()
+}
+
+// Resigned reports that Resign has taken effect, and the hook has ended.
+func (c *Controller) Resigned() bool {
+	table := &c.table
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	for _, r := range table.all {
+		if table.resigned && (r.target.active || r.reached != r.target && !r.stopWaived && (r.formerOwnerAt > 0 || !r.stopFails)) {
+			return false
+		}
+	}
+	return true
+}
+
+// Changing reports that this node takes part in a change of the active node. Clients wait for its end.
+func (c *Controller) Changing() bool {
+	for _, v := range c.Store.State().Services {
+		if v.OneActive() && len(v.Map.At(0).FormerOwners) > 0 && (v.Map.At(0).Owner == c.Node || active.Stops(v, c.Node)) {
+			return true
+		}
+	}
+	return false
+}
