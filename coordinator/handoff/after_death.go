@@ -75,9 +75,9 @@ func mayHaveHad(dead []string, last, now cluster.Service) (had hashmode.Set) {
 	return had
 }
 
-// mayHaveAnswered reports whether a dead node may have answered a queued packet. next is what the
+// mayHaveServed reports whether a dead node may have answered a queued packet. next is what the
 // packet would need otherwise. Nobody can tell it later: a node that comes back has forgotten its flows.
-func (a *afterDeath) mayHaveAnswered(st *cluster.State, p queuedPacket, next step, now time.Time) bool {
+func (a *afterDeath) mayHaveServed(st *cluster.State, p queuedPacket, next step, now time.Time) bool {
 	if next != stepPass && next != stepAsk || !a.buckets.has(bucketOf(p.QueuedPacket)) || now.Sub(a.since) >= spec.VerdictTimeout {
 		return false
 	}

@@ -36,7 +36,7 @@ type applier struct {
 	claimed   *cluster.State // the node answers every client by this state; nil: it follows the map
 	claimedAt time.Time
 
-	told   bool         // the kernel has last, as far as we know
+	inSync bool         // the kernel has last, as far as we know
 	last   spec.Ruleset // what the kernel was told last
 	epoch  uint64       // of the state that last is of
 	opened openBuckets  // what the kernel does
@@ -74,7 +74,7 @@ func (a *applier) openBuckets() openBuckets {
 // the kernel's map (rule P11).
 func (a *applier) apply() error {
 	if a.claimed != nil {
-		return a.answerAll()
+		return a.applyClaim()
 	}
 	st := a.Store.State()
 	replays := st.Index < min(a.claimedLog, a.Store.LastCommand()) // a leader may have cut the log
@@ -93,21 +93,21 @@ func (a *applier) apply() error {
 		}
 		a.opened.open = open
 	}
-	a.opened.answered = a.opened.answered || a.Lease.Granted()
-	return a.bring(st)
+	a.opened.hadLease = a.opened.hadLease || a.Lease.Granted()
+	return a.applyMap(st)
 }
 
-// bring has the kernel follow a state.
-func (a *applier) bring(st *cluster.State) error {
+// applyMap has the kernel follow a state.
+func (a *applier) applyMap(st *cluster.State) error {
 	known, now := a.Board.All(), time.Now()
 	protocol.Signal(a.wakeQueue) // a release may have come, for which packets wait
-	if !a.told || st.Epoch != a.epoch {
-		a.findPlaces(st)
+	if !a.inSync || st.Epoch != a.epoch {
+		a.findInterfaces(st)
 	}
 	busy, done := a.departing.kept(st, a.departing.look(st, a.Node, known, a.opened, now))
 	defer done()
-	drained := desired(a.graces.withClaimed(st), a.Node, knowledge{
-		progress: known, opened: a.opened, interfaces: a.ownInterfaces(), places: a.places.known(),
+	drained := desired(a.graces.withClaimed(st), a.Node, localFacts{
+		progress: known, opened: a.opened, interfaces: a.ownInterfaces(), foundInterfaces: a.vipInterfaces.known(),
 		macs: a.readMACs(st), entry: a.entries.look(st, a.Node, known),
 		fresh: a.newBuckets.look(st, a.Node, known, a.opened, now),
 		busy:  busy,
@@ -122,12 +122,12 @@ func (a *applier) bring(st *cluster.State) error {
 	// A map with a new index is written even if it changes nothing else: a later process has to
 	// find the index that this one has told (rule P11). Only a command that changed nothing, such as
 	// a leader's proof, writes nothing: the older index stands for the same state.
-	if a.told && st.Epoch == a.epoch {
+	if a.inSync && st.Epoch == a.epoch {
 		want.Index = a.last.Index
 	}
 	before, opened := a.last, a.opened
 	defer a.writing.Store(0) // when the map is told as applied: with many buckets, what comes between takes time
-	changes := !a.told || !reflect.DeepEqual(want, a.last)
+	changes := !a.inSync || !reflect.DeepEqual(want, a.last)
 	if changes {
 		if err := a.write(st, drained, want); err != nil {
 			return err
@@ -168,7 +168,7 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 		a.Work()
 	}
 	began := time.Now()
-	if err := a.tell(st, want); err != nil {
+	if err := a.install(st, want); err != nil {
 		return err
 	}
 	if changed == 0 { // it may have been a comparison, which reads all buckets
@@ -180,8 +180,8 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	a.cleaner.applied(drained)
 	a.noteLosses(st, drained)
 	next := openedBy(want)
-	next.answered, next.slots = a.opened.answered, a.opened.slotsIn(st, a.Node, want)
-	a.last, a.epoch, a.told, a.opened = want, st.Epoch, true, next
+	next.hadLease, next.slots = a.opened.hadLease, a.opened.slotsIn(st, a.Node, want)
+	a.last, a.epoch, a.inSync, a.opened = want, st.Epoch, true, next
 	return nil
 }
 
@@ -214,10 +214,10 @@ func (a *applier) publish(st *cluster.State, began time.Time) {
 	a.takeovers.note(st, a.published.Swap(&now), now, began)
 }
 
-// tell has the kernel take a ruleset. A node that cannot serve a service, because its interface
+// install has the kernel take a ruleset. A node that cannot serve a service, because its interface
 // is missing, say, applies the map all the same. It answers nobody for that service, and the
 // leader gives its buckets to other nodes.
-func (a *applier) tell(st *cluster.State, want spec.Ruleset) error {
+func (a *applier) install(st *cluster.State, want spec.Ruleset) error {
 	want, fenced := a.fence.over(st, a.Successor.Over(st, want))
 	guarded, done := a.guard.over(want)
 	guarded, closed := a.removals.over(st, a.last, guarded)
@@ -258,13 +258,13 @@ func (a *applier) catchUp(index uint64) error {
 	}
 	a.Log.Warn("forgot the kernel's map: it was of another cluster", "map", index)
 	a.progress.applied.Store(0)
-	a.told, a.opened = false, openBuckets{}
+	a.inSync, a.opened = false, openBuckets{}
 	return a.apply()
 }
 
-// distrust has the next apply read the kernel, and repair what differs.
-func (a *applier) distrust() {
-	a.told = false
+// resync has the next apply read the kernel, and repair what differs.
+func (a *applier) resync() {
+	a.inSync = false
 	a.Kernel.Resync()
 }
 

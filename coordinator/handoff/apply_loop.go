@@ -54,23 +54,23 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case <-a.drains.ends.added:
 		case <-a.moved:
 		case <-a.guard.changed:
-			a.told = false
+			a.inSync = false
 		case <-a.Successor.Changed:
-			a.told = false
+			a.inSync = false
 		case <-due.C:
 		case <-retry:
-			a.distrust()
+			a.resync()
 		case <-a.drifted:
-			a.told, drifted = false, true
+			a.inSync, drifted = false, true
 		case <-compare.C:
-			a.distrust()
+			a.resync()
 		case asked = <-a.claims:
 			if a.claimed == nil {
 				a.claimedAt = time.Now()
 			} else {
 				a.drains.ends.revoke() // those that were decided during the claim
 			}
-			a.claimed, a.told = asked.state, false
+			a.claimed, a.inSync = asked.state, false
 			a.graces.setClaim(asked.state)
 		}
 		began := time.Now()
@@ -83,7 +83,7 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		if wait := a.untilNext(began, err); wait > 0 {
 			due.Reset(wait)
 		}
-		if err != nil || !a.told {
+		if err != nil || !a.inSync {
 			continue
 		}
 		ready()
@@ -112,7 +112,7 @@ func (a *applier) start() error {
 		}
 	}
 	a.progress.applied.Store(index)
-	a.opened.index, a.opened.answered = index, left > 0
+	a.opened.index, a.opened.hadLease = index, left > 0
 	a.Readiness.SetAnswering(index > 0 && left > 0)
 	return nil
 }
@@ -130,7 +130,7 @@ func (a *applier) untilNext(began time.Time, err error) time.Duration {
 		wait = switchover.ServerPoll
 	}
 	if a.departing.waits {
-		wait = departingLook
+		wait = departingPoll
 	}
 	if err != nil && (wait == 0 || wait > applyRetry) {
 		wait = applyRetry

@@ -22,8 +22,8 @@ const (
 	askInParallel = 2
 )
 
-// question is a packet with the nodes to ask about its flow, as of a state.
-type question struct {
+// flowQuery is a packet with the nodes to ask about its flow, as of a state.
+type flowQuery struct {
 	queuedPacket
 	nodes []string
 	asOf  *cluster.State
@@ -33,23 +33,23 @@ type question struct {
 
 // outdatedBy reports whether the answer says nothing any more: the bucket has moved, or a node that was
 // asked has died. That one may be back, and has forgotten its flows.
-func (q question) outdatedBy(st *cluster.State) bool {
+func (q flowQuery) outdatedBy(st *cluster.State) bool {
 	before, m := q.asOf.Services[q.Service].Map, st.Services[q.Service].Map
 	return int(q.Bucket) >= m.Len() || m.At(q.Bucket).MovedAt != before.At(q.Bucket).MovedAt ||
 		slices.ContainsFunc(q.nodes, func(name string) bool { return hasDied(q.asOf, st.Nodes[name]) })
 }
 
-// answer is what one node said of flows. A flow is missing if it did not answer.
-type answer struct {
+// flowReply is what one node said of flows. A flow is missing if it did not answer.
+type flowReply struct {
 	has map[spec.Flow]bool
 	cut bool // see protocol.FlowOwnerAnswer.Uncut
 }
 
 // byNodes sorts questions by the nodes to ask, so that a node that does not answer delays only the
 // packets that need its answer.
-func byNodes(questions []question) map[string][]question {
-	sets := map[string][]question{}
-	for _, q := range questions {
+func byNodes(queries []flowQuery) map[string][]flowQuery {
+	sets := map[string][]flowQuery{}
+	for _, q := range queries {
 		nodes := strings.Join(q.nodes, " ")
 		sets[nodes] = append(sets[nodes], q)
 	}
@@ -58,42 +58,42 @@ func byNodes(questions []question) map[string][]question {
 
 // ask asks the same nodes about packets, in a goroutine of its own. It returns false if too many
 // requests to these nodes are open.
-func (q *packetQueue) ask(ctx context.Context, nodes string, questions []question) bool {
+func (q *packetQueue) ask(ctx context.Context, nodes string, queries []flowQuery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open[nodes] >= askInParallel {
-		q.turnedAway[nodes] = true
+	if q.inFlight[nodes] >= askInParallel {
+		q.throttled[nodes] = true
 		return false
 	}
-	q.open[nodes]++
+	q.inFlight[nodes]++
 	go func() {
-		q.conclude(questions, q.askAll(ctx, questions))
-		q.answered(nodes)
+		q.conclude(queries, q.askAll(ctx, queries))
+		q.requestDone(nodes)
 	}()
 	return true
 }
 
-// answered makes room for the next request, for which packets may wait.
-func (q *packetQueue) answered(nodes string) {
+// requestDone makes room for the next request, for which packets may wait.
+func (q *packetQueue) requestDone(nodes string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.open[nodes]--
-	if q.open[nodes] == 0 {
-		delete(q.open, nodes)
+	q.inFlight[nodes]--
+	if q.inFlight[nodes] == 0 {
+		delete(q.inFlight, nodes)
 	}
-	if q.turnedAway[nodes] {
-		delete(q.turnedAway, nodes)
+	if q.throttled[nodes] {
+		delete(q.throttled, nodes)
 		protocol.Signal(q.wake)
 	}
 }
 
 // conclude decides by the answers. A packet is looked at again if they are outdated, or one is missing.
-func (q *packetQueue) conclude(questions []question, answers map[string]answer) {
+func (q *packetQueue) conclude(queries []flowQuery, replies map[string]flowReply) {
 	st := q.Store.State()
 	var decisions []spec.Decision
 	var left []queuedPacket
-	for _, one := range questions {
-		verdict, complete := one.verdict(answers)
+	for _, one := range queries {
+		verdict, complete := one.verdict(replies)
 		if !complete || one.outdatedBy(st) {
 			left = append(left, one.queuedPacket)
 			continue
@@ -111,17 +111,17 @@ func (q *packetQueue) conclude(questions []question, answers map[string]answer) 
 
 // drainEnded reports whether a node that was asked has no role in the bucket any more. It may have
 // answered this packet, but will answer no other one: its flows must not be remembered as its own.
-func (q question) drainEnded(st *cluster.State) bool {
+func (q flowQuery) drainEnded(st *cluster.State) bool {
 	slot := st.Services[q.Service].Map.At(q.Bucket)
 	return slices.ContainsFunc(q.nodes, func(name string) bool { return !hasRole(slot, name) })
 }
 
 // verdict is what the answers come to; it is not complete if one is missing that matters.
-func (q question) verdict(answers map[string]answer) (v spec.Verdict, complete bool) {
+func (q flowQuery) verdict(replies map[string]flowReply) (v spec.Verdict, complete bool) {
 	complete = true
 	for _, name := range q.nodes {
-		yes, said := answers[name].has[q.Flow]
-		if yes || said && q.late && answers[name].cut {
+		yes, said := replies[name].has[q.Flow]
+		if yes || said && q.late && replies[name].cut {
 			return spec.PeerOwns, true
 		}
 		complete = complete && said
@@ -130,39 +130,39 @@ func (q question) verdict(answers map[string]answer) (v spec.Verdict, complete b
 }
 
 // askAll asks all nodes at once, as far as they have not left the answers in a list (rule P34).
-func (q *packetQueue) askAll(ctx context.Context, questions []question) map[string]answer {
-	flows, answers := map[string][]spec.Flow{}, map[string]answer{}
-	for _, one := range questions {
+func (q *packetQueue) askAll(ctx context.Context, queries []flowQuery) map[string]flowReply {
+	flows, replies := map[string][]spec.Flow{}, map[string]flowReply{}
+	for _, one := range queries {
 		for _, name := range one.nodes {
 			mine, listed := q.lists.answer(name, one)
 			if !listed {
 				flows[name] = append(flows[name], one.Flow)
 				continue
 			}
-			if answers[name].has == nil {
-				answers[name] = answer{has: map[spec.Flow]bool{}, cut: true} // a list says nothing of cuts
+			if replies[name].has == nil {
+				replies[name] = flowReply{has: map[spec.Flow]bool{}, cut: true} // a list says nothing of cuts
 			}
-			answers[name].has[one.Flow] = mine
+			replies[name].has[one.Flow] = mine
 		}
 	}
-	for _, r := range protocol.AskAll(ctx, slices.Collect(maps.Keys(flows)), func(name string) (answer, error) {
+	for _, r := range protocol.AskAll(ctx, slices.Collect(maps.Keys(flows)), func(name string) (flowReply, error) {
 		return q.askNode(ctx, name, flows[name])
 	}) {
 		if r.Err != nil {
 			q.Log.Debug("cannot ask a node for its flows", "node", r.Node, "flows", len(flows[r.Node]), "error", r.Err)
 		}
-		listed := answers[r.Node]
+		listed := replies[r.Node]
 		has := map[spec.Flow]bool{} // a request that ctx has cut off brings no map
 		maps.Copy(has, r.Answer.has)
 		maps.Copy(has, listed.has)
-		answers[r.Node] = answer{has: has, cut: r.Answer.cut || listed.cut}
+		replies[r.Node] = flowReply{has: has, cut: r.Answer.cut || listed.cut}
 	}
-	return answers
+	return replies
 }
 
 // askNode asks one node. If a request fails, the answers to those before it count.
-func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flow) (answer, error) {
-	said := answer{has: map[spec.Flow]bool{}}
+func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flow) (flowReply, error) {
+	said := flowReply{has: map[spec.Flow]bool{}}
 	flows = slices.Compact(slices.SortedFunc(slices.Values(flows), spec.Flow.Compare))
 	for some := range slices.Chunk(flows, askAtOnce) {
 		a, err := q.request(ctx, name, some)
@@ -170,7 +170,7 @@ func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flo
 			return said, err
 		}
 		if len(a.Mine) != len(some) {
-			return said, errShortAnswer
+			return said, errShortReply
 		}
 		said.cut = said.cut || !a.Uncut
 		for i, f := range some {
@@ -180,7 +180,7 @@ func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flo
 	return said, nil
 }
 
-var errShortAnswer = errors.New("the answer does not have as many flows as the question")
+var errShortReply = errors.New("the answer does not have as many flows as the question")
 
 // request asks a node which of the flows it has.
 func (q *packetQueue) request(ctx context.Context, name string, flows []spec.Flow) (a protocol.FlowOwnerAnswer, err error) {

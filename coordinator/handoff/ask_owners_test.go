@@ -49,8 +49,8 @@ func TestANodeThatDoesNotAnswerDelaysOnlyItsOwnPackets(t *testing.T) {
 		v := q.after(2*queueLimit, 99)
 		q.packetQueue.mu.Lock()
 		defer q.packetQueue.mu.Unlock()
-		if v != spec.Drop || len(q.open) > 0 {
-			t.Errorf("at last: verdict %d, %d kinds of inquiries open", v, len(q.open))
+		if v != spec.Drop || len(q.inFlight) > 0 {
+			t.Errorf("at last: verdict %d, %d kinds of inquiries open", v, len(q.inFlight))
 		}
 	})
 }

@@ -28,11 +28,11 @@ func (n *Node) AnswerAll(ctx context.Context, st *cluster.State) error {
 	return <-c.done
 }
 
-// answerAll is apply while the node answers for all. It is no map: no index is told, and a later
+// applyClaim is apply while the node answers for all. It is no map: no index is told, and a later
 // process does not take it for one.
-func (a *applier) answerAll() error {
-	if !a.told { // a node that starts alone has applied no state with the services
-		a.findPlaces(a.claimed)
+func (a *applier) applyClaim() error {
+	if !a.inSync { // a node that starts alone has applied no state with the services
+		a.findInterfaces(a.claimed)
 	}
 	a.View.Raise(a.claimed.Index)
 	a.readMACs(a.claimed)
@@ -57,11 +57,11 @@ func (a *applier) answerAll() error {
 		want.Services[i] = s
 	}
 	want, entered := a.overRoles(a.claimed, want)
-	if a.told && reflect.DeepEqual(want, a.last) {
+	if a.inSync && reflect.DeepEqual(want, a.last) {
 		entered()
 		return nil
 	}
-	if err := a.tell(a.claimed, want); err != nil {
+	if err := a.install(a.claimed, want); err != nil {
 		return err
 	}
 	entered()
@@ -75,13 +75,13 @@ func (a *applier) answerAll() error {
 	a.drains.ends.revoke()
 	a.cleaner.applied(want)
 	a.announcer.note(a.claimed, want)
-	a.last, a.told = want, true
+	a.last, a.inSync = want, true
 	return nil
 }
 
 // Addresses are the virtual IPs of a state, also those that only other nodes have.
 func (n *Node) Addresses(st *cluster.State) []spec.Address {
-	k := knowledge{interfaces: n.shared.ownInterfaces(), places: n.shared.placesIn(st), macs: n.shared.ownMACs(), everyAddress: true}
+	k := localFacts{interfaces: n.shared.ownInterfaces(), foundInterfaces: n.shared.interfacesIn(st), macs: n.shared.ownMACs(), everyAddress: true}
 	all, err := spec.Addresses(desired(st, n.shared.Node, k).Services)
 	if err != nil { // the cluster does not accept such services
 		return nil

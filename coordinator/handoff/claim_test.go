@@ -31,7 +31,7 @@ func TestAClaimOpensOnlyServicesThatSurviveS8(t *testing.T) {
 	h.Pin("0-3", "b")
 	expect(t, "the peer's buckets with survive", claimed(t, n, "web").Own.String(), "0-3")
 	expect(t, "its own with fence", claimed(t, n, "db").Heard().String(), "")
-	expect(t, "interfaces found", len(n.shared.places.known()), 1)
+	expect(t, "interfaces found", len(n.shared.vipInterfaces.known()), 1)
 	h.Change("web", func(d *cluster.Definition) { d.Nodes = []string{"b"} })
 	expect(t, "a service of the peer alone", claimed(t, n, "web").Own.String(), "")
 }
@@ -72,7 +72,7 @@ func TestAClaimKeepsGracesG6(t *testing.T) {
 	}
 	expect(t, "its own connections with fence", claimed(t, n, "db").Fenced.String(), "0-3")
 	expect(t, "spared in the grace", claimed(t, n, "web").Spared.String(), "0-3")
-	n.applier.graces.over = map[string][]string{"web": {"b"}}
+	n.applier.graces.ended = map[string][]string{"web": {"b"}}
 	expect(t, "spared after it", claimed(t, n, "web").Spared.String(), "")
 
 	for name, c := range map[string]struct{ guard, noQueue, accepts bool }{
@@ -97,7 +97,7 @@ func TestAClaimantIsTheEntryU8(t *testing.T) {
 		v.Relay = cluster.Relay{Unicast: true, Since: 1}
 		h.State.Services[name] = v
 	}
-	n.applier.distrust()
+	n.applier.resync()
 	expect(t, "with unicast", claimed(t, n, "web").Relay.Entry, true)
 	expect(t, "with fence", claimed(t, n, "db").Relay.Entry, false)
 }
@@ -114,7 +114,7 @@ func TestAClaimIsNoMapS11(t *testing.T) {
 
 	kernel.ApplyError = errors.ErrUnsupported
 	expect(t, "the same claim writes nothing", n.applier.apply(), nil)
-	n.applier.distrust()
+	n.applier.resync()
 	expect(t, "a repair fails", errors.Is(n.applier.apply(), errors.ErrUnsupported), true)
 }
 
@@ -128,6 +128,6 @@ func TestALastNodeSparesOnlyTheBucketsOfLivingPeersG6(t *testing.T) {
 	h.Change("web", func(d *cluster.Definition) { d.QuorumLoss, d.Grace = cluster.QuorumLossLastNode, time.Second })
 	n.applier.graces.setClaim(h.State)
 	expect(t, "spared at first", claimed(t, n, "web").Spared.String(), "0-3")
-	n.applier.graces.over["web"] = []string{"b"}
+	n.applier.graces.ended["web"] = []string{"b"}
 	expect(t, "spared after one grace", claimed(t, n, "web").Spared.String(), "2-3")
 }

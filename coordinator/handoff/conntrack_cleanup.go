@@ -163,7 +163,7 @@ func (c *conntrackCleaner) run(ctx context.Context) error {
 
 // cleanUp does all that is due, and returns when there is more to do; zero for never.
 func (c *conntrackCleaner) cleanUp() (next time.Time) {
-	services, first, buckets := c.begun()
+	services, first, buckets := c.takeDue()
 	var err error
 	if buckets.any() {
 		// A packet that is under way now may still make a conntrack entry.
@@ -194,9 +194,9 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	return next
 }
 
-// begun takes what is due: buckets for the first time, and all, with those that are due once more
+// takeDue takes what is due: buckets for the first time, and all, with those that are due once more
 // and have not come back.
-func (c *conntrackCleaner) begun() (services []spec.Service, first, all bucketSets) {
+func (c *conntrackCleaner) takeDue() (services []spec.Service, first, all bucketSets) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first, all = c.due, maps.Clone(c.due)

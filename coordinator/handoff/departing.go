@@ -10,8 +10,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// departingLook is the time between two looks at the packets that keep a bucket from closing.
-const departingLook = 5 * time.Millisecond
+// departingPoll is the time between two looks at the packets that keep a bucket from closing.
+const departingPoll = 5 * time.Millisecond
 
 // departing finds buckets that this node must not close yet, although their new owner has the
 // map. Packets are queued here that came before it had the map, so the new owner did not get
@@ -21,10 +21,10 @@ const departingLook = 5 * time.Millisecond
 // this node may not decide, because another former owner has released nothing, the bucket waits
 // only for a moment: the other node may be waiting for this one in the same way.
 type departing struct {
-	queue   undecidedPackets
-	moment  time.Duration
-	arrived bucketsBy[arrival]
-	waits   bool // there is such a bucket
+	queue           undecidedPackets
+	undecidableWait time.Duration
+	arrived         bucketsBy[arrival]
+	waits           bool // there is such a bucket
 
 	agentEnds atomic.Bool // no bucket may close any more
 	closing   atomic.Bool // the applier writes a map that it began before that
@@ -77,7 +77,7 @@ func (d *departing) look(st *cluster.State, node string, known protocol.Progress
 	var packets undecided
 	for name, v := range st.Services {
 		// Those that went to nodes that have the map.
-		ready := arrives(st, v, node, known)
+		ready := newOwnerReady(st, v, node, known)
 		given := v.Map.Where(o.openOrQueued(v), func(slot cluster.Slot) bool { return slot.Owner != node && ready(slot) })
 		if given.Empty() {
 			continue
@@ -86,7 +86,7 @@ func (d *departing) look(st *cluster.State, node string, known protocol.Progress
 			packets = d.queue.undecided()
 		}
 		released := o.slotsOf(v, node).Where(given, func(slot cluster.Slot) bool { return known.ReleasedTo(node, slot) })
-		decides := o.answers(name).Union(released)
+		decides := o.serves(name).Union(released)
 		for a, buckets := range d.arrived.parts(name, given) {
 			if a.at.IsZero() {
 				a = arrival{now, packets.newest}
@@ -95,7 +95,7 @@ func (d *departing) look(st *cluster.State, node string, known protocol.Progress
 			switch age := now.Sub(a.at); {
 			case age >= queueLimit:
 				continue
-			case age >= d.moment:
+			case age >= d.undecidableWait:
 				buckets = buckets.Intersect(decides)
 			}
 			if packets.read >= a.newest {

@@ -24,14 +24,14 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 	h.Pin("0-1", "a")
 	h.Pin("0", "b")
 	web := map[string]hashmode.Set{"web": hashmode.NewSet(0)}
-	first := desired(h.State, "b", knowledge{progress: coordtest.Released("a", 1000), fresh: web})
+	first := desired(h.State, "b", localFacts{progress: coordtest.Released("a", 1000), fresh: web})
 	if got := decidableIn(h.State, "b", coordtest.Released("a", 1000), openBuckets{}, first)["web"].String(); got != "0" {
 		t.Fatalf("b asks about %q, want bucket 0", got)
 	}
 	if got := decidableIn(h.State, "b", nil, openBuckets{}, first)["web"].String(); got != "" {
 		t.Fatalf("b asks about %q, which a has not released", got)
 	}
-	asks := openBuckets{index: h.State.Index, queued: web, decidable: web, answered: true}
+	asks := openBuckets{index: h.State.Index, queued: web, decidable: web, hadLease: true}
 	waits := asks
 	waits.decidable = nil
 	h.Pin("0", "c")
@@ -39,7 +39,7 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 	there := coordtest.Released("a", 1000, "c", int(moved))
 	packet := spec.QueuedPacket{Service: "web", Bucket: 0, Opens: true, Flow: flowOf(spec.TCP, "10.0.0.1:1")}
 	replayed := asks
-	replayed.answered = false
+	replayed.hadLease = false
 	for name, tc := range map[string]struct {
 		know        protocol.ProgressOfAll
 		opened      openBuckets
@@ -52,10 +52,10 @@ func TestABucketThatMovesOnAtOnceIsAskedAboutUntilItsNewOwnerHasTheMap(t *testin
 		"a lets go late":         {coordtest.Released("a", 1000), waits, nil, "0", "", 0},
 		"packets from before":    {there, asks, web, "0", "", 0},
 		"c is there":             {there, asks, nil, "", "0", moved},
-		"b never asked about it": {coordtest.Released("a", 1000), openBuckets{index: moved - 1, answered: true}, nil, "", "0", moved},
+		"b never asked about it": {coordtest.Released("a", 1000), openBuckets{index: moved - 1, hadLease: true}, nil, "", "0", moved},
 		"b replays its log":      {coordtest.Released("a", 1000), replayed, nil, "", "0", moved},
 	} {
-		rs := desired(h.State, "b", knowledge{progress: tc.know, opened: tc.opened, busy: tc.busy})
+		rs := desired(h.State, "b", localFacts{progress: tc.know, opened: tc.opened, busy: tc.busy})
 		s := rs.Services[0]
 		if s.TakingOver.String() != tc.take || s.Draining.String() != tc.drain || !s.Own.Union(s.TakenOver).Empty() {
 			t.Errorf("%s: take %q, drain %q, own %q, inherit %q", name, s.TakingOver, s.Draining, s.Own, s.TakenOver)
@@ -99,18 +99,18 @@ func TestANewOwnerWaitsOnlyForEarlierOwners(t *testing.T) {
 			h.Define("web", 1)
 			h.Pin("0", "a")
 			h.Pin("0", "b")
-			first := desired(h.State, "b", knowledge{})
+			first := desired(h.State, "b", localFacts{})
 			o := openedBy(first)
-			o.answered, o.slots = true, openBuckets{}.slotsIn(h.State, "b", first)
+			o.hadLease, o.slots = true, openBuckets{}.slotsIn(h.State, "b", first)
 			for _, n := range tc.then {
 				h.Pin("0", n)
 				web := map[string]hashmode.Set{"web": hashmode.NewSet(0)} // packets wait
-				next := desired(h.State, "b", knowledge{progress: tc.know, opened: o, busy: web})
+				next := desired(h.State, "b", localFacts{progress: tc.know, opened: o, busy: web})
 				if got := decidableIn(h.State, "b", tc.know, o, next)["web"].String(); got != tc.asks {
 					t.Errorf("given to %s: b decides about packets in %q, want %q", n, got, tc.asks)
 				}
 				now := openedBy(next)
-				now.answered, now.slots = true, o.slotsIn(h.State, "b", next)
+				now.hadLease, now.slots = true, o.slotsIn(h.State, "b", next)
 				o = now
 			}
 		})
@@ -133,14 +133,14 @@ func TestPacketsWithoutADecisionKeepABucketForAMoment(t *testing.T) {
 	h.Pin("0", "a")
 	h.Pin("0", "b")
 	web := map[string]hashmode.Set{"web": hashmode.NewSet(0)}
-	o := openBuckets{index: h.State.Index, queued: web, answered: true}
+	o := openBuckets{index: h.State.Index, queued: web, hadLease: true}
 	h.Pin("0", "c")
-	d := departing{queue: &fixedQueue{7, 7, map[bucketID]spec.PacketID{{"web", 0}: 7}}, moment: queueLimit / 10}
+	d := departing{queue: &fixedQueue{7, 7, map[bucketID]spec.PacketID{{"web", 0}: 7}}, undecidableWait: queueLimit / 10}
 	there, now := protocol.ProgressOfAll{"c": {Applied: h.State.Index}}, time.Now()
 	for _, look := range []struct {
 		after time.Duration
 		want  string
-	}{{0, "0"}, {d.moment - 1, "0"}, {d.moment, ""}} {
+	}{{0, "0"}, {d.undecidableWait - 1, "0"}, {d.undecidableWait, ""}} {
 		if got := d.look(h.State, "b", there, o, now.Add(look.after))["web"].String(); got != look.want {
 			t.Errorf("after %v %q is kept, want %q", look.after, got, look.want)
 		}
@@ -155,7 +155,7 @@ func TestPacketsFromBeforeAreDecidedAbout(t *testing.T) {
 	h.Join("b", 1)
 	h.Define("web", 2)
 	h.Pin("0-1", "a")
-	o := openBuckets{index: h.State.Index, open: map[string]hashmode.Set{"web": hashmode.NewSet(0, 1)}, answered: true}
+	o := openBuckets{index: h.State.Index, open: map[string]hashmode.Set{"web": hashmode.NewSet(0, 1)}, hadLease: true}
 	h.Pin("0", "b")
 	there := protocol.ProgressOfAll{"b": {Applied: h.State.Index}}
 	type look struct {

@@ -10,8 +10,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// knowledge is what a node goes by beside the replicated state.
-type knowledge struct {
+// localFacts is what a node goes by beside the replicated state.
+type localFacts struct {
 	progress protocol.ProgressOfAll
 	opened   openBuckets // what this node's kernel does now
 	// fresh are buckets that were released to this node less than a lease ago.
@@ -24,22 +24,22 @@ type knowledge struct {
 	// macs are those of this node, and entry the addresses whose entry it is.
 	macs  nodeMACs
 	entry map[netip.Addr]bool
-	// places are the interfaces that the node has found for the other virtual IPs.
-	places map[netip.Addr]string
+	// foundInterfaces are the interfaces that the node has found for the other virtual IPs.
+	foundInterfaces map[netip.Addr]string
 	// everyAddress also lists the virtual IPs that only other nodes have.
 	everyAddress bool
 }
 
 // desired is what the node's kernel must have under the state. It is a pure function, so a repair
 // is the same as a change.
-func desired(st *cluster.State, node string, k knowledge) spec.Ruleset {
+func desired(st *cluster.State, node string, k localFacts) spec.Ruleset {
 	rs := spec.Ruleset{Index: st.Index, QueuePackets: st.QueuesPackets()}
-	self, interfaces := st.Nodes[node], interfacesOf(st, k.interfaces, k.places)
+	self, interfaces := st.Nodes[node], interfacesOf(st, k.interfaces, k.foundInterfaces)
 	shares := map[string]Share{}
 	for name, v := range st.Services {
 		shares[name] = shareOf(v.Map, node, k.progress)
 	}
-	early := k.tooEarly(st, self, shares)
+	early := k.unreleasable(st, self, shares)
 	for _, name := range st.ServiceNames() {
 		v := st.Services[name]
 		share := k.keep(v, self, shares[name], early)
@@ -127,18 +127,18 @@ func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 
 // gaveAway are the buckets that the node has given away, and may go on with. Its kernel must have
 // answered, and the node must not have died since: after a death, the new owner waits for no release.
-func (k knowledge) gaveAway(self cluster.Node, share Share) hashmode.Set {
-	if !k.opened.answered || k.opened.index < self.Changed {
+func (k localFacts) gaveAway(self cluster.Node, share Share) hashmode.Set {
+	if !k.opened.hadLease || k.opened.index < self.Changed {
 		return hashmode.Set{}
 	}
 	return share[Draining]
 }
 
-// tooEarly are the handoffs that this node cannot release yet, because of at least one bucket:
+// unreleasable are the handoffs that this node cannot release yet, because of at least one bucket:
 // its new owner does not have the map, or packets are queued here that the new owner did not get. Or
 // another former owner lacks the map: the new owner waits for that one's release, too.
 // A handoff is released as one, so the node goes on with all its buckets.
-func (k knowledge) tooEarly(st *cluster.State, self cluster.Node, shares map[string]Share) map[protocol.Handoff]bool {
+func (k localFacts) unreleasable(st *cluster.State, self cluster.Node, shares map[string]Share) map[protocol.Handoff]bool {
 	all := map[protocol.Handoff]bool{}
 	var held map[protocol.Handoff]bool
 	for name, v := range st.Services {
@@ -149,7 +149,7 @@ func (k knowledge) tooEarly(st *cluster.State, self cluster.Node, shares map[str
 		if held == nil {
 			held = heldUp(st, self.Name, k.progress)
 		}
-		arrived := arrives(st, v, self.Name, k.progress)
+		arrived := newOwnerReady(st, v, self.Name, k.progress)
 		for run := range v.Map.Of(given.Intersect(k.opened.openOrQueued(v))) {
 			if !arrived(run.Slot) || k.busy.hasAny(name, run) || len(run.FormerOwners) > 1 && held[protocol.HandoffOf(run.Slot)] {
 				all[protocol.HandoffOf(run.Slot)] = true
@@ -182,7 +182,7 @@ func heldUp(st *cluster.State, node string, known protocol.ProgressOfAll) map[pr
 //     bucket stays its own, and it need not ask a new owner that may be dead.
 //
 // None of this holds for a service whose bucket numbers have changed their meaning.
-func (k knowledge) keep(v cluster.Service, self cluster.Node, share Share, early map[protocol.Handoff]bool) Share {
+func (k localFacts) keep(v cluster.Service, self cluster.Node, share Share, early map[protocol.Handoff]bool) Share {
 	if share[TakingOver].Empty() && share[Draining].Empty() {
 		return share
 	}

@@ -15,7 +15,7 @@ func TestOnlyTheEntryOfAUnicastAddressAnswersU5(t *testing.T) {
 			web.Relay = cluster.Relay{Unicast: unicast, Since: 1}
 			st.Services["web"] = web
 			address := web.Address.Addr()
-			k := knowledge{macs: nodeMACs{address: {2}}, entry: map[netip.Addr]bool{address: entry}}
+			k := localFacts{macs: nodeMACs{address: {2}}, entry: map[netip.Addr]bool{address: entry}}
 			expect(t, "answers", desired(st, "a", k).Services[0].Relay.Entry, unicast && entry)
 		}
 	}
@@ -27,7 +27,7 @@ func TestTheRulesOfANodeThatCannotServe(t *testing.T) {
 	st.Nodes["a"] = cluster.Node{
 		Name: "a", NotReady: map[string]string{"web": "down"}, FallbackReady: map[string]bool{"web": false},
 	}
-	refused := knowledge{opened: openBuckets{refuses: map[string]bool{"web": true}}}
+	refused := localFacts{opened: openBuckets{refuses: map[string]bool{"web": true}}}
 	expect(t, "refuses without the option", desired(st, "a", refused).Services[0].Refuse, false)
 
 	web := st.Services["web"]
@@ -39,6 +39,6 @@ func TestTheRulesOfANodeThatCannotServe(t *testing.T) {
 
 	web.Nodes = []string{"b"}
 	st.Services["web"] = web
-	expect(t, "services in its kernel", len(desired(st, "a", knowledge{}).Services), 0)
-	expect(t, "services for its beacons", len(desired(st, "a", knowledge{everyAddress: true}).Services), 1)
+	expect(t, "services in its kernel", len(desired(st, "a", localFacts{}).Services), 0)
+	expect(t, "services for its beacons", len(desired(st, "a", localFacts{everyAddress: true}).Services), 1)
 }

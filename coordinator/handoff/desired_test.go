@@ -66,7 +66,7 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 	h.Define("web", 4)
 	h.Pin("0-3", "a")
 	all := map[string]hashmode.Set{"web": hashmode.NewSet(0, 1, 2, 3)}
-	a := openBuckets{index: h.State.Index, open: all, own: all, answered: true}
+	a := openBuckets{index: h.State.Index, open: all, own: all, hadLease: true}
 	inherited := a
 	inherited.own = map[string]hashmode.Set{"web": hashmode.NewSet(1, 2, 3)}
 	h.Pin("0", "b")
@@ -81,11 +81,11 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 		"and others had flows":         {nil, inherited, "1-3", "0", "", moved - 1},
 		"b holds an older map":         {protocol.ProgressOfAll{"b": {Applied: moved - 1}}, a, "0-3", "", "", moved - 1},
 		"b is there":                   {protocol.ProgressOfAll{"b": {Applied: moved}}, a, "1-3", "", "0", moved},
-		"the kernel let through less":  {nil, openBuckets{index: moved - 1, open: map[string]hashmode.Set{"web": hashmode.NewSet(1, 2)}, answered: true}, "1-3", "", "0", moved},
-		"in an earlier life it did so": {nil, openBuckets{index: h.State.Nodes["a"].Changed - 1, open: a.open, answered: true}, "1-3", "", "0", moved},
+		"the kernel let through less":  {nil, openBuckets{index: moved - 1, open: map[string]hashmode.Set{"web": hashmode.NewSet(1, 2)}, hadLease: true}, "1-3", "", "0", moved},
+		"in an earlier life it did so": {nil, openBuckets{index: h.State.Nodes["a"].Changed - 1, open: a.open, hadLease: true}, "1-3", "", "0", moved},
 		"it replays its log":           {nil, openBuckets{index: a.index, open: a.open}, "1-3", "", "0", moved},
 	} {
-		rs := desired(h.State, "a", knowledge{progress: tc.know, opened: tc.opened})
+		rs := desired(h.State, "a", localFacts{progress: tc.know, opened: tc.opened})
 		s := rs.Services[0]
 		if s.Own.String() != tc.own || s.TakenOver.String() != tc.inherit || s.Draining.String() != tc.drain {
 			t.Errorf("%s: own %q, inherit %q, drain %q", name, s.Own, s.TakenOver, s.Draining)
@@ -95,7 +95,7 @@ func TestAFormerOwnerAnswersUntilTheNewOneHasTheMap(t *testing.T) {
 		}
 	}
 	h.Pin("0", "c") // b has not taken it over
-	if s := desired(h.State, "a", knowledge{opened: a}).Services[0]; s.Own.String() != "0-3" || s.TakenOver.String() != "" {
+	if s := desired(h.State, "a", localFacts{opened: a}).Services[0]; s.Own.String() != "0-3" || s.TakenOver.String() != "" {
 		t.Errorf("given on before b came: own %q, inherit %q", s.Own, s.TakenOver)
 	}
 }
@@ -112,7 +112,7 @@ func TestEachNewOwnerIsToldForItself(t *testing.T) {
 	h.Pin("0-3", "a")
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "mail", Buckets: "0-1", Node: "a"}})
 	a := openBuckets{
-		index: h.State.Index, answered: true,
+		index: h.State.Index, hadLease: true,
 		open: map[string]hashmode.Set{"web": hashmode.NewSet(0, 1, 2, 3), "mail": hashmode.NewSet(0, 1)},
 	}
 	h.Pin("0", "b")
@@ -140,7 +140,7 @@ func TestEachNewOwnerIsToldForItself(t *testing.T) {
 		"packets wait in the last":      {know: all, busy: busy("mail"), drain: "0-1", released: protocol.Progress{Released: third - 1}},
 		"packets wait in an older move": {know: all, busy: busy("web"), drain: "1", ofMail: "0", released: protocol.Progress{Released: first - 1, ReleasedLater: []protocol.Handoff{{Since: second, To: "c"}, {Since: third, To: "b"}}}},
 	} {
-		rs := desired(h.State, "a", knowledge{progress: tc.know, opened: a, busy: tc.busy})
+		rs := desired(h.State, "a", localFacts{progress: tc.know, opened: a, busy: tc.busy})
 		drains := map[string]string{}
 		for _, s := range rs.Services {
 			drains[s.Name] = s.Draining.String()
@@ -163,12 +163,12 @@ func TestABucketIsNotClosedBeforeItsReleaseCanBeTold(t *testing.T) {
 	}
 	h.Define("web", 4)
 	h.Pin("0-3", "a")
-	a := openBuckets{index: h.State.Index, answered: true, open: map[string]hashmode.Set{"web": hashmode.NewSet(0, 1, 2, 3)}}
+	a := openBuckets{index: h.State.Index, hadLease: true, open: map[string]hashmode.Set{"web": hashmode.NewSet(0, 1, 2, 3)}}
 	h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: []cluster.Move{
 		{Service: "web", Buckets: "0-1", To: "b"}, {Service: "web", Buckets: "2", To: "c"},
 	}}})
 	moved := h.State.Index
-	rs := desired(h.State, "a", knowledge{
+	rs := desired(h.State, "a", localFacts{
 		progress: protocol.ProgressOfAll{"b": {Applied: moved}, "c": {Applied: moved}},
 		opened:   a, busy: map[string]hashmode.Set{"web": hashmode.NewSet(0)},
 	})
@@ -191,13 +191,13 @@ func TestAThirdNodeDelaysNoMove(t *testing.T) {
 	h.Define("web", 2)
 	h.Pin("0-1", "c")
 	h.Pin("0", "a")
-	c := openBuckets{index: h.State.Index, answered: true, open: map[string]hashmode.Set{"web": hashmode.NewSet(1)}}
+	c := openBuckets{index: h.State.Index, hadLease: true, open: map[string]hashmode.Set{"web": hashmode.NewSet(1)}}
 	h.Must(cluster.Command{Assign: &cluster.Assign{Epoch: h.State.Epoch, Moves: []cluster.Move{
 		{Service: "web", Buckets: "0", To: "b"}, {Service: "web", Buckets: "1", To: "d"},
 	}}})
 	moved := h.State.Index
 	there := protocol.ProgressOfAll{"a": {Applied: moved, Released: moved}, "b": {Applied: moved}}
-	rs := desired(h.State, "c", knowledge{progress: there, opened: c})
+	rs := desired(h.State, "c", localFacts{progress: there, opened: c})
 	there["c"] = releasedBy(h.State, "c", openedBy(rs))
 	v := h.State.Services["web"]
 	if got := shareOf(v.Map, "b", there)[TakenOver].String(); got != "0" {
@@ -218,12 +218,12 @@ func TestABucketThatMovesOnIsNotReleasedToTheNodeInBetween(t *testing.T) {
 	h.Define("web", 2)
 	h.Pin("0-1", "a")
 	all := map[string]hashmode.Set{"web": hashmode.NewSet(0, 1)}
-	a := openBuckets{index: h.State.Index, open: all, own: all, answered: true}
+	a := openBuckets{index: h.State.Index, open: all, own: all, hadLease: true}
 	h.Pin("0-1", "b")
 	between := h.State
 	h.Pin("0", "c")
 	there := protocol.ProgressOfAll{"b": {Applied: between.Index}} // so that bucket 1 is given to it
-	rs := desired(h.State, "a", knowledge{progress: there, opened: a})
+	rs := desired(h.State, "a", localFacts{progress: there, opened: a})
 	if got := rs.Services[0]; got.Own.String() != "0" || got.Draining.String() != "1" {
 		t.Fatalf("a has %q and drains %q", got.Own, got.Draining)
 	}
@@ -242,11 +242,11 @@ func TestADeadNodeOpensNothing(t *testing.T) {
 	h.Define("web", 4)
 	h.Replan()
 	h.Die("a")
-	if s := desired(h.State, "a", knowledge{}).Services[0]; !s.Own.Union(s.TakenOver).Union(s.Draining).Empty() {
+	if s := desired(h.State, "a", localFacts{}).Services[0]; !s.Own.Union(s.TakenOver).Union(s.Draining).Empty() {
 		t.Fatalf("a dead node opens %s, inherits %s, drains %s", s.Own, s.TakenOver, s.Draining)
 	}
 	h.Must(cluster.Command{NodeBack: &cluster.NodeBack{Node: "a", Term: coordtest.Term}})
-	if s := desired(h.State, "a", knowledge{}).Services[0]; s.Own.String() != "0-3" {
+	if s := desired(h.State, "a", localFacts{}).Services[0]; s.Own.String() != "0-3" {
 		t.Fatalf("back, it opens %q", s.Own)
 	}
 }
@@ -261,12 +261,12 @@ func TestRestartKeepsWhatTheKernelHasTaken(t *testing.T) {
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-2", Node: "a"}})
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "0-1", Node: "b"}})
 	before := openBuckets{index: h.State.Index, open: map[string]hashmode.Set{"web": hashmode.NewSet(0, 1)}}
-	if got := desired(h.State, "b", knowledge{opened: before}).Services[0].TakenOver.String(); got != "0-1" {
+	if got := desired(h.State, "b", localFacts{opened: before}).Services[0].TakenOver.String(); got != "0-1" {
 		t.Fatalf("b keeps %q of buckets 0-1, which it had taken", got)
 	}
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "1", Node: "a"}})
 	h.Must(cluster.Command{Pin: &cluster.Pin{Service: "web", Buckets: "1", Node: "b"}})
-	if got := desired(h.State, "b", knowledge{opened: before}).Services[0].TakenOver.String(); got != "0" {
+	if got := desired(h.State, "b", localFacts{opened: before}).Services[0].TakenOver.String(); got != "0" {
 		t.Fatalf("b keeps %q, though bucket 1 was a's in between", got)
 	}
 }
@@ -289,7 +289,7 @@ func TestAServiceThatNobodyCanServeIsRefused(t *testing.T) {
 		t.Helper()
 		all := hashmode.Set{}
 		for _, node := range []string{"a", "b"} {
-			s := desired(h.State, node, knowledge{}).Services[0]
+			s := desired(h.State, node, localFacts{}).Services[0]
 			if s.MayRefuse != stands || s.Refuse != refuses {
 				t.Errorf("%s, %s: stands %v, refuses %v", when, node, s.MayRefuse, s.Refuse)
 			}

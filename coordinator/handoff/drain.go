@@ -48,8 +48,8 @@ type drain struct {
 	seen    uint64    // what the kernel had released at the first of them
 }
 
-// lookNow has the drainer look at once whether a drain can end, or its end be told.
-func (d *drainer) lookNow() { protocol.Signal(d.wake) }
+// wakeUp has the drainer look at once whether a drain can end, or its end be told.
+func (d *drainer) wakeUp() { protocol.Signal(d.wake) }
 
 // run watches until ctx ends.
 func (d *drainer) run(ctx context.Context) error {
@@ -60,7 +60,7 @@ func (d *drainer) run(ctx context.Context) error {
 	due := time.NewTimer(time.Hour)
 	defer due.Stop()
 	var memory bucketsBy[drain]
-	var rested, relaxed time.Time
+	var restUntil, relaxed time.Time
 	var counted [2]uint64 // the epoch and the released map of the last count
 	poll := ticker.C
 	for {
@@ -79,13 +79,13 @@ func (d *drainer) run(ctx context.Context) error {
 		case began := <-poll:
 			d.follow()
 			now := [2]uint64{d.Store.State().Epoch, d.progress.own().Released}
-			if began.Before(rested) {
+			if began.Before(restUntil) {
 				d.giveUp(true)
 			} else if d.limits.any() || now != counted || !began.Before(relaxed) {
 				counted = now
 				memory = d.count(memory)
 				relaxed = began.Add(pollAfter(memory, began))
-				rested = time.Now().Add(restAfter(time.Since(began)))
+				restUntil = time.Now().Add(restAfter(time.Since(began)))
 				if memory == nil {
 					poll = nil // a drain begins with a new map, and an idle agent sleeps
 				}
@@ -122,7 +122,7 @@ func (d *drainer) follow() {
 	}
 	d.followOutages(d.Store.State())
 	d.giveUp(false)
-	d.udp.lookNow()
+	d.udp.wakeUp()
 }
 
 // flowsLost reports that the node's flows of a service are lost, so its drains need not wait for
@@ -186,7 +186,7 @@ func (d *drainer) giveUp(resting bool) {
 		}
 		ending := shareOf(v.Map, d.Node, nil)[Draining]
 		if !lost {
-			ending = ending.Intersect(d.limits.over(v, time.Now()))
+			ending = ending.Intersect(d.limits.expired(v, time.Now()))
 		}
 		for moved, buckets := range byMove(v.Map, ending) {
 			if moved <= released {
@@ -242,7 +242,7 @@ func (d *drainer) count(memory bucketsBy[drain]) bucketsBy[drain] {
 			for service, buckets := range sets {
 				v := st.Services[service]
 				if one.empty < 2 {
-					buckets = buckets.Intersect(d.limits.over(v, now))
+					buckets = buckets.Intersect(d.limits.expired(v, now))
 				}
 				d.ends.add(v, buckets, drainEnd{seen: one.seen, due: due, open: one.empty < 2})
 			}

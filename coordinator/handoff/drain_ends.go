@@ -37,10 +37,10 @@ type drainEnd struct {
 type endStage int
 
 const (
-	endDecided endStage = iota // the kernel still accepts the bucket's flows
-	endClosed                  // it does not; packets may be under way
-	endReset                   // they are not, and the connections that were left are reset
-	endTold                    // it is committed
+	endDecided   endStage = iota // the kernel still accepts the bucket's flows
+	endClosed                    // it does not; packets may be under way
+	endReset                     // they are not, and the connections that were left are reset
+	endCommitted                 // it is committed
 )
 
 func newDrainEnds() *drainEnds {
@@ -164,10 +164,10 @@ func (e *drainEnds) closed() (all, open bucketSets) {
 	return all, open
 }
 
-// toTell returns the ends that the leader is to hear of now, by what the kernel had released when
+// toCommit returns the ends that the leader is to hear of now, by what the kernel had released when
 // the flows were counted: each end holds only for the moves until then. next is when another one
 // is due; zero for none.
-func (e *drainEnds) toTell(now time.Time) (all map[uint64]bucketSets, next time.Time) {
+func (e *drainEnds) toCommit(now time.Time) (all map[uint64]bucketSets, next time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	all = map[uint64]bucketSets{}

@@ -33,7 +33,7 @@ func TestEndsAreToldEachByItsOwnLook(t *testing.T) {
 		t.Error("closed once, and not before the kernel says so")
 	}
 	e.raise(ended, endClosed, endReset)
-	told, _ := e.toTell(time.Now())
+	told, _ := e.toCommit(time.Now())
 	if len(told) != 2 || !told[12]["web"].Has(0) || !told[25]["web"].Has(1) {
 		t.Errorf("%v", told)
 	}
@@ -65,13 +65,13 @@ func TestABucketThatComesBackAsItsDrainEndsIsCleanedUp(t *testing.T) {
 		lost   string
 		remaps uint64
 	}{
-		"it is back":                {endTold, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
+		"it is back":                {endCommitted, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
 		"back, perhaps not told":    {endClosed, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "0", 0},
 		"back before it was closed": {endDecided, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "", 0},
-		"back, and gone on":         {endTold, []cluster.Slot{{Owner: "c", MovedAt: 13, FormerOwners: []string{"a", "b"}}}, "0", 0},
-		"over":                      {endTold, []cluster.Slot{{Owner: "b", MovedAt: 10}}, "", 0},
-		"the service is gone":       {endTold, nil, "", 0},
-		"of other packets":          {endTold, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "", 12},
+		"back, and gone on":         {endCommitted, []cluster.Slot{{Owner: "c", MovedAt: 13, FormerOwners: []string{"a", "b"}}}, "0", 0},
+		"over":                      {endCommitted, []cluster.Slot{{Owner: "b", MovedAt: 10}}, "", 0},
+		"the service is gone":       {endCommitted, nil, "", 0},
+		"of other packets":          {endCommitted, []cluster.Slot{{Owner: "a", MovedAt: 12, FormerOwners: []string{"b"}}}, "", 12},
 	} {
 		e := newDrainEnds()
 		v := cluster.Service{Definition: cluster.Definition{Name: "web"}, Map: coordtest.MapOf(slot)}

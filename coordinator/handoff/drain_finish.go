@@ -15,7 +15,7 @@ import (
 // closed says that the kernel has closed buckets whose drain ends.
 func (d *drainer) closed(buckets bucketSets) {
 	if d.ends.raise(buckets, endDecided, endClosed) {
-		d.lookNow()
+		d.wakeUp()
 	}
 }
 
@@ -41,14 +41,14 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 		}
 		d.ends.raise(closed, endClosed, endReset)
 	}
-	all, next := d.ends.toTell(time.Now())
+	all, next := d.ends.toCommit(time.Now())
 	for seen, ended := range all {
 		for service, buckets := range ended {
-			answered := d.graces.expectEnd()
-			told := d.tellEnd(ctx, service, buckets, seen)
-			if told {
-				answered()
-				d.ends.raise(bucketSets{service: buckets}, endReset, endTold)
+			confirm := d.graces.expectEnd()
+			committed := d.commitEnd(ctx, service, buckets, seen)
+			if committed {
+				confirm()
+				d.ends.raise(bucketSets{service: buckets}, endReset, endCommitted)
 			}
 		}
 	}
@@ -75,8 +75,8 @@ func (d *drainer) noteResets(service string, n int) {
 	}
 }
 
-// tellEnd tells the leader, and reports whether it could. If not, the next look tries again.
-func (d *drainer) tellEnd(ctx context.Context, service string, buckets hashmode.Set, seen uint64) bool {
+// commitEnd tells the leader, and reports whether it could. If not, the next look tries again.
+func (d *drainer) commitEnd(ctx context.Context, service string, buckets hashmode.Set, seen uint64) bool {
 	return d.commit(ctx, cluster.Command{EndDrain: &cluster.EndDrain{Node: d.Node, Service: service, Buckets: buckets.String(), Seen: seen}})
 }
 
@@ -99,7 +99,7 @@ func (d *drainer) lost(service string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.stale[service] = true
-	d.lookNow()
+	d.wakeUp()
 }
 
 // dropStale ends these connections here, too: a later drain would wait for them (rule G4). It waits for a lease, which

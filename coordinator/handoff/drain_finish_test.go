@@ -51,7 +51,7 @@ func (s *drainScene) apply() { expect(s.t, "error", s.applier.apply(), nil) }
 func (s *drainScene) count() { s.counts = s.drains.count(s.counts) }
 
 func (s *drainScene) setClaim(st *cluster.State) {
-	s.applier.claimed, s.applier.told = st, false
+	s.applier.claimed, s.applier.inSync = st, false
 	s.applier.graces.setClaim(st)
 	s.apply()
 }

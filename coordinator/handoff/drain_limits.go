@@ -78,8 +78,8 @@ func (l *drainLimits) pinnedAway(st *cluster.State, v cluster.Service, held hash
 	return away.Intersect(l.pinned[v.Name]).Union(fresh)
 }
 
-// over are the buckets of a service whose drain time is over.
-func (l *drainLimits) over(v cluster.Service, now time.Time) (buckets hashmode.Set) {
+// expired are the buckets of a service whose drain time is over.
+func (l *drainLimits) expired(v cluster.Service, now time.Time) (buckets hashmode.Set) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for began, sets := range l.since {

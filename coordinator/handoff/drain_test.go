@@ -43,7 +43,7 @@ func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
 			{110 * time.Minute, hashmode.Set{}, []string{"web 0-1", "web 2-3"}, []string{"0-1", "2-3"}, 0},
 		} {
 			time.Sleep(time.Until(begin.Add(step.after)))
-			n.progress.lastTold = time.Now()
+			n.progress.lastReported = time.Now()
 			d.ends.add(h.State.Services["web"], step.released, drainEnd{seen: 1000, due: d.askedUntil(), open: true})
 			d.ends.raise(map[string]hashmode.Set{"web": step.released}, endDecided, endClosed)
 			next := d.finish(t.Context())

@@ -15,11 +15,11 @@ import (
 
 // entries knows the addresses for which this node answers ARP and neighbour solicitations (rule U5).
 type entries struct {
-	held map[netip.Addr]succession
+	held map[netip.Addr]nextEntry
 }
 
-// succession is the node that is to be the entry, and the index of the state in which this node first saw that.
-type succession struct {
+// nextEntry is the node that is to be the entry, and the index of the state in which this node first saw that.
+type nextEntry struct {
 	node  string
 	index uint64
 }
@@ -27,11 +27,11 @@ type succession struct {
 // look returns those addresses. A node goes on answering until its successor has the map: that may take
 // long with a slow disk, and two entries do no harm.
 func (e *entries) look(st *cluster.State, node string, known protocol.ProgressOfAll) map[netip.Addr]bool {
-	held, answers := map[netip.Addr]succession{}, map[netip.Addr]bool{}
+	held, answers := map[netip.Addr]nextEntry{}, map[netip.Addr]bool{}
 	for address, entry := range st.Entries() {
 		next, was := e.held[address]
 		if next.node != entry {
-			next = succession{entry, st.Index}
+			next = nextEntry{entry, st.Index}
 		}
 		if entry == node || was && !st.Nodes[node].Failed && known[entry].Applied < next.index {
 			held[address], answers[address] = next, true
@@ -48,8 +48,8 @@ const announceEvery = 10 * time.Second
 // announcer tells clients the MAC of relayed addresses (rule U6).
 type announcer struct {
 	*shared
-	wake chan struct{}
-	told string // what was last announced, in words; only the applier uses it
+	wake      chan struct{}
+	announced string // what was last announced, in words; only the applier uses it
 }
 
 // note takes in the ruleset that the kernel has under a state. Whenever a node comes or goes, clients may
@@ -73,8 +73,8 @@ func (a *announcer) note(st *cluster.State, rs spec.Ruleset) {
 		}
 	}
 	a.entry.Store(&entry)
-	if now := facts.String(); now != a.told {
-		a.told = now
+	if now := facts.String(); now != a.announced {
+		a.announced = now
 		protocol.Signal(a.wake)
 	}
 }

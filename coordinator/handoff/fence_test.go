@@ -26,9 +26,9 @@ func TestTheFenceIsDoneOnlyWhenTheKernelHasItQ7(t *testing.T) {
 	n, h, _ := mixedSite(t)
 	write := func(wantOfDB string) (done func()) {
 		t.Helper()
-		unfenced := desired(h.State, "a", knowledge{})
+		unfenced := desired(h.State, "a", localFacts{})
 		rs, done := n.shared.fence.over(h.State, unfenced)
-		expect(t, "what all other parts go by", unfenced, desired(h.State, "a", knowledge{}))
+		expect(t, "what all other parts go by", unfenced, desired(h.State, "a", localFacts{}))
 		for name, want := range map[string]string{"web": "0-3", "db": wantOfDB} {
 			expect(t, name, setsOf(rs, spec.Service.Heard)[name].String(), want)
 			expect(t, name+" has lost its lease", n.shared.fence.closes(h.State.Services[name]), want == "")

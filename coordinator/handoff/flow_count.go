@@ -25,7 +25,7 @@ const longestRest = 20 * time.Second
 type flowCounter struct {
 	*shared
 	drains *drainer
-	turn   chan struct{} // has room for one caller, which may count
+	token  chan struct{} // has room for one caller, which may count
 	last   atomic.Pointer[counted]
 }
 
@@ -42,8 +42,8 @@ type counted struct {
 // How old a count may be while the map stays the same. One takes some 20 ms however few flows there are, which
 // is more than all else that an idle agent does in a second.
 const (
-	forPeople  = time.Second
-	forMetrics = 10 * time.Second
+	maxAgeForStatus  = time.Second
+	maxAgeForMetrics = 10 * time.Second
 )
 
 // count counts, unless the last count is still good. Callers at the same time get the same.
@@ -51,8 +51,8 @@ func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 	if c.Kernel == nil {
 		return nil, nil
 	}
-	c.turn <- struct{}{}
-	defer func() { <-c.turn }()
+	c.token <- struct{}{}
+	defer func() { <-c.token }()
 	now, st := time.Now(), c.served()
 	if last := c.last.Load(); last != nil && (now.Before(last.until) || now.Sub(last.at) < maxAge && st.Epoch == last.epoch) {
 		return last.counts, nil
@@ -68,7 +68,7 @@ func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 // A status waits so long for a handoff, and so long for a count of a large table.
 const (
 	handoffWait = 100 * time.Millisecond
-	handoffLook = 10 * time.Millisecond
+	handoffPoll = 10 * time.Millisecond
 	countWait   = 500 * time.Millisecond
 )
 
@@ -76,7 +76,7 @@ const (
 // count takes long, it returns the one before.
 func (c *flowCounter) forStatus() (counts flowCounts, err error) {
 	for end := time.Now().Add(handoffWait); c.awaitsRelease() && time.Now().Before(end); {
-		<-time.After(handoffLook)
+		<-time.After(handoffPoll)
 	}
 	type result struct {
 		counts flowCounts
@@ -85,7 +85,7 @@ func (c *flowCounter) forStatus() (counts flowCounts, err error) {
 	done := make(chan result, 1)
 	go func() {
 		r := result{err: supervisor.ErrPanic}
-		_ = supervisor.Do("flow counter", func() { r.counts, r.err = c.count(forPeople) })
+		_ = supervisor.Do("flow counter", func() { r.counts, r.err = c.count(maxAgeForStatus) })
 		done <- r
 	}()
 	var slow <-chan time.Time

@@ -19,11 +19,11 @@ import (
 // are known before: it leaves the new owners a list of its flows (rule P34).
 
 const (
-	// printLength is the length of a flow's fingerprint. If two flows have the same, the new one loses
+	// fingerprintSize is the length of a flow's fingerprint. If two flows have the same, the new one loses
 	// its packets until the agent is back.
-	printLength = 4
-	// mostListed is how many fingerprints fit into a request.
-	mostListed = 150_000
+	fingerprintSize = 4
+	// maxListedFlows is how many fingerprints fit into a request.
+	maxListedFlows = 150_000
 )
 
 // fingerprint stands for a flow in a list. Nodes of all versions must compute the same.
@@ -58,8 +58,8 @@ func (n *Node) ListFlows(ctx context.Context) {
 	}
 	flows, err := s.Kernel.OtherFlows(s.byMap(st).Services, draining)
 	flows = append(flows, n.udp.leavingFlows()...)
-	if err != nil || len(flows) > mostListed {
-		s.Log.Warn("new UDP flows in this node's draining buckets are dropped until its agent is back", "flows", len(flows), "limit", mostListed, "error", err)
+	if err != nil || len(flows) > maxListedFlows {
+		s.Log.Warn("new UDP flows in this node's draining buckets are dropped until its agent is back", "flows", len(flows), "limit", maxListedFlows, "error", err)
 		return
 	}
 	list := protocol.FlowList{Node: s.Node, Index: st.Index, Released: released}
@@ -80,10 +80,10 @@ func (n *Node) ListFlows(ctx context.Context) {
 // TakeFlowList answers protocol.PathFlowList.
 func (n *Node) TakeFlowList(_ context.Context, l protocol.FlowList) (struct{}, error) {
 	list := flowList{index: l.Index, released: l.Released}
-	for b := l.Flows; len(b) >= printLength; b = b[printLength:] {
-		list.prints = append(list.prints, binary.BigEndian.Uint32(b))
+	for b := l.Flows; len(b) >= fingerprintSize; b = b[fingerprintSize:] {
+		list.fingerprints = append(list.fingerprints, binary.BigEndian.Uint32(b))
 	}
-	slices.Sort(list.prints)
+	slices.Sort(list.fingerprints)
 	n.queue.lists.put(n.shared.Store.State(), l.Node, list)
 	return struct{}{}, nil
 }
@@ -97,7 +97,7 @@ type flowLists struct {
 // flowList is a protocol.FlowList for look-ups.
 type flowList struct {
 	index, released uint64
-	prints          []uint32 // sorted
+	fingerprints    []uint32 // sorted
 }
 
 func (l *flowLists) put(st *cluster.State, node string, list flowList) {
@@ -114,7 +114,7 @@ func (l *flowLists) put(st *cluster.State, node string, list flowList) {
 
 // answer says in place of a node whether it has the flow of a question. A list counts while that node restarts, for
 // the buckets that it had released and that have not moved since. Flows that have ended meanwhile still count as its own.
-func (l *flowLists) answer(node string, q question) (mine, known bool) {
+func (l *flowLists) answer(node string, q flowQuery) (mine, known bool) {
 	if q.late || q.Flow.Protocol == spec.TCP || !q.asOf.Nodes[node].Restarting() {
 		return false, false
 	}
@@ -124,6 +124,6 @@ func (l *flowLists) answer(node string, q question) (mine, known bool) {
 	if !has || q.asOf.Services[q.Service].Map.At(q.Bucket).MovedAt > list.released {
 		return false, false
 	}
-	_, mine = slices.BinarySearch(list.prints, fingerprint(q.Flow))
+	_, mine = slices.BinarySearch(list.fingerprints, fingerprint(q.Flow))
 	return mine, true
 }

@@ -21,7 +21,7 @@ type graces struct {
 	mu     sync.Mutex
 	silent map[string]silence
 	claim  *cluster.State      // by which this node claims; nil if it does not
-	over   map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
+	ended  map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
 	// rejoined is the end of the last partition that over has taken in.
 	rejoined time.Time
 	// unlogged: the node has accepted connections in a claim, and the log may not say so (rule G6).
@@ -94,12 +94,12 @@ func (g *graces) look() (due []cluster.Command, waits bool) {
 	for name, v := range st.Services {
 		fenced := fencedIn(v.Map, g.Node)
 		if len(fenced) == 0 {
-			delete(g.over, name)
+			delete(g.ended, name)
 		}
 		for node, buckets := range fenced {
 			n, end := st.Nodes[node], cluster.EndDrain{Node: node, Service: name, Seen: st.Index}
 			switch {
-			case slices.Contains(g.over[name], node), v.Grace <= 0:
+			case slices.Contains(g.ended[name], node), v.Grace <= 0:
 			case n.Failed && (n.DropFlows || g.expired(v, n) && sure):
 				end.Died = n.Changed
 			default:

@@ -17,7 +17,7 @@ func (g *graces) setClaim(claim *cluster.State) {
 	defer g.mu.Unlock()
 	switch st := g.Store.State(); {
 	case claim != nil:
-		g.silent, g.over = map[string]silence{}, map[string][]string{}
+		g.silent, g.ended = map[string]silence{}, map[string][]string{}
 		for _, peer := range claim.Rivals(g.Node) {
 			g.silent[peer.Name] = silence{since: time.Now()}
 		}
@@ -27,7 +27,7 @@ func (g *graces) setClaim(claim *cluster.State) {
 			g.silent[name] = silence{st.Nodes[name].Changed, s.since}
 		}
 	default:
-		g.over = nil
+		g.ended = nil
 	}
 	g.claim = claim
 	protocol.Signal(g.wake)
@@ -46,8 +46,8 @@ func (g *graces) followPartitions() {
 		return
 	}
 	rejoined := g.Rejoined()
-	if rejoined.After(g.rejoined) && len(g.over) > 0 {
-		clear(g.over)
+	if rejoined.After(g.rejoined) && len(g.ended) > 0 {
+		clear(g.ended)
 		protocol.Signal(g.rewrite)
 	}
 	g.rejoined = rejoined
@@ -55,15 +55,15 @@ func (g *graces) followPartitions() {
 
 // lookInClaim ends the graces that are over. The caller holds the lock.
 func (g *graces) lookInClaim(sure bool) {
-	rivals := g.claim.Rivals(g.Node)
+	peers := g.claim.Rivals(g.Node)
 	for name, v := range g.claim.Services {
 		if v.Grace <= 0 || !g.claim.ClaimableBy(g.Node, v) {
 			continue
 		}
-		for _, peer := range rivals {
-			runs := !slices.Contains(g.over[name], peer.Name)
+		for _, peer := range peers {
+			runs := !slices.Contains(g.ended[name], peer.Name)
 			if runs && g.expired(v, peer) && sure {
-				g.over[name] = append(g.over[name], peer.Name)
+				g.ended[name] = append(g.ended[name], peer.Name)
 				protocol.Signal(g.rewrite)
 			}
 		}
@@ -75,13 +75,13 @@ func (g *graces) lookInClaim(sure bool) {
 func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	over := g.over[v.Name]
-	if len(over) == 0 || g.sparesClaimant(over) {
+	ended := g.ended[v.Name]
+	if len(ended) == 0 || g.sparesClaimant(ended) {
 		return claimed
 	}
 	return v.Map.Where(claimed, func(slot cluster.Slot) bool {
 		for peer := range g.silent {
-			if slot.Names(peer) && !slices.Contains(over, peer) {
+			if slot.Names(peer) && !slices.Contains(ended, peer) {
 				return true
 			}
 		}
@@ -90,9 +90,9 @@ func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 }
 
 // sparesClaimant reports whether the grace of an earlier claimant runs. No map has its buckets. The caller holds the lock.
-func (g *graces) sparesClaimant(over []string) bool {
+func (g *graces) sparesClaimant(ended []string) bool {
 	return g.HasClaimed != nil && slices.ContainsFunc(g.claim.Rivals(g.Node), func(peer cluster.Node) bool {
-		return g.HasClaimed(peer.ServerID) && !slices.Contains(over, peer.Name)
+		return g.HasClaimed(peer.ServerID) && !slices.Contains(ended, peer.Name)
 	})
 }
 
@@ -105,7 +105,7 @@ func (g *graces) accepted() {
 }
 
 // expectEnd says that the end of one of this node's drains is on its way to the log. Call answered if the leader commits it.
-func (g *graces) expectEnd() (answered func()) {
+func (g *graces) expectEnd() (confirm func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	earlier := g.endsUntil

@@ -27,7 +27,7 @@ func (m *idleMover) run(ctx context.Context) error {
 	changed, cancel := m.Store.Changed()
 	defer cancel()
 	var again <-chan time.Time
-	var rested time.Time
+	var restUntil time.Time
 	var settled, counted uint64 // epochs: in which this node has nothing to give, and of the last count
 	for {
 		select {
@@ -45,13 +45,13 @@ func (m *idleMover) run(ctx context.Context) error {
 			settled = st.Epoch
 			continue
 		}
-		if !protocol.Pause(ctx, time.Until(rested)) {
+		if !protocol.Pause(ctx, time.Until(restUntil)) {
 			return nil
 		}
 		began := time.Now()
 		counted = st.Epoch
 		busy, err := m.busy(st)
-		rested = time.Now().Add(restAfter(time.Since(began)))
+		restUntil = time.Now().Add(restAfter(time.Since(began)))
 		if err != nil {
 			m.Log.Warn("cannot count flows: buckets move only at their limit", "error", err)
 		}
@@ -98,7 +98,7 @@ func (m *idleMover) busy(st *cluster.State) (bucketSets, error) {
 		if err != nil {
 			buckets = v.Map.Buckets()
 		}
-		busy.add(name, buckets.Minus(m.limits.over(v, now)))
+		busy.add(name, buckets.Minus(m.limits.expired(v, now)))
 	}
 	return busy, err
 }
@@ -189,7 +189,7 @@ func onTheirWayBack(st *cluster.State, known protocol.ProgressOfAll, committed m
 }
 
 func (m *idleMover) await(ctx context.Context, done func() bool) bool {
-	return protocol.Await(ctx, departingLook, done)
+	return protocol.Await(ctx, departingPoll, done)
 }
 
 // commit reports whether the leader has committed a command. If not, the next look tries again.

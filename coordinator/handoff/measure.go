@@ -25,15 +25,15 @@ func (t *takeoverTimes) note(st *cluster.State, before *openBuckets, now openBuc
 		}
 	}
 	if before != nil { // a starting agent finds open what the one before had opened
-		told := map[uint64]bool{}
+		measured := map[uint64]bool{}
 		for name, v := range st.Services {
-			answers, answered := now.answers(name), before.answers(name)
-			if answers.Within(answered) {
+			serves, served := now.serves(name), before.serves(name)
+			if serves.Within(served) {
 				continue
 			}
-			for run := range v.Map.Of(answers.Minus(answered)) {
-				if moved := run.MovedAt; !told[moved] {
-					told[moved] = true
+			for run := range v.Map.Of(serves.Minus(served)) {
+				if moved := run.MovedAt; !measured[moved] {
+					measured[moved] = true
 					t.times.AddTime(time.Since(t.learned(moved, began)))
 				}
 			}
@@ -49,8 +49,8 @@ func (t *takeoverTimes) learned(move uint64, began time.Time) time.Time {
 	return began
 }
 
-// answers are the buckets of a service whose new clients get an answer here.
-func (o openBuckets) answers(service string) hashmode.Set {
+// serves are the buckets of a service whose new clients get an answer here.
+func (o openBuckets) serves(service string) hashmode.Set {
 	return hashmode.UnionOf(o.open[service], o.decidable[service])
 }
 
@@ -63,7 +63,7 @@ type Measured struct {
 
 // Measure counts this node's flows by service. The numbers may be ten seconds old.
 func (n *Node) Measure() (map[string]Measured, error) {
-	counts, err := n.counter.count(forMetrics)
+	counts, err := n.counter.count(maxAgeForMetrics)
 	if err != nil {
 		return nil, err
 	}

@@ -71,7 +71,7 @@ func TestTheStatusCountsBehindAHandoff(t *testing.T) {
 		kernel := &coordtest.ModelKernel{}
 		n := newNode("b", protocol.Timing{}, h, kernel, &surroundings{})
 		time.AfterFunc(25*time.Millisecond, func() { n.shared.Board.Learn(coordtest.Released("a", int(h.State.Index))) })
-		for _, want := range []time.Duration{3 * handoffLook, countWait} {
+		for _, want := range []time.Duration{3 * handoffPoll, countWait} {
 			began := time.Now()
 			if _, err := n.Flows(); err != nil || time.Since(began) != want {
 				t.Errorf("the flows are told after %v, want %v: %v", time.Since(began), want, err)

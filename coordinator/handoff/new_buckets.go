@@ -27,7 +27,7 @@ func (n *newBuckets) look(st *cluster.State, node string, known protocol.Progres
 			continue
 		}
 		before := n.since
-		if !o.numbersHold(v) {
+		if !o.sameHash(v) {
 			before = nil
 		}
 		for began, buckets := range before.parts(name, shareOf(v.Map, node, known)[TakenOver].Minus(o.of(v, o.open))) {

@@ -135,7 +135,7 @@ func New(c Config) *Node {
 	n.cleaner = newConntrackCleaner(c.Kernel, c.Log, n.untracked.add)
 	n.queue = packetQueue{
 		shared: n.shared, applier: &n.applier, wake: make(chan struct{}, 1),
-		withoutVerdict: map[spec.PacketID]queuedPacket{}, open: map[string]int{}, turnedAway: map[string]bool{},
+		withoutVerdict: map[spec.PacketID]queuedPacket{}, inFlight: map[string]int{}, throttled: map[string]bool{},
 	}
 	g := &n.shared.guard
 	g.changed, g.held, g.queue = make(chan struct{}, 1), make(chan struct{}, 1), n.queue.wake
@@ -149,7 +149,7 @@ func New(c Config) *Node {
 	n.applier = applier{
 		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains, graces: &n.graces, announcer: &n.announcer,
 		wakeQueue:  n.queue.wake,
-		departing:  departing{queue: &n.queue, moment: c.Timing.Lease / 4},
+		departing:  departing{queue: &n.queue, undecidableWait: c.Timing.Lease / 4},
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
 		drifted: make(chan struct{}, 1), moved: make(chan struct{}, 1), claims: make(chan claim),
@@ -161,7 +161,7 @@ func New(c Config) *Node {
 		Node: c.Node, Timing: c.Timing, Store: c.Store, Lease: c.Lease, Readiness: c.Readiness, Peers: c.Peers,
 		Applier: switchoverApplier{&n.applier}, CutOff: n.shared.cutOff,
 	})
-	n.counter = flowCounter{shared: n.shared, drains: &n.drains, turn: make(chan struct{}, 1)}
+	n.counter = flowCounter{shared: n.shared, drains: &n.drains, token: make(chan struct{}, 1)}
 	return n
 }
 
@@ -227,13 +227,13 @@ func (n *Node) AskedUntil() time.Time { return n.drains.askedUntil() }
 // GiveUpFlows ends all drains of this node: its flows are lost.
 func (n *Node) GiveUpFlows() {
 	n.shared.Readiness.GiveUpFlows()
-	n.drains.lookNow()
+	n.drains.wakeUp()
 }
 
 // Announce tells the network where the virtual IPs are. The node has just got its lease.
 func (n *Node) Announce() {
 	n.shared.Successor.Leased()
-	n.drains.lookNow()
+	n.drains.wakeUp()
 	n.applier.announce()
 	n.applier.roles.Wake()
 }

@@ -25,9 +25,9 @@ type openBuckets struct {
 	slots map[string]cluster.Map
 	// refuses are the services whose new flows the kernel refuses. Only this process' maps are known.
 	refuses map[string]bool
-	// answered: the kernel has had a lease since it started. One without a lease has answered
+	// hadLease: the kernel has had a lease since it started. One without a lease has answered
 	// nobody, whatever buckets the maps in the log opened in it.
-	answered bool
+	hadLease bool
 }
 
 // openedBy is what a kernel with this ruleset does.
@@ -60,20 +60,20 @@ func (o openBuckets) slotsIn(st *cluster.State, node string, rs spec.Ruleset) ma
 // bucket before, too.
 func (o openBuckets) slotsOf(v cluster.Service, node string) cluster.Map {
 	former, known := o.slots[v.Name]
-	if !known || !o.numbersHold(v) {
+	if !known || !o.sameHash(v) {
 		return v.Map
 	}
 	movedOn := v.Map.Where(o.queued[v.Name], func(slot cluster.Slot) bool { return slot.Owner != node })
 	return v.Map.With(movedOn, former)
 }
 
-// numbersHold reports whether the service's bucket numbers mean the same packets as in the
+// sameHash reports whether the service's bucket numbers mean the same packets as in the
 // kernel's map. They do not after a change of the hash.
-func (o openBuckets) numbersHold(v cluster.Service) bool { return o.index >= v.Remapped }
+func (o openBuckets) sameHash(v cluster.Service) bool { return o.index >= v.Remapped }
 
 // of returns a service's buckets out of some that are known here, if their numbers still hold.
 func (o openBuckets) of(v cluster.Service, buckets bucketSets) hashmode.Set {
-	if !o.numbersHold(v) {
+	if !o.sameHash(v) {
 		return hashmode.Set{}
 	}
 	return buckets[v.Name]
@@ -94,7 +94,7 @@ func (o openBuckets) outdated(st *cluster.State) bool {
 		return false
 	}
 	for _, v := range st.Services {
-		if !o.numbersHold(v) {
+		if !o.sameHash(v) {
 			return true
 		}
 	}

@@ -23,8 +23,8 @@ type openers struct {
 	kernel map[string]spec.Ruleset
 	news   map[string]protocol.ProgressOfAll
 	leased map[string]bool
-	// answered: the kernel has had a lease since it came up.
-	answered map[string]bool
+	// hadLease: the kernel has had a lease since it came up.
+	hadLease map[string]bool
 }
 
 func TestNeverTwoOpeners(t *testing.T) {
@@ -34,7 +34,7 @@ func TestNeverTwoOpeners(t *testing.T) {
 }
 
 func neverTwoOpeners(t *rapid.T) {
-	o := &openers{T: t, History: coordtest.NewHistory(t), nodes: []string{"a", "b", "c"}, kernel: map[string]spec.Ruleset{}, news: map[string]protocol.ProgressOfAll{}, leased: map[string]bool{}, answered: map[string]bool{}}
+	o := &openers{T: t, History: coordtest.NewHistory(t), nodes: []string{"a", "b", "c"}, kernel: map[string]spec.Ruleset{}, news: map[string]protocol.ProgressOfAll{}, leased: map[string]bool{}, hadLease: map[string]bool{}}
 	for _, n := range o.nodes {
 		o.Join(n, 1)
 		o.news[n] = protocol.ProgressOfAll{}
@@ -80,16 +80,16 @@ func neverTwoOpeners(t *rapid.T) {
 		"lease": func(*rapid.T) {
 			for _, n := range o.nodes {
 				self := o.State.Nodes[n]
-				goesOn := o.answered[n] && !self.Failed && o.kernel[n].Index >= self.Changed
+				goesOn := o.hadLease[n] && !self.Failed && o.kernel[n].Index >= self.Changed
 				o.leased[n] = o.leased[n] || goesOn || o.kernel[n].Index == o.State.Index
-				o.answered[n] = o.answered[n] || o.leased[n]
+				o.hadLease[n] = o.hadLease[n] || o.leased[n]
 			}
 		},
 		"lose":    func(t *rapid.T) { o.leased[rapid.SampledFrom(o.nodes).Draw(t, "node")] = false },
 		"restart": func(t *rapid.T) { o.news[rapid.SampledFrom(o.nodes).Draw(t, "node")] = protocol.ProgressOfAll{} },
 		"reboot": func(t *rapid.T) {
 			n := rapid.SampledFrom(o.nodes).Draw(t, "node")
-			o.kernel[n], o.news[n], o.leased[n], o.answered[n] = spec.Ruleset{}, protocol.ProgressOfAll{}, false, false
+			o.kernel[n], o.news[n], o.leased[n], o.hadLease[n] = spec.Ruleset{}, protocol.ProgressOfAll{}, false, false
 		},
 		// A node without a lease is declared dead, and comes back with the map.
 		"die": func(t *rapid.T) {
@@ -137,8 +137,8 @@ func (o *openers) follow(t *rapid.T, node string) {
 		last = rapid.IntRange(first, last).Draw(t, "state")
 	}
 	before := openedBy(o.kernel[node])
-	before.answered = o.answered[node]
-	o.kernel[node] = desired(o.states[last], node, knowledge{progress: o.news[node], opened: before})
+	before.hadLease = o.hadLease[node]
+	o.kernel[node] = desired(o.states[last], node, localFacts{progress: o.news[node], opened: before})
 }
 
 // level is how far the node's kernel is.

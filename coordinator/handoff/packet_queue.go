@@ -31,10 +31,10 @@ type packetQueue struct {
 	afterDeath afterDeath // of the goroutine of run
 	lists      flowLists
 
-	mu         sync.Mutex
-	waiting    []queuedPacket
-	open       map[string]int  // questions without an answer yet, by the nodes that are asked
-	turnedAway map[string]bool // nodes for which a question had to wait
+	mu        sync.Mutex
+	waiting   []queuedPacket
+	inFlight  map[string]int  // questions without an answer yet, by the nodes that are asked
+	throttled map[string]bool // nodes for which a question had to wait
 	// withoutVerdict are the packets that wait, and those about which nodes are asked.
 	withoutVerdict map[spec.PacketID]queuedPacket
 }
@@ -125,7 +125,7 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	q.followDeaths(st, now)
 	var decisions []spec.Decision
 	var left []queuedPacket
-	var questions []question
+	var queries []flowQuery
 	leased := len(packets) > 0 && q.Lease.Left(now) > 0
 	// After a restart, the kernel queues by a map that the state may not have yet. An old state lacks former owners (rule P11).
 	replays := o.index == 0 || st.Index < o.index
@@ -153,21 +153,21 @@ func (q *packetQueue) look(ctx context.Context) bool {
 		switch {
 		case next == stepKnown:
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.IfKnown})
-		case next == stepDrop || q.afterDeath.mayHaveAnswered(st, p, next, now) || (next != stepPass || late) && now.Sub(p.came) > queueLimit,
+		case next == stepDrop || q.afterDeath.mayHaveServed(st, p, next, now) || (next != stepPass || late) && now.Sub(p.came) > queueLimit,
 			late && slices.ContainsFunc(p.others, func(name string) bool { return hasDied(p.since, st.Nodes[name]) }):
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Drop})
 		case late:
-			questions = append(questions, question{queuedPacket: p, nodes: p.others, asOf: st, late: true})
+			queries = append(queries, flowQuery{queuedPacket: p, nodes: p.others, asOf: st, late: true})
 		case next == stepPass:
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Pass})
 		case next == stepWait:
 			left = append(left, p)
 		default:
-			questions = append(questions, question{queuedPacket: p, nodes: nodes, asOf: st})
+			queries = append(queries, flowQuery{queuedPacket: p, nodes: nodes, asOf: st})
 		}
 	}
 	q.decide(decisions)
-	for nodes, some := range byNodes(questions) {
+	for nodes, some := range byNodes(queries) {
 		if q.ask(ctx, nodes, some) {
 			continue
 		}

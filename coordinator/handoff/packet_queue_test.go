@@ -359,7 +359,7 @@ func TestAReleasedBucketIsAskedAboutForALease(t *testing.T) {
 	now := time.Now()
 	shares := func(l protocol.ProgressOfAll, o openBuckets, now time.Time) (take, inherit string) {
 		fresh := s.look(h.State, "b", l, o, now)
-		v := desired(h.State, "b", knowledge{progress: l, opened: o, fresh: fresh}).Services[0]
+		v := desired(h.State, "b", localFacts{progress: l, opened: o, fresh: fresh}).Services[0]
 		return v.TakingOver.String(), v.TakenOver.String()
 	}
 	for _, tc := range []struct {

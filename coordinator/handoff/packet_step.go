@@ -29,7 +29,7 @@ func stepFor(st *cluster.State, node string, known protocol.ProgressOfAll, o ope
 	}
 	slot := v.Map.At(p.Bucket)
 	others := othersIn(slot, node)
-	same := o.numbersHold(v) // otherwise the service's hash is just changing, and o has other numbers
+	same := o.sameHash(v) // otherwise the service's hash is just changing, and o has other numbers
 	if slot.Owner != node {
 		switch {
 		case !same:

@@ -22,14 +22,14 @@ type progress struct {
 	applied atomic.Uint64 // the kernel's map, of whatever cluster
 	wake    chan struct{}
 
-	mu       sync.Mutex
-	told     protocol.Progress // what other nodes know, but for the applied map
-	target   protocol.Progress // what the kernel has released, and they do not know yet
-	closed   bool              // a bucket was closed since the last barrier began
-	barrier  bool              // a barrier is under way
-	covered  protocol.Progress // the target when it began
-	untold   bool              // a bucket was closed that is not told as released
-	lastTold time.Time         // when one was last
+	mu           sync.Mutex
+	reported     protocol.Progress // what other nodes know, but for the applied map
+	target       protocol.Progress // what the kernel has released, and they do not know yet
+	closed       bool              // a bucket was closed since the last barrier began
+	barrier      bool              // a barrier is under way
+	covered      protocol.Progress // the target when it began
+	unreported   bool              // a bucket was closed that is not told as released
+	lastReported time.Time         // when one was last
 	// withheld: some of what is released under a state after that epoch is not told yet.
 	withheld *withheld
 }
@@ -60,7 +60,7 @@ func (p *progress) appliedMap() uint64 {
 func (p *progress) own() protocol.Progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	mine := p.told
+	mine := p.reported
 	mine.Applied = p.appliedMap()
 	return mine
 }
@@ -79,7 +79,7 @@ func (p *progress) mapApplied(index uint64) {
 		return
 	}
 	p.Lease.MapApplied(index)
-	p.tell(func(v cluster.Service, slot cluster.Slot) []string {
+	p.report(func(v cluster.Service, slot cluster.Slot) []string {
 		if slot.Owner == p.Node || slot.MovedAt > before && (v.Relay.Unicast || slices.Contains(slot.FormerOwners, p.Node)) { // rules U4, P13
 			return slot.FormerOwners
 		}
@@ -87,10 +87,10 @@ func (p *progress) mapApplied(index uint64) {
 	})
 }
 
-// tellReleased tells the new owners, which wait for it, that more is released.
-func (p *progress) tellReleased() {
-	p.drains.lookNow()
-	p.tell(func(_ cluster.Service, slot cluster.Slot) []string {
+// reportReleased tells the new owners, which wait for it, that more is released.
+func (p *progress) reportReleased() {
+	p.drains.wakeUp()
+	p.report(func(_ cluster.Service, slot cluster.Slot) []string {
 		if slices.Contains(slot.FormerOwners, p.Node) {
 			return []string{slot.Owner}
 		}
@@ -98,9 +98,9 @@ func (p *progress) tellReleased() {
 	})
 }
 
-// tell tells this node's progress to the leader, and to the nodes that concerned names for some
+// report tells this node's progress to the leader, and to the nodes that concerned names for some
 // slot. The leader tells it to a node that this one does not reach.
-func (p *progress) tell(concerned func(cluster.Service, cluster.Slot) []string) {
+func (p *progress) report(concerned func(cluster.Service, cluster.Slot) []string) {
 	mine := p.own()
 	p.Board.Learn(protocol.ProgressOfAll{p.Node: mine})
 	p.Lease.RenewNow()
@@ -134,13 +134,13 @@ func (p *progress) released(all protocol.Progress, closes bool) {
 	p.mu.Lock()
 	p.target = p.target.Max(all)
 	p.closed = p.closed || closes
-	p.untold = p.untold || closes
+	p.unreported = p.unreported || closes
 	rises := !p.closed && !p.barrier && p.raise(p.target)
 	wait := p.closed
 	p.mu.Unlock()
 	switch {
 	case rises:
-		p.tellReleased()
+		p.reportReleased()
 	case wait:
 		protocol.Signal(p.wake)
 	}
@@ -190,7 +190,7 @@ func (p *progress) run(ctx context.Context) error {
 		for p.beginBarrier() {
 			err := p.Kernel.Barrier()
 			if p.endBarrier(err == nil) {
-				p.tellReleased()
+				p.reportReleased()
 			}
 			if err == nil {
 				continue
@@ -232,12 +232,12 @@ func (p *progress) endBarrier(passed bool) (rises bool) {
 // raise notes what is told as released from now on, and reports whether that is more than before.
 // The caller holds the lock.
 func (p *progress) raise(to protocol.Progress) bool {
-	if p.told.Reaches(to) {
+	if p.reported.Reaches(to) {
 		return false
 	}
-	p.told = p.told.Max(to)
-	if p.untold {
-		p.lastTold, p.untold = time.Now(), p.closed
+	p.reported = p.reported.Max(to)
+	if p.unreported {
+		p.lastReported, p.unreported = time.Now(), p.closed
 	}
 	return true
 }
@@ -246,12 +246,12 @@ func (p *progress) raise(to protocol.Progress) bool {
 func (p *progress) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.withheld != nil || p.closed || p.barrier || !p.told.Reaches(p.target)
+	return p.withheld != nil || p.closed || p.barrier || !p.reported.Reaches(p.target)
 }
 
 // lastRelease is when a bucket that was closed was last told as released.
 func (p *progress) lastRelease() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lastTold
+	return p.lastReported
 }

@@ -81,10 +81,10 @@ func TestNothingOlderIsReleasedToANodeThatHasPassedABucketOnP13(t *testing.T) {
 func TestAnEarlierReleaseCountsOnlyForItsMoveP13(t *testing.T) {
 	both := hashmode.Range(0, 1)
 	st := webWith(slotOf("c", 8, "a", "b"), slotOf("a", 8, "b"))
-	before := openBuckets{index: 5, answered: true, decidable: bucketSets{"web": both}}
+	before := openBuckets{index: 5, hadLease: true, decidable: bucketSets{"web": both}}
 	rs := spec.Ruleset{Services: []spec.Service{{Name: "web", TakingOver: both}}}
 	expect(t, "one has moved on, and one came back", decidableIn(st, "a", nil, before, rs)["web"].String(), "0")
-	goesOn := knowledge{opened: before}.gaveAway(st.Nodes["a"], Share{Draining: both})
+	goesOn := localFacts{opened: before}.gaveAway(st.Nodes["a"], Share{Draining: both})
 	expect(t, "it goes on under the map of its return", goesOn.String(), "0-1")
 
 	web := st.Services["web"]
@@ -120,12 +120,12 @@ func TestOnlyAKernelThatHadALeaseHasServedP3(t *testing.T) {
 	for _, c := range []struct{ inherited, granted bool }{{}, {inherited: true}, {granted: true}} {
 		h, kernel := coordtest.NewHistory(t), &coordtest.ModelKernel{}
 		a := &newNode("a", protocol.Timing{}, h, kernel, &surroundings{granted: c.granted}).applier
-		a.opened.answered = c.inherited
+		a.opened.hadLease = c.inherited
 		expect(t, "error", a.apply(), nil)
 		expect(t, "a map before the first entry", kernel.HasIndex, false)
 		h.Join("a", 1)
 		expect(t, "error", a.apply(), nil)
-		expect(t, "has served", a.opened.answered, c.inherited || c.granted)
+		expect(t, "has served", a.opened.hadLease, c.inherited || c.granted)
 	}
 }
 

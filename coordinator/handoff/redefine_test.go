@@ -51,8 +51,8 @@ type rules struct {
 
 func rulesOf(st *cluster.State, node string, l protocol.ProgressOfAll, before rules) rules {
 	o := openedBy(before.Ruleset)
-	o.answered = true
-	rs := rules{desired(st, node, knowledge{progress: l, opened: o}), map[string]hashmode.Set{}}
+	o.hadLease = true
+	rs := rules{desired(st, node, localFacts{progress: l, opened: o}), map[string]hashmode.Set{}}
 	for _, s := range rs.Services {
 		rs.waiting[s.Name] = s.TakingOver
 	}

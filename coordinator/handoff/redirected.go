@@ -31,8 +31,8 @@ type redirect struct {
 }
 
 const (
-	// alonePoll is the time between two looks at the lease.
-	alonePoll = 500 * time.Millisecond
+	// leasePoll is the time between two looks at the lease.
+	leasePoll = 500 * time.Millisecond
 	// redirectPoll is the time between two looks at a target whose machine runs on without an agent.
 	redirectPoll = 2 * time.Second
 )
@@ -103,7 +103,7 @@ func anyRedirects(st *cluster.State) bool {
 
 // resetDue makes the looks that are due, and returns the time until the next one.
 func (r *redirects) resetDue() time.Duration {
-	next := time.Now().Add(grid.Near(alonePoll))
+	next := time.Now().Add(grid.Near(leasePoll))
 	for one, at := range r.due {
 		if !at.IsZero() && !time.Now().Before(at) {
 			at = r.reset(one)

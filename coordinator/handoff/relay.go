@@ -59,9 +59,9 @@ func soleBuckets(st *cluster.State, m cluster.Map, macs map[string]spec.NodeMAC)
 	return all
 }
 
-// arrives returns a test for the slots of a service: whether the new owner gets and keeps all packets that
+// newOwnerReady returns a test for the slots of a service: whether the new owner gets and keeps all packets that
 // this node would drop. It needs the map for that, and so does each node that relays (rule U4).
-func arrives(st *cluster.State, v cluster.Service, node string, known protocol.ProgressOfAll) func(cluster.Slot) bool {
+func newOwnerReady(st *cluster.State, v cluster.Service, node string, known protocol.ProgressOfAll) func(cluster.Slot) bool {
 	if !v.Relay.On() {
 		return known.Ready
 	}
@@ -97,7 +97,7 @@ func (s *shared) readMACs(st *cluster.State) nodeMACs {
 			continue
 		}
 		if interfaces == nil {
-			interfaces = interfacesOf(st, s.ownInterfaces(), s.places.known())
+			interfaces = interfacesOf(st, s.ownInterfaces(), s.vipInterfaces.known())
 		}
 		ifname := interfaces[v.Address.Addr()]
 		if _, done := read[ifname]; !done {

@@ -20,10 +20,10 @@ const (
 // flows that conntrack merely remembers, must not hold up a shutdown.
 type Requests struct {
 	*shared
-	open    bool      // at the last look
-	rested  time.Time // when the next look is due
-	packets uint64    // that the services had at the last look
-	moved   time.Time // when that number last changed
+	open      bool      // at the last look
+	restUntil time.Time // when the next look is due
+	packets   uint64    // that the services had at the last look
+	moved     time.Time // when that number last changed
 }
 
 // WatchRequests begins to watch them.
@@ -32,14 +32,14 @@ func (n *Node) WatchRequests() *Requests { return &Requests{shared: n.shared, mo
 // Open reports whether one of the services has a request here. If the kernel cannot tell, it has.
 func (r *Requests) Open(services []string) bool {
 	began := time.Now()
-	if r.Kernel == nil || began.Before(r.rested) {
+	if r.Kernel == nil || began.Before(r.restUntil) {
 		return r.open
 	}
 	open, err := r.look(began, services)
 	if err != nil {
 		r.Log.Debug("cannot tell whether the servers have requests", "error", err)
 	}
-	r.open, r.rested = open || err != nil, time.Now().Add(max(requestsEvery, min(restAfter(time.Since(began)), quietTime)))
+	r.open, r.restUntil = open || err != nil, time.Now().Add(max(requestsEvery, min(restAfter(time.Since(began)), quietTime)))
 	return r.open
 }
 

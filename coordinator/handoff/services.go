@@ -15,12 +15,12 @@ import (
 // shared is what all parts use.
 type shared struct {
 	Config
-	interfaces atomic.Pointer[map[string]string] // see ownInterfaces
-	macs       atomic.Pointer[nodeMACs]
-	entry      atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
-	places     places
-	guard      guard
-	fence      fence
+	interfaces    atomic.Pointer[map[string]string] // see ownInterfaces
+	macs          atomic.Pointer[nodeMACs]
+	entry         atomic.Pointer[map[netip.Addr]bool] // the addresses that this node announces as their entry
+	vipInterfaces vipInterfaces
+	guard         guard
+	fence         fence
 }
 
 // served is the state whose services are in the kernel, or are about to be.
@@ -50,7 +50,7 @@ func (s *shared) setInterfaces(services []cluster.Definition) {
 
 // byMap is what the map alone makes of this node's part, whatever its kernel does.
 func (s *shared) byMap(st *cluster.State) spec.Ruleset {
-	k := knowledge{interfaces: s.ownInterfaces(), places: s.places.known(), macs: s.ownMACs()}
+	k := localFacts{interfaces: s.ownInterfaces(), foundInterfaces: s.vipInterfaces.known(), macs: s.ownMACs()}
 	if entry := s.entry.Load(); entry != nil {
 		k.entry = *entry
 	}

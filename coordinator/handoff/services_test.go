@@ -32,7 +32,7 @@ func TestAnAddressIsOnOneInterface(t *testing.T) {
 		{map[string]string{"a": "lan0", "bb": "lan1", "other": "lan2", "gone": "lan3"}, []string{"lan0", "lan0", "lan2"}},
 	} {
 		var got []string
-		for _, s := range desired(h.State, "a", knowledge{interfaces: tt.own}).Services {
+		for _, s := range desired(h.State, "a", localFacts{interfaces: tt.own}).Services {
 			got = append(got, s.Interface)
 		}
 		if !slices.Equal(got, tt.want) {

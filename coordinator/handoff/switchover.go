@@ -66,7 +66,7 @@ func (a switchoverApplier) ResetConnections(service string, addressGone bool) bo
 }
 
 func (a switchoverApplier) EndDrain(ctx context.Context, service string, index uint64) bool {
-	return a.drains.tellEnd(ctx, service, hashmode.Range(0, 0), index)
+	return a.drains.commitEnd(ctx, service, hashmode.Range(0, 0), index)
 }
 
 // A RoleHook tells an operator's program the role of this node.

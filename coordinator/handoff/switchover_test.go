@@ -36,8 +36,8 @@ func TestOneActiveNodeKnowsNoDrainO2O4(t *testing.T) {
 	} {
 		_, st := oneActive(t, c.slot)
 		st.Nodes["a"] = cluster.Node{Name: "a", NotReady: c.notReady}
-		opened := openBuckets{index: 5, answered: true, open: bucketSets{"db": hashmode.Range(0, 0)}}
-		rs := desired(st, "a", knowledge{progress: coordtest.Released("b", 5), opened: opened})
+		opened := openBuckets{index: 5, hadLease: true, open: bucketSets{"db": hashmode.Range(0, 0)}}
+		rs := desired(st, "a", localFacts{progress: coordtest.Released("b", 5), opened: opened})
 		expect(t, name, !setsOf(rs, spec.Service.Heard)["db"].Empty(), c.open)
 	}
 }

@@ -48,13 +48,13 @@ type leavingFlows struct {
 	offloaded bool            // one is in a flowtable
 }
 
-// lookNow has the mover look whether a check has failed.
-func (m *udpMover) lookNow() { protocol.Signal(m.wake) }
+// wakeUp has the mover look whether a check has failed.
+func (m *udpMover) wakeUp() { protocol.Signal(m.wake) }
 
 // flowsFound has the mover look at the ports of the flows, too.
 func (m *udpMover) flowsFound() {
 	m.found.Store(true)
-	m.lookNow()
+	m.wakeUp()
 }
 
 // run gives up flows until ctx ends.
@@ -62,7 +62,7 @@ func (m *udpMover) run(ctx context.Context) error {
 	var announcing sync.WaitGroup
 	defer announcing.Wait()
 	var handled bucketSets // the failing buckets at the last look
-	var rested time.Time
+	var restUntil time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -76,11 +76,11 @@ func (m *udpMover) run(ctx context.Context) error {
 			news = news || !buckets.Within(handled[service])
 		}
 		handled = failing
-		if routine := m.found.Swap(false) && !began.Before(rested); !news && !routine {
+		if routine := m.found.Swap(false) && !began.Before(restUntil); !news && !routine {
 			continue
 		}
 		leaving, err := m.giveUp(st, draining, failing)
-		rested = time.Now().Add(restAfter(time.Since(began)))
+		restUntil = time.Now().Add(restAfter(time.Since(began)))
 		if err != nil {
 			m.Log.Warn("cannot move UDP flows: they may stay on this node", "error", err)
 		}
@@ -160,7 +160,7 @@ func (m *udpMover) announceEnd(ctx context.Context, st *cluster.State, l *leavin
 	err := m.Kernel.Barrier()
 	protocol.Pause(ctx, lag)
 	safe := time.Now().Add(longestWait)
-	err = errors.Join(err, m.tell(ctx, st, l))
+	err = errors.Join(err, m.sendAskAgain(ctx, st, l))
 	if err != nil {
 		m.Log.Debug("UDP flows move some seconds later", "error", err)
 		protocol.Pause(ctx, time.Until(safe))
@@ -168,13 +168,13 @@ func (m *udpMover) announceEnd(ctx context.Context, st *cluster.State, l *leavin
 	m.mu.Lock()
 	m.leaving = slices.DeleteFunc(m.leaving, func(other *leavingFlows) bool { return other == l })
 	m.mu.Unlock()
-	if err := m.tell(ctx, st, l); err != nil {
+	if err := m.sendAskAgain(ctx, st, l); err != nil {
 		m.Log.Debug("UDP flows move when another node asks about them again", "error", err)
 	}
 }
 
-// tell sends PathAskAgain to the nodes that may ask about the flows.
-func (m *udpMover) tell(ctx context.Context, st *cluster.State, l *leavingFlows) (err error) {
+// sendAskAgain sends PathAskAgain to the nodes that may ask about the flows.
+func (m *udpMover) sendAskAgain(ctx context.Context, st *cluster.State, l *leavingFlows) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, longestWait)
 	defer cancel()
 	for _, r := range protocol.AskAll(ctx, slices.Sorted(maps.Keys(l.others)), func(name string) (struct{}, error) {
@@ -218,7 +218,7 @@ func (q *packetQueue) askAgain(ctx context.Context) error {
 	newest, _ := q.Kernel.Queued()
 	ctx, cancel := context.WithTimeout(ctx, longestWait)
 	defer cancel()
-	decided := protocol.Await(ctx, departingLook, func() bool {
+	decided := protocol.Await(ctx, departingPoll, func() bool {
 		u := q.undecided()
 		for _, oldest := range u.oldest {
 			if oldest <= newest {

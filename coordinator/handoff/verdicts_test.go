@@ -132,17 +132,17 @@ func TestABucketWaitsForItsOldestPacketP24(t *testing.T) {
 
 func TestOnlyAWholeAnswerLetsAPacketPassP24(t *testing.T) {
 	withQueue(t, "the first of two nodes says nothing of the flow", func(t *testing.T, _ *queueTest, p *queuedPacket) {
-		one := question{queuedPacket: *p, nodes: []string{"a", "c"}, late: true}
-		_, complete := one.verdict(map[string]answer{"a": {cut: true}, "c": {has: map[spec.Flow]bool{p.Flow: false}}})
+		one := flowQuery{queuedPacket: *p, nodes: []string{"a", "c"}, late: true}
+		_, complete := one.verdict(map[string]flowReply{"a": {cut: true}, "c": {has: map[spec.Flow]bool{p.Flow: false}}})
 		expect(t, "complete", complete, false)
 	})
 	withQueue(t, "the service is gone", func(t *testing.T, q *queueTest, p *queuedPacket) {
-		expect(t, "outdated", question{queuedPacket: *p, asOf: q.State}.outdatedBy(cluster.NewState()), true)
+		expect(t, "outdated", flowQuery{queuedPacket: *p, asOf: q.State}.outdatedBy(cluster.NewState()), true)
 	})
 	withQueue(t, "a short answer", func(t *testing.T, q *queueTest, p *queuedPacket) {
 		q.around.hasFlows = func(string, []spec.Flow) ([]bool, error) { return nil, nil }
 		_, err := q.askNode(t.Context(), "a", []spec.Flow{p.Flow})
-		expect(t, "error", err, errShortAnswer)
+		expect(t, "error", err, errShortReply)
 	})
 	withQueue(t, "only the first part tells of a cut", func(t *testing.T, q *queueTest, _ *queuedPacket) {
 		var flows []spec.Flow
@@ -160,13 +160,13 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 	withQueue(t, "UDP flows of released buckets", func(t *testing.T, q *queueTest, p *queuedPacket) {
 		running := q.State
 		q.Must(cluster.Command{RestartLease: &cluster.RestartLease{Node: "a", For: time.Minute, Process: 1}})
-		listed := question{queuedPacket: *p, nodes: []string{"a"}, asOf: q.State}
-		known := func(one question) bool {
+		listed := flowQuery{queuedPacket: *p, nodes: []string{"a"}, asOf: q.State}
+		known := func(one flowQuery) bool {
 			_, known := q.lists.answer("a", one)
 			return known
 		}
 		expect(t, "without a list", known(listed), false)
-		list := flowList{released: q.State.Services["web"].Map.At(0).MovedAt - 1, prints: []uint32{fingerprint(p.Flow)}}
+		list := flowList{released: q.State.Services["web"].Map.At(0).MovedAt - 1, fingerprints: []uint32{fingerprint(p.Flow)}}
 		q.lists.put(q.State, "a", list)
 		expect(t, "before the release", known(listed), false)
 		list.released++
@@ -180,11 +180,11 @@ func TestAListAnswersForANodeThatRestartsP34(t *testing.T) {
 		expect(t, "after the drain", known(late), false)
 		expect(t, "while its agent runs", known(early), false)
 		q.theirs[syn.Flow], q.around.uncut = true, true
-		want := answer{has: map[spec.Flow]bool{listed.Flow: true, other.Flow: false, syn.Flow: true}, cut: true}
-		expect(t, "answer", q.askAll(t.Context(), []question{listed, other, syn})["a"], want)
+		want := flowReply{has: map[spec.Flow]bool{listed.Flow: true, other.Flow: false, syn.Flow: true}, cut: true}
+		expect(t, "answer", q.askAll(t.Context(), []flowQuery{listed, other, syn})["a"], want)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		expect(t, "while the agent ends", q.askAll(ended, []question{listed, syn})["a"].has[listed.Flow], true)
+		expect(t, "while the agent ends", q.askAll(ended, []flowQuery{listed, syn})["a"].has[listed.Flow], true)
 	})
 }
 
@@ -219,11 +219,11 @@ func TestWhichPacketsADeadNodeMayHaveAnsweredP24(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			q.Die(name)
 			a.look(q.State, time.Now())
-			expect(t, "read before the death of "+name, a.mayHaveAnswered(q.State, *p, stepAsk, time.Now()), true)
+			expect(t, "read before the death of "+name, a.mayHaveServed(q.State, *p, stepAsk, time.Now()), true)
 		}
-		expect(t, "judged while it waits", a.mayHaveAnswered(q.State, *p, stepWait, time.Now()), false)
+		expect(t, "judged while it waits", a.mayHaveServed(q.State, *p, stepWait, time.Now()), false)
 		p.came = time.Now()
 		a.index = q.State.Services["web"].Map.At(0).MovedAt
-		expect(t, "read later, and the death moved its bucket", a.mayHaveAnswered(q.State, *p, stepPass, time.Now()), true)
+		expect(t, "read later, and the death moved its bucket", a.mayHaveServed(q.State, *p, stepPass, time.Now()), true)
 	})
 }

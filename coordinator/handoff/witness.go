@@ -21,7 +21,7 @@ func (n *Node) follow(ctx context.Context, ready func()) error {
 			// Its name may have been a node's that died with buckets.
 			for service, v := range st.Services {
 				if left := shareOf(v.Map, n.shared.Node, nil)[Draining]; !left.Empty() {
-					n.drains.tellEnd(ctx, service, left, st.Index)
+					n.drains.commitEnd(ctx, service, left, st.Index)
 				}
 			}
 		}
