@@ -28,7 +28,7 @@ type applier struct {
 	announcer  *announcer
 	wakeQueue  chan struct{}
 	roles      *switchover.Controller
-	removals   removals
+	removals   *removals
 
 	drifted   chan struct{} // another program changed our tables
 	moved     chan struct{} // a service has another interface, a post another stage, or a grace is over
@@ -44,9 +44,8 @@ type applier struct {
 	unsupported map[string]string // why this node cannot serve a service, by name
 	regained    bool              // one of them can be served again, which has to be announced
 
-	published atomic.Pointer[openBuckets] // opened, for other goroutines; nil before the first map
-	writing   atomic.Int64                // how many buckets the kernel is changing
-	slow      atomic.Bool                 // the last write took long for its size
+	writing   atomic.Int64 // how many buckets the kernel is changing
+	slow      atomic.Bool  // the last write took long for its size
 	takeovers takeoverTimes
 	installs  *metrics.Histogram
 	trouble   protocol.Trouble
@@ -61,14 +60,6 @@ const manyBuckets = 1000
 
 // errBehind: the kernel may still answer by a map that this node's log does not have yet.
 var errBehind = errors.New("the kernel has a newer map than this node's log: waiting to catch up")
-
-// openBuckets is what the kernel does, for other goroutines.
-func (a *applier) openBuckets() openBuckets {
-	if o := a.published.Load(); o != nil {
-		return *o
-	}
-	return openBuckets{}
-}
 
 // apply brings the kernel to the newest state. It writes nothing until the log has caught up with
 // the kernel's map (rule P11).

@@ -25,7 +25,7 @@ func restarted(t *testing.T) (a *applier, kernel *coordtest.ModelKernel, later u
 	kernel = &coordtest.ModelKernel{Index: later, HasIndex: true, LeaseEnd: time.Now().Add(time.Second), Rules: spec.Ruleset{Index: later}}
 	n := newNode("a", protocol.Timing{}, h, kernel, &surroundings{})
 	n.progress.applied.Store(later)
-	return &n.applier, kernel, later
+	return n.applier, kernel, later
 }
 
 // Rule P11: a restarted agent does not put an older map back under a lease that still runs.

@@ -50,9 +50,9 @@ type cleanup struct {
 	buckets bucketSets
 }
 
-func newConntrackCleaner(kernel Kernel, log *slog.Logger, cleaned func(bucketSets)) conntrackCleaner {
-	return conntrackCleaner{
-		kernel: kernel, log: log, cleaned: cleaned, wake: make(chan struct{}, 1),
+func newConntrackCleaner(kernel Kernel, log *slog.Logger, cleaned func(bucketSets)) *conntrackCleaner {
+	return &conntrackCleaner{
+		kernel: kernel, log: log, cleaned: cleaned, wake: newSignal(),
 		due: bucketSets{}, done: make(chan struct{}),
 	}
 }

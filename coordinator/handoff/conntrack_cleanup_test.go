@@ -53,8 +53,8 @@ func part(index uint64, own, inherit, drain, take hashmode.Set) spec.Ruleset {
 
 func cleaning(t *testing.T, k *rememberingKernel) *conntrackCleaner {
 	cleaner := newConntrackCleaner(k, slog.New(slog.DiscardHandler), func(bucketSets) {})
-	runCleaner(t, &cleaner)
-	return &cleaner
+	runCleaner(t, cleaner)
+	return cleaner
 }
 
 func runCleaner(t *testing.T, d *conntrackCleaner) {
@@ -201,7 +201,7 @@ func TestCleanupAfterADeathThatTheKernelHasMissed(t *testing.T) {
 			start := func() *Node {
 				n := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
 				n.applier.opened.index = k.Index
-				runCleaner(t, &n.cleaner)
+				runCleaner(t, n.cleaner)
 				return n
 			}
 			n := start()
@@ -240,7 +240,7 @@ func TestADrainingBucketThatReturnsDuringARestartKeepsItsFlows(t *testing.T) {
 		h.Pin("0-3", "a")
 		next := newNode("a", protocol.Timing{Lease: time.Second}, h, k, &surroundings{})
 		next.applier.opened.index = k.Index
-		runCleaner(t, &next.cleaner)
+		runCleaner(t, next.cleaner)
 		expect(t, "error", next.applier.apply(), nil)
 		expect(t, "cleaned up", hashmode.UnionOf(k.forgot()...).String(), "2-3")
 	})

@@ -40,6 +40,13 @@ type drainer struct {
 	stale map[string]bool   // see lost
 }
 
+func newDrainer(s *shared, progress *progress, udp *udpMover, graces *graces, wake chan struct{}) *drainer {
+	return &drainer{
+		shared: s, progress: progress, udp: udp, graces: graces, wake: wake,
+		ends: newDrainEnds(), limits: &drainLimits{node: s.Node}, cut: map[string]uint64{}, stale: map[string]bool{},
+	}
+}
+
 // drain is what a drainer remembers of a bucket.
 type drain struct {
 	since   uint64    // the move that began it

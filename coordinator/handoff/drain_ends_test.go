@@ -101,7 +101,7 @@ func TestABucketThatComesBackIsCleanedUpFirst(t *testing.T) {
 		h.Pin("0", "a")
 		h.Pin("0", "b")
 		n := newNode("a", protocol.Timing{Lease: 4 * time.Second}, h, k, &surroundings{granted: true})
-		runCleaner(t, &n.cleaner)
+		runCleaner(t, n.cleaner)
 		apply := func() {
 			t.Helper()
 			if err := n.applier.apply(); err != nil {

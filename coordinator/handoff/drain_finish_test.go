@@ -39,7 +39,7 @@ func withDrain(t *testing.T, name string, test func(*drainScene)) {
 			s := &drainScene{t: t, history: h}
 			s.kernel.FlowCounts = map[string]map[hashmode.Bucket]spec.FlowCount{} // nil is a count that has failed
 			s.Node = newNode("a", protocol.Timing{Lease: drainLease}, h, &s.kernel, &s.around)
-			runCleaner(t, &s.cleaner)
+			runCleaner(t, s.cleaner)
 			s.apply()
 			expect(t, "released", s.progress.own().Released, h.State.Index)
 			test(s)

@@ -28,7 +28,7 @@ func TestEachReleaseIsResetAtOnceAndToldLater(t *testing.T) {
 		begin := time.Now()
 		kernel, around := &coordtest.ModelKernel{}, &surroundings{}
 		n := newNode("a", protocol.Timing{AskNewBuckets: 40 * time.Minute}, h, kernel, around) // asks for an hour
-		d := &n.drains
+		d := n.drains
 		for _, step := range []struct {
 			after    time.Duration
 			released hashmode.Set

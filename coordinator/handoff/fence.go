@@ -28,7 +28,7 @@ func (n *Node) Fence(on bool) (done bool) {
 	defer f.mu.Unlock()
 	if needed != f.on {
 		protocol.Signal(n.shared.guard.changed)
-		n.applier.roles.Wake()
+		n.roles.Wake()
 	}
 	f.on, f.applied = needed, f.applied && needed
 	return f.applied == needed

@@ -42,7 +42,7 @@ func TestTheGuardDecidesWhileTheLogIsReplayedS17P11(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueueTest(t)
 		q.Lease = runningLease{q.around}
-		q.applier.published.Store(&openBuckets{index: 1000})
+		q.published.Store(&openBuckets{index: 1000})
 		(&Node{shared: q.shared}).Guard(true, true, true)
 		_, applied := q.guard.over(spec.Ruleset{Services: []spec.Service{{Name: "web", Own: hashmode.NewSet(0)}}})
 		applied()

@@ -17,7 +17,6 @@ import (
 // its idle buckets alone.
 type idleMover struct {
 	*shared
-	applier  *applier
 	progress *progress
 	limits   *drainLimits
 }
@@ -109,7 +108,7 @@ func (m *idleMover) busy(st *cluster.State) (bucketSets, error) {
 // more before it releases the buckets, and takes back those with flows. The new owner queues SYNs
 // meanwhile, and has opened nothing.
 func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy bucketSets) {
-	st, opened := m.Store.State(), m.applier.openBuckets()
+	st, opened := m.Store.State(), m.openBuckets()
 	for name, v := range st.Services {
 		if v.Remapped != counted.Services[name].Remapped {
 			return
@@ -140,7 +139,7 @@ func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy b
 
 // closed reports whether the kernel opens no flow in any of the buckets.
 func (m *idleMover) closed(buckets bucketSets) bool {
-	opened := m.applier.openBuckets()
+	opened := m.openBuckets()
 	for service, some := range buckets {
 		if !some.Intersect(opened.open[service]).Empty() {
 			return false

@@ -43,8 +43,13 @@ type Config struct {
 	Node   string
 	Timing protocol.Timing
 	// Services are those of this node's config file, which names the node's interfaces.
-	Services  []cluster.Definition
-	Store     Store
+	Services []cluster.Definition
+	// Initial are the initial services of the config file, which also name interfaces. See [Node.SetInitial].
+	Initial []cluster.Definition
+	Store   Store
+	// Newest returns the state with all commands in this node's log, committed or not. If nil, the applied state counts.
+	Newest    func() *cluster.State
+	RoleHook  RoleHook   // may be nil
 	View      *view.View // nil: the applied state is taken for the whole log
 	Kernel    Kernel     // nil on a witness
 	Peers     protocol.Peers
@@ -106,64 +111,60 @@ type Leader interface {
 // Node is one node's part in all handoffs.
 type Node struct {
 	shared    *shared
-	applier   applier
-	progress  progress
-	cleaner   conntrackCleaner
-	untracked untracked
-	queue     packetQueue
-	drains    drainer
-	graces    graces
-	redirects redirects
-	counter   flowCounter
-	udp       udpMover
-	idle      idleMover
-	announcer announcer
+	applier   *applier
+	roles     *switchover.Controller
+	progress  *progress
+	cleaner   *conntrackCleaner
+	untracked *untracked
+	queue     *packetQueue
+	drains    *drainer
+	graces    *graces
+	redirects *redirects
+	removals  *removals
+	counter   *flowCounter
+	udp       *udpMover
+	idle      *idleMover
+	announcer *announcer
 }
 
 // New joins the parts. Nothing runs before Run.
 func New(c Config) *Node {
-	if c.Successor == nil {
-		c.Successor = successor.New(successor.Config{})
-	}
-	if c.View == nil {
-		c.View = view.New(appliedLog{c.Store})
-	}
-	n := &Node{shared: &shared{Config: c}}
-	n.shared.setInterfaces(c.Services)
-	n.progress = progress{shared: n.shared, drains: &n.drains, wake: make(chan struct{}, 1)}
-	n.untracked = untracked{shared: n.shared, services: n.cleaner.lastServices, wake: make(chan struct{}, 1), due: bucketSets{}}
+	// Each part is built after the parts that it calls. To wake a later part, it gets that part's channel.
+	wakeApplier, wakeDrainer, wakeQueue := newSignal(), newSignal(), newSignal()
+	s := newShared(c, wakeQueue)
+	n := &Node{shared: s}
+	n.progress = &progress{shared: s, wake: newSignal(), wakeDrainer: wakeDrainer}
+	n.queue = newPacketQueue(s, wakeQueue)
+	n.udp = &udpMover{shared: s, progress: n.progress, wake: newSignal()}
+	n.graces = &graces{shared: s, wake: newSignal(), rewrite: wakeApplier}
+	n.drains = newDrainer(s, n.progress, n.udp, n.graces, wakeDrainer)
+	n.idle = &idleMover{shared: s, progress: n.progress, limits: n.drains.limits}
+	n.redirects = &redirects{shared: s, graces: n.graces, drains: n.drains, members: map[netip.Addr]bool{}}
+	n.removals = &removals{shared: s, drains: n.drains, wake: newSignal()}
+	n.counter = &flowCounter{shared: s, drains: n.drains, token: make(chan struct{}, 1)}
+	n.announcer = &announcer{shared: s, wake: newSignal()}
+	// The cleaner and untracked call each other, so untracked finds the cleaner through n.
+	lastServices := func() []spec.Service { return n.cleaner.lastServices() }
+	n.untracked = &untracked{shared: s, services: lastServices, wake: newSignal(), due: bucketSets{}}
 	n.cleaner = newConntrackCleaner(c.Kernel, c.Log, n.untracked.add)
-	n.queue = packetQueue{
-		shared: n.shared, applier: &n.applier, wake: make(chan struct{}, 1),
-		withoutVerdict: map[spec.PacketID]queuedPacket{}, inFlight: map[string]int{}, throttled: map[string]bool{},
-	}
-	g := &n.shared.guard
-	g.changed, g.held, g.queue = make(chan struct{}, 1), make(chan struct{}, 1), n.queue.wake
-	n.drains = drainer{
-		shared: n.shared, progress: &n.progress, ends: newDrainEnds(), wake: make(chan struct{}, 1),
-		limits: &drainLimits{node: c.Node}, udp: &n.udp, graces: &n.graces, cut: map[string]uint64{}, stale: map[string]bool{},
-	}
-	n.udp = udpMover{shared: n.shared, progress: &n.progress, wake: make(chan struct{}, 1)}
-	n.idle = idleMover{shared: n.shared, applier: &n.applier, progress: &n.progress, limits: n.drains.limits}
-	n.announcer = announcer{shared: n.shared, wake: make(chan struct{}, 1)}
-	n.applier = applier{
-		shared: n.shared, progress: &n.progress, cleaner: &n.cleaner, drains: &n.drains, graces: &n.graces, announcer: &n.announcer,
-		wakeQueue:  n.queue.wake,
-		departing:  departing{queue: &n.queue, undecidableWait: c.Timing.Lease / 4},
+	n.roles = switchover.New(switchover.Config{
+		Node: c.Node, Timing: c.Timing, Store: c.Store, Newest: c.Newest, Lease: c.Lease, Readiness: c.Readiness,
+		Peers: c.Peers, Hook: c.RoleHook, CutOff: s.cutOff,
+		Applier: switchoverApplier{shared: s, drains: n.drains, wake: wakeApplier},
+	})
+	n.applier = &applier{
+		shared: s, progress: n.progress, cleaner: n.cleaner, drains: n.drains, graces: n.graces,
+		announcer: n.announcer, roles: n.roles, removals: n.removals,
+		departing:  departing{queue: n.queue, undecidableWait: c.Timing.Lease / 4},
 		newBuckets: newBuckets{time: c.Timing.AskNewBuckets},
 		takeovers:  takeoverTimes{times: metrics.NewTimes()}, installs: metrics.NewTimes(),
-		drifted: make(chan struct{}, 1), moved: make(chan struct{}, 1), claims: make(chan claim),
+		wakeQueue: wakeQueue, moved: wakeApplier, drifted: newSignal(), claims: make(chan claim),
 	}
-	n.graces = graces{shared: n.shared, wake: make(chan struct{}, 1), rewrite: n.applier.moved}
-	n.redirects = redirects{shared: n.shared, graces: &n.graces, drains: &n.drains, members: map[netip.Addr]bool{}}
-	n.applier.removals = removals{shared: n.shared, drains: &n.drains, wake: make(chan struct{}, 1)}
-	n.applier.roles = switchover.New(switchover.Config{
-		Node: c.Node, Timing: c.Timing, Store: c.Store, Lease: c.Lease, Readiness: c.Readiness, Peers: c.Peers,
-		Applier: switchoverApplier{&n.applier}, CutOff: n.shared.cutOff,
-	})
-	n.counter = flowCounter{shared: n.shared, drains: &n.drains, token: make(chan struct{}, 1)}
 	return n
 }
+
+// newSignal returns a channel for protocol.Signal.
+func newSignal() chan struct{} { return make(chan struct{}, 1) }
 
 // Run takes part in handoffs until ctx ends. It calls ready when the kernel has the newest map.
 func (n *Node) Run(ctx context.Context, ready func()) error {
@@ -181,10 +182,10 @@ func (n *Node) Run(ctx context.Context, ready func()) error {
 	g.Go(func() error { return n.drains.run(ctx) })
 	g.Go(func() error { return n.graces.run(ctx) })
 	g.Go(func() error { return n.redirects.run(ctx) })
-	g.Go(func() error { return n.applier.removals.run(ctx) })
+	g.Go(func() error { return n.removals.run(ctx) })
 	g.Go(func() error { return n.udp.run(ctx) })
 	g.Go(func() error { return n.idle.run(ctx) })
-	g.Go(func() error { return n.applier.roles.Run(ctx) })
+	g.Go(func() error { return n.roles.Run(ctx) })
 	g.Go(func() error { return n.announcer.run(ctx) })
 	g.Go(func() error { return n.shared.Kernel.Watch(ctx, n.applier.drift) })
 	return g.Wait()
@@ -203,7 +204,7 @@ func (n *Node) Writing() int { return int(n.applier.writing.Load()) }
 func (n *Node) SlowMaps() bool { return n.applier.slow.Load() }
 
 // HasMap reports whether this process has brought a map into the kernel.
-func (n *Node) HasMap() bool { return n.applier.published.Load() != nil }
+func (n *Node) HasMap() bool { return n.shared.published.Load() != nil }
 
 // Releasing reports whether a bucket may have been closed and its new owner does not know it yet.
 func (n *Node) Releasing() bool { return n.applier.departing.closing.Load() || n.progress.pending() }
@@ -218,7 +219,7 @@ func (n *Node) Released(slot cluster.Slot) bool {
 }
 
 // TakingOver reports whether the kernel queues packets of a bucket that the node takes over.
-func (n *Node) TakingOver() bool { return n.applier.openBuckets().queued.any() }
+func (n *Node) TakingOver() bool { return n.shared.openBuckets().queued.any() }
 
 // AskedUntil is until when new owners may ask this node about the flows of buckets that it has
 // released.
@@ -235,7 +236,7 @@ func (n *Node) Announce() {
 	n.shared.Successor.Leased()
 	n.drains.wakeUp()
 	n.applier.announce()
-	n.applier.roles.Wake()
+	n.roles.Wake()
 }
 
 // AnnounceAgain does so if the node has a lease. The network may have missed the last announcement.
@@ -277,7 +278,7 @@ func (n *Node) Problems() []string { return warning.Texts(n.Warnings()) }
 
 // Warnings are the same with their codes.
 func (n *Node) Warnings() []warning.Warning {
-	all := n.applier.roles.Warnings()
+	all := n.roles.Warnings()
 	if err := n.applier.trouble.Err(); err != nil {
 		all = append(all, warning.MapNotApplied.New("%v", err))
 	}

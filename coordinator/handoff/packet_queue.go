@@ -25,7 +25,6 @@ const (
 // owners which flows are theirs. An error costs a delay, and never leads to a wrong verdict.
 type packetQueue struct {
 	*shared
-	applier    *applier
 	wake       chan struct{}
 	trouble    protocol.Trouble
 	afterDeath afterDeath // of the goroutine of run
@@ -37,6 +36,13 @@ type packetQueue struct {
 	throttled map[string]bool // nodes for which a question had to wait
 	// withoutVerdict are the packets that wait, and those about which nodes are asked.
 	withoutVerdict map[spec.PacketID]queuedPacket
+}
+
+func newPacketQueue(s *shared, wake chan struct{}) *packetQueue {
+	return &packetQueue{
+		shared: s, wake: wake,
+		inFlight: map[string]int{}, throttled: map[string]bool{}, withoutVerdict: map[spec.PacketID]queuedPacket{},
+	}
 }
 
 type queuedPacket struct {
@@ -120,7 +126,7 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	packets := q.waiting
 	q.waiting = nil
 	q.mu.Unlock()
-	st, known, o := q.Store.State(), q.Board.All(), q.applier.openBuckets()
+	st, known, o := q.Store.State(), q.Board.All(), q.openBuckets()
 	now := time.Now()
 	q.followDeaths(st, now)
 	var decisions []spec.Decision

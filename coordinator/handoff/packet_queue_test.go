@@ -78,9 +78,10 @@ func TestAPacketWaitsWhileTheHashChanges(t *testing.T) {
 type queueTest struct {
 	*packetQueue
 	*coordtest.History
-	kernel *coordtest.ModelKernel
-	store  *coordtest.Store
-	around *surroundings
+	applier *applier
+	kernel  *coordtest.ModelKernel
+	store   *coordtest.Store
+	around  *surroundings
 
 	mu     sync.Mutex
 	theirs map[spec.Flow]bool
@@ -116,8 +117,9 @@ func queueTestOf(t *testing.T, h *coordtest.History) *queueTest {
 		return mine, q.err
 	}
 	n := newNode("b", protocol.Timing{}, h, q.kernel, q.around)
-	q.packetQueue, q.store = &n.queue, n.shared.Store.(*coordtest.Store)
-	n.applier.published.Store(&openBuckets{index: h.State.Index})
+	q.packetQueue, q.store = n.queue, n.shared.Store.(*coordtest.Store)
+	q.applier = n.applier
+	q.published.Store(&openBuckets{index: h.State.Index})
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	go func() { _ = q.run(ctx) }()
@@ -194,7 +196,7 @@ func TestAPacketWaitsUntilTheLogHasTheKernelsMapP11(t *testing.T) {
 			h.Pin("0", "b")
 			h.Must(cluster.Command{EndDrain: &cluster.EndDrain{Node: "a", Service: "web", Buckets: "0", Seen: 1000}})
 			q := queueTestOf(t, h)
-			q.applier.published.Store(kernel)
+			q.published.Store(kernel)
 			q.theirs[flowOf(spec.UDP, "192.0.2.1:1")] = true
 			q.packet(1, "192.0.2.1:1")
 			if v := q.after(queueRetry, 1); v != -1 {
@@ -205,7 +207,7 @@ func TestAPacketWaitsUntilTheLogHasTheKernelsMapP11(t *testing.T) {
 				q.Pin("0", "b")
 			})
 			q.Board.Learn(coordtest.Released("a", 1000))
-			q.applier.published.Store(&openBuckets{index: q.State.Index})
+			q.published.Store(&openBuckets{index: q.State.Index})
 			if v := q.after(2*queueRetry, 1); v != spec.PeerOwns {
 				t.Errorf("%s: verdict %d about the former owner's flow", name, v)
 			}

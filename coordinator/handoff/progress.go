@@ -18,9 +18,9 @@ import (
 // told as released only after a barrier (rule P24).
 type progress struct {
 	*shared
-	drains  *drainer
-	applied atomic.Uint64 // the kernel's map, of whatever cluster
-	wake    chan struct{}
+	applied     atomic.Uint64 // the kernel's map, of whatever cluster
+	wake        chan struct{}
+	wakeDrainer chan struct{}
 
 	mu           sync.Mutex
 	reported     protocol.Progress // what other nodes know, but for the applied map
@@ -89,7 +89,7 @@ func (p *progress) mapApplied(index uint64) {
 
 // reportReleased tells the new owners, which wait for it, that more is released.
 func (p *progress) reportReleased() {
-	p.drains.wakeUp()
+	protocol.Signal(p.wakeDrainer)
 	p.report(func(_ cluster.Service, slot cluster.Slot) []string {
 		if slices.Contains(slot.FormerOwners, p.Node) {
 			return []string{slot.Owner}

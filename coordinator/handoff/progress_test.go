@@ -119,7 +119,7 @@ func TestAnAgentReadsWhatAnEarlierOneHasOpenedP13(t *testing.T) {
 func TestOnlyAKernelThatHadALeaseHasServedP3(t *testing.T) {
 	for _, c := range []struct{ inherited, granted bool }{{}, {inherited: true}, {granted: true}} {
 		h, kernel := coordtest.NewHistory(t), &coordtest.ModelKernel{}
-		a := &newNode("a", protocol.Timing{}, h, kernel, &surroundings{granted: c.granted}).applier
+		a := newNode("a", protocol.Timing{}, h, kernel, &surroundings{granted: c.granted}).applier
 		a.opened.hadLease = c.inherited
 		expect(t, "error", a.apply(), nil)
 		expect(t, "a map before the first entry", kernel.HasIndex, false)
@@ -157,7 +157,7 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 	} {
 		n, h, kernel := mixedSite(t)
 		kernel.HasIndex, kernel.Rules.Claim = true, true
-		a, log := &n.applier, &longerLog{coordtest.NewStore(h), h.State.Index + 2}
+		a, log := n.applier, &longerLog{coordtest.NewStore(h), h.State.Index + 2}
 		a.Store = log
 		stays := func(when string, want bool) {
 			t.Helper()
@@ -177,7 +177,7 @@ func TestAnOldSnapshotReplacesNoClaimP11(t *testing.T) {
 func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
 	n, h, kernel := mixedSite(t)
 	kernel.HasIndex, kernel.Rules.Claim = true, true
-	a := &n.applier
+	a := n.applier
 	a.Store = &longerLog{coordtest.NewStore(h), h.State.Index}
 	expect(t, "start", a.start(), nil)
 	expect(t, "error", a.apply(), nil)
@@ -187,7 +187,7 @@ func TestACurrentSnapshotReplacesAClaimP11(t *testing.T) {
 // A node that gives its history up has an empty state again.
 func TestAnEmptyStateReplacesNoClaimP11(t *testing.T) {
 	kernel := &coordtest.ModelKernel{Rules: spec.Ruleset{Claim: true}}
-	a := &newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &surroundings{}).applier
+	a := newNode("a", protocol.Timing{}, coordtest.NewHistory(t), kernel, &surroundings{}).applier
 	expect(t, "error", a.apply(), nil)
 	expect(t, "the claim stays", kernel.Rules.Claim, true)
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/coordinator/internal/successor"
+	"earshot/coordinator/internal/view"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -21,6 +23,31 @@ type shared struct {
 	vipInterfaces vipInterfaces
 	guard         guard
 	fence         fence
+	published     atomic.Pointer[openBuckets] // applier.opened, for other goroutines; nil before the first map
+}
+
+func newShared(c Config, wakeQueue chan struct{}) *shared {
+	if c.Successor == nil {
+		c.Successor = successor.New(successor.Config{})
+	}
+	if c.View == nil {
+		c.View = view.New(appliedLog{c.Store})
+	}
+	s := &shared{
+		Config:        c,
+		vipInterfaces: vipInterfaces{initial: interfacesByAddress(c.Initial)},
+		guard:         guard{changed: newSignal(), held: newSignal(), queue: wakeQueue},
+	}
+	s.setInterfaces(c.Services)
+	return s
+}
+
+// openBuckets is what the kernel does, for other goroutines.
+func (s *shared) openBuckets() openBuckets {
+	if o := s.published.Load(); o != nil {
+		return *o
+	}
+	return openBuckets{}
 }
 
 // served is the state whose services are in the kernel, or are about to be.

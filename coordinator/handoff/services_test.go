@@ -63,3 +63,11 @@ func TestWhatAKernelHasToWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestTheConfigNamesTheInterfacesOfInitialServices(t *testing.T) {
+	n, h, _ := mixedSite(t)
+	c, web := n.shared.Config, h.State.Services["web"].Definition
+	web.Interface = "bond7"
+	c.Initial = []cluster.Definition{web}
+	expect(t, "interfaces", New(c).Interfaces(h.State), []string{"bond7", "bond7"})
+}

@@ -30,11 +30,15 @@ func (a *applier) overRoles(st *cluster.State, rs spec.Ruleset) (_ spec.Ruleset,
 }
 
 // switchoverApplier implements [switchover.Applier].
-type switchoverApplier struct{ *applier }
+type switchoverApplier struct {
+	*shared
+	drains *drainer
+	wake   chan struct{} // of the applier
+}
 
 func (a switchoverApplier) Served() *cluster.State        { return a.served() }
 func (a switchoverApplier) HasMap() bool                  { return a.published.Load() != nil }
-func (a switchoverApplier) Reapply()                      { protocol.Signal(a.moved) }
+func (a switchoverApplier) Reapply()                      { protocol.Signal(a.wake) }
 func (a switchoverApplier) Fenced(v cluster.Service) bool { return a.fence.closes(v) }
 
 func (a switchoverApplier) OpenBuckets(services []string) (map[string]hashmode.Set, error) {
@@ -78,47 +82,47 @@ type RoleHook interface {
 	Limit(service string) time.Duration
 }
 
-// OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
+// OnRole sets Config.RoleHook and Config.Newest after New. Call it before Run.
 func (n *Node) OnRole(hook RoleHook, newest func() *cluster.State) {
-	n.applier.roles.OnRole(hook, newest)
+	n.roles.OnRole(hook, newest)
 }
 
 // TellRoles runs the hook again for each service. Call it when the operator has configured another program.
-func (n *Node) TellRoles() { n.applier.roles.TellRoles() }
+func (n *Node) TellRoles() { n.roles.TellRoles() }
 
 // Roles returns what this node reports to the leader about its services with role_by.
-func (n *Node) Roles() map[string]protocol.Role { return n.applier.roles.Roles() }
+func (n *Node) Roles() map[string]protocol.Role { return n.roles.Roles() }
 
 // Changing reports that this node takes part in a switchover. Clients wait for its end.
-func (n *Node) Changing() bool { return n.applier.roles.Changing() }
+func (n *Node) Changing() bool { return n.roles.Changing() }
 
 // Resign ends the active role in all services if there is a hook, because no later process may come to run it.
-func (n *Node) Resign() { n.applier.roles.Resign() }
+func (n *Node) Resign() { n.roles.Resign() }
 
 // Resigned reports that Resign has taken effect, and the hook has ended.
-func (n *Node) Resigned() bool { return n.applier.roles.Resigned() }
+func (n *Node) Resigned() bool { return n.roles.Resigned() }
 
 // WaiveStop lets the next active node start although the previous active node has not stopped its server.
-func (n *Node) WaiveStop(service string) { n.applier.roles.WaiveStop(service) }
+func (n *Node) WaiveStop(service string) { n.roles.WaiveStop(service) }
 
 // ServerStopped handles protocol.PathServerStopped.
 func (n *Node) ServerStopped(ctx context.Context, service string) (bool, error) {
-	return n.applier.roles.ServerStopped(ctx, service)
+	return n.roles.ServerStopped(ctx, service)
 }
 
 // ClaimedRoles names the services whose role this node has taken by a claim that the log does not have yet.
-func (n *Node) ClaimedRoles() (services []string) { return n.applier.roles.ClaimedRoles() }
+func (n *Node) ClaimedRoles() (services []string) { return n.roles.ClaimedRoles() }
 
 // YieldRoles gives up the claimed roles, because the peer serves.
-func (n *Node) YieldRoles() { n.applier.roles.YieldRoles() }
+func (n *Node) YieldRoles() { n.roles.YieldRoles() }
 
 // CutRole resets the connections of a role that the peer has served.
-func (n *Node) CutRole(service string) { n.applier.roles.CutRole(service) }
+func (n *Node) CutRole(service string) { n.roles.CutRole(service) }
 
 // CutRoles resets the connections of each role that a silent peer may have taken. lapse is the time for which this
 // node had no lease.
-func (n *Node) CutRoles(lapse time.Duration) { n.applier.roles.CutRoles(lapse) }
+func (n *Node) CutRoles(lapse time.Duration) { n.roles.CutRoles(lapse) }
 
 // DoubtRoles suspends each role that the peer may have taken. unplugged is the time for which this node had no link,
 // and 0 ends the doubt.
-func (n *Node) DoubtRoles(unplugged time.Duration) { n.applier.roles.DoubtRoles(unplugged) }
+func (n *Node) DoubtRoles(unplugged time.Duration) { n.roles.DoubtRoles(unplugged) }

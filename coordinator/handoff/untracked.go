@@ -66,7 +66,7 @@ func (n *Node) TickleUntracked(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*untrackedAgain)
 	defer cancel()
-	u := &n.untracked
+	u := n.untracked
 	mapped := u.byMap(u.served()) // the kernel may lag behind
 	away := withoutRole(mapped.Services, setsOf(mapped, everyBucket))
 	found := u.tickleUntracked(ctx, u.services(), away)

@@ -27,10 +27,16 @@ func (n *Node) SetInitial(services []cluster.Definition) {
 	p := &n.shared.vipInterfaces
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.initial, p.lookedUpFor = map[netip.Addr]string{}, nil
+	p.initial = interfacesByAddress(services)
+	p.lookedUpFor = nil
+}
+
+func interfacesByAddress(services []cluster.Definition) map[netip.Addr]string {
+	all := map[netip.Addr]string{}
 	for _, d := range services {
-		p.initial[d.Address.Addr()] = d.Interface
+		all[d.Address.Addr()] = d.Interface
 	}
+	return all
 }
 
 // findInterfaces looks for the interfaces of new virtual IPs, and of those that the node cannot serve. All

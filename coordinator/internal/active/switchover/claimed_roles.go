@@ -59,7 +59,7 @@ func (c *Controller) SettleClaims(st *cluster.State) {
 		if r.ClaimedAt == 0 {
 			continue
 		}
-		newest := c.newest() // a starting agent applies old states first
+		newest := c.Newest() // a starting agent applies old states first
 		moved := st.Index > r.ClaimedAt && !r.Holds(st.Services[name])
 		if moved || !claimable(newest, newest.Services[name], c.Node) {
 			c.forgetClaim(name)
@@ -91,7 +91,7 @@ func (c *Controller) YieldRoles() {
 
 // InheritClaim goes on with the roles that the claim of the process before has left open.
 func (c *Controller) InheritClaim() error {
-	st := c.newest()
+	st := c.Newest()
 	open, err := c.Applier.OpenBuckets(st.ServiceNames())
 	if err != nil {
 		return err

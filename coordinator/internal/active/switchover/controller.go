@@ -21,6 +21,9 @@ type Config struct {
 	Readiness *readiness.Node
 	Peers     protocol.Peers
 	Applier   Applier
+	Hook      Hook // may be nil
+	// Newest returns the state with all commands in the log, committed or not. If nil, the applied state counts.
+	Newest func() *cluster.State
 	// CutOff returns when this node may last have been cut off from the clients of a service.
 	CutOff func(service string) time.Time
 }
@@ -79,9 +82,7 @@ func (k Installed) sameHash(v cluster.Service) bool { return k.Index >= v.Remapp
 // A Controller has the stage and the role of each service with one active node.
 type Controller struct {
 	Config
-	table  roleTable
-	hook   Hook
-	newest func() *cluster.State // with all commands in the log, committed or not
+	table roleTable
 	// inherited has the roles that the previous agent's claim has left open, each with the index of its state. Only
 	// the Applier's goroutine uses it.
 	inherited map[string]uint64
@@ -89,10 +90,13 @@ type Controller struct {
 
 // New returns the Controller of a node. Nothing runs before Run.
 func New(c Config) *Controller {
-	return &Controller{
-		Config: c, table: roleTable{wake: make(chan struct{}, 1), all: map[string]*serviceRole{}},
-		newest: func() *cluster.State { return c.Store.State() },
+	if c.Newest == nil {
+		c.Newest = func() *cluster.State { return c.Store.State() }
 	}
+	if c.Hook != nil {
+		c.Readiness.SetHook(c.Hook.HasRole())
+	}
+	return &Controller{Config: c, table: roleTable{wake: make(chan struct{}, 1), all: map[string]*serviceRole{}}}
 }
 
 // Wake says that the lease has begun, or covers other services.

@@ -121,10 +121,10 @@ func (h *hookRunner) step(ctx context.Context) (again bool) {
 // run tells the hook. An address that follows another one has no runs of its own, but for a last stop.
 func (h *hookRunner) run(ctx context.Context, r serviceRole) (ok bool) {
 	concerned := (r.allowed || r.target.active || r.reached.active) && (!r.follows || h.toldActive && !r.target.active)
-	if h.hook == nil || !concerned {
+	if h.Hook == nil || !concerned {
 		return true
 	}
-	ok = h.hook.Role(ctx, h.service, r.target.active) && ctx.Err() == nil
+	ok = h.Hook.Role(ctx, h.service, r.target.active) && ctx.Err() == nil
 	h.toldActive = r.target.active || h.toldActive && !ok
 	return ok
 }

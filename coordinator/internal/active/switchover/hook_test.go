@@ -252,7 +252,7 @@ func TestWhatHappensDuringAStartR1(t *testing.T) {
 		expect(s.t, "given up", s.gaveUp(), false)
 	})
 	withHook(t, "all nodes become active", nil, func(s *hookScene) {
-		s.hook = hookFunc(func(active bool) bool {
+		s.Hook = hookFunc(func(active bool) bool {
 			s.role.target = hookRole{}
 			return s.onRole(active)
 		})

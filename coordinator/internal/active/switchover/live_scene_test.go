@@ -102,8 +102,8 @@ func (s *liveScene) start() {
 		Node: "a", Timing: timing, Store: s.store, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
 		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Health: s.verdicts, Log: log}),
 		CutOff:    func(string) time.Time { return s.cutOff.Load().(time.Time) },
+		RoleHook:  s, Newest: s.store.State,
 	})
-	s.OnRole(s, s.store.State)
 	ended := make(chan error)
 	go func() { ended <- s.Run(s.t.Context(), func() {}) }()
 	s.t.Cleanup(func() { expect(s.t, "the node's end", <-ended, nil) })

@@ -56,10 +56,10 @@ func (c *Controller) Run(ctx context.Context) error {
 // standByWithoutMap is for an agent that has neither a lease nor a map. It may be cut off for long, while a server
 // that the last process started still runs.
 func (c *Controller) standByWithoutMap() {
-	if c.hook == nil || !c.hook.HasRole() || c.Applier.HasMap() {
+	if c.Hook == nil || !c.Hook.HasRole() || c.Applier.HasMap() {
 		return
 	}
-	st, table := c.newest(), &c.table
+	st, table := c.Newest(), &c.table
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	for name, v := range st.Services {
@@ -113,15 +113,15 @@ func (c *Controller) runCut(ctx context.Context, service string, r *serviceRole)
 	}
 }
 
-// OnRole sets the hook. newest is the state with all commands in this node's log. Call it before Run.
+// OnRole sets Config.Hook and Config.Newest after New. Call it before Run.
 func (c *Controller) OnRole(hook Hook, newest func() *cluster.State) {
-	c.hook, c.newest = hook, newest
+	c.Hook, c.Newest = hook, newest
 	c.Readiness.SetHook(hook.HasRole())
 }
 
 // TellRoles has the hook run for each service again, because it is another program.
 func (c *Controller) TellRoles() {
-	c.Readiness.SetHook(c.hook.HasRole())
+	c.Readiness.SetHook(c.Hook.HasRole())
 	table := &c.table
 	table.mu.Lock()
 	defer table.mu.Unlock()
@@ -139,7 +139,7 @@ func (c *Controller) Resign() {
 	table := &c.table
 	table.mu.Lock()
 	defer table.mu.Unlock()
-	table.resigned = c.hook != nil && c.hook.HasRole()
+	table.resigned = c.Hook != nil && c.Hook.HasRole()
 	for _, r := range table.all {
 		if table.resigned && !r.leaseLostAt.IsZero() {
 			r.setActive(false)

@@ -51,7 +51,7 @@ func (h *hookRunner) watch(r serviceRole) {
 	if !r.hasVIP {
 		return
 	}
-	c := serverFacts{passed: h.passed[h.service], late: h.hook == nil || time.Since(h.started) >= h.hook.Limit(h.service)}
+	c := serverFacts{passed: h.passed[h.service], late: h.Hook == nil || time.Since(h.started) >= h.Hook.Limit(h.service)}
 	c.check, _ = h.Readiness.Server(h.service)
 	c.listens = h.Readiness.Listens(h.service, c.check)
 	c.standbys, c.untried = h.countStandbys()

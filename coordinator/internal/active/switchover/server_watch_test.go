@@ -82,7 +82,7 @@ func TestANodeIsStartingUntilItsServerPassesR7(t *testing.T) {
 		expect(s.t, "the checks run", s.checks, false)
 	})
 	withHook(t, "no hook starts it", nil, func(s *hookScene) {
-		s.hook = nil
+		s.Hook = nil
 		s.check("db", serverDead)
 		s.become(true)
 		expect(s.t, "given up at once", s.gaveUp(), true)
