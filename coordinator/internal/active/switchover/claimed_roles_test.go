@@ -96,7 +96,7 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 		"the log has the role":            {steps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
 	} {
 		built := append(steps{byHook}, c.steps...).build(t)
-		p := built.input().next(kernelState{stage: serving, hasVIP: true, claimedAt: c.claimedAt}, "db", c.wanted, built.claim)
+		p := built.input().next(kernelState{stage: serving, hasVIP: true, claimedAt: c.claimedAt}, request{service: "db", wanted: c.wanted, nodeClaims: built.claim})
 		expect(t, name, outcome{p.stage, p.hasVIP, p.claimedAt}, c.want)
 	}
 }
@@ -157,7 +157,7 @@ func TestAnOpenRoleKeepsItsConnectionsO2R6(t *testing.T) {
 		"it is dead, and role_by keeps the role": {steps{withSurvive, byHook, isDead}, false, false},
 		"it serves although the log has no link": {steps{byHook, noLink}, true, true},
 	} {
-		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, "db", c.wanted, false)
+		p := c.steps.build(t).input().next(kernelState{stage: serving, hasVIP: true}, request{service: "db", wanted: c.wanted})
 		expect(t, name, p.stage, serving)
 		expect(t, name+": it has the address", p.hasVIP, c.address)
 	}

@@ -191,9 +191,9 @@ func TestANewRoleResetsBeforeItOpensO2(t *testing.T) {
 
 func TestAFormerOwnerReportsOnlyWhenAllHasStoppedR4(t *testing.T) {
 	now := steps{byHook, givenAway}.build(t).input()
-	expect(t, "a former owner", now.next(kernelState{}, "db", false, false).formerOwnerAt, 9)
-	expect(t, "a claimant", now.next(kernelState{}, "db", true, true).formerOwnerAt, 0)
-	follower := now.next(kernelState{}, "admin", false, false)
+	expect(t, "a former owner", now.next(kernelState{}, request{service: "db"}).formerOwnerAt, 9)
+	expect(t, "a claimant", now.next(kernelState{}, request{service: "db", wanted: true, nodeClaims: true}).formerOwnerAt, 0)
+	follower := now.next(kernelState{}, request{service: "admin"})
 	expect(t, "no former owner", follower.formerOwnerAt, 0)
 	expect(t, "it follows the hook's server", follower.hookStartsServer && follower.follows, true)
 

@@ -86,39 +86,61 @@ type applyInput struct {
 	leased    bool
 	lease     time.Duration
 	fenced    func(cluster.Service) bool
-	doubted   bool              // of the post that is being placed
 	inherited map[string]uint64 // see Controller
 }
 
-// over changes a ruleset by the stages of the posts. Call done when the kernel has it.
+// A request says what a new ruleset asks of this node in one service.
+type request struct {
+	service    string
+	wanted     bool // the ruleset opens the bucket, and nothing on this node objects
+	doubted    bool // the role waits for word from the peer, after a lost link (O11)
+	nodeClaims bool // the ruleset is a claim, which need not include this service
+}
+
+// over changes a ruleset by the stage of each service. Call done when the kernel has the ruleset.
 func (table *roleTable) over(rs spec.Ruleset, in applyInput) (_ spec.Ruleset, done func()) {
-	next := map[string]kernelState{}
+	states := map[string]kernelState{}
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	for i, s := range rs.Services {
 		if !s.Single {
 			continue
 		}
-		was, wanted := in.initialState(s.Name), !s.Own.Empty() && !table.resigned
-		in.doubted = false
-		if r := table.all[s.Name]; r != nil && !r.removed {
-			was, wanted = r.kernelState, wanted && !in.ready.Has(in.state.Lead(s.Name).Name, cause.Role)
-			in.doubted = r.doubted && !r.outdated
-			if r.outdated && was.stage == serving {
-				was.stage = closed
-			}
-			was.predecessor = in.predecessor(s.Name, was.predecessor)
-			wanted = wanted && (was.stage == serving || !r.waitsFor(was))
-		}
-		wanted = wanted && !in.doubted
-		now := in.next(was, s.Name, wanted, rs.Claim)
-		if now.stage != serving || !wanted {
-			s.Own = hashmode.Set{}
-		}
-		s.Absent, s.Relay.Entry = !now.hasVIP, now.stage == serving && now.hasVIP
-		rs.Services[i], next[s.Name] = s, now
+		was, req := table.prepare(s, rs.Claim, in)
+		now := in.next(was, req)
+		rs.Services[i] = now.restrict(s)
+		states[s.Name] = now
 	}
-	return rs, func() { table.record(next, in) }
+	return rs, func() { table.record(states, in) }
+}
+
+// prepare returns the state from which a service starts, and what the ruleset asks of it. The caller holds the lock.
+func (table *roleTable) prepare(s spec.Service, nodeClaims bool, in applyInput) (was kernelState, req request) {
+	req = request{service: s.Name, wanted: !s.Own.Empty() && !table.resigned, nodeClaims: nodeClaims}
+	r := table.all[s.Name]
+	if r == nil || r.removed {
+		return in.initialState(s.Name), req
+	}
+	was = r.kernelState
+	if r.outdated && was.stage == serving {
+		was.stage = closed
+	}
+	was.predecessor = in.predecessor(s.Name, was.predecessor)
+	awaitsPredecessor := was.stage != serving && r.waitsFor(was)
+	heldDown := in.ready.Has(in.state.Lead(s.Name).Name, cause.Role)
+	req.doubted = r.doubted && !r.outdated
+	req.wanted = req.wanted && !awaitsPredecessor && !heldDown && !req.doubted
+	return was, req
+}
+
+// restrict closes the bucket and removes the virtual IP, as far as the state demands.
+func (k kernelState) restrict(s spec.Service) spec.Service {
+	if k.stage != serving || !k.wanted {
+		s.Own = hashmode.Set{}
+	}
+	s.Absent = !k.hasVIP
+	s.Relay.Entry = k.stage == serving && k.hasVIP
+	return s
 }
 
 // initialState is that of a service which is new to this process, or had all nodes active.
@@ -137,50 +159,95 @@ func (in applyInput) initialState(service string) kernelState {
 	return kernelState{stage: reset}
 }
 
-// next is the place of a service under the new ruleset.
-func (in applyInput) next(r kernelState, service string, wanted, nodeClaims bool) kernelState {
-	v := in.state.Services[service]
-	// Only the log moves a role that no claim includes. To such a role, a claim is a time without a lease.
+// next returns the state of a service under the new ruleset.
+func (in applyInput) next(was kernelState, req request) kernelState {
+	v, facts := in.state.Services[req.service], in.facts(was, req)
+	now := kernelState{
+		stage:            in.nextStage(was.stage, req, facts),
+		claimed:          facts.claimed,
+		wanted:           req.wanted,
+		predecessor:      was.predecessor,
+		allowed:          v.Allows(in.node),
+		hookStartsServer: v.RoleBy == cluster.RoleByHook,
+		follows:          v.Follows != "",
+		stopDelay:        stopDelayFor(in.state, v, in.lease),
+	}
+	// A closed bucket keeps the virtual IP for the resets, but never gets it back (O1).
+	needsVIP := now.stage == serving || now.stage == closed && was.hasVIP
+	fenced := in.fenced != nil && in.fenced(v)
+	now.hasVIP = needsVIP && in.leased && !fenced && !facts.suspended
+	switch {
+	case facts.claimed:
+		now.claimedAt = in.state.Index
+	case facts.claimHolds:
+		now.claimedAt = was.claimedAt
+	}
+	if !req.nodeClaims && active.Stops(v, in.node) {
+		now.formerOwnerAt = in.state.Index
+	}
+	return now
+}
+
+// nextStage makes the steps that belong to the applier. [Controller.runCut] makes the two steps that reset connections.
+func (in applyInput) nextStage(was stage, req request, facts roleFacts) stage {
+	switch was {
+	case serving:
+		goesOn := req.wanted && facts.uninterrupted
+		if !goesOn && !facts.suspended {
+			return closed
+		}
+	case reset:
+		return released
+	case idle:
+		mayOpen := facts.claimed || !active.Waits(in.state, req.service)
+		if req.wanted && mayOpen {
+			return serving
+		}
+	}
+	return was
+}
+
+// roleFacts say whether the open connections of a service are still valid.
+type roleFacts struct {
+	// claimed: the ruleset is a claim that includes the service.
+	claimed bool
+	// claimHolds: an earlier claim has opened the bucket, and the log has not moved the role since (O12).
+	claimHolds bool
+	// uninterrupted: no other node can have served since the bucket opened (O2).
+	uninterrupted bool
+	// suspended: the node must not serve, but may get the role back. It keeps its connections, without the virtual IP.
+	suspended bool
+}
+
+func (in applyInput) facts(was kernelState, req request) roleFacts {
+	v, lead, self := in.state.Services[req.service], in.state.Lead(req.service), in.state.Nodes[in.node]
+	slot, sameHash := v.Map.At(0), in.installed.sameHash(v)
 	claimable := in.state.ClaimableBy(in.node, v)
-	claim := nodeClaims && claimable
-	self, lead := in.state.Nodes[in.node], in.state.Lead(service)
-	// After a death, or if the kernel has missed two moves, another node may have served in between.
-	aliveSinceClaim := r.claimedAt > 0 && self.Changed <= r.claimedAt
-	aliveSinceMap := in.installed.sameHash(v) && in.installed.Index >= self.Changed
-	unbroken := claim || r.claimed || aliveSinceClaim || aliveSinceMap
-	// A node that is silent keeps all until another one has the role (rule R6). Without role_by, a peer's claim takes that at once.
-	unmoved := v.Map.At(0).Owner == in.node && v.Map.At(0).MovedAt <= in.installed.Index && in.installed.sameHash(v)
-	keeps := unmoved && (v.RoleBy != "" || !claimable)
-	// A starting agent applies states from before its claim first.
-	holdsClaim := aliveSinceClaim && (in.state.Index < r.claimedAt || in.ready.Memory().Of(lead.Name).Holds(lead))
-	// The switch may have failed for all nodes. A reset would reach no client, and the role may stay.
-	unreachable := self.Cause(service).Row().Flows == cause.Lost && !wanted
-	away := self.Failed || nodeClaims || unreachable
-	awaitsPeer := in.doubted && (claim || unmoved)
-	rests := awaitsPeer || !claim && (keeps && away || holdsClaim)
-	switch {
-	case r.stage == serving && !rests && !(wanted && (unbroken || keeps)):
-		r.stage = closed
-	case r.stage == reset:
-		r.stage = released
-	case r.stage == idle && wanted && (claim || !active.Waits(in.state, service)):
-		r.stage = serving
+	claimed := req.nodeClaims && claimable
+
+	// Another node may have served while this node was dead. Node.Changed is the index of the last death or return.
+	aliveSinceMap := sameHash && self.Changed <= in.installed.Index
+	aliveSinceClaim := was.claimedAt > 0 && self.Changed <= was.claimedAt
+	// A starting agent first applies states from before its claim.
+	claimHolds := aliveSinceClaim && (in.state.Index < was.claimedAt || in.ready.Memory().Of(lead.Name).Holds(lead))
+
+	// The node keeps the role until the log moves it (R6). Without role_by, the peer's claim takes the role at once.
+	unmoved := sameHash && slot.Owner == in.node && slot.MovedAt <= in.installed.Index
+	keepsRole := unmoved && (v.RoleBy != "" || !claimable)
+
+	// The switch may have failed for all nodes. Then a reset would reach no client, and the role may stay (O4).
+	unreachable := !req.wanted && self.Cause(req.service).Row().Flows == cause.Lost
+	// To a service that it does not include, a claim is a time without a lease.
+	away := self.Failed || req.nodeClaims || unreachable
+	awaitsLog := !claimed && (keepsRole && away || claimHolds)
+	awaitsPeer := req.doubted && (claimed || unmoved)
+
+	return roleFacts{
+		claimed:       claimed,
+		claimHolds:    claimHolds,
+		uninterrupted: claimed || was.claimed || aliveSinceClaim || aliveSinceMap || keepsRole,
+		suspended:     awaitsLog || awaitsPeer,
 	}
-	leased := in.leased && !rests && (in.fenced == nil || !in.fenced(v))
-	r.hasVIP = leased && (r.stage == serving || r.stage == closed && r.hasVIP) // rule O1
-	r.hookStartsServer, r.follows, r.stopDelay = v.RoleBy == cluster.RoleByHook, v.Follows != "", stopDelayFor(in.state, v, in.lease)
-	r.claimed, r.allowed, r.removed, r.formerOwnerAt = claim, v.Allows(in.node), false, 0
-	r.wanted = wanted
-	switch {
-	case claim:
-		r.claimedAt = in.state.Index
-	case !holdsClaim:
-		r.claimedAt = 0
-	}
-	if !nodeClaims && active.Stops(v, in.node) {
-		r.formerOwnerAt = in.state.Index
-	}
-	return r
 }
 
 // record takes in the places that the kernel has.

@@ -31,7 +31,7 @@ func TestStagesOfARoleO1O2(t *testing.T) {
 		c.want.wanted = c.wanted
 		c.want.allowed = true
 		now := applyInput{state: st, node: "a", installed: Installed{Index: c.kernelsMap}, leased: !c.unleased}
-		if got := now.next(c.was, "db", c.wanted, false); got != c.want {
+		if got := now.next(c.was, request{service: "db", wanted: c.wanted}); got != c.want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
