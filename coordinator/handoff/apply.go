@@ -171,8 +171,11 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	a.cleaner.applied(drained)
 	a.noteLosses(st, drained)
 	next := openedBy(want)
-	next.hadLease, next.slots = a.opened.hadLease, a.opened.slotsIn(st, a.Node, want)
-	a.last, a.epoch, a.inSync, a.opened = want, st.Epoch, true, next
+	next.hadLease = a.opened.hadLease
+	next.slots = a.opened.slotsIn(st, a.Node, want)
+	a.opened = next
+	a.last, a.epoch = want, st.Epoch
+	a.inSync = true
 	return nil
 }
 
@@ -191,7 +194,9 @@ func (a *applier) inheritedFlows(st *cluster.State, first spec.Ruleset) bucketSe
 // noteLosses finds the services in which another node has ended this one's grace (rule G4). Call it before a.last changes.
 func (a *applier) noteLosses(st *cluster.State, drained spec.Ruleset) {
 	self, had := st.Nodes[a.Node], setsOf(a.last, spec.Service.Heard)
-	unknown := a.last.Index == 0 && a.opened.index > 0 && (self.Failed || a.opened.index < self.Changed) // what an earlier process had
+	inherited := a.last.Index == 0 && a.opened.index > 0
+	diedSince := self.Failed || a.opened.index < self.Changed
+	unknown := inherited && diedSince // nothing records which buckets the previous agent had
 	for _, s := range drained.Services {
 		if s.Grace && (unknown || !had[s.Name].Within(s.Heard())) {
 			a.drains.lost(s.Name)

@@ -61,7 +61,8 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 		case <-retry:
 			a.resync()
 		case <-a.drifted:
-			a.inSync, drifted = false, true
+			a.inSync = false
+			drifted = true
 		case <-compare.C:
 			a.resync()
 		case asked = <-a.claims:
@@ -70,7 +71,8 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 			} else {
 				a.drains.ends.revoke() // those that were decided during the claim
 			}
-			a.claimed, a.inSync = asked.state, false
+			a.claimed = asked.state
+			a.inSync = false
 			a.graces.setClaim(asked.state)
 		}
 		began := time.Now()
@@ -112,7 +114,8 @@ func (a *applier) start() error {
 		}
 	}
 	a.progress.applied.Store(index)
-	a.opened.index, a.opened.hadLease = index, left > 0
+	a.opened.index = index
+	a.opened.hadLease = left > 0
 	a.Readiness.SetAnswering(index > 0 && left > 0)
 	return nil
 }
@@ -158,7 +161,11 @@ func (a *applier) unreachable() map[string]string {
 
 // note keeps an error for the status, and logs it once. Every restart is behind for a moment.
 func (a *applier) note(err error) {
-	if errors.Is(err, errBehind) || !a.trouble.Note(err) {
+	if errors.Is(err, errBehind) {
+		return
+	}
+	news := a.trouble.Note(err)
+	if !news {
 		return
 	}
 	if err == nil {

@@ -104,7 +104,8 @@ func (q *packetQueue) conclude(queries []flowQuery, replies map[string]flowReply
 		decisions = append(decisions, spec.Decision{ID: one.ID, Verdict: verdict})
 	}
 	q.decide(decisions)
-	if q.putBack(left) {
+	packetsLeft := q.putBack(left)
+	if packetsLeft {
 		time.AfterFunc(queueRetry, func() { protocol.Signal(q.wake) })
 	}
 }

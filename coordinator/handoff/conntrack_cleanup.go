@@ -155,7 +155,8 @@ func (c *conntrackCleaner) run(ctx context.Context) error {
 		case <-c.wake:
 		case <-later.C:
 		}
-		if next := c.cleanUp(); !next.IsZero() {
+		next := c.cleanUp()
+		if !next.IsZero() {
 			later.Reset(time.Until(next))
 		}
 	}
@@ -176,7 +177,8 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.doing = nil
-	if news := c.trouble.Note(err); err != nil {
+	news := c.trouble.Note(err)
+	if err != nil {
 		c.due.merge(buckets)
 		if news {
 			c.log.Warn("cannot delete conntrack entries of buckets that moved away: if one returns, two nodes may serve the same flow", "error", err)

@@ -151,7 +151,8 @@ func (k localFacts) unreleasable(st *cluster.State, self cluster.Node, shares ma
 		}
 		arrived := newOwnerReady(st, v, self.Name, k.progress)
 		for run := range v.Map.Of(given.Intersect(k.opened.openOrQueued(v))) {
-			if !arrived(run.Slot) || k.busy.hasAny(name, run) || len(run.FormerOwners) > 1 && held[protocol.HandoffOf(run.Slot)] {
+			awaitsOtherFormerOwner := len(run.FormerOwners) > 1 && held[protocol.HandoffOf(run.Slot)]
+			if !arrived(run.Slot) || k.busy.hasAny(name, run) || awaitsOtherFormerOwner {
 				all[protocol.HandoffOf(run.Slot)] = true
 			}
 		}

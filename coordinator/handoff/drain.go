@@ -98,10 +98,12 @@ func (d *drainer) run(ctx context.Context) error {
 				}
 			}
 		}
-		if next := d.finish(ctx); !next.IsZero() {
+		next := d.finish(ctx)
+		if !next.IsZero() {
 			due.Reset(time.Until(next))
 		}
-		if d.dropStale() {
+		staleLeft := d.dropStale()
+		if staleLeft {
 			due.Reset(gracePoll)
 		}
 	}
@@ -188,7 +190,8 @@ func (d *drainer) giveUp(resting bool) {
 	due := d.askedUntil()
 	for name, v := range st.Services {
 		lost := d.flowsLost(st, name)
-		if v.OneActive() || !lost && v.Drain > 0 && !resting { // the former has no drain: see package switchover
+		needsCount := !lost && v.Drain > 0 && !resting
+		if v.OneActive() || needsCount { // package switchover ends the drain of a service with one active node
 			continue
 		}
 		ending := shareOf(v.Map, d.Node, nil)[Draining]
@@ -264,7 +267,8 @@ func (d drain) counted(now time.Time, released, since uint64, empty bool) drain 
 		d = drain{since: since, started: now}
 	}
 	if !empty || d.empty == 0 {
-		d.empty, d.seen = 0, released
+		d.empty = 0
+		d.seen = released
 	}
 	if empty {
 		d.empty++

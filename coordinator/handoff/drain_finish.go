@@ -14,7 +14,8 @@ import (
 
 // closed says that the kernel has closed buckets whose drain ends.
 func (d *drainer) closed(buckets bucketSets) {
-	if d.ends.raise(buckets, endDecided, endClosed) {
+	raised := d.ends.raise(buckets, endDecided, endClosed)
+	if raised {
 		d.wakeUp()
 	}
 }

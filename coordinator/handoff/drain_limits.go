@@ -35,7 +35,9 @@ func (l *drainLimits) follow(st *cluster.State, now time.Time) {
 	for name, v := range st.Services {
 		// A node has flows to finish in buckets that it gave away, and in those that wait until they are idle.
 		keeps, leaves := st.MovesWhenIdle(name, l.node), !st.Eligible(name)[l.node]
-		if self := st.Nodes[l.node]; (self.Failed || self.Cause(name).Row().Flows == cause.Stay) && !self.Out {
+		self := st.Nodes[l.node]
+		agentAway := self.Failed || self.Cause(name).Row().Flows == cause.Stay
+		if agentAway && !self.Out {
 			leaves = false // its agent may be back in a moment
 		}
 		held := v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {

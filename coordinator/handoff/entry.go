@@ -33,7 +33,8 @@ func (e *entries) look(st *cluster.State, node string, known protocol.ProgressOf
 		if next.node != entry {
 			next = nextEntry{entry, st.Index}
 		}
-		if entry == node || was && !st.Nodes[node].Failed && known[entry].Applied < next.index {
+		awaitsNext := was && !st.Nodes[node].Failed && known[entry].Applied < next.index
+		if entry == node || awaitsNext {
 			held[address], answers[address] = next, true
 		}
 	}

@@ -54,8 +54,11 @@ func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 	c.token <- struct{}{}
 	defer func() { <-c.token }()
 	now, st := time.Now(), c.served()
-	if last := c.last.Load(); last != nil && (now.Before(last.until) || now.Sub(last.at) < maxAge && st.Epoch == last.epoch) {
-		return last.counts, nil
+	if last := c.last.Load(); last != nil {
+		fresh := now.Sub(last.at) < maxAge && st.Epoch == last.epoch
+		if fresh || now.Before(last.until) {
+			return last.counts, nil
+		}
 	}
 	counts, err := c.Kernel.Flows(c.byMap(st).Services)
 	if err != nil {

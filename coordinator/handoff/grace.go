@@ -54,7 +54,8 @@ func (g *graces) run(ctx context.Context) error {
 		}
 		due, waits := g.look()
 		for _, c := range due {
-			if !g.commit(ctx, c) {
+			committed := g.commit(ctx, c)
+			if !committed {
 				break
 			}
 		}

@@ -15,7 +15,8 @@ import (
 func (g *graces) setClaim(claim *cluster.State) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch st := g.Store.State(); {
+	st := g.Store.State()
+	switch {
 	case claim != nil:
 		g.silent, g.ended = map[string]silence{}, map[string][]string{}
 		for _, peer := range claim.Rivals(g.Node) {

@@ -123,16 +123,22 @@ func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy b
 	for _, move := range moves {
 		given.add(move.Service, bucketsOf(move))
 	}
-	defer m.progress.withhold(st.Epoch, given)()
+	release := m.progress.withhold(st.Epoch, given)
+	defer release()
 	m.Log.Info("handing over idle buckets", "epoch", st.Epoch, "moves", moves)
-	if !m.commit(ctx, cluster.Command{HandOver: &cluster.HandOver{Node: m.Node, Epoch: st.Epoch, Moves: moves}}) {
+	committed := m.commit(ctx, cluster.Command{HandOver: &cluster.HandOver{Node: m.Node, Epoch: st.Epoch, Moves: moves}})
+	if !committed {
 		return
 	}
 	// New owners drop what they have queued for longer. If a node or the leader is that slow, it is
 	// better to release the buckets unchecked.
 	ctx, cancel := context.WithTimeout(ctx, queueLimit+m.Timing.Lease)
 	defer cancel()
-	if m.await(ctx, func() bool { return m.closed(given) }) && m.Kernel.Barrier() == nil {
+	closed := m.await(ctx, func() bool { return m.closed(given) })
+	if !closed {
+		return
+	}
+	if err := m.Kernel.Barrier(); err == nil {
 		m.takeBack(ctx, given)
 	}
 }

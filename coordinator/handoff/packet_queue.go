@@ -57,7 +57,8 @@ type queuedPacket struct {
 func (p *queuedPacket) noteOthers(st *cluster.State, node string) {
 	for _, name := range othersIn(st.Services[p.Service].Map.At(p.Bucket), node) {
 		if !slices.Contains(p.others, name) {
-			p.others, p.since = append(slices.Clip(p.others), name), cmp.Or(p.since, st)
+			p.others = append(slices.Clip(p.others), name)
+			p.since = cmp.Or(p.since, st)
 		}
 	}
 }
@@ -82,7 +83,8 @@ func (q *packetQueue) read(ctx context.Context) error {
 
 // note keeps an error for the status, and logs it once.
 func (q *packetQueue) note(err error) {
-	if q.trouble.Note(err) && err != nil {
+	news := q.trouble.Note(err)
+	if news && err != nil {
 		q.Log.Error("cannot queue packets: new flows wait while buckets move", "error", err)
 	}
 }
@@ -113,7 +115,8 @@ func (q *packetQueue) run(ctx context.Context) error {
 		case <-q.wake:
 		case <-retry.C:
 		}
-		if q.look(ctx) {
+		packetsLeft := q.look(ctx)
+		if packetsLeft {
 			retry.Reset(queueRetry)
 		}
 	}
@@ -156,11 +159,12 @@ func (q *packetQueue) look(ctx context.Context) bool {
 			p.noteOthers(st, q.Node)
 		}
 		late := next == stepPass && len(p.others) > 0 // their drains have ended meanwhile
+		timedOut := (next != stepPass || late) && now.Sub(p.came) > queueLimit
+		nobodyToAsk := late && slices.ContainsFunc(p.others, func(name string) bool { return hasDied(p.since, st.Nodes[name]) })
 		switch {
 		case next == stepKnown:
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.IfKnown})
-		case next == stepDrop || q.afterDeath.mayHaveServed(st, p, next, now) || (next != stepPass || late) && now.Sub(p.came) > queueLimit,
-			late && slices.ContainsFunc(p.others, func(name string) bool { return hasDied(p.since, st.Nodes[name]) }):
+		case next == stepDrop || timedOut || nobodyToAsk || q.afterDeath.mayHaveServed(st, p, next, now):
 			decisions = append(decisions, spec.Decision{ID: p.ID, Verdict: spec.Drop})
 		case late:
 			queries = append(queries, flowQuery{queuedPacket: p, nodes: p.others, asOf: st, late: true})
@@ -174,7 +178,8 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	}
 	q.decide(decisions)
 	for nodes, some := range byNodes(queries) {
-		if q.ask(ctx, nodes, some) {
+		asked := q.ask(ctx, nodes, some)
+		if asked {
 			continue
 		}
 		for _, one := range some {

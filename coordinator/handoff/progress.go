@@ -80,7 +80,9 @@ func (p *progress) mapApplied(index uint64) {
 	}
 	p.Lease.MapApplied(index)
 	p.report(func(v cluster.Service, slot cluster.Slot) []string {
-		if slot.Owner == p.Node || slot.MovedAt > before && (v.Relay.Unicast || slices.Contains(slot.FormerOwners, p.Node)) { // rules U4, P13
+		// The former owners wait for the new owner, for each other (P13), and for each node that relays (U4).
+		awaited := v.Relay.Unicast || slices.Contains(slot.FormerOwners, p.Node)
+		if slot.Owner == p.Node || awaited && slot.MovedAt > before {
 			return slot.FormerOwners
 		}
 		return nil
@@ -135,7 +137,10 @@ func (p *progress) released(all protocol.Progress, closes bool) {
 	p.target = p.target.Max(all)
 	p.closed = p.closed || closes
 	p.unreported = p.unreported || closes
-	rises := !p.closed && !p.barrier && p.raise(p.target)
+	rises := false
+	if !p.closed && !p.barrier {
+		rises = p.raise(p.target)
+	}
 	wait := p.closed
 	p.mu.Unlock()
 	switch {
@@ -152,7 +157,8 @@ func (p *progress) releasedUnder(st *cluster.State, all protocol.Progress, close
 	w := p.withheld
 	withholds := w != nil && st.Epoch > w.epoch
 	if withholds {
-		w.all, w.closes = w.all.Max(all), w.closes || closes
+		w.all = w.all.Max(all)
+		w.closes = w.closes || closes
 	}
 	p.mu.Unlock()
 	if withholds {
@@ -172,7 +178,8 @@ func (p *progress) withhold(epoch uint64, given bucketSets) (release func()) {
 	return func() {
 		// In one step, so that no later release overtakes the barrier that these need.
 		p.mu.Lock()
-		p.withheld, p.closed = nil, p.closed || w.closes
+		p.withheld = nil
+		p.closed = p.closed || w.closes
 		p.mu.Unlock()
 		p.released(w.all, w.closes)
 	}
@@ -187,9 +194,14 @@ func (p *progress) run(ctx context.Context) error {
 			return nil
 		case <-p.wake:
 		}
-		for p.beginBarrier() {
+		for {
+			due := p.beginBarrier()
+			if !due {
+				break
+			}
 			err := p.Kernel.Barrier()
-			if p.endBarrier(err == nil) {
+			rises := p.endBarrier(err == nil)
+			if rises {
 				p.reportReleased()
 			}
 			if err == nil {
@@ -209,7 +221,9 @@ func (p *progress) run(ctx context.Context) error {
 func (p *progress) beginBarrier() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.barrier, p.covered, p.closed = p.closed, p.target, false
+	p.barrier = p.closed
+	p.covered = p.target
+	p.closed = false
 	return p.barrier
 }
 
@@ -237,7 +251,8 @@ func (p *progress) raise(to protocol.Progress) bool {
 	}
 	p.reported = p.reported.Max(to)
 	if p.unreported {
-		p.lastReported, p.unreported = time.Now(), p.closed
+		p.lastReported = time.Now()
+		p.unreported = p.closed
 	}
 	return true
 }

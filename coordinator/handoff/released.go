@@ -43,7 +43,8 @@ func releasedBy(st *cluster.State, node string, o openBuckets) protocol.Progress
 	for _, v := range st.Services {
 		for run := range v.Map.Runs() {
 			h := protocol.HandoffOf(run.Slot)
-			if run.MovedAt > released.Released && slices.Contains(run.FormerOwners, node) && !open[h] && run.MovedAt >= passedOn[run.Owner] {
+			closedHere := slices.Contains(run.FormerOwners, node) && !open[h]
+			if closedHere && run.MovedAt > released.Released && run.MovedAt >= passedOn[run.Owner] {
 				later[h] = true
 			}
 		}

@@ -39,7 +39,8 @@ func (r *Requests) Open(services []string) bool {
 	if err != nil {
 		r.Log.Debug("cannot tell whether the servers have requests", "error", err)
 	}
-	r.open, r.restUntil = open || err != nil, time.Now().Add(max(requestsEvery, min(restAfter(time.Since(began)), quietTime)))
+	r.open = open || err != nil
+	r.restUntil = time.Now().Add(max(requestsEvery, min(restAfter(time.Since(began)), quietTime)))
 	return r.open
 }
 

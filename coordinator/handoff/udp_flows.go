@@ -76,7 +76,9 @@ func (m *udpMover) run(ctx context.Context) error {
 			news = news || !buckets.Within(handled[service])
 		}
 		handled = failing
-		if routine := m.found.Swap(false) && !began.Before(restUntil); !news && !routine {
+		found := m.found.Swap(false)
+		routine := found && !began.Before(restUntil)
+		if !news && !routine {
 			continue
 		}
 		leaving, err := m.giveUp(st, draining, failing)
@@ -133,7 +135,8 @@ func (m *udpMover) giveUp(st *cluster.State, draining, failing map[string]hashmo
 		if !f.Closed && !(moves && failing[f.Service].Has(f.Bucket)) {
 			continue
 		}
-		l.flows[f.Flow], l.offloaded = true, l.offloaded || f.Offloaded
+		l.flows[f.Flow] = true
+		l.offloaded = l.offloaded || f.Offloaded
 		for _, name := range othersIn(v.Map.At(f.Bucket), m.Node) {
 			l.others[name] = true
 		}
@@ -227,7 +230,8 @@ func (q *packetQueue) askAgain(ctx context.Context) error {
 		}
 		return u.read >= min(newest, u.newest) // a new reader begins with an empty queue
 	})
-	if err := q.Kernel.ForgetPeerFlows(); err != nil || decided {
+	err := q.Kernel.ForgetPeerFlows()
+	if err != nil || decided {
 		return err
 	}
 	return ctx.Err()

@@ -75,7 +75,8 @@ func (s *shared) lookUpInterfaces(st *cluster.State, unsupported map[string]stri
 	found, lookedUpFor = map[netip.Addr]string{}, map[netip.Addr]string{}
 	for _, name := range st.ServiceNames() {
 		d := st.Services[name]
-		switch vip := d.Address.Addr(); {
+		vip := d.Address.Addr()
+		switch {
 		case own[name] != "" || found[vip] != "":
 		case p.initial[vip] != "":
 			found[vip] = p.initial[vip]

@@ -72,7 +72,8 @@ func (all Reports) Facts(st *cluster.State, v cluster.Service, node string, grac
 	diedAsPrimary := st.Nodes[node].Failed && logged == ""
 	f.Stranger = r.NeverReplica && incumbent.ReplicaIn > 0
 	f.CanTell = r.ReplicaIn > 0 || f.Stranger || logged == cause.ReplicaText || diedAsPrimary
-	f.Answer, f.Trusted = all.Answer(node), r.Trusted
+	f.Answer = all.Answer(node)
+	f.Trusted = r.Trusted
 	// A primary that is still trusted has had no lease, so its record is out of date.
 	f.Promoted = r.ReplicaIn == Tenure(v) && !r.Trusted && !all.contested(node)
 	return f

@@ -67,7 +67,8 @@ func (c *Controller) runHook(ctx context.Context, service string, r *serviceRole
 	h := &hookRunner{Controller: c, service: service, role: r}
 	for {
 		var due <-chan time.Time
-		if again := h.step(ctx); again {
+		again := h.step(ctx)
+		if again {
 			due = time.After(ServerPoll)
 		}
 		select {
@@ -120,7 +121,9 @@ func (h *hookRunner) step(ctx context.Context) (again bool) {
 
 // run tells the hook. An address that follows another one has no runs of its own, but for a last stop.
 func (h *hookRunner) run(ctx context.Context, r serviceRole) (ok bool) {
-	concerned := (r.allowed || r.target.active || r.reached.active) && (!r.follows || h.toldActive && !r.target.active)
+	takesPart := r.allowed || r.target.active || r.reached.active
+	lastStop := h.toldActive && !r.target.active
+	concerned := takesPart && (!r.follows || lastStop)
 	if h.Hook == nil || !concerned {
 		return true
 	}
@@ -140,7 +143,8 @@ func (h *hookRunner) noteReached(reached hookRole) {
 
 func (h *hookRunner) start(ctx context.Context, r serviceRole) {
 	alreadyRuns := r.alreadyRuns && r.stopDelay > 0
-	h.started, h.failures, h.retry = time.Now(), 0, time.Time{}
+	h.started = time.Now()
+	h.failures, h.retry = 0, time.Time{}
 	h.edit(func(r *serviceRole) { r.up, r.stopFails, r.stopWaived = alreadyRuns, false, false })
 	ok := h.run(ctx, r)
 	if ctx.Err() != nil {
@@ -163,13 +167,15 @@ func (h *hookRunner) stop(ctx context.Context, r serviceRole) {
 	h.setChecks(false)
 	h.edit(func(r *serviceRole) { r.up, r.checkFailure = false, "" })
 	failover := h.Readiness.Has(h.service, cause.Role) || h.Store.State().Nodes[h.Node].Cause(h.service).Row().Fault
-	switch ok := h.run(ctx, r); {
+	ok := h.run(ctx, r)
+	switch {
 	case ctx.Err() != nil:
 	case ok || r.stopDelay == 0:
 		h.edit(func(r *serviceRole) { r.stopFails = false })
 		h.noteReached(r.target)
 	default: // only a planned move waits for the next try
-		h.retry, h.failures = time.Now().Add(cause.Role.Row().HoldDown.After(h.failures)), h.failures+1
+		h.retry = time.Now().Add(cause.Role.Row().HoldDown.After(h.failures))
+		h.failures++
 		h.edit(func(r *serviceRole) { r.stopFails, r.stopWaived = true, r.stopWaived || failover })
 	}
 }

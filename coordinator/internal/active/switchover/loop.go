@@ -16,15 +16,17 @@ func (c *Controller) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	started := map[*serviceRole]bool{}
-	for had, known, woken := false, false, false; ; {
+	var hadLease, wasUnleased, woken bool
+	for {
 		left := c.Applier.LeaseLeft()
-		if left == 0 && !known {
-			known = true
+		if left == 0 && !wasUnleased {
+			wasUnleased = true
 			c.standByWithoutMap()
 		}
 		table.mu.Lock()
 		for name, r := range table.all {
-			if (left == 0 || c.Applier.Fenced(c.Store.State().Services[name])) && r.target.active { // the applier may be stuck
+			unleased := left == 0 || c.Applier.Fenced(c.Store.State().Services[name])
+			if unleased && r.target.active { // the applier may be stuck
 				r.loseLease()
 			}
 			if !started[r] {
@@ -34,12 +36,13 @@ func (c *Controller) Run(ctx context.Context) error {
 			}
 		}
 		table.mu.Unlock()
-		if (woken || had != (left > 0)) && len(started) > 0 {
+		if (woken || hadLease != (left > 0)) && len(started) > 0 {
 			c.Applier.Reapply()
 		}
 		var due <-chan time.Time
-		had = left > 0
-		if had && (len(started) > 0 || !known && !c.Applier.HasMap()) {
+		hadLease = left > 0
+		mayNeedStandBy := !wasUnleased && !c.Applier.HasMap()
+		if hadLease && (len(started) > 0 || mayNeedStandBy) {
 			due = time.After(min(left, c.Timing.Lease)) // a lease may also be revoked
 		}
 		select {
@@ -154,7 +157,9 @@ func (c *Controller) Resigned() bool {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	for _, r := range table.all {
-		if table.resigned && (r.target.active || r.reached != r.target && !r.stopWaived && (r.formerOwnerAt > 0 || !r.stopFails)) {
+		stopPending := r.reached != r.target && !r.stopWaived
+		worthWaiting := r.formerOwnerAt > 0 || !r.stopFails // a stop that fails matters only to a node that waits for it
+		if table.resigned && (r.target.active || stopPending && worthWaiting) {
 			return false
 		}
 	}
@@ -164,7 +169,8 @@ func (c *Controller) Resigned() bool {
 // Changing reports that this node takes part in a change of the active node. Clients wait for its end.
 func (c *Controller) Changing() bool {
 	for _, v := range c.Store.State().Services {
-		if v.OneActive() && len(v.Map.At(0).FormerOwners) > 0 && (v.Map.At(0).Owner == c.Node || active.Stops(v, c.Node)) {
+		moves := v.OneActive() && len(v.Map.At(0).FormerOwners) > 0
+		if moves && (v.Map.At(0).Owner == c.Node || active.Stops(v, c.Node)) {
 			return true
 		}
 	}

@@ -123,7 +123,9 @@ func (r *serviceRole) noteFailures(service string, in applyInput) {
 // giveUp has the node wait, so that another one tries (rule R5).
 func (h *hookRunner) giveUp(why string) {
 	h.Readiness.SetStartFailed(h.service, !h.passed[h.service])
-	h.started, h.holdDownEnds = time.Time{}, time.After(h.Readiness.HoldDown(h.service, cause.Role, why, false))
+	h.started = time.Time{}
+	holdDown := h.Readiness.HoldDown(h.service, cause.Role, why, false)
+	h.holdDownEnds = time.After(holdDown)
 	h.Applier.Reapply()
 }
 

@@ -324,7 +324,8 @@ func (table *roleTable) snapshot() map[string]serviceRole {
 
 // setActive changes the role. The caller holds the lock.
 func (r *serviceRole) setActive(is bool) {
-	r.leaseLostAt, r.alreadyRuns = time.Time{}, r.alreadyRuns && is
+	r.leaseLostAt = time.Time{}
+	r.alreadyRuns = r.alreadyRuns && is
 	if r.target.generation == 0 || r.target.active != is {
 		r.target = hookRole{is, r.target.generation + 1}
 		protocol.Signal(r.wakeHook)
