@@ -1,21 +1,3 @@
-// Package handoff brings the committed bucket map into this node's kernel, so that a bucket
-// can move from one node to another and breaks no flow.
-//
-// A bucket that moves goes through these steps. "P13" and the like name the protocol's rules.
-//
-//  1. The map names a new owner. The old one joins the bucket's former owners (rule P12) and
-//     goes on answering, because the new owner may not have the map yet.
-//  2. The new owner applies the map: its kernel queues every packet of the bucket that may open
-//     a flow (rule P24). It tells the former owners how far it is.
-//  3. The former owner drains the bucket: its kernel accepts only flows that its conntrack knows
-//     (rule P17). No packet can be under way by the old rules after a barrier. Then the node
-//     tells the new owner that it has released the bucket (rule P13).
-//  4. The new owner asks every former owner about each queued packet, and accepts the packet if
-//     none of them has its flow. After a lease, it accepts new TCP connections without asking.
-//  5. The drain ends when the former owner has no flow of the bucket any more (rule P16). If an
-//     operator or a failed check started it, it ends at the service's limit, too (rule P30).
-//
-// With a grace, a node that is declared dead goes to step 5 at once, with its TCP connections alone (rule G1).
 package handoff
 
 import (

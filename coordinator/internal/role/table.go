@@ -1,5 +1,3 @@
-// Package role decides which node may be the active one of a service with role_by. Decide is the whole table. The
-// leader and a claimant only gather its facts.
 package role
 
 // An Answer is what a node's health check says.

@@ -12,7 +12,7 @@ func expect[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
-// The cases follow "The role table" of docs/internals/protocol.md.
+// The cases follow "The role table" in doc.go.
 func TestTheStandingOfADatabaseO4O8O9(t *testing.T) {
 	for name, c := range map[string]struct {
 		facts Facts

@@ -1,4 +1,3 @@
-// Package switchover runs this node's part in each service with `active: one`.
 package switchover
 
 import (
