@@ -9,18 +9,18 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// afterDeath remembers which queued packets a dead node may already have answered: those that came
-// while it lived, in buckets in which it may have had flows. It cannot be asked any more, so they
-// are dropped. If it had not answered, the client sends them again.
+// afterDeath remembers which queued packets a dead node may already have served: the packets that came while it lived,
+// in buckets in which it may have had flows. It cannot be asked any more, so they are dropped. If it had not served
+// them, the client sends them again (P24).
 type afterDeath struct {
-	last    *cluster.State // at the last look
+	last    *cluster.State // the state of the last call of look
 	since   time.Time      // when a death was last seen
-	index   uint64         // of the state that told of it
+	index   uint64         // of the state that had the death
 	queued  spec.PacketID  // the newest packet that the kernel had queued then
 	buckets bucketSets
 }
 
-// look takes in a state, and reports whether a node has died since the last one.
+// look compares a state with the previous state, and reports whether a node has died in between.
 func (a *afterDeath) look(st *cluster.State, now time.Time) (died bool) {
 	last := a.last
 	a.last = st
@@ -59,8 +59,8 @@ func hasDied(last *cluster.State, n cluster.Node) bool {
 	return n.Changed != before.Changed && (n.Failed || !before.Failed)
 }
 
-// mayHaveHad are the buckets of a service in which one of the dead nodes may have had flows. It had if
-// it was in the bucket's last slot. If the bucket has moved since then, nobody knows.
+// mayHaveHad are the buckets of a service in which one of the dead nodes may have had flows. A node had flows if it was
+// in the bucket's last slot. If the bucket has moved since then, nobody knows.
 func mayHaveHad(dead []string, last, now cluster.Service) (had hashmode.Set) {
 	if last.Map.Len() != now.Map.Len() || last.Remapped != now.Remapped {
 		return now.Map.Buckets()
@@ -75,8 +75,8 @@ func mayHaveHad(dead []string, last, now cluster.Service) (had hashmode.Set) {
 	return had
 }
 
-// mayHaveServed reports whether a dead node may have answered a queued packet. next is what the
-// packet would need otherwise. Nobody can tell it later: a node that comes back has forgotten its flows.
+// mayHaveServed reports whether a dead node may have served a queued packet. next is what the packet would need
+// otherwise. Waiting does not help: a node that comes back has forgotten its flows.
 func (a *afterDeath) mayHaveServed(st *cluster.State, p queuedPacket, next step, now time.Time) bool {
 	if next != stepPass && next != stepAsk || !a.buckets.has(bucketOf(p.QueuedPacket)) || now.Sub(a.since) >= spec.VerdictTimeout {
 		return false
@@ -90,9 +90,9 @@ func (a *afterDeath) mayHaveServed(st *cluster.State, p queuedPacket, next step,
 	return next == stepPass && st.Services[p.Service].Map.At(p.Bucket).MovedAt <= a.index
 }
 
-// drainEnded reports whether a former owner has ended its drain of a bucket since the last state,
-// while another one still drains it. The node must have a role in the bucket. It may remember
-// flows as the first one's, even if it does not own the bucket now: it may soon.
+// drainEnded reports whether a former owner has ended its drain of a bucket since the last state, while another former
+// owner still drains it. This node's kernel may still attribute flows to the node that has left. Only buckets count in
+// which this node is the owner or a former owner, which may soon be the owner again.
 func drainEnded(last, now *cluster.State, node string) bool {
 	if last == nil || last == now {
 		return false

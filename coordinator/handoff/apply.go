@@ -14,8 +14,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// applier keeps the kernel at what is desired under the newest state. It alone writes maps (rule
-// P11). Its fields belong to the goroutine of run, but for the atomic ones.
+// applier keeps the kernel at what the newest state demands. It is the only writer of maps, so that the kernel never
+// goes back to an older map (P11). Its fields belong to the goroutine of run, except for the atomic fields.
 type applier struct {
 	*shared
 	progress   *progress
@@ -31,18 +31,18 @@ type applier struct {
 	removals   *removals
 
 	drifted   chan struct{} // another program changed our tables
-	moved     chan struct{} // a service has another interface, a post another stage, or a grace is over
+	moved     chan struct{} // an interface, the stage of a switchover or a grace has changed
 	claims    chan claim
-	claimed   *cluster.State // the node answers every client by this state; nil: it follows the map
+	claimed   *cluster.State // the state by which the node claims; nil while it follows the map
 	claimedAt time.Time
 
-	inSync bool         // the kernel has last, as far as we know
-	last   spec.Ruleset // what the kernel was told last
-	epoch  uint64       // of the state that last is of
+	inSync bool         // the kernel has last, as far as this process knows
+	last   spec.Ruleset // the last ruleset, without the changes that install makes
+	epoch  uint64       // of the state that last was made from
 	opened openBuckets  // what the kernel does
 
 	unsupported map[string]string // why this node cannot serve a service, by name
-	regained    bool              // one of them can be served again, which has to be announced
+	regained    bool              // such a service can be served again, which has to be announced
 
 	writing   atomic.Int64 // how many buckets the kernel is changing
 	slow      atomic.Bool  // the last write took long for its size
@@ -51,18 +51,18 @@ type applier struct {
 	trouble   protocol.Trouble
 
 	// claimedLog is the end of the log when this process found a claim in the kernel, or 0. An older map would end the
-	// flows in buckets that the node has got since (rule P11).
+	// flows in buckets that the node has got since (P11).
 	claimedLog uint64
 }
 
 // manyBuckets take the agent and its kernel more than some milliseconds.
 const manyBuckets = 1000
 
-// errBehind: the kernel may still answer by a map that this node's log does not have yet.
+// errBehind: the kernel may still serve by a map that this node's log does not have yet.
 var errBehind = errors.New("the kernel has a newer map than this node's log: waiting to catch up")
 
 // apply brings the kernel to the newest state. It writes nothing until the log has caught up with
-// the kernel's map (rule P11).
+// the kernel's map (P11).
 func (a *applier) apply() error {
 	if a.claimed != nil {
 		return a.applyClaim()
@@ -88,7 +88,7 @@ func (a *applier) apply() error {
 	return a.applyMap(st)
 }
 
-// applyMap has the kernel follow a state.
+// applyMap computes the ruleset for a state, writes it if it differs, and reports the progress.
 func (a *applier) applyMap(st *cluster.State) error {
 	known, now := a.Board.All(), time.Now()
 	protocol.Signal(a.wakeQueue) // a release may have come, for which packets wait
@@ -110,14 +110,14 @@ func (a *applier) applyMap(st *cluster.State) error {
 	}
 	want := without(drained, ended)
 	decidable := decidableIn(st, a.Node, known, a.opened, want)
-	// A map with a new index is written even if it changes nothing else: a later process has to
-	// find the index that this one has told (rule P11). Only a command that changed nothing, such as
-	// a leader's proof, writes nothing: the older index stands for the same state.
+	// A map with a new index is written even if it changes nothing else: a later process has to find the index that
+	// this process has reported (P11). Only a command that changed nothing, such as a leader's proof that it can
+	// commit, writes nothing: the older index stands for the same state.
 	if a.inSync && st.Epoch == a.epoch {
 		want.Index = a.last.Index
 	}
 	before, opened := a.last, a.opened
-	defer a.writing.Store(0) // when the map is told as applied: with many buckets, what comes between takes time
+	defer a.writing.Store(0) // only after the report: with many buckets, the steps until then take time
 	changes := !a.inSync || !reflect.DeepEqual(want, a.last)
 	if changes {
 		if err := a.write(st, drained, want); err != nil {
@@ -179,7 +179,7 @@ func (a *applier) write(st *cluster.State, drained, want spec.Ruleset) error {
 	return nil
 }
 
-// inheritedFlows returns the buckets whose flows the kernel has served between the last process and this one.
+// inheritedFlows returns the buckets whose flows the kernel has served since the previous agent ended.
 func (a *applier) inheritedFlows(st *cluster.State, first spec.Ruleset) bucketSets {
 	served := bucketSets{}
 	served.merge(a.opened.open)
@@ -191,7 +191,7 @@ func (a *applier) inheritedFlows(st *cluster.State, first spec.Ruleset) bucketSe
 	return served
 }
 
-// noteLosses finds the services in which another node has ended this one's grace (rule G4). Call it before a.last changes.
+// noteLosses finds the services in which another node has ended this node's grace (G4). Call it before a.last changes.
 func (a *applier) noteLosses(st *cluster.State, drained spec.Ruleset) {
 	self, had := st.Nodes[a.Node], setsOf(a.last, spec.Service.Heard)
 	inherited := a.last.Index == 0 && a.opened.index > 0
@@ -204,15 +204,15 @@ func (a *applier) noteLosses(st *cluster.State, drained spec.Ruleset) {
 	}
 }
 
-// publish lets other goroutines see what the kernel does under a state since began.
+// publish lets other goroutines see what the kernel does. began is when the applier began to work on the state.
 func (a *applier) publish(st *cluster.State, began time.Time) {
 	now := a.opened
 	a.takeovers.note(st, a.published.Swap(&now), now, began)
 }
 
-// install has the kernel take a ruleset. A node that cannot serve a service, because its interface
-// is missing, say, applies the map all the same. It answers nobody for that service, and the
-// leader gives its buckets to other nodes.
+// install writes a ruleset, with the changes of the successor, the fence, the guard and the removals. If the kernel
+// refuses a single service, say for a missing interface, the map still counts as applied. The node serves nobody for
+// that service, and the leader gives its buckets to other nodes.
 func (a *applier) install(st *cluster.State, want spec.Ruleset) error {
 	want, fenced := a.fence.over(st, a.Successor.Over(st, want))
 	guarded, done := a.guard.over(want)
@@ -239,7 +239,7 @@ func (a *applier) install(st *cluster.State, want spec.Ruleset) error {
 	return nil
 }
 
-// catchUp waits until the log has the kernel's map. If the log ends before it, the map is of a
+// catchUp returns errBehind until the log has the kernel's map. If the log ends before that map, the map is from a
 // cluster that no longer exists. It is forgotten when no lease of that cluster runs any more.
 func (a *applier) catchUp(index uint64) error {
 	left, err := a.Kernel.LeaseLeft()

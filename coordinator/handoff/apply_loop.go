@@ -14,11 +14,11 @@ import (
 const (
 	// applyRetry is the wait after an attempt that failed.
 	applyRetry = 200 * time.Millisecond
-	// compareEvery is the time between two comparisons of the kernel's tables with the map. The
-	// kernel does not tell of every change by another program.
+	// compareEvery is the time between two comparisons of the kernel's tables with the map. The kernel does not report
+	// every change by another program.
 	compareEvery = 10 * time.Second
-	// unsupportedRetry is the time between two looks whether a service that this node could not
-	// serve can be served now. The kernel tells of links, but not of addresses and settings.
+	// unsupportedRetry is the time between two attempts at a service that the kernel has refused. The kernel reports
+	// changes of links, but not of addresses and settings.
 	unsupportedRetry = time.Second
 )
 
@@ -69,7 +69,7 @@ func (a *applier) run(ctx context.Context, ready func()) error {
 			if a.claimed == nil {
 				a.claimedAt = time.Now()
 			} else {
-				a.drains.ends.revoke() // those that were decided during the claim
+				a.drains.ends.revoke() // the ends that were decided during the claim
 			}
 			a.claimed = asked.state
 			a.inSync = false
@@ -120,14 +120,14 @@ func (a *applier) start() error {
 	return nil
 }
 
-// untilNext is the time until something has to be done without any news; 0 for never. began is when the last attempt did.
+// untilNext returns when to apply again even without a wake-up; 0 for never. began is the start of the last attempt.
 func (a *applier) untilNext(began time.Time, err error) time.Duration {
 	var wait time.Duration
 	if next := a.newBuckets.next(began); !next.IsZero() {
 		wait = max(time.Until(next), time.Nanosecond)
 	}
 	if a.claimed != nil && slices.ContainsFunc(a.last.Services, func(s spec.Service) bool { return s.Single }) {
-		wait = switchover.ServerPoll // no entry of the log tells of a promotion
+		wait = switchover.ServerPoll // during a claim, no log entry reports a database's promotion
 	}
 	if a.roles.Doubts() {
 		wait = switchover.ServerPoll
@@ -159,7 +159,7 @@ func (a *applier) unreachable() map[string]string {
 	return all
 }
 
-// note keeps an error for the status, and logs it once. Every restart is behind for a moment.
+// note keeps an error for the status, and logs it once. errBehind is no fault: every restart is behind for a moment.
 func (a *applier) note(err error) {
 	if errors.Is(err, errBehind) {
 		return

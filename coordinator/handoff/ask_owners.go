@@ -22,31 +22,30 @@ const (
 	askInParallel = 2
 )
 
-// flowQuery is a packet with the nodes to ask about its flow, as of a state.
+// A flowQuery is a packet with the nodes to ask about its flow, as of a state.
 type flowQuery struct {
 	queuedPacket
 	nodes []string
 	asOf  *cluster.State
-	// late: the nodes' drains are over. One that has cut its drain short has forgotten what it answered.
+	// late: the nodes' drains are over. A node that has cut its drain short has forgotten what it served.
 	late bool
 }
 
-// outdatedBy reports whether the answer says nothing any more: the bucket has moved, or a node that was
-// asked has died. That one may be back, and has forgotten its flows.
+// outdatedBy reports whether the replies mean nothing any more: the bucket has moved, or a node that was asked has
+// died. That node may be back, and has forgotten its flows.
 func (q flowQuery) outdatedBy(st *cluster.State) bool {
 	before, m := q.asOf.Services[q.Service].Map, st.Services[q.Service].Map
 	return int(q.Bucket) >= m.Len() || m.At(q.Bucket).MovedAt != before.At(q.Bucket).MovedAt ||
 		slices.ContainsFunc(q.nodes, func(name string) bool { return hasDied(q.asOf, st.Nodes[name]) })
 }
 
-// flowReply is what one node said of flows. A flow is missing if it did not answer.
+// A flowReply says which flows one node has. A flow is missing if the node did not reply for it.
 type flowReply struct {
 	has map[spec.Flow]bool
 	cut bool // see protocol.FlowOwnerAnswer.Uncut
 }
 
-// byNodes sorts questions by the nodes to ask, so that a node that does not answer delays only the
-// packets that need its answer.
+// byNodes groups queries by the nodes to ask, so that a silent node delays only the packets that need its reply.
 func byNodes(queries []flowQuery) map[string][]flowQuery {
 	sets := map[string][]flowQuery{}
 	for _, q := range queries {
@@ -87,7 +86,8 @@ func (q *packetQueue) requestDone(nodes string) {
 	}
 }
 
-// conclude decides by the answers. A packet is looked at again if they are outdated, or one is missing.
+// conclude gives the verdicts that follow from the replies. A packet waits on if the replies are outdated, or one is
+// missing.
 func (q *packetQueue) conclude(queries []flowQuery, replies map[string]flowReply) {
 	st := q.Store.State()
 	var decisions []spec.Decision
@@ -110,14 +110,14 @@ func (q *packetQueue) conclude(queries []flowQuery, replies map[string]flowReply
 	}
 }
 
-// drainEnded reports whether a node that was asked has no role in the bucket any more. It may have
-// answered this packet, but will answer no other one: its flows must not be remembered as its own.
+// drainEnded reports whether a node that was asked has left the bucket. It may have served this packet, but will serve
+// no further packet. So the kernel must not remember the flow as that node's.
 func (q flowQuery) drainEnded(st *cluster.State) bool {
 	slot := st.Services[q.Service].Map.At(q.Bucket)
 	return slices.ContainsFunc(q.nodes, func(name string) bool { return !hasRole(slot, name) })
 }
 
-// verdict is what the answers come to; it is not complete if one is missing that matters.
+// verdict is what the replies come to. It is not complete if a reply is missing that could change it.
 func (q flowQuery) verdict(replies map[string]flowReply) (v spec.Verdict, complete bool) {
 	complete = true
 	for _, name := range q.nodes {
@@ -130,7 +130,7 @@ func (q flowQuery) verdict(replies map[string]flowReply) (v spec.Verdict, comple
 	return spec.Pass, complete
 }
 
-// askAll asks all nodes at once, as far as they have not left the answers in a list (rule P34).
+// askAll asks all nodes at once. For a node whose agent restarts, it looks into the list that the agent has left (P34).
 func (q *packetQueue) askAll(ctx context.Context, queries []flowQuery) map[string]flowReply {
 	flows, replies := map[string][]spec.Flow{}, map[string]flowReply{}
 	for _, one := range queries {
@@ -161,7 +161,7 @@ func (q *packetQueue) askAll(ctx context.Context, queries []flowQuery) map[strin
 	return replies
 }
 
-// askNode asks one node. If a request fails, the answers to those before it count.
+// askNode asks one node, in several requests if needed. If a request fails, the earlier replies still count.
 func (q *packetQueue) askNode(ctx context.Context, name string, flows []spec.Flow) (flowReply, error) {
 	said := flowReply{has: map[spec.Flow]bool{}}
 	flows = slices.Compact(slices.SortedFunc(slices.Values(flows), spec.Flow.Compare))

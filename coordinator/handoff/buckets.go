@@ -50,11 +50,11 @@ func (s bucketSets) any() bool {
 	return false
 }
 
-// bucketsBy are buckets by what is known of them. Neighbours mostly have that in common. So it costs about the
-// same for a thousand buckets as for one.
+// bucketsBy groups buckets by a value, such as a time. Neighbouring buckets mostly have the same value, so a thousand
+// buckets cost about as much as one.
 type bucketsBy[T comparable] map[T]bucketSets
 
-// put notes the same of some buckets of a service.
+// put stores a value for some buckets of a service.
 func (all bucketsBy[T]) put(known T, service string, buckets hashmode.Set) {
 	if buckets.Empty() {
 		return
@@ -65,7 +65,7 @@ func (all bucketsBy[T]) put(known T, service string, buckets hashmode.Set) {
 	all[known].add(service, buckets)
 }
 
-// parts divides some buckets of a service by what is known of them. Of the last part, nothing is.
+// parts divides some buckets of a service by their values. Buckets without a value come last, with the zero value.
 func (all bucketsBy[T]) parts(service string, buckets hashmode.Set) iter.Seq2[T, hashmode.Set] {
 	return func(yield func(T, hashmode.Set) bool) {
 		left := buckets
@@ -106,9 +106,9 @@ func setsOf(rs spec.Ruleset, take func(spec.Service) hashmode.Set) bucketSets {
 	return sets
 }
 
-// changedBuckets is how many buckets have another role in a ruleset than in the one before. A change
-// of the hash changes all in which the node has a role. If the rules change, those of all services are
-// written, and each takes as long as some buckets.
+// changedBuckets estimates the work of a write: how many buckets have another role than in the previous ruleset. A
+// change of the hash changes all buckets in which the node has a role. If the rules change, the rules of all services
+// are written, and each service counts as ofAService buckets.
 func changedBuckets(before, now spec.Ruleset) (n int) {
 	const ofAService = 200
 	if _, same := now.Changed(before); !same {

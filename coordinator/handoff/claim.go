@@ -10,14 +10,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// claim has the kernel answer every client by a state, or follow the map again if that is nil.
+// A claim asks the applier to serve every client by a state, or to follow the map again if the state is nil.
 type claim struct {
 	state *cluster.State
 	done  chan error
 }
 
-// AnswerAll has the kernel answer every client under a lease, for the services of a state that want
-// it: the other nodes are silent. With nil the kernel follows the map again.
+// AnswerAll has the kernel serve all buckets of the state's services that a claim includes, because the peers are
+// silent. The kernel still needs a lease for that. With nil the kernel follows the map again.
 func (n *Node) AnswerAll(ctx context.Context, st *cluster.State) error {
 	c := claim{st, make(chan error, 1)}
 	select {
@@ -28,8 +28,8 @@ func (n *Node) AnswerAll(ctx context.Context, st *cluster.State) error {
 	return <-c.done
 }
 
-// applyClaim is apply while the node answers for all. It is no map: no index is told, and a later
-// process does not take it for one.
+// applyClaim takes the place of applyMap during a claim. A claim is no map: the node reports no index for it, and a
+// later process does not take it for a map (S11).
 func (a *applier) applyClaim() error {
 	if !a.inSync { // a node that starts alone has applied no state with the services
 		a.findInterfaces(a.claimed)
@@ -40,7 +40,7 @@ func (a *applier) applyClaim() error {
 	want.Claim = true
 	for i, s := range want.Services {
 		s = unleased(s)
-		s.RedirectTo = netip.Addr{} // that node is silent
+		s.RedirectTo = netip.Addr{} // the target of the redirect is silent
 		if v := a.claimed.Services[s.Name]; a.claimed.ClaimableBy(a.Node, v) && v.Allows(a.Node) {
 			s.Own, s.Draining, s.Fenced = everyBucket(s), hashmode.Set{}, hashmode.Set{}
 		}
@@ -51,7 +51,7 @@ func (a *applier) applyClaim() error {
 			if !a.roles.ClaimsRole(a.claimed, a.claimedAt, s.Name) {
 				s.Own = hashmode.Set{}
 			}
-		} else if s.Relay.Unicast { // rule U8
+		} else if s.Relay.Unicast { // a claimant is the entry, and relays nothing (U8)
 			s.Relay.Entry, s.Relay.Sole = !s.Own.Empty(), map[spec.NodeMAC]hashmode.Set{s.Relay.Self: s.Own.Minus(s.Spared)}
 		}
 		want.Services[i] = s
@@ -68,7 +68,7 @@ func (a *applier) applyClaim() error {
 	if !a.guard.active() || !want.QueuePackets {
 		a.graces.accepted()
 	}
-	if a.opened.open == nil { // what an earlier process opened is not to be seen any more
+	if a.opened.open == nil { // the claim has overwritten the previous agent's map, unread
 		a.opened = openBuckets{}
 		a.progress.applied.Store(0)
 	}
@@ -79,7 +79,7 @@ func (a *applier) applyClaim() error {
 	return nil
 }
 
-// Addresses are the virtual IPs of a state, also those that only other nodes have.
+// Addresses are the virtual IPs of a state, including the addresses that only other nodes have.
 func (n *Node) Addresses(st *cluster.State) []spec.Address {
 	k := localFacts{interfaces: n.shared.ownInterfaces(), foundInterfaces: n.shared.interfacesIn(st), macs: n.shared.ownMACs(), everyAddress: true}
 	all, err := spec.Addresses(desired(st, n.shared.Node, k).Services)

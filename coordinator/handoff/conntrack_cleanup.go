@@ -20,11 +20,12 @@ const (
 	cleanupAgain = spec.VerdictTimeout + time.Second
 )
 
-// conntrackCleaner deletes conntrack entries of buckets in which this node has no role any more.
-// Conntrack remembers a UDP flow for minutes. If such a bucket came back while the flow lives on
-// another node, both nodes would answer it.
+// conntrackCleaner deletes the conntrack entries of buckets in which this node has no role any more. Conntrack
+// remembers a UDP flow for minutes. If such a bucket came back while the flow lives on another node, both nodes would
+// serve it. TCP entries stay, because those connections were reset.
 //
-// It is done as soon as a bucket goes, so a bucket that comes seldom has to wait for it.
+// The cleaner works as soon as a bucket goes. So a map that brings the bucket back seldom has to wait, and for a
+// quarter of a lease at most.
 type conntrackCleaner struct {
 	kernel interface {
 		conntrack
@@ -36,7 +37,7 @@ type conntrackCleaner struct {
 
 	mu       sync.Mutex
 	services []spec.Service
-	had      bucketSets // in which the node had a role by the last ruleset
+	had      bucketSets // the buckets in which the node had a role by the last ruleset
 	due      bucketSets
 	doing    bucketSets    // being deleted now
 	done     chan struct{} // closed and replaced after each cleanup
@@ -60,8 +61,8 @@ func newConntrackCleaner(kernel Kernel, log *slog.Logger, cleaned func(bucketSet
 // roleIn are the buckets of a service in which the node may have flows of any protocol.
 func roleIn(s spec.Service) hashmode.Set { return s.Heard().Minus(s.Fenced) }
 
-// begin says that the kernel is to have the first ruleset of this process. What an earlier process
-// had is not known, only in which buckets the kernel has served flows.
+// begin cleans up before the first ruleset of this process. The previous agent's roles are unknown: served only has the
+// buckets in which the kernel has served flows.
 func (c *conntrackCleaner) begin(now spec.Ruleset, served bucketSets) {
 	c.lose(now, setsOf(now, func(s spec.Service) hashmode.Set {
 		return everyBucket(s).Minus(s.Own).Minus(s.TakenOver).Minus(s.Draining.Minus(s.Fenced)).Minus(s.TakingOver.Intersect(served[s.Name]))
@@ -196,7 +197,7 @@ func (c *conntrackCleaner) cleanUp() (next time.Time) {
 	return next
 }
 
-// takeDue takes what is due: buckets for the first time, and all, with those that are due once more
+// takeDue takes the buckets to clean. first are due for the first time. all adds the buckets that are due a second time
 // and have not come back.
 func (c *conntrackCleaner) takeDue() (services []spec.Service, first, all bucketSets) {
 	c.mu.Lock()
@@ -209,7 +210,7 @@ func (c *conntrackCleaner) takeDue() (services []spec.Service, first, all bucket
 	return c.services, first, all
 }
 
-// withoutRole are those of the buckets in which the node has no role.
+// withoutRole returns the part of the buckets in which the node has no role.
 func withoutRole(services []spec.Service, buckets bucketSets) bucketSets {
 	return setsOf(spec.Ruleset{Services: services}, func(s spec.Service) hashmode.Set {
 		return buckets[s.Name].Minus(roleIn(s))

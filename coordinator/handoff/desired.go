@@ -10,7 +10,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// localFacts is what a node goes by beside the replicated state.
+// localFacts are what a node decides by, beside the replicated state.
 type localFacts struct {
 	progress protocol.ProgressOfAll
 	opened   openBuckets // what this node's kernel does now
@@ -19,9 +19,9 @@ type localFacts struct {
 	// busy are buckets that the node has given away, and whose queued packets it has to decide
 	// about: the new owner did not get them.
 	busy bucketSets
-	// interfaces are those that this node's own config names, by service.
+	// interfaces has the interfaces that this node's own config names, by service.
 	interfaces map[string]string
-	// macs are those of this node, and entry the addresses whose entry it is.
+	// macs are this node's MACs, and entry has the virtual IPs whose entry it is (U5).
 	macs  nodeMACs
 	entry map[netip.Addr]bool
 	// foundInterfaces are the interfaces that the node has found for the other virtual IPs.
@@ -44,15 +44,15 @@ func desired(st *cluster.State, node string, k localFacts) spec.Ruleset {
 		v := st.Services[name]
 		share := k.keep(v, self, shares[name], early)
 		if self.Failed {
-			// A dead node opens nothing, even under a lease: the new owners of its buckets do not
-			// wait for its release (rule P14). It returns with this map or a newer one (rule P3).
+			// A dead node opens nothing, even under a lease: the new owners of its buckets do not wait for its release
+			// (P14). It returns with this map or a newer map (P3).
 			share = Share{}
 		}
 		if v.OneActive() {
 			share = soleShare(st, v, node, share)
 		}
-		// The same frame reaches all nodes, but not at the same time. So in a fresh bucket the
-		// former owner may have answered a packet that arrives here only now (rule P24).
+		// The same frame reaches all nodes, but not at the same time. So in a fresh bucket the former owner may have
+		// accepted a packet that arrives here only now (P24).
 		var fresh hashmode.Set
 		if !k.fresh[name].Empty() {
 			fresh = share[TakenOver].Intersect(k.fresh[name])
@@ -65,7 +65,8 @@ func desired(st *cluster.State, node string, k localFacts) spec.Ruleset {
 		s.TakingOver = hashmode.UnionOf(share[TakingOver], fresh)
 		s.Relay = relayOf(st, v, node, k.macs[s.Address])
 		s.Relay.Entry = s.Relay.Unicast && k.entry[s.Address]
-		// The refusal of all nodes ends before the buckets have left those that still fail.
+		// When one node passes its check again, the state stops refusing clients. A node that still fails goes on
+		// refusing until its buckets have left.
 		s.Refuse = s.MayRefuse && (st.RejectsFlows(name) || k.opened.refuses[name] && !st.Eligible(name)[node])
 		if to := st.RedirectTarget(node, name); to != "" {
 			s.RedirectTo = st.Nodes[to].Address()
@@ -78,12 +79,12 @@ func desired(st *cluster.State, node string, k localFacts) spec.Ruleset {
 	return rs
 }
 
-// withGrace adds the buckets in which fenced nodes keep their TCP connections (rule G1).
+// withGrace adds the buckets in which fenced nodes keep their TCP connections (G1).
 func withGrace(s spec.Service, v cluster.Service, self cluster.Node) spec.Service {
 	fenced := v.Map.Where(v.Map.Buckets(), func(slot cluster.Slot) bool {
 		return slices.Contains(slot.Fenced, self.Name) || self.Failed && slot.Owner == self.Name
 	})
-	if !s.Grace { // it was taken away a moment ago
+	if !s.Grace { // the grace was removed a moment ago
 		s.Draining = s.Draining.Minus(fenced)
 		return s
 	}
@@ -93,9 +94,9 @@ func withGrace(s spec.Service, v cluster.Service, self cluster.Node) spec.Servic
 	return s
 }
 
-// onlyHeld leaves out the virtual IPs that no service gives to the node, once their buckets have drained.
-// An address has all its services or none: without one, its ports would be hashed as other ports are
-// (rule P22), and two nodes could answer them.
+// onlyHeld leaves out the virtual IPs that no service gives to the node, once their buckets have drained. An address
+// has all its services or none: a missing service's ports would be hashed like unnamed ports (P22), and two nodes could
+// serve them.
 func onlyHeld(st *cluster.State, node string, services []spec.Service) []spec.Service {
 	if !slices.ContainsFunc(services, func(s spec.Service) bool { return !st.Services[s.Name].Allows(node) }) {
 		return services
@@ -108,7 +109,7 @@ func onlyHeld(st *cluster.State, node string, services []spec.Service) []spec.Se
 	return slices.DeleteFunc(services, func(s spec.Service) bool { return !held[s.Address] })
 }
 
-// KernelService is a service as the kernel is asked about it, without any bucket.
+// KernelService converts a definition into the kernel's form, without any bucket.
 func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 	s := spec.Service{
 		Name: d.Name, Address: d.Address.Addr(), Interface: d.Interface, MAC: d.HardwareAddr(), Hash: hash,
@@ -125,8 +126,8 @@ func KernelService(d cluster.Definition, hash hashmode.Spec) spec.Service {
 	return s
 }
 
-// gaveAway are the buckets that the node has given away, and may go on with. Its kernel must have
-// answered, and the node must not have died since: after a death, the new owner waits for no release.
+// gaveAway are the buckets that the node has given away, and may go on serving. Its kernel must have had a lease, and
+// the node must not have died since: after a death, the new owner waits for no release.
 func (k localFacts) gaveAway(self cluster.Node, share Share) hashmode.Set {
 	if !k.opened.hadLease || k.opened.index < self.Changed {
 		return hashmode.Set{}
@@ -134,10 +135,9 @@ func (k localFacts) gaveAway(self cluster.Node, share Share) hashmode.Set {
 	return share[Draining]
 }
 
-// unreleasable are the handoffs that this node cannot release yet, because of at least one bucket:
-// its new owner does not have the map, or packets are queued here that the new owner did not get. Or
-// another former owner lacks the map: the new owner waits for that one's release, too.
-// A handoff is released as one, so the node goes on with all its buckets.
+// unreleasable are the handoffs that this node cannot release yet, because of at least one bucket: the new owner lacks
+// the map, or packets are queued here that the new owner did not get. Or another former owner lacks the map, whose
+// release the new owner awaits, too. A handoff is released as a whole, so the node goes on with all its buckets.
 func (k localFacts) unreleasable(st *cluster.State, self cluster.Node, shares map[string]Share) map[protocol.Handoff]bool {
 	all := map[protocol.Handoff]bool{}
 	var held map[protocol.Handoff]bool
@@ -160,7 +160,8 @@ func (k localFacts) unreleasable(st *cluster.State, self cluster.Node, shares ma
 	return all
 }
 
-// heldUp are the handoffs in which a bucket has several former owners, and one of the others lacks the map.
+// heldUp are the handoffs in which a bucket has several former owners, and a former owner other than node lacks the
+// map.
 func heldUp(st *cluster.State, node string, known protocol.ProgressOfAll) map[protocol.Handoff]bool {
 	all := map[protocol.Handoff]bool{}
 	for _, v := range st.Services {
@@ -199,8 +200,8 @@ func (k localFacts) keep(v cluster.Service, self cluster.Node, share Share, earl
 	return share
 }
 
-// decidableIn are the buckets that a ruleset queues and whose earlier owners have released them.
-// before is what the kernel did under the ruleset before.
+// decidableIn are the buckets that a ruleset queues and whose earlier owners have released them. before is what the
+// kernel did under the previous ruleset.
 func decidableIn(st *cluster.State, node string, known protocol.ProgressOfAll, before openBuckets, rs spec.Ruleset) bucketSets {
 	all := bucketSets{}
 	for _, s := range rs.Services {

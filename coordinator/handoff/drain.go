@@ -16,14 +16,14 @@ import (
 
 // drainPoll is the time between two counts of the flows in draining buckets. A drain ends when two
 // counts in a row, at least a second apart, find none: conntrack may not list a connection yet
-// that was just accepted (rule P16).
+// that was just accepted (P16).
 const drainPoll = 1100 * time.Millisecond
 
 // A drain without a limit may last for weeks. Its flows are counted less often as it gets older: after
 // a tenth of its age, but at least once in slowestPoll.
 const slowestPoll = 5 * time.Second
 
-// drainer finds the end of this node's drains and tells the leader.
+// drainer finds the end of this node's drains, and has the leader commit it.
 type drainer struct {
 	*shared
 	progress *progress
@@ -37,7 +37,7 @@ type drainer struct {
 
 	mu    sync.Mutex
 	cut   map[string]uint64 // connections that were reset, by service
-	stale map[string]bool   // see lost
+	stale map[string]bool   // the services whose connections other nodes have reset; see lost
 }
 
 func newDrainer(s *shared, progress *progress, udp *udpMover, graces *graces, wake chan struct{}) *drainer {
@@ -52,10 +52,10 @@ type drain struct {
 	since   uint64    // the move that began it
 	started time.Time // when this agent first saw it
 	empty   int       // counts in a row that found no flow
-	seen    uint64    // what the kernel had released at the first of them
+	seen    uint64    // what the kernel had released at the first of these counts
 }
 
-// wakeUp has the drainer look at once whether a drain can end, or its end be told.
+// wakeUp has the drainer check at once whether a drain can end, or its end be committed.
 func (d *drainer) wakeUp() { protocol.Signal(d.wake) }
 
 // run watches until ctx ends.
@@ -77,7 +77,7 @@ func (d *drainer) run(ctx context.Context) error {
 		case <-changed:
 			d.follow()
 			if poll == nil {
-				ticker.Reset(drainPoll) // a tick of long ago would look like a count that took as long
+				ticker.Reset(drainPoll) // an old tick would look like a slow count
 				poll = ticker.C
 			}
 		case <-d.wake:
@@ -144,20 +144,21 @@ func (d *drainer) flowsLost(st *cluster.State, service string) bool {
 	return st.Nodes[d.Node].DropFlows || cutByCheck || unreachable
 }
 
-// serverFails reports that on_fail decides about the node's flows. The log has one cause, which may hide the check.
+// serverFails reports that on_fail decides about the node's flows. The log has only one cause for each service, which
+// may hide a failed check. So the node's own readiness is asked, too.
 func (s *shared) serverFails(st *cluster.State, service string) bool {
 	return st.Nodes[s.Node].Cause(service).Row().Fault && s.Readiness.FlowsAre(service, cause.OnFail)
 }
 
 // mayBeRepaired reports that the node counts as unreachable, but has released buckets only a moment ago. If its port
-// was repaired just before, they have new connections, and the segment test is about to say so (rule N8).
+// was repaired just before, they have new connections, and the segment test is about to say so (N8).
 func (d *drainer) mayBeRepaired(service string) bool {
 	since, released := d.Readiness.UnreachableSince(service), d.progress.lastRelease()
 	return !since.IsZero() && time.Since(released) < segment.RepairTime(d.Timing.Lease, released.Sub(since))
 }
 
 // awaitsOthers reports that the node is unreachable, and that its peers have been so within the grace. A switch may have
-// taken all carriers, and the grace counts only the time in which clients could reach another node (rule G3).
+// taken all carriers, and the grace counts only the time in which clients could reach another node (G3).
 func (d *drainer) awaitsOthers(v cluster.Service) bool {
 	outage, known := d.outages[v.Name]
 	lately := known && (outage.IsZero() || time.Since(outage) < v.FlowGrace())
@@ -183,8 +184,8 @@ func (d *drainer) followOutages(st *cluster.State) {
 	}
 }
 
-// giveUp ends the drains whose flows are lost, or get no time at all, without counting these. While counts are resting,
-// it also ends those at their limit.
+// giveUp ends, without a count, the drains whose flows are lost or whose `drain` is 0. While the drainer rests from a
+// slow count, it also ends the drains that have reached their limit.
 func (d *drainer) giveUp(resting bool) {
 	st, released := d.Store.State(), d.progress.own().Released
 	due := d.askedUntil()
@@ -206,9 +207,8 @@ func (d *drainer) giveUp(resting bool) {
 	}
 }
 
-// askedUntil is until when new owners may ask about queued SYNs, if nothing more is released. If
-// nobody could be asked, they would drop such a SYN, and its client would wait for a second. So no
-// end of a drain is told before.
+// askedUntil is until when new owners may ask about queued SYNs, if nothing more is released. If nobody could be asked,
+// they would drop such a SYN, and its client would wait for a second. So no end of a drain is committed before.
 func (d *drainer) askedUntil() time.Time {
 	return d.progress.lastRelease().Add(d.Timing.FlowOwnerAskedFor(d.Store.State()))
 }
@@ -277,7 +277,7 @@ func (d drain) counted(now time.Time, released, since uint64, empty bool) drain 
 }
 
 // busyIn are the buckets with flows for which a drain waits. Where packets cannot be queued, protocols
-// without a SYN do not drain (rule P19), and their flows do not count.
+// without a SYN do not drain (P19), and their flows do not count.
 func busyIn(flows map[hashmode.Bucket]spec.FlowCount, queues bool) (busy hashmode.Set) {
 	for b, n := range flows {
 		if n.Active+n.Closing > 0 || queues && n.Other > 0 {

@@ -13,9 +13,9 @@ import (
 
 // drainEnds are the drains of this node that are to end.
 //
-// The new owner accepts every packet of a bucket as soon as it hears of the end. So this node
-// closes the bucket first, and tells the end only after a barrier. Otherwise both nodes would
-// answer the flows that go on, for as long as the news takes.
+// The new owner accepts every packet of a bucket as soon as it hears of the end. So this node closes the bucket first,
+// and has the end committed only after a barrier. Otherwise both nodes would serve the remaining flows, for as long as
+// the news takes.
 type drainEnds struct {
 	added chan struct{} // signalled when there is a bucket to close
 
@@ -28,7 +28,7 @@ type drainEnds struct {
 type drainEnd struct {
 	since uint64    // the move that began the drain
 	seen  uint64    // what the kernel had released when its flows were counted
-	due   time.Time // when the leader may be told
+	due   time.Time // the earliest time for the commit
 	open  bool      // connections may be left, which are to be reset
 	stage endStage
 }
@@ -38,16 +38,16 @@ type endStage int
 
 const (
 	endDecided   endStage = iota // the kernel still accepts the bucket's flows
-	endClosed                    // it does not; packets may be under way
-	endReset                     // they are not, and the connections that were left are reset
-	endCommitted                 // it is committed
+	endClosed                    // the kernel has closed the bucket; packets may be under way
+	endReset                     // a barrier has passed, and the remaining connections are reset
+	endCommitted                 // the log has the end
 )
 
 func newDrainEnds() *drainEnds {
-	return &drainEnds{added: make(chan struct{}, 1), all: bucketsBy[drainEnd]{}, cut: time.Now()} // an earlier process may have cut one
+	return &drainEnds{added: make(chan struct{}, 1), all: bucketsBy[drainEnd]{}, cut: time.Now()} // the previous agent may have cut a drain short
 }
 
-// add decides that the drains of some buckets end. Those that end already stay as they are.
+// add decides that the drains of some buckets end. Ends that are already decided stay as they are.
 func (e *drainEnds) add(v cluster.Service, buckets hashmode.Set, end drainEnd) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -75,7 +75,7 @@ func (e *drainEnds) revoke() {
 	clear(e.all)
 }
 
-// uncut reports that no drain with flows has ended while a packet that is still queued somewhere came.
+// uncut reports that no drain has ended with flows left, for as long as a packet can have waited in any node's queue.
 func (e *drainEnds) uncut() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -92,11 +92,10 @@ func (e *drainEnds) noteCut() {
 	}
 }
 
-// of returns the buckets whose drain is to end, and forgets those that do not drain any more, or
-// have moved since.
+// of returns the buckets whose drain is to end. It forgets the buckets that do not drain any more, or have moved since.
 //
-// Some of the latter may be lost: the node has a role in them again, but their end may have been
-// told. Other nodes may have answered their flows meanwhile.
+// lost are the forgotten buckets that have come back to this node although their end may have been committed. Other
+// nodes may have served their flows meanwhile.
 func (e *drainEnds) of(st *cluster.State, node string) (ending, lost bucketSets) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -146,8 +145,7 @@ func (e *drainEnds) raise(sets bucketSets, from, to endStage) (any bool) {
 	return any
 }
 
-// closed are the buckets that the kernel has closed, and those of them in which connections may be
-// left.
+// closed returns all buckets at the stage endClosed, and the part of them in which connections may be left.
 func (e *drainEnds) closed() (all, open bucketSets) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -164,9 +162,8 @@ func (e *drainEnds) closed() (all, open bucketSets) {
 	return all, open
 }
 
-// toCommit returns the ends that the leader is to hear of now, by what the kernel had released when
-// the flows were counted: each end holds only for the moves until then. next is when another one
-// is due; zero for none.
+// toCommit returns the ends that are due for their commit, by what the kernel had released when the flows were counted:
+// each end holds only for the moves until then. next is when a further end is due; zero for none.
 func (e *drainEnds) toCommit(now time.Time) (all map[uint64]bucketSets, next time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -186,7 +183,7 @@ func (e *drainEnds) toCommit(now time.Time) (all map[uint64]bucketSets, next tim
 	return all, next
 }
 
-// without is the ruleset in which those buckets do not drain.
+// without returns the ruleset in which the ended buckets do not drain.
 func without(rs spec.Ruleset, ended bucketSets) spec.Ruleset {
 	rs.Services = slices.Clone(rs.Services)
 	for i, s := range rs.Services {

@@ -20,8 +20,8 @@ func (d *drainer) closed(buckets bucketSets) {
 	}
 }
 
-// finish brings ends that are decided as far as it can, up to telling the leader. It returns when
-// the next one is due; zero for none.
+// finish takes the ends of closed buckets through the barrier, the resets and the commit. It returns when the next
+// commit is due; zero for none.
 func (d *drainer) finish(ctx context.Context) (next time.Time) {
 	if closed, open := d.ends.closed(); len(closed) > 0 {
 		if err := d.Kernel.Barrier(); err != nil {
@@ -29,8 +29,8 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 			return time.Time{}
 		}
 		for service, buckets := range open {
-			// An unreachable node cannot tell its clients. Without a grace, one that sends nothing meanwhile
-			// can go on when the link is back.
+			// An unreachable node's resets would reach no client. Without a grace, a client that sends nothing
+			// meanwhile can go on when the link is back.
 			if st := d.Store.State(); !d.Readiness.Unreachable(service) {
 				d.resetIn(d.byMap(st).Services, service, buckets)
 			} else if st.Services[service].FlowGrace() > 0 {
@@ -56,9 +56,9 @@ func (d *drainer) finish(ctx context.Context) (next time.Time) {
 	return next
 }
 
-// resetIn ends the connections that are left when a drain ends early or at its limit. A client that
-// waits for an answer would otherwise wait for ever. And conntrack must not know the connection
-// when the bucket comes back: the client may have opened another one from the same port.
+// resetIn ends the connections that are left when a drain ends early or at its limit. A client that waits for a reply
+// would otherwise wait for ever. And conntrack must not know the connection when the bucket comes back: the client may
+// have opened a new connection from the same port.
 func (d *drainer) resetIn(services []spec.Service, service string, buckets hashmode.Set) {
 	n, err := d.Kernel.ResetFlows(services, service, buckets)
 	if err != nil {
@@ -76,12 +76,12 @@ func (d *drainer) noteResets(service string, n int) {
 	}
 }
 
-// commitEnd tells the leader, and reports whether it could. If not, the next look tries again.
+// commitEnd has the leader commit the end of a drain, and reports whether it did. If not, the caller tries again later.
 func (d *drainer) commitEnd(ctx context.Context, service string, buckets hashmode.Set, seen uint64) bool {
 	return d.commit(ctx, cluster.Command{EndDrain: &cluster.EndDrain{Node: d.Node, Service: service, Buckets: buckets.String(), Seen: seen}})
 }
 
-// commitTime allows for slow disks. Each repetition is another entry there, behind which plans and commands wait.
+// commitTime allows for slow disks. Each repetition is another log entry, behind which plans and commands wait.
 const commitTime = 5 * time.Second
 
 // commit reports whether the leader has committed a command about a drain.
@@ -95,7 +95,7 @@ func (s *shared) commit(ctx context.Context, c cluster.Command) bool {
 	return err == nil
 }
 
-// lost says that other nodes have reset connections of a service while this one was away.
+// lost says that other nodes have reset connections of a service while this node was away.
 func (d *drainer) lost(service string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -103,8 +103,9 @@ func (d *drainer) lost(service string) {
 	d.wakeUp()
 }
 
-// dropStale ends these connections here, too: a later drain would wait for them (rule G4). It waits for a lease, which
-// shows that the map is no old one, and until the clients can be told. It reports whether some are left.
+// dropStale resets the connections that other nodes have reset at the client: a later drain would wait for them (G4).
+// It waits for a lease, which shows that the map is current, and until clients can be reached. It reports whether it
+// still waits.
 func (d *drainer) dropStale() (waits bool) {
 	d.mu.Lock()
 	stale := slices.Collect(maps.Keys(d.stale))

@@ -10,21 +10,20 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// drainLimits knows to which of this node's buckets the service's drain time applies, and since when
-// (rule P30). These are all its buckets while it is out or cannot serve, and those that an operator
-// moved by a pin or by a change of the service. Any other move only evens out shares, and its flows
-// stay for as long as they last.
+// drainLimits knows to which of this node's buckets the service's drain time applies, and since when (P30). It applies
+// to all buckets while the node is out or cannot serve, and to the buckets that an operator has moved by a pin or by a
+// change of the service. Any other move only evens out shares, and its flows stay for as long as they last.
 type drainLimits struct {
 	node string
 
 	mu     sync.Mutex
 	last   *cluster.State
-	pinned bucketSets // pinned to another node while this one had a role in them
+	pinned bucketSets // pinned to another node while this node may have had flows in them
 	since  bucketsBy[time.Time]
 }
 
-// follow takes in a state. It must be one that the kernel could have: a pin in a log that is replayed
-// would look like a new command.
+// follow updates the limits from a state. The state must be at least as new as the kernel's map: during a replay of the
+// log, an old pin would look like a new command.
 func (l *drainLimits) follow(st *cluster.State, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -33,7 +32,7 @@ func (l *drainLimits) follow(st *cluster.State, now time.Time) {
 	}
 	pinned, since := bucketSets{}, bucketsBy[time.Time]{}
 	for name, v := range st.Services {
-		// A node has flows to finish in buckets that it gave away, and in those that wait until they are idle.
+		// A node has flows to finish in buckets that it gave away, and in buckets that wait until they are idle.
 		keeps, leaves := st.MovesWhenIdle(name, l.node), !st.Eligible(name)[l.node]
 		self := st.Nodes[l.node]
 		agentAway := self.Failed || self.Cause(name).Row().Flows == cause.Stay
@@ -60,9 +59,9 @@ func (l *drainLimits) follow(st *cluster.State, now time.Time) {
 	l.last, l.pinned, l.since = st, pinned, since
 }
 
-// pinnedAway are those of the buckets that an operator has pinned to another node. A bucket that only
-// returns to its pin, after that node was away, is not among them. A process that has just started
-// cannot tell the two apart, and takes every pin for a command.
+// pinnedAway returns the held buckets that an operator has pinned to another node. A bucket that only returns to its
+// pin, after that node was away, is not among them. A process that has just started cannot tell the two apart, and
+// takes every pin for a command.
 func (l *drainLimits) pinnedAway(st *cluster.State, v cluster.Service, held hashmode.Set) hashmode.Set {
 	eligible := st.Eligible(v.Name)
 	away := v.Map.Where(held, func(slot cluster.Slot) bool { return slot.Pin != l.node && eligible[slot.Pin] })
@@ -80,7 +79,7 @@ func (l *drainLimits) pinnedAway(st *cluster.State, v cluster.Service, held hash
 	return away.Intersect(l.pinned[v.Name]).Union(fresh)
 }
 
-// expired are the buckets of a service whose drain time is over.
+// expired returns the buckets of a service whose drain time is over.
 func (l *drainLimits) expired(v cluster.Service, now time.Time) (buckets hashmode.Set) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// entries knows the addresses for which this node answers ARP and neighbour solicitations (rule U5).
+// entries knows the unicast addresses whose entry this node is: it alone replies to ARP and neighbour solicitations for
+// them (U5).
 type entries struct {
 	held map[netip.Addr]nextEntry
 }
@@ -24,8 +25,8 @@ type nextEntry struct {
 	index uint64
 }
 
-// look returns those addresses. A node goes on answering until its successor has the map: that may take
-// long with a slow disk, and two entries do no harm.
+// look returns the addresses for which this node replies. A former entry goes on until the next entry has the map: that
+// may take long with a slow disk, and two entries do no harm.
 func (e *entries) look(st *cluster.State, node string, known protocol.ProgressOfAll) map[netip.Addr]bool {
 	held, answers := map[netip.Addr]nextEntry{}, map[netip.Addr]bool{}
 	for address, entry := range st.Entries() {
@@ -42,19 +43,19 @@ func (e *entries) look(st *cluster.State, node string, known protocol.ProgressOf
 	return answers
 }
 
-// announceEvery is the time between two announcements at rest. A client that missed the last ones, or that
-// has learned the MAC of a former entry, is right again after it.
+// announceEvery is the time between two announcements at rest. It corrects a client that has missed the earlier
+// announcements, or has learned the MAC of a former entry.
 const announceEvery = 10 * time.Second
 
-// announcer tells clients the MAC of relayed addresses (rule U6).
+// announcer sends gratuitous ARP for relayed addresses, so that clients learn the entry's MAC (U6).
 type announcer struct {
 	*shared
 	wake      chan struct{}
 	announced string // what was last announced, in words; only the applier uses it
 }
 
-// note takes in the ruleset that the kernel has under a state. Whenever a node comes or goes, clients may
-// have heard another MAC.
+// note starts an announcement if a ruleset or a state has changed in a way that matters. Whenever a node comes or goes,
+// clients may have heard another MAC.
 func (a *announcer) note(st *cluster.State, rs spec.Ruleset) {
 	var facts strings.Builder
 	entry, entries := map[netip.Addr]bool{}, st.Entries()
@@ -80,8 +81,8 @@ func (a *announcer) note(st *cluster.State, rs spec.Ruleset) {
 	}
 }
 
-// run announces until ctx ends: at once after a change, then twice more, because a frame may be lost and
-// because a former entry may answer last.
+// run announces until ctx ends: at once after a change, then twice more, because a frame may be lost and because a
+// former entry may reply last.
 func (a *announcer) run(ctx context.Context) error {
 	var due <-chan time.Time
 	var repeats []time.Duration

@@ -10,14 +10,15 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// fence closes the services with `quorum_loss: fence` while the node's lease rests on promises (rule Q7). As with the
-// guard, all other parts go by the ruleset without it.
+// fence closes the services with `quorum_loss: fence` while the node's lease rests on promises (Q7). Only the kernel
+// sees that: all other parts go by the ruleset without the fence.
 type fence struct {
 	mu          sync.Mutex
 	on, applied bool
 }
 
-// Fence implements promise.Kernel.
+// Fence closes or reopens the services that need a quorum, and reports whether the kernel has done so. It implements
+// promise.Kernel.
 func (n *Node) Fence(on bool) (done bool) {
 	needed := false
 	for _, v := range n.shared.Store.State().Services {

@@ -12,10 +12,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// restAfter is how long flows are not counted after a count that took so long. To list the flows of
-// a busy node takes a good part of a second, and a drain lasts for minutes. So counts take a
-// twentieth of a processor at most. A count may also take long because the process was stopped,
-// which says nothing about the next one.
+// restAfter returns the pause after a count of flows that took the given time. To list the flows of a busy node takes a
+// good part of a second, and a drain lasts for minutes. So counts take a twentieth of a processor at most. The pause is
+// capped, because a count may also be slow because the process was stopped.
 func restAfter(took time.Duration) time.Duration { return min(19*took, longestRest) }
 
 const longestRest = 20 * time.Second
@@ -25,7 +24,7 @@ const longestRest = 20 * time.Second
 type flowCounter struct {
 	*shared
 	drains *drainer
-	token  chan struct{} // has room for one caller, which may count
+	token  chan struct{} // a semaphore: one caller counts at a time
 	last   atomic.Pointer[counted]
 }
 
@@ -36,11 +35,11 @@ type counted struct {
 	counts flowCounts
 	at     time.Time
 	epoch  uint64    // of the map at that time
-	until  time.Time // no other one is made before
+	until  time.Time // no new count is made before
 }
 
-// How old a count may be while the map stays the same. One takes some 20 ms however few flows there are, which
-// is more than all else that an idle agent does in a second.
+// How old a count may be while the map stays the same. A count takes some 20 ms however few flows there are, which is
+// more than all else that an idle agent does in a second.
 const (
 	maxAgeForStatus  = time.Second
 	maxAgeForMetrics = 10 * time.Second
@@ -68,15 +67,15 @@ func (c *flowCounter) count(maxAge time.Duration) (flowCounts, error) {
 	return counts, nil
 }
 
-// A status waits so long for a handoff, and so long for a count of a large table.
+// A status waits up to handoffWait for a handoff, and up to countWait for the count of a large table.
 const (
 	handoffWait = 100 * time.Millisecond
 	handoffPoll = 10 * time.Millisecond
 	countWait   = 500 * time.Millisecond
 )
 
-// forStatus counts behind a handoff: `earshot out` asks at once, and the count would delay the SYNs that wait. If the
-// count takes long, it returns the one before.
+// forStatus lets a running handoff finish first: `earshot out` asks at once, and the count would delay the queued SYNs.
+// If the count takes long, forStatus returns the previous count.
 func (c *flowCounter) forStatus() (counts flowCounts, err error) {
 	for end := time.Now().Add(handoffWait); c.awaitsRelease() && time.Now().Before(end); {
 		<-time.After(handoffPoll)
@@ -104,7 +103,7 @@ func (c *flowCounter) forStatus() (counts flowCounts, err error) {
 	}
 }
 
-// awaitsRelease reports whether a new owner of any bucket does.
+// awaitsRelease reports whether the new owner of any bucket waits for a release.
 func (c *flowCounter) awaitsRelease() bool {
 	known := c.Board.All()
 	for _, v := range c.served().Services {
@@ -115,7 +114,7 @@ func (c *flowCounter) awaitsRelease() bool {
 	return false
 }
 
-// answer is what another node is told.
+// answer sums up the count for another node.
 func (c *flowCounter) answer() (protocol.FlowsAnswer, error) {
 	counts, err := c.forStatus()
 	if err != nil {

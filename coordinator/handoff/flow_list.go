@@ -14,13 +14,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A new owner asks the former one about each new flow that is not TCP, for as long as the drain lasts. An
-// agent that has ended cannot answer. But its kernel opens no flow in a released bucket, so the answers
-// are known before: it leaves the new owners a list of its flows (rule P34).
+// A new owner asks the former owner about each new flow that is not TCP, for as long as the drain lasts. An agent that
+// has ended cannot reply. But its kernel opens no flow in a released bucket, so the replies are known beforehand: the
+// agent leaves the new owners a list of its flows (P34).
 
 const (
-	// fingerprintSize is the length of a flow's fingerprint. If two flows have the same, the new one loses
-	// its packets until the agent is back.
+	// fingerprintSize is in bytes. If a new flow has the fingerprint of a listed flow, it loses its packets until the
+	// agent is back.
 	fingerprintSize = 4
 	// maxListedFlows is how many fingerprints fit into a request.
 	maxListedFlows = 150_000
@@ -36,7 +36,8 @@ func fingerprint(f spec.Flow) uint32 {
 	return sum.Sum32()
 }
 
-// ListFlows sends that list. Without it, the new owners drop these packets until the agent is back.
+// ListFlows sends the list of flows to the new owners. Without it, they drop the packets of new UDP flows until the
+// agent is back.
 func (n *Node) ListFlows(ctx context.Context) {
 	s := n.shared
 	st, released := s.Store.State(), n.progress.own().Released
@@ -77,7 +78,7 @@ func (n *Node) ListFlows(ctx context.Context) {
 	}
 }
 
-// TakeFlowList answers protocol.PathFlowList.
+// TakeFlowList handles protocol.PathFlowList.
 func (n *Node) TakeFlowList(_ context.Context, l protocol.FlowList) (struct{}, error) {
 	list := flowList{index: l.Index, released: l.Released}
 	for b := l.Flows; len(b) >= fingerprintSize; b = b[fingerprintSize:] {
@@ -112,8 +113,8 @@ func (l *flowLists) put(st *cluster.State, node string, list flowList) {
 	}
 }
 
-// answer says in place of a node whether it has the flow of a question. A list counts while that node restarts, for
-// the buckets that it had released and that have not moved since. Flows that have ended meanwhile still count as its own.
+// answer replies to a query in place of a node. A list counts while that node restarts, for the buckets that it had
+// released and that have not moved since. Flows that have ended meanwhile still count as that node's.
 func (l *flowLists) answer(node string, q flowQuery) (mine, known bool) {
 	if q.late || q.Flow.Protocol == spec.TCP || !q.asOf.Nodes[node].Restarting() {
 		return false, false

@@ -11,8 +11,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// graces ends the drains of silent nodes, which cannot do that themselves (rule G3). Each owner decides about its own
-// buckets: it hears the beacons on their network, and no election restarts its clock.
+// graces ends the drains of dead nodes, which cannot do that themselves (G3). Each owner decides about its own buckets:
+// it hears the beacons on their network, and no election restarts its clock.
 type graces struct {
 	*shared
 	wake    chan struct{}
@@ -20,13 +20,14 @@ type graces struct {
 
 	mu     sync.Mutex
 	silent map[string]silence
-	claim  *cluster.State      // by which this node claims; nil if it does not
+	claim  *cluster.State      // the state by which this node claims; nil if it does not
 	ended  map[string][]string // by service, the peers whose grace has ended in a claim, until the log has that
-	// rejoined is the end of the last partition that over has taken in.
+	// rejoined is the end of the last partition for which ended was cleared.
 	rejoined time.Time
-	// unlogged: the node has accepted connections in a claim, and the log may not say so (rule G6).
+	// unlogged: the node has accepted connections in a claim, and the log may not say so (G6).
 	unlogged bool
-	// endsUntil is until when the log may get the end of a drain from before that claim. It would drop those connections.
+	// endsUntil is until when the log may still get the end of a drain from before that claim. Such an end would drop
+	// the claim's connections.
 	endsUntil time.Time
 }
 
@@ -36,7 +37,7 @@ type silence struct {
 	since time.Time
 }
 
-// gracePoll is the time between two looks while a grace runs.
+// gracePoll is the time between two checks while a grace runs.
 const gracePoll = 100 * time.Millisecond
 
 // run works until ctx ends.
@@ -69,9 +70,9 @@ func (g *graces) run(ctx context.Context) error {
 	}
 }
 
-// look returns the commands that are due, and whether there may be more without any news.
+// look returns the commands that are due, and whether more may become due without a change of the state.
 func (g *graces) look() (due []cluster.Command, waits bool) {
-	// A node without a lease or on guard may be the silent one itself.
+	// A node without a lease or on guard may itself be the node that is cut off.
 	leased := g.Lease.Left(time.Now()) > 0
 	sure := leased && !g.guard.active()
 	due = g.keepLastNodesFlows()
@@ -129,15 +130,15 @@ func (g *graces) noteDeaths(st *cluster.State) {
 	}
 }
 
-// expired reports whether a node's grace is over. Its beacons renew it up to the drain time, as long as clients reach its
-// connections. It starts again when this node has been cut off. Ask also while the node is unsure: that keeps the watch
-// for clients running. The caller holds the lock.
+// expired reports whether a dead node's grace is over. Its beacons renew the grace up to the drain time, as long as
+// clients reach its connections. The grace starts again when this node has been cut off. Call expired also while this
+// node has no lease or is on guard: the call keeps the watch for clients running. The caller holds the lock.
 func (g *graces) expired(v cluster.Service, n cluster.Node) bool {
 	var stall time.Duration
 	if g.Stalled != nil {
 		stall = g.Stalled(n.ServerID, v.Name)
 	}
-	// This is asked second: the beacon that has told the stall may have ended a partition.
+	// cutOff comes second: the beacon that has reported the stall may have ended a partition.
 	inReach := time.Since(g.cutOff(v.Name))
 	age := min(time.Since(g.silent[n.Name].since), inReach)
 	stall = min(stall, inReach)
@@ -156,7 +157,7 @@ func (s *shared) cutOff(service string) time.Time {
 	return s.CutOff(service)
 }
 
-// fencedIn has the buckets of an owner by the nodes that are fenced there.
+// fencedIn groups the buckets of an owner by the nodes that are fenced there.
 func fencedIn(m cluster.Map, owner string) map[string]hashmode.Set {
 	all := map[string]hashmode.Set{}
 	for run := range m.Runs() {

@@ -9,7 +9,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A claimant cannot write to the log. So it keeps its peer's grace by itself, and has the log follow later (rule G6).
+// A claimant cannot write to the log. So it keeps its peer's grace by itself, and has the log follow later (G6).
 
 // setClaim says that the node claims by a state, or with nil that it follows the map again.
 func (g *graces) setClaim(claim *cluster.State) {
@@ -23,7 +23,7 @@ func (g *graces) setClaim(claim *cluster.State) {
 			g.silent[peer.Name] = silence{since: time.Now()}
 		}
 	case g.claim == nil:
-	case st.ClaimEntered(g.Node): // its clock goes on
+	case st.ClaimEntered(g.Node): // the log has the peers' deaths, and their graces run on
 		for name, s := range g.silent {
 			g.silent[name] = silence{st.Nodes[name].Changed, s.since}
 		}
@@ -71,8 +71,8 @@ func (g *graces) lookInClaim(sure bool) {
 	}
 }
 
-// spared returns those of a claim's buckets in which a peer's grace still runs. At first that is all of them, because the
-// map may be old. But the clients of a dead peer must not wait for a living one.
+// spared returns the claimed buckets in which a peer's grace still runs. At first that is all of them, because the map
+// may be old. But the clients of a dead peer must not wait for a living peer.
 func (g *graces) spared(v cluster.Service, claimed hashmode.Set) hashmode.Set {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -105,7 +105,8 @@ func (g *graces) accepted() {
 	protocol.Signal(g.wake)
 }
 
-// expectEnd says that the end of one of this node's drains is on its way to the log. Call answered if the leader commits it.
+// expectEnd says that the end of one of this node's drains is on its way to the log. Call confirm if the leader commits
+// it.
 func (g *graces) expectEnd() (confirm func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -125,7 +126,7 @@ func (g *graces) beyondMap() bool {
 	return g.claim != nil || g.unlogged
 }
 
-// withClaimed is the state as if the log knew of them.
+// withClaimed returns the state as if the log knew of the connections that a claim has accepted.
 func (g *graces) withClaimed(st *cluster.State) *cluster.State {
 	if g.beyondMap() {
 		_, st = keepFlows(st, g.Node)
@@ -133,7 +134,8 @@ func (g *graces) withClaimed(st *cluster.State) *cluster.State {
 	return st
 }
 
-// keepLastNodesFlows tells the log of the connections of a peer that claims. It may have no TCP to do that itself (rule L7).
+// keepLastNodesFlows returns the command that enters the connections of a claiming peer into the log. That peer may
+// have no TCP connection to the leader (L7).
 func (g *graces) keepLastNodesFlows() []cluster.Command {
 	if g.LastNode == nil {
 		return nil
@@ -149,7 +151,8 @@ func (g *graces) keepLastNodesFlows() []cluster.Command {
 	return []cluster.Command{keep}
 }
 
-// keepFlows returns the command that tells the log, and the state after it. That is the same one if none is needed.
+// keepFlows returns the command that fences a node in all buckets, and the state after it. It returns st itself if the
+// command would change nothing.
 func keepFlows(st *cluster.State, node string) (cluster.Command, *cluster.State) {
 	c := cluster.Command{KeepFlows: &cluster.KeepFlows{Node: node}}
 	if next, err := st.Apply(st.Index, 0, c); err == nil && next.Epoch != st.Epoch {

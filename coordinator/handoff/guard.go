@@ -10,24 +10,25 @@ import (
 	"earshot/nft/spec"
 )
 
-// guard keeps one of two nodes from acting on clients that may be the other one's (rule S17). The kernel has the
-// node's buckets as if it were taking them over: known flows go on, new ones are queued, and nothing is reset.
-// All other parts of this package go by the ruleset without the guard.
+// guard keeps a node that has lost contact from acting on clients that may be its peer's (S17). The kernel has the
+// node's buckets as if it were taking them over: known flows go on, new flows are queued, and nothing is reset. All
+// other parts of this package go by the ruleset without the guard.
 type guard struct {
 	changed chan struct{} // the kernel is to go on guard, or off it
 	held    chan struct{} // a packet that came while the nodes were apart waits because of the guard
 
 	mu        sync.Mutex
-	on, apart bool
-	passes    bool
+	on, apart bool          // see Node.Guard
+	passes    bool          // queued packets may pass although the guard is on
 	parted    time.Time     // when the nodes last lost contact
 	applied   bool          // the kernel is on guard, or is just changing
-	lifted    time.Time     // when it last was
+	lifted    time.Time     // when the kernel last went off guard
 	own       bucketSets    // the buckets of the last ruleset that no other node has flows in
 	queue     chan struct{} // wakes the packet queue
 }
 
-// Guard implements survivor.Kernel.
+// Guard turns the guard on or off. apart says that the node has no contact with its peer, and passes that queued
+// packets may pass. It implements survivor.Kernel.
 func (n *Node) Guard(on, apart, passes bool) {
 	g := &n.shared.guard
 	g.mu.Lock()
@@ -44,7 +45,8 @@ func (n *Node) Guard(on, apart, passes bool) {
 	g.on, g.apart, g.passes = on, apart, passes
 }
 
-// Held implements survivor.Kernel.
+// Held signals when the guard holds a client's packet, which shows that clients reach this node. It implements
+// survivor.Kernel.
 func (n *Node) Held() <-chan struct{} { return n.shared.guard.held }
 
 // Guarded reports whether the kernel is on guard.
@@ -87,7 +89,7 @@ func (g *guard) over(rs spec.Ruleset) (_ spec.Ruleset, done func()) {
 	return rs, done
 }
 
-// stepFor decides about a packet that the guard has queued. It is none of these if ok is false.
+// stepFor decides about a packet that the guard has queued. ok is false if the packet was queued for another reason.
 func (g *guard) stepFor(p queuedPacket, leased bool) (next step, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

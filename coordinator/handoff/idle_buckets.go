@@ -12,7 +12,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// idleMover hands over this node's buckets of services with move_when: idle (rule P32). The leader
+// idleMover hands over this node's buckets of services with move_when: idle (P32). The leader
 // cannot know when a bucket has no flows. So the owner makes the same plan as the leader would, for
 // its idle buckets alone.
 type idleMover struct {
@@ -59,8 +59,7 @@ func (m *idleMover) run(ctx context.Context) error {
 	}
 }
 
-// idleMoves plans the moves of a node's buckets in all services in which it decides about them. Those in
-// busy stay.
+// idleMoves plans the moves of a node's buckets in all services in which it decides about them. The busy buckets stay.
 func idleMoves(st *cluster.State, node string, busy bucketSets) []cluster.Move {
 	view, stay := *st, bucketSets{}
 	view.Services = map[string]cluster.Service{}
@@ -104,16 +103,16 @@ func (m *idleMover) busy(st *cluster.State) (bucketSets, error) {
 
 // handOver moves what the plan wants to move of the buckets that were idle in a state.
 //
-// A client may connect after the count, until the kernel has closed the bucket. So the node counts once
-// more before it releases the buckets, and takes back those with flows. The new owner queues SYNs
-// meanwhile, and has opened nothing.
+// A client may connect after the count, until the kernel has closed the bucket. So the node counts once more before it
+// releases the buckets, and takes back the buckets with flows. The new owner queues SYNs meanwhile, and has opened
+// nothing.
 func (m *idleMover) handOver(ctx context.Context, counted *cluster.State, busy bucketSets) {
 	st, opened := m.Store.State(), m.openBuckets()
 	for name, v := range st.Services {
 		if v.Remapped != counted.Services[name].Remapped {
 			return
 		}
-		busy.add(name, v.Map.Buckets().Minus(opened.of(v, opened.open))) // its last move is not complete (rule P15)
+		busy.add(name, v.Map.Buckets().Minus(opened.of(v, opened.open))) // its last move is not complete (P15)
 	}
 	moves := idleMoves(st, m.Node, busy)
 	if len(moves) == 0 {
@@ -154,8 +153,8 @@ func (m *idleMover) closed(buckets bucketSets) bool {
 	return true
 }
 
-// takeBack takes back those of the closed buckets that have flows after all. It returns when their new
-// owners have given them up, because these would open them as soon as this node releases anything.
+// takeBack takes back the closed buckets that have flows after all. It returns when their new owners have given them
+// up, because those nodes would open them as soon as this node releases anything.
 func (m *idleMover) takeBack(ctx context.Context, given bucketSets) {
 	st := m.Store.State()
 	busy, err := m.busy(st)
@@ -197,7 +196,7 @@ func (m *idleMover) await(ctx context.Context, done func() bool) bool {
 	return protocol.Await(ctx, departingPoll, done)
 }
 
-// commit reports whether the leader has committed a command. If not, the next look tries again.
+// commit reports whether the leader has committed a command. If not, the next round tries again.
 func (m *idleMover) commit(ctx context.Context, c cluster.Command) bool {
 	ctx, cancel := context.WithTimeout(ctx, queueLimit+m.Timing.Lease)
 	defer cancel()

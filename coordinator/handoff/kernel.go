@@ -22,7 +22,7 @@ type Kernel interface {
 	NodeMAC(iface string) (spec.NodeMAC, error)
 	// InterfaceFor returns the interface towards the clients of a virtual IP. usual is its name on another node.
 	InterfaceFor(vip netip.Addr, usual string) string
-	// Announce tells the network that the services' addresses are here.
+	// Announce sends gratuitous ARP or unsolicited neighbour advertisements for the services' addresses.
 	Announce([]spec.Service) error
 }
 
@@ -46,12 +46,12 @@ type tables interface {
 
 // queueingKernel has the packets that the kernel keeps until a verdict.
 type queueingKernel interface {
-	// QueueKind tells how packets can be queued.
+	// QueueKind reports how packets can be queued.
 	QueueKind() spec.QueueKind
 	// ReadQueue gives take the queued packets until ctx ends; ready is called when it begins.
 	ReadQueue(ctx context.Context, ready func(), take func([]spec.QueuedPacket)) error
 	Decide([]spec.Decision) error
-	// Queued tells the newest packet that the kernel has queued, and the newest that take got.
+	// Queued returns the newest packet that the kernel has queued, and the newest that take got.
 	Queued() (last, read spec.PacketID)
 	// ForgetPeerFlows has the kernel forget which flows are another node's.
 	ForgetPeerFlows() error
@@ -62,17 +62,16 @@ type conntrack interface {
 	Flows([]spec.Service) (map[string]map[hashmode.Bucket]spec.FlowCount, error)
 	// FlowTotals is part of the released API. The node does not call it.
 	FlowTotals() (spec.FlowTotals, error)
-	// HasFlows tells which of the flows this node has.
+	// HasFlows reports which of the flows this node has.
 	HasFlows([]spec.Flow) ([]bool, error)
 	// DeleteFlows forgets the flows in buckets, but for TCP's.
 	DeleteFlows(services []spec.Service, buckets map[string]hashmode.Set) error
-	// ResetFlows ends the TCP connections in buckets of one of the services, and tells their
-	// clients.
+	// ResetFlows resets the TCP connections in buckets of one of the services, at the client and at the server.
 	ResetFlows(services []spec.Service, service string, buckets hashmode.Set) (int, error)
 	// TickleUntracked tickles the clients in buckets that only the sockets of a container know.
 	TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error)
-	// ResetRedirected ends the flows that local clients have with a failed node. Connections are left while its
-	// machine answers.
+	// ResetRedirected ends the flows that local clients have with a failed node. Connections are left alone while that
+	// node's machine still replies.
 	ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error)
 	// UDPFlows lists the UDP flows in buckets.
 	UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error)

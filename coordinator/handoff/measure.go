@@ -8,8 +8,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// takeoverTimes measures how long new clients of a bucket wait: from when this node learns that
-// the bucket is its own until its kernel answers them. The applier alone uses since.
+// takeoverTimes measures how long new clients of a bucket wait: from when this node learns that the bucket is its own
+// until its kernel serves them. The applier alone uses since.
 type takeoverTimes struct {
 	times *metrics.Histogram
 	since map[uint64]time.Time // when a move was first seen that waits for a release
@@ -24,7 +24,7 @@ func (t *takeoverTimes) note(st *cluster.State, before *openBuckets, now openBuc
 			waiting[run.MovedAt] = t.learned(run.MovedAt, began)
 		}
 	}
-	if before != nil { // a starting agent finds open what the one before had opened
+	if before != nil { // a starting agent finds open what the previous agent had opened
 		measured := map[uint64]bool{}
 		for name, v := range st.Services {
 			serves, served := now.serves(name), before.serves(name)
@@ -49,7 +49,7 @@ func (t *takeoverTimes) learned(move uint64, began time.Time) time.Time {
 	return began
 }
 
-// serves are the buckets of a service whose new clients get an answer here.
+// serves returns the buckets of a service whose new clients this node serves.
 func (o openBuckets) serves(service string) hashmode.Set {
 	return hashmode.UnionOf(o.open[service], o.decidable[service])
 }
@@ -57,7 +57,7 @@ func (o openBuckets) serves(service string) hashmode.Set {
 // Measured is what a node counts of its flows in one service.
 type Measured struct {
 	Open     int    // flows
-	Draining int    // those of them in buckets that the node has given away
+	Draining int    // the open flows in buckets that the node has given away
 	Cut      uint64 // connections that it has reset at the end of a drain
 }
 

@@ -7,10 +7,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// newBuckets remembers which buckets were released to this node a moment ago. A packet that the
-// former owner has answered may still be on its way into this node's kernel. A node drops frames
-// that it handles later than its lease allows, so after one lease no such packet is left. Until
-// then the node asks the former owners about each flow (rule P24).
+// newBuckets remembers which buckets were released to this node a moment ago. A packet that the former owner has
+// accepted may still be on its way into this node's kernel. A node drops frames that it handles later than its lease
+// allows, so after one lease no such packet is left. Until then the node asks the former owners about each flow (P24).
 type newBuckets struct {
 	time  time.Duration // a lease; 0: never ask
 	since bucketsBy[time.Time]
@@ -44,8 +43,8 @@ func (n *newBuckets) look(st *cluster.State, node string, known protocol.Progres
 	return fresh
 }
 
-// next is the first time after a moment at which that of a bucket is over; zero if there is none. Earlier ones are left
-// over if the applier has not looked, as during a claim. To wait for them would be a busy loop.
+// next returns the first time later than after at which a bucket stops being new; zero if there is none. Earlier times
+// are left over if the applier has not called look, as during a claim. To wait for them would be a busy loop.
 func (n *newBuckets) next(after time.Time) time.Time {
 	var first time.Time
 	for since := range n.since {

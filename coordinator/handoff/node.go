@@ -24,7 +24,7 @@ import (
 type Config struct {
 	Node   string
 	Timing protocol.Timing
-	// Services are those of this node's config file, which names the node's interfaces.
+	// Services come from this node's config file, which names the node's interfaces.
 	Services []cluster.Definition
 	// Initial are the initial services of the config file, which also name interfaces. See [Node.SetInitial].
 	Initial []cluster.Definition
@@ -41,17 +41,17 @@ type Config struct {
 	Leader    Leader
 	Successor *successor.Successor // keeps SYNs for failovers; may be nil
 	Work      func()               // is called before many buckets change; may be nil
-	// Heard is when the last beacon of a server came; may be nil.
+	// Heard returns when the last beacon of a server came; may be nil.
 	Heard func(serverID string) time.Time
-	// Stalled is for how long nothing has reached that server's connections, by its beacons; may be nil.
+	// Stalled returns for how long nothing has reached a server's connections, as its beacons report; may be nil.
 	Stalled func(serverID, service string) time.Duration
-	// CutOff is when this node may last have been cut off from a service's clients, and Rejoined when a partition has
+	// CutOff returns when this node may last have been cut off from a service's clients, and Rejoined when a partition
 	// last ended. Both may be nil.
 	CutOff   func(service string) time.Time
 	Rejoined func() time.Time
-	// LastNode names the peer that serves by such a claim while this node has no lease; may be nil.
+	// LastNode names the peer that serves as the last node, by a claim, while this node has no lease; may be nil.
 	LastNode func() string
-	// HasClaimed reports whether a server has done so since its last ordinary lease; may be nil.
+	// HasClaimed reports whether a server has claimed as the last node since its last ordinary lease; may be nil.
 	HasClaimed func(serverID string) bool
 	Log        *slog.Logger
 }
@@ -73,16 +73,16 @@ func (l appliedLog) Newest() *cluster.State { return l.State() }
 
 // Lease is this node's lease.
 type Lease interface {
-	// MapApplied says that the kernel has a newer map, for which a grant may wait (rule P3).
+	// MapApplied says that the kernel has a newer map, for which a grant may wait (P3).
 	MapApplied(index uint64)
-	// RenewNow asks for a renewal, which tells the leader how far this node is.
+	// RenewNow asks for a renewal, which reports this node's progress to the leader.
 	RenewNow()
 	// Granted reports whether this process has had a lease.
 	Granted() bool
 	Left(now time.Time) time.Duration
 }
 
-// Leader is the way to the node that leads, which may be this one.
+// Leader is the way to the node that leads, which may be this node.
 type Leader interface {
 	// Execute has the leader commit a command. It waits for a leader until ctx ends.
 	Execute(ctx context.Context, c cluster.Command) error
@@ -213,7 +213,8 @@ func (n *Node) GiveUpFlows() {
 	n.drains.wakeUp()
 }
 
-// Announce tells the network where the virtual IPs are. The node has just got its lease.
+// Announce sends gratuitous ARP for the virtual IPs, and wakes the parts that wait for a lease. Call it when the node
+// has just got its lease.
 func (n *Node) Announce() {
 	n.shared.Successor.Leased()
 	n.drains.wakeUp()
@@ -221,10 +222,10 @@ func (n *Node) Announce() {
 	n.roles.Wake()
 }
 
-// AnnounceAgain does so if the node has a lease. The network may have missed the last announcement.
+// AnnounceAgain repeats the announcement if the node has a lease. The network may have missed the last announcement.
 func (n *Node) AnnounceAgain() { n.applier.announceAgain() }
 
-// HasFlows tells which of the flows this node has.
+// HasFlows reports which of the flows this node has.
 func (n *Node) HasFlows(flows []spec.Flow) ([]bool, error) {
 	if n.shared.Kernel == nil {
 		return make([]bool, len(flows)), nil
@@ -232,10 +233,11 @@ func (n *Node) HasFlows(flows []spec.Flow) ([]bool, error) {
 	return n.udp.has(flows)
 }
 
-// Uncut is protocol.FlowOwnerAnswer.Uncut. Call it after HasFlows.
+// Uncut reports that no drain of this node has recently ended with flows left, so that HasFlows has forgotten nothing.
+// Call it after HasFlows. See protocol.FlowOwnerAnswer.Uncut.
 func (n *Node) Uncut() bool { return n.drains.ends.uncut() }
 
-// AskAgain answers protocol.PathAskAgain.
+// AskAgain handles protocol.PathAskAgain, by which a former owner hands over UDP flows (P31).
 func (n *Node) AskAgain(ctx context.Context, _ struct{}) (struct{}, error) {
 	if n.shared.Kernel == nil {
 		return struct{}{}, nil
@@ -243,22 +245,22 @@ func (n *Node) AskAgain(ctx context.Context, _ struct{}) (struct{}, error) {
 	return struct{}{}, n.queue.askAgain(ctx)
 }
 
-// Flows counts this node's flows, or tells what it counted a moment ago.
+// Flows counts this node's flows, or returns what it counted a moment ago.
 func (n *Node) Flows() (protocol.FlowsAnswer, error) { return n.counter.answer() }
 
 // Services are this node's services, without its part of their buckets.
 func (n *Node) Services() []spec.Service { return n.shared.byMap(n.shared.served()).Services }
 
-// SetInterfaces takes in which interfaces this node's config file names for the services.
+// SetInterfaces sets the interfaces that this node's config file names for the services.
 func (n *Node) SetInterfaces(services []cluster.Definition) {
 	n.shared.setInterfaces(services)
 	protocol.Signal(n.applier.moved)
 }
 
-// Problems are what is wrong with the kernel's part, in words.
+// Problems returns the texts of the Warnings.
 func (n *Node) Problems() []string { return warning.Texts(n.Warnings()) }
 
-// Warnings are the same with their codes.
+// Warnings returns what is wrong with the map in the kernel, the packet queues and the servers of active roles.
 func (n *Node) Warnings() []warning.Warning {
 	all := n.roles.Warnings()
 	if err := n.applier.trouble.Err(); err != nil {

@@ -9,24 +9,25 @@ import (
 // openBuckets is what this node's kernel does with new flows, by service. An earlier process may
 // have left it that way.
 type openBuckets struct {
-	// index is that of the map in the kernel. Bucket numbers are those of that map.
+	// index is the index of the map in the kernel. The bucket numbers here belong to that map.
 	index uint64
 	// open are the buckets in which the kernel accepts new flows.
 	open bucketSets
-	// own are those of them in which no other node has flows. Only this process' maps are known.
+	// own are the open buckets in which no other node has flows. They are known only for maps that this process has
+	// written.
 	own bucketSets
 	// queued are the buckets of which the kernel queues packets that may open a flow.
 	queued bucketSets
-	// decidable are those of queued whose earlier owners have released them all: after a question
-	// about its flow, a packet can be accepted.
+	// decidable are the queued buckets that all their earlier owners have released: after a query about its flow, a
+	// packet can be accepted.
 	decidable bucketSets
-	// slots are the services' maps in which the slots of queued are as they were when this node became the
-	// owner.
+	// slots has a map for each service, in which the queued buckets have the slots of the moment when this node became
+	// their owner.
 	slots map[string]cluster.Map
 	// refuses are the services whose new flows the kernel refuses. Only this process' maps are known.
 	refuses map[string]bool
-	// hadLease: the kernel has had a lease since it started. One without a lease has answered
-	// nobody, whatever buckets the maps in the log opened in it.
+	// hadLease: the kernel has had a lease since it started. A kernel without a lease has served nobody, whatever
+	// buckets the maps in the log have opened in it.
 	hadLease bool
 }
 
@@ -55,9 +56,8 @@ func (o openBuckets) slotsIn(st *cluster.State, node string, rs spec.Ruleset) ma
 	return all
 }
 
-// slotsOf has the slots under which the node takes buckets over, or was about to when they moved on. It
-// waits for the former owners in those slots. A later owner waits for this node, even if it had the
-// bucket before, too.
+// slotsOf has the slots under which the node takes buckets over, or was about to when they moved on. The node waits for
+// the former owners in those slots. A later owner waits for this node, even if it had the bucket before, too.
 func (o openBuckets) slotsOf(v cluster.Service, node string) cluster.Map {
 	former, known := o.slots[v.Name]
 	if !known || !o.sameHash(v) {
@@ -71,7 +71,7 @@ func (o openBuckets) slotsOf(v cluster.Service, node string) cluster.Map {
 // kernel's map. They do not after a change of the hash.
 func (o openBuckets) sameHash(v cluster.Service) bool { return o.index >= v.Remapped }
 
-// of returns a service's buckets out of some that are known here, if their numbers still hold.
+// of returns a service's part of some buckets, or nothing if the service's hash has changed since the kernel's map.
 func (o openBuckets) of(v cluster.Service, buckets bucketSets) hashmode.Set {
 	if !o.sameHash(v) {
 		return hashmode.Set{}
@@ -84,7 +84,7 @@ func (o openBuckets) openOrQueued(v cluster.Service) hashmode.Set {
 	return hashmode.UnionOf(o.of(v, o.open), o.of(v, o.queued))
 }
 
-// decides reports whether this node may accept new flows in a bucket, be it after a question.
+// decides reports whether this node may accept new flows in a bucket, if only after a query.
 func (o openBuckets) decides(id bucketID) bool { return o.open.has(id) || o.decidable.has(id) }
 
 // outdated reports whether a service's packets have changed since the kernel's map, while the

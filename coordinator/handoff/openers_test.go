@@ -76,7 +76,7 @@ func neverTwoOpeners(t *rapid.T) {
 				}
 			}
 		},
-		// The first lease is for the newest map. It goes on under older ones until a death (rule P3).
+		// The first lease is for the newest map. It goes on under older ones until a death (P3).
 		"lease": func(*rapid.T) {
 			for _, n := range o.nodes {
 				self := o.State.Nodes[n]

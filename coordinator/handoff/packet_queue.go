@@ -16,25 +16,24 @@ const (
 	// queueLimit is how long a packet waits for its verdict. After that it is dropped, and its
 	// client has sent it again or will soon.
 	queueLimit = time.Second
-	// queueRetry is the time between two looks at packets that wait for a release, or for an
-	// answer that did not come.
+	// queueRetry is the time between two checks of packets that wait for a release, or for a reply that did not come.
 	queueRetry = 20 * time.Millisecond
 )
 
-// packetQueue decides about the packets that the kernel queues (rule P24): it asks the former
+// packetQueue decides about the packets that the kernel queues (P24): it asks the former
 // owners which flows are theirs. An error costs a delay, and never leads to a wrong verdict.
 type packetQueue struct {
 	*shared
 	wake       chan struct{}
 	trouble    protocol.Trouble
-	afterDeath afterDeath // of the goroutine of run
+	afterDeath afterDeath // belongs to the goroutine of run
 	lists      flowLists
 
 	mu        sync.Mutex
 	waiting   []queuedPacket
-	inFlight  map[string]int  // questions without an answer yet, by the nodes that are asked
-	throttled map[string]bool // nodes for which a question had to wait
-	// withoutVerdict are the packets that wait, and those about which nodes are asked.
+	inFlight  map[string]int  // requests without a reply yet, by the nodes that are asked
+	throttled map[string]bool // the nodes for which a query had to wait
+	// withoutVerdict are the packets that wait, and the packets about which nodes are being asked.
 	withoutVerdict map[spec.PacketID]queuedPacket
 }
 
@@ -48,7 +47,8 @@ func newPacketQueue(s *shared, wake chan struct{}) *packetQueue {
 type queuedPacket struct {
 	spec.QueuedPacket
 	came time.Time
-	// others had a role in the bucket while the packet waited, as of a state. They may have answered.
+	// others are the nodes that had a role in the bucket while the packet waited, and so may have served it. since is
+	// the state in which the first of them was seen.
 	others []string
 	since  *cluster.State
 }
@@ -136,7 +136,7 @@ func (q *packetQueue) look(ctx context.Context) bool {
 	var left []queuedPacket
 	var queries []flowQuery
 	leased := len(packets) > 0 && q.Lease.Left(now) > 0
-	// After a restart, the kernel queues by a map that the state may not have yet. An old state lacks former owners (rule P11).
+	// After a restart, the kernel queues by a map that the state may not have yet. An old state lacks former owners (P11).
 	replays := o.index == 0 || st.Index < o.index
 	for _, p := range packets {
 		next, guarded := q.guard.stepFor(p, leased)
@@ -236,8 +236,8 @@ func (q *packetQueue) decide(decisions []spec.Decision) {
 	}
 }
 
-// undecided implements undecidedPackets. The kernel is asked first: a packet that is read
-// meanwhile then has a verdict, or is among those without one.
+// undecided implements undecidedPackets. The kernel is asked first: a packet that is read meanwhile then either has a
+// verdict, or is in withoutVerdict.
 func (q *packetQueue) undecided() undecided {
 	newest, read := q.Kernel.Queued()
 	all := undecided{newest, read, map[bucketID]spec.PacketID{}}

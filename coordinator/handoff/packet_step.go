@@ -19,9 +19,8 @@ const (
 	stepKnown             // the bucket is closed here, but for flows that this node has
 )
 
-// stepFor decides what a queued packet needs, and which nodes to ask (rule P24). If a former owner
-// does not have a flow, it may still get it until it has released the bucket: so the release comes
-// first, then the question.
+// stepFor decides what a queued packet needs, and which nodes to ask (P24). If a former owner does not have a flow, it
+// may still get it until it has released the bucket. So the release comes first, then the query.
 func stepFor(st *cluster.State, node string, known protocol.ProgressOfAll, o openBuckets, p spec.QueuedPacket) (step, []string) {
 	v, exists := st.Services[p.Service]
 	if !exists || int(p.Bucket) >= v.Map.Len() || p.Flow.Protocol == spec.TCP && !p.Opens {
@@ -47,8 +46,8 @@ func stepFor(st *cluster.State, node string, known protocol.ProgressOfAll, o ope
 	case len(others) > 0:
 		return stepAsk, others
 	case p.Opens:
-		// A former owner's drain was cut short after the SYN came. That node may have answered
-		// it, and cannot be asked any more. If it has not, the client sends the SYN again.
+		// A former owner's drain was cut short after the SYN came. That node may have accepted the SYN, and cannot be
+		// asked any more. If it has not, the client sends the SYN again.
 		return stepDrop, nil
 	}
 	return stepPass, nil

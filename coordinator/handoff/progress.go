@@ -11,11 +11,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// progress is how far this node's kernel is: the newest map that it has applied, and what it has
-// released of all that it gave away (rule P13). Other nodes are told both.
+// progress is how far this node's kernel is: the newest map that it has applied, and what it has released of all that
+// it gave away (P13). The node reports both to its peers.
 //
-// A packet may be under way that met the rules before they closed its bucket. So the bucket is
-// told as released only after a barrier (rule P24).
+// A packet may be under way that met the rules before they closed its bucket. So the bucket is reported as released
+// only after a barrier (P24).
 type progress struct {
 	*shared
 	applied     atomic.Uint64 // the kernel's map, of whatever cluster
@@ -23,18 +23,19 @@ type progress struct {
 	wakeDrainer chan struct{}
 
 	mu           sync.Mutex
-	reported     protocol.Progress // what other nodes know, but for the applied map
-	target       protocol.Progress // what the kernel has released, and they do not know yet
+	reported     protocol.Progress // the releases that the peers know of
+	target       protocol.Progress // what the kernel has released, perhaps before a barrier
 	closed       bool              // a bucket was closed since the last barrier began
 	barrier      bool              // a barrier is under way
-	covered      protocol.Progress // the target when it began
-	unreported   bool              // a bucket was closed that is not told as released
-	lastReported time.Time         // when one was last
-	// withheld: some of what is released under a state after that epoch is not told yet.
+	covered      protocol.Progress // the target when that barrier began
+	unreported   bool              // a bucket was closed that is not reported as released
+	lastReported time.Time         // when a closed bucket was last reported
+	// withheld has the releases that wait for the second count of idle buckets; nil if there are none.
 	withheld *withheld
 }
 
-// withheld are releases that wait (rule P32).
+// withheld are releases under states after an epoch, which wait until the owner has counted its idle buckets again
+// (P32).
 type withheld struct {
 	epoch  uint64
 	given  bucketSets // the buckets for which they wait
@@ -47,7 +48,7 @@ const barrierRetry = 50 * time.Millisecond
 
 // appliedMap is the newest map of this cluster that the kernel has. A map that this node's log
 // does not reach may be of an earlier cluster. A lease for it would keep it in the kernel for ever
-// (rule P11).
+// (P11).
 func (p *progress) appliedMap() uint64 {
 	index := p.applied.Load()
 	if index > p.Store.LastCommand() {
@@ -71,8 +72,7 @@ func hasReleased(node string, p protocol.Progress, slot cluster.Slot) bool {
 	return protocol.ProgressOfAll{node: p}.Released(slot)
 }
 
-// mapApplied says that the kernel has a map. The buckets' former owners go on answering until they
-// know it.
+// mapApplied reports that the kernel has a map. The buckets' former owners go on serving until they know it.
 func (p *progress) mapApplied(index uint64) {
 	before := p.applied.Swap(index)
 	if before == index {
@@ -89,7 +89,7 @@ func (p *progress) mapApplied(index uint64) {
 	})
 }
 
-// reportReleased tells the new owners, which wait for it, that more is released.
+// reportReleased reports new releases to the new owners, which wait for them.
 func (p *progress) reportReleased() {
 	protocol.Signal(p.wakeDrainer)
 	p.report(func(_ cluster.Service, slot cluster.Slot) []string {
@@ -100,8 +100,8 @@ func (p *progress) reportReleased() {
 	})
 }
 
-// report tells this node's progress to the leader, and to the nodes that concerned names for some
-// slot. The leader tells it to a node that this one does not reach.
+// report sends this node's progress to the leader, and to the nodes that concerned names for some slot. The leader
+// forwards it to a node that this node does not reach.
 func (p *progress) report(concerned func(cluster.Service, cluster.Slot) []string) {
 	mine := p.own()
 	p.Board.Learn(protocol.ProgressOfAll{p.Node: mine})
@@ -151,7 +151,7 @@ func (p *progress) released(all protocol.Progress, closes bool) {
 	}
 }
 
-// releasedUnder is released for the map of a state, without what is withheld.
+// releasedUnder calls released for the map of a state, without what is withheld.
 func (p *progress) releasedUnder(st *cluster.State, all protocol.Progress, closes bool) {
 	p.mu.Lock()
 	w := p.withheld
@@ -162,7 +162,7 @@ func (p *progress) releasedUnder(st *cluster.State, all protocol.Progress, close
 	}
 	p.mu.Unlock()
 	if withholds {
-		// Other handoffs go on: their nodes may withhold, too, until this one has released.
+		// Other handoffs go on: their nodes may withhold, too, until this node has released.
 		all = releasedBeside(st, p.Node, all, w.given)
 	}
 	p.released(all, closes)
@@ -217,7 +217,7 @@ func (p *progress) run(ctx context.Context) error {
 	}
 }
 
-// beginBarrier reports whether a barrier is due.
+// beginBarrier reports whether a barrier is due, and if so notes what the barrier will cover.
 func (p *progress) beginBarrier() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -243,8 +243,7 @@ func (p *progress) endBarrier(passed bool) (rises bool) {
 	return p.raise(p.covered)
 }
 
-// raise notes what is told as released from now on, and reports whether that is more than before.
-// The caller holds the lock.
+// raise adds to the reported releases, and reports whether they have grown. The caller holds the lock.
 func (p *progress) raise(to protocol.Progress) bool {
 	if p.reported.Reaches(to) {
 		return false
@@ -257,14 +256,14 @@ func (p *progress) raise(to protocol.Progress) bool {
 	return true
 }
 
-// pending reports whether something closed is still to be told as released.
+// pending reports whether a closed bucket is still to be reported as released.
 func (p *progress) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.withheld != nil || p.closed || p.barrier || !p.reported.Reaches(p.target)
 }
 
-// lastRelease is when a bucket that was closed was last told as released.
+// lastRelease is when a closed bucket was last reported as released.
 func (p *progress) lastRelease() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()

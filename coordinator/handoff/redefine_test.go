@@ -315,7 +315,7 @@ func TestRedefinitionsBreakNoFlowAndDoubleNone(t *testing.T) {
 }
 
 // A packet that the kernel has accepted may now be another service's. So the release is told only
-// after a barrier (rule P24).
+// after a barrier (P24).
 func TestAServiceThatComesBesideAnotherNeedsABarrier(t *testing.T) {
 	h := coordtest.NewHistory(t)
 	h.Join("a", 1)

@@ -11,16 +11,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// redirects ends the connections that `local_clients: redirect` has sent to a node that is gone (rule K8). They lead
+// redirects ends the connections that `local_clients: redirect` has sent to a node that is gone (K8). They lead
 // to that node's own address, which no other node takes over.
 type redirects struct {
 	*shared
 	graces *graces
 	drains *drainer
 
-	wanted  bool                // by a service
-	members map[netip.Addr]bool // all that this process has known while it was wanted
-	// due has the next look at each target that is gone. It is zero once no connection is left.
+	wanted  bool                // some service redirects its local clients
+	members map[netip.Addr]bool // the addresses of all nodes that this process has known since then
+	// due has the time of the next probe for each target that is gone. It is zero once no connection is left.
 	due     map[redirect]time.Time
 	trouble protocol.Trouble
 }
@@ -31,9 +31,9 @@ type redirect struct {
 }
 
 const (
-	// leasePoll is the time between two looks at the lease.
+	// leasePoll is the time between two checks of the lease.
 	leasePoll = 500 * time.Millisecond
-	// redirectPoll is the time between two looks at a target whose machine runs on without an agent.
+	// redirectPoll is the time between two probes of a target whose machine runs on without an agent.
 	redirectPoll = 2 * time.Second
 )
 
@@ -59,8 +59,8 @@ func (r *redirects) run(ctx context.Context) error {
 	}
 }
 
-// follow starts a grace for each node that has failed or left, and forgets those that are back. A node that is alone
-// learns of no death, so it suspects all others.
+// follow starts a grace for each node that has failed or left, and forgets the nodes that are back. A node that is
+// alone learns of no death, so it suspects all peers.
 func (r *redirects) follow(st *cluster.State, alone bool, now time.Time) {
 	r.wanted = anyRedirects(st)
 	if !r.wanted {
@@ -101,7 +101,7 @@ func anyRedirects(st *cluster.State) bool {
 	return false
 }
 
-// resetDue makes the looks that are due, and returns the time until the next one.
+// resetDue probes the targets that are due, and returns the time until the next check.
 func (r *redirects) resetDue() time.Duration {
 	next := time.Now().Add(grid.Near(leasePoll))
 	for one, at := range r.due {
@@ -116,7 +116,7 @@ func (r *redirects) resetDue() time.Duration {
 	return time.Until(next)
 }
 
-// reset returns when to look again; zero for never.
+// reset probes a target, and ends its flows if it is silent. It returns when to probe again; zero for never.
 func (r *redirects) reset(one redirect) time.Time {
 	began := time.Now()
 	n, left, err := r.Kernel.ResetRedirected(r.byMap(r.served()).Services, one.service, one.target)

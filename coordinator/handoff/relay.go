@@ -42,11 +42,11 @@ func relayOf(st *cluster.State, v cluster.Service, node string, self spec.NodeMA
 	return r
 }
 
-// relaysByMap reports whether a node sends frames to single owners, so that moves wait for it (rule U4).
-// The others copy each frame to all nodes (rule U3).
+// relaysByMap reports whether a node sends frames to single owners, so that moves wait for it (U4).
+// The others copy each frame to all nodes (U3).
 func relaysByMap(n cluster.Node) bool { return !n.Failed && !n.Witness && !n.Restarting() }
 
-// soleBuckets are the buckets that concern their owner alone, by its MAC (rule U1).
+// soleBuckets are the buckets that concern their owner alone, by its MAC (U1).
 func soleBuckets(st *cluster.State, m cluster.Map, macs map[string]spec.NodeMAC) map[spec.NodeMAC]hashmode.Set {
 	all := map[spec.NodeMAC]hashmode.Set{}
 	for run := range m.Runs() {
@@ -59,8 +59,8 @@ func soleBuckets(st *cluster.State, m cluster.Map, macs map[string]spec.NodeMAC)
 	return all
 }
 
-// newOwnerReady returns a test for the slots of a service: whether the new owner gets and keeps all packets that
-// this node would drop. It needs the map for that, and so does each node that relays (rule U4).
+// newOwnerReady returns a test for the slots of a service: whether the new owner gets and keeps all packets that this
+// node would drop. The new owner needs the map for that, and so does each node that relays (U4).
 func newOwnerReady(st *cluster.State, v cluster.Service, node string, known protocol.ProgressOfAll) func(cluster.Slot) bool {
 	if !v.Relay.On() {
 		return known.Ready
@@ -87,8 +87,8 @@ func (s *shared) ownMACs() nodeMACs {
 	return nil
 }
 
-// readMACs asks the kernel for them, and has the leader told of a change. An interface that is missing has
-// none: the kernel reports that when it gets the rules.
+// readMACs reads this node's MACs from the kernel, and reports a change to the leader. A missing interface has no MAC:
+// the kernel reports that fault when it gets the rules.
 func (s *shared) readMACs(st *cluster.State) nodeMACs {
 	var interfaces map[netip.Addr]string
 	macs, read := nodeMACs{}, map[string]spec.NodeMAC{}

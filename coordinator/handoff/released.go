@@ -9,19 +9,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// releasedBy is what a node has released of all that it gave away, if its kernel does what o says
-// (rule P13).
+// releasedBy is what a node has released of all that it gave away, if its kernel does what o says (P13). The result
+// names a map up to which all is released, and later handoffs one by one.
 //
-// The result names a map up to which all is released, and later handoffs one by one.
-//
-// A bucket that is still open may have gone to another node before it went to its present owner.
-// That node may not know of the second move, and would take the bucket over as soon as the first
-// one is released. It is among the former owners (rule P12), unless it is dead. So nothing is
-// released that this node ever gave to it before that move.
+// A bucket that is still open may have gone to another node before it went to its present owner. That node may not know
+// of the second move, and would take the bucket over as soon as the first move is released. It is among the former
+// owners (P12), unless it is dead. So nothing is released that this node ever gave to it before the second move.
 func releasedBy(st *cluster.State, node string, o openBuckets) protocol.Progress {
 	released := protocol.Progress{Released: st.Index}
 	open := map[protocol.Handoff]bool{}
-	passedOn := map[string]uint64{} // by such a node: when it lost the last such bucket
+	passedOn := map[string]uint64{} // for each node in between: when it lost the last such bucket
 	for name, v := range st.Services {
 		for run := range v.Map.Of(hashmode.UnionOf(o.open[name], o.queued[name])) {
 			if run.Owner == node {
@@ -53,8 +50,8 @@ func releasedBy(st *cluster.State, node string, o openBuckets) protocol.Progress
 	return released
 }
 
-// releasedBeside is the part of a node's releases that concerns none of some buckets. It names each handoff, because
-// an index would stand for all earlier ones.
+// releasedBeside is the part of a node's releases that concerns none of the given buckets. It names each handoff,
+// because an index would stand for all earlier handoffs.
 func releasedBeside(st *cluster.State, node string, all protocol.Progress, buckets bucketSets) protocol.Progress {
 	released := map[protocol.Handoff]bool{}
 	for _, v := range st.Services {

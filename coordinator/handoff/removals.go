@@ -11,9 +11,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// removals tells the clients of addresses that were removed (rule K10). A reset needs its address, so the kernel keeps
-// that for a moment, as on an active node that has closed: it answers nothing, not even ARP. All other parts go by the
-// ruleset without it.
+// removals resets the clients of virtual IPs that were removed (K10). A reset needs its address, so the kernel keeps
+// the address for a moment, as on an active node that has closed: it replies to nothing, not even to ARP. All other
+// parts go by the ruleset without that address.
 type removals struct {
 	*shared
 	drains *drainer
@@ -84,7 +84,8 @@ func (r *removals) run(ctx context.Context) error {
 	}
 }
 
-// tickle is rule K11. A tickle may be lost, and Linux ignores one that follows another within half a second.
+// tickle reaches the clients that conntrack has lost (K11). It sends twice, because a tickle may be lost, and pauses,
+// because Linux ignores a tickle that follows another within half a second.
 func (r *removals) tickle(ctx context.Context, s spec.Service) {
 	services, all := []spec.Service{s}, bucketSets{s.Name: everyBucket(s)}
 	found := r.tickleUntracked(ctx, services, all)

@@ -12,24 +12,24 @@ const (
 	// quietTime is how long a flow must have carried no data until it counts as idle. A download with
 	// a rate limit pauses for a second or two.
 	quietTime = 5 * time.Second
-	// requestsEvery is the least time between two looks at the flows.
+	// requestsEvery is the least time between two checks of the flows.
 	requestsEvery = 250 * time.Millisecond
 )
 
-// Requests tells whether this node's servers still work for clients. Idle keep-alive connections, and UDP
-// flows that conntrack merely remembers, must not hold up a shutdown.
+// Requests finds out whether this node's servers still work for clients. Idle keep-alive connections, and UDP flows
+// that conntrack merely remembers, must not hold up a shutdown.
 type Requests struct {
 	*shared
-	open      bool      // at the last look
-	restUntil time.Time // when the next look is due
-	packets   uint64    // that the services had at the last look
+	open      bool      // at the last check
+	restUntil time.Time // when the next check is due
+	packets   uint64    // that the services had at the last check
 	moved     time.Time // when that number last changed
 }
 
-// WatchRequests begins to watch them.
+// WatchRequests begins to watch the requests of this node's servers.
 func (n *Node) WatchRequests() *Requests { return &Requests{shared: n.shared, moved: time.Now()} }
 
-// Open reports whether one of the services has a request here. If the kernel cannot tell, it has.
+// Open reports whether one of the services has a request here. If the kernel cannot be read, Open reports true.
 func (r *Requests) Open(services []string) bool {
 	began := time.Now()
 	if r.Kernel == nil || began.Before(r.restUntil) {
@@ -67,7 +67,7 @@ func (r *Requests) look(now time.Time, services []string) (open bool, err error)
 	if now.Sub(r.moved) >= quietTime {
 		return false, nil
 	}
-	// Nothing tells when a UDP flow last had a packet, so the service's counters stand for all of them.
+	// Conntrack does not record when a UDP flow last had a packet, so the service's counters stand for all its flows.
 	served := map[string]hashmode.Set{}
 	for _, s := range all {
 		if slices.Contains(services, s.Name) {

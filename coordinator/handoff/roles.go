@@ -8,14 +8,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Role is what a node has to do with one bucket.
+// Role is what a node has to do with one bucket. It is unrelated to the role of an active node.
 type Role int
 
 // The roles. Not all that the map says is in the kernel at once: see desired.
 const (
 	none       Role = iota
-	Own             // the node answers, and no other node has flows
-	TakenOver       // the node answers, and former owners may still have flows
+	Own             // the node serves, and no other node has flows
+	TakenOver       // the node serves, and former owners may still have flows
 	TakingOver      // the node is the owner, but a former owner has not released the bucket yet
 	Draining        // the node has given the bucket away, and may still have flows
 )
@@ -23,9 +23,8 @@ const (
 // Share has a service's buckets by the role of one node.
 type Share [Draining + 1]hashmode.Set
 
-// roleOf is the role of a node by the map. An owner takes a bucket over when every former owner
-// is known to have released it (rule P13). News of that may come late or twice, because progress
-// only rises.
+// roleOf is the role of a node by the map. An owner takes a bucket over when every former owner is known to have
+// released it (P13). Reports of a release may come late or twice, because progress only rises.
 func roleOf(slot cluster.Slot, node string, known protocol.ProgressOfAll) Role {
 	switch {
 	case slot.Owner != node && slot.Names(node):

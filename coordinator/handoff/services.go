@@ -62,8 +62,8 @@ func (s *shared) ownInterfaces() map[string]string {
 	return nil
 }
 
-// setInterfaces takes in what the config file says now. A service that it does not name any more
-// keeps its interface, because the cluster may still have the service.
+// setInterfaces takes the interfaces from the config file. A service that the file has dropped keeps its interface,
+// because the cluster may still have the service.
 func (s *shared) setInterfaces(services []cluster.Definition) {
 	next := maps.Clone(s.ownInterfaces())
 	if next == nil {
@@ -84,10 +84,10 @@ func (s *shared) byMap(st *cluster.State) spec.Ruleset {
 	return desired(st, s.Node, k)
 }
 
-// interfacesOf says on which interface this node has each address. Several services may share an
-// address, which can be in one place only. An interface that the node's own config names comes
-// first, then one that the node has found, then that of a definition; among several services, the first by name decides. Nodes may
-// differ in it, because no bucket depends on it.
+// interfacesOf says on which interface this node has each address. Several services may share an address, which can be
+// on one interface only. The node's own config comes first, then an interface that the node has found, then the
+// service's definition. Among several services, the first by name decides. Nodes may differ in this, because no bucket
+// depends on it.
 func interfacesOf(st *cluster.State, own map[string]string, found map[netip.Addr]string) map[netip.Addr]string {
 	named, defined := map[netip.Addr]string{}, map[netip.Addr]string{}
 	first := func(all map[netip.Addr]string, a netip.Addr, ifname string) {
@@ -115,7 +115,7 @@ func newAddress(before, now spec.Ruleset) bool {
 	})
 }
 
-// announce tells the network where the virtual IPs are.
+// announce sends gratuitous ARP for all virtual IPs, in the background.
 func (s *shared) announce() {
 	if s.Kernel == nil {
 		return
@@ -135,8 +135,8 @@ func (s *shared) announceSome(wanted func(spec.Service) bool) {
 	}
 }
 
-// announceAgain does so if this node has a lease. Its link may have been down, its interface may
-// have another MAC address, or another host may have answered for the address.
+// announceAgain announces if this node has a lease. Its link may have been down, its interface may have another MAC
+// address, or another host may have replied to ARP for the address.
 func (s *shared) announceAgain() {
 	if s.Lease.Left(time.Now()) > 0 {
 		s.announce()

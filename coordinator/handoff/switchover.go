@@ -14,8 +14,8 @@ import (
 
 // This file connects package switchover, which runs the services with `active: one`, to the applier and to Node.
 
-// soleShare is what is left of a share if only one node may have flows. A new owner waits until there is no
-// former one. A former one goes on until its successor has the map, as in any move.
+// soleShare is what is left of a share if only one node may have flows (O2). A new owner waits until no former owner is
+// left. A former owner goes on until the new owner has the map, as in any move.
 func soleShare(st *cluster.State, v cluster.Service, node string, share Share) (sole Share) {
 	open := hashmode.UnionOf(share[Own], share[TakenOver])
 	if slot := v.Map.At(0); (slot.Owner != node || len(slot.FormerOwners) == 0) && active.May(st, node, v.Name) {
@@ -73,7 +73,7 @@ func (a switchoverApplier) EndDrain(ctx context.Context, service string, index u
 	return a.drains.commitEnd(ctx, service, hashmode.Range(0, 0), index)
 }
 
-// A RoleHook tells an operator's program the role of this node.
+// A RoleHook runs the operator's program on_role.
 type RoleHook interface {
 	// Role returns when the program has ended, and says whether it has succeeded. Without a program it has.
 	Role(ctx context.Context, service string, active bool) (ok bool)

@@ -24,11 +24,11 @@ const (
 	longestWait = spec.VerdictTimeout * 5 / 4
 )
 
-// udpMover gives up UDP flows in draining buckets, so that the new owner answers them (rule P31). A
-// UDP client never notices that its server is gone: it goes on sending, and its flow never ends.
+// udpMover gives up UDP flows in draining buckets, so that the new owner serves them (P31). A UDP client never notices
+// that its server is gone: it goes on sending, and its flow never ends.
 //
-// A flow is given up if no socket is bound to its port. Unless on_fail is drain, all are given up while
-// the service's check or its clients fail.
+// A flow is given up if no socket is bound to its port. Unless on_fail is drain, all are given up while the service's
+// check or its clients fail.
 type udpMover struct {
 	*shared
 	progress *progress
@@ -36,8 +36,8 @@ type udpMover struct {
 	found    atomic.Bool // a count has found flows other than TCP in draining buckets
 
 	mu sync.Mutex
-	// leaving are flows that conntrack has forgotten, and of which this node still says that it has
-	// them: a packet that it has answered may wait in another node's queue.
+	// leaving are flows that conntrack has forgotten, and of which this node still says that it has them: a packet that
+	// it has served may wait in another node's queue.
 	leaving []*leavingFlows
 }
 
@@ -61,7 +61,7 @@ func (m *udpMover) flowsFound() {
 func (m *udpMover) run(ctx context.Context) error {
 	var announcing sync.WaitGroup
 	defer announcing.Wait()
-	var handled bucketSets // the failing buckets at the last look
+	var handled bucketSets // the failing buckets of the last round
 	var restUntil time.Time
 	for {
 		select {
@@ -92,8 +92,8 @@ func (m *udpMover) run(ctx context.Context) error {
 	}
 }
 
-// buckets are those that drain and are released, and those of them whose service fails here
-// while another node can do better. Without a packet queue, UDP flows do not drain (rule P19).
+// buckets returns the released buckets that drain, and the part of them whose service fails here while another node can
+// do better. Without a packet queue, UDP flows do not drain (P19).
 func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 	draining, failing = bucketSets{}, bucketSets{}
 	if !st.QueuesPackets() {
@@ -114,7 +114,7 @@ func (m *udpMover) buckets(st *cluster.State) (draining, failing bucketSets) {
 	return draining, failing
 }
 
-// failsUDP reports that the node's UDP clients may get no answer: by its server, its firewall or its routes.
+// failsUDP reports that the node's UDP clients may get no reply, because of its server, its firewall or its routes.
 func (m *udpMover) failsUDP(st *cluster.State, service string) bool {
 	logged := st.Nodes[m.Node].Cause(service).Row().Flows == cause.MoveUDP
 	lasts := m.Readiness.FlowsAre(service, cause.MoveUDP) // with slow disks, the log may be seconds behind
@@ -151,9 +151,9 @@ func (m *udpMover) giveUp(st *cluster.State, draining, failing map[string]hashmo
 	return l, m.Kernel.RemoveFlows(slices.SortedFunc(maps.Keys(l.flows), spec.Flow.Compare))
 }
 
-// announceEnd has the other nodes answer flows that this node has given up, and no packet of them twice.
-// The first message waits for their verdicts on the packets that this node may have answered. The
-// second one clears what they remember of these verdicts.
+// announceEnd has the other nodes serve the flows that this node has given up, and no packet of them twice. The first
+// message waits for their verdicts on the packets that this node may have served. The second message clears what they
+// remember of these verdicts.
 func (m *udpMover) announceEnd(ctx context.Context, st *cluster.State, l *leavingFlows) {
 	// The last frame that this node accepted may reach the other kernels later.
 	lag := m.Timing.Lease / 2
@@ -188,7 +188,7 @@ func (m *udpMover) sendAskAgain(ctx context.Context, st *cluster.State, l *leavi
 	return err
 }
 
-// has tells which of the flows this node has, or is just giving up.
+// has reports which of the flows this node has, or is just giving up.
 func (m *udpMover) has(flows []spec.Flow) ([]bool, error) {
 	// Conntrack comes first: a flow is listed as leaving before its entry is deleted.
 	has, err := m.Kernel.HasFlows(flows)
@@ -205,7 +205,7 @@ func (m *udpMover) has(flows []spec.Flow) ([]bool, error) {
 	return has, nil
 }
 
-// leavingFlows are those that this node is just giving up.
+// leavingFlows returns the flows that this node is just giving up.
 func (m *udpMover) leavingFlows() (all []spec.Flow) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// untrackedDelay is the time for the new owner to open. It is the one that resets a tickled client.
+	// untrackedDelay gives the new owner time to open the bucket, because the new owner resets a tickled client.
 	untrackedDelay = 300 * time.Millisecond
-	// untrackedAgain is longer than the second for which that node holds its first reset back.
+	// untrackedAgain is longer than the second for which the new owner holds back its first reset.
 	untrackedAgain = 1100 * time.Millisecond
 )
 
-// untracked tickles the clients of containers that conntrack has lost, in buckets that the node has given up (rule K11).
+// untracked tickles the clients of containers that conntrack has lost, in buckets that the node has given up (K11).
 // It has a goroutine of its own: with many containers the search takes a second, for which no move may wait.
 type untracked struct {
 	*shared
@@ -59,7 +59,8 @@ func (u *untracked) repeat(ctx context.Context, buckets bucketSets) {
 	u.tickle(ctx, buckets)
 }
 
-// TickleUntracked does that work at once, for an agent that is about to end. It waits only if there are such clients.
+// TickleUntracked tickles the clients that conntrack has lost at once, for an agent that is about to end (K11). It
+// waits only if there are such clients.
 func (n *Node) TickleUntracked(ctx context.Context) {
 	if n.shared.Kernel == nil {
 		return

@@ -12,8 +12,8 @@ import (
 type vipInterfaces struct {
 	mu          sync.Mutex
 	initial     map[netip.Addr]string // of the file's initial services
-	found       map[netip.Addr]string // never written to
-	lookedUpFor map[netip.Addr]string // the interface of the definition for which each was found
+	found       map[netip.Addr]string // replaced as a whole, never written to
+	lookedUpFor map[netip.Addr]string // the interface that the definition named at the look-up
 }
 
 func (p *vipInterfaces) known() map[netip.Addr]string {
@@ -22,7 +22,7 @@ func (p *vipInterfaces) known() map[netip.Addr]string {
 	return p.found
 }
 
-// SetInitial takes in the interfaces of the config file's initial services.
+// SetInitial replaces Config.Initial, after a reload of the config file.
 func (n *Node) SetInitial(services []cluster.Definition) {
 	p := &n.shared.vipInterfaces
 	p.mu.Lock()
@@ -39,8 +39,8 @@ func interfacesByAddress(services []cluster.Definition) map[netip.Addr]string {
 	return all
 }
 
-// findInterfaces looks for the interfaces of new virtual IPs, and of those that the node cannot serve. All
-// others stay: a virtual IP must not move because the node loses its own address for a moment.
+// findInterfaces looks up the interfaces of new virtual IPs, and of virtual IPs that the node cannot serve. All others
+// stay: a virtual IP must not move because the node loses its own address for a moment.
 func (a *applier) findInterfaces(st *cluster.State) {
 	p := &a.vipInterfaces
 	p.mu.Lock()
@@ -60,7 +60,7 @@ func (s *shared) interfacesIn(st *cluster.State) map[netip.Addr]string {
 	return found
 }
 
-// Interfaces are those of this node's services under such a state.
+// Interfaces returns the interfaces of this node's services, under a state that the kernel may not have yet.
 func (n *Node) Interfaces(st *cluster.State) (names []string) {
 	k := localFacts{interfaces: n.shared.ownInterfaces(), foundInterfaces: n.shared.interfacesIn(st), macs: n.shared.ownMACs()}
 	for _, s := range desired(st, n.shared.Node, k).Services {
@@ -69,7 +69,7 @@ func (n *Node) Interfaces(st *cluster.State) (names []string) {
 	return names
 }
 
-// lookUpInterfaces returns the next places.found and places.sought. The caller holds the lock.
+// lookUpInterfaces returns the next values of the fields found and lookedUpFor. The caller holds the lock.
 func (s *shared) lookUpInterfaces(st *cluster.State, unsupported map[string]string) (found, lookedUpFor map[netip.Addr]string) {
 	p, own := &s.vipInterfaces, s.ownInterfaces()
 	found, lookedUpFor = map[netip.Addr]string{}, map[netip.Addr]string{}

@@ -18,7 +18,7 @@ func (n *Node) follow(ctx context.Context, ready func()) error {
 			n.progress.mapApplied(st.Index)
 			n.progress.released(protocol.Progress{Released: st.Index}, false)
 			ready()
-			// Its name may have been a node's that died with buckets.
+			// The witness may have taken the name of a node that died with buckets.
 			for service, v := range st.Services {
 				if left := shareOf(v.Map, n.shared.Node, nil)[Draining]; !left.Empty() {
 					n.drains.commitEnd(ctx, service, left, st.Index)

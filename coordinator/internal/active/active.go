@@ -1,4 +1,5 @@
-// Package active says which node answers for a service with `active: one`.
+// Package active reads from the cluster's state which node serves a service with `active: one`. Its functions are pure.
+// Package switchover carries out the moves, and has the rules.
 package active
 
 import (
@@ -8,13 +9,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// May reports whether the state lets a node answer if it has the bucket (rule O4). One that is only about to
-// leave goes on until it has a successor.
+// May reports whether the state lets a node serve if it owns the service's bucket. An owner that cannot serve must
+// close at once (O4). An owner that is only about to leave goes on until the role has moved.
 func May(st *cluster.State, node, service string) bool {
 	n := st.Nodes[node]
 	why := n.Cause(service)
 	switch lead := st.Lead(service); {
-	case lead.EarshotDecides(): // rule O7
+	case lead.EarshotDecides(): // a failing owner stays until another node passes (O7)
 		return n.Name != "" && !n.Failed && n.Cause(lead.Name) != cause.Role
 	case lead.Name != service && lead.Name != "" && !May(st, node, lead.Name):
 		return false
@@ -24,7 +25,7 @@ func May(st *cluster.State, node, service string) bool {
 	return n.Name != "" && !n.Failed && (why == cause.None || leaves) && !st.RejectsFlows(service)
 }
 
-// Node is the active node. It is empty during a move, while no node can serve, and for any other kind of service.
+// Node returns the active node. It is empty during a move, while no node can serve, and for any other kind of service.
 func Node(st *cluster.State, service string) string {
 	v := st.Services[service]
 	if !v.OneActive() {
@@ -36,12 +37,12 @@ func Node(st *cluster.State, service string) string {
 	return ""
 }
 
-// Stops reports whether the next active node waits for this one.
+// Stops reports whether a node is a former owner, for whose stop the next active node waits.
 func Stops(v cluster.Service, node string) bool {
 	return v.OneActive() && slices.Contains(v.Map.At(0).FormerOwners, node)
 }
 
-// Waits reports whether any address of the service's role has a node that has yet to stop (rule O10).
+// Waits reports whether any service that shares this service's role has a node that has yet to stop (O10).
 func Waits(st *cluster.State, service string) bool {
 	return slices.ContainsFunc(st.Group(service), func(name string) bool {
 		return st.Services[name].Map.Any(func(slot cluster.Slot) bool { return len(slot.FormerOwners) > 0 })

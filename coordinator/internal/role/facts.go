@@ -8,10 +8,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Tenure names the time for which the incumbent has had the role.
+// Tenure identifies the incumbent's time in the role, by the index of the move that began it.
 func Tenure(v cluster.Service) uint64 { return v.Map.At(0).MovedAt }
 
-// Logged returns the facts of a node as far as the log has them. graceOver says that a silent incumbent has had its time.
+// Logged returns the facts of a node as far as the log has them. graceOver says that the grace of a silent incumbent
+// has ended.
 func Logged(st *cluster.State, v cluster.Service, node string, graceOver bool) Facts {
 	f := Facts{ByDatabase: v.FollowsPrimary(), Barred: slices.Contains(v.Barred, node)}
 	switch owner := v.Map.At(0).Owner; {
@@ -33,15 +34,15 @@ func Awaited(st *cluster.State, v cluster.Service) bool {
 		return false
 	}
 	n := st.Nodes[v.Map.At(0).Owner]
-	// A node that has reported a lost link and still has the role has had no standby with a link: their switch has failed.
+	// If a node has reported a lost link and still has the role, no standby had a link either: their switch has failed.
 	keptWithoutLink := v.EarshotDecides() && n.Cause(v.Name).Row().Flows == cause.Lost
 	return n.Failed && !n.Out && (n.NotReady[v.Name] == "" || keptWithoutLink)
 }
 
-// Reports has what each node has last said of a service. Those of silent nodes have no answer.
+// Reports has what each node has last reported about a service. The report of a silent node has no answer.
 type Reports map[string]protocol.Role
 
-// Answer is that of a node's database.
+// Answer returns what the health check says of a node's database.
 func (all Reports) Answer(node string) Answer {
 	switch r := all[node]; {
 	case r.Passes > 0:
@@ -79,7 +80,7 @@ func (all Reports) Facts(st *cluster.State, v cluster.Service, node string, grac
 	return f
 }
 
-// contested reports whether another node is a primary. The incumbent may then have stepped down for that one.
+// contested reports whether another node is a primary. The incumbent may then have stepped down for that other node.
 func (all Reports) contested(node string) bool {
 	for other := range all {
 		if other != node && all.Answer(other) == Primary {

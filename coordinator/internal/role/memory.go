@@ -27,7 +27,8 @@ type Memory struct {
 	records map[string]Record
 }
 
-// Recall returns what earlier agents have saved. Without it, the node has no claim and has never been a replica.
+// Recall returns what earlier agents have saved. If nothing is saved, the node has no claim and has never been a
+// replica.
 func Recall(disk Disk, log *slog.Logger) *Memory {
 	m := &Memory{changed: make(chan struct{}, 1)}
 	saved := disk.Roles()
@@ -74,8 +75,8 @@ func (m *Memory) Change(service string, edit func(*Record)) {
 	protocol.Signal(m.changed)
 }
 
-// KeepBars is for a node whose history has lost. Its records count in the indices of that log, so only bars stay. It returns
-// what is to be saved.
+// KeepBars drops all records but the bars, and returns what is to be saved. Call it when the node gives up its history
+// (P41): the records count in the indices of the lost log.
 func (m *Memory) KeepBars(lost *cluster.State, node string) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,20 +8,21 @@ import (
 
 // A Record is a node's past in one service, which the log does not have. It is stored, so its JSON names stay.
 type Record struct {
-	// ReplicaIn is the last tenure in which its database has been a replica. For Trusted, see Facts.
+	// ReplicaIn is the last tenure in which the node's database was a replica. For Trusted, see Facts.
 	ReplicaIn uint64 `json:"replica_in,omitempty"`
 	Trusted   bool   `json:"trusted,omitempty"`
-	// WasReplica: that is the last role that it has shown.
+	// WasReplica: the database was a replica when it last showed a role.
 	WasReplica bool `json:"was_replica,omitempty"`
-	// StartFailed: its server did not come up, and nothing has shown a repair since.
+	// StartFailed: the node's server did not come up, and nothing has shown a repair since.
 	StartFailed bool `json:"start_failed,omitempty"`
-	// ClaimedAt is the index of the state in which a claim has made it the active node (rule O12).
+	// ClaimedAt is the index of the state in which a claim has made the node active (O12).
 	ClaimedAt uint64 `json:"claimed_at,omitempty"`
-	// Barred: it was, in a history that has lost. That holds until the log has the bar, or the database is a replica (rule P41).
+	// Barred: the node was barred in a history that the cluster has given up. The bar holds until the log has it, or
+	// the database is a replica (P41).
 	Barred bool `json:"barred,omitempty"`
 
-	promotedAt time.Time // as this process has seen it
-	watched    bool      // this process has seen its role, and its server has run since
+	promotedAt time.Time // when this process first saw the promotion
+	watched    bool      // this process has seen the database's role, and the server has run since
 }
 
 const (
@@ -32,7 +33,7 @@ const (
 	longAgo = 1
 )
 
-// NotePrimary takes in that the database is a primary.
+// NotePrimary records that the database is a primary.
 func (r *Record) NotePrimary(f Facts, now time.Time) {
 	r.noteAnswer(f)
 	r.Trusted, r.WasReplica = false, false
@@ -45,8 +46,8 @@ func (r *Record) NotePrimary(f Facts, now time.Time) {
 	}
 }
 
-// NoteReplica takes in that the database is a replica. The facts must be of the newest state: in an old one, a former
-// primary is the incumbent.
+// NoteReplica records that the database is a replica. The facts must come from the newest state: in an old state, a
+// former primary is the incumbent.
 func (r *Record) NoteReplica(f Facts, tenure uint64) {
 	r.noteAnswer(f)
 	r.WasReplica = true
@@ -67,7 +68,7 @@ func (r *Record) noteAnswer(f Facts) {
 // MayRecover reports whether a database that shows no role may be a former primary that is still starting.
 func (r Record) MayRecover(barred bool) bool { return barred && !r.watched && !r.WasReplica }
 
-// NoteDown takes in that the database's server is gone.
+// NoteDown records that the database's server is gone.
 func (r *Record) NoteDown() { r.watched = false }
 
 // Holds reports whether the node has taken the role by a claim, and the log has not moved it since.

@@ -10,16 +10,16 @@ const (
 	Primary
 )
 
-// An Incumbent is the state of the node that has had the role last. That one has the newest data.
+// An Incumbent is the state of the node that last had the role, and so has the newest data.
 type Incumbent int
 
-// Its states, as another node sees them.
+// The states of the incumbent, as the judged node sees them.
 const (
-	Self    Incumbent = iota
-	Serving           // and it is to go on
-	InGrace           // silent for less than the grace (rule O9)
-	Gone              // dead, failing, leaving, or there is none
-	Demoted           // its database is a replica
+	Self    Incumbent = iota // the judged node is the incumbent
+	Serving                  // it serves, and is to go on
+	InGrace                  // silent for less than the grace (O9)
+	Gone                     // dead, failing, leaving, or there is none
+	Demoted                  // its database is a replica
 )
 
 // Facts are all that the table knows of one node.
@@ -27,7 +27,7 @@ type Facts struct {
 	ByDatabase bool
 	Incumbent  Incumbent
 	Answer     Answer
-	// StartFailed: its server did not come up when the node last had the role.
+	// StartFailed: the node's server did not come up when the node last had the role.
 	StartFailed bool
 
 	// The rest counts only where the database decides.
@@ -35,27 +35,28 @@ type Facts struct {
 	Barred bool
 	// Lasting: the incumbent has passed two checks since the node began to give this answer.
 	Lasting bool
-	// CanTell: its check is known to recognize a replica, or it was a primary when it fell silent.
+	// CanTell: the node's check is known to recognize a replica, or the node was a primary when it fell silent.
 	CanTell bool
-	// Trusted: it has been a replica without a bar, and neither a primary nor away since.
+	// Trusted: the node has been a replica without a bar, and neither a primary nor away since.
 	Trusted bool
-	// Promoted: it has been a replica of the incumbent, and no other node is a primary.
+	// Promoted: the node has been a replica of the incumbent, and no other node is a primary.
 	Promoted bool
-	// Stranger: it has never been a replica, although the check can show that. It may be a former primary that joined anew.
+	// Stranger: the node has never been a replica, although the check can show that. It may be a former primary that
+	// has joined anew.
 	Stranger bool
 }
 
 // A Standing is what follows for the node.
 type Standing int
 
-// The last three are barred (rule O8).
+// The standings. The last three may lack writes, and are barred (O8).
 const (
 	Active        Standing = iota // it keeps the role
 	Candidate                     // it may take the role
-	Standby                       // it may later
+	Standby                       // it may take the role later
 	Rejoining                     // a replica that may not have caught up
 	Unverified                    // it may be a primary that lacks writes
-	SecondPrimary                 // it is one
+	SecondPrimary                 // it is a primary that may lack writes
 )
 
 // MayServe reports whether the node may have the clients.
@@ -71,7 +72,7 @@ func Decide(f Facts) Standing {
 		return byEarshot(f)
 	case f.Incumbent == Self && f.Answer == Primary:
 		return Active
-	case f.Incumbent == Self: // a demoted primary must take no write (rule O4)
+	case f.Incumbent == Self: // a demoted primary must take no write (O4)
 		return Standby
 	case f.Answer == Primary:
 		return ofPrimary(f)
@@ -83,7 +84,7 @@ func Decide(f Facts) Standing {
 
 func byEarshot(f Facts) Standing {
 	switch {
-	case f.Incumbent == Self: // a wrong check must not stop the only server (rule O7)
+	case f.Incumbent == Self: // a wrong check must not stop the only server (O7)
 		return Active
 	case f.Answer != Primary, f.Incumbent == InGrace:
 		return Standby
@@ -113,7 +114,7 @@ func ofReplica(f Facts) Standing {
 	return Standby
 }
 
-// ofUnknown clears no bar. It sets one only if the check could clear that again.
+// ofUnknown clears no bar. It sets a bar only if the check could clear that bar again.
 func ofUnknown(f Facts) Standing {
 	if f.Barred || f.Lasting && f.CanTell {
 		return Unverified

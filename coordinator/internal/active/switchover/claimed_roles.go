@@ -8,10 +8,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A claimant cannot write its roles to the log. It keeps them until the log has them or its peer serves, also while
-// the claim has lapsed or no agent runs (rule O12).
+// A claimant cannot write its roles to the log. So it saves them on its own disk, until the log has them or its peer
+// serves. They outlast the claim and the agent (O12).
 
-// ClaimsRole reports whether a claim makes this node the active one.
+// ClaimsRole reports whether a claim makes this node the active node of a service. claimed is the state by which the
+// node claims, and since is when the claim began.
 func (c *Controller) ClaimsRole(claimed *cluster.State, since time.Time, service string) bool {
 	lead := claimed.Lead(service)
 	notReady, _ := c.Readiness.NotReady()
@@ -53,7 +54,7 @@ func (in applyInput) noteClaimed(service string) {
 	}
 }
 
-// SettleClaims forgets the claimed roles that the kernel's map has moved, or that no leader could enter.
+// SettleClaims forgets the claimed roles that the log has moved by the kernel's map st, or that no leader could commit.
 func (c *Controller) SettleClaims(st *cluster.State) {
 	for name, r := range c.memory().All() {
 		if r.ClaimedAt == 0 {
@@ -82,14 +83,15 @@ func (c *Controller) ClaimedRoles() (services []string) {
 	return services
 }
 
-// YieldRoles gives them up, because the peer serves.
+// YieldRoles gives up the claimed roles, because the peer serves.
 func (c *Controller) YieldRoles() {
 	for _, name := range c.ClaimedRoles() {
 		c.forgetClaim(name)
 	}
 }
 
-// InheritClaim goes on with the roles that the claim of the process before has left open.
+// InheritClaim adopts the roles that the previous agent's claim has left open in the kernel, so that their connections
+// go on.
 func (c *Controller) InheritClaim() error {
 	st := c.Newest()
 	open, err := c.Applier.OpenBuckets(st.ServiceNames())
@@ -105,15 +107,16 @@ func (c *Controller) InheritClaim() error {
 	return nil
 }
 
-// CutRoles ends the connections of each role that a silent peer may have taken, while this node was without a lease for
-// so long (rule O11). A role with fence needs no cut: only the log can move it, or give it back.
+// CutRoles resets the connections of each role that a silent peer may have taken (O11). lapse is the time for which
+// this node had no lease. A role with `quorum_loss: fence` needs no cut, because only the log can move it.
 func (c *Controller) CutRoles(lapse time.Duration) {
 	st := c.Applier.Served()
 	c.markOutdated(st, func(lead cluster.Service) bool { return st.Claimable(lead) && lapse > lead.Grace })
 }
 
-// DoubtRoles closes each role that the peer may have taken while this node had no link for so long. The switch may have
-// failed for both nodes, so the connections are reset only if the peer stays silent for the grace (rule O11). 0 ends the doubt.
+// DoubtRoles suspends each role that the peer may have taken (O11). unplugged is the time for which this node had no
+// link, and 0 ends the doubt. The switch may have failed for both nodes, so the connections are reset only if the peer
+// stays silent for the grace.
 func (c *Controller) DoubtRoles(unplugged time.Duration) {
 	st := c.Applier.Served()
 	table := &c.table
@@ -158,7 +161,7 @@ func (c *Controller) endDoubts(st *cluster.State) {
 	}
 }
 
-// CutRole ends the connections of a role that the peer has served.
+// CutRole resets the connections of a role that the peer has served (O11).
 func (c *Controller) CutRole(service string) {
 	c.markOutdated(c.Applier.Served(), func(lead cluster.Service) bool { return lead.Name == service })
 }

@@ -92,7 +92,7 @@ func TestAClaimedRoleOutlastsItsClaimO12(t *testing.T) {
 		"a new agent applies old maps":    {steps{peerOwns, replays}, 9, false, rests},
 		"the node has yielded":            {steps{peerOwns}, 9, false, resets},
 		"it has been declared dead":       {steps{peerOwns, hasTaken, diedSince}, 9, false, resets},
-		"no claim has opened the post":    {steps{peerOwns, hasTaken}, 0, false, resets},
+		"no claim has opened the role":    {steps{peerOwns, hasTaken}, 0, false, resets},
 		"the log has the role":            {steps{wasDead, movedBack}, 7, true, outcome{serving, true, 0}},
 	} {
 		built := append(steps{byHook}, c.steps...).build(t)

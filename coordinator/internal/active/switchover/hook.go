@@ -9,19 +9,21 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// With role_by, a role is a state that the node must reach, and not one run of the hook (rules R6 to R8).
+// With role_by, a role is a state that the node must reach. So one run of the hook may not be enough: a failed stop is
+// repeated (R8), and a started server is watched (R7).
 
-// serverState is what a post knows of the server behind it. The lock of the posts guards it.
+// serverState is what the node knows of a service's server. The mutex of the roleTable guards it.
 type serverState struct {
 	leaseLostAt  time.Time // the node has had no lease since then, and nobody is known to have taken over
 	alreadyRuns  bool      // the server runs already, so the next run of the hook only confirms that
-	up           bool      // the hook has ended, and the server has passed its check
-	checkFailure string    // why it fails that check while it stays active
-	stopFails    bool
-	stopWaived   bool // the next node need not wait for the stop
+	up           bool      // the hook has ended, and the server has passed its check or is kept despite it
+	checkFailure string    // why the server fails its check although the node stays active
+	stopFails    bool      // the hook's last run with "standby" has failed
+	stopWaived   bool      // the next node need not wait for the stop
 }
 
-// stopDelayFor outlasts an election, a claim and a restart of the agent.
+// stopDelayFor returns how long a server runs on without a lease. The time outlasts an election, a claim and a restart
+// of the agent (R6).
 func stopDelayFor(st *cluster.State, v cluster.Service, lease time.Duration) time.Duration {
 	recovery := 3*lease + time.Second
 	switch {
@@ -33,7 +35,8 @@ func stopDelayFor(st *cluster.State, v cluster.Service, lease time.Duration) tim
 	return v.Grace + recovery
 }
 
-// loseLease says that the node cannot serve for lack of a lease. The caller holds the lock.
+// loseLease notes that the node cannot serve for lack of a lease. It starts the stop delay if a server may run, and
+// otherwise makes the node a standby. The caller holds the lock.
 func (r *serviceRole) loseLease() {
 	switch {
 	case r.stopDelay == 0 || r.target.generation > 0 && !r.target.active:
@@ -44,25 +47,25 @@ func (r *serviceRole) loseLease() {
 	}
 }
 
-// ServerPoll is the time between two looks at the verdict on a server.
+// ServerPoll is how often a server's check is read, and how often a running delay is checked.
 const ServerPoll = 100 * time.Millisecond
 
-// A hookRunner runs the hook of one post.
+// A hookRunner runs the hook for one service. Its own fields belong to the goroutine of runHook.
 type hookRunner struct {
 	*Controller
 	service string
 	role    *serviceRole
 
-	started      time.Time       // when the run began that has started the server; zero while none should run
-	passed       map[string]bool // the checks of the role's services, since then
-	checks       bool            // they run
-	toldActive   bool            // the hook has last been told that the node is active
-	failures     int             // of the stop
-	retry        time.Time       // of the stop
+	started      time.Time       // when the hook began to start the server; zero while no server should run
+	passed       map[string]bool // the services of the role whose check has passed since then
+	checks       bool            // the checks of the server are running
+	toldActive   bool            // the hook was told "active", and no stop has succeeded since
+	failures     int             // failed stops in a row
+	retry        time.Time       // when a failed stop is repeated
 	holdDownEnds <-chan time.Time
 }
 
-// runHook runs the hook until the node has reached its present role (rule R1).
+// runHook runs the hook whenever the node has not reached its target role, one run at a time (R1).
 func (c *Controller) runHook(ctx context.Context, service string, r *serviceRole) {
 	h := &hookRunner{Controller: c, service: service, role: r}
 	for {
@@ -83,7 +86,8 @@ func (c *Controller) runHook(ctx context.Context, service string, r *serviceRole
 	}
 }
 
-// edit changes the post, and returns a copy. It tells the leader what is new.
+// edit changes the service's entry under the lock, and returns a copy. If the server's state has changed, it asks for a
+// renewal of the lease, which reports the change to the leader.
 func (h *hookRunner) edit(change func(*serviceRole)) serviceRole {
 	table := &h.table
 	table.mu.Lock()
@@ -96,7 +100,8 @@ func (h *hookRunner) edit(change func(*serviceRole)) serviceRole {
 	return *h.role
 }
 
-// step reports whether the next one must come without any news.
+// step starts, stops or watches the server. It reports whether to call it again after ServerPoll, even without a
+// wake-up.
 func (h *hookRunner) step(ctx context.Context) (again bool) {
 	r := h.edit(func(r *serviceRole) {
 		if !r.leaseLostAt.IsZero() && time.Since(r.leaseLostAt) >= r.stopDelay {
@@ -119,7 +124,8 @@ func (h *hookRunner) step(ctx context.Context) (again bool) {
 	return false
 }
 
-// run tells the hook. An address that follows another one has no runs of its own, but for a last stop.
+// run runs the hook with the target role. A service that follows another service has no runs of its own, except to stop
+// a server that it started before it became a follower.
 func (h *hookRunner) run(ctx context.Context, r serviceRole) (ok bool) {
 	takesPart := r.allowed || r.target.active || r.reached.active
 	lastStop := h.toldActive && !r.target.active
@@ -141,6 +147,7 @@ func (h *hookRunner) noteReached(reached hookRole) {
 	})
 }
 
+// start runs the hook with "active". A failure costs the role (R5), unless the server was running already (R6).
 func (h *hookRunner) start(ctx context.Context, r serviceRole) {
 	alreadyRuns := r.alreadyRuns && r.stopDelay > 0
 	h.started = time.Now()
@@ -151,7 +158,7 @@ func (h *hookRunner) start(ctx context.Context, r serviceRole) {
 		return
 	}
 	h.noteReached(r.target)
-	h.passed = map[string]bool{h.service: !ok && alreadyRuns} // after a failed repetition, only the check counts, and at once
+	h.passed = map[string]bool{h.service: !ok && alreadyRuns} // if a running server's hook fails, the check decides at once
 	if !ok && !alreadyRuns {
 		h.giveUp(cause.RoleText)
 		return
@@ -162,6 +169,7 @@ func (h *hookRunner) start(ctx context.Context, r serviceRole) {
 	}
 }
 
+// stop runs the hook with "standby". With role_by, it schedules another run after a failure (R8).
 func (h *hookRunner) stop(ctx context.Context, r serviceRole) {
 	h.started = time.Time{}
 	h.setChecks(false)
@@ -180,7 +188,7 @@ func (h *hookRunner) stop(ctx context.Context, r serviceRole) {
 	}
 }
 
-// Roles has this node's part in the services with role_by.
+// Roles returns what this node reports to the leader about its services with role_by.
 func (c *Controller) Roles() map[string]protocol.Role {
 	all := map[string]protocol.Role{}
 	for name, r := range c.table.snapshot() {
@@ -191,7 +199,7 @@ func (c *Controller) Roles() map[string]protocol.Role {
 			}
 		}
 	}
-	for _, name := range c.ClaimedRoles() { // a starting agent has no post yet
+	for _, name := range c.ClaimedRoles() { // a starting agent has no entries yet
 		report := all[name]
 		report.Claimed = true
 		all[name] = report
@@ -199,8 +207,8 @@ func (c *Controller) Roles() map[string]protocol.Role {
 	return all
 }
 
-// WaiveStop lets the next node start although the former one has not stopped its server. Its address goes first all the
-// same. Both nodes are told.
+// WaiveStop lets the next active node start although the previous active node has not stopped its server (R8). The
+// virtual IP still leaves the previous node first. A forced move calls WaiveStop on both nodes.
 func (c *Controller) WaiveStop(service string) {
 	st, table := c.Store.State(), &c.table
 	table.mu.Lock()

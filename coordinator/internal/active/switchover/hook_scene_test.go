@@ -18,7 +18,7 @@ const (
 	sceneStopDelay = 4 * time.Second
 )
 
-// A hookScene is the post db of a roleCase with role_by: hook. The test plays the applier, the hook and the checks.
+// A hookScene is the service db of a roleCase with role_by: hook. The test plays the applier, the hook and the checks.
 type hookScene struct {
 	*hookRunner
 	t         *testing.T
@@ -57,7 +57,7 @@ func (s *hookScene) onRole(active bool) bool {
 	return !s.hookFails
 }
 
-// settle makes more steps than any change needs, and reports whether the teller goes on polling.
+// settle makes more steps than any change needs, and reports whether the runner goes on polling.
 func (s *hookScene) settle() (polls bool) {
 	for range 3 {
 		polls = s.step(s.t.Context())

@@ -10,7 +10,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Run gives each post its goroutines until ctx ends. It also has the applier look when the lease runs out.
+// Run starts the two goroutines of each service, and watches the lease until ctx ends. When the lease begins or ends,
+// it has the applier add or remove the virtual IPs.
 func (c *Controller) Run(ctx context.Context) error {
 	table := &c.table
 	var running sync.WaitGroup
@@ -26,7 +27,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		table.mu.Lock()
 		for name, r := range table.all {
 			unleased := left == 0 || c.Applier.Fenced(c.Store.State().Services[name])
-			if unleased && r.target.active { // the applier may be stuck
+			if unleased && r.target.active { // the server must stop even if the applier is stuck
 				r.loseLease()
 			}
 			if !started[r] {
@@ -56,8 +57,8 @@ func (c *Controller) Run(ctx context.Context) error {
 	}
 }
 
-// standByWithoutMap is for an agent that has neither a lease nor a map. It may be cut off for long, while a server
-// that the last process started still runs.
+// standByWithoutMap starts the stop delay of each service if the agent has neither a lease nor a map. The node may stay
+// cut off for long, while a server that the previous agent has started still runs (R2).
 func (c *Controller) standByWithoutMap() {
 	if c.Hook == nil || !c.Hook.HasRole() || c.Applier.HasMap() {
 		return
@@ -74,7 +75,8 @@ func (c *Controller) standByWithoutMap() {
 	}
 }
 
-// runCut resets the connections of a post that has closed, and tells the end of its drain.
+// runCut does the slow steps of one service until ctx ends. It resets the connections of a closed bucket, waits for the
+// predecessor, and has the end of the drain committed once the server has stopped.
 func (c *Controller) runCut(ctx context.Context, service string, r *serviceRole) {
 	table := &c.table
 	for committed := uint64(0); ; {
@@ -122,7 +124,7 @@ func (c *Controller) OnRole(hook Hook, newest func() *cluster.State) {
 	c.Readiness.SetHook(hook.HasRole())
 }
 
-// TellRoles has the hook run for each service again, because it is another program.
+// TellRoles runs the hook again for each service. Call it when the operator has configured another program.
 func (c *Controller) TellRoles() {
 	c.Readiness.SetHook(c.Hook.HasRole())
 	table := &c.table
@@ -166,7 +168,7 @@ func (c *Controller) Resigned() bool {
 	return true
 }
 
-// Changing reports that this node takes part in a change of the active node. Clients wait for its end.
+// Changing reports that this node takes part in a switchover. Clients wait for its end.
 func (c *Controller) Changing() bool {
 	for _, v := range c.Store.State().Services {
 		moves := v.OneActive() && len(v.Map.At(0).FormerOwners) > 0

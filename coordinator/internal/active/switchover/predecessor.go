@@ -9,8 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The log drops a former owner when that is declared dead, although its server may still be stopping. So the next
-// active node asks it directly, and waits out the grace if it is silent (rule O9).
+// The log drops a former owner that is declared dead, although its server may still be stopping. So the next active
+// node asks it directly, and waits out the grace if it is silent (O9).
 
 // A predecessor is the node that has to stop its server in one move. The zero value is none.
 type predecessor struct {
@@ -18,7 +18,8 @@ type predecessor struct {
 	movedAt uint64
 }
 
-// predecessor returns the one of a service's role. was is that of the last turn.
+// predecessor returns the node whose server must stop before this node opens a service. was is the result for the last
+// ruleset.
 func (in applyInput) predecessor(service string, was predecessor) predecessor {
 	lead := in.state.Lead(service)
 	slot := lead.Map.At(0)
@@ -27,13 +28,14 @@ func (in applyInput) predecessor(service string, was predecessor) predecessor {
 		return predecessor{}
 	case len(slot.FormerOwners) > 0:
 		return predecessor{slot.FormerOwners[0], slot.MovedAt}
-	case in.state.Nodes[was.node].Changed > slot.MovedAt: // it has died since
+	case in.state.Nodes[was.node].Changed > slot.MovedAt: // the predecessor has died since the move
 		return was
 	}
 	return predecessor{}
 }
 
-// awaitPredecessor asks until the post waits for another one or none, the server has stopped, or the grace is over.
+// awaitPredecessor asks the predecessor until its server has stopped, it has been silent for the grace and a lease, or
+// the role no longer waits for it.
 func (c *Controller) awaitPredecessor(ctx context.Context, service string, r *serviceRole, awaited predecessor) {
 	table := &c.table
 	heard := time.Now()
@@ -62,17 +64,17 @@ func (c *Controller) askStopped(ctx context.Context, node, service string) (stop
 	defer cancel()
 	err = c.Peers.Call(ctx, c.Applier.Served().Nodes[node].Listen, protocol.PathServerStopped, service, &stopped)
 	if errors.Is(err, protocol.ErrOldVersion) {
-		return true, nil // only the log can tell
+		return true, nil // an older agent cannot reply, so the log alone decides
 	}
 	return stopped, err
 }
 
-// waitsFor reports whether the post must not open in that place. The caller holds the lock.
+// waitsFor reports whether a state has a predecessor that keeps the bucket closed. The caller holds the lock.
 func (r *serviceRole) waitsFor(at kernelState) bool {
 	return at.predecessor != predecessor{} && at.predecessor != r.waitedOut
 }
 
-// ServerStopped answers protocol.PathServerStopped.
+// ServerStopped handles protocol.PathServerStopped: it reports whether the next active node may start.
 func (c *Controller) ServerStopped(_ context.Context, service string) (bool, error) {
 	table := &c.table
 	table.mu.Lock()
@@ -84,5 +86,5 @@ func (c *Controller) ServerStopped(_ context.Context, service string) (bool, err
 	return r.reached == r.target || r.stopWaived, nil
 }
 
-// errNotStopping counts as silence. A node that does not follow the map must not hold its successor up for ever.
+// errNotStopping counts as silence. A node that does not follow the map must not hold up the next active node for ever.
 var errNotStopping = errors.New("this node has not begun to stop its server")

@@ -22,16 +22,16 @@ func (c *Controller) Over(st *cluster.State, rs spec.Ruleset, has Installed) (_ 
 	})
 }
 
-// A applyInput is what the applier goes by.
+// An applyInput has all that one call of Over decides by.
 type applyInput struct {
 	ready     *readiness.Node
 	state     *cluster.State
 	node      string
 	installed Installed
-	leased    bool
-	lease     time.Duration
+	leased    bool          // the node has a lease
+	lease     time.Duration // the configured length of a lease
 	fenced    func(cluster.Service) bool
-	inherited map[string]uint64 // see Controller
+	inherited map[string]uint64 // see Controller.inherited
 }
 
 // A request says what a new ruleset asks of this node in one service.
@@ -88,7 +88,8 @@ func (k kernelState) restrict(s spec.Service) spec.Service {
 	return s
 }
 
-// initialState is that of a service which is new to this process, or had all nodes active.
+// initialState reads from the kernel the state of a service that is new to this process, or had all nodes active. If
+// the bucket is closed, old connections may be left, so they are reset before it opens (O2).
 func (in applyInput) initialState(service string) kernelState {
 	if index, open := in.inherited[service]; open {
 		return kernelState{stage: serving, hasVIP: true, claimedAt: index}

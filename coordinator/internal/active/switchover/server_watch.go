@@ -9,16 +9,16 @@ import (
 	"earshot/internal/warning"
 )
 
-// The active node watches the server that its hook has started, and gives the role away if another node may do
-// better (rule R7).
+// The active node watches the server that its hook has started, and gives up the role if another node may do better
+// (R7).
 
-// A serverFacts is what is known of that server.
+// serverFacts are what the node knows of its server and of the standbys.
 type serverFacts struct {
 	check   health.Verdict
-	listens bool // at the service's port
-	passed  bool // since its start
+	listens bool // the server listens at the service's port
+	passed  bool // it has passed the check since its start
 	late    bool // its time to start is over
-	// standbys can take over. untried are those whose own last server has not failed.
+	// standbys counts the nodes that can take over, and untried the standbys whose last server has not failed.
 	standbys, untried int
 }
 
@@ -39,7 +39,7 @@ func (c serverFacts) action() serverAction {
 		return awaitServer
 	case c.check.Alive && c.standbys == 0:
 		return warnOfServer
-	case c.listens && !c.passed && c.untried == 0: // all have this fault, so it may be the check's
+	case c.listens && !c.passed && c.untried == 0: // all nodes have this fault, so the check may be wrong
 		return warnOfServer
 	}
 	return giveUpServer
@@ -73,8 +73,8 @@ func (h *hookRunner) watch(r serviceRole) {
 	h.watchFollowers(c.standbys)
 }
 
-// watchFollowers judges the further addresses. One that has never passed here only warns: the next node would have
-// the same fault.
+// watchFollowers judges the checks of the services that follow this role. A check that has never passed here only
+// warns, because the next node would have the same fault (O10).
 func (h *hookRunner) watchFollowers(standbys int) {
 	for _, name := range h.Applier.Served().Group(h.service)[1:] {
 		v, checked := h.Readiness.Follower(name)
@@ -109,8 +109,8 @@ func (h *hookRunner) countStandbys() (standbys, untried int) {
 	return standbys, untried
 }
 
-// noteFailures keeps which nodes have given the role up. The log has that only during their hold-down. The caller holds
-// the lock.
+// noteFailures remembers which nodes have given up the role. The log shows that only during their hold-down. The caller
+// holds the lock.
 func (r *serviceRole) noteFailures(service string, in applyInput) {
 	delete(r.failedOn, active.Node(in.state, service))
 	for name, n := range in.state.Nodes {
@@ -120,7 +120,7 @@ func (r *serviceRole) noteFailures(service string, in applyInput) {
 	}
 }
 
-// giveUp has the node wait, so that another one tries (rule R5).
+// giveUp reports this node as not ready for a hold-down, so that another node tries (R5).
 func (h *hookRunner) giveUp(why string) {
 	h.Readiness.SetStartFailed(h.service, !h.passed[h.service])
 	h.started = time.Time{}
@@ -129,12 +129,13 @@ func (h *hookRunner) giveUp(why string) {
 	h.Applier.Reapply()
 }
 
-// Warnings name the servers that stay active although they fail, and those that run beside the active one.
+// Warnings names the servers that stay active although they fail, and the servers that still run beside the active
+// node.
 func (c *Controller) Warnings() (all []warning.Warning) {
 	st := c.Store.State()
 	for name, r := range c.table.snapshot() {
 		var own health.Verdict
-		if r.follows { // this reads all verdicts, at each renewal
+		if r.follows { // only then, because Follower is costly and each renewal calls Warnings
 			own, _ = c.Readiness.Follower(name)
 		}
 		if own.State == health.Failing {

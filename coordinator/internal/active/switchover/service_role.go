@@ -7,70 +7,73 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// A service with one active node knows no drain: every move is a cut (rule O2). The applier and the goroutines of
-// post_loop.go take a node through these stages in turn, so that no slow step keeps a map from the kernel.
+// A stage says how far this node is in the cut that ends its time as the active node (O2). The applier and
+// [Controller.runCut] make the steps in turn, so that no reset delays a map.
 type stage int
 
 const (
 	serving  stage = iota // the kernel has the bucket open
-	closed                // it has not; connections may be left
-	reset                 // their clients are told, for which the node has kept the address
-	released              // the address is gone; local programs may have connected until then
-	idle                  // nothing is left: the bucket may open, or the end of the drain be told
+	closed                // the bucket is closed; connections may be left
+	reset                 // the connections are reset, for which the node has kept the virtual IP
+	released              // the virtual IP is gone; local programs may have connected until then
+	idle                  // a second reset is done: the bucket may open, or the drain may end
 )
 
-// A serviceRole is this node's part in such a service.
+// A serviceRole is this node's part in one service with one active node. The mutex of the roleTable guards it.
 type serviceRole struct {
-	wakeCut, wakeHook chan struct{} // wake the goroutines
+	wakeCut, wakeHook chan struct{} // wake runCut and runHook
 	kernelState
-	target  hookRole
-	reached hookRole // what the last run of the hook that has ended was told
-	// outdated: another node may have served since the post opened, although no map says so (rule O11).
+	target  hookRole // the role that the hook must be told
+	reached hookRole // the role of the hook's last completed run
+	// outdated: another node may have served since the bucket opened, although no map says so (O11).
 	outdated bool
-	// doubted: the same may have happened while this node had no link. The post rests until the peer tells, or is taken for dead.
+	// doubted: the peer may have served while this node had no link. The role is suspended until the peer is back or
+	// counts as dead (O11).
 	doubted   bool
-	waitedOut predecessor     // the last one that needs no more waiting
+	waitedOut predecessor     // the last predecessor for which the wait is over
 	failedOn  map[string]bool // the nodes whose last server has failed
-	// servedByClaim: the post has been open under the claim that still runs.
+	// servedByClaim: the node has served under the claim that still runs.
 	servedByClaim bool
 	serverState
 }
 
-// kernelState is what the applier knows of a post.
+// kernelState is what the last ruleset has made of a service, with the parts of its definition that the goroutines
+// need.
 type kernelState struct {
 	stage   stage
-	hasVIP  bool // the node has the address
-	claimed bool // the bucket is open by a claim
-	// claimedAt is the index of the state of the claim that has opened it, until the log has the role (rule O12).
+	hasVIP  bool // the node has the virtual IP
+	claimed bool // the ruleset is a claim that includes the service
+	// claimedAt is the index of the state by which a claim has opened the bucket. It is 0 once the log has the role
+	// (O12).
 	claimedAt        uint64
 	wanted           bool // the node is to be active
 	predecessor      predecessor
-	formerOwnerAt    uint64 // the index of a state in which the node is a former owner; 0 if it is none
-	allowed          bool   // by the service's nodes
+	formerOwnerAt    uint64 // the index of a state in which the node is a former owner, or 0
+	allowed          bool   // the service's `nodes` includes this node
 	removed          bool   // the last ruleset lacks the service
-	hookStartsServer bool   // it has role_by: hook
-	follows          bool   // another service has the role
-	// stopDelay is how long the server runs on without a lease; 0 for a service without role_by (rule R6).
+	hookStartsServer bool   // the service has role_by: hook
+	follows          bool   // the service follows the role of another service
+	// stopDelay is how long the server runs on without a lease (R6). It is 0 if the service has no role_by.
 	stopDelay time.Duration
 }
 
-// A hookRole is the role active or standby. turn counts its changes, and is 0 while it is not known. So the hook runs again if
-// another node was active during its last run.
+// A hookRole is "active" or "standby". generation counts the changes, and is 0 while the role is unknown. So the hook
+// runs again if the role has changed and changed back during its last run (R1).
 type hookRole struct {
 	active     bool
 	generation int
 }
 
-// roleTable are those of all services.
+// A roleTable has this node's part in all services with one active node. Entries are never deleted.
 type roleTable struct {
-	wake chan struct{} // for the keeper: there is a new post, or a lease
+	wake chan struct{} // wakes Run: there is a new service, or the lease has changed
 
 	mu       sync.Mutex
 	all      map[string]*serviceRole
-	resigned bool // the agent ends, and could not run the hook later
+	resigned bool // the agent is about to end, and could not run the hook later
 }
 
-// record takes in the places that the kernel has.
+// record notes the states that the kernel has taken, and derives from each the role that the hook must be told.
 func (table *roleTable) record(states map[string]kernelState, in applyInput) {
 	table.mu.Lock()
 	defer table.mu.Unlock()
@@ -87,10 +90,10 @@ func (table *roleTable) record(states map[string]kernelState, in applyInput) {
 		r := table.get(name)
 		r.noteFailures(name, in)
 		delete(in.inherited, name)
-		if r.removed && now.stage == serving { // the process before has left it open
+		if r.removed && now.stage == serving { // the previous agent has left the bucket open
 			r.alreadyRuns = true
 		}
-		if r.stage > now.stage && now.stage != serving && !r.removed { // a step has ended meanwhile
+		if r.stage > now.stage && now.stage != serving && !r.removed { // runCut has made a step during the write
 			now.stage = r.stage
 		}
 		if now.stage != serving {
@@ -103,15 +106,15 @@ func (table *roleTable) record(states map[string]kernelState, in applyInput) {
 			protocol.Signal(r.wakeHook)
 		}
 		switch {
-		case now.removed && r.target.generation == 0:
-		case now.stage == serving && now.hasVIP: // rule R3
+		case now.removed && r.target.generation == 0: // the hook has nothing to stop
+		case now.stage == serving && now.hasVIP: // active means open and with a lease (R3)
 			r.setActive(true)
 			if now.claimed {
 				in.noteClaimed(name)
 			}
 		case now.stage == serving, r.target.generation == 0 && !in.leased:
 			r.loseLease()
-		case r.target.generation == 0 && now.wanted: // its server may run, and it is about to open
+		case r.target.generation == 0 && now.wanted: // the server may still run, and the bucket is about to open
 			r.loseLease()
 		default:
 			r.setActive(false)
@@ -119,7 +122,7 @@ func (table *roleTable) record(states map[string]kernelState, in applyInput) {
 	}
 }
 
-// get returns that of a service, which may be new. The caller holds the lock.
+// get returns the entry of a service, and creates it if needed. The caller holds the lock.
 func (table *roleTable) get(service string) *serviceRole {
 	if table.all[service] == nil {
 		table.all[service] = &serviceRole{
@@ -131,7 +134,7 @@ func (table *roleTable) get(service string) *serviceRole {
 	return table.all[service]
 }
 
-// snapshot copies all posts.
+// snapshot copies all entries.
 func (table *roleTable) snapshot() map[string]serviceRole {
 	table.mu.Lock()
 	defer table.mu.Unlock()
@@ -142,7 +145,7 @@ func (table *roleTable) snapshot() map[string]serviceRole {
 	return all
 }
 
-// setActive changes the role. The caller holds the lock.
+// setActive sets the role that the hook must be told. The caller holds the lock.
 func (r *serviceRole) setActive(is bool) {
 	r.leaseLostAt = time.Time{}
 	r.alreadyRuns = r.alreadyRuns && is
@@ -152,7 +155,8 @@ func (r *serviceRole) setActive(is bool) {
 	}
 }
 
-// stopped reports that nothing of the service is left on this node (rule R4). The caller holds the lock.
+// stopped reports that neither a connection nor a server is left on this node, so the next node may start (R4). The
+// caller holds the lock.
 func (r *serviceRole) stopped() bool {
 	return r.stage == idle && !r.target.active && r.leaseLostAt.IsZero() && (r.reached == r.target || r.stopWaived)
 }

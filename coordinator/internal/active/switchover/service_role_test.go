@@ -19,7 +19,7 @@ func TestARoleBeginsWithWhatTheKernelHasO2(t *testing.T) {
 	expect(t, "standby", now.initialState("standby"), kernelState{stage: reset})
 }
 
-// entering returns the post db after the kernel has taken a new place.
+// entering returns the role of db after the kernel has taken a new state.
 func entering(p serviceRole, now kernelState, leased bool) *serviceRole {
 	table := roleTable{all: map[string]*serviceRole{"db": &p}}
 	table.record(map[string]kernelState{"db": now}, applyInput{leased: leased, state: cluster.NewState()})
@@ -70,14 +70,14 @@ func TestWhatARoleRemembersO2O11(t *testing.T) {
 	open, shut := kernelState{stage: serving, hasVIP: true}, kernelState{stage: closed}
 	fresh := serviceRole{kernelState: kernelState{stage: reset, removed: true}}
 	expect(t, "resets that end during the write", entering(serviceRole{kernelState: kernelState{stage: reset}}, shut, true).stage, reset)
-	expect(t, "a new post has reset nothing", entering(fresh, shut, true).stage, closed)
+	expect(t, "a new role has reset nothing", entering(fresh, shut, true).stage, closed)
 	expect(t, "a cut that comes during the write", entering(serviceRole{outdated: true}, open, true).outdated, true)
 
 	inherited := entering(fresh, open, true)
 	expect(t, "the last process has started the server", inherited.alreadyRuns, true)
 	expect(t, "until it is stopped", entering(*inherited, shut, true).alreadyRuns, false)
 	expect(t, "a standby has not", entering(serviceRole{kernelState: kernelState{stage: idle}}, open, true).alreadyRuns, false)
-	expect(t, "nor a closed post", entering(fresh, kernelState{stage: closed, stopDelay: time.Second}, false).alreadyRuns, false)
+	expect(t, "nor a closed role", entering(fresh, kernelState{stage: closed, stopDelay: time.Second}, false).alreadyRuns, false)
 }
 
 func TestAServerStopsWithItsRoleUnlessAllNodesServe(t *testing.T) {

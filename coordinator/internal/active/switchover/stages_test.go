@@ -24,7 +24,7 @@ func TestStagesOfARoleO1O2(t *testing.T) {
 		"it has been dead, and is the owner again":   {was: open, wanted: true, kernelsMap: 4, want: shut},
 		"its claim has become its map":               {was: kernelState{stage: serving, claimed: true}, wanted: true, kernelsMap: 4, want: open},
 		"it does not open before the resets":         {was: shut, wanted: true, kernelsMap: 5, want: shut},
-		"a lease brings no address to a closed post": {was: kernelState{stage: closed}, kernelsMap: 5, want: kernelState{stage: closed}},
+		"a lease brings no address to a closed role": {was: kernelState{stage: closed}, kernelsMap: 5, want: kernelState{stage: closed}},
 		"the address goes after the resets":          {was: kernelState{stage: reset, hasVIP: true}, wanted: true, kernelsMap: 5, want: kernelState{stage: released}},
 		"it opens when nothing is left":              {was: kernelState{stage: idle}, wanted: true, kernelsMap: 4, want: open},
 	} {
