@@ -29,7 +29,7 @@ func restarted(t *testing.T) (a *applier, kernel *coordtest.ModelKernel, later u
 }
 
 // Rule P11: a restarted agent does not put an older map back under a lease that still runs.
-func TestARestartWritesNoOlderMap(t *testing.T) {
+func TestARestartWritesNoOlderMapP11(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, kernel, later := restarted(t)
 		if err := a.apply(); !errors.Is(err, errBehind) {

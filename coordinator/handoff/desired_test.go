@@ -10,7 +10,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-func TestRoleOfASlot(t *testing.T) {
+func TestRoleOfASlotP12P13(t *testing.T) {
 	for name, tc := range map[string]struct {
 		slot cluster.Slot
 		know protocol.ProgressOfAll

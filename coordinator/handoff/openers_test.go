@@ -27,7 +27,7 @@ type openers struct {
 	hadLease map[string]bool
 }
 
-func TestNeverTwoOpeners(t *testing.T) {
+func TestNeverTwoOpenersP3P13(t *testing.T) {
 	for range 20 { // a hundred histories each, because one in some hundred finds a missing rule
 		rapid.Check(t, neverTwoOpeners)
 	}

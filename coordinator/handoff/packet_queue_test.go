@@ -165,7 +165,7 @@ func (q *queueTest) packet(id spec.PacketID, client string) {
 	q.take([]spec.QueuedPacket{{ID: id, Service: "web", Flow: flowOf(spec.UDP, client)}})
 }
 
-func TestAHeldPacketWaitsForTheReleaseAndTheAnswer(t *testing.T) {
+func TestAHeldPacketWaitsForTheReleaseAndTheAnswerP24(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueueTest(t)
 		q.theirs[flowOf(spec.UDP, "192.0.2.1:1")] = true

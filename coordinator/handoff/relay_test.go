@@ -30,3 +30,17 @@ func TestCopiesGoToTheNodesThatHaveTheAddress(t *testing.T) {
 		t.Errorf("got %+v, want the peers %v", r, want)
 	}
 }
+
+func TestOnlyABucketWithOneLivingNodeIsRelayedToThatNodeU1(t *testing.T) {
+	st := cluster.NewState()
+	st.Nodes["a"], st.Nodes["dead"] = cluster.Node{Name: "a"}, cluster.Node{Name: "dead", Failed: true}
+	m := coordtest.MapOf(
+		cluster.Slot{Owner: "a"},
+		cluster.Slot{Owner: "a", FormerOwners: []string{"b"}},
+		cluster.Slot{Owner: "a", Fenced: []string{"b"}},
+		cluster.Slot{Owner: "dead"},
+	)
+	sole := soleBuckets(st, m, map[string]spec.NodeMAC{"a": {2}, "dead": {4}})
+	expect(t, "the living owner's", sole[spec.NodeMAC{2}].String(), "0")
+	expect(t, "the dead owner's", sole[spec.NodeMAC{4}].String(), "")
+}
