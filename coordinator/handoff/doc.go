@@ -2,7 +2,7 @@
 // another and break no flow.
 //
 // The kernel hashes each client to a bucket. The map gives each bucket an owner, which accepts its new flows, and a
-// list of former owners, which may still have older flows. A map's index is that of the Raft entry that made it. L is
+// list of former owners, which may still have older flows. A map has the index of the Raft entry that made it. L is
 // the lease, 300 ms by default. A barrier waits until no packet that met the old rules is still inside the kernel. A
 // claim is the takeover of all buckets by a node that has lost its quorum (package survivor).
 //

@@ -34,6 +34,7 @@ type liveScene struct {
 	view   *view.View // nil unless the log has more than is applied
 	store  *coordtest.Store
 	kernel *watchedKernel
+	hook   RoleHook // may be nil
 }
 
 // live runs a subtest with a fake clock. The test calls start.
@@ -61,6 +62,7 @@ func (s *liveScene) start() {
 	board.Learn(protocol.ProgressOfAll{"b": {Applied: 1 << 30}})
 	s.Node = New(Config{
 		Node: "a", Timing: timing, Store: s.store, View: s.view, Kernel: s.kernel, Peers: s, Board: board, Lease: s, Leader: s, Log: log,
+		RoleHook:  s.hook,
 		Readiness: readiness.New(readiness.Config{Node: "a", Store: s.store, Lease: s, Log: log}),
 	})
 	ended := make(chan error)

@@ -1,7 +1,11 @@
 package handoff
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"earshot/coordinator/coordtest"
 	"earshot/coordinator/internal/view"
@@ -62,3 +66,42 @@ type growingLog struct{ applied, newest *cluster.State }
 func (l *growingLog) State() *cluster.State  { return l.applied }
 func (l *growingLog) Newest() *cluster.State { return l.newest }
 func (l *growingLog) LastCommand() uint64    { return l.newest.Index }
+
+// lastRole is a hook that remembers whether it was last told to be active.
+type lastRole struct{ active atomic.Bool }
+
+func (*lastRole) HasRole() bool              { return true }
+func (*lastRole) Limit(string) time.Duration { return time.Minute }
+
+func (h *lastRole) Role(_ context.Context, _ string, active bool) bool {
+	h.active.Store(active)
+	return true
+}
+
+func TestAFenceReachesTheHookWithoutTheApplierQ7R3(t *testing.T) {
+	live(t, "the kernel takes no map", func(s *liveScene) {
+		hook := &lastRole{}
+		s.hook = hook
+		s.defineDB("a", func(d *cluster.Definition) { d.RoleBy = "" })
+		s.start()
+		expect(s.t, "active before", hook.active.Load(), true)
+		s.kernel.set(func() { s.kernel.ApplyError = errors.ErrUnsupported })
+		s.Fence(true)
+		s.pass(moment)
+		expect(s.t, "active", hook.active.Load(), false)
+	})
+}
+
+func TestAClaimTakesARoleThroughItsStagesO11O12(t *testing.T) {
+	live(t, "also where the kernel does not change", func(s *liveScene) {
+		s.defineDB("b", survives)
+		s.start()
+		s.claim(s.store.State())
+		expect(s.t, "claimed roles", s.ClaimedRoles(), []string{"db"})
+		expect(s.t, "the lease ends", s.kernel.EndLease(), nil)
+		s.pass(time.Second)
+		s.CutRoles(time.Second)
+		s.pass(moment)
+		expect(s.t, "open after the cut", s.kernel.Service("db").Own.String(), "0")
+	})
+}
