@@ -68,6 +68,13 @@ func New(node, socket string, runner *subprocess.Runner, log *slog.Logger) *Hook
 	return &Hooks{node: node, socket: socket, runner: runner, log: log, failed: failures{}, queues: map[event.Type]*queue{}}
 }
 
+// NewWithRoleBy is [New] for a node whose services may have role_by. hasRoleBy becomes [Hooks.Patient].
+func NewWithRoleBy(node, socket string, runner *subprocess.Runner, hasRoleBy func(service string) bool, log *slog.Logger) *Hooks {
+	h := New(node, socket, runner, log)
+	h.Patient = hasRoleBy
+	return h
+}
+
 // Set changes what is run, also for events that wait already. It forgets the failures.
 func (h *Hooks) Set(c Config) {
 	h.mu.Lock()

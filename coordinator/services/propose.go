@@ -50,6 +50,13 @@ func NewProposer(node string, file []cluster.Definition, store Store, leader Lea
 	return &Proposer{node: node, file: file, store: store, leader: leader, log: log, tries: tries{}}
 }
 
+// NewProposerWithLost is [NewProposer] for a node whose log may have been replaced. lost becomes [Proposer.Lost].
+func NewProposerWithLost(node string, file []cluster.Definition, lost func() []cluster.Definition, store Store, leader Leader, log *slog.Logger) *Proposer {
+	p := NewProposer(node, file, store, leader, log)
+	p.Lost = lost
+	return p
+}
+
 // Run proposes what is missing until ctx ends.
 func (p *Proposer) Run(ctx context.Context) error {
 	changed, cancel := p.store.Changed()

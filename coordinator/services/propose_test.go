@@ -78,10 +78,10 @@ func TestLostServicesAreDefinedAsTheyWere(t *testing.T) {
 		h.State.Removed = map[string]bool{"removed": true}
 		store := coordtest.NewStore(h)
 		file, lost := coordtest.Definition("ns", 4), coordtest.Definition("mail", 8) // without a grace
-		p := NewProposer("a", []cluster.Definition{file}, store, committing{store}, slog.New(slog.DiscardHandler))
-		p.Lost = func() []cluster.Definition {
+		allLost := func() []cluster.Definition {
 			return []cluster.Definition{coordtest.Definition("ns", 8), lost, coordtest.Definition("mail", 4), coordtest.Definition("removed", 4)}
 		}
+		p := NewProposerWithLost("a", []cluster.Definition{file}, allLost, store, committing{store}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		err := p.Run(ctx)

@@ -32,6 +32,13 @@ type Observer struct {
 // NewObserver returns an Observer that has seen nothing yet.
 func NewObserver(c Config) *Observer { return &Observer{Config: c, hiccups: hiccups{}} }
 
+// NewObserverWithReclaims is [NewObserver] for a node that may claim. reclaims becomes [Observer.Reclaims].
+func NewObserverWithReclaims(c Config, reclaims func() bool) *Observer {
+	o := NewObserver(c)
+	o.Reclaims = reclaims
+	return o
+}
+
 // pauseFactor bounds the part of a processor that the Observer takes: after each look it pauses for
 // as many times what the look took, but for a lease at most. What comes and goes meanwhile is not
 // told.

@@ -73,3 +73,25 @@ func TestTheEndOfAClaimBringsNoDeadNodeBack(t *testing.T) {
 		}
 	}
 }
+
+func TestAClaimThatIsAboutToBeginAgainDoesNotEnd(t *testing.T) {
+	h := coordtest.NewHistory(t)
+	h.Join("a", 1)
+	h.Join("b", 1)
+	for _, reclaims := range []bool{false, true} {
+		c, node := observerOf(h.State).Config, &claimingNode{silent: "b"}
+		c.Node, c.Events, c.Progress = node, &event.Hub{}, protocol.NewProgressBoard()
+		listener, err := c.Events.Listen()
+		if err != nil {
+			t.Fatal(err)
+		}
+		o := NewObserverWithReclaims(c, func() bool { return reclaims })
+		o.look(time.Now())
+		node.silent = ""
+		o.look(time.Now())
+		ended := slices.ContainsFunc(listener.Take(), func(e event.Event) bool { return e.Type == event.Survived })
+		if ended == reclaims {
+			t.Errorf("it claims again: %v, and the claim has ended: %v", reclaims, ended)
+		}
+	}
+}
