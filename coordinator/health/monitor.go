@@ -245,7 +245,7 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	switch {
 	case now.Replica:
 		m.log.Info("server is a replica", "service", s.name)
-	case now.State == Failing && now.Reason != promoted:
+	case now.State == Failing && !now.awaitsRise:
 		m.log.Warn("server fails its check", "service", s.name, "reason", now.Reason)
 	case now.State == Passing:
 		m.log.Info("server passes its check", "service", s.name)

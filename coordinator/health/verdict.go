@@ -45,6 +45,8 @@ type Verdict struct {
 	streak int       // answers in a row that contradict State
 	other  int       // failures in a row that contradict Alive
 	vague  vagueness // of Reason
+	// awaitsRise: a former replica has answered as a primary, but fewer than rise times.
+	awaitsRise bool
 }
 
 // vagueness is how little a failure tells. A busy machine alone can cause the vague ones.
@@ -81,9 +83,11 @@ func replicaVerdict(answer error) Verdict {
 // next returns the verdict after one more answer. age is the time since the first attempt.
 func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 	if v.Replica {
-		v.Replica, v.FromFile, v.Implied, v.Reason = false, false, false, promoted
+		v.Replica, v.FromFile, v.Implied = false, false, false
+		v.awaitsRise = true
+		v.Reason = promoted
 	}
-	if answer != nil && v.Reason == promoted {
+	if answer != nil && v.awaitsRise {
 		return failingVerdict(answer)
 	}
 	if answer == nil {
@@ -146,7 +150,7 @@ func reasonOf(answer error) string {
 
 // sameKind reports whether two verdicts differ at most in which failure they name.
 func (v Verdict) sameKind(w Verdict) bool {
-	return v.State == w.State && v.Alive == w.Alive && v.Replica == w.Replica && (v.Reason == promoted) == (w.Reason == promoted)
+	return v.State == w.State && v.Alive == w.Alive && v.Replica == w.Replica && v.awaitsRise == w.awaitsRise
 }
 
 // all returns the verdict of checks that must all pass.
@@ -156,7 +160,10 @@ func all(verdicts []Verdict) Verdict {
 		tellsMore := !v.Alive || v.Replica && !sum.Replica
 		switch {
 		case v.State == Failing && (sum.State != Failing || sum.Alive && tellsMore):
-			sum = Verdict{State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica, FromFile: v.FromFile, Implied: v.Implied, vague: v.vague}
+			sum = Verdict{
+				State: Failing, Reason: v.Reason, Alive: v.Alive, Replica: v.Replica, FromFile: v.FromFile, Implied: v.Implied,
+				vague: v.vague, awaitsRise: v.awaitsRise,
+			}
 		case v.State == Unknown && sum.State != Failing:
 			sum = Verdict{}
 		}

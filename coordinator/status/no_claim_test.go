@@ -15,7 +15,8 @@ type isolation bool
 func (i isolation) Isolated() bool { return bool(i) }
 
 func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
-	lost := trouble(api.NoQuorum, "start them"+orRecover, "2 of 3 voters are missing")
+	lost := trouble(api.NoQuorum, "start them", "2 of 3 voters are missing")
+	lost.offersRecover = true
 	for name, c := range map[string]struct {
 		node, quorumLoss   string
 		isolated, peersRun bool
@@ -23,9 +24,9 @@ func TestTheStatusSaysWhyANodeDoesNotTakeOver(t *testing.T) {
 	}{
 		"isolated":         {"a", cluster.QuorumLossLastNode, true, false, "is isolated", "repair the network between the nodes, and look for port isolation on the switch"},
 		"out":              {"b", cluster.QuorumLossLastNode, false, false, "is out", inLetsItServe + "; for the missing voters: start them"},
-		"out beside peers": {"b", cluster.QuorumLossLastNode, false, true, "is out", lost.Next},
-		"out with fence":   {"b", cluster.QuorumLossFence, false, false, "only after `earshot in`", lost.Next},
-		"any other":        {"a", cluster.QuorumLossLastNode, false, false, "are missing", lost.Next},
+		"out beside peers": {"b", cluster.QuorumLossLastNode, false, true, "is out", "start them" + orRecover},
+		"out with fence":   {"b", cluster.QuorumLossFence, false, false, "only after `earshot in`", "start them" + orRecover},
+		"any other":        {"a", cluster.QuorumLossLastNode, false, false, "are missing", "start them" + orRecover},
 	} {
 		st := &cluster.State{
 			Nodes:    map[string]cluster.Node{"a": {}, "b": {Out: true}, "c": {}},

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"earshot/coordinator/api"
@@ -19,9 +18,22 @@ import (
 // startTime is how long after its start a node may have no leader without a cause for worry.
 const startTime = 5 * time.Second
 
+// A diagnosis is an [api.Trouble] whose advice is not complete yet.
+type diagnosis struct {
+	api.Trouble
+	offersRecover bool // the advice is to end with `earshot recover`, as the last resort
+}
+
+func (d diagnosis) complete() api.Trouble {
+	if d.offersRecover {
+		d.Next += orRecover
+	}
+	return d.Trouble
+}
+
 // explain says why a node has no leader, and what somebody can do. blocked is the result of blockedPeers.
-func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) api.Trouble {
-	var t api.Trouble
+func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) diagnosis {
+	var t diagnosis
 	unable, reason := cutOff(o)
 	switch {
 	case o.Refusal != nil && o.Final:
@@ -38,7 +50,7 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 }
 
 // withoutClaim adds why this node does not take over. peersRun: it hears some that TCP does not reach.
-func (r Reporter) withoutClaim(t api.Trouble, peersRun bool) api.Trouble {
+func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	st := r.Store.Newest()
 	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
 	switch {
@@ -46,21 +58,23 @@ func (r Reporter) withoutClaim(t api.Trouble, peersRun bool) api.Trouble {
 	case isolated:
 		t.Why = append(t.Why, "this node is isolated: it has heard clients that other nodes served, and takes over only when a TCP client repeats its SYN")
 		t.Next = "repair the network between the nodes, and look for port isolation on the switch"
+		t.offersRecover = false
 	case r.claimsIfIn(st):
 		t.Why = append(t.Why, "this node is out, so it does not take over")
 		if !peersRun && r.Node.LastNode() == "" {
-			t.Next = inLetsItServe + "; for the missing voters: " + strings.TrimSuffix(t.Next, orRecover)
+			t.Next = inLetsItServe + "; for the missing voters: " + t.Next
+			t.offersRecover = false
 		}
 	case st.Nodes[r.Name].Out:
 		t.Why = append(t.Why, "this node is out: with a quorum, too, it serves only after `earshot in`")
 	}
-	return t
+	return t.complete()
 }
 
 const orRecover = "; only if they are gone for good, make this node the only voter: systemctl stop earshot && earshot recover && systemctl start earshot"
 
-func trouble(kind, next, format string, args ...any) api.Trouble {
-	return api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}
+func trouble(kind, next, format string, args ...any) diagnosis {
+	return diagnosis{Trouble: api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}}
 }
 
 // cutOff names the members that answer this node and cannot reach it.
@@ -74,7 +88,7 @@ func cutOff(o raftstore.Outlook) (unable []string, reason error) {
 }
 
 // explainFirstStart is for a node that has never been in a cluster.
-func explainFirstStart(o raftstore.Outlook) api.Trouble {
+func explainFirstStart(o raftstore.Outlook) diagnosis {
 	for _, c := range o.Contacts {
 		switch {
 		case errors.Is(c.Err, transport.ErrWrongKey):
@@ -94,7 +108,7 @@ func explainFirstStart(o raftstore.Outlook) api.Trouble {
 }
 
 // explainMember is for a node of a cluster whose leader it does not hear.
-func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) api.Trouble {
+func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStatus, blocked []string, now time.Time) diagnosis {
 	voters := 0
 	var missing []string
 	for _, s := range servers {
@@ -110,7 +124,7 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 	}
 	led := slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return c.Leads != "" })
 	noMajority := voters-len(missing) < cluster.Majority(voters)
-	var t api.Trouble
+	var t diagnosis
 	switch {
 	case noMajority && slices.ContainsFunc(o.Contacts, func(c raftstore.Contact) bool { return errors.Is(c.Err, transport.ErrWrongKey) }):
 		t = trouble(api.NoQuorum, "give all nodes the same key: ssh NODE sudo earshot key show | sudo earshot key save --stdin, and restart the agent",
@@ -123,7 +137,8 @@ func explainMember(o raftstore.Outlook, servers []cluster.Server, nodes []api.No
 			"this node hears %s on the clients' network, but TCP does not reach %d of %d voters", warning.Some(blocked, 8), len(missing), voters)
 	case noMajority:
 		// A witness sends no beacons, and neither does a node that has just started and has only services with `fence`.
-		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run"+orRecover, "%d of %d voters are missing", len(missing), voters)
+		t = trouble(api.NoQuorum, "start them, or open TCP port "+portOf(o.Listen)+" if they run", "%d of %d voters are missing", len(missing), voters)
+		t.offersRecover = true
 	case now.Sub(o.Since) < startTime:
 		t = trouble(api.Starting, "", "this node has just started, or lost its leader, and looks for one")
 	case led:

@@ -35,7 +35,7 @@ func TestExplain(t *testing.T) {
 		"slow election": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "d:1", Err: refused}}}, api.Electing, "3 of 3 voters are there", ""},
 		"leads unheard": {raftstore.Outlook{Member: true, Contacts: []raftstore.Contact{{Address: "b:1", Leads: "b:1"}}}, api.Electing, "does not hear it", "journalctl"},
 	} {
-		got := explain(tt.outlook, servers, nodes, nil, now)
+		got := explain(tt.outlook, servers, nodes, nil, now).complete()
 		if got.Kind != tt.kind || !strings.Contains(strings.Join(got.Why, "; "), tt.says) || !strings.Contains(got.Next, tt.next) || tt.next == "" && got.Next != "" {
 			t.Errorf("%s: %+v", name, got)
 		}

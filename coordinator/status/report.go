@@ -112,11 +112,11 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 	s, _ = r.build(facts{state: r.Store.Newest(), nodes: own})
 	outlook := r.Store.Outlook(ctx)
 	blocked := blockedPeers(outlook, r.Store.Newest(), r.Node.Hears)
-	t := explain(outlook, r.Store.Servers(), s.Nodes, blocked, time.Now())
+	found := explain(outlook, r.Store.Servers(), s.Nodes, blocked, time.Now())
 	for i := range s.Nodes {
 		s.Nodes[i].Contact = contact(outlook, s.Nodes[i])
 	}
-	t = r.withoutClaim(t, len(blocked) > 0)
+	t := r.withoutClaim(found, len(blocked) > 0)
 	s.Cluster.Trouble = &t
 	if peer := r.Node.LastNode(); peer != "" {
 		return r.besideLastNode(s, peer)

@@ -283,18 +283,19 @@ func followsPrimary(v api.ServiceStatus) bool {
 // SizeWarningFor is SizeWarning for the services of a config.
 func SizeWarningFor(nodes int, services []cluster.Definition) string {
 	fenced := slices.ContainsFunc(services, func(d cluster.Definition) bool { return d.QuorumLoss == cluster.QuorumLossFence })
-	text := SizeWarning(nodes, fenced)
 	if slices.ContainsFunc(services, cluster.Definition.FollowsPrimary) {
-		return strings.Replace(text, onlyVote, onlyVoteOfDatabase, 1)
+		return sizeWarning(nodes, fenced, onlyVoteOfDatabase)
 	}
-	return text
+	return SizeWarning(nodes, fenced)
 }
 
 // SizeWarning says what is wrong with a number of nodes, all of them alive. fenced: one of two does not
 // answer for the other one.
-func SizeWarning(nodes int, fenced bool) string {
+func SizeWarning(nodes int, fenced bool) string { return sizeWarning(nodes, fenced, onlyVote) }
+
+func sizeWarning(nodes int, fenced bool, advice string) string {
 	if nodes == 2 && fenced {
-		return "of two nodes one has the only vote: " + onlyVote
+		return "of two nodes one has the only vote: " + advice
 	}
 	return ""
 }
