@@ -18,11 +18,11 @@ import (
 
 // protocol is how a server of one kind greets.
 type protocol struct {
-	port string // unless the check names one
-	say  []byte // before the server speaks, or nil
+	port    string // unless the check names one
+	request []byte // before the server speaks, or nil
 	// hear reads the greeting and returns it for expect. The error says why a healthy
 	// server would not greet so.
-	hear func(*bufio.Reader) ([]byte, error)
+	readGreeting func(*bufio.Reader) ([]byte, error)
 	// bye ends the session. Without it the server logs a lost connection.
 	bye string
 	// locksOut: the server may lock out a host that often connects without a login.
@@ -31,14 +31,14 @@ type protocol struct {
 
 func protocols() map[string]protocol {
 	return map[string]protocol{
-		"smtp":     {port: "25", hear: line("220"), bye: "QUIT\r\n"},
-		"ftp":      {port: "21", hear: line("220"), bye: "QUIT\r\n"},
-		"pop3":     {port: "110", hear: line("+OK"), bye: "QUIT\r\n"},
-		"imap":     {port: "143", hear: line("* OK", "* PREAUTH"), bye: "a LOGOUT\r\n"},
-		"ssh":      {port: "22", hear: line("SSH-"), locksOut: true},
-		"redis":    {port: "6379", say: []byte("PING\r\n"), hear: line("+PONG", "-NOAUTH")},
-		"mysql":    {port: "3306", hear: mysqlGreeting, locksOut: true},
-		"postgres": {port: "5432", say: postgresStartup(), hear: postgresAnswer},
+		"smtp":     {port: "25", readGreeting: line("220"), bye: "QUIT\r\n"},
+		"ftp":      {port: "21", readGreeting: line("220"), bye: "QUIT\r\n"},
+		"pop3":     {port: "110", readGreeting: line("+OK"), bye: "QUIT\r\n"},
+		"imap":     {port: "143", readGreeting: line("* OK", "* PREAUTH"), bye: "a LOGOUT\r\n"},
+		"ssh":      {port: "22", readGreeting: line("SSH-"), locksOut: true},
+		"redis":    {port: "6379", request: []byte("PING\r\n"), readGreeting: line("+PONG", "-NOAUTH")},
+		"mysql":    {port: "3306", readGreeting: mysqlGreeting, locksOut: true},
+		"postgres": {port: "5432", request: postgresStartup(), readGreeting: postgresAnswer},
 	}
 }
 
@@ -63,19 +63,19 @@ func bannerProbe(p protocol, connect connector, address string, expect expectati
 			return err
 		}
 		defer conn.Close()
-		if len(p.say) > 0 {
-			if _, err := conn.Write(p.say); err != nil {
-				return inTime(ctx, err)
+		if len(p.request) > 0 {
+			if _, err := conn.Write(p.request); err != nil {
+				return plainNetError(ctx, err)
 			}
 		}
 		limited := &io.LimitedReader{R: conn, N: maxGreeting}
 		r := bufio.NewReader(limited)
-		words, err := p.hear(r)
+		words, err := p.readGreeting(r)
 		if err != nil && limited.N == 0 {
 			return fmt.Errorf("the greeting %w %d KiB", errTooLong, maxGreeting>>10)
 		}
 		if err != nil {
-			return inTime(ctx, err)
+			return plainNetError(ctx, err)
 		}
 		if p.bye != "" {
 			sayBye(ctx, conn, r, words, p.bye)

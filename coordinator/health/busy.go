@@ -11,13 +11,13 @@ import (
 const (
 	// longestRequest is how long a server that is at work may show no progress.
 	longestRequest = 30 * time.Second
-	// lessonLasts is how long it counts that a late server has recovered.
-	lessonLasts = 10 * time.Minute
+	// recoveryMemory is how long it counts that a late server has recovered.
+	recoveryMemory = 10 * time.Minute
 )
 
 // late reports whether an attempt has run out of time.
 func late(answer error) bool {
-	return errors.Is(answer, errNoAnswer) || errors.As(answer, &standstill{})
+	return errors.Is(answer, errNoAnswer) || errors.As(answer, &stalledQueue{})
 }
 
 // busyError is a late attempt of a server that has work to show.
@@ -25,8 +25,8 @@ type busyError struct{ error }
 
 func (e busyError) Unwrap() error { return e.error }
 
-// patience decides which late attempts of one check are excused.
-type patience struct {
+// busyTolerance decides which late attempts of one check are excused.
+type busyTolerance struct {
 	passed    time.Time // the last attempt that was in time, or the start
 	lateSince bool      // since then it was excused, or has failed because it was late
 	// recovered is when the server was last in time again, after it had failed or been excused. One that
@@ -36,7 +36,7 @@ type patience struct {
 
 // judge returns whether an attempt is excused, and what it counts as. failing says that the check has failed
 // already: then only an answer in time helps. look tells what the server does.
-func (p *patience) judge(now time.Time, answer error, failing bool, look func() work) (excused bool, _ error) {
+func (p *busyTolerance) judge(now time.Time, answer error, failing bool, look func() work) (excused bool, _ error) {
 	if !late(answer) {
 		if answer == nil {
 			p.passed = now
@@ -48,17 +48,17 @@ func (p *patience) judge(now time.Time, answer error, failing bool, look func() 
 		return false, answer
 	}
 	w := look()
-	var queue standstill
+	var queue stalledQueue
 	if errors.As(answer, &queue) {
 		if w.neglected || w.held == 0 {
 			return false, answer
 		}
 		answer = busyError{answer}
 		works := w.owed > 0 || w.sending && !queue.partial
-		excused = now.Sub(p.passed) < longestRequest && (works || p.taught(now))
+		excused = now.Sub(p.passed) < longestRequest && (works || p.recentlyRecovered(now))
 	} else {
 		progress := now.Sub(p.passed) < longestRequest || w.answered
-		excused = w.crowded || p.taught(now) && w.owed+w.abandoned > 0 && progress
+		excused = w.crowded || p.recentlyRecovered(now) && w.owed+w.abandoned > 0 && progress
 	}
 	if !excused || failing {
 		return false, answer
@@ -68,8 +68,8 @@ func (p *patience) judge(now time.Time, answer error, failing bool, look func() 
 }
 
 // failed notes an attempt after which the check fails.
-func (p *patience) failed(answer error) { p.lateSince = p.lateSince || late(answer) }
+func (p *busyTolerance) failed(answer error) { p.lateSince = p.lateSince || late(answer) }
 
-func (p *patience) taught(now time.Time) bool {
-	return !p.recovered.IsZero() && now.Sub(p.recovered) < lessonLasts
+func (p *busyTolerance) recentlyRecovered(now time.Time) bool {
+	return !p.recovered.IsZero() && now.Sub(p.recovered) < recoveryMemory
 }

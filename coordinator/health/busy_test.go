@@ -39,10 +39,10 @@ func TestWhichLateAttemptsAreExcused(t *testing.T) {
 		{"a slow page without clients", work{}, "+t+t", "+F+F"},
 	} {
 		now, got := time.Unix(0, 0), ""
-		var p patience
+		var p busyTolerance
 		for _, letter := range tt.answers {
 			now = now.Add(10 * time.Second)
-			raw := map[rune]error{'-': errNoListener, 'q': standstill{}, 'p': standstill{partial: true}, 't': errNoAnswer}[letter]
+			raw := map[rune]error{'-': errNoListener, 'q': stalledQueue{}, 'p': stalledQueue{partial: true}, 't': errNoAnswer}[letter]
 			switch excused, answer := p.judge(now, raw, strings.HasSuffix(got, "F"), func() work { return tt.work }); {
 			case excused:
 				got += "e"
@@ -126,7 +126,7 @@ func TestAServerWhoseOnlyWorkerHasARequestIsBusy(t *testing.T) {
 	for _, asksRole := range []bool{false, true} { // an excuse is no proof of a primary
 		synctest.Test(t, func(t *testing.T) {
 			c, _ := newCheck(spec, nil)
-			c.probe = func(context.Context) error { return standstill{} }
+			c.probe = func(context.Context) error { return stalledQueue{} }
 			c.locate = func() Service { return Service{AsksRole: asksRole} }
 			m, _, stop := watched(map[string][]*check{"db": {c}})
 			defer stop()
@@ -151,7 +151,7 @@ func TestOnlySocketsOfTheVirtualIPCount(t *testing.T) {
 			all = append(all, Listener{Address: netip.AddrPortFrom(netip.MustParseAddr(at), 53)})
 		}
 		vip, _ := netip.ParseAddr(tt.vip)
-		some, err := takers(all, port{"udp", 53}, vip)
+		some, err := acceptingSockets(all, port{"udp", 53}, vip)
 		got := fmt.Sprint(err)
 		if len(some) == 1 {
 			got = some[0].Address.Addr().String()

@@ -13,7 +13,7 @@ import (
 
 func (b *builder) dns() probe {
 	s := b.spec
-	q := dnsQuestion{address: b.address(string(kindDNS), s.Target, "53"), name: s.Name, expect: b.expect()}
+	q := dnsQuery{address: b.address(string(kindDNS), s.Target, "53"), name: s.Name, expect: b.expect()}
 	if s.Name == "" {
 		b.refuse("name", "missing; name what to ask the server for, as in www.example.com")
 	} else if _, ok := dns.IsDomainName(s.Name); !ok {
@@ -37,7 +37,7 @@ func (b *builder) dns() probe {
 // highestCode is the highest response code that fits into the header.
 const highestCode = 15
 
-type dnsQuestion struct {
+type dnsQuery struct {
 	address string
 	name    string
 	kind    uint16
@@ -51,7 +51,7 @@ type dnsQuestion struct {
 const longestDatagram = 1232
 
 // probe asks the question. The answer must have a record of the type, and no error.
-func (q dnsQuestion) probe() probe {
+func (q dnsQuery) probe() probe {
 	return func(ctx context.Context) error {
 		answer, err := q.ask(ctx, q.network, q.network == "udp")
 		if err == nil && (answer.Rcode == dns.RcodeFormatError || answer.Rcode == dns.RcodeNotImplemented) {
@@ -61,14 +61,14 @@ func (q dnsQuestion) probe() probe {
 			answer, err = q.ask(ctx, "tcp", false)
 		}
 		if err != nil {
-			return inTime(ctx, err)
+			return plainNetError(ctx, err)
 		}
 		return q.judge(answer)
 	}
 }
 
 // ask asks once. Without the size that EDNS0 names, a server cuts an answer off after 512 bytes.
-func (q dnsQuestion) ask(ctx context.Context, network string, edns bool) (*dns.Msg, error) {
+func (q dnsQuery) ask(ctx context.Context, network string, edns bool) (*dns.Msg, error) {
 	client := &dns.Client{Net: network, Dialer: dialer()}
 	if deadline, ok := ctx.Deadline(); ok {
 		client.Timeout = time.Until(deadline) // else 2 s
@@ -83,7 +83,7 @@ func (q dnsQuestion) ask(ctx context.Context, network string, edns bool) (*dns.M
 	return answer, err
 }
 
-func (q dnsQuestion) judge(answer *dns.Msg) error {
+func (q dnsQuery) judge(answer *dns.Msg) error {
 	kind := dns.TypeToString[q.kind]
 	if good := q.codes.have(answer.Rcode) || q.codes == nil && answer.Rcode == dns.RcodeSuccess; !good {
 		return fmt.Errorf("the answer is error %d %s", answer.Rcode, dns.RcodeToString[answer.Rcode])

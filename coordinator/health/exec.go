@@ -40,26 +40,26 @@ type script struct {
 // probe runs the program. It kills all processes that the program leaves behind.
 func (p script) probe() probe {
 	return func(ctx context.Context) error {
-		family := newFamily()
+		family := newProcessFamily()
 		program := subprocess.Command{Args: p.args, Env: []string{family.mark}, MaxOutput: maxOutput}
 		result, err := p.runner.Run(ctx, program)
 		family.kill()
-		said := string(result.Output)
+		output := string(result.Output)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			err = fmt.Errorf("%s %w%s", p.args[0], errOvertime, firstLine(result.Output))
 		case err != nil:
-			said = err.Error()
+			output = err.Error()
 		case result.Signal != 0 || !p.statuses.have(result.Exit):
 			err = fmt.Errorf("%s: %s, not %s%s", p.args[0], result, p.statuses, firstLine(result.Output))
 			if result.Signal == 0 {
-				err = wrongAnswer{error: err, text: said}
+				err = wrongAnswer{error: err, text: output}
 			}
 		default:
 			err = p.expect.inAnswer(result.Output, "its output")
 		}
 		if err != nil {
-			return programFailure{err, p.args, said}
+			return programFailure{err, p.args, output}
 		}
 		return nil
 	}

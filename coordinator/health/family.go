@@ -10,16 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// family is a program with all processes that it started, daemons too. They inherit a
+// processFamily is a program with all processes that it started, daemons too. They inherit a
 // mark in their environment, by which they are found and killed after the check.
-type family struct {
+type processFamily struct {
 	mark string
 	// after is the ID of a process that is older than the program.
 	after int
 }
 
-func newFamily() family {
-	f := family{mark: "EARSHOT_CHECK=" + rand.Text()}
+func newProcessFamily() processFamily {
+	f := processFamily{mark: "EARSHOT_CHECK=" + rand.Text()}
 	// "0.20 0.18 0.12 1/80 11206": the last is the newest process.
 	if load, err := readStart("/proc/loadavg"); err == nil {
 		load = bytes.TrimSpace(load)
@@ -33,7 +33,7 @@ const mostRounds = 20
 
 // kill ends all processes with the mark. It may miss some if the kernel began to count
 // process IDs anew meanwhile.
-func (f family) kill() {
+func (f processFamily) kill() {
 	for range mostRounds {
 		entries, err := os.ReadDir("/proc")
 		if err != nil {
@@ -52,7 +52,7 @@ func (f family) kill() {
 	}
 }
 
-func (f family) has(pid int) bool {
+func (f processFamily) has(pid int) bool {
 	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 	return err == nil && bytes.Contains(environ, []byte(f.mark))
 }

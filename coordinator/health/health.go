@@ -38,16 +38,16 @@ const (
 
 // check is one question to a server, and how often it is asked.
 type check struct {
-	name     string        // such as "http http://127.0.0.1/alive.html"
-	interval time.Duration // from the start of one attempt to the start of the next
-	timeout  time.Duration // of one attempt
-	rules    rules
-	probe    probe
-	port     port             // of a socket check
-	behind   container.Finder // where that port leads
-	standby  standby          // what it remembers with one active node
-	blind    atomic.Bool      // the last look has neither seen nor heard the server there
-	locate   func() Service   // nil outside a Monitor
+	name       string        // such as "http http://127.0.0.1/alive.html"
+	interval   time.Duration // from the start of one attempt to the start of the next
+	timeout    time.Duration // of one attempt
+	thresholds thresholds
+	probe      probe
+	port       port             // of a socket check
+	behind     container.Finder // where that port leads
+	standby    standby          // what it remembers with one active node
+	blind      atomic.Bool      // the last look has neither seen nor heard the server there
+	locate     func() Service   // nil outside a Monitor
 }
 
 func (c *check) served() Service {
@@ -119,8 +119,8 @@ var (
 	errClosed   = errors.New("closed the connection before its answer was complete")
 )
 
-// inTime words the usual ends of a connection for people.
-func inTime(ctx context.Context, err error) error {
+// plainNetError words the usual ends of a connection for people.
+func plainNetError(ctx context.Context, err error) error {
 	var network net.Error
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.As(err, &network) && network.Timeout():

@@ -32,11 +32,11 @@ func (b *builder) http() probe {
 	if strings.ContainsAny(s.Host, " /\t\r\n") {
 		b.refuse("host", "%q is not a host", s.Host)
 	}
-	return httpQuestion{s, b.statuses("200-299", 599), b.expect(), b.check.served}.probe()
+	return httpCheck{s, b.statuses("200-299", 599), b.expect(), b.check.served}.probe()
 }
 
-// httpQuestion is a request to an HTTP server, and the answer of a healthy one.
-type httpQuestion struct {
+// httpCheck is a request to an HTTP server, and the answer of a healthy one.
+type httpCheck struct {
 	Spec
 	statuses statuses
 	expect   expectation
@@ -45,10 +45,10 @@ type httpQuestion struct {
 
 // probe opens a new connection each time: an old one does not show whether the server
 // accepts others.
-func (q httpQuestion) probe() probe {
+func (q httpCheck) probe() probe {
 	client := &http.Client{CheckRedirect: q.redirect, Transport: &http.Transport{
-		DialContext:       askFirst(dialer().DialContext),
-		DialTLSContext:    askFirst(q.dialTLS),
+		DialContext:       writeFirst(dialer().DialContext),
+		DialTLSContext:    writeFirst(q.dialTLS),
 		DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxHeader,
 	}}
 	return func(ctx context.Context) error {
@@ -67,7 +67,7 @@ func (q httpQuestion) probe() probe {
 	}
 }
 
-func (q httpQuestion) ask(ctx context.Context, client *http.Client, method string) error {
+func (q httpCheck) ask(ctx context.Context, client *http.Client, method string) error {
 	request, err := http.NewRequestWithContext(ctx, method, q.Target, http.NoBody)
 	if err != nil {
 		return err
@@ -76,14 +76,14 @@ func (q httpQuestion) ask(ctx context.Context, client *http.Client, method strin
 	request.Header.Set("User-Agent", "earshot-check")
 	answer, err := client.Do(request)
 	if err != nil {
-		return plainly(inTime(ctx, err))
+		return plainHTTPError(plainNetError(ctx, err))
 	}
 	defer answer.Body.Close()
 	return q.judge(ctx, answer)
 }
 
-// plainly leaves out the URL, which is in the name of the check, and names of the library.
-func plainly(err error) error {
+// plainHTTPError leaves out the URL, which is in the name of the check, and names of the library.
+func plainHTTPError(err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
@@ -100,7 +100,7 @@ func plainly(err error) error {
 
 // dialTLS makes a TLS connection. The certificate must be for Host, if that is set: but after a
 // redirect to another server, for that server's own name.
-func (q httpQuestion) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+func (q httpCheck) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
 	secure := tls.Dialer{NetDialer: dialer(), Config: &tls.Config{InsecureSkipVerify: q.Unproved}} // as configured
 	if u, err := url.Parse(q.Target); err == nil && address == net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")) {
 		secure.Config.ServerName = q.Host
@@ -111,7 +111,7 @@ func (q httpQuestion) dialTLS(ctx context.Context, network, address string) (net
 	return secure.DialContext(ctx, network, address)
 }
 
-func (q httpQuestion) redirect(_ *http.Request, via []*http.Request) error {
+func (q httpCheck) redirect(_ *http.Request, via []*http.Request) error {
 	switch {
 	case !q.Redirects:
 		return http.ErrUseLastResponse
@@ -122,19 +122,19 @@ func (q httpQuestion) redirect(_ *http.Request, via []*http.Request) error {
 }
 
 // judge reads the whole answer: a server may die while it sends one.
-func (q httpQuestion) judge(ctx context.Context, answer *http.Response) error {
+func (q httpCheck) judge(ctx context.Context, answer *http.Response) error {
 	if !q.statuses.have(answer.StatusCode) {
 		return q.wrongStatus(answer)
 	}
 	body, err := readBounded(answer.Body, maxAnswer, "the answer")
 	if err != nil {
-		return inTime(ctx, err)
+		return plainNetError(ctx, err)
 	}
 	return q.expect.inAnswer(body, "the answer")
 }
 
 // wrongStatus waits for the body only if that may tell a role.
-func (q httpQuestion) wrongStatus(answer *http.Response) error {
+func (q httpCheck) wrongStatus(answer *http.Response) error {
 	err := fmt.Errorf("status is %d, not %s", answer.StatusCode, q.statuses)
 	if !q.served().AsksRole {
 		return err
@@ -146,36 +146,36 @@ func (q httpQuestion) wrongStatus(answer *http.Response) error {
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// askFirst makes connections that are read only after the first write. A server that is
+// writeFirst makes connections that are read only after the first write. A server that is
 // no HTTP server may speak first, and the library would log what it says.
-func askFirst(dial dialFunc) dialFunc {
+func writeFirst(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
 		asked := make(chan struct{})
-		return &patientConn{conn, asked, sync.OnceFunc(func() { close(asked) })}, nil
+		return &writeFirstConn{conn, asked, sync.OnceFunc(func() { close(asked) })}, nil
 	}
 }
 
-type patientConn struct {
+type writeFirstConn struct {
 	net.Conn
 	asked <-chan struct{}
 	ask   func() // closes asked
 }
 
-func (c *patientConn) Write(p []byte) (int, error) {
+func (c *writeFirstConn) Write(p []byte) (int, error) {
 	defer c.ask()
 	return c.Conn.Write(p)
 }
 
-func (c *patientConn) Read(p []byte) (int, error) {
+func (c *writeFirstConn) Read(p []byte) (int, error) {
 	<-c.asked
 	return c.Conn.Read(p)
 }
 
-func (c *patientConn) Close() error {
+func (c *writeFirstConn) Close() error {
 	defer c.ask()
 	return c.Conn.Close()
 }

@@ -160,12 +160,12 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 	defer ticker.Stop()
 	asked := attempts{check: check}
 	began := time.Now()
-	lenient, excuses := patience{passed: began}, 0
+	tolerance, excuses := busyTolerance{passed: began}, 0
 	for early := false; ; {
 		started := time.Now()
 		raw := asked.once(ctx)
 		took := time.Since(started)
-		excused, answer := lenient.judge(time.Now(), raw, v.State == Failing, func() work { return check.work(ctx, s.checks) })
+		excused, answer := tolerance.judge(time.Now(), raw, v.State == Failing, func() work { return check.work(ctx, s.checks) })
 		if ctx.Err() != nil {
 			return // the end of the context may have caused the answer
 		}
@@ -181,7 +181,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 		unsure := errors.Is(raw, errUnsure)
 		m.measure(s, i, took, answer != nil && !unsure, passed)
 		m.noteSight(s, i, raw == nil && check.blind.Load())
-		if excuses >= check.rules.fall {
+		if excuses >= check.thresholds.fall {
 			m.noteBusy(s, check)
 		}
 		// Early attempts do not hasten a failure.
@@ -193,11 +193,11 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 			v.FromFile = s.specs[i].Kind == kindFile
 			v.Implied = v.FromFile && s.specs[i].Expect == ""
 		} else if counts || v.Replica {
-			*v = v.next(answer, time.Since(began), check.rules)
+			*v = v.next(answer, time.Since(began), check.thresholds)
 		}
 		m.enter(s, i, *v)
 		if v.State == Failing {
-			lenient.failed(answer)
+			tolerance.failed(answer)
 		}
 		var retry <-chan time.Time
 		// A first request may be lost, as when the virtual IP is not on the interface yet.

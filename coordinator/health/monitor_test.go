@@ -16,7 +16,7 @@ import (
 
 // fake is a check whose answers the test gives.
 func fake(ask probe) *check {
-	return &check{name: "fake", interval: time.Second, timeout: time.Second, rules: rules{fall: 2, rise: 2}, probe: ask}
+	return &check{name: "fake", interval: time.Second, timeout: time.Second, thresholds: thresholds{fall: 2, rise: 2}, probe: ask}
 }
 
 func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
@@ -188,7 +188,7 @@ func TestStoppingIsNoFailure(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		asked.rules.fall, asked.timeout = 1, time.Minute
+		asked.thresholds.fall, asked.timeout = 1, time.Minute
 		m, changes, stop := watched(map[string][]*check{"web": {asked}})
 		after(time.Second)
 		stop()
@@ -245,7 +245,7 @@ func TestAFailingServerThatHangsIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
 		c := fake(func(context.Context) error { asked.Add(1); return errNoAnswer })
-		c.interval, c.rules.fall = time.Minute, 1
+		c.interval, c.thresholds.fall = time.Minute, 1
 		m, _, stop := watched(map[string][]*check{"mail": {c}})
 		defer stop()
 		after(30 * time.Second)

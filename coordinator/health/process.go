@@ -83,7 +83,7 @@ func processProbe(name string) probe {
 				return nil
 			}
 			if ctx.Err() != nil {
-				return inTime(ctx, ctx.Err())
+				return plainNetError(ctx, ctx.Err())
 			}
 		}
 		return fmt.Errorf("%s %w", secret.Program(name), errNoProcess)

@@ -150,7 +150,7 @@ func TestOnlyTheLatestAttemptMakesAReplica(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			c := fake(func(context.Context) error { return answers[tt.answers[time.Since(began)/time.Second]] })
-			c.rules.grace = time.Hour
+			c.thresholds.grace = time.Hour
 			c.locate = func() Service { return Service{AsksRole: tt.asksRole} }
 			m, changes, stop := watched(map[string][]*check{"db": {c}})
 			defer stop()

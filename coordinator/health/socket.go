@@ -90,14 +90,14 @@ func (c *check) direct(own []Listener) ([]Listener, error) {
 	s := c.served()
 	address := s.addressAt(c.port)
 	if s.OneActive && address.IsValid() {
-		return c.standby.takers(own, c.port, address, ownAddresses()[address])
+		return c.standby.acceptingSockets(own, c.port, address, ownAddresses()[address])
 	}
-	return takers(own, c.port, address)
+	return acceptingSockets(own, c.port, address)
 }
 
-// takers selects the sockets that take packets to an address. Without an address, those are all but the ones
+// acceptingSockets selects the sockets that take packets to an address. Without an address, those are all but the ones
 // on loopback, which may be another program's: systemd-resolved has port 53 there.
-func takers(all []Listener, p port, address netip.Addr) ([]Listener, error) {
+func acceptingSockets(all []Listener, p port, address netip.Addr) ([]Listener, error) {
 	all = slices.DeleteFunc(all, func(l Listener) bool { return l.Address.Addr().IsLoopback() })
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w on %s", errNoListener, p)
@@ -115,15 +115,15 @@ func takers(all []Listener, p port, address netip.Addr) ([]Listener, error) {
 	return all, nil
 }
 
-// A standstill is a queue from which the server took nothing during an attempt. The server hangs, or all its
+// A stalledQueue is a queue from which the server took nothing during an attempt. The server hangs, or all its
 // workers are busy.
-type standstill struct {
+type stalledQueue struct {
 	port port
 	// partial: the server has other sockets on the port, which do move.
 	partial bool
 }
 
-func (s standstill) Error() string {
+func (s stalledQueue) Error() string {
 	return fmt.Sprintf("the server on %s hangs: clients wait in its queue", s.port)
 }
 
@@ -144,7 +144,7 @@ func socketProbe(p port, list func() ([]Listener, error)) probe {
 			}
 			select {
 			case <-ctx.Done():
-				return standstill{port: p, partial: len(stuck) < len(all)}
+				return stalledQueue{port: p, partial: len(stuck) < len(all)}
 			case <-time.After(queuePause):
 			}
 		}

@@ -81,7 +81,7 @@ func (s Spec) try(ctx context.Context, service Service) error {
 		return fmt.Errorf("%s: %s", problems[0].Key, problems[0].Text)
 	}
 	c.locate = func() Service { return service }
-	p := patience{passed: time.Now()}
+	p := busyTolerance{passed: time.Now()}
 	answer := (&attempts{check: c}).once(ctx)
 	if errors.Is(answer, errUnsure) { // one attempt cannot tell more
 		return nil
@@ -98,7 +98,7 @@ func newCheck(s Spec, runner *subprocess.Runner) (*check, []Problem) {
 	b := &builder{spec: s, runner: runner, check: c}
 	c.interval = b.duration("interval", s.Interval, defaultEvery, minInterval)
 	c.timeout = b.duration("timeout", s.Timeout, defaultEvery, time.Millisecond)
-	c.rules = rules{fall: b.count("fall", s.Fall), rise: b.count("rise", s.Rise), grace: s.Grace}
+	c.thresholds = thresholds{fall: b.count("fall", s.Fall), rise: b.count("rise", s.Rise), grace: s.Grace}
 	if s.Grace < 0 || s.Grace > maxInterval {
 		b.refuse("grace", "%v is out of range (0s to %v)", s.Grace, maxInterval)
 	}

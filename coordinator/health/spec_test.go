@@ -11,7 +11,7 @@ import (
 
 func TestDefaults(t *testing.T) {
 	c, problems := newCheck(Spec{Kind: kindTCP, Target: "localhost:80"}, runner)
-	if len(problems) > 0 || c.interval != time.Second || c.timeout != time.Second || c.rules != (rules{fall: 2, rise: 2}) || c.name != "tcp localhost:80" {
+	if len(problems) > 0 || c.interval != time.Second || c.timeout != time.Second || c.thresholds != (thresholds{fall: 2, rise: 2}) || c.name != "tcp localhost:80" {
 		t.Errorf("%+v, %+v", c, problems)
 	}
 }

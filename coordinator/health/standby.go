@@ -25,13 +25,13 @@ type standby struct {
 	unrelated []uint32
 }
 
-// takers selects the sockets that get the clients of an address, or that show a server which waits for it. has reports
+// acceptingSockets selects the sockets that get the clients of an address, or that show a server which waits for it. has reports
 // whether this node has the address.
-func (s *standby) takers(all []Listener, p port, address netip.Addr, has bool) ([]Listener, error) {
+func (s *standby) acceptingSockets(all []Listener, p port, address netip.Addr, has bool) ([]Listener, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.follow(address, has)
-	taking, err := takers(slices.Clone(all), p, address)
+	taking, err := acceptingSockets(slices.Clone(all), p, address)
 	if err == nil {
 		// Another unit may have the port at another address, as the backend of a proxy does.
 		s.unrelated = inodes(slices.DeleteFunc(all, func(l Listener) bool { return l.Cgroup == taking[0].Cgroup }))

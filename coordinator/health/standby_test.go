@@ -75,7 +75,7 @@ func TestASocketCheckOnAStandby(t *testing.T) {
 			var s standby
 			for i, l := range tt.looks {
 				after(l.after)
-				found, err := s.takers(socketsAt(l.sockets), port{"udp", 53}, netip.MustParseAddr(tt.vip), l.has)
+				found, err := s.acceptingSockets(socketsAt(l.sockets), port{"udp", 53}, netip.MustParseAddr(tt.vip), l.has)
 				got := map[string]bool{"passes": err == nil && len(found) > 0, "unsure": errors.Is(err, errUnsure), "fails": errors.Is(err, errNoListener)}
 				if !got[l.want] {
 					t.Errorf("%s: look %d: %v, %v, want: %s", name, i, found, err, l.want)

@@ -20,7 +20,7 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 func dialBy(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
 	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return nil, inTime(ctx, err)
+		return nil, plainNetError(ctx, err)
 	}
 	deadline, ok := ctx.Deadline()
 	if !ok {

@@ -8,8 +8,8 @@ import (
 	"earshot/internal/sandbox"
 )
 
-// rules say how many answers in a row change a verdict.
-type rules struct {
+// thresholds say how many answers in a row change a verdict.
+type thresholds struct {
 	fall, rise int // failures until Failing, successes until Passing; 1 or more
 	// grace is the time after the first attempt in which failures do not count. The
 	// first success ends it.
@@ -81,7 +81,7 @@ func replicaVerdict(answer error) Verdict {
 }
 
 // next returns the verdict after one more answer. age is the time since the first attempt.
-func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
+func (v Verdict) next(answer error, age time.Duration, r thresholds) Verdict {
 	if v.Replica {
 		v.Replica, v.FromFile, v.Implied = false, false, false
 		v.awaitsRise = true
@@ -120,7 +120,7 @@ func (v Verdict) next(answer error, age time.Duration, r rules) Verdict {
 
 // dead reports whether a failure shows that there is no server, or one that does nothing.
 func dead(answer error) bool {
-	if errors.As(answer, &standstill{}) {
+	if errors.As(answer, &stalledQueue{}) {
 		return !errors.As(answer, &busyError{})
 	}
 	return absent(answer) || errors.Is(answer, errNoProcess) || errors.Is(answer, errClosed) || errors.Is(answer, syscall.ECONNRESET)
@@ -129,8 +129,8 @@ func dead(answer error) bool {
 // programFailure is the failure of an exec check.
 type programFailure struct {
 	error
-	args []string
-	said string // all of its output, or why it did not start
+	args   []string
+	output string // all of its output, or why it did not start
 }
 
 func (f programFailure) Unwrap() error { return f.error }
@@ -140,7 +140,7 @@ func reasonOf(answer error) string {
 	hint := sandbox.Hint(answer)
 	var program programFailure
 	if errors.As(answer, &program) {
-		hint = sandbox.ProgramHint(program.args, program.said)
+		hint = sandbox.ProgramHint(program.args, program.output)
 	}
 	if hint == "" {
 		return shorten(answer.Error())

@@ -11,22 +11,22 @@ import (
 // "w" for Passing, "i" for Failing.
 type story struct {
 	name            string
-	rules           rules
+	rules           thresholds
 	answers, states string
 }
 
 func TestVerdict(t *testing.T) {
 	for _, tt := range []story{
-		{"the first success decides", rules{fall: 3, rise: 3}, "+", "w"},
-		{"failures in a row", rules{fall: 3, rise: 1}, "+---", "wwwi"},
-		{"a success between failures", rules{fall: 3, rise: 1}, "+--+--", "wwwwww"},
-		{"unknown falls as well", rules{fall: 2, rise: 1}, "--", "?i"},
-		{"one failure is enough", rules{fall: 1, rise: 1}, "-+-", "iwi"},
-		{"successes in a row", rules{fall: 1, rise: 3}, "-+++", "iiiw"},
-		{"a failure between successes", rules{fall: 1, rise: 3}, "-++-++", "iiiiii"},
-		{"risen, it falls only after all failures again", rules{fall: 2, rise: 2}, "--++-", "?iiww"},
-		{"grace: failures do not count", rules{fall: 2, rise: 1, grace: 3 * time.Second}, "-----", "????i"},
-		{"grace: a success ends it", rules{fall: 2, rise: 1, grace: time.Minute}, "-+--", "?wwi"},
+		{"the first success decides", thresholds{fall: 3, rise: 3}, "+", "w"},
+		{"failures in a row", thresholds{fall: 3, rise: 1}, "+---", "wwwi"},
+		{"a success between failures", thresholds{fall: 3, rise: 1}, "+--+--", "wwwwww"},
+		{"unknown falls as well", thresholds{fall: 2, rise: 1}, "--", "?i"},
+		{"one failure is enough", thresholds{fall: 1, rise: 1}, "-+-", "iwi"},
+		{"successes in a row", thresholds{fall: 1, rise: 3}, "-+++", "iiiw"},
+		{"a failure between successes", thresholds{fall: 1, rise: 3}, "-++-++", "iiiiii"},
+		{"risen, it falls only after all failures again", thresholds{fall: 2, rise: 2}, "--++-", "?iiww"},
+		{"grace: failures do not count", thresholds{fall: 2, rise: 1, grace: 3 * time.Second}, "-----", "????i"},
+		{"grace: a success ends it", thresholds{fall: 2, rise: 1, grace: time.Minute}, "-+--", "?wwi"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var v Verdict
@@ -51,7 +51,7 @@ func TestVerdict(t *testing.T) {
 
 // Later failures do not change the reason.
 func TestTheReasonStays(t *testing.T) {
-	r := rules{fall: 2, rise: 2}
+	r := thresholds{fall: 2, rise: 2}
 	v := Verdict{State: Passing}
 	for _, why := range []string{"refused", "hangs", "refused again"} {
 		v = v.next(errors.New(why), time.Hour, r)
@@ -62,7 +62,7 @@ func TestTheReasonStays(t *testing.T) {
 }
 
 func TestReasonsAreShortLines(t *testing.T) {
-	v := Verdict{}.next(errors.New("a\x00b\n"+strings.Repeat("ü", 500)), 0, rules{fall: 1, rise: 1})
+	v := Verdict{}.next(errors.New("a\x00b\n"+strings.Repeat("ü", 500)), 0, thresholds{fall: 1, rise: 1})
 	if len(v.Reason) > maxReason+4 || !strings.HasPrefix(v.Reason, "a b ü") || !strings.HasSuffix(v.Reason, "ü…") {
 		t.Errorf("%d bytes: %q", len(v.Reason), v.Reason)
 	}

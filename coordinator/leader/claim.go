@@ -15,7 +15,7 @@ var errClaims = errors.New("the node has taken over all buckets without a leader
 
 var errClaimOver = errors.New("the claim has ended")
 
-var errMayServe = errors.New("the silent node's restart lease may still run")
+var errRestartLeaseMayRun = errors.New("the silent node's restart lease may still run")
 
 // enterClaim has the log follow the node that answers for all without a leader. Its
 // buckets then return by ordinary moves (rule S12). It reports whether there is such a node: nothing
@@ -24,26 +24,26 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 	claimant := l.claimant()
 	l.leases.claimed.Store(claimant != "")
 	if claimant == "" {
-		l.taken.Store(nil)
+		l.claimedRoles.Store(nil)
 		return false
 	}
-	if l.mayComeIn(claimant) {
+	if l.awaitsPendingIn(claimant) {
 		return true
 	}
 	for l.claimant() == claimant { // a write may outlast the claim
 		if claimant != l.quorum.node {
-			l.spared.note(time.Now(), l.quorum.node)
+			l.lockouts.note(time.Now(), l.quorum.node)
 		}
 		c, needed := plan.EnterClaim(l.store.State(), claimant, l.term)
-		if taken := l.taken.Load(); !needed && taken != nil {
+		if taken := l.claimedRoles.Load(); !needed && taken != nil {
 			c, needed = plan.EnterRoles(l.store.State(), claimant, *taken)
 		}
 		if !needed {
 			return true
 		}
-		l.disturbed = time.Now()
+		l.lastDisruption = time.Now()
 		if c.NodeDead != nil && !l.store.State().OfTwo(claimant) { // rule L6
-			l.commitRivalsDeaths(ctx, time.Now())
+			l.commitDeathsForClaim(ctx, time.Now())
 			return true
 		}
 		if err := l.commitClaim(ctx, claimant, c); err != nil {
@@ -55,16 +55,16 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 	return true
 }
 
-// mayComeIn reports that one of two nodes claims although it is out, and has asked for no lease yet. It would get no
+// awaitsPendingIn reports that one of two nodes claims although it is out, and has asked for no lease yet. It would get no
 // bucket now, and first has its `earshot in` committed (rule S24).
-func (l *Leader) mayComeIn(claimant string) bool {
+func (l *Leader) awaitsPendingIn(claimant string) bool {
 	st := l.store.State()
-	return st.OfTwo(claimant) && st.Nodes[claimant].Out && l.taken.Load() == nil
+	return st.OfTwo(claimant) && st.Nodes[claimant].Out && l.claimedRoles.Load() == nil
 }
 
 // claimant names the node whose claim counts. If this node answers clients, the other one will yield.
 func (l *Leader) claimant() string {
-	if name := l.last.claimant(time.Now(), l.timing.Lease); name != "" {
+	if name := l.lastNode.claimant(time.Now(), l.timing.Lease); name != "" {
 		return name
 	}
 	if name := l.node.Claimant(); name == l.quorum.node || !l.node.Answers() {
@@ -80,7 +80,7 @@ func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Com
 		return l.commit(ctx, c)
 	}
 	st := l.store.State()
-	c.NodeDead.Moves, _ = l.spare(st.WithFailed(c.NodeDead.Node), c.NodeDead.Moves)
+	c.NodeDead.Moves, _ = l.exemptLockedOut(st.WithFailed(c.NodeDead.Node), c.NodeDead.Moves)
 	d, expired, err := l.leases.declareSilent(time.Now(), st.Nodes[c.NodeDead.Node])
 	if err != nil {
 		return err
@@ -99,15 +99,15 @@ func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expi
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entry(now, n)
-	if e.declaredDead && e.uncertainSince == 0 { // it is being forgotten or replaced
+	if e.declaredDead && e.uncertainEpoch == 0 { // it is being forgotten or replaced
 		return d, now, errDeclaredDead
 	}
-	withoutAgent := n.Restarting() && now.Sub(e.heard) > t.deadAfter(n)
+	withoutAgent := n.Restarting() && now.Sub(e.lastHeard) > t.deadAfter(n)
 	if withoutAgent && now.Before(e.until) {
-		return d, now, errMayServe
+		return d, now, errRestartLeaseMayRun
 	}
 	d, e.declaredDead = death{node: n.Name, again: e.declaredDead}, true
-	return d, protocol.Latest(now, e.asked.Add(t.deadAfter(n))), nil
+	return d, protocol.Latest(now, e.requested.Add(t.deadAfter(n))), nil
 }
 
 // holdsBack notes that the node leaves its grants unused because of a claim. That time does not count for rule P5: if
@@ -131,7 +131,7 @@ func (l *Leader) giveBack(ctx context.Context) bool {
 	other := st.Other(l.quorum.node).Name
 	if moves := plan.GiveBack(before, st, other); len(moves) > 0 {
 		l.log.Info("neither node has reached a client while they were apart: the peer gets its buckets back", "node", other)
-		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
+		l.tryCommit(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
 	}
 	return true
 }

@@ -15,10 +15,10 @@ import (
 
 // Client asks the leader, which may be this node.
 type Client struct {
-	self     *Leader
-	peers    protocol.Peers
-	followed atomic.Pointer[string] // the address of the last other leader
-	fetching sync.Mutex             // held while the leader's state is fetched
+	self       *Leader
+	peers      protocol.Peers
+	lastLeader atomic.Pointer[string] // the address of the last other leader
+	fetching   sync.Mutex             // held while the leader's state is fetched
 }
 
 // NewClient returns the client of a node whose part as the leader is self.
@@ -36,7 +36,7 @@ func (c *Client) Ask(ctx context.Context, path string, request, answer any, here
 	case lead.Addr == "":
 		return protocol.ErrNoLeader
 	}
-	c.followed.Store(&lead.Addr)
+	c.lastLeader.Store(&lead.Addr)
 	err := c.peers.Call(ctx, lead.Addr, path, request, answer)
 	if errors.Is(err, protocol.ErrOldVersion) {
 		return fmt.Errorf("the leader %s %w", c.nameOf(lead), protocol.ErrOldVersion)
@@ -87,7 +87,7 @@ func (c *Client) fetchState(ctx context.Context) {
 // of a lease, which may be the fault of a short stall. That leader may still lead, and refuses if
 // it does not.
 func (c *Client) renewFormer(ctx context.Context, r protocol.Renewal) (g protocol.Grant, err error) {
-	last := c.followed.Load()
+	last := c.lastLeader.Load()
 	if last == nil {
 		return g, protocol.ErrNoLeader
 	}
@@ -110,32 +110,32 @@ func proposePath(format int) string {
 // Execute has the leader commit a command that does no harm twice.
 func (c *Client) Execute(ctx context.Context, cmd cluster.Command) error {
 	cmd.Version = cmd.Format()
-	return c.insist(ctx, func() error { return c.execute(ctx, cmd) })
+	return c.retry(ctx, func() error { return c.execute(ctx, cmd) })
 }
 
 func (c *Client) execute(ctx context.Context, cmd cluster.Command) error {
-	return c.askBriefly(ctx, proposePath(cmd.Version), cmd, nil, func() error { return c.self.propose(ctx, cmd) })
+	return c.askWithTimeout(ctx, proposePath(cmd.Version), cmd, nil, func() error { return c.self.propose(ctx, cmd) })
 }
 
-// askBriefly is Ask, but gives another leader up that hangs: it must not take all the time that there is
+// askWithTimeout is Ask, but gives another leader up that hangs: it must not take all the time that there is
 // for a command.
-func (c *Client) askBriefly(ctx context.Context, path string, request, answer any, here func() error) error {
-	asking, cancel := context.WithTimeout(ctx, c.briefly())
+func (c *Client) askWithTimeout(ctx context.Context, path string, request, answer any, here func() error) error {
+	asking, cancel := context.WithTimeout(ctx, c.requestTimeout())
 	defer cancel()
 	return c.Ask(asking, path, request, answer, here)
 }
 
-func (c *Client) briefly() time.Duration { return max(4*c.self.timing.Lease, time.Second) }
+func (c *Client) requestTimeout() time.Duration { return max(4*c.self.timing.Lease, time.Second) }
 
-// askPatiently is askBriefly, but waits for a slow commit while that node still leads.
-func (c *Client) askPatiently(ctx context.Context, path string, request, answer any, here func() error) error {
+// askUntilLeaderChanges is askWithTimeout, but waits for a slow commit while that node still leads.
+func (c *Client) askUntilLeaderChanges(ctx context.Context, path string, request, answer any, here func() error) error {
 	asked := c.self.store.Leadership()
-	ctx, giveUp := context.WithTimeout(ctx, max(c.briefly(), commandWait+commandWait/8))
+	ctx, giveUp := context.WithTimeout(ctx, max(c.requestTimeout(), commandTimeout+commandTimeout/8))
 	defer giveUp()
 	asking, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		protocol.Pause(asking, c.briefly())
+		protocol.Pause(asking, c.requestTimeout())
 		protocol.Await(asking, c.self.timing.Renew, func() bool { return c.self.store.Leadership() != asked })
 		cancel(context.DeadlineExceeded)
 	}()
@@ -144,13 +144,13 @@ func (c *Client) askPatiently(ctx context.Context, path string, request, answer 
 
 // Forget has the leader take a failed node out of the cluster for good.
 func (c *Client) Forget(ctx context.Context, node string) error {
-	return c.insist(ctx, func() error {
+	return c.retry(ctx, func() error {
 		return c.Ask(ctx, protocol.PathForget, protocol.ForgetRequest{Node: node}, nil, func() error { return c.self.Forget(ctx, node) })
 	})
 }
 
-// insist asks again while no node leads, and if the outcome is not known, until ctx ends.
-func (c *Client) insist(ctx context.Context, ask func() error) error {
+// retry asks again while no node leads, and if the outcome is not known, until ctx ends.
+func (c *Client) retry(ctx context.Context, ask func() error) error {
 	for {
 		err := ask()
 		if err == nil || !MayRetry(err) || !protocol.Pause(ctx, c.self.timing.Renew) {

@@ -110,7 +110,7 @@ func TestARoundOfProbesConfirmsOnlyEarlierRequestsP2(t *testing.T) {
 		"in another term":  {-1, sceneTerm + 1, 0},
 	} {
 		h := heartbeats{term: c.term, followers: map[string]*follower{
-			"asks": {request: &protocol.Renewal{}, came: asked.Add(c.came)}, "does not ask": {},
+			"asks": {request: &protocol.Renewal{}, arrived: asked.Add(c.came)}, "does not ask": {},
 		}}
 		confirmed := h.takeRequests(sceneTerm, asked)
 		if len(confirmed) != c.want {
@@ -206,12 +206,12 @@ func TestTheLatestAnswerToAFormerLeaderCountsP6(t *testing.T) {
 			return nil
 		}
 		asked := time.Now()
-		last, err := s.quorum.lastAnswer(sceneTerm)
+		last, err := s.quorum.lastConfirmation(sceneTerm)
 		s.wantError("probes", err, nil)
 		s.want("age", asked.Sub(last), time.Second)
 	})
 	inScene(t, "but only in its term", func(s *scene) {
-		s.leases.formerLeaderAnswered(sceneTerm-1, "b", time.Now().Add(-time.Minute))
+		s.leases.setFormerConfirmed(sceneTerm-1, "b", time.Now().Add(-time.Minute))
 		s.wantDeathAfter(sceneWait)
 	})
 }

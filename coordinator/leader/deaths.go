@@ -21,7 +21,7 @@ var errDeclaredDead = errors.New("declared dead: its buckets are being given awa
 func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 	seen := l.store.State()
 	for _, d := range l.leases.declareDead(now, seen) {
-		l.disturbed = time.Now()
+		l.lastDisruption = time.Now()
 		st := l.store.State()
 		switch why := absence.Reason(st.Nodes[d.node]); {
 		case d.again:
@@ -30,7 +30,7 @@ func (l *Leader) commitDeaths(ctx context.Context, now time.Time) {
 		default:
 			l.log.Warn(LogDead, "node", d.node, "term", l.term)
 		}
-		moves, _ := l.spare(st.WithFailed(d.node), plan.AfterDeathInClaim(st, d.node, l.claimant()))
+		moves, _ := l.exemptLockedOut(st.WithFailed(d.node), plan.AfterDeathInClaim(st, d.node, l.claimant()))
 		command := cluster.Command{NodeDead: &cluster.NodeDead{Node: d.node, Term: l.term, Epoch: st.Epoch, Moves: moves}}
 		// An `earshot forget` has timed out. Its node stays locked out until the command is carried out or void.
 		if seen.Nodes[d.node].Failed {
@@ -62,17 +62,17 @@ func (t *leaseTable) declareDead(now time.Time, st *cluster.State) []death {
 	if t.term == 0 || !t.ready {
 		return nil
 	}
-	t.inherit(st) // before a death moves buckets
+	t.noteInheritedMove(st) // before a death moves buckets
 	var dead []death
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		e := t.entry(now, n)
 		e.clearOutdated(st.Epoch)
 		switch {
-		case e.declaredDead && e.uncertainSince == st.Epoch:
+		case e.declaredDead && e.uncertainEpoch == st.Epoch:
 			dead = append(dead, death{name, true})
 		case n.Failed:
-		case !e.declaredDead && now.After(e.until) && now.After(t.heardBy(n)):
+		case !e.declaredDead && now.After(e.until) && now.After(t.earliestDeath(n)):
 			e.declaredDead = true
 			dead = append(dead, death{name, false})
 		}
@@ -91,14 +91,14 @@ func (t *leaseTable) endDeath(term uint64, d death, epoch uint64, err error) {
 	switch {
 	case t.term != term || e == nil:
 	case errors.Is(err, cluster.ErrOutcomeUnknown):
-		e.uncertainSince = epoch
+		e.uncertainEpoch = epoch
 	case err == nil || !d.again:
-		e.declaredDead, e.replaced, e.uncertainSince = false, false, 0
+		e.declaredDead, e.replaced, e.uncertainEpoch = false, false, 0
 	}
 }
 
 // nextDeath is when the next lease runs out. Those that ran out before now have been dealt with.
-func (t *leaseTable) nextDeath(now time.Time, st *cluster.State) (at time.Time, any bool) {
+func (t *leaseTable) nextDeath(now time.Time, st *cluster.State) (at time.Time, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term == 0 || !t.ready {
@@ -109,17 +109,17 @@ func (t *leaseTable) nextDeath(now time.Time, st *cluster.State) (at time.Time, 
 		if e == nil || e.declaredDead || n.Failed {
 			continue
 		}
-		if until := protocol.Latest(e.until, t.heardBy(n)); !until.Before(now) && (!any || until.Before(at)) {
-			at, any = until, true
+		if until := protocol.Latest(e.until, t.earliestDeath(n)); !until.Before(now) && (!found || until.Before(at)) {
+			at, found = until, true
 		}
 	}
-	return at, any
+	return at, found
 }
 
 // clearOutdated ends an uncertain death if the state has a later epoch.
 func (e *nodeLease) clearOutdated(epoch uint64) {
-	if e.declaredDead && e.uncertainSince != 0 && e.uncertainSince < epoch {
-		e.declaredDead, e.uncertainSince = false, 0
+	if e.declaredDead && e.uncertainEpoch != 0 && e.uncertainEpoch < epoch {
+		e.declaredDead, e.uncertainEpoch = false, 0
 	}
 }
 
@@ -144,7 +144,7 @@ func (t *leaseTable) beginReplacement(now time.Time, term uint64, n cluster.Node
 		return nil
 	case e.declaredDead:
 		return errDeclaredDead
-	case now.Before(e.until), !n.Failed && now.Before(t.heardBy(n)):
+	case now.Before(e.until), !n.Failed && now.Before(t.earliestDeath(n)):
 		return protocol.ErrMayLive // a failed node that has a lease is about to return
 	}
 	e.declaredDead, e.replaced = true, true

@@ -108,7 +108,7 @@ func TestAClaimWaitsForARestartLeaseWithoutAnAgentS15(t *testing.T) {
 		want    error
 	}{
 		"the agent runs":      {sceneWait, nil},
-		"the agent is gone":   {sceneWait + 1, errMayServe},
+		"the agent is gone":   {sceneWait + 1, errRestartLeaseMayRun},
 		"the lease has ended": {11 * sceneWait, nil},
 	} {
 		inScene(t, name, func(s *scene) {

@@ -15,7 +15,7 @@ import (
 // lease, as long as ctx lets it.
 func (l *Leader) Forget(ctx context.Context, node string) error {
 	for {
-		err := l.inTime(ctx, func(ctx context.Context) error { return l.forgetOnce(ctx, node) })
+		err := l.withCommandTimeout(ctx, func(ctx context.Context) error { return l.forgetOnce(ctx, node) })
 		later := errors.Is(err, protocol.ErrMayLive) || errors.Is(err, protocol.ErrNotReady) || errors.Is(err, cluster.ErrMapChanged)
 		if !later || !protocol.Pause(ctx, l.timing.Renew) {
 			return err
@@ -56,12 +56,14 @@ func (l *Leader) forgetOnce(ctx context.Context, node string) error {
 	return nil
 }
 
-// stopped is the error for a node whose agent has stopped a moment ago: it may come back.
-type stopped struct{}
+// stoppedError is the error for a node whose agent has stopped a moment ago: it may come back.
+type stoppedError struct{}
 
-func (stopped) Error() string { return "its agent has stopped, and the cluster still waits for it" }
+func (stoppedError) Error() string {
+	return "its agent has stopped, and the cluster still waits for it"
+}
 
-func (stopped) Is(target error) bool { return target == cluster.ErrRestarting }
+func (stoppedError) Is(target error) bool { return target == cluster.ErrRestarting }
 
 // declareDeadAgain declares a failed node dead that is to be forgotten. While the outcome of the
 // command is not known, it can be repeated, and says so: all these commands name the same epoch, so
@@ -76,14 +78,14 @@ func (t *leaseTable) declareDeadAgain(now time.Time, term uint64, st *cluster.St
 	e.clearOutdated(st.Epoch)
 	switch {
 	case !n.Failed && n.Restarting():
-		return false, stopped{}
+		return false, stoppedError{}
 	case !n.Failed:
 		return false, cluster.ErrAlive
-	case e.declaredDead && e.uncertainSince == st.Epoch:
+	case e.declaredDead && e.uncertainEpoch == st.Epoch:
 		return true, nil
 	case e.declaredDead:
 		return false, errDeclaredDead
-	case now.Before(e.until), now.Before(t.heardBy(n)):
+	case now.Before(e.until), now.Before(t.earliestDeath(n)):
 		return false, protocol.ErrMayLive
 	}
 	e.declaredDead = true

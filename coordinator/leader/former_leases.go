@@ -16,17 +16,17 @@ func (t *leaseTable) begin(term uint64, now, starting time.Time) {
 	t.term, t.ready, t.seenAll = term, false, false
 	t.nodes = map[string]*nodeLease{}
 	t.elected, t.noDeathBefore, t.starting = now, now.Add(t.timing.FormerLeaderWait), starting
-	t.former, t.formerAnswered = "", t.elected
+	t.former, t.formerConfirmed = "", t.elected
 }
 
-// formerLeaderAnswered says when a majority last answered an earlier leader: no node got a lease
+// setFormerConfirmed says when a majority last answered an earlier leader: no node got a lease
 // that was asked for after that. This shortens the wait for the former leader alone, which is
 // probably dead. The others live, and all of them ask the new leader at the same time.
-func (t *leaseTable) formerLeaderAnswered(term uint64, former string, answered time.Time) {
+func (t *leaseTable) setFormerConfirmed(term uint64, former string, answered time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term == term && answered.Before(t.elected) {
-		t.former, t.formerAnswered = former, answered
+		t.former, t.formerConfirmed = former, answered
 	}
 }
 
@@ -51,12 +51,12 @@ func (t *leaseTable) delayDeaths(until time.Time) {
 	t.noDeathBefore = protocol.Latest(t.noDeathBefore, until)
 }
 
-// heardBy is when a living node must have been heard in this term: its leases of earlier terms have
+// earliestDeath is when a living node must have been heard in this term: its leases of earlier terms have
 // expired by then.
-func (t *leaseTable) heardBy(n cluster.Node) time.Time {
+func (t *leaseTable) earliestDeath(n cluster.Node) time.Time {
 	asked := t.elected
 	if n.Name == t.former {
-		asked = t.formerAnswered
+		asked = t.formerConfirmed
 	}
 	by := protocol.Latest(t.noDeathBefore, asked.Add(t.deadAfter(n)))
 	e := t.nodes[n.Name]

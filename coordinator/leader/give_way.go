@@ -39,7 +39,7 @@ func (l *Leader) watchCommit(ctx context.Context) {
 		if since.IsZero() {
 			return
 		}
-		l.noteStop(now, now.Sub(paused))
+		l.notePause(now, now.Sub(paused))
 		if st.Index != index {
 			index, progressed = st.Index, now
 		}

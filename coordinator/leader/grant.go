@@ -10,13 +10,13 @@ import (
 
 // Grant answers a node's request for a lease.
 func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
-	came := time.Now()
+	arrived := time.Now()
 	lead := l.store.Leadership()
 	if !lead.Self && !l.leases.readyIn(lead.Term) { // see endBefore
 		return protocol.Grant{}, protocol.ErrNotLeader
 	}
 	if r.RestartLease > 0 {
-		err := l.leases.checkSender(came, l.store.State(), r)
+		err := l.leases.checkSender(arrived, l.store.State(), r)
 		if err != nil {
 			return protocol.Grant{}, err
 		}
@@ -30,7 +30,7 @@ func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant,
 	if err := l.quorum.confirm(ctx, lead.Term); err != nil {
 		return protocol.Grant{}, err
 	}
-	return l.grant(came, lead.Term, r)
+	return l.grant(arrived, lead.Term, r)
 }
 
 // awaitReady waits until this node may grant leases (rule P3), for a third of a lease at most. At
@@ -42,4 +42,4 @@ func (l *Leader) awaitReady(ctx context.Context, term uint64) {
 }
 
 // HoldGrants refuses all leases, or ends that.
-func (l *Leader) HoldGrants(hold bool) { l.held.Store(hold) }
+func (l *Leader) HoldGrants(hold bool) { l.grantsHeld.Store(hold) }

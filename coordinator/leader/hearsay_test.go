@@ -34,7 +34,7 @@ func TestTheLastAnswerOfAMajorityCountsP6(t *testing.T) {
 				q.votersSince()
 				time.Sleep(10 * sec)
 				now := time.Now()
-				got, err := q.lastAnswer(coordtest.Term)
+				got, err := q.lastConfirmation(coordtest.Term)
 				if (err != nil) != tc.fails || err == nil && now.Sub(got) != tc.want {
 					t.Errorf("%v ago, %v", now.Sub(got), err)
 				}
@@ -58,7 +58,7 @@ func TestNoAnswerFromBeforeTheVotersChangedCountsP6(t *testing.T) {
 		want := func(why string, want time.Duration) {
 			t.Helper()
 			now := time.Now()
-			if got, err := q.lastAnswer(coordtest.Term); err != nil || now.Sub(got) != want {
+			if got, err := q.lastConfirmation(coordtest.Term); err != nil || now.Sub(got) != want {
 				t.Errorf("%s: %v ago, %v; want %v", why, now.Sub(got), err, want)
 			}
 			synctest.Wait()

@@ -21,17 +21,17 @@ type heartbeats struct {
 
 // follower is a server that answers heartbeats. The leader itself is one, too: it also needs a lease.
 type follower struct {
-	asked   time.Time         // the start of the last heartbeat that it answered
-	request *protocol.Renewal // waits for a majority that confirms this leader
-	came    time.Time         // when the request came
-	grant   protocol.HeartbeatGrant
+	heartbeatSent time.Time         // the start of the last heartbeat that it answered
+	request       *protocol.Renewal // waits for a majority that confirms this leader
+	arrived       time.Time         // when the request came
+	grant         protocol.HeartbeatGrant
 }
 
 // Confirmed says that a server has confirmed this node as the leader of the term. It was asked at
 // the given time, and may have sent a request for a lease.
 func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message []byte) {
 	var r protocol.Renewal
-	came := time.Now()
+	arrived := time.Now()
 	if json.Unmarshal(message, &r) != nil || r.ServerID != server {
 		r = protocol.Renewal{}
 	}
@@ -39,12 +39,12 @@ func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message 
 		r = protocol.Renewal{} // it asks again with the next heartbeat
 	}
 	h := &l.quorum.heartbeats
-	confirmed := h.answered(term, server, asked, came, r, l.store.Servers(), l.store.ServerID())
+	confirmed := h.recordReply(term, server, asked, arrived, r, l.store.Servers(), l.store.ServerID())
 	// This node is one of the voters, and must not confirm before it knows what for (rule P2).
 	if _, err := l.voter.Answer(protocol.Probe{Term: term, Leader: l.quorum.node}); err != nil {
 		return
 	}
-	l.keepGrants(term, confirmed)
+	l.queueGrants(term, confirmed)
 	if r.Node != "" && !slices.ContainsFunc(confirmed, func(f follower) bool { return f.request.ServerID == server }) {
 		protocol.Signal(l.unconfirmed)
 	}
@@ -69,7 +69,7 @@ func (l *Leader) confirmRequests(ctx context.Context) error {
 		}
 		term, asked := l.store.Leadership().Term, time.Now()
 		if l.leases.readyIn(term) && l.ConfirmedBy(term, l.store.Servers()) == nil {
-			l.keepGrants(term, l.quorum.heartbeats.takeRequests(term, asked))
+			l.queueGrants(term, l.quorum.heartbeats.takeRequests(term, asked))
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (h *heartbeats) takeRequests(term uint64, asked time.Time) (confirmed []fol
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, f := range h.followers {
-		if h.term == term && f.request != nil && f.came.Before(asked) {
+		if h.term == term && f.request != nil && f.arrived.Before(asked) {
 			confirmed = append(confirmed, *f)
 			f.request = nil
 		}
@@ -87,15 +87,15 @@ func (h *heartbeats) takeRequests(term uint64, asked time.Time) (confirmed []fol
 	return confirmed
 }
 
-// keepGrants has the next heartbeats answer requests that are confirmed.
-func (l *Leader) keepGrants(term uint64, confirmed []follower) {
+// queueGrants has the next heartbeats answer requests that are confirmed.
+func (l *Leader) queueGrants(term uint64, confirmed []follower) {
 	h := &l.quorum.heartbeats
 	for _, f := range confirmed {
-		g, err := l.grant(f.came, term, *f.request)
+		g, err := l.grant(f.arrived, term, *f.request)
 		if err != nil {
 			continue // the node asks in another way, and learns why
 		}
-		h.keep(term, f.request.ServerID, protocol.HeartbeatGrant{Process: f.request.Process, Number: f.request.Number, Grant: g})
+		h.storeGrant(term, f.request.ServerID, protocol.HeartbeatGrant{Process: f.request.Process, Number: f.request.Number, Grant: g})
 	}
 }
 
@@ -106,7 +106,7 @@ func (l *Leader) Ask(term uint64, r protocol.Renewal) {
 	defer h.mu.Unlock()
 	if h.term == term {
 		f := h.follower(r.ServerID)
-		f.request, f.came = &r, time.Now()
+		f.request, f.arrived = &r, time.Now()
 	}
 }
 
@@ -121,9 +121,9 @@ func (l *Leader) GrantFor(server string, term uint64) (g protocol.HeartbeatGrant
 	return g
 }
 
-// answered takes in an answer. It returns the followers whose requests a majority has confirmed by
+// recordReply takes in an answer. It returns the followers whose requests a majority has confirmed by
 // now, if this node does, whose id is own.
-func (h *heartbeats) answered(term uint64, server string, asked, came time.Time, r protocol.Renewal, servers []cluster.Server, own string) []follower {
+func (h *heartbeats) recordReply(term uint64, server string, asked, arrived time.Time, r protocol.Renewal, servers []cluster.Server, own string) []follower {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if term > h.term {
@@ -133,13 +133,13 @@ func (h *heartbeats) answered(term uint64, server string, asked, came time.Time,
 		return nil
 	}
 	f := h.follower(server)
-	f.asked = protocol.Latest(f.asked, asked)
+	f.heartbeatSent = protocol.Latest(f.heartbeatSent, asked)
 	if r.Node != "" {
-		f.request, f.came = &r, came
+		f.request, f.arrived = &r, arrived
 	}
 	var confirmed []follower
 	for _, f := range h.followers {
-		if f.request != nil && h.majority(servers, own, *f.request, f.came, term) {
+		if f.request != nil && h.majority(servers, own, *f.request, f.arrived, term) {
 			confirmed = append(confirmed, *f)
 			f.request = nil
 		}
@@ -157,16 +157,16 @@ func (h *heartbeats) follower(id string) *follower {
 	return f
 }
 
-// answeredSince reports whether a server has answered a heartbeat that began after that time.
-func (h *heartbeats) answeredSince(id string, since time.Time) bool {
+// repliedSince reports whether a server has answered a heartbeat that began after that time.
+func (h *heartbeats) repliedSince(id string, since time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f := h.followers[id]
-	return f != nil && f.asked.After(since)
+	return f != nil && f.heartbeatSent.After(since)
 }
 
-// keep keeps a grant for the next heartbeat.
-func (h *heartbeats) keep(term uint64, server string, g protocol.HeartbeatGrant) {
+// storeGrant keeps a grant for the next heartbeat.
+func (h *heartbeats) storeGrant(term uint64, server string, g protocol.HeartbeatGrant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if f := h.followers[server]; f != nil && h.term == term {
@@ -177,7 +177,7 @@ func (h *heartbeats) keep(term uint64, server string, g protocol.HeartbeatGrant)
 // majority reports whether a majority of voters has confirmed this leader after the lease had begun
 // for which a node asks (rule P2): by the request itself, or by a heartbeat that began after the
 // request had come. The caller has the lock.
-func (h *heartbeats) majority(servers []cluster.Server, own string, r protocol.Renewal, came time.Time, term uint64) bool {
+func (h *heartbeats) majority(servers []cluster.Server, own string, r protocol.Renewal, arrived time.Time, term uint64) bool {
 	voters, confirmed := 0, 0
 	for _, s := range servers {
 		if !s.Voter {
@@ -185,7 +185,7 @@ func (h *heartbeats) majority(servers []cluster.Server, own string, r protocol.R
 		}
 		voters++
 		f := h.followers[s.ID]
-		if s.ID == own || s.ID == r.ServerID && r.Confirms == term || f != nil && h.term == term && !f.asked.Before(came) {
+		if s.ID == own || s.ID == r.ServerID && r.Confirms == term || f != nil && h.term == term && !f.heartbeatSent.Before(arrived) {
 			confirmed++
 		}
 	}

@@ -22,16 +22,16 @@ type lag struct {
 	slowMaps bool
 }
 
-// surroundings are what a lag is judged by.
-type surroundings struct {
+// lagContext are what a lag is judged by.
+type lagContext struct {
 	lease       time.Duration
 	commits     commitTimes
-	outrun      func() bool // another node that serves has the map that is due
+	peerHasMap  func() bool // another node that serves has the map that is due
 	clientsWait func() bool // for this node's next map
 }
 
-// hear takes in a renewal, which is the node's newest unless it was overtaken. st is the newest state here.
-func (g *lag) hear(now time.Time, r protocol.Renewal, newest bool, st *cluster.State) {
+// observe takes in a renewal, which is the node's newest unless it was overtaken. st is the newest state here.
+func (g *lag) observe(now time.Time, r protocol.Renewal, newest bool, st *cluster.State) {
 	if r.Applied > g.applied {
 		// It could not begin with the map that is due while it wrote this one.
 		g.since = g.since.Add(protocol.WriteTime(g.writing))
@@ -56,11 +56,11 @@ func (g *lag) hear(now time.Time, r protocol.Renewal, newest bool, st *cluster.S
 
 // refuses reports whether the node is to get no lease. That costs its clients their connections, so the
 // time counts only while it would help.
-func (g *lag) refuses(now time.Time, s surroundings) bool {
+func (g *lag) refuses(now time.Time, s lagContext) bool {
 	behind, byDisk := g.applied < g.due, g.disk > 0 || s.commits.slow(now, s.lease)
 	// Clients that wait do so until the node has another map, even if the state no longer shows why.
 	g.awaited = behind && byDisk && (g.awaited || s.clientsWait())
-	if !behind || byDisk && !g.awaited || g.writing > 0 && !s.outrun() {
+	if !behind || byDisk && !g.awaited || g.writing > 0 && !s.peerHasMap() {
 		g.since = now
 		return false
 	}

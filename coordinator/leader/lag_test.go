@@ -33,11 +33,11 @@ func TestLagP5(t *testing.T) {
 		c.says.Applied = 1
 		refused := never
 		for at := time.Duration(0); at < 5*time.Second && refused == never; at += 10 * ms {
-			s := surroundings{lease: lease, outrun: func() bool { return at >= c.outrun }, clientsWait: func() bool { return at >= c.awaited }}
+			s := lagContext{lease: lease, peerHasMap: func() bool { return at >= c.outrun }, clientsWait: func() bool { return at >= c.awaited }}
 			if at >= c.commit+c.commitTakes {
 				s.commits = commitTimes{began: began.Add(c.commit), ended: began.Add(c.commit + c.commitTakes)}
 			}
-			if g.hear(began.Add(at), c.says, true, &cluster.State{Index: 2}); g.refuses(began.Add(at), s) {
+			if g.observe(began.Add(at), c.says, true, &cluster.State{Index: 2}); g.refuses(began.Add(at), s) {
 				refused = at - 10*ms
 			}
 		}
@@ -62,8 +62,8 @@ func TestOnlyARefusedNodeStaysSlowP5(t *testing.T) {
 		{"slow once more", 2, 3, true, false},
 	} {
 		now = now.Add(time.Second)
-		g.hear(now, protocol.Renewal{Progress: protocol.Progress{Applied: step.applied}, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})
-		if g.refuses(now, surroundings{lease: 300 * time.Millisecond}); g.staysSlow() != step.staysSlow {
+		g.observe(now, protocol.Renewal{Progress: protocol.Progress{Applied: step.applied}, SlowMaps: step.slow}, true, &cluster.State{Index: step.due})
+		if g.refuses(now, lagContext{lease: 300 * time.Millisecond}); g.staysSlow() != step.staysSlow {
 			t.Errorf("%s: stays slow: %v", step.what, g.staysSlow())
 		}
 	}

@@ -15,16 +15,16 @@ import (
 
 var errLastNodeServes = errors.New("another node has taken over all buckets without a leader: its claim is being committed")
 
-// lastNode has what renewals tell of such a claim. Its methods read no clock.
-type lastNode struct {
+// lastNodeClaim has what renewals tell of such a claim. Its methods read no clock.
+type lastNodeClaim struct {
 	mu      sync.Mutex
 	name    string
 	claimed time.Time
 	served  time.Time // a node has last told of an ordinary lease
 }
 
-// hear takes in a renewal. Of two claimants, the first one counts.
-func (c *lastNode) hear(now time.Time, lease time.Duration, st *cluster.State, r protocol.Renewal) {
+// observe takes in a renewal. Of two claimants, the first one counts.
+func (c *lastNodeClaim) observe(now time.Time, lease time.Duration, st *cluster.State, r protocol.Renewal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	vacant := now.Sub(c.claimed) >= lease
@@ -41,7 +41,7 @@ func (c *lastNode) hear(now time.Time, lease time.Duration, st *cluster.State, r
 }
 
 // claimant names the node whose claim is to be committed. Beside a node that serves, a grant makes it yield instead.
-func (c *lastNode) claimant(now time.Time, lease time.Duration) string {
+func (c *lastNodeClaim) claimant(now time.Time, lease time.Duration) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.claimed) >= lease || now.Sub(c.served) < lease {
@@ -56,13 +56,13 @@ func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
 	if st.Nodes[r.Node].ServerID != r.ServerID {
 		return nil // the table refuses it
 	}
-	l.last.hear(now, l.timing.Lease, st, r)
-	claimant := l.last.claimant(now, l.timing.Lease)
+	l.lastNode.observe(now, l.timing.Lease, st, r)
+	claimant := l.lastNode.claimant(now, l.timing.Lease)
 	switch {
 	case claimant == "", st.Nodes[r.Node].Witness:
 		return nil
 	case r.Node != claimant:
-		l.spared.note(now, r.Node)
+		l.lockouts.note(now, r.Node)
 		l.leases.endRestart(now, l.store, r)
 		return errLastNodeServes
 	case !st.ClaimEntered(claimant):
@@ -72,8 +72,8 @@ func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
 	return nil
 }
 
-// commitRivalsDeaths does not wait for nodes that may still be booting: the claimant has their clients.
-func (l *Leader) commitRivalsDeaths(ctx context.Context, now time.Time) {
+// commitDeathsForClaim does not wait for nodes that may still be booting: the claimant has their clients.
+func (l *Leader) commitDeathsForClaim(ctx context.Context, now time.Time) {
 	if l.leases.expectsOthers(now) {
 		l.leases.endStart(now)
 	}
@@ -97,8 +97,8 @@ func (t *leaseTable) endRestart(now time.Time, log stateLog, r protocol.Renewal)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := log.State().Nodes[r.Node]
-	said := nodeLease{process: r.Process, restarting: r.Restarting, knownRestarts: r.KnownRestarts}
-	if t.term == 0 || !said.restartOver(n) {
+	reported := nodeLease{process: r.Process, restarting: r.Restarting, knownRestarts: r.KnownRestarts}
+	if t.term == 0 || !reported.restartOver(n) {
 		return
 	}
 	e := t.entry(now, n)

@@ -31,11 +31,11 @@ func TestWhichLastNodesClaimCountsL6(t *testing.T) {
 		"a witness has a lease":   {renewals{claims("a"), {Node: "w"}}, "a"},
 		"a node wants to restart": {renewals{claims("a"), {Node: "b", RestartLease: time.Minute}}, "a"},
 	} {
-		var last lastNode
+		var last lastNodeClaim
 		now := time.Now()
 		for _, r := range c.heard {
 			now = now.Add(time.Second / 2)
-			last.hear(now, time.Second, st, r)
+			last.observe(now, time.Second, st, r)
 		}
 		if got := last.claimant(now, time.Second); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
@@ -93,7 +93,7 @@ func TestANodeThatListensForClaimsMayLeaveItsGrantsUnusedL5(t *testing.T) {
 }
 
 func TestARivalIsSparedUntilItCouldHaveReturnedL6(t *testing.T) {
-	var s spared
+	var s claimLockouts
 	asked := time.Now()
 	s.note(asked.Add(-time.Second), "a")
 	s.note(asked, "a")

@@ -112,39 +112,39 @@ type Leader struct {
 	leases  leaseTable
 	states  stateTable
 	quorum  quorum
-	fence   fence
+	gate    tokenGate
 	voters  voterManager
 	loads   loadSurvey
 	damping atomic.Pointer[plan.Damping]
 	// outvoted: this node's state is wrong. The next leader will see that, too.
-	outvoted    atomic.Bool
-	held        atomic.Bool // see HoldGrants
-	wake        chan struct{}
-	beats       chan struct{}            // nodes have answered heartbeats
-	unconfirmed chan struct{}            // one of these answers has a request that needs probes
-	committing  chan struct{}            // the loop has begun to wait for a commit
-	doubted     atomic.Bool              // a command was not committed in time: see proveCommit
-	taken       atomic.Pointer[[]string] // the roles that a claimant has named last
-	last        lastNode
-	spared      spared
+	outvoted      atomic.Bool
+	grantsHeld    atomic.Bool // see HoldGrants
+	wake          chan struct{}
+	beats         chan struct{}            // nodes have answered heartbeats
+	unconfirmed   chan struct{}            // one of these answers has a request that needs probes
+	committing    chan struct{}            // the loop has begun to wait for a commit
+	commitInDoubt atomic.Bool              // a command was not committed in time: see proveCommit
+	claimedRoles  atomic.Pointer[[]string] // the roles that a claimant has named last
+	lastNode      lastNodeClaim
+	lockouts      claimLockouts
 	// installing is the index of a full plan until all nodes have it; 0 for none.
 	installing atomic.Uint64
 
 	// All below is used by the loop alone.
-	term      uint64 // in which this node leads; 0: it does not
-	ranAt     time.Time
-	asking    sync.WaitGroup // askFormerVoters
-	disturbed time.Time      // the last election or death
-	formation formation
-	roles     roles
-	moves     moves
+	term           uint64 // in which this node leads; 0: it does not
+	lastStep       time.Time
+	probing        sync.WaitGroup // probeFormerTerm
+	lastDisruption time.Time      // the last election or death
+	formation      formation
+	roles          roleTracker
+	moves          moveState
 }
 
 // New returns the leader that this node is when it is elected.
 func New(c Config) *Leader {
 	l := &Leader{
 		timing: c.Timing, store: c.Store, node: c.Node, voter: c.Voter, progress: c.Progress, log: c.Log,
-		started: time.Now(), fence: newFence(), wake: make(chan struct{}, 1), beats: make(chan struct{}, 1), unconfirmed: make(chan struct{}, 1),
+		started: time.Now(), gate: newTokenGate(), wake: make(chan struct{}, 1), beats: make(chan struct{}, 1), unconfirmed: make(chan struct{}, 1),
 		committing: make(chan struct{}, 1),
 		quorum:     quorum{node: c.Name, timing: c.Timing, store: c.Store, peers: c.Peers, voter: c.Voter},
 		loads:      loadSurvey{node: c.Name, store: c.Store, peers: c.Peers, own: c.Node, log: c.Log},
@@ -154,7 +154,7 @@ func New(c Config) *Leader {
 	l.states.begin()
 	l.voters = voterManager{
 		store: c.Store, timing: c.Timing, leases: &l.leases, beats: &l.quorum.heartbeats, log: c.Log,
-		wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
 	}
 	return l
 }
@@ -190,7 +190,7 @@ const (
 func (l *Leader) lead(ctx context.Context) error {
 	changed, cancel := l.store.Changed()
 	defer cancel()
-	defer l.asking.Wait()
+	defer l.probing.Wait()
 	next := time.Now() // the only voter may be elected before this loop listens
 	for {
 		select {
@@ -200,7 +200,7 @@ func (l *Leader) lead(ctx context.Context) error {
 		case <-changed:
 		case <-l.wake:
 		case <-l.beats:
-			if time.Since(l.ranAt) < l.timing.ShortestLease(l.store.State())/beatsInALease {
+			if time.Since(l.lastStep) < l.timing.ShortestLease(l.store.State())/beatsInALease {
 				continue
 			}
 		case <-time.After(time.Until(next)):
@@ -219,7 +219,7 @@ func (l *Leader) lead(ctx context.Context) error {
 		default:
 			next = time.Now().Add(10 * l.timing.Lease) // an election wakes this loop
 		}
-		if at, any := l.leases.nextDeath(began, st); any && at.Before(next) {
+		if at, found := l.leases.nextDeath(began, st); found && at.Before(next) {
 			next = at.Add(time.Microsecond)
 		}
 		l.node.FollowLeader(lead, l.term == lead.Term, len(st.Nodes))
@@ -237,16 +237,16 @@ func (l *Leader) step(ctx context.Context) error {
 		}
 		l.leases.endBefore(lead.Term)
 		l.roles.noteDeaths(now, l.store.State())
-		l.roles.seats = nil
+		l.roles.nodeRoles = nil
 		return nil
 	}
 	if lead.Term != l.term {
 		return l.beginTerm(ctx, lead, now)
 	}
-	l.noteStop(now, now.Sub(l.ranAt))
-	l.ranAt = now
+	l.notePause(now, now.Sub(l.lastStep))
+	l.lastStep = now
 	if l.outvoted.Swap(false) {
-		l.handOver(ctx, "this node's state is wrong", errOutvoted)
+		l.transferLeadership(ctx, "this node's state is wrong", errOutvoted)
 		return nil
 	}
 	if !l.proveCommit(ctx, now) {
@@ -254,7 +254,7 @@ func (l *Leader) step(ctx context.Context) error {
 	}
 	l.moves.setDamping(*l.damping.Load())
 	if l.enterClaim(ctx) {
-		l.ranAt = time.Now()
+		l.lastStep = time.Now()
 		return nil
 	}
 	if l.leases.expectsOthers(now) && l.node.Alone() {
@@ -263,7 +263,7 @@ func (l *Leader) step(ctx context.Context) error {
 	if l.node.Answers() || l.node.MayBegin() {
 		l.commitDeaths(ctx, now)
 	}
-	l.commitNews(ctx, now)
+	l.commitReports(ctx, now)
 	l.commitPair(ctx)
 	l.commitRoles(ctx, now)
 	l.commitSettings(ctx, now)
@@ -274,13 +274,13 @@ func (l *Leader) step(ctx context.Context) error {
 		l.balanceLoad(ctx, now)
 		l.replaceMains(ctx)
 	}
-	l.ranAt = time.Now()
+	l.lastStep = time.Now()
 	return nil
 }
 
-// noteStop takes in the time between two looks at the clock. A process that was stopped has heard no node
+// notePause takes in the time between two looks at the clock. A process that was stopped has heard no node
 // meanwhile, so their silence says nothing.
-func (l *Leader) noteStop(now time.Time, pause time.Duration) {
+func (l *Leader) notePause(now time.Time, pause time.Duration) {
 	if pause > l.timing.ShortestLease(l.store.State())/3 {
 		l.leases.delayDeaths(now.Add(min(l.timing.FormerLeaderWait, pause*3/2)))
 	}
@@ -318,14 +318,14 @@ func (l *Leader) submitPlanned(ctx context.Context, c cluster.Command) (index ui
 	case err == nil:
 		l.leases.committed(began, time.Now())
 	case errors.Is(err, cluster.ErrOutcomeUnknown):
-		l.doubted.Store(true)
+		l.commitInDoubt.Store(true)
 		protocol.Signal(l.wake)
 	}
 	return index, err
 }
 
-// try commits a command. If that fails, the next step tries it again.
-func (l *Leader) try(ctx context.Context, c cluster.Command) {
+// tryCommit commits a command. If that fails, the next step tries it again.
+func (l *Leader) tryCommit(ctx context.Context, c cluster.Command) {
 	if err := l.commit(ctx, c); err != nil && ctx.Err() == nil {
 		l.log.Debug("not committed", "error", err)
 	}

@@ -208,7 +208,7 @@ func TestForgettingInDoubtKeepsTheNodeJudgedAndCanBeRepeated(t *testing.T) {
 			if err := l.forgetOnce(t.Context(), "c"); !errors.Is(err, outcome) {
 				t.Fatal(err)
 			}
-			if got := o.table.nodes["c"]; !got.declaredDead || got.uncertainSince != o.history.State.Epoch {
+			if got := o.table.nodes["c"]; !got.declaredDead || got.uncertainEpoch != o.history.State.Epoch {
 				t.Fatalf("%+v", got)
 			}
 		}

@@ -34,30 +34,30 @@ type leaseTable struct {
 	commits commitTimes
 	nodes   map[string]*nodeLease
 
-	elected        time.Time // leases of earlier terms were asked for before this
-	former         string    // the node that led before
-	formerAnswered time.Time // leases for that one were asked for before this
-	noDeathBefore  time.Time
-	starting       time.Time // the whole cluster may be starting until then
+	elected         time.Time // leases of earlier terms were asked for before this
+	former          string    // the node that led before
+	formerConfirmed time.Time // leases for that one were asked for before this
+	noDeathBefore   time.Time
+	starting        time.Time // the whole cluster may be starting until then
 
-	inheritedMove, inheritedIn uint64 // see inherit; the second is a term
+	inheritedMove, inheritedTerm uint64 // see inherit; the second is a term
 }
 
 // nodeLease is what the leader knows of one node and its lease.
 type nodeLease struct {
-	serverID string
-	asked    time.Time // when the newest request came in that was granted
-	until    time.Time // the node may have a lease until then
+	serverID  string
+	requested time.Time // when the newest request came in that was granted
+	until     time.Time // the node may have a lease until then
 
 	declaredDead   bool
 	replaced       bool   // declared dead because another server gets its name
-	uncertainSince uint64 // the epoch from which its death was planned, if that may still come through
+	uncertainEpoch uint64 // the epoch from which its death was planned, if that may still come through
 
 	lag
 
 	noLeaseSince time.Time // the node has reported without a break since then that it has no lease
 	hadLease     bool      // the node has reported in this term that it has one
-	heard        time.Time
+	lastHeard    time.Time
 	probation    probation
 
 	// The node's own words. A renewal may overtake another: the one with the higher number counts.
@@ -74,7 +74,7 @@ type nodeLease struct {
 	fallback   map[string]bool
 	holdDowns  map[string]time.Duration
 	roles      map[string]protocol.Role
-	knows      uint64 // the index of the state that these two are about
+	stateIndex uint64 // the index of the state that these two are about
 	settings   *protocol.NodeSettings
 	macs       map[string]string
 	runQueue   float64
@@ -129,12 +129,12 @@ type stateLog interface {
 
 // grant grants a lease for a request that came at the given time. A majority has confirmed this
 // leader for it.
-func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protocol.Grant, error) {
-	err := l.leases.checkSender(came, l.store.State(), r)
+func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (protocol.Grant, error) {
+	err := l.leases.checkSender(arrived, l.store.State(), r)
 	if err != nil {
 		return protocol.Grant{}, err
 	}
-	if l.held.Load() {
+	if l.grantsHeld.Load() {
 		return protocol.Grant{}, protocol.ErrNotReady
 	}
 	err = l.checkLastNode(time.Now(), r)
@@ -158,7 +158,7 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 	if r.NoLease && awaitsClaim {
 		l.leases.holdsBack(time.Now(), r.Node)
 	}
-	bound, err := l.leases.grant(came, time.Now(), term, l.store, r)
+	bound, err := l.leases.grant(arrived, time.Now(), term, l.store, r)
 	if err != nil {
 		return protocol.Grant{}, err
 	}
@@ -183,7 +183,7 @@ func (l *Leader) grant(came time.Time, term uint64, r protocol.Renewal) (protoco
 // map that the node needs for it (rule P3). A quorum has confirmed this leader since then (rule
 // P2). The state is read under the lock: an older one might not know yet that the node restarts,
 // and would cut its restart lease short.
-func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r protocol.Renewal) (bound uint64, err error) {
+func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r protocol.Renewal) (bound uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -201,13 +201,13 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 	if e.declaredDead {
 		return 0, errDeclaredDead
 	}
-	err = e.checkSender(came, n, r)
+	err = e.checkSender(arrived, n, r)
 	if err != nil {
 		return 0, err
 	}
-	t.inherit(st)
+	t.noteInheritedMove(st)
 	lease := t.leaseOf(n)
-	e.hear(now, r, st, lease)
+	e.observe(now, r, st, lease)
 	switch {
 	case r.Lease > lease: // the next leader would not wait for it
 		return 0, fmt.Errorf("%w: of %v, and the cluster knows of %v", errLeaseUnknown, r.Lease, lease)
@@ -216,14 +216,14 @@ func (t *leaseTable) grant(came, now time.Time, term uint64, log stateLog, r pro
 	}
 	// A request may overtake an earlier one, which then extends nothing. A slow leader keeps all
 	// nodes waiting: their next requests will take as long, so they have that much more time.
-	e.asked = protocol.Latest(e.asked, came)
-	until := protocol.Latest(e.asked.Add(t.timing.DeadAfter(max(r.RestartLease, lease))), now.Add(t.timing.HoldFor(lease)))
+	e.requested = protocol.Latest(e.requested, arrived)
+	until := protocol.Latest(e.requested.Add(t.timing.DeadAfter(max(r.RestartLease, lease))), now.Add(t.timing.HoldFor(lease)))
 	// A restarting node reads its log under the restart lease and has no other: a refusal must not
 	// make it dead sooner. A failed node opens nothing by its leases, and must show that it gets
 	// them. While the cluster starts, nobody is declared dead: a refusal would only keep a node silent
 	// that was slow with its first map.
 	underRestartLease := n.Restarting() && !until.After(e.until)
-	if e.hasNoLease() && now.Sub(e.noLeaseSince) > lease && !underRestartLease && !n.Failed && !now.Before(t.heardBy(n)) {
+	if e.hasNoLease() && now.Sub(e.noLeaseSince) > lease && !underRestartLease && !n.Failed && !now.Before(t.earliestDeath(n)) {
 		return 0, errNoLease
 	}
 	if until.After(e.until) || e.restartOver(n) {
@@ -266,24 +266,24 @@ func (t *leaseTable) entries(st *cluster.State) iter.Seq2[cluster.Node, *nodeLea
 	}
 }
 
-// hear takes in what the node says of itself. st is the newest state here.
-func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, lease time.Duration) {
+// observe takes in what the node says of itself. st is the newest state here.
+func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State, lease time.Duration) {
 	switch {
 	case !r.NoLease:
 		e.noLeaseSince, e.hadLease = time.Time{}, true
-	case !e.hasNoLease() || now.Sub(e.heard) > lease:
+	case !e.hasNoLease() || now.Sub(e.lastHeard) > lease:
 		e.noLeaseSince = now
 	}
-	e.heard = now
-	e.probation.hear(now, r, e.process, e.until)
+	e.lastHeard = now
+	e.probation.observe(now, r, e.process, e.until)
 	newest := r.Process != e.process || r.Number >= e.number
-	e.lag.hear(now, r, newest, st)
+	e.lag.observe(now, r, newest, st)
 	if newest {
 		e.version, e.problems, e.tags, e.notReady, e.fallback = r.Version, r.Problems, r.Tags, r.NotReady, r.FallbackReady
 		e.holdDowns, e.roles = r.HoldDowns, r.Roles
 		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
 		e.leaving, e.covered = r.Leaving, r.Covered
-		e.number, e.macs, e.knows = r.Number, r.MACs, r.Knows
+		e.number, e.macs, e.stateIndex = r.Number, r.MACs, r.Knows
 		e.numberHeard = now
 	}
 	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease
@@ -293,7 +293,7 @@ func (e *nodeLease) hear(now time.Time, r protocol.Renewal, st *cluster.State, l
 // hasNoLease reports whether the node says that it has none.
 func (e *nodeLease) hasNoLease() bool { return !e.noLeaseSince.IsZero() }
 
-// follows reports whether the node has a lease and a map in which the state has it as it is.
-func (e *nodeLease) follows(now time.Time, n cluster.Node) bool {
+// inSync reports whether the node has a lease and a map in which the state has it as it is.
+func (e *nodeLease) inSync(now time.Time, n cluster.Node) bool {
 	return !e.declaredDead && now.Before(e.until) && e.applied >= n.Changed
 }

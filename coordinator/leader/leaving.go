@@ -23,11 +23,11 @@ func (l *Leader) GiveUpLead(ctx context.Context) error {
 	if !l.store.Leadership().Self || len(servers) < 2 {
 		return nil
 	}
-	if !l.voters.takeTurn(ctx) {
+	if !l.voters.lockChanges(ctx) {
 		return fmt.Errorf("wait for a change of the voters: %w", context.Cause(ctx))
 	}
 	other, alone := l.voters.leave(time.Now(), servers)
-	l.voters.endTurn()
+	l.voters.unlockChanges()
 	if !alone {
 		return l.store.Transfer(ctx)
 	}
@@ -61,7 +61,7 @@ func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other clu
 		return other, false
 	}
 	st := v.store.State()
-	follows := v.leases.following(now, st)
+	follows := v.leases.nodesInSync(now, st)
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		i := slices.IndexFunc(servers, func(s cluster.Server) bool { return s.ID == n.ServerID })

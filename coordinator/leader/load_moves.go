@@ -35,7 +35,7 @@ func (l *Leader) balanceLoad(ctx context.Context, now time.Time) {
 		return
 	}
 	l.log.Info("moving buckets because of the load", "epoch", st.Epoch, "moves", assign.Moves)
-	l.try(ctx, cluster.Command{Assign: &assign})
+	l.tryCommit(ctx, cluster.Command{Assign: &assign})
 	m.limiter.SpendLoad(time.Now(), st, assign.Moves)
 }
 

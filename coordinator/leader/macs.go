@@ -11,7 +11,7 @@ import (
 func (l *Leader) commitMACs(ctx context.Context, now time.Time) {
 	if news := l.leases.newMACs(now, l.store.State()); len(news) > 0 {
 		l.log.Info("nodes have new MACs", "macs", news)
-		l.try(ctx, cluster.Command{SetMACs: &cluster.SetMACs{Nodes: news}})
+		l.tryCommit(ctx, cluster.Command{SetMACs: &cluster.SetMACs{Nodes: news}})
 	}
 }
 
@@ -30,7 +30,7 @@ func (t *leaseTable) newMACs(now time.Time, st *cluster.State) map[string]map[st
 
 // awaitsMACs reports whether the first plan of a unicast service waits for the MACs of more nodes, which
 // it does for a lease at most. Otherwise the first node to report would get all buckets.
-func (m *moves) awaitsMACs(now time.Time, st *cluster.State, lease time.Duration) bool {
+func (m *moveState) awaitsMACs(now time.Time, st *cluster.State, lease time.Duration) bool {
 	if !lacksFirstMACs(st) {
 		m.macsDue = time.Time{}
 		return false

@@ -14,8 +14,8 @@ import (
 // what made one node fail may be about to make others fail.
 const pauseAfterFailure = 4
 
-// moves is what the leader remembers of the moves of its term.
-type moves struct {
+// moveState is what the leader remembers of the moves of its term.
+type moveState struct {
 	limiter plan.MoveLimiter
 	// settled is the state that needs no move until then, and in which no bucket is being handed
 	// over.
@@ -30,12 +30,12 @@ type moves struct {
 	mains          *cluster.State // the last state that replaceMains has looked at
 }
 
-func newMoves(d plan.Damping) moves {
-	return moves{limiter: plan.MoveLimiter{Damping: d}}
+func newMoveState(d plan.Damping) moveState {
+	return moveState{limiter: plan.MoveLimiter{Damping: d}}
 }
 
 // setDamping takes in how patient the plan is now. It counts for the running round, too.
-func (m *moves) setDamping(d plan.Damping) {
+func (m *moveState) setDamping(d plan.Damping) {
 	if m.limiter.Damping != d {
 		m.limiter.Damping, m.settled = d, nil
 	}
@@ -44,23 +44,23 @@ func (m *moves) setDamping(d plan.Damping) {
 // planMoves gives buckets without an owner away, and evens the shares out.
 func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 	m, st := &l.moves, l.store.State()
-	if st == m.settled && (m.settledUntil.IsZero() || now.Before(m.settledUntil)) || l.formation.gathers(now, st) {
+	if st == m.settled && (m.settledUntil.IsZero() || now.Before(m.settledUntil)) || l.formation.awaitsFounders(now, st) {
 		return
 	}
 	if m.awaitsMACs(now, st, l.timing.Lease) {
 		return
 	}
 	known := l.progress.All()
-	if now.Before(m.installedUntil) && (behind(st, known, l.installing.Load()) != "" || l.leases.misses(now, st)) {
+	if now.Before(m.installedUntil) && (laggingNode(st, known, l.installing.Load()) != "" || l.leases.anySuspect(now, st)) {
 		return
 	}
 	l.installing.Store(0)
-	budget, busy := l.moveBudget(now, st), handedOver(st, known)
+	budget, busy := l.moveBudget(now, st), bucketsInHandoff(st, known)
 	planned, all := l.permitted(st, plan.Plan(st, busy, budget))
 	switch {
 	case len(planned) > 0:
 		l.log.Info("moving buckets", "epoch", st.Epoch, "moves", planned)
-		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: planned}})
+		l.tryCommit(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: planned}})
 		m.limiter.Spend(time.Now(), st, planned)
 		if plan.Full(st, planned) {
 			l.installing.Store(l.store.State().Index)
@@ -77,8 +77,8 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 // permitted leaves out the moves against which the leader knows more than the log.
 func (l *Leader) permitted(st *cluster.State, planned []cluster.Move) (moves []cluster.Move, all bool) {
 	moves, allRoles := l.roles.permitted(planned)
-	moves, allSpared := l.spare(st, moves)
-	return moves, allRoles && allSpared
+	moves, noneExempt := l.exemptLockedOut(st, moves)
+	return moves, allRoles && noneExempt
 }
 
 // replaceMains gives an address another main service if no node can answer for its present one. It waits until
@@ -96,13 +96,13 @@ func (l *Leader) replaceMains(ctx context.Context) {
 	if _, err := st.After(*c.ChangeServices); err == nil { // not while a node restarts
 		l.log.Info("other services take over ping and the ports that none names", "services", c.ChangeServices.Main)
 		m.mains = nil // a commit that fails leaves the same state
-		l.try(ctx, c)
+		l.tryCommit(ctx, c)
 	}
 }
 
-// handedOver are the buckets, by service, whose last move between living nodes may still be under way.
+// bucketsInHandoff are the buckets, by service, whose last move between living nodes may still be under way.
 // Those that wait for a restart stay in any case.
-func handedOver(st *cluster.State, known protocol.ProgressOfAll) map[string]hashmode.Set {
+func bucketsInHandoff(st *cluster.State, known protocol.ProgressOfAll) map[string]hashmode.Set {
 	all := map[string]hashmode.Set{}
 	for name, v := range st.Services {
 		var busy hashmode.Set
@@ -127,19 +127,19 @@ func (l *Leader) moveBudget(now time.Time, st *cluster.State) plan.MoveBudget {
 	if !st.Formed {
 		return l.formation.budget(now)
 	}
-	pause := l.disturbed.Add(max(pauseAfterFailure*l.timing.Lease, l.damping.Load().Round))
+	pause := l.lastDisruption.Add(max(pauseAfterFailure*l.timing.Lease, l.damping.Load().Round))
 	switch {
 	case now.Before(pause):
 		return plan.MoveBudget{Until: pause}
-	case l.leases.misses(now, st):
+	case l.leases.anySuspect(now, st):
 		return plan.MoveBudget{Until: now.Add(l.timing.Renew)}
 	}
 	return l.moves.limiter.Budget(now)
 }
 
-// misses reports whether a node has no lease or was not heard for half of one: it may be failing. A
+// anySuspect reports whether a node has no lease or was not heard for half of one: it may be failing. A
 // node that restarts is expected to be silent.
-func (t *leaseTable) misses(now time.Time, st *cluster.State) bool {
+func (t *leaseTable) anySuspect(now time.Time, st *cluster.State) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, n := range st.Nodes {
@@ -147,7 +147,7 @@ func (t *leaseTable) misses(now time.Time, st *cluster.State) bool {
 			continue
 		}
 		e := t.nodes[name]
-		if e == nil || e.serverID != n.ServerID || e.declaredDead || e.hasNoLease() || !now.Before(e.until) || now.Sub(e.heard) > t.timing.Lease/2 {
+		if e == nil || e.serverID != n.ServerID || e.declaredDead || e.hasNoLease() || !now.Before(e.until) || now.Sub(e.lastHeard) > t.timing.Lease/2 {
 			return true
 		}
 	}

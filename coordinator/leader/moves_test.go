@@ -20,7 +20,7 @@ func TestDampingCountsForTheRunningRound(t *testing.T) {
 	h.Replan()
 	h.Join("b", 1)
 	now := time.Now()
-	m := newMoves(plan.Damping{Round: time.Second, MovesPerRound: 8})
+	m := newMoveState(plan.Damping{Round: time.Second, MovesPerRound: 8})
 	m.limiter.Spend(now, h.State, []cluster.Move{{Service: "web", Buckets: "0-5", To: "b"}})
 	moves := func() (n int) {
 		for _, move := range plan.Plan(h.State, nil, m.limiter.Budget(now)) {
@@ -99,7 +99,7 @@ func TestTheFirstDealWaitsForTheFounders(t *testing.T) {
 			t.Fatal("no bucket has an owner")
 		}
 		r.join(t, "c")
-		if step(); r.formation.gathers(time.Now(), r.store.State()) {
+		if step(); r.formation.awaitsFounders(time.Now(), r.store.State()) {
 			t.Error("moves wait for a later one, too")
 		}
 	})

@@ -19,9 +19,9 @@ type probation struct {
 	forgave  map[string]time.Time // when a failure was last forgotten
 }
 
-// hear takes in a renewal. The node had a break if its former lease ran out, or if this is another
+// observe takes in a renewal. The node had a break if its former lease ran out, or if this is another
 // process.
-func (p *probation) hear(now time.Time, r protocol.Renewal, process int64, leaseEnd time.Time) {
+func (p *probation) observe(now time.Time, r protocol.Renewal, process int64, leaseEnd time.Time) {
 	if p.since.IsZero() || now.After(leaseEnd) || process != 0 && r.Process != process {
 		p.since = now
 	}
@@ -88,9 +88,9 @@ func (p *probation) readiness(now time.Time, st *cluster.State, n cluster.Node, 
 	return waiting, kept
 }
 
-// over says what the node has earned by now: the end of its probation, or that a failure is
+// earned says what the node has earned by now: the end of its probation, or that a failure is
 // forgotten.
-func (p *probation) over(now time.Time, n cluster.Node, d plan.Damping) (c cluster.EndProbation, any bool) {
+func (p *probation) earned(now time.Time, n cluster.Node, d plan.Damping) (c cluster.EndProbation, found bool) {
 	c = cluster.EndProbation{Node: n.Name, Since: n.Changed, Trust: n.OnProbation && !now.Before(p.end(n, d))}
 	for _, service := range slices.Sorted(maps.Keys(n.Failures)) {
 		if _, notReady := n.NotReady[service]; notReady || n.OnProbation {
@@ -120,10 +120,10 @@ func (t *leaseTable) probationsOver(now time.Time, st *cluster.State, d plan.Dam
 	defer t.mu.Unlock()
 	var all []cluster.EndProbation
 	for n, e := range t.entries(st) {
-		if n.Failed || !e.follows(now, n) {
+		if n.Failed || !e.inSync(now, n) {
 			continue
 		}
-		if c, any := e.probation.over(now, n, d); any {
+		if c, found := e.probation.earned(now, n, d); found {
 			c.Term = t.term
 			e.probation.forgive(now, c.Forgive)
 			all = append(all, c)
@@ -148,9 +148,9 @@ type formation struct {
 // they can join it.
 const founderPause = 150 * time.Millisecond
 
-// gathers reports whether more nodes may be about to join a new cluster, in which no bucket has an owner.
+// awaitsFounders reports whether more nodes may be about to join a new cluster, in which no bucket has an owner.
 // The first ones are dealt when all nodes are there: to move them again would take longer.
-func (f formation) gathers(now time.Time, st *cluster.State) bool {
+func (f formation) awaitsFounders(now time.Time, st *cluster.State) bool {
 	if st.Formed || !now.Before(f.joined.Add(founderPause)) {
 		return false
 	}
@@ -189,7 +189,7 @@ func (l *Leader) endProbations(ctx context.Context, now time.Time) {
 	}
 	for _, c := range l.leases.probationsOver(now, st, *l.damping.Load()) {
 		l.log.Info("node has been reliable", "node", c.Node, "trusted", c.Trust, "forgiven", c.Forgive)
-		l.try(ctx, cluster.Command{EndProbation: &c})
+		l.tryCommit(ctx, cluster.Command{EndProbation: &c})
 	}
 }
 
@@ -197,7 +197,7 @@ func (l *Leader) endProbations(ctx context.Context, now time.Time) {
 // on probation. While a node of an older version is in the cluster, it does not end.
 func (l *Leader) endFormation(ctx context.Context, now time.Time, st *cluster.State) {
 	f := &l.formation
-	missing := l.leases.misses(now, st)
+	missing := l.leases.anySuspect(now, st)
 	if f.nodes != len(st.Nodes) {
 		f.joined = now
 	}

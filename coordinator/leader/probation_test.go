@@ -38,15 +38,15 @@ func TestHoldOutlivesTheLeader(t *testing.T) {
 	st.Nodes["b"] = n
 	now := time.Now()
 	var c probation
-	c.hear(now, protocol.Renewal{Process: 1}, 0, time.Time{})
+	c.observe(now, protocol.Renewal{Process: 1}, 0, time.Time{})
 	if got := c.end(n, d).Sub(now); got != 20*time.Second {
 		t.Errorf("held for %v after three losses", got)
 	}
-	c.hear(now.Add(time.Second), protocol.Renewal{Process: 1}, 1, now.Add(time.Minute))
+	c.observe(now.Add(time.Second), protocol.Renewal{Process: 1}, 1, now.Add(time.Minute))
 	if !c.since.Equal(now) {
 		t.Error("a renewal in time counts as a break")
 	}
-	c.hear(now.Add(2*time.Second), protocol.Renewal{Process: 2}, 1, now.Add(time.Minute))
+	c.observe(now.Add(2*time.Second), protocol.Renewal{Process: 2}, 1, now.Add(time.Minute))
 	if c.since.Equal(now) {
 		t.Error("another process counts as no break")
 	}

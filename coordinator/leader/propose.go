@@ -162,7 +162,7 @@ func (l *Leader) awaitAllApplied(ctx context.Context, st *cluster.State) error {
 	defer cancel()
 	var node string
 	if !protocol.Await(ctx, l.timing.Gather, func() bool {
-		node = behind(l.store.State(), l.progress.All(), st.Index)
+		node = laggingNode(l.store.State(), l.progress.All(), st.Index)
 		return node == ""
 	}) {
 		return fmt.Errorf("%w: %s", protocol.ErrMayStillAnswer, node)
@@ -170,8 +170,8 @@ func (l *Leader) awaitAllApplied(ctx context.Context, st *cluster.State) error {
 	return nil
 }
 
-// behind names a living node whose kernel is not known to have the map of the index.
-func behind(st *cluster.State, known protocol.ProgressOfAll, index uint64) string {
+// laggingNode names a living node whose kernel is not known to have the map of the index.
+func laggingNode(st *cluster.State, known protocol.ProgressOfAll, index uint64) string {
 	for _, name := range st.NodeNames() {
 		if n := st.Nodes[name]; !n.Failed && !n.Witness && known[name].Applied < index {
 			return name

@@ -17,8 +17,8 @@ import (
 var (
 	// errNoQuorum: too few voters confirm that this node leads.
 	errNoQuorum = errors.New("no quorum confirms the leader")
-	// errNotTold: the voter has not reached the term yet, or runs an older version.
-	errNotTold = errors.New("the voter does not say when it last answered another leader")
+	// errNoConfirmationTime: the voter has not reached the term yet, or runs an older version.
+	errNoConfirmationTime = errors.New("the voter does not say when it last answered another leader")
 )
 
 // quorum asks the voters whether this node still leads. Raft's own VerifyLeader does not suffice:
@@ -77,7 +77,7 @@ func (q *quorum) send(r *round) {
 		q.next = nil
 	}
 	q.mu.Unlock()
-	r.err = q.ask(q.store.Servers(), protocol.Probe{Term: r.term}, anyAnswer)
+	r.err = q.probeMajority(q.store.Servers(), protocol.Probe{Term: r.term}, anyAnswer)
 	close(r.done)
 }
 
@@ -85,16 +85,16 @@ func anyAnswer(protocol.ProbeAnswer) error { return nil }
 
 // ConfirmedBy returns nil when a majority of these voters know of no later term (rule P38).
 func (l *Leader) ConfirmedBy(term uint64, voters []cluster.Server) error {
-	return l.quorum.ask(voters, protocol.Probe{Term: term}, anyAnswer)
+	return l.quorum.probeMajority(voters, protocol.Probe{Term: term}, anyAnswer)
 }
 
-// lastAnswer returns a time after which no majority confirmed a leader of an earlier term: no lease
+// lastConfirmation returns a time after which no majority confirmed a leader of an earlier term: no lease
 // was asked for later (rule P6). If the voters have changed since, the majorities of then and now
 // may have no voter in common, so the time of that change counts, too.
-func (q *quorum) lastAnswer(term uint64) (last time.Time, err error) {
-	err = q.ask(q.store.Servers(), protocol.Probe{Term: term, Before: true}, func(a protocol.ProbeAnswer) error {
+func (q *quorum) lastConfirmation(term uint64) (last time.Time, err error) {
+	err = q.probeMajority(q.store.Servers(), protocol.Probe{Term: term, Before: true}, func(a protocol.ProbeAnswer) error {
 		if a.Before == nil {
-			return errNotTold
+			return errNoConfirmationTime
 		}
 		last = protocol.Latest(last, time.Now().Add(-*a.Before))
 		return nil
@@ -121,10 +121,10 @@ func (q *quorum) votersSince() time.Time {
 	return q.since
 }
 
-// ask probes the voters among the servers and gives their answers to take. It returns when take has accepted those of
+// probeMajority probes the voters among the servers and gives their answers to take. It returns when take has accepted those of
 // a majority. The other answers are read all the same, because an abandoned call costs its
 // connection.
-func (q *quorum) ask(servers []cluster.Server, p protocol.Probe, take func(protocol.ProbeAnswer) error) error {
+func (q *quorum) probeMajority(servers []cluster.Server, p protocol.Probe, take func(protocol.ProbeAnswer) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), q.timing.Lease/2)
 	p.Nonce, p.Leader = q.nonce.Add(1), q.node
 	var asking sync.WaitGroup
@@ -138,7 +138,7 @@ func (q *quorum) ask(servers []cluster.Server, p protocol.Probe, take func(proto
 		if s.Voter {
 			voters++
 			asking.Go(func() {
-				a, err := q.askOne(ctx, s.ID, s.Addr, p)
+				a, err := q.probeOne(ctx, s.ID, s.Addr, p)
 				results <- result{a, err}
 			})
 		}
@@ -165,8 +165,8 @@ func (q *quorum) ask(servers []cluster.Server, p protocol.Probe, take func(proto
 	return fmt.Errorf("%w: %d of %d: %w", errNoQuorum, yes, voters, last)
 }
 
-// askOne probes one voter, which may be this node.
-func (q *quorum) askOne(ctx context.Context, id, addr string, p protocol.Probe) (protocol.ProbeAnswer, error) {
+// probeOne probes one voter, which may be this node.
+func (q *quorum) probeOne(ctx context.Context, id, addr string, p protocol.Probe) (protocol.ProbeAnswer, error) {
 	p.Voter = id
 	if id == q.store.ServerID() {
 		return q.voter.Answer(p)

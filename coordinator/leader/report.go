@@ -75,11 +75,11 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		}
 		if t.claimed.Load() && st.ClaimEntered(n.Name) {
 			t.noteClaimant(now, n, e, &r)
-		} else if now.Before(e.until) && !n.Restarting() && !n.Failed && !e.heard.IsZero() && now.Sub(e.heard) > 2*t.deadAfter(n) {
+		} else if now.Before(e.until) && !n.Restarting() && !n.Failed && !e.lastHeard.IsZero() && now.Sub(e.lastHeard) > 2*t.deadAfter(n) {
 			// Its claim has ended the restart in the log, but it may have got that lease.
 			r.warn(warning.Restarting.New("it is silent after it asked for a restart lease: there is no failover before `restart_lease` ends"))
 		}
-		if now.Before(e.until) && t.keptOut(st, n, e) {
+		if now.Before(e.until) && t.staysFailed(st, n, e) {
 			r.warn(warning.TooSlow.New("%s", tooSlowProblem(t.leaseOf(n))))
 		}
 		if now.Before(e.until) && absence.Reason(n) == "" {
@@ -103,7 +103,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 func (t *leaseTable) noteClaimant(now time.Time, n cluster.Node, e *nodeLease, r *NodeReport) {
 	r.LeaseLeft = max(r.LeaseLeft, t.leaseOf(n)/2)
 	r.NoLease = false
-	if now.Sub(e.heard) > 2*t.leaseOf(n) {
+	if now.Sub(e.lastHeard) > 2*t.leaseOf(n) {
 		r.warn(warning.ControlPathBlocked.New("it has taken over, but TCP between it (%s) and the leader is blocked: it can follow no change", n.Listen))
 	}
 }

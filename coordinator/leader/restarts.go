@@ -10,8 +10,8 @@ import (
 // Restarts may take the quorum away: those of two nodes of three overlap, say. No lease is renewed then. So
 // the agent that leaves last waits until every other node has a restart lease, too (rule P33).
 
-// attendance is what the leader knows of one node's agent.
-type attendance struct {
+// agentPresence is what the leader knows of one node's agent.
+type agentPresence struct {
 	node          cluster.Node
 	voter, leader bool
 	heard         bool // within the last lease
@@ -22,13 +22,13 @@ type attendance struct {
 
 // absent reports whether the node's vote is gone, or will be in a moment. A new leader has heard nobody
 // yet, so silence counts only with a restart lease.
-func (a attendance) absent() bool {
+func (a agentPresence) absent() bool {
 	return a.node.Failed || a.leaving || a.node.Restarting() && !a.heard
 }
 
-// judgeRestarts returns protocol.Grant's QuorumEnds and Uncovered. A leader that leaves takes the quorum away
+// assessRestarts returns protocol.Grant's QuorumEnds and Uncovered. A leader that leaves takes the quorum away
 // for an election.
-func judgeRestarts(all []attendance, voters int) (quorumEnds, uncovered bool) {
+func assessRestarts(all []agentPresence, voters int) (quorumEnds, uncovered bool) {
 	var present int
 	var restarts, leaderLeaves, waits bool
 	for _, a := range all {
@@ -44,28 +44,28 @@ func judgeRestarts(all []attendance, voters int) (quorumEnds, uncovered bool) {
 	return quorumEnds, quorumEnds && waits && uncovered
 }
 
-// restarts is judgeRestarts for the cluster as it is now.
+// restarts is assessRestarts for the cluster as it is now.
 func (l *Leader) restarts(now time.Time) (quorumEnds, uncovered bool) {
 	st := l.store.State()
 	for _, n := range st.Nodes {
 		if n.Restarting() { // all other grants cost no more than this look
 			voters := cluster.Voters(l.store.Servers())
-			return judgeRestarts(l.leases.attendance(now, st, voters, l.store.ServerID()), len(voters))
+			return assessRestarts(l.leases.presence(now, st, voters, l.store.ServerID()), len(voters))
 		}
 	}
 	return false, false
 }
 
-// attendance lists all nodes. own is the leader's server id.
-func (t *leaseTable) attendance(now time.Time, st *cluster.State, voters []cluster.Server, own string) []attendance {
+// presence lists all nodes. own is the leader's server id.
+func (t *leaseTable) presence(now time.Time, st *cluster.State, voters []cluster.Server, own string) []agentPresence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []attendance
+	var all []agentPresence
 	for name, n := range st.Nodes {
-		a := attendance{node: n, leader: n.ServerID == own}
+		a := agentPresence{node: n, leader: n.ServerID == own}
 		a.voter = slices.ContainsFunc(voters, func(s cluster.Server) bool { return s.ID == n.ServerID })
 		if e := t.nodes[name]; e != nil && e.serverID == n.ServerID {
-			a.heard, a.leaving, a.covered = now.Sub(e.heard) < t.leaseOf(n), e.leaving, e.covered
+			a.heard, a.leaving, a.covered = now.Sub(e.lastHeard) < t.leaseOf(n), e.leaving, e.covered
 		}
 		a.expected = !a.heard && now.Sub(t.elected) < t.leaseOf(n)
 		all = append(all, a)

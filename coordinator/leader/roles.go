@@ -14,22 +14,22 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// roles is what the leader's loop remembers of the services with role_by.
-type roles struct {
-	deaths map[uint64]time.Time // when this node learned of each, by its index. An election must not restart a grace
-	seats  map[seatID]seat
+// roleTracker is what the leader's loop remembers of the services with role_by.
+type roleTracker struct {
+	deaths    map[uint64]time.Time // when this node learned of each, by its index. An election must not restart a grace
+	nodeRoles map[nodeRoleKey]nodeRole
 }
 
-type seatID struct{ service, node string }
+type nodeRoleKey struct{ service, node string }
 
-// A seat is one node's part in one service, by the last step.
-type seat struct {
+// A nodeRole is one node's part in one service, by the last step.
+type nodeRole struct {
 	streak   role.Streak
 	standing role.Standing
-	early    bool // see isEarly
+	mustWait bool // see standbyMustWait
 }
 
-func (r *roles) noteDeaths(now time.Time, st *cluster.State) {
+func (r *roleTracker) noteDeaths(now time.Time, st *cluster.State) {
 	before := r.deaths
 	r.deaths = map[uint64]time.Time{}
 	for _, n := range st.Nodes {
@@ -50,8 +50,8 @@ func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) 
 
 // commitRoles has the log follow the role table: its bars (rule O8), and the end of a grace (rule O9).
 func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
-	before := l.roles.seats
-	l.roles.seats = map[seatID]seat{}
+	before := l.roles.nodeRoles
+	l.roles.nodeRoles = map[nodeRoleKey]nodeRole{}
 	l.roles.noteDeaths(now, l.store.State())
 	var over []string
 	for name := range l.store.State().Services {
@@ -63,13 +63,13 @@ func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
 		if l.graceOver(now, st, v) {
 			over = append(over, name)
 		}
-		l.commitBars(ctx, l.judge(now, st, v, before))
+		l.commitBars(ctx, l.decideBars(now, st, v, before))
 	}
 	l.endGraces(ctx, over)
 }
 
-// judge gives each node its standing, and returns the bars that the log has otherwise.
-func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, before map[seatID]seat) cluster.SetRole {
+// decideBars gives each node its standing, and returns the bars that the log has otherwise.
+func (l *Leader) decideBars(now time.Time, st *cluster.State, v cluster.Service, before map[nodeRoleKey]nodeRole) cluster.SetRole {
 	c := cluster.SetRole{Service: v.Name, Epoch: st.Epoch}
 	reports := l.leases.rolesIn(now, v.Name)
 	passes := reports[v.Map.At(0).Owner].Passes
@@ -78,14 +78,14 @@ func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, befo
 		if st.Nodes[node].Witness {
 			continue
 		}
-		id := seatID{v.Name, node}
+		id := nodeRoleKey{v.Name, node}
 		facts := reports.Facts(st, v, node, graceOver)
 		sample := role.Sample{At: now, Answer: facts.Answer, Tenure: role.Tenure(v), Passes: passes}
-		var s seat
+		var s nodeRole
 		s.streak, facts.Lasting = before[id].streak.Next(sample, l.timing.Lease)
 		s.standing = role.Decide(facts)
-		s.early = isEarly(st, v, l.leases.readyFor(now, node, v.Name))
-		l.roles.seats[id] = s
+		s.mustWait = standbyMustWait(st, v, l.leases.readyFor(now, node, v.Name))
+		l.roles.nodeRoles[id] = s
 		switch {
 		case s.standing.Barred() == facts.Barred:
 		case facts.Barred:
@@ -97,9 +97,9 @@ func (l *Leader) judge(now time.Time, st *cluster.State, v cluster.Service, befo
 	return c
 }
 
-// isEarly reports whether a standby that has been ready for so long must still wait for an active node without a link.
+// standbyMustWait reports whether a standby that has been ready for so long must still wait for an active node without a link.
 // The links of all nodes may have failed, and the grace counts only the time in which clients could reach another one.
-func isEarly(st *cluster.State, v cluster.Service, ready time.Duration) bool {
+func standbyMustWait(st *cluster.State, v cluster.Service, ready time.Duration) bool {
 	owner := st.Nodes[v.Map.At(0).Owner]
 	unreachable := owner.In() && owner.Cause(v.Name).Row().Flows == cause.Lost
 	return v.EarshotDecides() && unreachable && ready < v.Grace
@@ -111,7 +111,7 @@ func (t *leaseTable) readyFor(now time.Time, node, service string) time.Duration
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.nodes[node]
-	if e == nil || e.heard.IsZero() {
+	if e == nil || e.lastHeard.IsZero() {
 		return 0
 	}
 	return now.Sub(e.probation.reliableSince(service))
@@ -122,7 +122,7 @@ func (l *Leader) commitBars(ctx context.Context, c cluster.SetRole) {
 		return
 	}
 	l.log.Info("roles of a database have changed", "service", c.Service, "barred", c.Bar, "cleared", c.Clear)
-	l.try(ctx, cluster.Command{SetRole: &c})
+	l.tryCommit(ctx, cluster.Command{SetRole: &c})
 }
 
 func (l *Leader) endGraces(ctx context.Context, services []string) {
@@ -133,16 +133,16 @@ func (l *Leader) endGraces(ctx context.Context, services []string) {
 	moves, _ := l.permitted(st, plan.AfterGrace(st, services))
 	if len(moves) > 0 {
 		l.log.Warn("the active node's grace is over", "moves", moves)
-		l.try(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
+		l.tryCommit(ctx, cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: moves}})
 	}
 }
 
 // permitted leaves out the moves to nodes that may not take a role. The plan knows only the log.
-func (r *roles) permitted(moves []cluster.Move) (_ []cluster.Move, all bool) {
+func (r *roleTracker) permitted(moves []cluster.Move) (_ []cluster.Move, all bool) {
 	planned := len(moves)
 	moves = slices.DeleteFunc(moves, func(m cluster.Move) bool {
-		s, judged := r.seats[seatID{m.Service, m.To}]
-		return judged && (s.early || !s.standing.MayServe())
+		s, judged := r.nodeRoles[nodeRoleKey{m.Service, m.To}]
+		return judged && (s.mustWait || !s.standing.MayServe())
 	})
 	return moves, len(moves) == planned
 }
@@ -173,7 +173,7 @@ func (t *leaseTable) rolesIn(now time.Time, service string) role.Reports {
 	all := role.Reports{}
 	for name, e := range t.nodes {
 		r := e.roles[service]
-		if now.Sub(e.heard) >= max(e.lease, t.timing.Lease) {
+		if now.Sub(e.lastHeard) >= max(e.lease, t.timing.Lease) {
 			r.Passes, r.Replica = 0, false
 		}
 		all[name] = r
@@ -185,7 +185,7 @@ func (t *leaseTable) rolesIn(now time.Time, service string) role.Reports {
 // its peer's death, so only a request from after that names them all.
 func (l *Leader) claimEntered(r protocol.Renewal) bool {
 	st, taken := l.store.State(), protocol.Claimed(r.Roles)
-	l.taken.Store(&taken)
+	l.claimedRoles.Store(&taken)
 	_, needed := plan.EnterRoles(st, r.Node, taken)
 	return st.ClaimEntered(r.Node) && !needed && (len(r.Roles) == 0 || r.Knows >= st.Other(r.Node).Changed)
 }
@@ -196,8 +196,8 @@ func (l *Leader) cutServedRoles(r protocol.Renewal) {
 	if r.Node == l.quorum.node || !l.store.State().Nodes[l.quorum.node].Failed {
 		return
 	}
-	for service, told := range r.Roles {
-		if told.ServedByClaim {
+	for service, reported := range r.Roles {
+		if reported.ServedByClaim {
 			l.node.CutRole(service)
 		}
 	}

@@ -32,11 +32,11 @@ func TestASecondPrimaryIsBarredAfterTwoChecksOfTheFirstO8(t *testing.T) {
 	} {
 		inScene(t, name, func(s *scene) {
 			var bar, cleared []string
-			s.roles.seats = map[seatID]seat{}
+			s.roles.nodeRoles = map[nodeRoleKey]nodeRole{}
 			for _, passes := range c.ownerPasses {
 				s.report("a", protocol.Role{Passes: passes})
 				s.report("b", c.other)
-				command := s.judge(time.Now(), s.history.State, database(c.barred...), s.roles.seats)
+				command := s.decideBars(time.Now(), s.history.State, database(c.barred...), s.roles.nodeRoles)
 				bar = append(bar, command.Bar...)
 				cleared = append(cleared, command.Clear...)
 				time.Sleep(sceneLease / 2)
@@ -230,7 +230,7 @@ func TestAStandbyWhoseLinkHasJustReturnedWaitsO9(t *testing.T) {
 			owner.FallbackReady = map[string]bool{v.Name: false}
 		}
 		st.Nodes["a"] = owner
-		if got := isEarly(st, v, c.ready); got != c.want {
+		if got := standbyMustWait(st, v, c.ready); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -14,12 +14,12 @@ import (
 // A request may come from a clone of its node, from an earlier process, or from a snapshot (rules V1 to V4).
 
 var (
-	errOvertaken = incarnation.ErrOvertaken
-	errElsewhere = errors.New("the node's lease is for another address")
+	errOvertaken    = incarnation.ErrOvertaken
+	errWrongAddress = errors.New("the node's lease is for another address")
 )
 
 // checkSender refuses a request that must leave no trace, in the log or in the comparison of states.
-func (t *leaseTable) checkSender(came time.Time, st *cluster.State, r protocol.Renewal) error {
+func (t *leaseTable) checkSender(arrived time.Time, st *cluster.State, r protocol.Renewal) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := st.Nodes[r.Node]
@@ -33,7 +33,7 @@ func (t *leaseTable) checkSender(came time.Time, st *cluster.State, r protocol.R
 	if e == nil || e.serverID != r.ServerID {
 		e = &nodeLease{}
 	}
-	return e.checkSender(came, n, r)
+	return e.checkSender(arrived, n, r)
 }
 
 func notMember(r protocol.Renewal) error {
@@ -41,20 +41,20 @@ func notMember(r protocol.Renewal) error {
 }
 
 // checkSender refuses a request unless it is from the newest process at the node's address.
-func (e *nodeLease) checkSender(came time.Time, n cluster.Node, r protocol.Renewal) error {
+func (e *nodeLease) checkSender(arrived time.Time, n cluster.Node, r protocol.Renewal) error {
 	if r.Listen != "" && r.Listen != n.Listen {
-		return fmt.Errorf("%w: %s, not %s", errElsewhere, n.Listen, r.Listen)
+		return fmt.Errorf("%w: %s, not %s", errWrongAddress, n.Listen, r.Listen)
 	}
 	// A kernel that has the restart lease shows that the same machine has got a new address.
 	mayBeACopy := e.listen != "" && e.listen != n.Listen && !r.Restarting
-	if mayBeACopy && came.Before(e.until) {
-		return fmt.Errorf("%w: %s, until it ends", errElsewhere, e.listen)
+	if mayBeACopy && arrived.Before(e.until) {
+		return fmt.Errorf("%w: %s, until it ends", errWrongAddress, e.listen)
 	}
 	if r.Lease == 0 { // the first release numbers processes by the clock alone
 		return nil
 	}
 	// Requests overtake each other, but nobody waits a whole lease for the answer.
-	wentBack := r.Process == e.process && r.Number < e.number && came.Sub(e.numberHeard) > r.Lease
+	wentBack := r.Process == e.process && r.Number < e.number && arrived.Sub(e.numberHeard) > r.Lease
 	if r.Process < e.process || wentBack {
 		return incarnation.Refusal(e.process)
 	}
@@ -68,11 +68,11 @@ func (e *nodeLease) restartOver(n cluster.Node) bool {
 	return e.process > n.RestartProcess && !e.restarting && (namesIt || n.RestartProcess == 0)
 }
 
-// inherit notes the newest move before this term. Any node may have released it, and told only the former leader.
+// noteInheritedMove notes the newest move before this term. Any node may have released it, and told only the former leader.
 // The caller has the lock.
-func (t *leaseTable) inherit(st *cluster.State) {
-	if t.inheritedIn != t.term {
-		t.inheritedIn = t.term
+func (t *leaseTable) noteInheritedMove(st *cluster.State) {
+	if t.inheritedTerm != t.term {
+		t.inheritedTerm = t.term
 		t.inheritedMove = st.LastMove()
 	}
 }

@@ -117,12 +117,12 @@ func TestACloneLeavesNoTraceV3(t *testing.T) {
 	clone := o.numbered(9, 1)
 	clone.Listen, clone.State = "elsewhere", cluster.Digest{Index: 1, Sum: 1}
 	_, err := l.grant(o.now, coordtest.Term, clone)
-	if !errors.Is(err, errElsewhere) || len(l.states.sums) > 0 {
+	if !errors.Is(err, errWrongAddress) || len(l.states.sums) > 0 {
 		t.Errorf("a lease: %v, and the states are %v", err, l.states.sums)
 	}
 	clone.RestartLease = time.Minute
 	_, err = l.Grant(t.Context(), clone)
-	if !errors.Is(err, errElsewhere) || store.State().Nodes["c"].Restarting() {
+	if !errors.Is(err, errWrongAddress) || store.State().Nodes["c"].Restarting() {
 		t.Errorf("a restart lease: %v, and the log has %+v", err, store.State().Nodes["c"])
 	}
 	o.wantAnswer("the original", o.numbered(1, 1), nil)
@@ -132,7 +132,7 @@ func TestANewAddressWaitsForTheLeaseOfTheOldOneV3(t *testing.T) {
 	o := newOffice(t)
 	o.wantAnswer("the original", o.numbered(1, 1), nil)
 	o.change("c", func(n *cluster.Node) { n.Listen = "second" })
-	o.wantAnswer("beside its lease", o.numbered(2, 1), errElsewhere)
+	o.wantAnswer("beside its lease", o.numbered(2, 1), errWrongAddress)
 	o.pass(103)
 	o.wantAnswer("after it", o.numbered(2, 2), nil)
 	o.change("c", func(n *cluster.Node) { n.Listen = "third" })

@@ -46,7 +46,7 @@ func TestALeaderThatWasStoppedJudgesNoShorterLease(t *testing.T) {
 		if !store.State().Nodes["b"].Failed {
 			t.Error("silent, and not judged")
 		}
-		l.asking.Wait()
+		l.probing.Wait()
 	})
 }
 

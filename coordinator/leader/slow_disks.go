@@ -48,16 +48,16 @@ func (t *leaseTable) commitTimes() commitTimes {
 // tooFarBehind reports whether a node is to be refused because it does not follow the map (rule P5). The
 // caller has the lock.
 func (t *leaseTable) tooFarBehind(now time.Time, st *cluster.State, node string, e *nodeLease, lease time.Duration) bool {
-	return e.refuses(now, surroundings{
+	return e.refuses(now, lagContext{
 		lease: lease, commits: t.commits,
-		outrun:      func() bool { return t.anyNodeHas(st, e.due) },
+		peerHasMap:  func() bool { return t.anyNodeHas(st, e.due) },
 		clientsWait: func() bool { return plan.Awaited(st, e.had, node, e.applied) },
 	})
 }
 
-// keptOut reports whether a failed node stays so, because it is too slow for the map and faster nodes serve
+// staysFailed reports whether a failed node stays so, because it is too slow for the map and faster nodes serve
 // all that it could (rule P5). The caller has the lock.
-func (t *leaseTable) keptOut(st *cluster.State, n cluster.Node, e *nodeLease) bool {
+func (t *leaseTable) staysFailed(st *cluster.State, n cluster.Node, e *nodeLease) bool {
 	if !n.Failed || !e.staysSlow() {
 		return false
 	}
@@ -115,11 +115,11 @@ func (t *leaseTable) clientsWait(now time.Time, st *cluster.State, leader string
 		for name, n := range st.Nodes {
 			e := t.nodes[name]
 			if e == nil {
-				works[name] = !n.Failed && (n.Restarting() || now.Before(t.heardBy(n)))
+				works[name] = !n.Failed && (n.Restarting() || now.Before(t.earliestDeath(n)))
 				continue
 			}
 			_, notReady := e.notReady[service]
-			works[name] = !n.Failed && !notReady && !e.declaredDead && now.Before(protocol.Latest(e.until, t.heardBy(n)))
+			works[name] = !n.Failed && !notReady && !e.declaredDead && now.Before(protocol.Latest(e.until, t.earliestDeath(n)))
 			successor = successor || works[name] && n.In() && name != leader
 		}
 		// The next active node waits for the end of a drain, too (rule O2).

@@ -73,7 +73,7 @@ func TestALeaderGivesWayOnlyIfThatHelpsP10(t *testing.T) {
 					l.leases.begin(coordtest.Term, o.now, time.Time{})
 				}
 				go l.watchCommits(t.Context())
-				go l.try(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
+				go l.tryCommit(t.Context(), cluster.Command{NoOp: &cluster.NoOp{}})
 				for range 60 {
 					for _, node := range []string{"a", "b", "c"} {
 						r := o.renewal(node)

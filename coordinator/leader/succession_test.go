@@ -19,7 +19,7 @@ func TestNewLeaderWaitsForLeasesThatItDidNotGrantP6(t *testing.T) {
 // hundredths of the lease.
 func (o *office) succeed(hundredths int) {
 	o.elect()
-	o.table.formerLeaderAnswered(coordtest.Term, "c", o.now.Add(-o.table.timing.Lease*time.Duration(hundredths)/100))
+	o.table.setFormerConfirmed(coordtest.Term, "c", o.now.Add(-o.table.timing.Lease*time.Duration(hundredths)/100))
 }
 
 // For the leader before, the wait counts from the last time that anybody had
@@ -48,25 +48,25 @@ func TestTheTimeOfTheElectionCountsP6(t *testing.T) {
 func TestTheLastAnswerIsToldLateP6(t *testing.T) {
 	o := newOffice(t)
 	o.table.delayDeaths(o.now.Add(o.table.timing.Lease))
-	o.table.formerLeaderAnswered(coordtest.Term, "c", time.Time{})
+	o.table.setFormerConfirmed(coordtest.Term, "c", time.Time{})
 	o.pass(99)
 	o.wantDead("it was put off for a lease")
 	o.pass(2)
 	o.wantDead("that is over", "c")
 	o = newOffice(t)
-	o.table.formerLeaderAnswered(coordtest.Term, "c", time.Time{})
+	o.table.setFormerConfirmed(coordtest.Term, "c", time.Time{})
 	o.table.delayDeaths(o.now.Add(o.table.timing.Lease))
 	o.pass(99)
 	o.wantDead("it is put off for a lease")
 	o = newOffice(t)
-	o.table.formerLeaderAnswered(coordtest.Term, "c", o.now.Add(o.table.timing.Lease))
+	o.table.setFormerConfirmed(coordtest.Term, "c", o.now.Add(o.table.timing.Lease))
 	o.pass(101)
 	o.wantDead("the wait from the election is not over")
 	o.pass(2)
 	o.wantDead("it is, whenever others were answered", "a", "b", "c")
 	o = newOffice(t)
-	o.table.formerLeaderAnswered(coordtest.Term-1, "c", time.Time{})
-	o.table.formerLeaderAnswered(coordtest.Term, "", time.Time{})
+	o.table.setFormerConfirmed(coordtest.Term-1, "c", time.Time{})
+	o.table.setFormerConfirmed(coordtest.Term, "", time.Time{})
 	o.pass(101)
 	o.wantDead("it is not known who led before")
 }

@@ -23,8 +23,8 @@ type voterManager struct {
 	wake   chan struct{} // a change may be due
 
 	// turn is taken during a change. It is no mutex, because a node that stops cannot wait long for it.
-	turn    chan struct{}
-	leaving atomic.Bool // this node stops, and changes no votes any more
+	changing chan struct{}
+	leaving  atomic.Bool // this node stops, and changes no votes any more
 	// absent says since when a server, by its id, has been dead or without a node. It is kept while
 	// others lead, too, so that an election does not begin the wait anew.
 	absent map[string]time.Time
@@ -48,17 +48,17 @@ func (v *voterManager) run(ctx context.Context) error {
 	}
 }
 
-// takeTurn waits until no change is under way. It reports false if ctx ends first.
-func (v *voterManager) takeTurn(ctx context.Context) bool {
+// lockChanges waits until no change is under way. It reports false if ctx ends first.
+func (v *voterManager) lockChanges(ctx context.Context) bool {
 	select {
-	case v.turn <- struct{}{}:
+	case v.changing <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (v *voterManager) endTurn() { <-v.turn }
+func (v *voterManager) unlockChanges() { <-v.changing }
 
 // interval is the time until the next look at the votes. Nodes that have just joined wait for theirs:
 // until then the cluster does not outlive the failure of the voters.
@@ -75,10 +75,10 @@ func (v *voterManager) interval() time.Duration {
 // step makes one change, if one is due, and waits for its commit: Raft begins no other before that.
 // It reports whether there was one.
 func (v *voterManager) step(ctx context.Context, now time.Time) bool {
-	if !v.takeTurn(ctx) {
+	if !v.lockChanges(ctx) {
 		return false
 	}
-	defer v.endTurn()
+	defer v.unlockChanges()
 	servers := v.store.Servers()
 	all := v.assess(now, servers)
 	// A leader that is not ready may not know which nodes have come back.
@@ -116,7 +116,7 @@ func (v *voterManager) commit(ctx context.Context, change plan.VoterChange, id s
 // assess puts together what the plan has to know of each server.
 func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Server {
 	st := v.store.State()
-	follows := v.leases.following(now, st)
+	follows := v.leases.nodesInSync(now, st)
 	nodes := map[string]cluster.Node{}
 	for _, n := range st.Nodes {
 		nodes[n.ServerID] = n
@@ -143,7 +143,7 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 			}
 			absent[s.ID] = since
 			// A node whose Raft answers has only lost its lease, and its vote still helps.
-			switchedOff := p.Out && !v.beats.answeredSince(s.ID, now.Add(-v.timing.Lease/2))
+			switchedOff := p.Out && !v.beats.repliedSince(s.ID, now.Add(-v.timing.Lease/2))
 			// By then a join of the server, which may be under way, is over, too.
 			p.Gone = switchedOff || now.Sub(since) >= v.timing.VoterGone()
 		}
@@ -153,13 +153,13 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 	return all
 }
 
-// following tells which nodes have a lease and follow the state.
-func (t *leaseTable) following(now time.Time, st *cluster.State) map[string]bool {
+// nodesInSync tells which nodes have a lease and follow the state.
+func (t *leaseTable) nodesInSync(now time.Time, st *cluster.State) map[string]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := map[string]bool{}
 	for n, e := range t.entries(st) {
-		all[n.Name] = e.follows(now, n)
+		all[n.Name] = e.inSync(now, n)
 	}
 	return all
 }

@@ -53,16 +53,16 @@ type pastMoves struct {
 // Budget returns what is left of the round.
 func (l *MoveLimiter) Budget(now time.Time) MoveBudget {
 	b := MoveBudget{Even: true, max: l.MovesPerRound}
-	l.even, b.spent = since(now.Add(-l.Round), l.even)
-	l.byLoad, b.byLoad = since(now.Add(-loadRest), l.byLoad)
+	l.even, b.spent = pruneMoves(now.Add(-l.Round), l.even)
+	l.byLoad, b.byLoad = pruneMoves(now.Add(-loadCooldown), l.byLoad)
 	if len(l.even) > 0 {
 		b.Until = l.even[0].at.Add(l.Round)
 	}
 	return b
 }
 
-// since drops older moves, and returns the buckets of the others by service.
-func since(from time.Time, moves []pastMoves) ([]pastMoves, map[string]hashmode.Set) {
+// pruneMoves drops older moves, and returns the buckets of the others by service.
+func pruneMoves(from time.Time, moves []pastMoves) ([]pastMoves, map[string]hashmode.Set) {
 	moves = slices.DeleteFunc(moves, func(m pastMoves) bool { return m.at.Before(from) })
 	sets := map[string]hashmode.Set{}
 	for _, m := range moves {

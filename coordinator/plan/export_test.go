@@ -6,7 +6,7 @@ import "earshot/raftstore/cluster"
 
 var (
 	AssignLoad = assignLoad
-	AtOnce     = atOnce
+	AtOnce     = bucketsPerStep
 )
 
 // Receivers lists the nodes that share the buckets of a service.

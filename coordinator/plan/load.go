@@ -26,8 +26,8 @@ const (
 	queueNoise = 0.5
 )
 
-// loadRest is how long a bucket stays after it was moved because of the load.
-const loadRest = time.Minute
+// loadCooldown is how long a bucket stays after it was moved because of the load.
+const loadCooldown = time.Minute
 
 // maxLoadMoves is how many buckets of a service can move at once because of the load.
 func maxLoadMoves(buckets int) int { return max(1, buckets/64) }

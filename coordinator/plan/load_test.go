@@ -86,7 +86,7 @@ func (w *model) round() int {
 		maxMoves: maxLoadMoves(len(w.rate)),
 	}
 	for b, last := range w.rested {
-		if w.rounds-last <= int(loadRest/protocol.LoadRound) {
+		if w.rounds-last <= int(loadCooldown/protocol.LoadRound) {
 			c.fixed.Add(b)
 		}
 	}

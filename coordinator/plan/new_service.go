@@ -15,7 +15,7 @@ func BesideOthers(st *cluster.State, cmd cluster.Command) cluster.Command {
 		return cmd
 	}
 	d := cmd.Define.Definition
-	if _, known := st.Services[d.Name]; known || st.Removed[d.Name] || !served(st, d.Address.Addr()) {
+	if _, known := st.Services[d.Name]; known || st.Removed[d.Name] || !hasService(st, d.Address.Addr()) {
 		return cmd
 	}
 	return cluster.Command{ChangeServices: &cluster.ChangeServices{Changes: []cluster.ServiceChange{
@@ -31,11 +31,11 @@ func ComesBack(st *cluster.State, cmd cluster.Command) bool {
 		return false
 	}
 	if cmd.Define != nil {
-		return !served(st, cmd.Define.Definition.Address.Addr())
+		return !hasService(st, cmd.Define.Definition.Address.Addr())
 	}
 	if cmd.ChangeServices != nil {
 		for _, change := range cmd.ChangeServices.Changes {
-			if change.Was == nil && change.Definition != nil && !served(st, change.Definition.Address.Addr()) {
+			if change.Was == nil && change.Definition != nil && !hasService(st, change.Definition.Address.Addr()) {
 				return true
 			}
 		}
@@ -43,8 +43,8 @@ func ComesBack(st *cluster.State, cmd cluster.Command) bool {
 	return false
 }
 
-// served reports whether there is a service of the address.
-func served(st *cluster.State, addr netip.Addr) bool {
+// hasService reports whether there is a service of the address.
+func hasService(st *cluster.State, addr netip.Addr) bool {
 	for _, v := range st.Services {
 		if v.Address.Addr() == addr {
 			return true

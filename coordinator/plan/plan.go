@@ -34,7 +34,7 @@ func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []
 }
 
 func (s step) plan(busy map[string]hashmode.Set, budget MoveBudget) (moves []cluster.Move) {
-	for _, group := range together(s.state) {
+	for _, group := range groupServices(s.state) {
 		for _, p := range planTogether(s.state, group, busy, budget) {
 			for _, node := range p.takers {
 				some := s.take(p.service, *p.given[node], node)
@@ -206,9 +206,9 @@ func (p *servicePlan) collectExcess(buckets hashmode.Set) {
 	var home, wanted, rest []cluster.Run
 	for run := range p.service.Map.Of(buckets) {
 		switch {
-		case p.short(run.Home) > 0:
+		case p.deficit(run.Home) > 0:
 			home = append(home, run)
-		case p.shortFormerOwner(run) != "":
+		case p.formerOwnerWithDeficit(run) != "":
 			wanted = append(wanted, run)
 		default:
 			rest = append(rest, run)
@@ -241,21 +241,21 @@ func (p *servicePlan) move(run cluster.Run, most int, to string) {
 	p.give(first, run.Last, to)
 }
 
-// short is how many buckets a node that can take some lacks to its share.
-func (p *servicePlan) short(node string) int {
+// deficit is how many buckets a node that can take some lacks to its share.
+func (p *servicePlan) deficit(node string) int {
 	if p.given[node] == nil {
 		return 0
 	}
 	return max(p.target[node]-p.have[node], 0)
 }
 
-// shortFormerOwner is a former owner of the run that is short of buckets, or empty.
-func (p *servicePlan) shortFormerOwner(run cluster.Run) string {
-	if p.short(run.Home) > 0 {
+// formerOwnerWithDeficit is a former owner of the run that is short of buckets, or empty.
+func (p *servicePlan) formerOwnerWithDeficit(run cluster.Run) string {
+	if p.deficit(run.Home) > 0 {
 		return run.Home
 	}
 	for _, former := range slices.Concat(run.FormerOwners, run.Fenced) {
-		if p.short(former) > 0 {
+		if p.deficit(former) > 0 {
 			return former
 		}
 	}
@@ -271,7 +271,7 @@ func (p *servicePlan) give(first, last hashmode.Bucket, node string) {
 // whoever lacks most.
 func (p *servicePlan) assign() {
 	for _, node := range p.receivers {
-		some := firstOf(p.free.Intersect(p.preferred[node]), p.short(node))
+		some := firstOf(p.free.Intersect(p.preferred[node]), p.deficit(node))
 		p.have[node] += some.Len()
 		*p.given[node] = p.given[node].Union(some)
 		p.free = p.free.Minus(some)
@@ -279,7 +279,7 @@ func (p *servicePlan) assign() {
 	var rest hashmode.Set
 	for run := range p.service.Map.Of(p.free) {
 		for run.First <= run.Last {
-			node := p.shortFormerOwner(run)
+			node := p.formerOwnerWithDeficit(run)
 			if node == "" {
 				rest.AddRange(run.First, run.Last)
 				break
@@ -297,7 +297,7 @@ func (p *servicePlan) assign() {
 // giveSome gives a node the first of some buckets: as many as it lacks, and one at least. It returns
 // the next bucket.
 func (p *servicePlan) giveSome(first, last hashmode.Bucket, node string) (next hashmode.Bucket) {
-	next = first + hashmode.Bucket(min(max(p.short(node), 1), int(last-first)+1))
+	next = first + hashmode.Bucket(min(max(p.deficit(node), 1), int(last-first)+1))
 	p.give(first, next-1, node)
 	return next
 }

@@ -56,7 +56,7 @@ func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
 	slices.Sort(sharers)
 	target := p.sharesByLoad(pool, sharers)
 	if target == nil {
-		d := division{weight: map[string]int{}, have: p.haveAtHome(), least: pinned, most: most, extra: p.extraByLoad()}
+		d := apportionment{weight: map[string]int{}, have: p.haveAtHome(), least: pinned, most: most, extra: p.extraByLoad()}
 		for _, node := range sharers {
 			d.weight[node] = p.weight(node)
 		}
@@ -144,15 +144,15 @@ func (p *servicePlan) preferences(pins map[string]int) map[string]hashmode.Set {
 	return preferred
 }
 
-// division divides buckets among nodes by weight, and heeds how many a node has, must have, can
+// apportionment divides buckets among nodes by weight, and heeds how many a node has, must have, can
 // have at most, and is to have beyond its even share.
-type division struct {
+type apportionment struct {
 	weight, have, least, most, extra map[string]int
 }
 
 // shares returns each node's number of buckets: its part by weight, rounded. What is left by
 // rounding goes to the nodes that have most already, so that rounding moves nothing.
-func (d division) shares(buckets int, nodes []string) map[string]int {
+func (d apportionment) shares(buckets int, nodes []string) map[string]int {
 	target := map[string]int{}
 	open := slices.Clone(nodes)
 	for {
@@ -193,7 +193,7 @@ func (d division) shares(buckets int, nodes []string) map[string]int {
 
 // round gives each open node its part. One bucket each of what rounding has left goes to the nodes
 // that have most beyond their part.
-func (d division) round(target map[string]int, even, total int, open []string, weight map[string]int) {
+func (d apportionment) round(target map[string]int, even, total int, open []string, weight map[string]int) {
 	left := even
 	var rounded []string
 	for _, n := range open {

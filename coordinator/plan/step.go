@@ -21,8 +21,8 @@ const (
 	defaultLease = 300 * time.Millisecond
 )
 
-// atOnce is how many buckets may change on one node in one step.
-func atOnce(st *cluster.State) int {
+// bucketsPerStep is how many buckets may change on one node in one step.
+func bucketsPerStep(st *cluster.State) int {
 	shortest := defaultLease
 	for _, n := range st.Nodes {
 		if n.Lease > 0 && !n.Failed && !n.Witness {
@@ -39,7 +39,7 @@ func Full(st *cluster.State, moves []cluster.Move) bool {
 		set, _ := hashmode.ParseSet(m.Buckets, hashmode.MaxBuckets) // the plan wrote the text
 		all += set.Len()
 	}
-	return all >= atOnce(st)
+	return all >= bucketsPerStep(st)
 }
 
 // step is what may still change on each node.
@@ -51,7 +51,7 @@ type step struct {
 
 func newStep(st *cluster.State) step {
 	s := step{state: st, left: map[string]int{}}
-	most := atOnce(st)
+	most := bucketsPerStep(st)
 	for name := range st.Nodes {
 		s.left[name] = most
 	}

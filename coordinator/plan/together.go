@@ -18,8 +18,8 @@ func Together(a, b cluster.Service) bool {
 	return a.Address.Addr() == b.Address.Addr() && a.Spec() == b.Spec()
 }
 
-// together groups the names of all services. The main service of an address is the first of its group.
-func together(st *cluster.State) (groups [][]string) {
+// groupServices groups the names of all services. The main service of an address is the first of its group.
+func groupServices(st *cluster.State) (groups [][]string) {
 	type hash struct {
 		address netip.Addr
 		spec    hashmode.Spec
@@ -62,7 +62,7 @@ func planTogether(st *cluster.State, group []string, busy map[string]hashmode.Se
 		plans = append(plans, newServicePlan(st, name, nodes, stay, budget))
 	}
 	if len(plans) > 1 {
-		slices.SortStableFunc(plans, func(a, b *servicePlan) int { return slices.Compare(b.claimToLead(), a.claimToLead()) })
+		slices.SortStableFunc(plans, func(a, b *servicePlan) int { return slices.Compare(b.leadPriority(), a.leadPriority()) })
 		plans[0].fillUpFrom(plans[1])
 	}
 	for i, p := range plans {
@@ -73,10 +73,10 @@ func planTogether(st *cluster.State, group []string, busy map[string]hashmode.Se
 	return plans
 }
 
-// claimToLead is higher for a service that others should follow. It must be the one with the most nodes, or
+// leadPriority is higher for a service that others should follow. It must be the one with the most nodes, or
 // they would leave nodes idle. Then comes one that an operator or its own rules have shaped, and then the one
 // that has least to move.
-func (p *servicePlan) claimToLead() []int {
+func (p *servicePlan) leadPriority() []int {
 	weight, nodes, uneven, shaped := 0, 0, 0, p.pinned.Len()
 	for _, node := range p.takers {
 		if p.serves(node) {
@@ -103,7 +103,7 @@ func (p *servicePlan) fillUpFrom(other *servicePlan) {
 	taken := hashmode.UnionOf(slices.Collect(maps.Values(p.preferred))...).Union(p.stays).Union(p.pinned)
 	for _, node := range p.receivers {
 		if p.preferred[node].Empty() {
-			p.preferred[node] = firstOf(other.owned(node).Minus(p.owned(node)).Minus(taken), p.short(node))
+			p.preferred[node] = firstOf(other.owned(node).Minus(p.owned(node)).Minus(taken), p.deficit(node))
 		}
 	}
 }

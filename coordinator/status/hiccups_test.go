@@ -24,7 +24,7 @@ func TestAHiccupIsOneEventWithItsLength(t *testing.T) {
 			seen, began := hiccups{}, time.Now()
 			var events []event.Event
 			look := func(after time.Duration) {
-				events = append(events, seen.look(began.Add(after), h.State, event.View{Self: self, Lease: true}, 0)...)
+				events = append(events, seen.observe(began.Add(after), h.State, event.View{Self: self, Lease: true}, 0)...)
 			}
 			look(0)
 			if h.Die("b"); self == "a" {

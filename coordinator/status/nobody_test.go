@@ -80,7 +80,7 @@ func TestNoNodeFailsBeforeAClientConfirmsTheClaim(t *testing.T) {
 	o, node, hub := observerOf(claim.logged), &lonelyNode{since: began}, &event.Hub{}
 	o.Node, o.Events, o.Progress, o.Timing.Lease = node, hub, protocol.NewProgressBoard(), lease
 	node.granted = true
-	o.look(began)
+	o.observe(began)
 	listener, err := hub.Listen()
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestNoNodeFailsBeforeAClientConfirmsTheClaim(t *testing.T) {
 		{false, false, 3 * lease, "[fail b fail c warning fenced cleared only_vote cleared survivor]"},
 	} {
 		node.lonely = step.lonely
-		o.look(began.Add(step.after))
+		o.observe(began.Add(step.after))
 		var got []string
 		for _, e := range listener.Take() {
 			history = append(history, e)

@@ -25,7 +25,7 @@ type Observer struct {
 	began     bool // what was seen until then is history, read from the log
 	withdrawn bool // its claim as the last node has ended, and it has had no lease since
 	last      event.View
-	mapped    mapped
+	mapped    mapSummary
 	hiccups   hiccups
 }
 
@@ -68,18 +68,18 @@ func (o *Observer) Run(ctx context.Context) error {
 		case <-late:
 		}
 		began := time.Now()
-		o.look(began)
+		o.observe(began)
 		looked = time.Now()
 		pause = min(pauseFactor*looked.Sub(began), o.Timing.Lease)
 		late = time.After(max(wait, pause))
 	}
 }
 
-// look tells what has changed since the last look. A starting agent reads old states from its log,
+// observe tells what has changed since the last look. A starting agent reads old states from its log,
 // so it tells nothing before its first lease, for which it needs the newest map (rule P3).
-func (o *Observer) look(now time.Time) {
-	granted, answers, reason := o.Node.LeaseStatus(now)
-	if !o.began && !answers {
+func (o *Observer) observe(now time.Time) {
+	granted, serves, reason := o.Node.LeaseStatus(now)
+	if !o.began && !serves {
 		return
 	}
 	silent, since := o.Node.Survives()
@@ -93,7 +93,7 @@ func (o *Observer) look(now time.Time) {
 	}
 	next.Silent, next.LastNode = silent, o.mapped.mode == asLastNode
 	reclaims := o.last.Silent != "" && o.Reclaims != nil && o.Reclaims()
-	idle := silent == "" && !granted && !answers
+	idle := silent == "" && !granted && !serves
 	o.withdrawn = idle && (o.withdrawn || o.last.LastNode)
 	switch { // the log, in which the peers live, is no news
 	case reclaims:
@@ -103,7 +103,7 @@ func (o *Observer) look(now time.Time) {
 		next = o.viewOf(before.state)
 		next.Nodes = o.last.Nodes
 	}
-	next.Quorum, next.Lease = granted, answers
+	next.Quorum, next.Lease = granted, serves
 	if reason != nil {
 		next.WhyNoLease = reason.Error()
 	}
@@ -122,7 +122,7 @@ func (o *Observer) look(now time.Time) {
 	if len(o.last.Details) > 0 && len(o.Leader.Report()) == 0 { // a former leader cannot tell that other nodes' warnings are over
 		o.last.Details = slices.DeleteFunc(o.last.Details, func(w warning.Warning) bool { return w.Node != "" && w.Node != o.Name })
 	}
-	events := append(event.Derive(o.last, next), o.hiccups.look(now, o.mapped.state, next, o.Timing.Lease)...)
+	events := append(event.Derive(o.last, next), o.hiccups.observe(now, o.mapped.state, next, o.Timing.Lease)...)
 	o.last = next
 	for _, e := range events {
 		o.Log.Log(context.Background(), o.levelOf(e), e.Summary(), attributes(e)...)
@@ -197,8 +197,8 @@ func (o *Observer) leaderName(st *cluster.State) string {
 	return ""
 }
 
-// mapped is what the map says. It is read again only if that may have changed.
-type mapped struct {
+// mapSummary is what the map says. It is read again only if that may have changed.
+type mapSummary struct {
 	state    *cluster.State
 	services map[string]event.Service
 	entries  map[string]string
@@ -208,7 +208,7 @@ type mapped struct {
 }
 
 // withoutShares is the map of a node that knows of nobody who serves.
-func (m mapped) withoutShares() mapped {
+func (m mapSummary) withoutShares() mapSummary {
 	services := map[string]event.Service{}
 	for name, s := range m.services {
 		s.Shares = nil
@@ -219,8 +219,8 @@ func (m mapped) withoutShares() mapped {
 }
 
 // readMap reads the map. A failed node has no share, whatever the map says.
-func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapped {
-	m := mapped{state: st, services: map[string]event.Service{}, entries: map[string]string{}}
+func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapSummary {
+	m := mapSummary{state: st, services: map[string]event.Service{}, entries: map[string]string{}}
 	for address, node := range st.Entries() {
 		m.entries[address.String()] = node
 	}

@@ -56,7 +56,7 @@ type Node interface {
 	Flows() (protocol.FlowsAnswer, error)
 	// LeaseStatus says whether a leader grants leases to this node, whether it has one, and why
 	// not.
-	LeaseStatus(now time.Time) (granted, answers bool, reason error)
+	LeaseStatus(now time.Time) (granted, serves bool, reason error)
 	// Hears reports whether another node's beacons arrive on the clients' network.
 	Hears(serverID string) bool
 	// Repairs is how often this node's kernel was repaired.
@@ -159,13 +159,13 @@ func (r Reporter) Local() api.Status {
 	}
 	s, all := r.build(facts{state: st, nodes: r.own(), mode: by})
 	self := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == r.Name })
-	switch granted, answers, _ := r.Node.LeaseStatus(time.Now()); {
+	switch granted, serves, _ := r.Node.LeaseStatus(time.Now()); {
 	case silent != "":
 		s.Cluster.Survivor, s.Cluster.SurvivorSince = r.Name, since.Format(time.RFC3339)
 		if r.Node.HearsNobody() && !r.TrustsClaim {
 			return r.cutOffMaybe(s, st)
 		}
-		if !answers {
+		if !serves {
 			all = append(all, noLease(r.Name))
 		}
 		all = slices.Insert(all, 0, by.survives(silent, r.Name, since, conclude(s, all).Cluster.Served))
@@ -174,7 +174,7 @@ func (r Reporter) Local() api.Status {
 		all = append(all, closedTo(st, peer)...)
 	case !granted:
 		all = slices.Insert(all, 0, warning.NoLeader.New("no leader grants leases to %s", r.Name))
-	case !answers && self >= 0 && s.Nodes[self].Role != api.RoleWitness:
+	case !serves && self >= 0 && s.Nodes[self].Role != api.RoleWitness:
 		all = append(all, noLease(r.Name))
 	}
 	if silent == "" {

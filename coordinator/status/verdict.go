@@ -24,7 +24,7 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		if w.Clients == warning.NoClients {
 			continue
 		}
-		hit := reach(w, v)
+		hit := affectedBuckets(w, v)
 		switch {
 		case hit.Empty():
 		case w.Clients == warning.AllClients:
@@ -66,8 +66,8 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 	return api.Verdict{Served: api.ServedAll}
 }
 
-// reach returns the buckets of a service that a warning is about.
-func reach(w warning.Warning, v api.ServiceStatus) hashmode.Set {
+// affectedBuckets returns the buckets of a service that a warning is about.
+func affectedBuckets(w warning.Warning, v api.ServiceStatus) hashmode.Set {
 	switch {
 	case w.About == warning.Service && w.Subject != v.Name, w.About == warning.Address && w.Subject != v.Address:
 		return hashmode.Set{}

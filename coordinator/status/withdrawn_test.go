@@ -61,7 +61,7 @@ func TestTheEndOfAClaimBringsNoDeadNodeBack(t *testing.T) {
 		if step.claims {
 			o.Store, node.silent = still{&claimed}, "b, c"
 		}
-		o.look(time.Now())
+		o.observe(time.Now())
 		var got []string
 		for _, e := range listener.Take() {
 			if slices.Contains([]event.Type{event.Survive, event.Survived, event.Gain, event.Lose, event.Back, event.Fail}, e.Type) {
@@ -86,9 +86,9 @@ func TestAClaimThatIsAboutToBeginAgainDoesNotEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := NewObserverWithReclaims(c, func() bool { return reclaims })
-		o.look(time.Now())
+		o.observe(time.Now())
 		node.silent = ""
-		o.look(time.Now())
+		o.observe(time.Now())
 		ended := slices.ContainsFunc(listener.Take(), func(e event.Event) bool { return e.Type == event.Survived })
 		if ended == reclaims {
 			t.Errorf("it claims again: %v, and the claim has ended: %v", reclaims, ended)

@@ -36,7 +36,7 @@ var (
 // censusSince returns a census that began after a time, or an older one if that takes too long. It must not make a check late.
 func censusSince(ctx context.Context, since time.Time) census {
 	lastCensus.CompareAndSwap(nil, &census{})
-	end := time.After(patience(ctx, censusLasts))
+	end := time.After(stepTimeout(ctx, censusLasts))
 	for range 2 { // the first may have been under way
 		last := *lastCensus.Load()
 		if last.began.After(since) && time.Now().Before(last.expires) {
@@ -56,8 +56,8 @@ func censusSince(ctx context.Context, since time.Time) census {
 	return *lastCensus.Load()
 }
 
-// patience is how long one step may wait. It leaves time for those that follow.
-func patience(ctx context.Context, most time.Duration) time.Duration {
+// stepTimeout is how long one step may wait. It leaves time for those that follow.
+func stepTimeout(ctx context.Context, most time.Duration) time.Duration {
 	deadline, has := ctx.Deadline()
 	if !has {
 		return most

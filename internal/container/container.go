@@ -86,14 +86,14 @@ const startLimit = 2 * censusLasts
 
 // A Finder remembers where one port leads. The zero value is ready.
 type Finder struct {
-	mu     sync.Mutex
-	at     netip.AddrPort
-	holder uint32
-	since  time.Time // when those two were first seen
-	unsure time.Time // since when each look was unsure
-	place  place
-	pause  time.Duration
-	due    time.Time // of the next search
+	mu          sync.Mutex
+	at          netip.AddrPort
+	holder      uint32
+	since       time.Time // when those two were first seen
+	unsure      time.Time // since when each look was unsure
+	destination destination
+	pause       time.Duration
+	due         time.Time // of the next search
 }
 
 // Look says what is behind a port. Bad news never comes from memory: the container may have been made anew.
@@ -108,7 +108,7 @@ func (f *Finder) Look(ctx context.Context, p Port) View {
 	}
 	v.Unsure = v.Unsure && time.Since(f.unsure) < startLimit
 	if v.Unsure {
-		f.hurry()
+		f.resetBackoff()
 	}
 	return v
 }
@@ -116,18 +116,18 @@ func (f *Finder) Look(ctx context.Context, p Port) View {
 func (f *Finder) look(ctx context.Context, p Port) View {
 	holder := p.holder()
 	if f.at != p.At || f.holder != holder {
-		f.at, f.holder, f.since, f.place = p.At, holder, time.Now(), place{}
-		f.hurry()
+		f.at, f.holder, f.since, f.destination = p.At, holder, time.Now(), destination{}
+		f.resetBackoff()
 	}
 	if time.Now().Before(f.due) {
-		v, good := f.place.recall(ctx, p.Network, holder != 0)
+		v, good := f.destination.inspect(ctx, p.Network, holder != 0)
 		if good {
 			return v
 		}
-		f.hurry()
+		f.resetBackoff()
 	}
-	f.place = search(ctx, p, f.place, f.since, f.pause > startLimit)
-	v, _ := f.place.recall(ctx, p.Network, holder != 0)
+	f.destination = search(ctx, p, f.destination, f.since, f.pause > startLimit)
+	v, _ := f.destination.inspect(ctx, p.Network, holder != 0)
 	if v.Sight == Seen && v.At.IsValid() {
 		f.pause = min(f.pause, seenPause)
 	}
@@ -140,7 +140,7 @@ func (f *Finder) look(ctx context.Context, p Port) View {
 func (f *Finder) Doubt() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.hurry()
+	f.resetBackoff()
 }
 
-func (f *Finder) hurry() { f.due, f.pause = time.Time{}, firstPause }
+func (f *Finder) resetBackoff() { f.due, f.pause = time.Time{}, firstPause }

@@ -50,7 +50,7 @@ func (n namespace) has(address netip.Addr) bool {
 
 // receiver finds the namespace that gets what is sent to an address. Several may have that address, on
 // networks of their own. The right one counts a tracer as damaged.
-func (w way) receiver(ctx context.Context, c census, network string) namespace {
+func (w serverPath) receiver(ctx context.Context, c census, network string) namespace {
 	candidates := slices.DeleteFunc(slices.Clone(c.namespaces), func(n namespace) bool { return !n.has(w.at.Addr()) })
 	counted, err := w.whoCounts(ctx, candidates, network, damaged, "InCsumErrors")
 	if unsent(err) == barred {
@@ -63,7 +63,7 @@ func (w way) receiver(ctx context.Context, c census, network string) namespace {
 }
 
 // offerDatagram goes by the kernel's counter, because ICMP errors have a rate limit.
-func (w way) offerDatagram(ctx context.Context, n namespace) reply {
+func (w serverPath) offerDatagram(ctx context.Context, n namespace) reply {
 	counted, err := w.whoCounts(ctx, []namespace{n}, "udp", intact, "NoPorts")
 	switch {
 	case err != nil:
@@ -81,7 +81,7 @@ const (
 )
 
 // whoCounts sends one packet, and returns the namespaces in which a counter grows then.
-func (w way) whoCounts(ctx context.Context, among []namespace, network string, sum checksum, counter string) ([]namespace, error) {
+func (w serverPath) whoCounts(ctx context.Context, among []namespace, network string, sum checksum, counter string) ([]namespace, error) {
 	if len(among) == 0 {
 		return nil, nil
 	}
@@ -95,7 +95,7 @@ func (w way) whoCounts(ctx context.Context, among []namespace, network string, s
 	}
 	defer sent.close()
 	same := func(n namespace) bool { return n.counter(network, w.at.Addr(), counter) == before[n] || !n.current() }
-	end := time.After(patience(ctx, countLimit))
+	end := time.After(stepTimeout(ctx, countLimit))
 	for {
 		grown := slices.DeleteFunc(slices.Clone(among), same)
 		if len(grown) > 0 {

@@ -16,32 +16,32 @@ import (
 
 // translation returns where DNAT leads a port, unless that is on this machine. It sends a tracer and asks conntrack
 // what became of it, so it need not understand anybody's rules.
-func translation(ctx context.Context, p Port) (way, error) {
+func translation(ctx context.Context, p Port) (serverPath, error) {
 	if !Forwards(p.At.Addr()) {
-		return way{}, nil
+		return serverPath{}, nil
 	}
 	entrance := p.entrance()
 	if !entrance.IsValid() {
-		return way{}, nil
+		return serverPath{}, nil
 	}
 	tracer, err := send(ctx, p.Network, netip.AddrPortFrom(entrance, p.At.Port()), damaged)
 	if err != nil {
-		return way{}, err
+		return serverPath{}, err
 	}
 	defer tracer.close()
 	flow, err := tracer.askConntrack(getFlow)
 	if errors.Is(err, unix.ENOENT) { // nothing tracks the port, so nothing translates it
-		return way{}, nil
+		return serverPath{}, nil
 	}
 	to := replySource(flow)
 	if err != nil || !to.IsValid() || to.Addr() == entrance || isOwn(to.Addr()) {
-		return way{}, err
+		return serverPath{}, err
 	}
 	// An engine holds a port only for a container on its bridge. So this socket is a server's, and the rule may not be for its clients.
 	if p.holder() != 0 && !onInnerBridge(to.Addr(), entrance) {
-		return way{}, nil
+		return serverPath{}, nil
 	}
-	return way{at: to, via: tracer.to}, nil
+	return serverPath{at: to, via: tracer.to}, nil
 }
 
 // onInnerBridge reports whether an address is a neighbour on a bridge, other than the one at which clients arrive.

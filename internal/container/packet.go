@@ -57,14 +57,14 @@ func send(ctx context.Context, network string, to netip.AddrPort, sum checksum) 
 	return p, err
 }
 
-// A way leads to a server.
-type way struct {
+// A serverPath leads to a server.
+type serverPath struct {
 	at  netip.AddrPort
 	via netip.AddrPort // on this machine, if DNAT leads from there
 }
 
 // send takes the published port if a firewall bars the direct way. Such a packet counts as one on loopback.
-func (w way) send(ctx context.Context, network string, sum checksum) (packet, error) {
+func (w serverPath) send(ctx context.Context, network string, sum checksum) (packet, error) {
 	p, err := send(ctx, network, w.at, sum)
 	if err != nil && w.via.IsValid() && isOwn(w.via.Addr()) {
 		return send(ctx, network, w.via, sum)
@@ -121,17 +121,17 @@ func unsent(err error) reply {
 	return notAsked
 }
 
-// knockLimit is how long a SYN waits for its reply.
-const knockLimit = time.Second
+// probeLimit is how long a SYN waits for its reply.
+const probeLimit = time.Second
 
-// knock sends a SYN. This kernel resets the handshake, so the server learns nothing of it.
-func (w way) knock(ctx context.Context) reply {
+// probeSYN sends a SYN. This kernel resets the handshake, so the server learns nothing of it.
+func (w serverPath) probeSYN(ctx context.Context) reply {
 	p, err := w.send(ctx, "tcp", intact)
 	if err != nil {
 		return unsent(err)
 	}
 	defer p.conn.Close() // the reset ends the flow, and needs its entry to pass a firewall
-	_ = p.conn.SetDeadline(time.Now().Add(max(patience(ctx, knockLimit), countLimit)))
+	_ = p.conn.SetDeadline(time.Now().Add(max(stepTimeout(ctx, probeLimit), countLimit)))
 	h := make([]byte, 128)
 	for {
 		n, _, err := p.conn.ReadFromIP(h)

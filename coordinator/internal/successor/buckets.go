@@ -14,10 +14,10 @@ import (
 const (
 	// The state must stay the same for a while before the buckets are planned, which takes one plan for each node.
 	// So the work stays out of a failover or a handoff, and out of the forming of a large cluster.
-	calm        = 200 * time.Millisecond
-	calmPerNode = 15 * time.Millisecond
-	// mostRestless is after how many such times they are planned anyway.
-	mostRestless = 10
+	settleTime        = 200 * time.Millisecond
+	settleTimePerNode = 15 * time.Millisecond
+	// maxSettleRounds is after how many such times they are planned anyway.
+	maxSettleRounds = 10
 	// mostAtOnce is how many buckets change in one write, and stepPause the time until the next. A map never
 	// waits long behind that.
 	mostAtOnce = 2000
@@ -101,7 +101,7 @@ func (s *Successor) planBuckets(ctx context.Context) {
 			protocol.Pause(ctx, min(9*took, time.Second))
 		}
 	}
-	for s.awaitCalm(ctx) {
+	for s.awaitStableState(ctx) {
 		v, want := s.view.Load(), buckets{}
 		if len(v.services) > 0 {
 			want = bucketsOf(v.state, s.Node, rest)
@@ -118,15 +118,15 @@ func (s *Successor) planBuckets(ctx context.Context) {
 	}
 }
 
-// awaitCalm waits until the state has changed and come to rest. It returns false when ctx ends.
-func (s *Successor) awaitCalm(ctx context.Context) bool {
+// awaitStableState waits until the state has changed and come to rest. It returns false when ctx ends.
+func (s *Successor) awaitStableState(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false
 	case <-s.moved:
 	}
-	for range mostRestless {
-		if !protocol.Pause(ctx, calm+time.Duration(len(s.view.Load().state.Nodes))*calmPerNode) {
+	for range maxSettleRounds {
+		if !protocol.Pause(ctx, settleTime+time.Duration(len(s.view.Load().state.Nodes))*settleTimePerNode) {
 			return false
 		}
 		select {

@@ -86,13 +86,13 @@ func (c *connections) all() iter.Seq2[flow, opening] {
 	}
 }
 
-// numbers give each value a small number.
-type numbers[T comparable] struct {
+// interner give each value a small number.
+type interner[T comparable] struct {
 	all     []T
 	byValue map[T]uint16
 }
 
-func (n *numbers[T]) of(value T) uint16 {
+func (n *interner[T]) of(value T) uint16 {
 	number, known := n.byValue[value]
 	if !known {
 		if n.byValue == nil {

@@ -16,12 +16,12 @@ type ledger struct {
 	// datagramTime covers an ordinary failover. A SYN may wait for a slow one, because it is never served twice.
 	datagramTime, synTime time.Duration
 
-	view        *view
-	reads       []read // the oldest first
+	view        *kernelView
+	batches     []batch // the oldest first
 	connections connections
 	// Connections name their service and their node by numbers, to stay small.
-	layouts numbers[layout]
-	lives   numbers[life]
+	layouts interner[layout]
+	tenures interner[tenure]
 
 	repeats []repeat // the next one first
 	probed  time.Time
@@ -30,8 +30,8 @@ type ledger struct {
 	peerClaimed           bool // at the last look
 }
 
-// A read has the packets that came at about one time.
-type read struct {
+// A batch has the packets that came at about one time.
+type batch struct {
 	came    time.Time
 	last    uint32 // of all packets, also those that only wait to be dropped
 	packets []packet
@@ -48,17 +48,17 @@ type packet struct {
 
 func newLedger(node string, lease time.Duration) *ledger {
 	return &ledger{
-		node: node, view: &view{state: cluster.NewState()},
+		node: node, view: &kernelView{state: cluster.NewState()},
 		datagramTime: 2*lease + 50*time.Millisecond, synTime: min(max(4*lease, time.Second), spec.LongestKept),
 	}
 }
 
-// hear takes in a packet (rule K3).
-func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
-	if len(l.reads) == 0 || !l.reads[len(l.reads)-1].came.Equal(came) {
-		l.reads = append(l.reads, read{came: came})
+// observe takes in a packet (rule K3).
+func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
+	if len(l.batches) == 0 || !l.batches[len(l.batches)-1].came.Equal(came) {
+		l.batches = append(l.batches, batch{came: came})
 	}
-	r := &l.reads[len(l.reads)-1]
+	r := &l.batches[len(l.batches)-1]
 	r.last = p.ID
 	s, keeps := l.view.services[p.Service]
 	if !keeps || p.Kind == spec.KeptOther || int(p.Bucket) >= s.Hash.Buckets {
@@ -73,7 +73,7 @@ func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
 	if owner.node == l.node && !own { // the bucket moves, and its former owner may answer
 		return
 	}
-	o := opening{seq: p.Seq, bucket: uint16(p.Bucket), owner: l.lives.of(owner)}
+	o := opening{seq: p.Seq, bucket: uint16(p.Bucket), owner: l.tenures.of(owner)}
 	if p.Kind != spec.KeptDatagram {
 		l.connections.add(f, o)
 	}
@@ -83,17 +83,17 @@ func (l *ledger) hear(p spec.KeptPacket, came time.Time) {
 }
 
 // follow takes in what the kernel has.
-func (l *ledger) follow(v *view) {
+func (l *ledger) follow(v *kernelView) {
 	if v == l.view {
 		return
 	}
 	l.mayRelease, l.mayTickle = true, l.mayTickle || v.gains(l.view)
 	l.view = v
-	full := max(len(l.layouts.all), len(l.lives.all)) > math.MaxUint16/2 // one view adds far fewer
-	for i := range l.reads {
-		l.reads[i].packets = slices.DeleteFunc(l.reads[i].packets, func(p packet) bool {
+	full := max(len(l.layouts.all), len(l.tenures.all)) > math.MaxUint16/2 // one view adds far fewer
+	for i := range l.batches {
+		l.batches[i].packets = slices.DeleteFunc(l.batches[i].packets, func(p packet) bool {
 			gone := full || l.wentElsewhere(p)
-			ownerDied := gone && l.view.ended(l.lives.all[p.owner])
+			ownerDied := gone && l.view.ended(l.tenures.all[p.owner])
 			if ownerDied && !p.datagram { // the next owner may answer this SYN or its repetition (rule K5)
 				l.connections.take(p.flow, p.seq)
 			}
@@ -101,7 +101,7 @@ func (l *ledger) follow(v *view) {
 		})
 	}
 	if full {
-		l.repeats, l.connections, l.layouts, l.lives = nil, connections{}, numbers[layout]{}, numbers[life]{}
+		l.repeats, l.connections, l.layouts, l.tenures = nil, connections{}, interner[layout]{}, interner[tenure]{}
 	}
 }
 
@@ -114,9 +114,9 @@ func (l *ledger) noteClaim(peerClaims bool) {
 		return
 	}
 	ofTwo := l.view.state.OfTwo(l.node)
-	for _, r := range l.reads {
+	for _, r := range l.batches {
 		for i, p := range r.packets {
-			ownerClaims := ofTwo && l.lives.all[p.owner].node != l.node // so the packet waits for the claimant's death
+			ownerClaims := ofTwo && l.tenures.all[p.owner].node != l.node // so the packet waits for the claimant's death
 			if !ownerClaims {
 				r.packets[i].mayPass = false
 			}
@@ -131,7 +131,7 @@ func (l *ledger) wentElsewhere(p packet) bool {
 	if fate != undecided {
 		return fate == forgotten || fate == drained
 	}
-	return l.view.ownerOf(l.node, l.layouts.all[p.flow.layout].service, hashmode.Bucket(p.bucket)).node != l.lives.all[p.owner].node
+	return l.view.ownerOf(l.node, l.layouts.all[p.flow.layout].service, hashmode.Bucket(p.bucket)).node != l.tenures.all[p.owner].node
 }
 
 // A fate is what becomes of a packet or a connection.
@@ -153,7 +153,7 @@ func (f fate) unanswered() bool { return f == orphaned || f == unleased }
 
 // fateOf is rule K4. In an own bucket, no living node has a flow.
 func (l *ledger) fateOf(f flow, o opening) fate {
-	was, owner := l.layouts.all[f.layout], l.lives.all[o.owner]
+	was, owner := l.layouts.all[f.layout], l.tenures.all[o.owner]
 	own := l.view.services[was.service].Own.Has(hashmode.Bucket(o.bucket))
 	switch {
 	case was != layoutOf(l.view.state.Services[was.service]):
@@ -173,10 +173,10 @@ func (l *ledger) fateOf(f flow, o opening) fate {
 // expire forgets old packets, and returns the newest of them.
 func (l *ledger) expire(now time.Time) (last uint32, some bool) {
 	old := 0
-	for ; old < len(l.reads) && now.Sub(l.reads[old].came) > l.synTime; old++ {
-		last = l.reads[old].last
+	for ; old < len(l.batches) && now.Sub(l.batches[old].came) > l.synTime; old++ {
+		last = l.batches[old].last
 	}
-	l.reads = slices.Delete(l.reads, 0, old)
+	l.batches = slices.Delete(l.batches, 0, old)
 	return last, old > 0
 }
 
@@ -188,8 +188,8 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 	}
 	l.mayRelease = false
 	var spared []packet
-	for i, r := range l.reads {
-		l.reads[i].packets = slices.DeleteFunc(r.packets, func(p packet) bool {
+	for i, r := range l.batches {
+		l.batches[i].packets = slices.DeleteFunc(r.packets, func(p packet) bool {
 			fate := l.fateOf(p.flow, p.opening)
 			switch {
 			case fate == undecided:
@@ -198,7 +198,7 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
 			case fate.unanswered() && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
 				ids = append(ids, p.id)
-				if !p.datagram && fate == orphaned && l.spared(p.flow, p.opening) {
+				if !p.datagram && fate == orphaned && l.inGrace(p.flow, p.opening) {
 					spared = append(spared, p)
 				}
 			}

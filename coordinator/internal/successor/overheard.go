@@ -27,7 +27,7 @@ const (
 	shortestRepeat = 250 * time.Millisecond
 )
 
-func (o *overheard) hear(p spec.KeptPacket, came time.Time) {
+func (o *overheard) observe(p spec.KeptPacket, came time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	first, known := o.syns[p.Flow]

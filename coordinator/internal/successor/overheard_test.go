@@ -26,8 +26,8 @@ func TestWhatClientsShowOfOtherNodesL2(t *testing.T) {
 		"datagrams":          {first: spec.KeptPacket{Kind: spec.KeptDatagram}, then: spec.KeptPacket{Kind: spec.KeptDatagram}, at: later},
 	} {
 		var o overheard
-		o.hear(c.first, began)
-		o.hear(c.then, c.at)
+		o.observe(c.first, began)
+		o.observe(c.then, c.at)
 		if !o.served.Equal(c.served) || !o.repeated.Equal(c.repeated) {
 			t.Errorf("%s: served %v, repeated %v", name, o.served, o.repeated)
 		}
@@ -38,14 +38,14 @@ func TestAFloodFillsNoMemoryAndHidesNoClientForLongL2(t *testing.T) {
 	var o overheard
 	began := time.Now()
 	for port := range uint16(2 * maxOverheard) {
-		o.hear(spec.KeptPacket{Kind: spec.KeptSYN, Flow: spec.Flow{Client: netip.AddrPortFrom(netip.IPv6Loopback(), port)}}, began)
+		o.observe(spec.KeptPacket{Kind: spec.KeptSYN, Flow: spec.Flow{Client: netip.AddrPortFrom(netip.IPv6Loopback(), port)}}, began)
 	}
 	if len(o.syns) != maxOverheard {
 		t.Errorf("%d SYNs are remembered", len(o.syns))
 	}
 	later := began.Add(2 * spec.LongestKept)
-	o.hear(spec.KeptPacket{Kind: spec.KeptSYN}, later)
-	o.hear(spec.KeptPacket{Kind: spec.KeptEnd}, later)
+	o.observe(spec.KeptPacket{Kind: spec.KeptSYN}, later)
+	o.observe(spec.KeptPacket{Kind: spec.KeptEnd}, later)
 	if !o.served.Equal(later) {
 		t.Error("a later connection does not count")
 	}

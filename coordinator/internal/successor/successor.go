@@ -84,7 +84,7 @@ type Successor struct {
 	wake    chan struct{}
 	moved   chan struct{} // the kernel follows another state
 
-	view     atomic.Pointer[view] // what the kernel has
+	view     atomic.Pointer[kernelView] // what the kernel has
 	buckets  atomic.Pointer[buckets]
 	released atomic.Uint64
 	tickled  atomic.Uint64
@@ -97,7 +97,7 @@ func New(c Config) *Successor {
 	s := &Successor{
 		Config: c, Changed: make(chan struct{}, 1), tried: make(chan struct{}), wake: make(chan struct{}, 1), moved: make(chan struct{}, 1),
 	}
-	s.view.Store(&view{state: cluster.NewState()})
+	s.view.Store(&kernelView{state: cluster.NewState()})
 	s.buckets.Store(&buckets{})
 	if !s.on() {
 		close(s.tried)
@@ -180,8 +180,8 @@ func (s *Successor) Run(ctx context.Context) error {
 	}
 }
 
-func (s *Successor) setOpen(open, tell bool) {
-	if s.open.Swap(open) != open && tell {
+func (s *Successor) setOpen(open, notify bool) {
+	if s.open.Swap(open) != open && notify {
 		protocol.Signal(s.Changed)
 	}
 }
@@ -211,9 +211,9 @@ func (s *Successor) keep(ctx context.Context) error {
 		}
 		// What has come so far goes by the view before: its owners may have answered it.
 		err := s.Kernel.Read(func(p spec.KeptPacket) {
-			l.hear(p, came)
+			l.observe(p, came)
 			if !leased {
-				s.overheard.hear(p, came)
+				s.overheard.observe(p, came)
 			}
 			wait = busyPoll
 		})
@@ -222,7 +222,7 @@ func (s *Successor) keep(ctx context.Context) error {
 		}
 		l.follow(v)
 		l.noteClaim(s.PeerClaims != nil && s.PeerClaims())
-		more, err := s.settle(l)
+		more, err := s.issueVerdicts(l)
 		if err != nil {
 			return err
 		}
@@ -233,8 +233,8 @@ func (s *Successor) keep(ctx context.Context) error {
 	}
 }
 
-// settle gives the kernel the verdicts that are due. It reports whether more tickles are.
-func (s *Successor) settle(l *ledger) (more bool, err error) {
+// issueVerdicts gives the kernel the verdicts that are due. It reports whether more tickles are.
+func (s *Successor) issueVerdicts(l *ledger) (more bool, err error) {
 	now := time.Now()
 	if last, some := l.expire(now); some {
 		if err := s.Kernel.DropUpTo(last); err != nil {
@@ -250,9 +250,9 @@ func (s *Successor) settle(l *ledger) (more bool, err error) {
 			return false, err
 		}
 	}
-	lost := l.lost(now, tickleBatch)
+	lost := l.firstTickles(now, tickleBatch)
 	doubts := s.Doubts != nil && s.Doubts()
-	all := slices.Concat(lost, l.again(now, tickleBatch-len(lost)), l.probes(now, doubts))
+	all := slices.Concat(lost, l.repeatedTickles(now, tickleBatch-len(lost)), l.probes(now, doubts))
 	if len(all) == 0 {
 		return false, nil
 	}

@@ -82,8 +82,8 @@ func TestBucketsChangeInSteps(t *testing.T) {
 }
 
 // viewOf is that of n0, which has some buckets of s0 as its own.
-func viewOf(st *cluster.State, own hashmode.Set) *view {
-	return &view{state: st, services: map[string]spec.Service{"s0": {Name: "s0", Hash: st.Services["s0"].Spec(), Own: own}}}
+func viewOf(st *cluster.State, own hashmode.Set) *kernelView {
+	return &kernelView{state: st, services: map[string]spec.Service{"s0": {Name: "s0", Hash: st.Services["s0"].Spec(), Own: own}}}
 }
 
 // synTo is a kept SYN in a bucket of a node.
@@ -100,7 +100,7 @@ func TestANodeThatHasDiedReleasesNothingK4(t *testing.T) {
 		st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
 		syn, own := synTo(st, "n0")
 		l.follow(viewOf(st, own))
-		l.hear(syn, now)
+		l.observe(syn, now)
 		later := st.WithFailed("nobody")
 		if n := later.Nodes["n0"]; died {
 			n.Changed++
@@ -128,7 +128,7 @@ func TestANodeReleasesNothingFromItsPeersClaimK4(t *testing.T) {
 		l.follow(viewOf(st, own))
 		l.noteClaim(true) // long ago
 		l.noteClaim(c.before)
-		l.hear(syn, now)
+		l.observe(syn, now)
 		l.noteClaim(c.after)
 		if ids := l.release(now); len(ids) != c.want {
 			t.Errorf("%s: released %v", name, ids)
@@ -150,7 +150,7 @@ func TestASuccessorReleasesNothingFromALastNodesClaimK4(t *testing.T) {
 		st, l, now := shared(t, c.nodes, 1), newLedger("n0", time.Second), time.Now()
 		syn, buckets := synTo(st, "n1")
 		l.follow(viewOf(st, hashmode.Set{}))
-		l.hear(syn, now)
+		l.observe(syn, now)
 		l.noteClaim(c.claims)
 		later := st.WithFailed("n1")
 		dead := later.Nodes["n1"]
@@ -169,9 +169,9 @@ func TestARepeatedSYNPassesOnceK3(t *testing.T) {
 	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
 	syn, own := synTo(st, "n0")
 	l.follow(viewOf(st, own))
-	l.hear(syn, now)
+	l.observe(syn, now)
 	syn.ID++
-	l.hear(syn, now)
+	l.observe(syn, now)
 	if ids := l.release(now); len(ids) != 1 {
 		t.Errorf("released %v", ids)
 	}
@@ -182,7 +182,7 @@ func TestASYNThatAThirdNodeMayHaveAnsweredNeverPassesK4(t *testing.T) {
 	st, l, now := shared(t, 3, 1), newLedger("n0", time.Second), time.Now()
 	syn, theirs := synTo(st, "n1")
 	l.follow(viewOf(st, hashmode.Set{}))
-	l.hear(syn, now)
+	l.observe(syn, now)
 	later, err := st.Apply(st.Index+1, 1, cluster.Command{NodeDead: &cluster.NodeDead{
 		Node: "n1", Term: 1, Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n2"}},
 	}})
@@ -207,7 +207,7 @@ func TestASYNThatAFormerOwnerMayHaveAnsweredNeverPassesK4(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.follow(viewOf(moving, hashmode.Set{}))
-	l.hear(syn, now)
+	l.observe(syn, now)
 	l.follow(viewOf(moving.WithFailed("n2"), theirs))
 	if ids := l.release(now); len(ids) > 0 {
 		t.Errorf("released %v", ids)
@@ -219,13 +219,13 @@ func TestANodeOnGuardResetsNothingK5(t *testing.T) {
 	st, l := shared(t, 2, 1), newLedger("n0", time.Second)
 	syn, theirs := synTo(st, "n1")
 	l.follow(viewOf(st, hashmode.Set{}))
-	l.hear(syn, time.Now())
+	l.observe(syn, time.Now())
 	for _, guarded := range []bool{true, false} {
 		v := viewOf(st, theirs)
 		v.claim, v.guarded = true, guarded
 		l.follow(v)
 		probes := l.probes(time.Now(), false)
-		if lost := l.lost(time.Now(), 10); (len(lost) == 0) != guarded || (len(probes) == 1 && probes[0].Probe) != guarded {
+		if lost := l.firstTickles(time.Now(), 10); (len(lost) == 0) != guarded || (len(probes) == 1 && probes[0].Probe) != guarded {
 			t.Errorf("on guard %v: %v, probes %v", guarded, lost, probes)
 		}
 	}
@@ -236,19 +236,19 @@ func TestTicklesWaitForTheGraceAndAreRepeatedK5(t *testing.T) {
 	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
 	syn, theirs := synTo(st, "n1")
 	l.follow(viewOf(st, hashmode.Set{}))
-	l.hear(syn, now)
+	l.observe(syn, now)
 	v := viewOf(st.WithFailed("n1"), theirs)
 	s := v.services[syn.Service]
 	s.Spared = theirs
 	v.services[syn.Service] = s
 	l.follow(v)
-	if ids, lost := l.release(now), l.lost(now, 10); len(ids) != 1 || len(lost) > 0 {
+	if ids, lost := l.release(now), l.firstTickles(now, 10); len(ids) != 1 || len(lost) > 0 {
 		t.Fatalf("in the grace: released %v, tickled %v", ids, lost)
 	}
 	l.follow(viewOf(st.WithFailed("n1"), theirs))
 	var sent []time.Duration
 	for after := time.Duration(0); after < time.Minute; after += idlePoll {
-		for range append(l.lost(now.Add(after), 10), l.again(now.Add(after), 10)...) {
+		for range append(l.firstTickles(now.Add(after), 10), l.repeatedTickles(now.Add(after), 10)...) {
 			sent = append(sent, after)
 		}
 	}
@@ -280,7 +280,7 @@ func TestANodeOnGuardReleasesNothingK4(t *testing.T) {
 	st, l, now := shared(t, 2, 1), newLedger("n0", time.Second), time.Now()
 	syn, _ := synTo(st, "n1")
 	l.follow(viewOf(st, hashmode.Set{}))
-	l.hear(syn, now)
+	l.observe(syn, now)
 	for _, guarded := range []bool{true, false} {
 		v := viewOf(st, hashmode.Range(0, 1023))
 		v.claim, v.guarded = true, guarded
@@ -310,12 +310,12 @@ func TestAConnectionThatALivingNodeMayHaveGetsNoTickleK5(t *testing.T) {
 			l.follow(viewOf(st, hashmode.Set{}))
 		}
 		commit(cluster.Command{Assign: &cluster.Assign{Epoch: st.Epoch, Moves: to("n2")}})
-		l.hear(old, now.Add(-time.Minute))
-		l.hear(recent, now)
+		l.observe(old, now.Add(-time.Minute))
+		l.observe(recent, now)
 		l.expire(now)
 		commit(cluster.Command{NodeDead: &cluster.NodeDead{Node: "n2", Term: 1, Epoch: st.Epoch, Moves: to(heir)}})
 		l.follow(viewOf(st, theirs))
-		if ids, lost := l.release(now), l.lost(now, 10); len(ids) > 0 || len(lost) != 1 || lost[0].Seq != old.Seq {
+		if ids, lost := l.release(now), l.firstTickles(now, 10); len(ids) > 0 || len(lost) != 1 || lost[0].Seq != old.Seq {
 			t.Errorf("%s takes over: released %v, tickled %v", heir, ids, lost)
 		}
 	}
@@ -328,8 +328,8 @@ func TestWhatIsLeftAfterADrainIsTickledK4K5(t *testing.T) {
 	closed := open
 	closed.Flow.Client = netip.MustParseAddrPort("10.0.0.2:1")
 	l.follow(viewOf(st, hashmode.Set{}))
-	l.hear(open, now)
-	l.hear(closed, now)
+	l.observe(open, now)
+	l.observe(closed, now)
 	moved, err := st.Apply(st.Index+1, 1, cluster.Command{Assign: &cluster.Assign{
 		Epoch: st.Epoch, Moves: []cluster.Move{{Service: "s0", Buckets: theirs.String(), To: "n0"}},
 	}})
@@ -338,14 +338,14 @@ func TestWhatIsLeftAfterADrainIsTickledK4K5(t *testing.T) {
 	}
 	l.follow(viewOf(moved, hashmode.Set{}))
 	closed.Kind = spec.KeptEnd
-	l.hear(closed, now)
-	early := l.lost(now, 10)
+	l.observe(closed, now)
+	early := l.firstTickles(now, 10)
 	l.follow(viewOf(moved.Drained(), theirs))
-	ids, lost := l.release(now), l.lost(now, 10)
+	ids, lost := l.release(now), l.firstTickles(now, 10)
 	if len(early)+len(ids) > 0 || len(lost) != 1 {
 		t.Fatalf("released %v, tickled %v in the drain and %v after it", ids, early, lost)
 	}
-	again := l.again(now.Add(tickleEvery), 10)
+	again := l.repeatedTickles(now.Add(tickleEvery), 10)
 	if lost[0].Flow.Client != open.Flow.Client || !lost[0].Drained || !slices.Equal(again, lost) {
 		t.Errorf("tickled %v, and then %v", lost, again)
 	}

@@ -24,8 +24,8 @@ type repeat struct {
 	drained bool
 }
 
-// spared reports whether the connection's node may still be in its grace (rule G1).
-func (l *ledger) spared(f flow, o opening) bool {
+// inGrace reports whether the connection's node may still be in its grace (rule G1).
+func (l *ledger) inGrace(f flow, o opening) bool {
 	return l.view.services[l.layouts.all[f.layout].service].Spared.Has(hashmode.Bucket(o.bucket))
 }
 
@@ -33,15 +33,15 @@ func (l *ledger) tickleOf(f flow, o opening, drained bool) spec.Tickle {
 	return spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq, Drained: drained}
 }
 
-// lost returns up to so many connections that no node serves, and forgets them (rule K5). Call it after release: the answer to
+// firstTickles returns up to so many connections that no node serves, and forgets them (rule K5). Call it after release: the answer to
 // a released SYN resets an older connection, too. On guard, the node resets nothing (rule S17).
-func (l *ledger) lost(now time.Time, most int) (all []spec.Tickle) {
+func (l *ledger) firstTickles(now time.Time, most int) (all []spec.Tickle) {
 	if !l.mayTickle || l.view.guarded {
 		return nil
 	}
 	for f, o := range l.connections.all() {
 		fate := l.fateOf(f, o)
-		if fate == undecided || l.spared(f, o) {
+		if fate == undecided || l.inGrace(f, o) {
 			continue
 		}
 		l.connections.remove(f)
@@ -58,12 +58,12 @@ func (l *ledger) lost(now time.Time, most int) (all []spec.Tickle) {
 	return all
 }
 
-// again returns up to so many tickles that are due once more, as far as their buckets are still this node's alone.
-func (l *ledger) again(now time.Time, most int) (all []spec.Tickle) {
+// repeatedTickles returns up to so many tickles that are due once more, as far as their buckets are still this node's alone.
+func (l *ledger) repeatedTickles(now time.Time, most int) (all []spec.Tickle) {
 	for !l.view.guarded && len(all) < most && len(l.repeats) > 0 && !now.Before(l.repeats[0].due) {
 		r := l.repeats[0]
 		l.repeats = l.repeats[1:]
-		if !l.fateOf(r.flow, r.opening).lost() || l.spared(r.flow, r.opening) {
+		if !l.fateOf(r.flow, r.opening).lost() || l.inGrace(r.flow, r.opening) {
 			continue
 		}
 		all = append(all, l.tickleOf(r.flow, r.opening, r.drained))

@@ -83,8 +83,8 @@ func TestCommandsOfTwoOperatorsPassP25(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if a.fence.passed != 20 {
-			t.Errorf("%d commands passed, want 20", a.fence.passed)
+		if a.gate.passed != 20 {
+			t.Errorf("%d commands passed, want 20", a.gate.passed)
 		}
 	})
 }
@@ -111,7 +111,7 @@ func TestATokenEndsSoonP25(t *testing.T) {
 		for _, tc := range []struct {
 			late time.Duration
 			want string
-		}{{tokenLasts, ""}, {tokenLasts - 1, "a"}} {
+		}{{tokenLifetime, ""}, {tokenLifetime - 1, "a"}} {
 			answer, err := a.ProposeFenced(t.Context(), protocol.FencedCommand{Command: pin("a")})
 			if err != nil {
 				t.Fatal(err)
@@ -138,7 +138,7 @@ func TestWhatVoidsAFreshTokenP25(t *testing.T) {
 		}, "b"},
 	} {
 		inScene(t, name, func(s *scene) {
-			late := protocol.FencedCommand{Token: s.fence.token(sceneTerm), Command: pin("a")}
+			late := protocol.FencedCommand{Token: s.gate.token(sceneTerm), Command: pin("a")}
 			c.happens(s, &late.Token)
 			_, err := s.ProposeFenced(s.t.Context(), late)
 			s.wantError("late command", err, nil)

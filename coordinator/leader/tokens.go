@@ -14,48 +14,48 @@ import (
 // A command of an operator's may be late: its agent or the leader stood still, or the network did.
 // Meanwhile the operator has tried it again, or has given up, and has given a newer command. The late
 // one must not undo that, or come as a surprise. So the leader takes such a command only with a token
-// that it has given out since the last one, and less than tokenLasts ago (rule P25).
+// that it has given out since the last one, and less than tokenLifetime ago (rule P25).
 
-// tokenLasts is enough for the largest command on a slow network. TCP repeats what it could not deliver for
+// tokenLifetime is enough for the largest command on a slow network. TCP repeats what it could not deliver for
 // many seconds, also after the sender has given up.
-const tokenLasts = time.Second
+const tokenLifetime = time.Second
 
-// fence lets one command of operators pass at a time.
-type fence struct {
+// tokenGate lets one command of operators pass at a time.
+type tokenGate struct {
 	busy   chan struct{} // holds a value while one passes
 	began  time.Time     // tokens count from then
 	passed uint64        // how many commands have; for the holder of busy alone
 }
 
-func newFence() fence { return fence{busy: make(chan struct{}, 1), began: time.Now()} }
+func newTokenGate() tokenGate { return tokenGate{busy: make(chan struct{}, 1), began: time.Now()} }
 
 // token is the one to give out now. An older one is as good while it is valid.
-func (f *fence) token(term uint64) protocol.FencingToken {
+func (f *tokenGate) token(term uint64) protocol.FencingToken {
 	return protocol.FencingToken{Term: term, Passed: f.passed, Given: time.Since(f.began)}
 }
 
-func (f *fence) valid(t protocol.FencingToken, term uint64) bool {
+func (f *tokenGate) valid(t protocol.FencingToken, term uint64) bool {
 	now := f.token(term)
-	return t.Term == now.Term && t.Passed == now.Passed && t.Given > now.Given-tokenLasts && t.Given <= now.Given
+	return t.Term == now.Term && t.Passed == now.Passed && t.Given > now.Given-tokenLifetime && t.Given <= now.Given
 }
 
 // ProposeFenced commits a command of an operator's. If its token is not valid, it does nothing and
 // answers with one that is.
 func (l *Leader) ProposeFenced(ctx context.Context, c protocol.FencedCommand) (answer protocol.FencedAnswer, err error) {
-	err = l.inTime(ctx, func(ctx context.Context) (err error) {
+	err = l.withCommandTimeout(ctx, func(ctx context.Context) (err error) {
 		answer, err = l.proposeFenced(ctx, c)
 		return err
 	})
 	return answer, err
 }
 
-// commandWait is how long an operator's command waits for its commit. The agent that sent it waits a little
+// commandTimeout is how long an operator's command waits for its commit. The agent that sent it waits a little
 // longer, so that the operator learns the reason.
-const commandWait = 4 * time.Second
+const commandTimeout = 4 * time.Second
 
-// inTime carries out an operator's command. If that takes too long, it names the slow disks.
-func (l *Leader) inTime(ctx context.Context, command func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, commandWait)
+// withCommandTimeout carries out an operator's command. If that takes too long, it names the slow disks.
+func (l *Leader) withCommandTimeout(ctx context.Context, command func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	err := command(ctx)
 	if err == nil || ctx.Err() == nil {
@@ -66,8 +66,8 @@ func (l *Leader) inTime(ctx context.Context, command func(context.Context) error
 
 func (l *Leader) proposeFenced(ctx context.Context, c protocol.FencedCommand) (answer protocol.FencedAnswer, err error) {
 	select {
-	case l.fence.busy <- struct{}{}:
-		defer func() { <-l.fence.busy }()
+	case l.gate.busy <- struct{}{}:
+		defer func() { <-l.gate.busy }()
 	case <-ctx.Done():
 		return answer, fmt.Errorf("wait for another command: %w", context.Cause(ctx))
 	}
@@ -75,10 +75,10 @@ func (l *Leader) proposeFenced(ctx context.Context, c protocol.FencedCommand) (a
 	if !lead.Self {
 		return answer, protocol.ErrNotLeader
 	}
-	if !l.fence.valid(c.Token, lead.Term) {
-		return protocol.FencedAnswer{Token: l.fence.token(lead.Term)}, nil
+	if !l.gate.valid(c.Token, lead.Term) {
+		return protocol.FencedAnswer{Token: l.gate.token(lead.Term)}, nil
 	}
-	l.fence.passed++
+	l.gate.passed++
 	_, err = l.Propose(ctx, c.Command)
 	return answer, err
 }
@@ -93,12 +93,12 @@ func (c *Client) ExecuteInOrder(ctx context.Context, cmd cluster.Command) error 
 func (c *Client) ExecuteIf(ctx context.Context, cmd cluster.Command, holds func(context.Context) error) error {
 	cmd.Version = cmd.Format()
 	fenced := protocol.FencedCommand{Command: cmd}
-	return c.insist(ctx, func() error {
+	return c.retry(ctx, func() error {
 		for {
 			var answer protocol.FencedAnswer
-			ask := c.askBriefly
+			ask := c.askWithTimeout
 			if fenced.Token != (protocol.FencingToken{}) { // the leader has just answered, and now needs its disks
-				ask = c.askPatiently
+				ask = c.askUntilLeaderChanges
 			}
 			err := ask(ctx, protocol.PathProposeFenced, fenced, &answer, func() (err error) {
 				answer, err = c.self.ProposeFenced(ctx, fenced)

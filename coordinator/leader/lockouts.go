@@ -16,13 +16,13 @@ import (
 // returnWithin is that time, in leases. The node waits for the end of the claim (rule L5), and then needs a lease and an entry.
 const returnWithin = 6
 
-// spared has when each node was last kept from a lease by a claim, although it ran. Its methods read no clock.
-type spared struct {
+// claimLockouts has when each node was last kept from a lease by a claim, although it ran. Its methods read no clock.
+type claimLockouts struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-func (s *spared) note(now time.Time, node string) {
+func (s *claimLockouts) note(now time.Time, node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil {
@@ -32,7 +32,7 @@ func (s *spared) note(now time.Time, node string) {
 }
 
 // nodes lists those whose time runs.
-func (s *spared) nodes(now time.Time, lease time.Duration) (all []string) {
+func (s *claimLockouts) nodes(now time.Time, lease time.Duration) (all []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for node, at := range s.last {
@@ -43,9 +43,9 @@ func (s *spared) nodes(now time.Time, lease time.Duration) (all []string) {
 	return all
 }
 
-// spare takes their buckets out of some moves, as far as the state has them as failed. It reports whether all moves remain.
-func (l *Leader) spare(st *cluster.State, moves []cluster.Move) (rest []cluster.Move, all bool) {
+// exemptLockedOut takes their buckets out of some moves, as far as the state has them as failed. It reports whether all moves remain.
+func (l *Leader) exemptLockedOut(st *cluster.State, moves []cluster.Move) (rest []cluster.Move, all bool) {
 	isBack := func(node string) bool { return !st.Nodes[node].Failed }
-	dead := slices.DeleteFunc(l.spared.nodes(time.Now(), l.timing.Lease), isBack)
+	dead := slices.DeleteFunc(l.lockouts.nodes(time.Now(), l.timing.Lease), isBack)
 	return plan.BesideClaim(st, moves, dead)
 }

@@ -12,16 +12,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// commitNews commits what nodes say of themselves: that a restart is over, which services they can
+// commitReports commits what nodes say of themselves: that a restart is over, which services they can
 // serve, and that they are back.
-func (l *Leader) commitNews(ctx context.Context, now time.Time) {
+func (l *Leader) commitReports(ctx context.Context, now time.Time) {
 	st := l.store.State()
 	for _, n := range l.leases.restartsOver(st) {
 		l.endRestart(ctx, n)
 	}
 	for _, name := range st.NodeNames() {
 		if c, needed := absence.Pardon(st.Nodes[name], l.term); needed {
-			l.try(ctx, cluster.Command{EndProbation: &c})
+			l.tryCommit(ctx, cluster.Command{EndProbation: &c})
 		}
 	}
 	st = l.store.State()
@@ -33,12 +33,12 @@ func (l *Leader) commitNews(ctx context.Context, now time.Time) {
 		l.log.Log(ctx, level, "node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
 		if err := l.commit(ctx, cluster.Command{SetReadiness: &r}); errors.Is(err, cluster.ErrOldNode) {
 			r.FallbackReady = nil // until all nodes can read it
-			l.try(ctx, cluster.Command{SetReadiness: &r})
+			l.tryCommit(ctx, cluster.Command{SetReadiness: &r})
 		}
 	}
 	for _, name := range l.leases.returned(now, st) {
 		l.log.Info("node is back", "node", name)
-		l.try(ctx, cluster.Command{NodeBack: &cluster.NodeBack{Node: name, Term: l.term}})
+		l.tryCommit(ctx, cluster.Command{NodeBack: &cluster.NodeBack{Node: name, Term: l.term}})
 	}
 }
 
@@ -48,7 +48,7 @@ func (l *Leader) endRestart(ctx context.Context, n cluster.Node) {
 	over := cluster.RestartLease{Node: n.Name, Process: n.RestartProcess}
 	if err := l.commit(ctx, cluster.Command{RestartLease: &over}); errors.Is(err, cluster.ErrOldNode) {
 		over.Process = 0
-		l.try(ctx, cluster.Command{RestartLease: &over})
+		l.tryCommit(ctx, cluster.Command{RestartLease: &over})
 	}
 }
 
@@ -71,7 +71,7 @@ func (t *leaseTable) returned(now time.Time, st *cluster.State) []string {
 	defer t.mu.Unlock()
 	var back []string
 	for n, e := range t.entries(st) {
-		if n.Failed && !e.hasNoLease() && e.follows(now, n) && !t.keptOut(st, n, e) {
+		if n.Failed && !e.hasNoLease() && e.inSync(now, n) && !t.staysFailed(st, n, e) {
 			back = append(back, n.Name)
 		}
 	}
@@ -91,8 +91,8 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 		if _, unpardoned := absence.Pardon(n, t.term); unpardoned || absence.Away(n) {
 			continue // its reason stays until the absence has left no trace
 		}
-		said := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: e.fallback}, e.knows)
-		notReady, fallback := e.probation.readiness(now, st, n, said.NotReady, said.FallbackReady, d)
+		reported := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: e.fallback}, e.stateIndex)
+		notReady, fallback := e.probation.readiness(now, st, n, reported.NotReady, reported.FallbackReady, d)
 		if maps.Equal(n.NotReady, notReady) && maps.Equal(n.FallbackReady, fallback) {
 			continue
 		}
