@@ -24,7 +24,7 @@ func socketsAt(list string) (all []Listener) {
 	return all
 }
 
-func TestASocketCheckOnAStandby(t *testing.T) {
+func TestASocketCheckOnAStandbyO13(t *testing.T) {
 	const (
 		vip4, vip6      = "192.0.2.20", "2001:db8::20"
 		active, standBy = true, false
