@@ -17,7 +17,8 @@ import (
 const maxRedirects = 5
 
 func (b *builder) http() probe {
-	s, key := b.spec, string(b.spec.Kind)
+	s := b.spec
+	key := string(b.spec.Kind)
 	u, err := url.Parse(s.Target)
 	switch {
 	case err != nil || u.Host == "" || u.Hostname() == "":

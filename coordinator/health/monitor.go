@@ -160,7 +160,8 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 	defer ticker.Stop()
 	asked := attempts{check: check}
 	began := time.Now()
-	tolerance, excuses := busyTolerance{passed: began}, 0
+	tolerance := busyTolerance{passed: began}
+	excuses := 0
 	for early := false; ; {
 		started := time.Now()
 		raw := asked.once(ctx)
@@ -232,7 +233,8 @@ func absent(err error) bool {
 func (m *Monitor) enter(s *service, i int, v Verdict) {
 	m.mu.Lock()
 	s.verdicts[i] = v
-	now, changed := all(s.verdicts), m.changed
+	now := all(s.verdicts)
+	changed := m.changed
 	// While the state stays, so does the reason: that of the first check to fail, or to find the server dead.
 	// Only a vague one gives way.
 	news := !now.sameKind(s.verdict) || now.vague < s.verdict.vague

@@ -25,7 +25,8 @@ type noPIDFile struct{ error }
 func (e noPIDFile) Unwrap() []error { return []error{e.error, errNoProcess} }
 
 func (b *builder) process() probe {
-	target, key := b.spec.Target, string(kindProcess)
+	target := b.spec.Target
+	key := string(kindProcess)
 	switch {
 	case target == "":
 		b.refuse(key, "is empty; name a program or its pid file")

@@ -56,7 +56,8 @@ func (s *standby) acceptingSockets(all []Listener, p port, address netip.Addr, h
 // follow notes whether the node has the address. The caller holds the lock.
 func (s *standby) follow(address netip.Addr, has bool) {
 	if address != s.address {
-		s.address, s.unrelated = address, nil
+		s.address = address
+		s.unrelated = nil
 	}
 	if has && s.lacked {
 		s.gained = time.Now()

@@ -105,7 +105,8 @@ func (v Verdict) next(answer error, age time.Duration, r thresholds) Verdict {
 		v.streak, v.other = 0, 0
 		return v
 	case v.State == Failing:
-		v.streak, v.other = 0, v.other+1
+		v.streak = 0
+		v.other++
 		if v.other < r.fall {
 			return v
 		}

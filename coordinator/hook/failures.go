@@ -37,9 +37,11 @@ func (h *Hooks) Warnings() []warning.Warning {
 // explain says how a run has failed, and what to do. The output is left to the log: it may have secrets,
 // and the status page has no password.
 func explain(args []string, result subprocess.Result, err error) (why, hint string) {
-	why, said := result.String(), string(result.Output)
+	why = result.String()
+	said := string(result.Output)
 	if err != nil {
-		why, said = err.Error(), said+"\n"+err.Error()
+		why = err.Error()
+		said += "\n" + err.Error()
 	}
 	return why, sandbox.ProgramHint(args, said)
 }

@@ -79,7 +79,8 @@ func NewWithRoleBy(node, socket string, runner *subprocess.Runner, hasRoleBy fun
 func (h *Hooks) Set(c Config) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.config, h.failed = c, failures{}
+	h.config = c
+	h.failed = failures{}
 }
 
 // Run runs hooks for the events of the listener until ctx ends. Then it ends the programs, too.
@@ -93,7 +94,8 @@ func (h *Hooks) Run(ctx context.Context, events *event.Listener) error {
 		case <-events.Wake():
 		}
 		for _, e := range events.Take() {
-			if h.put(e) {
+			needsWorker := h.put(e)
+			if needsWorker {
 				working.Go(func() { h.work(ctx, e.Type) })
 			}
 		}
@@ -173,7 +175,9 @@ func (h *Hooks) runProgram(ctx context.Context, c Config, e event.Event) string 
 		h.log.Error("cannot run hook", "hook", configKey(e.Type), "error", err)
 		return err.Error()
 	}
-	began, args, env := time.Now(), c.Commands[e.Type], h.environ(e)
+	began := time.Now()
+	args := c.Commands[e.Type]
+	env := h.environ(e)
 	result, err := h.runner.Run(ctx, subprocess.Command{
 		Args: passing(env, args), Env: env, Stdin: append(stdin, '\n'), Timeout: c.Timeout, MaxOutput: maxOutput,
 	})

@@ -16,7 +16,8 @@ const role event.Type = "role"
 // there is none. The caller keeps the runs of a service in order.
 func (h *Hooks) Role(ctx context.Context, service string, active bool) bool {
 	h.mu.Lock()
-	c, failed := h.config, h.failed
+	c := h.config
+	failed := h.failed
 	h.mu.Unlock()
 	if len(c.Commands[role]) == 0 {
 		return true

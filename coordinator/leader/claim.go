@@ -106,7 +106,8 @@ func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expi
 	if withoutAgent && now.Before(e.until) {
 		return d, now, errRestartLeaseMayRun
 	}
-	d, e.declaredDead = death{node: n.Name, again: e.declaredDead}, true
+	d = death{node: n.Name, again: e.declaredDead}
+	e.declaredDead = true
 	return d, protocol.Latest(now, e.requested.Add(t.deadAfter(n))), nil
 }
 

@@ -74,7 +74,8 @@ func (c *Client) Renew(ctx context.Context, r protocol.Renewal) (g protocol.Gran
 
 // fetchState replaces this node's state, which is wrong, by the leader's.
 func (c *Client) fetchState(ctx context.Context) {
-	if !c.fetching.TryLock() {
+	locked := c.fetching.TryLock()
+	if !locked {
 		return
 	}
 	defer c.fetching.Unlock()

@@ -93,7 +93,9 @@ func (t *leaseTable) endDeath(term uint64, d death, epoch uint64, err error) {
 	case errors.Is(err, cluster.ErrOutcomeUnknown):
 		e.uncertainEpoch = epoch
 	case err == nil || !d.again:
-		e.declaredDead, e.replaced, e.uncertainEpoch = false, false, 0
+		e.declaredDead = false
+		e.replaced = false
+		e.uncertainEpoch = 0
 	}
 }
 

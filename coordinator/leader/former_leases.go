@@ -13,9 +13,13 @@ import (
 func (t *leaseTable) begin(term uint64, now, starting time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.term, t.ready, t.seenAll = term, false, false
+	t.term = term
+	t.ready = false
+	t.seenAll = false
 	t.nodes = map[string]*nodeLease{}
-	t.elected, t.noDeathBefore, t.starting = now, now.Add(t.timing.FormerLeaderWait), starting
+	t.elected = now
+	t.noDeathBefore = now.Add(t.timing.FormerLeaderWait)
+	t.starting = starting
 	t.former, t.formerConfirmed = "", t.elected
 }
 

@@ -31,24 +31,30 @@ func (l *Leader) watchCommit(ctx context.Context) {
 	var progressed time.Time // a new leader may still be reading its log
 	index := l.store.State().Index
 	for {
-		paused, pause := time.Now(), l.timing.ShortestLease(l.store.State())/stepsInALease
+		paused := time.Now()
+		pause := l.timing.ShortestLease(l.store.State()) / stepsInALease
 		if !protocol.Pause(ctx, pause) {
 			return
 		}
-		now, st, since := time.Now(), l.store.State(), l.leases.commitTimes().waiting
+		now := time.Now()
+		st := l.store.State()
+		since := l.leases.commitTimes().waiting
 		if since.IsZero() {
 			return
 		}
 		l.notePause(now, now.Sub(paused))
 		if st.Index != index {
-			index, progressed = st.Index, now
+			index = st.Index
+			progressed = now
 		}
 		waited := now.Sub(protocol.Latest(since, progressed))
 		if waited < l.timing.Tick || !l.leases.clientsWait(now, st, l.quorum.node) {
 			continue
 		}
 		term := l.store.Leadership().Term
-		if l.othersCanWrite(ctx, max(l.timing.Lease/2, waited/8)) && l.leadsIn(term) && l.leases.commitTimes().waiting.Equal(since) {
+		othersAreFaster := l.othersCanWrite(ctx, max(l.timing.Lease/2, waited/8))
+		stillStuck := l.leadsIn(term) && l.leases.commitTimes().waiting.Equal(since)
+		if othersAreFaster && stillStuck {
 			l.log.Error(LogGivesWay, "waited", waited)
 			l.store.Resign()
 			return

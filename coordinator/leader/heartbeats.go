@@ -67,7 +67,8 @@ func (l *Leader) confirmRequests(ctx context.Context) error {
 		case <-l.unconfirmed: // this round is for those, too
 		default:
 		}
-		term, asked := l.store.Leadership().Term, time.Now()
+		term := l.store.Leadership().Term
+		asked := time.Now()
 		if l.leases.readyIn(term) && l.ConfirmedBy(term, l.store.Servers()) == nil {
 			l.queueGrants(term, l.quorum.heartbeats.takeRequests(term, asked))
 		}
@@ -127,7 +128,8 @@ func (h *heartbeats) recordReply(term uint64, server string, asked, arrived time
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if term > h.term {
-		h.term, h.followers = term, map[string]*follower{}
+		h.term = term
+		h.followers = map[string]*follower{}
 	}
 	if term != h.term {
 		return nil
@@ -185,7 +187,9 @@ func (h *heartbeats) majority(servers []cluster.Server, own string, r protocol.R
 		}
 		voters++
 		f := h.followers[s.ID]
-		if s.ID == own || s.ID == r.ServerID && r.Confirms == term || f != nil && h.term == term && !f.heartbeatSent.Before(arrived) {
+		byRequest := s.ID == r.ServerID && r.Confirms == term
+		byHeartbeat := f != nil && h.term == term && !f.heartbeatSent.Before(arrived)
+		if s.ID == own || byRequest || byHeartbeat {
 			confirmed++
 		}
 	}

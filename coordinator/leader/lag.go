@@ -38,16 +38,21 @@ func (g *lag) observe(now time.Time, r protocol.Renewal, newest bool, st *cluste
 		if g.since.After(now) {
 			g.since = now
 		}
-		g.applied, g.awaited = r.Applied, false
+		g.applied = r.Applied
+		g.awaited = false
 		g.tooSlow = g.tooSlow && r.SlowMaps
 	}
 	if newest {
 		g.tooSlow = g.tooSlow && (r.SlowMaps || !g.slowMaps)
-		g.writing, g.disk, g.slowMaps = r.Writing, r.Disk, r.SlowMaps
+		g.writing = r.Writing
+		g.disk = r.Disk
+		g.slowMaps = r.SlowMaps
 	}
 	if g.applied >= g.due {
 		g.had = g.dueState
-		g.due, g.since, g.dueState = st.Index, now, st
+		g.due = st.Index
+		g.since = now
+		g.dueState = st
 	}
 	if g.applied >= st.Index {
 		g.had = st
@@ -57,10 +62,13 @@ func (g *lag) observe(now time.Time, r protocol.Renewal, newest bool, st *cluste
 // refuses reports whether the node is to get no lease. That costs its clients their connections, so the
 // time counts only while it would help.
 func (g *lag) refuses(now time.Time, s lagContext) bool {
-	behind, byDisk := g.applied < g.due, g.disk > 0 || s.commits.slow(now, s.lease)
+	behind := g.applied < g.due
+	byDisk := g.disk > 0 || s.commits.slow(now, s.lease)
 	// Clients that wait do so until the node has another map, even if the state no longer shows why.
 	g.awaited = behind && byDisk && (g.awaited || s.clientsWait())
-	if !behind || byDisk && !g.awaited || g.writing > 0 && !s.peerHasMap() {
+	nobodyWaits := byDisk && !g.awaited
+	nobodyIsFaster := g.writing > 0 && !s.peerHasMap()
+	if !behind || nobodyWaits || nobodyIsFaster {
 		g.since = now
 		return false
 	}

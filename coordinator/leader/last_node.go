@@ -31,7 +31,8 @@ func (c *lastNodeClaim) observe(now time.Time, lease time.Duration, st *cluster.
 	serves := !r.NoLease && r.RestartLease == 0 && !st.Nodes[r.Node].Witness
 	switch {
 	case r.LastNode && (vacant || r.Node == c.name):
-		c.name, c.claimed = r.Node, now
+		c.name = r.Node
+		c.claimed = now
 	case r.LastNode:
 	case serves:
 		c.served = now

@@ -210,7 +210,8 @@ func (l *Leader) lead(ctx context.Context) error {
 			return err
 		}
 		l.quorum.votersSince()
-		st, lead := l.store.State(), l.store.Leadership()
+		st := l.store.State()
+		lead := l.store.Leadership()
 		switch {
 		case l.term > 0:
 			next = time.Now().Add(l.timing.ShortestLease(st) / stepsInALease)
@@ -245,15 +246,18 @@ func (l *Leader) step(ctx context.Context) error {
 	}
 	l.notePause(now, now.Sub(l.lastStep))
 	l.lastStep = now
-	if l.outvoted.Swap(false) {
+	outvoted := l.outvoted.Swap(false)
+	if outvoted {
 		l.transferLeadership(ctx, "this node's state is wrong", errOutvoted)
 		return nil
 	}
-	if !l.proveCommit(ctx, now) {
+	canCommit := l.proveCommit(ctx, now)
+	if !canCommit {
 		return nil
 	}
 	l.moves.setDamping(*l.damping.Load())
-	if l.enterClaim(ctx) {
+	claimRuns := l.enterClaim(ctx)
+	if claimRuns {
 		l.lastStep = time.Now()
 		return nil
 	}
@@ -269,7 +273,8 @@ func (l *Leader) step(ctx context.Context) error {
 	l.commitSettings(ctx, now)
 	l.commitMACs(ctx, now)
 	l.endProbations(ctx, now)
-	if !l.giveBack(ctx) {
+	givesBack := l.giveBack(ctx)
+	if !givesBack {
 		l.planMoves(ctx, now)
 		l.balanceLoad(ctx, now)
 		l.replaceMains(ctx)

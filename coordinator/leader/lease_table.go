@@ -142,13 +142,17 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 		return protocol.Grant{}, err
 	}
 	l.cutServedRoles(r)
-	if r.Claims && !r.LastNode && !l.claimEntered(r) {
-		return protocol.Grant{}, errClaims
+	if r.Claims && !r.LastNode {
+		l.claimedRoles.Store(new(protocol.Claimed(r.Roles)))
+		if !l.claimEntered(r) {
+			return protocol.Grant{}, errClaims
+		}
 	}
 	if l.store.State().Pair.Excludes(r.Node) && (!l.node.Answers() || l.claimant() != "") {
 		return protocol.Grant{}, errPairUnsettled
 	}
-	if err := l.states.check(l.store.Digest(), r); errors.Is(err, errOutvoted) {
+	err = l.states.check(l.store.Digest(), r)
+	if errors.Is(err, errOutvoted) {
 		l.outvoted.Store(true)
 		protocol.Signal(l.wake)
 	} else if err != nil {
@@ -162,7 +166,9 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 	if err != nil {
 		return protocol.Grant{}, err
 	}
-	if n := l.store.State().Nodes[r.Node]; !maps.Equal(n.NotReady, r.NotReady) || !maps.Equal(n.FallbackReady, r.FallbackReady) || len(r.MACs) > 0 {
+	n := l.store.State().Nodes[r.Node]
+	readinessChanged := !maps.Equal(n.NotReady, r.NotReady) || !maps.Equal(n.FallbackReady, r.FallbackReady)
+	if readinessChanged || len(r.MACs) > 0 {
 		protocol.Signal(l.wake)
 	}
 	// As a new owner, this node may have heard of a release that no renewal has told (rule V2).
@@ -223,7 +229,8 @@ func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r 
 	// them. While the cluster starts, nobody is declared dead: a refusal would only keep a node silent
 	// that was slow with its first map.
 	underRestartLease := n.Restarting() && !until.After(e.until)
-	if e.hasNoLease() && now.Sub(e.noLeaseSince) > lease && !underRestartLease && !n.Failed && !now.Before(t.earliestDeath(n)) {
+	losesGrants := e.hasNoLease() && now.Sub(e.noLeaseSince) > lease
+	if losesGrants && !underRestartLease && !n.Failed && !now.Before(t.earliestDeath(n)) {
 		return 0, errNoLease
 	}
 	if until.After(e.until) || e.restartOver(n) {
@@ -231,7 +238,9 @@ func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r 
 	}
 	// What a node that lives opens by an older map, other nodes leave to it until it has a newer one
 	// (rule P13). So a large map may take longer than a lease.
-	if r.GoesOn && !r.Claims && r.RestartLease == 0 && !n.Failed && r.Applied >= n.Changed {
+	ordinaryRenewal := r.GoesOn && !r.Claims && r.RestartLease == 0
+	aliveSinceItsMap := !n.Failed && r.Applied >= n.Changed
+	if ordinaryRenewal && aliveSinceItsMap {
 		// After a rollback with RAM, it may have released buckets by a newer map than it has (rule V2).
 		return min(max(e.applied, t.inheritedMove), log.LastChange()), nil
 	}
@@ -258,7 +267,8 @@ func (t *leaseTable) entry(now time.Time, n cluster.Node) *nodeLease {
 func (t *leaseTable) entries(st *cluster.State) iter.Seq2[cluster.Node, *nodeLease] {
 	return func(yield func(cluster.Node, *nodeLease) bool) {
 		for _, name := range st.NodeNames() {
-			n, e := st.Nodes[name], t.nodes[name]
+			n := st.Nodes[name]
+			e := t.nodes[name]
 			if e != nil && e.serverID == n.ServerID && !yield(n, e) {
 				return
 			}
@@ -270,7 +280,8 @@ func (t *leaseTable) entries(st *cluster.State) iter.Seq2[cluster.Node, *nodeLea
 func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State, lease time.Duration) {
 	switch {
 	case !r.NoLease:
-		e.noLeaseSince, e.hadLease = time.Time{}, true
+		e.noLeaseSince = time.Time{}
+		e.hadLease = true
 	case !e.hasNoLease() || now.Sub(e.lastHeard) > lease:
 		e.noLeaseSince = now
 	}
@@ -279,15 +290,28 @@ func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State
 	newest := r.Process != e.process || r.Number >= e.number
 	e.lag.observe(now, r, newest, st)
 	if newest {
-		e.version, e.problems, e.tags, e.notReady, e.fallback = r.Version, r.Problems, r.Tags, r.NotReady, r.FallbackReady
-		e.holdDowns, e.roles = r.HoldDowns, r.Roles
-		e.settings, e.runQueue, e.foreign = r.Settings, r.Queue, r.Foreign
-		e.leaving, e.covered = r.Leaving, r.Covered
-		e.number, e.macs, e.stateIndex = r.Number, r.MACs, r.Knows
+		e.version = r.Version
+		e.problems = r.Problems
+		e.tags = r.Tags
+		e.notReady = r.NotReady
+		e.fallback = r.FallbackReady
+		e.holdDowns = r.HoldDowns
+		e.roles = r.Roles
+		e.settings = r.Settings
+		e.runQueue = r.Queue
+		e.foreign = r.Foreign
+		e.leaving = r.Leaving
+		e.covered = r.Covered
+		e.number = r.Number
+		e.macs = r.MACs
+		e.stateIndex = r.Knows
 		e.numberHeard = now
 	}
-	e.process, e.restarting, e.lease = r.Process, r.Restarting, r.Lease
-	e.listen, e.knownRestarts = st.Nodes[r.Node].Listen, r.KnownRestarts
+	e.process = r.Process
+	e.restarting = r.Restarting
+	e.lease = r.Lease
+	e.listen = st.Nodes[r.Node].Listen
+	e.knownRestarts = r.KnownRestarts
 }
 
 // hasNoLease reports whether the node says that it has none.

@@ -23,7 +23,8 @@ func (l *Leader) GiveUpLead(ctx context.Context) error {
 	if !l.store.Leadership().Self || len(servers) < 2 {
 		return nil
 	}
-	if !l.voters.lockChanges(ctx) {
+	locked := l.voters.lockChanges(ctx)
+	if !locked {
 		return fmt.Errorf("wait for a change of the voters: %w", context.Cause(ctx))
 	}
 	other, alone := l.voters.leave(time.Now(), servers)
@@ -65,7 +66,8 @@ func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other clu
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]
 		i := slices.IndexFunc(servers, func(s cluster.Server) bool { return s.ID == n.ServerID })
-		if i >= 0 && n.ServerID != own && follows[name] && !n.Failed && !n.Restarting() && absence.Reason(n) == "" {
+		stays := !n.Failed && !n.Restarting() && absence.Reason(n) == ""
+		if i >= 0 && n.ServerID != own && follows[name] && stays {
 			return servers[i], true
 		}
 	}

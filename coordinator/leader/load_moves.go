@@ -11,7 +11,9 @@ import (
 // balanceLoad moves buckets from busy nodes to idle ones: once for each survey, when there is
 // nothing else to move.
 func (l *Leader) balanceLoad(ctx context.Context, now time.Time) {
-	m, sv, st := &l.moves, l.loads.last.Load(), l.store.State()
+	m := &l.moves
+	sv := l.loads.last.Load()
+	st := l.store.State()
 	if sv == nil || sv.term != l.term || sv.number == m.survey || st != m.settled || !st.Formed {
 		return
 	}

@@ -46,7 +46,8 @@ func balancedByLoad(st *cluster.State) []string {
 // ask makes one survey. It counts only if all nodes answer that may have flows: one whose answer is
 // missing would seem to have no load.
 func (s *loadSurvey) ask(ctx context.Context) {
-	st, lead := s.store.State(), s.store.Leadership()
+	st := s.store.State()
+	lead := s.store.Leadership()
 	services := balancedByLoad(st)
 	if !lead.Self || len(services) == 0 {
 		return

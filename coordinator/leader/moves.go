@@ -37,17 +37,21 @@ func newMoveState(d plan.Damping) moveState {
 // setDamping takes in how patient the plan is now. It counts for the running round, too.
 func (m *moveState) setDamping(d plan.Damping) {
 	if m.limiter.Damping != d {
-		m.limiter.Damping, m.settled = d, nil
+		m.limiter.Damping = d
+		m.settled = nil
 	}
 }
 
 // planMoves gives buckets without an owner away, and evens the shares out.
 func (l *Leader) planMoves(ctx context.Context, now time.Time) {
-	m, st := &l.moves, l.store.State()
-	if st == m.settled && (m.settledUntil.IsZero() || now.Before(m.settledUntil)) || l.formation.awaitsFounders(now, st) {
+	m := &l.moves
+	st := l.store.State()
+	settled := st == m.settled && (m.settledUntil.IsZero() || now.Before(m.settledUntil))
+	if settled || l.formation.awaitsFounders(now, st) {
 		return
 	}
-	if m.awaitsMACs(now, st, l.timing.Lease) {
+	waits := m.awaitsMACs(now, st, l.timing.Lease)
+	if waits {
 		return
 	}
 	known := l.progress.All()
@@ -55,7 +59,8 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 		return
 	}
 	l.installing.Store(0)
-	budget, busy := l.moveBudget(now, st), bucketsInHandoff(st, known)
+	budget := l.moveBudget(now, st)
+	busy := bucketsInHandoff(st, known)
 	planned, all := l.permitted(st, plan.Plan(st, busy, budget))
 	switch {
 	case len(planned) > 0:
@@ -84,7 +89,8 @@ func (l *Leader) permitted(st *cluster.State, planned []cluster.Move) (moves []c
 // replaceMains gives an address another main service if no node can answer for its present one. It waits until
 // the plan is at rest, because it hands all buckets of the new one over.
 func (l *Leader) replaceMains(ctx context.Context) {
-	m, st := &l.moves, l.store.State()
+	m := &l.moves
+	st := l.store.State()
 	if st != m.settled || st == m.mains || !st.Formed {
 		return
 	}
@@ -147,7 +153,12 @@ func (t *leaseTable) anySuspect(now time.Time, st *cluster.State) bool {
 			continue
 		}
 		e := t.nodes[name]
-		if e == nil || e.serverID != n.ServerID || e.declaredDead || e.hasNoLease() || !now.Before(e.until) || now.Sub(e.lastHeard) > t.timing.Lease/2 {
+		if e == nil || e.serverID != n.ServerID {
+			return true
+		}
+		lacksLease := e.declaredDead || e.hasNoLease() || !now.Before(e.until)
+		silent := now.Sub(e.lastHeard) > t.timing.Lease/2
+		if lacksLease || silent {
 			return true
 		}
 	}

@@ -25,7 +25,8 @@ func (l *Leader) commitReports(ctx context.Context, now time.Time) {
 		}
 	}
 	st = l.store.State()
-	if r, found := l.leases.changedReadiness(now, st, *l.damping.Load()); found {
+	r, found := l.leases.changedReadiness(now, st, *l.damping.Load())
+	if found {
 		level := slog.LevelWarn
 		if len(r.NotReady) == 0 || absence.Reason(cluster.Node{NotReady: r.NotReady}) != "" {
 			level = slog.LevelInfo
@@ -100,7 +101,8 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 			continue // it may be reading in its log why it could not serve
 		}
 		if now.Sub(e.readinessAt) >= t.timing.Lease && (next == nil || e.readinessAt.Before(next.readinessAt)) {
-			next, r = e, cluster.SetReadiness{Node: n.Name, NotReady: notReady, FallbackReady: fallback}
+			next = e
+			r = cluster.SetReadiness{Node: n.Name, NotReady: notReady, FallbackReady: fallback}
 		}
 	}
 	if next != nil {

@@ -16,14 +16,17 @@ var errPairUnsettled = errors.New("the two nodes that have served alone must fir
 func (l *Leader) commitPair(ctx context.Context) {
 	st := l.store.State()
 	pair := cluster.SetPair{Epoch: st.Epoch, Aware: l.leases.aware(st)}
-	if two := st.LastTwo(); slices.Contains(two, l.quorum.node) && l.votesAlone() && slices.ContainsFunc(slices.Collect(maps.Values(st.Services)), st.Claimable) {
+	two := st.LastTwo()
+	isSoleVoterOfTwo := slices.Contains(two, l.quorum.node) && l.votesAlone()
+	if isSoleVoterOfTwo && slices.ContainsFunc(slices.Collect(maps.Values(st.Services)), st.Claimable) {
 		pair.Nodes = two
 	}
 	c := cluster.Command{SetPair: &pair}
 	if len(pair.Nodes)+len(pair.Aware) == 0 || !mayWrite(st, c) {
 		return
 	}
-	if l.commit(ctx, c) == nil && len(pair.Nodes) > 0 {
+	err := l.commit(ctx, c)
+	if err == nil && len(pair.Nodes) > 0 {
 		l.log.Info("only two nodes are left: either takes over if the other one fails", "nodes", pair.Nodes)
 	}
 }

@@ -202,7 +202,8 @@ func (l *Leader) endFormation(ctx context.Context, now time.Time, st *cluster.St
 		f.joined = now
 	}
 	if f.nodes != len(st.Nodes) || f.since.IsZero() || missing {
-		f.nodes, f.since = len(st.Nodes), now
+		f.nodes = len(st.Nodes)
+		f.since = now
 	}
 	if missing || now.Sub(f.since) < max(l.damping.Load().Probation, shortestFormation*l.timing.Lease) {
 		return

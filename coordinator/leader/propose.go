@@ -94,8 +94,9 @@ func (l *Leader) awaitCopy(ctx context.Context, index uint64) {
 // Propose commits another node's command. It refuses commands that rest on what the leader
 // alone can know.
 func (l *Leader) Propose(ctx context.Context, c cluster.Command) (struct{}, error) {
-	if c.SetOut == nil && c.Pin == nil && c.Define == nil && c.EndDrain == nil && c.ChangeServices == nil && c.HandOver == nil && c.TakeBack == nil &&
-		c.KeepFlows == nil {
+	ofOperator := c.SetOut != nil || c.Pin != nil || c.Define != nil || c.ChangeServices != nil
+	ofAgent := c.EndDrain != nil || c.HandOver != nil || c.TakeBack != nil || c.KeepFlows != nil
+	if !ofOperator && !ofAgent {
 		return struct{}{}, fmt.Errorf("propose: %w", cluster.ErrCommand)
 	}
 	return struct{}{}, l.propose(ctx, c)

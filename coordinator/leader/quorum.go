@@ -116,7 +116,8 @@ func (q *quorum) votersSince() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.since.IsZero() || !slices.Equal(now, q.voters) {
-		q.voters, q.since = now, time.Now()
+		q.voters = now
+		q.since = time.Now()
 	}
 	return q.since
 }
@@ -126,7 +127,8 @@ func (q *quorum) votersSince() time.Time {
 // connection.
 func (q *quorum) probeMajority(servers []cluster.Server, p protocol.Probe, take func(protocol.ProbeAnswer) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), q.timing.Lease/2)
-	p.Nonce, p.Leader = q.nonce.Add(1), q.node
+	p.Nonce = q.nonce.Add(1)
+	p.Leader = q.node
 	var asking sync.WaitGroup
 	voters := 0
 	type result struct {

@@ -29,7 +29,8 @@ type NodeReport struct {
 }
 
 func (r *NodeReport) warn(more ...warning.Warning) {
-	r.Warnings, r.Problems = append(r.Warnings, more...), append(r.Problems, warning.Texts(more)...)
+	r.Warnings = append(r.Warnings, more...)
+	r.Problems = append(r.Problems, warning.Texts(more)...)
 }
 
 // warnings are those that the node has sent last.
@@ -73,9 +74,11 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
 			r.warn(e.warnings()...)
 		}
+		awaited := now.Before(e.until) && !n.Restarting() && !n.Failed
+		longSilent := !e.lastHeard.IsZero() && now.Sub(e.lastHeard) > 2*t.deadAfter(n)
 		if t.claimed.Load() && st.ClaimEntered(n.Name) {
 			t.noteClaimant(now, n, e, &r)
-		} else if now.Before(e.until) && !n.Restarting() && !n.Failed && !e.lastHeard.IsZero() && now.Sub(e.lastHeard) > 2*t.deadAfter(n) {
+		} else if awaited && longSilent {
 			// Its claim has ended the restart in the log, but it may have got that lease.
 			r.warn(warning.Restarting.New("it is silent after it asked for a restart lease: there is no failover before `restart_lease` ends"))
 		}

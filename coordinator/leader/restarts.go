@@ -65,7 +65,9 @@ func (t *leaseTable) presence(now time.Time, st *cluster.State, voters []cluster
 		a := agentPresence{node: n, leader: n.ServerID == own}
 		a.voter = slices.ContainsFunc(voters, func(s cluster.Server) bool { return s.ID == n.ServerID })
 		if e := t.nodes[name]; e != nil && e.serverID == n.ServerID {
-			a.heard, a.leaving, a.covered = now.Sub(e.lastHeard) < t.leaseOf(n), e.leaving, e.covered
+			a.heard = now.Sub(e.lastHeard) < t.leaseOf(n)
+			a.leaving = e.leaving
+			a.covered = e.covered
 		}
 		a.expected = !a.heard && now.Sub(t.elected) < t.leaseOf(n)
 		all = append(all, a)

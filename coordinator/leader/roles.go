@@ -184,9 +184,8 @@ func (t *leaseTable) rolesIn(now time.Time, service string) role.Reports {
 // claimEntered reports whether the log has all that a claimant has taken. It takes no further role once it has applied
 // its peer's death, so only a request from after that names them all.
 func (l *Leader) claimEntered(r protocol.Renewal) bool {
-	st, taken := l.store.State(), protocol.Claimed(r.Roles)
-	l.claimedRoles.Store(&taken)
-	_, needed := plan.EnterRoles(st, r.Node, taken)
+	st := l.store.State()
+	_, needed := plan.EnterRoles(st, r.Node, protocol.Claimed(r.Roles))
 	return st.ClaimEntered(r.Node) && !needed && (len(r.Roles) == 0 || r.Knows >= st.Other(r.Node).Changed)
 }
 

@@ -111,7 +111,8 @@ func (t *leaseTable) clientsWait(now time.Time, st *cluster.State, leader string
 		return true // no node gets a lease
 	}
 	for service, v := range st.Services {
-		works, successor := map[string]bool{}, false
+		works := map[string]bool{}
+		successor := false
 		for name, n := range st.Nodes {
 			e := t.nodes[name]
 			if e == nil {
@@ -123,7 +124,8 @@ func (t *leaseTable) clientsWait(now time.Time, st *cluster.State, leader string
 			successor = successor || works[name] && n.In() && name != leader
 		}
 		// The next active node waits for the end of a drain, too (rule O2).
-		if successor && v.Map.Any(func(slot cluster.Slot) bool { return !works[slot.Owner] || v.OneActive() && len(slot.FormerOwners) > 0 }) {
+		unserved := func(slot cluster.Slot) bool { return !works[slot.Owner] || v.OneActive() && len(slot.FormerOwners) > 0 }
+		if successor && v.Map.Any(unserved) {
 			return true
 		}
 	}

@@ -42,7 +42,8 @@ func (v *voterManager) run(ctx context.Context) error {
 		case <-time.After(grid.Near(v.interval())):
 		}
 		// Between two changes the number of voters may be even, so the second follows at once.
-		if v.step(ctx, time.Now()) {
+		changed := v.step(ctx, time.Now())
+		if changed {
 			v.step(ctx, time.Now())
 		}
 	}
@@ -75,7 +76,8 @@ func (v *voterManager) interval() time.Duration {
 // step makes one change, if one is due, and waits for its commit: Raft begins no other before that.
 // It reports whether there was one.
 func (v *voterManager) step(ctx context.Context, now time.Time) bool {
-	if !v.lockChanges(ctx) {
+	locked := v.lockChanges(ctx)
+	if !locked {
 		return false
 	}
 	defer v.unlockChanges()

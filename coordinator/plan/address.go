@@ -13,7 +13,8 @@ import (
 // KeepAddresses completes a change of services so that their addresses stay as they are. A new service gets the
 // seed of its address, and does not become its main service.
 func KeepAddresses(st *cluster.State, c cluster.ChangeServices) cluster.ChangeServices {
-	addresses, seeds := st.Addresses(), map[netip.Addr]uint32{}
+	addresses := st.Addresses()
+	seeds := map[netip.Addr]uint32{}
 	removed, main := map[string]bool{}, map[string]bool{}
 	c.Changes = slices.Clone(c.Changes)
 	for i, change := range c.Changes {
@@ -47,7 +48,8 @@ func NewMains(st *cluster.State) (names []string) {
 		if len(there) < 2 || len(st.Eligible(there[0].Name)) > 0 || anyNodeHas(st, there[0], cause.AwaitsCheck) {
 			continue
 		}
-		if i := slices.IndexFunc(there, func(v cluster.Service) bool { return len(st.Eligible(v.Name)) > 0 && anyNodeHas(st, v, cause.None) }); i >= 0 {
+		served := func(v cluster.Service) bool { return len(st.Eligible(v.Name)) > 0 && anyNodeHas(st, v, cause.None) }
+		if i := slices.IndexFunc(there, served); i >= 0 {
 			names = append(names, there[i].Name)
 		}
 	}

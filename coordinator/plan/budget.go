@@ -89,7 +89,8 @@ func (l *MoveLimiter) SpendLoad(now time.Time, st *cluster.State, moves []cluste
 func fromServing(now time.Time, st *cluster.State, moves []cluster.Move) []pastMoves {
 	var all []pastMoves
 	for _, m := range moves {
-		past, slots := pastMoves{at: now, service: m.Service}, st.Services[m.Service].Map
+		past := pastMoves{at: now, service: m.Service}
+		slots := st.Services[m.Service].Map
 		set, _ := hashmode.ParseSet(m.Buckets, slots.Len()) // the plan wrote the text
 		for run := range slots.Of(set) {
 			if owner, known := st.Nodes[run.Owner]; known && owner.Serves(m.Service) {

@@ -58,7 +58,8 @@ func BesideClaim(st *cluster.State, moves []cluster.Move, nodes []string) (rest 
 func GiveBack(before, st *cluster.State, node string) (moves []cluster.Move) {
 	for _, name := range st.ServiceNames() {
 		was, is := before.Services[name], st.Services[name]
-		if is.Follows != "" || !slices.Contains(takers(st, name), node) || was.Remapped != is.Remapped || was.Map.Len() != is.Map.Len() {
+		rehashed := was.Remapped != is.Remapped || was.Map.Len() != is.Map.Len()
+		if is.Follows != "" || !slices.Contains(takers(st, name), node) || rehashed {
 			continue
 		}
 		had := was.Map.Where(was.Map.Buckets(), func(slot cluster.Slot) bool { return slot.Owner == node })

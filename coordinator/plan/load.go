@@ -109,7 +109,11 @@ func (s *serviceLoad) moves() map[hashmode.Bucket]string {
 	}
 	moves := map[hashmode.Bucket]string{}
 	least := unevenLoad
-	for len(moves) < s.maxMoves && b.moveOne(least, moves) {
+	for len(moves) < s.maxMoves {
+		moved := b.moveOne(least, moves)
+		if !moved {
+			break
+		}
 		least = evenLoad
 	}
 	return moves
@@ -140,7 +144,9 @@ func newLoadBalance(s *serviceLoad) *loadBalance {
 	}
 	weight, flows, queue := 0.0, 0.0, 0.0
 	for _, n := range s.nodes {
-		weight, flows, queue = weight+s.weight[n], flows+b.flows[n], queue+s.weight[n]*s.runQueue[n]
+		weight += s.weight[n]
+		flows += b.flows[n]
+		queue += s.weight[n]*s.runQueue[n]
 	}
 	if len(s.nodes) < 2 || flows == 0 || weight == 0 {
 		return nil

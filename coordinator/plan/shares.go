@@ -30,14 +30,16 @@ func receivers(st *cluster.State, takers []string) []string {
 // keeps those that are pinned to it. One on probation keeps what it has, up to an even share, so
 // that no bucket moves twice.
 func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
-	sharers, fixed := slices.Clone(p.receivers), map[string]int{}
+	sharers := slices.Clone(p.receivers)
+	fixed := map[string]int{}
 	most := map[string]int{}
 	lastResorts := p.weight(p.receivers[0]) == 0
 	for _, node := range p.takers {
 		switch {
 		case slices.Contains(p.receivers, node):
 		case p.have[node] > 0 && (p.weight(node) == 0) == lastResorts:
-			sharers, most[node] = append(sharers, node), p.have[node]
+			sharers = append(sharers, node)
+			most[node] = p.have[node]
 		default:
 			fixed[node] = pinned[node]
 			pool -= pinned[node]
@@ -109,7 +111,8 @@ func (p *servicePlan) extraByLoad() map[string]int {
 	p.slack = 1
 	buckets, weight := 0, 0
 	for _, share := range p.service.Shares {
-		buckets, weight = buckets+share.Buckets, weight+max(share.Weight, 1)
+		buckets += share.Buckets
+		weight += max(share.Weight, 1)
 	}
 	extra := map[string]int{}
 	for node, share := range p.service.Shares {
@@ -156,7 +159,8 @@ func (d apportionment) shares(buckets int, nodes []string) map[string]int {
 	target := map[string]int{}
 	open := slices.Clone(nodes)
 	for {
-		weight, total := d.weight, 0
+		weight := d.weight
+		total := 0
 		even := buckets
 		for _, n := range open {
 			total += weight[n]

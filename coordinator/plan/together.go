@@ -31,7 +31,8 @@ func groupServices(st *cluster.State) (groups [][]string) {
 		switch {
 		case v.Follows != "": // the state moves it with its lead
 		case !known:
-			places[hash{v.Address.Addr(), v.Spec()}], groups = len(groups), append(groups, []string{name})
+			places[hash{v.Address.Addr(), v.Spec()}] = len(groups)
+			groups = append(groups, []string{name})
 		case v.Main:
 			groups[i] = slices.Insert(groups[i], 0, name)
 		default:
@@ -52,7 +53,8 @@ func planTogether(st *cluster.State, group []string, busy map[string]hashmode.Se
 		if len(nodes) == 0 || InGrace(st, st.Services[name]) && !slices.Contains(budget.graceOver, name) {
 			continue // the owners keep their buckets
 		}
-		budget, stay := budget, busy[name]
+		budget := budget
+		stay := busy[name]
 		if !evensOut(st, name, nodes) {
 			budget = MoveBudget{}
 		}
@@ -77,10 +79,13 @@ func planTogether(st *cluster.State, group []string, busy map[string]hashmode.Se
 // they would leave nodes idle. Then comes one that an operator or its own rules have shaped, and then the one
 // that has least to move.
 func (p *servicePlan) leadPriority() []int {
-	weight, nodes, uneven, shaped := 0, 0, 0, p.pinned.Len()
+	var weight, nodes, uneven int
+	shaped := p.pinned.Len()
 	for _, node := range p.takers {
 		if p.serves(node) {
-			weight, nodes, shaped = weight+p.weight(node), nodes+1, shaped+p.preferred[node].Len()
+			weight += p.weight(node)
+			nodes++
+			shaped += p.preferred[node].Len()
 		}
 	}
 	for node, have := range p.have {
@@ -136,8 +141,10 @@ func (p *servicePlan) follow(leads []*servicePlan) {
 			if !p.serves(node) || !lead.serves(node) {
 				continue
 			}
-			wanted, atOnce := lead.owned(node).Intersect(open), ownerless
-			open, p.followed = open.Minus(wanted), p.followed.Union(wanted)
+			wanted := lead.owned(node).Intersect(open)
+			atOnce := ownerless
+			open = open.Minus(wanted)
+			p.followed = p.followed.Union(wanted)
 			if given := lead.given[node]; given != nil && p.budget.Even {
 				atOnce = atOnce.Union(*given) // the lead's budget has allowed it
 			}

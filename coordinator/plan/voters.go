@@ -53,7 +53,8 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	behind := all(func(s Server) bool { return !s.Voter && s.Alive && !s.Ready })
 	others := all(func(s Server) bool { return s.Voter && s.Alive && s.ID != leader })
 	voters := len(all(func(s Server) bool { return s.Voter }))
-	even, living := voters%2 == 0, voters-len(dead)
+	even := voters%2 == 0
+	living := voters - len(dead)
 	// A node that is out counts as gone as soon as it is dead, and may be back at once. The others must be a majority without it.
 	ready := len(all(func(s Server) bool { return s.Voter && (s.Ready || s.ID == leader) }))
 	slices.SortStableFunc(gone, inFirst)

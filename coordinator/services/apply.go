@@ -57,7 +57,8 @@ func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 	}
 	err = cmp.Or(plan.CheckAddresses(st, command), err, st.CheckReadable(command, nil))
 	if err != nil {
-		p.Refused, p.Hint = err.Error(), api.HintFor(err)
+		p.Refused = err.Error()
+		p.Hint = api.HintFor(err)
 	} else {
 		p.NoWayBack = downgrade.RuledOut(st, command)
 	}
@@ -169,6 +170,7 @@ func changedKeys(was, is []cluster.Field) []api.KeyChange {
 func Applied(st *cluster.State, r cluster.ChangeServices) bool {
 	return !slices.ContainsFunc(r.Changes, func(c cluster.ServiceChange) bool {
 		have, known := st.Services[c.Service]
-		return known != (c.Definition != nil) || c.Reseed != 0 && have.Seed != c.Reseed || known && len(have.Differences(*c.Definition)) > 0
+		seedDiffers := c.Reseed != 0 && have.Seed != c.Reseed
+		return known != (c.Definition != nil) || seedDiffers || known && len(have.Differences(*c.Definition)) > 0
 	})
 }

@@ -44,9 +44,11 @@ func PlanChange(st *cluster.State, c cluster.ServiceChange, kernel Kernel) (api.
 // PlanSet says what `earshot apply FILE` would change. A service keeps a health check that only the nodes'
 // files have, unless the set has another.
 func PlanSet(st *cluster.State, set api.ServiceSet, kernel Kernel) (api.ApplyPlan, error) {
-	wanted, named := slices.Clone(set.Services), map[string]bool{}
+	wanted := slices.Clone(set.Services)
+	named := map[string]bool{}
 	for i, d := range wanted {
-		wanted[i].LocalCheck, named[d.Name] = st.Services[d.Name].LocalCheck && len(d.Checks) == 0, true
+		wanted[i].LocalCheck = st.Services[d.Name].LocalCheck && len(d.Checks) == 0
+		named[d.Name] = true
 	}
 	p, err := planCommand(st, wanted)
 	if err != nil {

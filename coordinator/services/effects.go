@@ -19,21 +19,27 @@ func withEffects(st, after *cluster.State, p api.ApplyPlan, moving []string) api
 	var names []string
 	listed := map[string]bool{}
 	for _, c := range p.Changes {
-		names, listed[c.Service] = append(names, c.Service), true
+		names = append(names, c.Service)
+		listed[c.Service] = true
 	}
 	names = append(names, slices.DeleteFunc(after.ServiceNames(), func(name string) bool { return listed[name] })...)
 	addresses := after.Addresses()
-	p.Services, p.Effects = []api.ServiceChange{}, nil
+	p.Services = []api.ServiceChange{}
+	p.Effects = nil
 	for _, name := range names {
-		effect, shown := cluster.ServiceChange{Service: name}, api.ServiceChange{Name: name, Change: api.ChangeChanged}
+		effect := cluster.ServiceChange{Service: name}
+		shown := api.ServiceChange{Name: name, Change: api.ChangeChanged}
 		var from, to []cluster.Field
 		if d, known := was[name]; known {
-			effect.Was, effect.Seed, from = &d, st.Services[name].Seed, d.Fields()
+			effect.Was = &d
+			effect.Seed = st.Services[name].Seed
+			from = d.Fields()
 		} else {
 			shown.Change = api.ChangeNew
 		}
 		if d, stays := is[name]; stays {
-			effect.Definition, to = &d, d.Fields()
+			effect.Definition = &d
+			to = d.Fields()
 		} else {
 			shown.Change = api.ChangeRemoved
 		}
@@ -47,7 +53,8 @@ func withEffects(st, after *cluster.State, p api.ApplyPlan, moving []string) api
 				return !cluster.KeyOf(k.Key).Applies(*cmp.Or(effect.Definition, effect.Was))
 			})
 			shown.Notes = slices.Concat(keyNotes(effect), addressNotes(st, after, addresses, effect, moving))
-			p.Services, p.Effects = append(p.Services, shown), append(p.Effects, effect)
+			p.Services = append(p.Services, shown)
+			p.Effects = append(p.Effects, effect)
 		}
 	}
 	return p

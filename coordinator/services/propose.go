@@ -149,7 +149,8 @@ func (p *Proposer) execute(ctx context.Context, c cluster.Command) error {
 
 // failed notes that the cluster has not taken a service.
 func (p *Proposer) failed(d cluster.Definition, err error) {
-	if p.tries.failed(d.Name, err, time.Now()) {
+	worthLogging := p.tries.failed(d.Name, err, time.Now())
+	if worthLogging {
 		p.log.Error("the cluster does not take a service of this node's config", "service", d.Name, "error", err)
 	}
 }
@@ -162,7 +163,8 @@ func byAddress(all []cluster.Definition) [][]cluster.Definition {
 		i, known := group[d.Address.Addr()]
 		if !known {
 			i = len(groups)
-			groups, group[d.Address.Addr()] = append(groups, nil), i
+			groups = append(groups, nil)
+			group[d.Address.Addr()] = i
 		}
 		groups[i] = append(groups[i], d)
 	}

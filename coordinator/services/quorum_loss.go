@@ -24,7 +24,8 @@ func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 			d.Managed = have.Managed
 		}
 		d.OnFail = cmp.Or(d.OnFail, defaultOnFail(st, have.OnFail))
-		d.MAC, d.Grace = keptMAC(d, have.MAC), graceOf(st, d)
+		d.MAC = keptMAC(d, have.MAC)
+		d.Grace = graceOf(st, d)
 		switch {
 		case d.QuorumLoss != "":
 		case known:

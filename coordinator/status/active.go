@@ -19,8 +19,10 @@ func activeNode(st *cluster.State, v cluster.Service, m mode) string {
 
 // withRoles gives the nodes of such a service their roles.
 func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStatus {
-	s.Active, s.ActiveNode = v.Active, activeNode(f.state, v, f.mode)
-	slot, lead := v.Map.At(0), f.state.Lead(v.Name).Name
+	s.Active = v.Active
+	s.ActiveNode = activeNode(f.state, v, f.mode)
+	slot := v.Map.At(0)
+	lead := f.state.Lead(v.Name).Name
 	starts := s.ActiveNode != "" && f.nodes[s.ActiveNode].Roles[lead].Pending
 	s.RoleBy, s.Follows = v.RoleBy, v.Follows
 	if starts {
@@ -32,16 +34,20 @@ func (f facts) withRoles(v cluster.Service, s api.ServiceStatus) api.ServiceStat
 		case n.Name == s.ActiveNode:
 			share.Role = api.RoleActive
 		case active.Stops(v, n.Name):
-			share.Role, share.StopFails = api.RoleStopping, f.nodes[n.Name].Roles[lead].StopFails
+			share.Role = api.RoleStopping
+			share.StopFails = f.nodes[n.Name].Roles[lead].StopFails
 		case n.Out && v.RoleBy != "" && n.Name != slot.Owner:
 		case n.Failed || n.Witness || !v.Allows(n.Name):
 		case n.Name == slot.Owner && (starts || len(slot.FormerOwners) > 0) && active.May(f.state, n.Name, v.Name):
-			share.Role, share.Waiting, share.Inherit = api.RoleStarting, share.Own, ""
+			share.Role = api.RoleStarting
+			share.Waiting = share.Own
+			share.Inherit = ""
 		default:
 			share.Role = api.RoleStandby
 		}
 		if slices.Contains(f.state.Lead(v.Name).Barred, share.Name) && share.Unfit == "" && share.Role != "" {
-			share.Unfit, share.Why = cluster.ErrSecondPrimary.Error(), cluster.ErrSecondPrimary.Error()
+			share.Unfit = cluster.ErrSecondPrimary.Error()
+			share.Why = cluster.ErrSecondPrimary.Error()
 		}
 		if share.Role != api.RoleActive && share.Why == "" { // an owner that may not serve
 			share.Why = whyNone(f.state.Nodes[share.Name], v.Name, share.HeldUntil != "")

@@ -61,7 +61,8 @@ func (r Reporter) Fenced(v cluster.Service) bool { return r.mode().fences(r.Stor
 
 // frozen is the status of a node that serves by promises. Its peers' beacons tell whether they serve.
 func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status {
-	st, nodes := r.Store.State(), r.own()
+	st := r.Store.State()
+	nodes := r.own()
 	var silent []warning.Warning
 	for _, name := range st.NodeNames() {
 		n := st.Nodes[name]

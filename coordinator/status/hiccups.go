@@ -28,7 +28,8 @@ func (h hiccups) observe(now time.Time, st *cluster.State, v event.View, lease t
 		return st.Nodes[name].ServerID != last.node.ServerID || absence.Reason(st.Nodes[name]) != ""
 	})
 	for _, name := range st.NodeNames() {
-		n, served := st.Nodes[name], now.Add(-lease) // another node is missed after a lease
+		n := st.Nodes[name] // another node is missed after a lease
+		served := now.Add(-lease)
 		if name == v.Self {
 			served = now
 		}

@@ -40,7 +40,8 @@ func (r Reporter) cutOffMaybe(s api.Status, st *cluster.State) api.Status {
 		}
 		s.Services[i].Verdict = api.Verdict{Served: api.ServedUnknown, Why: why}
 	}
-	s.Cluster.Served, s.Cluster.HearsNobody = api.ServedUnknown, true
+	s.Cluster.Served = api.ServedUnknown
+	s.Cluster.HearsNobody = true
 	return s
 }
 

@@ -91,19 +91,22 @@ func (o *Observer) observe(now time.Time) {
 	if o.Node.HearsNobody() {
 		next = o.ownPart(next)
 	}
-	next.Silent, next.LastNode = silent, o.mapped.mode == asLastNode
+	next.Silent = silent
+	next.LastNode = o.mapped.mode == asLastNode
 	reclaims := o.last.Silent != "" && o.Reclaims != nil && o.Reclaims()
 	idle := silent == "" && !granted && !serves
 	o.withdrawn = idle && (o.withdrawn || o.last.LastNode)
 	switch { // the log, in which the peers live, is no news
 	case reclaims:
-		next, o.mapped = o.last, before
+		next = o.last
+		o.mapped = before
 	case o.withdrawn:
 		o.mapped = before.withoutShares()
 		next = o.viewOf(before.state)
 		next.Nodes = o.last.Nodes
 	}
-	next.Quorum, next.Lease = granted, serves
+	next.Quorum = granted
+	next.Lease = serves
 	if reason != nil {
 		next.WhyNoLease = reason.Error()
 	}
@@ -113,7 +116,10 @@ func (o *Observer) observe(now time.Time) {
 	if !o.began {
 		o.began = true
 		o.last = next
-		o.last.Quorum, o.last.Lease, o.last.Leader, o.last.Details = false, false, "", nil
+		o.last.Quorum = false
+		o.last.Lease = false
+		o.last.Leader = ""
+		o.last.Details = nil
 		o.last.Silent = "" // a node that boots alone takes over, too
 	}
 	if next.Leader == "" {
@@ -169,7 +175,8 @@ func (o *Observer) view(by mode) event.View {
 	}
 	if o.mapped.state == nil || o.mapped.state.Epoch != st.Epoch || o.mapped.waiting || o.mapped.mode != by {
 		o.mapped = readMap(st, o.Progress.All(), by)
-		o.mapped.mode, o.mapped.warnings = by, serviceWarnings(st, by)
+		o.mapped.mode = by
+		o.mapped.warnings = serviceWarnings(st, by)
 	} else if by == byClaim || by == asLastNode { // the node's readiness changes without a new epoch
 		o.mapped.warnings = serviceWarnings(st, by)
 	}
@@ -214,7 +221,9 @@ func (m mapSummary) withoutShares() mapSummary {
 		s.Shares = nil
 		services[name] = s
 	}
-	m.services, m.entries, m.waiting = services, nil, true
+	m.services = services
+	m.entries = nil
+	m.waiting = true
 	return m
 }
 

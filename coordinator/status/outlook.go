@@ -81,7 +81,8 @@ func trouble(kind, next, format string, args ...any) diagnosis {
 func cutOff(o raftstore.Outlook) (unable []string, reason error) {
 	for _, c := range o.Contacts {
 		if c.Member && c.Unreached != nil {
-			unable, reason = append(unable, c.Name), c.Unreached
+			unable = append(unable, c.Name)
+			reason = c.Unreached
 		}
 	}
 	return unable, reason

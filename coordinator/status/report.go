@@ -130,7 +130,8 @@ func (r Reporter) Status(ctx context.Context) api.Status {
 
 // besideLastNode concludes the status of a node without a leader whose peer serves.
 func (r Reporter) besideLastNode(s api.Status, peer string) api.Status {
-	st, serves := r.Store.Newest(), peerSurvives(peer)
+	st := r.Store.Newest()
+	serves := peerSurvives(peer)
 	s.Cluster.Survivor = peer
 	s.Cluster.Trouble.Why[0] += "; " + serves.Text
 	all := slices.Insert(nodeWarnings([]string{r.Name}, r.own()), 0, serves)
@@ -153,7 +154,8 @@ func (r Reporter) Local() api.Status {
 	if silent != "" {
 		st = afterGraces(st, time.Since(since))
 	}
-	by, peer := r.mode(), r.Node.LastNode()
+	by := r.mode()
+	peer := r.Node.LastNode()
 	if peer != "" {
 		by = asLastNode
 	}
@@ -202,7 +204,8 @@ func (r Reporter) own() map[string]leader.NodeReport {
 func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 	nodes := r.Leader.Report()
 	s, all := r.build(facts{state: r.Store.State(), nodes: nodes, flows: r.flows(ctx, nodes)})
-	s.Cluster.Leader, all = r.Name, slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
+	s.Cluster.Leader = r.Name
+	all = slices.Concat(all, restartWarnings(s.Nodes), stopWarnings(s.Nodes))
 	if len(s.Nodes) == 0 { // it was elected right after its start, and has committed nothing since
 		all = append(all, warning.NoLeader.New("%s leads, but has not read its log yet: no node gets a lease", r.Name))
 	}
@@ -217,12 +220,14 @@ func (r Reporter) LeaderStatus(ctx context.Context) api.Status {
 
 // build returns a status that conclude has yet to finish, and its warnings so far.
 func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
-	f.servers, f.progress = r.Store.Servers(), r.Progress.All()
+	f.servers = r.Store.Servers()
+	f.progress = r.Progress.All()
 	if f.flows == nil && !r.NoFlows { // only a leader has the nodes count
 		f.flows = map[string]map[string]protocol.FlowsOf{}
 	}
 	s := f.status()
-	s.Cluster.Node, s.Cluster.LeaseMS = r.Name, r.Timing.Lease.Milliseconds()
+	s.Cluster.Node = r.Name
+	s.Cluster.LeaseMS = r.Timing.Lease.Milliseconds()
 	return s, f.warnings(s)
 }
 

@@ -19,7 +19,8 @@ func (f facts) service(name string) api.ServiceStatus {
 		Buckets: v.Map.Len(), Seed: v.Seed, Ports: append([]string{}, v.Ports...), Nodes: []api.ShareStatus{},
 		Balance: cluster.BalanceEven, Refuses: f.state.RejectsFlows(name), Ownerless: Ownerless(f.state, name).String(),
 	}
-	s.MACMode, s.Entry = v.MACMode, f.entries[v.Address.Addr()]
+	s.MACMode = v.MACMode
+	s.Entry = f.entries[v.Address.Addr()]
 	if f.mode.fences(f.state, v) || lacksEntry(v, f.entries) { // the map does not show that
 		s.Ownerless = everyBucket(s.Buckets).String()
 	}
@@ -38,7 +39,8 @@ func (f facts) service(name string) api.ServiceStatus {
 
 // share is a node's part of a service.
 func (f facts) share(v cluster.Service, node string, share handoff.Share) api.ShareStatus {
-	n, flows := f.state.Nodes[node], f.flows[node][v.Name]
+	n := f.state.Nodes[node]
+	flows := f.flows[node][v.Name]
 	own := share[handoff.Own].Union(share[handoff.TakenOver]).Union(share[handoff.TakingOver])
 	pinned := hashmode.Set{}
 	for run := range v.Map.Of(own) {
@@ -52,7 +54,9 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 		Closing: flows.Closing, OldestMS: flows.Oldest.Milliseconds(), DrainLeftMS: flows.DrainLeft.Milliseconds(),
 		Traffic: flows.Traffic, PassesFallback: passesFallback(v, n), Cause: n.Cause(v.Name).Row().Code,
 	}
-	if counts, asked := f.flows[node]; counts == nil && (asked || f.flows != nil && !n.Witness && (!n.Failed || s.Drain != "")) {
+	counts, asked := f.flows[node]
+	mayHaveFlows := !n.Witness && (!n.Failed || s.Drain != "")
+	if counts == nil && (asked || f.flows != nil && mayHaveFlows) {
 		s.Uncounted = true
 	}
 	if n.Cause(v.Name) == cause.NotInNodes { // that is no fault; Why tells it

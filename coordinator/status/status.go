@@ -50,7 +50,8 @@ func (f facts) warnings(s api.Status) []warning.Warning {
 }
 
 func (f facts) node(name string) api.NodeStatus {
-	n, known := f.state.Nodes[name], f.nodes[name]
+	n := f.state.Nodes[name]
+	known := f.nodes[name]
 	s := api.NodeStatus{
 		Name: name, Listen: n.Listen, State: StateOf(f.state, n), Alive: known.LeaseLeft > 0, Weight: n.Weight,
 		LeaseMS: known.LeaseLeft.Milliseconds(), Role: api.RoleNode, Restarting: n.RestartLease > 0,
@@ -65,7 +66,8 @@ func (f facts) node(name string) api.NodeStatus {
 		s.LeaseMS = 0
 	}
 	if n.Witness { // its lease shows only that it lives
-		s.Role, s.LeaseMS = api.RoleWitness, 0
+		s.Role = api.RoleWitness
+		s.LeaseMS = 0
 	}
 	s.HeldUntil, s.HeldMS = f.probation(name, "")
 	return s

@@ -28,7 +28,8 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		switch {
 		case hit.Empty():
 		case w.Clients == warning.AllClients:
-			unserved, why = unserved.Union(hit), cmp.Or(why, w.Text)
+			unserved = unserved.Union(hit)
+			why = cmp.Or(why, w.Text)
 		case w.Clients == warning.SomeClients:
 			partly = cmp.Or(partly, w.Text)
 		default: // also an impact that only a newer agent knows
@@ -42,14 +43,16 @@ func judge(v api.ServiceStatus, warnings []warning.Warning) api.Verdict {
 		if text := warning.Unfit(v.Name, n.Unfit).On(n.Name).Text; n.PassesFallback {
 			doubt = cmp.Or(doubt, text)
 		} else {
-			unserved, why = unserved.Union(bucketsIn(n.Own)), cmp.Or(why, text)
+			unserved = unserved.Union(bucketsIn(n.Own))
+			why = cmp.Or(why, text)
 		}
 	}
 	if v.Refuses { // an older leader's warning of that may be untyped
 		unserved = everyBucket(v.Buckets)
 	}
 	if v.Active != "" && v.ActiveNode == "" {
-		unserved, why = everyBucket(v.Buckets), cmp.Or(why, "no node is active")
+		unserved = everyBucket(v.Buckets)
+		why = cmp.Or(why, "no node is active")
 	}
 	switch {
 	case !unserved.Empty():

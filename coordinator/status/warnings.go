@@ -60,14 +60,16 @@ func noLease(node string) warning.Warning {
 // serviceWarnings say why clients of the services are not served, as far as the state tells.
 func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 	var all []warning.Warning
-	entries, faulty := st.Entries(), map[string]bool{}
+	entries := st.Entries()
+	faulty := map[string]bool{}
 	for _, n := range st.Nodes {
 		for service := range n.NotReady {
 			faulty[service] = faulty[service] || n.Cause(service).Row().Fault
 		}
 	}
 	for _, name := range st.ServiceNames() {
-		v, ownerless := st.Services[name], Ownerless(st, name)
+		v := st.Services[name]
+		ownerless := Ownerless(st, name)
 		if m == asLastNode && m.fences(st, v) { // no bucket is served, whoever owns it
 			all = append(all, fenced(v))
 			continue
@@ -231,7 +233,8 @@ func voteWarning(s api.Status) []warning.Warning {
 	}
 	slices.Sort(failed)
 	living := len(voters) - len(failed) - stopped
-	afterVoter, afterNext := "the others stop serving, too", "stops the cluster"
+	afterVoter := "the others stop serving, too"
+	afterNext := "stops the cluster"
 	if s.Cluster.LastNode {
 		afterVoter = "only services with quorum_loss: last_node go on"
 		afterNext = "ends the quorum, and " + afterVoter
@@ -259,7 +262,8 @@ func voteWarning(s api.Status) []warning.Warning {
 		w = warning.MajorityFailed.New("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again; `earshot recover` is only for nodes that are gone for good",
 			len(failed), len(voters), strings.Join(failed, ", "))
 	case len(failed) > 0 && cluster.ToleratedFailures(len(voters), living) == 0:
-		names, have := strings.Join(failed, ", "), "have"
+		names := strings.Join(failed, ", ")
+		have := "have"
 		if len(failed) == 1 {
 			have = "has"
 		}

@@ -45,13 +45,17 @@ func Judged(w api.Which, s api.Status) api.Which {
 			continue
 		}
 		if bucketsIn(v.Verdict.Unserved).Has(hashmode.Bucket(w.Bucket)) {
-			w.Node, w.Owner, w.Why, w.From = "", w.Node, v.Verdict.Why, []string{}
+			w.Owner = w.Node
+			w.Node = ""
+			w.Why = v.Verdict.Why
+			w.From = []string{}
 		} else if v.Verdict.Unserved == "" { // otherwise the reason is that of other clients
 			w.Why = v.Verdict.Why
 		}
 		peerServes := s.Cluster.Survivor != "" && s.Cluster.Trouble != nil && !v.Verdict.Fails()
 		if peerServes { // this node's map does not have the claim
-			w.Node, w.From = s.Cluster.Survivor, []string{}
+			w.Node = s.Cluster.Survivor
+			w.From = []string{}
 		}
 	}
 	return w

@@ -116,7 +116,10 @@ func (f *Finder) Look(ctx context.Context, p Port) View {
 func (f *Finder) look(ctx context.Context, p Port) View {
 	holder := p.holder()
 	if f.at != p.At || f.holder != holder {
-		f.at, f.holder, f.since, f.destination = p.At, holder, time.Now(), destination{}
+		f.at = p.At
+		f.holder = holder
+		f.since = time.Now()
+		f.destination = destination{}
 		f.resetBackoff()
 	}
 	if time.Now().Before(f.due) {

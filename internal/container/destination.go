@@ -27,19 +27,23 @@ func (d *destination) inspect(ctx context.Context, network string, held bool) (v
 	}
 	v = View{Sight: Hidden, At: d.at, Proxied: d.proxied}
 	if d.empty || d.cutOff {
-		v.Sight, v.Barred, v.CutOff = Gone, d.barred, d.cutOff
+		v.Sight = Gone
+		v.Barred = d.barred
+		v.CutOff = d.cutOff
 		return v, false
 	}
 	if d.inside.known() {
 		d.listing = d.listing.renewed(d.inside, network, d.at)
 		v.Listeners = d.listing.listeners // a search finds out why there are none
 		if len(v.Listeners) > 0 {
-			v.Sight, v.Process = Seen, d.inside.process
+			v.Sight = Seen
+			v.Process = d.inside.process
 		}
 		v.Unsure = v.Sight != Seen
 		return v, v.Sight == Seen
 	}
-	v.Unsure, v.Blind = d.unsure, true
+	v.Unsure = d.unsure
+	v.Blind = true
 	if network == "tcp" && d.at.IsValid() {
 		// An engine gives up its socket with the container. While it has that, silence may be a firewall's.
 		reply := d.probeSYN(ctx)
@@ -63,7 +67,8 @@ func search(ctx context.Context, p Port, last destination, since time.Time, sett
 	switch {
 	case w.at.IsValid():
 	case last.proxied:
-		d.at, d.proxied = last.at, true
+		d.at = last.at
+		d.proxied = true
 	case last.opaque:
 		d.opaque = true
 	case p.holder() != 0 && !settled:

@@ -96,7 +96,8 @@ func pastaTarget(args []string, p Port) (netip.AddrPort, bool) {
 		reached := !p.boundTo(p.At.Addr())
 		if address, rest, bound := strings.Cut(ports, "/"); bound {
 			host, _ := netip.ParseAddr(strings.Trim(address, "[]"))
-			ports, reached = rest, p.reaches(host)
+			ports = rest
+			reached = p.reaches(host)
 		}
 		if !reached || strings.Contains(ports, "~") { // that excludes ports
 			continue

@@ -72,7 +72,8 @@ func (b buckets) addInherited(st *cluster.State, node string, rest func(took tim
 
 // towards returns buckets between these and the wanted ones, which differ from these by up to so many.
 func (b buckets) towards(want buckets, most int) buckets {
-	next, layouts := buckets{}, maps.Clone(b)
+	next := buckets{}
+	layouts := maps.Clone(b)
 	maps.Copy(layouts, want)
 	for l := range layouts {
 		set := b[l].Clone()
@@ -102,7 +103,8 @@ func (s *Successor) planBuckets(ctx context.Context) {
 		}
 	}
 	for s.awaitStableState(ctx) {
-		v, want := s.view.Load(), buckets{}
+		v := s.view.Load()
+		want := buckets{}
 		if len(v.services) > 0 {
 			want = bucketsOf(v.state, s.Node, rest)
 		}

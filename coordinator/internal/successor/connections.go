@@ -99,7 +99,8 @@ func (n *interner[T]) of(value T) uint16 {
 			n.byValue = map[T]uint16{}
 		}
 		number = uint16(len(n.all))
-		n.all, n.byValue[value] = append(n.all, value), number
+		n.all = append(n.all, value)
+		n.byValue[value] = number
 	}
 	return number
 }

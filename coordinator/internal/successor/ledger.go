@@ -69,7 +69,8 @@ func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
 		l.connections.remove(f)
 		return
 	}
-	owner, own := l.view.ownerOf(l.node, p.Service, p.Bucket), s.Own.Has(p.Bucket)
+	owner := l.view.ownerOf(l.node, p.Service, p.Bucket)
+	own := s.Own.Has(p.Bucket)
 	if owner.node == l.node && !own { // the bucket moves, and its former owner may answer
 		return
 	}
@@ -87,7 +88,8 @@ func (l *ledger) follow(v *kernelView) {
 	if v == l.view {
 		return
 	}
-	l.mayRelease, l.mayTickle = true, l.mayTickle || v.gains(l.view)
+	l.mayRelease = true
+	l.mayTickle = l.mayTickle || v.gains(l.view)
 	l.view = v
 	full := max(len(l.layouts.all), len(l.tenures.all)) > math.MaxUint16/2 // one view adds far fewer
 	for i := range l.batches {
@@ -101,7 +103,10 @@ func (l *ledger) follow(v *kernelView) {
 		})
 	}
 	if full {
-		l.repeats, l.connections, l.layouts, l.tenures = nil, connections{}, interner[layout]{}, interner[tenure]{}
+		l.repeats = nil
+		l.connections = connections{}
+		l.layouts = interner[layout]{}
+		l.tenures = interner[tenure]{}
 	}
 }
 
@@ -153,7 +158,8 @@ func (f fate) unanswered() bool { return f == orphaned || f == unleased }
 
 // fateOf is rule K4. In an own bucket, no living node has a flow.
 func (l *ledger) fateOf(f flow, o opening) fate {
-	was, owner := l.layouts.all[f.layout], l.tenures.all[o.owner]
+	was := l.layouts.all[f.layout]
+	owner := l.tenures.all[o.owner]
 	own := l.view.services[was.service].Own.Has(hashmode.Bucket(o.bucket))
 	switch {
 	case was != layoutOf(l.view.state.Services[was.service]):
@@ -194,11 +200,18 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			switch {
 			case fate == undecided:
 				return false
-			case !p.mayPass:
-			case p.datagram && now.Sub(r.came) > l.datagramTime: // rule K6
-			case fate.unanswered() && (p.datagram || l.connections.take(p.flow, p.seq)): // of a repeated SYN, one passes
+			case !p.mayPass, !fate.unanswered():
+			case p.datagram:
+				if now.Sub(r.came) <= l.datagramTime { // the client still waits for its reply (K6)
+					ids = append(ids, p.id)
+				}
+			default:
+				current := l.connections.take(p.flow, p.seq) // of a repeated SYN, only one copy passes
+				if !current {
+					break
+				}
 				ids = append(ids, p.id)
-				if !p.datagram && fate == orphaned && l.inGrace(p.flow, p.opening) {
+				if fate == orphaned && l.inGrace(p.flow, p.opening) {
 					spared = append(spared, p)
 				}
 			}

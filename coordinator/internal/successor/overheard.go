@@ -54,7 +54,8 @@ func (o *overheard) observe(p spec.KeptPacket, came time.Time) {
 func (o *overheard) makeRoom(now time.Time) {
 	spent := len(o.syns) == maxOverheard && now.Sub(o.emptied) > spec.LongestKept
 	if o.syns == nil || spent {
-		o.syns, o.emptied = map[spec.Flow]heardSYN{}, now
+		o.syns = map[spec.Flow]heardSYN{}
+		o.emptied = now
 	}
 }
 

@@ -114,7 +114,8 @@ func (s *Successor) Over(st *cluster.State, rs spec.Ruleset) spec.Ruleset {
 	if !s.open.Load() {
 		return rs
 	}
-	rs.KeepSYNs, rs.Services = s.Budget, slices.Clone(rs.Services)
+	rs.KeepSYNs = s.Budget
+	rs.Services = slices.Clone(rs.Services)
 	next := *s.buckets.Load()
 	for i, v := range rs.Services {
 		if rs.Keeps(v) {
@@ -129,7 +130,8 @@ func (s *Successor) Follow(st *cluster.State, rs spec.Ruleset, guarded bool) {
 	if !s.on() {
 		return
 	}
-	if before := s.view.Swap(newView(st, rs, guarded)); before.state.Epoch != st.Epoch || len(before.services) == 0 {
+	before := s.view.Swap(newView(st, rs, guarded))
+	if before.state.Epoch != st.Epoch || len(before.services) == 0 {
 		protocol.Signal(s.moved)
 	}
 	protocol.Signal(s.wake)
@@ -171,7 +173,8 @@ func (s *Successor) Run(ctx context.Context) error {
 			s.setOpen(false, ctx.Err() == nil)
 			s.Kernel.Close()
 		}
-		if s.trouble.Note(err) && err != nil {
+		isNew := s.trouble.Note(err)
+		if isNew && err != nil {
 			s.Log.Warn("cannot keep SYNs: clients that connect during a failover wait for their own retransmission", "error", err)
 		}
 		if !protocol.Pause(ctx, openRetry) {
@@ -181,7 +184,8 @@ func (s *Successor) Run(ctx context.Context) error {
 }
 
 func (s *Successor) setOpen(open, notify bool) {
-	if s.open.Swap(open) != open && notify {
+	wasOpen := s.open.Swap(open)
+	if wasOpen != open && notify {
 		protocol.Signal(s.Changed)
 	}
 }
@@ -199,12 +203,14 @@ func (s *Successor) keep(ctx context.Context) error {
 		case <-timer.C:
 		}
 		// The kernel does not say when a packet came. If this process was stopped, all count as old.
-		now, came := time.Now(), read.Add(idlePoll)
+		now := time.Now()
+		came := read.Add(idlePoll)
 		if now.Before(came) {
 			came = now
 		}
 		read = now
-		wait, v := idlePoll, s.view.Load()
+		wait := idlePoll
+		v := s.view.Load()
 		leased := s.Lease.Left(now) > 0
 		if leased {
 			s.overheard.forget()
@@ -236,7 +242,8 @@ func (s *Successor) keep(ctx context.Context) error {
 // issueVerdicts gives the kernel the verdicts that are due. It reports whether more tickles are.
 func (s *Successor) issueVerdicts(l *ledger) (more bool, err error) {
 	now := time.Now()
-	if last, some := l.expire(now); some {
+	last, expired := l.expire(now)
+	if expired {
 		if err := s.Kernel.DropUpTo(last); err != nil {
 			return false, err
 		}
@@ -244,7 +251,8 @@ func (s *Successor) issueVerdicts(l *ledger) (more bool, err error) {
 	if s.Lease.Left(now) == 0 {
 		return false, nil
 	}
-	if ids := l.release(now); len(ids) > 0 {
+	ids := l.release(now)
+	if len(ids) > 0 {
 		s.released.Add(uint64(len(ids)))
 		if err := s.Kernel.Release(ids); err != nil {
 			return false, err

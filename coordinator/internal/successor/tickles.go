@@ -67,7 +67,8 @@ func (l *ledger) repeatedTickles(now time.Time, most int) (all []spec.Tickle) {
 			continue
 		}
 		all = append(all, l.tickleOf(r.flow, r.opening, r.drained))
-		r.sent, r.due = r.sent+1, now.Add(tickleEvery)
+		r.sent++
+		r.due = now.Add(tickleEvery)
 		if r.sent < tickleTimes {
 			l.repeats = append(l.repeats, r)
 		}
@@ -90,7 +91,8 @@ func (l *ledger) probes(now time.Time, doubts bool) (all []spec.Tickle) {
 			continue
 		}
 		probe := l.tickleOf(f, o, false)
-		probe.Probe, l.probed = true, now
+		probe.Probe = true
+		l.probed = now
 		all = append(all, probe)
 		if len(all) == mostProbes {
 			break
