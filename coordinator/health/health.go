@@ -1,14 +1,3 @@
-// Package health checks the servers of this node. A check asks again and again; a Verdict
-// sums up the answers; a Monitor runs the checks of all services.
-//
-// Be aware:
-//   - The package knows no clusters. The coordinator acts on the verdicts.
-//   - Every answer is read up to a bound (maxAnswer and the like). A longer one is a
-//     failure.
-//   - Attempts of a check never overlap. One that cannot be ended, such as reading a file
-//     on a dead network disk, counts as a failure until it returns.
-//   - Programs run without the agent's high priority, and all that they start is killed
-//     when the check is done.
 package health
 
 import (

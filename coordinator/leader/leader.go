@@ -1,5 +1,3 @@
-// Package leader has what a node does while it leads the cluster: it grants leases, declares nodes
-// dead and moves buckets. Client asks the leader, which may be this node or another.
 package leader
 
 import (

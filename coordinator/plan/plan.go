@@ -1,15 +1,3 @@
-// Package plan decides which node should own which bucket, and which servers vote.
-//
-// Plan gives each node its share of the buckets, by weight. AfterDeath gives the buckets of a dead
-// node to others. LoadMoves moves single buckets from busy nodes to idle ones. NextVoterChange
-// moves votes from dead nodes to living ones. Damping and MoveBudget limit how fast buckets move.
-// BesideOthers and ComesBack say what a new service needs.
-//
-// Be aware:
-//   - The functions are pure: the same arguments give the same plan on every node. Callers pass the
-//     time.
-//   - A plan is made from one state. It is valid only while the cluster still has that state (rule
-//     P15).
 package plan
 
 import (

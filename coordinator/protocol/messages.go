@@ -1,4 +1,3 @@
-// Package protocol has what nodes tell each other, and the times that follow from the lease.
 package protocol
 
 import (

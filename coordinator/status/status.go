@@ -1,4 +1,3 @@
-// Package status puts together what operators see of the cluster.
 package status
 
 import (

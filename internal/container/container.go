@@ -1,9 +1,3 @@
-// Package container finds the server behind a port that DNAT or an engine's proxy leads elsewhere, and lists its sockets.
-//
-// Be aware:
-//   - It asks no engine, and enters no namespace. CAP_NET_ADMIN and CAP_NET_RAW are enough.
-//   - It follows this machine's own packets, so it misses DNAT that only those of other machines pass.
-//   - A server counts as gone only on evidence. What cannot be found out is Direct or Hidden.
 package container
 
 import (

@@ -1,11 +1,3 @@
-// Package successor makes a failover lose no new connection (rules K1 to K6).
-//
-// Every node hears every frame. So the node that would get a bucket at its owner's death keeps the bucket's SYNs for
-// a moment, and remembers the connections that they open. At the takeover it lets those SYNs pass, and has the older
-// connections reset. It also has those reset that are left after a drain, because their node may have failed to.
-//
-// Nothing here opens a bucket. A packet that is released meets the kernel's rules again, as one that the network has
-// delayed. So any failure costs the clients only the wait that they have without this package.
 package successor
 
 import (
