@@ -20,8 +20,8 @@ import (
 type protocol struct {
 	port    string // unless the check names one
 	request []byte // before the server speaks, or nil
-	// hear reads the greeting and returns it for expect. The error says why a healthy
-	// server would not greet so.
+	// readGreeting reads the greeting and returns it for expect. The error says why a healthy server would not greet
+	// so.
 	readGreeting func(*bufio.Reader) ([]byte, error)
 	// bye ends the session. Without it the server logs a lost connection.
 	bye string

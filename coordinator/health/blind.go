@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// blindAfter is how often in a row a check must pass blindly. One look may miss a server that is just starting.
+// blindAfter is how often in a row a check must pass blindly. A blind pass has neither seen nor heard the server. One
+// look may miss a server that is just starting.
 const blindAfter = 3
 
 // noteSight notes whether an attempt has passed without any sign of the server.

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// A busy server is as late as a hung one, but to take it out does harm: its load moves with its buckets, and
-// makes the next node late. So an attempt that runs out of time counts only if the server is not at work.
+// A busy server is as late as a hung server, but to take it out does harm: its load moves with its buckets, and makes
+// the next node late. So an attempt that runs out of time counts only if the server is not at work.
 
 const (
 	// longestRequest is how long a server that is at work may show no progress.
 	longestRequest = 30 * time.Second
-	// recoveryMemory is how long it counts that a late server has recovered.
+	// recoveryMemory is how long it is remembered that a late server has recovered.
 	recoveryMemory = 10 * time.Minute
 )
 
@@ -29,13 +29,13 @@ func (e busyError) Unwrap() error { return e.error }
 type busyTolerance struct {
 	passed    time.Time // the last attempt that was in time, or the start
 	lateSince bool      // since then it was excused, or has failed because it was late
-	// recovered is when the server was last in time again, after it had failed or been excused. One that
-	// recovers without its clients was overloaded, so less evidence is enough the next time.
+	// recovered is when the server was last in time again, after it had failed or been excused. A server that recovers
+	// without its clients was overloaded, so less evidence is enough the next time.
 	recovered time.Time
 }
 
-// judge returns whether an attempt is excused, and what it counts as. failing says that the check has failed
-// already: then only an answer in time helps. look tells what the server does.
+// judge returns whether an attempt is excused, and what it counts as. failing says that the check has failed already:
+// then only an answer in time helps. look reports what the server does.
 func (p *busyTolerance) judge(now time.Time, answer error, failing bool, look func() work) (excused bool, _ error) {
 	if !late(answer) {
 		if answer == nil {

@@ -50,7 +50,7 @@ type dnsQuery struct {
 // longestDatagram is the size that servers use, because larger ones may come in fragments.
 const longestDatagram = 1232
 
-// probe asks the question. The answer must have a record of the type, and no error.
+// probe sends the query. The answer must have a record of the type, and no error.
 func (q dnsQuery) probe() probe {
 	return func(ctx context.Context) error {
 		answer, err := q.ask(ctx, q.network, q.network == "udp")
@@ -67,7 +67,7 @@ func (q dnsQuery) probe() probe {
 	}
 }
 
-// ask asks once. Without the size that EDNS0 names, a server cuts an answer off after 512 bytes.
+// ask sends one query. Without the size that EDNS0 names, a server cuts an answer off after 512 bytes.
 func (q dnsQuery) ask(ctx context.Context, network string, edns bool) (*dns.Msg, error) {
 	client := &dns.Client{Net: network, Dialer: dialer()}
 	if deadline, ok := ctx.Deadline(); ok {

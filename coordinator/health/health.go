@@ -25,7 +25,7 @@ const (
 	maxReason   = 200      // of a failure's reason, which the status shows
 )
 
-// check is one question to a server, and how often it is asked.
+// check is one probe of a server, and how often it is made.
 type check struct {
 	name       string        // such as "http http://127.0.0.1/alive.html"
 	interval   time.Duration // from the start of one attempt to the start of the next
@@ -46,7 +46,7 @@ func (c *check) served() Service {
 	return c.locate()
 }
 
-// probe asks once. It returns why the server fails, or nil.
+// probe makes one attempt. It returns why the server fails, or nil.
 type probe func(ctx context.Context) error
 
 // part names the checks for the supervisor.
@@ -60,7 +60,7 @@ type attempts struct {
 	pending <-chan error // gets the answer of an attempt that was late; nil without one
 }
 
-// once asks, and returns at the latest when the time is over.
+// once makes one attempt, and returns at the latest when the time is over.
 func (a *attempts) once(ctx context.Context) error {
 	var outdated error
 	if a.pending != nil {

@@ -36,7 +36,7 @@ func (b *builder) http() probe {
 	return httpCheck{s, b.statuses("200-299", 599), b.expect(), b.check.served}.probe()
 }
 
-// httpCheck is a request to an HTTP server, and the answer of a healthy one.
+// httpCheck is a request to an HTTP server, and the response that a healthy server gives.
 type httpCheck struct {
 	Spec
 	statuses statuses
@@ -44,8 +44,7 @@ type httpCheck struct {
 	served   func() Service
 }
 
-// probe opens a new connection each time: an old one does not show whether the server
-// accepts others.
+// probe opens a new connection each time: an old connection does not show whether the server accepts others.
 func (q httpCheck) probe() probe {
 	client := &http.Client{CheckRedirect: q.redirect, Transport: &http.Transport{
 		DialContext:       writeFirst(dialer().DialContext),

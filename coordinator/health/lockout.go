@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Some servers lock out a host that often connects without a login: MySQL and MariaDB after max_connect_errors, and sshd by
-// fail2ban. They exempt loopback. So a check of such a server comes from there, whichever address of this machine it asks.
+// Some servers lock out a host that often connects without a login: MySQL and MariaDB after max_connect_errors, and
+// sshd by fail2ban. They exempt loopback. So a check of such a server comes from there, whichever address of this
+// machine it probes.
 
 // RisksLockout reports whether a check connects to such a server. A tcp check shows that only by its port.
 func (s Spec) RisksLockout() bool {
@@ -38,7 +39,8 @@ func (b *builder) connecting(address string, probeBy func(connector) probe) prob
 	return loopbackFirst(isOwn, probeBy(dialFromLoopback), probeBy(dial))
 }
 
-// loopbackFirst lets the usual source decide if loopback fails: no packet from there gets through DNAT, and the server may refuse it.
+// loopbackFirst lets the usual source decide if loopback fails: no packet from there gets through DNAT, and the server
+// may refuse it.
 func loopbackFirst(isOwn func() bool, fromLoopback, usual probe) probe {
 	return func(ctx context.Context) error {
 		if !isOwn() {

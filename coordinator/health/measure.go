@@ -55,7 +55,7 @@ func (m *Monitor) noteBusy(s *service, c *check) {
 	}
 }
 
-// Measure tells what was measured of each service with checks.
+// Measure returns what was measured of each service with checks.
 func (m *Monitor) Measure() map[string]Measured {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -20,7 +20,7 @@ type Monitor struct {
 	log    *slog.Logger
 
 	mu       sync.Mutex
-	services map[string]*service // those with checks
+	services map[string]*service // only services with checks
 	paused   map[string]bool
 	located  map[string]Service
 	// Nil unless Run runs.
@@ -96,7 +96,8 @@ func (m *Monitor) replace(next map[string]*service) {
 	}
 }
 
-// Pause names the services whose servers are not meant to run. Their checks rest, and begin without a verdict after that.
+// Pause names the services whose servers are not meant to run. Their checks rest, and begin without a verdict after
+// that.
 func (m *Monitor) Pause(services map[string]bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -178,7 +179,7 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 			excuses = 0
 		}
 		asksRole := check.served().AsksRole
-		passed := raw == nil || excused && !asksRole // a busy server has not told its role
+		passed := raw == nil || excused && !asksRole // a busy server has not reported its role
 		unsure := errors.Is(raw, errUnsure)
 		m.measure(s, i, took, answer != nil && !unsure, passed)
 		m.noteSight(s, i, raw == nil && check.blind.Load())
@@ -219,8 +220,8 @@ func (m *Monitor) watch(ctx context.Context, s *service, i int, check *check, v 
 	}
 }
 
-// absentRetry is how soon a server that is not there is asked again, whatever the interval. Such an
-// attempt costs the server nothing, and a server that starts after the agent need not wait for long.
+// absentRetry is how soon a server that is not there is probed again, whatever the interval. Such an attempt costs the
+// server nothing, and a server that starts after the agent need not wait for long.
 const absentRetry = time.Second
 
 // absent reports whether an attempt has reached no server.
@@ -235,8 +236,8 @@ func (m *Monitor) enter(s *service, i int, v Verdict) {
 	s.verdicts[i] = v
 	now := all(s.verdicts)
 	changed := m.changed
-	// While the state stays, so does the reason: that of the first check to fail, or to find the server dead.
-	// Only a vague one gives way.
+	// While the state stays, so does the reason, which comes from the first check to fail or to find the server dead.
+	// Only a vague reason is replaced.
 	news := !now.sameKind(s.verdict) || now.vague < s.verdict.vague
 	if m.services[s.name] != s || !news || changed == nil {
 		m.mu.Unlock()

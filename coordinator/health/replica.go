@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// A database fails its check as a replica, but also while it starts, recovers or is overloaded. Only a replica
-// is known to follow another node's data. So an answer that leaves a doubt is no replica's.
+// A database fails its check as a replica, but also while it starts, recovers or is overloaded. Only a replica is known
+// to follow another node's data. So an answer that leaves a doubt does not count as a replica's.
 
 // wrongAnswer is the failure of an attempt that got a complete answer.
 type wrongAnswer struct {

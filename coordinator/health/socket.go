@@ -62,7 +62,8 @@ func (c *check) look(ctx context.Context) (own []sockets.Listener, behind contai
 	return own, behind, err
 }
 
-// serving lists the sockets that get a service's clients, as far as they can be seen. It is an error if there is no server.
+// serving lists the sockets that get a service's clients, as far as they can be seen. It is an error if there is no
+// server.
 func (c *check) serving(ctx context.Context) ([]Listener, error) {
 	own, behind, err := c.look(ctx)
 	c.blind.Store(behind.Blind)
@@ -85,7 +86,7 @@ func (c *check) serving(ctx context.Context) ([]Listener, error) {
 	return nil, fmt.Errorf("%w on %s, which leads to port %d of a container", errNoListener, c.port, behind.At.Port())
 }
 
-// direct selects among this machine's sockets those that get the service's clients.
+// direct selects among this machine's sockets the ones that get the service's clients.
 func (c *check) direct(own []Listener) ([]Listener, error) {
 	s := c.served()
 	address := s.addressAt(c.port)
@@ -95,8 +96,8 @@ func (c *check) direct(own []Listener) ([]Listener, error) {
 	return acceptingSockets(own, c.port, address)
 }
 
-// acceptingSockets selects the sockets that take packets to an address. Without an address, those are all but the ones
-// on loopback, which may be another program's: systemd-resolved has port 53 there.
+// acceptingSockets selects the sockets that take packets to an address. Without an address, it selects all but the
+// sockets on loopback, which may be another program's: systemd-resolved has port 53 there.
 func acceptingSockets(all []Listener, p port, address netip.Addr) ([]Listener, error) {
 	all = slices.DeleteFunc(all, func(l Listener) bool { return l.Address.Addr().IsLoopback() })
 	if len(all) == 0 {

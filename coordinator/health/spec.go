@@ -25,7 +25,7 @@ type Spec struct {
 	Command []string
 
 	Method    string // of http: GET
-	Host      string // of http: that of the URL
+	Host      string // of http: the URL's host
 	Status    string // of http: 200-299; of exec: 0; of dns: response codes
 	Expect    string // a text, or a regular expression between slashes
 	Address   string // of banner: 127.0.0.1 and the protocol's port

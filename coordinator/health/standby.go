@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Some servers open a socket for each address, when the machine gets that: BIND, and dnsmasq with bind-dynamic. A standby
-// lacks the virtual IP, so there a socket check goes by the other sockets of the port.
+// Some servers open a socket for each address, when the machine gets that: BIND, and dnsmasq with bind-dynamic. A
+// standby lacks the virtual IP, so there a socket check goes by the other sockets of the port (O13).
 
 // bindLimit is how long such a server may take to notice the virtual IP. ntpd takes two or three seconds.
 const bindLimit = 5 * time.Second
@@ -19,14 +19,14 @@ type standby struct {
 	mu      sync.Mutex
 	address netip.Addr
 	lacked  bool      // the node lacked the address at the last look
-	gained  time.Time // the first look after that
-	// unrelated has the inodes of sockets that are known to be no sign of a server for the address. Without them, a node whose
-	// server has failed would pass as soon as it stands by, and could get the role again and again.
+	gained  time.Time // the first look at which it had the address again
+	// unrelated has the inodes of sockets that are known to be no sign of a server for the address. Without them, a
+	// node whose server has failed would pass as soon as it stands by, and could get the role again and again.
 	unrelated []uint32
 }
 
-// acceptingSockets selects the sockets that get the clients of an address, or that show a server which waits for it. has reports
-// whether this node has the address.
+// acceptingSockets selects the sockets that get the clients of an address, or that show a server which waits for it.
+// has reports whether this node has the address.
 func (s *standby) acceptingSockets(all []Listener, p port, address netip.Addr, has bool) ([]Listener, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"earshot/internal/sockets"
 )
 
-// dialer makes the sockets of all checks. `local_clients: redirect` leaves them alone: another node's server
-// would pass the check for this one.
+// dialer makes the sockets of all checks. `local_clients: redirect` leaves them alone: another node's server would pass
+// the check for this node.
 func dialer() *net.Dialer { return &net.Dialer{Control: sockets.MarkCheck} }
 
 // dial opens a connection that ends with the context.

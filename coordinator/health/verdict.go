@@ -8,7 +8,7 @@ import (
 	"earshot/internal/sandbox"
 )
 
-// thresholds say how many answers in a row change a verdict.
+// thresholds say how many results in a row change a verdict.
 type thresholds struct {
 	fall, rise int // failures until Failing, successes until Passing; 1 or more
 	// grace is the time after the first attempt in which failures do not count. The
@@ -28,11 +28,11 @@ const (
 
 func (s State) String() string { return [...]string{"unknown", "passing", "failing"}[s] }
 
-// Verdict is the result of many answers.
+// Verdict is the result of many attempts.
 type Verdict struct {
 	State State
-	// Reason is the failure that made the state Failing. A later failure replaces it only if that
-	// is less vague, because each change is told to the cluster.
+	// Reason is the failure that made the state Failing. A later failure replaces it only if that is less vague,
+	// because each change is reported to the cluster.
 	Reason string
 	// Alive: the server fails, but is there. It is slow, or its answer is wrong.
 	Alive bool
@@ -42,7 +42,7 @@ type Verdict struct {
 	// FromFile: only a file says so, which may outlast its server. Implied: it does so by its absence.
 	FromFile, Implied bool
 
-	streak int       // answers in a row that contradict State
+	streak int       // results in a row that contradict State
 	other  int       // failures in a row that contradict Alive
 	vague  vagueness // of Reason
 	// awaitsRise: a former replica has answered as a primary, but fewer than rise times.

@@ -11,7 +11,8 @@ import (
 	"earshot/internal/sockets"
 )
 
-// work is what a server's TCP connections show of it. Those that have been silent for longestRequest do not count.
+// work is what a server's TCP connections show of it. Connections that have been silent for longestRequest do not
+// count.
 type work struct {
 	// held are the connections that the server has accepted, and of which it has read all.
 	held int
@@ -25,7 +26,7 @@ type work struct {
 	crowded bool
 }
 
-// add takes in a connection. attempt is how long the check has waited.
+// add counts a connection. attempt is how long the check has waited.
 func (w *work) add(c sockets.Connection, attempt time.Duration) {
 	d := c.Data
 	spoke := d.Out > 0 || c.State == sockets.TimeWait
@@ -84,8 +85,8 @@ func (c *check) work(ctx context.Context, beside []*check) (w work) {
 	return w
 }
 
-// addContainer takes in the connections of a container that a socket check sees. They do not show who spoke
-// last, so one counts as owed even after a late answer.
+// addContainer counts the connections of a container that a socket check sees. They do not show who spoke last, so one
+// counts as owed even after a late answer.
 func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bool) (seen bool) {
 	if c.port.network != "tcp" {
 		return false
@@ -124,15 +125,16 @@ func (w *work) addContainer(ctx context.Context, c *check, own map[netip.Addr]bo
 	return true
 }
 
-// noWork reports that a container's connection would not count on this machine either: it came to another
-// address, or has long been silent. A proxy's does not show where its client came.
+// noWork reports that a container's connection would not count on this machine either: it came to another address, or
+// has long been silent. A proxy's connection does not show where its client came.
 func noWork(conn sockets.Connection, vip netip.Addr, ofProxy bool) bool {
 	origin, err := container.OriginOf(conn)
 	elsewhere := origin.Dialed != vip && !ofProxy
 	return err == nil && (elsewhere || origin.Quiet >= longestRequest)
 }
 
-// crowdLooks is how often in a row a queue must have clients. One that the server keeps up with has some now and then.
+// crowdLooks is how often in a row a queue must have clients. A queue that the server keeps up with has some now and
+// then.
 const crowdLooks = 5
 
 // crowded reports whether clients wait in a queue of the port all the time.

@@ -14,7 +14,7 @@ import (
 // failures has a warning for each hook whose last run failed.
 type failures map[event.Type]warning.Warning
 
-// note takes in the result of a run; why is empty after a success.
+// note records the result of a run; why is empty after a success.
 //
 // A change of the warning is an event, which runs on_warning or on_cleared. So that this ends, a warning
 // keeps its first text, and a run for such an event never clears one.

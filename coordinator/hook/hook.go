@@ -43,7 +43,8 @@ type Config struct {
 
 // Hooks runs the programs.
 type Hooks struct {
-	// Patient reports whether a service has role_by, and for "" whether any has. It may be nil.
+	// Patient reports whether a service has role_by, and for "" whether any has. The on_role of such a service starts
+	// and stops its server, and gets more time by default: see Limit. It may be nil.
 	Patient func(service string) bool
 
 	node, socket string
@@ -59,7 +60,7 @@ type Hooks struct {
 // queue has the events that wait for one hook.
 type queue struct {
 	events []event.Event
-	missed uint64 // events after the last one that found no place
+	missed uint64 // events that were dropped, because the queue was full
 	busy   bool   // a goroutine works on it
 }
 
@@ -138,7 +139,7 @@ func (h *Hooks) work(ctx context.Context, t event.Type) {
 		if len(c.Commands[t]) > 0 {
 			why := h.run(ctx, c, e)
 			h.mu.Lock()
-			failed.note(e, why) // after a Set, nobody reads these
+			failed.note(e, why) // after a Set, nobody reads this map
 			h.mu.Unlock()
 		}
 	}

@@ -50,7 +50,7 @@ func (h *Hooks) RoleIs(other Config) bool {
 	return slices.Equal(h.config.Commands[role], other.Commands[role])
 }
 
-// RoleTime is how long it may take until on_role has been told a new role: the run before must end, too.
+// RoleTime is how long it may take until on_role has run for a new role: the run before must end, too.
 func (h *Hooks) RoleTime() time.Duration {
 	if !h.HasRole() {
 		return 0

@@ -10,8 +10,8 @@ import (
 // reference matches what systemd would replace by one of our variables, and its escaped dollar sign.
 var reference = regexp.MustCompile(`\$\$|\$\{EARSHOT_`)
 
-// passing returns a command of systemd-run with options that pass the variables on: its program gets the
-// environment of systemd, not ours. Other commands stay as they are.
+// passing returns a command of systemd-run with options that pass the variables on: its program gets the environment of
+// systemd, not ours. Other commands stay as they are.
 func passing(env, args []string) []string {
 	if filepath.Base(args[0]) != "systemd-run" || slices.Contains(args, "--scope") { // a scope inherits them
 		return args

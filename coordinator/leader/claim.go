@@ -10,16 +10,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// errClaims refuses a lease to a node that answers for all until the log gives it all buckets.
+// errClaims refuses a lease to a claimant until the log gives it all buckets. A claimant is a node that has lost its
+// quorum, has given itself a lease, and serves all buckets.
 var errClaims = errors.New("the node has taken over all buckets without a leader: its claim is being committed")
 
 var errClaimOver = errors.New("the claim has ended")
 
 var errRestartLeaseMayRun = errors.New("the silent node's restart lease may still run")
 
-// enterClaim has the log follow the node that answers for all without a leader. Its
-// buckets then return by ordinary moves (rule S12). It reports whether there is such a node: nothing
-// else is decided meanwhile.
+// enterClaim commits the entries that make the log agree with a running claim. The claimant's buckets then return by
+// ordinary moves (S12). It reports whether a claim runs: the loop decides nothing else meanwhile.
 func (l *Leader) enterClaim(ctx context.Context) bool {
 	claimant := l.claimant()
 	l.leases.claimed.Store(claimant != "")
@@ -42,7 +42,7 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 			return true
 		}
 		l.lastDisruption = time.Now()
-		if c.NodeDead != nil && !l.store.State().OfTwo(claimant) { // rule L6
+		if c.NodeDead != nil && !l.store.State().OfTwo(claimant) { // a last node's peers die when their leases expire (L6)
 			l.commitDeathsForClaim(ctx, time.Now())
 			return true
 		}
@@ -55,14 +55,16 @@ func (l *Leader) enterClaim(ctx context.Context) bool {
 	return true
 }
 
-// awaitsPendingIn reports that one of two nodes claims although it is out, and has asked for no lease yet. It would get no
-// bucket now, and first has its `earshot in` committed (rule S24).
+// awaitsPendingIn reports that one of two nodes claims although the log has it as out, and has asked for no lease yet.
+// An operator has run `earshot in` there without a quorum. That command must be committed first, or the claimant would
+// get no bucket (S24).
 func (l *Leader) awaitsPendingIn(claimant string) bool {
 	st := l.store.State()
 	return st.OfTwo(claimant) && st.Nodes[claimant].Out && l.claimedRoles.Load() == nil
 }
 
-// claimant names the node whose claim counts. If this node answers clients, the other one will yield.
+// claimant names the node whose claim is to be committed, or is empty. A peer's claim does not count while this node
+// serves clients, because the peer will then yield.
 func (l *Leader) claimant() string {
 	if name := l.lastNode.claimant(time.Now(), l.timing.Lease); name != "" {
 		return name
@@ -73,8 +75,8 @@ func (l *Leader) claimant() string {
 	return ""
 }
 
-// commitClaim commits one command of a claim. The silent node's death follows rule P4: it is granted nothing, and
-// its grants expire first. It holds them back only as long as it hears of the claim.
+// commitClaim commits one command of a claim. Before a death, the dying node is granted nothing more, and its last
+// grant must expire: it leaves its grants unused only while it hears of the claim (P4).
 func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Command) error {
 	if c.NodeDead == nil {
 		return l.commit(ctx, c)
@@ -93,8 +95,9 @@ func (l *Leader) commitClaim(ctx context.Context, claimant string, c cluster.Com
 	return err
 }
 
-// declareSilent declares the claimant's peer dead, and returns when its last grant expires. It refuses while a kernel
-// without an agent may have a restart lease: its port may only be blocked, and only a claim gives way to it (rule S15).
+// declareSilent declares the claimant's peer dead, and returns when its last grant expires. It refuses while the peer's
+// agent is away and its kernel may have a restart lease. The peer's switch port may only be blocked. A claimant keeps
+// probing for that kernel and yields to it, but an ordinary owner would not (S15).
 func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expired time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -111,8 +114,8 @@ func (t *leaseTable) declareSilent(now time.Time, n cluster.Node) (d death, expi
 	return d, protocol.Latest(now, e.requested.Add(t.deadAfter(n))), nil
 }
 
-// holdsBack notes that the node leaves its grants unused because of a claim. That time does not count for rule P5: if
-// the claim ends before the log has it, only this node can serve.
+// holdsBack notes that a node leaves its grants unused because of a claim. That time is not held against it as time
+// without a lease (P5): if the claim ends before the log has it, only that node can serve.
 func (t *leaseTable) holdsBack(now time.Time, node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -121,8 +124,9 @@ func (t *leaseTable) holdsBack(now time.Time, node string) {
 	}
 }
 
-// giveBack undoes the moves of a death that cost no client anything yet, when the other one of two nodes is back
-// (rule S19). It reports whether that is under way: no other move is planned meanwhile.
+// giveBack returns its buckets to a peer that this node has declared dead, if neither of the two has reached a client
+// while they were apart. The peer's idle connections are then still intact (S19). giveBack reports whether that is
+// under way: no other move is planned meanwhile.
 func (l *Leader) giveBack(ctx context.Context) bool {
 	before := l.node.Owed()
 	if before == nil {

@@ -13,7 +13,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Client asks the leader, which may be this node.
+// Client sends requests to the leader, which may be this node.
 type Client struct {
 	self       *Leader
 	peers      protocol.Peers
@@ -21,13 +21,13 @@ type Client struct {
 	fetching   sync.Mutex             // held while the leader's state is fetched
 }
 
-// NewClient returns the client of a node whose part as the leader is self.
+// NewClient returns the client of a node. self handles the requests while that node leads.
 func NewClient(self *Leader, peers protocol.Peers) *Client {
 	return &Client{self: self, peers: peers}
 }
 
-// Ask has the leader answer a request: this node by here, if it leads, and another one over the
-// network, which fills in answer.
+// Ask sends a request to the leader. If this node leads, Ask calls here instead. Otherwise it posts the request to
+// path, and decodes the response into answer.
 func (c *Client) Ask(ctx context.Context, path string, request, answer any, here func() error) error {
 	lead := c.self.store.Leadership()
 	switch {
@@ -58,7 +58,7 @@ func (c *Client) nameOf(lead cluster.Leadership) string {
 func (c *Client) Renew(ctx context.Context, r protocol.Renewal) (g protocol.Grant, err error) {
 	if lead := c.self.store.Leadership(); !lead.Self && lead.Addr == "" {
 		if c.self.leases.readyIn(lead.Term) {
-			return c.self.Grant(ctx, r) // this node is the last leader
+			return c.self.Grant(ctx, r) // Raft has stepped down, but the term goes on (P2)
 		}
 		return c.renewFormer(ctx, r)
 	}
@@ -108,7 +108,7 @@ func proposePath(format int) string {
 	return protocol.PathPropose
 }
 
-// Execute has the leader commit a command that does no harm twice.
+// Execute has the leader commit a command. The command must be idempotent, because Execute retries it.
 func (c *Client) Execute(ctx context.Context, cmd cluster.Command) error {
 	cmd.Version = cmd.Format()
 	return c.retry(ctx, func() error { return c.execute(ctx, cmd) })
@@ -118,8 +118,7 @@ func (c *Client) execute(ctx context.Context, cmd cluster.Command) error {
 	return c.askWithTimeout(ctx, proposePath(cmd.Version), cmd, nil, func() error { return c.self.propose(ctx, cmd) })
 }
 
-// askWithTimeout is Ask, but gives another leader up that hangs: it must not take all the time that there is
-// for a command.
+// askWithTimeout is Ask with a timeout, so that a leader that hangs does not use up all the time of a command.
 func (c *Client) askWithTimeout(ctx context.Context, path string, request, answer any, here func() error) error {
 	asking, cancel := context.WithTimeout(ctx, c.requestTimeout())
 	defer cancel()
@@ -128,7 +127,7 @@ func (c *Client) askWithTimeout(ctx context.Context, path string, request, answe
 
 func (c *Client) requestTimeout() time.Duration { return max(4*c.self.timing.Lease, time.Second) }
 
-// askUntilLeaderChanges is askWithTimeout, but waits for a slow commit while that node still leads.
+// askUntilLeaderChanges is askWithTimeout, but goes on waiting for a slow commit while the leader stays the same.
 func (c *Client) askUntilLeaderChanges(ctx context.Context, path string, request, answer any, here func() error) error {
 	asked := c.self.store.Leadership()
 	ctx, giveUp := context.WithTimeout(ctx, max(c.requestTimeout(), commandTimeout+commandTimeout/8))
@@ -150,7 +149,7 @@ func (c *Client) Forget(ctx context.Context, node string) error {
 	})
 }
 
-// retry asks again while no node leads, and if the outcome is not known, until ctx ends.
+// retry repeats a request while no node leads or the outcome is unknown, until ctx ends.
 func (c *Client) retry(ctx context.Context, ask func() error) error {
 	for {
 		err := ask()
@@ -166,6 +165,6 @@ func MayRetry(err error) bool {
 	return protocol.NoLeader(err) || errors.Is(err, cluster.ErrOutcomeUnknown) || errors.As(err, &network)
 }
 
-// ProgressChanged says that this node's kernel has got further. If this node leads, it may now move
-// more buckets.
+// ProgressChanged signals that this node's kernel has installed a map or released buckets. If this node leads, it may
+// now move more buckets.
 func (c *Client) ProgressChanged() { protocol.Signal(c.self.wake) }

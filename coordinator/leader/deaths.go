@@ -11,10 +11,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A node that the leader has declared dead is granted nothing until the command of its death is
-// applied, or certainly never will be (rule P4).
+// A node that the leader has declared dead is granted nothing until the command of its death is applied, or certainly
+// never will be (P4).
 
-// errDeclaredDead refuses a lease.
+// errDeclaredDead refuses a lease to such a node.
 var errDeclaredDead = errors.New("declared dead: its buckets are being given away")
 
 // commitDeaths gives away the buckets of nodes whose leases ran out.
@@ -81,9 +81,8 @@ func (t *leaseTable) declareDead(now time.Time, st *cluster.State) []death {
 	return dead
 }
 
-// endDeath takes in how a command ended that was planned from the epoch. If the outcome is not
-// known, or an earlier command may still come through, the node stays declared dead until the state
-// has another epoch.
+// endDeath records the result of proposing a death that was planned from the given epoch. If the outcome is unknown, or
+// an earlier proposal may still be committed, the node stays declared dead until the state has another epoch.
 func (t *leaseTable) endDeath(term uint64, d death, epoch uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +98,7 @@ func (t *leaseTable) endDeath(term uint64, d death, epoch uint64, err error) {
 	}
 }
 
-// nextDeath is when the next lease runs out. Those that ran out before now have been dealt with.
+// nextDeath is when the next lease expires. Leases that expired before now have been dealt with.
 func (t *leaseTable) nextDeath(now time.Time, st *cluster.State) (at time.Time, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,7 +117,8 @@ func (t *leaseTable) nextDeath(now time.Time, st *cluster.State) (at time.Time, 
 	return at, found
 }
 
-// clearOutdated ends an uncertain death if the state has a later epoch.
+// clearOutdated ends a death of unknown outcome once the state has a later epoch: its command has then been applied, or
+// never will be.
 func (e *nodeLease) clearOutdated(epoch uint64) {
 	if e.declaredDead && e.uncertainEpoch != 0 && e.uncertainEpoch < epoch {
 		e.declaredDead, e.uncertainEpoch = false, 0

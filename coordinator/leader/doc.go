@@ -6,7 +6,7 @@
 // 300 ms by default. Some more words:
 //
 //   - A renewal is a node's request for a lease. It also reports the node's map, readiness and settings.
-//   - The map says which node owns which bucket of clients. Its index is that of the log entry that made it.
+//   - The map says which node owns which bucket of clients. Its index names the log entry that made it.
 //   - The epoch counts the entries that have changed the state. A command that names an older epoch does nothing.
 //   - A restart lease is a long lease, committed to the log, under which a kernel serves while its agent restarts.
 //   - A claim is a takeover without a quorum: a node gives itself a lease and serves all buckets (package survivor).

@@ -11,8 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Forget takes a failed node out of the cluster for good. It waits until the node certainly has no
-// lease, as long as ctx lets it.
+// Forget takes a failed node out of the cluster for good. It waits until the node certainly has no lease, or ctx ends.
 func (l *Leader) Forget(ctx context.Context, node string) error {
 	for {
 		err := l.withCommandTimeout(ctx, func(ctx context.Context) error { return l.forgetOnce(ctx, node) })
@@ -23,8 +22,8 @@ func (l *Leader) Forget(ctx context.Context, node string) error {
 	}
 }
 
-// forgetOnce declares the node dead once more, so that it is granted nothing while its last buckets
-// are given away (rule P4), and commits.
+// forgetOnce declares the node dead once more, so that it is granted nothing while its last buckets are given away
+// (P4), and commits.
 func (l *Leader) forgetOnce(ctx context.Context, node string) error {
 	lead := l.store.Leadership()
 	if !lead.Self {
@@ -48,7 +47,7 @@ func (l *Leader) forgetOnce(ctx context.Context, node string) error {
 	}
 	l.log.Info("node is forgotten", "node", node)
 	if n.ServerID == "" {
-		return nil // lost in a recovery
+		return nil // `earshot recover` has removed its Raft server already
 	}
 	if err := l.store.Expel(ctx, n.ServerID); err != nil {
 		l.log.Warn("the forgotten node's server is removed later", "node", node, "error", err)
@@ -65,9 +64,8 @@ func (stoppedError) Error() string {
 
 func (stoppedError) Is(target error) bool { return target == cluster.ErrRestarting }
 
-// declareDeadAgain declares a failed node dead that is to be forgotten. While the outcome of the
-// command is not known, it can be repeated, and says so: all these commands name the same epoch, so
-// at most one of them is carried out.
+// declareDeadAgain declares a failed node dead once more, before it is forgotten. again reports that an earlier attempt
+// has an unknown outcome. It is safe to repeat that: all attempts name the same epoch, so at most one is carried out.
 func (t *leaseTable) declareDeadAgain(now time.Time, term uint64, st *cluster.State, n cluster.Node) (again bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

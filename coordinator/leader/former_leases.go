@@ -7,9 +7,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// begin starts the table of a term. The former leader may have granted leases until a moment ago,
-// so silence counts only after those have expired (rule P6). A node that had no lease in this term
-// may be starting: it has time until starting, at least. Restart leases are in the state.
+// begin starts the table of a term. The former leader may have granted leases until a moment ago, so silence counts
+// only after those have expired (P6). A node that had no lease in this term may be starting: it is not declared dead
+// before the time starting. Restart leases need no such care, because the state has them.
 func (t *leaseTable) begin(term uint64, now, starting time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -23,9 +23,9 @@ func (t *leaseTable) begin(term uint64, now, starting time.Time) {
 	t.former, t.formerConfirmed = "", t.elected
 }
 
-// setFormerConfirmed says when a majority last answered an earlier leader: no node got a lease
-// that was asked for after that. This shortens the wait for the former leader alone, which is
-// probably dead. The others live, and all of them ask the new leader at the same time.
+// setFormerConfirmed records when a majority last confirmed an earlier leader: no lease of an earlier term began later.
+// This shortens the wait only for the former leader, which is probably dead. The other nodes probably live, and need
+// time to reach the new leader, all at once.
 func (t *leaseTable) setFormerConfirmed(term uint64, former string, answered time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -34,29 +34,29 @@ func (t *leaseTable) setFormerConfirmed(term uint64, former string, answered tim
 	}
 }
 
-// expectsOthers reports whether the whole cluster may be starting.
+// expectsOthers reports whether the whole cluster may be starting, so that silent nodes may still be booting.
 func (t *leaseTable) expectsOthers(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return now.Before(t.starting)
 }
 
-// endStart waits no longer for nodes that may be starting.
+// endStart ends the wait for nodes that may be booting.
 func (t *leaseTable) endStart(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.starting = now
 }
 
-// delayDeaths declares no node dead until then, because the leader itself was not running.
+// delayDeaths postpones all deaths to the given time, because this leader could not grant leases for a while.
 func (t *leaseTable) delayDeaths(until time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.noDeathBefore = protocol.Latest(t.noDeathBefore, until)
 }
 
-// earliestDeath is when a living node must have been heard in this term: its leases of earlier terms have
-// expired by then.
+// earliestDeath is the first moment in this term at which the node may be declared dead. By then its leases of earlier
+// terms have expired, and it has had time to ask for a new one.
 func (t *leaseTable) earliestDeath(n cluster.Node) time.Time {
 	asked := t.elected
 	if n.Name == t.former {
@@ -75,8 +75,8 @@ func (t *leaseTable) deadAfter(n cluster.Node) time.Duration {
 	return t.timing.DeadAfter(t.leaseOf(n))
 }
 
-// leaseOf is the length of the node's leases, which its own config says. Nodes differ in it while
-// somebody changes it on one after the other.
+// leaseOf is the length of the node's leases, which its own config says. Nodes differ in it while an operator changes
+// it node by node.
 func (t *leaseTable) leaseOf(n cluster.Node) time.Duration {
 	if n.Lease > 0 {
 		return n.Lease

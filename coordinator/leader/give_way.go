@@ -10,11 +10,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Heartbeats and grants need no disk, so a leader that cannot commit keeps all nodes answering. To give up
-// the lead would cost an election, which needs the disks of a majority, and this node its lease. So the
-// leader does that only if clients wait for a change and the other voters can write (rule P10).
+// Heartbeats and grants need no disk, so all nodes keep serving under a leader that cannot commit. To step down would
+// cost an election, which needs the disks of a majority, and would cost this node its lease. So the leader steps down
+// only if clients wait for a change of the map and the other voters can write (P10).
 
-// watchCommits looks after each commit of the leader's loop that takes long, until ctx ends.
+// watchCommits watches each commit that the leader's loop waits for, until ctx ends.
 func (l *Leader) watchCommits(ctx context.Context) {
 	for {
 		select {
@@ -26,7 +26,7 @@ func (l *Leader) watchCommits(ctx context.Context) {
 	}
 }
 
-// watchCommit returns when the loop waits for no commit, or this node has given way.
+// watchCommit returns when the loop waits for no commit, or this node has stepped down.
 func (l *Leader) watchCommit(ctx context.Context) {
 	var progressed time.Time // a new leader may still be reading its log
 	index := l.store.State().Index
@@ -75,7 +75,8 @@ func (l *Leader) othersCanWrite(ctx context.Context, limit time.Duration) bool {
 		go func() { answers <- l.quorum.peers.Call(ctx, s.Addr, protocol.PathDisk, struct{}{}, nil) }()
 	}
 	for range voters {
-		// An older version cannot tell. It ends its agent if it is elected and cannot commit either.
+		// An older release has no write test, and counts as able to write. If it is elected and cannot commit either,
+		// its agent ends.
 		if err := <-answers; err == nil || errors.Is(err, protocol.ErrOldVersion) {
 			needed--
 			if needed == 0 {

@@ -8,11 +8,12 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Grant answers a node's request for a lease.
+// Grant handles a request for a lease that has not come with a heartbeat. It probes the voters first, to confirm that
+// this node still leads (P2).
 func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
 	arrived := time.Now()
 	lead := l.store.Leadership()
-	if !lead.Self && !l.leases.readyIn(lead.Term) { // see endBefore
+	if !lead.Self && !l.leases.readyIn(lead.Term) { // the term outlasts a step-down: see endBefore
 		return protocol.Grant{}, protocol.ErrNotLeader
 	}
 	if r.RestartLease > 0 {
@@ -20,7 +21,7 @@ func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant,
 		if err != nil {
 			return protocol.Grant{}, err
 		}
-		// It goes into the log first, because the next leader must know of it, too.
+		// A restart lease goes into the log first, because the next leader must wait for it, too.
 		restart := cluster.RestartLease{Node: r.Node, For: r.RestartLease, Process: r.Process}
 		if _, err := l.submit(ctx, cluster.Command{RestartLease: &restart}); err != nil {
 			return protocol.Grant{}, err
@@ -33,13 +34,13 @@ func (l *Leader) Grant(ctx context.Context, r protocol.Renewal) (protocol.Grant,
 	return l.grant(arrived, lead.Term, r)
 }
 
-// awaitReady waits until this node may grant leases (rule P3), for a third of a lease at most. At
-// the beginning of a term all nodes ask, and a refused one asks again only later.
+// awaitReady waits until an entry of the term is applied, before which no lease is granted (P3), but for a third of a
+// lease at most. All nodes ask at the beginning of a term, and a refused node would ask again only later.
 func (l *Leader) awaitReady(ctx context.Context, term uint64) {
 	ctx, cancel := context.WithTimeout(ctx, l.timing.Lease/3)
 	defer cancel()
 	protocol.Await(ctx, l.timing.Gather, func() bool { return l.leases.readyIn(term) || !l.leadsIn(term) })
 }
 
-// HoldGrants refuses all leases, or ends that.
+// HoldGrants makes the leader refuse all leases while hold is true.
 func (l *Leader) HoldGrants(hold bool) { l.grantsHeld.Store(hold) }

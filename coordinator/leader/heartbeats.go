@@ -11,24 +11,24 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// heartbeats has what heartbeats and their answers carry: the followers' requests for leases, the
-// grants, and the proof that this node still leads. At rest nodes need no other messages.
+// heartbeats holds what travels with Raft's heartbeats and their replies: the followers' requests for leases, the
+// grants, and the proof that this node still leads. At rest, nodes need no other messages.
 type heartbeats struct {
 	mu        sync.Mutex
 	term      uint64
 	followers map[string]*follower // by server id
 }
 
-// follower is a server that answers heartbeats. The leader itself is one, too: it also needs a lease.
+// follower is a server that replies to heartbeats. The leader has an entry, too, because it also needs a lease.
 type follower struct {
-	heartbeatSent time.Time         // the start of the last heartbeat that it answered
+	heartbeatSent time.Time         // when the newest heartbeat was sent to which it has replied
 	request       *protocol.Renewal // waits for a majority that confirms this leader
-	arrived       time.Time         // when the request came
+	arrived       time.Time         // when the request arrived
 	grant         protocol.HeartbeatGrant
 }
 
-// Confirmed says that a server has confirmed this node as the leader of the term. It was asked at
-// the given time, and may have sent a request for a lease.
+// Confirmed handles a server's reply to a heartbeat, which confirms this node as the leader of the term. asked is when
+// the heartbeat was sent. message may be a request for a lease.
 func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message []byte) {
 	var r protocol.Renewal
 	arrived := time.Now()
@@ -36,11 +36,11 @@ func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message 
 		r = protocol.Renewal{}
 	}
 	if !l.leases.readyIn(term) {
-		r = protocol.Renewal{} // it asks again with the next heartbeat
+		r = protocol.Renewal{} // the node asks again with the next heartbeat
 	}
 	h := &l.quorum.heartbeats
 	confirmed := h.recordReply(term, server, asked, arrived, r, l.store.Servers(), l.store.ServerID())
-	// This node is one of the voters, and must not confirm before it knows what for (rule P2).
+	// This node's own vote is part of the majority. Like any other, it must follow the request (P2).
 	if _, err := l.voter.Answer(protocol.Probe{Term: term, Leader: l.quorum.node}); err != nil {
 		return
 	}
@@ -51,8 +51,9 @@ func (l *Leader) Confirmed(term uint64, server string, asked time.Time, message 
 	protocol.Signal(l.beats)
 }
 
-// confirmRequests is for nodes that make no majority with the leader. The next heartbeats would confirm their requests
-// too late: they have sent new ones by then. All requests of a beat share one round of probes.
+// confirmRequests probes the voters for requests whose node and the leader are no majority by themselves. The next
+// heartbeats would confirm such a request too late: the node has sent a new one by then. All requests of one heartbeat
+// share a round of probes.
 func (l *Leader) confirmRequests(ctx context.Context) error {
 	for {
 		select {
@@ -64,7 +65,7 @@ func (l *Leader) confirmRequests(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-l.unconfirmed: // this round is for those, too
+		case <-l.unconfirmed: // this round also covers the requests of the pause
 		default:
 		}
 		term := l.store.Leadership().Term
@@ -75,7 +76,8 @@ func (l *Leader) confirmRequests(ctx context.Context) error {
 	}
 }
 
-// takeRequests returns the followers whose requests had come before a round of probes began (rule P2).
+// takeRequests removes and returns the requests that arrived before a round of probes was sent. The round confirms no
+// later ones (P2).
 func (h *heartbeats) takeRequests(term uint64, asked time.Time) (confirmed []follower) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -88,19 +90,19 @@ func (h *heartbeats) takeRequests(term uint64, asked time.Time) (confirmed []fol
 	return confirmed
 }
 
-// queueGrants has the next heartbeats answer requests that are confirmed.
+// queueGrants decides about confirmed requests, and leaves the grants for the next heartbeats.
 func (l *Leader) queueGrants(term uint64, confirmed []follower) {
 	h := &l.quorum.heartbeats
 	for _, f := range confirmed {
 		g, err := l.grant(f.arrived, term, *f.request)
 		if err != nil {
-			continue // the node asks in another way, and learns why
+			continue // the node then sends a request of its own, and learns the reason
 		}
 		h.storeGrant(term, f.request.ServerID, protocol.HeartbeatGrant{Process: f.request.Process, Number: f.request.Number, Grant: g})
 	}
 }
 
-// Ask takes in this node's own request for a lease. The next heartbeats confirm it.
+// Ask records this node's own request for a lease. The replies to the next heartbeats confirm it.
 func (l *Leader) Ask(term uint64, r protocol.Renewal) {
 	h := &l.quorum.heartbeats
 	h.mu.Lock()
@@ -111,7 +113,7 @@ func (l *Leader) Ask(term uint64, r protocol.Renewal) {
 	}
 }
 
-// GrantFor returns the grant for a server's last request, once. Without one, its number is zero.
+// GrantFor returns the grant for a server's last request, once. If there is none, the result's Number is zero.
 func (l *Leader) GrantFor(server string, term uint64) (g protocol.HeartbeatGrant) {
 	h := &l.quorum.heartbeats
 	h.mu.Lock()
@@ -122,8 +124,8 @@ func (l *Leader) GrantFor(server string, term uint64) (g protocol.HeartbeatGrant
 	return g
 }
 
-// recordReply takes in an answer. It returns the followers whose requests a majority has confirmed by
-// now, if this node does, whose id is own.
+// recordReply records the reply to a heartbeat. It removes and returns the requests that a majority has confirmed by
+// now. That majority counts this node, whose server id is own, so the caller must still check this node's vote.
 func (h *heartbeats) recordReply(term uint64, server string, asked, arrived time.Time, r protocol.Renewal, servers []cluster.Server, own string) []follower {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -159,7 +161,7 @@ func (h *heartbeats) follower(id string) *follower {
 	return f
 }
 
-// repliedSince reports whether a server has answered a heartbeat that began after that time.
+// repliedSince reports whether a server has replied to a heartbeat that was sent after that time.
 func (h *heartbeats) repliedSince(id string, since time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,9 +178,9 @@ func (h *heartbeats) storeGrant(term uint64, server string, g protocol.Heartbeat
 	}
 }
 
-// majority reports whether a majority of voters has confirmed this leader after the lease had begun
-// for which a node asks (rule P2): by the request itself, or by a heartbeat that began after the
-// request had come. The caller has the lock.
+// majority reports whether a majority of the voters has confirmed this leader since the requested lease began (P2). A
+// voter does so by sending the request itself, or by replying to a heartbeat that was sent after the request had
+// arrived. The caller has the lock.
 func (h *heartbeats) majority(servers []cluster.Server, own string, r protocol.Renewal, arrived time.Time, term uint64) bool {
 	voters, confirmed := 0, 0
 	for _, s := range servers {

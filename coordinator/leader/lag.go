@@ -7,33 +7,33 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// lag is how far a node is behind the map, and decides rule P5: a node is refused when it has lagged for a
-// lease during which a refusal would have helped. It has no clock and no lock.
+// lag tracks how far a node is behind the map. A node is refused its lease when it has lagged for a whole lease during
+// which a refusal would have helped clients (P5). lag has no clock and no lock.
 type lag struct {
-	applied, due  uint64         // the map that the node has, and the one that it must have next
-	had, dueState *cluster.State // the newest state that it is known to have applied, and that of due
+	applied, due  uint64         // the index of the node's map, and of the map that it must have next
+	had, dueState *cluster.State // the newest state that it has applied, and the state at index due
 	since         time.Time      // a refusal would have helped since then
 	awaited       bool           // its disk keeps it behind, and clients wait for it
 	tooSlow       bool           // it was refused, and has not shown since that it is faster
 
-	// The node's own words.
+	// What the node has reported: see [protocol.Renewal].
 	writing  int
 	disk     time.Duration
 	slowMaps bool
 }
 
-// lagContext are what a lag is judged by.
+// lagContext is what a lag is judged by, beside the node's own reports.
 type lagContext struct {
 	lease       time.Duration
 	commits     commitTimes
 	peerHasMap  func() bool // another node that serves has the map that is due
-	clientsWait func() bool // for this node's next map
+	clientsWait func() bool // until the lagging node has its next map
 }
 
-// observe takes in a renewal, which is the node's newest unless it was overtaken. st is the newest state here.
+// observe records a renewal. newest is false if a later renewal has overtaken it. st is the leader's state.
 func (g *lag) observe(now time.Time, r protocol.Renewal, newest bool, st *cluster.State) {
 	if r.Applied > g.applied {
-		// It could not begin with the map that is due while it wrote this one.
+		// The node could not begin with the map that is due while it was writing the previous one.
 		g.since = g.since.Add(protocol.WriteTime(g.writing))
 		if g.since.After(now) {
 			g.since = now
@@ -59,8 +59,8 @@ func (g *lag) observe(now time.Time, r protocol.Renewal, newest bool, st *cluste
 	}
 }
 
-// refuses reports whether the node is to get no lease. That costs its clients their connections, so the
-// time counts only while it would help.
+// refuses reports whether the node is to get no lease. That can cost its clients their connections, so lag counts only
+// while a refusal would help.
 func (g *lag) refuses(now time.Time, s lagContext) bool {
 	behind := g.applied < g.due
 	byDisk := g.disk > 0 || s.commits.slow(now, s.lease)

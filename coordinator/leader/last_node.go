@@ -10,20 +10,22 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The claim of a last node goes into the log by ordinary deaths: the leader grants the other nodes nothing until their
-// leases have expired. So a false claim costs no service with `fence` its guarantee (rule L6).
+// A last node has lost most of its cluster, and serves all buckets without a quorum. Its claim goes into the log by
+// ordinary deaths: the leader grants the other nodes nothing until their leases have expired. So even a false claim
+// never makes two nodes serve a service with `quorum_loss: fence` (L6).
 
 var errLastNodeServes = errors.New("another node has taken over all buckets without a leader: its claim is being committed")
 
-// lastNodeClaim has what renewals tell of such a claim. Its methods read no clock.
+// lastNodeClaim is what renewals have reported of such a claim. Its methods read no clock.
 type lastNodeClaim struct {
-	mu      sync.Mutex
-	name    string
+	mu   sync.Mutex
+	name string
+	// claimed is when the named node last reported its claim, and served when any node last reported an ordinary lease.
 	claimed time.Time
-	served  time.Time // a node has last told of an ordinary lease
+	served  time.Time
 }
 
-// observe takes in a renewal. Of two claimants, the first one counts.
+// observe records a renewal. Of two claimants, the first one counts.
 func (c *lastNodeClaim) observe(now time.Time, lease time.Duration, st *cluster.State, r protocol.Renewal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,7 +43,8 @@ func (c *lastNodeClaim) observe(now time.Time, lease time.Duration, st *cluster.
 	}
 }
 
-// claimant names the node whose claim is to be committed. Beside a node that serves, a grant makes it yield instead.
+// claimant names the node whose claim is to be committed. There is none while another node serves by a lease: the
+// claimant then gets an ordinary grant, which makes it yield.
 func (c *lastNodeClaim) claimant(now time.Time, lease time.Duration) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,18 +54,18 @@ func (c *lastNodeClaim) claimant(now time.Time, lease time.Duration) string {
 	return c.name
 }
 
-// checkLastNode refuses all leases until the log has the claim.
+// checkLastNode records a renewal. While a last node claims, it refuses all leases until the log has the claim.
 func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
 	st := l.store.State()
 	if st.Nodes[r.Node].ServerID != r.ServerID {
-		return nil // the table refuses it
+		return nil // it is no member, which the lease table refuses
 	}
 	l.lastNode.observe(now, l.timing.Lease, st, r)
 	claimant := l.lastNode.claimant(now, l.timing.Lease)
 	switch {
 	case claimant == "", st.Nodes[r.Node].Witness:
 		return nil
-	case r.Node != claimant:
+	case r.Node != claimant: // the node's death is about to be committed
 		l.lockouts.note(now, r.Node)
 		l.leases.endRestart(now, l.store, r)
 		return errLastNodeServes
@@ -73,7 +76,8 @@ func (l *Leader) checkLastNode(now time.Time, r protocol.Renewal) error {
 	return nil
 }
 
-// commitDeathsForClaim does not wait for nodes that may still be booting: the claimant has their clients.
+// commitDeathsForClaim commits the deaths of the claimant's peers. It does not wait for nodes that may still be
+// booting, because the claimant serves their clients.
 func (l *Leader) commitDeathsForClaim(ctx context.Context, now time.Time) {
 	if l.leases.expectsOthers(now) {
 		l.leases.endStart(now)
@@ -91,9 +95,9 @@ func (t *leaseTable) keepAlive(now time.Time, n cluster.Node) {
 	}
 }
 
-// endRestart stops waiting for the restart lease of a node that is granted nothing, if the request shows that this lease
-// is over (rule V4). The node's death, and so the commit of the claim, would otherwise wait for the whole restart_lease.
-// The state is read under the lock, as in grant.
+// endRestart stops waiting for the restart lease of a node that is granted nothing, if the request shows that this
+// lease is over (V4). The node's death, and so the commit of the claim, would otherwise wait for the whole
+// restart_lease. The state is read under the lock, as in [leaseTable.grant].
 func (t *leaseTable) endRestart(now time.Time, log stateLog, r protocol.Renewal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

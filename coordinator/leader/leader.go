@@ -23,7 +23,7 @@ type Store interface {
 	raft
 }
 
-// commands is the state and the way to change it.
+// commands is the replicated state and the way to change it.
 type commands interface {
 	// State is the newest state. It never changes: each command makes another one.
 	State() *cluster.State
@@ -33,7 +33,7 @@ type commands interface {
 	Propose(ctx context.Context, c cluster.Command) (uint64, error)
 	// LastChange is the index of the newest command in the log that can change anything.
 	LastChange() uint64
-	// Digest stands for the state. It is zero while that changes.
+	// Digest is a checksum of the state. It is zero while the state changes.
 	Digest() cluster.Digest
 	// FetchState replaces the state by the leader's.
 	FetchState(ctx context.Context) error
@@ -74,22 +74,23 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Node is this node beside its part as the leader.
+// Node is what the leader needs of the other parts of its own node.
 type Node interface {
-	// FollowLeader says which node leads; ready, that this one can grant leases if it does.
+	// FollowLeader reports which node leads. If this node does, ready says that it can grant leases.
 	FollowLeader(lead cluster.Leadership, ready bool, nodes int)
-	// Load is what the node's own buckets have to do.
+	// Load is the load of this node's buckets.
 	Load() (protocol.LoadAnswer, error)
-	// Answers reports whether the node answers clients.
+	// Answers reports whether this node serves clients.
 	Answers() bool
-	// MayBegin reports whether it may, or may judge another node while it does not (rule S9).
+	// MayBegin reports whether this node, while it does not serve, may begin to or declare a node dead. One of two
+	// nodes may not while its peer might claim (S9).
 	MayBegin() bool
-	// Alone reports whether it is one of two, and the other one does not run.
+	// Alone reports whether this node is one of two, and its peer does not run.
 	Alone() bool
-	// Claimant names the one of two nodes that answers for all without a leader; empty for none.
+	// Claimant names the node, of two, that serves all buckets without a leader. It is empty if neither does.
 	Claimant() string
-	// Owed is the state from before the death of the other one of two nodes, while that one is to get its
-	// buckets back; nil otherwise.
+	// Owed returns the state from before the peer's death, while that peer is to get its buckets back. Otherwise it is
+	// nil.
 	Owed() *cluster.State
 	// CutRole ends the node's connections of a service with one active node, because a peer has served it.
 	CutRole(service string)
@@ -114,18 +115,20 @@ type Leader struct {
 	voters  voterManager
 	loads   loadSurvey
 	damping atomic.Pointer[plan.Damping]
-	// outvoted: this node's state is wrong. The next leader will see that, too.
+	// outvoted: more nodes have another state than this node's, so it must not lead. The next leader will see that,
+	// too.
 	outvoted      atomic.Bool
 	grantsHeld    atomic.Bool // see HoldGrants
 	wake          chan struct{}
-	beats         chan struct{}            // nodes have answered heartbeats
-	unconfirmed   chan struct{}            // one of these answers has a request that needs probes
+	beats         chan struct{}            // nodes have replied to heartbeats
+	unconfirmed   chan struct{}            // such a reply has a request that needs probes
 	committing    chan struct{}            // the loop has begun to wait for a commit
 	commitInDoubt atomic.Bool              // a command was not committed in time: see proveCommit
-	claimedRoles  atomic.Pointer[[]string] // the roles that a claimant has named last
+	claimedRoles  atomic.Pointer[[]string] // the services whose active role a claimant has taken
 	lastNode      lastNodeClaim
 	lockouts      claimLockouts
-	// installing is the index of a full plan until all nodes have it; 0 for none.
+	// installing is the index of a map that was as large a step as a plan may make, until all nodes have it. It is 0
+	// otherwise.
 	installing atomic.Uint64
 
 	// All below is used by the loop alone.
@@ -157,14 +160,14 @@ func New(c Config) *Leader {
 	return l
 }
 
-// SetDamping says how patient the plan is from now on.
+// SetDamping changes the probation and the pace of moves.
 func (l *Leader) SetDamping(d plan.Damping) { l.damping.Store(&d) }
 
 // Run leads whenever this node is elected, until ctx ends. Its error ends the agent.
 func (l *Leader) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.lead(ctx) })
-	// These wait for commits and for other nodes. A death must not wait for them.
+	// The others wait for commits and for peers. A death must not wait for them.
 	g.Go(func() error { return l.voters.run(ctx) })
 	g.Go(func() error { return l.loads.run(ctx) })
 	g.Go(func() error { return l.confirmRequests(ctx) })
@@ -176,11 +179,11 @@ func (l *Leader) Run(ctx context.Context) error {
 }
 
 const (
-	// stepsInALease is how many steps the leader makes at least in the shortest lease. From a longer
-	// pause between two steps it sees that its process was stopped.
+	// stepsInALease is how many steps the leader makes at least in the shortest lease. A longer gap between two steps
+	// shows that its process was paused.
 	stepsInALease = 4
-	// beatsInALease limits the steps because of answers to heartbeats. They come more often than the
-	// timer fires, so that the process need not wake up for it.
+	// beatsInALease limits the steps that replies to heartbeats trigger. Replies come more often than the timer would
+	// fire, so the process need not wake up for the timer.
 	beatsInALease = 10
 )
 
@@ -207,6 +210,7 @@ func (l *Leader) lead(ctx context.Context) error {
 		if err := l.step(ctx); err != nil {
 			return err
 		}
+		// This notes a change of the voters, which this node must know of when it is elected (P6).
 		l.quorum.votersSince()
 		st := l.store.State()
 		lead := l.store.Leadership()
@@ -281,16 +285,16 @@ func (l *Leader) step(ctx context.Context) error {
 	return nil
 }
 
-// notePause takes in the time between two looks at the clock. A process that was stopped has heard no node
-// meanwhile, so their silence says nothing.
+// notePause is given the time between two readings of the clock. If that is long, the process was paused. It has heard
+// no node meanwhile, so their silence proves nothing, and deaths are delayed.
 func (l *Leader) notePause(now time.Time, pause time.Duration) {
 	if pause > l.timing.ShortestLease(l.store.State())/3 {
 		l.leases.delayDeaths(now.Add(min(l.timing.FormerLeaderWait, pause*3/2)))
 	}
 }
 
-// commit proposes a command of the loop's, and waits as long as the disks take. Leases go on meanwhile, and
-// nothing else is decided. watchCommits ends the wait if that helps (rule P10).
+// commit proposes a command for the loop, and waits as long as the disks take. Grants go on meanwhile, but nothing else
+// is decided. watchCommits ends the wait by stepping down, if that helps (P10).
 func (l *Leader) commit(ctx context.Context, c cluster.Command) error {
 	l.leases.awaitCommit(time.Now())
 	defer l.leases.awaitCommit(time.Time{})

@@ -21,37 +21,38 @@ var (
 	errLeaseUnknown = errors.New("the length of the node's lease is not in the cluster's state yet")
 )
 
-// leaseTable has the leases of all nodes in one term. Its lock makes a grant and a declaration of
-// death exclude each other (rule P4). All times are by this node's clock.
+// leaseTable has the leases of all nodes in one term. Its lock makes a grant and a declaration of death exclude each
+// other (P4). All times are by this node's clock.
 type leaseTable struct {
 	timing  protocol.Timing
-	claimed atomic.Bool // one of two nodes answers for both
+	claimed atomic.Bool // a node claims, and serves all buckets
 
 	mu      sync.Mutex
 	term    uint64 // 0: this node does not lead
-	ready   bool   // an entry of the term is applied (rule P3)
+	ready   bool   // an entry of the term is applied, so the state is current (P3)
 	seenAll bool   // declareDead has seen all nodes: one without an entry has just joined
 	commits commitTimes
 	nodes   map[string]*nodeLease
 
-	elected         time.Time // leases of earlier terms were asked for before this
+	elected         time.Time // all leases of earlier terms began before this
 	former          string    // the node that led before
-	formerConfirmed time.Time // leases for that one were asked for before this
+	formerConfirmed time.Time // the former leader's own leases began before this
 	noDeathBefore   time.Time
 	starting        time.Time // the whole cluster may be starting until then
 
-	inheritedMove, inheritedTerm uint64 // see inherit; the second is a term
+	// inheritedMove is the index of the last move before inheritedTerm: see noteInheritedMove.
+	inheritedMove, inheritedTerm uint64
 }
 
 // nodeLease is what the leader knows of one node and its lease.
 type nodeLease struct {
 	serverID  string
-	requested time.Time // when the newest request came in that was granted
+	requested time.Time // when the newest granted request arrived
 	until     time.Time // the node may have a lease until then
 
 	declaredDead   bool
 	replaced       bool   // declared dead because another server gets its name
-	uncertainEpoch uint64 // the epoch from which its death was planned, if that may still come through
+	uncertainEpoch uint64 // the epoch of a proposed death whose outcome is unknown; otherwise 0
 
 	lag
 
@@ -60,7 +61,7 @@ type nodeLease struct {
 	lastHeard    time.Time
 	probation    probation
 
-	// The node's own words. A renewal may overtake another: the one with the higher number counts.
+	// What the node has reported: see [protocol.Renewal]. Of renewals that overtake, the higher number counts.
 	process    int64
 	number     uint64
 	restarting bool
@@ -74,17 +75,17 @@ type nodeLease struct {
 	fallback   map[string]bool
 	holdDowns  map[string]time.Duration
 	roles      map[string]protocol.Role
-	stateIndex uint64 // the index of the state that these two are about
+	stateIndex uint64 // the index of the state whose services notReady covers
 	settings   *protocol.NodeSettings
 	macs       map[string]string
 	runQueue   float64
 	foreign    protocol.ForeignFrames
 
 	listen        string    // the node's address when it was last heard
-	numberHeard   time.Time // when number came
+	numberHeard   time.Time // when the renewal with the highest number arrived
 	knownRestarts []int64
 
-	readinessAt time.Time // when its readiness was last handed on to be committed
+	readinessAt time.Time // when a change of its readiness was last proposed
 }
 
 // end closes the table: nothing is granted, and no node declared dead.
@@ -94,8 +95,8 @@ func (t *leaseTable) end() {
 	t.term, t.ready = 0, false
 }
 
-// endBefore closes the table of an earlier term. That of the present term stays open when Raft steps down:
-// slow disks may keep the voters from electing anybody, and each grant has their confirmation (rule P2).
+// endBefore closes the table if it is of an earlier term. The table of the present term stays open when Raft steps
+// down: slow disks may keep the voters from electing anybody, and a majority still confirms each grant (P2).
 func (t *leaseTable) endBefore(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,8 +128,8 @@ type stateLog interface {
 	LastChange() uint64
 }
 
-// grant grants a lease for a request that came at the given time. A majority has confirmed this
-// leader for it.
+// grant decides about a request that arrived at the given time. A majority has confirmed this leader for it. The checks
+// that need more than the lease table come first.
 func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (protocol.Grant, error) {
 	err := l.leases.checkSender(arrived, l.store.State(), r)
 	if err != nil {
@@ -142,7 +143,7 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 		return protocol.Grant{}, err
 	}
 	l.cutServedRoles(r)
-	if r.Claims && !r.LastNode {
+	if r.Claims && !r.LastNode { // a grant would end the claim, so the log must have the claim first (S12)
 		l.claimedRoles.Store(new(protocol.Claimed(r.Roles)))
 		if !l.claimEntered(r) {
 			return protocol.Grant{}, errClaims
@@ -158,6 +159,7 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 	} else if err != nil {
 		return protocol.Grant{}, err
 	}
+	// A node that leaves its grants unused because of a claim has no lease, but that is no fault.
 	awaitsClaim := r.HoldsBack || r.Node == l.quorum.node && l.claimant() != ""
 	if r.NoLease && awaitsClaim {
 		l.leases.holdsBack(time.Now(), r.Node)
@@ -169,9 +171,9 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 	n := l.store.State().Nodes[r.Node]
 	readinessChanged := !maps.Equal(n.NotReady, r.NotReady) || !maps.Equal(n.FallbackReady, r.FallbackReady)
 	if readinessChanged || len(r.MACs) > 0 {
-		protocol.Signal(l.wake)
+		protocol.Signal(l.wake) // the loop commits these reports
 	}
-	// As a new owner, this node may have heard of a release that no renewal has told (rule V2).
+	// As a new owner, this node may know of a release that no renewal has reported. The lease needs that map (V2).
 	bound = max(bound, min(l.progress.All()[r.Node].Applied, l.store.LastChange()))
 	l.progress.Learn(protocol.ProgressOfAll{r.Node: r.Progress})
 	if index := l.installing.Load(); index > 0 && r.Applied >= index {
@@ -185,10 +187,11 @@ func (l *Leader) grant(arrived time.Time, term uint64, r protocol.Renewal) (prot
 	return g, nil
 }
 
-// grant enters a lease for a request that came in at the given time, and returns the index of the
-// map that the node needs for it (rule P3). A quorum has confirmed this leader since then (rule
-// P2). The state is read under the lock: an older one might not know yet that the node restarts,
-// and would cut its restart lease short.
+// grant records a lease for a request that arrived at the given time. It returns bound, the index of the map that the
+// node's kernel must have before it uses the lease (P3).
+//
+// The state is read under the lock: an older one might not know yet that the node restarts, and would cut its restart
+// lease short.
 func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r protocol.Renewal) (bound uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -215,7 +218,7 @@ func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r 
 	lease := t.leaseOf(n)
 	e.observe(now, r, st, lease)
 	switch {
-	case r.Lease > lease: // the next leader would not wait for it
+	case r.Lease > lease: // the next leader would not wait for so long a lease
 		return 0, fmt.Errorf("%w: of %v, and the cluster knows of %v", errLeaseUnknown, r.Lease, lease)
 	case !r.Claims && t.tooFarBehind(now, st, n.Name, e, lease): // a claimant follows the map when it has a grant
 		return 0, fmt.Errorf("%w: it has map %d, %d is due", errBehind, e.applied, e.due)
@@ -224,10 +227,10 @@ func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r 
 	// nodes waiting: their next requests will take as long, so they have that much more time.
 	e.requested = protocol.Latest(e.requested, arrived)
 	until := protocol.Latest(e.requested.Add(t.timing.DeadAfter(max(r.RestartLease, lease))), now.Add(t.timing.HoldFor(lease)))
-	// A restarting node reads its log under the restart lease and has no other: a refusal must not
-	// make it dead sooner. A failed node opens nothing by its leases, and must show that it gets
-	// them. While the cluster starts, nobody is declared dead: a refusal would only keep a node silent
-	// that was slow with its first map.
+	// A node that is granted leases but keeps reporting none is refused, and so declared dead (P5). There are three
+	// exceptions. A restarting node reads its log under the restart lease, which a refusal must not cut short. A failed
+	// node has no buckets, and needs grants to show that it gets them. And before earliestDeath, a refusal would only
+	// keep a node silent that was slow with its first map.
 	underRestartLease := n.Restarting() && !until.After(e.until)
 	losesGrants := e.hasNoLease() && now.Sub(e.noLeaseSince) > lease
 	if losesGrants && !underRestartLease && !n.Failed && !now.Before(t.earliestDeath(n)) {
@@ -236,24 +239,25 @@ func (t *leaseTable) grant(arrived, now time.Time, term uint64, log stateLog, r 
 	if until.After(e.until) || e.restartOver(n) {
 		e.until = until
 	}
-	// What a node that lives opens by an older map, other nodes leave to it until it has a newer one
-	// (rule P13). So a large map may take longer than a lease.
+	// A living node may go on under the map that it has, because no other node opens its buckets before it has released
+	// them (P13). So a large map may take longer than a lease to install.
 	ordinaryRenewal := r.GoesOn && !r.Claims && r.RestartLease == 0
 	aliveSinceItsMap := !n.Failed && r.Applied >= n.Changed
 	if ordinaryRenewal && aliveSinceItsMap {
-		// After a rollback with RAM, it may have released buckets by a newer map than it has (rule V2).
+		// After a rollback with RAM, the node may have released buckets by a newer map than its kernel has (V2).
 		return min(max(e.applied, t.inheritedMove), log.LastChange()), nil
 	}
 	return log.LastChange(), nil
 }
 
-// entry returns what is known of the node. A server with another disk begins anew.
+// entry returns the node's entry, and creates it if there is none. A server with another disk gets a new one. The
+// caller has the lock.
 func (t *leaseTable) entry(now time.Time, n cluster.Node) *nodeLease {
 	e := t.nodes[n.Name]
 	if e == nil || e.serverID != n.ServerID {
 		e = &nodeLease{serverID: n.ServerID}
 		if n.RestartLease > 0 {
-			// An earlier leader granted it.
+			// An earlier leader has granted the restart lease, perhaps just before the election.
 			e.until = protocol.Latest(t.noDeathBefore, t.elected.Add(t.deadAfter(n))).Add(t.timing.DeadAfter(n.RestartLease))
 		} else if t.seenAll {
 			e.until = now.Add(t.deadAfter(n)) // it has just joined
@@ -276,7 +280,7 @@ func (t *leaseTable) entries(st *cluster.State) iter.Seq2[cluster.Node, *nodeLea
 	}
 }
 
-// observe takes in what the node says of itself. st is the newest state here.
+// observe records what the node reports of itself. st is the leader's state.
 func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State, lease time.Duration) {
 	switch {
 	case !r.NoLease:
@@ -314,10 +318,10 @@ func (e *nodeLease) observe(now time.Time, r protocol.Renewal, st *cluster.State
 	e.knownRestarts = r.KnownRestarts
 }
 
-// hasNoLease reports whether the node says that it has none.
+// hasNoLease reports whether the node's last renewal said that it has no lease.
 func (e *nodeLease) hasNoLease() bool { return !e.noLeaseSince.IsZero() }
 
-// inSync reports whether the node has a lease and a map in which the state has it as it is.
+// inSync reports whether the node has a lease, and has applied its own last death or return.
 func (e *nodeLease) inSync(now time.Time, n cluster.Node) bool {
 	return !e.declaredDead && now.Before(e.until) && e.applied >= n.Changed
 }

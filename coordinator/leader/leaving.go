@@ -15,9 +15,9 @@ import (
 // errNoOtherVoter means that the others cannot have a leader before this node is back.
 var errNoOtherVoter = errors.New("this node has the only vote, and no other node can take it")
 
-// GiveUpLead has another node lead, because this one stops. Of two nodes only one has a vote, so
-// the other one gets a vote first. It must take this node's vote away before this node ends:
-// otherwise both votes would be needed.
+// GiveUpLead transfers the leadership, because this node is stopping. Of two nodes only one has a vote, so the peer
+// gets a vote first. As the new leader, the peer must take this node's vote away before this node ends: otherwise its
+// quorum would need both.
 func (l *Leader) GiveUpLead(ctx context.Context) error {
 	servers := l.store.Servers()
 	if !l.store.Leadership().Self || len(servers) < 2 {
@@ -53,8 +53,8 @@ func hasVote(servers []cluster.Server, id string) bool {
 	return slices.ContainsFunc(servers, func(s cluster.Server) bool { return s.Voter && s.ID == id })
 }
 
-// leave ends the changes of votes, because this node stops. It reports whether this node has the
-// only vote, and finds a server that can take it. The caller has the turn.
+// leave ends the changes of votes, because this node stops. It reports whether this node has the only vote, and finds a
+// server that can take it. The caller has called lockChanges.
 func (v *voterManager) leave(now time.Time, servers []cluster.Server) (other cluster.Server, alone bool) {
 	v.leaving.Store(true)
 	own := v.store.ServerID()

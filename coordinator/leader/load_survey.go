@@ -14,7 +14,7 @@ import (
 // loadSurvey asks all nodes for the load of their buckets, while this node leads and a service is
 // balanced by load.
 type loadSurvey struct {
-	node  string // this one
+	node  string // this node's name
 	own   Node
 	store Store
 	peers protocol.Peers
@@ -43,8 +43,8 @@ func balancedByLoad(st *cluster.State) []string {
 	})
 }
 
-// ask makes one survey. It counts only if all nodes answer that may have flows: one whose answer is
-// missing would seem to have no load.
+// ask makes one survey. It counts only if all nodes reply that may have flows: a silent node would seem to have no
+// load.
 func (s *loadSurvey) ask(ctx context.Context) {
 	st := s.store.State()
 	lead := s.store.Leadership()
@@ -81,7 +81,7 @@ func (s *loadSurvey) ask(ctx context.Context) {
 	s.enter(lead.Term, load)
 }
 
-// enter keeps the load, smoothed with that of the survey before in the same term.
+// enter stores the load, averaged with the previous survey of the same term.
 func (s *loadSurvey) enter(term uint64, load map[string][]float64) {
 	next := &survey{number: 1, term: term, load: load}
 	if before := s.last.Load(); before != nil {

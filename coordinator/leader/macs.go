@@ -15,7 +15,7 @@ func (l *Leader) commitMACs(ctx context.Context, now time.Time) {
 	}
 }
 
-// newMACs has, by node and address, the MACs of nodes with a lease that the state lacks.
+// newMACs returns the MACs that the state lacks, by node and address. Only nodes with a lease count.
 func (t *leaseTable) newMACs(now time.Time, st *cluster.State) map[string]map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -17,14 +17,12 @@ const pauseAfterFailure = 4
 // moveState is what the leader remembers of the moves of its term.
 type moveState struct {
 	limiter plan.MoveLimiter
-	// settled is the state that needs no move until then, and in which no bucket is being handed
-	// over.
+	// settled is a state that needs no move before settledUntil, and in which no bucket is being handed over.
 	settled      *cluster.State
 	settledUntil time.Time // zero: for ever
 	survey       int       // the number of the last load survey that was acted upon
-	// After a full plan, the nodes bring it into their kernels and renew their leases before the next
-	// one. Otherwise they would fall behind, and lose their leases. The leader waits no longer than
-	// this.
+	// After a plan of the largest size, the nodes must install it and renew their leases before the next one. Otherwise
+	// they would fall behind, and lose their leases. The leader waits no longer than installedUntil.
 	installedUntil time.Time
 	macsDue        time.Time      // see awaitsMACs
 	mains          *cluster.State // the last state that replaceMains has looked at
@@ -34,7 +32,7 @@ func newMoveState(d plan.Damping) moveState {
 	return moveState{limiter: plan.MoveLimiter{Damping: d}}
 }
 
-// setDamping takes in how patient the plan is now. It counts for the running round, too.
+// setDamping changes the pace of moves. That applies to the running round, too.
 func (m *moveState) setDamping(d plan.Damping) {
 	if m.limiter.Damping != d {
 		m.limiter.Damping = d
@@ -72,22 +70,24 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 			m.installedUntil = time.Now().Add(2 * l.timing.Lease)
 		}
 	case len(busy) > 0:
-	case !all: // a report may change that without an entry
+	case !all: // a renewal may permit the other moves, without a new state
 		m.settled, m.settledUntil = st, now.Add(l.timing.Lease)
 	default:
 		m.settled, m.settledUntil = st, budget.Until
 	}
 }
 
-// permitted leaves out the moves against which the leader knows more than the log.
+// permitted drops the moves that the leader must not make, by what renewals have reported and the log lacks. all
+// reports that none was dropped.
 func (l *Leader) permitted(st *cluster.State, planned []cluster.Move) (moves []cluster.Move, all bool) {
 	moves, allRoles := l.roles.permitted(planned)
 	moves, noneExempt := l.exemptLockedOut(st, moves)
 	return moves, allRoles && noneExempt
 }
 
-// replaceMains gives an address another main service if no node can answer for its present one. It waits until
-// the plan is at rest, because it hands all buckets of the new one over.
+// replaceMains gives an address another main service if no node can serve its present one. The main service also
+// handles ping and the ports that no service names. The change hands over all buckets of the new main service, so it
+// waits until the plan is at rest.
 func (l *Leader) replaceMains(ctx context.Context) {
 	m := &l.moves
 	st := l.store.State()
@@ -106,8 +106,8 @@ func (l *Leader) replaceMains(ctx context.Context) {
 	}
 }
 
-// bucketsInHandoff are the buckets, by service, whose last move between living nodes may still be under way.
-// Those that wait for a restart stay in any case.
+// bucketsInHandoff are the buckets, by service, whose last move between living nodes may still be under way. It leaves
+// out buckets that wait for a restart, which stay in any case.
 func bucketsInHandoff(st *cluster.State, known protocol.ProgressOfAll) map[string]hashmode.Set {
 	all := map[string]hashmode.Set{}
 	for name, v := range st.Services {
@@ -143,8 +143,8 @@ func (l *Leader) moveBudget(now time.Time, st *cluster.State) plan.MoveBudget {
 	return l.moves.limiter.Budget(now)
 }
 
-// anySuspect reports whether a node has no lease or was not heard for half of one: it may be failing. A
-// node that restarts is expected to be silent.
+// anySuspect reports whether a node has no lease or was not heard for half a lease: it may be failing. A node that
+// restarts is expected to be silent.
 func (t *leaseTable) anySuspect(now time.Time, st *cluster.State) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// commitReports commits what nodes say of themselves: that a restart is over, which services they can
-// serve, and that they are back.
+// commitReports commits what nodes report of themselves: that a restart is over, which services they can serve, and
+// that they are back.
 func (l *Leader) commitReports(ctx context.Context, now time.Time) {
 	st := l.store.State()
 	for _, n := range l.leases.restartsOver(st) {
@@ -33,7 +33,7 @@ func (l *Leader) commitReports(ctx context.Context, now time.Time) {
 		}
 		l.log.Log(ctx, level, "node's readiness changed", "node", r.Node, "not_ready", r.NotReady)
 		if err := l.commit(ctx, cluster.Command{SetReadiness: &r}); errors.Is(err, cluster.ErrOldNode) {
-			r.FallbackReady = nil // until all nodes can read it
+			r.FallbackReady = nil // a node of an older release cannot read this field
 			l.tryCommit(ctx, cluster.Command{SetReadiness: &r})
 		}
 	}
@@ -66,7 +66,7 @@ func (t *leaseTable) restartsOver(st *cluster.State) []cluster.Node {
 	return all
 }
 
-// returned lists failed nodes that have a lease again, and the map that took their buckets.
+// returned lists the failed nodes that have a lease again, and have applied their own death.
 func (t *leaseTable) returned(now time.Time, st *cluster.State) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,8 +79,8 @@ func (t *leaseTable) returned(now time.Time, st *cluster.State) []string {
 	return back
 }
 
-// changedReadiness returns a node that can serve other services than the state says. Each node gets
-// one turn in a lease, so that those whose checks flap leave the leader time for the others.
+// changedReadiness returns a node that can serve other services than the state says. Each node gets one turn in a
+// lease, so that nodes whose checks flap leave the leader time for the others.
 func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.Damping) (r cluster.SetReadiness, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +90,7 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 			continue
 		}
 		if _, unpardoned := absence.Pardon(n, t.term); unpardoned || absence.Away(n) {
-			continue // its reason stays until the absence has left no trace
+			continue // a planned stop stays in the state until its failures are forgiven (P35)
 		}
 		reported := st.Readiness(cluster.SetReadiness{Node: n.Name, NotReady: e.notReady, FallbackReady: e.fallback}, e.stateIndex)
 		notReady, fallback := e.probation.readiness(now, st, n, reported.NotReady, reported.FallbackReady, d)
@@ -98,7 +98,7 @@ func (t *leaseTable) changedReadiness(now time.Time, st *cluster.State, d plan.D
 			continue
 		}
 		if e.hasNoLease() && recovers(n, notReady) {
-			continue // it may be reading in its log why it could not serve
+			continue // the node may be replaying its log, and not have started its checks yet
 		}
 		if now.Sub(e.readinessAt) >= t.timing.Lease && (next == nil || e.readinessAt.Before(next.readinessAt)) {
 			next = e
@@ -121,12 +121,12 @@ func recovers(n cluster.Node, notReady map[string]string) bool {
 	return false
 }
 
-// commitSettings commits what nodes say of their weight, preferences and lease.
+// commitSettings commits what nodes report of their weight, preferences and lease.
 func (l *Leader) commitSettings(ctx context.Context, now time.Time) {
 	for _, s := range l.leases.changedSettings(now, l.store.State()) {
 		err := l.commit(ctx, cluster.Command{NodeSettings: &s})
 		if errors.Is(err, cluster.ErrOldNode) {
-			s.Lease = 0 // the node's next join tells it
+			s.Lease = 0 // a node of an older release cannot read this; the next join carries it
 			if differs(s, l.store.State().Nodes[s.Node]) {
 				err = l.commit(ctx, cluster.Command{NodeSettings: &s})
 			}
@@ -137,7 +137,7 @@ func (l *Leader) commitSettings(ctx context.Context, now time.Time) {
 	}
 }
 
-// changedSettings lists the settings of nodes with a lease that the state has otherwise.
+// changedSettings lists the reported settings that differ from the state's. Only nodes with a lease count.
 func (t *leaseTable) changedSettings(now time.Time, st *cluster.State) []cluster.NodeSettings {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -147,7 +147,7 @@ func (t *leaseTable) changedSettings(now time.Time, st *cluster.State) []cluster
 			continue
 		}
 		s := e.settings.Of(n)
-		if e.lease > n.Lease || !e.restarting { // a restarting node may have a longer one in its kernel
+		if e.lease > n.Lease || !e.restarting { // a restarting node may have a longer lease in its kernel
 			s.Lease = e.lease
 		}
 		if differs(s, n) {

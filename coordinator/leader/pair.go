@@ -9,10 +9,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// errPairUnsettled refuses a third node. Its lease would make a claimant yield, and nobody would serve.
+// errPairUnsettled refuses a lease to a third node while a pair may have a claim. That lease would make the claimant
+// yield, and nobody would serve.
 var errPairUnsettled = errors.New("the two nodes that have served alone must first agree on a leader")
 
-// commitPair gives the last two nodes the rules of two, and notes who knows that a pair has ended (rule S23).
+// commitPair commits the last two living nodes of a larger cluster as a pair, which may take over from each other as in
+// a cluster of two (S23). That needs a single vote, and a service that a claim may include. It also needs a state whose
+// stored format has pairs already, as with any service that has a grace. The pair ends when a third node is back, and
+// commitPair then notes which of the two have applied that.
 func (l *Leader) commitPair(ctx context.Context) {
 	st := l.store.State()
 	pair := cluster.SetPair{Epoch: st.Epoch, Aware: l.leases.aware(st)}

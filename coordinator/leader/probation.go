@@ -11,16 +11,15 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// probation is how reliable a node has been in this leader's term. The next leader begins anew:
-// what it must know is in the state, which has the counted failures and the nodes on probation.
+// probation tracks how reliable a node has been in this leader's term. A node on probation gets no buckets that others
+// can serve. The next leader begins anew: the state has the counted failures, and the nodes on probation.
 type probation struct {
-	since    time.Time            // the node has followed since then without a break
+	since    time.Time            // the node has had a lease since then, without a break
 	notReady map[string]time.Time // when it last could not serve a service
 	forgave  map[string]time.Time // when a failure was last forgotten
 }
 
-// observe takes in a renewal. The node had a break if its former lease ran out, or if this is another
-// process.
+// observe records a renewal. The node had a break if its former lease ran out, or if this is another process.
 func (p *probation) observe(now time.Time, r protocol.Renewal, process int64, leaseEnd time.Time) {
 	if p.since.IsZero() || now.After(leaseEnd) || process != 0 && r.Process != process {
 		p.since = now
@@ -33,7 +32,7 @@ func (p *probation) observe(now time.Time, r protocol.Renewal, process int64, le
 	}
 }
 
-// reliableSince is since when the node has been reliable: with a service, or as a whole for "".
+// reliableSince is when the node last failed to serve the service, or last had a break. For "", only breaks count.
 func (p *probation) reliableSince(service string) time.Time {
 	if service != "" && p.notReady[service].After(p.since) {
 		return p.notReady[service]
@@ -48,7 +47,7 @@ func (p *probation) end(n cluster.Node, d plan.Damping) time.Time {
 
 // serviceEnd is when the node may serve a service again that it could not serve.
 func (p *probation) serviceEnd(st *cluster.State, n cluster.Node, service string, d plan.Damping) time.Time {
-	// A promotion is no recovery, and must not wait.
+	// A database that was promoted has not recovered from a fault, and must not wait.
 	return p.reliableSince(service).Add(d.ServiceProbationAfter(n.Failures[service], !served(st, service) || st.Services[service].FollowsPrimary()))
 }
 
@@ -62,9 +61,9 @@ func served(st *cluster.State, service string) bool {
 	return false
 }
 
-// readiness is what the state is to have of the node: the services that it cannot serve now, and
-// those that it can serve again, but not for long enough yet. For the latter, what it can answer in
-// need stays as it was. A planned absence is over when its node is heard again.
+// readiness returns the NotReady and FallbackReady that the state should have for the node. Beside the reported
+// services, these include services that have recovered but are still on probation, which keep their former values. A
+// planned stop has no probation.
 func (p *probation) readiness(now time.Time, st *cluster.State, n cluster.Node, notReady map[string]string, fallback map[string]bool, d plan.Damping) (map[string]string, map[string]bool) {
 	waiting := map[string]string{}
 	for service, why := range n.NotReady {
@@ -88,8 +87,7 @@ func (p *probation) readiness(now time.Time, st *cluster.State, n cluster.Node, 
 	return waiting, kept
 }
 
-// earned says what the node has earned by now: the end of its probation, or that a failure is
-// forgotten.
+// earned returns the command that ends the node's probation or forgives a failure, if either is due.
 func (p *probation) earned(now time.Time, n cluster.Node, d plan.Damping) (c cluster.EndProbation, found bool) {
 	c = cluster.EndProbation{Node: n.Name, Since: n.Changed, Trust: n.OnProbation && !now.Before(p.end(n, d))}
 	for _, service := range slices.Sorted(maps.Keys(n.Failures)) {
@@ -114,7 +112,7 @@ func (p *probation) forgive(now time.Time, services []string) {
 	}
 }
 
-// probationsOver lists what nodes have earned by now.
+// probationsOver returns those commands for all nodes, and notes the failures as forgiven.
 func (t *leaseTable) probationsOver(now time.Time, st *cluster.State, d plan.Damping) []cluster.EndProbation {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,24 +130,24 @@ func (t *leaseTable) probationsOver(now time.Time, st *cluster.State, d plan.Dam
 	return all
 }
 
-// shortestFormation is how many leases the first formation lasts at least, after the last node has
-// joined. Without probations it would otherwise end before the second node comes, and that one would
-// wait for its share as after a failure.
+// shortestFormation is how many leases the first formation lasts at least, after the last node has joined. Without
+// probations it would otherwise end before the second node comes, which would then wait for its share as after a
+// failure.
 const shortestFormation = 4
 
 // formation is how a leader watches a new cluster form.
 type formation struct {
 	nodes  int
-	since  time.Time // there are so many nodes, and all of them follow
-	joined time.Time // the last one
+	since  time.Time // since then the number of nodes is the same, and all have leases
+	joined time.Time // when the last node joined
 }
 
 // founderPause is somewhat longer than the time in which the founders of a cluster ask again whether
 // they can join it.
 const founderPause = 150 * time.Millisecond
 
-// awaitsFounders reports whether more nodes may be about to join a new cluster, in which no bucket has an owner.
-// The first ones are dealt when all nodes are there: to move them again would take longer.
+// awaitsFounders reports whether more nodes may be about to join a new cluster, in which no bucket has an owner. The
+// buckets are first dealt when all nodes are there: to move them again would take longer.
 func (f formation) awaitsFounders(now time.Time, st *cluster.State) bool {
 	if st.Formed || !now.Before(f.joined.Add(founderPause)) {
 		return false

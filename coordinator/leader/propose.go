@@ -12,10 +12,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The leader checks here what a command must not do in the present state. Applying it cannot check
-// that: the log must mean the same to every version of this program.
+// The leader checks here whether a command is harmful in the present state. The state machine cannot do that when it
+// applies the command, because the log must mean the same to every release.
 
-// propose commits a command.
+// propose checks a command, commits it, and waits until a second disk has it.
 func (l *Leader) propose(ctx context.Context, c cluster.Command) error {
 	if (c.Pin != nil || c.SetOut != nil) && l.replays() {
 		return protocol.ErrNotLeader // the client asks again
@@ -72,27 +72,26 @@ func Accepts(st *cluster.State, c cluster.Command) bool {
 	return err == nil && checkCommand(st, c) == nil
 }
 
-// hasPlan tells an operator's change of services from those that an agent proposes for its config file.
+// hasPlan reports whether an operator has seen the plan of this change of services. Nobody sees one for the services
+// that an agent proposes from its config file.
 func hasPlan(c cluster.Command) bool { return c.ChangeServices != nil && !c.ChangeServices.Fresh }
 
-// awaitCopy waits until a second disk has a command, so that no single disk can lose it. A majority
-// has it anyway, but of two nodes one is the majority. If the other one is away, the command counts
-// all the same after a lease.
+// awaitCopy waits until a second disk has a command, so that no single disk can lose it. A majority has it anyway, but
+// of two nodes one is the majority. If the peer is away, the command is acknowledged after a lease all the same.
 func (l *Leader) awaitCopy(ctx context.Context, index uint64) {
 	if len(l.store.Servers()) < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.timing.Lease)
 	defer cancel()
-	// A former leader hears of no copy. But its successor has the command.
+	// A leader that has stepped down hears of no copy. But if there is a new leader, that node has the command.
 	protocol.Await(ctx, l.timing.Gather, func() bool {
 		lead := l.store.Leadership()
 		return l.store.Copied(index) || !lead.Self && lead.Addr != ""
 	})
 }
 
-// Propose commits another node's command. It refuses commands that rest on what the leader
-// alone can know.
+// Propose commits another node's command. It refuses commands that only the leader may decide, such as a death.
 func (l *Leader) Propose(ctx context.Context, c cluster.Command) (struct{}, error) {
 	ofOperator := c.SetOut != nil || c.Pin != nil || c.Define != nil || c.ChangeServices != nil
 	ofAgent := c.EndDrain != nil || c.HandOver != nil || c.TakeBack != nil || c.KeepFlows != nil
@@ -121,7 +120,7 @@ func checkMove(st *cluster.State, p cluster.Pin) error {
 // prepareServices makes a command that changes services fit the present state.
 func (l *Leader) prepareServices(ctx context.Context, c cluster.Command) (cluster.Command, error) {
 	if lead := l.store.Leadership(); lead.Self && !l.leases.readyIn(lead.Term) {
-		return c, protocol.ErrNotLeader // it may not have applied yet what is committed
+		return c, protocol.ErrNotLeader // the state may still lack committed entries
 	}
 	if st := l.store.State(); plan.ComesBack(st, c) {
 		if err := l.awaitAllApplied(ctx, st); err != nil {
@@ -133,7 +132,8 @@ func (l *Leader) prepareServices(ctx context.Context, c cluster.Command) (cluste
 		st = downgrade.AsOldest(st)
 	}
 	if c.ChangeServices != nil && c.ChangeServices.Fresh {
-		// The node that proposed them may not know yet that one was removed, or that another node was first.
+		// The node that proposed these services may not know yet that a service was removed, or that another node was
+		// first.
 		missing := &cluster.ChangeServices{}
 		for _, change := range c.ChangeServices.Changes {
 			if st.Removed[change.Service] {
@@ -155,9 +155,9 @@ func (l *Leader) prepareServices(ctx context.Context, c cluster.Command) (cluste
 // longestAwait is how long a command waits for other nodes at most.
 const longestAwait = 2 * time.Second
 
-// awaitAllApplied waits until the kernel of every living node has a map as new as the state. A node
-// that does not get there in two leases may still answer for a service that was removed: its agent
-// is stopped, or its kernel has a restart lease.
+// awaitAllApplied waits until the kernel of every living node has a map as new as the state. A node that does not get
+// there in two leases may still serve a service that was removed: its agent is stopped, or its kernel has a restart
+// lease.
 func (l *Leader) awaitAllApplied(ctx context.Context, st *cluster.State) error {
 	ctx, cancel := context.WithTimeout(ctx, min(2*l.timing.Lease, longestAwait))
 	defer cancel()

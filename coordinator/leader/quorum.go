@@ -21,9 +21,8 @@ var (
 	errNoConfirmationTime = errors.New("the voter does not say when it last answered another leader")
 )
 
-// quorum asks the voters whether this node still leads. Raft's own VerifyLeader does not suffice:
-// it counts answers that were sent before the question, and so it confirmed leaders long after
-// another was elected (rule P2).
+// quorum probes the voters for whether this node still leads. Raft's own VerifyLeader does not suffice: it counts
+// replies that were sent before the call, so it can confirm a leader long after another was elected (P2).
 type quorum struct {
 	node   string
 	timing protocol.Timing
@@ -40,14 +39,14 @@ type quorum struct {
 	heartbeats heartbeats
 }
 
-// round is one question to all voters. All requests that waited for it share the answer.
+// round is one probe of all voters. All requests that waited for it share the result.
 type round struct {
 	term uint64
 	done chan struct{}
 	err  error
 }
 
-// confirm returns nil when a majority of voters, asked after this call, know of no later term.
+// confirm returns nil when a majority of voters, probed after this call, know of no later term.
 func (q *quorum) confirm(ctx context.Context, term uint64) error {
 	q.mu.Lock()
 	r := q.next
@@ -70,7 +69,7 @@ func (q *quorum) gatherTime() time.Duration {
 	return min(q.timing.Gather, q.timing.ShortestLease(q.store.State())/protocol.Gatherings)
 }
 
-// send closes the round to further requests and asks.
+// send closes the round to further requests, and sends the probes.
 func (q *quorum) send(r *round) {
 	q.mu.Lock()
 	if q.next == r {
@@ -83,14 +82,15 @@ func (q *quorum) send(r *round) {
 
 func anyAnswer(protocol.ProbeAnswer) error { return nil }
 
-// ConfirmedBy returns nil when a majority of these voters know of no later term (rule P38).
+// ConfirmedBy probes the given voters, and returns nil if a majority of them knows of no later term. Before a change of
+// the voters, that shows that the next ones have a quorum (P38).
 func (l *Leader) ConfirmedBy(term uint64, voters []cluster.Server) error {
 	return l.quorum.probeMajority(voters, protocol.Probe{Term: term}, anyAnswer)
 }
 
-// lastConfirmation returns a time after which no majority confirmed a leader of an earlier term: no lease
-// was asked for later (rule P6). If the voters have changed since, the majorities of then and now
-// may have no voter in common, so the time of that change counts, too.
+// lastConfirmation returns a time after which no majority confirmed a leader of an earlier term: no lease of such a
+// term began later (P6). If the voters have changed since, the majorities of then and now may have no voter in common,
+// so the time of that change counts, too.
 func (q *quorum) lastConfirmation(term uint64) (last time.Time, err error) {
 	err = q.probeMajority(q.store.Servers(), protocol.Probe{Term: term, Before: true}, func(a protocol.ProbeAnswer) error {
 		if a.Before == nil {
@@ -102,8 +102,8 @@ func (q *quorum) lastConfirmation(term uint64) (last time.Time, err error) {
 	return protocol.Latest(last, q.votersSince()), err
 }
 
-// NoteVoters notes whether the voters have changed, which the next leader has to know. Call it often,
-// or a change and its opposite would go unseen.
+// NoteVoters notes whether the voters have changed, which this node must know if it is elected (P6). Call it often, or
+// a change and its opposite would go unseen.
 func (l *Leader) NoteVoters() { l.quorum.votersSince() }
 
 // votersSince is when this node saw the voters change for the last time.
@@ -122,9 +122,8 @@ func (q *quorum) votersSince() time.Time {
 	return q.since
 }
 
-// probeMajority probes the voters among the servers and gives their answers to take. It returns when take has accepted those of
-// a majority. The other answers are read all the same, because an abandoned call costs its
-// connection.
+// probeMajority probes the voters among the servers, and passes each reply to take. It returns nil as soon as take has
+// accepted the replies of a majority. The other replies are still read, because an abandoned call costs its connection.
 func (q *quorum) probeMajority(servers []cluster.Server, p protocol.Probe, take func(protocol.ProbeAnswer) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), q.timing.Lease/2)
 	p.Nonce = q.nonce.Add(1)

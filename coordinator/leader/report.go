@@ -13,8 +13,8 @@ import (
 
 // NodeReport is what the leader knows of a node, beside the state.
 type NodeReport struct {
-	LeaseLeft time.Duration // at least
-	NoLease   bool          // the node says that its kernel lacks what was granted
+	LeaseLeft time.Duration // the node's lease lasts at least this long
+	NoLease   bool          // the node reports that its kernel lacks what was granted
 	Version   string
 	Problems  []string // the texts of Warnings
 	Warnings  []warning.Warning
@@ -23,7 +23,7 @@ type NodeReport struct {
 	// Probation has, by service, until when the node gets no buckets of it; "" stands for all
 	// services.
 	Probation map[string]time.Time
-	// HeldDown has the services among these for which the node itself waits, with the time left.
+	// HeldDown has the services among these for which the node itself is in a hold-down, with the time left.
 	HeldDown map[string]time.Duration
 	Roles    map[string]protocol.Role
 }
@@ -33,7 +33,7 @@ func (r *NodeReport) warn(more ...warning.Warning) {
 	r.Problems = append(r.Problems, warning.Texts(more)...)
 }
 
-// warnings are those that the node has sent last.
+// warnings returns the warnings of the node's newest renewal. An older release sends only their texts.
 func (e *nodeLease) warnings() []warning.Warning {
 	if len(e.tags) == len(e.problems) {
 		return warning.Join(e.problems, e.tags)
@@ -45,7 +45,7 @@ func (e *nodeLease) warnings() []warning.Warning {
 	return warning.Recognize(e.problems, known)
 }
 
-// Report says what is known of the nodes that were heard in this term, by their names.
+// Report returns what the leader knows of each node that was heard in this term, by name.
 func (l *Leader) Report() map[string]NodeReport {
 	all := l.leases.report(time.Now(), l.store.State(), *l.damping.Load())
 	for name, r := range all {
@@ -71,7 +71,7 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 			RunQueue: e.runQueue, Foreign: e.foreign, Probation: map[string]time.Time{}, HeldDown: e.holdDowns, Roles: e.roles,
 		}
 		r.NoLease = e.hasNoLease() && !n.Restarting()
-		if !absence.Away(n) { // otherwise they are of its last moment, or of before its first check
+		if !absence.Away(n) { // a stopped node's warnings date from its last moment, or precede its first check
 			r.warn(e.warnings()...)
 		}
 		awaited := now.Before(e.until) && !n.Restarting() && !n.Failed
@@ -79,7 +79,8 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 		if t.claimed.Load() && st.ClaimEntered(n.Name) {
 			t.noteClaimant(now, n, e, &r)
 		} else if awaited && longSilent {
-			// Its claim has ended the restart in the log, but it may have got that lease.
+			// The commit of the node's claim has ended its restart in the log, but its kernel may have the restart
+			// lease.
 			r.warn(warning.Restarting.New("it is silent after it asked for a restart lease: there is no failover before `restart_lease` ends"))
 		}
 		if now.Before(e.until) && t.staysFailed(st, n, e) {
@@ -102,7 +103,8 @@ func (t *leaseTable) report(now time.Time, st *cluster.State, d plan.Damping) ma
 	return all
 }
 
-// noteClaimant corrects the report on a node that has given itself a lease. Without TCP that lasts (rule S21).
+// noteClaimant corrects the report on a claimant, which has given itself a lease. Its claim lasts for as long as TCP to
+// the leader is blocked (S21).
 func (t *leaseTable) noteClaimant(now time.Time, n cluster.Node, e *nodeLease, r *NodeReport) {
 	r.LeaseLeft = max(r.LeaseLeft, t.leaseOf(n)/2)
 	r.NoLease = false

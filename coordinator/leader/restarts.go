@@ -7,8 +7,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Restarts may take the quorum away: those of two nodes of three overlap, say. No lease is renewed then. So
-// the agent that leaves last waits until every other node has a restart lease, too (rule P33).
+// Restarts may take the quorum away, as when two of three agents restart at once. No lease is renewed then. So the
+// agent that leaves last waits until every other node has a restart lease, too (P33).
 
 // agentPresence is what the leader knows of one node's agent.
 type agentPresence struct {
@@ -16,8 +16,9 @@ type agentPresence struct {
 	voter, leader bool
 	heard         bool // within the last lease
 	expected      bool // not heard yet by a leader that is new, so it may run
-	leaving       bool
-	covered       bool
+	// leaving: the agent is about to end. covered: the node needs no further restart lease.
+	leaving bool
+	covered bool
 }
 
 // absent reports whether the node's vote is gone, or will be in a moment. A new leader has heard nobody
@@ -26,8 +27,8 @@ func (a agentPresence) absent() bool {
 	return a.node.Failed || a.leaving || a.node.Restarting() && !a.heard
 }
 
-// assessRestarts returns protocol.Grant's QuorumEnds and Uncovered. A leader that leaves takes the quorum away
-// for an election.
+// assessRestarts reports whether restarts are about to take the quorum away, and whether a leaving agent still waits
+// for a node to take a restart lease. A leader that leaves takes the quorum away for the time of an election.
 func assessRestarts(all []agentPresence, voters int) (quorumEnds, uncovered bool) {
 	var present int
 	var restarts, leaderLeaves, waits bool
@@ -48,7 +49,7 @@ func assessRestarts(all []agentPresence, voters int) (quorumEnds, uncovered bool
 func (l *Leader) restarts(now time.Time) (quorumEnds, uncovered bool) {
 	st := l.store.State()
 	for _, n := range st.Nodes {
-		if n.Restarting() { // all other grants cost no more than this look
+		if n.Restarting() { // the usual grant costs only this loop
 			voters := cluster.Voters(l.store.Servers())
 			return assessRestarts(l.leases.presence(now, st, voters, l.store.ServerID()), len(voters))
 		}

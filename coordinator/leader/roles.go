@@ -14,15 +14,18 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// roleTracker is what the leader's loop remembers of the services with role_by.
+// roleTracker is what the leader's loop remembers of the services with `active: one` and `role_by`. Such a service has
+// one bucket, whose owner is the active node.
 type roleTracker struct {
-	deaths    map[uint64]time.Time // when this node learned of each, by its index. An election must not restart a grace
+	// deaths has when this node learned of each death, by its index in the log. Followers keep it up, too, because an
+	// election must not restart a grace.
+	deaths    map[uint64]time.Time
 	nodeRoles map[nodeRoleKey]nodeRole
 }
 
 type nodeRoleKey struct{ service, node string }
 
-// A nodeRole is one node's part in one service, by the last step.
+// A nodeRole is one node's part in one service, as the last step has found it.
 type nodeRole struct {
 	streak   role.Streak
 	standing role.Standing
@@ -39,7 +42,8 @@ func (r *roleTracker) noteDeaths(now time.Time, st *cluster.State) {
 	}
 }
 
-// graceOver reports whether a silent active node has had its time. That starts again when this node has been cut off.
+// graceOver reports whether a dead active node has kept its role for the service's grace. That time starts again
+// whenever this node has been cut off from the clients.
 func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) bool {
 	if !role.Awaited(st, v) {
 		return false
@@ -48,7 +52,8 @@ func (l *Leader) graceOver(now time.Time, st *cluster.State, v cluster.Service) 
 	return now.Sub(protocol.Latest(died, l.node.CutOff(v.Name))) >= v.Grace
 }
 
-// commitRoles has the log follow the role table: its bars (rule O8), and the end of a grace (rule O9).
+// commitRoles commits what [role.Decide] demands. It bars the nodes whose database may lack writes from becoming
+// active, and clears outdated bars (O8). It also moves the role of a dead node whose grace is over (O9).
 func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
 	before := l.roles.nodeRoles
 	l.roles.nodeRoles = map[nodeRoleKey]nodeRole{}
@@ -68,7 +73,8 @@ func (l *Leader) commitRoles(ctx context.Context, now time.Time) {
 	l.endGraces(ctx, over)
 }
 
-// decideBars gives each node its standing, and returns the bars that the log has otherwise.
+// decideBars records each node's standing in the service, and returns the command that sets and clears the bars
+// accordingly. before has the last step's results.
 func (l *Leader) decideBars(now time.Time, st *cluster.State, v cluster.Service, before map[nodeRoleKey]nodeRole) cluster.SetRole {
 	c := cluster.SetRole{Service: v.Name, Epoch: st.Epoch}
 	reports := l.leases.rolesIn(now, v.Name)
@@ -97,16 +103,17 @@ func (l *Leader) decideBars(now time.Time, st *cluster.State, v cluster.Service,
 	return c
 }
 
-// standbyMustWait reports whether a standby that has been ready for so long must still wait for an active node without a link.
-// The links of all nodes may have failed, and the grace counts only the time in which clients could reach another one.
+// standbyMustWait reports whether a standby may not yet replace an active node that has lost its link. ready is for how
+// long the standby has been ready. The links of all nodes may have failed, so the grace counts only the time in which
+// clients could reach the standby.
 func standbyMustWait(st *cluster.State, v cluster.Service, ready time.Duration) bool {
 	owner := st.Nodes[v.Map.At(0).Owner]
 	unreachable := owner.In() && owner.Cause(v.Name).Row().Flows == cause.Lost
 	return v.EarshotDecides() && unreachable && ready < v.Grace
 }
 
-// readyFor is for how long a node has been heard without a break, and has said that it can serve a service. The log is no
-// evidence: it has a node as ready that lost its link while it could not reach the leader.
+// readyFor is for how long a node has been heard without a break, and has reported that it can serve a service. The log
+// is no evidence: it has a node as ready that lost its link while it could not reach the leader.
 func (t *leaseTable) readyFor(now time.Time, node, service string) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -147,7 +154,8 @@ func (r *roleTracker) permitted(moves []cluster.Move) (_ []cluster.Move, all boo
 	return moves, len(moves) == planned
 }
 
-// checkStandbys refuses to take out an active node if no other one's server has come up. The log does not have that.
+// checkStandbys refuses to take out an active node if the server of every standby has failed to start. Only renewals
+// report that.
 func (l *Leader) checkStandbys(st *cluster.State, node string) error {
 	for _, name := range st.ServiceNames() {
 		v := st.Services[name]
@@ -166,7 +174,7 @@ func (l *Leader) checkStandbys(st *cluster.State, node string) error {
 	return nil
 }
 
-// rolesIn is what the nodes have last said of a service.
+// rolesIn returns what the nodes have last reported of a service. A check's result expires after one lease.
 func (t *leaseTable) rolesIn(now time.Time, service string) role.Reports {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -181,16 +189,17 @@ func (t *leaseTable) rolesIn(now time.Time, service string) role.Reports {
 	return all
 }
 
-// claimEntered reports whether the log has all that a claimant has taken. It takes no further role once it has applied
-// its peer's death, so only a request from after that names them all.
+// claimEntered reports whether the log has all buckets and roles that a claimant has taken. The claimant takes no
+// further role once it has applied its peer's death, so only a request from after that names them all.
 func (l *Leader) claimEntered(r protocol.Renewal) bool {
 	st := l.store.State()
 	_, needed := plan.EnterRoles(st, r.Node, protocol.Claimed(r.Roles))
 	return st.ClaimEntered(r.Node) && !needed && (len(r.Roles) == 0 || r.Knows >= st.Other(r.Node).Changed)
 }
 
-// cutServedRoles is rule O11 for a claimant that has served by an old map. It has taken nothing, so no move tells this
-// node that its connections are outdated.
+// cutServedRoles resets this node's connections of each service whose active node a claimant has been meanwhile (O11).
+// A claimant that went by an old map has taken the role from nobody, so no move would show this node that its
+// connections are outdated.
 func (l *Leader) cutServedRoles(r protocol.Renewal) {
 	if r.Node == l.quorum.node || !l.store.State().Nodes[l.quorum.node].Failed {
 		return

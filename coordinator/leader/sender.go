@@ -11,14 +11,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A request may come from a clone of its node, from an earlier process, or from a snapshot (rules V1 to V4).
+// A request may come from a clone of its node, from an earlier process, or from a snapshot. Only the newest process at
+// the node's address gets a lease (V1, V3).
 
 var (
 	errOvertaken    = incarnation.ErrOvertaken
 	errWrongAddress = errors.New("the node's lease is for another address")
 )
 
-// checkSender refuses a request that must leave no trace, in the log or in the comparison of states.
+// checkSender refuses the request of a non-member, a clone or an outdated process. It changes nothing, and runs first,
+// so that such a request leaves no trace in the log or in the comparison of states.
 func (t *leaseTable) checkSender(arrived time.Time, st *cluster.State, r protocol.Renewal) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,7 +55,7 @@ func (e *nodeLease) checkSender(arrived time.Time, n cluster.Node, r protocol.Re
 	if r.Lease == 0 { // the first release numbers processes by the clock alone
 		return nil
 	}
-	// Requests overtake each other, but nobody waits a whole lease for the answer.
+	// Requests overtake each other, but not by a whole lease. A lower number after so long comes from a snapshot.
 	wentBack := r.Process == e.process && r.Number < e.number && arrived.Sub(e.numberHeard) > r.Lease
 	if r.Process < e.process || wentBack {
 		return incarnation.Refusal(e.process)
@@ -61,15 +63,16 @@ func (e *nodeLease) checkSender(arrived time.Time, n cluster.Node, r protocol.Re
 	return nil
 }
 
-// restartOver reports whether a later process of the node says that its kernel has no restart lease any more. The
-// process that asked for that lease cannot know. An earlier one may have a higher number, but cannot name the lease.
+// restartOver reports whether a later process of the node has reported that its kernel has no restart lease any more.
+// The process that asked for that lease cannot know. A process from before a rollback may have a higher number, but
+// cannot name the lease (V4).
 func (e *nodeLease) restartOver(n cluster.Node) bool {
 	namesIt := len(e.knownRestarts) == 0 || slices.Contains(e.knownRestarts, n.RestartProcess)
 	return e.process > n.RestartProcess && !e.restarting && (namesIt || n.RestartProcess == 0)
 }
 
-// noteInheritedMove notes the newest move before this term. Any node may have released it, and told only the former leader.
-// The caller has the lock.
+// noteInheritedMove notes the newest move before this term. A node may have released its buckets, and reported that
+// only to the former leader. So every lease needs that map (V2). The caller has the lock.
 func (t *leaseTable) noteInheritedMove(st *cluster.State) {
 	if t.inheritedTerm != t.term {
 		t.inheritedTerm = t.term

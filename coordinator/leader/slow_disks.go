@@ -32,7 +32,7 @@ func (t *leaseTable) committed(began, ended time.Time) {
 	}
 }
 
-// awaitCommit says since when the leader's loop waits for a commit; zero when it no longer does.
+// awaitCommit records since when the leader's loop waits for a commit. The zero time ends the wait.
 func (t *leaseTable) awaitCommit(since time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -45,8 +45,8 @@ func (t *leaseTable) commitTimes() commitTimes {
 	return t.commits
 }
 
-// tooFarBehind reports whether a node is to be refused because it does not follow the map (rule P5). The
-// caller has the lock.
+// tooFarBehind reports whether a node is to be refused because it does not follow the map (P5). The caller has the
+// lock.
 func (t *leaseTable) tooFarBehind(now time.Time, st *cluster.State, node string, e *nodeLease, lease time.Duration) bool {
 	return e.refuses(now, lagContext{
 		lease: lease, commits: t.commits,
@@ -55,8 +55,8 @@ func (t *leaseTable) tooFarBehind(now time.Time, st *cluster.State, node string,
 	})
 }
 
-// staysFailed reports whether a failed node stays so, because it is too slow for the map and faster nodes serve
-// all that it could (rule P5). The caller has the lock.
+// staysFailed reports whether a failed node stays so, because it is too slow for the map and faster nodes serve all
+// that it could (P5). The caller has the lock.
 func (t *leaseTable) staysFailed(st *cluster.State, n cluster.Node, e *nodeLease) bool {
 	if !n.Failed || !e.staysSlow() {
 		return false
@@ -73,13 +73,13 @@ func (t *leaseTable) staysFailed(st *cluster.State, n cluster.Node, e *nodeLease
 	return true
 }
 
-// tooSlowProblem is what the status says of such a node.
+// tooSlowProblem is the warning about a node that stays failed.
 func tooSlowProblem(lease time.Duration) string {
 	return fmt.Sprintf("too slow to follow the bucket map (an update takes it more than %v), so it stays failed until it is faster: give it more CPU time, or raise `lease`",
 		protocol.SlowMap(lease).Round(time.Millisecond))
 }
 
-// anyNodeHas reports whether a living node has a map in its kernel. The caller has the lock.
+// anyNodeHas reports whether a living node has the map of that index in its kernel. The caller has the lock.
 func (t *leaseTable) anyNodeHas(st *cluster.State, index uint64) bool {
 	for n, e := range t.entries(st) {
 		if e.applied >= index && !n.Failed && !n.Witness {
@@ -89,8 +89,8 @@ func (t *leaseTable) anyNodeHas(st *cluster.State, index uint64) bool {
 	return false
 }
 
-// needsProof reports whether clients wait for a node with a slow disk, and no commit has shown yet that the
-// others do better.
+// needsProof reports whether clients wait for a node with a slow disk, and no commit has shown yet that the other disks
+// are faster.
 func (t *leaseTable) needsProof(now time.Time, st *cluster.State) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -102,8 +102,8 @@ func (t *leaseTable) needsProof(now time.Time, st *cluster.State) bool {
 	return false
 }
 
-// clientsWait reports whether clients are not served until the map changes, while a node other than the
-// leader could serve them (rule P10).
+// clientsWait reports whether clients are not served until the map changes, while a node other than the leader could
+// serve them (P10).
 func (t *leaseTable) clientsWait(now time.Time, st *cluster.State, leader string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +123,7 @@ func (t *leaseTable) clientsWait(now time.Time, st *cluster.State, leader string
 			works[name] = !n.Failed && !notReady && !e.declaredDead && now.Before(protocol.Latest(e.until, t.earliestDeath(n)))
 			successor = successor || works[name] && n.In() && name != leader
 		}
-		// The next active node waits for the end of a drain, too (rule O2).
+		// With `active: one`, clients also wait while the former owner's drain has not been ended in the log (O2).
 		unserved := func(slot cluster.Slot) bool { return !works[slot.Owner] || v.OneActive() && len(slot.FormerOwners) > 0 }
 		if successor && v.Map.Any(unserved) {
 			return true
@@ -144,7 +144,8 @@ func (t *leaseTable) disksSlow(now time.Time, st *cluster.State) bool {
 	return t.commits.slow(now, t.timing.Lease)
 }
 
-// slowDisks is the error of a command that waits for disks, with their nodes. It is nil if no disk is slow.
+// slowDisks is the error of a command that has timed out. It names the nodes with slow disks. It is nil if no disk is
+// slow.
 func (t *leaseTable) slowDisks(st *cluster.State) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,24 +8,23 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// stateTable compares the other nodes' states with the leader's. All nodes apply the same log. So
-// states differ only after damage to a disk, or by a fault of the program. But then two nodes may
-// answer one client, or none.
+// stateTable compares the other nodes' states with the leader's. All nodes apply the same log. So states differ only
+// after damage to a disk, or by a fault of the program. But then two nodes may serve one client, or none.
 type stateTable struct {
 	mu    sync.Mutex
-	sums  map[string]uint64 // the newest of each node
+	sums  map[string]uint64 // each node's newest checksum
 	wrong map[string]int64  // the process that has a wrong state, by node
 }
 
 // errOutvoted means that the leader's own state is wrong.
 var errOutvoted = errors.New("more nodes have another state than the leader's")
 
-// check compares a node's state with the leader's. A node with a wrong one gets no lease until it
-// has shown the right one.
+// check compares a node's state with the leader's. A node with a wrong state gets no lease until it has shown the right
+// one, or has restarted. If more nodes agree with that node than with the leader, check returns errOutvoted.
 func (t *stateTable) check(own cluster.Digest, r protocol.Renewal) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.wrong[r.Node] != r.Process { // it has read its state again, or is an older version
+	if t.wrong[r.Node] != r.Process { // a new process has read its state from disk again
 		delete(t.wrong, r.Node)
 	}
 	if r.State.Index > 0 {

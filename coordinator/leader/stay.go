@@ -1,5 +1,5 @@
 package leader
 
-// Stay undoes what GiveUpLead means for later terms, because this node does not stop after all: when it
-// leads again, it manages the votes.
+// Stay is for a node that has called GiveUpLead, and does not stop after all. When it leads again, it manages the
+// voters again.
 func (l *Leader) Stay() { l.voters.leaving.Store(false) }

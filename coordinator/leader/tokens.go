@@ -11,25 +11,25 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A command of an operator's may be late: its agent or the leader stood still, or the network did.
-// Meanwhile the operator has tried it again, or has given up, and has given a newer command. The late
-// one must not undo that, or come as a surprise. So the leader takes such a command only with a token
-// that it has given out since the last one, and less than tokenLifetime ago (rule P25).
+// An operator's command may be late, because its agent, the leader or the network was stalled. Meanwhile the operator
+// has retried it or given up, and has given a newer command. The late command must not undo that, or come as a
+// surprise. So the leader takes an operator's command only with a fencing token that it has issued since the last
+// command, and within tokenLifetime (P25).
 
 // tokenLifetime is enough for the largest command on a slow network. TCP repeats what it could not deliver for
 // many seconds, also after the sender has given up.
 const tokenLifetime = time.Second
 
-// tokenGate lets one command of operators pass at a time.
+// tokenGate issues fencing tokens, and lets one operator's command pass at a time.
 type tokenGate struct {
-	busy   chan struct{} // holds a value while one passes
-	began  time.Time     // tokens count from then
-	passed uint64        // how many commands have; for the holder of busy alone
+	busy   chan struct{} // holds a value while a command passes
+	began  time.Time     // the origin of the times in tokens
+	passed uint64        // how many commands have passed; guarded by busy
 }
 
 func newTokenGate() tokenGate { return tokenGate{busy: make(chan struct{}, 1), began: time.Now()} }
 
-// token is the one to give out now. An older one is as good while it is valid.
+// token returns a fresh token. It does not void older ones.
 func (f *tokenGate) token(term uint64) protocol.FencingToken {
 	return protocol.FencingToken{Term: term, Passed: f.passed, Given: time.Since(f.began)}
 }
@@ -39,8 +39,8 @@ func (f *tokenGate) valid(t protocol.FencingToken, term uint64) bool {
 	return t.Term == now.Term && t.Passed == now.Passed && t.Given > now.Given-tokenLifetime && t.Given <= now.Given
 }
 
-// ProposeFenced commits a command of an operator's. If its token is not valid, it does nothing and
-// answers with one that is.
+// ProposeFenced commits an operator's command. If the command's token is not valid, it does nothing and returns a valid
+// one.
 func (l *Leader) ProposeFenced(ctx context.Context, c protocol.FencedCommand) (answer protocol.FencedAnswer, err error) {
 	err = l.withCommandTimeout(ctx, func(ctx context.Context) (err error) {
 		answer, err = l.proposeFenced(ctx, c)
@@ -53,7 +53,7 @@ func (l *Leader) ProposeFenced(ctx context.Context, c protocol.FencedCommand) (a
 // longer, so that the operator learns the reason.
 const commandTimeout = 4 * time.Second
 
-// withCommandTimeout carries out an operator's command. If that takes too long, it names the slow disks.
+// withCommandTimeout runs an operator's command. If that times out, the error names the slow disks.
 func (l *Leader) withCommandTimeout(ctx context.Context, command func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -83,13 +83,14 @@ func (l *Leader) proposeFenced(ctx context.Context, c protocol.FencedCommand) (a
 	return answer, err
 }
 
-// ExecuteInOrder has the leader commit a command of an operator's. If it returns, with success or
-// without, the command does not undo a later one.
+// ExecuteInOrder has the leader commit an operator's command. Once it has returned, with or without an error, the
+// command cannot undo a later one.
 func (c *Client) ExecuteInOrder(ctx context.Context, cmd cluster.Command) error {
 	return c.ExecuteIf(ctx, cmd, func(context.Context) error { return nil })
 }
 
-// ExecuteIf is ExecuteInOrder with a condition. No other command of an operator's comes between its test and the commit.
+// ExecuteIf is ExecuteInOrder with a condition. No other operator's command comes between the call of holds and the
+// commit.
 func (c *Client) ExecuteIf(ctx context.Context, cmd cluster.Command, holds func(context.Context) error) error {
 	cmd.Version = cmd.Format()
 	fenced := protocol.FencedCommand{Command: cmd}
@@ -97,7 +98,8 @@ func (c *Client) ExecuteIf(ctx context.Context, cmd cluster.Command, holds func(
 		for {
 			var answer protocol.FencedAnswer
 			ask := c.askWithTimeout
-			if fenced.Token != (protocol.FencingToken{}) { // the leader has just answered, and now needs its disks
+			// The leader has just issued a token, so a delay is due to its disks.
+			if fenced.Token != (protocol.FencingToken{}) {
 				ask = c.askUntilLeaderChanges
 			}
 			err := ask(ctx, protocol.PathProposeFenced, fenced, &answer, func() (err error) {

@@ -22,7 +22,7 @@ type voterManager struct {
 	log    *slog.Logger
 	wake   chan struct{} // a change may be due
 
-	// turn is taken during a change. It is no mutex, because a node that stops cannot wait long for it.
+	// changing holds a value during a change. It is no mutex, because a node that stops cannot wait long for it.
 	changing chan struct{}
 	leaving  atomic.Bool // this node stops, and changes no votes any more
 	// absent says since when a server, by its id, has been dead or without a node. It is kept while
@@ -61,8 +61,8 @@ func (v *voterManager) lockChanges(ctx context.Context) bool {
 
 func (v *voterManager) unlockChanges() { <-v.changing }
 
-// interval is the time until the next look at the votes. Nodes that have just joined wait for theirs:
-// until then the cluster does not outlive the failure of the voters.
+// interval is the time until the next look at the votes. Nodes that have just joined wait for their votes: until then
+// the cluster does not outlive the failure of the voters.
 func (v *voterManager) interval() time.Duration {
 	servers := v.store.Servers()
 	voters := len(cluster.Voters(servers))
@@ -128,9 +128,9 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 	for _, s := range servers {
 		n, known := nodes[s.ID]
 		p := plan.Server{ID: s.ID, Node: n.Name, Voter: s.Voter}
-		// A node that was taken out and is then dead is not expected back soon. The next one may follow it
-		// at once, so its vote does not wait. One that restarts keeps it: the cluster must not get weaker
-		// by an upgrade. With two nodes there is only one vote anyway.
+		// A node that was taken out and is then dead is not expected back soon. The next node may be switched off right
+		// after it, so its vote moves at once. A node that restarts keeps its vote: the cluster must not get weaker by
+		// an upgrade. With two nodes there is only one vote anyway.
 		p.Out = n.Out && len(st.Nodes) > 2
 		self := s.ID == v.store.ServerID()
 		p.Alive = known && (!n.Failed || self) // the leader keeps its vote
@@ -144,9 +144,9 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 				since = now
 			}
 			absent[s.ID] = since
-			// A node whose Raft answers has only lost its lease, and its vote still helps.
+			// A node whose Raft still replies has only lost its lease, and its vote still helps.
 			switchedOff := p.Out && !v.beats.repliedSince(s.ID, now.Add(-v.timing.Lease/2))
-			// By then a join of the server, which may be under way, is over, too.
+			// VoterGone is also long enough for a join of the server, which may be under way.
 			p.Gone = switchedOff || now.Sub(since) >= v.timing.VoterGone()
 		}
 		all = append(all, p)
@@ -155,7 +155,7 @@ func (v *voterManager) assess(now time.Time, servers []cluster.Server) []plan.Se
 	return all
 }
 
-// nodesInSync tells which nodes have a lease and follow the state.
+// nodesInSync reports, by name, which nodes have a lease and follow the state.
 func (t *leaseTable) nodesInSync(now time.Time, st *cluster.State) map[string]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -36,13 +36,14 @@ func KeepAddresses(st *cluster.State, c cluster.ChangeServices) cluster.ChangeSe
 	kept := c
 	kept.Main = slices.Sorted(maps.Keys(main))
 	if st.CheckReadable(cluster.Command{ChangeServices: &kept}, nil) != nil {
-		return c // the first by name decides, as older nodes have it
+		return c // a node of an older release takes the first service by name for the main one
 	}
 	return kept
 }
 
-// NewMains names the services that are to take over from a main service for which no node can answer. Otherwise
-// nobody would answer ping at an address that serves clients.
+// NewMains names the services that are to take over from a main service that no node can serve. The main service
+// handles ping and the ports that no service names. Otherwise nobody would reply to ping at an address that serves
+// clients.
 func NewMains(st *cluster.State) (names []string) {
 	for _, there := range st.Addresses() {
 		if len(there) < 2 || len(st.Eligible(there[0].Name)) > 0 || anyNodeHas(st, there[0], cause.AwaitsCheck) {

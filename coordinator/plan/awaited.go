@@ -7,11 +7,12 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Awaited reports whether clients may be waiting for a node to apply a newer map (rule P5). The node has
-// applied the index, and with it the state had, which may be nil.
+// Awaited reports whether clients may be waiting for a node to apply a newer map. Only then is a slow disk a reason to
+// declare the node dead (P5). applied is the index of the node's map, and had is that state, or nil if it is unknown.
 //
-// Nobody waits in a plain handoff between working nodes: the one that answers goes on until all that take
-// part have the map. All other changes of the node's buckets count as awaited.
+// Nobody waits in a plain handoff between working nodes: the former owner goes on serving until all nodes that take
+// part have the map. All other changes of the node's buckets count as awaited: a death, a former owner that cannot
+// serve or restarts, or a move by hand before the last drain has ended.
 func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 	members := false // a node may have died
 	for name, n := range st.Nodes {
@@ -20,7 +21,7 @@ func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 	}
 	for name, v := range st.Services {
 		for run := range v.Map.Runs() {
-			// Any node may relay the frames of any bucket (rule U4).
+			// Any node may relay the frames of any bucket (U4).
 			if run.Owner != node && !slices.Contains(run.FormerOwners, node) && !v.RelaysByMap(applied) {
 				continue
 			}
@@ -36,8 +37,8 @@ func Awaited(st, had *cluster.State, node string, applied uint64) bool {
 	return false
 }
 
-// plainHandoff reports whether a former owner of a run still answers for it, although the node lacks the map
-// that moved it.
+// plainHandoff reports whether a former owner of a run still serves it while the given node lacks the map that moved
+// it.
 func plainHandoff(st, had *cluster.State, service string, run cluster.Run, node string) bool {
 	for _, name := range run.FormerOwners {
 		if _, notReady := st.Nodes[name].NotReady[service]; notReady || st.Nodes[name].Restarting() {
@@ -45,7 +46,7 @@ func plainHandoff(st, had *cluster.State, service string, run cluster.Run, node 
 		}
 	}
 	switch {
-	case run.Pin == "": // the plan has waited for the end of the move before (rule P15); an operator need not
+	case run.Pin == "": // the plan has waited for the end of the move before (P15); an operator need not
 		return len(run.FormerOwners) > 0
 	case len(run.FormerOwners) != 1:
 		return false

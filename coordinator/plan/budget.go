@@ -13,7 +13,7 @@ import (
 type MoveBudget struct {
 	// Even allows moves that make the shares even.
 	Even bool
-	// max is how many buckets of each service may move, with the spent ones; 0 means no limit.
+	// max is how many buckets of each service may move, including the spent ones; 0 means no limit.
 	max int
 	// spent has, by service, the buckets that moved lately. They stay.
 	spent map[string]hashmode.Set

@@ -9,7 +9,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// The guards know all members, also those that are down.
+// These checks of an operator's commands go by all members, also those that are down.
 
 var (
 	// ErrOnlyNode refuses to take out the last node that a service's `nodes` allow.
@@ -18,7 +18,7 @@ var (
 	ErrNodeAddress = errors.New("a virtual IP cannot be a node's own address")
 )
 
-// CheckOut refuses to take a node out that would go on serving.
+// CheckOut refuses to take a node out if no other node could replace it for some service.
 func CheckOut(st *cluster.State, node string) error {
 	if !st.Nodes[node].In() {
 		return nil

@@ -8,13 +8,13 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// EnterClaim returns the next command that gives all buckets to a claimant.
-// needed is false when the log has all that it takes.
+// EnterClaim returns the next command that gives all buckets to a claimant, which is a node that serves them without a
+// quorum. needed is false when the log agrees with the claim.
 func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Command, needed bool) {
 	n := st.Nodes[claimant]
 	pardon, unpardoned := absence.Pardon(n, term)
 	switch {
-	case n.Restarting(): // it answers by its claim, so its restart lease is over
+	case n.Restarting(): // it serves by its claim, so its restart lease is over
 		c.RestartLease = &cluster.RestartLease{Node: claimant, Process: n.RestartProcess}
 	case n.Failed:
 		c.NodeBack = &cluster.NodeBack{Node: claimant, Term: term}
@@ -33,7 +33,8 @@ func EnterClaim(st *cluster.State, claimant string, term uint64) (c cluster.Comm
 	return c, true
 }
 
-// BesideClaim leaves some nodes their buckets of the services that no claim includes. It reports whether all moves remain.
+// BesideClaim removes from the moves the buckets that the given nodes own in services that no claim includes. It
+// reports whether the moves are unchanged.
 func BesideClaim(st *cluster.State, moves []cluster.Move, nodes []string) (rest []cluster.Move, all bool) {
 	if len(nodes) == 0 {
 		return moves, true

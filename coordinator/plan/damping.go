@@ -2,8 +2,8 @@ package plan
 
 import "time"
 
-// Damping says how patient the plan is. The leader's own config counts. The zero value is no
-// patience.
+// Damping slows the plan down, so that an unreliable node moves few buckets. The leader's own config counts. The zero
+// value has no effect.
 type Damping struct {
 	// Probation is how long a node that joined or came back must follow without a break. Before
 	// that it gets no buckets that others can have. Each failure that is not forgotten doubles the
@@ -24,13 +24,13 @@ const (
 	forgetAfterProbations = 10
 )
 
-// ProbationAfter is the probation of a node after so many failures.
+// ProbationAfter is the probation of a node after the given number of failures.
 func (d Damping) ProbationAfter(failures int) time.Duration {
 	return d.Probation << min(max(failures-1, 0), maxDoublings)
 }
 
-// ServiceProbationAfter is the time in which a node gets no buckets of a service, after it failed
-// to serve it so many times. If no other node serves it, the node is alone and does not wait.
+// ServiceProbationAfter is the time in which a node gets no buckets of a service, after the given number of failures to
+// serve it. If no other node serves it, the node is alone and does not wait.
 func (d Damping) ServiceProbationAfter(failures int, alone bool) time.Duration {
 	if alone || failures <= 0 {
 		return 0

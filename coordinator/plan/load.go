@@ -88,7 +88,7 @@ func assignLoad(st *cluster.State, service string, nodes []string, newOwners map
 
 // serviceLoad is the load of one service.
 type serviceLoad struct {
-	nodes    []string           // those that share the buckets, by name
+	nodes    []string           // the nodes that share the buckets, sorted by name
 	weight   map[string]float64 // of each node, above zero
 	runQueue map[string]float64 // of each node: runnable tasks per processor
 	owner    []string           // of each bucket
@@ -125,7 +125,7 @@ type loadBalance struct {
 	mean     float64                      // flows per unit of weight
 	flows    map[string]float64           // of each node
 	byQueue  map[string]float64           // the load that a node has because of its run queue
-	perFlow  map[string]float64           // the most of it that one flow can cause
+	perFlow  map[string]float64           // how much of that load one flow can cause at most
 	moveable map[string][]hashmode.Bucket // of each node, the largest load first
 }
 
@@ -146,7 +146,7 @@ func newLoadBalance(s *serviceLoad) *loadBalance {
 	for _, n := range s.nodes {
 		weight += s.weight[n]
 		flows += b.flows[n]
-		queue += s.weight[n]*s.runQueue[n]
+		queue += s.weight[n] * s.runQueue[n]
 	}
 	if len(s.nodes) < 2 || flows == 0 || weight == 0 {
 		return nil
@@ -170,9 +170,8 @@ func (b *loadBalance) loadOf(node string) float64 {
 	return b.flows[node]/b.weight[node]/b.mean + b.byQueue[node]
 }
 
-// moveOne moves the bucket with the largest load that the busiest node can give to the idlest one,
-// if their loads differ by at least that much. If all buckets of a node have too much load for a
-// move, the next one gives.
+// moveOne moves the bucket with the largest load that the busiest node can give to the idlest one, if their loads
+// differ by least or more. If all buckets of a node have too much load for a move, the next busiest node gives one.
 func (b *loadBalance) moveOne(least float64, moves map[hashmode.Bucket]string) bool {
 	nodes := slices.Clone(b.nodes)
 	slices.SortStableFunc(nodes, func(x, y string) int { return cmp.Compare(b.loadOf(y), b.loadOf(x)) })

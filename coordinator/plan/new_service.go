@@ -6,10 +6,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// BesideOthers is the command by which a new service comes to an address that has others. The first
-// service of an address also answers the ports that no service names. A new one takes packets from
-// it, and so needs a handoff, like every change of services. The leader decides that, because the
-// log then means the same to every version of this program.
+// BesideOthers rewrites the definition of a new service as a change of services, if its address has others. The main
+// service of an address also serves the ports that no service names. A new service takes packets from it, and so needs
+// a handoff, like every change of services. The leader decides that, so that the log means the same to every release.
 func BesideOthers(st *cluster.State, cmd cluster.Command) cluster.Command {
 	if cmd.Define == nil {
 		return cmd
@@ -23,9 +22,8 @@ func BesideOthers(st *cluster.State, cmd cluster.Command) cluster.Command {
 	}}}
 }
 
-// ComesBack reports whether a command brings a service to an address that has none, in a cluster
-// from which services were removed. One of them may have had the address, and the state does not
-// tell which nodes answered for it.
+// ComesBack reports whether a command brings a service to an address that has none, in a cluster from which services
+// were removed. One of them may have had the address, and the state does not show which nodes served it.
 func ComesBack(st *cluster.State, cmd cluster.Command) bool {
 	if len(st.Removed) == 0 {
 		return false

@@ -12,9 +12,9 @@ import (
 // the fewest moves. Shares differ by at most one bucket per unit of weight. A node of weight 0 gets
 // buckets only while no other node serves.
 //
-// Buckets whose owner cannot serve always move. The budget limits the moves of all others, so it
-// can take several plans until the shares are even. busy has, by service, the buckets whose last move
-// is still under way. They stay with their owner (rule P15), unless that has failed.
+// Buckets whose owner cannot serve always move. The budget limits the moves of all others, so it can take several plans
+// until the shares are even. busy has, by service, the buckets whose last move is still under way. They stay with their
+// owner (P15), unless that has failed.
 //
 // A plan goes no further than all kernels can follow at once (see step). Call it again for the rest.
 func Plan(st *cluster.State, busy map[string]hashmode.Set, budget MoveBudget) []cluster.Move {
@@ -36,7 +36,7 @@ func (s step) plan(busy map[string]hashmode.Set, budget MoveBudget) (moves []clu
 }
 
 // evensOut reports whether even shares help a service's clients. They do while all nodes fail their checks, too:
-// else the last one to fail would carry the load that was too much for all (rule P36).
+// otherwise the last node to fail would carry the load that was too much for all (P36).
 func evensOut(st *cluster.State, service string, takers []string) bool {
 	leaves := func(node string) bool { return st.Nodes[node].Cause(service).Row().Planned }
 	return !st.RejectsFlows(service) && !slices.ContainsFunc(takers, leaves)
@@ -47,8 +47,8 @@ func AfterDeath(st *cluster.State, node string) []cluster.Move {
 	return AfterDeathInClaim(st, node, "")
 }
 
-// AfterDeathInClaim is AfterDeath while another node claims. That one gets the buckets of its claim without steps: its
-// kernel has them, and would close those that the map lacks. claimant is empty for none.
+// AfterDeathInClaim is AfterDeath while another node claims. The claimant gets the buckets of its claim without steps:
+// its kernel has them, and would close the buckets that the map lacks. claimant is empty for none.
 func AfterDeathInClaim(st *cluster.State, node, claimant string) []cluster.Move {
 	next := newStep(st.WithFailed(node))
 	next.claimant = claimant
@@ -84,15 +84,15 @@ type servicePlan struct {
 	state     *cluster.State
 	service   cluster.Service
 	stays     hashmode.Set // the buckets that must stay with their owners for now
-	pinned    hashmode.Set // those with a pin that counts
+	pinned    hashmode.Set // the buckets that are pinned to a node that can take them
 	budget    MoveBudget
 	left      int             // how many buckets with an owner may still move; below zero: all
 	eligible  map[string]bool // the nodes that can have buckets, also those that restart
 	takers    []string        // of these, the nodes that can take buckets now
 	receivers []string        // of these, the nodes that share the buckets
 	target    map[string]int  // how many buckets each node is to have
-	slack     int             // how many more than that it may keep
-	have      map[string]int  // how many it has, with those that it is given
+	slack     int             // how many buckets a node may keep beyond its target
+	have      map[string]int  // how many each node has, including the planned moves
 	// preferred has, by node, the buckets that it prefers and is to have.
 	preferred map[string]hashmode.Set
 	followed  hashmode.Set // the buckets whose node another service decides
@@ -115,7 +115,7 @@ func newServicePlan(st *cluster.State, name string, takers []string, busy hashmo
 	var moving hashmode.Set
 	for run := range p.service.Map.Runs() {
 		restarting := WaitsForRestart(st, run.Slot)
-		if restarting != "" || st.MovesWhenIdle(name, run.Owner) { // then its owner moves it (rule P32)
+		if restarting != "" || st.MovesWhenIdle(name, run.Owner) { // then its owner moves it (P32)
 			p.stays.AddRange(run.First, run.Last)
 		} else if owner, known := st.Nodes[run.Owner]; known && !owner.Failed {
 			moving.AddRange(run.First, run.Last)
@@ -136,7 +136,7 @@ func newServicePlan(st *cluster.State, name string, takers []string, busy hashmo
 
 func (p *servicePlan) weight(node string) int { return p.state.Nodes[node].Weight }
 
-// owner is the owner of a run, or empty if that cannot have it.
+// owner is the owner of a run, or empty if that node may not keep it.
 func (p *servicePlan) owner(run cluster.Run) string {
 	if p.eligible[run.Owner] {
 		return run.Owner
@@ -144,7 +144,7 @@ func (p *servicePlan) owner(run cluster.Run) string {
 	return ""
 }
 
-// pin is the node to which a run is pinned, or empty if that cannot take it.
+// pin is the node to which a run is pinned, or empty if that node cannot take it.
 func (p *servicePlan) pin(run cluster.Run) string {
 	if p.given[run.Pin] != nil {
 		return run.Pin
@@ -184,13 +184,14 @@ func (p *servicePlan) collect() {
 	p.collectExcess(others.Minus(p.budget.spent[p.service.Name]))
 }
 
-// collectExcess frees those of the buckets that nodes have beyond their shares.
+// collectExcess frees buckets of the given set, as far as their owners have more than their shares.
 func (p *servicePlan) collectExcess(buckets hashmode.Set) {
 	excess := func(node string) int { return p.have[node] - p.target[node] - p.slack }
 	if p.left == 0 || !slices.ContainsFunc(p.state.NodeNames(), func(node string) bool { return excess(node) > 0 }) {
 		return
 	}
-	// First come those that a node which is short of buckets had to give up, then those in which one still has flows.
+	// First to go are the buckets whose home is a node with a deficit (G5), then the buckets in which such a node still
+	// has flows.
 	var home, wanted, rest []cluster.Run
 	for run := range p.service.Map.Of(buckets) {
 		switch {
@@ -207,8 +208,8 @@ func (p *servicePlan) collectExcess(buckets hashmode.Set) {
 	}
 }
 
-// move moves up to so many buckets of a run, the last ones, as far as the budget lets buckets move
-// that have an owner. With an empty node they are free.
+// move gives the last buckets of a run to a node: no more than most, and no more than the budget allows. If to is
+// empty, the buckets become free.
 func (p *servicePlan) move(run cluster.Run, most int, to string) {
 	n := min(run.Len(), most)
 	if p.left >= 0 {

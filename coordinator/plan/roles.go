@@ -9,10 +9,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// ErrOnlyServer refuses to take out an active node that no other one can replace.
+// ErrOnlyServer refuses to take out an active node that no other node can replace.
 var ErrOnlyServer = errors.New("no other node can serve it, so its clients would fail")
 
-// InGrace reports whether a takeover would wait for the service's active node, which is silent (rule O9).
+// InGrace reports whether the service's active node is dead, and keeps its role until the grace is over (O9).
 func InGrace(st *cluster.State, v cluster.Service) bool { return role.Awaited(st, v) }
 
 // AfterGrace returns the moves that are due when these services have waited long enough.
@@ -20,7 +20,7 @@ func AfterGrace(st *cluster.State, services []string) []cluster.Move {
 	return slices.DeleteFunc(Plan(st, nil, MoveBudget{graceOver: services}), func(m cluster.Move) bool { return !slices.Contains(services, m.Service) })
 }
 
-// EnterRoles returns the next command that gives a claimant a role which it has taken.
+// EnterRoles returns the next command that makes a claimant the active node of a service whose role it has taken.
 func EnterRoles(st *cluster.State, claimant string, taken []string) (c cluster.Command, needed bool) {
 	for _, name := range taken {
 		if st.Services[name].RoleBy == "" {

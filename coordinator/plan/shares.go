@@ -9,9 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// receivers selects the nodes that share the buckets. Nodes with a weight come before last resorts,
-// and of each kind those that are not on probation come first: no bucket waits until a probation is
-// over.
+// receivers selects the nodes that share the buckets. Nodes with a weight come before last resorts, which have weight
+// 0, and of each kind those that are not on probation come first: no bucket waits until a probation is over.
 func receivers(st *cluster.State, takers []string) []string {
 	for _, fits := range []func(cluster.Node) bool{
 		func(n cluster.Node) bool { return n.Weight > 0 && !n.OnProbation },
@@ -26,9 +25,8 @@ func receivers(st *cluster.State, takers []string) []string {
 	return takers
 }
 
-// targets returns how many buckets of the pool each node is to have. A node that is no receiver
-// keeps those that are pinned to it. One on probation keeps what it has, up to an even share, so
-// that no bucket moves twice.
+// targets returns how many buckets of the pool each node is to have. A node that is no receiver keeps those that are
+// pinned to it. A node on probation keeps what it has, up to an even share, so that no bucket moves twice.
 func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
 	sharers := slices.Clone(p.receivers)
 	fixed := map[string]int{}
@@ -69,7 +67,7 @@ func (p *servicePlan) targets(pool int, pinned map[string]int) map[string]int {
 }
 
 // haveAtHome counts the nodes' buckets as if all had returned to their homes. So rounding gives a node that is back the
-// very share that it had (rule G5).
+// very share that it had (G5).
 func (p *servicePlan) haveAtHome() map[string]int {
 	have := maps.Clone(p.have)
 	for run := range p.service.Map.Runs() {
@@ -130,7 +128,7 @@ func (p *servicePlan) preferences(pins map[string]int) map[string]hashmode.Set {
 	for _, node := range p.receivers {
 		set, err := hashmode.ParseSet(p.state.Nodes[node].Prefer[p.service.Name], hashmode.MaxBuckets)
 		if err != nil || set.Empty() {
-			continue // the node's own status tells of an error
+			continue // the node's own status reports an invalid preference
 		}
 		set = set.Intersect(open)
 		var own hashmode.Set
@@ -150,6 +148,7 @@ func (p *servicePlan) preferences(pins map[string]int) map[string]hashmode.Set {
 // apportionment divides buckets among nodes by weight, and heeds how many a node has, must have, can
 // have at most, and is to have beyond its even share.
 type apportionment struct {
+	// All are by node.
 	weight, have, least, most, extra map[string]int
 }
 

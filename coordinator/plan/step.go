@@ -7,17 +7,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A large map moves in steps. A kernel takes time for each bucket, and a node that is busy with a map
-// cannot use the next renewal of its lease, which needs that map (rule P3). So no node has more to
-// change at once than fits into a small part of a lease. Nodes work at the same time, so the limit is
-// for each of them.
+// A large map moves in steps. A kernel takes time for each bucket, and a node that is busy with a map cannot use the
+// next renewal of its lease, which needs that map (P3). So no node has more to change at once than fits into a small
+// part of a lease. Nodes work at the same time, so the limit is for each of them.
 
 const (
 	// bucketsInASecond is how many buckets a busy kernel changes at least.
 	bucketsInASecond = 60_000
 	// partOfALease is the part of the shortest lease that a step may take.
 	partOfALease = 4
-	// defaultLease is that of a node whose lease is not in the state.
+	// defaultLease applies to a node whose lease is not in the state.
 	defaultLease = 300 * time.Millisecond
 )
 
@@ -58,8 +57,8 @@ func newStep(st *cluster.State) step {
 	return s
 }
 
-// take returns those of the buckets that can move to a node in this step. The old owner has to change
-// as much as the new one, if it lives.
+// take returns the part of the buckets that can move to a node in this step. The old owner has to change as much as the
+// new one, if it lives.
 func (s step) take(v cluster.Service, buckets hashmode.Set, to string) (some hashmode.Set) {
 	if to == s.claimant && s.state.ClaimableBy(to, v) {
 		return buckets
@@ -87,7 +86,7 @@ func (s step) take(v cluster.Service, buckets hashmode.Set, to string) (some has
 	return some
 }
 
-// firstOf returns up to so many buckets of a set, the first ones.
+// firstOf returns the first buckets of a set, but no more than most.
 func firstOf(set hashmode.Set, most int) (some hashmode.Set) {
 	for first, last := range set.Ranges() {
 		n := min(int(last-first)+1, most)

@@ -9,9 +9,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Services of one address with the same hash, seed and number of buckets have a client in the same bucket. The
-// plan gives that bucket to one node in all of them, while the node is ready for all (rule P37). Each service
-// keeps a map of its own, so a failed check moves only that service's clients.
+// Services of one address with the same hash, seed and number of buckets have a client in the same bucket. The plan
+// gives that bucket to one node in all of them, while the node is ready for all (P37). Each service keeps a map of its
+// own, so a failed check moves only that service's clients.
 
 // Together reports whether two services keep a client on one node.
 func Together(a, b cluster.Service) bool {
@@ -29,7 +29,7 @@ func groupServices(st *cluster.State) (groups [][]string) {
 		v := st.Services[name]
 		i, known := places[hash{v.Address.Addr(), v.Spec()}]
 		switch {
-		case v.Follows != "": // the state moves it with its lead
+		case v.Follows != "": // a follower moves in the same entry as the service that it follows
 		case !known:
 			places[hash{v.Address.Addr(), v.Spec()}] = len(groups)
 			groups = append(groups, []string{name})
@@ -75,9 +75,9 @@ func planTogether(st *cluster.State, group []string, busy map[string]hashmode.Se
 	return plans
 }
 
-// leadPriority is higher for a service that others should follow. It must be the one with the most nodes, or
-// they would leave nodes idle. Then comes one that an operator or its own rules have shaped, and then the one
-// that has least to move.
+// leadPriority ranks the services of a group; the others follow the highest. That must be the service with the most
+// nodes, or the others would leave nodes idle. Then comes a service that an operator or its own rules have shaped, and
+// then the service with the least to move.
 func (p *servicePlan) leadPriority() []int {
 	var weight, nodes, uneven int
 	shaped := p.pinned.Len()
@@ -102,7 +102,7 @@ func (p *servicePlan) leadPriority() []int {
 
 func (p *servicePlan) serves(node string) bool { return p.state.Nodes[node].Serves(p.service.Name) }
 
-// fillUpFrom has a node that is short of buckets take those that it has in another service. That one's
+// fillUpFrom has a node that is short of buckets take the buckets that it has in another service. The other service's
 // clients then need not move.
 func (p *servicePlan) fillUpFrom(other *servicePlan) {
 	taken := hashmode.UnionOf(slices.Collect(maps.Values(p.preferred))...).Union(p.stays).Union(p.pinned)
@@ -163,7 +163,8 @@ func (p *servicePlan) follow(leads []*servicePlan) {
 	}
 }
 
-// seedFor is the seed that keeps the clients of a new service with those of its address.
+// seedFor is the seed that keeps the clients of a new service on the same nodes as for the other services of its
+// address.
 func seedFor(d cluster.Definition, there []cluster.Service) uint32 {
 	like := slices.IndexFunc(there, func(v cluster.Service) bool {
 		return v.Hash == d.Hash && v.Prefix == d.Prefix && v.Buckets == d.Buckets

@@ -35,8 +35,8 @@ const (
 	HandOver VoterChange = "hand over"
 )
 
-// NextVoterChange returns the next change that is due, if any. leader is the id of the server that
-// leads. docs/internals/protocol.md gives the rules.
+// NextVoterChange returns the next change that is due, if any. leader is the id of the server that leads. The package
+// comment explains the order, under "Votes".
 func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	servers = slices.SortedFunc(slices.Values(servers), func(a, b Server) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID))
@@ -55,7 +55,8 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	voters := len(all(func(s Server) bool { return s.Voter }))
 	even := voters%2 == 0
 	living := voters - len(dead)
-	// A node that is out counts as gone as soon as it is dead, and may be back at once. The others must be a majority without it.
+	// A node that is out counts as gone as soon as it is dead, and may be back at once. The others must be a majority
+	// without it.
 	ready := len(all(func(s Server) bool { return s.Voter && (s.Ready || s.ID == leader) }))
 	slices.SortStableFunc(gone, inFirst)
 	// Nodes that are in get a vote first, and lose it last.
@@ -72,7 +73,7 @@ func NextVoterChange(servers []Server, leader string) (VoterChange, Server) {
 	case len(spares) > 0 && even && cluster.MayAddVoter(voters, living):
 		return Promote, spares[0]
 	case len(spares) > 1 && !even && cluster.MayAddVoter(voters, living) && cluster.MayAddVoter(voters+1, living+1):
-		return Promote, spares[0] // the next one follows at once
+		return Promote, spares[0] // the second vote follows at once
 	case even && len(dead) > 0:
 		return Demote, dead[0]
 	case leaderOut && voters == 1 && len(spares) > 0 && !spares[0].Out: // the only vote leaves a node that is out

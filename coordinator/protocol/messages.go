@@ -40,17 +40,18 @@ const (
 	ReleasedFormat = 4
 )
 
-// Renewal asks the leader for a lease and tells it the node's news.
+// Renewal asks the leader for a lease and reports the node's condition.
 type Renewal struct {
 	Node     string `json:"node"`
 	ServerID string `json:"server_id"`
-	// Listen is the address at which the agent runs (rule V3); empty from an older version.
+	// Listen is the address at which the agent runs. It tells a clone from its original (V3). It is empty from an older
+	// version.
 	Listen string `json:"listen,omitempty"`
-	// Process is the number of the agent's process (rule V1). An agent that goes on under a restart lease
-	// counts one up, as if it had restarted.
+	// Process is the number of the agent's process, which rises with each start (V1). An agent that goes on under a
+	// restart lease increments it, as if it had restarted.
 	Process int64 `json:"process"`
-	// KnownRestarts names restart leases by their process: that in the node's state, and the last one that it
-	// has asked for. The request ends no other (rule V4). It is empty from an older version.
+	// KnownRestarts names restart leases by the process that asked for them: the lease in the node's state, and the
+	// last lease that the node has asked for. The request ends no other (V4). It is empty from an older version.
 	KnownRestarts []int64 `json:"known_restarts,omitempty"`
 	// Number counts the renewals of the process. Of two that overtook each other, the higher one
 	// has the newer facts.
@@ -62,9 +63,9 @@ type Renewal struct {
 	Lease time.Duration `json:"lease,omitempty"`
 	// Restarting: the node's kernel may still have a restart lease.
 	Restarting bool `json:"resting,omitempty"`
-	// Leaving: the agent is about to end, so its vote does not count any more (rule P33).
+	// Leaving: the agent is about to end, so its vote does not count any more (P33).
 	Leaving bool `json:"leaving,omitempty"`
-	// Covered: the node needs no further restart lease to outlast a loss of the quorum (rule P33).
+	// Covered: the node needs no further restart lease to outlast a loss of the quorum (P33).
 	Covered bool `json:"covered,omitempty"`
 	// NoLease: the node had no lease when it asked.
 	NoLease  bool     `json:"silent,omitempty"`
@@ -74,8 +75,8 @@ type Renewal struct {
 	Tags []warning.Tag `json:"tags,omitempty"`
 	// NotReady says, by service, why the node cannot serve it.
 	NotReady map[string]string `json:"unfit,omitempty"`
-	// FallbackReady has the services among these that the node checks for a fallback. True: it can
-	// answer in need, if no node can serve the service.
+	// FallbackReady has the services among these that the node checks for a fallback. True: the node may stand in if no
+	// node is ready for the service.
 	FallbackReady map[string]bool `json:"spare,omitempty"`
 	// HoldDowns has, by service, the time until the node tries again.
 	HoldDowns map[string]time.Duration `json:"hold_downs,omitempty"`
@@ -87,28 +88,27 @@ type Renewal struct {
 	Queue float64 `json:"queue,omitempty"`
 	// Foreign is about the frames of other nodes' clients.
 	Foreign ForeignFrames `json:"foreign,omitzero"`
-	// Confirms is the term of the leader that the node, as a voter, confirms by this request: it
-	// knew of no later one after the lease had begun (rule P2). Only an answer to a heartbeat does
-	// that. A confirmation that a dead leader never gets would let the next one wait (rule P6).
+	// Confirms is the term that the node, as a voter, confirms by this request: it knew of no later term after the
+	// lease had begun (P2). It is set only in the reply to a heartbeat. A confirmation that a dead leader never gets
+	// would only make the next leader wait longer (P6).
 	Confirms uint64 `json:"confirms,omitempty"`
-	// State stands for the node's state. It is empty while that changes, and from an older version.
+	// State is a checksum of the node's state. It is empty while the state changes, and from an older version.
 	State cluster.Digest `json:"state,omitzero"`
-	// Claims: the node answers for all without a leader (rule S12).
+	// Claims: the node has given itself a lease, and serves all buckets without a leader (S12).
 	Claims bool `json:"claims,omitempty"`
-	// LastNode: that claim is not the one of two nodes (rule L6).
+	// LastNode: the node claims as the last of a larger cluster, not as one of two (L6).
 	LastNode bool `json:"last_node,omitempty"`
-	// HoldsBack: the node leaves its grants unused, because a last node may claim (rule L5).
+	// HoldsBack: the node leaves its grants unused, because a last node may claim (L5).
 	HoldsBack bool `json:"holds_back,omitempty"`
-	// GoesOn: this process has had a lease, so its map was the newest one then. Another lease needs no
-	// newer one (rule P3).
+	// GoesOn: this process has had a lease, so its map was the newest one then. Another lease needs no newer one (P3).
 	GoesOn bool `json:"goes_on,omitempty"`
-	// Writing is how many buckets the node is changing in its kernel now (rule P5).
+	// Writing is how many buckets the node is changing in its kernel now (P5).
 	Writing int `json:"writing,omitempty"`
-	// SlowMaps: the kernel's last update took longer than SlowMap (rule P5).
+	// SlowMaps: the kernel's last update took longer than SlowMap (P5).
 	SlowMaps bool `json:"slow_maps,omitempty"`
-	// Disk is how long a write to the node's disk takes, if that is more than SlowWrite (rule P5).
+	// Disk is how long a write to the node's disk takes, if that is more than SlowWrite (P5).
 	Disk time.Duration `json:"disk,omitempty"`
-	// MACs are those of the node that its state lacks, by relayed address.
+	// MACs are the node's MACs that its state lacks, by unicast virtual IP.
 	MACs map[string]string `json:"macs,omitempty"`
 	// Roles has the services with one active node and role_by.
 	Roles map[string]Role `json:"roles,omitempty"`
@@ -151,39 +151,38 @@ type ForeignFrames struct {
 	XDP bool `json:"xdp,omitempty"`
 }
 
-// Grant is the leader's yes to a Renewal. The lease counts from when the request was sent (rule
-// P1), and needs a kernel that has a map of at least Bound (rule P3).
+// Grant is the leader's yes to a Renewal. The lease counts from when the request was sent (P1), and needs a kernel that
+// has a map of at least Bound (P3).
 type Grant struct {
 	Term  uint64 `json:"term"`
 	Bound uint64 `json:"bound"`
 	// Progress is how far the leader knows all nodes to be.
 	Progress ProgressOfAll `json:"levels"`
-	// QuorumEnds: restarts are about to take the quorum away. A node keeps its restart lease (rule P33).
+	// QuorumEnds: restarts are about to take the quorum away. A node keeps its restart lease (P33).
 	QuorumEnds bool `json:"quorum_ends,omitempty"`
 	// Uncovered: an agent that is leaving waits until all nodes have a restart lease, and one has none.
 	Uncovered bool `json:"uncovered,omitempty"`
 }
 
-// HeartbeatGrant is the leader's yes to the Renewal of that process and number, which came with the
-// answer to an earlier heartbeat.
+// HeartbeatGrant is the leader's yes to the Renewal of that process and number, which came with the reply to an earlier
+// heartbeat.
 type HeartbeatGrant struct {
 	Process int64  `json:"process"`
 	Number  uint64 `json:"number"`
 	Grant
 }
 
-// Probe asks a voter whether it knows of a later term than the leader's (rule P2).
+// Probe asks a voter whether it knows of a later term than the leader's (P2).
 type Probe struct {
 	Term  uint64 `json:"term"`
 	Nonce uint64 `json:"nonce"`
-	// Leader is the asking node. Its key must not be "leader": an old version that finds a name
-	// there takes that leader's own leases for shorter ones (rule P6).
+	// Leader is the asking node. Its JSON key must not be "leader": an old version that finds a name there takes that
+	// leader's own leases for shorter ones (P6).
 	Leader string `json:"by"`
-	// Voter is the id of the server that is meant: another one may have its address by now (rule
-	// P9). It is empty from an older version.
+	// Voter is the id of the server that is meant: another server may have its address by now (P9). It is empty from an
+	// older version.
 	Voter string `json:"voter,omitempty"`
-	// Before: the answer is to say when the voter last answered a leader of an earlier term (rule
-	// P6).
+	// Before asks for when the voter last confirmed a leader of an earlier term (P6).
 	Before bool `json:"before,omitempty"`
 }
 
@@ -191,9 +190,9 @@ type Probe struct {
 type ProbeAnswer struct {
 	Term  uint64 `json:"term"`
 	Nonce uint64 `json:"nonce"`
-	// Before is how long ago the voter last answered a leader of an earlier term, and at most the
-	// age of its process. As an age it needs no common clock. It is nil if the probe did not ask
-	// for it, from an older version, and from a voter that had not reached the term.
+	// Before is how long ago the voter last confirmed a leader of an earlier term, and at most the age of its process.
+	// As an age it needs no common clock. It is nil if the probe did not ask for it, from an older version, and from a
+	// voter that had not reached the term.
 	Before *time.Duration `json:"before,omitempty"`
 }
 
@@ -203,7 +202,7 @@ type AppliedNews struct {
 	Progress
 }
 
-// FlowOwnerRequest asks a former owner of buckets which of these flows it has (rule P24).
+// FlowOwnerRequest asks a former owner of buckets which of these flows it has (P24).
 type FlowOwnerRequest struct {
 	Flows []spec.Flow `json:"flows"`
 }
@@ -211,16 +210,15 @@ type FlowOwnerRequest struct {
 // FlowOwnerAnswer says for each flow, in the same order, whether the node has it.
 type FlowOwnerAnswer struct {
 	Mine []bool `json:"mine"`
-	// Uncut: the node has lately ended no drain in which flows were left. So it has not answered a flow
-	// that it does not have, even if its drain is over.
+	// Uncut: the node has lately ended no drain in which flows were left. So it has not served a flow that it does not
+	// have, even if its drain is over.
 	Uncut bool `json:"uncut,omitempty"`
 }
 
-// FlowList has the flows other than TCP that a node keeps in its draining buckets while its agent is away
-// (rule P34).
+// FlowList has the flows other than TCP that a node keeps in its draining buckets while its agent is away (P34).
 type FlowList struct {
 	Node string `json:"node"`
-	// Index is that of the node's state. The list is complete for the buckets that maps up to Released took away.
+	// Index is the index of the node's state. The list is complete for the buckets that maps up to Released took away.
 	Index    uint64 `json:"index"`
 	Released uint64 `json:"released"`
 	// Flows are fingerprints of four bytes.
@@ -251,7 +249,7 @@ type FlowsOf struct {
 	Traffic *Rates `json:"traffic,omitempty"`
 }
 
-// Beacon is what one of two nodes says on the clients' network, too. The message is signed.
+// Beacon is a beacon of one of two nodes, sent by TCP instead of on the clients' network. The message is signed.
 type Beacon struct {
 	Message []byte `json:"message"`
 }
@@ -263,7 +261,7 @@ type FencingToken struct {
 	Given  time.Duration `json:"given"`  // when, by the leader's own count
 }
 
-// FencedCommand is a command of an operator's. It does nothing with a token that is void.
+// FencedCommand is an operator's command. It does nothing with a token that is void.
 type FencedCommand struct {
 	Token   FencingToken    `json:"token"`
 	Command cluster.Command `json:"command"`

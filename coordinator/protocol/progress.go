@@ -15,7 +15,7 @@ type Handoff struct {
 	To    string `json:"to"`
 }
 
-// HandoffOf is the one by which the bucket got its owner.
+// HandoffOf is the handoff by which the bucket got its owner.
 func HandoffOf(slot cluster.Slot) Handoff { return Handoff{slot.MovedAt, slot.Owner} }
 
 // Compare orders handoffs by their index, then by their node.
@@ -23,8 +23,8 @@ func (h Handoff) Compare(other Handoff) int {
 	return cmp.Or(cmp.Compare(h.Since, other.Since), cmp.Compare(h.To, other.To))
 }
 
-// Progress is how far a node's kernel is, in indices of maps. It only rises, so news of it may be
-// late, lost or doubled (rule P13).
+// Progress is how far a node's kernel is, in indices of maps. It only rises, so news of it may be late, lost or doubled
+// (P13).
 type Progress struct {
 	// Applied is the newest map in the kernel.
 	Applied uint64 `json:"held"`
@@ -36,7 +36,7 @@ type Progress struct {
 	ReleasedLater []Handoff `json:"also,omitempty"`
 }
 
-// Max has the higher part of each.
+// Max merges two reports of one node's progress.
 func (p Progress) Max(q Progress) Progress {
 	higher := Progress{Applied: max(p.Applied, q.Applied), Released: max(p.Released, q.Released)}
 	for _, h := range slices.Concat(p.ReleasedLater, q.ReleasedLater) {
@@ -93,7 +93,7 @@ func NewProgressBoard() *ProgressBoard {
 	return &ProgressBoard{all: ProgressOfAll{}, Changed: make(chan struct{}, 1)}
 }
 
-// Learn takes in news of some nodes.
+// Learn records the progress of some nodes.
 func (b *ProgressBoard) Learn(news ProgressOfAll) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

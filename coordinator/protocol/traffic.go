@@ -2,7 +2,7 @@ package protocol
 
 import "time"
 
-// PathTraffic is where a node tells the leader its rates of new connections, and learns those of all nodes.
+// PathTraffic is where a node reports its rates of new connections to the leader, and learns the rates of all nodes.
 const PathTraffic = "/v1/traffic"
 
 // Rates are a node's traffic of one service, per second. "In" comes from clients.

@@ -12,8 +12,8 @@ type Trouble struct {
 	err error
 }
 
-// Note takes in how the last try ended. It reports whether that is news: another text than before,
-// the first error, or the first success after one.
+// Note records how the last try ended. It reports whether that is news: another text than before, the first error, or
+// the first success after one.
 func (t *Trouble) Note(err error) (news bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

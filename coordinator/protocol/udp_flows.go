@@ -1,6 +1,5 @@
 package protocol
 
-// PathAskAgain tells a node that the sender gives up UDP flows (rule P31). The node answers when it
-// has decided about all packets that it had queued, and has forgotten which flows are other nodes'.
-// Older versions answer 404.
+// PathAskAgain reports to a node that the sender gives up UDP flows (P31). The node replies when it has decided about
+// all packets that it had queued, and has forgotten which flows are other nodes'. Older versions answer 404.
 const PathAskAgain = "/v1/ask-again"

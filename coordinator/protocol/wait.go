@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Pause waits for the given time. It reports whether ctx goes on.
+// Pause waits for the given time. It reports false if ctx ends first.
 func Pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

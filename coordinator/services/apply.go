@@ -19,8 +19,8 @@ type Kernel interface {
 	Carrier(iface string) (bool, error)
 }
 
-// PlanApply says what `earshot apply` would change: the cluster then has the services of the file.
-// With prune it loses those that the file does not have.
+// PlanApply says what `earshot apply` would change: the cluster then has the services of the file. With prune it loses
+// the services that the file does not have.
 func PlanApply(st *cluster.State, file []cluster.Definition, prune bool, kernel Kernel) api.ApplyPlan {
 	return PlanFile(st, File{Services: file}, prune, kernel)
 }
@@ -37,7 +37,7 @@ func PlanFile(st *cluster.State, file File, prune bool, kernel Kernel) api.Apply
 	return withPortNotes(p, fromFile)
 }
 
-// judged is a plan with what the cluster and this node would make of it.
+// judged completes a plan with its effects, and with the reason if the cluster would refuse it.
 func judged(st *cluster.State, p api.ApplyPlan, kernel Kernel) api.ApplyPlan {
 	if len(p.Changes) == 0 {
 		return p

@@ -12,8 +12,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// PlanChange says what `earshot service` would change. It goes the way of a file with that one service, but a
-// shared key changes only if the command says so, and then for the whole address.
+// PlanChange says what `earshot service` would change. It plans as for a file with only that service. But a key that
+// all services of an address share changes only if the command says so, and then for the whole address.
 func PlanChange(st *cluster.State, c cluster.ServiceChange, kernel Kernel) (api.ApplyPlan, error) {
 	have, known := st.Services[c.Service]
 	inEffect := st.InEffect()[c.Service]
@@ -86,7 +86,9 @@ func planCommand(st *cluster.State, given []cluster.Definition) (api.ApplyPlan, 
 		given[i].Managed = true
 	}
 	wanted := filled(st, given)
-	for i, d := range given { // a file's checks stay in the file beside an older node. A command's would be lost, so it is refused
+	// Beside an older node, a file's checks stay in the file. A command's would be lost, so they are kept, and the
+	// command is refused.
+	for i, d := range given {
 		wanted[i] = withChecksOf(wanted[i], d)
 	}
 	return planChanges(st, wanted, newSeed), nil
@@ -108,7 +110,7 @@ func NewHosts(st *cluster.State, d cluster.Definition) []string {
 	return slices.DeleteFunc(hosts(d), func(host string) bool { return slices.Contains(old, host) })
 }
 
-// OneNodesCheck is the error for a health check by which all nodes would test the server of one.
+// OneNodesCheck is the error for a health check by which all nodes would test one node's server.
 func OneNodesCheck(service, node, host string) error {
 	return &api.RemoteError{
 		Message: fmt.Sprintf("service %s: check: all nodes would test %s, which is %s", service, host, node),

@@ -5,7 +5,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// keptMAC is the cluster MAC of a service in a file; have is that of the cluster. A stealth service that
+// keptMAC is the cluster MAC of a service in a file; have is the MAC that the cluster stores. A stealth service that
 // becomes unicast keeps its MAC, although the file derives the multicast one: clients still use it.
 func keptMAC(d cluster.Definition, have string) string {
 	if d.OneActive() && have != "" { // its file can name none

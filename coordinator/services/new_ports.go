@@ -39,7 +39,8 @@ func uncheckedPorts(c cluster.ServiceChange) []string {
 	if d == nil || was == nil || len(was.Ports) == 0 {
 		return nil
 	}
-	// The lead has the checks of a follower's server. And a check could keep a hook from ever starting its server.
+	// A service that follows another is checked by that service's checks. And a check could keep a hook from ever
+	// starting its server.
 	needsNone := !d.Checked() && (d.Follows != "" || d.RoleBy == cluster.RoleByHook)
 	if needsNone {
 		return nil

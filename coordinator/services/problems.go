@@ -11,8 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Problems says where the services of a node's config file differ from the cluster's. Nodes serve
-// those of the cluster.
+// Problems says where the services of a node's config file differ from the cluster's. Nodes serve the cluster's.
 func Problems(st *cluster.State, file []cluster.Definition) []string {
 	return ProblemsOf("", st, File{Services: file})
 }

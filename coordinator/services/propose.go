@@ -1,5 +1,5 @@
-// Package services compares the services of this node's config file with those of the cluster. It
-// proposes new ones when the agent starts, and the other changes when an operator wants them.
+// Package services compares the services of this node's config file with the cluster's. It proposes new ones when the
+// agent starts, and the other changes when an operator wants them.
 package services
 
 import (
@@ -34,7 +34,8 @@ const commandTimeout = 5 * time.Second
 
 // Proposer proposes the services that this node's config has and the cluster has not.
 type Proposer struct {
-	// Lost returns the services of a history that has ended. They count like those of the config. Nil: there are none.
+	// Lost returns the services that this node had before its log was replaced by another history's, as after `earshot
+	// recover` elsewhere. They are proposed like the config's. It may be nil.
 	Lost func() []cluster.Definition
 
 	node   string
@@ -182,7 +183,7 @@ type tries map[string]try
 type try struct {
 	next   time.Time
 	wait   time.Duration
-	why    string // the last one failed
+	why    string // the error of the last try
 	logged bool
 }
 

@@ -7,9 +7,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// filled returns the services of a file with a value for quorum_loss. If the file has none, a service
-// keeps that of the cluster. A new one gets "survive", unless a node has too old a version for it.
-// It fills in on_fail and grace, too, and leaves out the health checks while a node is too old for them.
+// filled returns the services of a file with a value for quorum_loss. If the file has none, a service keeps the
+// cluster's value. A new one gets "survive", unless a node has too old a version for it. It fills in on_fail and grace,
+// too, and leaves out the health checks while a node is too old for them.
 func filled(st *cluster.State, file []cluster.Definition) []cluster.Definition {
 	all := slices.Clone(file)
 	checks := storesChecks(st)

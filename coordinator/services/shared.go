@@ -10,8 +10,9 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A shared key belongs to the address. All releases store it with a service, and it holds for the address if one
-// service has it. So a plan writes it into other services only where the address would end up with another value.
+// A shared key is a setting that belongs to the address, not to one service. All releases store it with a service, and
+// it holds for the address if one service has it. So a plan writes it into other services only where the address would
+// end up with another value.
 
 // sharedValue is the value that a key of an address is to have.
 type sharedValue struct {

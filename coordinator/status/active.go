@@ -9,7 +9,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// activeNode is the one that serves a service with one active node, or empty.
+// activeNode is the node that serves a service with one active node, or empty.
 func activeNode(st *cluster.State, v cluster.Service, m mode) string {
 	if m.fences(st, v) {
 		return ""

@@ -46,7 +46,7 @@ func (c *counter) add(node string, events []event.Event) {
 	}
 }
 
-// Counts are those since this process began.
+// Counts returns the counts since this process began.
 func (o *Observer) Counts() Counts {
 	o.counter.mu.Lock()
 	defer o.counter.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // A network card's driver saves more than the virtual cable that was measured.
 const savedPerFrame = 280 * time.Nanosecond
 
-// XDPSaves is the part of a processor that `xdp: true` would save a node that is without.
+// XDPSaves is the part of a processor that `xdp: true` would save a node that does not have it.
 func XDPSaves(n api.NodeStatus) float64 {
 	if n.XDP {
 		return 0

@@ -12,7 +12,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A mode is the right by which a node serves.
+// A mode is the source of a node's lease: the leader, its own claim as one of two nodes or as the last of more, or its
+// peers' promises.
 type mode int
 
 const (
@@ -59,7 +60,8 @@ func (m mode) voteWarning(s api.Status) []warning.Warning {
 // Fenced reports whether nobody serves a service, because it needs the quorum that this node does without.
 func (r Reporter) Fenced(v cluster.Service) bool { return r.mode().fences(r.Store.State(), v) }
 
-// frozen is the status of a node that serves by promises. Its peers' beacons tell whether they serve.
+// frozen is the status of a node that serves by promises. There is no leader, so the map cannot change. Its peers'
+// beacons show whether they serve.
 func (r Reporter) frozen(peers map[string]bool, o raftstore.Outlook) api.Status {
 	st := r.Store.State()
 	nodes := r.own()

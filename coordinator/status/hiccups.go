@@ -21,8 +21,8 @@ type lastServed struct {
 // returnTime is how long a node may take to be back in the log after its silence: TCP has backed off.
 const returnTime = 2 * time.Second
 
-// observe returns an event for each node that has been dead and has kept its connections. It goes by Node.Changed, because
-// the node that stood still may see its death and its return at once.
+// observe returns a hiccup event for each node that has been dead and has kept its connections. It goes by
+// Node.Changed, because the node that stood still may see its death and its return at once.
 func (h hiccups) observe(now time.Time, st *cluster.State, v event.View, lease time.Duration) (events []event.Event) {
 	maps.DeleteFunc(h, func(name string, last lastServed) bool {
 		return st.Nodes[name].ServerID != last.node.ServerID || absence.Reason(st.Nodes[name]) != ""

@@ -11,8 +11,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A claimant that has heard no client may be the node that is cut off, while the others serve all clients. So it says
-// nothing about them.
+// A claimant serves all buckets without a quorum. One that has heard no client may be the node that is cut off, while
+// the others serve all clients. So its status says nothing about them.
 
 // hearsNobody is the warning of such a node.
 func (c Config) hearsNobody(st *cluster.State) warning.Warning {
@@ -45,8 +45,8 @@ func (r Reporter) cutOffMaybe(s api.Status, st *cluster.State) api.Status {
 	return s
 }
 
-// ownPart leaves the other nodes and the cluster's warnings in a view as they were last known. This node's share stays, because its hooks may be
-// what brings the clients.
+// ownPart leaves the other nodes and the cluster's warnings in a view as they were last known. This node's share stays,
+// because its hooks may be what brings the clients.
 func (o *Observer) ownPart(v event.View) event.View {
 	logged := o.Store.Newest()
 	self := v.Nodes[o.Name]
@@ -67,8 +67,8 @@ func (o *Observer) ownPart(v event.View) event.View {
 	return v
 }
 
-// awaitsClients reports that a claim is too young to say that it hears none. A last node hears its first ones only after it
-// has begun.
+// awaitsClients reports that a claim is too young to say that it hears none. A last node hears its first ones only
+// after it has begun.
 func (o *Observer) awaitsClients(now, claimed time.Time) bool {
 	return o.Node.HearsNobody() && now.Sub(claimed) < o.Timing.Lease
 }

@@ -14,10 +14,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Observer tells what changes in the cluster, as this node sees it.
+// Observer publishes an event for each change in the cluster, as this node sees it.
 type Observer struct {
 	Config
-	// Reclaims reports that this node's claim has expired while its peer is silent. It may be nil.
+	// Reclaims reports that this node's claim has expired while its peer is silent, so that it is about to claim again.
+	// It may be nil.
 	Reclaims func() bool
 	counter  counter
 
@@ -39,14 +40,13 @@ func NewObserverWithReclaims(c Config, reclaims func() bool) *Observer {
 	return o
 }
 
-// pauseFactor bounds the part of a processor that the Observer takes: after each look it pauses for
-// as many times what the look took, but for a lease at most. What comes and goes meanwhile is not
-// told.
+// pauseFactor bounds the part of a processor that the Observer takes: after each look it pauses for as many times what
+// the look took, but for a lease at most. What comes and goes meanwhile is not reported.
 const pauseFactor = 20
 
-// Run observes until ctx ends: when something has changed, and from time to time, because nothing tells
-// that a lease has run out. While the lease is renewed it looks right then, twice in a lease at most: the
-// process is awake, and needs no timer for it.
+// Run observes until ctx ends: when something has changed, and from time to time, because nothing signals that a lease
+// has run out. While the lease is renewed it looks right then, twice in a lease at most: the process is awake, and
+// needs no timer for it.
 func (o *Observer) Run(ctx context.Context) error {
 	changed, cancel := o.Store.Changed()
 	defer cancel()
@@ -75,8 +75,8 @@ func (o *Observer) Run(ctx context.Context) error {
 	}
 }
 
-// observe tells what has changed since the last look. A starting agent reads old states from its log,
-// so it tells nothing before its first lease, for which it needs the newest map (rule P3).
+// observe publishes what has changed since the last look. A starting agent reads old states from its log, so it
+// publishes nothing before its first lease, for which it needs the newest map (P3).
 func (o *Observer) observe(now time.Time) {
 	granted, serves, reason := o.Node.LeaseStatus(now)
 	if !o.began && !serves {
@@ -96,7 +96,7 @@ func (o *Observer) observe(now time.Time) {
 	reclaims := o.last.Silent != "" && o.Reclaims != nil && o.Reclaims()
 	idle := silent == "" && !granted && !serves
 	o.withdrawn = idle && (o.withdrawn || o.last.LastNode)
-	switch { // the log, in which the peers live, is no news
+	switch { // without its claim, the node sees the log again, in which its dead peers live. That is no news
 	case reclaims:
 		next = o.last
 		o.mapped = before
@@ -190,7 +190,7 @@ func (o *Observer) viewOf(st *cluster.State) event.View {
 	}
 }
 
-// leaderName is the node that leads, as far as this one knows.
+// leaderName is the node that leads, as far as this node knows.
 func (o *Observer) leaderName(st *cluster.State) string {
 	lead := o.Store.Leadership()
 	if lead.Self {
@@ -256,19 +256,19 @@ func readMap(st *cluster.State, known protocol.ProgressOfAll, by mode) mapSummar
 		}
 		m.services[name] = s
 		if v.OneActive() {
-			delete(m.entries, v.Address.Addr().String()) // the active node is, and that has an event of its own
+			delete(m.entries, v.Address.Addr().String()) // the entry is the active node, which has an event of its own
 		}
 	}
 	return m
 }
 
-// warnings are those of the status, as far as this node knows without asking another.
+// warnings returns the status's warnings, as far as this node knows without asking another.
 func (o *Observer) warnings(st *cluster.State) []warning.Warning {
 	voters := map[string]bool{}
 	for _, server := range o.Store.Servers() {
 		voters[server.ID] = server.Voter
 	}
-	known := o.Leader.Report() // of the other nodes, if this one leads
+	known := o.Leader.Report() // of the other nodes, if this node leads
 	known[o.Name] = o.Node.Report()
 	s := api.Status{Cluster: api.ClusterStatus{Survives: st.Survives(), LastNode: st.HasLastNode()}}
 	for _, v := range st.Services {

@@ -10,7 +10,7 @@ import (
 
 // An outage that `earshot in` would end names that command.
 
-// namingIn adds it to the warnings of services that no node serves, if a node that is out could.
+// namingIn adds that advice to the warnings of services that no node serves, if a node that is out could.
 func namingIn(st *cluster.State, all []warning.Warning) []warning.Warning {
 	outages := []warning.Kind{warning.NoOwner, warning.NoEntry, warning.NoReadyNode, warning.FallbackOnly, warning.Refusing}
 	for i, w := range all {
@@ -24,7 +24,8 @@ func namingIn(st *cluster.State, all []warning.Warning) []warning.Warning {
 	return all
 }
 
-// couldServeIfIn names a node that is out, and would get the service's clients. It is empty while another node can have them.
+// couldServeIfIn names a node that is out, and would get the service's clients. It is empty while another node can have
+// them.
 func couldServeIfIn(st *cluster.State, service string) string {
 	names := st.NodeNames()
 	if slices.ContainsFunc(names, func(name string) bool { return st.Nodes[name].Serves(service) }) {

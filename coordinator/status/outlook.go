@@ -49,7 +49,7 @@ func explain(o raftstore.Outlook, servers []cluster.Server, nodes []api.NodeStat
 	return t
 }
 
-// withoutClaim adds why this node does not take over. peersRun: it hears some that TCP does not reach.
+// withoutClaim adds why this node does not take over. peersRun: this node hears peers that TCP does not reach.
 func (r Reporter) withoutClaim(t diagnosis, peersRun bool) api.Trouble {
 	st := r.Store.Newest()
 	isolated := st.HasLastNode() && r.Survivor != nil && r.Survivor.Isolated()
@@ -77,7 +77,7 @@ func trouble(kind, next, format string, args ...any) diagnosis {
 	return diagnosis{Trouble: api.Trouble{Kind: kind, Next: next, Why: []string{fmt.Sprintf(format, args...)}}}
 }
 
-// cutOff names the members that answer this node and cannot reach it.
+// cutOff names the members that reply to this node but cannot reach it.
 func cutOff(o raftstore.Outlook) (unable []string, reason error) {
 	for _, c := range o.Contacts {
 		if c.Member && c.Unreached != nil {

@@ -30,7 +30,7 @@ type Config struct {
 	Peers    protocol.Peers
 	Events   *event.Hub
 	Renewed  <-chan struct{} // signals when a heartbeat has renewed this node's lease
-	// Survivor tells whether this node hears clients that other nodes serve, but no node. It may be nil.
+	// Survivor reports whether this node hears clients that other nodes serve, but no node. It may be nil.
 	Survivor interface{ Isolated() bool }
 	Log      *slog.Logger
 }
@@ -54,24 +54,23 @@ type Node interface {
 	Report() leader.NodeReport
 	// Flows counts this node's flows.
 	Flows() (protocol.FlowsAnswer, error)
-	// LeaseStatus says whether a leader grants leases to this node, whether it has one, and why
-	// not.
+	// LeaseStatus reports whether a leader grants leases to this node, whether it has a lease, and why not.
 	LeaseStatus(now time.Time) (granted, serves bool, reason error)
 	// Hears reports whether another node's beacons arrive on the clients' network.
 	Hears(serverID string) bool
 	// Repairs is how often this node's kernel was repaired.
 	Repairs() uint64
-	// Survives names the nodes for which this one answers by a claim, and says since when. The
-	// name is empty while it does not.
+	// Survives names the nodes for which this node serves by a claim, and says since when. The name is empty while it
+	// does not.
 	Survives() (silent string, since time.Time)
 	// HearsNobody reports that no client has reached this node during that claim.
 	HearsNobody() bool
 	// Armed reports whether this node heard its peers when it last had a lease. Otherwise it never claims.
 	Armed() bool
-	// LastNode names the peer that claims as the last node while this one has no lease; empty for none.
+	// LastNode names the peer that claims as the last node while this node has no lease; empty for none.
 	LastNode() string
-	// Promised reports whether this node serves by its peers' promises. It has the other servers that serve, and for each
-	// whether its clients fail.
+	// Promised reports whether this node serves by its peers' promises. It has the other servers that serve, and for
+	// each whether its clients fail.
 	Promised() (faulty map[string]bool, promised bool)
 }
 
@@ -87,7 +86,7 @@ type Reporter struct {
 // flowsTimeout is how long a status waits for the nodes to count their flows.
 const flowsTimeout = time.Second
 
-// Status asks the leader. If none answers, this node says what it knows itself.
+// Status asks the leader. If none replies, this node reports what it knows itself.
 func (r Reporter) Status(ctx context.Context) api.Status {
 	if silent, _ := r.Node.Survives(); silent != "" {
 		return r.Local()
@@ -185,7 +184,8 @@ func (r Reporter) Local() api.Status {
 	return conclude(s, all)
 }
 
-// afterGraces is a survivor's state without its peer's drains, once they are over. It cannot write their end to the log.
+// afterGraces is a survivor's state without its peer's drains, once they are over. It cannot write their end to the
+// log.
 func afterGraces(st *cluster.State, alone time.Duration) *cluster.State {
 	for _, v := range st.Services {
 		if alone < v.Grace {
@@ -231,8 +231,7 @@ func (r Reporter) build(f facts) (api.Status, []warning.Warning) {
 	return s, f.warnings(s)
 }
 
-// flows asks every node with a lease for its flows, by node and service. Nodes that do not answer
-// in time have nil.
+// flows asks every node with a lease for its flows, by node and service. Nodes that do not reply in time have nil.
 func (r Reporter) flows(ctx context.Context, nodes map[string]leader.NodeReport) map[string]map[string]protocol.FlowsOf {
 	if r.NoFlows {
 		return nil

@@ -59,7 +59,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 	if counts == nil && (asked || f.flows != nil && mayHaveFlows) {
 		s.Uncounted = true
 	}
-	if n.Cause(v.Name) == cause.NotInNodes { // that is no fault; Why tells it
+	if n.Cause(v.Name) == cause.NotInNodes { // that is no fault; Why has the reason
 		s.Unfit = ""
 	}
 	service := "" // the node as a whole is on probation, or only with this service
@@ -75,7 +75,7 @@ func (f facts) share(v cluster.Service, node string, share handoff.Share) api.Sh
 	return s
 }
 
-// Ownerless are the buckets of a service that no node answers for.
+// Ownerless are the buckets of a service that no node serves.
 func Ownerless(st *cluster.State, service string) hashmode.Set {
 	set := hashmode.Set{}
 	for run := range st.Services[service].Map.Runs() {

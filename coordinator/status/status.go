@@ -43,7 +43,7 @@ func (f facts) status() api.Status {
 	return s
 }
 
-// warnings are those of the status that come as events, too.
+// warnings returns the warnings that are also published as events.
 func (f facts) warnings(s api.Status) []warning.Warning {
 	return slices.Concat(nodeWarnings(f.state.NodeNames(), f.nodes), f.mode.voteWarning(s), serviceWarnings(f.state, f.mode))
 }

@@ -135,7 +135,8 @@ func withoutContraryAdvice(all []warning.Warning) []warning.Warning {
 	return slices.DeleteFunc(slices.Clone(all), func(w warning.Warning) bool { return w.Is(warning.OnlyVote) || w.Is(warning.NoSpareVoter) })
 }
 
-// Complete adds typed warnings and verdicts to the status of an agent of 0.3.0 or earlier. Any other stays as it is.
+// Complete adds typed warnings and verdicts to the status of an agent of 0.3.0 or earlier. Any other status stays as it
+// is.
 func Complete(s api.Status) api.Status {
 	if s.Cluster.Served != "" {
 		return s

@@ -12,7 +12,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// nodeWarnings are those that the nodes have of themselves.
+// nodeWarnings returns the warnings that the nodes report of themselves.
 func nodeWarnings(names []string, nodes map[string]leader.NodeReport) []warning.Warning {
 	var all []warning.Warning
 	for _, name := range names {
@@ -37,7 +37,7 @@ func failedWarning(nodes []api.NodeStatus) []warning.Warning {
 	return []warning.Warning{warning.NodeFailed.New("failed: %s", warning.Some(failed, 8))}
 }
 
-// leaseWarnings name the nodes that should answer clients and cannot. Only a leader knows them.
+// leaseWarnings name the nodes that should serve clients and cannot. Only a leader knows them.
 func leaseWarnings(s api.Status) []warning.Warning {
 	var all []warning.Warning
 	for _, n := range s.Nodes {
@@ -57,7 +57,7 @@ func noLease(node string) warning.Warning {
 	return w
 }
 
-// serviceWarnings say why clients of the services are not served, as far as the state tells.
+// serviceWarnings say why clients of the services are not served, as far as the state shows.
 func serviceWarnings(st *cluster.State, m mode) []warning.Warning {
 	var all []warning.Warning
 	entries := st.Entries()
@@ -187,7 +187,7 @@ func passesFallback(v cluster.Service, n cluster.Node) bool {
 	return n.FallbackReady[v.Name] && (len(v.FallbackChecks) > 0 || len(v.Checks) == 0)
 }
 
-// survives says what it means that this node answers for all.
+// survives says what it means that this node serves all buckets by a claim.
 func (m mode) survives(silent, survivor string, since time.Time, served string) warning.Warning {
 	does := "is alone"
 	if served == api.ServedAll {
@@ -256,7 +256,7 @@ func voteWarning(s api.Status) []warning.Warning {
 		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVoteOfDatabase)
 	case len(voters) == 1:
 		w = warning.OnlyVote.New("%s has the only vote: %s", voters[0], onlyVote)
-	case majorityFailed && s.Cluster.LastNode: // the leader commits a claim by the deaths of voters that run (rule L6)
+	case majorityFailed && s.Cluster.LastNode: // the leader commits a claim by the deaths of voters that run (L6)
 		return nil
 	case majorityFailed:
 		w = warning.MajorityFailed.New("%d of %d voters have failed (%s): nothing can be changed, and leases end; start them again; `earshot recover` is only for nodes that are gone for good",
@@ -293,8 +293,8 @@ func SizeWarningFor(nodes int, services []cluster.Definition) string {
 	return SizeWarning(nodes, fenced)
 }
 
-// SizeWarning says what is wrong with a number of nodes, all of them alive. fenced: one of two does not
-// answer for the other one.
+// SizeWarning says what is wrong with a number of nodes, all of them alive. fenced: one of two nodes does not take over
+// from its peer.
 func SizeWarning(nodes int, fenced bool) string { return sizeWarning(nodes, fenced, onlyVote) }
 
 func sizeWarning(nodes int, fenced bool, advice string) string {

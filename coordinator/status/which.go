@@ -11,7 +11,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Which says which node answers a client of the service.
+// Which says which node serves a client of the service.
 func Which(st *cluster.State, service, client, port string) (api.Which, error) {
 	v, known := st.Services[service]
 	if !known {
@@ -49,7 +49,7 @@ func Judged(w api.Which, s api.Status) api.Which {
 			w.Node = ""
 			w.Why = v.Verdict.Why
 			w.From = []string{}
-		} else if v.Verdict.Unserved == "" { // otherwise the reason is that of other clients
+		} else if v.Verdict.Unserved == "" { // otherwise the reason concerns other clients
 			w.Why = v.Verdict.Why
 		}
 		peerServes := s.Cluster.Survivor != "" && s.Cluster.Trouble != nil && !v.Verdict.Fails()

@@ -16,7 +16,7 @@ import (
 
 // A census is the result of one pass over all processes.
 type census struct {
-	namespaces     []namespace       // all but this one
+	namespaces     []namespace       // all but the agent's own
 	proxies        []sockets.Process // in this namespace
 	began, expires time.Time
 }
@@ -33,7 +33,8 @@ var (
 	counting   singleflight.Group
 )
 
-// censusSince returns a census that began after a time, or an older one if that takes too long. It must not make a check late.
+// censusSince returns a census that began after a time, or an older one if that takes too long. It must not make a
+// check late.
 func censusSince(ctx context.Context, since time.Time) census {
 	lastCensus.CompareAndSwap(nil, &census{})
 	end := time.After(stepTimeout(ctx, censusLasts))
@@ -56,7 +57,7 @@ func censusSince(ctx context.Context, since time.Time) census {
 	return *lastCensus.Load()
 }
 
-// stepTimeout is how long one step may wait. It leaves time for those that follow.
+// stepTimeout is how long one step may wait. It leaves time for the steps that follow.
 func stepTimeout(ctx context.Context, most time.Duration) time.Duration {
 	deadline, has := ctx.Deadline()
 	if !has {
@@ -83,7 +84,7 @@ func takeCensus() (c census) {
 	return c
 }
 
-// processes come in the order of their numbers, so a container's first one usually stands for it.
+// processes come in the order of their numbers, so a container's first process usually stands for it.
 func processes() (all []sockets.Process) {
 	dir, err := os.Open("/proc")
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // EachClient calls take with the TCP connections of the containers to which DNAT leads some ports. A socket does not
-// say at which address its client has arrived, so that may be another one than published. Containers that began
+// say at which address its client has arrived, so that may be another address than published. Containers that began
 // after since may be missed.
 func EachClient(ctx context.Context, since time.Time, ports []netip.AddrPort, take func(published netip.AddrPort, c sockets.Connection)) {
 	busy := sync.OnceValue(func() census { return withConnections(censusSince(ctx, since)) })

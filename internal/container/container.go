@@ -31,7 +31,8 @@ type View struct {
 	At netip.AddrPort
 	// Proxied: a program passes the clients on, so they may come from this machine's address.
 	Proxied bool
-	// Unsure: nothing shows that a server is there, and its container may still be starting. That lasts for up to startLimit.
+	// Unsure: nothing shows that a server is there, and its container may still be starting. That lasts for up to
+	// startLimit.
 	Unsure bool
 	// Barred: the server is Gone by its sockets alone, because this machine may send it nothing.
 	Barred bool
@@ -39,7 +40,7 @@ type View struct {
 	CutOff bool
 	// Blind: the server is neither seen nor heard, so it may be dead. Behind a proxy, the Sight may be Direct.
 	Blind bool
-	// Listeners and Process are those of a server that is Seen.
+	// Listeners and Process are set for a server that is Seen.
 	Listeners []sockets.Listener
 	Process   sockets.Process
 }
@@ -75,7 +76,7 @@ const (
 	seenPause = 5 * time.Second
 )
 
-// startLimit is the time in which an engine has made all of them, and a census has found them.
+// startLimit is the time in which an engine has made socket, rule and process, and a census has found them.
 const startLimit = 2 * censusLasts
 
 // A Finder remembers where one port leads. The zero value is ready.
@@ -83,8 +84,8 @@ type Finder struct {
 	mu          sync.Mutex
 	at          netip.AddrPort
 	holder      uint32
-	since       time.Time // when those two were first seen
-	unsure      time.Time // since when each look was unsure
+	since       time.Time // when at and holder were first seen
+	unsure      time.Time // since when every look has been unsure
 	destination destination
 	pause       time.Duration
 	due         time.Time // of the next search

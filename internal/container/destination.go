@@ -11,7 +11,7 @@ type destination struct {
 	proxied bool
 	inside  namespace // the zero value if it is unknown
 	empty   bool      // the search has proved that nothing listens there
-	barred  bool      // the proof lacks the word of its kernel
+	barred  bool      // the proof rests on the sockets alone, because a firewall blocks probes
 	unsure  bool      // the search may have come too early
 	opaque  bool      // a proxy has the port, and leads to an unknown place
 	cutOff  bool      // see View
@@ -20,7 +20,8 @@ type destination struct {
 
 func (d destination) direct() bool { return d.at.Port() == 0 }
 
-// inspect looks at a place. held: this machine has a socket on the port. good: there is no reason to search again.
+// inspect looks at a known destination. held: this machine has a socket on the port. good: there is no reason to search
+// again.
 func (d *destination) inspect(ctx context.Context, network string, held bool) (v View, good bool) {
 	if d.direct() {
 		return View{Unsure: d.unsure, Proxied: d.opaque, Blind: d.opaque}, held
@@ -56,8 +57,8 @@ func (d *destination) inspect(ctx context.Context, network string, held bool) (v
 	return v, v.Sight == Hidden
 }
 
-// search finds out where a port leads. last is the result of the search before, with the same socket on
-// this machine, which is known since a time. settled: if that socket were a proxy's, it would be known by now.
+// search finds out where a port leads. last is the previous result for the same socket on this machine, and since is
+// when that socket was first seen. settled: if the socket were a proxy's, a census would have shown that by now.
 func search(ctx context.Context, p Port, last destination, since time.Time, settled bool) destination {
 	w, err := translation(ctx, p)
 	if err != nil && !last.proxied { // as when conntrack is full
@@ -108,7 +109,7 @@ func (d destination) barsProxy(ctx context.Context, p Port) bool {
 	return false
 }
 
-// verified asks the kernel of a namespace that shows no listener. That may have DNAT of its own.
+// verified probes a namespace that shows no listener, because it may have DNAT of its own.
 func (d destination) verified(ctx context.Context, network string) destination {
 	d.unsure = !d.inside.known()
 	if d.unsure {
@@ -132,8 +133,8 @@ func (d destination) verified(ctx context.Context, network string) destination {
 	return d
 }
 
-// byPort is for a container without an address that this machine can reach. If only one container listens
-// on the port, a server that works is that one.
+// byPort finds a container without an address that this machine can reach. If only one container listens on the port, a
+// working server must be in it.
 func (d destination) byPort(c census, network string) destination {
 	var found []namespace
 	for _, n := range c.namespaces {

@@ -8,14 +8,14 @@ import (
 	"earshot/internal/sockets"
 )
 
-// A listing is the listeners of a place. To read those of TCP, the kernel walks through a table for all
+// A listing is the listeners at a destination. To list TCP listeners, the kernel walks through a table for all
 // connections of the machine, which takes milliseconds. So an idle container is not read again.
 type listing struct {
 	listeners []sockets.Listener
 	activity  string // before they were read
 }
 
-// renewed has no listeners if the namespace is gone.
+// renewed reads the listeners again, unless the container has been idle. There are none if the namespace is gone.
 func (l listing) renewed(n namespace, network string, at netip.AddrPort) listing {
 	var activity string
 	if network == "tcp" {

@@ -48,8 +48,8 @@ func (n namespace) has(address netip.Addr) bool {
 	return strings.Contains(routes, " "+address.String()+" /32 host LOCAL")
 }
 
-// receiver finds the namespace that gets what is sent to an address. Several may have that address, on
-// networks of their own. The right one counts a tracer as damaged.
+// receiver finds the namespace that gets what is sent to an address. Several may have that address, on networks of
+// their own. The right one counts a packet with a wrong checksum, which is sent for that purpose.
 func (w serverPath) receiver(ctx context.Context, c census, network string) namespace {
 	candidates := slices.DeleteFunc(slices.Clone(c.namespaces), func(n namespace) bool { return !n.has(w.at.Addr()) })
 	counted, err := w.whoCounts(ctx, candidates, network, damaged, "InCsumErrors")
@@ -62,7 +62,8 @@ func (w serverPath) receiver(ctx context.Context, c census, network string) name
 	return counted[0]
 }
 
-// offerDatagram goes by the kernel's counter, because ICMP errors have a rate limit.
+// offerDatagram sends an empty datagram, and reports whether the namespace refuses it. It goes by the kernel's counter,
+// because ICMP errors have a rate limit.
 func (w serverPath) offerDatagram(ctx context.Context, n namespace) reply {
 	counted, err := w.whoCounts(ctx, []namespace{n}, "udp", intact, "NoPorts")
 	switch {
@@ -116,7 +117,7 @@ func (n namespace) counter(network string, family netip.Addr, name string) strin
 		value, _, _ := strings.Cut(rest, "\n")
 		return value
 	}
-	column := -1 // a line of names comes before that of the values
+	column := -1 // a line of names comes before the line of values
 	for line := range strings.Lines(readFile(n.process.Net("snmp"))) {
 		fields := strings.Fields(line)
 		if column >= 0 && column < len(fields) {

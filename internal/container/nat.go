@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// translation returns where DNAT leads a port, unless that is on this machine. It sends a tracer and asks conntrack
-// what became of it, so it need not understand anybody's rules.
+// translation returns where DNAT leads a port, unless that is on this machine. It sends a tracer, which is a packet
+// with a wrong checksum, and asks conntrack what became of it, so it need not understand anybody's rules.
 func translation(ctx context.Context, p Port) (serverPath, error) {
 	if !Forwards(p.At.Addr()) {
 		return serverPath{}, nil
@@ -37,14 +37,15 @@ func translation(ctx context.Context, p Port) (serverPath, error) {
 	if err != nil || !to.IsValid() || to.Addr() == entrance || isOwn(to.Addr()) {
 		return serverPath{}, err
 	}
-	// An engine holds a port only for a container on its bridge. So this socket is a server's, and the rule may not be for its clients.
+	// An engine holds a port only for a container on its bridge. So this socket is a server's, and the rule may not be
+	// for its clients.
 	if p.holder() != 0 && !onInnerBridge(to.Addr(), entrance) {
 		return serverPath{}, nil
 	}
 	return serverPath{at: to, via: tracer.to}, nil
 }
 
-// onInnerBridge reports whether an address is a neighbour on a bridge, other than the one at which clients arrive.
+// onInnerBridge reports whether an address is a neighbour on a bridge, other than the bridge at which clients arrive.
 func onInnerBridge(address, entrance netip.Addr) bool {
 	route := routeTo(address)
 	link, err := netlink.LinkByIndex(route.LinkIndex)

@@ -11,7 +11,7 @@ import (
 	"earshot/internal/sockets"
 )
 
-// opaqueProxy reports that the holder of a port is a proxy that does not tell where it leads.
+// opaqueProxy reports that the holder of a port is a proxy that does not reveal where it leads.
 func opaqueProxy(c census, p Port) bool {
 	holder := p.holder()
 	socket := p.Own[slices.IndexFunc(p.Own, func(l sockets.Listener) bool { return l.Inode == holder })]

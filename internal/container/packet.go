@@ -26,7 +26,7 @@ const intact, damaged checksum = true, false
 // The place of the flags in a TCP header, and two of them.
 const flagsAt, flagSYN, flagRST = 13, 0x02, 0x04
 
-// sourcePorts are below those that clients take, so conntrack has no such flow. Packets take them in turn.
+// sourcePorts are below the ports that clients take, so conntrack has no such flow. Packets take them in turn.
 const firstSourcePort, sourcePorts = 200, 300
 
 var packetsSent atomic.Uint32

@@ -14,7 +14,7 @@ import (
 // unless the container has such an address.
 const DockerProxy = "docker-proxy"
 
-// holders are the engines' programs that hold a published port. One that is no proxy only reserves it for DNAT.
+// holders are the engines' programs that hold a published port. A program that is no proxy only reserves it for DNAT.
 var holders = map[string]struct {
 	proxy  bool
 	target func(args []string, p Port) (netip.AddrPort, bool) // nil if its arguments do not tell

@@ -1,8 +1,10 @@
-// Package incarnation numbers the processes of a node (rule V1).
+// Package incarnation numbers the processes of a node, so that peers can tell the running agent from an earlier one
+// (V1).
 //
-// Peers ignore what is older than the newest message that they have of a node. So a late or recorded message
-// does nothing. But a clone, an old disk or a snapshot leaves them with a number that the running agent has not
-// reached. They tell it that number, and it takes a higher one, as in SWIM. A recording cannot do that.
+// Peers ignore what is older than the newest message that they have of a node. So a late or recorded message does
+// nothing. But a clone, an old disk or a snapshot gives a node another life, and leaves the peers with a number that
+// the running agent has not reached. They report that number, and the agent takes a higher one, as in SWIM. A recording
+// cannot do that.
 package incarnation
 
 import (
@@ -35,13 +37,13 @@ func Random() uint64 {
 // above returns a higher number. Its random part keeps two copies of a machine apart.
 func above(n int64) int64 { return n + gap + int64(Random()%spread) }
 
-// First is the number of a process that starts after the saved one. The clock is only a guess at what peers
-// remember, for those of older releases, which do not tell.
+// First is the number of a process that starts after the saved one. The clock is only a guess at what peers remember,
+// for peers of older releases, which do not report it.
 func First(saved int64, now time.Time) int64 {
 	return above(max(saved, min(now.UnixNano(), latestClock)))
 }
 
-// A Number is that of the running process. It only rises.
+// A Number is the number of the running process. It only rises.
 type Number struct {
 	// Passed signals that the number has jumped, and should be saved.
 	Passed chan struct{}
@@ -62,7 +64,7 @@ func (n *Number) Load() int64 {
 	return n.value
 }
 
-// Increment has the process go on as if it had restarted at once (rule P33).
+// Increment has the process go on as if it had restarted at once (P33).
 func (n *Number) Increment() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -91,7 +93,8 @@ func (n *Number) PassedSince(t time.Time) bool {
 	return !n.passedAt.IsZero() && !n.passedAt.Before(t)
 }
 
-// Remembered takes in the newest beacon that a peer has of this node. sent is how many this process has sent.
+// Remembered is given the process and the number of the newest beacon that a peer has of this node. sent is how many
+// this process has sent.
 func (n *Number) Remembered(process uint64, beacon, sent uint32) {
 	own := int64(process) == n.Load() && beacon <= sent
 	if !own {

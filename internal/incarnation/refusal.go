@@ -17,8 +17,8 @@ func Refusal(process int64) error { return fmt.Errorf("%w: %d", ErrOvertaken, pr
 // maxDoublings limits a guess to about a year of the clock.
 const maxDoublings = 25
 
-// Answered takes in the result of a request for a lease that had the given number. It reports whether the
-// request is worth repeating at once.
+// Answered is given the result of a request for a lease that had the given number. It reports whether the request is
+// worth repeating at once.
 func (n *Number) Answered(asked int64, result error) (again bool) {
 	if result == nil {
 		n.endGuesses()

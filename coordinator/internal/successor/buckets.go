@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// The state must stay the same for a while before the buckets are planned, which takes one plan for each node.
-	// So the work stays out of a failover or a handoff, and out of the forming of a large cluster.
+	// The state must stay the same for a while before the buckets are planned, which takes one plan for each node. So
+	// the work stays out of a failover or a handoff, and out of the forming of a large cluster.
 	settleTime        = 200 * time.Millisecond
 	settleTimePerNode = 15 * time.Millisecond
-	// maxSettleRounds is after how many such times they are planned anyway.
+	// maxSettleRounds is the number of such waits after which the buckets are planned anyway.
 	maxSettleRounds = 10
 	// mostAtOnce is how many buckets change in one write, and stepPause the time until the next. A map never
 	// waits long behind that.
@@ -24,14 +24,14 @@ const (
 	stepPause  = 50 * time.Millisecond
 )
 
-// buckets are some of each service. A service without any is missing.
+// buckets has a set of buckets for each service. A service without any is missing.
 type buckets map[layout]hashmode.Set
 
-// bucketsOf are those that a node gets if their owner dies (rule K1). A wrong guess costs only the wait.
-// It calls rest after each plan, with the time that it took.
+// bucketsOf returns the buckets that a node gets if their owner dies (K1). A wrong guess costs only the wait. It calls
+// rest after each plan, with the time that it took.
 func bucketsOf(st *cluster.State, node string, rest func(took time.Duration)) buckets {
 	all := buckets{}
-	if st.HasLastNode() { // a node that is out may be brought in without a quorum, and must know whether others serve (rule L2)
+	if st.HasLastNode() { // a node that is out may be brought in without a quorum, and must know whether others serve (L2)
 		st = st.WithIn(node)
 	}
 	if !st.Nodes[node].In() {
@@ -70,7 +70,7 @@ func (b buckets) addInherited(st *cluster.State, node string, rest func(took tim
 	}
 }
 
-// towards returns buckets between these and the wanted ones, which differ from these by up to so many.
+// towards returns one step from b to want, in which no more than most buckets change.
 func (b buckets) towards(want buckets, most int) buckets {
 	next := buckets{}
 	layouts := maps.Clone(b)

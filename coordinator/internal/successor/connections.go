@@ -30,15 +30,15 @@ func (f flow) to(server netip.Addr) spec.Flow {
 	return spec.Flow{Protocol: spec.TCP, Client: netip.AddrPortFrom(client, f.clientPort), Server: netip.AddrPortFrom(server, f.serverPort)}
 }
 
-// An opening is what a flow's first packet told.
+// An opening is what is known from a flow's first packet.
 type opening struct {
 	seq    uint32
 	bucket uint16
-	owner  uint16 // the life of the node that had the bucket
+	owner  uint16 // the number of the tenure of the bucket's owner
 }
 
-// connections are those whose SYN was heard, and neither FIN nor RST. Some have ended unheard: the server has reset
-// them, or their SYN was spoofed. So the older half is forgotten whenever the newer one is full.
+// connections has the connections whose SYN was seen, and neither FIN nor RST. Some have ended unseen: the server has
+// reset them, or their SYN was spoofed. So the older half is forgotten whenever the newer half is full.
 type connections struct {
 	newer, older map[flow]opening
 }
@@ -73,7 +73,7 @@ func (c *connections) take(f flow, seq uint32) bool {
 	return true
 }
 
-// all lets the caller remove connections meanwhile.
+// all yields all connections. The caller may remove some meanwhile.
 func (c *connections) all() iter.Seq2[flow, opening] {
 	return func(yield func(flow, opening) bool) {
 		for _, half := range []map[flow]opening{c.newer, c.older} {
@@ -86,7 +86,7 @@ func (c *connections) all() iter.Seq2[flow, opening] {
 	}
 }
 
-// interner give each value a small number.
+// An interner gives each value a small number.
 type interner[T comparable] struct {
 	all     []T
 	byValue map[T]uint16

@@ -26,14 +26,14 @@ type ledger struct {
 	repeats []repeat // the next one first
 	probed  time.Time
 
-	mayRelease, mayTickle bool // a look could find something
-	peerClaimed           bool // at the last look
+	mayRelease, mayTickle bool // release or firstTickles could find something
+	peerClaimed           bool // at the last call of noteClaim
 }
 
 // A batch has the packets that came at about one time.
 type batch struct {
 	came    time.Time
-	last    uint32 // of all packets, also those that only wait to be dropped
+	last    uint32 // the id of its last packet, counting those that only wait to be dropped
 	packets []packet
 }
 
@@ -53,7 +53,7 @@ func newLedger(node string, lease time.Duration) *ledger {
 	}
 }
 
-// observe takes in a packet (rule K3).
+// observe records a kept packet. A FIN or RST cancels its connection, and a SYN with data may never pass (K3).
 func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
 	if len(l.batches) == 0 || !l.batches[len(l.batches)-1].came.Equal(came) {
 		l.batches = append(l.batches, batch{came: came})
@@ -71,7 +71,7 @@ func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
 	}
 	owner := l.view.ownerOf(l.node, p.Service, p.Bucket)
 	own := s.Own.Has(p.Bucket)
-	if owner.node == l.node && !own { // the bucket moves, and its former owner may answer
+	if owner.node == l.node && !own { // the bucket moves, and its former owner may accept the packet
 		return
 	}
 	o := opening{seq: p.Seq, bucket: uint16(p.Bucket), owner: l.tenures.of(owner)}
@@ -83,7 +83,7 @@ func (l *ledger) observe(p spec.KeptPacket, came time.Time) {
 	l.mayRelease = l.mayRelease || own
 }
 
-// follow takes in what the kernel has.
+// follow switches to the ruleset that the kernel has now, and forgets the packets that can never pass.
 func (l *ledger) follow(v *kernelView) {
 	if v == l.view {
 		return
@@ -96,7 +96,7 @@ func (l *ledger) follow(v *kernelView) {
 		l.batches[i].packets = slices.DeleteFunc(l.batches[i].packets, func(p packet) bool {
 			gone := full || l.wentElsewhere(p)
 			ownerDied := gone && l.view.ended(l.tenures.all[p.owner])
-			if ownerDied && !p.datagram { // the next owner may answer this SYN or its repetition (rule K5)
+			if ownerDied && !p.datagram { // the next owner may accept this SYN or its repetition (K5)
 				l.connections.take(p.flow, p.seq)
 			}
 			return gone
@@ -111,7 +111,7 @@ func (l *ledger) follow(v *kernelView) {
 }
 
 // noteClaim keeps packets from passing that came while a peer claimed. The claim may end before the log has the death
-// of their bucket's owner (rule K4).
+// of their bucket's owner (K4).
 func (l *ledger) noteClaim(peerClaims bool) {
 	answered := peerClaims || l.peerClaimed
 	l.peerClaimed = peerClaims
@@ -129,8 +129,8 @@ func (l *ledger) noteClaim(peerClaims bool) {
 	}
 }
 
-// wentElsewhere reports whether a packet can never pass. If its bucket has gone to a third node, that one may have
-// answered it before this node had the map.
+// wentElsewhere reports whether a packet can never pass. If its bucket has gone to a third node, that node may have
+// accepted the packet before this node had the map.
 func (l *ledger) wentElsewhere(p packet) bool {
 	fate := l.fateOf(p.flow, p.opening)
 	if fate != undecided {
@@ -144,19 +144,20 @@ type fate int
 
 const (
 	undecided fate = iota // another node has the bucket
-	forgotten             // a living node may have answered it
-	orphaned              // its node is dead, and this one has the bucket
-	drained               // its node lives and has ended its drain, and this one has the bucket
+	forgotten             // a living node may have served it
+	orphaned              // its node is dead, and this node has the bucket
+	drained               // its node lives and has ended its drain, and this node has the bucket
 	unleased              // this node has had the bucket all the time, and lacked only the lease
 )
 
 // lost reports whether no node serves such a connection.
 func (f fate) lost() bool { return f == orphaned || f == drained }
 
-// unanswered reports that no living node can have answered such a packet.
+// unanswered reports that no living node can have served such a packet.
 func (f fate) unanswered() bool { return f == orphaned || f == unleased }
 
-// fateOf is rule K4. In an own bucket, no living node has a flow.
+// fateOf decides what becomes of a flow, by who owned its bucket then and who does now (K4). In a bucket that this node
+// owns outright, no other living node has a flow.
 func (l *ledger) fateOf(f flow, o opening) fate {
 	was := l.layouts.all[f.layout]
 	owner := l.tenures.all[o.owner]
@@ -176,7 +177,7 @@ func (l *ledger) fateOf(f flow, o opening) fate {
 	return drained
 }
 
-// expire forgets old packets, and returns the newest of them.
+// expire forgets old packets, and returns the id of the newest of them.
 func (l *ledger) expire(now time.Time) (last uint32, some bool) {
 	old := 0
 	for ; old < len(l.batches) && now.Sub(l.batches[old].came) > l.synTime; old++ {
@@ -186,8 +187,8 @@ func (l *ledger) expire(now time.Time) (last uint32, some bool) {
 	return last, old > 0
 }
 
-// release returns the packets that may pass, the oldest first. Call it while the node has a lease.
-// On guard they wait: the guard would take them for clients that the node hears now (rule S17).
+// release returns the packets that may pass, the oldest first. Call it while the node has a lease. While the node is on
+// guard, it waits for proof that clients reach it. So the packets wait, too: they would count as that proof (S17).
 func (l *ledger) release(now time.Time) (ids []uint32) {
 	if !l.mayRelease || l.view.guarded {
 		return nil
@@ -218,7 +219,9 @@ func (l *ledger) release(now time.Time) (ids []uint32) {
 			return true
 		})
 	}
-	for _, p := range spared { // if their node has answered them, this one's SYN-ACK resets nothing yet
+	// The dead node may have accepted these SYNs. During its grace, this node's SYN-ACK leads to no reset, so the
+	// connections may still need a tickle.
+	for _, p := range spared {
 		l.connections.add(p.flow, p.opening)
 	}
 	return ids

@@ -8,7 +8,8 @@ import (
 )
 
 // overheard is what a node without a lease learns from the packets that it keeps. A client ends only a connection that
-// somebody has accepted, and repeats only a SYN that nobody has answered (rule L2). Its methods read no clock.
+// some node has accepted, and repeats only a SYN that none has. That tells an isolated node from the last one (L2). Its
+// methods read no clock.
 type overheard struct {
 	mu               sync.Mutex
 	syns             map[spec.Flow]heardSYN
@@ -59,7 +60,7 @@ func (o *overheard) makeRoom(now time.Time) {
 	}
 }
 
-// forget is for a node that has a lease, and so may answer these SYNs itself.
+// forget is for a node that has a lease, and so may accept these SYNs itself.
 func (o *overheard) forget() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

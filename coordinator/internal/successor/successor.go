@@ -31,7 +31,7 @@ const (
 
 // Kernel has the packets that the rules keep. Only one goroutine calls it.
 type Kernel interface {
-	// Open binds the queue, with room for a budget of so many SYNs a second.
+	// Open binds the queue, with room for the given number of SYNs a second.
 	Open(syns int) error
 	Close()
 	// Read gives take the packets that have come since the last call. It does not wait.
@@ -40,7 +40,7 @@ type Kernel interface {
 	Release(ids []uint32) error
 	// DropUpTo drops a packet and all that came before it.
 	DropUpTo(id uint32) error
-	// Tickle has the clients of connections send an ACK. interfaces are those of the virtual IPs.
+	// Tickle has the clients of connections send an ACK. interfaces has the interface of each virtual IP.
 	Tickle(all []spec.Tickle, interfaces map[netip.Addr]string) error
 }
 
@@ -57,7 +57,7 @@ type Config struct {
 	Budget int
 	Kernel Kernel
 	Lease  Lease
-	// PeerClaims reports that the other one of two nodes, or a last node, serves in this one's place. It may be nil.
+	// PeerClaims reports that a peer has taken over without a quorum, and serves in this node's place. It may be nil.
 	PeerClaims func() bool
 	// Doubts reports that a grace waits for the first sign of a client. It may be nil.
 	Doubts func() bool
@@ -117,7 +117,8 @@ func (s *Successor) Over(st *cluster.State, rs spec.Ruleset) spec.Ruleset {
 	return rs
 }
 
-// Follow says that the kernel has a ruleset, on guard or not (rule S17).
+// Follow reports that the kernel has a ruleset. guarded: the node is in doubt whether clients reach it, and must reset
+// nothing (S17).
 func (s *Successor) Follow(st *cluster.State, rs spec.Ruleset, guarded bool) {
 	if !s.on() {
 		return
@@ -129,7 +130,7 @@ func (s *Successor) Follow(st *cluster.State, rs spec.Ruleset, guarded bool) {
 	protocol.Signal(s.wake)
 }
 
-// Leased says that the node has got a lease after none.
+// Leased reports that the node has got a lease after none.
 func (s *Successor) Leased() { protocol.Signal(s.wake) }
 
 // Counts returns how many kept packets were released, and how many connections were tickled.
@@ -160,7 +161,7 @@ func (s *Successor) Run(ctx context.Context) error {
 		if err == nil {
 			s.trouble.Note(nil)
 			if crash := supervisor.Do("successor", func() { err = s.keep(ctx) }); crash != nil {
-				err = crash // to close the queue drops its packets
+				err = crash // closing the queue drops its packets
 			}
 			s.setOpen(false, ctx.Err() == nil)
 			s.Kernel.Close()
@@ -207,7 +208,7 @@ func (s *Successor) keep(ctx context.Context) error {
 		if leased {
 			s.overheard.forget()
 		}
-		// What has come so far goes by the view before: its owners may have answered it.
+		// The packets that have come so far are judged by the previous view, whose owners may have served them.
 		err := s.Kernel.Read(func(p spec.KeptPacket) {
 			l.observe(p, came)
 			if !leased {
@@ -231,7 +232,7 @@ func (s *Successor) keep(ctx context.Context) error {
 	}
 }
 
-// issueVerdicts gives the kernel the verdicts that are due. It reports whether more tickles are.
+// issueVerdicts gives the kernel the verdicts that are due. It reports whether more tickles may be due.
 func (s *Successor) issueVerdicts(l *ledger) (more bool, err error) {
 	now := time.Now()
 	last, expired := l.expire(now)

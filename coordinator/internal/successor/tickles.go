@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// A tickle may be lost, and a client limits its replies in each second. So it is sent several times (rule K5).
+	// A tickle may be lost, and a client limits its replies in each second. So it is sent several times (K5).
 	tickleTimes = 4
 	tickleEvery = time.Second
-	// mostProbes is how many clients a node on guard asks for a sign of life in that time.
+	// mostProbes is how many clients a node on guard probes within tickleEvery.
 	mostProbes = 8
 )
 
@@ -24,7 +24,7 @@ type repeat struct {
 	drained bool
 }
 
-// inGrace reports whether the connection's node may still be in its grace (rule G1).
+// inGrace reports whether the connection's node may still be in its grace (G1).
 func (l *ledger) inGrace(f flow, o opening) bool {
 	return l.view.services[l.layouts.all[f.layout].service].Spared.Has(hashmode.Bucket(o.bucket))
 }
@@ -33,8 +33,9 @@ func (l *ledger) tickleOf(f flow, o opening, drained bool) spec.Tickle {
 	return spec.Tickle{Flow: f.to(l.layouts.all[f.layout].address), Seq: o.seq, Drained: drained}
 }
 
-// firstTickles returns up to so many connections that no node serves, and forgets them (rule K5). Call it after release: the answer to
-// a released SYN resets an older connection, too. On guard, the node resets nothing (rule S17).
+// firstTickles returns the first tickles for connections that no node serves, no more than most, and schedules their
+// repetition (K5). Call it after release: the reply to a released SYN resets an older connection, too. A node on guard
+// resets nothing, because it may be the one that is cut off (S17).
 func (l *ledger) firstTickles(now time.Time, most int) (all []spec.Tickle) {
 	if !l.mayTickle || l.view.guarded {
 		return nil
@@ -58,7 +59,8 @@ func (l *ledger) firstTickles(now time.Time, most int) (all []spec.Tickle) {
 	return all
 }
 
-// repeatedTickles returns up to so many tickles that are due once more, as far as their buckets are still this node's alone.
+// repeatedTickles returns the tickles that are due once more, no more than most, as far as their buckets are still this
+// node's alone.
 func (l *ledger) repeatedTickles(now time.Time, most int) (all []spec.Tickle) {
 	for !l.view.guarded && len(all) < most && len(l.repeats) > 0 && !now.Before(l.repeats[0].due) {
 		r := l.repeats[0]
@@ -79,8 +81,8 @@ func (l *ledger) repeatedTickles(now time.Time, most int) (all []spec.Tickle) {
 	return all
 }
 
-// probes returns a few of those connections while the node is on guard, or a grace waits for a client. If all clients only
-// read, their replies are the only sign that it reaches any (rules S17, G3).
+// probes returns probes for a few of a dead node's connections while the node is on guard, or a grace waits for a
+// client. If all clients only read, their replies are the only sign that it reaches any (S17, G3).
 func (l *ledger) probes(now time.Time, doubts bool) (all []spec.Tickle) {
 	needsSign := l.view.guarded || doubts
 	if !needsSign || now.Sub(l.probed) < tickleEvery {

@@ -39,13 +39,13 @@ func layoutOf(v cluster.Service) layout {
 	return layout{v.Name, v.Address.Addr(), v.Spec(), v.Remapped}
 }
 
-// A tenure is a node between two of its deaths.
+// A tenure is the time of one node between two of its deaths or returns.
 type tenure struct {
 	node    string
 	changed uint64
 }
 
-// ownerOf is the node that answers a bucket's new flows.
+// ownerOf is the node that accepts a bucket's new flows.
 func (v *kernelView) ownerOf(self, service string, b hashmode.Bucket) tenure {
 	name := self
 	if !v.services[service].Own.Has(b) {
@@ -54,12 +54,13 @@ func (v *kernelView) ownerOf(self, service string, b hashmode.Bucket) tenure {
 	return tenure{name, v.state.Nodes[name].Changed}
 }
 
-// othersDrain reports whether a bucket has another former owner than this node. That one answers until its release.
+// othersDrain reports whether a bucket has another former owner than this node. A former owner serves until it has
+// released the bucket.
 func (v *kernelView) othersDrain(self, service string, b hashmode.Bucket) bool {
 	return slices.ContainsFunc(v.state.Services[service].Map.At(b).FormerOwners, func(former string) bool { return former != self })
 }
 
-// ended reports whether the log has the death of another node, or this one claims its buckets.
+// ended reports whether the log has the death of another node, or this node claims its buckets.
 func (v *kernelView) ended(l tenure) bool {
 	n, known := v.state.Nodes[l.node]
 	return v.claim || !known || n.Failed || n.Changed != l.changed
