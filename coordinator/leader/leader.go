@@ -82,8 +82,8 @@ type Node interface {
 	Load() (protocol.LoadAnswer, error)
 	// Answers reports whether this node serves clients.
 	Answers() bool
-	// MayBegin reports whether this node, while it does not serve, may begin to or declare a node dead. One of two
-	// nodes may not while its peer might claim (S9).
+	// MayBegin reports whether this node, while it does not serve, may begin to serve or declare a node dead.
+	// One of two nodes may do neither while its peer might claim (S9).
 	MayBegin() bool
 	// Alone reports whether this node is one of two, and its peer does not run.
 	Alone() bool
@@ -115,8 +115,7 @@ type Leader struct {
 	voters  voterManager
 	loads   loadSurvey
 	damping atomic.Pointer[plan.Damping]
-	// outvoted: more nodes have another state than this node's, so it must not lead. The next leader will see that,
-	// too.
+	// outvoted: more nodes agree on another state than on this node's, so another node must lead.
 	outvoted      atomic.Bool
 	grantsHeld    atomic.Bool // see HoldGrants
 	wake          chan struct{}
@@ -266,7 +265,7 @@ func (l *Leader) step(ctx context.Context) error {
 	if l.leases.expectsOthers(now) && l.node.Alone() {
 		l.leases.endStart(now)
 	}
-	if l.node.Answers() || l.node.MayBegin() {
+	if l.node.Answers() || l.node.MayBegin() { // otherwise a silent peer may be serving by a claim (S9)
 		l.commitDeaths(ctx, now)
 	}
 	l.commitReports(ctx, now)

@@ -69,7 +69,7 @@ func (l *Leader) planMoves(ctx context.Context, now time.Time) {
 			l.installing.Store(l.store.State().Index)
 			m.installedUntil = time.Now().Add(2 * l.timing.Lease)
 		}
-	case len(busy) > 0:
+	case len(busy) > 0: // the next step plans again, because a release makes no new state
 	case !all: // a renewal may permit the other moves, without a new state
 		m.settled, m.settledUntil = st, now.Add(l.timing.Lease)
 	default:
