@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"earshot/nft/frames"
+	"earshot/nft/internal/tcpreset"
 	"earshot/nft/internal/vrf"
 	"earshot/nft/queue"
 	"earshot/nft/spec"
@@ -26,9 +26,9 @@ func (s Successor) Tickle(all []spec.Tickle, interfaces map[netip.Addr]string) e
 	if err != nil {
 		return fmt.Errorf("look up connections: %w", err)
 	}
-	var tickler *frames.Tickler
+	var tickler *tcpreset.Tickler
 	if err := s.plane.ns.Do(func() (err error) {
-		tickler, err = frames.NewTickler()
+		tickler, err = tcpreset.NewTickler()
 		return err
 	}); err != nil {
 		return err

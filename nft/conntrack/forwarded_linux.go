@@ -10,7 +10,7 @@ import (
 
 	"earshot/internal/sockets"
 	"earshot/nft/conn"
-	"earshot/nft/frames"
+	"earshot/nft/internal/tcpreset"
 	"earshot/nft/internal/vrf"
 	"earshot/nft/spec"
 )
@@ -25,18 +25,18 @@ func (t tuple) flow(protocol spec.Protocol) spec.Flow {
 }
 
 // nearServer is for a server behind this node.
-func (p passage) nearServer() frames.Forwarded {
+func (p passage) nearServer() tcpreset.Forwarded {
 	client, server := p.atClient.tuple(), p.atServer.tuple()
-	return frames.Forwarded{
-		Near: frames.End{Local: server.server, Peer: server.client},
-		Far:  frames.End{Local: client.client, Peer: client.server},
+	return tcpreset.Forwarded{
+		Near: tcpreset.End{Local: server.server, Peer: server.client},
+		Far:  tcpreset.End{Local: client.client, Peer: client.server},
 	}
 }
 
 // nearClient is for a client behind this node, or one whose server is silent.
-func (p passage) nearClient() frames.Forwarded {
+func (p passage) nearClient() tcpreset.Forwarded {
 	c := p.nearServer()
-	return frames.Forwarded{Near: c.Far, Far: c.Near}
+	return tcpreset.Forwarded{Near: c.Far, Far: c.Near}
 }
 
 // passages returns the chosen connections that have none of the sockets. It uses the translations up.
@@ -70,9 +70,9 @@ func (t *Table) sendResets(all []passage, ifname string, reset resetter) (ended 
 	if link, err := t.links.LinkByName(ifname); err == nil {
 		domain = vrf.Of(t.links, link.Attrs().Index).Index
 	}
-	var aborter *frames.Aborter
+	var aborter *tcpreset.Aborter
 	err = t.ns.Do(func() (err error) {
-		aborter, err = frames.NewAborter(domain)
+		aborter, err = tcpreset.NewAborter(domain)
 		return err
 	})
 	if err != nil {
@@ -83,28 +83,28 @@ func (t *Table) sendResets(all []passage, ifname string, reset resetter) (ended 
 }
 
 // A resetter chooses the ends that are asked for the sequence numbers.
-type resetter func(*frames.Aborter, []passage) (ended int, err error)
+type resetter func(*tcpreset.Aborter, []passage) (ended int, err error)
 
 // askLocalClients is for a dead server. A client that is silent, too, is gone.
-func askLocalClients(a *frames.Aborter, all []passage) (ended int, err error) {
+func askLocalClients(a *tcpreset.Aborter, all []passage) (ended int, err error) {
 	ended, _, err = inChunks(all, passage.nearClient, a.Abort)
 	return ended, err
 }
 
 // askServers is for one active node. The next one must not wait for distant clients.
-func askServers(a *frames.Aborter, all []passage) (ended int, err error) {
+func askServers(a *tcpreset.Aborter, all []passage) (ended int, err error) {
 	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
 	return ended, errors.Join(err, untold(silent))
 }
 
 // askBothEnds prefers the server: a client cannot say whether it has used its port again, with another node.
-func askBothEnds(a *frames.Aborter, all []passage) (ended int, err error) {
+func askBothEnds(a *tcpreset.Aborter, all []passage) (ended int, err error) {
 	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
 	if err != nil {
 		return ended, err
 	}
 	wait := min(clientWait, clientPatience/time.Duration(1+len(silent)/unpacked))
-	byClients := func(some []frames.Forwarded) (int, []int, error) { return a.AbortByClients(some, wait) }
+	byClients := func(some []tcpreset.Forwarded) (int, []int, error) { return a.AbortByClients(some, wait) }
 	more, silent, err := inChunks(silent, passage.nearClient, byClients)
 	return ended + more, errors.Join(err, untold(silent))
 }
@@ -125,10 +125,10 @@ const (
 )
 
 // inChunks moves the silent connections to the front of all, so that they need no further memory.
-func inChunks(all []passage, sides func(passage) frames.Forwarded, abort func([]frames.Forwarded) (int, []int, error)) (ended int, silent []passage, err error) {
+func inChunks(all []passage, sides func(passage) tcpreset.Forwarded, abort func([]tcpreset.Forwarded) (int, []int, error)) (ended int, silent []passage, err error) {
 	moved := 0
 	for some := range slices.Chunk(all, unpacked) {
-		connections := make([]frames.Forwarded, len(some))
+		connections := make([]tcpreset.Forwarded, len(some))
 		for i, p := range some {
 			connections[i] = sides(p)
 		}

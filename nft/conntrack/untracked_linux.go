@@ -12,7 +12,7 @@ import (
 	"earshot/hashmode"
 	"earshot/internal/container"
 	"earshot/internal/sockets"
-	"earshot/nft/frames"
+	"earshot/nft/internal/tcpreset"
 	"earshot/nft/spec"
 )
 
@@ -131,8 +131,8 @@ func (t *Table) withoutEntry(all []passage) (lost []passage, err error) {
 }
 
 // tickleClients resets nobody, because a client may have used its port again, with another node.
-func tickleClients(a *frames.Aborter, all []passage) (ended int, err error) {
-	ended, _, err = inChunks(all, passage.nearClient, func(some []frames.Forwarded) (int, []int, error) {
+func tickleClients(a *tcpreset.Aborter, all []passage) (ended int, err error) {
+	ended, _, err = inChunks(all, passage.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
 		a.Tickle(some)
 		return 0, nil, nil
 	})
@@ -140,8 +140,8 @@ func tickleClients(a *frames.Aborter, all []passage) (ended int, err error) {
 }
 
 // tickleAndReset also resets the replies that come to this node: a removed address has no new owner.
-func tickleAndReset(a *frames.Aborter, all []passage) (ended int, err error) {
-	ended, _, err = inChunks(all, passage.nearClient, func(some []frames.Forwarded) (int, []int, error) {
+func tickleAndReset(a *tcpreset.Aborter, all []passage) (ended int, err error) {
+	ended, _, err = inChunks(all, passage.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
 		return a.AbortByClients(some, clientWait)
 	})
 	return ended, err

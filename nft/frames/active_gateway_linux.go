@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -45,11 +46,11 @@ func (t *Tester) GatewayIgnores(a spec.Address, gateway netip.Addr, active func(
 		return false, errors.Join(errGatewaySilent, err)
 	}
 	// A gateway with a route or a static entry needs no ARP.
-	pinger, err := newEarlyProber(ns, a.Interface, gateway, allOf(echoReplyFields(gateway, a.Addr)...))
+	pinger, err := newEarlyProber(ns, a.Interface, gateway, rawsock.AllOf(echoReplyFields(gateway, a.Addr)...))
 	if err != nil {
 		return false, err
 	}
 	defer pinger.conn.Close()
-	reply, err = pinger.insist(whileActive(func() error { return pinger.ping(a.Addr, mac, hopLimit) }))
+	reply, err = pinger.insist(whileActive(func() error { return pinger.ping(a.Addr, mac, rawsock.HopLimit) }))
 	return reply == nil && err == nil, err
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -16,7 +17,7 @@ import (
 // question is a socket for answers about one address.
 type question struct {
 	prober
-	tap   *tap
+	tap   *rawsock.Tap
 	stop  context.CancelFunc
 	last  time.Time                    // that it was asked
 	now   atomic.Pointer[spec.Address] // with the nodes of the last question
@@ -124,18 +125,18 @@ func (b *beacons) question(a spec.Address) (*question, error) {
 	}
 	q = &question{prober: prober{Address: a}, last: time.Now()}
 	var err error
-	q.tap, err = openTap(b.ns, a.Interface, protocolAbout(a.Addr), false, claimFilter(a.Addr), func(frame []byte) { b.hearKernel(q, frame) })
+	q.tap, err = rawsock.OpenTap(b.ns, a.Interface, protocolAbout(a.Addr), false, claimFilter(a.Addr), func(frame []byte) { b.hearKernel(q, frame) })
 	if err != nil {
 		return nil, err
 	}
-	q.conn, q.ifi = q.tap.conn, q.tap.ifi
+	q.conn, q.ifi = q.tap.Conn, q.tap.Interface
 	ctx, stop := context.WithCancel(context.Background())
 	q.stop = stop
 	b.mu.Lock()
 	b.asked[a.Addr] = q
 	b.mu.Unlock()
 	go func() {
-		q.tap.run(ctx)
+		q.tap.Run(ctx)
 		b.mu.Lock()
 		delete(b.asked, a.Addr)
 		b.mu.Unlock()
@@ -192,7 +193,7 @@ func (t *Tester) KernelAnswered() bool {
 		t.taps.drain()
 	}
 	for _, q := range asked {
-		q.tap.drain()
+		q.tap.Drain()
 		if time.Since(q.last) > questionOpen {
 			q.stop()
 		}

@@ -3,6 +3,7 @@ package frames
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -11,7 +12,10 @@ import (
 
 	"github.com/mdlayher/ethernet"
 
+	"earshot/internal/sockets"
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -34,7 +38,7 @@ type beacons struct {
 	news chan struct{}
 
 	mu      sync.Mutex
-	taps    map[network]*tap
+	taps    map[network]*rawsock.Tap
 	waiting [][]byte
 	tests   [][]byte // messages of relay tests
 	own     map[network]ownAddr
@@ -61,7 +65,7 @@ const ownAddrLasts = 10 * time.Second
 
 func newBeacons(ns *conn.Namespace) beacons {
 	return beacons{
-		ns: ns, news: make(chan struct{}, 1), taps: map[network]*tap{}, own: map[network]ownAddr{},
+		ns: ns, news: make(chan struct{}, 1), taps: map[network]*rawsock.Tap{}, own: map[network]ownAddr{},
 		exits: map[int]*knownExits{}, asked: map[netip.Addr]*question{}, peers: map[sender]facts{},
 	}
 }
@@ -81,7 +85,7 @@ func (b *beacons) hear(frame []byte) {
 	if len(b.waiting) == maxBeacons { // the newest ones show who is heard
 		b.waiting = b.waiting[1:]
 	}
-	b.waiting = append(b.waiting, bytes.Clone(message[:min(len(message), logCopied)]))
+	b.waiting = append(b.waiting, bytes.Clone(message[:min(len(message), rawsock.LogCopied)]))
 }
 
 func (b *beacons) signal() {
@@ -92,7 +96,7 @@ func (b *beacons) signal() {
 }
 
 // listenBy says which tap hears a network; nil for none. From then on beacons can leave, too.
-func (b *beacons) listenBy(in network, t *tap) {
+func (b *beacons) listenBy(in network, t *rawsock.Tap) {
 	defer b.signal()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -163,12 +167,12 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 	if out == nil {
 		return fmt.Errorf("send beacon: %w", spec.NoInterface(in.ifname))
 	}
-	if !out.connected() { // the kernel would drop the frame, and say nothing
+	if !out.Connected() { // the kernel would drop the frame, and say nothing
 		return fmt.Errorf("send beacon: interface %s has no carrier", in.ifname)
 	}
 	if time.Since(from.found) > ownAddrLasts {
 		from = ownAddr{found: time.Now()}
-		if err := b.ns.Do(func() error { from.Addr = ownAddress(out.ifi, a.Addr); return nil }); err != nil {
+		if err := b.ns.Do(func() error { from.Addr = route.OwnAddress(out.Interface, a.Addr); return nil }); err != nil {
 			return err
 		}
 		b.mu.Lock()
@@ -177,10 +181,10 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 	}
 	own := facts{returnsQuestions: true, returnsToAll: true, marksNeedLease: true}
 	if kind == relayTest || kind == beacon {
-		own.mtu = out.mtu()
+		own.mtu = min(out.MTU(), maxPacket)
 	}
 	body := append(testFrame{kind: kind, nonce: own.nonce()}.body()[:beaconHeader], message...)
-	frame := ethernet.Frame{Source: out.ifi.HardwareAddr, Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}
+	frame := ethernet.Frame{Source: out.Interface.HardwareAddr, Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}
 	if in.v6 {
 		frame.EtherType = ethernet.EtherTypeIPv6
 	}
@@ -200,7 +204,7 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 	case kind == greeting && relay.Unicast:
 		frame.Destination = ethernet.Broadcast // it is for nodes of another cluster, whose MACs are unknown
 	case kind == relayTest || relay.Unicast:
-		return sendToPeers(out.conn, frame, relay.Peers, func(peer spec.NodeMAC) []byte {
+		return sendToPeers(out.Conn, frame, relay.Peers, func(peer spec.NodeMAC) []byte {
 			if kind != relayTest {
 				return frame.Payload
 			}
@@ -209,5 +213,17 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 			return controlPacket(from.Addr, a.Addr, append(body, make([]byte, max(padding, 0))...))
 		})
 	}
-	return b.exitsTo(a, out.ifi.Index).send(out.conn, frame)
+	return b.exitsTo(a, out.Interface.Index).send(out.Conn, frame)
+}
+
+// controlPacket returns a test frame's packet in the class of the nodes' own traffic.
+func controlPacket(from, to netip.Addr, body []byte) []byte {
+	p := rawsock.IPPacket(spec.TestProtocol, from, to, body)
+	if to.Is6() {
+		p[0], p[1] = p[0]|sockets.ControlClass>>4, sockets.ControlClass&0xf<<4
+		return p
+	}
+	p[1], p[10], p[11] = sockets.ControlClass, 0, 0
+	binary.BigEndian.PutUint16(p[10:], rawsock.Checksum(p[:20]))
+	return p
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -54,7 +55,7 @@ func (t *Tester) wasRemade(c counter) bool {
 		return false
 	}
 	err := t.taps.ns.Do(func() error {
-		_, err := findLink(c.in.ifname)
+		_, err := route.FindLink(c.in.ifname)
 		return err
 	})
 	return err == nil
@@ -96,15 +97,15 @@ func (w *clientWatch) open(to []spec.Address) (err error) {
 // findEntries returns an interface and, of a bridge, the ports that are up. With br_netfilter, the rules drop a
 // frame before it reaches the bridge's own interface.
 func findEntries(ifname string) ([]*net.Interface, error) {
-	link, err := findLink(ifname)
+	link, err := route.FindLink(ifname)
 	if err != nil {
 		return nil, err
 	}
 	entries := []*net.Interface{link.Interface}
-	if !link.bridge {
+	if !link.Bridge {
 		return entries, nil
 	}
-	err = askRoutes(func(h *netlink.Handle) error {
+	err = route.WithHandle(func(h *netlink.Handle) error {
 		all, err := h.LinkList()
 		for _, l := range all {
 			if a := l.Attrs(); a.MasterIndex == link.Index && a.Flags&net.FlagUp != 0 {

@@ -112,12 +112,12 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 		return
 	}
 	defer w.taps.close(tap)
-	p.conn, p.ifi = tap.conn, tap.ifi
+	p.conn, p.ifi = tap.Conn, tap.Interface
 	ctx, stop := context.WithCancel(ctx)
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer stop()
-	reading.Go(func() { tap.run(ctx); stop() })
+	reading.Go(func() { tap.Run(ctx); stop() })
 	reading.Go(func() {
 		_ = supervisor.Do("conflict watch", func() { w.judgeGateway(ctx, a, byGateway, heard) })
 	})

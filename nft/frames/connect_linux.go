@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -50,12 +51,12 @@ func (t *Tester) resolveActive(a spec.Address) error {
 		return err
 	}
 	return t.taps.ns.Do(func() error {
-		l, err := findLink(a.Interface)
+		l, err := route.FindLink(a.Interface)
 		if err != nil {
 			return err
 		}
 		entry := netlink.Neigh{LinkIndex: l.Index, Family: unix.AF_INET6, IP: a.Addr.AsSlice(), HardwareAddr: mac, State: netlink.NUD_REACHABLE}
-		return askRoutes(func(h *netlink.Handle) error {
+		return route.WithHandle(func(h *netlink.Handle) error {
 			known, err := h.NeighList(l.Index, unix.AF_INET6)
 			static := slices.ContainsFunc(known, func(n netlink.Neigh) bool {
 				return n.IP.Equal(entry.IP) && n.State&(netlink.NUD_PERMANENT|netlink.NUD_NOARP) != 0

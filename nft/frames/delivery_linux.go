@@ -11,6 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/sockets"
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
+	"earshot/nft/internal/tcpreset"
 	"earshot/nft/spec"
 )
 
@@ -95,7 +98,7 @@ func (w *deliveryWatch) renew(ifname string, to []netip.Addr) error {
 	}
 	w.close()
 	*w = deliveryWatch{began: time.Now()}
-	link, err := findLink(ifname)
+	link, err := route.FindLink(ifname)
 	if err != nil {
 		return err
 	}
@@ -138,13 +141,13 @@ func segmentFilter(sample []sockets.Connection) (filter []bpf.Instruction) {
 	}
 	for _, c := range sample { // each takes the place of the instruction that refuses
 		ports := uint32(c.Peer.Port())<<16 | uint32(c.Local.Port())
-		fields := []field{{tcpAt, 4, ports}, {12, 2, etherType}, {protocolAt, 1, unix.IPPROTO_TCP}}
-		fields = append(fields, addressAt(sourceAt, c.Peer.Addr())...)
-		filter = append(filter[:max(len(filter)-1, 0)], allOf(fields...)...)
+		fields := []rawsock.Field{rawsock.Uint32(tcpAt, ports), rawsock.Uint16(12, etherType), rawsock.Byte(protocolAt, unix.IPPROTO_TCP)}
+		fields = append(fields, rawsock.AddressAt(sourceAt, c.Peer.Addr())...)
+		filter = append(filter[:max(len(filter)-1, 0)], rawsock.AllOf(fields...)...)
 	}
 	return append([]bpf.Instruction{
-		bpf.LoadAbsolute{Off: tcpAt + tcpFlagsAt, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: tcpSYN | tcpRST, SkipFalse: 1},
+		bpf.LoadAbsolute{Off: tcpAt + rawsock.TCPFlagsAt, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: rawsock.SYN | rawsock.RST, SkipFalse: 1},
 		bpf.RetConstant{Val: 0},
 	}, filter...)
 }
@@ -164,14 +167,14 @@ func (w *deliveryWatch) askIdle(ignoreWindows func([]spec.Flow) error) error {
 	if err != nil {
 		return err
 	}
-	tickler, err := NewTickler()
+	tickler, err := tcpreset.NewTickler()
 	if err != nil {
 		return err
 	}
 	defer tickler.Close()
 	for _, c := range w.sample {
-		ack := tcpSegment{flags: tcpACK, seq: rand.Uint32(), ack: rand.Uint32()}
-		err = errors.Join(err, tickler.send(ack, c.Local, c.Peer, w.ifindex))
+		ack := rawsock.TCPSegment{Flags: rawsock.ACK, Seq: rand.Uint32(), Ack: rand.Uint32()}
+		err = errors.Join(err, tickler.SendSegment(ack, c.Local, c.Peer, w.ifindex))
 	}
 	return err
 }

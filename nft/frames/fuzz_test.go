@@ -11,7 +11,7 @@ import (
 	"github.com/mdlayher/ndp"
 	"golang.org/x/sys/unix"
 
-	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -22,10 +22,10 @@ func FuzzFrame(f *testing.F) {
 	addresses := []netip.Addr{nfttest.SharedIP(false), nfttest.SharedIP(true)}
 	for i, kind := range []uint16{unix.ETH_P_IP, unix.ETH_P_IPV6} {
 		a := addresses[i]
-		f.Add(append(ethernetHeader(kind), ipPacket(spec.TestProtocol, a, a, testFrame{kind: toCluster, node: "n1"}.body())...))
+		f.Add(append(ethernetHeader(kind), rawsock.IPPacket(spec.TestProtocol, a, a, testFrame{kind: toCluster, node: "n1"}.body())...))
 		for _, k := range []testKind{beacon, greeting, relayTest} {
 			message := slices.Concat(testFrame{kind: k}.body()[:beaconHeader], []byte("n2 0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f\n"))
-			f.Add(append(ethernetHeader(kind), ipPacket(spec.TestProtocol, a, a, message)...))
+			f.Add(append(ethernetHeader(kind), rawsock.IPPacket(spec.TestProtocol, a, a, message)...))
 		}
 	}
 	reply, err := arp.NewPacket(arp.OperationReply, mac, addresses[0], ethernet.Broadcast, addresses[0])
@@ -37,7 +37,7 @@ func FuzzFrame(f *testing.F) {
 		TargetAddress: addresses[1], Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: mac}},
 	})
 	nfttest.Must(f, err)
-	f.Add(append(ethernetHeader(unix.ETH_P_IPV6), ipPacket(unix.IPPROTO_ICMPV6, addresses[1], addresses[1], payload)...))
+	f.Add(append(ethernetHeader(unix.ETH_P_IPV6), rawsock.IPPacket(unix.IPPROTO_ICMPV6, addresses[1], addresses[1], payload)...))
 
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		frame = slices.Clip(frame) // a parser that reads past the end must fail
@@ -51,18 +51,6 @@ func FuzzFrame(f *testing.F) {
 		_, _ = parseTest(frame)
 		for _, a := range addresses {
 			prober{Address: spec.Address{Addr: a, MAC: spec.DefaultMAC(a)}}.otherMAC(frame)
-		}
-	})
-}
-
-// A frame of the kernel's log always has a whole Ethernet header.
-func FuzzLoggedFrame(f *testing.F) {
-	seed := conn.AppendAttribute(nil, logAttrInterface, 0, 0, 0, 2)
-	seed = conn.AppendAttribute(seed, logAttrHeader, ethernetHeader(unix.ETH_P_IP)...)
-	f.Add(conn.AppendAttribute(seed, logAttrPayload, 0x45, 0))
-	f.Fuzz(func(t *testing.T, attributes []byte) {
-		if _, frame, ok := loggedFrame(attributes); ok && len(frame) < len(ethernetHeader(0)) {
-			t.Errorf("a frame of %d bytes", len(frame))
 		}
 	})
 }

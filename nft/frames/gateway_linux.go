@@ -18,6 +18,7 @@ import (
 
 	"earshot/internal/supervisor"
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -56,7 +57,7 @@ func (s segment) pingGateway(ns *conn.Namespace, mac net.HardwareAddr) (pings bo
 	})
 	p := prober{Address: spec.Address{Addr: s.gateway}, conn: s.conn, ifi: s.ifi}
 	for range 2 { // the first one may get lost while the gateway asks for the MAC
-		_ = p.ping(s.Addr, mac, hopLimit)
+		_ = p.ping(s.Addr, mac, rawsock.HopLimit)
 		<-time.After(testEvery)
 	}
 	return pings
@@ -90,11 +91,11 @@ func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (boo
 // replyFilter accepts what a host replies when an address asks for its MAC.
 func replyFilter(host, asker netip.Addr) []bpf.Instruction {
 	// The host's own requests for that address have the same sender and target.
-	kind := []field{{12, 2, unix.ETH_P_ARP}, {14 + 6, 2, uint32(arp.OperationReply)}}
+	kind := []rawsock.Field{rawsock.Uint16(12, unix.ETH_P_ARP), rawsock.Uint16(14+6, uint32(arp.OperationReply))}
 	if host.Is6() {
-		kind = []field{{12, 2, unix.ETH_P_IPV6}}
+		kind = []rawsock.Field{rawsock.Uint16(12, unix.ETH_P_IPV6)}
 	}
-	return allOf(slices.Concat(addressAt(14+24, asker), kind, claimFields(host))...)
+	return rawsock.AllOf(slices.Concat(rawsock.AddressAt(14+24, asker), kind, claimFields(host))...)
 }
 
 // answersPing pings a host from this node's own address. The interface may be in a VRF.

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"time"
 
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -42,7 +44,7 @@ func (t *Tester) Gateway(a spec.Address) (state spec.GatewayState, err error) {
 		}
 	}
 	err = t.taps.ns.Do(func() error {
-		link, err := findLink(a.Interface)
+		link, err := route.FindLink(a.Interface)
 		if err == nil {
 			state = w.askGateway(link.Interface, a)
 		}
@@ -55,7 +57,7 @@ func (t *Tester) Gateway(a spec.Address) (state spec.GatewayState, err error) {
 // holds the lock and is in the namespace.
 func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewayState {
 	in, now := network{a.Interface, a.Addr.Is6()}, time.Now()
-	gateway, from := gatewayOn(ifi, a)
+	gateway, from := route.GatewayOn(ifi, a)
 	if g := w.gateways[in]; g != nil && !g.fits(ifi, gateway, from) {
 		w.forgetGateway(in)
 	}
@@ -64,7 +66,7 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 		if !gateway.IsValid() || !from.IsValid() || len(ifi.HardwareAddr) != 6 {
 			return spec.GatewayNone
 		}
-		c, err := newCounter(ifi, in, protocolAbout(gateway), allOf(append(claimFields(gateway), toMAC(ifi.HardwareAddr)...)...))
+		c, err := newCounter(ifi, in, protocolAbout(gateway), rawsock.AllOf(append(claimFields(gateway), rawsock.ToMAC(ifi.HardwareAddr)...)...))
 		if err != nil {
 			return spec.GatewayNone
 		}

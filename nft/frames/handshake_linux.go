@@ -17,15 +17,14 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
 // A node has the virtual IP itself, so its own TCP would never leave the machine. A test handshake is made of frames.
 
 const (
-	tcpFlagsAt                     = 13
-	tcpFIN, tcpSYN, tcpRST, tcpACK = 0x01, 0x02, 0x04, 0x10
-
 	// segmentTries is how often a segment is sent, and segmentWait how long each reply may take.
 	segmentTries = 3
 	segmentWait  = 150 * time.Millisecond
@@ -41,12 +40,12 @@ func (t *Tester) TestClient(a spec.Address) (c spec.TestClient, err error) {
 }
 
 func testClientOn(a spec.Address) (ifi *net.Interface, c spec.TestClient, err error) {
-	l, err := findLink(a.Interface)
+	l, err := route.FindLink(a.Interface)
 	if err != nil {
 		return nil, c, err
 	}
 	var all []netlink.Addr
-	err = askRoutes(func(h *netlink.Handle) error {
+	err = route.WithHandle(func(h *netlink.Handle) error {
 		all, err = h.AddrList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: l.Index}}, netlink.FAMILY_ALL)
 		return err
 	})
@@ -82,11 +81,11 @@ func (t *Tester) Resolve(a spec.Address, node netip.Addr) error {
 		return nil
 	}
 	return t.taps.ns.Do(func() error {
-		l, err := findLink(a.Interface)
+		l, err := route.FindLink(a.Interface)
 		if err != nil {
 			return err
 		}
-		return askRoutes(func(h *netlink.Handle) error {
+		return route.WithHandle(func(h *netlink.Handle) error {
 			if known, _ := h.NeighList(l.Index, unix.AF_INET6); slices.ContainsFunc(known, func(n netlink.Neigh) bool {
 				return n.IP.Equal(node.AsSlice()) && len(n.HardwareAddr) > 0
 			}) {
@@ -100,9 +99,9 @@ func (t *Tester) Resolve(a spec.Address, node netip.Addr) error {
 // GatewayOf returns the default gateway in the network of a virtual IP, or the zero Addr.
 func (t *Tester) GatewayOf(a spec.Address) (gateway netip.Addr) {
 	_ = t.taps.ns.Do(func() error { // without the interface there is none
-		l, err := findLink(a.Interface)
+		l, err := route.FindLink(a.Interface)
 		if err == nil {
-			gateway = defaultGateway(l.Interface, a.Addr.Is6())
+			gateway = route.DefaultGateway(l.Interface, a.Addr.Is6())
 		}
 		return err
 	})
@@ -149,9 +148,9 @@ func (t *Tester) newCaller(a spec.Address, test spec.HandshakeTest) (caller, err
 		frame: ethernet.Frame{Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}, ttl: spec.HandshakeTTL,
 		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)},
 	}
-	from := addressAt(14+12, a.Addr)
+	from := rawsock.AddressAt(14+12, a.Addr)
 	if a.Addr.Is6() {
-		c.frame.EtherType, from = ethernet.EtherTypeIPv6, addressAt(14+8, a.Addr)
+		c.frame.EtherType, from = ethernet.EtherTypeIPv6, rawsock.AddressAt(14+8, a.Addr)
 	}
 	if test.Relay {
 		c.ttl = spec.RelayHandshakeTTL
@@ -167,7 +166,7 @@ func (t *Tester) newCaller(a spec.Address, test spec.HandshakeTest) (caller, err
 		} else {
 			c.exits = exitsTo(a, ifi.Index)
 		}
-		c.conn, err = listen(ifi, unix.ETH_P_ALL, allOf(slices.Concat(from, toMAC(own.MAC[:]), []field{{12, 2, uint32(c.frame.EtherType)}})...))
+		c.conn, err = rawsock.Listen(ifi, unix.ETH_P_ALL, rawsock.AllOf(slices.Concat(from, rawsock.ToMAC(own.MAC[:]), []rawsock.Field{rawsock.Uint16(12, uint32(c.frame.EtherType))})...))
 		return err
 	})
 	return c, err
@@ -182,28 +181,22 @@ type caller struct {
 	ttl   byte
 }
 
-// A tcpSegment has no data.
-type tcpSegment struct {
-	flags    byte
-	seq, ack uint32
-}
-
 // shake ends a whole handshake with a FIN. The server's kernel acknowledges only that of an established connection.
 func (c caller) shake(whole bool) (spec.Step, error) {
 	first := rand.Uint32()
-	reply, step, err := c.exchange(tcpSegment{flags: tcpSYN, seq: first}, true)
+	reply, step, err := c.exchange(rawsock.TCPSegment{Flags: rawsock.SYN, Seq: first}, true)
 	if step != spec.StepComplete {
 		return step, err
 	}
-	end := tcpSegment{flags: tcpRST, seq: first + 1}
+	end := rawsock.TCPSegment{Flags: rawsock.RST, Seq: first + 1}
 	if whole {
 		// Some firewalls take only a bare ACK for the third step.
-		ack := tcpSegment{flags: tcpACK, seq: first + 1, ack: reply.seq + 1}
+		ack := rawsock.TCPSegment{Flags: rawsock.ACK, Seq: first + 1, Ack: reply.Seq + 1}
 		err = c.send(ack)
-		ack.flags |= tcpFIN
+		ack.Flags |= rawsock.FIN
 		_, step, _ = c.exchange(ack, false)
 		if step == spec.StepComplete {
-			end.seq++
+			end.Seq++
 		} else {
 			step = spec.StepNoACK
 		}
@@ -213,55 +206,41 @@ func (c caller) shake(whole bool) (spec.Step, error) {
 
 // exchange sends a SYN or a FIN until the server acknowledges it. The owner of the bucket knows no such connection
 // and resets the FIN, so only the SYN can be refused.
-func (c caller) exchange(s tcpSegment, refusable bool) (reply tcpSegment, step spec.Step, err error) {
+func (c caller) exchange(s rawsock.TCPSegment, refusable bool) (reply rawsock.TCPSegment, step spec.Step, err error) {
 	step = spec.StepNoReply
-	in := reader{take: func(frame []byte) {
+	take := func(frame []byte) {
 		packet := frame[min(14, len(frame)):]
 		if f, refusal, ok := parseOpening(packet); ok && f == c.flow && refusal != "" && refusable {
 			step = refusal
-		} else if got, ok := c.parse(packet); ok && got.flags&tcpACK != 0 && got.ack == s.seq+1 && got.flags&tcpSYN == s.flags&tcpSYN {
+		} else if got, ok := c.parse(packet); ok && got.Flags&rawsock.ACK != 0 && got.Ack == s.Seq+1 && got.Flags&rawsock.SYN == s.Flags&rawsock.SYN {
 			reply, step = got, spec.StepComplete
 		}
-	}}
-	in.raw, err = c.conn.SyscallConn()
+	}
+	raw, err := c.conn.SyscallConn()
 	if err != nil {
 		return reply, "", err
 	}
+	in := rawsock.NewReader(raw, c.conn.SetReadDeadline, take)
 	for try := 0; try < segmentTries && step == spec.StepNoReply; try++ {
 		if err := errors.Join(c.send(s), c.conn.SetReadDeadline(time.Now().Add(segmentWait))); err != nil {
 			return reply, "", fmt.Errorf("send a test handshake: %w", err)
 		}
-		_ = in.raw.Read(func(fd uintptr) bool { return in.read(int(fd)) != nil || step != spec.StepNoReply })
-		in.drain() // this process may have been slower than the reply
+		in.ReadUntil(func() bool { return step != spec.StepNoReply })
+		in.Drain() // this process may have been slower than the reply
 	}
 	return reply, step, nil
 }
 
 // parse reads a segment of the server.
-func (c caller) parse(packet []byte) (s tcpSegment, ok bool) {
-	f, body, ok := parseIP(packet)
-	if !ok || f != (spec.Flow{Protocol: spec.TCP, Client: c.flow.Server, Server: c.flow.Client}) || len(body) <= tcpFlagsAt {
+func (c caller) parse(packet []byte) (s rawsock.TCPSegment, ok bool) {
+	f, body, ok := rawsock.ParseIP(packet)
+	if !ok || f != (spec.Flow{Protocol: spec.TCP, Client: c.flow.Server, Server: c.flow.Client}) || len(body) <= rawsock.TCPFlagsAt {
 		return s, false
 	}
-	return tcpSegment{body[tcpFlagsAt], binary.BigEndian.Uint32(body[4:]), binary.BigEndian.Uint32(body[8:])}, true
+	return rawsock.TCPSegment{Flags: body[rawsock.TCPFlagsAt], Seq: binary.BigEndian.Uint32(body[4:]), Ack: binary.BigEndian.Uint32(body[8:])}, true
 }
 
-func (c caller) send(s tcpSegment) error {
-	c.frame.Payload = s.packet(c.ttl, c.flow.Client, c.flow.Server)
+func (c caller) send(s rawsock.TCPSegment) error {
+	c.frame.Payload = s.Packet(c.ttl, c.flow.Client, c.flow.Server)
 	return c.exits.send(c.conn, c.frame)
-}
-
-// packet is the IP packet with the segment.
-func (s tcpSegment) packet(ttl byte, sender, receiver netip.AddrPort) []byte {
-	big := binary.BigEndian
-	from, to := sender.Addr(), receiver.Addr()
-	var options []byte
-	if s.flags == tcpSYN {
-		options = []byte{2, 4, 0x04, 0xc4} // an MSS of 1220: filters against floods drop a SYN without one
-	}
-	h := big.AppendUint16(big.AppendUint16(nil, sender.Port()), receiver.Port())
-	h = append(big.AppendUint32(big.AppendUint32(h, s.seq), s.ack), byte(20+len(options))<<2, s.flags, 0xff, 0xff, 0, 0, 0, 0)
-	h = append(h, options...)
-	big.PutUint16(h[16:], checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, byte(len(h))}, h)))
-	return ipPacketWith(ttl, unix.IPPROTO_TCP, from, to, h)
 }

@@ -1,7 +1,6 @@
 package frames
 
 import (
-	"encoding/binary"
 	"fmt"
 	"net"
 	"net/netip"
@@ -12,6 +11,8 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -49,7 +50,7 @@ func (c counter) orphaned() bool {
 }
 
 func newCounter(ifi *net.Interface, in network, protocol int, filter []bpf.Instruction) (counter, error) {
-	c, err := listen(ifi, protocol, filter)
+	c, err := rawsock.Listen(ifi, protocol, filter)
 	if err != nil {
 		return counter{}, fmt.Errorf("listen on %s: %w", ifi.Name, err)
 	}
@@ -67,7 +68,7 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err = t.taps.ns.Do(func() error {
-		link, err := findLink(a.Interface)
+		link, err := route.FindLink(a.Interface)
 		if err != nil {
 			return err
 		}
@@ -91,7 +92,7 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 		if err != nil {
 			return err
 		}
-		got.Partial, got.Gateway = link.xdp, w.askGateway(link.Interface, a)
+		got.Partial, got.Gateway = link.XDP, w.askGateway(link.Interface, a)
 		return nil
 	})
 	return got, err
@@ -124,21 +125,16 @@ func (w *watches) watchesClients(in network) bool {
 // clientFilter accepts frames to the cluster MAC and the address, except those of the nodes' tests. For a
 // unicast address, the node's own MAC counts, too.
 func clientFilter(a spec.Address) []bpf.Instruction {
-	protocolAt, fields := uint32(14+9), append(addressAt(14+16, a.Addr), field{12, 2, unix.ETH_P_IP})
+	protocolAt, fields := uint32(14+9), append(rawsock.AddressAt(14+16, a.Addr), rawsock.Uint16(12, unix.ETH_P_IP))
 	if a.Addr.Is6() {
-		protocolAt, fields = 14+6, append(addressAt(14+24, a.Addr), field{12, 2, unix.ETH_P_IPV6})
+		protocolAt, fields = 14+6, append(rawsock.AddressAt(14+24, a.Addr), rawsock.Uint16(12, unix.ETH_P_IPV6))
 	}
-	wanted := allOf(slices.Concat(fields, toMAC(a.MAC))...)
+	wanted := rawsock.AllOf(slices.Concat(fields, rawsock.ToMAC(a.MAC))...)
 	if r := a.Relay(); r.Unicast { // the other fields take the place of the instruction that refuses
-		wanted = append(wanted[:len(wanted)-1], allOf(slices.Concat(fields, toMAC(r.Self[:]))...)...)
+		wanted = append(wanted[:len(wanted)-1], rawsock.AllOf(slices.Concat(fields, rawsock.ToMAC(r.Self[:]))...)...)
 	}
 	return append([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: spec.TestProtocol, SkipTrue: uint8(len(wanted) - 1)},
 	}, wanted...)
-}
-
-// toMAC returns the fields of a frame's destination.
-func toMAC(mac net.HardwareAddr) []field {
-	return []field{{0, 4, binary.BigEndian.Uint32(mac)}, {4, 2, uint32(binary.BigEndian.Uint16(mac[4:]))}}
 }

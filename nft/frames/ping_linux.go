@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -25,7 +26,7 @@ func newEarlyProber(ns *conn.Namespace, ifname string, host netip.Addr, filter [
 		if err != nil {
 			return err
 		}
-		p.conn, err = listen(p.ifi, unix.ETH_P_ALL, filter)
+		p.conn, err = rawsock.Listen(p.ifi, unix.ETH_P_ALL, filter)
 		return err
 	})
 	return p, err
@@ -73,21 +74,21 @@ func (p prober) ping(from netip.Addr, at net.HardwareAddr, ttl byte) error {
 	if p.Addr.Is6() {
 		kind, protocol = ethernet.EtherTypeIPv6, unix.IPPROTO_ICMPV6
 	}
-	return p.send(at, kind, ipPacketWith(ttl, protocol, from, p.Addr, echoRequest(from, p.Addr)))
+	return p.send(at, kind, rawsock.IPPacketWithTTL(ttl, protocol, from, p.Addr, echoRequest(from, p.Addr)))
 }
 
-func echoReplyFields(from, to netip.Addr) []field {
+func echoReplyFields(from, to netip.Addr) []rawsock.Field {
 	if from.Is6() {
-		ends := append(addressAt(14+8, from), addressAt(14+24, to)...)
-		return append(ends, field{12, 2, unix.ETH_P_IPV6}, field{14 + 6, 1, unix.IPPROTO_ICMPV6}, field{14 + 40, 1, uint32(ipv6.ICMPTypeEchoReply)})
+		ends := append(rawsock.AddressAt(14+8, from), rawsock.AddressAt(14+24, to)...)
+		return append(ends, rawsock.Uint16(12, unix.ETH_P_IPV6), rawsock.Byte(14+6, unix.IPPROTO_ICMPV6), rawsock.Byte(14+40, uint32(ipv6.ICMPTypeEchoReply)))
 	}
-	ends := append(addressAt(14+12, from), addressAt(14+16, to)...)
+	ends := append(rawsock.AddressAt(14+12, from), rawsock.AddressAt(14+16, to)...)
 	return append(ends, icmpFields(ipv4.ICMPTypeEchoReply)...)
 }
 
 // icmpTypeAt is the offset of the type in a frame that icmpFields accept.
 const icmpTypeAt = 14 + 20
 
-func icmpFields(kind ipv4.ICMPType) []field {
-	return []field{{12, 2, unix.ETH_P_IP}, {14, 1, 0x45}, {14 + 9, 1, unix.IPPROTO_ICMP}, {icmpTypeAt, 1, uint32(kind)}}
+func icmpFields(kind ipv4.ICMPType) []rawsock.Field {
+	return []rawsock.Field{rawsock.Uint16(12, unix.ETH_P_IP), rawsock.Byte(14, 0x45), rawsock.Byte(14+9, unix.IPPROTO_ICMP), rawsock.Byte(icmpTypeAt, uint32(kind))}
 }

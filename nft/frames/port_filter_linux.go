@@ -12,6 +12,8 @@ import (
 	"golang.org/x/net/ipv4"
 
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -39,8 +41,8 @@ var errMayBeProxy = fmt.Errorf("either proxy ARP, or %w", spec.ErrAddressInUse)
 // it, and a proxy reports its end.
 func (t portTest) gatewayHolds(ns *conn.Namespace, a spec.Address) (bool, error) {
 	const quotedTarget = icmpTypeAt + 8 + 16
-	replied := allOf(echoReplyFields(a.Addr, t.own)...)
-	expired := allOf(append(icmpFields(ipv4.ICMPTypeTimeExceeded), addressAt(quotedTarget, a.Addr)...)...)
+	replied := rawsock.AllOf(echoReplyFields(a.Addr, t.own)...)
+	expired := rawsock.AllOf(append(icmpFields(ipv4.ICMPTypeTimeExceeded), rawsock.AddressAt(quotedTarget, a.Addr)...)...)
 	either := slices.Concat(replied[:len(replied)-1], expired) // in place of the instruction that refuses
 	p, err := newEarlyProber(ns, a.Interface, a.Addr, either)
 	if err != nil {
@@ -64,7 +66,7 @@ func (t portTest) gatewayHolds(ns *conn.Namespace, a spec.Address) (bool, error)
 // testPort takes up to half a second. The request goes first: a router that is just starting could take a probe for a conflict.
 func testPort(ns *conn.Namespace, ifi *net.Interface) portTest {
 	var gateway netip.Addr
-	_ = ns.Do(func() error { gateway = defaultGateway(ifi, false); return nil })
+	_ = ns.Do(func() error { gateway = route.DefaultGateway(ifi, false); return nil })
 	if !gateway.IsValid() {
 		return portTest{}
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -34,7 +35,7 @@ func newProber(ns *conn.Namespace, a spec.Address) (prober, error) {
 		if err != nil {
 			return err
 		}
-		p.conn, err = listen(p.ifi, protocolAbout(a.Addr), claimFilter(a.Addr))
+		p.conn, err = rawsock.Listen(p.ifi, protocolAbout(a.Addr), claimFilter(a.Addr))
 		return err
 	})
 	return p, err

@@ -8,6 +8,8 @@ import (
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/ndp"
 	"golang.org/x/sys/unix"
+
+	"earshot/nft/internal/rawsock"
 )
 
 // advertise announces the address to all hosts.
@@ -59,7 +61,7 @@ func (p prober) sendNeighbour(from, group netip.Addr, m ndp.Message) error {
 	}
 	b := group.As16()
 	to := net.HardwareAddr{0x33, 0x33, b[12], b[13], b[14], b[15]}
-	return p.send(to, ethernet.EtherTypeIPv6, ipPacket(unix.IPPROTO_ICMPV6, from, group, message))
+	return p.send(to, ethernet.EtherTypeIPv6, rawsock.IPPacket(unix.IPPROTO_ICMPV6, from, group, message))
 }
 
 func (p prober) neighbourClaim(frame ethernet.Frame) net.HardwareAddr {

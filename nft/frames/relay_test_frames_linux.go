@@ -7,8 +7,8 @@ import (
 
 	"github.com/mdlayher/ethernet"
 	"github.com/mdlayher/packet"
-	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -67,17 +67,7 @@ func (b *beacons) hearRelayTest(frame []byte) {
 	if len(b.tests) == maxBeacons {
 		b.tests = b.tests[1:]
 	}
-	b.tests = append(b.tests, bytes.Clone(message[:min(len(message), logCopied)]))
-}
-
-func (t *tap) mtu() int {
-	mtu := t.ifi.MTU
-	_ = t.raw.Control(func(fd uintptr) { // it may have changed since the tap was opened
-		if r, err := unix.NewIfreq(t.ifi.Name); err == nil && unix.IoctlIfreq(int(fd), unix.SIOCGIFMTU, r) == nil {
-			mtu = int(r.Uint32())
-		}
-	})
-	return min(mtu, maxPacket)
+	b.tests = append(b.tests, bytes.Clone(message[:min(len(message), rawsock.LogCopied)]))
 }
 
 // sendToPeers sends a frame to each MAC. It returns an error if all of them fail.

@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/nfttest"
 	"earshot/nft/spec"
 )
@@ -34,7 +35,7 @@ func TestATapEndsWithItsInterfaceWhoeverReadsFirst(t *testing.T) {
 	taps.drain()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	one.run(ctx)
+	one.Run(ctx)
 	if ctx.Err() != nil {
 		t.Error("the tap stays on the deleted interface")
 	}
@@ -62,7 +63,7 @@ func TestClientsAreHeardOnAnInterfaceThatWasMadeAgain(t *testing.T) {
 			sender, err := newProber(client.Conn(), spec.Address{Addr: vip, Interface: "c1"})
 			nfttest.Must(t, err)
 			defer sender.conn.Close()
-			ping := ipPacket(unix.IPPROTO_ICMP, nfttest.ClientAddr(false), vip, echoRequest(nfttest.ClientAddr(false), vip))
+			ping := rawsock.IPPacket(unix.IPPROTO_ICMP, nfttest.ClientAddr(false), vip, echoRequest(nfttest.ClientAddr(false), vip))
 			nfttest.Eventually(t, "a client is heard", func() bool {
 				_ = sender.send(a.MAC, ethernet.EtherTypeIPv4, ping) // the link may not be up yet
 				heard, err := watch(tester)

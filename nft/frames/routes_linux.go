@@ -1,90 +1,12 @@
 package frames
 
 import (
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"os"
-	"slices"
-	"strings"
-	"time"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
-	"earshot/nft/internal/vrf"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
-
-// routeTimeout is how long the kernel may take to answer a question about routes or links.
-const routeTimeout = 5 * time.Second
-
-// askRoutes runs f with a netlink socket of the present namespace.
-func askRoutes(f func(*netlink.Handle) error) error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer h.Close()
-	if err := h.SetSocketTimeout(routeTimeout); err != nil {
-		return err
-	}
-	return f(h)
-}
-
-// remoteHost stands for a client in any other network. It is only looked up, and no packet goes there.
-// Sites often block or route the ranges for documentation, so these are the last public addresses.
-func remoteHost(like netip.Addr) net.IP {
-	if like.Is6() {
-		return net.ParseIP("3ffd:ffff::1")
-	}
-	return net.IPv4(223, 255, 255, 1)
-}
-
-// replyRoute returns the route of a reply from a virtual IP on an interface to a remote client; nil if there
-// is none. A look-up follows the rules of policy routing, which a list of the main table would not.
-func replyRoute(h *netlink.Handle, from spec.Address, index int) (*netlink.Route, error) {
-	return routeTo(h, remoteHost(from.Addr), replyOptions(h, from, index))
-}
-
-func replyOptions(h *netlink.Handle, from spec.Address, index int) *netlink.RouteGetOptions {
-	return &netlink.RouteGetOptions{SrcAddr: replySource(h, from, index), OifIndex: vrf.Of(h, index).Index}
-}
-
-// routeTo returns nil if there is no route.
-func routeTo(h *netlink.Handle, host net.IP, options *netlink.RouteGetOptions) (*netlink.Route, error) {
-	routes, err := h.RouteGetWithOptions(host, options)
-	for _, none := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL} { // also prohibit and blackhole
-		if errors.Is(err, none) {
-			return nil, nil
-		}
-	}
-	if err != nil || len(routes) == 0 {
-		return nil, err
-	}
-	return &routes[0], nil
-}
-
-// replySource returns the source for the look-up. IPv4 has no route from an address that the node lacks, so a standby
-// asks from another one of the interface.
-func replySource(h *netlink.Handle, from spec.Address, index int) net.IP {
-	virtual := net.IP(from.Addr.AsSlice())
-	if !from.Single() || from.Addr.Is6() {
-		return virtual
-	}
-	own, _ := h.AddrList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}, netlink.FAMILY_V4) // without any, the kernel chooses
-	var source net.IP
-	for _, a := range own {
-		if a.IP.Equal(virtual) {
-			return virtual
-		}
-		if source == nil || a.Contains(virtual) {
-			source = a.IP
-		}
-	}
-	return source
-}
 
 // HasDefaultRoute reports whether replies from a virtual IP can leave for other networks.
 func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
@@ -95,8 +17,8 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 // ReplyRoute says how they leave.
 func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 	err = t.taps.ns.Do(func() error {
-		r, err = findReplyRoute(from)
-		r.Filtered = filtersRequests(from, r.Way)
+		r, err = route.ForReplies(from)
+		r.Filtered = route.FiltersRequests(from, r.Way)
 		return err
 	})
 	if err != nil {
@@ -105,133 +27,15 @@ func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 	return r, nil
 }
 
-// filtersRequests reports whether rp_filter drops the requests of hosts whose replies go this way.
-func filtersRequests(to spec.Address, way spec.Way) bool {
-	const off, strict = "0", "1"
-	if way == spec.WayDirect || to.Addr.Is6() {
-		return false
-	}
-	mode := off
-	for _, name := range []string{"all", to.Interface} {
-		text, _ := os.ReadFile("/proc/sys/net/ipv4/conf/" + name + "/rp_filter") // an interface that is gone gets no requests
-		mode = max(mode, strings.TrimSpace(string(text)))
-	}
-	return mode == strict || mode != off && way == spec.WayNone
-}
-
 // RepliesBy returns the hosts to which replies from a virtual IP leave by an interface. With an empty name, it returns
 // those to which there is no route.
 func (t *Tester) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) (found []netip.Addr, err error) {
 	err = t.taps.ns.Do(func() error {
-		return askRoutes(func(h *netlink.Handle) error {
-			options, wanted := replyOptions(h, from, linkIndex(h, from.Interface)), linkIndex(h, ifname)
-			for _, host := range hosts {
-				r, err := routeTo(h, host.AsSlice(), options)
-				if err != nil {
-					return err
-				}
-				takes := r == nil && ifname == "" || r != nil && r.LinkIndex == wanted
-				if takes && !host.IsLinkLocalUnicast() {
-					found = append(found, host)
-				}
-			}
-			return nil
-		})
+		found, err = route.RepliesBy(from, ifname, hosts)
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("look up the routes from %s: %w", from.Addr, err)
 	}
 	return found, nil
-}
-
-// linkIndex is 0 for an interface that is missing.
-func linkIndex(h *netlink.Handle, name string) int {
-	link, err := h.LinkByName(name)
-	if err != nil {
-		return 0
-	}
-	return link.Attrs().Index
-}
-
-// findReplyRoute serves both the agent's watch and `earshot check`.
-func findReplyRoute(from spec.Address) (found spec.ReplyRoute, _ error) {
-	err := askRoutes(func(h *netlink.Handle) error {
-		index := linkIndex(h, from.Interface)
-		r, err := replyRoute(h, from, index)
-		switch {
-		case r == nil:
-			found.Way = spec.WayNone
-		case r.LinkIndex == index:
-			found.Way = spec.WayDirect
-		default:
-			found, err = judgeDetour(h, from, index, r)
-		}
-		return err
-	})
-	return found, err
-}
-
-// judgeDetour describes a route that does not leave by the interface with the index.
-func judgeDetour(h *netlink.Handle, from spec.Address, index int, r *netlink.Route) (spec.ReplyRoute, error) {
-	other, err := h.LinkByIndex(r.LinkIndex)
-	if err != nil {
-		return spec.ReplyRoute{}, err
-	}
-	found := spec.ReplyRoute{Way: spec.WayOtherNetwork, By: other.Attrs().Name}
-	if len(other.Attrs().HardwareAddr) != len(spec.NodeMAC{}) {
-		found.Way = spec.WayTunnel
-	}
-	// A second port in the clients' network, such as Wi-Fi beside Ethernet, leads to the same router.
-	addresses, _ := h.AddrList(other, netlink.FAMILY_ALL)
-	sameNetwork := slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.Contains(from.Addr.AsSlice()) })
-	// Of several next hops, the look-up has chosen one by chance.
-	own, _ := h.RouteGetWithOptions(remoteHost(from.Addr), &netlink.RouteGetOptions{OifIndex: index, FIBMatch: true})
-	multipath := len(own) > 0 && slices.ContainsFunc(own[0].MultiPath, func(hop *netlink.NexthopInfo) bool { return hop.LinkIndex == r.LinkIndex })
-	if found.Way == spec.WayOtherNetwork && (sameNetwork || multipath) {
-		return spec.ReplyRoute{Way: spec.WayDirect}, nil
-	}
-	found.Overrides = len(own) > 0 && own[0].LinkIndex == index
-	return found, nil
-}
-
-// gatewayOn returns the gateway for replies from a virtual IP, and the node's own address towards
-// it. Both are zero if the route does not lead through the interface.
-func gatewayOn(ifi *net.Interface, virtual spec.Address) (gateway, own netip.Addr) {
-	_ = askRoutes(func(h *netlink.Handle) error { // without an answer there is no gateway
-		r, err := replyRoute(h, virtual, ifi.Index)
-		if r == nil || r.LinkIndex != ifi.Index || r.Gw == nil {
-			return err
-		}
-		to, err := h.RouteGetWithOptions(r.Gw, &netlink.RouteGetOptions{OifIndex: ifi.Index})
-		if len(to) > 0 {
-			gateway, _ = netip.AddrFromSlice(r.Gw)
-			own, _ = netip.AddrFromSlice(to[0].Src)
-		}
-		return err
-	})
-	// A request from the virtual IP would put this node's MAC into the gateway's cache.
-	gateway, own = gateway.Unmap(), own.Unmap()
-	if own == virtual.Addr || gateway.Is6() != virtual.Addr.Is6() {
-		return netip.Addr{}, netip.Addr{}
-	}
-	return gateway, own
-}
-
-// A link is an interface, whether it runs an XDP program, and whether it is a bridge.
-type link struct {
-	*net.Interface
-	xdp, bridge bool
-}
-
-func findLink(name string) (l link, err error) {
-	err = askRoutes(func(h *netlink.Handle) error {
-		found, err := h.LinkByName(name)
-		if err != nil {
-			return fmt.Errorf("find interface %s: %w", name, err)
-		}
-		a := found.Attrs()
-		l = link{&net.Interface{Index: a.Index, Name: a.Name, MTU: a.MTU, HardwareAddr: a.HardwareAddr}, a.Xdp != nil && a.Xdp.Attached, found.Type() == "bridge"}
-		return nil
-	})
-	return l, err
 }

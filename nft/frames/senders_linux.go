@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/supervisor"
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -44,7 +46,7 @@ func firstSender(ctx context.Context, a spec.Address) (spec.RelayUser, error) {
 	defer done()
 	heard := make(chan spec.NodeMAC, len(entries))
 	for _, entry := range entries {
-		conn, err := listen(entry, unix.ETH_P_ALL, clientFilter(own))
+		conn, err := rawsock.Listen(entry, unix.ETH_P_ALL, clientFilter(own))
 		if err != nil {
 			return spec.RelayUser{}, err
 		}
@@ -79,7 +81,7 @@ func firstStranger(conn *packet.Conn, relay spec.Relay) (spec.NodeMAC, bool) {
 
 // neighbourAt is an address that the kernel knows at a MAC, or the zero value.
 func neighbourAt(index int, mac net.HardwareAddr, v6 bool) (at netip.Addr) {
-	_ = askRoutes(func(h *netlink.Handle) error { // the MAC alone names the sender, too
+	_ = route.WithHandle(func(h *netlink.Handle) error { // the MAC alone names the sender, too
 		all, err := h.NeighList(index, netlink.FAMILY_ALL)
 		for _, n := range all {
 			if ip, is := netip.AddrFromSlice(n.IP); is && bytes.Equal(n.HardwareAddr, mac) && ip.Unmap().Is6() == v6 {

@@ -2,7 +2,6 @@ package frames
 
 import (
 	"bytes"
-	"encoding/binary"
 	"net/netip"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -90,7 +90,7 @@ func parseSighting(frame []byte) (s spec.Sighting, ok bool) {
 	}
 	s.To, s.From = [6]byte(frame), [6]byte(frame[6:])
 	s.Flow, s.Refusal, ok = parseOpening(frame[14:])
-	if _, body, _ := parseIP(frame[14:]); ok && s.Protocol == spec.TCP && s.Refusal == "" && len(body) > tcpFlagsAt && body[tcpFlagsAt]&tcpACK != 0 {
+	if _, body, _ := rawsock.ParseIP(frame[14:]); ok && s.Protocol == spec.TCP && s.Refusal == "" && len(body) > rawsock.TCPFlagsAt && body[rawsock.TCPFlagsAt]&rawsock.ACK != 0 {
 		s.Client, s.Server, s.Refusal = s.Server, s.Client, spec.StepNoACK
 	}
 	if ttlAt := 14 + 8; ok && s.Refusal == "" {
@@ -104,37 +104,16 @@ func parseSighting(frame []byte) (s spec.Sighting, ok bool) {
 
 // parseOpening reads a client's first packet, or what refuses one.
 func parseOpening(packet []byte) (f spec.Flow, refusal spec.Step, ok bool) {
-	f, body, ok := parseIP(packet)
+	f, body, ok := rawsock.ParseIP(packet)
 	switch {
 	case !ok:
 	case f.Kind() == spec.ICMPFlow: // it quotes the client's packet
-		f, _, ok = parseIP(body[8:])
+		f, _, ok = rawsock.ParseIP(body[8:])
 		return f, spec.StepUnreachable, ok && f.Kind() == spec.PortFlow
-	case f.Protocol == spec.TCP && len(body) > tcpFlagsAt && body[tcpFlagsAt]&tcpRST != 0:
+	case f.Protocol == spec.TCP && len(body) > rawsock.TCPFlagsAt && body[rawsock.TCPFlagsAt]&rawsock.RST != 0:
 		f.Client, f.Server, refusal = f.Server, f.Client, spec.StepReset
 	}
 	return f, refusal, ok && f.Kind() == spec.PortFlow
-}
-
-// parseIP returns a packet's sender as the flow's client, and a body of at least 8 bytes. Only TCP and UDP get ports.
-func parseIP(p []byte) (f spec.Flow, body []byte, ok bool) {
-	var from, to netip.Addr
-	switch {
-	case len(p) >= 20 && p[0]>>4 == 4:
-		from, to, f.Protocol = netip.AddrFrom4([4]byte(p[12:])), netip.AddrFrom4([4]byte(p[16:])), spec.Protocol(p[9])
-		body = p[min(4*int(p[0]&15), len(p)):]
-	case len(p) >= 40 && p[0]>>4 == 6:
-		from, to, f.Protocol, body = netip.AddrFrom16([16]byte(p[8:])), netip.AddrFrom16([16]byte(p[24:])), spec.Protocol(p[6]), p[40:]
-	}
-	if len(body) < 8 {
-		return f, nil, false
-	}
-	var sport, dport uint16
-	if f.Protocol == spec.TCP || f.Protocol == spec.UDP {
-		sport, dport = binary.BigEndian.Uint16(body), binary.BigEndian.Uint16(body[2:])
-	}
-	f.Client, f.Server = netip.AddrPortFrom(from, sport), netip.AddrPortFrom(to, dport)
-	return f, body, true
 }
 
 // parseQuestion finds a host that asks all others for an address. One that checks its cache asks by unicast, and
@@ -146,7 +125,7 @@ func parseQuestion(about netip.Addr, data []byte) (q spec.Question, ok bool) {
 	}
 	var asker netip.Addr
 	var request arp.Packet
-	if f, body, ok := parseIP(frame.Payload); about.Is6() {
+	if f, body, ok := rawsock.ParseIP(frame.Payload); about.Is6() {
 		if ok && f.Protocol == unix.IPPROTO_ICMPV6 && f.Server.Addr().IsMulticast() &&
 			body[0] == byte(ipv6.ICMPTypeNeighborSolicitation) && bytes.HasPrefix(body[8:], about.AsSlice()) {
 			asker = f.Client.Addr()
@@ -161,11 +140,11 @@ func parseQuestion(about netip.Addr, data []byte) (q spec.Question, ok bool) {
 
 // aboutFilter accepts claims of an address, and questions for it.
 func aboutFilter(addr netip.Addr) []bpf.Instruction {
-	question := addressAt(14+24, addr)
+	question := rawsock.AddressAt(14+24, addr)
 	if addr.Is6() {
 		const message = 14 + 40
-		question = append(addressAt(message+8, addr), field{14 + 6, 1, unix.IPPROTO_ICMPV6}, field{message, 1, uint32(ipv6.ICMPTypeNeighborSolicitation)})
+		question = append(rawsock.AddressAt(message+8, addr), rawsock.Byte(14+6, unix.IPPROTO_ICMPV6), rawsock.Byte(message, uint32(ipv6.ICMPTypeNeighborSolicitation)))
 	}
 	claim := claimFilter(addr)
-	return slices.Concat(claim[:len(claim)-1], allOf(question...)) // in place of the instruction that refuses
+	return slices.Concat(claim[:len(claim)-1], rawsock.AllOf(question...)) // in place of the instruction that refuses
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -14,18 +15,18 @@ import (
 func loggedPackets(f spec.Flow) map[spec.Step][]byte {
 	segment := func(from, to netip.AddrPort, flags byte) []byte {
 		h := make([]byte, 20)
-		h[0], h[1], h[2], h[3], h[tcpFlagsAt] = byte(from.Port()>>8), byte(from.Port()), byte(to.Port()>>8), byte(to.Port()), flags
-		return ipPacket(unix.IPPROTO_TCP, from.Addr(), to.Addr(), h)
+		h[0], h[1], h[2], h[3], h[rawsock.TCPFlagsAt] = byte(from.Port()>>8), byte(from.Port()), byte(to.Port()>>8), byte(to.Port()), flags
+		return rawsock.IPPacket(unix.IPPROTO_TCP, from.Addr(), to.Addr(), h)
 	}
-	icmp, syn := byte(unix.IPPROTO_ICMP), segment(f.Client, f.Server, tcpSYN)
+	icmp, syn := byte(unix.IPPROTO_ICMP), segment(f.Client, f.Server, rawsock.SYN)
 	if f.Client.Addr().Is6() {
 		icmp = unix.IPPROTO_ICMPV6
 	}
 	return map[spec.Step][]byte{
 		"":                   syn,
-		spec.StepReset:       segment(f.Server, f.Client, tcpRST|tcpACK),
-		spec.StepNoACK:       segment(f.Server, f.Client, tcpSYN|tcpACK),
-		spec.StepUnreachable: ipPacket(icmp, f.Server.Addr(), f.Client.Addr(), append(make([]byte, 8), syn[:len(syn)-12]...)),
+		spec.StepReset:       segment(f.Server, f.Client, rawsock.RST|rawsock.ACK),
+		spec.StepNoACK:       segment(f.Server, f.Client, rawsock.SYN|rawsock.ACK),
+		spec.StepUnreachable: rawsock.IPPacket(icmp, f.Server.Addr(), f.Client.Addr(), append(make([]byte, 8), syn[:len(syn)-12]...)),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
 )
 
 // A standIn takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP itself, and so
@@ -42,12 +43,12 @@ func neighbourOf(frame []byte) neighbour {
 func (s segment) newStandIn(ns *conn.Namespace, nonce uint64) (standIn, error) {
 	sum := crc32.ChecksumIEEE(binary.BigEndian.AppendUint64(s.Addr.AsSlice(), nonce))
 	in := standIn{kind: ethernet.EtherType(protocolAbout(s.Addr)), tag: uint16(sum) | 0x8000} // neither padding nor that mark
-	fields := append(toMAC(s.ifi.HardwareAddr), field{12, 2, uint32(in.kind)}, field{uint32(14 + markAt(in.kind)), 2, uint32(in.tag)})
+	fields := append(rawsock.ToMAC(s.ifi.HardwareAddr), rawsock.Uint16(12, uint32(in.kind)), rawsock.Uint16(uint32(14+markAt(in.kind)), uint32(in.tag)))
 	if s.Addr.Is6() {
-		fields = append(fields, field{14 + 6, 1, unix.IPPROTO_ICMPV6})
+		fields = append(fields, rawsock.Byte(14+6, unix.IPPROTO_ICMPV6))
 	}
 	var err error
-	in.prober, err = newEarlyProber(ns, s.Interface, s.Addr, allOf(fields...))
+	in.prober, err = newEarlyProber(ns, s.Interface, s.Addr, rawsock.AllOf(fields...))
 	in.Address = s.Address
 	in.own = in.source(ns)
 	return in, err
@@ -79,7 +80,7 @@ func replyAbout(host, to neighbour) ([]byte, error) {
 		message, err := ndp.MarshalMessageChecksum(&ndp.NeighborAdvertisement{
 			TargetAddress: host.addr, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: host.mac}},
 		}, host.addr, to.addr)
-		return ipPacket(unix.IPPROTO_ICMPV6, host.addr, to.addr, message), err
+		return rawsock.IPPacket(unix.IPPROTO_ICMPV6, host.addr, to.addr, message), err
 	}
 	message, err := arp.NewPacket(arp.OperationReply, host.mac, host.addr, to.mac, to.addr)
 	if err != nil {

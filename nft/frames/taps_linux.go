@@ -7,11 +7,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
 	"earshot/nft/conn"
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -30,19 +32,19 @@ type Taps struct {
 	passed    lastFlows // of test datagrams, behind the firewall
 
 	mu     sync.Mutex // guards what follows
-	open   map[*tap]bool
+	open   map[*rawsock.Tap]bool
 	logged map[string]bool // interfaces whose rules log
-	log    *reader         // nil while nobody reads it
+	log    *rawsock.Reader // nil while nobody reads it
 }
 
 // NewTaps returns the taps of a namespace.
 func NewTaps(ns *conn.Namespace) *Taps {
-	return &Taps{ns: ns, changed: make(chan struct{}, 1), open: map[*tap]bool{}}
+	return &Taps{ns: ns, changed: make(chan struct{}, 1), open: map[*rawsock.Tap]bool{}}
 }
 
 // listen opens a tap. Frames of the log may come to take at the same time as others.
-func (t *Taps) listen(ifname string, protocol int, filter []bpf.Instruction, take func(frame []byte)) (*tap, error) {
-	one, err := openTap(t.ns, ifname, protocol, t.spares(ifname, protocol), filter, take)
+func (t *Taps) listen(ifname string, protocol int, filter []bpf.Instruction, take func(frame []byte)) (*rawsock.Tap, error) {
+	one, err := rawsock.OpenTap(t.ns, ifname, protocol, t.spares(ifname, protocol), filter, take)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +55,11 @@ func (t *Taps) listen(ifname string, protocol int, filter []bpf.Instruction, tak
 	return one, nil
 }
 
-func (t *Taps) close(one *tap) {
+func (t *Taps) close(one *rawsock.Tap) {
 	t.mu.Lock()
 	delete(t.open, one)
 	t.mu.Unlock()
-	one.conn.Close()
+	one.Conn.Close()
 }
 
 // spares reports whether the log spares a tap its work. Rules do not log ARP.
@@ -75,7 +77,7 @@ func (t *Taps) Logged(interfaces map[string]bool) {
 	t.change()
 }
 
-func (t *Taps) readBy(log *reader) {
+func (t *Taps) readBy(log *rawsock.Reader) {
 	t.mu.Lock()
 	t.log = log
 	t.mu.Unlock()
@@ -91,7 +93,7 @@ func (t *Taps) change() {
 
 // ReadLog reads the log until ctx ends. While another program has it, the taps hear by themselves.
 func (t *Taps) ReadLog(ctx context.Context) {
-	c, err := t.ns.DialNetfilter(logBuffer)
+	c, err := t.ns.DialNetfilter(rawsock.LogBuffer)
 	if err != nil {
 		return
 	}
@@ -111,19 +113,19 @@ func (t *Taps) ReadLog(ctx context.Context) {
 			}
 		}
 	})
-	log, bound := newLog(c, t.give, t.hearSample), false
+	log, bound := rawsock.NewLog(c, t.give, t.hearSample), false
 	again(ctx, func() {
-		bound = bound || bindLog(c) == nil
+		bound = bound || rawsock.BindLog(c) == nil
 		if bound {
 			t.readBy(log)
-			log.run(ctx)
+			log.Run(ctx)
 		}
 	})
 }
 
 func (t *Taps) adjust() {
 	for _, one := range t.all() {
-		one.rest(t.spares(one.ifi.Name, one.protocol))
+		one.Rest(t.spares(one.Interface.Name, one.Protocol))
 	}
 }
 
@@ -131,13 +133,13 @@ func (t *Taps) adjust() {
 func (t *Taps) give(index int, frame []byte) {
 	protocol := int(binary.BigEndian.Uint16(frame[12:]))
 	for _, one := range t.all() {
-		if one.ifi.Index == index && one.protocol == protocol {
-			one.take(frame)
+		if one.Interface.Index == index && one.Protocol == protocol {
+			one.Deliver(frame)
 		}
 	}
 }
 
-func (t *Taps) all() []*tap {
+func (t *Taps) all() []*rawsock.Tap {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.open))
@@ -149,9 +151,24 @@ func (t *Taps) drain() {
 	log := t.log
 	t.mu.Unlock()
 	if log != nil {
-		log.drain()
+		log.Drain()
 	}
 	for _, one := range t.all() {
-		one.drain()
+		one.Drain()
+	}
+}
+
+// listenAgain is the time after which listening starts again if the interface went away.
+const listenAgain = time.Second
+
+// again calls listen until ctx is done.
+func again(ctx context.Context, listen func()) {
+	for {
+		listen()
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(listenAgain):
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -28,9 +29,9 @@ func (t *Tester) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error
 	big := binary.BigEndian
 	from, to := c.flow.Client.Addr(), c.flow.Server.Addr()
 	h := append(big.AppendUint16(big.AppendUint16(nil, test.From), test.Port), 0, udpHeader, 0, 0)
-	sum := checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_UDP, 0, udpHeader}, h))
+	sum := rawsock.Checksum(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, unix.IPPROTO_UDP, 0, udpHeader}, h))
 	big.PutUint16(h[6:], cmp.Or(sum, 0xffff)) // 0 means that there is none
-	c.frame.Payload = ipPacketWith(c.ttl, unix.IPPROTO_UDP, from, to, h)
+	c.frame.Payload = rawsock.IPPacketWithTTL(c.ttl, unix.IPPROTO_UDP, from, to, h)
 	for range segmentTries {
 		err = errors.Join(err, c.exits.send(c.conn, c.frame))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mdlayher/ethernet"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -71,7 +72,7 @@ func (f testFrame) frame(mac net.HardwareAddr, from netip.Addr, a spec.Address) 
 	case toGroup:
 		to = spec.GroupOf(a.MAC)
 	}
-	frame.Payload = ipPacket(spec.TestProtocol, from, to, f.body())
+	frame.Payload = rawsock.IPPacket(spec.TestProtocol, from, to, f.body())
 	return frame
 }
 

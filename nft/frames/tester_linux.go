@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/supervisor"
+	"earshot/nft/internal/rawsock"
+	"earshot/nft/internal/route"
 	"earshot/nft/spec"
 )
 
@@ -77,7 +79,7 @@ func (t *Tester) listen(ctx context.Context, in network) {
 	t.queriers.begin(in.ifname)
 	t.beacons.listenBy(in, tap)
 	defer t.beacons.listenBy(in, nil)
-	tap.run(ctx)
+	tap.Run(ctx)
 }
 
 func (t *Tester) hear(ifname string, frame []byte) {
@@ -181,10 +183,10 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 		if err != nil {
 			return spec.NoInterface(a.Interface)
 		}
-		s.own, s.gateway = ownAddress(s.ifi, a.Addr), defaultGateway(s.ifi, a.Addr.Is6())
-		replies, _ := findReplyRoute(a) // without an answer no detour is known
+		s.own, s.gateway = route.OwnAddress(s.ifi, a.Addr), route.DefaultGateway(s.ifi, a.Addr.Is6())
+		replies, _ := route.ForReplies(a) // without an answer no detour is known
 		s.exits, s.repliesBy = exitsTo(a, s.ifi.Index), replies.By
-		s.conn, err = listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr))
+		s.conn, err = rawsock.Listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr))
 		if err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)
 		}

@@ -1,4 +1,4 @@
-package frames
+package tcpreset
 
 import (
 	"encoding/binary"
@@ -8,6 +8,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -33,22 +34,22 @@ func (a abortion) silent() bool { return !a.answered }
 func (a abortion) lacksNumbers() bool { return !a.open }
 
 // hear takes in a segment of the near end, whose seq is the number behind its last byte.
-func (a *abortion) hear(s tcpSegment) {
+func (a *abortion) hear(s rawsock.TCPSegment) {
 	a.answered = true
-	if s.flags&(tcpACK|tcpRST) != tcpACK {
+	if s.Flags&(rawsock.ACK|rawsock.RST) != rawsock.ACK {
 		return
 	}
-	if !a.open || int32(s.seq-a.sent) > 0 { // it may be a retransmission
-		a.sent = s.seq
+	if !a.open || int32(s.Seq-a.sent) > 0 { // it may be a retransmission
+		a.sent = s.Seq
 	}
-	a.open, a.received = true, s.ack
+	a.open, a.received = true, s.Ack
 }
 
 // strays returns segments of which one at least lies behind both windows of any connection. Its receiver replies with
 // an ACK. Conntrack drops what lies ahead, but since Linux 6.1 it takes that one for a late copy.
-func strays(flags byte, seq uint32) []tcpSegment {
+func strays(flags byte, seq uint32) []rawsock.TCPSegment {
 	const half = 1 << 31
-	return []tcpSegment{{flags, seq, 0}, {flags, seq + half, 0}, {flags, seq, half}, {flags, seq + half, half}}
+	return []rawsock.TCPSegment{{Flags: flags, Seq: seq, Ack: 0}, {Flags: flags, Seq: seq + half, Ack: 0}, {Flags: flags, Seq: seq, Ack: half}, {Flags: flags, Seq: seq + half, Ack: half}}
 }
 
 // mostMissed is how many bytes one end may lack of what the other has sent.
@@ -56,15 +57,15 @@ const mostMissed = 1 << 20
 
 // lagsBehind reports whether a segment of the far end shows that it has missed data, and so has refused the reset.
 // Other numbers belong to a later connection from the same port, which lives on another node.
-func (a *abortion) lagsBehind(s tcpSegment) bool {
-	sameConnection := a.sent-s.ack <= mostMissed && s.seq-a.received <= mostMissed
-	return a.told && s.flags&(tcpSYN|tcpACK|tcpRST) == tcpACK && sameConnection && s.ack != a.sent
+func (a *abortion) lagsBehind(s rawsock.TCPSegment) bool {
+	sameConnection := a.sent-s.Ack <= mostMissed && s.Seq-a.received <= mostMissed
+	return a.told && s.Flags&(rawsock.SYN|rawsock.ACK|rawsock.RST) == rawsock.ACK && sameConnection && s.Ack != a.sent
 }
 
 // parseSegmentEnd reads the headers of a TCP packet of some length. seq is the number behind its last byte.
-func parseSegmentEnd(headers []byte, length int) (sender End, s tcpSegment, ok bool) {
-	f, body, ok := parseIP(headers)
-	if !ok || f.Protocol != spec.TCP || len(body) <= tcpFlagsAt {
+func parseSegmentEnd(headers []byte, length int) (sender End, s rawsock.TCPSegment, ok bool) {
+	f, body, ok := rawsock.ParseIP(headers)
+	if !ok || f.Protocol != spec.TCP || len(body) <= rawsock.TCPFlagsAt {
 		return sender, s, false
 	}
 	big := binary.BigEndian
@@ -76,9 +77,9 @@ func parseSegmentEnd(headers []byte, length int) (sender End, s tcpSegment, ok b
 		length = stated + uncounted
 	}
 	data := length - (len(headers) - len(body)) - 4*int(body[12]>>4)
-	s = tcpSegment{flags: body[tcpFlagsAt], seq: big.Uint32(body[4:]) + uint32(data), ack: big.Uint32(body[8:])}
-	if s.flags&(tcpSYN|tcpFIN) != 0 {
-		s.seq++
+	s = rawsock.TCPSegment{Flags: body[rawsock.TCPFlagsAt], Seq: big.Uint32(body[4:]) + uint32(data), Ack: big.Uint32(body[8:])}
+	if s.Flags&(rawsock.SYN|rawsock.FIN) != 0 {
+		s.Seq++
 	}
 	return End{Local: f.Client, Peer: f.Server}, s, data >= 0
 }

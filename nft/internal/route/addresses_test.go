@@ -1,4 +1,4 @@
-package frames
+package route
 
 import (
 	"net"
@@ -14,21 +14,21 @@ import (
 func TestDefaultGateway(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	w.Node.Do(func() {
-		defaultGateway := func(ifname string, v6 bool) netip.Addr {
+		gateway := func(ifname string, v6 bool) netip.Addr {
 			ifi, err := net.InterfaceByName(ifname)
 			nfttest.Must(t, err)
-			return defaultGateway(ifi, v6)
+			return DefaultGateway(ifi, v6)
 		}
-		if got := defaultGateway("eth1", false); got != nfttest.ClientAddr(false) {
+		if got := gateway("eth1", false); got != nfttest.ClientAddr(false) {
 			t.Error(got)
 		}
-		if got := defaultGateway("lo", false); got.IsValid() {
+		if got := gateway("lo", false); got.IsValid() {
 			t.Error(got)
 		}
 		link, err := netlink.LinkByName("eth1")
 		nfttest.Must(t, err)
 		nfttest.Must(t, netlink.RouteDel(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.ParseIP(nfttest.ClientIP6)}))
-		if got := defaultGateway("eth1", true); got.IsValid() {
+		if got := gateway("eth1", true); got.IsValid() {
 			t.Error(got)
 		}
 	})

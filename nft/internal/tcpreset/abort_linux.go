@@ -1,4 +1,4 @@
-package frames
+package tcpreset
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"earshot/internal/sockets"
+	"earshot/nft/internal/rawsock"
 )
 
 const (
@@ -84,8 +85,8 @@ func (a *Aborter) Abort(all []Forwarded) (ended int, silent []int, err error) {
 		}
 		// FINs come first, because Linux limits its replies to bare ACKs and to SYNs. But a SYN passes any conntrack.
 		seq := rand.Uint32()
-		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, strays(tcpFIN|tcpACK, seq)...)
-		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, tcpSegment{flags: tcpSYN, seq: seq})
+		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, strays(rawsock.FIN|rawsock.ACK, seq)...)
+		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, rawsock.TCPSegment{Flags: rawsock.SYN, Seq: seq})
 		ended += a.reset()
 		silent = a.appendSilent(silent, first)
 		first += len(some)
@@ -102,14 +103,14 @@ func (a *Aborter) AbortByClients(all []Forwarded, wait time.Duration) (ended int
 		return 0, nil, fmt.Errorf("listen to clients: %w", err)
 	}
 	// A NAT that finds a question invalid may answer with a reset of its own.
-	a.ask(wait, abortion.lacksNumbers, strays(tcpACK, rand.Uint32())...)
+	a.ask(wait, abortion.lacksNumbers, strays(rawsock.ACK, rand.Uint32())...)
 	ended = a.reset()
 	return ended, a.appendSilent(nil, 0), nil
 }
 
 // Tickle has the near ends send an ACK, and resets nothing.
 func (a *Aborter) Tickle(all []Forwarded) {
-	for _, question := range strays(tcpACK, rand.Uint32()) {
+	for _, question := range strays(rawsock.ACK, rand.Uint32()) {
 		for _, c := range all {
 			a.sendAs(c.Far, question)
 		}
@@ -142,7 +143,7 @@ func (a *Aborter) begin(some []Forwarded, wanted []bpf.Instruction) error {
 }
 
 // ask has the near ends send an ACK. Each gets one question after the other, while it is pending.
-func (a *Aborter) ask(limit time.Duration, pending func(abortion) bool, questions ...tcpSegment) (waited time.Duration) {
+func (a *Aborter) ask(limit time.Duration, pending func(abortion) bool, questions ...rawsock.TCPSegment) (waited time.Duration) {
 	for _, question := range questions {
 		for some := range slices.Chunk(a.batch, abortsAtOnce) {
 			for _, c := range some {
@@ -161,13 +162,13 @@ func (a *Aborter) reset() (ended int) {
 	for _, c := range a.batch {
 		if c.open {
 			// After an ACK, the conntrack of Linux 5.10 would refuse a reset for a far end that lags behind.
-			a.sendAs(c.Far, tcpSegment{flags: tcpRST, seq: c.received})
+			a.sendAs(c.Far, rawsock.TCPSegment{Flags: rawsock.RST, Seq: c.received})
 		}
 	}
 	a.withInput(a.read)
 	for i, c := range a.batch {
 		if c.open {
-			a.sendAs(c.Near, tcpSegment{flags: tcpRST | tcpACK, seq: c.sent, ack: c.received})
+			a.sendAs(c.Near, rawsock.TCPSegment{Flags: rawsock.RST | rawsock.ACK, Seq: c.sent, Ack: c.received})
 			a.batch[i].told = true
 			ended++
 		}
@@ -176,8 +177,8 @@ func (a *Aborter) reset() (ended int) {
 	return ended
 }
 
-func (a *Aborter) sendAs(sender End, s tcpSegment) {
-	_ = a.out.send(s, sender.Local, sender.Peer, a.vrf) // a host without a route must not hold up the others
+func (a *Aborter) sendAs(sender End, s rawsock.TCPSegment) {
+	_ = a.out.SendSegment(s, sender.Local, sender.Peer, a.vrf) // a host without a route must not hold up the others
 }
 
 // listen reads until it is done, or has waited for some time. It returns how long it has waited.
@@ -214,7 +215,7 @@ func (a *Aborter) read(fd int) {
 		case sender == c.Near:
 			c.hear(s)
 		case c.lagsBehind(s):
-			a.sendAs(c.Near, tcpSegment{flags: tcpRST | tcpACK, seq: s.ack, ack: s.seq})
+			a.sendAs(c.Near, rawsock.TCPSegment{Flags: rawsock.RST | rawsock.ACK, Seq: s.Ack, Ack: s.Seq})
 		}
 	}
 }

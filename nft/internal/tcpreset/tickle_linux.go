@@ -1,4 +1,4 @@
-package frames
+package tcpreset
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"earshot/nft/internal/rawsock"
 	"earshot/nft/spec"
 )
 
@@ -46,18 +47,19 @@ func (t *Tickler) Close() {
 // SYN, so a client that is still connecting cannot take it for the answer. via is the index of an interface or a VRF for
 // the route, or 0.
 func (t *Tickler) Send(tickle spec.Tickle, via int) (err error) {
-	send := func(s tcpSegment) error { return t.send(s, tickle.Flow.Server, tickle.Flow.Client, via) }
+	send := func(s rawsock.TCPSegment) error { return t.SendSegment(s, tickle.Flow.Server, tickle.Flow.Client, via) }
 	seq := rand.Uint32()
 	if !tickle.Probe {
-		err = send(tcpSegment{flags: tcpACK, seq: seq, ack: tickle.Seq + 1})
+		err = send(rawsock.TCPSegment{Flags: rawsock.ACK, Seq: seq, Ack: tickle.Seq + 1})
 	}
-	return errors.Join(err, send(tcpSegment{flags: tcpSYN | tcpACK, seq: seq, ack: tickle.Seq}))
+	return errors.Join(err, send(rawsock.TCPSegment{Flags: rawsock.SYN | rawsock.ACK, Seq: seq, Ack: tickle.Seq}))
 }
 
-func (t *Tickler) send(s tcpSegment, server, client netip.AddrPort, via int) error {
+// SendSegment sends one segment in the name of the server.
+func (t *Tickler) SendSegment(s rawsock.TCPSegment, server, client netip.AddrPort, via int) error {
 	const ttl = 64
 	to, route := destination(server.Addr(), client.Addr(), via)
-	return unix.Sendmsg(t.sockets[client.Addr().Is6()], s.packet(ttl, server, client), route, to, 0)
+	return unix.Sendmsg(t.sockets[client.Addr().Is6()], s.Packet(ttl, server, client), route, to, 0)
 }
 
 // destination also names the source for the route, because the kernel does not read the packet's for that.

@@ -1,4 +1,4 @@
-package frames
+package route
 
 import (
 	"net"
@@ -9,8 +9,8 @@ import (
 	"earshot/nft/internal/vrf"
 )
 
-// defaultGateway returns the zero Addr if no default route leads through the interface.
-func defaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
+// DefaultGateway returns the zero Addr if no default route leads through the interface.
+func DefaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
 	family := netlink.FAMILY_V4
 	if v6 {
 		family = netlink.FAMILY_V6
@@ -25,8 +25,8 @@ func defaultGateway(ifi *net.Interface, v6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
-// ownAddress returns an address of the node itself of the same family, or the unspecified address.
-func ownAddress(ifi *net.Interface, shared netip.Addr) netip.Addr {
+// OwnAddress returns an address of the node itself of the same family, or the unspecified address.
+func OwnAddress(ifi *net.Interface, shared netip.Addr) netip.Addr {
 	addrs, _ := ifi.Addrs() // without any, the unspecified address will do
 	for _, have := range addrs {
 		if n, ok := have.(*net.IPNet); ok {

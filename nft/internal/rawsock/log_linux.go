@@ -1,4 +1,4 @@
-package frames
+package rawsock
 
 import (
 	"encoding/binary"
@@ -29,16 +29,16 @@ const (
 	logCopyPacket  = 2
 )
 
-// logCopied is how much of each packet the kernel sends us, in bytes.
-const logCopied = 512
+// LogCopied is how much of each packet the kernel sends us, in bytes.
+const LogCopied = 512
 
-// logBuffer is the size of the socket's receive buffer.
-const logBuffer = 1 << 18
+// LogBuffer is the size of the socket's receive buffer.
+const LogBuffer = 1 << 18
 
-// newLog reads the log by a connection that has bound it. It gives frames to take one by one, with the
+// NewLog reads the log by a connection that has bound it. It gives frames to take one by one, with the
 // number of the interface. What the table inet logs goes to sampled; a packet that leaves has a header of zeros.
-func newLog(c *conn.Netfilter, take func(index int, frame []byte), sampled func(hook byte, frame []byte)) *reader {
-	return &reader{raw: c.Raw(), interruptAt: c.InterruptAt, take: func(b []byte) {
+func NewLog(c *conn.Netfilter, take func(index int, frame []byte), sampled func(hook byte, frame []byte)) *Reader {
+	return &Reader{raw: c.Raw(), interruptAt: c.InterruptAt, take: func(b []byte) {
 		conn.EachMessage(b, func(h unix.NlMsghdr, body []byte) bool {
 			if h.Type == logPacket && len(body) >= conn.NetfilterHeader {
 				if index, frame, ok := loggedFrame(body[conn.NetfilterHeader:]); body[0] != unix.NFPROTO_NETDEV {
@@ -52,13 +52,13 @@ func newLog(c *conn.Netfilter, take func(index int, frame []byte), sampled func(
 	}}
 }
 
-// bindLog asks for the log, and for each packet at once: by default, the kernel collects them for a second. It
+// BindLog asks for the log, and for each packet at once: by default, the kernel collects them for a second. It
 // fails while another program has the log.
-func bindLog(c *conn.Netfilter) error {
+func BindLog(c *conn.Netfilter) error {
 	big := binary.BigEndian
 	m := conn.StartMessage(nil, logConfig, unix.NLM_F_ACK, 0, unix.AF_UNSPEC, spec.LogGroup)
 	m = conn.AppendAttribute(m, logAttrCommand, logCommandBind)
-	m = conn.AppendAttribute(m, logAttrMode, append(big.AppendUint32(nil, logCopied), logCopyPacket, 0)...)
+	m = conn.AppendAttribute(m, logAttrMode, append(big.AppendUint32(nil, LogCopied), logCopyPacket, 0)...)
 	m = conn.AppendAttribute(m, logAttrThreshold, big.AppendUint32(nil, 1)...)
 	conn.EndMessage(m, 0)
 	if err := c.Send(m); err != nil {
@@ -80,7 +80,7 @@ func bindLog(c *conn.Netfilter) error {
 // loggedFrame puts a frame together. The kernel gives its header apart from the rest.
 func loggedFrame(attributes []byte) (index int, frame []byte, ok bool) {
 	const header = 14
-	frame = make([]byte, header, header+logCopied)
+	frame = make([]byte, header, header+LogCopied)
 	var payload []byte
 	conn.EachAttribute(attributes, func(kind uint16, data []byte) {
 		switch {
