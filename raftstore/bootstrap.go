@@ -179,7 +179,7 @@ func decide(v survey) step {
 			next: "set `form: true` on one of them until the cluster runs",
 		}
 	}
-	if older, lowest, any := v.misled(others); any {
+	if older, lowest, any := v.stuckOldNode(others); any {
 		return step{
 			do: doWait, nodes: []string{older.Listen},
 			why:  fmt.Sprintf("its version is older, and waits until %s creates the cluster, which has `form: false`", lowest.Listen),
@@ -222,9 +222,9 @@ func (v survey) reads() int {
 	return lowest
 }
 
-// misled returns a node of the first release that waits in vain: it takes the node with the lowest
+// stuckOldNode returns a node of the first release that waits in vain: it takes the node with the lowest
 // address for the candidate, also if that one may only join.
-func (v survey) misled(others []nodeInfo) (older, lowest nodeInfo, any bool) {
+func (v survey) stuckOldNode(others []nodeInfo) (older, lowest nodeInfo, any bool) {
 	lowest = v.self
 	for _, n := range others {
 		if compareAddresses(n.Listen, lowest.Listen) < 0 {

@@ -84,7 +84,7 @@ func TestABrokenDiskEndsTheStoreInOrder(t *testing.T) {
 		if !errors.Is(err, errDisk) || !strings.Contains(err.Error(), full.options.DataDir) {
 			t.Errorf("Run ends with %v", err)
 		}
-	case <-time.After(patient):
+	case <-time.After(storeDone):
 		t.Fatal("Run does not end")
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// contents is the checksum of a state, which the states after it share until something changes.
-type contents struct{ epoch, sum uint64 }
+// stateChecksum is the checksum of a state, which the states after it share until something changes.
+type stateChecksum struct{ epoch, sum uint64 }
 
 // Digest stands for the state. It is zero while the state changes, and for a moment after that.
 func (s *Store) Digest() cluster.Digest {
@@ -25,11 +25,11 @@ func (s *Store) Digest() cluster.Digest {
 	return cluster.Digest{Index: st.Index, Sum: c.sum}
 }
 
-// sumUp computes the checksum of a state that has stayed the same since the last call.
-func (s *Store) sumUp(lastEpoch uint64) (epoch uint64) {
+// updateChecksum computes the checksum of a state that has stayed the same since the last call.
+func (s *Store) updateChecksum(lastEpoch uint64) (epoch uint64) {
 	st, c := s.State(), s.summed.Load()
 	if st.Epoch == lastEpoch && (c == nil || c.epoch != st.Epoch) {
-		s.summed.Store(&contents{st.Epoch, st.Sum()})
+		s.summed.Store(&stateChecksum{st.Epoch, st.Sum()})
 	}
 	return st.Epoch
 }

@@ -34,8 +34,8 @@ type watchedDisk struct {
 	Disk
 	log   *slog.Logger
 	wrote func() // called after each write
-	// patient is closed when the store ends. It is nil before Run: then a write fails at once.
-	patient atomic.Pointer[<-chan struct{}]
+	// storeDone is closed when the store ends. It is nil before Run: then a write fails at once.
+	storeDone atomic.Pointer[<-chan struct{}]
 
 	mu      sync.Mutex
 	state   DiskState
@@ -67,7 +67,7 @@ func (d *watchedDisk) Set(key, value []byte) error {
 func (d *watchedDisk) SetUint64(key []byte, value uint64) error {
 	set := func() error { return d.Disk.SetUint64(key, value) }
 	if old, err := d.GetUint64(key); string(key) == keyVoteTerm || err == nil && old == value {
-		return d.insist(set)
+		return d.retryWhileFull(set)
 	}
 	return d.write(set)
 }
@@ -78,7 +78,7 @@ func (d *watchedDisk) write(do func() error) error {
 	d.mu.Lock()
 	d.pending[&began] = struct{}{}
 	d.mu.Unlock()
-	err := d.insist(do)
+	err := d.retryWhileFull(do)
 	d.mu.Lock()
 	delete(d.pending, &began)
 	d.state.Previous, d.state.Last = d.state.Last, time.Since(began)
@@ -87,9 +87,9 @@ func (d *watchedDisk) write(do func() error) error {
 	return err
 }
 
-// insist repeats a write while the disk is full and the store runs.
-func (d *watchedDisk) insist(do func() error) error {
-	err, ended := do(), d.patient.Load()
+// retryWhileFull repeats a write while the disk is full and the store runs.
+func (d *watchedDisk) retryWhileFull(do func() error) error {
+	err, ended := do(), d.storeDone.Load()
 	if !isFull(err) || ended == nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func TestASnapshotReplacesTheStateAndTheLogP3Q3(t *testing.T) {
 	} {
 		asVoter(t, name, func(v *loneVoter) {
 			before(v)
-			v.sumUp(v.State().Epoch)
+			v.updateChecksum(v.State().Epoch)
 			v.wantError(v.restore(stateOf(9, "bx")), nil)
 			v.want("nodes", namesIn(v.State()), "bx")
 			v.want("index, last command, last change", [3]uint64{v.State().Index, v.LastCommand(), v.LastChange()}, [3]uint64{9, 9, 9})

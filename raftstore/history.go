@@ -20,15 +20,15 @@ type history struct {
 
 // An origin is what a node was before a recovery on it.
 type origin struct {
-	ServerID string   `json:"server_id"`
-	Index    uint64   `json:"index"`             // that it knew to be committed
-	Members  []string `json:"members,omitempty"` // the server ids of its cluster
-	Order    entrySum `json:"order,omitzero"`    // the last one in its log
+	ServerID        string   `json:"server_id"`
+	Index           uint64   `json:"index"`             // that it knew to be committed
+	Members         []string `json:"members,omitempty"` // the server ids of its cluster
+	OperatorCommand entrySum `json:"order,omitzero"`    // the last one in its log
 }
 
-// loneChanges is how many changes of a lone voter do not count. Without a peer it declares deaths and moves buckets,
+// soleVoterChanges is how many changes of a lone voter do not count. Without a peer it declares deaths and moves buckets,
 // and that must not outweigh an operator's command.
-const loneChanges = 16
+const soleVoterChanges = 16
 
 // skipsGap reports that a recovery lies between two indices. The old history may have grown, too.
 func skipsGap(from, to uint64) bool { return to > from+recoveryGap/2 }
@@ -160,7 +160,7 @@ func (h history) isOlder(peer history) bool {
 
 func (h history) changes() int64 {
 	if h.votesAlone() {
-		return int64(h.state.Epoch) - loneChanges
+		return int64(h.state.Epoch) - soleVoterChanges
 	}
 	return int64(h.state.Epoch)
 }

@@ -33,13 +33,13 @@ func (s *Store) endIfCopied(err error) error {
 	return nil
 }
 
-// depart runs when the history has ended, and Raft still runs. It returns what is lost, or nil.
-func (s *Store) depart(ctx context.Context, e ending) *Loss {
-	var telling sync.WaitGroup
-	defer telling.Wait()
-	telling.Go(func() { s.tellGone(ctx, e.at) })
+// announceEnd runs when the history has ended, and Raft still runs. It returns what is lost, or nil.
+func (s *Store) announceEnd(ctx context.Context, e ending) *Loss {
+	var notifying sync.WaitGroup
+	defer notifying.Wait()
+	notifying.Go(func() { s.notifyGone(ctx, e.at) })
 	if e.at != "" {
-		telling.Go(func() { s.tellMembers(ctx, e.at) })
+		notifying.Go(func() { s.notifyMembers(ctx, e.at) })
 	}
 	loss := s.lossBy(ctx, e)
 	if loss != nil && e.isRefusal() {
@@ -57,15 +57,15 @@ func (s *Store) handOver(ctx context.Context, winner string, loss *Loss) {
 	}
 }
 
-func (s *Store) tellGone(ctx context.Context, winner string) {
+func (s *Store) notifyGone(ctx context.Context, winner string) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease))
 	defer cancel()
-	original, _ := s.past.original.Load().(string) // only a clone has one
-	var telling sync.WaitGroup
+	original, _ := s.histories.original.Load().(string) // only a clone has one
+	var notifying sync.WaitGroup
 	for _, address := range distinctOthers(s.addr(), slices.Concat(s.members(), []string{winner, original})) {
-		telling.Go(func() { _ = s.post(ctx, address, pathGone, goneRequest{}, &struct{}{}) }) // announcements repeat anyway
+		notifying.Go(func() { _ = s.post(ctx, address, pathGone, goneRequest{}, &struct{}{}) }) // announcements repeat anyway
 	}
-	telling.Wait()
+	notifying.Wait()
 }
 
 func (s *Store) serveGone(w http.ResponseWriter, r *http.Request) {

@@ -15,7 +15,7 @@ func TestACloneEndsItsLeaseP40(t *testing.T) {
 		m.wantError(m.endIfCopied(err), nil)
 		m.wantEnd(ErrCopied)
 		m.running = nil // so it knows no member
-		m.tellGone(m.t.Context(), "")
+		m.notifyGone(m.t.Context(), "")
 		m.want("the original is told", m.requests[len(m.requests)-1], "gone")
 	})
 	inMeeting(t, "another error ends no history", nil, func(m *meeting) {

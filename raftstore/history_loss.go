@@ -28,12 +28,12 @@ type Loss struct {
 	Services []cluster.Definition `json:"services,omitempty"`
 }
 
-// An answerer is a Coordinator that can tell whether its node answers clients.
-type answerer interface{ Answers() bool }
+// A servingReporter is a Coordinator that can tell whether its node answers clients.
+type servingReporter interface{ Answers() bool }
 
 // Losses are those that no operator has seen, the oldest first. It does not wait.
 func (s *Store) Losses() []Loss {
-	all, _ := s.past.losses.Load().([]Loss) // nil before the first one
+	all, _ := s.histories.losses.Load().([]Loss) // nil before the first one
 	return all
 }
 
@@ -60,14 +60,14 @@ func (s *Store) noteLoss(loss *Loss) error {
 }
 
 func (s *Store) editLosses(edit func([]Loss) []Loss) error {
-	s.past.noting <- struct{}{}
-	defer func() { <-s.past.noting }()
+	s.histories.noting <- struct{}{}
+	defer func() { <-s.histories.noting }()
 	all := edit(slices.Clone(s.Losses()))
 	err := s.disk.setJSON(keyLosses, all)
 	if err != nil {
 		return err
 	}
-	s.past.losses.Store(all)
+	s.histories.losses.Store(all)
 	s.signal()
 	return nil
 }
@@ -75,7 +75,7 @@ func (s *Store) editLosses(edit func([]Loss) []Loss) error {
 func (s *Store) readLosses() error {
 	var all []Loss
 	err := s.disk.getJSON(keyLosses, &all)
-	s.past.losses.Store(all)
+	s.histories.losses.Store(all)
 	return err
 }
 
@@ -88,7 +88,7 @@ func (s *Store) lossBy(ctx context.Context, e ending) *Loss {
 	lost := s.Newest()
 	changes, missing := lostChanges(lost, e.winner.state), neverHad(e.winner.state, lost)
 	// The cluster that has removed a node wants none of its settings.
-	harmless := len(missing) == 0 && (len(changes) == 0 || e.isRefusal() || s.hasAllOrders(ctx, e.at))
+	harmless := len(missing) == 0 && (len(changes) == 0 || e.isRefusal() || s.hasAllOperatorCommands(ctx, e.at))
 	if harmless {
 		return nil
 	}
@@ -114,24 +114,24 @@ func neverHad(kept, lost *cluster.State) (missing []cluster.Service) {
 	return missing
 }
 
-// hasAllOrders asks whether the history at an address has the last order of this one, and so all before it. It is false
+// hasAllOperatorCommands asks whether the history at an address has the last order of this one, and so all before it. It is false
 // if that node cannot tell, as after a snapshot or with an older release.
-func (s *Store) hasAllOrders(ctx context.Context, address string) bool {
+func (s *Store) hasAllOperatorCommands(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease)+s.options.Lease)
 	defer cancel()
 	var peer summary
-	err := s.post(ctx, address, pathLog, logRequest{Order: lastOrder(s.logs, s.LastCommand())}, &peer)
-	return err == nil && peer.HasOrder
+	err := s.post(ctx, address, pathLog, logRequest{OperatorCommand: lastOperatorCommand(s.logs, s.LastCommand())}, &peer)
+	return err == nil && peer.HasOperatorCommand
 }
 
-// hasOrder reports whether an entry is in this node's log, or was the last order before a recovery on it.
-func (s *Store) hasOrder(e entrySum) bool {
-	recovered := slices.ContainsFunc(s.past.origins, func(o origin) bool { return o.Order == e })
+// hasOperatorCommand reports whether an entry is in this node's log, or was the last order before a recovery on it.
+func (s *Store) hasOperatorCommand(e entrySum) bool {
+	recovered := slices.ContainsFunc(s.histories.origins, func(o origin) bool { return o.OperatorCommand == e })
 	return e.Term > 0 && (recovered || s.sumOf(e.Index) == e)
 }
 
-// lastOrder finds the last order up to an index. In a log without one, the oldest entry stands for all before it.
-func lastOrder(log raft.LogStore, last uint64) (found entrySum) {
+// lastOperatorCommand finds the last order up to an index. In a log without one, the oldest entry stands for all before it.
+func lastOperatorCommand(log raft.LogStore, last uint64) (found entrySum) {
 	for at := last; at > 0; at-- {
 		var entry raft.Log
 		err := log.GetLog(at, &entry)
@@ -139,15 +139,15 @@ func lastOrder(log raft.LogStore, last uint64) (found entrySum) {
 			break
 		}
 		found = sumOfEntry(entry)
-		if isOrder(entry) {
+		if isOperatorCommand(entry) {
 			break
 		}
 	}
 	return found
 }
 
-// isOrder reports whether an entry comes from an operator's command or config file. A leader makes all others by itself.
-func isOrder(entry raft.Log) bool {
+// isOperatorCommand reports whether an entry comes from an operator's command or config file. A leader makes all others by itself.
+func isOperatorCommand(entry raft.Log) bool {
 	c, _ := cluster.DecodeCommand(entry.Data) // Raft's own entries are no command
 	ofService := c.Define != nil || c.ChangeServices != nil || c.Pin != nil
 	return ofService || c.Join != nil || c.Forget != nil || c.SetOut != nil

@@ -211,7 +211,7 @@ func TestWhatCountsAsLostP41(t *testing.T) {
 	}
 	out := func(m *meeting) { m.peer.state.Nodes["b"] = cluster.Node{Out: true} }
 	removed := func(m *meeting) { m.peer.state.Removed = map[string]bool{"db": true} }
-	hasOrders := func(m *meeting) { m.peer.HasOrder = true }
+	hasOrders := func(m *meeting) { m.peer.HasOperatorCommand = true }
 	both := func(m *meeting) { m.peer.state.Services = m.Newest().Services }
 	slow := func(m *meeting) { m.before = func() { time.Sleep(transport.DialTimeout(testLease) + testLease/2) } }
 	garbled := func(m *meeting) { m.client = &http.Client{Transport: fixedAnswer(`{"has_order":true,"has_order":1}`)} }
@@ -259,7 +259,7 @@ func TestAnEndingKnowsWhetherItsNodeServedP41(t *testing.T) {
 		inMeeting(t, fmt.Sprint(answers), nil, func(m *meeting) {
 			m.answers = answers
 			hasEnded(m)
-			m.want("served", (<-m.past.ending).served, answers)
+			m.want("served", (<-m.histories.ending).served, answers)
 		})
 	}
 }
@@ -323,23 +323,23 @@ func TestTheLastOrderStandsForALogP41(t *testing.T) {
 	for _, c := range []cluster.Command{
 		addService("web", 1), takeOut("a"), {ChangeServices: &cluster.ChangeServices{}}, {Pin: &cluster.Pin{}}, {Join: &cluster.Join{}}, {Forget: &cluster.Forget{}},
 	} {
-		got := lastOrder(logOf(takeOut("b"), c, cluster.Command{NodeDead: &cluster.NodeDead{}}, noOp), 8)
+		got := lastOperatorCommand(logOf(takeOut("b"), c, cluster.Command{NodeDead: &cluster.NodeDead{}}, noOp), 8)
 		if got.Index != 6 {
 			t.Errorf("%+v: entry %d", c, got.Index)
 		}
 	}
 	for last, want := range map[uint64]uint64{6: 5, 9: 0} {
-		got := lastOrder(logOf(noOp, noOp), last)
+		got := lastOperatorCommand(logOf(noOp, noOp), last)
 		if got.Index != want {
 			t.Errorf("without an order up to %d: entry %d, want %d", last, got.Index, want)
 		}
 	}
 	inMeeting(t, "the winner looks it up", nil, func(m *meeting) {
 		own, recovered := m.sumOf(2), entrySum{70, 1, 1}
-		m.past.origins = []origin{{}, {Order: recovered}}
+		m.histories.origins = []origin{{}, {OperatorCommand: recovered}}
 		for e, want := range map[entrySum]bool{own: true, recovered: true, {own.Index, own.Term, own.Sum + 1}: false, {Index: 99}: false, {}: false} {
-			m.serve(pathLog, logRequest{Order: e})
-			m.want(fmt.Sprint(e), m.served.HasOrder, want)
+			m.serve(pathLog, logRequest{OperatorCommand: e})
+			m.want(fmt.Sprint(e), m.served.HasOperatorCommand, want)
 		}
 	})
 }

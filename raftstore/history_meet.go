@@ -18,17 +18,17 @@ import (
 
 // Two nodes meet to compare their histories. A node only ever gives up its own, by what it has fetched itself.
 
-// pathMeet has a node compare its history with that of another one. It succeeds if the node gives its own up.
-const pathMeet = "/form/meet"
+// pathCompare has a node compare its history with that of another one. It succeeds if the node gives its own up.
+const pathCompare = "/form/meet"
 
-type meetRequest struct {
+type compareRequest struct {
 	Address string `json:"address"`
 	Forked  bool   `json:"forked,omitempty"` // the node there lacks what the receiver has committed
 	Loser   string `json:"loser,omitempty"`  // the sender's server id, if it has lost to that node
 }
 
 // showsFork is false if the receiver may only lag. Then its leader brings what it lacks.
-func (q meetRequest) showsFork(lead cluster.Leadership) bool {
+func (q compareRequest) showsFork(lead cluster.Leadership) bool {
 	followsAnother := !lead.Self && lead.ServerID != "" && lead.ServerID != q.Loser
 	return q.Forked || q.Loser != "" && !followsAnother
 }
@@ -53,14 +53,14 @@ type ending struct {
 // isRefusal reports that the node cannot go on in the winner's history.
 func (e ending) isRefusal() bool { return !errors.Is(e.err, ErrRolledBack) }
 
-// meet compares this node's history with that at an address, and returns the server id there. With doubt, it compares
+// compare compares this node's history with that at an address, and returns the server id there. With doubt, it compares
 // them also if this node lacks nothing.
-func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string, err error) {
+func (s *Store) compare(ctx context.Context, address string, doubt bool) (id string, err error) {
 	var peer summary
 	err = s.post(ctx, address, pathLog, logRequest{}, &peer)
 	switch {
 	case errors.Is(err, errNoSuchPath):
-		return "", s.meetOlderRelease(ctx, address)
+		return "", s.compareOlderRelease(ctx, address)
 	case errors.Is(err, transport.ErrRetiredKey) && s.Leadership().Self: // a rotation needs every member
 		return "", s.end(ending{err: ErrKeyReplaced})
 	case err != nil:
@@ -76,9 +76,9 @@ func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string
 	if !doubt && !forked && isMember(s.State(), s.Servers(), peer.ServerID) {
 		return peer.ServerID, nil
 	}
-	ctx, cancel := s.past.unhurried()
+	ctx, cancel := s.histories.longContext()
 	defer cancel()
-	err = s.judge(ctx, address, s.mustHaveAll)
+	err = s.endIfLoser(ctx, address, s.mustHaveAll)
 	if errors.Is(err, errApart) { // asked to compare, 0.6.0 might give way
 		s.limit.Log(slog.LevelWarn, "apart "+address, "a node belongs to another cluster with the same key", "node", peer.Name, "listen", address)
 		return peer.ServerID, err
@@ -86,7 +86,7 @@ func (s *Store) meet(ctx context.Context, address string, doubt bool) (id string
 	if !errors.Is(err, errUnsettled) {
 		return peer.ServerID, err
 	}
-	err = s.post(ctx, address, pathMeet, meetRequest{Address: s.addr(), Forked: forked}, &struct{}{})
+	err = s.post(ctx, address, pathCompare, compareRequest{Address: s.addr(), Forked: forked}, &struct{}{})
 	if err != nil {
 		return peer.ServerID, errUnsettled
 	}
@@ -102,8 +102,8 @@ func (s *Store) mustHaveAll(peer summary) bool {
 	return hasOnlyVote || peer.Judges && lead.Self && lead.Term >= peer.Term
 }
 
-// meetOlderRelease can only find a recovery.
-func (s *Store) meetOlderRelease(ctx context.Context, address string) error {
+// compareOlderRelease can only find a recovery.
+func (s *Store) compareOlderRelease(ctx context.Context, address string) error {
 	peer, err := s.askNode(ctx, address)
 	if err != nil {
 		return err
@@ -124,18 +124,18 @@ func (s *Store) checkOriginal(ctx context.Context, servers raft.Configuration) e
 		}
 		n, _ := s.askNode(ctx, server.Addr) // without an answer, the node has moved
 		if n.ServerID == server.ID && n.Listen != s.addr() {
-			s.past.original.Store(server.Addr)
+			s.histories.original.Store(server.Addr)
 			return fmt.Errorf("%w: %s runs at %s, and now also at %s", ErrCopied, s.options.Name, n.Listen, s.addr())
 		}
 	}
 	return nil
 }
 
-// judge ends this node's history if it loses to that at an address. If not, it returns errUnsettled.
-func (s *Store) judge(ctx context.Context, address string, mustHaveAll func(summary) bool) error {
+// endIfLoser ends this node's history if it loses to that at an address. If not, it returns errUnsettled.
+func (s *Store) endIfLoser(ctx context.Context, address string, mustHaveAll func(summary) bool) error {
 	select {
-	case s.past.judging <- struct{}{}:
-		defer func() { <-s.past.judging }()
+	case s.histories.judging <- struct{}{}:
+		defer func() { <-s.histories.judging }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -144,7 +144,7 @@ func (s *Store) judge(ctx context.Context, address string, mustHaveAll func(summ
 	for range 2 {
 		var err error
 		own, peer, err = s.findLoss(ctx, address, mustHaveAll)
-		s.past.yielding.Store(err == nil || s.past.ended.Load())
+		s.histories.yielding.Store(err == nil || s.histories.ended.Load())
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(s
 		own, err = s.ownHistory(true)
 	}
 	switch {
-	case s.past.ended.Load():
+	case s.histories.ended.Load():
 		err = ErrRolledBack
 	case err != nil:
 	case own.isEmpty(): // the log of an older release has no stamps. All of it still shows whose it is
@@ -178,41 +178,41 @@ func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(s
 
 // end stops this node's service at once, and has Run return. It returns ErrRolledBack.
 func (s *Store) end(e ending) error {
-	first := s.past.ended.CompareAndSwap(false, true)
+	first := s.histories.ended.CompareAndSwap(false, true)
 	if !first {
 		return ErrRolledBack
 	}
-	s.past.yielding.Store(true)
-	agent, tells := s.agent.(answerer)
+	s.histories.yielding.Store(true)
+	agent, tells := s.agent.(servingReporter)
 	e.served = tells && agent.Answers()
 	if s.agent != nil {
 		e.roles = s.agent.GiveUp(s.Newest())
 	}
-	s.past.ending <- e
+	s.histories.ending <- e
 	return ErrRolledBack
 }
 
-// tellMembers has them meet the winner, too. Otherwise they might elect another leader first.
-func (s *Store) tellMembers(ctx context.Context, winner string) {
+// notifyMembers has them meet the winner, too. Otherwise they might elect another leader first.
+func (s *Store) notifyMembers(ctx context.Context, winner string) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease))
 	defer cancel()
-	q := meetRequest{Address: winner, Loser: s.ServerID()}
-	var telling sync.WaitGroup
+	q := compareRequest{Address: winner, Loser: s.ServerID()}
+	var notifying sync.WaitGroup
 	for _, address := range distinctOthers(winner, s.members()) {
-		telling.Go(func() { _ = s.post(ctx, address, pathMeet, q, &struct{}{}) }) // the winner finds the rest
+		notifying.Go(func() { _ = s.post(ctx, address, pathCompare, q, &struct{}{}) }) // the winner finds the rest
 	}
-	telling.Wait()
+	notifying.Wait()
 }
 
-func (s *Store) serveMeet(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := s.past.unhurried()
+func (s *Store) serveCompare(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := s.histories.longContext()
 	defer cancel()
-	var q meetRequest
+	var q compareRequest
 	err := jsonhttp.ReadRequest(w, r, &q)
 	if err == nil {
-		err = s.judge(ctx, q.Address, func(peer summary) bool { return q.showsFork(s.Leadership()) || s.mustHaveAll(peer) })
+		err = s.endIfLoser(ctx, q.Address, func(peer summary) bool { return q.showsFork(s.Leadership()) || s.mustHaveAll(peer) })
 	}
-	if !s.past.ended.Load() {
+	if !s.histories.ended.Load() {
 		jsonhttp.Respond(w, http.StatusConflict, toRefusal(err))
 		return
 	}

@@ -27,7 +27,7 @@ type meeting struct {
 	failures    map[int]error // by the number of the request, from 1
 	before      func()        // each answer
 	requests    []string
-	told        meetRequest
+	told        compareRequest
 	reconnected bool    // the idle connections were closed before the first request
 	served      summary // the last answer of this node
 	gaveUp      []*cluster.State
@@ -41,7 +41,7 @@ func inMeeting(t *testing.T, name string, twists []twist, test func(*meeting)) {
 		m := &meeting{loneVoter: v, peer: historyOf("b", "a", "ab").at(2, 2), failures: map[int]error{}, before: func() {}}
 		m.peer.Entries, m.peer.Term = []entrySum{v.sumOf(2)}, 2
 		v.revert(0, "")
-		v.past.init()
+		v.histories.init()
 		v.network, v.client, v.agent = fixedNetwork{}, &http.Client{Transport: m}, m
 		v.options.Name, v.options.Lease, v.limit = "a", testLease, transport.NewLogLimit(v.log)
 		m.leadWith(raft.Nonvoter)
@@ -99,7 +99,7 @@ func (m *meeting) RoundTrip(q *http.Request) (*http.Response, error) {
 	switch q.URL.Path {
 	case pathHello:
 		answer = nodeInfo{Name: m.peer.Name, ServerID: m.peer.ServerID, Listen: "b", Index: m.peer.state.Index}
-	case pathMeet:
+	case pathCompare:
 		err = jsonhttp.ReadRequest(w, q, &m.told)
 	default:
 		m.peer.State, err = m.peer.state.Encode()
@@ -114,7 +114,7 @@ func (m *meeting) wantEnd(want error) {
 	m.t.Helper()
 	var e ending
 	select {
-	case e = <-m.past.ending:
+	case e = <-m.histories.ending:
 	default:
 	}
 	m.wantError(e.err, want)
@@ -130,7 +130,7 @@ func (m *meeting) serve(path string, request any) (status int) {
 	q, err := jsonhttp.NewRequest(m.t.Context(), http.MethodPost, "https://a"+path, request)
 	m.wantError(err, nil)
 	w := httptest.NewRecorder()
-	map[string]http.HandlerFunc{pathLog: m.serveLog, pathMeet: m.serveMeet, pathGone: m.serveGone}[path](w, q)
+	map[string]http.HandlerFunc{pathLog: m.serveLog, pathCompare: m.serveCompare, pathGone: m.serveGone}[path](w, q)
 	m.served = summary{}
 	m.wantError(json.Unmarshal(w.Body.Bytes(), &m.served), nil)
 	return w.Code
@@ -162,7 +162,7 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 	olderRelease, retired := failing(1, errNoSuchPath), failing(1, transport.ErrRetiredKey)
 	overtakes := func(m *meeting) {
 		m.before = func() {
-			if m.past.yielding.Load() {
+			if m.histories.yielding.Load() {
 				peerLoses(m)
 			}
 		}
@@ -208,7 +208,7 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 		"0.4 is a stranger":        {[]twist{olderRelease, peerIs(historyOf("x", "", "").recovered(""))}, "log hello", nil, nil},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
-			_, err := m.meet(m.t.Context(), "b", false)
+			_, err := m.compare(m.t.Context(), "b", false)
 			m.wantError(err, c.want)
 			m.want("requests", strings.Join(m.requests, " "), c.requests)
 			m.want("tells of a fork", m.told.Forked, errors.Is(err, errPeerYields))
@@ -219,27 +219,27 @@ func TestWhatComesOfAMeetingP39(t *testing.T) {
 
 func TestANodeThatOnlyLagsKeepsItsLogP39(t *testing.T) {
 	lags := []twist{peerAhead, bothVote, notLeading}
-	forked := meetRequest{Address: "b", Forked: true}
+	forked := compareRequest{Address: "b", Forked: true}
 	for name, c := range map[string]struct {
 		twists  []twist
 		request any
 		end     error
 	}{
-		"a refused node asks":    {lags, meetRequest{Address: "b"}, nil},
-		"it asks the only voter": {[]twist{peerAhead}, meetRequest{Address: "b"}, ErrRolledBack},
+		"a refused node asks":    {lags, compareRequest{Address: "b"}, nil},
+		"it asks the only voter": {[]twist{peerAhead}, compareRequest{Address: "b"}, ErrRolledBack},
 		"the sender has a fork":  {lags, forked, ErrRolledBack},
 		"it lacks nothing":       {nil, forked, nil},
 		"it has no log":          {[]twist{peerAhead, func(m *meeting) { m.logs.used.Store(false) }}, forked, nil},
 		"a garbled request":      {[]twist{peerAhead}, map[string]string{"address": "b", "forked": "?"}, nil},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
-			m.want("yields", m.serve(pathMeet, c.request) == http.StatusOK, c.end != nil)
+			m.want("yields", m.serve(pathCompare, c.request) == http.StatusOK, c.end != nil)
 			m.wantEnd(c.end)
 		})
 	}
 	for leader, want := range map[string]bool{"": true, "self": true, "loser": true, "another": false} {
 		lead := cluster.Leadership{ServerID: leader, Self: leader == "self"}
-		if (meetRequest{Loser: "loser"}).showsFork(lead) != want {
+		if (compareRequest{Loser: "loser"}).showsFork(lead) != want {
 			t.Errorf("told by a loser, with the leader %q: want %v", leader, want)
 		}
 	}
@@ -256,14 +256,14 @@ func TestARefusalStandsUnlessAHistoryEndsP40(t *testing.T) {
 		"another refusal":  {nil, ErrNameTaken, ErrNameTaken},
 	} {
 		inMeeting(t, name, c.twists, func(m *meeting) {
-			m.wantError(m.appeal(m.t.Context(), c.refusal), c.want)
+			m.wantError(m.compareAfterRefusal(m.t.Context(), c.refusal), c.want)
 			m.want("tells of a fork", m.told.Forked, false)
 		})
 	}
 }
 
 func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
-	followed := func(m *meeting) { m.past.apart.Store(false) }
+	followed := func(m *meeting) { m.histories.mayBeStale.Store(false) }
 	voted := func(m *meeting) { contacts{m.Store}.Voted("b", m.Term()) }
 	votedEarlier := func(m *meeting) { contacts{m.Store}.Voted("b", m.Term()-1) }
 	broke := func(m *meeting) { contacts{m.Store}.Broke("b") }
@@ -303,7 +303,7 @@ func TestWhenRaftWaitsForAMeetingP40(t *testing.T) {
 	}
 	inMeeting(t, "a node without a vote", []twist{followed}, func(m *meeting) {
 		m.raftSees("acd")
-		m.want("needs a meeting", m.needsMeeting("b", approval{}), false)
+		m.want("needs a meeting", m.needsComparison("b", approval{}), false)
 	})
 }
 
@@ -358,9 +358,9 @@ func TestWhoLooksForOtherHistoriesP40(t *testing.T) {
 		inMeeting(t, name, c.twists, func(m *meeting) {
 			ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
 			defer cancel()
-			m.meetGivenUp(ctx)
+			m.compareGivenUp(ctx)
 			givenUp := len(m.requests)
-			m.wantError(m.meetSilent(ctx), nil)
+			m.wantError(m.compareSilent(ctx), nil)
 			m.want("requests", len(m.requests), c.requests)
 			m.want("new connections after a silence", m.reconnected, c.requests > givenUp)
 		})
@@ -382,7 +382,7 @@ func TestAnEmptyDiskHasNoHistoryToLoseP39(t *testing.T) {
 		m.peer.state.Nodes["a"] = cluster.Node{Name: "a", ServerID: "A"}
 		m.logs.newest.Store(0)
 		m.publish(cluster.NewState())
-		m.serve(pathMeet, meetRequest{Address: "b"})
+		m.serve(pathCompare, compareRequest{Address: "b"})
 		m.wantEnd(nil)
 	})
 }

@@ -42,8 +42,8 @@ func (s *Store) replaceHistory(e ending) error {
 		return err
 	}
 	// Without a leader nobody could join, and the winner may wait for the vote of this machine's later disk.
-	standsIn := e.winner.Leaderless && e.winner.state.Nodes[s.options.Name].ServerID != ""
-	if standsIn || nameOf(e.winner.state, s.ServerID()) != "" {
+	becomesLaterDisk := e.winner.Leaderless && e.winner.state.Nodes[s.options.Name].ServerID != ""
+	if becomesLaterDisk || nameOf(e.winner.state, s.ServerID()) != "" {
 		return s.takeState(e.winner)
 	}
 	r := rejoin{ServerID: s.ServerID(), Peers: []string{e.at}}
@@ -106,23 +106,23 @@ func (d *disk) installTaken() error {
 	return d.setJSON(keyTaken, nil)
 }
 
-// openPast reads what earlier processes have noted of other histories, and finishes what they have begun.
-func (s *Store) openPast() error {
-	s.past.init()
+// openHistories reads what earlier processes have noted of other histories, and finishes what they have begun.
+func (s *Store) openHistories() error {
+	s.histories.init()
 	var r rejoin
 	err := s.disk.getJSON(keyRejoin, &r)
 	if r.ServerID == s.ServerID() {
-		err = s.disk.beginAnew()
+		err = s.disk.resetAsNewServer()
 	}
 	if r.ServerID != "" && !s.disk.record().Joined {
 		s.joinOnly = true
 		s.options.Peers = slices.Concat(s.options.Peers, r.Peers)
 	}
-	return errors.Join(err, s.disk.installTaken(), s.disk.getJSON(keyOrigins, &s.past.origins), s.readLosses())
+	return errors.Join(err, s.disk.installTaken(), s.disk.getJSON(keyOrigins, &s.histories.origins), s.readLosses())
 }
 
-// beginAnew makes the disk that of a new server (rule P9). It can be repeated after a crash.
-func (d *disk) beginAnew() error {
+// resetAsNewServer makes the disk that of a new server (rule P9). It can be repeated after a crash.
+func (d *disk) resetAsNewServer() error {
 	err := errors.Join(d.deleteLog(), d.removeSnapshots(), d.setJSON(keyOrigins, nil), d.db.Set(keyArmed, []byte("false")),
 		d.db.SetUint64(keyCurrentTerm, 0), // a later one would depose the leader
 		d.db.SetUint64([]byte(keyVoteTerm), 1), d.db.Set([]byte(keyVoteCandidate), []byte("none")))

@@ -62,11 +62,11 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 				v.disk.db, v.disk.snapshots = d, d
 				err := v.replaceHistory(ending{winner: c.winner, at: "b"})
 				if err == nil {
-					err = v.openPast()
+					err = v.openHistories()
 				}
 				v.want("fails", err != nil, fails <= c.writes)
 				d.failsIn = 0
-				v.wantError(v.openPast(), nil)
+				v.wantError(v.openHistories(), nil)
 				if fails <= noted {
 					v.wantStored(3)
 					return
@@ -77,7 +77,7 @@ func TestACrashLeavesOneWholeHistoryP41(t *testing.T) {
 
 				v.disk.rec.Joined, v.joinOnly = true, false
 				v.wantError(d.StoreLog(&raft.Log{Index: 3}), nil)
-				v.wantError(v.openPast(), nil)
+				v.wantError(v.openHistories(), nil)
 				v.wantError(d.GetLog(3, &raft.Log{}), nil)
 				v.want("a member only joins", v.joinOnly, false)
 			})
@@ -115,12 +115,12 @@ func TestAnUnreadableDiskKeepsItsHistoryP41(t *testing.T) {
 	asVoter(t, "its log or its notes", func(v *loneVoter) {
 		d := v.lostCluster()
 		v.disk.rec.Joined = false
-		v.wantError(v.openPast(), nil)
+		v.wantError(v.openHistories(), nil)
 		v.want("it only joins", v.joinOnly, false)
 		d.failsIn = 1
 		v.wantError(v.takeState(historyOf("b", "b", "ab")), errMedium)
 		v.wantError(d.Set(keyTaken, []byte(`{"server_id":"a"}`)), nil)
-		v.want("opening fails", v.openPast() != nil, true)
+		v.want("opening fails", v.openHistories() != nil, true)
 		v.wantError(d.Set(keyOrigins, []byte("?")), nil)
 		r, _ := v.readForRecovery()
 		v.want("a recovery fails", r.commit("a") != nil, true)
@@ -139,8 +139,8 @@ func TestARecoveryNotesWhatTheNodeWasP39(t *testing.T) {
 			v.write(raft.Log{Type: raft.LogNoop, Extensions: stamp(c.stamp)})
 			r, _ := v.readForRecovery()
 			v.wantError(r.commit("a"), nil)
-			v.wantError(v.openPast(), nil)
-			o := v.past.origins[0]
+			v.wantError(v.openHistories(), nil)
+			o := v.histories.origins[0]
 			v.want("id, index, members", [3]any{o.ServerID, o.Index, len(o.Members)}, [3]any{"a", c.want, 3})
 		})
 	}
@@ -158,7 +158,7 @@ func TestAnImageStandsInForItsLaterDiskOnlyWithoutALeaderP41(t *testing.T) {
 			winner := historyOf("b", "b", "ab").at(2, 9)
 			winner.state.Nodes["a"], winner.Leaderless = cluster.Node{Name: "a", ServerID: c.later}, c.leaderless
 			v.wantError(v.replaceHistory(ending{winner: winner, at: "b"}), nil)
-			v.wantError(v.openPast(), nil)
+			v.wantError(v.openHistories(), nil)
 			v.wantStored(c.nodes)
 			v.want("the later id", v.ServerID() == "A", c.nodes > 0)
 		})

@@ -19,8 +19,8 @@ import (
 const pathLog = "/form/log"
 
 type logRequest struct {
-	WithState bool     `json:"with_state,omitempty"`
-	Order     entrySum `json:"order,omitzero"` // the sender's last one, if its history has ended
+	WithState       bool     `json:"with_state,omitempty"`
+	OperatorCommand entrySum `json:"order,omitzero"` // the sender's last one, if its history has ended
 }
 
 // A summary is what a node tells of its history.
@@ -44,8 +44,8 @@ type summary struct {
 	ServersIndex uint64          `json:"servers_index,omitempty"`
 	// Through is the last of Raft's own committed entries that follow the state.
 	Through entrySum `json:"through,omitzero"`
-	// HasOrder: the history has the order of the request. 0.6.0 does not say.
-	HasOrder bool `json:"has_order,omitempty"`
+	// HasOperatorCommand: the history has the order of the request. 0.6.0 does not say.
+	HasOperatorCommand bool `json:"has_order,omitempty"`
 }
 
 // entrySum stands for an entry. A reverted voter may use a term twice, so index and term do not.
@@ -125,7 +125,7 @@ func (s *Store) through(index, committed uint64) (last entrySum) {
 
 // ownHistory has a state only on request.
 func (s *Store) ownHistory(withState bool) (h history, _ error) {
-	h.summary = summary{ServerID: s.ServerID(), Judges: true, Name: s.options.Name, Origins: s.past.origins}
+	h.summary = summary{ServerID: s.ServerID(), Judges: true, Name: s.options.Name, Origins: s.histories.origins}
 	running := s.raft()
 	switch {
 	case !s.logs.used.Load():
@@ -154,12 +154,12 @@ func (s *Store) serveLog(w http.ResponseWriter, r *http.Request) {
 	err := jsonhttp.ReadRequest(w, r, &q)
 	if err == nil {
 		own, err = s.ownHistory(q.WithState)
-		own.HasOrder = s.hasOrder(q.Order)
+		own.HasOperatorCommand = s.hasOperatorCommand(q.OperatorCommand)
 	}
 	if own.state != nil {
 		own.State, err = own.state.Encode()
 	}
-	if s.past.yielding.Load() { // nobody may yield to this history meanwhile
+	if s.histories.yielding.Load() { // nobody may yield to this history meanwhile
 		err = ErrRolledBack
 	}
 	if err != nil {

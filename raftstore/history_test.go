@@ -190,7 +190,7 @@ func TestTwoHistoriesNeverBothLose(t *testing.T) {
 			h = h.from(pick("abc", "ABC"))
 		}
 		h.Leaderless, h.ServersIndex = random.IntN(2) == 0, random.Uint64N(2)
-		return h.at(99+random.Uint64N(3)+random.Uint64N(4)*recoveryGap/2, random.Uint64N(4)*loneChanges/2)
+		return h.at(99+random.Uint64N(3)+random.Uint64N(4)*recoveryGap/2, random.Uint64N(4)*soleVoterChanges/2)
 	}
 	for range 20000 {
 		a, b := some(pick("a", "A")), some(pick("a", "b", "B"))

@@ -15,19 +15,19 @@ import (
 
 // This file says when nodes compare their histories (rule P40). A cluster at rest never does.
 
-// past is a store's part in that.
-type past struct {
+// historyWatch is a store's part in that.
+type historyWatch struct {
 	origins  []origin
 	running  context.Context // of Run
 	original atomic.Value    // the address of the node whose clone this one is
 
-	// apart: the node has started, or has lacked a leader for long, and has not followed one since.
-	apart    atomic.Bool
-	yielding atomic.Bool // it is about to end, or has
-	ended    atomic.Bool
-	judging  chan struct{} // held during a judgement
-	silence  chan struct{} // a heartbeat has no answer
-	ending   chan ending
+	// mayBeStale: the node has started, or has lacked a leader for long, and has not followed one since.
+	mayBeStale atomic.Bool
+	yielding   atomic.Bool // it is about to end, or has
+	ended      atomic.Bool
+	judging    chan struct{} // held during a judgement
+	silence    chan struct{} // a heartbeat has no answer
+	ending     chan ending
 
 	losses atomic.Value  // []Loss
 	noting chan struct{} // held while they are written
@@ -46,21 +46,21 @@ type approval struct {
 	after time.Time // no meeting before: the last one has settled nothing
 }
 
-func (p *past) init() {
+func (p *historyWatch) init() {
 	p.running = context.Background()
 	p.judging, p.silence, p.ending = make(chan struct{}, 1), make(chan struct{}, 1), make(chan ending, 1)
 	p.noting = make(chan struct{}, 1)
 	p.approvals = map[string]approval{}
-	p.apart.Store(true)
+	p.mayBeStale.Store(true)
 }
 
-// unhurried is for two histories that differ. Their states may take longer than the caller would wait for a silent node.
-func (p *past) unhurried() (context.Context, context.CancelFunc) {
+// longContext is for two histories that differ. Their states may take longer than the caller would wait for a silent node.
+func (p *historyWatch) longContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.running, joinTimeout)
 }
 
 // edit changes the approval of a server in a term, and returns it.
-func (p *past) edit(id string, term uint64, change func(*approval)) approval {
+func (p *historyWatch) edit(id string, term uint64, change func(*approval)) approval {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := p.approvals[id]
@@ -76,16 +76,16 @@ func (p *past) edit(id string, term uint64, change func(*approval)) approval {
 type contacts struct{ *Store }
 
 func (c contacts) Voted(id string, term uint64) {
-	c.past.edit(id, term, func(a *approval) { a.voted = true })
+	c.histories.edit(id, term, func(a *approval) { a.voted = true })
 }
 
 func (c contacts) Broke(id string) {
-	c.past.edit(id, c.Term(), func(a *approval) { a.holds, a.tried = false, true })
+	c.histories.edit(id, c.Term(), func(a *approval) { a.holds, a.tried = false, true })
 }
 
 func (c contacts) Silent() {
 	select {
-	case c.past.silence <- struct{}{}:
+	case c.histories.silence <- struct{}{}:
 	default: // one is waiting already
 	}
 }
@@ -93,9 +93,9 @@ func (c contacts) Silent() {
 // approve returns nil if Raft may exchange entries with a server.
 func (s *Store) approve(id, address string) error {
 	term := s.Term()
-	a := s.past.edit(id, term, func(*approval) {})
+	a := s.histories.edit(id, term, func(*approval) {})
 	switch {
-	case s.past.ended.Load():
+	case s.histories.ended.Load():
 		return ErrRolledBack
 	case a.holds:
 		return nil
@@ -107,10 +107,10 @@ func (s *Store) approve(id, address string) error {
 		return errUnsettled
 	}
 	var err error
-	if s.needsMeeting(id, a) {
-		err = s.meetServer(id, address)
+	if s.needsComparison(id, a) {
+		err = s.compareServer(id, address)
 	}
-	s.past.edit(id, term, func(a *approval) {
+	s.histories.edit(id, term, func(a *approval) {
 		a.holds, a.tried = err == nil, true
 		if errors.Is(err, errUnsettled) {
 			a.after = time.Now().Add(checkPause)
@@ -119,11 +119,11 @@ func (s *Store) approve(id, address string) error {
 	return err
 }
 
-// needsMeeting is false after an ordinary election, so that a failover waits for none.
-func (s *Store) needsMeeting(id string, a approval) bool {
+// needsComparison is false after an ordinary election, so that a failover waits for none.
+func (s *Store) needsComparison(id string, a approval) bool {
 	st := s.State()
 	n, known := st.Nodes[nameOf(st, id)]
-	mayHaveMissed := s.past.apart.Load() || s.votesAlone()
+	mayHaveMissed := s.histories.mayBeStale.Load() || s.votesAlone()
 	peerWasAway := !known || n.Failed
 	if a.tried || mayHaveMissed || peerWasAway {
 		return true
@@ -131,10 +131,10 @@ func (s *Store) needsMeeting(id string, a approval) bool {
 	return !a.voted && slices.ContainsFunc(cluster.Voters(s.Servers()), func(v cluster.Server) bool { return v.ID == id })
 }
 
-func (s *Store) meetServer(id, address string) error {
-	ctx, cancel := context.WithTimeout(s.past.running, transport.DialTimeout(s.options.Lease)+s.options.Lease)
+func (s *Store) compareServer(id, address string) error {
+	ctx, cancel := context.WithTimeout(s.histories.running, transport.DialTimeout(s.options.Lease)+s.options.Lease)
 	defer cancel()
-	found, err := s.meet(ctx, address, false)
+	found, err := s.compare(ctx, address, false)
 	if err == nil && found != id && found != "" {
 		return fmt.Errorf("another server has the address %s", address)
 	}
@@ -144,11 +144,11 @@ func (s *Store) meetServer(id, address string) error {
 // ConfirmVote comes before a leader's first grant. A node that may have missed anything meets all members then, and
 // waits a lease at most for silent ones. If its history ends, so does Run, and ConfirmVote waits for the end of ctx.
 func (s *Store) ConfirmVote(ctx context.Context) error {
-	if s.past.apart.Load() {
-		s.meetAll(ctx, s.members(), false)
-		s.past.apart.Store(ctx.Err() != nil) // then the meetings were cut short
+	if s.histories.mayBeStale.Load() {
+		s.compareAll(ctx, s.members(), false)
+		s.histories.mayBeStale.Store(ctx.Err() != nil) // then the meetings were cut short
 	}
-	if s.past.ended.Load() {
+	if s.histories.ended.Load() {
 		<-ctx.Done()
 	}
 	return ctx.Err()
@@ -158,26 +158,26 @@ func (s *Store) ConfirmVote(ctx context.Context) error {
 func (s *Store) noteLeader() {
 	lead := s.Leadership()
 	if lead.Addr != "" && !lead.Self {
-		s.past.apart.Store(false)
+		s.histories.mayBeStale.Store(false)
 	}
 }
 
-// meetAll reports whether any history has ended.
-func (s *Store) meetAll(ctx context.Context, addresses []string, doubt bool) (settled bool) {
+// compareAll reports whether any history has ended.
+func (s *Store) compareAll(ctx context.Context, addresses []string, doubt bool) (settled bool) {
 	ctx, cancel := context.WithTimeout(ctx, s.options.Lease)
 	defer cancel()
-	var meetings sync.WaitGroup
+	var comparisons sync.WaitGroup
 	var yielded atomic.Bool
 	for _, address := range addresses {
-		meetings.Go(func() {
-			_, err := s.meet(ctx, address, doubt)
+		comparisons.Go(func() {
+			_, err := s.compare(ctx, address, doubt)
 			if errors.Is(err, errPeerYields) {
 				yielded.Store(true)
 			}
 		})
 	}
-	meetings.Wait()
-	return yielded.Load() || s.past.ended.Load()
+	comparisons.Wait()
+	return yielded.Load() || s.histories.ended.Load()
 }
 
 // members are the addresses of the other nodes and servers.
@@ -192,17 +192,17 @@ func (s *Store) members() (all []string) {
 	return distinctOthers(s.addr(), all)
 }
 
-// meetVoter is for the start of a node that leaves the only vote to another one. Its disk may be from before the vote came
+// compareVoter is for the start of a node that leaves the only vote to another one. Its disk may be from before the vote came
 // here. Then nobody leads, and its beacons keep the peer from a claim.
-func (s *Store) meetVoter(ctx context.Context) {
+func (s *Store) compareVoter(ctx context.Context) {
 	voters := cluster.Voters(s.Servers())
 	if len(voters) == 1 && s.Leadership().Addr == "" && !s.votesAlone() {
-		s.meetAll(ctx, []string{voters[0].Addr}, false)
+		s.compareAll(ctx, []string{voters[0].Addr}, false)
 	}
 }
 
-// meetGivenUp has a leader look for the nodes that a recovery has given up. Raft does not call them.
-func (s *Store) meetGivenUp(ctx context.Context) {
+// compareGivenUp has a leader look for the nodes that a recovery has given up. Raft does not call them.
+func (s *Store) compareGivenUp(ctx context.Context) {
 	var lost []string
 	for _, n := range s.State().Nodes {
 		if n.ServerID == "" {
@@ -211,22 +211,22 @@ func (s *Store) meetGivenUp(ctx context.Context) {
 	}
 	if s.Leadership().Self {
 		slices.Sort(lost)
-		s.meetAll(ctx, distinctOthers(s.addr(), lost), false)
+		s.compareAll(ctx, distinctOthers(s.addr(), lost), false)
 	}
 }
 
-// meetSilent runs until ctx ends. After a rollback with the memory, connections may hang in place of breaking. Other voters
+// compareSilent runs until ctx ends. After a rollback with the memory, connections may hang in place of breaking. Other voters
 // would elect a new leader meanwhile, but the only voter would go on granting leases.
-func (s *Store) meetSilent(ctx context.Context) error {
+func (s *Store) compareSilent(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.past.silence:
+		case <-s.histories.silence:
 		}
 		if s.votesAlone() {
 			s.client.CloseIdleConnections()
-			s.meetAll(ctx, s.members(), false)
+			s.compareAll(ctx, s.members(), false)
 		}
 	}
 }
@@ -236,17 +236,17 @@ func (s *Store) SharesHistory(ctx context.Context) bool {
 	s.client.CloseIdleConnections()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var meetings sync.WaitGroup
+	var comparisons sync.WaitGroup
 	var shared atomic.Bool
 	for _, address := range s.members() {
-		meetings.Go(func() {
-			_, err := s.meet(ctx, address, false)
+		comparisons.Go(func() {
+			_, err := s.compare(ctx, address, false)
 			if err == nil {
 				shared.Store(true)
 				cancel() // the others may be off
 			}
 		})
 	}
-	meetings.Wait()
+	comparisons.Wait()
 	return shared.Load()
 }

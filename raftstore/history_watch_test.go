@@ -22,7 +22,7 @@ func TestANodeWithoutALeaderMeetsTheOnlyVoterP40(t *testing.T) {
 		"the only voter itself": {moved, 0},
 	} {
 		inMeeting(t, name, []twist{notLeading, c.change}, func(m *meeting) {
-			m.meetVoter(m.t.Context())
+			m.compareVoter(m.t.Context())
 			m.want("requests", len(m.requests), c.requests)
 		})
 	}

@@ -86,7 +86,7 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		case doPromise:
 			err = s.writePromise(next.promise)
 		case doBootstrap:
-			s.founders.Store(int64(v.reads()))
+			s.formationFormat.Store(int64(v.reads()))
 			return s.bootstrap()
 		case doQuit:
 			return fmt.Errorf("%w: it is at %s", ErrCopied, next.nodes[0])
@@ -197,8 +197,8 @@ func (s *Store) join(ctx context.Context, members []string) error {
 func (s *Store) ownJoin() joinRequest {
 	rec := s.disk.record()
 	reads := cluster.CommandFormat
-	if _, known := s.State().Nodes[rec.Name]; !known && s.founders.Load() > 0 {
-		reads = int(s.founders.Load())
+	if _, known := s.State().Nodes[rec.Name]; !known && s.formationFormat.Load() > 0 {
+		reads = int(s.formationFormat.Load())
 	}
 	return joinRequest{
 		Join: cluster.Join{
@@ -226,7 +226,7 @@ func (s *Store) refusalLimit(err error) time.Duration {
 	if errors.Is(err, ErrKeyReplaced) { // a node that joined during the rotation is about to get the new key
 		return rotationPatience
 	}
-	if isDisowned(err) { // a comparison of the histories may have failed, or its answer was lost
+	if isForgottenOrReplaced(err) { // a comparison of the histories may have failed, or its answer was lost
 		return checkPause
 	}
 	return 0

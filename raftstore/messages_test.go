@@ -21,7 +21,7 @@ func TestGoldenMessages(t *testing.T) {
 		formattest.Line(t, pathStageKey, keyOffer{}),
 		formattest.Line(t, keysFile, storedKeys{}),
 		formattest.Line(t, pathLog, logRequest{}),
-		formattest.Line(t, pathMeet, meetRequest{}),
+		formattest.Line(t, pathCompare, compareRequest{}),
 		formattest.Line(t, "origin", origin{}),
 	)
 }

@@ -74,7 +74,7 @@ func (s *Store) handler() http.Handler {
 	mux.HandleFunc("POST "+pathReach, s.serveReach)
 	mux.HandleFunc("GET "+pathState, s.serveState)
 	mux.HandleFunc("POST "+pathLog, s.serveLog)
-	mux.HandleFunc("POST "+pathMeet, s.serveMeet)
+	mux.HandleFunc("POST "+pathCompare, s.serveCompare)
 	mux.HandleFunc("POST "+pathGone, s.serveGone)
 	if s.keys != nil {
 		mux.HandleFunc("GET "+pathKeys, s.keys.serveReport)

@@ -212,7 +212,7 @@ func (r *Recovery) noteOrigin() error {
 		return err
 	}
 	own := r.disk.record()
-	o := origin{ServerID: own.ServerID, Index: max(r.committed, r.State.Nodes[own.Name].Changed), Order: lastOrder(r.disk.db, r.Index)}
+	o := origin{ServerID: own.ServerID, Index: max(r.committed, r.State.Nodes[own.Name].Changed), OperatorCommand: lastOperatorCommand(r.disk.db, r.Index)}
 	for _, server := range r.Servers {
 		o.Members = append(o.Members, server.ID)
 	}

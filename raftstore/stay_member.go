@@ -27,17 +27,17 @@ func (s *Store) stayMember(ctx context.Context) error {
 	var searched time.Time
 	var epoch uint64
 	// Commands wait for the news of an upgrade, so the first report has no pause. A founder keeps it: see ownJoin.
-	urgent := s.founders.Load() == 0
-	s.meetVoter(ctx)
+	urgent := s.formationFormat.Load() == 0
+	s.compareVoter(ctx)
 	for {
-		epoch = s.sumUp(epoch)
+		epoch = s.updateChecksum(epoch)
 		known := s.isKnown()
 		if known {
 			if err := s.rememberJoined(); err != nil {
 				return err
 			}
 			s.noteLeader()
-			s.meetGivenUp(ctx)
+			s.compareGivenUp(ctx)
 			refused = stopwatch{}
 		}
 		// A leader of an older version cannot write down all that this node can do. A newer one
@@ -56,15 +56,15 @@ func (s *Store) stayMember(ctx context.Context) error {
 		if unknown.over(!known, s.unknownLimit()) {
 			err := s.rejoin(ctx)
 			if s.Leadership().Addr == "" {
-				s.past.apart.Store(true)
+				s.histories.mayBeStale.Store(true)
 			}
-			err = s.appeal(ctx, err)
+			err = s.compareAfterRefusal(ctx, err)
 			if refused.over(isRefusal(err), s.refusalLimit(err)) {
 				return err
 			}
 			if s.Leadership().Addr == "" && time.Since(searched) >= checkPause {
 				s.findMoved(ctx)
-				s.meetAll(ctx, s.members(), false) // they may wait for a vote that this disk does not know of
+				s.compareAll(ctx, s.members(), false) // they may wait for a vote that this disk does not know of
 				searched = time.Now()
 			}
 		}
@@ -74,19 +74,19 @@ func (s *Store) stayMember(ctx context.Context) error {
 	}
 }
 
-// appeal compares the histories if the cluster does not know this node. The refusal stands unless one of them ends.
-func (s *Store) appeal(ctx context.Context, refusal error) error {
-	if !isDisowned(refusal) {
+// compareAfterRefusal compares the histories if the cluster does not know this node. The refusal stands unless one of them ends.
+func (s *Store) compareAfterRefusal(ctx context.Context, refusal error) error {
+	if !isForgottenOrReplaced(refusal) {
 		return refusal
 	}
-	settled := s.meetAll(ctx, distinctOthers(s.addr(), append(s.members(), s.options.Peers...)), true)
+	settled := s.compareAll(ctx, distinctOthers(s.addr(), append(s.members(), s.options.Peers...)), true)
 	if settled {
 		return nil
 	}
 	return refusal
 }
 
-func isDisowned(refusal error) bool {
+func isForgottenOrReplaced(refusal error) bool {
 	return errors.Is(refusal, ErrForgotten) || errors.Is(refusal, ErrReplaced)
 }
 

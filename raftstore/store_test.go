@@ -19,8 +19,8 @@ import (
 	"earshot/raftstore/transport"
 )
 
-// patient is how long a test waits for what should take far less.
-const patient = 5 * time.Minute
+// storeDone is how long a test waits for what should take far less.
+const storeDone = 5 * time.Minute
 
 // testLease lets a leader keep its lead on a busy machine: Raft's timeouts are a quarter of it.
 const testLease = 3 * time.Second
@@ -176,7 +176,7 @@ func (n *node) wait() error {
 	n.t.Helper()
 	select {
 	case <-n.ended:
-	case <-time.After(patient):
+	case <-time.After(storeDone):
 		n.t.Fatalf("%s does not end", n.options.Name)
 	}
 	n.mu.Lock()

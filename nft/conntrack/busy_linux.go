@@ -13,14 +13,14 @@ import (
 // client has spoken last, or there was data within the quiet time. The sockets of a container cannot be
 // seen, so all its connections count.
 func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]int, error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return nil, err
 	}
 	counts, query := map[string]int{}, sockets.Query{States: sockets.Open &^ sockets.HalfOpen, Data: true}
-	err = t.eachConnection(shared, query, func(entry) {}, func(flow tuple, listed listing, s sockets.Connection) {
+	err = t.eachConnection(vips, query, func(entry) {}, func(flow tuple, listed trackedState, s sockets.Connection) {
 		unseen := s.State == 0 && listed.state == stateEstablished && listed.forwarded
-		if service, _, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, flow); ours && (unseen || isBusy(s, quiet)) {
+		if service, _, ours := addresses(vips).bucketOf(unix.IPPROTO_TCP, flow); ours && (unseen || isBusy(s, quiet)) {
 			counts[service]++
 		}
 	})

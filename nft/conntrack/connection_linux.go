@@ -32,7 +32,7 @@ func (c *connection) use(f func(*conn.Netfilter) error) error {
 	}
 	err := f(c.netfilter)
 	if err != nil {
-		c.hangUp()
+		c.closeLocked()
 	}
 	return err
 }
@@ -40,11 +40,11 @@ func (c *connection) use(f func(*conn.Netfilter) error) error {
 func (c *connection) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.hangUp()
+	c.closeLocked()
 }
 
-// hangUp closes the connection; the caller holds the lock.
-func (c *connection) hangUp() {
+// closeLocked closes the connection; the caller holds the lock.
+func (c *connection) closeLocked() {
 	if c.netfilter != nil {
 		_ = c.netfilter.Close() // nothing is lost with it
 		c.netfilter = nil

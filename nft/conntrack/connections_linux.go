@@ -8,26 +8,26 @@ import (
 	"earshot/internal/sockets"
 )
 
-// ends is a socket's tuple. A node may have 100,000 of them, so it is small and has no pointer.
-type ends struct {
+// packedTuple is a socket's tuple. A node may have 100,000 of them, so it is small and has no pointer.
+type packedTuple struct {
 	client, server         [16]byte
 	clientPort, serverPort uint16
 }
 
-func (t tuple) ends() ends {
-	return ends{t.client.Addr().As16(), t.server.Addr().As16(), t.client.Port(), t.server.Port()}
+func (t tuple) pack() packedTuple {
+	return packedTuple{t.client.Addr().As16(), t.server.Addr().As16(), t.client.Port(), t.server.Port()}
 }
 
 func addrPort(addr [16]byte, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom16(addr).Unmap(), port)
 }
 
-func (e ends) tuple() tuple {
+func (e packedTuple) tuple() tuple {
 	return tuple{addrPort(e.client, e.clientPort), addrPort(e.server, e.serverPort)}
 }
 
-// listing is what conntrack says of an open TCP connection. It is zero for one that it does not list.
-type listing struct {
+// trackedState is what conntrack says of an open TCP connection. It is zero for one that it does not list.
+type trackedState struct {
 	began     int64 // in nanoseconds of Unix time, or 0
 	state     uint8
 	forwarded bool // to another address, as for a container
@@ -35,12 +35,12 @@ type listing struct {
 
 // eachConnection joins conntrack's open TCP connections with the sockets. take gets each once, as its client sees it; a
 // missing socket has no state. other gets the entries of other protocols.
-func (t *Table) eachConnection(shared addresses, q sockets.Query, other func(entry), take func(tuple, listing, sockets.Connection)) error {
-	open, translated := map[ends]listing{}, translations{}
+func (t *Table) eachConnection(vips addresses, q sockets.Query, other func(entry), take func(tuple, trackedState, sockets.Connection)) error {
+	open, translated := map[packedTuple]trackedState{}, translations{}
 	// Conntrack comes first, so that a connection which begins in between has a socket.
 	if err := t.list(func(e entry, _ []byte) {
-		_, to := shared[shared.fromClient(e).server.Addr()]
-		_, by := shared[e.reply.client.Addr()]
+		_, to := vips[vips.fromClient(e).server.Addr()]
+		_, by := vips[e.reply.client.Addr()]
 		switch {
 		case !to && !by: // most flows of a router
 		case e.protocol != unix.IPPROTO_TCP:
@@ -48,19 +48,19 @@ func (t *Table) eachConnection(shared addresses, q sockets.Query, other func(ent
 		case e.state == 0 || e.ended(): // a socket may still be there
 		default:
 			translated.note(e)
-			listed := listing{state: e.state, forwarded: e.socket().server.Addr() != e.original.server.Addr()}
+			listed := trackedState{state: e.state, forwarded: e.socket().server.Addr() != e.original.server.Addr()}
 			if !e.began.IsZero() {
 				listed.began = e.began.UnixNano()
 			}
-			open[e.socket().ends()] = listed
+			open[e.socket().pack()] = listed
 		}
 	}); err != nil {
 		return err
 	}
 	if err := t.eachSocket(q, func(s sockets.Connection) {
-		local := endsOf(s)
-		take(translated.flowOf(local), open[local.ends()], s)
-		delete(open, local.ends())
+		local := tupleOf(s)
+		take(translated.flowOf(local), open[local.pack()], s)
+		delete(open, local.pack())
 	}); err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 // conntrack lists, and TCP sockets that conntrack does not list any more. A flow counts for the
 // service that decides about its packets.
 func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]spec.FlowCount, error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 		counts[s.Name] = map[hashmode.Bucket]spec.FlowCount{}
 	}
 	count := func(protocol uint8, flow tuple, one spec.FlowCount) {
-		if service, bucket, ok := addresses(shared).bucketOf(protocol, flow); ok && one != (spec.FlowCount{}) {
+		if service, bucket, ok := addresses(vips).bucketOf(protocol, flow); ok && one != (spec.FlowCount{}) {
 			counts[service][bucket] = counts[service][bucket].Add(one)
 		}
 	}
@@ -34,20 +34,20 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 	// has another flow stays anyway, which saves the look-up of a route for each client.
 	local := sync.OnceValue(t.localClients)
 	onlyLocal := func(protocol uint8, flow tuple) bool {
-		service, bucket, ours := addresses(shared).bucketOf(protocol, flow)
+		service, bucket, ours := addresses(vips).bucketOf(protocol, flow)
 		wouldEnd := ours && draining[service].Has(bucket) && counts[service][bucket] == (spec.FlowCount{})
-		return wouldEnd && local().has(flow.client.Addr(), shared[flow.server.Addr()].Interface)
+		return wouldEnd && local().has(flow.client.Addr(), vips[flow.server.Addr()].Interface)
 	}
-	err = t.eachConnection(shared, sockets.Query{States: sockets.Open},
+	err = t.eachConnection(vips, sockets.Query{States: sockets.Open},
 		func(e entry) {
-			flow := addresses(shared).fromClient(e)
+			flow := addresses(vips).fromClient(e)
 			// A bridge with br_netfilter shows beacons to conntrack before the rules drop them, and they never end.
 			isBeacon := e.protocol == spec.TestProtocol
 			if !isBeacon && !onlyLocal(e.protocol, flow) {
 				count(e.protocol, flow, spec.FlowCount{Other: 1, Oldest: e.began})
 			}
 		},
-		func(flow tuple, listed listing, s sockets.Connection) {
+		func(flow tuple, listed trackedState, s sockets.Connection) {
 			count(unix.IPPROTO_TCP, flow, countOf(listed, s.State))
 		})
 	if err != nil {
@@ -57,7 +57,7 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 }
 
 // countOf is what a TCP connection counts. The socket of a half-closed one outlives its entry (rule P16).
-func countOf(listed listing, socket sockets.States) (one spec.FlowCount) {
+func countOf(listed trackedState, socket sockets.States) (one spec.FlowCount) {
 	switch state := listed.state; {
 	case state >= stateEstablished && !listed.forwarded && socket == 0:
 		return one // it has ended: a late segment made conntrack list it again, for days

@@ -22,12 +22,12 @@ import (
 // are ended if the kernel can do that. Otherwise, this node would send the SYN-ACK again when the
 // bucket comes back, to a client that another node has answered meanwhile.
 func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set) error {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return err
 	}
 	halfOpen, socketErr := t.sockets(sockets.HalfOpen)
-	gone, translated, err := t.entriesToDelete(shared, buckets)
+	gone, translated, err := t.entriesToDelete(vips, buckets)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 		away[s.Name] = buckets[s.Name].Minus(s.Opening()).Minus(s.Fenced)
 	}
 	if socketErr == nil {
-		_, socketErr = t.end(halfOpen, shared, translated, away)
+		_, socketErr = t.end(halfOpen, vips, translated, away)
 	}
 	if socketErr != nil && !errors.Is(socketErr, errors.ErrUnsupported) {
 		return errors.Join(err, fmt.Errorf("end half-open connections: %w", socketErr))
@@ -45,7 +45,7 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 	return err
 }
 
-func (t *Table) entriesToDelete(shared addresses, buckets map[string]hashmode.Set) ([][]byte, translations, error) {
+func (t *Table) entriesToDelete(vips addresses, buckets map[string]hashmode.Set) ([][]byte, translations, error) {
 	translated := translations{}
 	ended := readEndedTimes(t.ns)
 	var gone [][]byte
@@ -54,7 +54,7 @@ func (t *Table) entriesToDelete(shared addresses, buckets map[string]hashmode.Se
 		if e.protocol == unix.IPPROTO_TCP && !ended.longAgo(e) {
 			return
 		}
-		if service, bucket, ok := shared.bucketOf(e.protocol, shared.fromClient(e)); ok && buckets[service].Has(bucket) {
+		if service, bucket, ok := vips.bucketOf(e.protocol, vips.fromClient(e)); ok && buckets[service].Has(bucket) {
 			gone = append(gone, slices.Clone(body))
 		}
 	})

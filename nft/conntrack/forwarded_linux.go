@@ -15,17 +15,17 @@ import (
 	"earshot/nft/spec"
 )
 
-// A passage is a TCP connection that the node sends on to another address, as to a container.
-type passage struct{ atClient, atServer ends }
+// A natFlow is a TCP connection that the node sends on to another address, as to a container.
+type natFlow struct{ atClient, atServer packedTuple }
 
-func (p passage) flow() spec.Flow { return p.atClient.tuple().flow(spec.TCP) }
+func (p natFlow) flow() spec.Flow { return p.atClient.tuple().flow(spec.TCP) }
 
 func (t tuple) flow(protocol spec.Protocol) spec.Flow {
 	return spec.Flow{Protocol: protocol, Client: t.client, Server: t.server}
 }
 
 // nearServer is for a server behind this node.
-func (p passage) nearServer() tcpreset.Forwarded {
+func (p natFlow) nearServer() tcpreset.Forwarded {
 	client, server := p.atClient.tuple(), p.atServer.tuple()
 	return tcpreset.Forwarded{
 		Near: tcpreset.End{Local: server.server, Peer: server.client},
@@ -34,20 +34,20 @@ func (p passage) nearServer() tcpreset.Forwarded {
 }
 
 // nearClient is for a client behind this node, or one whose server is silent.
-func (p passage) nearClient() tcpreset.Forwarded {
+func (p natFlow) nearClient() tcpreset.Forwarded {
 	c := p.nearServer()
 	return tcpreset.Forwarded{Near: c.Far, Far: c.Near}
 }
 
-// passages returns the chosen connections that have none of the sockets. It uses the translations up.
-func (t translations) passages(open []sockets.ID, chosen func(flow tuple) bool) []passage {
+// natFlows returns the chosen connections that have none of the sockets. It uses the translations up.
+func (t translations) natFlows(open []sockets.ID, chosen func(flow tuple) bool) []natFlow {
 	for _, s := range open {
-		delete(t, endsByID(s).ends())
+		delete(t, tupleByID(s).pack())
 	}
-	all := make([]passage, 0, len(t))
+	all := make([]natFlow, 0, len(t))
 	for atServer, atClient := range t {
 		if atServer.server != atClient.server && chosen(atClient.tuple()) {
-			all = append(all, passage{atClient, atServer})
+			all = append(all, natFlow{atClient, atServer})
 		}
 	}
 	return all
@@ -55,17 +55,17 @@ func (t translations) passages(open []sockets.ID, chosen func(flow tuple) bool) 
 
 // abort resets both ends of connections, and counts those that were still open (rule K7). It deletes their entries in
 // any case: conntrack would list them for days, and each later drain would wait for them (rule G4).
-func (t *Table) abort(all []passage, ifname string, reset resetter) (ended int, err error) {
+func (t *Table) abort(all []natFlow, ifname string, reset resetter) (ended int, err error) {
 	if len(all) == 0 {
 		return 0, nil
 	}
-	looseErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p passage) []byte { return appendLiberal(m, seq, p.flow()) })
+	looseErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p natFlow) []byte { return appendLiberal(m, seq, p.flow()) })
 	ended, err = t.sendResets(all, ifname, reset)
-	deleteErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p passage) []byte { return appendRemove(m, seq, p.flow()) })
+	deleteErr := changeEach(&t.lists, all, func(m []byte, seq uint32, p natFlow) []byte { return appendRemove(m, seq, p.flow()) })
 	return ended, errors.Join(looseErr, err, deleteErr)
 }
 
-func (t *Table) sendResets(all []passage, ifname string, reset resetter) (ended int, err error) {
+func (t *Table) sendResets(all []natFlow, ifname string, reset resetter) (ended int, err error) {
 	var domain int
 	if link, err := t.links.LinkByName(ifname); err == nil {
 		domain = vrf.Of(t.links, link.Attrs().Index).Index
@@ -83,33 +83,33 @@ func (t *Table) sendResets(all []passage, ifname string, reset resetter) (ended 
 }
 
 // A resetter chooses the ends that are asked for the sequence numbers.
-type resetter func(*tcpreset.Aborter, []passage) (ended int, err error)
+type resetter func(*tcpreset.Aborter, []natFlow) (ended int, err error)
 
-// askLocalClients is for a dead server. A client that is silent, too, is gone.
-func askLocalClients(a *tcpreset.Aborter, all []passage) (ended int, err error) {
-	ended, _, err = inChunks(all, passage.nearClient, a.Abort)
+// probeLocalClients is for a dead server. A client that is silent, too, is gone.
+func probeLocalClients(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
+	ended, _, err = inChunks(all, natFlow.nearClient, a.Abort)
 	return ended, err
 }
 
-// askServers is for one active node. The next one must not wait for distant clients.
-func askServers(a *tcpreset.Aborter, all []passage) (ended int, err error) {
-	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
-	return ended, errors.Join(err, untold(silent))
+// probeServers is for one active node. The next one must not wait for distant clients.
+func probeServers(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
+	ended, silent, err := inChunks(all, natFlow.nearServer, a.Abort)
+	return ended, errors.Join(err, errorForSilent(silent))
 }
 
-// askBothEnds prefers the server: a client cannot say whether it has used its port again, with another node.
-func askBothEnds(a *tcpreset.Aborter, all []passage) (ended int, err error) {
-	ended, silent, err := inChunks(all, passage.nearServer, a.Abort)
+// probeBothEnds prefers the server: a client cannot say whether it has used its port again, with another node.
+func probeBothEnds(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
+	ended, silent, err := inChunks(all, natFlow.nearServer, a.Abort)
 	if err != nil {
 		return ended, err
 	}
-	wait := min(clientWait, clientPatience/time.Duration(1+len(silent)/unpacked))
+	wait := min(clientWait, clientWaitBudget/time.Duration(1+len(silent)/resetChunkSize))
 	byClients := func(some []tcpreset.Forwarded) (int, []int, error) { return a.AbortByClients(some, wait) }
-	more, silent, err := inChunks(silent, passage.nearClient, byClients)
-	return ended + more, errors.Join(err, untold(silent))
+	more, silent, err := inChunks(silent, natFlow.nearClient, byClients)
+	return ended + more, errors.Join(err, errorForSilent(silent))
 }
 
-func untold(silent []passage) error {
+func errorForSilent(silent []natFlow) error {
 	if len(silent) == 0 {
 		return nil
 	}
@@ -117,17 +117,17 @@ func untold(silent []passage) error {
 }
 
 const (
-	// unpacked is how many connections are handled at once: they take several times the memory.
-	unpacked = 4000
-	// clientWait is a long round trip. clientPatience limits the sum of those waits.
-	clientWait     = 300 * time.Millisecond
-	clientPatience = time.Second
+	// resetChunkSize is how many connections are handled at once: they take several times the memory.
+	resetChunkSize = 4000
+	// clientWait is a long round trip. clientWaitBudget limits the sum of those waits.
+	clientWait       = 300 * time.Millisecond
+	clientWaitBudget = time.Second
 )
 
 // inChunks moves the silent connections to the front of all, so that they need no further memory.
-func inChunks(all []passage, sides func(passage) tcpreset.Forwarded, abort func([]tcpreset.Forwarded) (int, []int, error)) (ended int, silent []passage, err error) {
+func inChunks(all []natFlow, sides func(natFlow) tcpreset.Forwarded, abort func([]tcpreset.Forwarded) (int, []int, error)) (ended int, silent []natFlow, err error) {
 	moved := 0
-	for some := range slices.Chunk(all, unpacked) {
+	for some := range slices.Chunk(all, resetChunkSize) {
 		connections := make([]tcpreset.Forwarded, len(some))
 		for i, p := range some {
 			connections[i] = sides(p)

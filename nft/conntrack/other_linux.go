@@ -12,7 +12,7 @@ import (
 
 // OtherFlows lists the flows in some buckets that are not TCP. Has reports true for each of them.
 func (t *Table) OtherFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.Flow, error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return nil, err
 	}
@@ -21,11 +21,11 @@ func (t *Table) OtherFlows(services []spec.Service, buckets map[string]hashmode.
 		if e.protocol == unix.IPPROTO_TCP {
 			return
 		}
-		ends := addresses(shared).fromClient(e)
-		if service, bucket, ours := addresses(shared).bucketOf(e.protocol, ends); !ours || !buckets[service].Has(bucket) {
+		direction := addresses(vips).fromClient(e)
+		if service, bucket, ours := addresses(vips).bucketOf(e.protocol, direction); !ours || !buckets[service].Has(bucket) {
 			return
 		}
-		flow := spec.Flow{Protocol: spec.Protocol(e.protocol), Client: ends.client, Server: ends.server}
+		flow := spec.Flow{Protocol: spec.Protocol(e.protocol), Client: direction.client, Server: direction.server}
 		if flow.Kind() == spec.ICMPFlow {
 			flow = withQuery(flow, body)
 		}

@@ -17,12 +17,12 @@ import (
 // TCP connections (rule K8). Those use that node's own address and need no agent there. So they stay while its
 // kernel answers, which left reports.
 func (t *Table) ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	s, known := named(services, service)
 	if err != nil || !known {
 		return 0, false, err
 	}
-	connections, others, err := t.redirected(shared[s.Address], s, target)
+	connections, others, err := t.redirected(vips[s.Address], s, target)
 	var port uint16
 	switch {
 	case err != nil, len(connections)+len(others) == 0:
@@ -32,7 +32,7 @@ func (t *Table) ResetRedirected(services []spec.Service, service string, target 
 	default:
 		port = others[0].Server.Port()
 	}
-	if t.answers(netip.AddrPortFrom(target, port)) {
+	if t.isReachable(netip.AddrPortFrom(target, port)) {
 		return 0, true, nil
 	}
 	ended, err = t.resetClients(connections, s.Interface)
@@ -40,33 +40,33 @@ func (t *Table) ResetRedirected(services []spec.Service, service string, target 
 }
 
 // resetClients ends connections of this node's programs and guests.
-func (t *Table) resetClients(connections []passage, ifname string) (int, error) {
+func (t *Table) resetClients(connections []natFlow, ifname string) (int, error) {
 	open, err := t.sockets(sockets.Open)
 	if err != nil {
 		return 0, err
 	}
-	ofGuests := map[ends]bool{}
+	ofGuests := map[packedTuple]bool{}
 	for _, p := range connections {
 		ofGuests[p.atClient] = true
 	}
 	var own []spec.Flow
 	destroyed, err := t.destroy(open, nil, func(_ sockets.ID, socket tuple) bool {
 		flow := tuple{client: socket.server, server: socket.client}
-		if !ofGuests[flow.ends()] {
+		if !ofGuests[flow.pack()] {
 			return false
 		}
-		delete(ofGuests, flow.ends())
+		delete(ofGuests, flow.pack())
 		own = append(own, flow.flow(spec.TCP))
 		return true
 	})
-	connections = slices.DeleteFunc(connections, func(p passage) bool { return !ofGuests[p.atClient] })
-	aborted, abortErr := t.abort(connections, ifname, askLocalClients)
+	connections = slices.DeleteFunc(connections, func(p natFlow) bool { return !ofGuests[p.atClient] })
+	aborted, abortErr := t.abort(connections, ifname, probeLocalClients)
 	return destroyed + aborted, errors.Join(err, abortErr, t.Remove(own))
 }
 
 // redirected lists the open TCP connections of local clients to a target, and their other flows. A connection whose
 // SYN has no answer yet is among the latter.
-func (t *Table) redirected(at spec.Address, s spec.Service, target netip.Addr) (connections []passage, others []spec.Flow, err error) {
+func (t *Table) redirected(at spec.Address, s spec.Service, target netip.Addr) (connections []natFlow, others []spec.Flow, err error) {
 	local := t.localClients()
 	err = t.list(func(e entry, _ []byte) {
 		if e.original.server.Addr() != s.Address || e.socket().server.Addr() != target {
@@ -78,14 +78,14 @@ func (t *Table) redirected(at spec.Address, s spec.Service, target netip.Addr) (
 		case e.protocol != unix.IPPROTO_TCP || e.status&statusReplied == 0:
 			others = append(others, e.original.flow(spec.Protocol(e.protocol)))
 		case !e.ended():
-			connections = append(connections, passage{e.original.ends(), e.socket().ends()})
+			connections = append(connections, natFlow{e.original.pack(), e.socket().pack()})
 		}
 	})
 	return connections, others, err
 }
 
-// answers reports whether a host accepts or refuses a connection. A fault on this side counts as an answer.
-func (t *Table) answers(server netip.AddrPort) bool {
+// isReachable reports whether a host accepts or refuses a connection. A fault on this side counts as an answer.
+func (t *Table) isReachable(server netip.AddrPort) bool {
 	const tries, wait = 3, 250 * time.Millisecond
 	for range tries {
 		err := t.ns.Do(func() error {

@@ -11,9 +11,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// atOnce is the number of requests in one system call. The answers must fit into the socket's
+// batchSize is the number of requests in one system call. The answers must fit into the socket's
 // buffer even if its size cannot be raised (212,992 bytes); the kernel counts a page for each.
-const atOnce = 32
+const batchSize = 32
 
 // list gives all entries to take, each with the body of its message. The body is valid only while
 // take runs. Entries are not collected, because a busy server has a hundred thousand of them, most
@@ -33,8 +33,8 @@ func (t *Table) list(take func(e entry, body []byte)) error {
 // lookUp gives take the entry of each flow that has one. Conntrack also finds an entry by its reply tuple.
 func (t *Table) lookUp(flows []spec.Flow, take func(i int, e entry)) error {
 	err := t.lookups.use(func(c *conn.Netfilter) error {
-		for at := 0; at < len(flows); at += atOnce {
-			if err := find(c, flows[at:min(at+atOnce, len(flows))], func(i int, e entry) { take(at+i, e) }); err != nil {
+		for at := 0; at < len(flows); at += batchSize {
+			if err := find(c, flows[at:min(at+batchSize, len(flows))], func(i int, e entry) { take(at+i, e) }); err != nil {
 				return err
 			}
 		}
@@ -81,7 +81,7 @@ func changeEach[T any](over *connection, items []T, appendRequest func(m []byte,
 		}
 		return nil
 	}
-	for some := range slices.Chunk(items, atOnce) {
+	for some := range slices.Chunk(items, batchSize) {
 		var m []byte
 		for i, item := range some {
 			m = appendRequest(m, uint32(i), item)

@@ -18,7 +18,7 @@ import (
 // error. Connections stay if no other node hears their client. Services are all that the node has. The
 // error is an UnsupportedError if the kernel cannot end connections.
 func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return 0, err
 	}
@@ -37,9 +37,9 @@ func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.
 	if err != nil {
 		return 0, err
 	}
-	given := t.inBuckets(shared, map[string]hashmode.Set{service: buckets})
+	given := t.inBuckets(vips, map[string]hashmode.Set{service: buckets})
 	destroyed, err := t.destroy(open, translated, func(_ sockets.ID, flow tuple) bool { return given(flow) })
-	aborted, abortErr := t.abort(translated.passages(open, given), s.Interface, askBothEnds)
+	aborted, abortErr := t.abort(translated.natFlows(open, given), s.Interface, probeBothEnds)
 	return destroyed + aborted, errors.Join(err, abortErr)
 }
 
@@ -79,37 +79,37 @@ func cannotReset(err error) error {
 
 // translations has the TCP connections of which a firewall changed an address or a port. It leads
 // from the socket's tuple to the client's.
-type translations map[ends]ends
+type translations map[packedTuple]packedTuple
 
 func (t translations) note(e entry) {
 	if e.protocol == unix.IPPROTO_TCP && e.socket() != e.original {
-		t[e.socket().ends()] = e.original.ends()
+		t[e.socket().pack()] = e.original.pack()
 	}
 }
 
 // flowOf is a socket's tuple as its client sees it.
 func (t translations) flowOf(local tuple) tuple {
-	if flow, changed := t[local.ends()]; changed {
+	if flow, changed := t[local.pack()]; changed {
 		return flow.tuple()
 	}
 	return local
 }
 
 // end ends those sockets that are in the buckets, which are by service name.
-func (t *Table) end(all []sockets.ID, shared addresses, translated translations, buckets map[string]hashmode.Set) (ended int, err error) {
+func (t *Table) end(all []sockets.ID, vips addresses, translated translations, buckets map[string]hashmode.Set) (ended int, err error) {
 	if len(all) == 0 {
 		return 0, nil
 	}
-	given := t.inBuckets(shared, buckets)
+	given := t.inBuckets(vips, buckets)
 	return t.destroy(all, translated, func(_ sockets.ID, flow tuple) bool { return given(flow) })
 }
 
 // inBuckets returns a test for the connections in the buckets whose clients other nodes hear, too.
-func (t *Table) inBuckets(shared addresses, buckets map[string]hashmode.Set) func(flow tuple) bool {
+func (t *Table) inBuckets(vips addresses, buckets map[string]hashmode.Set) func(flow tuple) bool {
 	local := t.localClients()
 	return func(flow tuple) bool {
-		service, bucket, ours := shared.bucketOf(unix.IPPROTO_TCP, flow)
-		return ours && buckets[service].Has(bucket) && !local.has(flow.client.Addr(), shared[flow.server.Addr()].Interface)
+		service, bucket, ours := vips.bucketOf(unix.IPPROTO_TCP, flow)
+		return ours && buckets[service].Has(bucket) && !local.has(flow.client.Addr(), vips[flow.server.Addr()].Interface)
 	}
 }
 
@@ -118,7 +118,7 @@ func (t *Table) destroy(all []sockets.ID, translated translations, chosen func(s
 	err = t.ns.Do(func() (err error) {
 		ended, err = sockets.Destroy(func(yield func(sockets.ID) bool) {
 			for _, s := range all {
-				if chosen(s, translated.flowOf(endsByID(s))) && !yield(s) {
+				if chosen(s, translated.flowOf(tupleByID(s))) && !yield(s) {
 					return
 				}
 			}

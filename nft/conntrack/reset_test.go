@@ -74,7 +74,7 @@ func TestARefusedDeletionStopsNoOther(t *testing.T) {
 	w := newTracked(t)
 	server := netip.AddrPortFrom(nfttest.NodeAddr(false), 80)
 	flows := []spec.Flow{{Protocol: spec.TCP, Server: server}} // it has no client, so the kernel refuses it
-	for range 2 * atOnce {
+	for range 2 * batchSize {
 		client := netip.MustParseAddrPort(w.connect(false).LocalAddr().String())
 		flows = append(flows, spec.Flow{Protocol: spec.TCP, Client: client, Server: server})
 	}

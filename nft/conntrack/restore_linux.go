@@ -18,13 +18,13 @@ import (
 // Restore gives conntrack the TCP connections in some buckets that have a socket and no complete entry, as after a
 // flush (rule G8). It returns their number.
 func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set) (restored int, err error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return 0, err
 	}
 	var open, closed []sockets.ID
 	err = t.eachSocket(sockets.Query{States: sockets.Established | sockets.Closing}, func(c sockets.Connection) {
-		service, bucket, ours := addresses(shared).bucketOf(unix.IPPROTO_TCP, endsOf(c))
+		service, bucket, ours := addresses(vips).bucketOf(unix.IPPROTO_TCP, tupleOf(c))
 		switch {
 		case !ours || !buckets[service].Has(bucket):
 		case c.Held || c.State&(sockets.Established|sockets.CloseWait) != 0: // or it waits in the accept queue
@@ -44,10 +44,10 @@ func (t *Table) Restore(services []spec.Service, buckets map[string]hashmode.Set
 }
 
 func (t *Table) restoreAs(state byte, all []sockets.ID) (restored int, err error) {
-	for ids := range slices.Chunk(all, atOnce) {
+	for ids := range slices.Chunk(all, batchSize) {
 		some := make([]spec.Flow, len(ids))
 		for i, s := range ids {
-			some[i] = spec.Flow{Protocol: spec.TCP, Client: endsByID(s).client, Server: endsByID(s).server}
+			some[i] = spec.Flow{Protocol: spec.TCP, Client: tupleByID(s).client, Server: tupleByID(s).server}
 		}
 		if err := t.lists.use(func(c *conn.Netfilter) error {
 			n, err := restore(c, some, state)

@@ -21,7 +21,7 @@ func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (int, error) {
 	if !s.Absent && len(translated) > 0 {
 		t.translating.Store(s.Address, true)
 	}
-	destroyed, err := t.destroy(open, translated, func(c sockets.ID, flow tuple) bool { return toAddress(endsByID(c)) || toAddress(flow) })
-	aborted, abortErr := t.abort(translated.passages(open, toAddress), s.Interface, askServers)
+	destroyed, err := t.destroy(open, translated, func(c sockets.ID, flow tuple) bool { return toAddress(tupleByID(c)) || toAddress(flow) })
+	aborted, abortErr := t.abort(translated.natFlows(open, toAddress), s.Interface, probeServers)
 	return destroyed + aborted, errors.Join(listErr, err, abortErr)
 }

@@ -5,8 +5,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// endsOf are the ends of a connection as its socket has them.
-func endsOf(c sockets.Connection) tuple { return tuple{client: c.Peer, server: c.Local} }
+// tupleOf are the ends of a connection as its socket has them.
+func tupleOf(c sockets.Connection) tuple { return tuple{client: c.Peer, server: c.Local} }
 
 // sockets lists the TCP sockets in some states.
 func (t *Table) sockets(states sockets.States) (all []sockets.ID, err error) {
@@ -14,7 +14,7 @@ func (t *Table) sockets(states sockets.States) (all []sockets.ID, err error) {
 	return all, err
 }
 
-func endsByID(id sockets.ID) tuple {
+func tupleByID(id sockets.ID) tuple {
 	local, peer := id.Ends()
 	return tuple{client: peer, server: local}
 }

@@ -22,8 +22,8 @@ func TestSocketsOfBothFamilies(t *testing.T) {
 		nfttest.Must(t, err)
 		found := 0
 		for _, s := range open {
-			if _, ours := want[endsByID(s)]; !ours {
-				t.Errorf("a socket of %v", endsByID(s))
+			if _, ours := want[tupleByID(s)]; !ours {
+				t.Errorf("a socket of %v", tupleByID(s))
 			} else {
 				found++
 			}

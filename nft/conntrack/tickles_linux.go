@@ -44,7 +44,7 @@ func (t *Table) expectReplies(all []spec.Tickle, here []bool) error {
 			wanted = append(wanted, i)
 		}
 	}
-	for some := range slices.Chunk(wanted, atOnce) {
+	for some := range slices.Chunk(wanted, batchSize) {
 		var m []byte
 		for seq, i := range some {
 			m = appendTickled(m, uint32(seq), all[i].Flow)

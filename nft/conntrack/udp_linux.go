@@ -14,7 +14,7 @@ import (
 
 // UDPFlows lists the UDP flows in some buckets, which are by service name.
 func (t *Table) UDPFlows(services []spec.Service, buckets map[string]hashmode.Set) ([]spec.UDPFlow, error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return nil, err
 	}
@@ -24,16 +24,16 @@ func (t *Table) UDPFlows(services []spec.Service, buckets map[string]hashmode.Se
 		if e.protocol != unix.IPPROTO_UDP && e.protocol != unix.IPPROTO_UDPLITE {
 			return
 		}
-		ends := addresses(shared).fromClient(e)
-		service, bucket, ours := addresses(shared).bucketOf(e.protocol, ends)
+		direction := addresses(vips).fromClient(e)
+		service, bucket, ours := addresses(vips).bucketOf(e.protocol, direction)
 		if !ours || !buckets[service].Has(bucket) {
 			return
 		}
 		server := e.socket().server
-		if ends != e.original { // the server sent the first packet
-			server = ends.server
+		if direction != e.original { // the server sent the first packet
+			server = direction.server
 		}
-		flow := spec.Flow{Protocol: spec.Protocol(e.protocol), Client: ends.client, Server: ends.server}
+		flow := spec.Flow{Protocol: spec.Protocol(e.protocol), Client: direction.client, Server: direction.server}
 		flows = append(flows, spec.UDPFlow{Flow: flow, Service: service, Bucket: bucket, Offloaded: e.offloaded})
 		servers = append(servers, server)
 	})

@@ -18,21 +18,21 @@ import (
 
 // A search takes some milliseconds for each container.
 const (
-	mostSearchedPorts = 64
-	searchLimit       = 5 * time.Second
+	maxSearchedPorts = 64
+	searchLimit      = 5 * time.Second
 )
 
 // TickleUntracked tickles the clients of such connections in some buckets, which are by service. The owner of the bucket
 // resets their replies. Nothing goes to a server: its socket may be that of a client of another address.
 func (t *Table) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error) {
-	shared, err := spec.ByAddress(services)
+	vips, err := spec.ByAddress(services)
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
 	began := time.Now() // one census of the containers serves all addresses
-	for _, a := range shared {
+	for _, a := range vips {
 		concerned := slices.ContainsFunc(a.Services, func(s spec.Service) bool { return !buckets[s.Name].Empty() })
 		if concerned {
 			some, failure := t.tickleUntrackedAt(ctx, began, a, buckets)
@@ -44,7 +44,7 @@ func (t *Table) TickleUntracked(ctx context.Context, services []spec.Service, bu
 }
 
 func (t *Table) tickleUntrackedAt(ctx context.Context, began time.Time, a spec.Address, buckets map[string]hashmode.Set) (found bool, err error) {
-	guessed, err := t.guessPassages(ctx, began, a, buckets)
+	guessed, err := t.guessNATFlows(ctx, began, a, buckets)
 	if err != nil {
 		return false, err
 	}
@@ -60,8 +60,8 @@ func (t *Table) tickleUntrackedAt(ctx context.Context, began time.Time, a spec.A
 	return len(lost) > 0, err
 }
 
-// guessPassages takes each client of a published port for one of the address.
-func (t *Table) guessPassages(ctx context.Context, began time.Time, a spec.Address, buckets map[string]hashmode.Set) (all []passage, err error) {
+// guessNATFlows takes each client of a published port for one of the address.
+func (t *Table) guessNATFlows(ctx context.Context, began time.Time, a spec.Address, buckets map[string]hashmode.Set) (all []natFlow, err error) {
 	err = t.ns.Do(func() error {
 		if !container.Forwards(a.Addr) {
 			return nil
@@ -71,7 +71,7 @@ func (t *Table) guessPassages(ctx context.Context, began time.Time, a spec.Addre
 		container.EachClient(ctx, began, publishable(a, listeners), func(published netip.AddrPort, c sockets.Connection) {
 			flow := tuple{client: c.Peer, server: published}
 			if c.State&sockets.HalfOpen == 0 && given(flow) {
-				all = append(all, passage{flow.ends(), endsOf(c).ends()})
+				all = append(all, natFlow{flow.pack(), tupleOf(c).pack()})
 			}
 		})
 		return err
@@ -83,7 +83,7 @@ func (t *Table) guessPassages(ctx context.Context, began time.Time, a spec.Addre
 func publishable(a spec.Address, listeners []sockets.Listener) (ports []netip.AddrPort) {
 	add := func(number uint16) {
 		port := netip.AddrPortFrom(a.Addr, number)
-		if len(ports) < mostSearchedPorts && !slices.Contains(ports, port) {
+		if len(ports) < maxSearchedPorts && !slices.Contains(ports, port) {
 			ports = append(ports, port)
 		}
 	}
@@ -103,8 +103,8 @@ func publishable(a spec.Address, listeners []sockets.Listener) (ports []netip.Ad
 }
 
 // withoutEntry returns the connections that conntrack knows by neither tuple. Nothing translates their segments.
-func (t *Table) withoutEntry(all []passage) (lost []passage, err error) {
-	for some := range slices.Chunk(all, atOnce) { // queued packets wait for look-ups, too
+func (t *Table) withoutEntry(all []natFlow) (lost []natFlow, err error) {
+	for some := range slices.Chunk(all, batchSize) { // queued packets wait for look-ups, too
 		var flows []spec.Flow
 		for _, p := range some {
 			socket := p.atServer.tuple()
@@ -123,7 +123,7 @@ func (t *Table) withoutEntry(all []passage) (lost []passage, err error) {
 		}
 		for i, p := range some {
 			if !found[i] {
-				lost = append(lost, passage{p.atClient, p.atClient})
+				lost = append(lost, natFlow{p.atClient, p.atClient})
 			}
 		}
 	}
@@ -131,8 +131,8 @@ func (t *Table) withoutEntry(all []passage) (lost []passage, err error) {
 }
 
 // tickleClients resets nobody, because a client may have used its port again, with another node.
-func tickleClients(a *tcpreset.Aborter, all []passage) (ended int, err error) {
-	ended, _, err = inChunks(all, passage.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
+func tickleClients(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
+	ended, _, err = inChunks(all, natFlow.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
 		a.Tickle(some)
 		return 0, nil, nil
 	})
@@ -140,8 +140,8 @@ func tickleClients(a *tcpreset.Aborter, all []passage) (ended int, err error) {
 }
 
 // tickleAndReset also resets the replies that come to this node: a removed address has no new owner.
-func tickleAndReset(a *tcpreset.Aborter, all []passage) (ended int, err error) {
-	ended, _, err = inChunks(all, passage.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
+func tickleAndReset(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
+	ended, _, err = inChunks(all, natFlow.nearClient, func(some []tcpreset.Forwarded) (int, []int, error) {
 		return a.AbortByClients(some, clientWait)
 	})
 	return ended, err

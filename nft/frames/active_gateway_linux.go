@@ -28,16 +28,16 @@ func (t *Tester) GatewayIgnores(a spec.Address, gateway netip.Addr, active func(
 	if !vip.isNeighbour(ns, own) { // a floating IP is routed, and routers may ignore requests from other networks
 		return false, errors.ErrUnsupported
 	}
-	whileActive := func(question func() error) func() error {
+	whileActive := func(sendProbe func() error) func() error {
 		return func() error {
 			onInterface := vip.isNeighbour(ns, a.Addr)
 			if !onInterface || !active() {
 				return errNotActive
 			}
-			return question()
+			return sendProbe()
 		}
 	}
-	reply, err := p.insist(whileActive(func() error { return p.request(a.Addr) }))
+	reply, err := p.probeWithRetries(whileActive(func() error { return p.request(a.Addr) }))
 	if reply != nil || err != nil {
 		return false, err
 	}
@@ -51,6 +51,6 @@ func (t *Tester) GatewayIgnores(a spec.Address, gateway netip.Addr, active func(
 		return false, err
 	}
 	defer pinger.conn.Close()
-	reply, err = pinger.insist(whileActive(func() error { return pinger.ping(a.Addr, mac, rawsock.HopLimit) }))
+	reply, err = pinger.probeWithRetries(whileActive(func() error { return pinger.ping(a.Addr, mac, rawsock.HopLimit) }))
 	return reply == nil && err == nil, err
 }

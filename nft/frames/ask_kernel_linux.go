@@ -14,8 +14,8 @@ import (
 // A kernel with a lease answers ARP and neighbour discovery for the virtual IPs, also while its
 // agent does not run. For a unicast address it also sends a test frame back, which no switch does in its place.
 
-// question is a socket for answers about one address.
-type question struct {
+// leaseProbe is a socket for answers about one address.
+type leaseProbe struct {
 	prober
 	tap   *rawsock.Tap
 	stop  context.CancelFunc
@@ -24,14 +24,14 @@ type question struct {
 	cache cacheProbe                   // the lock of the beacons guards it
 }
 
-// questionOpen is how long the socket stays open after the last question.
-const questionOpen = 2 * time.Second
+// leaseProbeIdle is how long the socket stays open after the last question.
+const leaseProbeIdle = 2 * time.Second
 
 // AskKernel asks for the addresses. KernelAnswered tells whether another node has them.
 func (t *Tester) AskKernel(about []spec.Address) error {
 	var failed []error
 	for _, a := range about {
-		q, err := t.beacons.question(a)
+		q, err := t.beacons.leaseProbe(a)
 		if err == nil {
 			err = t.ask(q, a)
 		}
@@ -42,12 +42,12 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 
 // askDirectly sends each peer of a unicast address the frame that its kernel returns. It reports whether the
 // other question is to be marked. An older peer has only that one to show its lease.
-func (b *beacons) askDirectly(q *question, a spec.Address) (marked bool) {
+func (b *beacons) askDirectly(q *leaseProbe, a spec.Address) (marked bool) {
 	relay := a.Relay()
 	if len(relay.Peers) == 0 {
 		return false
 	}
-	able := b.allReturnQuestions(relay.Peers, a.Addr)
+	able := b.allReturnProbes(relay.Peers, a.Addr)
 	marked = b.looksForCache(q, able)
 	if able {
 		_ = b.send(network{a.Interface, a.Addr.Is6()}, a, spec.LeaseQuestion, nil) // then no beacon leaves either, and no silence counts
@@ -78,7 +78,7 @@ func (b *beacons) hearReturned(frame []byte) {
 
 // ask sends the question. The answer to an IPv6 probe goes to all hosts, and only the entry may tell those its
 // MAC (rule U7). So for a unicast address, the node asks from an address of its own, as it does behind a port filter.
-func (t *Tester) ask(q *question, a spec.Address) error {
+func (t *Tester) ask(q *leaseProbe, a spec.Address) error {
 	q.now.Store(&a)
 	p, relay, port := q.prober, a.Relay(), t.taps.ports.of(a)
 	if !relay.Unicast {
@@ -105,7 +105,7 @@ func (t *Tester) ask(q *question, a spec.Address) error {
 }
 
 // looksForCache reports whether the next question is to be marked.
-func (b *beacons) looksForCache(q *question, wanted bool) (marked bool) {
+func (b *beacons) looksForCache(q *leaseProbe, wanted bool) (marked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !wanted {
@@ -114,8 +114,8 @@ func (b *beacons) looksForCache(q *question, wanted bool) (marked bool) {
 	return q.cache.ask(time.Now())
 }
 
-// question returns the socket for an address.
-func (b *beacons) question(a spec.Address) (*question, error) {
+// leaseProbe returns the socket for an address.
+func (b *beacons) leaseProbe(a spec.Address) (*leaseProbe, error) {
 	b.mu.Lock()
 	q := b.asked[a.Addr]
 	b.mu.Unlock()
@@ -123,7 +123,7 @@ func (b *beacons) question(a spec.Address) (*question, error) {
 		q.last = time.Now()
 		return q, nil
 	}
-	q = &question{prober: prober{Address: a}, last: time.Now()}
+	q = &leaseProbe{prober: prober{Address: a}, last: time.Now()}
 	var err error
 	q.tap, err = rawsock.OpenTap(b.ns, a.Interface, protocolAbout(a.Addr), false, claimFilter(a.Addr), func(frame []byte) { b.hearKernel(q, frame) })
 	if err != nil {
@@ -147,7 +147,7 @@ func (b *beacons) question(a spec.Address) (*question, error) {
 
 // hearKernel takes in a frame about the address. Another MAC than the cluster's is a stranger's, and this
 // node's own comes from the cache of a switch.
-func (b *beacons) hearKernel(q *question, data []byte) {
+func (b *beacons) hearKernel(q *leaseProbe, data []byte) {
 	now := q.now.Load()
 	if now == nil {
 		return
@@ -184,7 +184,7 @@ func (b *beacons) needsLease(a spec.Address, frame []byte) bool {
 func (t *Tester) KernelAnswered() bool {
 	b := &t.beacons
 	b.mu.Lock()
-	asked := make([]*question, 0, len(b.asked))
+	asked := make([]*leaseProbe, 0, len(b.asked))
 	for _, q := range b.asked {
 		asked = append(asked, q)
 	}
@@ -194,7 +194,7 @@ func (t *Tester) KernelAnswered() bool {
 	}
 	for _, q := range asked {
 		q.tap.Drain()
-		if time.Since(q.last) > questionOpen {
+		if time.Since(q.last) > leaseProbeIdle {
 			q.stop()
 		}
 	}

@@ -43,8 +43,8 @@ type beacons struct {
 	tests   [][]byte // messages of relay tests
 	own     map[network]ownAddr
 	exits   map[int]*knownExits // by index of the interface
-	peers   map[sender]facts
-	asked   map[netip.Addr]*question
+	peers   map[sender]peerFacts
+	asked   map[netip.Addr]*leaseProbe
 	answer  bool // of another kernel
 }
 
@@ -66,7 +66,7 @@ const ownAddrLasts = 10 * time.Second
 func newBeacons(ns *conn.Namespace) beacons {
 	return beacons{
 		ns: ns, news: make(chan struct{}, 1), taps: map[network]*rawsock.Tap{}, own: map[network]ownAddr{},
-		exits: map[int]*knownExits{}, asked: map[netip.Addr]*question{}, peers: map[sender]facts{},
+		exits: map[int]*knownExits{}, asked: map[netip.Addr]*leaseProbe{}, peers: map[sender]peerFacts{},
 	}
 }
 
@@ -179,7 +179,7 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 		b.own[in] = from
 		b.mu.Unlock()
 	}
-	own := facts{returnsQuestions: true, returnsToAll: true, marksNeedLease: true}
+	own := peerFacts{returnsProbes: true, returnsToAll: true, marksNeedLease: true}
 	if kind == relayTest || kind == beacon {
 		own.mtu = min(out.MTU(), maxPacket)
 	}
@@ -208,8 +208,8 @@ func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, 
 			if kind != relayTest {
 				return frame.Payload
 			}
-			told, _ := b.factsOf(peer, a.Addr)
-			padding := min(size, own.mtu, cmp.Or(told.mtu, usualMTU)) - len(frame.Payload)
+			reported, _ := b.factsOf(peer, a.Addr)
+			padding := min(size, own.mtu, cmp.Or(reported.mtu, usualMTU)) - len(frame.Payload)
 			return controlPacket(from.Addr, a.Addr, append(body, make([]byte, max(padding, 0))...))
 		})
 	}

@@ -49,18 +49,18 @@ func TestBeaconsTellWhatAPeerCanDo(t *testing.T) {
 	b, peer := newBeacons(nil), spec.NodeMAC{2, 0, 0, 0, 0, 2}
 	for vip, protocol := range map[netip.Addr][]byte{netip.MustParseAddr("192.0.2.20"): {8, 0}, netip.MustParseAddr("2001:db8::20"): {0x86, 0xdd}} {
 		for _, tt := range []struct {
-			kind       testKind
-			told, want facts
+			kind           testKind
+			reported, want peerFacts
 		}{
-			{relayTest, facts{returnsQuestions: true, mtu: 9000}, facts{returnsQuestions: true, mtu: 9000}},
-			{beacon, facts{returnsQuestions: true, mtu: 4000}, facts{returnsQuestions: true, mtu: 4000}},
-			{beacon, facts{returnsToAll: true}, facts{returnsToAll: true}},
-			{beacon, facts{}, facts{}},
+			{relayTest, peerFacts{returnsProbes: true, mtu: 9000}, peerFacts{returnsProbes: true, mtu: 9000}},
+			{beacon, peerFacts{returnsProbes: true, mtu: 4000}, peerFacts{returnsProbes: true, mtu: 4000}},
+			{beacon, peerFacts{returnsToAll: true}, peerFacts{returnsToAll: true}},
+			{beacon, peerFacts{}, peerFacts{}},
 		} {
-			body := append(testFrame{kind: tt.kind, nonce: tt.told.nonce()}.body()[:beaconHeader], "hello"...)
+			body := append(testFrame{kind: tt.kind, nonce: tt.reported.nonce()}.body()[:beaconHeader], "hello"...)
 			b.hear(slices.Concat([]byte{2, 0, 0, 0, 0, 1}, peer[:], protocol, controlPacket(foreignAddress(vip), vip, body)))
 			if got, heard := b.factsOf(peer, vip); !heard || got.nonce() != tt.want.nonce() {
-				t.Errorf("%s, after %+v: %+v", vip, tt.told, got)
+				t.Errorf("%s, after %+v: %+v", vip, tt.reported, got)
 			}
 		}
 	}
@@ -70,9 +70,9 @@ func TestAnOlderKernelReturnsQuestionsOnlyToASinglePeerS20(t *testing.T) {
 	at := netip.MustParseAddr("192.0.2.1")
 	current, older, oldest, unheard := spec.NodeMAC{2}, spec.NodeMAC{4}, spec.NodeMAC{6}, spec.NodeMAC{8}
 	b := newBeacons(nil)
-	b.peers[sender{current, at}] = facts{returnsQuestions: true, returnsToAll: true}
-	b.peers[sender{older, at}] = facts{returnsQuestions: true}
-	b.peers[sender{oldest, at}] = facts{}
+	b.peers[sender{current, at}] = peerFacts{returnsProbes: true, returnsToAll: true}
+	b.peers[sender{older, at}] = peerFacts{returnsProbes: true}
+	b.peers[sender{oldest, at}] = peerFacts{}
 	for _, tt := range []struct {
 		peers []spec.NodeMAC
 		want  bool
@@ -82,7 +82,7 @@ func TestAnOlderKernelReturnsQuestionsOnlyToASinglePeerS20(t *testing.T) {
 		{[]spec.NodeMAC{current, unheard}, true},
 		{[]spec.NodeMAC{current, older}, false},
 	} {
-		if got := b.allReturnQuestions(tt.peers, at); got != tt.want {
+		if got := b.allReturnProbes(tt.peers, at); got != tt.want {
 			t.Errorf("%v: %t", tt.peers, got)
 		}
 	}

@@ -53,17 +53,17 @@ func (w *ConflictWatcher) Conflicts() []spec.Conflict {
 func (w *ConflictWatcher) Run(ctx context.Context) {
 	var listeners sync.WaitGroup
 	defer listeners.Wait()
-	stops := map[place]context.CancelFunc{}
+	stops := map[watchKey]context.CancelFunc{}
 	for {
-		watched := map[place]bool{}
+		watched := map[watchKey]bool{}
 		for _, a := range w.addresses.Wanted() {
-			at := placeOf(a)
+			at := watchKeyOf(a)
 			watched[at] = true
 			if stops[at] == nil {
-				duty, stop := context.WithCancel(ctx)
+				listenCtx, stop := context.WithCancel(ctx)
 				stops[at] = stop
 				listeners.Go(func() {
-					again(duty, func() { _ = supervisor.Do("conflict watch", func() { w.listen(duty, a) }) })
+					repeatUntilDone(listenCtx, func() { _ = supervisor.Do("conflict watch", func() { w.listen(listenCtx, a) }) })
 				})
 			}
 		}
@@ -82,7 +82,7 @@ func (w *ConflictWatcher) Run(ctx context.Context) {
 	}
 }
 
-func (w *ConflictWatcher) forget(watched map[place]bool) {
+func (w *ConflictWatcher) forget(watched map[watchKey]bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range w.seen.forget(watched, time.Now(), max(probeEvery, time.Duration(len(watched))*w.gap())) {
@@ -218,7 +218,7 @@ func (w *ConflictWatcher) gap() time.Duration {
 func (w *ConflictWatcher) note(a spec.Address, mac net.HardwareAddr) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.seen.note(placeOf(a), mac, time.Now()) {
+	if w.seen.note(watchKeyOf(a), mac, time.Now()) {
 		w.log.Warn("address conflict: another host has a virtual IP; remove it there, or choose another",
 			"address", a.Addr.String(), "interface", a.Interface, "mac", mac.String())
 	}
@@ -228,7 +228,7 @@ func (w *ConflictWatcher) note(a spec.Address, mac net.HardwareAddr) {
 func (w *ConflictWatcher) probeInterval(a spec.Address) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.seen.unconfirmed(placeOf(a)) {
+	if w.seen.unconfirmed(watchKeyOf(a)) {
 		return confirmAfter
 	}
 	return probeEvery

@@ -24,8 +24,8 @@ func TestMain(m *testing.M) { os.Exit(nfttest.Main(m)) }
 func TestNodesAreNoConflict(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := nfttest.NewWorld(t)
-		shared := spec.Address{Addr: nfttest.SharedIP(v6), Interface: "eth1", MAC: spec.DefaultMAC(nfttest.SharedIP(v6))}
-		watcher := NewConflictWatcher(NewTaps(w.Node.Conn()), wanted{shared}, slog.New(slog.DiscardHandler))
+		vip := spec.Address{Addr: nfttest.SharedIP(v6), Interface: "eth1", MAC: spec.DefaultMAC(nfttest.SharedIP(v6))}
+		watcher := NewConflictWatcher(NewTaps(w.Node.Conn()), wanted{vip}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { watcher.Run(ctx) })
@@ -33,8 +33,8 @@ func TestNodesAreNoConflict(t *testing.T) {
 		defer cancel()
 		client := w.Client.Conn()
 		nfttest.Eventually(t, "the client heard once", func() bool {
-			for _, mac := range []net.HardwareAddr{shared.MAC, w.ClientMAC} {
-				nfttest.Must(t, announce(client, spec.Address{Addr: shared.Addr, Interface: "c1", MAC: mac}))
+			for _, mac := range []net.HardwareAddr{vip.MAC, w.ClientMAC} {
+				nfttest.Must(t, announce(client, spec.Address{Addr: vip.Addr, Interface: "c1", MAC: mac}))
 			}
 			watcher.mu.Lock()
 			defer watcher.mu.Unlock()

@@ -123,11 +123,11 @@ func sampleConnections(to []netip.Addr) (sample []sockets.Connection, err error)
 			return
 		}
 		seen++
-		place := rand.IntN(seen)
+		slot := rand.IntN(seen)
 		if len(sample) < sampledConnections {
 			sample = append(sample, c)
-		} else if place < len(sample) {
-			sample[place] = c
+		} else if slot < len(sample) {
+			sample[slot] = c
 		}
 	})
 	return sample, err

@@ -49,23 +49,23 @@ func findHolder(ns *conn.Namespace, a spec.Address) (mac net.HardwareAddr, sure 
 }
 
 // confirm judges a MAC that only a request has brought.
-func (p prober) confirm(ns *conn.Namespace, told net.HardwareAddr) (mac net.HardwareAddr, sure bool, err error) {
+func (p prober) confirm(ns *conn.Namespace, reported net.HardwareAddr) (mac net.HardwareAddr, sure bool, err error) {
 	mac, err = p.ask(p.probeARP, answersProbe)
 	if mac != nil || err != nil {
 		return mac, true, err
 	}
 	port := testPort(ns, p.ifi)
 	probesPass := port.gateway != nil && !port.dropsProbes
-	if probesPass || bytes.Equal(told, p.ifi.HardwareAddr) {
+	if probesPass || bytes.Equal(reported, p.ifi.HardwareAddr) {
 		return nil, false, nil
 	}
-	if port.mayBeProxy(p.Addr, told) {
+	if port.mayBeProxy(p.Addr, reported) {
 		holds, err := port.gatewayHolds(ns, p.Address)
 		if !holds {
 			return nil, false, err
 		}
 	}
-	return told, false, nil
+	return reported, false, nil
 }
 
 // findGateway asks as the kernel would. A virtual router may answer nothing else.

@@ -80,11 +80,11 @@ func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (boo
 		return false, err
 	}
 	defer p.conn.Close()
-	question := func() error { return p.sendARP(arp.OperationRequest, a.MAC, a.Addr) }
+	sendProbe := func() error { return p.sendARP(arp.OperationRequest, a.MAC, a.Addr) }
 	if host.Is6() {
-		question = func() error { return p.solicitFrom(a.Addr, a.MAC) }
+		sendProbe = func() error { return p.solicitFrom(a.Addr, a.MAC) }
 	}
-	reply, err := p.insist(question)
+	reply, err := p.probeWithRetries(sendProbe)
 	return reply == nil && err == nil, err
 }
 

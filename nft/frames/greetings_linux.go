@@ -18,9 +18,9 @@ const greeting testKind = 5
 const (
 	// maxGreetings limits memory when hosts send forged frames.
 	maxGreetings = 1024
-	// mostGreeted is for how many addresses a node greets. Two clusters that share some will share
+	// maxGreeted is for how many addresses a node greets. Two clusters that share some will share
 	// one of them.
-	mostGreeted = 32
+	maxGreeted = 32
 )
 
 // greetingText has a node's name and server id. Its second line has nonce and rank; older versions neither send nor
@@ -70,7 +70,7 @@ func (t *Tester) SendGreeting(services []spec.Service, g spec.Greeting) error {
 	if err != nil {
 		return err
 	}
-	for _, a := range all[:min(len(all), mostGreeted)] {
+	for _, a := range all[:min(len(all), maxGreeted)] {
 		_ = t.beacons.send(network{a.Interface, a.Addr.Is6()}, a, greeting, text) // the next one is soon
 	}
 	return nil

@@ -19,10 +19,10 @@ func TestGreetings(t *testing.T) {
 		defer cancel()
 		go here.Run(ctx, []string{"eth1"})
 		go there.Run(ctx, []string{"c1"})
-		shared := nfttest.SharedIP(v6)
-		service := spec.Service{Name: "web", Address: shared, Interface: "c1", MAC: spec.DefaultMAC(shared)}
+		vip := nfttest.SharedIP(v6)
+		service := spec.Service{Name: "web", Address: vip, Interface: "c1", MAC: spec.DefaultMAC(vip)}
 		id := strings.Repeat("0f", 16)
-		want := spec.Greeting{Node: "n2", ServerID: id, Address: shared, Interface: "eth1", MAC: w.ClientMAC.String()}
+		want := spec.Greeting{Node: "n2", ServerID: id, Address: vip, Interface: "eth1", MAC: w.ClientMAC.String()}
 		ranked := want
 		ranked.Nonce, ranked.Rank = "N0NCE", "00ff"
 		var heard []spec.Greeting

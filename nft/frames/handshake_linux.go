@@ -113,14 +113,14 @@ func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.St
 	if a.Single() && test.Whole {
 		return t.connect(a, test.Port)
 	}
-	c, err := t.newCaller(a, test)
+	c, err := t.newHandshakeClient(a, test)
 	if err != nil {
 		return "", fmt.Errorf("make a test handshake: %w", err)
 	}
 	defer c.conn.Close()
 	var deaf net.Listener
 	err = t.taps.ns.Do(func() (err error) {
-		deaf, err = listenDeaf(c.flow.Client)
+		deaf, err = listenAndDrop(c.flow.Client)
 		return err
 	})
 	if err == nil { // most tests pass without it
@@ -129,8 +129,8 @@ func (t *Tester) TestHandshake(a spec.Address, test spec.HandshakeTest) (spec.St
 	return c.shake(test.Whole)
 }
 
-// listenDeaf holds a TCP port, and drops what comes to it. A kernel without the virtual IP would reset the SYN-ACK.
-func listenDeaf(at netip.AddrPort) (net.Listener, error) {
+// listenAndDrop holds a TCP port, and drops what comes to it. A kernel without the virtual IP would reset the SYN-ACK.
+func listenAndDrop(at netip.AddrPort) (net.Listener, error) {
 	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var refused error
@@ -143,8 +143,8 @@ func listenDeaf(at netip.AddrPort) (net.Listener, error) {
 	return config.Listen(context.Background(), "tcp", at.String())
 }
 
-func (t *Tester) newCaller(a spec.Address, test spec.HandshakeTest) (caller, error) {
-	c := caller{
+func (t *Tester) newHandshakeClient(a spec.Address, test spec.HandshakeTest) (handshakeClient, error) {
+	c := handshakeClient{
 		frame: ethernet.Frame{Destination: a.MAC, EtherType: ethernet.EtherTypeIPv4}, ttl: spec.HandshakeTTL,
 		flow: spec.Flow{Protocol: spec.TCP, Server: netip.AddrPortFrom(a.Addr, test.Port)},
 	}
@@ -172,8 +172,8 @@ func (t *Tester) newCaller(a spec.Address, test spec.HandshakeTest) (caller, err
 	return c, err
 }
 
-// A caller is the client of one test handshake.
-type caller struct {
+// A handshakeClient is the client of one test handshake.
+type handshakeClient struct {
 	conn  *packet.Conn
 	exits exits
 	frame ethernet.Frame
@@ -182,7 +182,7 @@ type caller struct {
 }
 
 // shake ends a whole handshake with a FIN. The server's kernel acknowledges only that of an established connection.
-func (c caller) shake(whole bool) (spec.Step, error) {
+func (c handshakeClient) shake(whole bool) (spec.Step, error) {
 	first := rand.Uint32()
 	reply, step, err := c.exchange(rawsock.TCPSegment{Flags: rawsock.SYN, Seq: first}, true)
 	if step != spec.StepComplete {
@@ -206,7 +206,7 @@ func (c caller) shake(whole bool) (spec.Step, error) {
 
 // exchange sends a SYN or a FIN until the server acknowledges it. The owner of the bucket knows no such connection
 // and resets the FIN, so only the SYN can be refused.
-func (c caller) exchange(s rawsock.TCPSegment, refusable bool) (reply rawsock.TCPSegment, step spec.Step, err error) {
+func (c handshakeClient) exchange(s rawsock.TCPSegment, refusable bool) (reply rawsock.TCPSegment, step spec.Step, err error) {
 	step = spec.StepNoReply
 	take := func(frame []byte) {
 		packet := frame[min(14, len(frame)):]
@@ -232,7 +232,7 @@ func (c caller) exchange(s rawsock.TCPSegment, refusable bool) (reply rawsock.TC
 }
 
 // parse reads a segment of the server.
-func (c caller) parse(packet []byte) (s rawsock.TCPSegment, ok bool) {
+func (c handshakeClient) parse(packet []byte) (s rawsock.TCPSegment, ok bool) {
 	f, body, ok := rawsock.ParseIP(packet)
 	if !ok || f != (spec.Flow{Protocol: spec.TCP, Client: c.flow.Server, Server: c.flow.Client}) || len(body) <= rawsock.TCPFlagsAt {
 		return s, false
@@ -240,7 +240,7 @@ func (c caller) parse(packet []byte) (s rawsock.TCPSegment, ok bool) {
 	return rawsock.TCPSegment{Flags: body[rawsock.TCPFlagsAt], Seq: binary.BigEndian.Uint32(body[4:]), Ack: binary.BigEndian.Uint32(body[8:])}, true
 }
 
-func (c caller) send(s rawsock.TCPSegment) error {
+func (c handshakeClient) send(s rawsock.TCPSegment) error {
 	c.frame.Payload = s.Packet(c.ttl, c.flow.Client, c.flow.Server)
 	return c.exits.send(c.conn, c.frame)
 }

@@ -23,13 +23,13 @@ const (
 	maxHosts = 16
 )
 
-// A place is where a virtual IP is watched.
-type place struct {
+// A watchKey is where a virtual IP is watched.
+type watchKey struct {
 	addr        netip.Addr
 	ifname, mac string // the interface and the cluster MAC
 }
 
-func placeOf(a spec.Address) place { return place{a.Addr, a.Interface, a.MAC.String()} }
+func watchKeyOf(a spec.Address) watchKey { return watchKey{a.Addr, a.Interface, a.MAC.String()} }
 
 // An observation is another host that claimed the address of a place. It is an address conflict
 // when the host was heard twice, with confirmAfter in between.
@@ -41,10 +41,10 @@ type observation struct {
 func (o observation) confirmed() bool { return o.last.Sub(o.first) >= confirmAfter }
 
 // observations has one for each MAC, because two hosts with the address would hide each other.
-type observations map[place][]observation
+type observations map[watchKey][]observation
 
 // note records that a host claimed the address. It reports whether that confirms a conflict.
-func (all observations) note(at place, mac net.HardwareAddr, now time.Time) bool {
+func (all observations) note(at watchKey, mac net.HardwareAddr, now time.Time) bool {
 	i := slices.IndexFunc(all[at], func(o observation) bool { return bytes.Equal(o.mac, mac) })
 	if i < 0 {
 		if len(all[at]) < maxHosts {
@@ -59,7 +59,7 @@ func (all observations) note(at place, mac net.HardwareAddr, now time.Time) bool
 }
 
 // unconfirmed reports whether a host was heard and must be heard again.
-func (all observations) unconfirmed(at place) bool {
+func (all observations) unconfirmed(at watchKey) bool {
 	return slices.ContainsFunc(all[at], func(o observation) bool { return !o.confirmed() })
 }
 
@@ -79,7 +79,7 @@ func (all observations) conflicts() []spec.Conflict {
 
 // forget removes hosts that were not heard for long, or whose place is not watched any more. round
 // is the time between two probes for an address. It returns the hosts that were conflicts.
-func (all observations) forget(watched map[place]bool, now time.Time, round time.Duration) []spec.Conflict {
+func (all observations) forget(watched map[watchKey]bool, now time.Time, round time.Duration) []spec.Conflict {
 	gone := observations{}
 	for at, hosts := range all {
 		all[at] = slices.DeleteFunc(hosts, func(o observation) bool {

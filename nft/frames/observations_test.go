@@ -10,7 +10,7 @@ import (
 )
 
 func TestObservations(t *testing.T) {
-	at, other := place{addr: nfttest.SharedIP(false), ifname: "eth1"}, place{addr: nfttest.SharedIP(true), ifname: "eth1"}
+	at, other := watchKey{addr: nfttest.SharedIP(false), ifname: "eth1"}, watchKey{addr: nfttest.SharedIP(true), ifname: "eth1"}
 	one, two := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 2}
 	start := time.Unix(1000, 0)
 	s := observations{}
@@ -29,20 +29,20 @@ func TestObservations(t *testing.T) {
 	hear(3*confirmAfter, two, true)
 	hear(4*confirmAfter, one, true)
 	hear(5*confirmAfter, two, false) // told once
-	told := func() int { return len(s.conflicts()) }
-	if told() != 2 {
+	reported := func() int { return len(s.conflicts()) }
+	if reported() != 2 {
 		t.Errorf("of two hosts with the address, these are told: %v", s.conflicts())
 	}
 	stays := start.Add(5*confirmAfter + forgetRounds*probeEvery - 1)
-	if gone := s.forget(map[place]bool{at: true}, stays, probeEvery); len(gone) != 1 || gone[0].MAC.String() != one.String() || told() != 1 {
+	if gone := s.forget(map[watchKey]bool{at: true}, stays, probeEvery); len(gone) != 1 || gone[0].MAC.String() != one.String() || reported() != 1 {
 		t.Errorf("only the first host is to be forgotten: %v", gone)
 	}
-	if gone := s.forget(map[place]bool{at: true}, stays.Add(1), probeEvery); len(gone) != 1 || gone[0].MAC.String() != two.String() || told() != 0 {
+	if gone := s.forget(map[watchKey]bool{at: true}, stays.Add(1), probeEvery); len(gone) != 1 || gone[0].MAC.String() != two.String() || reported() != 0 {
 		t.Errorf("not forgotten: %v", gone)
 	}
 	s.note(other, one, start)
 	s.note(other, one, start.Add(confirmAfter))
-	if gone := s.forget(map[place]bool{at: true}, start.Add(confirmAfter), probeEvery); len(gone) != 1 || told() != 0 {
+	if gone := s.forget(map[watchKey]bool{at: true}, start.Add(confirmAfter), probeEvery); len(gone) != 1 || reported() != 0 {
 		t.Errorf("a service that is no more: %v", gone)
 	}
 	if interval() != probeEvery {
@@ -52,7 +52,7 @@ func TestObservations(t *testing.T) {
 	if interval() != confirmAfter {
 		t.Error("a host that was heard once is not asked for again soon")
 	}
-	if gone := s.forget(map[place]bool{at: true}, start.Add(doubtFor), probeEvery); len(gone) > 0 || interval() != probeEvery {
+	if gone := s.forget(map[watchKey]bool{at: true}, start.Add(doubtFor), probeEvery); len(gone) > 0 || interval() != probeEvery {
 		t.Errorf("doubted for too long: %v", gone)
 	}
 }

@@ -9,20 +9,20 @@ import (
 	"earshot/nft/spec"
 )
 
-// facts are what a beacon or a relay test tells of its sender's interface and rules. They stand in the place of
+// peerFacts are what a beacon or a relay test tells of its sender's interface and rules. They stand in the place of
 // the nonce, where agents of 0.3.0 and before send zeros and read nothing.
-type facts struct {
-	// returnsQuestions: its kernel sends a spec.LeaseQuestion back if it has one peer. returnsToAll: also with more.
-	returnsQuestions, returnsToAll bool
+type peerFacts struct {
+	// returnsProbes: its kernel sends a spec.LeaseQuestion back if it has one peer. returnsToAll: also with more.
+	returnsProbes, returnsToAll bool
 	// marksNeedLease: its kernel answers an ARP request with the agent's mark only with a lease, also during a grace.
 	marksNeedLease bool
 	mtu            int // 0 if it is not told
 	heard          time.Time
 }
 
-func (f facts) nonce() uint64 {
+func (f peerFacts) nonce() uint64 {
 	nonce := uint64(f.mtu)
-	if f.returnsQuestions {
+	if f.returnsProbes {
 		nonce |= 1 << 32
 	}
 	if f.marksNeedLease {
@@ -55,26 +55,26 @@ func (b *beacons) learn(frame, message []byte) {
 		clear(b.peers) // living nodes tell them again
 	}
 	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
-	told := facts{
-		returnsQuestions: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, returnsToAll: nonce>>34&1 != 0,
+	reported := peerFacts{
+		returnsProbes: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, returnsToAll: nonce>>34&1 != 0,
 		mtu: int(uint16(nonce)), heard: time.Now(),
 	}
-	b.peers[from] = told
+	b.peers[from] = reported
 }
 
-func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ facts, heard bool) {
+func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ peerFacts, heard bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f, heard := b.peers[sender{peer, at}]
 	return f, heard
 }
 
-// allReturnQuestions reports that no peer's beacons have shown rules that do not. A peer that was never heard may be
+// allReturnProbes reports that no peer's beacons have shown rules that do not. A peer that was never heard may be
 // dead, and must not leave the answer to a switch's cache.
-func (b *beacons) allReturnQuestions(peers []spec.NodeMAC, at netip.Addr) bool {
+func (b *beacons) allReturnProbes(peers []spec.NodeMAC, at netip.Addr) bool {
 	for _, peer := range peers {
-		told, heard := b.factsOf(peer, at)
-		returns := told.returnsToAll || told.returnsQuestions && len(peers) == 1
+		reported, heard := b.factsOf(peer, at)
+		returns := reported.returnsToAll || reported.returnsProbes && len(peers) == 1
 		if heard && !returns {
 			return false
 		}
@@ -86,7 +86,7 @@ func (b *beacons) allReturnQuestions(peers []spec.NodeMAC, at netip.Addr) bool {
 func (b *beacons) marksNeedLease(at netip.Addr) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var last facts
+	var last peerFacts
 	for from, f := range b.peers {
 		if from.at == at && f.heard.After(last.heard) {
 			last = f

@@ -32,10 +32,10 @@ func newEarlyProber(ns *conn.Namespace, ifname string, host netip.Addr, filter [
 	return p, err
 }
 
-// insist sends a question up to three times, and returns the first frame that the socket hears, or nil.
-func (p prober) insist(question func() error) ([]byte, error) {
+// probeWithRetries sends a question up to three times, and returns the first frame that the socket hears, or nil.
+func (p prober) probeWithRetries(sendProbe func() error) ([]byte, error) {
 	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
-		err := question()
+		err := sendProbe()
 		if err != nil {
 			return nil, err
 		}

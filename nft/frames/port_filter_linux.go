@@ -49,7 +49,7 @@ func (t portTest) gatewayHolds(ns *conn.Namespace, a spec.Address) (bool, error)
 		return false, err
 	}
 	defer p.conn.Close()
-	reply, err := p.insist(func() error { return p.ping(t.own, t.gateway, 1) })
+	reply, err := p.probeWithRetries(func() error { return p.ping(t.own, t.gateway, 1) })
 	switch {
 	case err != nil:
 		return false, err

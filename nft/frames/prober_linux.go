@@ -115,16 +115,16 @@ const (
 )
 
 // ask sends a question up to twice, and returns the first MAC that is not the cluster's, or nil.
-func (p prober) ask(question func() error, counts func(frame []byte) bool) (net.HardwareAddr, error) {
-	mac, err := p.askOnce(question, counts, askAgain)
+func (p prober) ask(sendProbe func() error, counts func(frame []byte) bool) (net.HardwareAddr, error) {
+	mac, err := p.askOnce(sendProbe, counts, askAgain)
 	if mac != nil || err != nil {
 		return mac, err
 	}
-	return p.askOnce(question, counts, answerTime)
+	return p.askOnce(sendProbe, counts, answerTime)
 }
 
-func (p prober) askOnce(question func() error, counts func(frame []byte) bool, wait time.Duration) (net.HardwareAddr, error) {
-	err := question()
+func (p prober) askOnce(sendProbe func() error, counts func(frame []byte) bool, wait time.Duration) (net.HardwareAddr, error) {
+	err := sendProbe()
 	if err != nil {
 		return nil, err
 	}

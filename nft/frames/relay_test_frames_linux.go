@@ -26,8 +26,8 @@ const (
 )
 
 // foreignAddress returns an address of no node. It is reserved for benchmarks (RFC 2544, RFC 5180).
-func foreignAddress(shared netip.Addr) netip.Addr {
-	if shared.Is6() {
+func foreignAddress(vip netip.Addr) netip.Addr {
+	if vip.Is6() {
 		return netip.AddrFrom16([16]byte{0x20, 0x01, 0, 2, 14: 0x74, 15: 0x40})
 	}
 	return netip.AddrFrom4([4]byte{198, 18, 74, 40})

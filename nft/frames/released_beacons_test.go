@@ -116,9 +116,9 @@ func TestReleasedBeaconsAreHeard(t *testing.T) {
 			if len(messages) == 0 || !bytes.HasPrefix(messages[0], beacontest.Bytes(t, s.Message)) {
 				t.Errorf("heard %x", heard)
 			}
-			told, _ := tester.beacons.factsOf(spec.NodeMAC(beacontest.MAC1), s.To)
-			if told.mtu != s.MTU || !told.returnsQuestions || !told.returnsToAll || !told.marksNeedLease {
-				t.Errorf("the sender's facts are %+v", told)
+			reported, _ := tester.beacons.factsOf(spec.NodeMAC(beacontest.MAC1), s.To)
+			if reported.mtu != s.MTU || !reported.returnsProbes || !reported.returnsToAll || !reported.marksNeedLease {
+				t.Errorf("the sender's facts are %+v", reported)
 			}
 		})
 	}

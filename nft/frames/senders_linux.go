@@ -53,7 +53,7 @@ func firstSender(ctx context.Context, a spec.Address) (spec.RelayUser, error) {
 		context.AfterFunc(ctx, func() { conn.Close() })
 		go func() {
 			_ = supervisor.Do("network check", func() {
-				if mac, is := firstStranger(conn, relay); is {
+				if mac, is := firstClientMAC(conn, relay); is {
 					heard <- mac
 				}
 			})
@@ -67,8 +67,8 @@ func firstSender(ctx context.Context, a spec.Address) (spec.RelayUser, error) {
 	}
 }
 
-// firstStranger reads until a frame comes that no node has relayed.
-func firstStranger(conn *packet.Conn, relay spec.Relay) (spec.NodeMAC, bool) {
+// firstClientMAC reads until a frame comes that no node has relayed.
+func firstClientMAC(conn *packet.Conn, relay spec.Relay) (spec.NodeMAC, bool) {
 	var head [14]byte
 	for {
 		if n, _, err := conn.ReadFrom(head[:]); err != nil {

@@ -16,10 +16,10 @@ import (
 	"earshot/nft/internal/rawsock"
 )
 
-// A standIn takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP itself, and so
+// A peerReplyTest takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP itself, and so
 // answers no request from it. Instead, each node sends one peer the reply that a client would get, between two replies about
 // itself. If only those two arrive, the network drops the client's. An older agent sends none, and gives no result.
-type standIn struct {
+type peerReplyTest struct {
 	prober
 	own  netip.Addr
 	kind ethernet.EtherType
@@ -40,9 +40,9 @@ func neighbourOf(frame []byte) neighbour {
 	return neighbour{mac[:], netip.AddrFrom4([4]byte(frame[14+12:]))}
 }
 
-func (s segment) newStandIn(ns *conn.Namespace, nonce uint64) (standIn, error) {
+func (s segment) newPeerReplyTest(ns *conn.Namespace, nonce uint64) (peerReplyTest, error) {
 	sum := crc32.ChecksumIEEE(binary.BigEndian.AppendUint64(s.Addr.AsSlice(), nonce))
-	in := standIn{kind: ethernet.EtherType(protocolAbout(s.Addr)), tag: uint16(sum) | 0x8000} // neither padding nor that mark
+	in := peerReplyTest{kind: ethernet.EtherType(protocolAbout(s.Addr)), tag: uint16(sum) | 0x8000} // neither padding nor that mark
 	fields := append(rawsock.ToMAC(s.ifi.HardwareAddr), rawsock.Uint16(12, uint32(in.kind)), rawsock.Uint16(uint32(14+markAt(in.kind)), uint32(in.tag)))
 	if s.Addr.Is6() {
 		fields = append(fields, rawsock.Byte(14+6, unix.IPPROTO_ICMPV6))
@@ -55,7 +55,7 @@ func (s segment) newStandIn(ns *conn.Namespace, nonce uint64) (standIn, error) {
 }
 
 // tell sends the replies to a peer. It stops at an error, so that the peer gets no result.
-func (in standIn) tell(peer neighbour) {
+func (in peerReplyTest) tell(peer neighbour) {
 	if !in.own.IsValid() {
 		return
 	}
@@ -90,7 +90,7 @@ func replyAbout(host, to neighbour) ([]byte, error) {
 }
 
 // judge reads the peers' replies. Both results are false if no peer has sent all of its own.
-func (in standIn) judge(until time.Time) (passes, dropped bool) {
+func (in peerReplyTest) judge(until time.Time) (passes, dropped bool) {
 	aboutItself := map[[6]byte]int{}
 	for len(aboutItself) < maxNodes {
 		frame, _ := in.next(until) // an error ends the test as the deadline does

@@ -44,7 +44,7 @@ func NewTaps(ns *conn.Namespace) *Taps {
 
 // listen opens a tap. Frames of the log may come to take at the same time as others.
 func (t *Taps) listen(ifname string, protocol int, filter []bpf.Instruction, take func(frame []byte)) (*rawsock.Tap, error) {
-	one, err := rawsock.OpenTap(t.ns, ifname, protocol, t.spares(ifname, protocol), filter, take)
+	one, err := rawsock.OpenTap(t.ns, ifname, protocol, t.coveredByLog(ifname, protocol), filter, take)
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +62,8 @@ func (t *Taps) close(one *rawsock.Tap) {
 	one.Conn.Close()
 }
 
-// spares reports whether the log spares a tap its work. Rules do not log ARP.
-func (t *Taps) spares(ifname string, protocol int) bool {
+// coveredByLog reports whether the log spares a tap its work. Rules do not log ARP.
+func (t *Taps) coveredByLog(ifname string, protocol int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.log != nil && t.logged[ifname] && protocol != unix.ETH_P_ARP
@@ -114,7 +114,7 @@ func (t *Taps) ReadLog(ctx context.Context) {
 		}
 	})
 	log, bound := rawsock.NewLog(c, t.give, t.hearSample), false
-	again(ctx, func() {
+	repeatUntilDone(ctx, func() {
 		bound = bound || rawsock.BindLog(c) == nil
 		if bound {
 			t.readBy(log)
@@ -125,7 +125,7 @@ func (t *Taps) ReadLog(ctx context.Context) {
 
 func (t *Taps) adjust() {
 	for _, one := range t.all() {
-		one.Rest(t.spares(one.Interface.Name, one.Protocol))
+		one.Rest(t.coveredByLog(one.Interface.Name, one.Protocol))
 	}
 }
 
@@ -161,8 +161,8 @@ func (t *Taps) drain() {
 // listenAgain is the time after which listening starts again if the interface went away.
 const listenAgain = time.Second
 
-// again calls listen until ctx is done.
-func again(ctx context.Context, listen func()) {
+// repeatUntilDone calls listen until ctx is done.
+func repeatUntilDone(ctx context.Context, listen func()) {
 	for {
 		listen()
 		select {

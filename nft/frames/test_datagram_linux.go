@@ -21,7 +21,7 @@ const udpHeader = 8
 
 // SendTestDatagram sends one to the node that expects it.
 func (t *Tester) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error {
-	c, err := t.newCaller(a, test)
+	c, err := t.newHandshakeClient(a, test)
 	if err != nil {
 		return fmt.Errorf("send a test datagram: %w", err)
 	}
@@ -42,7 +42,7 @@ var errNoLog = errors.New("the agent does not get the log of its rules")
 
 // TestDatagramPassed reports whether one of a client has passed this node's firewall since the last call.
 func (t *Tester) TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool, error) {
-	if !t.taps.spares(a.Interface, unix.ETH_P_IP) {
+	if !t.taps.coveredByLog(a.Interface, unix.ETH_P_IP) {
 		return false, errNoLog
 	}
 	t.taps.drain()

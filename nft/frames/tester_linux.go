@@ -58,7 +58,7 @@ func (t *Tester) Run(ctx context.Context, interfaces []string) {
 	var listeners sync.WaitGroup
 	for _, ifname := range interfaces {
 		for _, v6 := range []bool{false, true} {
-			listeners.Go(func() { again(ctx, func() { t.listen(ctx, network{ifname, v6}) }) })
+			listeners.Go(func() { repeatUntilDone(ctx, func() { t.listen(ctx, network{ifname, v6}) }) })
 		}
 	}
 	listeners.Wait()
@@ -92,13 +92,13 @@ func (t *Tester) hear(ifname string, frame []byte) {
 // All nodes must do so at the same time. An error about one address is in its result.
 func (t *Tester) Exchange(ctx context.Context, q spec.TestRequest) []spec.TestResult {
 	q.Window = min(q.Window, maxWindow)
-	shared, err := spec.Addresses(q.Services)
+	vips, err := spec.Addresses(q.Services)
 	if err != nil { // the cluster does not accept such services
 		return []spec.TestResult{{Error: err.Error()}}
 	}
-	results := make([]spec.TestResult, len(shared))
+	results := make([]spec.TestResult, len(vips))
 	var exchanges sync.WaitGroup
-	for i, a := range shared {
+	for i, a := range vips {
 		exchanges.Go(func() {
 			_ = supervisor.Do("network check", func() { results[i] = t.exchange(ctx, q, a) })
 		})
@@ -138,7 +138,7 @@ func (t *Tester) fill(ctx context.Context, r *spec.TestResult, q spec.TestReques
 	var receiving sync.WaitGroup
 	firstPeer := func(neighbour) {}
 	if !s.gateway.IsValid() && !a.Relay().Unicast {
-		in, err := s.newStandIn(t.taps.ns, q.Nonce)
+		in, err := s.newPeerReplyTest(t.taps.ns, q.Nonce)
 		if err != nil {
 			return err
 		}

@@ -80,12 +80,12 @@ func (g *Gates) Fit(services []spec.Service, noted []uint32, note func([]uint32)
 }
 
 func (g *Gates) fit(wanted map[string][]spec.Service, noted []uint32, note func([]uint32) error) error {
-	places, err := g.places(wanted, noted)
+	attachments, err := g.attachments(wanted, noted)
 	if err != nil {
 		return err
 	}
 	next, programs := map[string]*gate{}, []uint32(nil)
-	for _, p := range places {
+	for _, p := range attachments {
 		made, err := g.gateFor(p)
 		if err != nil {
 			g.failed[p.name] = err
@@ -101,7 +101,7 @@ func (g *Gates) fit(wanted map[string][]spec.Service, noted []uint32, note func(
 	slices.Sort(programs)
 	// Whoever comes after a crash has to know what is on an interface, so it is noted first.
 	err = note(slices.Compact(programs))
-	for _, p := range places {
+	for _, p := range attachments {
 		made, failed := next[p.name], err
 		if failed == nil {
 			failed = g.put(p, made)
@@ -126,7 +126,7 @@ func (g *Gates) fit(wanted map[string][]spec.Service, noted []uint32, note func(
 }
 
 // gateFor returns the gate for a place, or nil if it is to have none.
-func (g *Gates) gateFor(p place) (*gate, error) {
+func (g *Gates) gateFor(p attachment) (*gate, error) {
 	old := g.gates[p.name]
 	switch {
 	case len(p.services) == 0:
@@ -204,11 +204,11 @@ func (g *Gates) Dropped() map[string]uint64 {
 
 // Flush removes all gates, and returns in words what it removed.
 func (g *Gates) Flush(noted []uint32) (removed []string, err error) {
-	places, err := g.places(nil, noted)
+	attachments, err := g.attachments(nil, noted)
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range places {
+	for _, p := range attachments {
 		if err := g.put(p, nil); err != nil {
 			return removed, fmt.Errorf("remove the XDP program on %s: %w", p.name, err)
 		}

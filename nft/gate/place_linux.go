@@ -13,12 +13,12 @@ import (
 )
 
 // taken is the error for somebody else's program. It stays.
-func (p place) taken() error {
+func (p attachment) taken() error {
 	return fmt.Errorf("the interface has another XDP program; `ip link set dev %s xdp off` removes it", p.name)
 }
 
-// A place is an interface that has a gate, or is to have one.
-type place struct {
+// An attachment is an interface that has a gate, or is to have one.
+type attachment struct {
 	name     string
 	link     netlink.Link
 	program  uint32         // that it has; 0 for none
@@ -30,8 +30,8 @@ type place struct {
 // start of a container.
 const listTries = 20
 
-// places finds those with some programs of ours, and those for services.
-func (g *Gates) places(wanted map[string][]spec.Service, noted []uint32) ([]place, error) {
+// attachments finds those with some programs of ours, and those for services.
+func (g *Gates) attachments(wanted map[string][]spec.Service, noted []uint32) ([]attachment, error) {
 	for _, gate := range g.gates {
 		noted = append(slices.Clip(noted), gate.id)
 	}
@@ -42,9 +42,9 @@ func (g *Gates) places(wanted map[string][]spec.Service, noted []uint32) ([]plac
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
-	var all []place
+	var all []attachment
 	for _, l := range links {
-		p := place{name: l.Attrs().Name, link: l, services: wanted[l.Attrs().Name]}
+		p := attachment{name: l.Attrs().Name, link: l, services: wanted[l.Attrs().Name]}
 		if xdp := l.Attrs().Xdp; xdp != nil && xdp.Attached {
 			p.program = xdp.ProgId
 			p.ours = slices.Contains(noted, p.program) || isGate(p.program)
@@ -69,7 +69,7 @@ func isGate(program uint32) bool {
 }
 
 // put puts a gate on an interface in place of the program there, or removes that program.
-func (g *Gates) put(p place, next *gate) error {
+func (g *Gates) put(p attachment, next *gate) error {
 	switch {
 	case next == nil && p.ours:
 		return g.set(p, -1)
@@ -85,7 +85,7 @@ func (g *Gates) put(p place, next *gate) error {
 
 // set puts a program on an interface. Only the network card's driver saves the work of making a packet,
 // so the kernel's own way to run XDP programs is no use.
-func (g *Gates) set(p place, program int) error {
+func (g *Gates) set(p attachment, program int) error {
 	flags := unix.XDP_FLAGS_DRV_MODE
 	if p.program == 0 {
 		flags |= unix.XDP_FLAGS_UPDATE_IF_NOEXIST

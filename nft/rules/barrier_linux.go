@@ -76,7 +76,7 @@ func (t *Tables) close(closing map[setID]hashmode.Set) error {
 		drained, now := setID{family: id.family, name: id.name, state: stateDrain}, t.have.buckets[id]
 		want.buckets[id], want.buckets[drained] = now.Minus(buckets), t.have.buckets[drained].Union(now.Intersect(buckets))
 	}
-	if err := t.approach(want); err != nil {
+	if err := t.applyInSteps(want); err != nil {
 		return fmt.Errorf("close buckets: %w", err)
 	}
 	return nil

@@ -43,9 +43,9 @@ func rejecting(s spec.Service) (buckets set, ch chain, wanted bool) {
 	}}, s.MayRefuse
 }
 
-// addBehind adds a chain behind the verdicts, if a service wants it. pass is for packets that it
+// addAfterVerdicts adds a chain behind the verdicts, if a service wants it. pass is for packets that it
 // leaves alone, and of returns the part of a service.
-func (t *table) addBehind(name string, priority nftables.ChainPriority, pass rule, all []spec.Address, of func(spec.Service) (set, chain, bool)) {
+func (t *table) addAfterVerdicts(name string, priority nftables.ChainPriority, pass rule, all []spec.Address, of func(spec.Service) (set, chain, bool)) {
 	rules := []rule{pass}
 	for _, a := range all {
 		for _, s := range a.Services {

@@ -25,7 +25,7 @@ func (t *Tables) readBuckets(k kernel) error {
 			buckets := map[setID]*hashmode.Set{}
 			if err := t.lists.Values(family, TableName, name, func(bucket uint32, value []byte) {
 				if bucket >= hashmode.MaxBuckets {
-					kt.spoilt[name] = true // nft 0.9.8 swaps the bytes of a map's keys when it loads a listing
+					kt.corrupt[name] = true // nft 0.9.8 swaps the bytes of a map's keys when it loads a listing
 					return
 				}
 				id := setID{family: family, name: name, bitmap: s.KeyType.Bytes == 2}.withValue(value)

@@ -54,22 +54,24 @@ func toOwner(s spec.Service, hash hashmode.Spec) clause {
 		store(expr.PayloadBaseLLHeader, etherDestAt, 6))}
 }
 
-// A way is the interface by which relayed frames leave. It leaves the index in reg.
-type way clause
+// An outDevice is the interface by which relayed frames leave. It leaves the index in reg.
+type outDevice clause
 
-// wayBack is the interface by which the frame came.
-func wayBack() way { return way{"iif", []expr.Any{&expr.Meta{Key: expr.MetaKeyIIF, Register: reg}}} }
+// ingressDevice is the interface by which the frame came.
+func ingressDevice() outDevice {
+	return outDevice{"iif", []expr.Any{&expr.Meta{Key: expr.MetaKeyIIF, Register: reg}}}
+}
 
-func wayBy(ifname string, index int) way {
-	return way{fmt.Sprintf("%q", ifname), []expr.Any{&expr.Immediate{Register: reg, Data: host32(uint32(index))}}}
+func namedDevice(ifname string, index int) outDevice {
+	return outDevice{fmt.Sprintf("%q", ifname), []expr.Any{&expr.Immediate{Register: reg, Data: host32(uint32(index))}}}
 }
 
 // forward sends the frame itself, which costs a fifth less than a copy and a drop.
-func (w way) forward() clause {
+func (w outDevice) forward() clause {
 	return clause{"fwd to " + w.text, append(slices.Clip(w.exprs), conn.Forward(reg))}
 }
 
-func (w way) duplicate() clause {
+func (w outDevice) duplicate() clause {
 	return clause{"dup to " + w.text, append(slices.Clip(w.exprs), &expr.Dup{RegDev: reg, IsRegDevSet: true})}
 }
 
@@ -152,9 +154,9 @@ func isConflictProbe(v6 bool) clause {
 	}}
 }
 
-// isLeaseQuestion matches the question of another node whether this one has a lease. The kind comes before
+// isLeaseProbe matches the question of another node whether this one has a lease. The kind comes before
 // the protocol, as the port does in isTestFrame.
-func isLeaseQuestion() clause {
+func isLeaseProbe() clause {
 	kind := clause{fmt.Sprintf("@th,%d,8 0x%x", 8*spec.TestKindAt, spec.LeaseQuestion), []expr.Any{
 		load(expr.PayloadBaseTransportHeader, spec.TestKindAt, 1), equal(spec.LeaseQuestion),
 	}}

@@ -17,7 +17,7 @@ import (
 func (k kernel) compare(tables []table) {
 	for _, t := range tables {
 		if kt, exists := k.tables[t.family]; exists {
-			kt.right = kt.rightIn(t)
+			kt.reusable = kt.reusableChains(t)
 			k.tables[t.family] = kt
 		}
 	}
@@ -39,7 +39,7 @@ func (k kernel) written() kernel {
 	known := kernel{tables: map[nftables.TableFamily]kernelTable{}}
 	for family, kt := range k.tables {
 		chains := maps.Clone(kt.chains)
-		maps.DeleteFunc(chains, func(name string, _ kernelChain) bool { return !kt.right[name] })
+		maps.DeleteFunc(chains, func(name string, _ kernelChain) bool { return !kt.reusable[name] })
 		known.tables[family] = kernelTable{chains: chains}
 	}
 	return known
@@ -73,7 +73,7 @@ func (kt kernelTable) hasSet(s set) bool {
 	if s.chains {
 		key = nftables.TypeVerdict // so the library reads the keys of a map to chains
 	}
-	if !ok || kt.spoilt[s.name] || got.KeyType.GetNFTMagic() != key.GetNFTMagic() || got.HasTimeout != s.timeout ||
+	if !ok || kt.corrupt[s.name] || got.KeyType.GetNFTMagic() != key.GetNFTMagic() || got.HasTimeout != s.timeout ||
 		got.IsMap != s.isMap() || got.Interval != s.ranges || got.Dynamic != s.dynamic || int(got.Size) != s.size {
 		return false
 	}

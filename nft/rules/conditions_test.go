@@ -24,9 +24,9 @@ func mention(rules []rule, text string) bool {
 func TestAnActiveNodeKeepsItsOwnMACO3(t *testing.T) {
 	s := examples()["single"].Services[0]
 	s.Relay.Unicast = false
-	rules := arpTable([]spec.Address{addressOf(t, s)}, means{cannotWrite: true}).chains[0].rules
+	rules := arpTable([]spec.Address{addressOf(t, s)}, environment{cannotWrite: true}).chains[0].rules
 	expect(t, "drops the kernel's announcements", mention(rules, isARPRequest().text), true)
-	answers := answerChains(addressOf(t, s), means{cannotWrite: true}, true)[0].rules
+	answers := outputChains(addressOf(t, s), environment{cannotWrite: true}, true)[0].rules
 	expect(t, "writes into ARP", mention(rules, " set "), false)
 	expect(t, "writes into a SYN-ACK", mention(answers, chainNoMPTCP), false)
 }
@@ -42,17 +42,17 @@ func TestUDPLeavesWithoutALeaseOnlyWithAGraceI1(t *testing.T) {
 
 func TestBucketsWithoutAStateOnlyDrainI1(t *testing.T) {
 	s := ownAll()
-	by := means{filling: map[string]bool{s.Name: true}}
-	expect(t, "early drops", len(foreignRules(addressOf(t, s), by)), 0)
-	expect(t, "drains", mention(byState(s, by, s.Hash, source()), goTo(chainDrain).text), true)
+	env := environment{filling: map[string]bool{s.Name: true}}
+	expect(t, "early drops", len(foreignRules(addressOf(t, s), env)), 0)
+	expect(t, "drains", mention(byState(s, env, s.Hash, source()), goTo(chainDrain).text), true)
 }
 
 func TestTheRulesNeedNoOptionalFeatureI1(t *testing.T) {
 	shared, single := addressOf(t, ownAll()), addressOf(t, examples()["single"].Services[0])
 	expect(t, "chains of a lease that no packet renews", len(withLease(table{family: inet}, nil).chains), 1)
 	expect(t, "lengths below the shortest", len(renewalLengths(shortestLease)), 0)
-	expect(t, "timeouts", mention(ownRules(shared, means{}), forgetSoon().text), false)
-	for _, c := range slices.Concat(answerChains(shared, means{}, true), answerChains(single, means{}, true)) {
+	expect(t, "timeouts", mention(ownRules(shared, environment{}), setEndedTimeouts().text), false)
+	for _, c := range slices.Concat(outputChains(shared, environment{}, true), outputChains(single, environment{}, true)) {
 		expect(t, "samples in "+c.name, mention(c.rules, refusalRules(false)[0].text()), false)
 	}
 }

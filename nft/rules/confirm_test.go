@@ -30,8 +30,8 @@ func TestFeaturesDoNotDependOnTheRelease(t *testing.T) {
 		got, err := New(slog.New(slog.DiscardHandler), ns, 300*time.Millisecond, true)
 		nfttest.Must(t, err)
 		defer got.Close()
-		if got.can != want.can || !got.can.reject || !got.can.count || (got.unable == nil) != (want.unable == nil) {
-			t.Errorf("features %+v, %v; want %+v, %v", got.can, got.unable, want.can, want.unable)
+		if got.can != want.can || !got.can.reject || !got.can.count || (got.noPacketRenewal == nil) != (want.noPacketRenewal == nil) {
+			t.Errorf("features %+v, %v; want %+v, %v", got.can, got.noPacketRenewal, want.can, want.noPacketRenewal)
 		}
 	})
 	if left := w.List(); left != "" {

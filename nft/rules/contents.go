@@ -176,9 +176,9 @@ func differences(have, want contents) (n int) {
 	return n
 }
 
-// towards returns contents between these and the wanted ones: some buckets are as wanted, in all sets, and
+// stepTowards returns contents between these and the wanted ones: some buckets are as wanted, in all sets, and
 // the others as they were. About so many elements change.
-func (c contents) towards(want contents, elements int) contents {
+func (c contents) stepTowards(want contents, elements int) contents {
 	var changed hashmode.Set
 	for id := range want.buckets {
 		if a, b := c.buckets[id], want.buckets[id]; !a.Equal(b) {

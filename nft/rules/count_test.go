@@ -19,7 +19,7 @@ import (
 func TestEveryCountHasAReason(t *testing.T) {
 	uninteresting := regexp.MustCompile(`^(renewal: .*|a peer announces .*|other interface|the server here fails its check|(traffic|connections) (to|from) .*|.* entry.*|an agent looks for strangers|no address to ask from|a test handshake .*)$`)
 	for name, rs := range examples() {
-		tables, err := render(rs, means{queue: spec.QueueTarget, egress: true, renewals: renewalLengths(time.Second)})
+		tables, err := render(rs, environment{queue: spec.QueueTarget, egress: true, renewals: renewalLengths(time.Second)})
 		nfttest.Must(t, err)
 		for _, table := range tables {
 			for _, ch := range table.chains {

@@ -49,8 +49,8 @@ func (t *Tables) timeoutsNow() timeouts {
 	return all
 }
 
-// forgetSoon gives a new connection the timeouts.
-func forgetSoon() clause { return setTimeout(ended) }
+// setEndedTimeouts gives a new connection the timeouts.
+func setEndedTimeouts() clause { return setTimeout(ended) }
 
 func setTimeout(object string) clause {
 	return clause{`ct timeout set "` + object + `"`, []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_CT_TIMEOUT, Name: object}}}

@@ -228,7 +228,7 @@ func egressFeature() feature {
 
 func forgetFeature() feature {
 	f := feature{name: "nf_tables timeouts for conntrack", needs: "a kernel with CONFIG_NF_CONNTRACK_TIMEOUT and, before Linux 6.2, CONFIG_NFT_OBJREF",
-		modules: []string{"nft_ct"}, uses: withRules(inet, nil, when(forgetSoon()))}
+		modules: []string{"nft_ct"}, uses: withRules(inet, nil, when(setEndedTimeouts()))}
 	if !release(6, 2) { // only for the hint: later it is a part of nf_tables
 		f.modules = append(f.modules, "nft_objref")
 	}

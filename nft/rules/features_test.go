@@ -121,7 +121,7 @@ func TestMoreFlowsOfOtherNodesThanFit(t *testing.T) {
 	tables := open(nfttest.NewWorld(t))
 	write(t, tables, nfttest.WithQueue(1, ownAll()))
 	const atOnce = 10_000
-	for from := uint32(0); from < mostPeerFlows+2*atOnce; from += atOnce {
+	for from := uint32(0); from < maxPeerFlows+2*atOnce; from += atOnce {
 		var flows []spec.Flow
 		for i := range uint32(atOnce) {
 			client := netip.AddrPortFrom(nfttest.Remote(false, from+i), 3000)

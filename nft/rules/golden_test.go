@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "write the golden files")
 // textOf writes the tables for a ruleset as nft would read them.
 func textOf(t *testing.T, rs spec.Ruleset, q spec.QueueKind, egress bool) string {
 	t.Helper()
-	tables, err := render(rs, means{lease: 300 * time.Millisecond, queue: q, egress: egress, log: true, sample: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}, links: exampleLinks()})
+	tables, err := render(rs, environment{lease: 300 * time.Millisecond, queue: q, egress: egress, log: true, sample: true, renewals: renewalLengths(300 * time.Millisecond), timeouts: timeouts{}, links: exampleLinks()})
 	nfttest.Must(t, err)
 	rs.QueuePackets = rs.QueuePackets && q != spec.QueueNone
 	contents := contentsOf(rs, nil)

@@ -25,9 +25,9 @@ type kernelTable struct {
 	udp      []int    // see table
 	sets     map[string]*nftables.Set
 	fixed    map[string][]element // elements of sets that stay as long as the services do
-	spoilt   map[string]bool      // sets of buckets with elements that are no buckets
+	corrupt  map[string]bool      // sets of buckets with elements that are no buckets
 	chains   map[string]kernelChain
-	right    map[string]bool // chains that stay with their rules in the next transaction
+	reusable map[string]bool // chains that stay with their rules in the next transaction
 	renewed  map[string]bool // sets that the next transaction makes anew, although they are right
 }
 
@@ -107,7 +107,7 @@ func presentFamilies(c *nftables.Conn) ([]nftables.TableFamily, error) {
 
 // readTable reads a table without its chains, and what its sets note.
 func (k *kernel) readTable(c *nftables.Conn, t *nftables.Table) (kernelTable, error) {
-	kt := kernelTable{dormant: t.Flags != 0, timeouts: readTimeouts(c, t), udp: readUDPTimeouts(c, t), sets: map[string]*nftables.Set{}, fixed: map[string][]element{}, spoilt: map[string]bool{}}
+	kt := kernelTable{dormant: t.Flags != 0, timeouts: readTimeouts(c, t), udp: readUDPTimeouts(c, t), sets: map[string]*nftables.Set{}, fixed: map[string][]element{}, corrupt: map[string]bool{}}
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return kt, fmt.Errorf("read sets: %w", err)

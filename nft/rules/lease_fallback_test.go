@@ -66,7 +66,7 @@ func TestLeaseWhilePacketsCannotRenewIt(t *testing.T) {
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 			renew := func() string {
 				t.Helper()
-				tables.proven = time.Time{} // as if a second had passed
+				tables.verifiedAt = time.Time{} // as if a second had passed
 				nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
 				if left(t, tables) == 0 {
 					t.Error("no lease")
@@ -122,8 +122,8 @@ func TestLeaseOnAnOldKernel(t *testing.T) {
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	tables.usual = time.Minute // a longer lease would be no problem on any kernel
 	nfttest.Must(t, tables.Lease(time.Now().Add(tables.usual)))
-	if left(t, tables) == 0 || tables.LeaseProblem() == nil || tables.LeaseIncident() != nil || strings.Contains(tables.unable.Error(), "\n") {
-		t.Errorf("%v left, incident %v, cause %q", left(t, tables), tables.LeaseIncident(), tables.unable)
+	if left(t, tables) == 0 || tables.LeaseProblem() == nil || tables.LeaseIncident() != nil || strings.Contains(tables.noPacketRenewal.Error(), "\n") {
+		t.Errorf("%v left, incident %v, cause %q", left(t, tables), tables.LeaseIncident(), tables.noPacketRenewal)
 	}
 	if f := tables.probeRenewal(); f.Severity != spec.Warn || !strings.Contains(f.Fix, "Linux 5.16") || strings.Contains(f.Text(), "netlink") {
 		t.Errorf("finding %+v", f)

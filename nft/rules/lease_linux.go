@@ -28,17 +28,17 @@ type KernelLease struct {
 
 	usual       time.Duration   // longer leases are left to transactions
 	lengths     []time.Duration // to which packets can renew the lease, or none
-	surely      time.Duration   // the window is open for that long at least
+	safeWindow  time.Duration   // the window is open for that long at least
 	tick        time.Duration   // of the kernel's timers
 	kernelLacks bool            // this kernel can never renew the lease by packets
 
-	mu       sync.Mutex     // held during a renewal; guards what follows
-	loopback *conn.Loopback // nil: see unable
-	unable   error          // why packets cannot renew the lease on this node
-	proven   time.Time      // when a lease that packets renewed was last found in the kernel
-	slots    slots
-	timeout  time.Duration // the elements that packets renew were created with at least this one; 0: not known
-	renewed  bool          // packets have renewed the present lease, so it is in no slot
+	mu              sync.Mutex     // held during a renewal; guards what follows
+	loopback        *conn.Loopback // nil: see unable
+	noPacketRenewal error          // why packets cannot renew the lease on this node
+	verifiedAt      time.Time      // when a lease that packets renewed was last found in the kernel
+	slots           slots
+	timeout         time.Duration // the elements that packets renew were created with at least this one; 0: not known
+	renewed         bool          // packets have renewed the present lease, so it is in no slot
 
 	problem atomic.Pointer[error]     // why transactions renew the lease, or nil
 	ends    atomic.Pointer[time.Time] // when the kernel's timer runs out, at the earliest
@@ -56,15 +56,15 @@ func newKernelLease(log *slog.Logger, ns *conn.Namespace, usual time.Duration) *
 
 // begin opens the way for packets, unless the kernel lacks what they need. tick is that of its timers.
 func (l *KernelLease) begin(ns *conn.Namespace, tick time.Duration, missing error) {
-	l.tick, l.surely, l.unable = tick, renewWindow.Truncate(tick)-tick, missing
-	if l.unable == nil && l.surely <= 0 {
-		l.unable = fmt.Errorf("the kernel's timers tick only every %v", tick)
+	l.tick, l.safeWindow, l.noPacketRenewal = tick, renewWindow.Truncate(tick)-tick, missing
+	if l.noPacketRenewal == nil && l.safeWindow <= 0 {
+		l.noPacketRenewal = fmt.Errorf("the kernel's timers tick only every %v", tick)
 	}
-	l.kernelLacks = l.unable != nil
+	l.kernelLacks = l.noPacketRenewal != nil
 	if !l.kernelLacks {
-		l.loopback, l.unable = ns.DialLoopback(spec.TestProtocol, uint16(rand.Uint32()))
+		l.loopback, l.noPacketRenewal = ns.DialLoopback(spec.TestProtocol, uint16(rand.Uint32()))
 	}
-	if l.unable != nil {
+	if l.noPacketRenewal != nil {
 		l.lengths = nil
 	}
 }
@@ -99,7 +99,7 @@ func (l *KernelLease) Lease(until time.Time) error {
 	defer l.mu.Unlock()
 	ends, err := l.renew(until)
 	if err == nil {
-		err = l.prove(ends)
+		err = l.verifyRenewal(ends)
 	}
 	l.renewed = err == nil
 	switch {
@@ -147,8 +147,8 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 	switch {
 	case time.Until(until) > l.usual:
 		return ends, errLong
-	case l.unable != nil:
-		return ends, l.unable
+	case l.noPacketRenewal != nil:
+		return ends, l.noPacketRenewal
 	}
 	for {
 		begun := time.Now()
@@ -176,14 +176,14 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 		if !l.renewed || !l.Leased() {
 			l.timeout = min(l.timeout, length) // the elements may be new
 		}
-		if time.Since(begun) < l.surely {
+		if time.Since(begun) < l.safeWindow {
 			if replace {
 				l.timeout = length
-				l.proven = time.Time{} // if the kernel has refused an element, only the spare lease runs
+				l.verifiedAt = time.Time{} // if the kernel has refused an element, only the spare lease runs
 			}
 			return computed.Add(length - 2*l.tick), nil
 		}
-		l.proven = time.Time{} // the rules may have ended the lease, so the next attempt may create it
+		l.verifiedAt = time.Time{} // the rules may have ended the lease, so the next attempt may create it
 	}
 }
 
@@ -197,19 +197,19 @@ func (l *KernelLease) fitting(length time.Duration) time.Duration {
 	return 0
 }
 
-// proveEvery is how long another program that drops our packets before our rules see them may go
+// verifyEvery is how long another program that drops our packets before our rules see them may go
 // unnoticed.
-const proveEvery = time.Second
+const verifyEvery = time.Second
 
 // errNotRenewed: the packets were dropped, but not by our rules.
 var errNotRenewed = errors.New("rules of another program drop packets on lo before Earshot's rules see them")
 
-// prove looks from time to time whether the kernel has the lease that packets have renewed.
-func (l *KernelLease) prove(ends time.Time) error {
-	if time.Since(l.proven) < proveEvery {
+// verifyRenewal looks from time to time whether the kernel has the lease that packets have renewed.
+func (l *KernelLease) verifyRenewal(ends time.Time) error {
+	if time.Since(l.verifiedAt) < verifyEvery {
 		return nil
 	}
-	l.proven = time.Time{}
+	l.verifiedAt = time.Time{}
 	left, timeout, err := l.readRenewed()
 	if timeout+l.tick < l.timeout { // the kernel rounds timeouts down to ticks
 		l.timeout = 0
@@ -220,7 +220,7 @@ func (l *KernelLease) prove(ends time.Time) error {
 	case left < time.Until(ends):
 		return errNotRenewed
 	}
-	l.proven = time.Now()
+	l.verifiedAt = time.Now()
 	return nil
 }
 
@@ -279,7 +279,7 @@ func (l *KernelLease) flush(set string) error {
 func (l *KernelLease) Resync() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slots.known, l.proven, l.timeout = false, time.Time{}, 0
+	l.slots.known, l.verifiedAt, l.timeout = false, time.Time{}, 0
 }
 
 // rulesChanged has the next renewal replace the lease's elements: the rules of an older agent did not.
@@ -295,7 +295,7 @@ func (l *KernelLease) close() {
 	defer l.mu.Unlock()
 	if l.loopback != nil {
 		l.loopback.Close()
-		l.loopback, l.unable = nil, net.ErrClosed
+		l.loopback, l.noPacketRenewal = nil, net.ErrClosed
 	}
 	l.conn.Close()
 }

@@ -29,7 +29,7 @@ func eachWay(t *testing.T, test func(t *testing.T, tables *Tables)) {
 			if packets {
 				needPacketRenewal(t, tables)
 			} else {
-				tables.unable = errors.New("a test wants transactions")
+				tables.noPacketRenewal = errors.New("a test wants transactions")
 			}
 			nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
 			if problem := tables.LeaseProblem(); (problem == nil) != packets {
@@ -57,7 +57,7 @@ func TestVerdictsGoByTheKernelsLease(t *testing.T) {
 func TestLeaseDoesNotGrowInAPause(t *testing.T) {
 	eachWay(t, func(t *testing.T, tables *Tables) {
 		points := []leasePoint{leaseOpened, leaseComputed, leaseSent}
-		if tables.unable != nil {
+		if tables.noPacketRenewal != nil {
 			points = []leasePoint{leaseComputed, leaseStaged, leaseChecked}
 		}
 		for _, point := range points {

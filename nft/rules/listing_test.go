@@ -21,7 +21,7 @@ func openListable(t *testing.T, w *nfttest.World) *Tables {
 	tables := open(w)
 	const egress = `table netdev t { chain c { type filter hook egress device "lo" priority 0; }; }`
 	if _, err := w.Node.NFT(egress, "-c", "-f", "-"); err != nil {
-		tables.can.egress, tables.lengths, tables.unable = false, nil, err
+		tables.can.egress, tables.lengths, tables.noPacketRenewal = false, nil, err
 	}
 	return tables
 }
@@ -119,7 +119,7 @@ func TestListingLoadsAfterAnyRenewal(t *testing.T) {
 	renew(30)
 	tables = start() // the next agent does not know how the lease began
 	renew(100)
-	if listable := openListable(t, w); listable.unable == nil {
+	if listable := openListable(t, w); listable.noPacketRenewal == nil {
 		mustLoad(t, tables, w.List())
 	}
 }
@@ -149,7 +149,7 @@ func checkLeaseElements(t *testing.T, tables *Tables) {
 func needPacketRenewal(t testing.TB, tables *Tables) {
 	t.Helper()
 	nfttest.NeedPacketRenewal(t)
-	nfttest.Must(t, tables.unable)
+	nfttest.Must(t, tables.noPacketRenewal)
 }
 
 // nft 0.9.8 loads the keys of the states' map with their bytes swapped. Such elements would leave no room

@@ -67,11 +67,11 @@ func headerProtocol(v6 bool) field {
 
 // byAddress sends packets to the chains of their virtual IPs. It compares a few addresses one
 // by one. With more, one look-up in a map for each version of IP does it, whatever their number.
-func (t *table) byAddress(name string, shared end, all []spec.Address, chainOf func(netip.Addr) string) []rule {
+func (t *table) byAddress(name string, vipEnd end, all []spec.Address, chainOf func(netip.Addr) string) []rule {
 	var rules []rule
-	if few(all) {
+	if fewServices(all) {
 		for _, a := range all {
-			rules = append(rules, when(isIP(t.family, a.Addr.Is6()), shared.is(a.Addr), goTo(chainOf(a.Addr))))
+			rules = append(rules, when(isIP(t.family, a.Addr.Is6()), vipEnd.is(a.Addr), goTo(chainOf(a.Addr))))
 		}
 		return rules
 	}
@@ -87,7 +87,7 @@ func (t *table) byAddress(name string, shared end, all []spec.Address, chainOf f
 			continue
 		}
 		t.sets = append(t.sets, m)
-		field, offset, length := shared.address(v6)
+		field, offset, length := vipEnd.address(v6)
 		rules = append(rules, when(isIP(t.family, v6), clause{field + " vmap @" + m.name, []expr.Any{
 			load(expr.PayloadBaseNetworkHeader, offset, length),
 			&expr.Lookup{SourceRegister: reg, IsDestRegSet: true, SetName: m.name},
@@ -107,13 +107,13 @@ func clientSet(name string, v6 bool, size int) set {
 func aloneSets() []set {
 	var sets []set
 	for _, v6 := range []bool{false, true} {
-		sets = append(sets, clientSet(ofFamily(setAlone, v6), v6, mostAlone))
+		sets = append(sets, clientSet(ofFamily(setAlone, v6), v6, maxAlone))
 	}
 	return sets
 }
 
 const (
-	mostAlone = 1<<16 - 1
+	maxAlone  = 1<<16 - 1
 	aloneTime = 70 * time.Second
 )
 

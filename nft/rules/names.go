@@ -212,16 +212,16 @@ func typeofBucket() *typeof {
 	return &typeof{text: "meta length", key: nftables.TypeInteger, data: typeExpression(typeMeta, typeNumber(0, 0))}
 }
 
-// mostInBitmap is how many buckets a service may have so that bitmaps have those of most packets. Beside many
+// maxInBitmap is how many buckets a service may have so that bitmaps have those of most packets. Beside many
 // services, a bitmap is the fastest set to look up. But the kernel reads all its elements for each that it
 // changes.
-const mostInBitmap = 1024
+const maxInBitmap = 1024
 
 // inBitmap reports whether bitmaps have the buckets of a service's most packets. The kernel makes one for
 // keys of two bytes. It looks up the first two of a bucket's four, which have the number if they are the low
 // ones.
 func inBitmap(s spec.Service) bool {
-	return s.Hash.Buckets <= mostInBitmap && binaryutil.NativeEndian.Uint16([]byte{1, 0}) == 1
+	return s.Hash.Buckets <= maxInBitmap && binaryutil.NativeEndian.Uint16([]byte{1, 0}) == 1
 }
 
 // typeofZone is the type of a zone of conntrack, because both are 16-bit numbers in host order.

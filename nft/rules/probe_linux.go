@@ -95,13 +95,13 @@ func (t *Tables) probeOptional(f feature, without string) spec.Finding {
 }
 
 func (t *Tables) probeRenewal() spec.Finding {
-	if t.unable == nil {
+	if t.noPacketRenewal == nil {
 		return spec.Finding{Severity: spec.OK, What: "lease without transactions"}
 	}
-	f := spec.Finding{Severity: spec.Warn, What: "lease by transactions", Err: t.unable,
+	f := spec.Finding{Severity: spec.Warn, What: "lease by transactions", Err: t.noPacketRenewal,
 		Fix: "use " + renewalFeature().needs + " and ticks of 4 ms or less; without it, a program that loads a large firewall may cost this node its lease"}
 	switch {
-	case errors.Is(t.unable, errors.ErrUnsupported):
+	case errors.Is(t.noPacketRenewal, errors.ErrUnsupported):
 		f.What, f.Err = f.What+": this kernel cannot renew it by packets", nil
 	case !t.kernelLacks:
 		f.Fix = "set lo up and give the agent CAP_NET_RAW; until then, a program that loads a large firewall may cost this node its lease"

@@ -53,7 +53,7 @@ func TestProbeTriesEachKindOfSet(t *testing.T) {
 			tried[kindOf(s)] = true
 		}
 	}
-	tables, err := render(nfttest.WithQueue(1, ownAll()), means{renewals: renewalLengths(time.Second)})
+	tables, err := render(nfttest.WithQueue(1, ownAll()), environment{renewals: renewalLengths(time.Second)})
 	nfttest.Must(t, err)
 	for _, table := range tables {
 		for _, s := range table.sets {

@@ -39,7 +39,7 @@ func (t *Tables) SetQueueRead(length time.Duration) error {
 func (l *KernelLease) sendReading() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := errors.Join(l.unable, l.LeaseProblem()); err != nil {
+	if err := errors.Join(l.noPacketRenewal, l.LeaseProblem()); err != nil {
 		return err
 	}
 	return l.loopback.SendIP(portReading)

@@ -17,7 +17,7 @@ func relayFeature() feature {
 	return feature{name: "nf_tables fwd and dup for mac_mode unicast",
 		needs:   "a kernel with CONFIG_NFT_FWD_NETDEV, CONFIG_NFT_DUP_NETDEV and CONFIG_NFT_LIMIT",
 		modules: []string{"nft_fwd_netdev", "nft_dup_netdev", "nft_limit"},
-		uses:    withRules(netdev, nil, when(more(1, 1), wayBack().duplicate()), when(wayBack().forward()))}
+		uses:    withRules(netdev, nil, when(more(1, 1), ingressDevice().duplicate()), when(ingressDevice().forward()))}
 }
 
 // tryRelay is try for the relay, whose expressions only TransactWith can write. That reports the first error

@@ -15,8 +15,8 @@ import (
 // A table is one of our tables as it is to be in the kernel, but for the elements that change.
 type table struct {
 	family   nftables.TableFamily
-	timeouts timeouts // of the object that forgetSoon names, if any
-	udp      []int    // seconds of the objects that forgetUDP names
+	timeouts timeouts // of the object that setEndedTimeouts names, if any
+	udp      []int    // seconds of the objects that setUDPTimeout names
 	sets     []set
 	chains   []chain
 }
@@ -110,8 +110,8 @@ func (r rule) exprs() []expr.Any {
 	return all
 }
 
-// means are what the rules need to know of the node.
-type means struct {
+// environment are what the rules need to know of the node.
+type environment struct {
 	queue    spec.QueueKind  // that the kernel has
 	keepSYNs int             // the budget of rule K2; 0: nothing is kept
 	egress   bool            // rules are also needed where frames leave an interface
@@ -129,7 +129,7 @@ type means struct {
 }
 
 // render makes the tables for a ruleset.
-func render(rs spec.Ruleset, by means) ([]table, error) {
+func render(rs spec.Ruleset, env environment) ([]table, error) {
 	if err := rs.Check(); err != nil {
 		return nil, err
 	}
@@ -138,14 +138,14 @@ func render(rs spec.Ruleset, by means) ([]table, error) {
 		return nil, err
 	}
 	if !rs.QueuePackets {
-		by.queue = spec.QueueNone
+		env.queue = spec.QueueNone
 	}
-	if by.queue != spec.QueueNone {
-		by.keepSYNs = rs.KeepSYNs
+	if env.queue != spec.QueueNone {
+		env.keepSYNs = rs.KeepSYNs
 	}
-	packets := withLease(inetTable(all, by), by.renewals)
-	packets.keepUnleased(all, by)
-	return []table{withLease(netdevTable(all, by), by.renewals), packets, arpTable(all, by)}, nil
+	packets := withLease(inetTable(all, env), env.renewals)
+	packets.keepUnleased(all, env)
+	return []table{withLease(netdevTable(all, env), env.renewals), packets, arpTable(all, env)}, nil
 }
 
 // hook adds a chain at a hook.

@@ -14,10 +14,10 @@ import (
 // learns the cluster MAC.
 //
 // No packet of the agent reaches this table, so its rules cannot ask for the lease. Instead, the
-// netdev table drops the questions, and the kernel has nothing to answer (see questionChain). What
+// netdev table drops the questions, and the kernel has nothing to answer (see arpRequestChain). What
 // the kernel says unasked is the same on every node. The sets are those in which an older agent
 // looks for a lease.
-func arpTable(all []spec.Address, by means) table {
+func arpTable(all []spec.Address, env environment) table {
 	t := table{family: arp, sets: slotSets()}
 	var out []rule
 	for _, a := range all {
@@ -30,7 +30,7 @@ func arpTable(all []spec.Address, by means) table {
 		}
 		// The node must find a container from the virtual IP, too. As a probe, its request tells nobody of that address.
 		var rules []rule
-		if !by.cannotWrite {
+		if !env.cannotWrite {
 			rules = append(rules, when(outNot(a.Interface), isARPRequest(), notARPTarget(a.Addr), clearARPSource(), accept()))
 		}
 		rules = append(rules, dropped("other interface", outNot(a.Interface)), last)
@@ -44,10 +44,10 @@ func arpTable(all []spec.Address, by means) table {
 // arpOut is NF_ARP_OUT.
 const arpOut nftables.ChainHook = 1
 
-// questionChain drops ARP questions for the virtual IPs of an interface without a lease. So the
+// arpRequestChain drops ARP questions for the virtual IPs of an interface without a lease. So the
 // kernel answers none. Packets whose sender says that it has the address pass: they ask nothing, and
 // show an address conflict. A client that checks a known stealth MAC sends its question to that MAC.
-func questionChain(ifname string, all []spec.Address) chain {
+func arpRequestChain(ifname string, all []spec.Address) chain {
 	var rules []rule
 	for _, a := range all {
 		if a.Interface != ifname || a.Addr.Is6() {
@@ -68,10 +68,10 @@ func questionChain(ifname string, all []spec.Address) chain {
 			rules = append(rules, when(isEthernet(), etherDest(a.MAC), setHost(), accept()))
 		}
 	}
-	return chain{name: chainQuestion(ifname), rules: rules}
+	return chain{name: chainARPRequest(ifname), rules: rules}
 }
 
-func chainQuestion(ifname string) string { return "arp_" + identifier(ifname) }
+func chainARPRequest(ifname string) string { return "arp_" + identifier(ifname) }
 
 func notARPSource(a netip.Addr) clause {
 	return clause{"arp saddr ip != " + a.String(), []expr.Any{load(expr.PayloadBaseNetworkHeader, 14, 4), unequal(a.AsSlice()...)}}

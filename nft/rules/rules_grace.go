@@ -15,9 +15,9 @@ import (
 // could serve it (rule G2). The chains of this file stand in for the chain "lease", and return or drop as that does.
 
 const (
-	chainOpenIn  = "open_in"
-	chainOpenOut = "open_out"
-	chainDoubt   = "doubt"
+	chainOpenIn     = "open_in"
+	chainOpenOut    = "open_out"
+	chainResetDelay = "doubt"
 )
 
 // leaseIn and leaseOut name the chains that fence the packets to an address, and those from it.
@@ -36,7 +36,7 @@ func withGrace(all []spec.Address) []spec.Address {
 }
 
 // addGrace adds those chains to the table inet.
-func (t *table) addGrace(all []spec.Address, by means) {
+func (t *table) addGrace(all []spec.Address, env environment) {
 	all = withGrace(all)
 	if len(all) == 0 {
 		return
@@ -50,9 +50,9 @@ func (t *table) addGrace(all []spec.Address, by means) {
 			leavingChain(inet, a, ctStatusConfirmed()))
 	}
 	t.chains = append(t.chains,
-		chain{name: chainOpenIn, rules: []rule{afterTheEnd(chainReuseUnleased), when(isTCP(), noSYN(), ctStatusAssured(), back()), when(goTo(chainLease))}},
-		openOutChain(when(isTCP(), bareRST(), goTo(chainDoubt))))
-	t.addDoubt(by.lease)
+		chain{name: chainOpenIn, rules: []rule{endedConnectionRule(chainReuseUnleased), when(isTCP(), noSYN(), ctStatusAssured(), back()), when(goTo(chainLease))}},
+		openOutChain(when(isTCP(), bareRST(), goTo(chainResetDelay))))
+	t.addResetDelay(env.lease)
 }
 
 // addEgressGrace adds those of the table netdev, which has no conntrack.
@@ -122,24 +122,24 @@ const (
 	setDoubted = "doubted"
 	// strayTime is longer than any pause between two retransmissions.
 	strayTime = 130 * time.Second
-	// mostStrays limits the kernel's memory. Further clients get their reset at once.
-	mostStrays = 1<<14 - 1
+	// maxStrays limits the kernel's memory. Further clients get their reset at once.
+	maxStrays = 1<<14 - 1
 )
 
-// addDoubt holds back the reset for an unknown connection until a lease has passed (rule G7). A machine that was paused
+// addResetDelay holds back the reset for an unknown connection until a lease has passed (rule G7). A machine that was paused
 // with its clock still has the rest of its lease, and would reset what other nodes have accepted meanwhile.
-func (t *table) addDoubt(lease time.Duration) {
+func (t *table) addResetDelay(lease time.Duration) {
 	const why = "doubt: another node may have the connection"
 	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(ctOriginal(), back()).because("this node has tickled the client")}
 	for _, v6 := range []bool{false, true} {
 		stray, doubted, ip, client := ofFamily(setStray, v6), ofFamily(setDoubted, v6), isIP(inet, v6), clientOf(dest(), v6)
-		t.sets = append(t.sets, clientSet(stray, v6, mostStrays), clientSet(doubted, v6, mostStrays))
+		t.sets = append(t.sets, clientSet(stray, v6, maxStrays), clientSet(doubted, v6, maxStrays))
 		rules = append(rules,
 			dropped(why, ip, client, inSet(doubted)),
 			when(ip, client, inSet(stray), back()),
 			dropped(why, ip, noted(stray, client, strayTime), noted(doubted, client, lease)))
 	}
-	t.chains = append(t.chains, chain{name: chainDoubt, rules: rules})
+	t.chains = append(t.chains, chain{name: chainResetDelay, rules: rules})
 }
 
 // graceStates are the rules of stateChain for rule G1. To all but TCP, a spared bucket is own, and a fenced one foreign.
@@ -162,7 +162,7 @@ func (t *table) withEntryGrace(a spec.Address, entry chain) chain {
 	if !a.Grace() {
 		return entry
 	}
-	asked := set{name: "_asked_" + addressName(a.Addr), key: nftables.TypeEtherAddr, timeout: true, dynamic: true, size: mostUpdated}
+	asked := set{name: "_asked_" + addressName(a.Addr), key: nftables.TypeEtherAddr, timeout: true, dynamic: true, size: maxUpdated}
 	t.sets = append(t.sets, asked)
 	unleased := chain{name: "grace_" + entry.name, rules: []rule{
 		when(isEthernet(), etherSource(), inSet(setNodes(a.Interface)), goTo(chainLease)).because(whyProbe),

@@ -25,22 +25,22 @@ const (
 
 	// hostPause is the time between two samples of one client, so that a few hosts cannot fill the sample.
 	hostPause = 500 * time.Millisecond
-	// mostLogged is how many samples, and how many later packets, all services together log in a second.
-	mostLogged = 200
+	// maxLogged is how many samples, and how many later packets, all services together log in a second.
+	maxLogged = 200
 )
 
 // addSampling adds the sets and chains that the rules of all services share.
 func (t *table) addSampling() {
-	size := 4 * mostLogged * int(spec.SampleTime/time.Second) // expired elements stay for a while
+	size := 4 * maxLogged * int(spec.SampleTime/time.Second) // expired elements stay for a while
 	for _, v6 := range []bool{false, true} {
 		flows, hosts := ofFamily(setSampled, v6), ofFamily(setSampledHosts, v6)
 		t.sets = append(t.sets,
 			clientSet(flows, v6, size),
 			set{name: hosts, key: addressType(v6), timeout: true, dynamic: true, size: size})
-		t.chains = append(t.chains, chain{name: ofFamily(chainSample, v6), rules: []rule{when(isIP(inet, v6), within(mostLogged),
+		t.chains = append(t.chains, chain{name: ofFamily(chainSample, v6), rules: []rule{when(isIP(inet, v6), within(maxLogged),
 			noted(flows, clientOf(source(), v6), spec.SampleTime), noted(hosts, sourceAddress(v6), hostPause), toAgent())}})
 	}
-	t.chains = append(t.chains, chain{name: chainSighting, rules: []rule{when(within(mostLogged), toAgent())}})
+	t.chains = append(t.chains, chain{name: chainSighting, rules: []rule{when(within(maxLogged), toAgent())}})
 }
 
 // repeatRule logs a SYN that a sampled client repeats. Real clients do that, and a flood does not.
@@ -145,8 +145,8 @@ func hasUDP(a spec.Address) bool {
 const afterFirewalls nftables.ChainPriority = 1 << 20
 
 // addTestEnds logs and drops the test datagrams that have passed the firewall, on the way to a server or a container.
-func (t *table) addTestEnds(all []spec.Address, by means) {
-	if !by.log || !slices.ContainsFunc(all, hasUDP) {
+func (t *table) addTestEnds(all []spec.Address, env environment) {
+	if !env.log || !slices.ContainsFunc(all, hasUDP) {
 		return
 	}
 	const chainPassed = "test_passed"

@@ -14,9 +14,9 @@ import (
 
 // inetTable decides about packets that come in, by whatever interface, and about those that leave.
 // Its chains stand in the order in which packets meet them.
-func inetTable(all []spec.Address, by means) table {
-	queues := by.queue != spec.QueueNone
-	t := table{family: inet, timeouts: by.timeouts, udp: udpTimeouts(all, by), sets: slices.Concat(fixedSets(), noteSets(), aloneSets(), guestSets())}
+func inetTable(all []spec.Address, env environment) table {
+	queues := env.queue != spec.QueueNone
+	t := table{family: inet, timeouts: env.timeouts, udp: udpTimeouts(all, env), sets: slices.Concat(fixedSets(), noteSets(), aloneSets(), guestSets())}
 	if queues {
 		t.sets = append(append(t.sets, readingSet()), peerFlowSets()...)
 	}
@@ -30,17 +30,17 @@ func inetTable(all []spec.Address, by means) table {
 		}
 	}
 	var in, out []rule
-	straight := few(all)
-	if straight {
+	inline := fewServices(all)
+	if inline {
 		for _, a := range all {
-			in, out = append(in, ownRules(a, by, dest().is(a.Addr))...), append(out, knownRule(a, isIP(inet, a.Addr.Is6()), source().is(a.Addr)))
+			in, out = append(in, ownRules(a, env, dest().is(a.Addr))...), append(out, knownRule(a, isIP(inet, a.Addr.Is6()), source().is(a.Addr)))
 		}
 	}
 	in = slices.Concat(in, []rule{when(fromLoopback(), accept())}, t.byAddress(mapTo, dest(), all, chainAddress), peerAdverts(all))
 	out = slices.Concat(out, []rule{when(toLoopback(), accept())}, t.byAddress(mapFrom, source(), all, chainFrom))
 	t.hook(chainPrerouting, hook{"prerouting", *nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle, ""}, in)
 	for _, a := range all {
-		t.chains = append(t.chains, packetChains(a, by, !straight)...)
+		t.chains = append(t.chains, packetChains(a, env, !inline)...)
 	}
 	t.chains = append(t.chains, errorChain(), aloneChain(), stateChain(queues, len(withGrace(all)) > 0))
 	if queues {
@@ -50,22 +50,22 @@ func inetTable(all []spec.Address, by means) table {
 	}
 	t.chains = append(t.chains, closingChain(), drainChain(queues))
 	if queues {
-		t.chains = append(t.chains, askChain(by.queue), openChain(by.queue), beginChain(by.queue))
+		t.chains = append(t.chains, askChain(env.queue), openChain(env.queue), beginChain(env.queue))
 	}
-	t.addBehind("counting", countPriority, when(ctStatusConfirmed(), accept()), all, counting)
-	t.addBehind("refusal", rejectPriority, when(fromLoopback(), accept()), all, rejecting)
+	t.addAfterVerdicts("counting", countPriority, when(ctStatusConfirmed(), accept()), all, counting)
+	t.addAfterVerdicts("refusal", rejectPriority, when(fromLoopback(), accept()), all, rejecting)
 	t.addRedirects(all)
 	t.hook("postrouting", hook{"postrouting", *nftables.ChainHookPostrouting, afterNAT, ""}, out)
 	for _, a := range all {
-		t.chains = append(t.chains, answerChains(a, by, !straight)...)
+		t.chains = append(t.chains, outputChains(a, env, !inline)...)
 	}
-	if !by.cannotWrite {
+	if !env.cannotWrite {
 		t.chains = append(t.chains, noMPTCPChain())
 	}
-	t.addTraffic(all, by)
-	t.addTestEnds(all, by)
-	t.addGrace(all, by)
-	t.addReuse(len(withGrace(all)) > 0, by)
+	t.addTraffic(all, env)
+	t.addTestEnds(all, env)
+	t.addGrace(all, env)
+	t.addReuse(len(withGrace(all)) > 0, env)
 	return t
 }
 
@@ -114,13 +114,13 @@ func (s state) String() string { return fmt.Sprintf("%x:%x", uint32(s>>16), uint
 
 // byState decides about the packets of a service. It lets those go on that belong to other nodes'
 // buckets. While the map does not have all buckets, those without a state drain.
-func byState(s spec.Service, by means, hash hashmode.Spec, client end) []rule {
+func byState(s spec.Service, env environment, hash hashmode.Spec, client end) []rule {
 	ip, bucket, states := isIP(inet, s.Address.Is6()), bucketHash(hash, client, s.Address.Is6()), mapStates(s.Name)
 	takeOn := clause{"meta priority set " + bucket.text + " map @" + states, append(slices.Clip(bucket.exprs),
 		&expr.Lookup{SourceRegister: reg, DestRegister: reg, IsDestRegSet: true, SetName: states},
 		&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: reg})}
 	rules := []rule{when(ip, bucket, inSet(setOwn(s.Name)), accept()), when(ip, takeOn), when(jump(chainState))}
-	if by.filling[s.Name] {
+	if env.filling[s.Name] {
 		rules = append(rules, when(goTo(chainDrain)).because("until the map has all buckets"))
 	}
 	return rules
@@ -161,20 +161,20 @@ func setState(s state) clause {
 // packetChains decide about packets to a virtual IP, and about those to each of its services. In
 // an own bucket, the kernel also gets packets of no flow: it answers with a reset, so that clients of
 // a dead node learn of its death at once.
-func packetChains(a spec.Address, by means, withOwn bool) []chain {
+func packetChains(a spec.Address, env environment, withOwn bool) []chain {
 	var rules []rule
 	if withOwn {
-		rules = ownRules(a, by)
+		rules = ownRules(a, env)
 	}
-	if slices.Contains(by.bridges, a.Interface) { // with br_netfilter, this table comes before the rule that gives them to the agent
+	if slices.Contains(env.bridges, a.Interface) { // with br_netfilter, this table comes before the rule that gives them to the agent
 		rules = append(rules, when(isTestFrame(), inBy(a.Interface), accept()).because("for the agent alone"))
 	}
 	var services []chain
 	if closed, wanted := closedChain(a); wanted {
 		rules, services = append(rules, when(jump(closed.name))), append(services, closed)
 	}
-	if by.timeouts != nil {
-		rules = append(rules, when(forgetSoon()))
+	if env.timeouts != nil {
+		rules = append(rules, when(setEndedTimeouts()))
 	}
 	rules = append(rules, when(inNot(a.Interface), goTo(chainAlone)), when(jump(leaseIn(a))), when(icmpError(a.Addr.Is6()), goTo(chainError)))
 	if a.Addr.Is6() {
@@ -186,20 +186,20 @@ func packetChains(a spec.Address, by means, withOwn bool) []chain {
 	}
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {
-			rules = append(rules, when(slices.Concat([]clause{port}, forgetUDP(s, by), []clause{goTo(chainService(s.Name))})...))
+			rules = append(rules, when(slices.Concat([]clause{port}, setUDPTimeout(s, env), []clause{goTo(chainService(s.Name))})...))
 		}
-		services = append(services, chain{name: chainService(s.Name), rules: serviceRules(s, by)})
+		services = append(services, chain{name: chainService(s.Name), rules: serviceRules(s, env)})
 	}
 	first := a.Services[0]
-	rules = append(append(rules, byState(first, by, first.Hash.SourceOnly(), source())...), dropped("foreign bucket"))
+	rules = append(append(rules, byState(first, env, first.Hash.SourceOnly(), source())...), dropped("foreign bucket"))
 	return append([]chain{{name: chainAddress(a.Addr), rules: rules}}, services...)
 }
 
 // ownRules let in the packets of own buckets, which are the most by far. They ask for the lease that
 // packets renew. All other packets go on to the rules that know every case. at compares the address
 // where the chain has not.
-func ownRules(a spec.Address, by means, at ...clause) []rule {
-	if len(a.Services) > mostStraight {
+func ownRules(a spec.Address, env environment, at ...clause) []rule {
+	if len(a.Services) > maxInlineServices {
 		return nil
 	}
 	var rules []rule
@@ -208,10 +208,10 @@ func ownRules(a spec.Address, by means, at ...clause) []rule {
 		for _, port := range dest().has(s) {
 			clauses := slices.Concat([]clause{port, isIP(inet, v6)}, at,
 				[]clause{toHost(), bucketHash(s.Hash, source(), v6), inSet(setOwn(s.Name)), protocolIn(setLease)})
-			if by.timeouts != nil {
-				clauses = append(clauses, forgetSoon())
+			if env.timeouts != nil {
+				clauses = append(clauses, setEndedTimeouts())
 			}
-			rules = append(rules, when(slices.Concat(clauses, forgetUDP(s, by), []clause{accept()})...))
+			rules = append(rules, when(slices.Concat(clauses, setUDPTimeout(s, env), []clause{accept()})...))
 		}
 	}
 	return rules
@@ -247,37 +247,37 @@ func errorChain() chain {
 	}}
 }
 
-// answerChains decide about packets from a virtual IP, and about those from each of its
+// outputChains decide about packets from a virtual IP, and about those from each of its
 // services. Packets that begin a flow leave only from buckets of this node: SYN-ACKs (rules P17 and
 // P18), and datagrams of a server, whose client may have another node by now. What this node only
 // forwards is the answer of another node, unless a firewall sent the flow to a container here.
-func answerChains(a spec.Address, by means, withKnown bool) []chain {
+func outputChains(a spec.Address, env environment, withKnown bool) []chain {
 	var rules []rule
 	if withKnown {
 		rules = append(rules, knownRule(a))
 	}
 	rules = append(rules, when(forwarded(), ctStatusNoDNAT(), accept()).because("another node's answer"))
-	if !by.cannotWrite {
+	if !env.cannotWrite {
 		rules = append(rules, declineMPTCP())
 	}
 	rules = append(append(rules, guestRules(a)...), when(jump(leaseOut(a))))
 	if a.Single() {
-		return []chain{{name: chainFrom(a.Addr), rules: append(rules, singleAnswers(a, by)...)}}
+		return []chain{{name: chainFrom(a.Addr), rules: append(rules, singleOutputRules(a, env)...)}}
 	}
 	rules = append(rules, dropResetOfReused(a.Addr.Is6()))
 	if a.Addr.Is6() && a.Relay().Unicast {
-		rules = append(rules, ownNeighbourRules(a, by)...)
+		rules = append(rules, ownNeighbourRules(a, env)...)
 	} else if a.Addr.Is6() {
 		rules = append(rules, neighbourRules(a)...)
 	}
-	if by.sample {
+	if env.sample {
 		rules = append(rules, refusalRules(a.Addr.Is6())...)
 	}
 	rules = append(rules, when(isTCP(), notSYNACK(), accept()))
 	decide := func(s spec.Service, h hashmode.Spec) []rule {
 		const why = "to one whom this node alone hears"
 		alone := when(isIP(inet, a.Addr.Is6()), isTCP(), isAlone(a.Addr.Is6()), accept()).because(why)
-		return append(slices.Insert(byState(s, by, h, dest()), 1, alone),
+		return append(slices.Insert(byState(s, env, h, dest()), 1, alone),
 			when(notTCP(), outNot(a.Interface), ctStatusConfirmed(), accept()).because(why),
 			dropped(otherSYNACK, isTCP()),
 			dropped("sent from another node's bucket"))

@@ -21,10 +21,10 @@ const (
 // setSuccessor has the buckets that come to this node if their owner dies.
 func setSuccessor(service string) string { return service + "_next" }
 
-func (by means) keeps(s spec.Service) bool { return by.keepSYNs > 0 && !s.Relay.Unicast }
+func (env environment) keeps(s spec.Service) bool { return env.keepSYNs > 0 && !s.Relay.Unicast }
 
-func (by means) keepsAny(all []spec.Address) bool {
-	return slices.ContainsFunc(all, func(a spec.Address) bool { return slices.ContainsFunc(a.Services, by.keeps) })
+func (env environment) keepsAny(all []spec.Address) bool {
+	return slices.ContainsFunc(all, func(a spec.Address) bool { return slices.ContainsFunc(a.Services, env.keeps) })
 }
 
 // keptKinds match those packets of a service that a successor wants.
@@ -74,15 +74,15 @@ func budgetRules(syns int, verdict ...clause) []rule {
 }
 
 // keepFrameChain lets frames go on to the table inet.
-func keepFrameChain(by means) chain {
-	return chain{name: chainKeep, rules: budgetRules(by.keepSYNs, setHost(), accept())}
+func keepFrameChain(env environment) chain {
+	return chain{name: chainKeep, rules: budgetRules(env.keepSYNs, setHost(), accept())}
 }
 
 // keepChain queues packets. It has the budget again: those of draining buckets, and those that come without a lease,
 // have not been counted yet.
-func keepChain(by means) chain {
-	queue := []clause{protocolIn(setReading), setState(0), counter(), toQueue(by.queue, spec.KeepQueueNumber)}
-	rules := append(budgetRules(by.keepSYNs, queue...), when(append([]clause{leaves(), within(uint32(by.keepSYNs))}, queue...)...))
+func keepChain(env environment) chain {
+	queue := []clause{protocolIn(setReading), setState(0), counter(), toQueue(env.queue, spec.KeepQueueNumber)}
+	rules := append(budgetRules(env.keepSYNs, queue...), when(append([]clause{leaves(), within(uint32(env.keepSYNs))}, queue...)...))
 	for i := range rules {
 		rules[i].comment = fmt.Sprintf("%squeue %d", whyKept, spec.KeepQueueNumber)
 	}
@@ -96,9 +96,9 @@ const whyKept = "kept: "
 
 // serviceRules decide about the packets to a service. A former owner is often the successor, so it keeps what
 // belongs to no flow of its own.
-func serviceRules(s spec.Service, by means) []rule {
-	rules := byState(s, by, s.Hash, source())
-	if by.keeps(s) {
+func serviceRules(s spec.Service, env environment) []rule {
+	rules := byState(s, env, s.Hash, source())
+	if env.keeps(s) {
 		var draining []rule
 		for _, kind := range keptKinds(s, l4protocol()) {
 			unknown := ctStatusUnconfirmed()
@@ -139,15 +139,15 @@ func ctStatusUnconfirmed() clause {
 
 // keepUnleased has a table keep the packets that come while the node has no lease. Of two nodes, the survivor's own
 // clients wait for it, too.
-func (t *table) keepUnleased(all []spec.Address, by means) {
-	if !by.keepsAny(all) {
+func (t *table) keepUnleased(all []spec.Address, env environment) {
+	if !env.keepsAny(all) {
 		return
 	}
 	const why = "no lease: kept for the next one"
 	rules := []rule{kept(why, isTCP(), opensOrEnds())}
 	for _, a := range all {
 		for _, s := range a.Services {
-			if !by.keeps(s) || !s.RepeatUDP {
+			if !env.keeps(s) || !s.RepeatUDP {
 				continue
 			}
 			for _, port := range dest().has(s) {
@@ -159,5 +159,5 @@ func (t *table) keepUnleased(all []spec.Address, by means) {
 	comesIn := meta("oif 0", expr.MetaKeyOIF, equal(host32(0)...))
 	lease.rules = slices.Insert(lease.rules, len(lease.rules)-1, when(comesIn, jump(chainUnleased)),
 		kept(why, leaves(), isTCP(), isSYNACK())) // the lease has ended just after its SYN
-	t.chains = append(t.chains, chain{name: chainUnleased, rules: rules}, keepChain(by))
+	t.chains = append(t.chains, chain{name: chainUnleased, rules: rules}, keepChain(env))
 }

@@ -74,15 +74,15 @@ func slotSets() []set {
 // the other sets, where it updates those that are there. The kernel's table for a set is as large as
 // the set may become, and to look for expired elements or to list them, it reads the whole table.
 const (
-	mostRenewals = 1<<16 - 1
-	mostUpdated  = 1 << 10
+	maxRenewals = 1<<16 - 1
+	maxUpdated  = 1 << 10
 )
 
 func renewedSets() []set {
 	return []set{
-		{name: setLease, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: mostUpdated},
-		{name: setSpare, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: mostUpdated},
-		{name: setWindow, key: nftables.TypeInetService, timeout: true, dynamic: true, size: mostRenewals, comment: "who may renew the lease now"},
+		{name: setLease, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: maxUpdated},
+		{name: setSpare, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: maxUpdated},
+		{name: setWindow, key: nftables.TypeInetService, timeout: true, dynamic: true, size: maxRenewals, comment: "who may renew the lease now"},
 	}
 }
 

@@ -20,15 +20,15 @@ import (
 const (
 	setGuests = "guests"
 	// guestTime is how long a server can send to a guest without a lease after the guest's last packet.
-	guestTime  = 15 * time.Minute
-	mostGuests = 1<<16 - 1
+	guestTime = 15 * time.Minute
+	maxGuests = 1<<16 - 1
 )
 
 // guestSets have the addresses whose packets came by another interface than the service's.
 func guestSets() []set {
 	var sets []set
 	for _, v6 := range []bool{false, true} {
-		sets = append(sets, set{name: ofFamily(setGuests, v6), key: addressType(v6), timeout: true, dynamic: true, size: mostGuests})
+		sets = append(sets, set{name: ofFamily(setGuests, v6), key: addressType(v6), timeout: true, dynamic: true, size: maxGuests})
 	}
 	return sets
 }

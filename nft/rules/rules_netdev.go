@@ -12,7 +12,7 @@ import (
 // netdevTable drops frames of other nodes' buckets at the cheapest place there is. It makes frames
 // to the cluster MAC packets to this host, about which the inet table decides. It may also
 // stop frames that leave without a lease.
-func netdevTable(all []spec.Address, by means) table {
+func netdevTable(all []spec.Address, env environment) table {
 	t := table{family: netdev, sets: fixedSets()}
 	var interfaces []string
 	fences := map[netip.Addr]string{}
@@ -20,7 +20,7 @@ func netdevTable(all []spec.Address, by means) table {
 		fences[a.Addr] = leaseOut(a)
 		for _, s := range a.Services {
 			t.sets = append(append(t.sets, heardSet(s)), portSets(s)...)
-			if by.keeps(s) {
+			if env.keeps(s) {
 				t.sets = append(t.sets, quickSet(setSuccessor(s.Name), s, "come here if their owner dies"))
 			}
 		}
@@ -29,69 +29,69 @@ func netdevTable(all []spec.Address, by means) table {
 	slices.Sort(interfaces)
 	for _, ifname := range slices.Compact(interfaces) {
 		here := slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return a.Interface != ifname })
-		t.addIngress(ifname, here, by)
-		if by.egress {
+		t.addIngress(ifname, here, env)
+		if env.egress {
 			rules := t.byAddress(mapFrom+"_"+identifier(ifname), source(), here, func(a netip.Addr) string { return fences[a] })
 			t.hook(chainEgress(ifname), hook{"egress", *nftables.ChainHookEgress, 500, ifname}, rules)
 		}
 	}
-	if by.egress {
+	if env.egress {
 		t.addEgressGrace(all)
 	}
-	if by.keepsAny(all) {
-		t.chains = append(t.chains, keepFrameChain(by))
+	if env.keepsAny(all) {
+		t.chains = append(t.chains, keepFrameChain(env))
 	}
 	return t
 }
 
-// mostStraight is how many services the chain at a hook decides about itself. With more, one look-up
+// maxInlineServices is how many services the chain at a hook decides about itself. With more, one look-up
 // finds the chain of the address that does it. That costs as much as comparisons with three services.
-const mostStraight = 3
+const maxInlineServices = 3
 
-func few(all []spec.Address) bool {
+func fewServices(all []spec.Address) bool {
 	services := 0
 	for _, a := range all {
 		services += len(a.Services)
 	}
-	return services <= mostStraight
+	return services <= maxInlineServices
 }
 
 // addIngress adds the chains that a frame from an interface meets. Most frames are foreign, so one
 // rule drops them.
-func (t *table) addIngress(ifname string, all []spec.Address, by means) {
+func (t *table) addIngress(ifname string, all []spec.Address, env environment) {
 	var rules []rule
-	straight := few(all)
-	if straight {
+	inline := fewServices(all)
+	if inline {
 		for _, a := range all {
 			switch r := a.Relay(); {
 			case !r.On():
-				rules = append(rules, foreignRules(a, by, dest().is(a.Addr))...)
+				rules = append(rules, foreignRules(a, env, dest().is(a.Addr))...)
 			case !r.Unicast: // a frame to this node's own MAC is relayed first
-				rules = append(rules, foreignRules(a, by, dest().is(a.Addr), notToHost())...)
+				rules = append(rules, foreignRules(a, env, dest().is(a.Addr), notToHost())...)
 			}
 		}
 	}
 	rules = slices.Concat(rules, t.byAddress(mapTo+"_"+identifier(ifname), dest(), all, chainAddress),
-		[]rule{when(isARP(), goTo(chainQuestion(ifname)))}, solicitationRules(all...), hearRules(all, by))
+		[]rule{when(isARP(), goTo(chainARPRequest(ifname)))}, solicitationRules(all...), hearRules(all, env))
 	t.hook(chainInterface(ifname), hook{"ingress", *nftables.ChainHookIngress, -500, ifname}, rules)
 	for _, a := range all {
-		t.chains = append(t.chains, frameChain(a, by, !straight || a.Relay().On()))
+		t.chains = append(t.chains, frameChain(a, env, !inline || a.Relay().On()))
 	}
-	t.chains = append(t.chains, questionChain(ifname, all))
-	t.addRelay(relayOn(ifname, all, by), by)
+	t.chains = append(t.chains, arpRequestChain(ifname, all))
+	t.addRelay(relayOn(ifname, all, env), env)
 }
 
 // hearRules give the agent what it wants to hear of other hosts: who asks for members of multicast groups,
 // who asks for an address, and who else has one. ARP costs no frame anything, so the agent has sockets for it.
-func hearRules(all []spec.Address, by means) (rules []rule) {
+func hearRules(all []spec.Address, env environment) (rules []rule) {
 	const why = "for the agent"
 	has := func(v6 bool) bool {
 		return slices.ContainsFunc(all, func(a spec.Address) bool { return a.Addr.Is6() == v6 })
 	}
-	if by.log && has(false) {
+	if env.log && has(false) {
 		rules = append(rules, when(isIP(netdev, false), isIGMP(), toAgent()).because(why))
 	}
-	if by.log && has(true) {
+	if env.log && has(true) {
 		rules = append(rules, when(isMLDQuery(), toAgent()).because(why), when(isAdvertisement(), toAgent()).because(why),
 			when(solicits(netip.Addr{}), toAgent()).because(why))
 	}
@@ -101,15 +101,15 @@ func hearRules(all []spec.Address, by means) (rules []rule) {
 // foreignRules drop frames to ports of services in buckets of other nodes. Fragments pass: they may have
 // no port. An IPv6 packet has none if its first header is the protocol's. Test handshakes pass, too. at
 // compares the address where the chain has not.
-func foreignRules(a spec.Address, by means, at ...clause) []rule {
+func foreignRules(a spec.Address, env environment, at ...clause) []rule {
 	v6 := a.Addr.Is6()
 	var rules []rule
 	for _, s := range a.Services {
-		if by.filling[s.Name] {
+		if env.filling[s.Name] {
 			continue
 		}
 		for _, port := range dest().hasWith(headerProtocol(v6), s) {
-			if by.keeps(s) {
+			if env.keeps(s) {
 				rules = append(rules, successorRules(a, s, port, at)...)
 			}
 			clauses := slices.Concat([]clause{isIP(netdev, v6), port}, at,
@@ -129,11 +129,11 @@ func foreignRules(a spec.Address, by means, at ...clause) []rule {
 //
 // Some packets can be decided about only in inet prerouting, so they pass on every node: fragments
 // (rule P20), ICMP errors and neighbour discovery.
-func frameChain(a spec.Address, by means, withForeign bool) chain {
+func frameChain(a spec.Address, env environment, withForeign bool) chain {
 	v6 := a.Addr.Is6()
-	rules := relayRules(a, by)
+	rules := relayRules(a, env)
 	if withForeign {
-		rules = append(rules, foreignRules(a, by)...)
+		rules = append(rules, foreignRules(a, env)...)
 	}
 	rules = append(rules, when(isEthernet(), etherDest(a.MAC), setHost()))
 	for _, s := range a.Services {
@@ -145,13 +145,13 @@ func frameChain(a spec.Address, by means, withForeign bool) chain {
 	if v6 {
 		rules = append(append(rules, solicitationRules(a)...), when(neighbour(), accept()))
 	}
-	rules = append(rules, leaseQuestionRules(a, by)...)
+	rules = append(rules, leaseProbeRules(a, env)...)
 	forAgent := []clause{isTestFrame()}
-	if by.log {
+	if env.log {
 		forAgent = append(forAgent, toAgent())
 	}
 	rules = append(rules, when(append(forAgent, toOther(), accept())...).because("for the agent alone"))
-	if first := a.Services[0]; !by.filling[first.Name] {
+	if first := a.Services[0]; !env.filling[first.Name] {
 		rules = append(rules, dropped("foreign bucket", isIP(netdev, v6), bucketHash(first.Hash.SourceOnly(), source(), v6), notInSet(setHeard(first.Name))))
 	}
 	return chain{name: chainAddress(a.Addr), rules: rules}

@@ -23,8 +23,8 @@ type relay struct {
 }
 
 // relayOn returns the relay of an interface with its addresses.
-func relayOn(ifname string, all []spec.Address, by means) relay {
-	r := relay{RelayLink: by.links[ifname], ifname: ifname}
+func relayOn(ifname string, all []spec.Address, env environment) relay {
+	r := relay{RelayLink: env.links[ifname], ifname: ifname}
 	var together spec.Address
 	for _, a := range all {
 		if a.Relay().On() {
@@ -35,12 +35,12 @@ func relayOn(ifname string, all []spec.Address, by means) relay {
 	return r
 }
 
-// way is where frames leave. One that came by a port of a bridge may have to leave by another.
-func (r relay) way() way {
+// outDevice is where frames leave. One that came by a port of a bridge may have to leave by another.
+func (r relay) outDevice() outDevice {
 	if len(r.Ports) > 0 {
-		return wayBy(r.ifname, r.Index)
+		return namedDevice(r.ifname, r.Index)
 	}
-	return wayBack()
+	return ingressDevice()
 }
 
 // fromClient matches frames that no node has relayed (rule U2).
@@ -50,8 +50,8 @@ func fromClient(ifname string) []clause {
 
 // relayRules are the first rules for frames to an address. Frames to the cluster MAC are never relayed: all
 // nodes have them (rule U1).
-func relayRules(a spec.Address, by means) []rule {
-	if !a.Relay().On() || a.Single() || by.cannotRelay {
+func relayRules(a spec.Address, env environment) []rule {
+	if !a.Relay().On() || a.Single() || env.cannotRelay {
 		return nil
 	}
 	return []rule{
@@ -69,7 +69,7 @@ func relayTestRule(ifname string, v6 bool, at ...clause) rule {
 func chainCopyTest(ifname string) string { return "test_" + chainCopy(ifname) }
 
 // addRelay adds the sets and chains that relayRules and entryRules need.
-func (t *table) addRelay(r relay, by means) {
+func (t *table) addRelay(r relay, env environment) {
 	if !r.On() {
 		return
 	}
@@ -88,13 +88,13 @@ func (t *table) addRelay(r relay, by means) {
 		}
 	}
 	r.addresses = slices.DeleteFunc(r.addresses, spec.Address.Single)
-	if by.cannotRelay || len(r.addresses) == 0 {
+	if env.cannotRelay || len(r.addresses) == 0 {
 		return
 	}
 	for _, a := range r.addresses {
 		t.chains = append(t.chains, r.relayChain(a), r.ownerChain(a))
 	}
-	t.chains = append(t.chains, r.limitChain(chainCopyFragment(r.ifname), mostFragments), r.limitChain(chainCopyError(r.ifname), mostErrors),
+	t.chains = append(t.chains, r.limitChain(chainCopyFragment(r.ifname), maxFragments), r.limitChain(chainCopyError(r.ifname), maxErrors),
 		r.copyChain(chainCopy(r.ifname), spec.CopiedTTL), r.copyChain(chainCopyTest(r.ifname), spec.HandshakeTTL))
 	if r.Unicast {
 		t.chains = append(t.chains, r.returnChain())
@@ -162,7 +162,7 @@ func (r relay) ownerChain(a spec.Address) chain {
 		match = slices.Clip(append([]clause{isIP(netdev, v6)}, match...))
 		if s.Relay.On() {
 			rules = append(rules,
-				when(append(match, isEthernet(), toOwner(s, hash), setEtherSource(r.Self), counter(), r.way().forward())...).because(whyRelayed),
+				when(append(match, isEthernet(), toOwner(s, hash), setEtherSource(r.Self), counter(), r.outDevice().forward())...).because(whyRelayed),
 				when(append(match, bucketHash(hash, source(), v6), inSet(setLocal(s.Name)), accept())...))
 		}
 		rules = append(rules, when(append(match, toAll)...))
@@ -180,8 +180,8 @@ func (r relay) ownerChain(a spec.Address) chain {
 // Anybody can send fragments and ICMP errors, and each becomes a frame for every node. So a node copies at most
 // so many in a second. Each kind has its own limit, so that fragments cannot stop path MTU discovery.
 const (
-	mostFragments = 20_000
-	mostErrors    = 1000
+	maxFragments = 20_000
+	maxErrors    = 1000
 )
 
 // limitChain leaves what is over the limit to this node alone.
@@ -208,7 +208,7 @@ func (r relay) copyChain(name string, mark byte) chain {
 		when(isEthernet(), setEtherSource(r.Self), counter()).because(whyCopied),
 	}
 	for _, peer := range r.Peers {
-		rules = append(rules, when(isEthernet(), setEtherDest(peer), r.way().duplicate()))
+		rules = append(rules, when(isEthernet(), setEtherDest(peer), r.outDevice().duplicate()))
 	}
 	rules = append(rules, when(isEthernet(), setEtherDest(r.Self)))
 	if len(r.Ports) > 0 {
@@ -230,14 +230,14 @@ func entryChain(a spec.Address) chain {
 	return chain{name: chainEntry(a.Addr), rules: append(rules, dropped("another node is the entry", fromClient(a.Interface)...))}
 }
 
-// leaseQuestionRules let a node show the others that it has a lease, also without its agent (rule S20).
+// leaseProbeRules let a node show the others that it has a lease, also without its agent (rule S20).
 // ARP would do, but a switch may answer that from its cache. The mark keeps the frame from returning again.
-func leaseQuestionRules(a spec.Address, by means) []rule {
-	r, v6 := relayOn(a.Interface, []spec.Address{a}, by), a.Addr.Is6()
-	if !r.Unicast || len(r.Peers) == 0 || a.Single() || by.cannotRelay {
+func leaseProbeRules(a spec.Address, env environment) []rule {
+	r, v6 := relayOn(a.Interface, []spec.Address{a}, env), a.Addr.Is6()
+	if !r.Unicast || len(r.Peers) == 0 || a.Single() || env.cannotRelay {
 		return nil
 	}
-	asks := []clause{isIP(netdev, v6), isLeaseQuestion(), noCopy(v6), isEthernet(), etherSource(), inSet(setNodes(a.Interface))}
+	asks := []clause{isIP(netdev, v6), isLeaseProbe(), noCopy(v6), isEthernet(), etherSource(), inSet(setNodes(a.Interface))}
 	return []rule{
 		when(append(slices.Clip(asks), jump(chainLease))...),
 		when(append(asks, setTTL(v6, spec.CopiedTTL), goTo(chainReturn(a.Interface)))...).because("this node has a lease"),
@@ -248,7 +248,7 @@ func leaseQuestionRules(a spec.Address, by means) []rule {
 func (r relay) returnChain() chain {
 	var rules []rule
 	for _, peer := range r.Peers {
-		rules = append(rules, when(isEthernet(), fromMAC(peer), setEtherDest(peer), setEtherSource(r.Self), r.way().forward()))
+		rules = append(rules, when(isEthernet(), fromMAC(peer), setEtherDest(peer), setEtherSource(r.Self), r.outDevice().forward()))
 	}
 	return chain{name: chainReturn(r.ifname), rules: append(rules, when(drop()).because("from this node itself"))}
 }
@@ -266,10 +266,10 @@ func solicitationRules(all ...spec.Address) (rules []rule) {
 // ownNeighbourRules keep a node that is not the entry from telling clients its MAC for an IPv6 address (rule U7).
 // The kernel asks for a client's MAC from the address that it answers with, and the client believes that. It also
 // advertises all its addresses after a bond's failover or a migration.
-func ownNeighbourRules(a spec.Address, by means) []rule {
+func ownNeighbourRules(a spec.Address, env environment) []rule {
 	ip := isIP(inet, true)
 	ask := dropped("no address to ask from", ip, solicits(netip.Addr{}))
-	if own := by.links[a.Interface].Own6; own.IsValid() {
+	if own := env.links[a.Interface].Own6; own.IsValid() {
 		ask = when(ip, solicits(netip.Addr{}), setSource6(own), accept()).because("ask as this node")
 	}
 	rules := []rule{ask}

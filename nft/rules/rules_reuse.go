@@ -40,17 +40,17 @@ const (
 )
 
 // addReuse adds the chains that note those clients.
-func (t *table) addReuse(grace bool, by means) {
+func (t *table) addReuse(grace bool, env environment) {
 	var note []rule
 	for _, v6 := range []bool{false, true} {
 		reused := ofFamily(setReused, v6)
-		t.sets = append(t.sets, clientSet(reused, v6, mostStrays), clientSet(ofFamily(setWriters, v6), v6, mostStrays))
+		t.sets = append(t.sets, clientSet(reused, v6, maxStrays), clientSet(ofFamily(setWriters, v6), v6, maxStrays))
 		note = append(note, when(isIP(inet, v6), noted(reused, clientOf(source(), v6), reusedTime)))
 	}
 	for _, name := range []string{setWritten, setAcked} {
-		t.sets = append(t.sets, ofType(typeofSequence(), set{name: name, timeout: true, dynamic: true, size: mostStrays}))
+		t.sets = append(t.sets, ofType(typeofSequence(), set{name: name, timeout: true, dynamic: true, size: maxStrays}))
 	}
-	closeWait := cmp.Or(time.Duration(by.timeouts[expr.CtStateTCPCLOSEWAIT])*time.Second, usualCloseWait)
+	closeWait := cmp.Or(time.Duration(env.timeouts[expr.CtStateTCPCLOSEWAIT])*time.Second, usualCloseWait)
 	t.chains = append(t.chains, reuseChain(closeWait),
 		repeatChain(chainReuseWriter, tcpSequence(), setWritten, writerTime),
 		repeatChain(chainReuseIdle, tcpAckSequence(), setAcked, closeWait+time.Second),
@@ -89,8 +89,8 @@ func repeatChain(name string, number clause, seen string, lasts time.Duration) c
 		when(isTCP(), noted(seen, number, lasts), goTo(chainReuseNote)))}
 }
 
-// afterTheEnd has the segments of an ended connection visit a chain.
-func afterTheEnd(visit string) rule {
+// endedConnectionRule has the segments of an ended connection visit a chain.
+func endedConnectionRule(visit string) rule {
 	return when(isTCP(), ctStatusAssured(), ctExpiresBefore(usualTimeWait+time.Second), plainACK(), jump(visit))
 }
 

@@ -25,16 +25,16 @@ func isActive(a spec.Address) []clause {
 	return []clause{isIP(inet, a.Addr.Is6()), bucketHash(s.Hash, dest(), a.Addr.Is6()), inSet(setOwn(s.Name))}
 }
 
-// singleAnswers let only resets and tickles leave a node that is not active. Its sockets may outlast its turn by a moment, and
+// singleOutputRules let only resets and tickles leave a node that is not active. Its sockets may outlast its turn by a moment, and
 // would repeat old replies (rule O2).
-func singleAnswers(a spec.Address, by means) []rule {
+func singleOutputRules(a spec.Address, env environment) []rule {
 	s, v6 := a.Services[0], a.Addr.Is6()
 	var rules []rule
-	if by.sample {
+	if env.sample {
 		rules = refusalRules(v6)
 	}
 	tickles := when(hasState(sockets.TicklePriority), accept()).because("the agent tickles a client")
-	return slices.Concat(rules, []rule{when(isTCP(), isReset(), accept()), tickles}, byState(s, by, s.Hash, dest()),
+	return slices.Concat(rules, []rule{when(isTCP(), isReset(), accept()), tickles}, byState(s, env, s.Hash, dest()),
 		[]rule{dropped("another node is active")})
 }
 

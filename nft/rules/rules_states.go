@@ -22,8 +22,8 @@ const (
 	sentBurst = 100
 )
 
-// mostPeerFlows limits the memory that flows of other nodes take in the kernel.
-const mostPeerFlows = 1 << 18
+// maxPeerFlows limits the memory that flows of other nodes take in the kernel.
+const maxPeerFlows = 1 << 18
 
 // setPeerFlows is the set of other nodes' flows of a kind.
 func setPeerFlows(v6 bool, kind spec.FlowKind) string {
@@ -42,7 +42,7 @@ func setPeerICMPIDs(v6 bool) string { return setPeerFlows(v6, spec.ICMPFlow) + "
 // readingSet is filled while this agent reads the queue. Another program that has bound the queue
 // would be given our packets, and might let them in.
 func readingSet() set {
-	return set{name: setReading, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: mostUpdated, comment: "the agent reads the queue"}
+	return set{name: setReading, key: nftables.TypeEtherType, timeout: true, dynamic: true, size: maxUpdated, comment: "the agent reads the queue"}
 }
 
 // peerFlowSets have the flows of other nodes, each for PeerOwnsTime.
@@ -55,10 +55,10 @@ func peerFlowSets() []set {
 		}
 		proto, port := nftables.TypeInetProto, nftables.TypeInetService
 		sets = append(sets,
-			set{name: setPeerFlows(v6, spec.PortFlow), key: concatenated(proto, addr, port, addr, port), timeout: true, size: mostPeerFlows, comment: "flows that a peer has"},
-			set{name: setPeerFlows(v6, spec.ICMPFlow), key: concatenated(addr, addr, kind), timeout: true, size: mostPeerFlows, comment: "the same of ICMP"},
-			ofType(typeofICMPID(v6), set{name: setPeerICMPIDs(v6), timeout: true, size: mostPeerFlows, comment: "their identifiers"}),
-			set{name: setPeerFlows(v6, spec.HostFlow), key: concatenated(proto, addr, addr), timeout: true, size: mostPeerFlows, comment: "the same of protocols without ports"})
+			set{name: setPeerFlows(v6, spec.PortFlow), key: concatenated(proto, addr, port, addr, port), timeout: true, size: maxPeerFlows, comment: "flows that a peer has"},
+			set{name: setPeerFlows(v6, spec.ICMPFlow), key: concatenated(addr, addr, kind), timeout: true, size: maxPeerFlows, comment: "the same of ICMP"},
+			ofType(typeofICMPID(v6), set{name: setPeerICMPIDs(v6), timeout: true, size: maxPeerFlows, comment: "their identifiers"}),
+			set{name: setPeerFlows(v6, spec.HostFlow), key: concatenated(proto, addr, addr), timeout: true, size: maxPeerFlows, comment: "the same of protocols without ports"})
 	}
 	return sets
 }
@@ -80,7 +80,7 @@ func inheritChain() chain {
 // Linux 6.1), and our kernel would reset the connection.
 func knownHere() []rule {
 	return []rule{
-		afterTheEnd(chainReuse),
+		endedConnectionRule(chainReuse),
 		when(ctStatusAssured(), accept()),
 		dropped("half open here: another node may have it", isTCP(), plainACK(), ctStatusConfirmed()),
 		when(ctStatusConfirmed(), accept()),

@@ -207,7 +207,7 @@ func TestTheFirstRenewalAfterAnEndIsLookedUpP8(t *testing.T) {
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	dropFirst(t, w)
 	synctest.Test(t, func(t *testing.T) {
-		tables.proven, tables.timeout = time.Now(), usual // as after a renewal
+		tables.verifiedAt, tables.timeout = time.Now(), usual // as after a renewal
 		nfttest.Must(t, tables.EndLease())
 		nfttest.Must(t, tables.Lease(time.Now().Add(usual)))
 		expectError(t, "problem", tables.LeaseProblem(), errNotRenewed)
@@ -239,7 +239,7 @@ func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			now := time.Now()
 			tables.timeout, tables.renewed = c.timeout, c.renewed
-			tables.loopback.Source, tables.proven = 0, now
+			tables.loopback.Source, tables.verifiedAt = 0, now
 			tables.ends.Store(nil)
 			if c.leased {
 				tables.ends.Store(new(now.Add(usual)))
@@ -250,7 +250,7 @@ func TestARenewalLeavesTimeForItsWindowP8(t *testing.T) {
 			expect(t, name+": end", ends.Sub(now), fits-2*tables.tick)
 			expect(t, name+": port", tables.loopback.Source, c.wantPort)
 			expectError(t, name, err, nil)
-			expect(t, name+": needs a proof", tables.proven.IsZero(), c.wantPort != 1) // it has replaced, or tried again
+			expect(t, name+": needs a proof", tables.verifiedAt.IsZero(), c.wantPort != 1) // it has replaced, or tried again
 			if c.stop == 0 {
 				expect(t, name+": timeout", tables.timeout, c.wantTimeout)
 			}
@@ -265,7 +265,7 @@ func TestWhenPacketsRenewNothingP8(t *testing.T) {
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
 	synctest.Test(t, func(t *testing.T) {
 		renew := func(length time.Duration) error {
-			tables.proven = time.Now()
+			tables.verifiedAt = time.Now()
 			_, err := tables.renew(time.Now().Add(length))
 			return err
 		}
@@ -275,7 +275,7 @@ func TestWhenPacketsRenewNothingP8(t *testing.T) {
 		expect(t, "renewed without the second packet", renew(usual) == nil, false)
 		tables.pause = func(leasePoint) { setLoopback(t, w, netlink.LinkSetUp) }
 		expect(t, "renewed without the first", renew(usual) == nil, false)
-		tables.unable = errors.ErrUnsupported
+		tables.noPacketRenewal = errors.ErrUnsupported
 		expectError(t, "an old kernel", renew(usual), errors.ErrUnsupported)
 	})
 }

@@ -16,8 +16,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// mostHeard is how many buckets a transaction may change while this agent listens to changes.
-const mostHeard = 500
+// maxChangesWhileListening is how many buckets a transaction may change while this agent listens to changes.
+const maxChangesWhileListening = 500
 
 // commit runs a transaction that changes the contents of sets, and perhaps rules.
 //
@@ -25,31 +25,31 @@ const mostHeard = 500
 // That takes 4 KB, and three times as long as the change itself. So the agent does not listen to its
 // own large transactions. The generation tells whether another program has written meanwhile.
 func (t *Tables) commit(have, want contents, rules bool, transact func() error) error {
-	var away *listener
+	var muted *listener
 	var before uint32
-	if differences(have, want) > mostHeard {
-		away = t.listener.Load()
+	if differences(have, want) > maxChangesWhileListening {
+		muted = t.listener.Load()
 	}
-	if away != nil {
+	if muted != nil {
 		// A commit raises the generation first, and sends its messages last.
 		before = t.generation()
 		if t.conn.AwaitCommit() != nil {
 			before = 0
 		}
-		_ = away.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
+		_ = muted.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
 	}
 	err := transact()
-	if away != nil && away.socket.JoinGroup(unix.NFNLGRP_NFTABLES) != nil {
-		_ = away.socket.Close() // the watch ends with an error
+	if muted != nil && muted.socket.JoinGroup(unix.NFNLGRP_NFTABLES) != nil {
+		_ = muted.socket.Close() // the watch ends with an error
 	}
-	if err != nil && away == nil {
+	if err != nil && muted == nil {
 		return err
 	}
 	// It may have failed because of what another program has written meanwhile.
 	changes, now := err == nil && (rules || !have.equal(want)), t.generation()
 	t.seen = undisturbed(t.seen, now, changes) // with 0, the next Read reads everything
-	if away != nil && undisturbed(before, now, changes) == 0 {
-		away.missed()
+	if muted != nil && undisturbed(before, now, changes) == 0 {
+		muted.missed()
 	}
 	return err
 }
@@ -77,10 +77,10 @@ func (t *Tables) generation() (id uint32) {
 }
 
 // rewrite writes the rules anew. rs and by are those of the tables.
-func (t *Tables) rewrite(rs spec.Ruleset, by means, missing map[string]error, tables []table, want contents) error {
-	by.filling = t.rehashed(rs, tables, want)
-	if len(by.filling) > 0 {
-		if err := t.refill(rs, by, missing, want); err != nil {
+func (t *Tables) rewrite(rs spec.Ruleset, env environment, missing map[string]error, tables []table, want contents) error {
+	env.filling = t.rehashed(rs, tables, want)
+	if len(env.filling) > 0 {
+		if err := t.refill(rs, env, missing, want); err != nil {
 			return err
 		}
 	}
@@ -120,14 +120,14 @@ func (t *Tables) rehashed(rs spec.Ruleset, tables []table, want contents) map[st
 
 // refill gives services other buckets in steps. Meanwhile, the node answers all their flows that it knows,
 // and their other clients have to wait.
-func (t *Tables) refill(rs spec.Ruleset, by means, missing map[string]error, want contents) error {
+func (t *Tables) refill(rs spec.Ruleset, env environment, missing map[string]error, want contents) error {
 	want = want.over(t.have)
 	want.notes = maps.Clone(want.notes)
 	want.notes[setIndex] = t.have.notes[setIndex] // the new one comes with the last rules (rule P11)
-	if err := t.beginFilling(rs, by, missing, want); err != nil {
+	if err := t.beginFilling(rs, env, missing, want); err != nil {
 		return err
 	}
-	if err := t.approach(want); err != nil {
+	if err := t.applyInSteps(want); err != nil {
 		return err
 	}
 	var err error
@@ -136,14 +136,14 @@ func (t *Tables) refill(rs spec.Ruleset, by means, missing map[string]error, wan
 }
 
 // beginFilling writes the rules that hold while services have empty or half-filled sets.
-func (t *Tables) beginFilling(rs spec.Ruleset, by means, missing map[string]error, want contents) error {
-	tables, err := render(rs, by)
+func (t *Tables) beginFilling(rs spec.Ruleset, env environment, missing map[string]error, want contents) error {
+	tables, err := render(rs, env)
 	if err != nil {
 		return err
 	}
 	leaveOut(tables, missing)
 	empty := want.clone()
-	for service := range by.filling {
+	for service := range env.filling {
 		for id := range want.of(service) {
 			empty.buckets[id] = hashmode.Set{}
 			t.found.renew(id)
@@ -170,21 +170,21 @@ func (t *Tables) write(tables []table, want contents) error {
 	return err
 }
 
-// mostAtOnce is about how many elements one transaction changes. The kernel does nothing else on that
+// maxPerTransaction is about how many elements one transaction changes. The kernel does nothing else on that
 // processor meanwhile, which may be the only one.
-const mostAtOnce = 2000
+const maxPerTransaction = 2000
 
-// mostWithoutRest is how many elements may change in one transaction after another. While more are left, the
+// maxWithoutPause is how many elements may change in one transaction after another. While more are left, the
 // processor rests as long as each took. Otherwise it might have no time for the leases.
-const mostWithoutRest = 20_000
+const maxWithoutPause = 20_000
 
-// approach brings the contents of some sets into the kernel, in steps. Each bucket changes in one
+// applyInSteps brings the contents of some sets into the kernel, in steps. Each bucket changes in one
 // transaction. The index comes with the last one (rule P11).
-func (t *Tables) approach(want contents) error {
+func (t *Tables) applyInSteps(want contents) error {
 	for have := t.have.part(want); !have.equal(want); have = t.have.part(want) {
 		next, left, began := want, differences(have, want), time.Now()
-		if left > mostAtOnce {
-			next = have.towards(want, mostAtOnce)
+		if left > maxPerTransaction {
+			next = have.stepTowards(want, maxPerTransaction)
 		}
 		if err := t.commit(have, next, false, func() error {
 			return t.change(have, next)
@@ -193,7 +193,7 @@ func (t *Tables) approach(want contents) error {
 		}
 		maps.Copy(t.have.buckets, next.buckets)
 		maps.Copy(t.have.notes, next.notes)
-		if left > mostWithoutRest && !t.urgent {
+		if left > maxWithoutPause && !t.urgent {
 			<-time.After(time.Since(began))
 		}
 	}
@@ -208,8 +208,8 @@ func (t *Tables) change(have, want contents) error {
 // New sets get up to so many elements with their rules, and more if the others of their table stand: a
 // transaction has 28 bytes for each, and the connection takes 16 MiB.
 const (
-	mostWithRules = 5000
-	mostAnew      = 300_000
+	maxWithRules = 5000
+	maxInNewSets = 300_000
 )
 
 // withRules are the contents that come with new rules. If somebody has removed the rules, the node answers
@@ -226,7 +226,7 @@ func (t *Tables) withRules(tables []table, want contents) contents {
 		}
 	}
 	_, others := t.found.tables[inet]
-	fillLater := elements > mostWithRules && !(others && elements <= mostAnew)
+	fillLater := elements > maxWithRules && !(others && elements <= maxInNewSets)
 	if fillLater {
 		for _, id := range anew {
 			first.buckets[id] = hashmode.Set{}

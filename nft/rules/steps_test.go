@@ -24,7 +24,7 @@ func TestLargeChangesComeInSteps(t *testing.T) {
 	for now := have; !now.equal(want); steps++ {
 		next := want
 		if differences(now, want) > most {
-			next = now.towards(want, most)
+			next = now.stepTowards(want, most)
 		}
 		if n := differences(now, next); n == 0 || n > 2*most {
 			t.Fatalf("step %d changes %d elements", steps, n)
@@ -53,9 +53,9 @@ func TestALargeServiceChangesItsHash(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
-	s.Hash.Buckets = 3 * mostAtOnce
+	s.Hash.Buckets = 3 * maxPerTransaction
 	all := hashmode.Range(0, hashmode.Bucket(s.Hash.Buckets-1))
-	third := hashmode.Range(0, mostAtOnce-1)
+	third := hashmode.Range(0, maxPerTransaction-1)
 	s.Own = third
 	write(t, tables, spec.Ruleset{Index: 1, QueuePackets: true, Services: []spec.Service{s}})
 	generation := func() (id uint32) {
@@ -102,8 +102,8 @@ func TestLostRulesComeBeforeManyBuckets(t *testing.T) {
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
-	s.Hash.Buckets = 2 * mostAtOnce
-	s.Own = hashmode.Range(0, 2*mostAtOnce-1)
+	s.Hash.Buckets = 2 * maxPerTransaction
+	s.Own = hashmode.Range(0, 2*maxPerTransaction-1)
 	rs := spec.Ruleset{Index: 7, Services: []spec.Service{s}}
 	for range 2 {
 		want := contentsOf(rs, notes{})
@@ -144,13 +144,13 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 		want := contentsOf(rs, notes{})
 		_, err := tables.Read()
 		nfttest.Must(t, err)
-		by := means{queue: tables.can.queue, log: tables.can.log, sample: tables.can.sample, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
-		all, err := render(rs, by)
+		env := environment{queue: tables.can.queue, log: tables.can.log, sample: tables.can.sample, renewals: tables.lengths, timeouts: tables.timeoutsNow()}
+		all, err := render(rs, env)
 		nfttest.Must(t, err)
-		if by.filling = tables.rehashed(rs, all, want); !by.filling[s.Name] {
+		if env.filling = tables.rehashed(rs, all, want); !env.filling[s.Name] {
 			t.Fatalf("%d buckets do not come in steps", buckets)
 		}
-		nfttest.Must(t, tables.beginFilling(rs, by, nil, want.over(tables.have)))
+		nfttest.Must(t, tables.beginFilling(rs, env, nil, want.over(tables.have)))
 		if o.Passed(known) != 1 || o.Passed(nfttest.TCPTo80(unknown, nfttest.SYN)) != 0 {
 			t.Errorf("%d buckets: a known connection is cut, or a new one opened, before the sets have all buckets", buckets)
 		}
@@ -165,7 +165,7 @@ func TestKnownFlowsGoOnWhileALargeServiceIsFilled(t *testing.T) {
 		if !k.contents.equal(want) {
 			t.Errorf("the kernel has other buckets, and notes %v", k.contents.notes)
 		}
-		if n := k.generation - before.generation; n < 3*uint32(buckets)/mostAtOnce {
+		if n := k.generation - before.generation; n < 3*uint32(buckets)/maxPerTransaction {
 			t.Errorf("%d buckets came in %d transactions", buckets, n)
 		}
 	}

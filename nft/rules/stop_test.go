@@ -64,7 +64,7 @@ func monotonic() time.Duration {
 }
 
 // run renews the lease until the process is killed.
-func (r *renewer) run(way string) error {
+func (r *renewer) run(outDevice string) error {
 	ns, err := conn.CurrentNamespace()
 	if err != nil {
 		return err
@@ -73,8 +73,8 @@ func (r *renewer) run(way string) error {
 	if err != nil {
 		return err
 	}
-	if way == "transactions" {
-		tables.unable = errors.New("a test wants transactions")
+	if outDevice == "transactions" {
+		tables.noPacketRenewal = errors.New("a test wants transactions")
 	}
 	// Most stops fall between two steps of a renewal.
 	tables.pause = func(leasePoint) {
@@ -108,16 +108,16 @@ func (r *renewer) run(way string) error {
 // A process that renews the lease is stopped at random points (rule P8). No lease outlasts its time by
 // more than the margin that the protocol has for the kernel's timers.
 func TestNoLeaseOutOfAPause(t *testing.T) {
-	for _, way := range []string{"packets", "transactions"} {
-		t.Run(way, func(t *testing.T) {
+	for _, outDevice := range []string{"packets", "transactions"} {
+		t.Run(outDevice, func(t *testing.T) {
 			w := nfttest.NewWorld(t)
 			tables := open(w)
-			if way == "packets" {
+			if outDevice == "packets" {
 				needPacketRenewal(t, tables)
 				tables.lengths = renewalLengths(shortLease)
 			}
 			write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}})
-			r, process := startRenewer(t, w, way)
+			r, process := startRenewer(t, w, outDevice)
 			margin := 2*tables.tick + time.Millisecond
 			check := func() {
 				now := monotonic()
@@ -146,14 +146,14 @@ func TestNoLeaseOutOfAPause(t *testing.T) {
 }
 
 // startRenewer starts a renewer on the node, and waits for its first lease.
-func startRenewer(t *testing.T, w *nfttest.World, way string) (*renewer, *os.Process) {
+func startRenewer(t *testing.T, w *nfttest.World, outDevice string) (*renewer, *os.Process) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "renewer")
 	r, err := shareRenewer(file)
 	nfttest.Must(t, err)
 	r.excess.Store(-int64(time.Hour))
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), envRenewer+"="+file, envWay+"="+way)
+	cmd.Env = append(os.Environ(), envRenewer+"="+file, envWay+"="+outDevice)
 	cmd.Stderr = os.Stderr
 	w.Node.Do(func() { nfttest.Must(t, cmd.Start()) })
 	t.Cleanup(func() {

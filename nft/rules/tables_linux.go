@@ -173,7 +173,7 @@ func (t *Tables) Update(rs spec.Ruleset) error {
 	rs = t.withoutMissingNAT(t.can.supported(rs))
 	want := changesOf(rs)
 	want.closeAfter(t.have, rs.Services)
-	if err := t.approach(want); err != nil {
+	if err := t.applyInSteps(want); err != nil {
 		return fmt.Errorf("write nf_tables sets: %w", err)
 	}
 	t.wrote(rs)
@@ -190,9 +190,9 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	defer t.mu.Unlock()
 	t.urgent = rs.Claim
 	rs = t.can.supported(rs)
-	by := means{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow(),
+	env := environment{queue: t.can.queue, egress: t.can.egress && t.forwards(rs.Services), log: t.can.log, renewals: t.lengths, timeouts: t.timeoutsNow(),
 		cannotWrite: !t.can.write, lease: t.usual, sample: t.can.sample, links: t.links, bridges: t.bridges, cannotRelay: t.cannotRelay}
-	tables, err := render(rs, by)
+	tables, err := render(rs, env)
 	if err != nil {
 		return false, false, err
 	}
@@ -200,7 +200,7 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 	undo := arpAnnounceNotes(arpAnnounce)
 	maps.Copy(undo, t.have.notes[setUndoByFlush].aboutPrograms())
 	want := contentsOf(rs, undo)
-	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), by.egress, by.timeouts, by.links, by.bridges, by.cannotRelay)
+	structure := fmt.Sprint(rs.Structure(), slices.Sorted(maps.Keys(missing)), env.egress, env.timeouts, env.links, env.bridges, env.cannotRelay)
 	again = structure == t.structure
 	stands := t.found.has(tables)
 	switch {
@@ -210,14 +210,14 @@ func (t *Tables) Write(rs spec.Ruleset, missing map[string]error, arpAnnounce ma
 		t.log.Info("rules rewritten")
 	}
 	if !stands {
-		if err := t.rewrite(rs, by, missing, tables, want); err != nil {
+		if err := t.rewrite(rs, env, missing, tables, want); err != nil {
 			t.found = kernel{}
 			return false, false, fmt.Errorf("write nf_tables: %w", err)
 		}
 		t.rulesChanged()
 	}
 	t.structure = structure
-	if err := t.approach(want.over(t.have)); err != nil {
+	if err := t.applyInSteps(want.over(t.have)); err != nil {
 		return false, false, fmt.Errorf("write nf_tables sets: %w", err)
 	}
 	t.wrote(rs)

@@ -32,18 +32,18 @@ func chainOpened(service string) string  { return "opened_" + service }
 // addTraffic counts the connections, packets and bytes of each service. Packets that come in have a chain
 // of their own. Those that leave are counted at the head of chains that the table must have by now: a second
 // hook would cost more than the counters.
-func (t *table) addTraffic(all []spec.Address, by means) {
+func (t *table) addTraffic(all []spec.Address, env environment) {
 	if len(all) == 0 {
 		return
 	}
 	var in []rule
-	straight := few(all)
-	if !straight {
+	inline := fewServices(all)
+	if !inline {
 		in = append(in, t.byAddress(mapTraffic, dest(), all, chainTrafficTo)...)
 	}
 	var chains []chain
 	for _, a := range all {
-		if ip := isIP(inet, a.Addr.Is6()); straight {
+		if ip := isIP(inet, a.Addr.Is6()); inline {
 			in = append(in, receivedRules(a, ip, dest().is(a.Addr))...)
 			t.prepend("postrouting", sentRules(a, ip, source().is(a.Addr)))
 		} else {
@@ -51,12 +51,12 @@ func (t *table) addTraffic(all []spec.Address, by means) {
 			t.prepend(chainFrom(a.Addr), sentRules(a))
 		}
 		for _, s := range a.Services {
-			chains = append(chains, openedChain(s, by))
+			chains = append(chains, openedChain(s, env))
 		}
 	}
 	t.hook(chainTraffic, hook{"prerouting", *nftables.ChainHookPrerouting, trafficPriority, ""}, in)
 	t.chains = append(t.chains, chains...)
-	if by.sample {
+	if env.sample {
 		t.addSampling()
 	}
 }
@@ -89,21 +89,21 @@ func sentRules(a spec.Address, at ...clause) (rules []rule) {
 
 // openedChain counts and samples connections. conntrack also begins a flow with a stray ACK, such as the clients
 // of a failed node send. That is no connection.
-func openedChain(s spec.Service, by means) chain {
+func openedChain(s spec.Service, env environment) chain {
 	v6 := s.Address.Is6()
 	rules := []rule{when(notTCP(), ctStatusConfirmed(), accept())}
-	if by.sample {
+	if env.sample {
 		rules = append(rules, testSYNRule(v6), repeatRule(v6))
 	}
 	rules = append(rules, testHandshakeRules(v6)...)
 	if s.Has(spec.UDP) {
-		if by.sample {
+		if env.sample {
 			rules = append(rules, when(isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL), isUDP(), isEmpty(), jump(chainSighting)))
 		}
 		rules = append(rules, testDatagramRules(v6)...)
 	}
 	rules = append(rules, when(ctStatusConfirmed(), accept()))
-	if by.sample {
+	if env.sample {
 		rules = append(rules, sampleRules(s)...)
 	}
 	return chain{name: chainOpened(s.Name), rules: append(rules,

@@ -27,7 +27,7 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 		if exists {
 			clear(c, k, t)
 		}
-		if t.timeouts != nil && len(kt.right) == 0 {
+		if t.timeouts != nil && len(kt.reusable) == 0 {
 			addTimeouts(c, tableOf(t.family), t.timeouts)
 			addUDPTimeouts(c, tableOf(t.family), t.udp)
 		}
@@ -53,7 +53,7 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 			}
 		}
 		for _, ch := range t.chains {
-			if kt.right[ch.name] {
+			if kt.reusable[ch.name] {
 				continue
 			}
 			for _, r := range ch.rules {
@@ -64,12 +64,12 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 	return nil
 }
 
-// rightIn returns the chains that can stay with their rules when the table is written. Those that look up a
+// reusableChains returns the chains that can stay with their rules when the table is written. Those that look up a
 // set that is made anew cannot. None can if rules may use other timeouts.
-func (kt kernelTable) rightIn(t table) map[string]bool {
-	right := map[string]bool{}
+func (kt kernelTable) reusableChains(t table) map[string]bool {
+	reusable := map[string]bool{}
 	if kt.dormant || !kt.hasTimeouts(t) {
-		return right
+		return reusable
 	}
 	stays := map[string]bool{}
 	for _, s := range t.sets {
@@ -77,10 +77,10 @@ func (kt kernelTable) rightIn(t table) map[string]bool {
 	}
 	for _, ch := range t.chains {
 		if kt.hasChain(ch) && kt.hasRules(t.family, ch) && !slices.ContainsFunc(ch.rules, func(r rule) bool { return !r.usesOnly(stays) }) {
-			right[ch.name] = true
+			reusable[ch.name] = true
 		}
 	}
-	return right
+	return reusable
 }
 
 // usesOnly reports whether a rule uses no other sets than some.
@@ -100,7 +100,7 @@ func (r rule) usesOnly(sets map[string]bool) bool {
 // to have. The kernel keeps chains that elements name, so their maps are emptied first.
 func clear(c *nftables.Conn, k kernel, t table) {
 	kt := k.tables[t.family]
-	if len(kt.right) == 0 {
+	if len(kt.reusable) == 0 {
 		c.FlushTable(tableOf(t.family))
 		if kt.timeouts != nil {
 			c.DeleteObject(timeoutsObject(tableOf(t.family), kt.timeouts))
@@ -110,7 +110,7 @@ func clear(c *nftables.Conn, k kernel, t table) {
 		}
 	} else {
 		for name, ch := range kt.chains {
-			if !kt.right[name] && len(ch.rules) > 0 {
+			if !kt.reusable[name] && len(ch.rules) > 0 {
 				c.FlushChain(&nftables.Chain{Name: name, Table: tableOf(t.family)})
 			}
 		}

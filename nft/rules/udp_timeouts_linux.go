@@ -20,10 +20,10 @@ const udpTimeoutName = "udp_%ds"
 func secondsOf(s spec.Service) int { return int((s.UDPTimeout + time.Second - 1) / time.Second) }
 
 // udpTimeouts lists the lengths that services want, in seconds.
-func udpTimeouts(all []spec.Address, by means) (seconds []int) {
+func udpTimeouts(all []spec.Address, env environment) (seconds []int) {
 	for _, a := range all {
 		for _, s := range a.Services {
-			if len(forgetUDP(s, by)) > 0 {
+			if len(setUDPTimeout(s, env)) > 0 {
 				seconds = append(seconds, secondsOf(s))
 			}
 		}
@@ -32,9 +32,9 @@ func udpTimeouts(all []spec.Address, by means) (seconds []int) {
 	return slices.Compact(seconds)
 }
 
-// forgetUDP gives a new UDP flow of a service its timeout, if it has one. It does nothing to other protocols.
-func forgetUDP(s spec.Service, by means) []clause {
-	if s.UDPTimeout == 0 || by.timeouts == nil {
+// setUDPTimeout gives a new UDP flow of a service its timeout, if it has one. It does nothing to other protocols.
+func setUDPTimeout(s spec.Service, env environment) []clause {
+	if s.UDPTimeout == 0 || env.timeouts == nil {
 		return nil
 	}
 	return []clause{setTimeout(fmt.Sprintf(udpTimeoutName, secondsOf(s)))}

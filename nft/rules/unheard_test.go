@@ -21,7 +21,7 @@ func besideOthers(t *testing.T) (*Tables, spec.Service, *netlink.Conn, *nftables
 	w := nfttest.NewWorld(t)
 	tables := open(w)
 	s := ownAll()
-	s.Hash.Buckets = 2 * mostHeard
+	s.Hash.Buckets = 2 * maxChangesWhileListening
 	write(t, tables, spec.Ruleset{Index: 1, Services: []spec.Service{s}})
 	var socket *netlink.Conn
 	var others *nftables.Conn
@@ -50,9 +50,9 @@ func TestLargeChangesGoUnheard(t *testing.T) {
 	nfttest.Must(t, err)
 	defer stop()
 
-	s.Own = hashmode.Range(0, 2*mostHeard-1)
+	s.Own = hashmode.Range(0, 2*maxChangesWhileListening-1)
 	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
-	s.Own = hashmode.Range(0, 2*mostHeard-2)
+	s.Own = hashmode.Range(0, 2*maxChangesWhileListening-2)
 	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 3, Services: []spec.Service{s}}))
 	heard := 0
 	for end := false; !end; {
@@ -117,7 +117,7 @@ func TestACommitUnderWayIsHeard(t *testing.T) {
 	for tables.generation() == before && len(done) == 0 {
 		runtime.Gosched()
 	}
-	s.Own = hashmode.Range(0, 2*mostHeard-1)
+	s.Own = hashmode.Range(0, 2*maxChangesWhileListening-1)
 	nfttest.Must(t, tables.Update(spec.Ruleset{Index: 2, Services: []spec.Service{s}}))
 	nfttest.Must(t, <-done)
 

@@ -57,7 +57,7 @@ func (n Node) admitted(d Definition, fresh bool) Node {
 
 // withReason is the node with another reason why it cannot serve a service; "" for none.
 func (n Node) withReason(service, why string) Node {
-	if _, inNeed := n.FallbackReady[service]; n.NotReady[service] == why && !inNeed {
+	if _, hasFallback := n.FallbackReady[service]; n.NotReady[service] == why && !hasFallback {
 		return n
 	}
 	reasons, fallback := map[string]string{}, maps.Clone(n.FallbackReady)

@@ -21,7 +21,7 @@ func (s *State) nodeDead(index, term uint64, c NodeDead) (bool, error) {
 		return false, err
 	}
 	n.Failed, n.Changed, n.RestartLease, n.RestartProcess = true, index, 0, 0
-	s.Nodes[c.Node] = s.failed(n, "")
+	s.Nodes[c.Node] = s.withFailure(n, "")
 	if err := s.move(index, c.Moves); err != nil {
 		return false, err
 	}

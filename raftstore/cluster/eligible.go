@@ -43,14 +43,14 @@ func (s *State) noneServes(service string) bool {
 const (
 	serves = iota
 	passesFallback
-	answers
-	cannotAnswer
+	failsChecks
+	unavailable
 )
 
 // eligible returns the nodes of the best rank that any node has, and that rank.
 func (s *State) eligible(service string) (map[string]bool, int) {
-	for rank := serves; rank < cannotAnswer; rank++ {
-		if rank == answers && s.awaitsCheck(service) {
+	for rank := serves; rank < unavailable; rank++ {
+		if rank == failsChecks && s.awaitsCheck(service) {
 			break // the first node to fail must not get the clients of one that is about to pass
 		}
 		nodes := map[string]bool{}
@@ -63,7 +63,7 @@ func (s *State) eligible(service string) (map[string]bool, int) {
 			return nodes, rank
 		}
 	}
-	return nil, cannotAnswer
+	return nil, unavailable
 }
 
 func (n Node) rank(service string) int {
@@ -72,9 +72,9 @@ func (n Node) rank(service string) int {
 	case n.Serves(service):
 		return serves
 	case !n.In() || !fallback:
-		return cannotAnswer
+		return unavailable
 	case passes:
 		return passesFallback
 	}
-	return answers
+	return failsChecks
 }

@@ -73,9 +73,9 @@ func (c Join) format() int {
 }
 
 func (c ChangeServices) format() int {
-	format := max(3, since(8, len(c.Main) > 0))
+	format := max(3, formatIf(8, len(c.Main) > 0))
 	for _, change := range c.Changes {
-		format = max(format, since(8, change.Reseed != 0))
+		format = max(format, formatIf(8, change.Reseed != 0))
 		if change.Definition != nil {
 			format = max(format, change.Definition.format())
 		}
@@ -109,8 +109,8 @@ func (s *State) Format() int {
 		format = 3
 	}
 	for _, v := range s.Services {
-		format = max(format, v.Definition.format(), since(8, v.Main), since(10, len(v.Barred) > 0))
-		format = max(format, since(10, v.Map.Any(func(slot Slot) bool { return len(slot.Fenced) > 0 || slot.Home != "" })))
+		format = max(format, v.Definition.format(), formatIf(8, v.Main), formatIf(10, len(v.Barred) > 0))
+		format = max(format, formatIf(10, v.Map.Any(func(slot Slot) bool { return len(slot.Fenced) > 0 || slot.Home != "" })))
 		if v.ChecksSince > 0 || v.Relay != (Relay{}) {
 			format = max(format, 7)
 		}
@@ -121,7 +121,7 @@ func (s *State) Format() int {
 	for _, n := range s.Nodes {
 		format = max(format, n.format())
 	}
-	return max(format, since(10, s.Pair.Since > 0 || len(s.Pair.Nodes)+len(s.Pair.Unaware) > 0))
+	return max(format, formatIf(10, s.Pair.Since > 0 || len(s.Pair.Nodes)+len(s.Pair.Unaware) > 0))
 }
 
 // CheckReadable names the nodes that could not read the command. heard has, by server id, the

@@ -141,7 +141,7 @@ func (s *State) setReadiness(c SetReadiness) (bool, error) {
 	}
 	for _, service := range slices.Sorted(maps.Keys(c.NotReady)) {
 		if _, before := n.NotReady[service]; !before {
-			n = s.failed(n, service)
+			n = s.withFailure(n, service)
 		}
 	}
 	n.NotReady, n.FallbackReady = maps.Clone(c.NotReady), maps.Clone(c.FallbackReady)

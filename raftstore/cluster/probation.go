@@ -54,8 +54,8 @@ func (s *State) endProbation(term uint64, c EndProbation) (bool, error) {
 	return s.setNode(c.Node, n), nil
 }
 
-// failed counts a failure of the node: to serve a service, or as a whole ("").
-func (s *State) failed(n Node, service string) Node {
+// withFailure counts a failure of the node: to serve a service, or as a whole ("").
+func (s *State) withFailure(n Node, service string) Node {
 	if s.Formed && !n.Witness {
 		n.Failures = count(n.Failures, service, 1)
 	}

@@ -102,6 +102,6 @@ func (s *State) Other(name string) Node {
 // ClaimEntered reports whether the log gives the node all buckets that it can have, because its rivals are dead.
 func (s *State) ClaimEntered(node string) bool {
 	n := s.Nodes[node]
-	rivalLives := slices.ContainsFunc(s.Rivals(node), func(rival Node) bool { return !rival.Failed })
-	return !rivalLives && !n.Failed && !n.Restarting()
+	peerLives := slices.ContainsFunc(s.Rivals(node), func(rival Node) bool { return !rival.Failed })
+	return !peerLives && !n.Failed && !n.Restarting()
 }

@@ -19,23 +19,23 @@ type End struct{ Local, Peer netip.AddrPort }
 // such as a container.
 type Forwarded struct{ Near, Far End }
 
-// An abortion is what is known of a connection that is to be reset.
-type abortion struct {
+// An abortState is what is known of a connection that is to be reset.
+type abortState struct {
 	Forwarded
-	answered bool   // the near end has sent something
-	open     bool   // it has the connection, and these numbers:
-	sent     uint32 // of its next byte
-	received uint32 // of the next byte that it expects
-	told     bool   // the far end was sent a reset
+	replied   bool   // the near end has sent something
+	open      bool   // it has the connection, and these numbers:
+	sent      uint32 // of its next byte
+	received  uint32 // of the next byte that it expects
+	resetSent bool   // the far end was sent a reset
 }
 
-func (a abortion) silent() bool { return !a.answered }
+func (a abortState) silent() bool { return !a.replied }
 
-func (a abortion) lacksNumbers() bool { return !a.open }
+func (a abortState) lacksNumbers() bool { return !a.open }
 
 // hear takes in a segment of the near end, whose seq is the number behind its last byte.
-func (a *abortion) hear(s rawsock.TCPSegment) {
-	a.answered = true
+func (a *abortState) hear(s rawsock.TCPSegment) {
+	a.replied = true
 	if s.Flags&(rawsock.ACK|rawsock.RST) != rawsock.ACK {
 		return
 	}
@@ -45,21 +45,21 @@ func (a *abortion) hear(s rawsock.TCPSegment) {
 	a.open, a.received = true, s.Ack
 }
 
-// strays returns segments of which one at least lies behind both windows of any connection. Its receiver replies with
+// outOfWindow returns segments of which one at least lies behind both windows of any connection. Its receiver replies with
 // an ACK. Conntrack drops what lies ahead, but since Linux 6.1 it takes that one for a late copy.
-func strays(flags byte, seq uint32) []rawsock.TCPSegment {
+func outOfWindow(flags byte, seq uint32) []rawsock.TCPSegment {
 	const half = 1 << 31
 	return []rawsock.TCPSegment{{Flags: flags, Seq: seq, Ack: 0}, {Flags: flags, Seq: seq + half, Ack: 0}, {Flags: flags, Seq: seq, Ack: half}, {Flags: flags, Seq: seq + half, Ack: half}}
 }
 
-// mostMissed is how many bytes one end may lack of what the other has sent.
-const mostMissed = 1 << 20
+// maxMissed is how many bytes one end may lack of what the other has sent.
+const maxMissed = 1 << 20
 
 // lagsBehind reports whether a segment of the far end shows that it has missed data, and so has refused the reset.
 // Other numbers belong to a later connection from the same port, which lives on another node.
-func (a *abortion) lagsBehind(s rawsock.TCPSegment) bool {
-	sameConnection := a.sent-s.Ack <= mostMissed && s.Seq-a.received <= mostMissed
-	return a.told && s.Flags&(rawsock.SYN|rawsock.ACK|rawsock.RST) == rawsock.ACK && sameConnection && s.Ack != a.sent
+func (a *abortState) lagsBehind(s rawsock.TCPSegment) bool {
+	sameConnection := a.sent-s.Ack <= maxMissed && s.Seq-a.received <= maxMissed
+	return a.resetSent && s.Flags&(rawsock.SYN|rawsock.ACK|rawsock.RST) == rawsock.ACK && sameConnection && s.Ack != a.sent
 }
 
 // parseSegmentEnd reads the headers of a TCP packet of some length. seq is the number behind its last byte.

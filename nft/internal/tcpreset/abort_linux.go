@@ -18,10 +18,10 @@ import (
 const (
 	// abortsAtOnce is as many as a jump in the filter can skip.
 	abortsAtOnce = 127
-	// A container answers before the question's system call returns. answerWait is for a guest or a pod on another host.
-	answerWait = 50 * time.Millisecond
-	// abortPatience limits the sum of those waits, because the end of a drain waits, too.
-	abortPatience = time.Second
+	// A container answers before the question's system call returns. replyWait is for a guest or a pod on another host.
+	replyWait = 50 * time.Millisecond
+	// abortWaitBudget limits the sum of those waits, because the end of a drain waits, too.
+	abortWaitBudget = time.Second
 	// refusalWait is how long a far end has to refuse its reset.
 	refusalWait = 20 * time.Millisecond
 	abortBuffer = 4 << 20
@@ -36,9 +36,9 @@ type Aborter struct {
 	in  *packet.Conn
 	vrf int
 
-	patience time.Duration
-	batch    []abortion
-	bySender map[End]*abortion
+	waitBudget time.Duration
+	batch      []abortState
+	bySender   map[End]*abortState
 }
 
 // NewAborter opens sockets in the current namespace. vrf is the index of the VRF for the routes, or 0.
@@ -54,7 +54,7 @@ func NewAborter(vrf int) (*Aborter, error) {
 			err = unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_TRANSPARENT, 1)
 		}
 	}
-	a := &Aborter{out: out, vrf: vrf, patience: abortPatience, bySender: map[End]*abortion{}}
+	a := &Aborter{out: out, vrf: vrf, waitBudget: abortWaitBudget, bySender: map[End]*abortState{}}
 	if err == nil {
 		nothing := []bpf.RawInstruction{{Op: unix.BPF_RET}}
 		a.in, err = packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: nothing})
@@ -85,8 +85,8 @@ func (a *Aborter) Abort(all []Forwarded) (ended int, silent []int, err error) {
 		}
 		// FINs come first, because Linux limits its replies to bare ACKs and to SYNs. But a SYN passes any conntrack.
 		seq := rand.Uint32()
-		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, strays(rawsock.FIN|rawsock.ACK, seq)...)
-		a.patience -= a.ask(min(answerWait, a.patience), abortion.silent, rawsock.TCPSegment{Flags: rawsock.SYN, Seq: seq})
+		a.waitBudget -= a.probe(min(replyWait, a.waitBudget), abortState.silent, outOfWindow(rawsock.FIN|rawsock.ACK, seq)...)
+		a.waitBudget -= a.probe(min(replyWait, a.waitBudget), abortState.silent, rawsock.TCPSegment{Flags: rawsock.SYN, Seq: seq})
 		ended += a.reset()
 		silent = a.appendSilent(silent, first)
 		first += len(some)
@@ -103,16 +103,16 @@ func (a *Aborter) AbortByClients(all []Forwarded, wait time.Duration) (ended int
 		return 0, nil, fmt.Errorf("listen to clients: %w", err)
 	}
 	// A NAT that finds a question invalid may answer with a reset of its own.
-	a.ask(wait, abortion.lacksNumbers, strays(rawsock.ACK, rand.Uint32())...)
+	a.probe(wait, abortState.lacksNumbers, outOfWindow(rawsock.ACK, rand.Uint32())...)
 	ended = a.reset()
 	return ended, a.appendSilent(nil, 0), nil
 }
 
 // Tickle has the near ends send an ACK, and resets nothing.
 func (a *Aborter) Tickle(all []Forwarded) {
-	for _, question := range strays(rawsock.ACK, rand.Uint32()) {
+	for _, segment := range outOfWindow(rawsock.ACK, rand.Uint32()) {
 		for _, c := range all {
-			a.sendAs(c.Far, question)
+			a.sendAs(c.Far, segment)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (a *Aborter) awaitRefusals() { a.listen(refusalWait, func() bool { return f
 
 func (a *Aborter) begin(some []Forwarded, wanted []bpf.Instruction) error {
 	clear(a.bySender)
-	a.batch = make([]abortion, len(some))
+	a.batch = make([]abortState, len(some))
 	for i, c := range some {
 		a.batch[i].Forwarded = c
 		a.bySender[c.Near], a.bySender[c.Far] = &a.batch[i], &a.batch[i]
@@ -142,13 +142,13 @@ func (a *Aborter) begin(some []Forwarded, wanted []bpf.Instruction) error {
 	return a.in.SetBPF(filter)
 }
 
-// ask has the near ends send an ACK. Each gets one question after the other, while it is pending.
-func (a *Aborter) ask(limit time.Duration, pending func(abortion) bool, questions ...rawsock.TCPSegment) (waited time.Duration) {
-	for _, question := range questions {
+// probe has the near ends send an ACK. Each gets one question after the other, while it is pending.
+func (a *Aborter) probe(limit time.Duration, pending func(abortState) bool, segments ...rawsock.TCPSegment) (waited time.Duration) {
+	for _, segment := range segments {
 		for some := range slices.Chunk(a.batch, abortsAtOnce) {
 			for _, c := range some {
 				if pending(c) {
-					a.sendAs(c.Far, question)
+					a.sendAs(c.Far, segment)
 				}
 			}
 			a.withInput(a.read)
@@ -169,7 +169,7 @@ func (a *Aborter) reset() (ended int) {
 	for i, c := range a.batch {
 		if c.open {
 			a.sendAs(c.Near, rawsock.TCPSegment{Flags: rawsock.RST | rawsock.ACK, Seq: c.sent, Ack: c.received})
-			a.batch[i].told = true
+			a.batch[i].resetSent = true
 			ended++
 		}
 	}

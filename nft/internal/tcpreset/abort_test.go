@@ -9,7 +9,7 @@ import (
 )
 
 func TestALaterConnectionFromTheSamePortIsNotResetK7(t *testing.T) {
-	a := abortion{told: true}
+	a := abortState{resetSent: true}
 	a.hear(rawsock.TCPSegment{Flags: rawsock.ACK, Seq: 10, Ack: 500})
 	a.hear(rawsock.TCPSegment{Flags: rawsock.ACK, Seq: 1<<32 - 5, Ack: 500}) // a retransmission from before the numbers wrapped
 	for s, want := range map[rawsock.TCPSegment]bool{
