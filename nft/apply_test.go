@@ -141,7 +141,7 @@ func TestAnyMapsInARow(t *testing.T) {
 }
 
 // The kernel never gets an older map (rule P11), even if it has lost its tables.
-func TestOlderMapIsRefused(t *testing.T) {
+func TestOlderMapIsRefusedP11(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	leased(t, w.plane(), 7, ownAll())

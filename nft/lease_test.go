@@ -55,7 +55,7 @@ func TestLateLeaseIsRefused(t *testing.T) {
 }
 
 // A restart lease follows a lease that runs, and no other: meanwhile another node may answer.
-func TestALeaseIsExtendedOnlyWhileItRuns(t *testing.T) {
+func TestALeaseIsExtendedOnlyWhileItRunsS2(t *testing.T) {
 	w := newWorld(t)
 	p := w.plane()
 	nfttest.Must(t, p.Apply(spec.Ruleset{Index: 1, Services: []spec.Service{ownAll()}}))
@@ -79,7 +79,7 @@ func TestALeaseIsExtendedOnlyWhileItRuns(t *testing.T) {
 
 // Without a lease the node is silent: it takes no packets, and sends no ARP and no answers (rule
 // P18).
-func TestExpiryIsSilence(t *testing.T) { nfttest.EachIP(t, expiryIsSilence) }
+func TestExpiryIsSilenceP18(t *testing.T) { nfttest.EachIP(t, expiryIsSilence) }
 
 func expiryIsSilence(t *testing.T, v6 bool) {
 	service := nfttest.Web(v6, all16(), hashmode.Set{}, hashmode.Set{})

@@ -122,7 +122,7 @@ func TestBothFamilies(t *testing.T) {
 // The first fragment has ports, but passes like the others. If ingress dropped it, they would fill
 // the memory for reassembly. This must hold with few ports, where the chain of the interface drops
 // foreign frames, and with many.
-func TestForeignFragmentsStayTogether(t *testing.T) {
+func TestForeignFragmentsStayTogetherP20(t *testing.T) {
 	t.Parallel()
 	for _, ports := range []uint16{1, 9} {
 		nfttest.EachIP(t, func(t *testing.T, v6 bool) {

@@ -12,7 +12,7 @@ import (
 
 // What happens to each kind of packet in each state of its bucket, if the rules queue packets (rule
 // P24).
-func TestVerdictTableWithQueue(t *testing.T) { nfttest.EachIP(t, verdictTableWithQueue) }
+func TestVerdictTableWithQueueP24(t *testing.T) { nfttest.EachIP(t, verdictTableWithQueue) }
 
 func verdictTableWithQueue(t *testing.T, v6 bool) {
 	const bucket = 5

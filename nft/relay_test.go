@@ -31,7 +31,7 @@ func (r *relayWorld) expectMap() {
 }
 
 // Rule U1, for every kind of packet.
-func TestRelayGoesByTheMap(t *testing.T) {
+func TestRelayGoesByTheMapU1(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		r := newRelayWorld(t, nfttest.Unicast(v6))
@@ -100,7 +100,7 @@ func TestRelayInEveryHashMode(t *testing.T) {
 }
 
 // Rule U2.
-func TestFramesAreRelayedOnce(t *testing.T) {
+func TestFramesAreRelayedOnceU2(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		r := newRelayWorld(t, nfttest.Unicast(v6))
@@ -120,7 +120,7 @@ func TestFramesAreRelayedOnce(t *testing.T) {
 }
 
 // Rule U3, whether packets or transactions renew the lease.
-func TestRelayTrustsItsMapOnlyUnderAnOrdinaryLease(t *testing.T) {
+func TestRelayTrustsItsMapOnlyUnderAnOrdinaryLeaseU3(t *testing.T) {
 	t.Parallel()
 	for name, restart := range map[string]func(*Plane, time.Time) error{"lease": (*Plane).Lease, "extend": (*Plane).Extend} {
 		for _, packets := range []bool{true, false} {
@@ -151,7 +151,7 @@ func TestRelayTrustsItsMapOnlyUnderAnOrdinaryLease(t *testing.T) {
 }
 
 // Rules U5, U8 and U9.
-func TestOnlyTheEntryTellsItsMAC(t *testing.T) {
+func TestOnlyTheEntryTellsItsMACU5U8U9(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
@@ -199,7 +199,7 @@ func TestOnlyTheEntryTellsItsMAC(t *testing.T) {
 }
 
 // Rule U7: the kernel announces all addresses of an interface on some events, here when it comes up.
-func TestKernelAnnouncesNoUnicastAddress(t *testing.T) {
+func TestKernelAnnouncesNoUnicastAddressU7(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		s := nfttest.Unicast(v6)
@@ -227,7 +227,7 @@ func TestKernelAnnouncesNoUnicastAddress(t *testing.T) {
 
 // Rule U7: a node that asks for a client's MAC does not do it from the virtual IP. The client's kernel
 // takes the question, so its checksum is right.
-func TestNodeAsksFromItsOwnAddress(t *testing.T) {
+func TestNodeAsksFromItsOwnAddressU7(t *testing.T) {
 	t.Parallel()
 	s := nfttest.Unicast(true)
 	s.Own, s.Relay.Entry = hashmode.Range(0, 15), false

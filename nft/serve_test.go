@@ -211,7 +211,7 @@ func flushConntrack() error { return netlink.ConntrackTableFlush(netlink.Conntra
 
 // Two services share an address. The first by name decides about ports that none of them has (rule
 // P22).
-func TestServicesOfOneAddress(t *testing.T) { nfttest.EachIP(t, servicesOfOneAddress) }
+func TestServicesOfOneAddressP22(t *testing.T) { nfttest.EachIP(t, servicesOfOneAddress) }
 
 func servicesOfOneAddress(t *testing.T, v6 bool) {
 	w := newWorld(t)
@@ -273,7 +273,7 @@ func (w *world) sendTo(mac net.HardwareAddr, p nfttest.Packet) {
 }
 
 // SYN-ACKs do not leave from buckets that were given away, during the drain or after it (rule P17).
-func TestSYNACKsLeaveOnlyFromOwnBuckets(t *testing.T) {
+func TestSYNACKsLeaveOnlyFromOwnBucketsP17(t *testing.T) {
 	t.Parallel()
 	none, three := hashmode.Set{}, hashmode.NewSet(3)
 	for name, tc := range map[string]struct {

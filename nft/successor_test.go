@@ -73,7 +73,7 @@ func next(v6 bool, state string) spec.Service {
 }
 
 // Rule K2: which packets are kept, of those that the node must not answer.
-func TestWhichPacketsAreKept(t *testing.T) {
+func TestWhichPacketsAreKeptK2(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		const nothing = spec.KeptKind(255)
 		client := func(b hashmode.Bucket) netip.AddrPort { return nfttest.ClientOf(v6, ownAll().Hash, b, 0) }
@@ -133,7 +133,7 @@ func TestANewOwnerHearsTheEndsOfDrainingConnectionsK2(t *testing.T) {
 }
 
 // Rule K4: whatever the agent releases, only a node that owns the bucket and has a lease answers.
-func TestKeptPacketsMeetTheRulesAgain(t *testing.T) {
+func TestKeptPacketsMeetTheRulesAgainK4(t *testing.T) {
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) {
 		w := newSuccessorWorld(t, 2000)
 		w.has(next(v6, "foreign"))

@@ -12,7 +12,7 @@ import (
 )
 
 // What happens to each kind of packet in each state of its bucket (rules P17, P19 and P20).
-func TestVerdictTable(t *testing.T) {
+func TestVerdictTableP17P19(t *testing.T) {
 	t.Parallel()
 	nfttest.EachIP(t, func(t *testing.T, v6 bool) { verdictTable(t, v6) })
 }

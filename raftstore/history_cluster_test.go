@@ -98,7 +98,7 @@ func takeOut(name string) cluster.Command {
 	return cluster.Command{SetOut: &cluster.SetOut{Node: name, Out: true}}
 }
 
-func TestLostNodesRejoinTheRecoveredCluster(t *testing.T) {
+func TestLostNodesRejoinTheRecoveredClusterP39(t *testing.T) {
 	for _, size := range []int{2, 3, 5} {
 		for _, lostFirst := range []bool{false, true} {
 			t.Run(fmt.Sprint(size, lostFirst), func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestLostNodesRejoinTheRecoveredCluster(t *testing.T) {
 }
 
 // The node with the newer history has restarted, too, so only its stamps say what is committed.
-func TestARolledBackQuorumTakesTheNewerHistory(t *testing.T) {
+func TestARolledBackQuorumTakesTheNewerHistoryP39(t *testing.T) {
 	for _, size := range []int{2, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestARolledBackQuorumTakesTheNewerHistory(t *testing.T) {
 	}
 }
 
-func TestAForgottenNodeStaysOutAfterItsOwnRecovery(t *testing.T) {
+func TestAForgottenNodeStaysOutAfterItsOwnRecoveryP39(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes, leader := newCluster(t, 3)
 		gone := follower(nodes, leader)
@@ -194,7 +194,7 @@ func TestAForgottenNodeStaysOutAfterItsOwnRecovery(t *testing.T) {
 	})
 }
 
-func TestTheVoterFromBeforeAJoinGivesWay(t *testing.T) {
+func TestTheVoterFromBeforeAJoinGivesWayP39(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		_, voter := newCluster(t, 1)
 		voter.stop()
@@ -210,7 +210,7 @@ func TestTheVoterFromBeforeAJoinGivesWay(t *testing.T) {
 	})
 }
 
-func TestACloneEndsBeforeItsRaftRuns(t *testing.T) {
+func TestACloneEndsBeforeItsRaftRunsP40(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		nodes := usualCluster(t, 2)
 		voter := nodes[0]

@@ -68,7 +68,7 @@ func staysUp(t *testing.T, nodes ...*node) {
 }
 
 // The voter of two is dead, and the other node starts a new cluster with the same key, name and address.
-func TestANewClusterStaysApartFromTheOldVoter(t *testing.T) {
+func TestANewClusterStaysApartFromTheOldVoterP39(t *testing.T) {
 	for _, entries := range []int{0, 50} { // the second one has the higher index
 		t.Run(fmt.Sprint(entries), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -105,7 +105,7 @@ func cutOffAndRecovered(t *testing.T, commands ...cluster.Command) (others []*no
 	return others, survivor
 }
 
-func TestWhatARecoveryEndsIsNotedUntilItIsSeen(t *testing.T) {
+func TestWhatARecoveryEndsIsNotedUntilItIsSeenP41(t *testing.T) {
 	const gone = "service new existed at 192.0.2.2"
 	for name, c := range map[string]struct {
 		lost    []cluster.Command

@@ -177,7 +177,7 @@ func TestClustersThatWereMadeApartStayApartP39(t *testing.T) {
 	}
 }
 
-func TestTwoHistoriesNeverBothLose(t *testing.T) {
+func TestTwoHistoriesNeverBothLoseP39(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	pick := func(all ...string) string { return all[random.IntN(len(all))] }
 	some := func(id string) history {

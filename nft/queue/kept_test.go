@@ -6,7 +6,7 @@ import (
 )
 
 // A SYN is plain unless a server could accept it before the handshake ends (rule K3).
-func TestPlainSYN(t *testing.T) {
+func TestPlainSYNK3(t *testing.T) {
 	segment := func(data string, options ...byte) []byte {
 		h := make([]byte, 20)
 		h[12] = byte(20+len(options)) << 2

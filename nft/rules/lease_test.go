@@ -54,7 +54,7 @@ func TestVerdictsGoByTheKernelsLease(t *testing.T) {
 
 // A process may be stopped anywhere in a renewal (rule P8). Neither the lease that it installs
 // afterwards nor the one before may outlast its time.
-func TestLeaseDoesNotGrowInAPause(t *testing.T) {
+func TestLeaseDoesNotGrowInAPauseP8(t *testing.T) {
 	eachWay(t, func(t *testing.T, tables *Tables) {
 		points := []leasePoint{leaseOpened, leaseComputed, leaseSent}
 		if tables.noPacketRenewal != nil {

@@ -107,7 +107,7 @@ func TestChangeServices(t *testing.T) {
 
 // Packets to a port that no service names have a bucket by their source address alone. So a port
 // that is added or removed moves its flows to other buckets.
-func TestChangedPortsMoveTheirPackets(t *testing.T) {
+func TestChangedPortsMoveTheirPacketsP22(t *testing.T) {
 	s := spread(t)
 	s = must(t, s, change(s, func(d *Definition) { d.Hash = hashmode.SourceIPSourcePort }))
 	s = must(t, s, assign(s, "0", "b")) // so that it shows whether the map is made anew
@@ -145,7 +145,7 @@ func TestAChangedRangeMovesItsPackets(t *testing.T) {
 	}
 }
 
-func TestChangeOfServicesThatShareAnAddress(t *testing.T) {
+func TestChangeOfServicesThatShareAnAddressP22(t *testing.T) {
 	s := spread(t)
 	// A new service takes what web decided: all that have flows of web may have flows of it. Web
 	// decides about no new packet.
