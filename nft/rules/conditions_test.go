@@ -66,3 +66,21 @@ func TestContentsFillOnlyTheSetsThatAServiceUsesI1(t *testing.T) {
 	s.MayRefuse = true
 	expect(t, "refused buckets", contentsOf(spec.Ruleset{Services: []spec.Service{s}}, nil).buckets[refused].Len(), 0)
 }
+
+func TestTheBucketIsLookedUpBeforeTheLeaseP21(t *testing.T) {
+	s := ownAll()
+	tables, err := render(spec.Ruleset{Services: []spec.Service{s}}, environment{})
+	nfttest.Must(t, err)
+	firstRule := func(in table, name string) string {
+		i := slices.IndexFunc(in.chains, func(c chain) bool { return c.name == name })
+		return in.chains[i].rules[0].text()
+	}
+
+	ingress := firstRule(tables[0], chainInterface(s.Interface))
+	expect(t, "the first rule for frames drops foreign buckets", strings.Contains(ingress, notInSet(setHeard(s.Name)).text), true)
+	expect(t, "that rule looks up the lease", strings.Contains(ingress, setLease), false)
+
+	beforeLease, _, needsLease := strings.Cut(firstRule(tables[1], chainPrerouting), protocolIn(setLease).text)
+	expect(t, "the first rule for packets looks up the lease", needsLease, true)
+	expect(t, "that rule looks up the bucket first", strings.Contains(beforeLease, inSet(setOwn(s.Name)).text), true)
+}
