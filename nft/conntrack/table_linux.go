@@ -1,5 +1,3 @@
-// Package conntrack counts, looks up, deletes and resets the flows of this node. It reads them from
-// conntrack, the kernel's table of flows, and from the TCP sockets.
 package conntrack
 
 import (

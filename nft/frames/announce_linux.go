@@ -1,5 +1,3 @@
-// Package frames sends and reads raw Ethernet frames: announcements of the virtual IPs, probes
-// for address conflicts, and test frames between nodes.
 package frames
 
 import (

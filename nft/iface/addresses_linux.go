@@ -1,5 +1,3 @@
-// Package iface puts the virtual IPs on network interfaces, with what they need there: the
-// cluster MAC, its multicast group and the setting arp_announce.
 package iface
 
 import (

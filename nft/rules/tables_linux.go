@@ -1,8 +1,3 @@
-// Package rules keeps Earshot's nf_tables tables. Their rules stay as long as the services do.
-// Their sets change with the map, and hold the lease.
-//
-// A ruleset goes three steps: render makes tables of it, readKernel reads those of the kernel, and
-// build and fill write the difference in one transaction.
 package rules
 
 import (

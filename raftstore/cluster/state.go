@@ -1,17 +1,3 @@
-// Package cluster is the replicated state of a cluster, and the commands that change it.
-//
-// All nodes apply the same log of commands to their State, so they agree on the owner of each
-// bucket. Applying a command is a pure function: no clock, no disk, no network.
-//
-// A State has the cluster's nodes and services. Each Service has a Map with one Slot per bucket. A
-// Command is one entry of the log.
-//
-// Be aware:
-//   - States share their maps and slices. Copy one before you write to it.
-//   - The JSON names are on the disks of old versions and in their messages. They never change, and
-//     some differ from the names in Go.
-//   - A new field or command needs a new format (format.go). Otherwise older nodes would apply the
-//     same log to another state.
 package cluster
 
 import (
