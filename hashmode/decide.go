@@ -4,16 +4,16 @@ import "slices"
 
 // Service is what Decide must know about a service.
 type Service[Port comparable] interface {
-	// NamedPorts are the ports that the service answers; none means every port.
+	// NamedPorts are the ports that the service names; none means every port.
 	NamedPorts() []Port
 	Spec() Spec
 }
 
-// Decide returns the service that decides about a packet, and the spec that chooses the packet's
-// bucket (rule P22). services are those of one address, its main one first.
+// Decide returns the service that decides about a packet, and the spec that chooses the packet's bucket (rule P22).
+// services are the services of one address, its main service first.
 //
-// A packet to a port that no service answers, and a packet without ports, belongs to the first
-// service. Its bucket then depends on the source address alone.
+// A packet to a port that no service names, and a packet without ports, belongs to the first service. Its bucket then
+// depends on the source address alone.
 func Decide[S Service[Port], Port comparable](services []S, port Port, hasPorts bool) (S, Spec) {
 	for _, s := range services {
 		named := s.NamedPorts()
@@ -51,8 +51,8 @@ func meet[Port comparable](a, b Port) bool {
 	return false
 }
 
-// Overlap lists the ports that two services of one address both name. all reports that one of them
-// names none, and so answers every port. Services that overlap are refused (rule P22).
+// Overlap lists the ports that two services of one address both name. all reports that one of them names none, and so
+// has every port. Services that overlap are refused (rule P22).
 func Overlap[Port comparable](a, b []Port) (both []Port, all bool) {
 	for _, port := range a {
 		if slices.ContainsFunc(b, func(p Port) bool { return meet(p, port) }) {

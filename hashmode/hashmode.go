@@ -23,8 +23,8 @@ import (
 // MaxBuckets is the largest number of buckets that a service can have.
 const MaxBuckets = 65536
 
-// Mode names the fields of a packet that choose its bucket. The names are those of --hashmode in
-// the iptables target CLUSTERIP, and sourcenet.
+// Mode names the fields of a packet that choose its bucket. The names come from --hashmode in the iptables target
+// CLUSTERIP, and sourcenet.
 type Mode string
 
 // The hash modes.

@@ -15,13 +15,13 @@ import (
 	"earshot/nft/rules"
 )
 
-// These serve the reader of the machine's own firewall.
+// This file has what the agent needs to read the machine's own firewall.
 
 // legacyEvery is the time between two looks at iptables-legacy, whose changes the kernel does not report.
 const legacyEvery = 2 * time.Second
 
-// WatchFirewall calls changed when rules other than ours may have changed, until ctx ends. If only the elements of a
-// set have, it names that as "TABLE SET". changed must not block. Watch has to run, too.
+// WatchFirewall calls changed when another program's rules may have changed, until ctx ends. If only the elements of a
+// set have changed, it names the set as "TABLE SET". changed must not block. Watch has to run, too.
 func (p *Plane) WatchFirewall(ctx context.Context, changed func(set string)) {
 	p.firewall.Store(&changed)
 	defer p.firewall.Store(nil)
@@ -60,7 +60,7 @@ func (p *Plane) firewallChanged(set string) {
 	}
 }
 
-// listHere asks nf_tables in this network namespace. If that cannot be opened, the answer is unknown.
+// listHere asks nf_tables in this network namespace. If the namespace cannot be opened, the result is unknown.
 func listHere[T any](unknown T, ask func(*conn.Lister) T) T {
 	ns, err := conn.CurrentNamespace()
 	if err != nil {
@@ -72,14 +72,14 @@ func listHere[T any](unknown T, ask func(*conn.Lister) T) T {
 	return ask(lister)
 }
 
-// SetIsSmall reports whether a set of the family ip, ip6 or inet has at most so many elements. A range counts twice.
-// It takes no longer for a large set.
+// SetIsSmall reports whether a set of the family ip, ip6 or inet has at most the given number of elements. A range
+// counts twice. It takes no longer for a large set.
 func SetIsSmall(family, table, set string, most int) bool {
 	families := map[string]nftables.TableFamily{"ip": nftables.TableFamilyIPv4, "ip6": nftables.TableFamilyIPv6, "inet": nftables.TableFamilyINet}
 	return listHere(false, func(l *conn.Lister) bool { return l.HasAtMost(families[family], table, set, most) })
 }
 
-// OthersHaveTables reports whether nf_tables has a table that is not ours. In doubt, it has.
+// OthersHaveTables reports whether nf_tables has a table that is not ours. If that is unknown, it reports true.
 func OthersHaveTables() bool {
 	return listHere(true, func(l *conn.Lister) bool {
 		found := false

@@ -5,9 +5,8 @@ import (
 	"log/slog"
 )
 
-// Flush removes every trace of Earshot from the current network namespace, and returns in words
-// what it removed. It needs no config. Addresses go first and rules last: an address without rules
-// would answer every client.
+// Flush removes every trace of Earshot from the current network namespace, and returns in words what it removed. It
+// needs no config. Addresses go first and rules last: with an address and no rules, the node would serve every client.
 func Flush(log *slog.Logger) ([]string, error) {
 	p, err := Open(log, 0, 0)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// These serve the watch over the clients' handshakes.
+// This file has what the agent needs to watch its clients' handshakes.
 
-// Sightings, Questions, GatewayOf, TestClient and TestHandshake are those of [frames.Tester].
+// Sightings, Questions, GatewayOf, TestClient and TestHandshake forward to [frames.Tester].
 func (t NetworkTest) Sightings() []spec.Sighting { return t.frames.Sightings() }
 
 func (t NetworkTest) Questions() []spec.Question { return t.frames.Questions() }
@@ -27,7 +27,7 @@ func (t NetworkTest) TestHandshake(a spec.Address, test spec.HandshakeTest) (spe
 	return t.frames.TestHandshake(a, test)
 }
 
-// SendTestDatagram and TestDatagramPassed are those of [frames.Tester].
+// SendTestDatagram and TestDatagramPassed forward to [frames.Tester].
 func (t NetworkTest) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error {
 	return t.frames.SendTestDatagram(a, test)
 }
@@ -36,15 +36,16 @@ func (t NetworkTest) TestDatagramPassed(a spec.Address, client netip.AddrPort) (
 	return t.frames.TestDatagramPassed(a, client)
 }
 
-// ExpectHandshake lets this node answer one test handshake of another node.
+// ExpectHandshake lets this node accept one test handshake from a peer.
 func (t NetworkTest) ExpectHandshake(a spec.Address, client netip.AddrPort) error {
 	return errors.Join(t.frames.Resolve(a, client.Addr()), t.plane.tables.ExpectHandshake(client))
 }
 
-// Steps tells how far the handshakes of flows have got. See [conntrack.Table.Steps].
+// Steps reports how far the handshakes of flows have got. See [conntrack.Table.Steps].
 func (t NetworkTest) Steps(flows []spec.Flow) ([]spec.Step, error) { return t.plane.flows.Steps(flows) }
 
-// Listening has the TCP ports on which a server takes an address, with the connections that it has not accepted yet.
+// Listening returns the TCP ports on which a server listens at an address, each with the number of connections that it
+// has not accepted yet.
 func (t NetworkTest) Listening(addr netip.Addr) (queued map[uint16]int, err error) {
 	queued = map[uint16]int{}
 	err = t.plane.ns.Do(func() error {
@@ -68,7 +69,8 @@ func (t NetworkTest) HalfOpen(f spec.Flow) (waits bool) {
 	return waits
 }
 
-// OpenConnections has the hosts that are connected to a server of this machine, and how long ago each has acknowledged data.
+// OpenConnections returns the hosts that are connected to a server of this machine, and how long ago each has
+// acknowledged data.
 func (t NetworkTest) OpenConnections(server netip.AddrPort) map[netip.Addr]time.Duration {
 	hosts := map[netip.Addr]time.Duration{}
 	_ = t.plane.ns.Do(func() error { // without sock_diag, only handshakes count
@@ -85,7 +87,7 @@ func (t NetworkTest) OpenConnections(server netip.AddrPort) map[netip.Addr]time.
 	return hosts
 }
 
-// GatewayIgnores is that of [frames.Tester].
+// GatewayIgnores reports whether a gateway ignores the virtual IP. See [frames.Tester.GatewayIgnores].
 func (t NetworkTest) GatewayIgnores(a spec.Address, gateway netip.Addr, active func() bool) (bool, error) {
 	return t.frames.GatewayIgnores(a, gateway, active)
 }

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// InterfaceFor returns the interface towards the clients of a virtual IP. That is the usual one, whose
-// name is from another node, unless the virtual IP is in the network of another interface here.
+// InterfaceFor returns the interface towards the clients of a virtual IP. That is the interface with the usual name,
+// which comes from another node, unless the virtual IP is in the network of another interface here.
 func (p *Plane) InterfaceFor(vip netip.Addr, usual string) string {
 	family := netlink.FAMILY_V4
 	if vip.Is6() {
 		family = netlink.FAMILY_V6
 	}
-	addresses, _ := p.links.AddrList(nil, family) // without them the usual one is the best guess
+	addresses, _ := p.links.AddrList(nil, family) // without them the usual name is the best guess
 	index := 0
 	if link, err := p.links.LinkByName(usual); err == nil {
 		index = link.Attrs().Index

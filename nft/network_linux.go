@@ -8,8 +8,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// Announce tells the networks of the services where the virtual IPs are. See
-// [frames.Announce].
+// Announce announces the MACs of the virtual IPs in their networks. See [frames.Announce].
 func (p *Plane) Announce(services []spec.Service) error { return frames.Announce(p.ns, services) }
 
 // AddressConflicts lists the other hosts that claim a virtual IP. They are found while Watch
@@ -65,7 +64,7 @@ func (t NetworkTest) AskKernel(about []spec.Address) error { return t.frames.Ask
 
 func (t NetworkTest) KernelAnswered() bool { return t.frames.KernelAnswered() }
 
-// WatchClients tells one of two nodes whether any client reaches it. See package frames.
+// WatchClients reports whether any client reaches this node. See package frames.
 func (t NetworkTest) WatchClients(to []spec.Address) (bool, error) { return t.frames.WatchClients(to) }
 
 // Senders names routers and hosts that send to this node's own MAC. See [frames.Tester.Senders].
@@ -91,7 +90,7 @@ func (t NetworkTest) ReplyRoute(from spec.Address) (spec.ReplyRoute, error) {
 	return t.frames.ReplyRoute(from)
 }
 
-// RepliesBy is that of [frames.Tester].
+// RepliesBy returns the hosts to which replies leave by an interface. See [frames.Tester.RepliesBy].
 func (t NetworkTest) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) ([]netip.Addr, error) {
 	return t.frames.RepliesBy(from, ifname, hosts)
 }
@@ -108,7 +107,7 @@ func (t NetworkTest) Watch(a spec.Address) (spec.Outside, error) { return t.fram
 
 func (t NetworkTest) Unwatch(a spec.Address) { t.frames.Unwatch(a) }
 
-// WatchDelivery tells whether this node drops its open connections. See [frames.Tester.WatchDelivery].
+// WatchDelivery reports whether this node drops its open connections. See [frames.Tester.WatchDelivery].
 func (t NetworkTest) WatchDelivery(at spec.Address, to []netip.Addr) (delivered, dropped bool, err error) {
 	return t.frames.WatchDelivery(at, to, t.plane.flows.IgnoreWindows)
 }

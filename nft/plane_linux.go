@@ -40,8 +40,8 @@ type Plane struct {
 	taps      *frames.Taps
 
 	mu       sync.Mutex   // held by Apply; guards what follows
-	asked    spec.Ruleset // that Apply was given last
-	unserved unserved     // of its services
+	asked    spec.Ruleset // the last ruleset that Apply was given
+	unserved unserved     // the services of that ruleset that this node cannot serve
 	stale    bool         // the kernel may have changed: compare everything
 	relayed  string       // the relayState of the rules
 
@@ -49,9 +49,9 @@ type Plane struct {
 	firewall atomic.Pointer[func(set string)] // see WatchFirewall
 }
 
-// Open returns the plane of the current network namespace. It adopts what an earlier process left
-// there, and changes nothing but a lease from a file. lease is the usual length of a lease, and
-// restartLease that of the longest that the agent may leave behind.
+// Open returns the plane of the current network namespace. It adopts what an earlier process left there, and changes
+// nothing, except that it ends a lease which no leader has granted. lease is the usual length of a lease, and
+// restartLease is the longest lease that the agent may leave behind.
 func Open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 	p, err := open(log, lease, restartLease)
 	if err != nil {
@@ -100,9 +100,9 @@ func openLinks() (*conn.Namespace, *netlink.Handle, error) {
 }
 
 // endStrayLease ends a lease that no leader has granted:
-//   - One from a file. `nft list ruleset` lists the lease with the rules, and a machine may load that
+//   - A lease from a file. `nft list ruleset` lists the lease with the rules, and a machine may load that
 //     when it boots. Then it has no virtual IP yet.
-//   - That of a claim, which an earlier process can no longer give up (rule S11). Then the kernel has
+//   - The lease of a claim, which an earlier process can no longer give up (rule S11). Then the kernel has
 //     no map.
 func (p *Plane) endStrayLease() error {
 	present, err := p.addresses.Present()
@@ -142,10 +142,9 @@ func (p *Plane) Repairs() uint64 { return p.repairs.Load() }
 // Apply brings a ruleset into the kernel. Rules that are right stay, and sets get only the
 // difference. To apply the same ruleset again changes nothing.
 //
-// It returns ErrOlder, and changes nothing, if the kernel has a newer map (rule P11). It returns a
-// PartialError if this node cannot serve some of the services (ErrNoInterface, ErrOwnAddress,
-// UnsupportedError): then all the others are applied. Only the first Apply after a Resync checks
-// those again.
+// It returns ErrOlder, and changes nothing, if the kernel has a newer map (rule P11). It returns a PartialError if this
+// node cannot serve some of the services (ErrNoInterface, ErrOwnAddress, UnsupportedError): then all other services are
+// applied. Only the first Apply after a Resync checks the failed services again.
 func (p *Plane) Apply(rs spec.Ruleset) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,7 +176,7 @@ func (p *Plane) apply(rs spec.Ruleset) error {
 	quick = quick && !p.stale
 	all := rs
 	if quick {
-		rs.Services = changed // the others were checked with the ruleset before
+		rs.Services = changed // the other services were checked with the ruleset before
 	}
 	if err := rs.Check(); err != nil {
 		return err
@@ -207,9 +206,8 @@ func (p *Plane) apply(rs spec.Ruleset) error {
 	return err
 }
 
-// rebuild compares everything in the kernel with the ruleset. An address must never be there
-// without its rules: the node would answer every client. So addresses are removed before the rules,
-// and added after them.
+// rebuild compares everything in the kernel with the ruleset. An address must never be there without its rules: the
+// node would serve every client. So addresses are removed before the rules, and added after them.
 func (p *Plane) rebuild(rs spec.Ruleset, record rules.Record) error {
 	asked := rs.Clone()
 	own, err := p.addresses.OwnAddresses(rs.Services)
@@ -287,13 +285,13 @@ func (p *Plane) removeUnguarded() error {
 	return p.addresses.Withhold(unguarded)
 }
 
-// Withdraw removes the virtual IPs for which this node no longer answers. Call it when the
-// agent ends, because nobody repairs the rules then. An ordinary lease is waited for until it ends.
-// The others get the form in which every release knows them.
+// Withdraw removes the virtual IPs that this node no longer serves. Call it when the agent ends, because nobody repairs
+// the rules then. It waits until an ordinary lease has ended. Addresses that stay get the form in which every release
+// recognizes them.
 func (p *Plane) Withdraw() error { return errors.Join(p.WithdrawUnused(), p.addresses.Park()) }
 
-// WithdrawUnused is Withdraw where no release before the third can follow. The addresses that stay are left as
-// they are, so other programs see no change.
+// WithdrawUnused is Withdraw for a cluster that cannot go back to a release before 0.3.0. The addresses that stay are
+// left as they are, so other programs see no change.
 func (p *Plane) WithdrawUnused() error {
 	left, err := p.LeaseLeft()
 	if err != nil {

@@ -41,9 +41,9 @@ func openFinding(err error) spec.Finding {
 	return f
 }
 
-// Probe is the function Probe for an agent that starts, perhaps after a crash, while clients wait. It asks the
-// network for no address that the node still has: an earlier agent did, and this one will watch it. It leaves
-// out conntrack, which takes long to list and cannot keep an agent from starting.
+// Probe is the function Probe for an agent that starts, perhaps after a crash, while clients wait. It asks the network
+// for no address that the node still has: an earlier agent did, and this agent will watch it. It leaves out conntrack,
+// which takes long to list and cannot keep an agent from starting.
 func (p *Plane) Probe(services []spec.Service) []spec.Finding {
 	present, _ := p.addresses.Present() // an error is a finding, too
 	return p.probe(services, present, func() []spec.Finding { return nil })
@@ -53,7 +53,7 @@ func (p *Plane) probe(services []spec.Service, asked []netip.Addr, conntrack fun
 	services = p.withOwnMACs(services)
 	all, err := spec.Addresses(services)
 	found := make([][]spec.Finding, len(all))
-	var asking sync.WaitGroup // the network takes longest to answer, so it is asked first
+	var asking sync.WaitGroup // the network takes longest to reply, so it is asked first
 	for i, a := range all {
 		found[i] = p.addresses.Probe(a)
 		failed := slices.ContainsFunc(found[i], func(f spec.Finding) bool { return f.Severity == spec.Fail })
@@ -76,7 +76,7 @@ func (p *Plane) probe(services []spec.Service, asked []netip.Addr, conntrack fun
 	return append(findings, slices.Concat(found...)...)
 }
 
-// WhoHas asks the network of an interface at which MAC an address is. It is nil if no host answers.
+// WhoHas asks the network of an interface at which MAC an address is. It is nil if no host replies.
 func WhoHas(iface string, address netip.Addr) (net.HardwareAddr, error) {
 	ns, err := conn.CurrentNamespace()
 	if err != nil {

@@ -41,8 +41,8 @@ func (p *Plane) readRelay(all []spec.Address) (r relayState, err error) {
 	return r, err
 }
 
-// prepareRelay tells the tables about the interfaces that relay. It returns the addresses that this node should
-// leave to others. They keep their rules: if no node is better off, clients are served as well as can be.
+// prepareRelay tells the tables about the interfaces that relay. It returns the addresses that this node should leave
+// to its peers. They keep their rules: if no node is better off, clients are served as well as can be.
 func (p *Plane) prepareRelay(all []spec.Address) (refused map[netip.Addr]error, err error) {
 	r, err := p.readRelay(all)
 	if err != nil {
@@ -62,8 +62,8 @@ func (p *Plane) prepareRelay(all []spec.Address) (refused map[netip.Addr]error, 
 // relayLook is the least time between two looks at the interfaces, which a start of containers changes often.
 const relayLook = 100 * time.Millisecond
 
-// watchRelay tells when the ports of a bridge, the node's IPv6 address or an obstacle such as LRO have changed.
-// It looks after the kernel has reported any change of an interface.
+// watchRelay reports when the ports of a bridge, the node's IPv6 address or an obstacle such as LRO have changed. It
+// looks after the kernel has reported any change of an interface.
 func (p *Plane) watchRelay(ctx context.Context, news <-chan struct{}, tell func()) {
 	for {
 		select {

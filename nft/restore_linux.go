@@ -8,16 +8,17 @@ import (
 )
 
 // A restorer repairs conntrack where the rules know a connection only by its entry: in buckets that the node shares
-// with another one, and without a lease. Elsewhere the next packet does that (rule G8).
+// with a peer, and without a lease. Elsewhere the next packet makes a new entry (rule G8).
 type restorer struct {
 	plane   *Plane
 	entries uint32        // the most that conntrack has had since the last pass
-	done    time.Time     // when that ended
+	done    time.Time     // when the last pass ended
 	took    time.Duration // and how long it took
 	failed  bool
 }
 
-// A pass lists all sockets, so it rests many times as long. It rests less after conntrack has shrunk as by a flush.
+// A pass lists all sockets, so the pause after it is many times as long as the pass. The pause is shorter after
+// conntrack has shrunk as by a flush.
 const (
 	usualRest   = 100
 	urgentRest  = 10
@@ -51,7 +52,7 @@ func (r *restorer) look() {
 	r.entries, r.done, r.took, r.failed = use.Count+uint32(restored), time.Now(), time.Since(began), err != nil
 }
 
-// knownByConntrack returns those buckets, by service.
+// knownByConntrack returns, by service, the buckets in which the rules know a connection only by its entry.
 func (p *Plane) knownByConntrack() ([]spec.Service, map[string]hashmode.Set) {
 	p.mu.Lock()
 	services := p.asked.Services

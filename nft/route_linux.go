@@ -12,8 +12,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// ProbeRoute warns if replies to clients in the network of a virtual IP do not leave by its interface.
-// The virtual IP brings no route of its own, so this concerns one outside the node's networks.
+// ProbeRoute warns if replies to clients in the network of a virtual IP do not leave by its interface. The virtual IP
+// brings no route of its own, so this concerns a virtual IP outside the node's networks.
 func ProbeRoute(service string, vip netip.Prefix, iface string) []spec.Finding {
 	network := vip.Masked()
 	client := network.Addr().Next()

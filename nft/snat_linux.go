@@ -26,8 +26,8 @@ type snatRule struct {
 	first, last netip.Addr
 }
 
-// ProbeSNAT warns of firewall rules that use a virtual IP as the source of connections. A reply goes to
-// the node that owns the remote host's bucket, which often is another one.
+// ProbeSNAT warns of firewall rules that use a virtual IP as the source of connections. A reply goes to the node that
+// owns the remote host's bucket, which often is another node.
 func ProbeSNAT(vips []netip.Addr) []spec.Finding {
 	if len(vips) == 0 {
 		return nil

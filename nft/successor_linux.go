@@ -10,17 +10,18 @@ import (
 	"earshot/nft/spec"
 )
 
-// A Successor is the kernel's part in rules K2 to K6: the kept packets, and the way to the clients of a dead node.
+// A Successor is the kernel's part in taking over from a dead node: the queue of kept SYNs (K2), and the tickles that
+// make the dead node's clients reset their connections (K5).
 type Successor struct {
 	*queue.Kept
 	plane *Plane
 }
 
-// Successor returns that part. Its queue is not open yet.
+// Successor returns the Successor of this plane. Its queue is not open yet.
 func (p *Plane) Successor() Successor { return Successor{p.queue.Kept(), p} }
 
-// Tickle has the clients of connections send an ACK. It leaves out connections that this node has: the client has
-// used the port again. interfaces are those of the virtual IPs.
+// Tickle has the clients of connections send an ACK. It leaves out connections that this node has: the client has used
+// the port again. interfaces names the interface of each virtual IP.
 func (s Successor) Tickle(all []spec.Tickle, interfaces map[netip.Addr]string) error {
 	here, err := s.plane.flows.BeforeTickles(all)
 	if err != nil {
@@ -59,7 +60,7 @@ func (s Successor) wayBy(ifname string) way {
 	return way{link.Attrs().Index, vrf.Of(s.plane.links, link.Attrs().Index).Index}
 }
 
-// to names an interface only where the route needs one: replies may leave by another.
+// to names an interface only where the route needs one: replies may leave by another interface.
 func (w way) to(client netip.Addr) int {
 	if w.vrf != 0 || client.IsLinkLocalUnicast() {
 		return w.link

@@ -7,13 +7,12 @@ import (
 	"earshot/nft/spec"
 )
 
-// unserved are the services that this node cannot serve, with the reason. The kernel has no rules
-// of a service whose address is the node's own, or that it cannot share. It has rules and buckets of
-// the others, but no frame to them comes in.
+// unserved are the services that this node cannot serve, with the reason. The kernel has no rules of a service whose
+// address is the node's own, or that it cannot share. It has the rules and buckets of all other such services, but no
+// frame to them comes in.
 type unserved map[string]error
 
-// add notes why the services of an address cannot be served, if there is a reason and it is the
-// first one.
+// add notes why the services of an address cannot be served, if there is a reason and none is noted yet.
 func (u unserved) add(a spec.Address, why error) {
 	for _, s := range a.Services {
 		if why != nil && u[s.Name] == nil {

@@ -18,10 +18,9 @@ import (
 // lookEvery is the time between two looks for changes that the kernel does not report.
 const lookEvery = 400 * time.Millisecond
 
-// Watch calls changed when somebody else may have changed what Apply made: our tables, the shared
-// addresses with their MACs and settings, or their interfaces. The next Apply then compares
-// everything. The first call comes as soon as Watch listens, because of changes before that. Calls
-// do not overlap.
+// Watch calls changed when somebody else may have changed what Apply made: our tables, the virtual IPs with their MACs
+// and settings, or their interfaces. The next Apply then compares everything. The first call comes as soon as Watch
+// listens, because of changes before that. Calls do not overlap.
 //
 // Watch also renews the virtual IPs and finds address conflicts. It returns when ctx is done,
 // or with an error that keeps it from watching.
@@ -101,8 +100,8 @@ func (p *Plane) guardLeftovers() {
 	}
 }
 
-// lookForMissing tells once of each loss that the kernel does not report. The next Apply may be
-// unable to repair it.
+// lookForMissing calls back once for each loss that the kernel does not report. The next Apply may be unable to repair
+// it.
 func (p *Plane) lookForMissing(ctx context.Context, tell func()) {
 	flows := restorer{plane: p}
 	for missing := ""; ; {
@@ -138,7 +137,7 @@ func (p *Plane) subscribe(family int, groups ...uint32) (c *netlink.Conn, err er
 	return c, nil
 }
 
-// receive tells of the messages that matter, until ctx is done. Lost messages may have been such.
+// receive calls back for each message that matters, until ctx is done. It also does after a loss of messages.
 func receive(ctx context.Context, c *netlink.Conn, matters func(netlink.Message) bool, tell func()) error {
 	_ = c.SetReadDeadline(time.Time{})                                                // an earlier run may have set one
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) }) // ends Receive

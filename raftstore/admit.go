@@ -40,8 +40,8 @@ type admission struct {
 	ask     bool     // ask Coordinator.Admit
 	remove  []string // ids of servers that the node replaces
 	add     bool     // add it to the Raft servers, or correct its address
-	vote    bool     // with a vote
-	propose bool     // change the state
+	vote    bool     // add it as a voter
+	propose bool     // commit a Join
 }
 
 // decideAdmission needs the state with every committed command, and the latest servers.
@@ -77,7 +77,7 @@ func decideAdmission(state *cluster.State, servers []cluster.Server, r joinReque
 			return a, fmt.Errorf("%w: %s, not %s", ErrOtherNode, name, r.Name)
 		case n.Listen == r.Listen:
 			return a, fmt.Errorf("%w: %s has %s", ErrAddressTaken, name, r.Listen)
-		case endsQueueing && n.Restarting(): // its kernel would go on with the rules for a queue (rule P24)
+		case endsQueueing && n.Restarting(): // that node's kernel would go on queueing packets, which all nodes or none must do (P24)
 			return a, fmt.Errorf("%w: %s", errAwaitsRestart, name)
 		}
 	}
@@ -98,9 +98,9 @@ func decideAdmission(state *cluster.State, servers []cluster.Server, r joinReque
 	return a, nil
 }
 
-// getsVote reports whether a new node gets a vote at once. The others must be a majority without it:
-// it does not know them before it has read the log, and elects none of them. The servers in without
-// are removed first. A server without a node counts as alive: it may be the cluster's first one.
+// getsVote reports whether a new node gets a vote at once. The others must be a majority without it: the new node does
+// not know them before it has read the log, and votes for none of them. The servers named in without do not count,
+// because they are removed first. A server without a node counts as alive: it may be the cluster's first one.
 func getsVote(state *cluster.State, servers []cluster.Server, without []string) bool {
 	dead := map[string]bool{}
 	for _, n := range state.Nodes {
@@ -127,7 +127,7 @@ func (s *Store) admit(ctx context.Context, r joinRequest) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	// A new leader may not have applied all that the one before committed.
+	// A new leader may not have applied all that the previous leader committed.
 	if err := s.callRaft(ctx, func(r *runningRaft) error { return r.raft.Barrier(0).Error() }); err != nil {
 		return err
 	}
@@ -185,8 +185,8 @@ func (s *Store) replaceServers(ctx context.Context, a admission, r joinRequest) 
 	return nil
 }
 
-// checkNoCopy refuses a node with a new address if the old address still answers: then one of the
-// two runs with a copy of the other's disk, which has its name, its vote and its log.
+// checkNoCopy refuses a node with a new address if the old address still replies: then one of the two runs with a copy
+// of the other's disk, which has its name, its vote and its log.
 func (s *Store) checkNoCopy(ctx context.Context, r joinRequest) error {
 	for _, server := range s.Servers() {
 		if server.ID != r.ServerID || server.Addr == r.Listen {
@@ -207,8 +207,8 @@ func (s *Store) checkNoCopy(ctx context.Context, r joinRequest) error {
 	return nil
 }
 
-// checkReachable makes sure that the node answers at its address. A voter that nobody can reach
-// would cost a small cluster its quorum.
+// checkReachable makes sure that the node replies at its address. A voter that nobody can reach would cost a small
+// cluster its quorum.
 func (s *Store) checkReachable(ctx context.Context, r joinRequest) error {
 	if r.ServerID == s.ServerID() {
 		return nil
@@ -223,8 +223,8 @@ func (s *Store) checkReachable(ctx context.Context, r joinRequest) error {
 	return nil
 }
 
-// readableJoin returns the join request in a form that all nodes can read. A cluster with an older
-// node adds a newer one as if it was old, too.
+// readableJoin returns the join request in a form that all nodes can read. A cluster with an older node records a newer
+// node as if it were old, too.
 func (s *Store) readableJoin(r joinRequest) (joinRequest, error) {
 	s.mu.Lock()
 	s.reads[r.ServerID] = max(r.Reads, 1)

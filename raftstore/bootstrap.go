@@ -15,7 +15,7 @@ import (
 //  1. A node asks all nodes in its config what they are, then the nodes in their configs, and so
 //     on: that is its survey.
 //  2. If one of them belongs to a cluster, the node joins that.
-//  3. If one of them does not answer, the node waits, because that one may belong to a cluster.
+//  3. If one of them is silent, the node waits, because the silent node may belong to a cluster.
 //  4. Otherwise the node with the lowest address is the candidate, among those that may create a
 //     cluster (Options.JoinOnly). It draws a random number, its
 //     ballot, and writes it to its disk. Each other node writes down a promise: it will not help
@@ -27,14 +27,15 @@ import (
 // ballot or none, or an empty disk. A candidate never uses an old ballot again, so it does no harm
 // when a slow node acts on an old survey.
 
-// promise is what a node has written down for a candidate. A candidate promises to itself.
+// A promise is a node's stored word that it helps only one candidate to create the cluster. A candidate promises to
+// itself. It has nothing to do with the promises of leases in promises.go.
 type promise struct {
 	ServerID string `json:"server_id"`
 	Listen   string `json:"listen"`
 	Ballot   string `json:"ballot"`
 }
 
-// nodeInfo is what a node tells the others about itself.
+// nodeInfo is what a node reports about itself.
 type nodeInfo struct {
 	Name     string   `json:"name"`
 	ServerID string   `json:"server_id"`
@@ -51,7 +52,7 @@ type nodeInfo struct {
 // firstReleaseReads is the newest format that the first release reads.
 const firstReleaseReads = 4
 
-// ballot is the node's own one if it is a candidate, or empty.
+// ballot returns the node's own ballot if it is a candidate, or "".
 func (n nodeInfo) ballot() string {
 	if n.Promise.ServerID != n.ServerID {
 		return ""
@@ -59,7 +60,7 @@ func (n nodeInfo) ballot() string {
 	return n.Promise.Ballot
 }
 
-// survey is what a node knows of the others. All answers came after self was as it is here.
+// survey is what a node knows of the others. All answers were received after self was read.
 type survey struct {
 	self    nodeInfo
 	answers map[string]nodeInfo // by the address that was asked
@@ -106,7 +107,7 @@ func (v survey) unasked() []string {
 	return slices.Sorted(maps.Keys(todo))
 }
 
-// vacated reports whether an address is known only from promises to a candidate that answers elsewhere.
+// vacated reports whether an address is known only from promises to a candidate that now replies at another address.
 func (v survey) vacated(address string) (promised bool) {
 	all := append(v.others(), v.self)
 	for _, n := range all {
@@ -266,8 +267,8 @@ func decideFollower(self, candidate nodeInfo) step {
 	return step{do: doPromise, promise: p}
 }
 
-// validPromise returns the node's promise to another one, if that can still create a cluster with
-// it. A promise to itself stops nobody, because only the node itself can use it.
+// validPromise returns this node's promise to another node, if that node can still use it to create a cluster. A
+// promise to itself stops nobody, because only the node itself can use it.
 func (v survey) validPromise(others []nodeInfo) promise {
 	p := v.self.Promise
 	if p.ServerID == v.self.ServerID {

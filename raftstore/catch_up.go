@@ -2,8 +2,8 @@ package raftstore
 
 import "github.com/hashicorp/raft"
 
-// An agent that starts learns from the leader which entries of its log are committed. Without one, a peer can tell it
-// (rule Q5).
+// An agent that starts learns from the leader which entries of its log are committed. Without a leader, it can learn
+// that from a peer (Q5).
 
 // position names an entry of the log.
 type position struct{ index, term uint64 }

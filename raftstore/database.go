@@ -18,8 +18,8 @@ import (
 // ErrKeyNotFound is what a Disk returns for a missing key. hashicorp/raft compares the text.
 var ErrKeyNotFound = errors.New("not found")
 
-// The buckets of raft.db. The first release wrote the file with raft-boltdb v2, and both programs
-// can read what the other one wrote. So the names, the keys and the encoding must stay.
+// The buckets of raft.db. The first release wrote the file with raft-boltdb v2, and each release can read what the
+// other wrote. So the names, the keys and the encoding must stay.
 var (
 	bucketLog      = []byte("logs") // entries in msgpack, by index
 	bucketSettings = []byte("conf") // term, vote and the node's record
@@ -36,7 +36,7 @@ const (
 type database struct {
 	bolt   *bbolt.DB
 	format codec.MsgpackHandle
-	// voteTerm waits for the candidate, or is 0.
+	// voteTerm is the term of a vote that is not on the disk yet, because its candidate is still to come; otherwise 0.
 	voteTerm atomic.Uint64
 	// unsynced: the last write failed, so a value that can be read may not be on the disk.
 	unsynced atomic.Bool
@@ -202,8 +202,8 @@ func (d *database) Get(key []byte) (value []byte, err error) {
 	return value, err
 }
 
-// Set implements raft.StableStore. With the candidate of a vote it writes the term that waits. No other
-// key takes that term along, because Raft would then answer before the vote is on the disk.
+// Set implements raft.StableStore. With the candidate of a vote it writes the term that waits. No other key takes that
+// term along, because Raft would then reply before the vote is on the disk.
 func (d *database) Set(key, value []byte) error {
 	var term uint64
 	if string(key) == keyVoteCandidate {

@@ -20,8 +20,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// LeaveToForm is a file in the data directory of a node that may only join. It allows the node to
-// create one cluster. It goes with the disk, so a node that lost its disk cannot create another one.
+// LeaveToForm is a file in the data directory of a node that may only join. It allows the node to create one cluster.
+// It goes with the disk, so a node that lost its disk cannot create a second cluster.
 const LeaveToForm = "found"
 
 // The reasons why a node cannot use a data directory.
@@ -53,8 +53,8 @@ type record struct {
 	Version  int    `json:"version"`
 	Name     string `json:"name"`
 	ServerID string `json:"server_id"`
-	// Joined says that the cluster has known this server id under this name. If it knows another id
-	// there now, this node was replaced.
+	// Joined says that the cluster has known this server id under this name. If the cluster now has another id under
+	// that name, this node was replaced.
 	Joined  bool    `json:"joined,omitempty"`
 	Witness bool    `json:"witness,omitempty"`
 	Promise promise `json:"promise,omitzero"`
@@ -122,7 +122,7 @@ func syncDir(dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// openRecord reads the record of the named node. For a new directory it creates one, and says so.
+// openRecord reads the record of the named node. For a new directory it creates the record, and reports that.
 func (d *disk) openRecord(name string) (created bool, err error) {
 	isNew, err := d.isNew()
 	if err != nil {

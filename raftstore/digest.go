@@ -13,7 +13,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// stateChecksum is the checksum of a state, which the states after it share until something changes.
+// A stateChecksum is the checksum of a state, which the states after it share until something changes.
 type stateChecksum struct{ epoch, sum uint64 }
 
 // Digest stands for the state. It is zero while the state changes, and for a moment after that.
@@ -87,7 +87,7 @@ func (s *Store) adopt(state *cluster.State) error {
 	return nil
 }
 
-// serveState answers with this node's state, if it leads.
+// serveState replies with this node's state, if it leads.
 func (s *Store) serveState(w http.ResponseWriter, _ *http.Request) {
 	if !s.Leadership().Self {
 		jsonhttp.Respond(w, http.StatusConflict, toRefusal(errNoLeader))

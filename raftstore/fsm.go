@@ -102,7 +102,7 @@ func (s *Store) publish(state *cluster.State) {
 	s.signal()
 }
 
-// halt lets the state stay as it is.
+// halt stops applying commands. The state stays as it is.
 func (s *Store) halt(err error) {
 	if s.halted.CompareAndSwap(nil, &err) {
 		s.log.Error("cannot follow the cluster any more: this version of earshot is too old for it", "error", err)

@@ -8,9 +8,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Raft trusts that a disk forgets nothing, and that a cluster has one set of voters. A snapshot breaks the first, and
-// `earshot recover` the second. Then one cluster has two histories. This file decides which one goes on (rule P39).
-// Both nodes ask the same function, each about itself.
+// Raft assumes that a disk forgets nothing, and that a cluster has one set of voters. A restored image of a machine
+// breaks the first assumption, and `earshot recover` the second. Then one cluster has two histories: logs that have
+// committed different entries. This file decides which history goes on (P39). Both nodes call losesTo, each with its
+// own history as the receiver.
 
 // A history is what one node knows to be committed.
 type history struct {
@@ -21,13 +22,13 @@ type history struct {
 // An origin is what a node was before a recovery on it.
 type origin struct {
 	ServerID        string   `json:"server_id"`
-	Index           uint64   `json:"index"`             // that it knew to be committed
+	Index           uint64   `json:"index"`             // the last index that it knew to be committed
 	Members         []string `json:"members,omitempty"` // the server ids of its cluster
-	OperatorCommand entrySum `json:"order,omitzero"`    // the last one in its log
+	OperatorCommand entrySum `json:"order,omitzero"`    // the last operator's command in its log
 }
 
-// soleVoterChanges is how many changes of a lone voter do not count. Without a peer it declares deaths and moves buckets,
-// and that must not outweigh an operator's command.
+// soleVoterChanges is how many changes of a cluster's only voter do not count. Without a peer, that voter declares
+// deaths and moves buckets, and that must not outweigh an operator's command.
 const soleVoterChanges = 16
 
 // skipsGap reports that a recovery lies between two indices. The old history may have grown, too.
@@ -101,13 +102,13 @@ func (h history) hasOtherDiskOf(other history) bool {
 	return n.ServerID != "" && !h.knows(other) && n.Listen == other.state.Nodes[other.Name].Listen
 }
 
-// lagsBehind reports that the other node's history has this one as a member, and more changes.
+// lagsBehind reports that the other history has this node as a member, and has more changes.
 func (h history) lagsBehind(other history) bool {
 	return other.knows(h) && h.state.Epoch < other.state.Epoch
 }
 
-// losesTo reports whether the peer's history goes on in place of this one. forked says that this node lacks a committed
-// entry of the peer, and that Raft will not bring it.
+// losesTo reports whether this history ends and the peer's goes on. The package comment lists the cases (P39). forked
+// says that this node lacks a committed entry of the peer, and that Raft will not bring it.
 func (h history) losesTo(peer history, forked bool) bool {
 	switch {
 	case h.isApartFrom(peer): // their indices and epochs say nothing of each other
@@ -131,7 +132,8 @@ func (h history) losesTo(peer history, forked bool) bool {
 	case peer.hasGivenUp(h) || h.hasGivenUp(peer): // both were recovered
 		return h.isOlder(peer)
 	}
-	// All disks have been replaced since. Or an operator has given another cluster the same seed: that must not end one that has a quorum.
+	// All disks have been replaced since. Or an operator has given another cluster the same seed: that must not end a
+	// cluster that has a quorum.
 	return h.votesAlone() && !peer.Leaderless && peer.state.Index > h.state.Index
 }
 
@@ -149,7 +151,8 @@ func (h history) losesFork(peer history) bool {
 	return forgotten || !peer.Judges || h.isOlder(peer)
 }
 
-// isOlder holds for exactly one of two nodes.
+// isOlder reports whether this history has fewer changes than the peer's. It breaks ties so that it holds for exactly
+// one of the two.
 func (h history) isOlder(peer history) bool {
 	order := cmp.Or(cmp.Compare(h.changes(), peer.changes()), cmp.Compare(h.state.Index, peer.state.Index))
 	if order == 0 && h.Leaderless != peer.Leaderless { // a damaged entry must not outweigh a quorum
@@ -165,7 +168,8 @@ func (h history) changes() int64 {
 	return int64(h.state.Epoch)
 }
 
-// hadRemoved reports that the other node was forgotten or replaced here, and has recovered all the same.
+// hadRemoved reports that the other node was forgotten or replaced in this history, and that `earshot recover` ran on
+// it all the same.
 func (h history) hadRemoved(other history) bool {
 	_, related := other.state.Nodes[h.Name]
 	if len(other.Origins) == 0 || !related {
@@ -178,11 +182,12 @@ func (h history) knewBeforeRecovery(other history) bool {
 	return slices.ContainsFunc(other.Origins, func(o origin) bool { return o.ServerID == h.state.Nodes[other.Name].ServerID })
 }
 
-// isRecoveredFrom tells a recovery of the old history from one of a forgotten node, or of another cluster with the same key.
+// isRecoveredFrom reports whether this history is a recovery of the old history. It is false for the recovery of a
+// forgotten node, and of another cluster with the same key.
 func (h history) isRecoveredFrom(old history) bool {
 	sharesMember := slices.ContainsFunc(old.state.NodeNames(), func(name string) bool { return h.state.Nodes[name].ServerID != "" })
 	switch {
-	case len(h.Origins) > 0 && h.hasGivenUp(old): // also if the old one is from before this node joined
+	case len(h.Origins) > 0 && h.hasGivenUp(old): // also if the old history is from before this node joined
 		return old.votesAlone() || h.sharesPast(old)
 	case len(h.Origins) > 0: // after a start, its last join may not be known as committed, but the servers have that node
 		return slices.ContainsFunc(h.Origins, func(o origin) bool { return isMember(old.state, serversOf(old.Servers), o.ServerID) })
@@ -190,7 +195,8 @@ func (h history) isRecoveredFrom(old history) bool {
 	return sharesMember && (h.hasGivenUp(old) || !h.Leaderless)
 }
 
-// sharesPast is false for a cluster that was built anew with the same names, key and seed.
+// sharesPast reports whether the old history has a server id from before this history's recovery. It is false for a
+// cluster that was built anew with the same names, key and seed.
 func (h history) sharesPast(old history) bool {
 	known := func(id string) bool { return nameOf(old.state, id) != "" }
 	wasRecovered := skipsGap(0, old.state.Index) // so it has none of its first ids

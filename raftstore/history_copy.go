@@ -14,7 +14,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// What an operator gets of a history that has lost: its files, and what it had otherwise.
+// When a history has lost, the operator gets a copy of its files, and a list of how it differed from the winner.
 
 const (
 	// copyPrefix begins the name of such a copy. It lies in the data directory, because the agent can write nowhere else.
@@ -22,7 +22,8 @@ const (
 	copiesKept = 3
 )
 
-// keepCopy returns the directory of the copy. A full disk must not keep the node from its cluster.
+// keepCopy copies the log and the snapshots, and returns the directory of the copy, or "none". It returns no error,
+// because a full disk must not keep the node from its cluster.
 func (s *Store) keepCopy() string {
 	dir := s.options.DataDir
 	if dir == "" {
@@ -44,7 +45,7 @@ func (s *Store) keepCopy() string {
 	return to
 }
 
-// copiesIn names them, the oldest first.
+// copiesIn names the copies in a data directory, the oldest first.
 func copiesIn(dir string) (names []string) {
 	all, _ := os.ReadDir(dir) // then none is known
 	for _, one := range all {
@@ -69,7 +70,8 @@ func copyFile(from, to string) error {
 	return errors.Join(err, target.Sync(), target.Close())
 }
 
-// lostChanges words what operators had set otherwise in the lost state. The services that are gone come first.
+// lostChanges describes the operators' settings in which the lost state differs from the kept state. The services that
+// are gone come first.
 func lostChanges(lost, kept *cluster.State) []string {
 	var gone, all []string
 	note := func(differs bool, format string, args ...any) {

@@ -11,8 +11,8 @@ import (
 	"earshot/raftstore/transport"
 )
 
-// A clone, or a node with a history that has lost, may have drawn the clients of a unicast address to its MAC.
-// So it tells the others when it has stopped serving, and they announce their addresses again (rule U6).
+// A clone, or a node with a history that has lost, may have drawn the clients of a unicast address to its MAC. So it
+// notifies its peers when it has stopped serving, and they announce their addresses again (rule U6).
 
 const pathGone = "/form/gone"
 
@@ -33,7 +33,8 @@ func (s *Store) endIfCopied(err error) error {
 	return nil
 }
 
-// announceEnd runs when the history has ended, and Raft still runs. It returns what is lost, or nil.
+// announceEnd notifies the other nodes that this node's history has ended. Raft still runs then. It returns what is
+// lost, or nil.
 func (s *Store) announceEnd(ctx context.Context, e ending) *Loss {
 	var notifying sync.WaitGroup
 	defer notifying.Wait()

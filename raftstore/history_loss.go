@@ -11,16 +11,16 @@ import (
 	"earshot/raftstore/transport"
 )
 
-// A history that ends may have had what an operator still wants. A node keeps a note of that until the operator has
-// seen it (rule P41).
+// A history that ends may have had settings that an operator still wants. A node keeps a note of that until the
+// operator has seen it (rule P41).
 
 // keyLosses is in raft.db. It is no part of the record, so older versions ignore it.
 var keyLosses = []byte("EarshotLosses")
 
-// A Loss is what a history had that has ended.
+// A Loss describes what was lost when a history ended.
 type Loss struct {
 	Time time.Time `json:"time"`
-	// Node is the one that has given the history up.
+	// Node is the node that has given the history up.
 	Node string `json:"node"`
 	// Changes say in words how it differed from the history that goes on.
 	Changes []string `json:"changes"`
@@ -28,21 +28,21 @@ type Loss struct {
 	Services []cluster.Definition `json:"services,omitempty"`
 }
 
-// A servingReporter is a Coordinator that can tell whether its node answers clients.
+// A servingReporter is a Coordinator that can report whether its node serves clients.
 type servingReporter interface{ Answers() bool }
 
-// Losses are those that no operator has seen, the oldest first. It does not wait.
+// Losses returns the losses that no operator has seen, the oldest first. It does not wait.
 func (s *Store) Losses() []Loss {
 	all, _ := s.histories.losses.Load().([]Loss) // nil before the first one
 	return all
 }
 
-// ClearLosses is for an operator who has seen them.
+// ClearLosses forgets the losses, after an operator has seen them.
 func (s *Store) ClearLosses() error {
 	return s.editLosses(func([]Loss) []Loss { return nil })
 }
 
-// noteLoss notes a loss once. A node may tell of it at each start, and all nodes of a history tell the same.
+// noteLoss notes a loss once. A node may report it at each start, and all nodes of a history report the same loss.
 func (s *Store) noteLoss(loss *Loss) error {
 	if loss == nil {
 		return nil
@@ -79,8 +79,8 @@ func (s *Store) readLosses() error {
 	return err
 }
 
-// lossBy returns what is lost with this node's history, or nil. An old image differs from the cluster, too, but the
-// cluster has had all of it.
+// lossBy returns what is lost with this node's history, or nil. An old image also differs from the cluster, but loses
+// nothing: the cluster has had all its commands.
 func (s *Store) lossBy(ctx context.Context, e ending) *Loss {
 	if e.winner.state == nil {
 		return nil
@@ -103,7 +103,7 @@ func (s *Store) lossBy(ctx context.Context, e ending) *Loss {
 	return loss
 }
 
-// neverHad lists the services of a lost state that the kept one neither has nor has removed.
+// neverHad lists the services of a lost state that the kept state neither has nor has removed.
 func neverHad(kept, lost *cluster.State) (missing []cluster.Service) {
 	for _, name := range lost.ServiceNames() {
 		_, has := kept.Services[name]
@@ -114,8 +114,8 @@ func neverHad(kept, lost *cluster.State) (missing []cluster.Service) {
 	return missing
 }
 
-// hasAllOperatorCommands asks whether the history at an address has the last order of this one, and so all before it. It is false
-// if that node cannot tell, as after a snapshot or with an older release.
+// hasAllOperatorCommands asks whether the history at an address has the last operator's command of this node's log, and
+// so all earlier ones. It is false if that node cannot tell, as after a snapshot or with an older release.
 func (s *Store) hasAllOperatorCommands(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease)+s.options.Lease)
 	defer cancel()
@@ -124,13 +124,15 @@ func (s *Store) hasAllOperatorCommands(ctx context.Context, address string) bool
 	return err == nil && peer.HasOperatorCommand
 }
 
-// hasOperatorCommand reports whether an entry is in this node's log, or was the last order before a recovery on it.
+// hasOperatorCommand reports whether an entry is in this node's log, or was the last operator's command before a
+// recovery on it.
 func (s *Store) hasOperatorCommand(e entrySum) bool {
 	recovered := slices.ContainsFunc(s.histories.origins, func(o origin) bool { return o.OperatorCommand == e })
 	return e.Term > 0 && (recovered || s.sumOf(e.Index) == e)
 }
 
-// lastOperatorCommand finds the last order up to an index. In a log without one, the oldest entry stands for all before it.
+// lastOperatorCommand finds the last operator's command up to an index. In a log without one, the oldest entry stands
+// for all before it.
 func lastOperatorCommand(log raft.LogStore, last uint64) (found entrySum) {
 	for at := last; at > 0; at-- {
 		var entry raft.Log
@@ -146,7 +148,8 @@ func lastOperatorCommand(log raft.LogStore, last uint64) (found entrySum) {
 	return found
 }
 
-// isOperatorCommand reports whether an entry comes from an operator's command or config file. A leader makes all others by itself.
+// isOperatorCommand reports whether an entry comes from an operator's command or config file. A leader makes all others
+// by itself.
 func isOperatorCommand(entry raft.Log) bool {
 	c, _ := cluster.DecodeCommand(entry.Data) // Raft's own entries are no command
 	ofService := c.Define != nil || c.ChangeServices != nil || c.Pin != nil

@@ -16,9 +16,11 @@ import (
 	"earshot/raftstore/transport"
 )
 
-// Two nodes meet to compare their histories. A node only ever gives up its own, by what it has fetched itself.
+// This file has the comparison of two histories. A node only ever ends its own history, and only by what it has fetched
+// itself.
 
-// pathCompare has a node compare its history with that of another one. It succeeds if the node gives its own up.
+// pathCompare asks a node to compare its history with the history at an address. The request succeeds if the receiver's
+// history ends.
 const pathCompare = "/form/meet"
 
 type compareRequest struct {
@@ -33,7 +35,8 @@ func (q compareRequest) showsFork(lead cluster.Leadership) bool {
 	return q.Forked || q.Loser != "" && !followsAnother
 }
 
-// What can come of a meeting, beside ErrRolledBack and nil for one history.
+// The outcomes of a comparison. The other two are nil if both nodes have the same history, and ErrRolledBack if this
+// node's history ends.
 var (
 	errPeerYields = errors.New("the other node gives up its history")
 	errUnsettled  = errors.New("the other node has another history of the cluster")
@@ -46,15 +49,16 @@ type ending struct {
 	winner history // if there was a comparison
 	at     string  // the winner's address
 	roles  []byte
-	served bool // the node answered clients until then
+	served bool // the node served clients until then
 	loss   *Loss
 }
 
 // isRefusal reports that the node cannot go on in the winner's history.
 func (e ending) isRefusal() bool { return !errors.Is(e.err, ErrRolledBack) }
 
-// compare compares this node's history with that at an address, and returns the server id there. With doubt, it compares
-// them also if this node lacks nothing.
+// compare compares this node's history with the history at an address, and returns the server id there. It first
+// fetches a summary. It fetches the whole state only if the summary shows a fork or a node that is no member, or if
+// doubt is set.
 func (s *Store) compare(ctx context.Context, address string, doubt bool) (id string, err error) {
 	var peer summary
 	err = s.post(ctx, address, pathLog, logRequest{}, &peer)
@@ -94,15 +98,16 @@ func (s *Store) compare(ctx context.Context, address string, doubt bool) (id str
 	return peer.ServerID, errPeerYields
 }
 
-// mustHaveAll reports whether, by Raft, this node has all that the peer has committed. Among several voters that is
-// left to Raft if the peer could not give way.
+// mustHaveAll reports whether Raft guarantees that this node has all entries that the peer has committed. A missing
+// entry then proves a fork. Among several voters it is false for a peer of an older release, which could not give up
+// its history.
 func (s *Store) mustHaveAll(peer summary) bool {
 	lead := s.Leadership()
 	hasOnlyVote := s.votesAlone() || peer.leavesVoteTo(s.ServerID())
 	return hasOnlyVote || peer.Judges && lead.Self && lead.Term >= peer.Term
 }
 
-// compareOlderRelease can only find a recovery.
+// compareOlderRelease is compare for a peer that has no summary. It can only find a recovery.
 func (s *Store) compareOlderRelease(ctx context.Context, address string) error {
 	peer, err := s.askNode(ctx, address)
 	if err != nil {
@@ -131,7 +136,7 @@ func (s *Store) checkOriginal(ctx context.Context, servers raft.Configuration) e
 	return nil
 }
 
-// endIfLoser ends this node's history if it loses to that at an address. If not, it returns errUnsettled.
+// endIfLoser ends this node's history if it loses to the history at an address. If not, it returns errUnsettled.
 func (s *Store) endIfLoser(ctx context.Context, address string, mustHaveAll func(summary) bool) error {
 	select {
 	case s.histories.judging <- struct{}{}:
@@ -153,7 +158,7 @@ func (s *Store) endIfLoser(ctx context.Context, address string, mustHaveAll func
 	return s.end(ending{err: cmp.Or(refusal, ErrRolledBack), winner: peer, at: address})
 }
 
-// findLoss returns both histories, and no error if this node's loses.
+// findLoss returns both histories, and no error if this node's history loses.
 func (s *Store) findLoss(ctx context.Context, address string, mustHaveAll func(summary) bool) (own, peer history, err error) {
 	peer, err = s.fetchHistory(ctx, address)
 	if err == nil {
@@ -192,7 +197,7 @@ func (s *Store) end(e ending) error {
 	return ErrRolledBack
 }
 
-// notifyMembers has them meet the winner, too. Otherwise they might elect another leader first.
+// notifyMembers has this node's members compare with the winner, too. Otherwise they might elect another leader first.
 func (s *Store) notifyMembers(ctx context.Context, winner string) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease))
 	defer cancel()

@@ -53,7 +53,8 @@ func (s *Store) replaceHistory(e ending) error {
 	return s.disk.setJSON(keyRejoin, r)
 }
 
-// takeState replaces the log by the winner's state. The node has the id that it has there, because the winner may need its vote.
+// takeState replaces the log by the winner's state. The node takes the server id that the winner's state has for its
+// name, because the winner may need that server's vote.
 func (s *Store) takeState(winner history) error {
 	last, errLast := s.disk.db.LastIndex()
 	term, errTerm := s.disk.db.GetUint64(keyCurrentTerm)
@@ -79,8 +80,8 @@ func (s *Store) takeState(winner history) error {
 	return s.disk.installTaken()
 }
 
-// installTaken makes a noted state the only content of the disk. It is repeated after a crash, which may leave a log without
-// its snapshot, or with that of the other history.
+// installTaken makes a noted state the only content of the disk. It is repeated after a crash, which may leave a log
+// without its snapshot, or with a snapshot of the other history.
 func (d *disk) installTaken() error {
 	var taken summary
 	err := d.getJSON(keyTaken, &taken)
@@ -121,10 +122,10 @@ func (s *Store) openHistories() error {
 	return errors.Join(err, s.disk.installTaken(), s.disk.getJSON(keyOrigins, &s.histories.origins), s.readLosses())
 }
 
-// resetAsNewServer makes the disk that of a new server (rule P9). It can be repeated after a crash.
+// resetAsNewServer empties the disk and draws a new server id (rule P9). It can be repeated after a crash.
 func (d *disk) resetAsNewServer() error {
 	err := errors.Join(d.deleteLog(), d.removeSnapshots(), d.setJSON(keyOrigins, nil), d.db.Set(keyArmed, []byte("false")),
-		d.db.SetUint64(keyCurrentTerm, 0), // a later one would depose the leader
+		d.db.SetUint64(keyCurrentTerm, 0), // a later term would depose the leader
 		d.db.SetUint64([]byte(keyVoteTerm), 1), d.db.Set([]byte(keyVoteCandidate), []byte("none")))
 	if err != nil {
 		return fmt.Errorf("give up the old history: %w", err)

@@ -15,40 +15,41 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// pathLog has a node's summary. A release before 0.5.0 answers 404.
+// pathLog has a node's summary. A release before 0.5.0 replies with 404.
 const pathLog = "/form/log"
 
 type logRequest struct {
 	WithState       bool     `json:"with_state,omitempty"`
-	OperatorCommand entrySum `json:"order,omitzero"` // the sender's last one, if its history has ended
+	OperatorCommand entrySum `json:"order,omitzero"` // the sender's last operator's command, if its history has ended
 }
 
-// A summary is what a node tells of its history.
+// A summary is what a node reports of its history.
 type summary struct {
 	ServerID  string             `json:"server_id"`
-	Entries   []entrySum         `json:"entries"` // committed ones; none on a node without a log
+	Entries   []entrySum         `json:"entries"` // committed entries; none on a node without a log
 	Servers   raft.Configuration `json:"servers"`
 	Term      uint64             `json:"term"`
 	LastIndex uint64             `json:"last_index"`
 
-	// Judges: the node gives up a history that is the older one. 0.5.0 has none of these fields.
+	// Judges says that the node gives up its history if that is the older one. 0.5.0 has none of these fields.
 	Judges     bool     `json:"judges,omitempty"`
 	Name       string   `json:"name,omitempty"`
 	Epoch      uint64   `json:"epoch,omitempty"`
 	Leaderless bool     `json:"leaderless,omitempty"`
 	Origins    []origin `json:"origins,omitempty"`
 
-	// These come on request. ServersIndex is that of the entry with Servers.
+	// These fields come on request. ServersIndex is the index of the entry with Servers.
 	State        json.RawMessage `json:"state,omitempty"`
 	StateTerm    uint64          `json:"state_term,omitempty"`
 	ServersIndex uint64          `json:"servers_index,omitempty"`
 	// Through is the last of Raft's own committed entries that follow the state.
 	Through entrySum `json:"through,omitzero"`
-	// HasOperatorCommand: the history has the order of the request. 0.6.0 does not say.
+	// HasOperatorCommand: the history has the operator's command that the request names. 0.6.0 does not say.
 	HasOperatorCommand bool `json:"has_order,omitempty"`
 }
 
-// entrySum stands for an entry. A reverted voter may use a term twice, so index and term do not.
+// An entrySum identifies an entry. Index and term are not enough, because a voter that was rolled back may use a term
+// twice.
 type entrySum struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"` // 0 if a snapshot has replaced the entry
@@ -87,7 +88,8 @@ func (s *Store) committed() uint64 {
 	return s.stamped()
 }
 
-// stamped never goes back, although a leader that has just started has applied nothing.
+// stamped is the highest index that the state or the last stamp shows to be committed. It never goes back, although a
+// leader that has just started has applied nothing.
 func (s *Store) stamped() uint64 {
 	var last raft.Log
 	_ = s.logs.GetLog(s.LastCommand(), &last) // a snapshot may have replaced it
@@ -109,8 +111,8 @@ func sumOfEntry(entry raft.Log) entrySum {
 	return entrySum{entry.Index, entry.Term, crc32.ChecksumIEEE(entry.Data)}
 }
 
-// through finds the last committed entry before the next command. Nodes that took the state without these entries could elect
-// each other, and put commands at indices that this node has passed.
+// through finds the last committed entry before the next command. Nodes that took the state without these entries could
+// elect each other, and put commands at indices that this node has passed.
 func (s *Store) through(index, committed uint64) (last entrySum) {
 	for at := index + 1; at <= committed; at++ {
 		var entry raft.Log
@@ -123,7 +125,7 @@ func (s *Store) through(index, committed uint64) (last entrySum) {
 	return last
 }
 
-// ownHistory has a state only on request.
+// ownHistory returns this node's history. It has a state only on request.
 func (s *Store) ownHistory(withState bool) (h history, _ error) {
 	h.summary = summary{ServerID: s.ServerID(), Judges: true, Name: s.options.Name, Origins: s.histories.origins}
 	running := s.raft()
@@ -143,7 +145,7 @@ func (s *Store) ownHistory(withState bool) (h history, _ error) {
 	// The last command is mostly a NoOp, and these are all alike.
 	h.Entries = []entrySum{s.sumOf(index), s.sumOf(min(index, s.LastChange()))}
 	h.Epoch, h.StateTerm, h.Leaderless = st.Epoch, h.Entries[0].Term, s.Leadership().Addr == ""
-	// The term is read last: no entry is of a later one.
+	// The term is read last: no entry is of a later term.
 	h.Servers, h.LastIndex, h.Term = running.GetConfiguration().Configuration(), running.LastIndex(), running.CurrentTerm()
 	return h, nil
 }

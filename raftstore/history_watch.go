@@ -15,18 +15,18 @@ import (
 
 // This file says when nodes compare their histories (rule P40). A cluster at rest never does.
 
-// historyWatch is a store's part in that.
+// A historyWatch is a store's state for these comparisons.
 type historyWatch struct {
 	origins  []origin
 	running  context.Context // of Run
-	original atomic.Value    // the address of the node whose clone this one is
+	original atomic.Value    // the address of the node of which this node is a clone
 
-	// mayBeStale: the node has started, or has lacked a leader for long, and has not followed one since.
+	// mayBeStale: the node has started, or has lacked a leader for long, and has not followed a leader since.
 	mayBeStale atomic.Bool
-	yielding   atomic.Bool // it is about to end, or has
+	yielding   atomic.Bool // the history is about to end, or has ended
 	ended      atomic.Bool
-	judging    chan struct{} // held during a judgement
-	silence    chan struct{} // a heartbeat has no answer
+	judging    chan struct{} // held while endIfLoser runs
+	silence    chan struct{} // a heartbeat has no reply
 	ending     chan ending
 
 	losses atomic.Value  // []Loss
@@ -42,8 +42,8 @@ type approval struct {
 	term  uint64
 	holds bool
 	voted bool      // for this node, so by Raft its log is no newer
-	tried bool      // a connection or a meeting: the election vouches only for the first attempt
-	after time.Time // no meeting before: the last one has settled nothing
+	tried bool      // a call or a comparison was tried: the election vouches only for the first
+	after time.Time // no comparison before then, because the last one has settled nothing
 }
 
 func (p *historyWatch) init() {
@@ -54,7 +54,8 @@ func (p *historyWatch) init() {
 	p.mayBeStale.Store(true)
 }
 
-// longContext is for two histories that differ. Their states may take longer than the caller would wait for a silent node.
+// longContext returns the context for comparing two histories that differ. To fetch their states may take longer than
+// the caller would wait for a silent node.
 func (p *historyWatch) longContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.running, joinTimeout)
 }
@@ -119,7 +120,8 @@ func (s *Store) approve(id, address string) error {
 	return err
 }
 
-// needsComparison is false after an ordinary election, so that a failover waits for none.
+// needsComparison reports whether Raft must wait for a comparison with a server. It is false after an ordinary
+// election, so that a failover does not wait.
 func (s *Store) needsComparison(id string, a approval) bool {
 	st := s.State()
 	n, known := st.Nodes[nameOf(st, id)]
@@ -141,12 +143,13 @@ func (s *Store) compareServer(id, address string) error {
 	return err
 }
 
-// ConfirmVote comes before a leader's first grant. A node that may have missed anything meets all members then, and
-// waits a lease at most for silent ones. If its history ends, so does Run, and ConfirmVote waits for the end of ctx.
+// ConfirmVote comes before a leader's first grant. A node that may have missed anything then compares with all members,
+// and waits a lease at most for silent ones. If its history ends, so does Run, and ConfirmVote waits for the end of
+// ctx.
 func (s *Store) ConfirmVote(ctx context.Context) error {
 	if s.histories.mayBeStale.Load() {
 		s.compareAll(ctx, s.members(), false)
-		s.histories.mayBeStale.Store(ctx.Err() != nil) // then the meetings were cut short
+		s.histories.mayBeStale.Store(ctx.Err() != nil) // then the comparisons were cut short
 	}
 	if s.histories.ended.Load() {
 		<-ctx.Done()
@@ -154,7 +157,7 @@ func (s *Store) ConfirmVote(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// noteLeader takes in that the node has a leader. Another one has met the members.
+// noteLeader notes that this node follows another leader, which has compared with the members.
 func (s *Store) noteLeader() {
 	lead := s.Leadership()
 	if lead.Addr != "" && !lead.Self {
@@ -162,7 +165,7 @@ func (s *Store) noteLeader() {
 	}
 }
 
-// compareAll reports whether any history has ended.
+// compareAll compares with the nodes at some addresses, and reports whether any history has ended.
 func (s *Store) compareAll(ctx context.Context, addresses []string, doubt bool) (settled bool) {
 	ctx, cancel := context.WithTimeout(ctx, s.options.Lease)
 	defer cancel()
@@ -192,8 +195,8 @@ func (s *Store) members() (all []string) {
 	return distinctOthers(s.addr(), all)
 }
 
-// compareVoter is for the start of a node that leaves the only vote to another one. Its disk may be from before the vote came
-// here. Then nobody leads, and its beacons keep the peer from a claim.
+// compareVoter runs at the start of a node whose log gives the only vote to a peer. This node's disk may be from before
+// the vote moved here. Then nobody leads, and its beacons keep the peer from a claim.
 func (s *Store) compareVoter(ctx context.Context) {
 	voters := cluster.Voters(s.Servers())
 	if len(voters) == 1 && s.Leadership().Addr == "" && !s.votesAlone() {
@@ -215,8 +218,8 @@ func (s *Store) compareGivenUp(ctx context.Context) {
 	}
 }
 
-// compareSilent runs until ctx ends. After a rollback with the memory, connections may hang in place of breaking. Other voters
-// would elect a new leader meanwhile, but the only voter would go on granting leases.
+// compareSilent runs until ctx ends. After a rollback with the memory, connections may hang in place of breaking. Other
+// voters would elect a new leader meanwhile, but the only voter would go on granting leases.
 func (s *Store) compareSilent(ctx context.Context) error {
 	for {
 		select {
@@ -231,7 +234,7 @@ func (s *Store) compareSilent(ctx context.Context) error {
 	}
 }
 
-// SharesHistory meets all members over new connections, and reports whether one has this node's history.
+// SharesHistory compares with all members over new connections, and reports whether one has this node's history.
 func (s *Store) SharesHistory(ctx context.Context) bool {
 	s.client.CloseIdleConnections()
 	ctx, cancel := context.WithCancel(ctx)

@@ -19,7 +19,7 @@ const (
 	keysFile = "keys.json"
 	// keysVersion is the format of keysFile.
 	keysVersion = 1
-	// formerKeysKept is how many replaced keys a node recognizes, beside that of its key file.
+	// formerKeysKept is how many replaced keys a node recognizes, beside the key in its key file.
 	formerKeysKept = 64
 )
 

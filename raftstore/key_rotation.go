@@ -85,8 +85,8 @@ func (k *Keys) Problems() []string {
 	return nil
 }
 
-// Settled returns the id of the key if all members answer and have no other key. Otherwise the error
-// says what is missing.
+// Settled returns the id of the key if all members reply and have no other key. Otherwise the error says what is
+// missing.
 func (k *Keys) Settled(ctx context.Context) (string, error) {
 	state := k.state.Load()
 	if !state.rotating() {
@@ -271,7 +271,7 @@ func (k *Keys) ask(ctx context.Context, n cluster.Node, state *keyState) (r keyR
 	case !state.rotating() || slices.Contains(r.Keys, state.next.ID()):
 		return r, nil
 	}
-	// Before the request: the node may get the key although its answer is lost.
+	// Before the request: the node may get the key although its reply is lost.
 	s.limit.Log(slog.LevelInfo, "give "+n.ServerID+state.next.ID(), "key rotation: giving the new key to a member",
 		"node", n.Name, "address", n.Listen, "key_id", state.next.ID())
 	offer := keyOffer{From: s.ServerID(), To: n.ServerID, Replaces: state.key.ID(), Key: state.next.Text()}
@@ -285,7 +285,7 @@ func (k *Keys) serveReport(w http.ResponseWriter, _ *http.Request) {
 	jsonhttp.Respond(w, http.StatusOK, keyReport{ServerID: k.store.ServerID(), Keys: k.state.Load().ids(), Members: k.members()})
 }
 
-// serveOffer stages the key of a member, and answers with the report.
+// serveOffer stages the key of a member, and replies with the report.
 func (k *Keys) serveOffer(w http.ResponseWriter, r *http.Request) {
 	var offer keyOffer
 	if jsonhttp.ReadRequest(w, r, &offer) != nil {

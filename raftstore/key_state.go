@@ -13,7 +13,7 @@ import (
 // This file has the rules of a key rotation. Each node goes through three steps, and writes each to its
 // disk before it acts on it or reports it:
 //
-//  1. Stage: it has the new key and accepts both. It still uses the old one.
+//  1. Stage: it has the new key and accepts both. It still uses the old key.
 //  2. Switch, when all members accept the new key: it uses the new key, and accepts both.
 //  3. Retire, when all members use the new key: it drops the old one.
 //
@@ -21,8 +21,8 @@ import (
 // keys gives the new one to members that lack it, and takes its next step by what they report. A rotation
 // is never undone, so it goes on after any crash.
 //
-// If two rotations begin at once, the key with the greater id wins. Nobody switches to the other one,
-// because the node that made the winner never stages it.
+// If two rotations begin at once, the key with the greater id wins. Nobody switches to the losing key, because the node
+// that made the winner never stages it.
 
 // keyState is the keys of a node.
 type keyState struct {
@@ -57,7 +57,7 @@ func (k keyState) ids() []string {
 	return ids
 }
 
-// stage returns the state with a key that is to replace the one with the id.
+// stage returns the state in which next is to replace the key with the id replaces.
 func (k keyState) stage(replaces string, next transport.Key) (_ keyState, ok bool) {
 	if k.key.ID() != replaces || next == k.key || k.switched || k.rotating() && next.ID() <= k.next.ID() {
 		return k, false
@@ -80,7 +80,7 @@ func (k keyState) advance(configured string) keyState {
 	return keyState{key: k.next, former: former, notices: k.notices}.withNotice(k.key)
 }
 
-// withNotice adds the notice of a former key, and drops those of keys that are forgotten.
+// withNotice adds the notice of a former key, and drops the notices of keys that are forgotten.
 func (k keyState) withNotice(former transport.Key) keyState {
 	notices := map[string]string{former.ID(): former.Notice()}
 	maps.Copy(notices, k.notices)
@@ -89,7 +89,7 @@ func (k keyState) withNotice(former transport.Key) keyState {
 	return k
 }
 
-// keyReport is what a node tells the others about its keys. It has no secret.
+// keyReport is what a node reports about its keys. It has no secret.
 type keyReport struct {
 	ServerID string   `json:"server_id"`
 	Keys     []string `json:"keys"`    // ids, the one in use first

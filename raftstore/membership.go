@@ -65,7 +65,7 @@ func (s *Store) becomeMember(ctx context.Context) error {
 	var wrongKey, refused stopwatch
 	for {
 		v := s.askAll(ctx)
-		// The log is in use if the answer to a join was lost, but not the join.
+		// The log is in use if the reply to a join was lost, but not the join.
 		if ctx.Err() != nil || s.logs.used.Load() {
 			return nil
 		}
@@ -192,8 +192,8 @@ func (s *Store) join(ctx context.Context, members []string) error {
 	return err
 }
 
-// ownJoin describes this node as it is now. A node that has just created the cluster first says that it
-// reads no more than those that are about to join: otherwise it would use what they cannot read.
+// ownJoin describes this node as it is now. A node that has just created the cluster first reports no newer format than
+// the nodes that are about to join: otherwise it would use what they cannot read.
 func (s *Store) ownJoin() joinRequest {
 	rec := s.disk.record()
 	reads := cluster.CommandFormat
@@ -216,9 +216,9 @@ func isRefusal(err error) bool {
 	}, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
-// refusalLimit is how long a refusal must last before the node gives up. A name or an address that
-// looks taken may be this node's own from before its disk was wiped, until that lease ends. And a
-// member that looks too old may have been upgraded, and tell so soon.
+// refusalLimit is how long a refusal must last before the node gives up. A name or an address that looks taken may be
+// this node's own from before its disk was wiped, until that lease ends. And a member that looks too old may have been
+// upgraded, and report that soon.
 func (s *Store) refusalLimit(err error) time.Duration {
 	if errors.Is(err, ErrNameTaken) || errors.Is(err, ErrAddressTaken) || errors.Is(err, cluster.ErrOldNode) {
 		return max(longestRestart, 12*s.options.Lease)
@@ -226,7 +226,7 @@ func (s *Store) refusalLimit(err error) time.Duration {
 	if errors.Is(err, ErrKeyReplaced) { // a node that joined during the rotation is about to get the new key
 		return rotationPatience
 	}
-	if isForgottenOrReplaced(err) { // a comparison of the histories may have failed, or its answer was lost
+	if isForgottenOrReplaced(err) { // a comparison of the histories may have failed, or its reply was lost
 		return checkPause
 	}
 	return 0
@@ -235,7 +235,7 @@ func (s *Store) refusalLimit(err error) time.Duration {
 // stopwatch measures how long something has been the case.
 type stopwatch struct{ since time.Time }
 
-// over reports whether something is the case, and has been for so long.
+// over reports whether something is the case, and has been for at least limit.
 func (w *stopwatch) over(is bool, limit time.Duration) bool {
 	if !is {
 		w.since = time.Time{}

@@ -29,23 +29,23 @@ type Outlook struct {
 	// Refusal is why the cluster has not let this node in; nil if it has not said so.
 	Refusal error
 	Final   bool // waiting does not help against the refusal
-	// Listen is this node's address. Former is another one by which the cluster knows it; empty for none.
+	// Listen is this node's address. Former is another address by which the cluster knows it; empty for none.
 	Listen, Former string
 	// Contacts are the other nodes that its config and its state lead to, by address.
 	Contacts []Contact
-	// Waits is what a node without a cluster waits for, though all others answer. Next is what somebody
-	// has to do; empty if waiting helps.
+	// Waits is what a node without a cluster waits for, though all others reply. Next is what somebody has to do; empty
+	// if waiting helps.
 	Waits, Next string
 }
 
-// Contact is another node, as far as it answers.
+// Contact is another node, as far as it replies.
 type Contact struct {
 	Address string
 	Name    string // empty without an answer
-	Err     error  // why it does not answer
+	Err     error  // why it does not reply
 	Member  bool
 	Leads   string // the address of its leader, if it has one
-	// Unreached is why that node cannot reach this one; nil if it can, or does not say.
+	// Unreached is why that node cannot reach this node; nil if it can, or does not say.
 	Unreached error
 }
 
@@ -93,10 +93,10 @@ func (s *Store) Outlook(ctx context.Context) Outlook {
 	return o
 }
 
-// pathReach is where a node is asked whether it can reach the one that asks.
+// pathReach is where a node is asked whether it can reach the caller.
 const pathReach = "/form/reach"
 
-// reachRequest has the address at which other nodes should reach the one that asks.
+// reachRequest has the address at which other nodes should reach the caller.
 type reachRequest struct {
 	Listen string `json:"listen"`
 }
@@ -106,8 +106,8 @@ type reachAnswer struct {
 	Error string `json:"error,omitempty"`
 }
 
-// askReach asks the node at an address why it cannot reach this one. It returns nil if it can, and if
-// it is too old to say.
+// askReach asks the node at an address why it cannot reach this node. It returns nil if it can, and if it is too old to
+// say.
 func (s *Store) askReach(ctx context.Context, address string) error {
 	var a reachAnswer
 	if err := s.post(ctx, address, pathReach, reachRequest{Listen: s.addr()}, &a); err != nil || a.Error == "" {
@@ -136,8 +136,8 @@ func (s *Store) serveReach(w http.ResponseWriter, r *http.Request) {
 	jsonhttp.Respond(w, http.StatusOK, a)
 }
 
-// Reach returns why this node cannot open a new connection to the one at an address. A firewall may
-// let old ones live.
+// Reach returns why this node cannot open a new connection to the node at an address. A firewall may let old
+// connections live.
 func (s *Store) Reach(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeout(s.options.Lease)+transport.CallTimeout(s.options.Lease))
 	defer cancel()

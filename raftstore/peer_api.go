@@ -16,8 +16,8 @@ import (
 const (
 	pathHello = "/form/hello"
 	pathJoin  = "/form/join"
-	// pathJoin2 does the same, for a witness. A cluster of format 1 does not know witnesses, and
-	// answers 404 there.
+	// pathJoin2 is pathJoin for a witness. A cluster of format 1 replies with 404 there. At pathJoin it would take the
+	// witness for an ordinary node, and give it buckets.
 	pathJoin2 = "/form/2/join"
 	// pathState has the leader's state.
 	pathState = "/form/state"
@@ -32,7 +32,7 @@ const (
 // errNoLeader means that nobody can decide about a join at the moment.
 var errNoLeader = errors.New("the cluster has no leader at the moment")
 
-// errNoSuchPath is the answer of a release that does not know a request.
+// errNoSuchPath is the reply of a release that does not know a request.
 var errNoSuchPath = errors.New("404 Not Found")
 
 // refusalKinds are the errors that keep their meaning when they are sent to another node.
@@ -65,7 +65,7 @@ type remoteError struct {
 func (e *remoteError) Error() string { return e.text }
 func (e *remoteError) Unwrap() error { return e.kind }
 
-// handler answers HTTP requests of other nodes.
+// handler serves HTTP requests of other nodes.
 func (s *Store) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+pathHello, func(w http.ResponseWriter, _ *http.Request) { jsonhttp.Respond(w, http.StatusOK, s.ownInfo()) })
@@ -87,7 +87,7 @@ func (s *Store) handler() http.Handler {
 	return mux
 }
 
-// ownInfo is what this node tells the others about itself.
+// ownInfo is what this node reports about itself.
 func (s *Store) ownInfo() nodeInfo {
 	rec := s.disk.record()
 	return nodeInfo{
@@ -172,7 +172,7 @@ func (s *Store) sendJoin(ctx context.Context, address string, r joinRequest, pas
 	return err
 }
 
-// post sends a request to the node at an address. Marks are headers.
+// post sends a request to the node at an address. marks are the names of headers to set.
 func (s *Store) post(ctx context.Context, address, path string, request, into any, marks ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()

@@ -25,8 +25,8 @@ type pendingIn struct {
 	Term     uint64 `json:"term"`
 }
 
-// settledBy reports whether the log up to an index has a later word on the node. That may also be in entries which a
-// snapshot has replaced, and an `out` must never be missed.
+// settledBy reports whether a later entry, up to the index last, takes the node in or out. If a snapshot has replaced
+// later entries, it assumes so, because an `out` must never be missed.
 func (p pendingIn) settledBy(log raft.LogStore, last uint64, node string) bool {
 	for index := last; ; index-- {
 		var entry raft.Log
@@ -53,7 +53,7 @@ func setsOut(entry *raft.Log, node string) bool {
 	return err == nil && c.SetOut != nil && c.SetOut.Node == node
 }
 
-// judgedIn is a pendingIn, and what the log with that end says of it.
+// judgedIn is a pendingIn, with the cached result of settledBy for the log that ends at end.
 type judgedIn struct {
 	pendingIn
 	end     position
@@ -135,7 +135,7 @@ func (s *Store) AwaitLeadersLog(ctx context.Context) error {
 	}
 	var leaders summary
 	err := s.post(ctx, lead.Addr, pathLog, logRequest{}, &leaders)
-	if errors.Is(err, errNoSuchPath) { // a release before 0.5.0 does not tell
+	if errors.Is(err, errNoSuchPath) { // a release before 0.5.0 does not report its log
 		return nil
 	}
 	if err != nil {

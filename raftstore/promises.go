@@ -11,15 +11,15 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A voter can promise a node that it will not help to give its buckets away for a lease. The log keeps that
-// promise: it delays each entry that could (rules Q2 to Q4).
+// A voter can promise a node that it will not help to give its buckets away for a lease. The log keeps that promise: it
+// delays each entry that could give them away (rules Q2 to Q4).
 
-// promises are those that this voter has given.
+// promises holds the promises that this voter has given.
 type promises struct {
 	mu      sync.Mutex
 	until   map[string]time.Time // by node
 	writing []string             // the nodes that a write under way is about
-	// forgotten: the process before may have given some, and until does not have them yet.
+	// forgotten: the previous process may have given promises, and until does not have them yet.
 	forgotten bool
 	// Raft's view of the voters follows a moment after the log. voters is what the log has, or 0 if it has not
 	// changed them. truncated: it has just lost a change.
@@ -27,8 +27,8 @@ type promises struct {
 	truncated bool
 }
 
-// Promise gives one to a node, and reports whether it could. The log must have the node alive, with the same server,
-// the same last change and at least that lease. voters is cluster.VotersSum of those that the node counts.
+// Promise gives a node a promise, and reports whether it could. The log must have the node alive, with the same server,
+// the same last change and at least that lease. voters is cluster.VotersSum of the voters that the node counts.
 func (s *Store) Promise(n cluster.Node, voters uint64) bool {
 	agrees := func() bool {
 		st := s.Newest()
@@ -124,7 +124,7 @@ func (l promisingLog) endangered(entry *raft.Log) []string {
 	return pledge.Endangered(w, l.store.Newest)
 }
 
-// awaitPromises gives these nodes no further promise, and returns when theirs have expired.
+// awaitPromises gives these nodes no further promise, and returns when their promises have expired.
 func (l promisingLog) awaitPromises(nodes []string) {
 	if len(nodes) == 0 {
 		return

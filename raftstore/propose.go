@@ -92,8 +92,8 @@ func enqueueTimeout(ctx context.Context) time.Duration {
 	return max(time.Until(deadline), time.Millisecond)
 }
 
-// callRaft runs a call to the leader's Raft until its answer or the end of the context. Nobody can
-// cancel a call to Raft, so a goroutine waits for the answer: at most until Raft stops leading.
+// callRaft runs a call to the leader's Raft until it returns or the context ends. Nobody can cancel a call to Raft, so
+// a goroutine waits for the result: at most until Raft stops leading.
 func (s *Store) callRaft(ctx context.Context, call func(*runningRaft) error) error {
 	s.mu.Lock()
 	if s.ended {
@@ -135,8 +135,8 @@ func outcome(err error) error {
 	return fmt.Errorf("%w: %w", cluster.ErrOutcomeUnknown, err)
 }
 
-// endProposals refuses new calls to Raft and waits for the open ones, because Raft never answers
-// some of them after its end.
+// endProposals refuses new calls to Raft and waits for the open ones, because some of them never return after Raft has
+// stopped.
 func (s *Store) endProposals() {
 	s.mu.Lock()
 	s.ended = true
@@ -171,7 +171,7 @@ func (s *Store) Transfer(ctx context.Context) error {
 		// A second transfer to a voter that lags may never end in hashicorp/raft, which then refuses all proposals.
 		mayHang := repeats && r.CommitIndex() < r.LastIndex()
 		if !asked && !mayHang {
-			// Its answer never comes if Raft ends too early, so the loop looks at the effect.
+			// Its result never comes if Raft ends too early, so the loop looks at the effect.
 			r.LeadershipTransfer()
 			asked = true
 		}

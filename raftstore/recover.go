@@ -26,14 +26,13 @@ type Recovery struct {
 	Skipped     []uint64         // entries that crash this program
 	Armed       bool             // see Store.Armed
 
-	committed uint64 // the last index that is known to be
+	committed uint64 // the last index that is known to be committed
 	disk      *disk
 	dir       string
 }
 
-// recoveryGap is how many indices the new cluster skips. Nodes of the old one may have entries that
-// this node does not know. Their indices must not get another meaning, above all not in a kernel
-// (rule P11).
+// recoveryGap is how many indices the new cluster skips. Nodes of the old cluster may have entries that this node does
+// not know. Their indices must not get another meaning, above all not in a kernel (rule P11).
 const recoveryGap = cluster.RecoveryGap
 
 // OpenRecovery locks and reads the data directory of a node.
@@ -56,8 +55,8 @@ func OpenRecovery(dir, name string) (*Recovery, error) {
 // Close releases the data directory.
 func (r *Recovery) Close() error { return r.disk.db.Close() }
 
-// read reads the newest snapshot and the log. All of the log counts, committed or not, because no
-// other node can tell any more.
+// read reads the newest snapshot and the log. All of the log counts, committed or not, because no other node is left to
+// say what was committed.
 func (r *Recovery) read() error {
 	isNew, err := r.disk.isNew()
 	if err != nil {
@@ -203,8 +202,8 @@ func (r *Recovery) commit(address string) error {
 	return r.disk.deleteLog()
 }
 
-// noteOrigin lets the node find out later whether the cluster had removed it already (rule P39), and tell a lost node
-// whether it has all its orders (rule P41).
+// noteOrigin lets the node find out later whether the cluster had removed it already (rule P39), and report to a lost
+// node whether it has all that node's operator commands (rule P41).
 func (r *Recovery) noteOrigin() error {
 	var origins []origin
 	err := r.disk.getJSON(keyOrigins, &origins)

@@ -39,7 +39,7 @@ type Network interface {
 	Client() *http.Client
 	// NewTransport is called each time that Raft starts.
 	NewTransport(hclog.Logger) *transport.Transport
-	// Run lets the handler answer requests of the others until the context ends.
+	// Run lets the handler serve requests of the others until the context ends.
 	Run(context.Context, http.Handler) error
 	// Close is called if Run never was.
 	Close() error

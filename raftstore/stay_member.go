@@ -14,19 +14,20 @@ import (
 const (
 	// checkPause is the pause between two checks of a member.
 	checkPause = time.Second
-	// updatePause is the pause before a member tells again what it can do.
+	// updatePause is the pause before a member reports its abilities again.
 	updatePause = 2 * time.Second
 )
 
-// stayMember makes sure that the cluster knows this node as it is. If not, the node asks to join
-// again: then the cluster corrects what it knows, or tells the node that it was replaced.
+// stayMember makes sure that the cluster knows this node as it is. If not, the node asks to join again: then the
+// cluster corrects what it knows, or reports that the node was replaced.
 func (s *Store) stayMember(ctx context.Context) error {
 	changed, cancel := s.Changed()
 	defer cancel()
 	var unknown, refused, outdated stopwatch
 	var searched time.Time
 	var epoch uint64
-	// Commands wait for the news of an upgrade, so the first report has no pause. A founder keeps it: see ownJoin.
+	// Commands wait for the news of an upgrade, so the first report has no pause. The node that has created the cluster
+	// keeps the pause: see ownJoin.
 	urgent := s.formationFormat.Load() == 0
 	s.compareVoter(ctx)
 	for {
@@ -74,7 +75,8 @@ func (s *Store) stayMember(ctx context.Context) error {
 	}
 }
 
-// compareAfterRefusal compares the histories if the cluster does not know this node. The refusal stands unless one of them ends.
+// compareAfterRefusal compares the histories if the cluster does not know this node. The refusal stands unless one of
+// them ends.
 func (s *Store) compareAfterRefusal(ctx context.Context, refusal error) error {
 	if !isForgottenOrReplaced(refusal) {
 		return refusal
@@ -113,8 +115,8 @@ func (s *Store) isUpToDate() bool {
 	return n.Reads == cluster.CommandFormat && n.NoQueue == s.options.NoQueue && n.Lease >= s.options.Lease
 }
 
-// updateLimit is how long a node waits before it tells the cluster what it can do. The node gets
-// no lease before the cluster knows its length.
+// updateLimit is how long a node waits before it reports its abilities to the cluster. The node gets no lease before
+// the cluster knows its length.
 func (s *Store) updateLimit() time.Duration {
 	if s.State().Nodes[s.options.Name].Lease < s.options.Lease {
 		return updatePause / 8

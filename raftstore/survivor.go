@@ -11,13 +11,14 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// One of two nodes may have to answer while the other one, which has the only vote, is silent. It
-// then goes by what is here.
+// One of two nodes may have to serve while its peer, which has the only vote, is silent. This file has what the node
+// goes by then.
 
 // keyArmed is in raft.db. It is no part of the record, so that older versions can read that.
 var keyArmed = []byte("EarshotArmed")
 
-// Armed reports whether this node may do so: it heard the other one when it last had a lease.
+// Armed reports whether this node may take over from a silent peer: it heard the peer's beacons when it last had a
+// lease (S7).
 func (s *Store) Armed() bool { return s.armed.Load() }
 
 // SetArmed writes what Armed reports.
@@ -29,7 +30,7 @@ func (s *Store) SetArmed(armed bool) error {
 	return nil
 }
 
-// readArmed reads it when the store opens. Without a value the node is not armed.
+// readArmed reads the value of Armed when the store opens. Without a value the node is not armed.
 func (s *Store) readArmed() error {
 	value, err := s.disk.db.Get(keyArmed)
 	if err != nil && !errors.Is(err, ErrKeyNotFound) {
@@ -69,7 +70,7 @@ type loggedState struct {
 	truncations uint64
 }
 
-// replay returns the state after the log's commands up to an index. It stops at one that it cannot read.
+// replay returns the state after the log's commands up to an index. It stops at a command that it cannot read.
 func (s *Store) replay(st *cluster.State, last uint64) *cluster.State {
 	for index := st.Index + 1; index <= last; index++ {
 		var entry raft.Log

@@ -10,7 +10,7 @@ import (
 	"earshot/hashmode"
 )
 
-// bucketsPerMessage limits the length of a message: that of an attribute has 16 bits.
+// bucketsPerMessage limits the length of a message: an attribute's length has 16 bits.
 const bucketsPerMessage = 2000
 
 // AddBuckets returns the messages that add buckets to a set, whose keys have 2 or 4 bytes. In a map, all of

@@ -35,8 +35,7 @@ func (l *Lister) dial() (err error) {
 	return err
 }
 
-// Generation returns a number that changes with each transaction of any process, or 0 if the kernel
-// does not tell.
+// Generation returns a number that changes with each transaction of any process, or 0 if the kernel does not report it.
 func (l *Lister) Generation() uint32 {
 	id, _ := l.generation() // 0 after an error
 	return id
@@ -99,7 +98,8 @@ func (l *Lister) Values(family nftables.TableFamily, table, set string, take fun
 	}, func(body []byte) { readElements(body, take) })
 }
 
-// HasAtMost reports whether a set has at most so many elements. It reads no more than these, and closes the connection.
+// HasAtMost reports whether a set has at most the given number of elements. It reads no more than that, and closes the
+// connection.
 func (l *Lister) HasAtMost(family nftables.TableFamily, table, set string, most int) bool {
 	defer l.Close()
 	m := StartMessage(nil, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, 0, uint8(family), 0)
@@ -157,8 +157,8 @@ func (r ListedRule) EachExpression(take func(name string, attributes []byte)) {
 	})
 }
 
-// Rules reads the rules of one table. The kernel has no request for those of several. What take gets
-// is valid until it returns.
+// Rules reads the rules of one table. The kernel has no request for the rules of several tables. What take gets is
+// valid until it returns.
 func (l *Lister) Rules(family nftables.TableFamily, table string, take func(ListedRule)) error {
 	return l.dump(unix.NFT_MSG_GETRULE, family, func(m []byte) []byte {
 		return appendText(m, unix.NFTA_RULE_TABLE, table)
@@ -197,8 +197,7 @@ func CommentIn(data []byte) string {
 	return ""
 }
 
-// dump asks for a list. name appends to the request what is to be listed. take gets the attributes of
-// each answer.
+// dump asks for a list. name appends to the request what is to be listed. take gets the attributes of each reply.
 func (l *Lister) dump(kind uint16, family nftables.TableFamily, name func([]byte) []byte, take func(attributes []byte)) error {
 	if err := l.dial(); err != nil {
 		return err

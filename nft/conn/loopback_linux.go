@@ -11,8 +11,8 @@ import (
 // Loopback sends packets over lo to rules that do what a packet says, and drop it. When Send
 // returns, they have done it.
 //
-// The same packet goes two ways. As an IP packet it meets rules for packets that leave, and as a
-// frame those of the interface, which no firewall between the two can keep it from.
+// The same packet goes two ways. As an IP packet it meets rules for packets that leave, and as a frame it meets the
+// rules of the interface. So no firewall between the two hooks can stop it.
 type Loopback struct {
 	Source uint16 // port of the next packets
 

@@ -11,17 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Netfilter is a netlink connection for thousands of requests, to conntrack or to the packet queue.
-// It sends several messages in one system call, and reads answers into one buffer. The netlink
-// libraries take a system call and several allocations for each.
+// Netfilter is a netlink connection for thousands of requests, to conntrack or to the packet queue. It sends several
+// messages in one system call, and reads replies into one buffer. The netlink libraries take a system call and several
+// allocations for each.
 type Netfilter struct {
 	file *os.File
 	raw  syscall.RawConn
 	buf  []byte
 }
 
-// DialNetfilter opens a connection. Its receive buffer has so many bytes, or as many as the limits
-// of the system allow.
+// DialNetfilter opens a connection. Its receive buffer has the given size, or as much as the limits of the system
+// allow.
 func (n *Namespace) DialNetfilter(receive int) (*Netfilter, error) {
 	var fd int
 	err := n.Do(func() error {
@@ -96,12 +96,11 @@ func (c *Netfilter) Receive(take func(header unix.NlMsghdr, body []byte) (more b
 	return errors.Join(err, readErr)
 }
 
-// answerTimeout is the longest wait for the answers to requests, and for each part of a list.
+// answerTimeout is the longest wait for the replies to requests, and for each part of a list.
 const answerTimeout = 5 * time.Second
 
-// Converse sends n requests, which are numbered from zero, and gives the answer to each, one
-// message, to the function. An error from there ends it and leaves answers unread: then close the
-// connection.
+// Converse sends n requests, which are numbered from zero, and gives the reply to each, one message, to the function.
+// If the function returns an error, replies stay unread: then close the connection.
 func (c *Netfilter) Converse(requests []byte, n int, answer func(number int, kind uint16, body []byte) error) error {
 	if err := c.Send(requests); err != nil {
 		return err
@@ -116,7 +115,7 @@ func (c *Netfilter) Converse(requests []byte, n int, answer func(number int, kin
 	})
 }
 
-// Dump sends a request whose answer is a list, and gives the message of each entry to take.
+// Dump sends a request whose reply is a list, and gives the message of each entry to take.
 func (c *Netfilter) Dump(request []byte, take func(body []byte)) error {
 	if err := c.Send(request); err != nil {
 		return err

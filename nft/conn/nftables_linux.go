@@ -18,8 +18,8 @@ const (
 	ReceiveBuffer = 8 << 20
 )
 
-// RequestTimeout is the longest wait for the kernel's answers to one query or transaction. It is long,
-// because a transaction waits while another program loads its firewall.
+// RequestTimeout is the longest wait for the kernel's replies to one query or transaction. It is long, because a
+// transaction waits while another program loads its firewall.
 const RequestTimeout = 30 * time.Second
 
 // NFTables is a lasting nf_tables connection. Several goroutines may use it, one after another.
@@ -88,15 +88,15 @@ func (t *NFTables) Transact(fill func(c *nftables.Conn) error) error {
 	})
 }
 
-// Read runs queries. After an error the connection is closed, because answers to the failed request
-// may still be queued on it.
+// Read runs queries. After an error the connection is closed, because replies to the failed request may still be queued
+// on it.
 func (t *NFTables) Read(query func(c *nftables.Conn) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.dial(); err != nil {
 		return err
 	}
-	// The library waits for an answer to each message of a transaction, but the kernel may give one for all.
+	// The library waits for a reply to each message of a transaction, but the kernel may give one for all.
 	err := t.socket.SetReadDeadline(time.Now().Add(t.timeout))
 	if err == nil {
 		err = query(t.conn)

@@ -48,8 +48,8 @@ func batchMark(kind netlink.HeaderType) netlink.Message {
 	return netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request}, Data: netfilterHeader(unix.AF_UNSPEC, unix.NFNL_SUBSYS_NFTABLES)}
 }
 
-// messagesOf returns the messages that fill has the library write, but for the wish to get copies of the new
-// rules, and those that it returns. Only the library's hook for tests gives its messages away.
+// messagesOf returns the messages that fill has the library write, without the flag that asks for copies of the new
+// rules. It adds the messages that fill returns. Only the library's hook for tests gives its messages away.
 func messagesOf(fill func(c *nftables.Conn) ([]netlink.Message, error)) ([]netlink.Message, error) {
 	var messages []netlink.Message
 	c, err := nftables.New(nftables.WithTestDial(func(sent []netlink.Message) ([]netlink.Message, error) {
@@ -72,9 +72,9 @@ func messagesOf(fill func(c *nftables.Conn) ([]netlink.Message, error)) ([]netli
 	return append(messages, more...), err
 }
 
-// exchange sends a transaction, and waits until the kernel has acknowledged it. The kernel reports
-// all errors before it acknowledges the last message, so only that one asks for it: an answer to each
-// would take longer than the transaction. After an error, more may follow: close the socket.
+// exchange sends a transaction, and waits until the kernel has acknowledged it. The kernel reports all errors before it
+// acknowledges the last message, so only the last message asks for an acknowledgement: a reply to each would take
+// longer than the transaction. After an error, more may follow: close the socket.
 func exchange(socket *netlink.Conn, messages []netlink.Message, timeout time.Duration) error {
 	asked := false
 	for i, m := range slices.Backward(messages) {

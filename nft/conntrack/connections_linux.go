@@ -8,7 +8,7 @@ import (
 	"earshot/internal/sockets"
 )
 
-// packedTuple is a socket's tuple. A node may have 100,000 of them, so it is small and has no pointer.
+// A packedTuple is a socket's tuple. A node may have 100,000 sockets, so it is small and has no pointer.
 type packedTuple struct {
 	client, server         [16]byte
 	clientPort, serverPort uint16
@@ -26,15 +26,16 @@ func (e packedTuple) tuple() tuple {
 	return tuple{addrPort(e.client, e.clientPort), addrPort(e.server, e.serverPort)}
 }
 
-// trackedState is what conntrack says of an open TCP connection. It is zero for one that it does not list.
+// A trackedState is what conntrack says of an open TCP connection. It is zero if conntrack does not list the
+// connection.
 type trackedState struct {
 	began     int64 // in nanoseconds of Unix time, or 0
 	state     uint8
 	forwarded bool // to another address, as for a container
 }
 
-// eachConnection joins conntrack's open TCP connections with the sockets. take gets each once, as its client sees it; a
-// missing socket has no state. other gets the entries of other protocols.
+// eachConnection joins conntrack's open TCP connections with the sockets. take gets each connection once, as its client
+// sees it. If there is no socket, the socket's state is 0. other gets the entries of other protocols.
 func (t *Table) eachConnection(vips addresses, q sockets.Query, other func(entry), take func(tuple, trackedState, sockets.Connection)) error {
 	open, translated := map[packedTuple]trackedState{}, translations{}
 	// Conntrack comes first, so that a connection which begins in between has a socket.

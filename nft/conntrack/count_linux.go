@@ -56,7 +56,8 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 	return counts, nil
 }
 
-// countOf is what a TCP connection counts. The socket of a half-closed one outlives its entry (rule P16).
+// countOf says how a TCP connection counts for the end of a drain (P16). The socket of a half-closed connection
+// outlives its conntrack entry.
 func countOf(listed trackedState, socket sockets.States) (one spec.FlowCount) {
 	switch state := listed.state; {
 	case state >= stateEstablished && !listed.forwarded && socket == 0:

@@ -12,15 +12,14 @@ import (
 	"earshot/nft/spec"
 )
 
-// Delete removes the entries of flows in buckets that this node has given up; buckets are by
-// service name. Such entries would stay for minutes after the flow has moved. If the bucket came
-// back in that time, the other node would drain the flow, this node would know it too, and both
-// would answer.
+// Delete removes the entries of flows in buckets that this node has given up; buckets are by service name. Such entries
+// would stay for minutes after the flow has moved. If the bucket came back in that time, the other node would drain the
+// flow, this node would know it too, and both would serve it.
 //
-// Open TCP connections keep their entries: [Table.Reset] has ended those that moved. Connections
-// that ended less than VerdictTimeout ago keep theirs, too (see [Table.Has]). Half-open connections
-// are ended if the kernel can do that. Otherwise, this node would send the SYN-ACK again when the
-// bucket comes back, to a client that another node has answered meanwhile.
+// Open TCP connections keep their entries: [Table.Reset] has already ended the connections that moved. Connections that
+// ended less than VerdictTimeout ago keep theirs, too (see [Table.Has]). Half-open connections are ended if the kernel
+// can do that. Otherwise, this node would send the SYN-ACK again when the bucket comes back, to a client that another
+// node has accepted meanwhile.
 func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set) error {
 	vips, err := spec.ByAddress(services)
 	if err != nil {
@@ -33,7 +32,7 @@ func (t *Table) Delete(services []spec.Service, buckets map[string]hashmode.Set)
 	}
 	err = changeEach(&t.lists, gone, appendDelete)
 	away := map[string]hashmode.Set{}
-	for _, s := range services { // a bucket that is back may have new connections, and in a fenced one the ACK may yet come
+	for _, s := range services { // a bucket that is back may have new connections, and in a fenced bucket the ACK may yet come
 		away[s.Name] = buckets[s.Name].Minus(s.Opening()).Minus(s.Fenced)
 	}
 	if socketErr == nil {

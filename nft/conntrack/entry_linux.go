@@ -73,7 +73,7 @@ type tuple struct{ client, server netip.AddrPort }
 type entry struct {
 	protocol  uint8
 	original  tuple         // the direction of the first packet
-	reply     tuple         // the other direction; its client is the host that answers
+	reply     tuple         // the other direction; its client is the host that replies
 	state     byte          // of TCP; 0 for other protocols
 	began     time.Time     // zero if the kernel does not record it
 	left      time.Duration // until conntrack removes the entry

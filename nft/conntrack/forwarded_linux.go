@@ -24,7 +24,7 @@ func (t tuple) flow(protocol spec.Protocol) spec.Flow {
 	return spec.Flow{Protocol: protocol, Client: t.client, Server: t.server}
 }
 
-// nearServer is for a server behind this node.
+// nearServer returns the flow's two ends, with the server as the end that is probed for the sequence numbers.
 func (p natFlow) nearServer() tcpreset.Forwarded {
 	client, server := p.atClient.tuple(), p.atServer.tuple()
 	return tcpreset.Forwarded{
@@ -33,13 +33,13 @@ func (p natFlow) nearServer() tcpreset.Forwarded {
 	}
 }
 
-// nearClient is for a client behind this node, or one whose server is silent.
+// nearClient has the client as the end that is probed: a client behind this node, or a client whose server is silent.
 func (p natFlow) nearClient() tcpreset.Forwarded {
 	c := p.nearServer()
 	return tcpreset.Forwarded{Near: c.Far, Far: c.Near}
 }
 
-// natFlows returns the chosen connections that have none of the sockets. It uses the translations up.
+// natFlows returns the chosen connections that have no socket among open. It deletes the sockets' entries from t.
 func (t translations) natFlows(open []sockets.ID, chosen func(flow tuple) bool) []natFlow {
 	for _, s := range open {
 		delete(t, tupleByID(s).pack())
@@ -53,8 +53,8 @@ func (t translations) natFlows(open []sockets.ID, chosen func(flow tuple) bool) 
 	return all
 }
 
-// abort resets both ends of connections, and counts those that were still open (rule K7). It deletes their entries in
-// any case: conntrack would list them for days, and each later drain would wait for them (rule G4).
+// abort resets both ends of connections, and counts the connections that were still open (rule K7). It deletes their
+// entries in any case: conntrack would list them for days, and each later drain would wait for them (rule G4).
 func (t *Table) abort(all []natFlow, ifname string, reset resetter) (ended int, err error) {
 	if len(all) == 0 {
 		return 0, nil
@@ -82,22 +82,23 @@ func (t *Table) sendResets(all []natFlow, ifname string, reset resetter) (ended 
 	return reset(aborter, all)
 }
 
-// A resetter chooses the ends that are asked for the sequence numbers.
+// A resetter resets connections. Resetters differ in which end they probe for the sequence numbers.
 type resetter func(*tcpreset.Aborter, []natFlow) (ended int, err error)
 
-// probeLocalClients is for a dead server. A client that is silent, too, is gone.
+// probeLocalClients probes only the clients, because their server is dead. A client that is silent, too, is gone.
 func probeLocalClients(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
 	ended, _, err = inChunks(all, natFlow.nearClient, a.Abort)
 	return ended, err
 }
 
-// probeServers is for one active node. The next one must not wait for distant clients.
+// probeServers probes only the servers. With `active: one`, the next active node must not wait for distant clients.
 func probeServers(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
 	ended, silent, err := inChunks(all, natFlow.nearServer, a.Abort)
 	return ended, errors.Join(err, errorForSilent(silent))
 }
 
-// probeBothEnds prefers the server: a client cannot say whether it has used its port again, with another node.
+// probeBothEnds probes the server first, and the client only if the server is silent. A client may have used its port
+// again with another node, and its reply would not show that.
 func probeBothEnds(a *tcpreset.Aborter, all []natFlow) (ended int, err error) {
 	ended, silent, err := inChunks(all, natFlow.nearServer, a.Abort)
 	if err != nil {
@@ -124,7 +125,8 @@ const (
 	clientWaitBudget = time.Second
 )
 
-// inChunks moves the silent connections to the front of all, so that they need no further memory.
+// inChunks calls abort for the connections, a chunk at a time. It moves the silent connections to the front of all, so
+// that they need no further memory.
 func inChunks(all []natFlow, sides func(natFlow) tcpreset.Forwarded, abort func([]tcpreset.Forwarded) (int, []int, error)) (ended int, silent []natFlow, err error) {
 	moved := 0
 	for some := range slices.Chunk(all, resetChunkSize) {
@@ -150,7 +152,7 @@ func (t *Table) IgnoreWindows(flows []spec.Flow) error {
 	return changeEach(&t.lookups, flows, appendLiberal)
 }
 
-// appendLiberal appends the message for one such connection.
+// appendLiberal appends a message that turns off the window check for one connection.
 func appendLiberal(m []byte, seq uint32, f spec.Flow) []byte {
 	start := len(m)
 	m = conn.StartMessage(m, messageEntry, unix.NLM_F_ACK, seq, familyOf(f), 0)

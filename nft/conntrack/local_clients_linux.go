@@ -20,7 +20,7 @@ type localClients struct {
 type segment struct {
 	index    int // of the interface
 	networks []netlink.Addr
-	local    map[[16]byte]bool // the answers so far: a client often has many connections
+	local    map[[16]byte]bool // the results so far: a client often has many connections
 }
 
 func (t *Table) localClients() localClients {
@@ -45,9 +45,8 @@ func guestsAmong(links []netlink.Link) map[int]bool {
 	return guests
 }
 
-// has reports whether only this node hears a client of a service on the interface. Answers to other
-// clients, too, may leave by another interface than the service's: through a router, or because
-// both hosts are in a second network.
+// has reports whether only this node hears a client of a service on the interface. Replies to other clients, too, may
+// leave by another interface than the service's: through a router, or because both hosts are in a second network.
 func (l localClients) has(client netip.Addr, ifname string) bool {
 	s := l.segment(ifname)
 	is, known := s.local[client.As16()]

@@ -8,11 +8,10 @@ import (
 	"earshot/nft/sysctl"
 )
 
-// Has reports for each flow whether this node has it: conntrack must list it. A TCP connection must
-// begin with the client, and must not have ended more than VerdictTimeout ago. After a connection
-// has ended, its client may open the next one from the same port on another node. But a SYN that
-// waits in another node's queue may be older than the end: this node may have answered it. Flows in
-// other conntrack zones than 0 are not found.
+// Has reports for each flow whether this node has it: conntrack must list it. A TCP connection must begin with the
+// client, and must not have ended more than VerdictTimeout ago. After a connection has ended, its client may open the
+// next one from the same port on another node. But a SYN that waits in another node's queue may be older than the end:
+// this node may have accepted it. Flows in other conntrack zones than 0 are not found.
 func (t *Table) Has(flows []spec.Flow) ([]bool, error) {
 	has := make([]bool, len(flows))
 	err := t.lookUp(flows, func(i int, e entry) {
@@ -24,8 +23,7 @@ func (t *Table) Has(flows []spec.Flow) ([]bool, error) {
 	return has, nil
 }
 
-// endedTimes is how long conntrack keeps the entry of a TCP connection that has ended, by its
-// state.
+// endedTimes is how long conntrack keeps the entry of a TCP connection that has ended, by the entry's state.
 type endedTimes map[byte]time.Duration
 
 // readEndedTimes reads the times from the settings of conntrack, or takes their defaults.
@@ -42,9 +40,9 @@ func readEndedTimes(ns *conn.Namespace) endedTimes {
 	return times
 }
 
-// longAgo reports whether a TCP connection ended more than VerdictTimeout ago. No SYN that waits in
-// a queue now can be older than that. Entries with little time left began with EndedTime, unless
-// they are older than our rules.
+// longAgo reports whether a TCP connection ended more than VerdictTimeout ago. No SYN that waits in a queue now can be
+// older than that. An entry with at most EndedTime left is taken to have started with EndedTime, which our rules give
+// to each connection.
 func (t endedTimes) longAgo(e entry) bool {
 	total, ended := t[e.state]
 	if e.left <= spec.EndedTime {

@@ -13,9 +13,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// ResetRedirected ends the flows that this node's own clients of a service have with a failed node, and counts the
-// TCP connections (rule K8). Those use that node's own address and need no agent there. So they stay while its
-// kernel answers, which left reports.
+// ResetRedirected ends the flows that this node's own clients of a service have with a failed node, and counts the TCP
+// connections (rule K8). These flows use the failed node's own address, and need no agent there. So they stay while its
+// kernel still replies, and left is then true.
 func (t *Table) ResetRedirected(services []spec.Service, service string, target netip.Addr) (ended int, left bool, err error) {
 	vips, err := spec.ByAddress(services)
 	s, known := named(services, service)
@@ -64,8 +64,8 @@ func (t *Table) resetClients(connections []natFlow, ifname string) (int, error) 
 	return destroyed + aborted, errors.Join(err, abortErr, t.Remove(own))
 }
 
-// redirected lists the open TCP connections of local clients to a target, and their other flows. A connection whose
-// SYN has no answer yet is among the latter.
+// redirected lists the open TCP connections of local clients to a target, and their other flows. A connection whose SYN
+// has no reply yet counts as another flow.
 func (t *Table) redirected(at spec.Address, s spec.Service, target netip.Addr) (connections []natFlow, others []spec.Flow, err error) {
 	local := t.localClients()
 	err = t.list(func(e entry, _ []byte) {
@@ -84,7 +84,8 @@ func (t *Table) redirected(at spec.Address, s spec.Service, target netip.Addr) (
 	return connections, others, err
 }
 
-// isReachable reports whether a host accepts or refuses a connection. A fault on this side counts as an answer.
+// isReachable reports whether a host accepts or refuses a connection. After a fault on this node, the host counts as
+// reachable.
 func (t *Table) isReachable(server netip.AddrPort) bool {
 	const tries, wait = 3, 250 * time.Millisecond
 	for range tries {

@@ -11,8 +11,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// batchSize is the number of requests in one system call. The answers must fit into the socket's
-// buffer even if its size cannot be raised (212,992 bytes); the kernel counts a page for each.
+// batchSize is the number of requests in one system call. The replies must fit into the socket's buffer even if its
+// size cannot be raised (212,992 bytes); the kernel counts a page for each.
 const batchSize = 32
 
 // list gives all entries to take, each with the body of its message. The body is valid only while
@@ -69,8 +69,8 @@ func find(c *conn.Netfilter, flows []spec.Flow, take func(i int, e entry)) error
 	})
 }
 
-// changeEach sends a request to change or delete each item's entry, which may have ended since. If the kernel refuses one, it
-// goes on, and returns the first refusal.
+// changeEach sends a request to change or delete each item's entry, which may have ended since. If the kernel refuses
+// one, it goes on, and returns the first refusal.
 func changeEach[T any](over *connection, items []T, appendRequest func(m []byte, seq uint32, item T) []byte) error {
 	var refusal error
 	note := func(_ int, kind uint16, body []byte) error {

@@ -13,10 +13,10 @@ import (
 	"earshot/nft/spec"
 )
 
-// Reset ends the TCP connections that this node has in some buckets of a service, and returns their
-// number. The client gets a reset at once, even if it only waits for an answer; the server gets an
-// error. Connections stay if no other node hears their client. Services are all that the node has. The
-// error is an UnsupportedError if the kernel cannot end connections.
+// Reset ends the TCP connections that this node has in some buckets of a service, and returns their number. The client
+// gets a reset at once, even if it only waits for a reply; the server gets an error. Connections stay if no other node
+// hears their client. services must be all services of the node. The error is an UnsupportedError if the kernel cannot
+// end connections.
 func (t *Table) Reset(services []spec.Service, service string, buckets hashmode.Set) (int, error) {
 	vips, err := spec.ByAddress(services)
 	if err != nil {
@@ -51,7 +51,7 @@ func named(services []spec.Service, name string) (spec.Service, bool) {
 	return services[i], true
 }
 
-// openTranslations are those of the open connections to an address, before or after their translation.
+// openTranslations returns the translations of the open connections to an address, before or after their translation.
 func (t *Table) openTranslations(to netip.Addr) (translations, error) {
 	translated := translations{}
 	err := t.list(func(e entry, _ []byte) {
@@ -63,8 +63,8 @@ func (t *Table) openTranslations(to netip.Addr) (translations, error) {
 	return translated, err
 }
 
-// CanReset returns an UnsupportedError if the kernel cannot end connections. It asks the kernel to end
-// one that cannot exist, from port 0 to port 0.
+// CanReset returns an UnsupportedError if the kernel cannot end connections. It asks the kernel to end a connection
+// that cannot exist, from port 0 to port 0.
 func (t *Table) CanReset() error {
 	err := t.ns.Do(func() error { _, err := sockets.Destroy(slices.Values([]sockets.ID{{}})); return err })
 	if errors.Is(err, unix.EOPNOTSUPP) {

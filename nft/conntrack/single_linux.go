@@ -11,7 +11,8 @@ import (
 // would go on with a server that is no longer the active one.
 func (t *Table) resetSingle(s spec.Service, open []sockets.ID) (int, error) {
 	toAddress := func(flow tuple) bool { return flow.server.Addr() == s.Address }
-	// Conntrack may take long to list. The second pass needs it only for clients that the first has made reconnect.
+	// A switchover resets twice: before and after the address is removed. A dump of conntrack may take long. So the
+	// second pass dumps it only if the first pass found translations, whose clients may have reconnected.
 	var translated translations
 	var listErr error
 	_, again := t.translating.LoadAndDelete(s.Address)

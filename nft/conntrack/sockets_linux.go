@@ -5,7 +5,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// tupleOf are the ends of a connection as its socket has them.
+// tupleOf returns a connection's tuple as its socket has it.
 func tupleOf(c sockets.Connection) tuple { return tuple{client: c.Peer, server: c.Local} }
 
 // sockets lists the TCP sockets in some states.

@@ -6,7 +6,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// Steps tells how far the handshake of each flow has got. A refusal leaves no entry, and looks like a drop.
+// Steps reports how far the handshake of each flow has got. A refusal leaves no entry, and looks like a drop.
 func (t *Table) Steps(flows []spec.Flow) ([]spec.Step, error) {
 	steps := make([]spec.Step, len(flows))
 	for i := range steps {

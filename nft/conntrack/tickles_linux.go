@@ -10,8 +10,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// BeforeTickles reports for each connection whether this node has it. For the others, it has conntrack expect the
-// client's reply. After a death, it first deletes what a released SYN has left, which would make that reply invalid.
+// BeforeTickles reports for each connection whether this node has it. For each connection that the node lacks, it
+// prepares conntrack for the client's reply to the tickle. After a node's death, it first deletes any entry that a
+// released SYN has left, which would make that reply invalid.
 func (t *Table) BeforeTickles(all []spec.Tickle) (here []bool, err error) {
 	flows, here := make([]spec.Flow, len(all)), make([]bool, len(all))
 	for i, tickle := range all {
@@ -35,8 +36,9 @@ func (t *Table) BeforeTickles(all []spec.Tickle) (here []bool, err error) {
 	return here, t.expectReplies(all, here)
 }
 
-// expectReplies adds to here the connections whose port a client has used since the look-up. After any other refusal,
-// the tickle makes an entry itself.
+// expectReplies makes an entry for each connection that is to be tickled. If an entry exists, the client has used its
+// port since the look-up, and expectReplies marks the connection in here. After any other error, the tickle itself
+// makes an entry.
 func (t *Table) expectReplies(all []spec.Tickle, here []bool) error {
 	var wanted []int
 	for i, tickle := range all {
@@ -61,8 +63,9 @@ func (t *Table) expectReplies(all []spec.Tickle, here []bool) error {
 	return nil
 }
 
-// appendTickled appends a message that makes the entry of a closed connection to the client, for a second. The tickle
-// would make that of an open one. If no reply came, a SYN from that port would be invalid for five minutes.
+// appendTickled appends a message that makes the entry of a closed connection to the client, for a second. Otherwise
+// the tickle would make the entry of an open connection. If no reply came then, a SYN from that port would be invalid
+// for five minutes.
 func appendTickled(m []byte, seq uint32, f spec.Flow) []byte {
 	f.Client, f.Server = f.Server, f.Client
 	return appendEntry(m, seq, unix.NLM_F_EXCL, f, stateTimeWait, statusFixed, 1)

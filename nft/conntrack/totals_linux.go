@@ -28,15 +28,14 @@ func (t *Table) Totals() (totals spec.FlowTotals, err error) {
 	return totals, nil
 }
 
-// openConnections reads the number of open TCP connections in the namespace of this thread, those of IPv6
-// among them.
+// openConnections reads the number of open TCP connections in the namespace of this thread, for both versions of IP.
 func openConnections() (uint32, error) {
 	text, err := os.ReadFile("/proc/thread-self/net/snmp")
 	if err != nil {
 		return 0, err
 	}
 	var names []string
-	for line := range strings.Lines(string(text)) { // one with the names of TCP's numbers, then one with these
+	for line := range strings.Lines(string(text)) { // a line of names, then a line of values
 		fields := strings.Fields(line)
 		if len(fields) == 0 || fields[0] != "Tcp:" {
 			continue

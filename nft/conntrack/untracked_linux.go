@@ -22,8 +22,9 @@ const (
 	searchLimit      = 5 * time.Second
 )
 
-// TickleUntracked tickles the clients of such connections in some buckets, which are by service. The owner of the bucket
-// resets their replies. Nothing goes to a server: its socket may be that of a client of another address.
+// TickleUntracked tickles the clients of containers whose connections conntrack has lost, in the given buckets of each
+// service. The owner of the bucket resets their replies. Nothing goes to a server, because its socket does not show at
+// which address the client has arrived.
 func (t *Table) TickleUntracked(ctx context.Context, services []spec.Service, buckets map[string]hashmode.Set) (found bool, err error) {
 	vips, err := spec.ByAddress(services)
 	if err != nil {
@@ -60,7 +61,8 @@ func (t *Table) tickleUntrackedAt(ctx context.Context, began time.Time, a spec.A
 	return len(lost) > 0, err
 }
 
-// guessNATFlows takes each client of a published port for one of the address.
+// guessNATFlows reads the clients from the containers' sockets. It assumes that each client of a published port has
+// arrived at this address.
 func (t *Table) guessNATFlows(ctx context.Context, began time.Time, a spec.Address, buckets map[string]hashmode.Set) (all []natFlow, err error) {
 	err = t.ns.Do(func() error {
 		if !container.Forwards(a.Addr) {
@@ -79,7 +81,8 @@ func (t *Table) guessNATFlows(ctx context.Context, began time.Time, a spec.Addre
 	return all, err
 }
 
-// publishable are the TCP ports that may lead to a container: those that services name, and those that an engine may hold.
+// publishable returns the TCP ports that may lead to a container: the ports that services name, and the ports that a
+// container engine may hold open.
 func publishable(a spec.Address, listeners []sockets.Listener) (ports []netip.AddrPort) {
 	add := func(number uint16) {
 		port := netip.AddrPortFrom(a.Addr, number)

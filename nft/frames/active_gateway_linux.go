@@ -13,9 +13,10 @@ var (
 	errGatewaySilent = errors.New("the gateway does not answer this node")
 )
 
-// GatewayIgnores reports whether a gateway answers this node, but neither a request for its MAC nor a ping from an address
-// with one active node. It is an error if no test can tell. The frames attract the address and bypass the rules, so each
-// leaves only if the interface has the address and active says so.
+// GatewayIgnores reports whether a gateway replies to this node's own address, but ignores both an ARP request and a
+// ping from the virtual IP of a service with `active: one`. It returns an error if no test can show that. These frames
+// attract the address and bypass the rules. So each leaves only while the interface has the address and active reports
+// true.
 func (t *Tester) GatewayIgnores(a spec.Address, gateway netip.Addr, active func() bool) (bool, error) {
 	ns := t.taps.ns
 	p, err := newEarlyProber(ns, a.Interface, gateway, replyFilter(gateway, a.Addr))

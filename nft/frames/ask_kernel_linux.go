@@ -11,23 +11,24 @@ import (
 	"earshot/nft/spec"
 )
 
-// A kernel with a lease answers ARP and neighbour discovery for the virtual IPs, also while its
-// agent does not run. For a unicast address it also sends a test frame back, which no switch does in its place.
+// A kernel with a lease replies to ARP and neighbour discovery for the virtual IPs, even while its agent does not run.
+// So a node can probe its silent peer for a lease (S15). For a unicast address the kernel also sends a test frame back,
+// which no switch does in its place (S20).
 
-// leaseProbe is a socket for answers about one address.
+// leaseProbe is the socket that probes one address, and hears the replies.
 type leaseProbe struct {
 	prober
 	tap   *rawsock.Tap
 	stop  context.CancelFunc
-	last  time.Time                    // that it was asked
-	now   atomic.Pointer[spec.Address] // with the nodes of the last question
+	last  time.Time                    // when the last probe left
+	now   atomic.Pointer[spec.Address] // with the peers of the last probe
 	cache cacheProbe                   // the lock of the beacons guards it
 }
 
-// leaseProbeIdle is how long the socket stays open after the last question.
+// leaseProbeIdle is how long the socket stays open after the last probe.
 const leaseProbeIdle = 2 * time.Second
 
-// AskKernel asks for the addresses. KernelAnswered tells whether another node has them.
+// AskKernel sends a lease probe for each address. KernelAnswered reports whether a peer's kernel has replied.
 func (t *Tester) AskKernel(about []spec.Address) error {
 	var failed []error
 	for _, a := range about {
@@ -40,8 +41,8 @@ func (t *Tester) AskKernel(about []spec.Address) error {
 	return errors.Join(failed...)
 }
 
-// askDirectly sends each peer of a unicast address the frame that its kernel returns. It reports whether the
-// other question is to be marked. An older peer has only that one to show its lease.
+// askDirectly sends each peer of a unicast address the frame that its kernel returns. It reports whether the ARP or NDP
+// probe is to be marked. An older peer can show its lease only by a reply to that probe, if it is not marked.
 func (b *beacons) askDirectly(q *leaseProbe, a spec.Address) (marked bool) {
 	relay := a.Relay()
 	if len(relay.Peers) == 0 {
@@ -55,7 +56,7 @@ func (b *beacons) askDirectly(q *leaseProbe, a spec.Address) (marked bool) {
 	return marked
 }
 
-// hearReturned takes in a frame that may be such a question on its way back.
+// hearReturned takes in a frame that may be a lease probe that a peer's kernel has sent back.
 func (b *beacons) hearReturned(frame []byte) {
 	if _, ok := parseMessage(frame, spec.LeaseQuestion); !ok {
 		return
@@ -76,8 +77,8 @@ func (b *beacons) hearReturned(frame []byte) {
 	}
 }
 
-// ask sends the question. The answer to an IPv6 probe goes to all hosts, and only the entry may tell those its
-// MAC (rule U7). So for a unicast address, the node asks from an address of its own, as it does behind a port filter.
+// ask sends the probe. The reply to an IPv6 probe goes to all hosts, and only the entry may give them its MAC (rule
+// U7). So for a unicast address, the node asks from an address of its own, as it does behind a port filter.
 func (t *Tester) ask(q *leaseProbe, a spec.Address) error {
 	q.now.Store(&a)
 	p, relay, port := q.prober, a.Relay(), t.taps.ports.of(a)
@@ -91,7 +92,7 @@ func (t *Tester) ask(q *leaseProbe, a spec.Address) error {
 	ifi := *p.ifi
 	ifi.HardwareAddr, p.ifi = relay.Self[:], &ifi
 	if a.Single() {
-		p.marked = t.beacons.looksForCache(q, port.dropsProbes) // more switches answer a request than a probe
+		p.marked = t.beacons.looksForCache(q, port.dropsProbes) // more switches reply to a request than a probe
 	} else {
 		p.marked = t.beacons.askDirectly(q, a)
 	}
@@ -104,7 +105,7 @@ func (t *Tester) ask(q *leaseProbe, a spec.Address) error {
 	return p.probe()
 }
 
-// looksForCache reports whether the next question is to be marked.
+// looksForCache reports whether the next probe is to be marked.
 func (b *beacons) looksForCache(q *leaseProbe, wanted bool) (marked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -145,8 +146,8 @@ func (b *beacons) leaseProbe(a spec.Address) (*leaseProbe, error) {
 	return q, nil
 }
 
-// hearKernel takes in a frame about the address. Another MAC than the cluster's is a stranger's, and this
-// node's own comes from the cache of a switch.
+// hearKernel takes in a frame about the address. A MAC other than the cluster's belongs to a conflicting host. A reply
+// with this node's own MAC comes from the cache of a switch.
 func (b *beacons) hearKernel(q *leaseProbe, data []byte) {
 	now := q.now.Load()
 	if now == nil {
@@ -169,8 +170,8 @@ func (b *beacons) hearKernel(q *leaseProbe, data []byte) {
 	b.signal()
 }
 
-// needsLease reports whether only a kernel with a lease sends this answer with the cluster MAC. With a grace, one
-// without a lease may answer the watch for conflicts as it answers a client.
+// needsLease reports whether only a kernel with a lease sends this reply with the cluster MAC. With a grace, a kernel
+// without a lease may reply to the conflict watch as it does to a client.
 func (b *beacons) needsLease(a spec.Address, frame []byte) bool {
 	toAll := frame[0]&1 != 0
 	if toAll || a.Addr.Is6() {
@@ -180,7 +181,7 @@ func (b *beacons) needsLease(a spec.Address, frame []byte) bool {
 	return answersProbe(frame) || peer.marksNeedLease
 }
 
-// KernelAnswered reports whether another node's kernel has answered since the last call.
+// KernelAnswered reports whether another node's kernel has replied since the last call.
 func (t *Tester) KernelAnswered() bool {
 	b := &t.beacons
 	b.mu.Lock()

@@ -19,8 +19,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// Nodes tell each other on the clients' own network that they live. A beacon is a frame like a
-// client's, so it arrives wherever those do. Its message is a matter of the sender.
+// Nodes show each other on the clients' own network that they are alive. A beacon is a frame like a client's, so it
+// arrives wherever clients' frames do. This package does not read its message.
 
 // beacon is the kind of test frame that carries a message. The first release ignores it.
 const beacon testKind = 4
@@ -45,7 +45,7 @@ type beacons struct {
 	exits   map[int]*knownExits // by index of the interface
 	peers   map[sender]peerFacts
 	asked   map[netip.Addr]*leaseProbe
-	answer  bool // of another kernel
+	answer  bool // a peer's kernel has replied to a lease probe
 }
 
 // A network has one beacon, however many addresses are shared there.
@@ -82,7 +82,7 @@ func (b *beacons) hear(frame []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.learn(frame, message)
-	if len(b.waiting) == maxBeacons { // the newest ones show who is heard
+	if len(b.waiting) == maxBeacons { // the newest beacons show who is heard
 		b.waiting = b.waiting[1:]
 	}
 	b.waiting = append(b.waiting, bytes.Clone(message[:min(len(message), rawsock.LogCopied)]))
@@ -119,7 +119,7 @@ func parseMessage(frame []byte, kind testKind) (message []byte, ok bool) {
 	return b[beaconHeader:], true
 }
 
-// News signals that a beacon, or an answer to AskKernel, has come.
+// News signals that a beacon, or a reply to AskKernel, has come.
 func (t *Tester) News() <-chan struct{} { return t.beacons.news }
 
 // Beacons returns the messages of all beacons that have come since the last call.

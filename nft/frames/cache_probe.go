@@ -2,29 +2,30 @@ package frames
 
 import "time"
 
-// A cacheProbe finds a switch that answers ARP or neighbour discovery from its cache, as EVPN fabrics and OVN do.
-// Such answers go on after their node has died (rule S20).
+// A cacheProbe finds a switch that replies to ARP or neighbour discovery from its cache, as EVPN fabrics and OVN do.
+// Such replies go on after their node has died, and would prevent a takeover (S20).
 //
-// It gives some questions the agent's mark. No node answers those, so an answer is the switch's.
+// It gives some probes the agent's mark. No node replies to a marked probe, so any reply is the switch's.
 type cacheProbe struct {
-	marked bool      // the last question was
-	tried  time.Time // the last one that was
-	// What has come since the last question: an answer, and the peer's own sign of a lease.
+	marked bool      // the last probe was marked
+	tried  time.Time // when the last marked probe left
+	// What has come since the last probe: a reply, and the peer's own sign of a lease.
 	answered, returned bool
-	// Marked questions that were answered, and those that were not since then.
+	// Marked probes that got a reply, and marked probes without one since then.
 	hits, misses int
 }
 
 const (
-	// cacheHits answers in a row show a cache. One may be late, or an announcement.
+	// cacheHits replies in a row show a cache. A single reply may be late, or an announcement.
 	cacheHits = 2
-	// cacheMisses questions without an answer show that it is gone.
+	// cacheMisses probes without a reply show that the cache is gone.
 	cacheMisses = 3
-	// cacheProbeEvery limits the questions that are lost to a node that does answer.
+	// cacheProbeEvery limits the marked probes, each of which takes the place of a probe that a living peer would reply
+	// to.
 	cacheProbeEvery = time.Second
 )
 
-// ask reports whether the next question is to be marked.
+// ask reports whether the next probe is to be marked.
 func (c *cacheProbe) ask(now time.Time) (marked bool) {
 	switch {
 	case c.marked && c.answered:
@@ -43,7 +44,7 @@ func (c *cacheProbe) ask(now time.Time) (marked bool) {
 	return c.marked
 }
 
-// hear takes in an answer, and reports whether it shows a lease.
+// hear takes in a reply, and reports whether it shows a lease.
 func (c *cacheProbe) hear() (counts bool) {
 	c.answered = true
 	return !c.marked

@@ -49,7 +49,7 @@ func (t *Tester) WatchClients(to []spec.Address) (heard bool, err error) {
 	return heard, err
 }
 
-// wasRemade reports whether another interface has taken the place of a counter's.
+// wasRemade reports whether another interface has replaced the interface of a counter.
 func (t *Tester) wasRemade(c counter) bool {
 	if !c.orphaned() {
 		return false

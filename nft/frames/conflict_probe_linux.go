@@ -8,8 +8,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// ProbeConflict asks whether another host has a virtual IP. Nodes of the cluster answer with
-// the cluster MAC, or not at all for a unicast address, and so are not taken for one.
+// ProbeConflict asks whether another host has a virtual IP. Nodes of the cluster reply with the cluster MAC, or not at
+// all for a unicast address. So they do not count as a conflict.
 func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 	f := spec.Finding{Service: a.Services[0].Name, Severity: spec.OK, What: fmt.Sprintf("no other host has %s", a.Addr)}
 	other, sure, err := findHolder(ns, a)
@@ -23,7 +23,7 @@ func ProbeConflict(ns *conn.Namespace, a spec.Address) spec.Finding {
 		f.Severity, f.What = spec.Fail, fmt.Sprintf("the host with MAC %s has %s", other, a.Addr)
 		f.Fix = "take the address from that host, or choose another"
 		f.Err = spec.ErrAddressInUse
-		if !sure { // a switch may answer for another node, and that must not keep this one from starting
+		if !sure { // a switch may reply for a peer, and that must not keep this node from starting
 			f.Severity = spec.Warn
 		}
 	}

@@ -24,7 +24,8 @@ type ConflictWatcher struct {
 	addresses Addresses
 	log       *slog.Logger
 
-	// Probes for different addresses are spaced. One that is to confirm a host does not wait for the others.
+	// Probes for different addresses are spaced. A probe that is to confirm a host does not wait for the routine
+	// probes.
 	routine, confirming pacer
 
 	mu   sync.Mutex // guards seen
@@ -33,7 +34,7 @@ type ConflictWatcher struct {
 
 // Addresses are the virtual IPs of this node.
 type Addresses interface {
-	// Wanted returns those that the node should have now.
+	// Wanted returns the addresses that the node should have now.
 	Wanted() []spec.Address
 }
 
@@ -96,7 +97,7 @@ func (w *ConflictWatcher) listen(ctx context.Context, a spec.Address) {
 	heard, byGateway := make(chan struct{}, 1), make(chan struct{}, 1)
 	p := prober{Address: a, marked: true}
 	tap, err := w.taps.listen(a.Interface, protocolAbout(a.Addr), aboutFilter(a.Addr), func(frame []byte) {
-		if q, asks := parseQuestion(a.Addr, frame); asks && !w.isNode(a, q.MAC[:]) { // one of two nodes asks for the other's lease
+		if q, asks := parseQuestion(a.Addr, frame); asks && !w.isNode(a, q.MAC[:]) { // a node may be probing its peer's lease
 			w.taps.questions.put(q)
 		}
 		switch mac := (prober{Address: a}).otherMAC(frame); {
@@ -176,14 +177,14 @@ func (w *ConflictWatcher) mayBeProxy(a spec.Address, mac net.HardwareAddr) bool 
 	return port.dropsProbes && port.mayBeProxy(a.Addr, mac)
 }
 
-// isNode goes by the nodes of now: they change while a listener runs.
+// isNode looks at the current nodes, because they change while a listener runs.
 func (w *ConflictWatcher) isNode(a spec.Address, mac net.HardwareAddr) bool {
 	return slices.ContainsFunc(w.addresses.Wanted(), func(now spec.Address) bool { return now.Addr == a.Addr && now.Relay().IsNode(mac) })
 }
 
 // awaitProbe waits until the next probe for an address may leave. It reports whether ctx goes on.
 func (w *ConflictWatcher) awaitProbe(ctx context.Context, a spec.Address, probed time.Time, heard <-chan struct{}) bool {
-	var reserved *pacer // that has given the time
+	var reserved *pacer // the pacer that has given out at
 	var at time.Time
 	for {
 		interval, pace := w.probeInterval(a), &w.routine

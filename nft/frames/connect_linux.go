@@ -44,7 +44,8 @@ func (t *Tester) connect(a spec.Address, port uint16) (step spec.Step, err error
 	return step, err
 }
 
-// resolveActive tells the kernel the MAC of an IPv6 virtual IP. Its own question would attract the address: see solicitAll.
+// resolveActive gives the kernel the MAC of an IPv6 virtual IP. The kernel's own solicitation would attract the
+// address: see solicitAll.
 func (t *Tester) resolveActive(a spec.Address) error {
 	mac, err := FindMAC(t.taps.ns, spec.Address{Addr: a.Addr, Interface: a.Interface})
 	if mac == nil {

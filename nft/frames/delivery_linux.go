@@ -18,14 +18,14 @@ import (
 )
 
 // A firewall stands between the interface and the sockets. To see whether it passes open connections, a node counts the
-// segments of some of them in both places. It asks idle clients for one, as a TCP keepalive does.
+// segments of some of them in both places. It provokes a segment from idle clients, as a TCP keepalive does.
 
 const (
 	// sampledConnections fit into one socket's filter.
 	sampledConnections = 8
 	// sampleLasts is short, so that a few banned clients do not stand for all.
 	sampleLasts = 2 * time.Second
-	// askEvery is longer than the half second in which Linux answers only one such segment.
+	// askEvery is longer than the half second in which Linux replies to only one such probe.
 	askEvery = 550 * time.Millisecond
 )
 
@@ -115,7 +115,7 @@ func (w *deliveryWatch) renew(ifname string, to []netip.Addr) error {
 	return err
 }
 
-// sampleConnections picks some at random. It leaves out this node's own, such as those of a health check.
+// sampleConnections picks some connections at random. It leaves out this node's own, such as a health check's.
 func sampleConnections(to []netip.Addr) (sample []sockets.Connection, err error) {
 	seen := 0
 	err = sockets.Query{States: sockets.Established}.Each(func(c sockets.Connection) {
@@ -152,7 +152,7 @@ func segmentFilter(sample []sockets.Connection) (filter []bpf.Instruction) {
 	}, filter...)
 }
 
-// askIdle sends each client an ACK outside its window, which it answers with one of its own.
+// askIdle sends each client an ACK outside its window, to which the client replies with an ACK.
 func (w *deliveryWatch) askIdle(ignoreWindows func([]spec.Flow) error) error {
 	if len(w.sample) == 0 || w.delivered || time.Since(w.asked) < askEvery {
 		return nil

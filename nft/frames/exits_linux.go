@@ -30,7 +30,8 @@ type exit struct {
 	tag   uint16 // the VLAN; 0 for none
 }
 
-// exitsTo looks at an interface of the present namespace. If the kernel does not tell, frames leave by that.
+// exitsTo looks at an interface of the present namespace. If the kernel reports no ports, frames leave by the interface
+// itself.
 func exitsTo(a spec.Address, index int) exits {
 	if !spec.Stealth(a.MAC) || a.Relay().Unicast {
 		return exits{}
@@ -156,7 +157,7 @@ func (e exits) send(out *packet.Conn, f ethernet.Frame) error {
 	return errors.Join(failed...)
 }
 
-// knownExits are those of an interface at the last look.
+// knownExits are the exits of an interface at the last look.
 type knownExits struct {
 	exits
 	due time.Time // of the next look; zero during one

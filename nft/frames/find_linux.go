@@ -11,7 +11,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// FindMAC asks for an address, and returns the first MAC that is not a.MAC, or nil. No switch takes that for a claim.
+// FindMAC probes an address, and returns the first MAC that is not a.MAC, or nil. No switch takes the probe for a claim
+// of the address.
 func FindMAC(ns *conn.Namespace, a spec.Address) (net.HardwareAddr, error) {
 	mac, _, err := findHolder(ns, a)
 	if errors.Is(err, errMayBeProxy) { // ProbeConflict warns of that
@@ -20,7 +21,7 @@ func FindMAC(ns *conn.Namespace, a spec.Address) (net.HardwareAddr, error) {
 	return mac, err
 }
 
-// findHolder is FindMAC. An answer that is not sure may come from the cache of a switch.
+// findHolder does the work of FindMAC. A result that is not sure may come from the cache of a switch.
 func findHolder(ns *conn.Namespace, a spec.Address) (mac net.HardwareAddr, sure bool, err error) {
 	p, err := newProber(ns, a)
 	if err != nil {
@@ -32,7 +33,7 @@ func findHolder(ns *conn.Namespace, a spec.Address) (mac net.HardwareAddr, sure 
 		mac, err = p.ask(func() error { return p.solicitAll(own) }, anyFrame)
 		return mac, true, err
 	}
-	if !p.isNeighbour(ns, own) { // routers with proxy ARP answer requests for other networks
+	if !p.isNeighbour(ns, own) { // routers with proxy ARP reply to requests for other networks
 		mac, err = p.ask(p.probeARP, anyFrame)
 		return mac, true, err
 	}
@@ -48,7 +49,7 @@ func findHolder(ns *conn.Namespace, a spec.Address) (mac net.HardwareAddr, sure 
 	return p.confirm(ns, mac)
 }
 
-// confirm judges a MAC that only a request has brought.
+// confirm checks a MAC that has replied to a request, but not to a probe.
 func (p prober) confirm(ns *conn.Namespace, reported net.HardwareAddr) (mac net.HardwareAddr, sure bool, err error) {
 	mac, err = p.ask(p.probeARP, answersProbe)
 	if mac != nil || err != nil {
@@ -68,7 +69,7 @@ func (p prober) confirm(ns *conn.Namespace, reported net.HardwareAddr) (mac net.
 	return reported, false, nil
 }
 
-// findGateway asks as the kernel would. A virtual router may answer nothing else.
+// findGateway asks as the kernel would. A virtual router may reply to nothing else.
 func findGateway(ns *conn.Namespace, ifname string, gateway, own netip.Addr) (net.HardwareAddr, error) {
 	p, err := newProber(ns, spec.Address{Addr: gateway, Interface: ifname})
 	if err != nil {
@@ -78,8 +79,8 @@ func findGateway(ns *conn.Namespace, ifname string, gateway, own netip.Addr) (ne
 	return p.ask(func() error { return p.request(own) }, anyFrame)
 }
 
-// source returns the node's own address from which to ask, or the zero Addr. A global one goes first:
-// filters know only the link-local address that follows from the MAC.
+// source returns the node's own address from which to ask, or the zero Addr. A global address goes first: filters know
+// only the link-local address that follows from the MAC.
 func (p prober) source(ns *conn.Namespace) netip.Addr {
 	var own spec.TestClient
 	_ = ns.Do(func() (err error) { // an interface may have none
@@ -89,7 +90,7 @@ func (p prober) source(ns *conn.Namespace) netip.Addr {
 	return own.Addr
 }
 
-// isNeighbour reports whether the address is in the network of an own one.
+// isNeighbour reports whether the address is in the same network as own.
 func (p prober) isNeighbour(ns *conn.Namespace, own netip.Addr) bool {
 	var all []net.Addr
 	_ = ns.Do(func() (err error) { // without an answer there is no such network

@@ -22,13 +22,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// pingTime is how long a gateway may take to answer a ping.
+// pingTime is how long a gateway may take to reply to a ping.
 const pingTime = 300 * time.Millisecond
 
-// askGateway finds the MAC of the default gateway, and whether it answers pings of this node. It also
-// pings it from the virtual IP. Some routers never learn a multicast MAC by ARP (RFC 1812), so
-// they cannot answer that one. An answer shows among the senders to the address. Many gateways answer no
-// ping at all, so it is also asked by ARP or neighbour discovery from the cluster MAC. A port filter may drop that.
+// askGateway finds the MAC of the default gateway, and whether it replies to this node's pings. It also pings the
+// gateway from the virtual IP, and a reply then shows among the senders to that address. Some routers never learn a
+// multicast MAC by ARP (RFC 1812), so they cannot reply to that ping. Many gateways reply to no ping at all, so
+// askGateway also sends an ARP request or a solicitation from the cluster MAC. A port filter may drop that request.
 func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses bool) {
 	g = &spec.Gateway{Address: s.gateway}
 	mac, err := findGateway(ns, s.Interface, s.gateway, prober{Address: s.Address}.source(ns))
@@ -42,14 +42,15 @@ func (s segment) askGateway(ns *conn.Namespace) (g *spec.Gateway, pings, refuses
 			_ = supervisor.Do("network check", func() { refuses, _ = refusesClusterMAC(ns, s.Address, s.gateway) })
 		})
 	}
-	if !s.gateway.Is6() || s.gateway.IsGlobalUnicast() { // a link-local address need not answer a global one
+	if !s.gateway.Is6() || s.gateway.IsGlobalUnicast() { // a link-local address need not reply to a global one
 		pings = s.pingGateway(ns, mac)
 	}
 	asking.Wait()
 	return g, pings, refuses
 }
 
-// pingGateway reports whether it answers this node's own address. Then it pings from the shared one.
+// pingGateway reports whether the gateway replies to a ping from this node's own address. Then it pings from the
+// virtual IP.
 func (s segment) pingGateway(ns *conn.Namespace, mac net.HardwareAddr) (pings bool) {
 	_ = ns.Do(func() error {
 		pings = answersPing(s.gateway, s.Interface)
@@ -72,8 +73,8 @@ func (t *Tester) RefusesClusterMAC(a spec.Address, host netip.Addr) (bool, error
 	return refusesClusterMAC(t.taps.ns, a, host)
 }
 
-// refusesClusterMAC asks for a host as the virtual IP would. One that answers has learned the cluster
-// MAC, also in place of an older entry. Its reply goes to that MAC, which the rules may drop after this socket.
+// refusesClusterMAC asks for a host as the virtual IP would. A host that replies has learned the cluster MAC, also in
+// place of an older entry. Its reply goes to that MAC, which the rules may drop after this socket.
 func refusesClusterMAC(ns *conn.Namespace, a spec.Address, host netip.Addr) (bool, error) {
 	p, err := newEarlyProber(ns, a.Interface, host, replyFilter(host, a.Addr))
 	if err != nil {

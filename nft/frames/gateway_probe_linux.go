@@ -77,12 +77,12 @@ func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewaySta
 	if g.due(now, len(w.gateways)) {
 		g.last = now
 		g.unanswered++
-		_ = g.prober.request(g.from) // one that cannot leave gets no reply
+		_ = g.prober.request(g.from) // a request that cannot leave gets no reply
 	}
 	return g.state
 }
 
-// fits reports whether interface, gateway and own address are still those that the probe was made for.
+// fits reports whether interface, gateway and own address are still the same as when the probe was made.
 func (g *gatewayProbe) fits(ifi *net.Interface, gateway, from netip.Addr) bool {
 	p := g.prober
 	return p.Addr == gateway && g.from == from && p.ifi.Index == ifi.Index && bytes.Equal(p.ifi.HardwareAddr, ifi.HardwareAddr)

@@ -9,8 +9,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// Nodes that answer for a virtual IP say so on its network. This shows two clusters with the same
-// address: their cluster MACs are the same, too, so ARP does not show them.
+// Nodes that serve a virtual IP say so on its network. This shows two clusters with the same address: their cluster
+// MACs are the same, too, so ARP does not show them.
 
 // greeting is the kind of test frame for that. Older versions ignore it.
 const greeting testKind = 5
@@ -18,8 +18,8 @@ const greeting testKind = 5
 const (
 	// maxGreetings limits memory when hosts send forged frames.
 	maxGreetings = 1024
-	// maxGreeted is for how many addresses a node greets. Two clusters that share some will share
-	// one of them.
+	// maxGreeted is for how many addresses a node greets. Two clusters that share several addresses will share one of
+	// these.
 	maxGreeted = 32
 )
 
@@ -27,7 +27,7 @@ const (
 // read it. The frame may be longer.
 var greetingText = regexp.MustCompile(`^([a-z0-9][a-z0-9_.-]{0,62}) ([0-9a-f]{32})\n(?:(\w{1,64}) (\w{1,64})\n)?`)
 
-// greetings are those that have come since they were read last.
+// greetings holds the greetings that have come since they were read last.
 type greetings struct {
 	mu    sync.Mutex
 	heard map[spec.Greeting]bool
@@ -62,8 +62,8 @@ func (t *Tester) Greet(services []spec.Service, node, serverID string) error {
 	return t.SendGreeting(services, spec.Greeting{Node: node, ServerID: serverID})
 }
 
-// SendGreeting tells the networks of the virtual IPs that this node answers for them. The receiver fills in
-// address, interface and MAC.
+// SendGreeting announces in the networks of the virtual IPs that this node serves them. The receiver fills in address,
+// interface and MAC.
 func (t *Tester) SendGreeting(services []spec.Service, g spec.Greeting) error {
 	text := []byte(g.Node + " " + g.ServerID + "\n" + g.Nonce + " " + g.Rank + "\n")
 	all, err := spec.Addresses(services)

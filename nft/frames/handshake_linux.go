@@ -74,8 +74,8 @@ func testClientOn(a spec.Address) (ifi *net.Interface, c spec.TestClient, err er
 	return l.Interface, c, nil
 }
 
-// Resolve has the kernel find the MAC of another node. Before a reply from an IPv6 virtual IP it would ask from that
-// address, and the other node would answer itself.
+// Resolve has the kernel find the MAC of another node. Before a reply from an IPv6 virtual IP the kernel would solicit
+// from that address. The peer has the same address, and would send its reply to itself.
 func (t *Tester) Resolve(a spec.Address, node netip.Addr) error {
 	if !node.Is6() {
 		return nil
@@ -181,7 +181,7 @@ type handshakeClient struct {
 	ttl   byte
 }
 
-// shake ends a whole handshake with a FIN. The server's kernel acknowledges only that of an established connection.
+// shake ends a whole handshake with a FIN. The server's kernel acknowledges a FIN only in an established connection.
 func (c handshakeClient) shake(whole bool) (spec.Step, error) {
 	first := rand.Uint32()
 	reply, step, err := c.exchange(rawsock.TCPSegment{Flags: rawsock.SYN, Seq: first}, true)

@@ -31,8 +31,8 @@ type watchKey struct {
 
 func watchKeyOf(a spec.Address) watchKey { return watchKey{a.Addr, a.Interface, a.MAC.String()} }
 
-// An observation is another host that claimed the address of a place. It is an address conflict
-// when the host was heard twice, with confirmAfter in between.
+// An observation is another host that claimed a watched address. It is an address conflict when the host was heard
+// twice, with confirmAfter in between.
 type observation struct {
 	mac         net.HardwareAddr
 	first, last time.Time
@@ -40,7 +40,7 @@ type observation struct {
 
 func (o observation) confirmed() bool { return o.last.Sub(o.first) >= confirmAfter }
 
-// observations has one for each MAC, because two hosts with the address would hide each other.
+// observations has an observation for each MAC, because two hosts with the address would hide each other.
 type observations map[watchKey][]observation
 
 // note records that a host claimed the address. It reports whether that confirms a conflict.
@@ -77,8 +77,8 @@ func (all observations) conflicts() []spec.Conflict {
 	return found
 }
 
-// forget removes hosts that were not heard for long, or whose place is not watched any more. round
-// is the time between two probes for an address. It returns the hosts that were conflicts.
+// forget removes hosts that were not heard for long, or whose address is not watched any more. round is the time
+// between two probes for an address. It returns the hosts that were conflicts.
 func (all observations) forget(watched map[watchKey]bool, now time.Time, round time.Duration) []spec.Conflict {
 	gone := observations{}
 	for at, hosts := range all {

@@ -37,7 +37,7 @@ func (c counter) got() (bool, error) {
 	return err == nil && stats.Packets > 0, err
 }
 
-// orphaned reports whether its interface has been deleted. It hears nothing of a new one with the same name.
+// orphaned reports whether its interface has been deleted. It hears nothing of a new interface with the same name.
 func (c counter) orphaned() bool {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {
@@ -122,8 +122,8 @@ func (w *watches) watchesClients(in network) bool {
 	return false
 }
 
-// clientFilter accepts frames to the cluster MAC and the address, except those of the nodes' tests. For a
-// unicast address, the node's own MAC counts, too.
+// clientFilter accepts frames to the cluster MAC and the address, except the nodes' test frames. For a unicast address,
+// the node's own MAC counts, too.
 func clientFilter(a spec.Address) []bpf.Instruction {
 	protocolAt, fields := uint32(14+9), append(rawsock.AddressAt(14+16, a.Addr), rawsock.Uint16(12, unix.ETH_P_IP))
 	if a.Addr.Is6() {

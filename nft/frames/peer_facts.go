@@ -9,14 +9,16 @@ import (
 	"earshot/nft/spec"
 )
 
-// peerFacts are what a beacon or a relay test tells of its sender's interface and rules. They stand in the place of
+// peerFacts are what a beacon or a relay test reports of its sender's interface and rules. They stand in the place of
 // the nonce, where agents of 0.3.0 and before send zeros and read nothing.
 type peerFacts struct {
-	// returnsProbes: its kernel sends a spec.LeaseQuestion back if it has one peer. returnsToAll: also with more.
+	// returnsProbes: the sender's kernel sends a lease probe back if it has one peer. returnsToAll: it also does with
+	// more peers.
 	returnsProbes, returnsToAll bool
-	// marksNeedLease: its kernel answers an ARP request with the agent's mark only with a lease, also during a grace.
+	// marksNeedLease: the sender's kernel replies to an ARP request with the agent's mark only with a lease, also
+	// during a grace.
 	marksNeedLease bool
-	mtu            int // 0 if it is not told
+	mtu            int // 0 if the sender does not report it
 	heard          time.Time
 }
 
@@ -52,7 +54,7 @@ func senderOf(frame []byte) sender {
 // learn keeps the facts of a frame with this message. The caller holds the lock.
 func (b *beacons) learn(frame, message []byte) {
 	if len(b.peers) >= maxBeacons {
-		clear(b.peers) // living nodes tell them again
+		clear(b.peers) // living nodes report them again
 	}
 	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
 	reported := peerFacts{
@@ -69,8 +71,8 @@ func (b *beacons) factsOf(peer spec.NodeMAC, at netip.Addr) (_ peerFacts, heard 
 	return f, heard
 }
 
-// allReturnProbes reports that no peer's beacons have shown rules that do not. A peer that was never heard may be
-// dead, and must not leave the answer to a switch's cache.
+// allReturnProbes reports whether all peers send lease probes back, as far as their beacons show. A peer that was never
+// heard counts as doing so. It may be dead, and a switch's cache must not reply in its place.
 func (b *beacons) allReturnProbes(peers []spec.NodeMAC, at netip.Addr) bool {
 	for _, peer := range peers {
 		reported, heard := b.factsOf(peer, at)
@@ -82,7 +84,7 @@ func (b *beacons) allReturnProbes(peers []spec.NodeMAC, at netip.Addr) bool {
 	return true
 }
 
-// marksNeedLease is that fact of the node that was heard last.
+// marksNeedLease returns the field of that name for the peer that was heard last.
 func (b *beacons) marksNeedLease(at netip.Addr) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,7 +100,8 @@ func (b *beacons) marksNeedLease(at netip.Addr) bool {
 // mtuLasts is how long a node's MTU counts after its last beacon.
 const mtuLasts = time.Minute
 
-// smallestMTU is that of the other nodes in the network of an address. It is usualMTU while none has told one.
+// smallestMTU is the smallest MTU of the peers in the network of an address. It is usualMTU while no peer has reported
+// one.
 func (b *beacons) smallestMTU(at netip.Addr) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -32,7 +32,7 @@ func newEarlyProber(ns *conn.Namespace, ifname string, host netip.Addr, filter [
 	return p, err
 }
 
-// probeWithRetries sends a question up to three times, and returns the first frame that the socket hears, or nil.
+// probeWithRetries sends a probe up to three times, and returns the first frame that the socket hears, or nil.
 func (p prober) probeWithRetries(sendProbe func() error) ([]byte, error) {
 	for _, wait := range []time.Duration{askAgain, answerTime, answerTime} {
 		err := sendProbe()

@@ -18,18 +18,18 @@ import (
 )
 
 // A hypervisor's port filter passes ARP only from a guest's addresses, so it drops a probe, which has none. A request
-// from the node's own address passes. But proxies and the caches of switches answer those for hosts that do
-// not exist, so a probe is better wherever it passes.
+// from the node's own address passes. But proxies and the caches of switches reply to requests for hosts that do not
+// exist, so a probe is better wherever it passes.
 
 // A portTest is what the default gateway has shown of this node's switch port.
 type portTest struct {
-	gateway     net.HardwareAddr // nil if none answers: then nothing is known
+	gateway     net.HardwareAddr // nil if no gateway replies: then nothing is known
 	gatewayIP   netip.Addr
 	dropsProbes bool
 	own         netip.Addr // from which requests pass
 }
 
-// mayBeProxy reports that the gateway has answered for another address than the one in the route.
+// mayBeProxy reports that the gateway has replied for an address other than its own in the route.
 func (t portTest) mayBeProxy(about netip.Addr, mac net.HardwareAddr) bool {
 	return about != t.gatewayIP && bytes.Equal(mac, t.gateway)
 }
@@ -37,8 +37,8 @@ func (t portTest) mayBeProxy(about netip.Addr, mac net.HardwareAddr) bool {
 // errMayBeProxy is the result for a gateway that drops pings.
 var errMayBeProxy = fmt.Errorf("either proxy ARP, or %w", spec.ErrAddressInUse)
 
-// gatewayHolds tells why the gateway answers for an address, by a ping that no router forwards. A holder replies to
-// it, and a proxy reports its end.
+// gatewayHolds finds out why the gateway replies to ARP for an address, by a ping with TTL 1. A holder of the address
+// replies to the ping, and a proxy reports its expiry.
 func (t portTest) gatewayHolds(ns *conn.Namespace, a spec.Address) (bool, error) {
 	const quotedTarget = icmpTypeAt + 8 + 16
 	replied := rawsock.AllOf(echoReplyFields(a.Addr, t.own)...)
@@ -63,7 +63,8 @@ func (t portTest) gatewayHolds(ns *conn.Namespace, a spec.Address) (bool, error)
 	return true, nil
 }
 
-// testPort takes up to half a second. The request goes first: a router that is just starting could take a probe for a conflict.
+// testPort takes up to half a second. The request goes first: a router that is just starting could take a probe for a
+// conflict.
 func testPort(ns *conn.Namespace, ifi *net.Interface) portTest {
 	var gateway netip.Addr
 	_ = ns.Do(func() error { gateway = route.DefaultGateway(ifi, false); return nil })
@@ -94,7 +95,7 @@ type portTests struct {
 	began map[string]time.Time
 }
 
-// of never waits for the network. IPv6 has no such test.
+// of returns the last result for an address's interface. It never waits for the network. IPv6 has no such test.
 func (t *portTests) of(a spec.Address) portTest {
 	if a.Addr.Is6() {
 		return portTest{}
@@ -104,7 +105,7 @@ func (t *portTests) of(a spec.Address) portTest {
 	return t.last[a.Interface]
 }
 
-// refresh repeats the test if that is due. A result outlasts the gateway.
+// refresh repeats the test if that is due. The last result stays if the gateway is gone.
 func (t *portTests) refresh(ns *conn.Namespace, ifi *net.Interface) {
 	due := t.begin(ifi.Name)
 	if !due {

@@ -24,7 +24,7 @@ type prober struct {
 	spec.Address
 	conn *packet.Conn // hears only frames about the address
 	ifi  *net.Interface
-	// marked gives its frames spec.AgentMark. Nodes do not answer such a probe for a unicast address.
+	// marked gives its frames spec.AgentMark. Nodes do not reply to such a probe for a unicast address.
 	marked bool
 }
 
@@ -108,13 +108,13 @@ func protocolAbout(addr netip.Addr) int {
 }
 
 const (
-	// answerTime is how long a host may take to answer a probe.
+	// answerTime is how long a host may take to reply to a probe.
 	answerTime = 200 * time.Millisecond
 	// askAgain is the time between two probes: the first one may get lost.
 	askAgain = 50 * time.Millisecond
 )
 
-// ask sends a question up to twice, and returns the first MAC that is not the cluster's, or nil.
+// ask sends a probe up to twice, and returns the first MAC that is not the cluster's, or nil.
 func (p prober) ask(sendProbe func() error, counts func(frame []byte) bool) (net.HardwareAddr, error) {
 	mac, err := p.askOnce(sendProbe, counts, askAgain)
 	if mac != nil || err != nil {

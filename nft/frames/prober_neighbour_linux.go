@@ -39,8 +39,8 @@ func (p prober) solicitFrom(from netip.Addr, mac net.HardwareAddr) error {
 	return p.sendNeighbour(from, group, p.solicitation(mac))
 }
 
-// solicitAll is the question for a virtual IP. OVN hands that address to any node that solicits it at its own
-// group, so this goes to all hosts. They accept that only with a sender's address (RFC 4861, 7.1.1).
+// solicitAll probes a virtual IP. OVN hands that address to any node that solicits it at its own group, so this goes to
+// all hosts. They accept that only with a sender's address (RFC 4861, 7.1.1).
 func (p prober) solicitAll(from netip.Addr) error {
 	if !from.IsValid() {
 		return p.solicit()

@@ -20,7 +20,7 @@ import (
 const relayTest testKind = 6
 
 const (
-	// usualMTU is taken for that of a peer which has not told its own.
+	// usualMTU is assumed for a peer that has not reported its MTU.
 	usualMTU  = 1500
 	maxPacket = 0xffff
 )
@@ -39,7 +39,7 @@ func (t *Tester) SendRelayTest(to spec.Address, message []byte) error {
 	return t.beacons.sendUpTo(maxPacket, network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
 }
 
-// SendShortRelayTest is SendRelayTest without the padding. It shows whether the size is why those are lost.
+// SendShortRelayTest is SendRelayTest without the padding. It shows whether relay tests are lost because of their size.
 func (t *Tester) SendShortRelayTest(to spec.Address, message []byte) error {
 	return t.beacons.send(network{to.Interface, to.Addr.Is6()}, to, relayTest, message)
 }

@@ -14,7 +14,7 @@ func (t *Tester) HasDefaultRoute(from spec.Address) (found bool, err error) {
 	return r.Way > spec.WayNone, err
 }
 
-// ReplyRoute says how they leave.
+// ReplyRoute reports how replies from a virtual IP leave for other networks.
 func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 	err = t.taps.ns.Do(func() error {
 		r, err = route.ForReplies(from)
@@ -28,7 +28,7 @@ func (t *Tester) ReplyRoute(from spec.Address) (r spec.ReplyRoute, err error) {
 }
 
 // RepliesBy returns the hosts to which replies from a virtual IP leave by an interface. With an empty name, it returns
-// those to which there is no route.
+// the hosts to which there is no route.
 func (t *Tester) RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) (found []netip.Addr, err error) {
 	err = t.taps.ns.Do(func() error {
 		found, err = route.RepliesBy(from, ifname, hosts)

@@ -116,8 +116,8 @@ func parseOpening(packet []byte) (f spec.Flow, refusal spec.Step, ok bool) {
 	return f, refusal, ok && f.Kind() == spec.PortFlow
 }
 
-// parseQuestion finds a host that asks all others for an address. One that checks its cache asks by unicast, and
-// a probe for conflicts has no sender, or the agent's mark.
+// parseQuestion finds a host that asks all others for an address. A host that checks its cache asks by unicast, and a
+// probe for conflicts has no sender, or the agent's mark.
 func parseQuestion(about netip.Addr, data []byte) (q spec.Question, ok bool) {
 	var frame ethernet.Frame
 	if frame.UnmarshalBinary(data) != nil || frame.Destination[0]&1 == 0 || hasMark(data) {
@@ -138,7 +138,7 @@ func parseQuestion(about netip.Addr, data []byte) (q spec.Question, ok bool) {
 	return q, asker.IsValid() && !asker.IsUnspecified() && asker != about
 }
 
-// aboutFilter accepts claims of an address, and questions for it.
+// aboutFilter accepts claims of an address, and requests for it.
 func aboutFilter(addr netip.Addr) []bpf.Instruction {
 	question := rawsock.AddressAt(14+24, addr)
 	if addr.Is6() {

@@ -16,14 +16,15 @@ import (
 	"earshot/nft/internal/rawsock"
 )
 
-// A peerReplyTest takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP itself, and so
-// answers no request from it. Instead, each node sends one peer the reply that a client would get, between two replies about
-// itself. If only those two arrive, the network drops the client's. An older agent sends none, and gives no result.
+// A peerReplyTest takes the place of a missing gateway in the test of the cluster MAC. A peer has the virtual IP
+// itself, and so replies to no request from that address. Instead, each node sends one peer the ARP or NDP reply that a
+// client would get, between two replies about its own address. If only the two outer replies arrive, the network drops
+// replies with the cluster MAC. An older agent sends none, and gives no result.
 type peerReplyTest struct {
 	prober
 	own  netip.Addr
 	kind ethernet.EtherType
-	tag  uint16 // in the place of the agent's mark: it tells the replies from those of other addresses and exchanges
+	tag  uint16 // in the place of the agent's mark: it identifies the replies of this address and this exchange
 }
 
 // A neighbour is the sender of a test frame.

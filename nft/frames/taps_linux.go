@@ -17,8 +17,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// Taps hear the networks of this node. A socket for IP frames costs time for every frame that the rules let
-// in. So such a tap rests while the rules log what the agent wants to hear, and ReadLog reads the log.
+// Taps are this node's listening sockets. A socket for IP frames costs time for every frame that the rules let in. So
+// such a tap is idle while the rules log what the agent wants to hear, and ReadLog reads the log instead.
 type Taps struct {
 	ports portTests
 	ns    *conn.Namespace
@@ -62,7 +62,7 @@ func (t *Taps) close(one *rawsock.Tap) {
 	one.Conn.Close()
 }
 
-// coveredByLog reports whether the log spares a tap its work. Rules do not log ARP.
+// coveredByLog reports whether the log has all frames that a tap would hear. Rules do not log ARP.
 func (t *Taps) coveredByLog(ifname string, protocol int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

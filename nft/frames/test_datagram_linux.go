@@ -19,7 +19,7 @@ import (
 
 const udpHeader = 8
 
-// SendTestDatagram sends one to the node that expects it.
+// SendTestDatagram sends a test datagram to the node that expects it.
 func (t *Tester) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error {
 	c, err := t.newHandshakeClient(a, test)
 	if err != nil {
@@ -40,7 +40,7 @@ func (t *Tester) SendTestDatagram(a spec.Address, test spec.HandshakeTest) error
 
 var errNoLog = errors.New("the agent does not get the log of its rules")
 
-// TestDatagramPassed reports whether one of a client has passed this node's firewall since the last call.
+// TestDatagramPassed reports whether a client's test datagram has passed this node's firewall since the last call.
 func (t *Tester) TestDatagramPassed(a spec.Address, client netip.AddrPort) (bool, error) {
 	if !t.taps.coveredByLog(a.Interface, unix.ETH_P_IP) {
 		return false, errNoLog

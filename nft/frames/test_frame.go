@@ -12,9 +12,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// A testFrame shows whether the network brings the frame of a client to every node. It is an IP
-// packet to the virtual IP, from the node's own MAC, of a protocol for experiments (RFC 3692)
-// that no host answers. Our rules drop it after the sockets of Exchange have seen it.
+// A testFrame shows whether the network brings the frame of a client to every node. It is an IP packet to the virtual
+// IP, from the node's own MAC, of a protocol for experiments (RFC 3692) to which no host replies. Our rules drop it
+// after the sockets of Exchange have seen it.
 type testFrame struct {
 	kind  testKind
 	nonce uint64 // of the exchange

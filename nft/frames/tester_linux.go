@@ -249,7 +249,7 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts, fi
 		if ttlOf(buf) == spec.HandshakeTTL || ttlOf(buf) == spec.RelayHandshakeTTL { // a node is no client
 			continue
 		}
-		if isAdvertisement(buf) { // OVN answers askGateway at the MAC that the frame came from
+		if isAdvertisement(buf) { // OVN replies to askGateway at the MAC that the frame came from
 			continue
 		}
 		to, mac := net.HardwareAddr(buf[:6]).String(), net.HardwareAddr(buf[6:12]).String()

@@ -16,8 +16,8 @@ import (
 // programName is what `ip link` and bpftool show.
 const programName = "earshot_gate"
 
-// patience is how long a gate drops frames after its agent was last there. It outlasts a restart. But
-// nobody finds an old gate that drops frames after other programs have changed the rules.
+// patience is how long a gate drops frames after its agent was last there. It outlasts a restart. It is limited,
+// because nobody would notice an old gate that still drops frames after other programs have changed the rules.
 const patience = 10 * time.Second
 
 // A gate is the program for one interface, with what it looks up. A new one lets everything pass.
@@ -141,8 +141,8 @@ func structure(services []spec.Service) string {
 	return text
 }
 
-// hear lets frames of some buckets pass, by service, and of no others. In the successor's, only those that the rules
-// may keep.
+// hear lets frames of some buckets pass, by service, and drops the rest. In buckets of which this node is the
+// successor, only the frames pass that the rules may keep.
 func (g *gate) hear(heard, successor []hashmode.Set) {
 	bits := make([]byte, (2*g.buckets+7)/8)
 	set := func(first int, buckets hashmode.Set) {

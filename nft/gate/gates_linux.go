@@ -56,7 +56,7 @@ func (g *Gates) Want() {
 // Fit gives each interface the gate for its services, and removes gates that nobody wants. A new one
 // lets everything pass until Follow has had its rules written.
 //
-// noted are programs that an earlier process may have left. note keeps the list for later ones.
+// noted are programs that an earlier process may have left. note stores the list for later processes.
 func (g *Gates) Fit(services []spec.Service, noted []uint32, note func([]uint32) error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -125,7 +125,7 @@ func (g *Gates) fit(wanted map[string][]spec.Service, noted []uint32, note func(
 	return nil
 }
 
-// gateFor returns the gate for a place, or nil if it is to have none.
+// gateFor returns the gate for an interface, or nil if it is to have none.
 func (g *Gates) gateFor(p attachment) (*gate, error) {
 	old := g.gates[p.name]
 	switch {
@@ -139,8 +139,8 @@ func (g *Gates) gateFor(p attachment) (*gate, error) {
 	return newGate(p.services)
 }
 
-// Follow runs write, which brings services into the rules. The gates let pass what either the rules
-// before or those after may let in.
+// Follow runs write, which brings services into the rules. The gates let pass what either the old or the new rules may
+// let in.
 func (g *Gates) Follow(services []spec.Service, write func() error) error {
 	g.each(services, func(gate *gate, heard, successor []hashmode.Set) {
 		for i := range heard {
@@ -158,8 +158,8 @@ func (g *Gates) Follow(services []spec.Service, write func() error) error {
 	return nil
 }
 
-// each calls f with the gates of some services, and the buckets of each service that are not foreign, and
-// those of rule K1. A gate that is for others lets everything pass.
+// each calls f with the gates of some services, each service's buckets that are not foreign, and the buckets in which
+// this node is the successor (K1). A gate that was made for other services lets everything pass.
 func (g *Gates) each(services []spec.Service, f func(gate *gate, heard, successor []hashmode.Set)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -239,7 +239,7 @@ func byInterface(services []spec.Service) map[string][]spec.Service {
 	return all
 }
 
-// State reports whether there is a gate, and why interfaces have none that should. It waits for no
+// State reports whether there is a gate, and why a gate is missing on interfaces that should have one. It waits for no
 // lock, because the kernel may take a second to list interfaces.
 func (g *Gates) State() (works bool, problem error) {
 	if s := g.state.Load(); s != nil {

@@ -21,7 +21,7 @@ func (p attachment) taken() error {
 type attachment struct {
 	name     string
 	link     netlink.Link
-	program  uint32         // that it has; 0 for none
+	program  uint32         // the id of its XDP program; 0 for none
 	ours     bool           // the program is a gate
 	services []spec.Service // for which it is to have a gate
 }
@@ -30,7 +30,7 @@ type attachment struct {
 // start of a container.
 const listTries = 20
 
-// attachments finds those with some programs of ours, and those for services.
+// attachments finds the interfaces that have one of our programs, and the interfaces of the services.
 func (g *Gates) attachments(wanted map[string][]spec.Service, noted []uint32) ([]attachment, error) {
 	for _, gate := range g.gates {
 		noted = append(slices.Clip(noted), gate.id)
@@ -56,8 +56,8 @@ func (g *Gates) attachments(wanted map[string][]spec.Service, noted []uint32) ([
 	return all, nil
 }
 
-// isGate reports whether a program has the name of a gate. Only a process with CAP_SYS_ADMIN can tell,
-// such as `earshot flush`. The agent goes by what is noted.
+// isGate reports whether a program has the name of a gate. Only a process with CAP_SYS_ADMIN can read the name, such as
+// `earshot flush`. The agent goes by what is noted.
 func isGate(program uint32) bool {
 	p, err := ebpf.NewProgramFromID(ebpf.ProgramID(program))
 	if err != nil {

@@ -39,7 +39,7 @@ const (
 	xdpPass = 2
 )
 
-// Registers. A call of the kernel keeps only those from flags on.
+// Registers. A call into the kernel preserves only flags, frame, end and known.
 const (
 	r0, r1, r2 = asm.R0, asm.R1, asm.R2
 	a, b, c    = asm.R3, asm.R4, asm.R5 // of the hash
@@ -93,7 +93,7 @@ func (l layout) ip4(f files) asm.Instructions {
 	return append(code, asm.Ja.Label("final"))
 }
 
-// ip6 does the same for IPv6. The key of the hash is longer, so it is mixed once more.
+// ip6 is ip4 for IPv6. The key of the hash is longer, so it is mixed once more.
 func (l layout) ip6(f files) asm.Instructions {
 	const protocol, source, to, sport, dport = ethernet + 6, ethernet + 8, ethernet + 24, ethernet + 40, ethernet + 42
 	code := labelled("not ip4", asm.Instructions{asm.JNE.Imm(r2, 0xdd86, "pass")})
@@ -117,7 +117,7 @@ func (l layout) ip6(f files) asm.Instructions {
 	return append(code, add(c, dport, asm.Half, atDport)...)
 }
 
-// longEnough lets short frames pass. Later code may read so many bytes.
+// longEnough lets short frames pass. Later code may read the given number of bytes.
 func longEnough(bytes int32) asm.Instructions {
 	return asm.Instructions{asm.Mov.Reg(r2, frame), asm.Add.Imm(r2, bytes), asm.JGT.Reg(r2, end, "pass")}
 }

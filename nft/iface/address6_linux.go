@@ -13,8 +13,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// put6 gives an interface a shared IPv6 address and the membership in the group of its MAC. It
-// reports whether the address was missing. here are the addresses of the interface.
+// put6 gives an interface an IPv6 virtual IP and the membership in the group of its MAC. It reports whether the address
+// was missing. here are the addresses of the interface.
 func (s *Addresses) put6(link netlink.Link, a spec.Address, here []assigned) (added bool, err error) {
 	s.join6(link, a, here)
 	if slices.ContainsFunc(here, func(have assigned) bool { return have.ip == a.Addr }) {
@@ -46,9 +46,9 @@ func (s *Addresses) assign6(index int, addr netip.Addr, seconds uint32, renew bo
 // routeWait is ten times what the kernel took on a busy machine.
 const routeWait = 100 * time.Millisecond
 
-// awaitRoute waits until packets to the address are for this host. The kernel adds that route in a
-// worker, after its answer. Before, it would forward or drop the packets. An interface that is down
-// gets no route, so the wait has a limit.
+// awaitRoute waits until packets to the address are for this host. The kernel adds that route in a worker, after its
+// reply. Until then it would forward or drop the packets. An interface that is down gets no route, so the wait has a
+// limit.
 func (s *Addresses) awaitRoute(index int, addr netip.Addr) {
 	in := &netlink.RouteGetOptions{OifIndex: vrf.Of(s.links, index).Index}
 	for deadline := time.Now().Add(routeWait); time.Now().Before(deadline); <-time.After(time.Millisecond) {

@@ -50,7 +50,7 @@ func New(log *slog.Logger, ns *conn.Namespace, links *netlink.Handle, lease time
 	}
 }
 
-// Wanted returns the virtual IPs that the node is to have, or stands by for.
+// Wanted returns the virtual IPs that the node is to have, or for which it is a standby.
 func (s *Addresses) Wanted() []spec.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +94,7 @@ func (s *Addresses) Withhold(addrs []netip.Addr) error {
 	return s.removeBut(placed, s.wanted)
 }
 
-// places finds some virtual IPs by their marks. The MAC of one that another process added is a guess.
+// places finds some virtual IPs by their marks. If another process added an address, its MAC is a guess.
 func (s *Addresses) places(which func(netip.Addr) bool) (map[netip.Addr]spec.Place, error) {
 	all, err := s.listKnown()
 	placed := map[netip.Addr]spec.Place{}
@@ -111,7 +111,7 @@ func (s *Addresses) places(which func(netip.Addr) bool) (map[netip.Addr]spec.Pla
 	return placed, err
 }
 
-// Keep removes all addresses of the last Put but some.
+// Keep removes the addresses of the last Put, except the given ones.
 func (s *Addresses) Keep(keep []spec.Address) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -234,7 +234,7 @@ func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]er
 // missingAddress is the word for an address in what put returns.
 const missingAddress = "address"
 
-// putTwice tries once more after an error: a service is not given up for a passing one.
+// putTwice tries once more after an error: a service is not given up because of a transient error.
 func (s *Addresses) putTwice(a spec.Address, waits map[netip.Addr]wait) (missing []string, err error) {
 	missing, err = s.put(a, waits)
 	if err == nil || errors.Is(err, spec.ErrNoInterface) || s.waits[a.Addr].why != nil {
@@ -245,10 +245,10 @@ func (s *Addresses) putTwice(a spec.Address, waits map[netip.Addr]wait) (missing
 	return append(missing, more...), err
 }
 
-// put gives an interface the virtual IP, its MAC and its settings. It returns, in words, what
-// was missing. waits are those of the last Put.
+// put gives an interface the virtual IP, its MAC and its settings. It returns, in words, what was missing. waits are
+// the waits of the last Put.
 func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []string, err error) {
-	// This comes first: an interface that no longer has the service must not answer ARP for it.
+	// This comes first: an interface that no longer has the service must not reply to ARP for it.
 	if _, err := s.removeElsewhere(a.Addr, a.Interface); err != nil {
 		return nil, err
 	}

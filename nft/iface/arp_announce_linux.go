@@ -22,9 +22,8 @@ const ownARPSource = 2
 
 func arpAnnounce(ifname string) string { return "net/ipv4/conf/" + ifname + "/arp_announce" }
 
-// KeepARPAnnounce returns the values of arp_announce to remember, by interface, while the addresses
-// are shared. recorded are those that nf_tables has. Interfaces without a virtual IP get theirs
-// back.
+// KeepARPAnnounce returns the values of arp_announce to remember, by interface, while the addresses are shared.
+// recorded are the values that nf_tables has. Interfaces without a virtual IP get their former value back.
 func (s *Addresses) KeepARPAnnounce(recorded map[string]int, all []spec.Address) (map[string]int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

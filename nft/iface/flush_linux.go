@@ -10,9 +10,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// Flush removes every virtual IP with its MAC, sets arp_announce back, and returns in words
-// what it did. placed and former are what nf_tables has recorded. Without a record, the marks of
-// the addresses tell.
+// Flush removes every virtual IP with its MAC, sets arp_announce back, and returns in words what it did. placed and
+// former are what nf_tables has recorded. Without a record, Flush finds the addresses by their marks.
 func (s *Addresses) Flush(placed map[netip.Addr]spec.Place, former map[string]int) (removed []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

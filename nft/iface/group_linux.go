@@ -20,15 +20,13 @@ import (
 	"earshot/nft/sysctl"
 )
 
-// Switches with IGMP or MLD snooping send frames to the cluster MAC only to members of its group. A
-// membership by a socket would end with the agent, while the kernel still answers. So an address
-// holds it, by the flag IFA_F_MCAUTOJOIN.
+// Switches with IGMP or MLD snooping send frames to the cluster MAC only to members of its group. A membership by a
+// socket would end with the agent, while the kernel still serves. So an address holds it, by the flag IFA_F_MCAUTOJOIN.
 //
-// For IPv4, this is the virtual IP, with the group as its peer. An address in 239.x of its own
-// would be the first one on the interface, and programs would take it for the node's. An IPv6
-// address cannot have such a peer, so its group is an address of its own. That one stays until it
-// is removed: when the life of an address ends, the kernel does not leave the group, and no later
-// address can join or leave it.
+// For IPv4, this is the virtual IP, with the group as its peer. An address in 239.x of its own would be the first one
+// on the interface, and programs would take it for the node's. An IPv6 address cannot have such a peer, so its group is
+// an address of its own. That address has no end of life: when the life of an address ends, the kernel does not leave
+// the group, and no later address can join or leave it.
 
 // group returns the multicast group whose membership the address holds, or the zero Addr.
 func (a assigned) group() netip.Addr {
@@ -52,8 +50,8 @@ func holds(all []assigned, group netip.Addr) bool {
 	return slices.ContainsFunc(all, func(a assigned) bool { return a.group() == group })
 }
 
-// put4 gives an interface a shared IPv4 address that is a member of the group, and reports whether
-// there was none. here are the addresses of the interface.
+// put4 gives an interface an IPv4 virtual IP that is a member of the group, and reports whether there was none. here
+// are the addresses of the interface.
 func (s *Addresses) put4(link netlink.Link, a spec.Address, here []assigned) (added bool, err error) {
 	index, same, scope := link.Attrs().Index, copiesOf(a.Addr, here), scopeAmong(here)
 	if i := slices.IndexFunc(same, assigned.ofFirstRelease); i >= 0 {
@@ -79,7 +77,7 @@ func (s *Addresses) put4(link netlink.Link, a spec.Address, here []assigned) (ad
 	return len(same) == 0, s.reshape(s.request4(index, a.Addr, group, scope))
 }
 
-// request4 describes a shared IPv4 address. If its peer is a group, it holds the membership.
+// request4 describes an IPv4 virtual IP. If its peer is a group, it holds the membership.
 func (s *Addresses) request4(index int, addr, peer netip.Addr, scope uint8) request {
 	r := request{index: index, local: addr, peer: peer, scope: scope, valid: s.seconds()}
 	if peer.IsMulticast() {
@@ -88,14 +86,14 @@ func (s *Addresses) request4(index int, addr, peer netip.Addr, scope uint8) requ
 	return r
 }
 
-// assign4 adds a shared IPv4 address.
+// assign4 adds an IPv4 virtual IP.
 func (s *Addresses) assign4(r request) error {
 	err := s.assign(r, false)
 	if errors.Is(err, unix.ENOBUFS) {
 		err = s.withMoreGroups(func() error { return s.assign(r, false) })
 	}
 	if r.peer.IsMulticast() && errors.Is(err, unix.EADDRINUSE) {
-		// The membership is left from an address whose life ended. It ends with this one.
+		// The membership is left from an address whose life ended. It ends when this address is removed.
 		r.flags &^= unix.IFA_F_MCAUTOJOIN
 		err = s.assign(r, false)
 	}
@@ -138,7 +136,8 @@ func (s *Addresses) join6(link netlink.Link, a spec.Address, here []assigned) {
 	}
 }
 
-// warnNoGroup: this is no reason to give up the service, which works where no switch snoops.
+// warnNoGroup logs that the node cannot join a group. That is no reason to give up the service, which works where no
+// switch snoops.
 func (s *Addresses) warnNoGroup(a spec.Address, err error) {
 	s.log.Warn("cannot join the multicast group: switches with IGMP or MLD snooping may not deliver frames to this node",
 		"interface", a.Interface, "group", spec.GroupOf(a.MAC).String(), "error", err)
@@ -164,7 +163,7 @@ func (s *Addresses) leaveGroup(at spec.Place) error {
 	return nil
 }
 
-// leaveGroup4 adds and removes an address with the name of a group, upon which the kernel leaves that.
+// leaveGroup4 adds and removes an address with the name of a group, upon which the kernel leaves the group.
 func (s *Addresses) leaveGroup4(link netlink.Link, a *netlink.Addr) error {
 	err := s.links.AddrAdd(link, a)
 	if errors.Is(err, unix.EINVAL) { // an address has the group as its peer, and the scopes must be equal

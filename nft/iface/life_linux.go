@@ -8,13 +8,13 @@ import (
 	"earshot/nft/spec"
 )
 
-// lifeAfterLease is how long a virtual IP outlasts the longest lease of a kernel whose agent is
-// gone. Only the rules keep such an address silent. If somebody flushed them then, nobody would
-// write them again, and the node would answer every client.
+// lifeAfterLease is how long a virtual IP outlasts the longest lease of a kernel whose agent is gone. Only the rules
+// keep such an address silent. If somebody flushed them then, nobody would write them again, and the node would serve
+// every client.
 const lifeAfterLease = 30 * time.Second
 
-// Renew keeps the virtual IPs alive until ctx ends. One that cannot be renewed ends after its
-// life, and counts as removed by others.
+// Renew keeps the virtual IPs alive until ctx ends. An address that cannot be renewed ends after its life, and counts
+// as removed by others.
 func (s *Addresses) Renew(ctx context.Context) {
 	due := time.NewTicker(min(s.life, lifeAfterLease) / 6) // what is left when the agent dies is what its connections get
 	defer due.Stop()

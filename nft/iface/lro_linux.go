@@ -30,7 +30,7 @@ func (s *Addresses) ethtool(ifname string, words []uint32) error {
 	})
 }
 
-// lro reports whether LRO is on, and whether the driver lets it be changed. One that does not answer has no LRO.
+// lro reports whether LRO is on, and whether the driver lets it be changed. A driver that does not reply has no LRO.
 func (ask ethtool) lro(ifname string) (on, changeable bool) {
 	const available, active = 2, 4 // in struct ethtool_gfeatures with one block
 	words := []uint32{unix.ETHTOOL_GFEATURES, 1, 0, 0, 0, 0}
@@ -53,7 +53,7 @@ func (ask ethtool) turnOffLRO(ifname string) (was, is bool) {
 		return was, was
 	}
 	if flags := []uint32{unix.ETHTOOL_GFLAGS, 0}; ask(ifname, flags) == nil {
-		_ = ask(ifname, []uint32{unix.ETHTOOL_SFLAGS, flags[1] &^ flagLRO}) // the next look tells
+		_ = ask(ifname, []uint32{unix.ETHTOOL_SFLAGS, flags[1] &^ flagLRO}) // the next look shows the result
 	}
 	is, _ = ask.lro(ifname)
 	return true, is

@@ -102,8 +102,8 @@ func (s *Addresses) changeMulticast(request uintptr, at spec.Place) error {
 	})
 }
 
-// hasStealthMAC reports whether an interface takes frames to the stealth MAC. It has a connection
-// of its own, so that nobody waits while the kernel answers.
+// hasStealthMAC reports whether an interface takes frames to the stealth MAC. It has a connection of its own, so that
+// nobody else waits for the kernel's reply.
 func (s *Addresses) hasStealthMAC(at spec.Place) (has bool, err error) {
 	err = s.ns.Do(func() error {
 		link, err := netlink.LinkByName(at.Interface)

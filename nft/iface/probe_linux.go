@@ -117,7 +117,7 @@ func settings(a spec.Address, ownNetwork bool) []sysctl.Check {
 	conf := "net/ipv4/conf/" + a.Interface
 	mostARPIgnore := 1
 	if ownNetwork {
-		mostARPIgnore = 2 // answers only hosts in a network that the interface has an address in
+		mostARPIgnore = 2 // replies only to hosts in a network that the interface has an address in
 	}
 	return []sysctl.Check{
 		{Path: conf + "/arp_ignore", Good: func(v int) bool { return v <= mostARPIgnore }, Severity: spec.Warn, Fix: 1,
@@ -131,9 +131,8 @@ func settings(a spec.Address, ownNetwork bool) []sysctl.Check {
 	}
 }
 
-// probeBridge looks for bridges of this machine that keep frames to the cluster MAC from some of
-// their ports. It cannot see a bridge on another machine, such as a hypervisor's: test frames find
-// those.
+// probeBridge looks for bridges of this machine that keep frames to the cluster MAC from some of their ports. It cannot
+// see a bridge on another machine, such as a hypervisor's. Test frames find such faults.
 func (s *Addresses) probeBridge(a spec.Address, link netlink.Link) []spec.Finding {
 	bridge, ok := link.(*netlink.Bridge)
 	if !ok {

@@ -12,8 +12,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// RelayLinks returns what relay rules need to know of the interfaces of those addresses that have any. refused
-// has the unicast addresses for which this node cannot relay, with the cause and its cure. It turns LRO off.
+// RelayLinks returns what relay rules need to know of the interfaces of all addresses that have such rules. refused has
+// the unicast addresses for which this node cannot relay, with the cause and its cure. It turns LRO off.
 func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayLink, refused map[netip.Addr]error, err error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return !a.Relay().On() || a.Single() })
 	if len(all) == 0 {
@@ -28,7 +28,7 @@ func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayL
 	for _, a := range all {
 		i := slices.IndexFunc(links, func(l netlink.Link) bool { return l.Attrs().Name == a.Interface })
 		if i < 0 {
-			found[a.Interface] = spec.RelayLink{} // MissingInterfaces tells
+			found[a.Interface] = spec.RelayLink{} // MissingInterfaces reports it
 			continue
 		}
 		if _, known := found[a.Interface]; !known {
@@ -62,7 +62,8 @@ func relayLink(link netlink.Link, links []netlink.Link, all []assigned) (r spec.
 	return r
 }
 
-// relayObstacles finds the settings of an interface, and of those below it, with which relayed frames get lost.
+// relayObstacles finds the settings of an interface, and of the interfaces below it, with which relayed frames get
+// lost.
 func relayObstacles(link netlink.Link, links []netlink.Link, keepsLRO func(ifname string) bool) (findings []spec.Finding) {
 	refuse := func(what, fix string) {
 		findings = append(findings, spec.Finding{Severity: spec.Fail, What: what, Fix: fix, Err: errors.New(what)})
@@ -85,8 +86,8 @@ func relayObstacles(link netlink.Link, links []netlink.Link, keepsLRO func(ifnam
 	return findings
 }
 
-// inheritsLRO reports whether an interface may show LRO although it merges nothing, as a new bond does. The cards
-// below it tell.
+// inheritsLRO reports whether an interface may show LRO although it merges nothing, as a new bond does. Only the cards
+// below it show the truth.
 func inheritsLRO(l netlink.Link) bool {
 	switch l.Type() {
 	case "bond", "team", "bridge":

@@ -34,8 +34,8 @@ func leadsToClients(r netlink.Route) bool {
 	return !r.Src.IsLinkLocalUnicast() && (r.Dst == nil || !r.Dst.IP.IsLinkLocalUnicast() && !r.Dst.IP.IsMulticast())
 }
 
-// keepingRoutes removes an IPv4 address of ours by a function. With the last address of an interface, the
-// kernel deletes all its routes. Those of an interface that never had an address of its own are put back.
+// keepingRoutes removes an IPv4 address of ours by a function. With the last address of an interface, the kernel
+// deletes all its routes. keepingRoutes puts them back if the interface never had an address of its own.
 func (s *Addresses) keepingRoutes(link *netlink.LinkAttrs, remove func() error) error {
 	here, err := s.listOn(link.Index)
 	s.known = nil
@@ -48,7 +48,7 @@ func (s *Addresses) keepingRoutes(link *netlink.LinkAttrs, remove func() error) 
 	}
 	slices.SortStableFunc(routes, func(a, b netlink.Route) int { return cmp.Compare(b.Scope, a.Scope) }) // a gateway needs its route
 	for _, r := range routes {
-		r.Flags &= unix.RTNH_F_ONLINK // the others are the kernel's remarks
+		r.Flags &= unix.RTNH_F_ONLINK // the other flags are the kernel's remarks
 		if err := s.links.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
 			s.log.Warn("the kernel deleted a route with the last address of its interface", "interface", link.Name, "route", r.String(), "error", err)
 		}

@@ -10,20 +10,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// To other programs, a shared IPv4 address looks like any second address. It has no label, because servers
-// that listen on an interface skip labelled addresses. It has global scope and follows an address of the
-// node's own, because programs take the first one for the machine's, and so does the kernel when it chooses
-// a source address.
+// To other programs, an IPv4 virtual IP looks like any second address. It has no label, because servers that listen on
+// an interface skip labelled addresses. It has global scope and follows an address of the node's own, because programs
+// take the first one for the machine's, and so does the kernel when it chooses a source address.
 //
 // Without an address of the node's own before it, it has scope host. The kernel never chooses such an
 // address for connections to other hosts, but lists it first.
 
-// precedesShared reports whether the kernel prefers the address as a source to shared ones behind it.
+// precedesShared reports whether the kernel prefers the address as a source to the virtual IPs behind it.
 func (a assigned) precedesShared() bool {
 	return a.ip.Is4() && !a.shared() && a.Scope == unix.RT_SCOPE_UNIVERSE && a.Flags&unix.IFA_F_SECONDARY == 0
 }
 
-// scopeAmong is the scope for a virtual IP that is added to those of an interface.
+// scopeAmong is the scope for a virtual IP that is added to the addresses of an interface.
 func scopeAmong(here []assigned) uint8 {
 	if slices.ContainsFunc(here, assigned.precedesShared) {
 		return unix.RT_SCOPE_UNIVERSE
@@ -47,13 +46,13 @@ func inShape(r request, here []assigned) bool {
 		(r.scope == unix.RT_SCOPE_HOST || scopeAmong(here[:i]) == unix.RT_SCOPE_UNIVERSE)
 }
 
-// standInPeer tells the stand-in of reshape from the address itself. It is the dummy address of RFC 7600.
+// standInPeer distinguishes the stand-in of reshape from the address itself. It is the dummy address of RFC 7600.
 func standInPeer() netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 0, 8}) }
 
-// reshape makes a shared IPv4 address what the request describes. The kernel can change neither label nor
-// scope nor order, so the address is added anew. Meanwhile a stand-in keeps it local, and a socket keeps the
-// node in its group: no packet is lost. A renewal comes last, because programs that follow the kernel's
-// events take the removal of the stand-in for that of the address. strongSwan would move its tunnels.
+// reshape makes an IPv4 virtual IP what the request describes. The kernel can change neither label nor scope nor order,
+// so the address is added anew. Meanwhile a stand-in keeps it local, and a socket keeps the node in its group: no
+// packet is lost. A renewal comes last, because programs that follow the kernel's events take the removal of the
+// stand-in for the removal of the address. strongSwan would move its tunnels.
 func (s *Addresses) reshape(r request) error {
 	here, err := s.listOn(r.index)
 	switch {
@@ -97,8 +96,8 @@ func (s *Addresses) removeCopies(r request, which func(assigned) bool) error {
 	return err
 }
 
-// outOfShape reports whether a shared IPv4 address needs another scope or place, because the node's own
-// addresses on an interface have changed.
+// outOfShape reports whether an IPv4 virtual IP needs another scope or place, because the node's own addresses on an
+// interface have changed.
 func (s *Addresses) outOfShape(index int) bool {
 	all, err := s.list()
 	here := slices.DeleteFunc(all, func(a assigned) bool { return a.LinkIndex != index })
@@ -107,9 +106,9 @@ func (s *Addresses) outOfShape(index int) bool {
 	})
 }
 
-// Park gives the shared IPv4 addresses scope host, for a time without an agent. So they cannot become the
-// node's source address while nobody keeps the order, and the previous release knows them for its own. The
-// first release also needs the label, so an address that came from it gets that back.
+// Park gives the IPv4 virtual IPs scope host, for a time without an agent. So they cannot become the node's source
+// address while nobody keeps the order, and the previous release knows them for its own. The first release also needs
+// the label, so an address that came from it gets that back.
 func (s *Addresses) Park() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

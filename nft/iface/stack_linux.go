@@ -13,7 +13,7 @@ import (
 // Interfaces can be stacked: a card is a port of a bond or bridge, and carries VLANs. The kernel hands
 // packets to the upper interface, and the rules compare its name.
 
-// A portError says that the interface of a service is a port of another one, and so cannot be used.
+// A portError says that the interface of a service is a port of another interface, and so cannot be used.
 type portError struct{ port, master, kind string }
 
 func (e *portError) Error() string {
@@ -27,7 +27,7 @@ func (e *portError) fix() string {
 	return "write `interface: " + e.master + "`"
 }
 
-// Unwrap makes the service one that waits for its interface.
+// Unwrap makes the service wait, as for a missing interface.
 func (e *portError) Unwrap() error { return spec.ErrNoInterface }
 
 // checkNoPort returns a portError that names the topmost master of a link, if it has one. A VRF only
@@ -58,20 +58,20 @@ func (s *Addresses) Bridges(all []spec.Address) (names []string) {
 			continue
 		}
 		looked[a.Interface] = true
-		if link, err := s.links.LinkByName(a.Interface); err == nil && link.Type() == "bridge" { // MissingInterfaces tells of errors
+		if link, err := s.links.LinkByName(a.Interface); err == nil && link.Type() == "bridge" { // MissingInterfaces reports errors
 			names = append(names, a.Interface)
 		}
 	}
 	return names
 }
 
-// stackedOn returns the interfaces above one, at any height.
+// stackedOn returns the interfaces above an interface, at any height.
 func stackedOn(lower netlink.Link, all []netlink.Link) []netlink.Link {
 	found := []netlink.Link{lower}
 	for i := 0; i < len(found); i++ {
 		below := found[i].Attrs()
 		for _, l := range all {
-			// The "parent" of a veth is its peer, and that of other links may be in another namespace.
+			// The "parent" of a veth is its peer, and the parent of other links may be in another namespace.
 			child := l.Attrs().ParentIndex == below.Index && l.Attrs().NetNsID < 0 && l.Type() != "veth"
 			if (child || l.Attrs().Index == below.MasterIndex) && !slices.Contains(found, l) {
 				found = append(found, l)
@@ -81,8 +81,7 @@ func stackedOn(lower netlink.Link, all []netlink.Link) []netlink.Link {
 	return found[1:]
 }
 
-// probeUpper warns if the network of the virtual IP is on an interface above that of the service,
-// such as a VLAN.
+// probeUpper warns if the network of the virtual IP is on an interface above the service's interface, such as a VLAN.
 func probeUpper(shared netip.Addr, link netlink.Link, links []netlink.Link, all []assigned) []spec.Finding {
 	if hasNetwork(link, shared, all) {
 		return nil

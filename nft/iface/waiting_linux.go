@@ -22,8 +22,8 @@ import (
 // publishes an interface's only address, and so do the other nodes, which costs them their names. Nothing is
 // lost by waiting: without an address or a route, no reply leaves by the interface.
 
-// settleTime is how long a network manager gets to configure an interface that has a carrier. So long, a node
-// also keeps its clients: `networkctl reconfigure` is no failure.
+// settleTime is how long a network manager gets to configure an interface that has a carrier. For that time a node also
+// keeps its clients: `networkctl reconfigure` is no failure.
 const settleTime = 3 * time.Second
 
 // networkManagerDevices has a file for each interface that NetworkManager knows, named by its index.
@@ -79,7 +79,7 @@ type side struct {
 	v6    bool
 }
 
-// A wait is that of one virtual IP for its interface.
+// A wait is the state of one virtual IP that waits for its interface.
 type wait struct {
 	why   error     // nil: the address stays for a route alone
 	since time.Time // with a carrier
@@ -120,8 +120,8 @@ func (s *Addresses) managerIdle(index int) bool {
 	return strings.Contains(string(state), "\nmanaged=true") && !strings.Contains(string(state), "\nconnection-uuid=")
 }
 
-// hold reports whether a virtual IP has to wait for its interface, and then keeps it off. before is its
-// wait at the last Put. The error is for a wait that others have to know of.
+// hold reports whether a virtual IP has to wait for its interface, and then keeps it off. before is its wait at the
+// last Put. The error is for a wait that the cluster has to know of.
 func (s *Addresses) hold(link netlink.Link, a spec.Address, here []assigned, before map[netip.Addr]wait) (held bool, err error) {
 	u, err := s.setupOf(link, a.Addr, here)
 	if err != nil || u.own {
@@ -142,7 +142,7 @@ func (s *Addresses) hold(link netlink.Link, a spec.Address, here []assigned, bef
 		return false, nil
 	}
 	s.waits[a.Addr] = now
-	if u.carrier && !lasting { // the kernel does not tell the watch of routes
+	if u.carrier && !lasting { // the watch gets no messages about routes
 		s.lookAgain = now.since.Add(settleTime)
 	}
 	if now.why == nil {

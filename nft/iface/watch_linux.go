@@ -15,10 +15,10 @@ import (
 	"earshot/nft/spec"
 )
 
-// Missing returns, in words, what others have taken away and the kernel does not report: cluster
-// MACs and arp_announce. It also tells when an address has waited long enough for its interface. It
-// returns "" if nothing is missing. What it cannot read, it leaves to the next Put. The kernel may take
-// a second to answer while interfaces come and go, so no lock is held meanwhile.
+// Missing returns, in words, what others have taken away and the kernel does not report: cluster MACs and arp_announce.
+// It also reports when an address has waited long enough for its interface. It returns "" if nothing is missing. What
+// it cannot read, it leaves to the next Put. The kernel may take a second to answer while interfaces come and go, so no
+// lock is held meanwhile.
 func (s *Addresses) Missing() string {
 	for {
 		wanted := s.Wanted()
@@ -182,10 +182,9 @@ func parseLink(m route.Message) (name string, state linkState, ok bool) {
 
 func tail(b []byte, n int) []byte { return b[min(n, len(b)):] }
 
-// forgetFailedNeighbours removes the neighbours on a link that have not answered, so that the next
-// packet asks again. The kernel itself asks only once a second (net.ipv4.neigh.*.retrans_time_ms).
-// After a short loss of the carrier, the node would reach no other node for that second, which is
-// longer than a lease.
+// forgetFailedNeighbours removes the neighbours on a link that have not replied, so that the next packet asks again.
+// The kernel itself asks only once a second (net.ipv4.neigh.*.retrans_time_ms). After a short loss of the carrier, the
+// node would reach no other node for that second, which is longer than a lease.
 func (s *Addresses) forgetFailedNeighbours(index int) {
 	const failed = unix.NUD_INCOMPLETE | unix.NUD_FAILED
 	_ = s.ns.Do(func() error {
@@ -196,7 +195,7 @@ func (s *Addresses) forgetFailedNeighbours(index int) {
 			}
 			for _, n := range neighbours {
 				if n.State&failed != 0 {
-					_ = netlink.NeighDel(&n) // it may have answered since
+					_ = netlink.NeighDel(&n) // it may have replied since
 				}
 			}
 		}

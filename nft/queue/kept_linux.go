@@ -37,7 +37,7 @@ type Kept struct {
 // Kept returns the second queue. It is not open yet.
 func (q *Queue) Kept() *Kept { return &Kept{queue: q, fd: -1, batch: newBatch()} }
 
-// Open binds the queue, with room for a budget of so many SYNs a second.
+// Open binds the queue, with room for the given number of SYNs a second.
 func (k *Kept) Open(syns int) error {
 	if k.queue.tables.QueueKind() == spec.QueueNone {
 		return errNoQueue

@@ -60,8 +60,8 @@ type socket struct {
 	bound  bool
 }
 
-// bind asks for the queue. All settings go in one message, because packets may come as soon as the
-// queue is bound. receive gets the answer, which may be an error.
+// bind asks for the queue. All settings go in one message, because packets may come as soon as the queue is bound.
+// receive gets the reply, which may be an error.
 func bind(ns *conn.Namespace, number uint16, l limits) (*socket, error) {
 	c, err := ns.DialNetfilter(l.buffer)
 	if err != nil {
@@ -91,7 +91,7 @@ type packet struct {
 	length  int    // of the whole packet
 }
 
-// receive waits for packets, and gives take those that are there, batchSize at most. It returns
+// receive waits for packets, and gives take the packets that are there, batchSize at most. It returns
 // os.ErrDeadlineExceeded when it was interrupted.
 func (s *socket) receive(take func(packet)) error {
 	var refused error

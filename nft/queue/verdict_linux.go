@@ -127,7 +127,7 @@ func (q *Queue) widen(rs spec.Ruleset) {
 	}
 }
 
-// buckets are those of a service in which verdicts let packets in.
+// buckets holds the buckets of a service in which verdicts let packets in.
 type buckets struct {
 	opening hashmode.Set // flows may begin here
 	heard   hashmode.Set // this node may have flows

@@ -50,9 +50,9 @@ func oneProcessor(file string) bool {
 	return err != nil || !bytes.ContainsAny(online, "-,")
 }
 
-// slowBarrier is for systems with one processor, systems where a filter forbids membarrier, and
-// kernels that refuse it because of isolated processors (nohz_full). The kernel also waits for a grace period before it closes a
-// packet socket.
+// slowBarrier is for systems with one processor, systems where a filter forbids membarrier, and kernels that refuse it
+// because of isolated processors (nohz_full). The kernel also waits for a grace period before it closes a packet
+// socket.
 func (t *Tables) slowBarrier() error {
 	err := t.ns.Do(func() error {
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
@@ -67,7 +67,8 @@ func (t *Tables) slowBarrier() error {
 	return nil
 }
 
-// close ends the closing of buckets. Those that began to close since then stay.
+// close turns closing buckets into draining ones. Buckets that began to close after the barrier started stay as they
+// are.
 func (t *Tables) close(closing map[setID]hashmode.Set) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,13 +6,12 @@ import (
 	"earshot/nft/spec"
 )
 
-// Two chains stand behind the verdicts: they see only what a verdict has let in, queued packets,
-// too. One counts the flows that begin. The other rejects them while no node can serve the service.
-// Each has a set of the buckets in which flows may begin here. A service that wants neither has
-// none of this.
+// Two optional chains follow the verdicts, so they see only packets that were let in or queued. The first counts new
+// flows. The second rejects new flows while no node can serve the service. Each has a set of the buckets in which flows
+// may begin on this node.
 
-// Priorities of the chains. The verdicts have -150 (mangle). Rules of others that translate
-// destinations have -100 (dstnat), and the servers may be behind those.
+// Priorities of the chains. The verdicts have -150 (mangle). Other programs' DNAT has -100 (dstnat), and may lead to
+// the servers.
 const (
 	countPriority  nftables.ChainPriority = -145
 	rejectPriority nftables.ChainPriority = -140
@@ -43,8 +42,8 @@ func rejecting(s spec.Service) (buckets set, ch chain, wanted bool) {
 	}}, s.MayRefuse
 }
 
-// addAfterVerdicts adds a chain behind the verdicts, if a service wants it. pass is for packets that it
-// leaves alone, and of returns the part of a service.
+// addAfterVerdicts adds a chain behind the verdicts, if a service wants it. The rule pass accepts the packets that the
+// chain leaves alone. The function of returns each service's set and chain.
 func (t *table) addAfterVerdicts(name string, priority nftables.ChainPriority, pass rule, all []spec.Address, of func(spec.Service) (set, chain, bool)) {
 	rules := []rule{pass}
 	for _, a := range all {

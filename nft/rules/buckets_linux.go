@@ -9,7 +9,7 @@ import (
 	"earshot/hashmode"
 )
 
-// hasBuckets reports whether the elements of a set are buckets. The first release gave them marks.
+// hasBuckets reports whether the elements of a set are buckets. The first release gave such sets the type mark.
 func hasBuckets(s *nftables.Set) bool {
 	key := s.KeyType.GetNFTMagic()
 	return key == nftables.TypeInteger.GetNFTMagic() || key == nftables.TypeMark.GetNFTMagic()
@@ -69,8 +69,8 @@ func (t *Tables) readStates() (kernel, error) {
 	return k, err
 }
 
-// OpenBuckets returns the buckets of some services in which the kernel lets new flows in, with or
-// without a lease: those that the node owns or takes over.
+// OpenBuckets returns the buckets of some services in which the kernel lets new flows in, given a lease: the buckets
+// that the node owns or has taken over.
 func (t *Tables) OpenBuckets(services []string) (map[string]hashmode.Set, error) {
 	k, err := t.readStates()
 	if err != nil {
@@ -88,8 +88,8 @@ func (t *Tables) OpenBuckets(services []string) (map[string]hashmode.Set, error)
 	return open, nil
 }
 
-// DrainingBuckets returns the buckets of some services in which the kernel serves known flows of any protocol, and
-// lets no new one in by itself: those that the node drains, or whose release it waits for.
+// DrainingBuckets returns the buckets of some services in which the kernel serves known flows of any protocol, and lets
+// no new one in by itself. These are the buckets that the node drains, and the buckets for whose release it waits.
 func (t *Tables) DrainingBuckets(services []string) (map[string]hashmode.Set, error) {
 	k, err := t.readStates()
 	if err != nil {

@@ -23,8 +23,8 @@ type clause struct {
 // reg is the first register, of 16 bytes.
 const reg = unix.NFT_REG_1
 
-// word is the register of the n-th 4-byte word. Where a 16-byte register starts, the kernel lists
-// the word by the number of that one.
+// word is the register of the n-th 4-byte word. Where a 16-byte register starts, the kernel lists the word by the
+// number of that register.
 func word(n uint32) uint32 {
 	if n%4 == 0 {
 		return unix.NFT_REG_1 + n/4
@@ -69,7 +69,7 @@ func isIP(f nftables.TableFamily, v6 bool) clause {
 
 func isARP() clause { return meta("meta protocol arp", expr.MetaKeyPROTOCOL, equal(0x08, 0x06)) }
 
-// isEthernet does the same for rules that look into the Ethernet header.
+// isEthernet begins every rule that looks into the Ethernet header, so that nft lists the rule in words.
 func isEthernet() clause {
 	return meta("meta iiftype ether", expr.MetaKeyIIFTYPE, equal(binaryutil.NativeEndian.PutUint16(unix.ARPHRD_ETHER)...))
 }
@@ -138,7 +138,7 @@ func plainACK() clause {
 	return clause{"tcp flags & (syn | rst | ack) == ack", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST | flagACK), equal(flagACK)}}
 }
 
-// isSYNACK matches the answer to a bare SYN, and notSYNACK all other segments.
+// isSYNACK matches the reply to a bare SYN, and notSYNACK all other segments.
 func isSYNACK() clause { return tcpFlags("== syn | ack", equal(flagSYN|flagACK)) }
 
 func notSYNACK() clause { return tcpFlags("!= syn | ack", unequal(flagSYN|flagACK)) }
@@ -200,7 +200,7 @@ func fromLoopback() clause { return meta(`iif "lo"`, expr.MetaKeyIIF, equal(host
 
 func toLoopback() clause { return meta(`oif "lo"`, expr.MetaKeyOIF, equal(host32(loopback)...)) }
 
-// forwarded matches packets that leave and came in by an interface, and leaves all that leave.
+// forwarded matches outgoing packets that came in by an interface. leaves matches all outgoing packets.
 func forwarded() clause { return meta("iif != 0", expr.MetaKeyIIF, unequal(host32(0)...)) }
 
 func leaves() clause { return meta("oif != 0", expr.MetaKeyOIF, unequal(host32(0)...)) }
@@ -227,10 +227,10 @@ func notToHost() clause {
 	return meta("meta pkttype != host", expr.MetaKeyPKTTYPE, unequal(unix.PACKET_HOST))
 }
 
-// setHost makes the packet one to this host.
+// setHost marks a packet as meant for this host.
 func setHost() clause { return setPacketType("host", unix.PACKET_HOST) }
 
-// toOther makes a packet one to another host: the kernel gives it to raw sockets and to nobody else.
+// toOther marks a packet as meant for another host: the kernel gives it to raw sockets and to nobody else.
 func toOther() clause { return setPacketType("other", unix.PACKET_OTHERHOST) }
 
 func setPacketType(name string, value byte) clause {
@@ -240,7 +240,7 @@ func setPacketType(name string, value byte) clause {
 	}}
 }
 
-// protocolIn asks whether a set is filled with protocolElements.
+// protocolIn matches while a set is not empty. Such a set is a flag: it has all protocols of its table, or none.
 func protocolIn(set string) clause {
 	return meta("meta protocol @"+set, expr.MetaKeyPROTOCOL, &expr.Lookup{SourceRegister: reg, SetName: set})
 }
@@ -270,7 +270,7 @@ func jump(chain string) clause { return verdict("jump", expr.VerdictJump, chain)
 
 func goTo(chain string) clause { return verdict("goto", expr.VerdictGoto, chain) }
 
-// rejectReset and rejectUnreachable answer as a host does on which no program listens at the port.
+// rejectReset and rejectUnreachable reply like a host with a closed port.
 func rejectReset() clause {
 	return clause{"reject with tcp reset", []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}}
 }

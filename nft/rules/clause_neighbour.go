@@ -33,12 +33,12 @@ func isIGMP() clause {
 	return clause{"ip protocol igmp", []expr.Any{headerProtocol(false).load, equal(unix.IPPROTO_IGMP)}}
 }
 
-// isMLDQuery matches the question for members of IPv6 groups.
+// isMLDQuery matches the query for members of IPv6 groups.
 func isMLDQuery() clause {
 	return icmpType(true, "mld-listener-query", equal(byte(ipv6.ICMPTypeMulticastListenerQuery)))
 }
 
-// isAdvertisement matches the answer of a host that has an IPv6 address.
+// isAdvertisement matches a neighbour advertisement.
 func isAdvertisement() clause {
 	return icmpType(true, "nd-neighbor-advert", equal(byte(ipv6.ICMPTypeNeighborAdvertisement)))
 }

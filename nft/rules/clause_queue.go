@@ -12,17 +12,17 @@ import (
 	"earshot/nft/spec"
 )
 
-// Clauses about queued packets (rule P24).
+// Clauses for the packet queue, in which new flows wait while their bucket moves (P24).
 
-// flowIn looks up the flow of a packet that comes in among those of other nodes. The fields are
-// those of peerFlowKey. They come from the packet: conntrack knows them, too, but the netlink
-// library cannot read back a rule that asks conntrack.
+// flowIn matches an incoming packet whose flow is known to be another node's. It loads the fields that peerFlowKey
+// encodes. They come from the packet: conntrack knows them, too, but the netlink library cannot read back a rule that
+// asks conntrack.
 func flowIn(v6 bool, kind spec.FlowKind) clause { return flowOfPeer(v6, kind, source(), dest()) }
 
-// flowOut is for a packet that leaves, of a protocol with ports.
+// flowOut is flowIn for an outgoing packet of a protocol with ports.
 func flowOut(v6 bool) clause { return flowOfPeer(v6, spec.PortFlow, dest(), source()) }
 
-// flowOfPeer is either of them: client and server say where the packet has the address of each.
+// flowOfPeer builds flowIn and flowOut: client and server say where the packet has the address of each.
 func flowOfPeer(v6 bool, kind spec.FlowKind, client, server end) clause {
 	var fields []string
 	var exprs []expr.Any

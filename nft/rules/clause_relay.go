@@ -46,7 +46,8 @@ func fromMAC(mac spec.NodeMAC) clause {
 	return clause{c.text + " " + mac.String(), append(c.exprs, equal(mac[:]...))}
 }
 
-// toOwner addresses the frame to the peer that a service's map names. Without one, the rule ends.
+// toOwner addresses the frame to the peer that a service's map names. If the map names no peer, the rule does not
+// match.
 func toOwner(s spec.Service, hash hashmode.Spec) clause {
 	bucket, owners := bucketHash(hash, source(), s.Address.Is6()), mapRelay(s.Name)
 	return clause{"ether daddr set " + bucket.text + " map @" + owners, append(slices.Clip(bucket.exprs),
@@ -54,7 +55,7 @@ func toOwner(s spec.Service, hash hashmode.Spec) clause {
 		store(expr.PayloadBaseLLHeader, etherDestAt, 6))}
 }
 
-// An outDevice is the interface by which relayed frames leave. It leaves the index in reg.
+// An outDevice is the interface by which relayed frames leave. Its clause loads the interface's index into reg.
 type outDevice clause
 
 // ingressDevice is the interface by which the frame came.
@@ -124,7 +125,7 @@ func isEntry(s spec.Service) []clause {
 	return []clause{zeroOf("meta length", expr.MetaKeyLEN, 4), inSet(setEntry(s.Name))}
 }
 
-// ordinaryIn asks whether a slot has an ordinary lease, and not one for a restart.
+// ordinaryIn matches while a slot holds an ordinary lease, and not a restart lease.
 func ordinaryIn(s slot) []clause {
 	return []clause{protocolIn(s.selected()), zeroOf("meta protocol", expr.MetaKeyPROTOCOL, 2), inSet(s.lease())}
 }
@@ -143,7 +144,7 @@ func withTarget(c clause, target netip.Addr) clause {
 	return c
 }
 
-// isConflictProbe matches the question of an agent whether a stranger has an address.
+// isConflictProbe matches an agent's probe for an address conflict, by the agent's mark.
 func isConflictProbe(v6 bool) clause {
 	offset, mark := uint32(spec.AgentMarkARP), []byte(spec.AgentMark)
 	if v6 {
@@ -154,8 +155,8 @@ func isConflictProbe(v6 bool) clause {
 	}}
 }
 
-// isLeaseProbe matches the question of another node whether this one has a lease. The kind comes before
-// the protocol, as the port does in isTestFrame.
+// isLeaseProbe matches the frame by which a peer tests whether this node has a lease (S20). The kind comes before the
+// protocol, as the port does in isTestFrame.
 func isLeaseProbe() clause {
 	kind := clause{fmt.Sprintf("@th,%d,8 0x%x", 8*spec.TestKindAt, spec.LeaseQuestion), []expr.Any{
 		load(expr.PayloadBaseTransportHeader, spec.TestKindAt, 1), equal(spec.LeaseQuestion),

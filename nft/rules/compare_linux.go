@@ -34,7 +34,7 @@ func (k kernel) renew(id setID) {
 	}
 }
 
-// written is what is known of the kernel when the tables have been written: the chains that stayed.
+// written returns what is still known of the kernel after the tables were written: the chains that were kept.
 func (k kernel) written() kernel {
 	known := kernel{tables: map[nftables.TableFamily]kernelTable{}}
 	for family, kt := range k.tables {
@@ -81,8 +81,8 @@ func (kt kernelTable) hasSet(s set) bool {
 	return slices.Equal(slices.SortedFunc(slices.Values(kt.fixed[s.name]), byKey), slices.SortedFunc(slices.Values(s.fixed), byKey))
 }
 
-// keeps reports whether a set can stay when the rules change. Notes are made anew: an older agent
-// gave those about interfaces a type that nft cannot list.
+// keeps reports whether a set can stay when the rules change. Sets of notes are always made anew: an older agent gave
+// the notes about interfaces a type that nft cannot list.
 func (kt kernelTable) keeps(s set) bool {
 	return kt.hasSet(s) && !isNote(s.name) && !kt.renewed[s.name]
 }
@@ -143,8 +143,7 @@ func canonical(f nftables.TableFamily, exprs []expr.Any) ([]byte, error) {
 			named.SetID = 0
 			e = &named
 		case *expr.Dynset:
-			// The kernel rounds the timeout. The packet's port, which the same rule compares, says
-			// which it is.
+			// The kernel rounds the timeout. The same rule compares the packet's port, which identifies the timeout.
 			named := *v
 			named.SetID, named.Timeout = 0, 0
 			e = &named

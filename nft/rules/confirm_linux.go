@@ -36,9 +36,9 @@ func (t *Tables) tryRejectAt(at nftables.ChainHook) error {
 // setExpression is NFTA_SET_EXPR, the attribute that gives the elements of a set their counters.
 const setExpression = 17
 
-// tryExpressionInSet returns an error if the kernel ignores an attribute of sets. The attribute gets an
-// expression that makes no sense there, so a kernel that reads it refuses the set. Another one refuses only the
-// last request, which creates the table again.
+// tryExpressionInSet returns an error if the kernel ignores an attribute of sets. The attribute gets an expression that
+// makes no sense there, so a kernel that reads it refuses the set. An older kernel refuses only the last request, which
+// creates the table again.
 func (t *Tables) tryExpressionInSet(attribute uint16) error {
 	const name = "earshot_probe"
 	request := func(kind netlink.HeaderType, attributes []byte) netlink.Message {

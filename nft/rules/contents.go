@@ -46,7 +46,7 @@ type Record struct {
 	Programs    []uint32                  // XDP programs on interfaces
 }
 
-// contentsOf are the contents for a ruleset. undo are the notes about what flush has to set back.
+// contentsOf returns the contents for a ruleset. undo are the notes about what flush has to set back.
 func contentsOf(rs spec.Ruleset, undo notes) contents {
 	c := contents{buckets: map[setID]hashmode.Set{}, notes: map[string]notes{
 		setIndex:       indexNote(rs),
@@ -62,7 +62,7 @@ func contentsOf(rs spec.Ruleset, undo notes) contents {
 	return c
 }
 
-// changesOf are the contents that change with the buckets of a ruleset's services.
+// changesOf returns the contents that change with the buckets of a ruleset's services.
 func changesOf(rs spec.Ruleset) contents {
 	c := contents{buckets: map[setID]hashmode.Set{}, notes: map[string]notes{setIndex: indexNote(rs)}}
 	c.fill(rs)
@@ -102,7 +102,7 @@ func (c contents) fill(rs spec.Ruleset) {
 	}
 }
 
-// part is the part of the contents that others have, too.
+// part returns the contents of only those sets that others names.
 func (c contents) part(others contents) contents {
 	p := contents{map[setID]hashmode.Set{}, map[string]notes{}}
 	for id := range others.buckets {
@@ -114,7 +114,7 @@ func (c contents) part(others contents) contents {
 	return p
 }
 
-// over are the contents in place of others: those have nothing more.
+// over returns the contents that replace others. A set that only others has becomes empty.
 func (c contents) over(others contents) contents {
 	all := contents{maps.Clone(c.buckets), c.notes}
 	for id := range others.buckets {
@@ -136,7 +136,7 @@ func (c contents) of(service string) map[setID]hashmode.Set {
 	return part
 }
 
-// indexNote names the map. A claim is none, so it has the index of no map.
+// indexNote names the map. A claim is no map, so it gets the index 0.
 func indexNote(rs spec.Ruleset) notes {
 	if rs.Claim {
 		return notes{string(indexKey(0)): "every bucket: the other node is silent"}
@@ -176,8 +176,8 @@ func differences(have, want contents) (n int) {
 	return n
 }
 
-// stepTowards returns contents between these and the wanted ones: some buckets are as wanted, in all sets, and
-// the others as they were. About so many elements change.
+// stepTowards returns one step from c to want, in which about the given number of elements change. Some buckets are as
+// wanted in all sets, and all other buckets are as they were.
 func (c contents) stepTowards(want contents, elements int) contents {
 	var changed hashmode.Set
 	for id := range want.buckets {
@@ -248,11 +248,11 @@ func arpAnnounceNotes(former map[string]int) notes {
 	return n
 }
 
-// The agent may not ask the kernel whose an XDP program is, so it notes the numbers of its own. No
-// interface can have the name of such a note.
+// The agent lacks the privilege to ask who owns an XDP program, so it notes the ids of its own programs. No interface
+// can have the name of such a note.
 const programPrefix = "xdp:"
 
-// programComment names the boot: after the next one, the numbers may be those of other programs.
+// programComment names the boot: after a reboot, the same ids may belong to other programs.
 func programComment() string {
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return "program on an interface, boot " + strings.TrimSpace(string(boot))
@@ -295,9 +295,9 @@ func (c contents) record() Record {
 	return r
 }
 
-// closeAfter notes the buckets that drain now, and were open or closing before. A SYN may have come
-// in just before the map changed. Its SYN-ACK must still leave: the flow is known here, so no other
-// node answers, and the client would wait for a second. Barrier ends this.
+// closeAfter notes the buckets that drain now, and were open or closing before. A SYN may have come in just before the
+// map changed. Its SYN-ACK must still leave: the flow is known here, so no other node replies, and the client would
+// wait for a second. The next Barrier ends the closing.
 func (c contents) closeAfter(before contents, services []spec.Service) {
 	for _, s := range services {
 		if s.Draining.Empty() {
@@ -320,7 +320,7 @@ func (c contents) closing() map[setID]hashmode.Set {
 	return all
 }
 
-// forget is for a set that is gone.
+// forget drops the contents of a set that was deleted.
 func (c contents) forget(f nftables.TableFamily, set string) {
 	maps.DeleteFunc(c.buckets, func(id setID, _ hashmode.Set) bool { return id.family == f && id.name == set })
 	if f == inet {

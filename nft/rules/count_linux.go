@@ -138,8 +138,8 @@ func (p *packetCounts) close() {
 	p.rules.Close()
 }
 
-// Packets returns how many packets the rules have dropped or queued since the agent's first look,
-// and what they had counted before. What a rule counts between a look and its end is missing.
+// Packets returns how many packets the rules have dropped or queued. The sums include what the rules had counted before
+// the first call. What a rule counts between the last call and its deletion is lost.
 func (t *Tables) Packets() (map[spec.Packets]uint64, error) {
 	p := &t.packets
 	p.mu.Lock()

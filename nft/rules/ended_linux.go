@@ -13,9 +13,9 @@ import (
 	"earshot/nft/sysctl"
 )
 
-// conntrack keeps a closed connection for two minutes. So its table of 262,144 places would be full
-// at 2,200 new connections a second, and then the kernel drops whatever opens a flow. The rules give
-// connections to the services a shorter time. Those of others keep theirs.
+// conntrack keeps a closed connection for two minutes. So its table of 262,144 places would be full at 2,200 new
+// connections a second, and then the kernel drops whatever opens a flow. The rules give connections to the services a
+// shorter time. Other connections keep the system's timeouts.
 
 // A timeouts says how many seconds conntrack keeps a TCP connection, by its state.
 type timeouts = expr.CtStatePolicyTimeout
@@ -23,8 +23,8 @@ type timeouts = expr.CtStatePolicyTimeout
 // ended is the name of the kernel's object with our timeouts.
 const ended = "ended"
 
-// timeoutsNow are the settings of conntrack, but for connections that have ended. The object has a
-// copy of them, because it cannot leave any out. It is nil if the kernel has no such object.
+// timeoutsNow returns the system's conntrack timeouts, with shorter ones for connections that have ended. The kernel's
+// object must have a timeout for every state. The result is nil if the kernel lacks such objects.
 func (t *Tables) timeoutsNow() timeouts {
 	all := timeouts{}
 	err := t.ns.Do(func() error {
@@ -49,7 +49,7 @@ func (t *Tables) timeoutsNow() timeouts {
 	return all
 }
 
-// setEndedTimeouts gives a new connection the timeouts.
+// setEndedTimeouts gives a new connection the timeouts of timeoutsNow.
 func setEndedTimeouts() clause { return setTimeout(ended) }
 
 func setTimeout(object string) clause {

@@ -41,8 +41,8 @@ func (t *Tables) findNFTables() error {
 	return t.conn.Dial()
 }
 
-// findFeatures first tries all together. Most kernels have them, and a kernel waits for its processors
-// whenever it takes a transaction back: clients may wait for this agent, which has crashed before.
+// findFeatures first tries all features in one transaction, because most kernels have them all. Each trial waits for
+// all processors when the kernel rolls it back, and after a crash clients may be waiting for this agent.
 func (t *Tables) findFeatures(served bool) features {
 	all := append(slices.Concat(requiredFeatures(), writeFeatures()), rejectFeature(), countFeature(), egressFeature(), forgetFeature(), logFeature(), sampleFeature(), renewalFeature())
 	queue := spec.QueueNone
@@ -79,8 +79,8 @@ func firstQueue(works func(feature) bool) spec.QueueKind {
 	return spec.QueueNone
 }
 
-// withoutMissingNAT is the ruleset without redirects if the kernel has no NAT. The kernel is asked only
-// when a service wants them, because the question loads modules.
+// withoutMissingNAT is the ruleset without redirects if the kernel has no NAT. The kernel is asked only when a service
+// wants them, because the trial loads modules.
 func (t *Tables) withoutMissingNAT(rs spec.Ruleset) spec.Ruleset {
 	if slices.ContainsFunc(rs.Services, func(s spec.Service) bool { return s.MayRedirect }) && !t.hasNAT() {
 		for i := range rs.Services {
@@ -113,9 +113,9 @@ type feature struct {
 	needs   string   // such as "Linux 4.9 with CONFIG_NFT_HASH"
 	modules []string // that may only have to be loaded
 	uses    table
-	// confirm is a second trial, where a kernel without the feature accepts the table and ignores a part of
-	// it, or refuses it only at the end of a transaction. From the release since on, a start saves that time.
-	// An older number proves nothing: RHEL's kernels are newer than theirs.
+	// confirm is a second trial. It is for a feature that an older kernel silently ignores, or refuses only at the end
+	// of a transaction. On the release named by since, and on later ones, the trial is skipped to save time. An older
+	// number proves nothing: RHEL's kernels are newer than theirs.
 	confirm func(*Tables) error
 	since   [2]int
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/google/nftables"
 )
 
-// Unguarded returns those of some addresses for which the kernel has no rules, of this agent or an
-// earlier one. With such an address, the node would answer every client.
+// Unguarded returns the given addresses for which the kernel has no rules, from this agent or an earlier one. With such
+// an address, the node would serve every client.
 func (t *Tables) Unguarded(addresses []netip.Addr) ([]netip.Addr, error) {
 	var chains []*nftables.Chain
 	err := t.conn.Read(func(c *nftables.Conn) (err error) {

@@ -36,8 +36,8 @@ type kernelChain struct {
 	rules []*nftables.Rule
 }
 
-// readKernel reads our tables, without the leases. If no transaction has been since a former look, it
-// takes from there all that only a transaction can change.
+// readKernel reads our tables, without the leases. If no transaction was committed since before was read, it reuses all
+// of before that only a transaction can change.
 func (t *Tables) readKernel(before kernel) (kernel, error) {
 	k := kernel{
 		tables:   map[nftables.TableFamily]kernelTable{},
@@ -121,8 +121,8 @@ func (k *kernel) readTable(c *nftables.Conn, t *nftables.Table) (kernelTable, er
 	return kt, nil
 }
 
-// readChains reads the chains of a table. Known ones have the rules that they had. The kernel removes
-// a chain without a transaction when its interface goes away.
+// readChains reads the chains of a table. It does not read the rules of the known chains again. The kernel removes a
+// chain without a transaction when its interface goes away.
 func readChains(c *nftables.Conn, t *nftables.Table, known map[string]kernelChain) (map[string]kernelChain, error) {
 	all, err := c.ListChainsOfTableFamily(t.Family)
 	if err != nil {

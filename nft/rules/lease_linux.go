@@ -19,25 +19,25 @@ import (
 
 // KernelLease is the lease in the kernel, which ends it on time whatever the agent does.
 //
-// The agent renews it by packets to itself. Rules do what a packet says, and drop it. A transaction
-// would do as well, but it would wait while another program loads a large firewall. So transactions
-// renew the lease only where packets cannot.
+// The agent renews it by packets to itself. Rules do what a packet says, and drop it. A transaction could renew it,
+// too, but it would wait while another program loads a large firewall. So transactions renew the lease only where
+// packets cannot.
 type KernelLease struct {
 	log  *slog.Logger
 	conn *conn.NFTables
 
 	usual       time.Duration   // longer leases are left to transactions
 	lengths     []time.Duration // to which packets can renew the lease, or none
-	safeWindow  time.Duration   // the window is open for that long at least
+	safeWindow  time.Duration   // the least time for which the kernel keeps the window open
 	tick        time.Duration   // of the kernel's timers
 	kernelLacks bool            // this kernel can never renew the lease by packets
 
 	mu              sync.Mutex     // held during a renewal; guards what follows
-	loopback        *conn.Loopback // nil: see unable
+	loopback        *conn.Loopback // nil: see noPacketRenewal
 	noPacketRenewal error          // why packets cannot renew the lease on this node
 	verifiedAt      time.Time      // when a lease that packets renewed was last found in the kernel
 	slots           slots
-	timeout         time.Duration // the elements that packets renew were created with at least this one; 0: not known
+	timeout         time.Duration // the elements that packets renew were created with at least this timeout; 0: not known
 	renewed         bool          // packets have renewed the present lease, so it is in no slot
 
 	problem atomic.Pointer[error]     // why transactions renew the lease, or nil
@@ -54,7 +54,8 @@ func newKernelLease(log *slog.Logger, ns *conn.Namespace, usual time.Duration) *
 	return l
 }
 
-// begin opens the way for packets, unless the kernel lacks what they need. tick is that of its timers.
+// begin opens the socket for renewal packets, unless the kernel lacks what they need. tick is the period of the
+// kernel's timers.
 func (l *KernelLease) begin(ns *conn.Namespace, tick time.Duration, missing error) {
 	l.tick, l.safeWindow, l.noPacketRenewal = tick, renewWindow.Truncate(tick)-tick, missing
 	if l.noPacketRenewal == nil && l.safeWindow <= 0 {
@@ -89,9 +90,9 @@ func (p pause) at(point leasePoint) {
 	}
 }
 
-// Lease lets this node answer until a time, which must have a monotonic reading. The new lease
-// replaces the present one, which may be longer or shorter. It returns ErrLate, and leaves the
-// present lease, if there was no time to install it. ErrNoTable means that there are no rules.
+// Lease lets this node serve until a time, which must have a monotonic reading. The new lease replaces the present one,
+// which may be longer or shorter. It returns ErrLate, and leaves the present lease, if there was no time to install it.
+// ErrNoTable means that there are no rules.
 //
 // The process may be stopped at any point, and the lease does not grow by that (rule P8).
 func (l *KernelLease) Lease(until time.Time) error {
@@ -123,8 +124,8 @@ func (l *KernelLease) Lease(until time.Time) error {
 	return nil
 }
 
-// Extend is Lease for a node that answers already. One transaction puts the new lease in place of the
-// present one. If that one runs out before, Extend changes nothing and returns ErrLate.
+// Extend is Lease for a node that serves already. One transaction replaces the running lease. If the running lease ends
+// first, Extend changes nothing and returns ErrLate (S2).
 func (l *KernelLease) Extend(until time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,8 +153,8 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 	}
 	for {
 		begun := time.Now()
-		// The kernel keeps expired elements for a second. With too many of one port, which all have the
-		// same place in its table, it refuses the next one now and then.
+		// The kernel keeps expired elements for a second. All elements of one port share a hash slot, and with too many
+		// the kernel sometimes refuses the next. So each renewal takes another port.
 		l.loopback.Source = (l.loopback.Source + 1) % firstReplacingPort
 		replace := l.fitting(until.Sub(begun)-renewWindow) > l.timeout // see renewChain
 		if replace {
@@ -187,7 +188,7 @@ func (l *KernelLease) renew(until time.Time) (ends time.Time, err error) {
 	}
 }
 
-// fitting is the longest lease for which there is a rule, up to a length, or 0.
+// fitting returns the longest lease up to a length for which there is a rule, or 0.
 func (l *KernelLease) fitting(length time.Duration) time.Duration {
 	for _, fits := range l.lengths {
 		if fits <= length {
@@ -197,8 +198,8 @@ func (l *KernelLease) fitting(length time.Duration) time.Duration {
 	return 0
 }
 
-// verifyEvery is how long another program that drops our packets before our rules see them may go
-// unnoticed.
+// verifyEvery is how often the agent checks that its renewals take effect. Another program might drop the packets
+// before our rules see them.
 const verifyEvery = time.Second
 
 // errNotRenewed: the packets were dropped, but not by our rules.
@@ -224,8 +225,8 @@ func (l *KernelLease) verifyRenewal(ends time.Time) error {
 	return nil
 }
 
-// readRenewed reads how long the lease that packets renew still runs, and the timeout that its elements
-// were created with. The table with the shortest counts.
+// readRenewed reads how long the lease that packets renew still runs, and the timeout that its elements were created
+// with. Of the two tables, the shorter values count.
 func (l *KernelLease) readRenewed() (left, timeout time.Duration, err error) {
 	var lefts, timeouts [2]time.Duration
 	err = l.conn.Read(func(c *nftables.Conn) error {
@@ -241,8 +242,8 @@ func (l *KernelLease) readRenewed() (left, timeout time.Duration, err error) {
 	return min(lefts[0], lefts[1]), min(timeouts[0], timeouts[1]), err
 }
 
-// Leased reports whether a lease of this process runs. A packet that is let in without one is not
-// answered.
+// Leased reports whether a lease of this process runs. Without a lease, the reply to a packet that is let in cannot
+// leave.
 func (l *KernelLease) Leased() bool {
 	ends := l.ends.Load()
 	return ends != nil && time.Now().Before(*ends)
@@ -261,7 +262,8 @@ func (l *KernelLease) EndLease() error {
 	return nil
 }
 
-// flush empties a set that packets fill. Each has its own transaction, because an older agent's tables may lack one.
+// flush empties a set that packets fill. Each set gets its own transaction, because an older agent's tables may lack
+// some sets.
 func (l *KernelLease) flush(set string) error {
 	err := l.conn.Transact(func(c *nftables.Conn) error {
 		for _, f := range []nftables.TableFamily{netdev, inet} {
@@ -282,7 +284,7 @@ func (l *KernelLease) Resync() {
 	l.slots.known, l.verifiedAt, l.timeout = false, time.Time{}, 0
 }
 
-// rulesChanged has the next renewal replace the lease's elements: the rules of an older agent did not.
+// rulesChanged has the next renewal replace the lease's elements: the rules of an older agent never replaced them.
 func (l *KernelLease) rulesChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

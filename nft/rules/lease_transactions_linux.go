@@ -13,16 +13,16 @@ import (
 	"earshot/nft/spec"
 )
 
-// slots are the lease that transactions install: where packets cannot renew it, and for as long as
-// an agent restarts. An older agent finds that one, too.
+// slots hold the lease that transactions install: where packets cannot renew it, and while an agent restarts. Older
+// agents look for the lease there, too.
 type slots struct {
 	conn   *conn.NFTables
 	active slot
 	ends   time.Time // of the lease in them, at the latest
 	known  bool      // active and ends are what the kernel has
 
-	// A relaying node goes by its map only under an ordinary lease (rule U3). So one that is no longer than
-	// usual gets one more element, with the key 0.
+	// A relaying node goes by its map only under an ordinary lease (rule U3). So a lease that is no longer than usual
+	// gets one more element, with the key 0.
 	usual        time.Duration
 	markOrdinary atomic.Bool
 
@@ -35,13 +35,14 @@ type slots struct {
 // on a busy machine, a shorter lease is better than none.
 const leaseTolerance = 2 * time.Millisecond
 
-// lease installs a lease. The process may be stopped at any point (rule P8). The first transaction
-// fills the slot that no rule uses, and starts the kernel's timer. Then the clock tells whether that
-// was in time. The second transaction selects the slot and empties the other one.
+// lease installs a lease. The process may be stopped at any point (rule P8). The first transaction fills the slot that
+// no rule uses, and starts the kernel's timer. Then the clock tells whether that was in time. The second transaction
+// selects that slot and empties the old slot.
 func (s *slots) lease(until time.Time) (ends time.Time, err error) { return s.install(until, nil) }
 
-// replace is lease for a node whose lease still runs. renewed says that packets have renewed that one, so
-// it is in no slot. To delete an element that has run out fails, and with it the transaction.
+// replace is lease for a node whose lease still runs. renewed says that packets have renewed the running lease, so that
+// it is in no slot. The transaction deletes the running lease's elements. If they have expired, that fails, and with it
+// the whole transaction.
 func (s *slots) replace(until time.Time, renewed bool) (ends time.Time, err error) {
 	ends, err = s.install(until, func(c *nftables.Conn, f nftables.TableFamily) error {
 		running := s.active.lease()
@@ -59,7 +60,7 @@ func (s *slots) replace(until time.Time, renewed bool) (ends time.Time, err erro
 	return ends, err
 }
 
-// install is lease. The second transaction also does what before says, for each table.
+// install does the work of lease and replace. The second transaction also calls before for each table.
 func (s *slots) install(until time.Time, before func(*nftables.Conn, nftables.TableFamily) error) (ends time.Time, err error) {
 	if err := s.find(); err != nil {
 		return ends, fmt.Errorf("read lease: %w", err)
@@ -136,7 +137,7 @@ func (s *slots) stage(spare slot, length time.Duration) error {
 	})
 }
 
-// choose selects a slot, and empties the other one, so that the rest of its lease cannot come back.
+// choose selects a slot. It empties the old slot, so that the rest of the old lease cannot come back.
 func (s *slots) choose(next slot, before func(*nftables.Conn, nftables.TableFamily) error) error {
 	return s.conn.Transact(func(c *nftables.Conn) error {
 		for _, f := range families() {
@@ -155,8 +156,8 @@ func (s *slots) choose(next slot, before func(*nftables.Conn, nftables.TableFami
 	})
 }
 
-// find reads what the slots have, unless that is known. None of our transactions selects both. If
-// both are all the same, one is chosen here, so that no lease is prepared in a slot that rules use.
+// find reads what the slots have, unless that is known. None of our transactions selects both. If both are selected
+// anyway, find chooses one, so that no lease is prepared in a slot that rules use.
 func (s *slots) find() error {
 	if s.known {
 		return nil
@@ -247,8 +248,8 @@ func leftIn(c *nftables.Conn, f nftables.TableFamily, set string) (time.Duration
 	return elements[0].Expires, nil
 }
 
-// LeaseLeft reads from the kernel how long this node may still answer, 0 if it may not. The tables
-// may differ: the shortest lease counts.
+// LeaseLeft reads from the kernel how long this node may still serve, 0 if it may not. The tables may differ: the
+// shortest lease counts.
 func (l *KernelLease) LeaseLeft() (left time.Duration, err error) {
 	err = l.conn.Read(func(c *nftables.Conn) error {
 		present, err := presentFamilies(c)

@@ -56,8 +56,8 @@ func l4protocol() field {
 	return field{"meta l4proto", true, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg}}
 }
 
-// headerProtocol is the protocol in the packet's first header. To load it takes less time. It is another
-// one if an IPv6 packet has more headers, such as that of a fragment.
+// headerProtocol is the protocol in the packet's first header. To load it takes less time. It differs from l4protocol
+// if an IPv6 packet has extension headers, as a fragment has.
 func headerProtocol(v6 bool) field {
 	if v6 {
 		return field{"ip6 nexthdr", false, load(expr.PayloadBaseNetworkHeader, 6, 1)}
@@ -101,9 +101,8 @@ func clientSet(name string, v6 bool, size int) set {
 	return set{name: name, key: concatenated(addressType(v6), nftables.TypeInetService), timeout: true, dynamic: true, size: size}
 }
 
-// aloneSets have the clients that are opening a connection and that this node alone hears. Their
-// answers must leave whatever the bucket is. They are forgotten when the kernel no longer repeats its
-// SYN-ACK.
+// aloneSets have the clients that are opening a connection and that this node alone hears. The replies to them must
+// leave whatever the bucket is. They are forgotten when the kernel no longer repeats its SYN-ACK.
 func aloneSets() []set {
 	var sets []set
 	for _, v6 := range []bool{false, true} {

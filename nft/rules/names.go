@@ -212,14 +212,12 @@ func typeofBucket() *typeof {
 	return &typeof{text: "meta length", key: nftables.TypeInteger, data: typeExpression(typeMeta, typeNumber(0, 0))}
 }
 
-// maxInBitmap is how many buckets a service may have so that bitmaps have those of most packets. Beside many
-// services, a bitmap is the fastest set to look up. But the kernel reads all its elements for each that it
-// changes.
+// maxInBitmap is how many buckets a service may have for its fast-path sets to be bitmaps. With many services, a bitmap
+// is the fastest set to look up. But the kernel reads all its elements for each element that it changes.
 const maxInBitmap = 1024
 
-// inBitmap reports whether bitmaps have the buckets of a service's most packets. The kernel makes one for
-// keys of two bytes. It looks up the first two of a bucket's four, which have the number if they are the low
-// ones.
+// inBitmap reports whether a service's fast-path sets are bitmaps. The kernel makes a bitmap for keys of two bytes. It
+// looks up the first two of a bucket's four bytes, and these hold the number only on a little-endian machine.
 func inBitmap(s spec.Service) bool {
 	return s.Hash.Buckets <= maxInBitmap && binaryutil.NativeEndian.Uint16([]byte{1, 0}) == 1
 }
@@ -236,13 +234,13 @@ func shortInteger() nftables.SetDatatype {
 	return short
 }
 
-// typeofPriority is the type of what the maps of buckets say (see state).
+// typeofPriority is the type of the values in the maps of states (see state).
 func typeofPriority() *typeof {
 	const priority = 2
 	return &typeof{text: "meta priority", key: nftables.TypeClassID, data: typeExpression(typeMeta, typeNumber(0, priority))}
 }
 
-// typeofMAC is the type of what the maps of a relay say.
+// typeofMAC is the type of the values in the relay maps.
 func typeofMAC() *typeof {
 	t := typeField("ether daddr", 17, 1)
 	t.key = nftables.TypeEtherAddr

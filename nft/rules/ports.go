@@ -92,7 +92,7 @@ func (e end) inGroup(protocol field, g portGroup) clause {
 	return clause{fmt.Sprintf("%s . %s @%s", protocol.text, e.port, g.set), []expr.Any{protocol.load, number(word(1)), lookup}}
 }
 
-// portSets returns the sets that has needs for a service.
+// portSets returns the sets that the clauses of end.has look up for a service.
 func portSets(s spec.Service) []set {
 	var sets []set
 	for _, g := range portGroups(s) {

@@ -123,7 +123,7 @@ func (t *Tables) probeQueue() spec.Finding {
 		Fix: fix + "; without a queue, moves delay new connections by a second and break UDP flows"}
 }
 
-// requiredFeatures are those without which no service works.
+// requiredFeatures are the features without which no service works.
 func requiredFeatures() []feature {
 	hash := hashmode.Spec{Mode: hashmode.SourceIPSourcePort, Buckets: 16, Seed: 1}
 	buckets := set{name: "buckets", key: nftables.TypeMark, size: 16}

@@ -34,8 +34,7 @@ func (t *Tables) SetQueueRead(length time.Duration) error {
 	return nil
 }
 
-// sendReading has the rules queue packets for as long as each may wait, if packets renew the lease,
-// too.
+// sendReading is SetQueueRead(spec.VerdictTimeout) without a transaction. It works only while packets renew the lease.
 func (l *KernelLease) sendReading() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +50,7 @@ func (t *Tables) AddPeerFlows(flows []spec.Flow) error {
 	return t.AddPeerFlowsFor(flows, spec.PeerOwnsTime)
 }
 
-// AddPeerFlowsFor does so for another time.
+// AddPeerFlowsFor is AddPeerFlows with a given time.
 func (t *Tables) AddPeerFlowsFor(flows []spec.Flow, lasts time.Duration) error {
 	if len(flows) == 0 {
 		return nil

@@ -20,8 +20,8 @@ func relayFeature() feature {
 		uses:    withRules(netdev, nil, when(more(1, 1), ingressDevice().duplicate()), when(ingressDevice().forward()))}
 }
 
-// tryRelay is try for the relay, whose expressions only TransactWith can write. That reports the first error
-// alone. So the last request is wrong in a way of its own: it creates the table again.
+// tryRelay is try for the relay, whose expressions only TransactWith can write. TransactWith reports only the first
+// error. So the last request is wrong in a way of its own: it creates the table again.
 func (t *Tables) tryRelay() error {
 	c := t.ns.NFTables() // an error closes it
 	defer c.Close()
@@ -81,8 +81,8 @@ func (t *Tables) probeRelay(services []spec.Service) (findings []spec.Finding) {
 	return findings
 }
 
-// distrustMap ends the ordinary lease of a relaying node that has got one for a restart. Other nodes no longer
-// wait for its map (rule U3). If this fails, the ordinary lease runs out soon.
+// distrustMap ends the ordinary lease of a relaying node that has got a restart lease. Other nodes no longer wait for
+// its map (rule U3). If this fails, the ordinary lease runs out soon.
 func (l *KernelLease) distrustMap() {
 	if !l.slots.markOrdinary.Load() {
 		return

@@ -37,7 +37,7 @@ type set struct {
 	comment string    // for the golden files; the kernel does not get it
 }
 
-// values is the type of what a map of buckets says, or nil.
+// values is the type of a map's values, or nil.
 func (s set) values() *typeof {
 	switch {
 	case s.states:
@@ -110,14 +110,14 @@ func (r rule) exprs() []expr.Any {
 	return all
 }
 
-// environment are what the rules need to know of the node.
+// environment is what the rules need to know of the node.
 type environment struct {
-	queue    spec.QueueKind  // that the kernel has
-	keepSYNs int             // the budget of rule K2; 0: nothing is kept
+	queue    spec.QueueKind  // the kind that the kernel has
+	keepSYNs int             // how many SYNs a second are kept for a failover (K2); 0 for none
 	egress   bool            // rules are also needed where frames leave an interface
 	log      bool            // the agent can read what rules log
-	sample   bool            // and the kernel has what samples handshakes
-	lease    time.Duration   // its usual length
+	sample   bool            // the kernel can sample handshakes
+	lease    time.Duration   // the usual length of a lease
 	renewals []time.Duration // lengths to which packets can renew the lease
 	timeouts timeouts        // of connections in conntrack, or nil
 	filling  map[string]bool // services whose sets do not have all buckets yet
@@ -170,7 +170,7 @@ func ownSet(s spec.Service) set {
 	return quickSet(setOwn(s.Name), s, "of which everything may leave")
 }
 
-// quickSet is for most packets.
+// quickSet is a set of buckets on the fast path, which most packets look up.
 func quickSet(name string, s spec.Service, comment string) set {
 	quick := bucketSet(name, s, comment)
 	if inBitmap(s) {

@@ -13,10 +13,9 @@ import (
 // interface of the service. The frame keeps the interface's own MAC as its source, so that no switch
 // learns the cluster MAC.
 //
-// No packet of the agent reaches this table, so its rules cannot ask for the lease. Instead, the
-// netdev table drops the questions, and the kernel has nothing to answer (see arpRequestChain). What
-// the kernel says unasked is the same on every node. The sets are those in which an older agent
-// looks for a lease.
+// No packet of the agent reaches this table, so its rules cannot ask for the lease. Instead, the netdev table drops ARP
+// requests while there is no lease (see arpRequestChain). What the kernel sends unasked is the same on every node. The
+// table has lease sets only because older agents look for them.
 func arpTable(all []spec.Address, env environment) table {
 	t := table{family: arp, sets: slotSets()}
 	var out []rule
@@ -28,7 +27,8 @@ func arpTable(all []spec.Address, env environment) table {
 		if a.Relay().Unicast || a.Single() { // the kernel announces all its addresses after a bond's failover or a migration (rule U7)
 			last = dropped("only the entry's agent announces", isARPRequest())
 		}
-		// The node must find a container from the virtual IP, too. As a probe, its request tells nobody of that address.
+		// The node must find a container from the virtual IP, too. Its request is turned into a probe, so that nobody
+		// learns that address from it.
 		var rules []rule
 		if !env.cannotWrite {
 			rules = append(rules, when(outNot(a.Interface), isARPRequest(), notARPTarget(a.Addr), clearARPSource(), accept()))
@@ -44,16 +44,16 @@ func arpTable(all []spec.Address, env environment) table {
 // arpOut is NF_ARP_OUT.
 const arpOut nftables.ChainHook = 1
 
-// arpRequestChain drops ARP questions for the virtual IPs of an interface without a lease. So the
-// kernel answers none. Packets whose sender says that it has the address pass: they ask nothing, and
-// show an address conflict. A client that checks a known stealth MAC sends its question to that MAC.
+// arpRequestChain drops ARP requests for the virtual IPs of an interface while there is no lease, so that the kernel
+// replies to none. A packet whose sender claims the address passes: it asks nothing, and shows an address conflict. A
+// client that checks a known stealth MAC sends its request to that MAC.
 func arpRequestChain(ifname string, all []spec.Address) chain {
 	var rules []rule
 	for _, a := range all {
 		if a.Interface != ifname || a.Addr.Is6() {
 			continue
 		}
-		if a.Grace() { // clients need the answer for their open connections (rule G2)
+		if a.Grace() { // clients need the reply for their open connections (rule G2)
 			rules = append(rules, when(isARP(), arpTarget(a.Addr), arpSource(netip.IPv4Unspecified()), jump(chainLease)).because(whyProbe))
 			if !a.Relay().Unicast { // behind a port filter, a peer asks from its own address
 				rules = append(rules, when(isARP(), arpTarget(a.Addr), notARPSource(a.Addr), isConflictProbe(false), jump(chainLease)).because(whyProbe))

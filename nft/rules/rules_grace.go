@@ -11,8 +11,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// A lease is the right to answer an unknown flow. With a grace, an open TCP connection needs none: no other node
-// could serve it (rule G2). The chains of this file stand in for the chain "lease", and return or drop as that does.
+// A lease is the right to serve an unknown flow. With a grace, an open TCP connection needs none: no other node could
+// serve it (rule G2). The chains of this file stand in for the chain "lease", and like it they either return or drop.
 
 const (
 	chainOpenIn     = "open_in"
@@ -20,7 +20,7 @@ const (
 	chainResetDelay = "doubt"
 )
 
-// leaseIn and leaseOut name the chains that fence the packets to an address, and those from it.
+// leaseIn and leaseOut name the chains that fence the packets to an address, and the packets from it.
 func leaseIn(a spec.Address) string  { return leaseOr(a, chainAddress(a.Addr)) }
 func leaseOut(a spec.Address) string { return leaseOr(a, chainFrom(a.Addr)) }
 
@@ -35,7 +35,7 @@ func withGrace(all []spec.Address) []spec.Address {
 	return slices.DeleteFunc(slices.Clone(all), func(a spec.Address) bool { return !a.Grace() })
 }
 
-// addGrace adds those chains to the table inet.
+// addGrace adds the chains for services with a grace to the table inet.
 func (t *table) addGrace(all []spec.Address, env environment) {
 	all = withGrace(all)
 	if len(all) == 0 {
@@ -55,7 +55,7 @@ func (t *table) addGrace(all []spec.Address, env environment) {
 	t.addResetDelay(env.lease)
 }
 
-// addEgressGrace adds those of the table netdev, which has no conntrack.
+// addEgressGrace adds the chains for services with a grace to the table netdev, which has no conntrack.
 func (t *table) addEgressGrace(all []spec.Address) {
 	all = withGrace(all)
 	if len(all) == 0 {
@@ -67,12 +67,14 @@ func (t *table) addEgressGrace(all []spec.Address) {
 	t.chains = append(t.chains, openOutChain())
 }
 
-// openOutChain needs no conntrack: only a socket sends a segment without SYN, or one that was let in has caused it.
+// openOutChain lets segments without SYN leave. It needs no conntrack: such a segment comes from an open socket, or
+// replies to a segment that was let in.
 func openOutChain(first ...rule) chain {
 	return chain{name: chainOpenOut, rules: append(first, when(isTCP(), noSYN(), back()), when(goTo(chainLease)))}
 }
 
-// leavingChain also lets the replies of a service with udp_repeat leave. Their requests came in under a lease.
+// leavingChain stands in for the chain "lease" on the way out. It also lets the replies of a service with udp_repeat
+// leave. Their requests came in under a lease.
 func leavingChain(f nftables.TableFamily, a spec.Address, known ...clause) chain {
 	rules := []rule{when(icmpError(a.Addr.Is6()), back())}
 	if a.Addr.Is6() {
@@ -89,7 +91,8 @@ func leavingChain(f nftables.TableFamily, a spec.Address, known ...clause) chain
 	return chain{name: leaseOut(a), rules: append(rules, byGrace(a, source(), chainOpenOut)...)}
 }
 
-// whyProbe is rule S15: the other one of two nodes takes the reply for a lease.
+// whyProbe is the comment of the rules that demand a lease for a peer's probe, even during a grace. The peer takes a
+// reply for proof of a lease (S15).
 const whyProbe = "a peer's probe asks for the lease"
 
 // byGrace sends the packets of services with a grace to a chain, and all others to the lease. The main service decides
@@ -116,8 +119,8 @@ func withoutFlag(name string, flag byte) clause {
 }
 
 const (
-	// setStray has the clients that have sent a segment of an unknown connection, and setDoubted those that first did
-	// so less than a lease ago.
+	// setStray has the clients that have sent a segment of an unknown connection, and setDoubted has the clients whose
+	// first such segment came less than a lease ago.
 	setStray   = "stray"
 	setDoubted = "doubted"
 	// strayTime is longer than any pause between two retransmissions.
@@ -142,7 +145,9 @@ func (t *table) addResetDelay(lease time.Duration) {
 	t.chains = append(t.chains, chain{name: chainResetDelay, rules: rules})
 }
 
-// graceStates are the rules of stateChain for rule G1. To all but TCP, a spared bucket is own, and a fenced one foreign.
+// graceStates are the rules of stateChain for buckets in which a node that was declared dead still has TCP connections
+// (G1). On the new owner such a bucket is spared, and on that node it is fenced. For all protocols but TCP, a spared
+// bucket counts as own, and a fenced bucket as foreign.
 func graceStates() []rule {
 	rules := []rule{when(hasState(stateSpare), notTCP(), setState(0), accept())}
 	for _, v6 := range []bool{false, true} { // these clients have waited long enough when the grace ends
@@ -156,8 +161,8 @@ func graceStates() []rule {
 // askedAgain is longer than the second after which a host repeats its ARP request or neighbour solicitation.
 const askedAgain = 2500 * time.Millisecond
 
-// withEntryGrace lets an entry without a lease answer a question that a client repeats. Its map may be old, so the
-// first one is left to the node that may be the entry by now.
+// withEntryGrace lets an entry node without a lease reply to an ARP request or solicitation that a client repeats (G2).
+// Its map may be old, so it leaves the first request to any node that has become the entry since.
 func (t *table) withEntryGrace(a spec.Address, entry chain) chain {
 	if !a.Grace() {
 		return entry

@@ -48,7 +48,8 @@ func repeatRule(v6 bool) rule {
 	return when(isIP(inet, v6), isTCP(), bareSYN(), isSampled(source(), v6), jump(chainSighting))
 }
 
-// testSYNRule logs that a test handshake has come this far, so that clients would, too. Only an expected one does.
+// testSYNRule logs that a test handshake has come this far, so that clients would, too. Only a handshake that this node
+// expects gets here.
 func testSYNRule(v6 bool) rule {
 	return when(isIP(inet, v6), hasTTL(v6, spec.HandshakeTTL), isTCP(), bareSYN(), toAgent())
 }
@@ -116,11 +117,11 @@ func sampleFeature() feature {
 		modules: []string{"nft_log", "nfnetlink_log", "nft_limit"}, uses: uses}
 }
 
-// testHandshakeRules let only the node that expects a test handshake answer it, whoever owns its bucket (rule H6).
-// Its client is then one that this node alone hears, so the SYN-ACK may leave.
+// testHandshakeRules let only the node that expects a test handshake reply to it, whoever owns its bucket (rule H6).
+// The rules count its client among the clients that only this node hears, so the SYN-ACK may leave.
 func testHandshakeRules(v6 bool) []rule { return expectedOnly(v6, isTCP()) }
 
-// testDatagramRules are the same for UDP.
+// testDatagramRules are testHandshakeRules for UDP.
 func testDatagramRules(v6 bool) []rule { return expectedOnly(v6, isUDP(), isEmpty()) }
 
 func expectedOnly(v6 bool, kind ...clause) []rule {
@@ -141,7 +142,7 @@ func hasUDP(a spec.Address) bool {
 	return slices.ContainsFunc(a.Services, func(s spec.Service) bool { return s.Has(spec.UDP) })
 }
 
-// afterFirewalls is behind the chains of others, and before conntrack confirms a flow.
+// afterFirewalls is behind the chains of other programs, and before conntrack confirms a flow.
 const afterFirewalls nftables.ChainPriority = 1 << 20
 
 // addTestEnds logs and drops the test datagrams that have passed the firewall, on the way to a server or a container.
@@ -163,7 +164,7 @@ func (t *table) addTestEnds(all []spec.Address, env environment) {
 	t.chains = append(t.chains, end)
 }
 
-// ExpectHandshake has the rules answer a test handshake of a client, for spec.ExpectTime.
+// ExpectHandshake has the rules accept a test handshake from a client, for spec.ExpectTime.
 func (t *Tables) ExpectHandshake(client netip.AddrPort) error {
 	key := append(binary.BigEndian.AppendUint16(client.Addr().AsSlice(), client.Port()), 0, 0)
 	err := t.marks.Transact(func(c *nftables.Conn) error {

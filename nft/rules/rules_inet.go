@@ -12,8 +12,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// inetTable decides about packets that come in, by whatever interface, and about those that leave.
-// Its chains stand in the order in which packets meet them.
+// inetTable decides about packets that come in, by whatever interface, and about packets that leave. Its chains stand
+// in the order in which packets meet them.
 func inetTable(all []spec.Address, env environment) table {
 	queues := env.queue != spec.QueueNone
 	t := table{family: inet, timeouts: env.timeouts, udp: udpTimeouts(all, env), sets: slices.Concat(fixedSets(), noteSets(), aloneSets(), guestSets())}
@@ -90,10 +90,10 @@ func peerAdverts(all []spec.Address) []rule {
 	return rules
 }
 
-// A state says what happens to the packets of a bucket. Each service has a map from its buckets to
-// their states. A packet takes the state on as its priority for the rules that follow, which are the
-// same for all services. So one look-up decides, even while the map changes. Most packets belong to
-// own buckets, and a set of these spares them the detour.
+// A state says what happens to the packets of a bucket. Each service has a map from its buckets to their states. A rule
+// copies the state into the packet's priority, and the following rules, which all services share, go by that. So one
+// look-up decides, even while the map changes. Most packets belong to own buckets, and a set of these buckets is their
+// fast path.
 //
 // The maps do not name chains. If they did, the kernel would walk through all elements of all maps
 // whenever a bucket moves, to look for loops.
@@ -112,8 +112,8 @@ const (
 // String writes the state as nft writes a priority.
 func (s state) String() string { return fmt.Sprintf("%x:%x", uint32(s>>16), uint32(s&0xffff)) }
 
-// byState decides about the packets of a service. It lets those go on that belong to other nodes'
-// buckets. While the map does not have all buckets, those without a state drain.
+// byState decides about the packets of a service. Packets of other nodes' buckets go on to the next rule. While the map
+// is being filled, buckets without a state count as draining.
 func byState(s spec.Service, env environment, hash hashmode.Spec, client end) []rule {
 	ip, bucket, states := isIP(inet, s.Address.Is6()), bucketHash(hash, client, s.Address.Is6()), mapStates(s.Name)
 	takeOn := clause{"meta priority set " + bucket.text + " map @" + states, append(slices.Clip(bucket.exprs),
@@ -158,9 +158,9 @@ func setState(s state) clause {
 	}}
 }
 
-// packetChains decide about packets to a virtual IP, and about those to each of its services. In
-// an own bucket, the kernel also gets packets of no flow: it answers with a reset, so that clients of
-// a dead node learn of its death at once.
+// packetChains decide about packets to a virtual IP, and about packets to each of its services. In an own bucket, the
+// kernel also gets packets of unknown flows. It replies with a reset, so that clients of a dead node learn of its death
+// at once.
 func packetChains(a spec.Address, env environment, withOwn bool) []chain {
 	var rules []rule
 	if withOwn {
@@ -195,9 +195,9 @@ func packetChains(a spec.Address, env environment, withOwn bool) []chain {
 	return append([]chain{{name: chainAddress(a.Addr), rules: rules}}, services...)
 }
 
-// ownRules let in the packets of own buckets, which are the most by far. They ask for the lease that
-// packets renew. All other packets go on to the rules that know every case. at compares the address
-// where the chain has not.
+// ownRules are the fast path: they let in the packets of own buckets, which are the most by far. They look up the
+// bucket first (P21), and then the lease that packets renew. All other packets go on to the rules that know every case.
+// at has the clauses that compare the address, if the chain has not done so.
 func ownRules(a spec.Address, env environment, at ...clause) []rule {
 	if len(a.Services) > maxInlineServices {
 		return nil
@@ -217,15 +217,15 @@ func ownRules(a spec.Address, env environment, at ...clause) []rule {
 	return rules
 }
 
-// knownRule does the same for packets that leave: those that neither begin nor refuse a connection.
+// knownRule is the fast path for outgoing segments that neither begin nor refuse a connection.
 func knownRule(a spec.Address, at ...clause) rule {
 	plain := clause{"tcp flags ! syn,rst", []expr.Any{load(expr.PayloadBaseTransportHeader, 13, 1), masked(flagSYN | flagRST), equal(0)}}
 	return when(slices.Concat(at, isActive(a), []clause{isTCP(), plain, protocolIn(setLease), accept()})...)
 }
 
-// aloneChain is for packets that came by another interface than the service's. Only this node hears
-// one to its own MAC: from a container, or because the node is a router. Frames to the cluster MAC
-// came by the service's interface, too.
+// aloneChain is for packets that came by another interface than the service's. Only this node hears such a packet if it
+// is sent to the node's own MAC: from a container, or because the node is a router. Frames to the cluster MAC came by
+// the service's interface, too.
 func aloneChain() chain {
 	return chain{name: chainAlone, rules: []rule{
 		dropped("heard by the service's interface, too", notToHost()),
@@ -247,10 +247,10 @@ func errorChain() chain {
 	}}
 }
 
-// outputChains decide about packets from a virtual IP, and about those from each of its
-// services. Packets that begin a flow leave only from buckets of this node: SYN-ACKs (rules P17 and
-// P18), and datagrams of a server, whose client may have another node by now. What this node only
-// forwards is the answer of another node, unless a firewall sent the flow to a container here.
+// outputChains decide about packets from a virtual IP, and from each of its services. Nothing leaves without a lease
+// (P18). A packet that begins a flow leaves only from a bucket of this node: a SYN-ACK (P17), or a server's datagram to
+// a client that another node may serve by now. A packet that this node only forwards is another node's reply, unless a
+// firewall has sent the flow to a container here.
 func outputChains(a spec.Address, env environment, withKnown bool) []chain {
 	var rules []rule
 	if withKnown {
@@ -294,10 +294,9 @@ func outputChains(a spec.Address, env environment, withKnown bool) []chain {
 	return append([]chain{{name: chainFrom(a.Addr), rules: rules}}, services...)
 }
 
-// neighbourRules write the cluster MAC into neighbour discovery about a virtual IP. This
-// includes the solicitation that a node sends before it answers a client whose MAC it does not
-// know. Otherwise the client would learn the node's own MAC from it, and send all its frames only
-// to this node.
+// neighbourRules write the cluster MAC into neighbour discovery about a virtual IP. This includes the solicitation that
+// a node sends before it replies to a client whose MAC it does not know. Otherwise the client would learn the node's
+// own MAC from it, and send all its frames only to this node.
 func neighbourRules(a spec.Address) []rule {
 	return []rule{
 		when(isIP(inet, true), neighbourMessage(advertisement, targetMAC, a.Addr), setNeighbourMAC(a.MAC)).because("advertise " + a.MAC.String()),

@@ -78,8 +78,8 @@ func keepFrameChain(env environment) chain {
 	return chain{name: chainKeep, rules: budgetRules(env.keepSYNs, setHost(), accept())}
 }
 
-// keepChain queues packets. It has the budget again: those of draining buckets, and those that come without a lease,
-// have not been counted yet.
+// keepChain queues packets. It applies the budget once more, because the table netdev has counted neither the packets
+// of draining buckets nor the packets that come without a lease.
 func keepChain(env environment) chain {
 	queue := []clause{protocolIn(setReading), setState(0), counter(), toQueue(env.queue, spec.KeepQueueNumber)}
 	rules := append(budgetRules(env.keepSYNs, queue...), when(append([]clause{leaves(), within(uint32(env.keepSYNs))}, queue...)...))
@@ -120,7 +120,8 @@ func serviceRules(s spec.Service, env environment) []rule {
 	return append(rules, dropped("foreign bucket"))
 }
 
-// keptEnd lets a new owner hear that a connection of a former one ends (rule K5).
+// keptEnd queues a FIN or RST of a former owner's connection. So the new owner learns that this client needs no tickle
+// (K5).
 func keptEnd(why string, st state) rule {
 	return kept(why+": needs no tickle", hasState(st), isTCP(), anyFlag("fin | rst", flagFIN|flagRST), ctUnknown())
 }
@@ -137,8 +138,8 @@ func ctStatusUnconfirmed() clause {
 	return clause{"ct status ! confirmed", []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}, masked(host32(1 << 3)...), equal(host32(0)...)}}
 }
 
-// keepUnleased has a table keep the packets that come while the node has no lease. Of two nodes, the survivor's own
-// clients wait for it, too.
+// keepUnleased has a table keep the packets that come while the node has no lease. In a cluster of two, the survivor's
+// own clients wait for its next lease, too.
 func (t *table) keepUnleased(all []spec.Address, env environment) {
 	if !env.keepsAny(all) {
 		return

@@ -19,9 +19,9 @@ import (
 // The elements are the protocols of the table, so "meta protocol @lease" asks whether the set is
 // filled.
 //
-// Packets of the agent renew the lease in the set "lease" (see KernelLease). Transactions keep it in
-// two other sets, the slots a and b, and rules use the slot that is selected. These sets are also
-// those of older agents, which find a lease there and leave one there.
+// Packets of the agent renew the lease in the set "lease" (see KernelLease). Transactions keep it in two other sets,
+// the slots a and b, and rules use the slot that is selected. Older agents use the same slots, so a lease passes
+// between releases.
 
 const (
 	setLease = "lease"
@@ -69,10 +69,10 @@ func slotSets() []set {
 	return sets
 }
 
-// The sizes of the sets that packets fill. An element takes its place until the kernel looks for
-// expired ones, once a second on a busy machine. Each renewal leaves one in the window, and none in
-// the other sets, where it updates those that are there. The kernel's table for a set is as large as
-// the set may become, and to look for expired elements or to list them, it reads the whole table.
+// The sizes of the sets that packets fill. An element takes its place until the kernel looks for expired ones, once a
+// second on a busy machine. Each renewal leaves a new element in the window. In the other sets it updates the existing
+// elements. The kernel's table for a set is as large as the set may become, and to look for expired elements or to list
+// them, it reads the whole table.
 const (
 	maxRenewals = 1<<16 - 1
 	maxUpdated  = 1 << 10
@@ -86,8 +86,8 @@ func renewedSets() []set {
 	}
 }
 
-// withLease gives a table the lease. lengths are those to which packets can renew it. Without any,
-// only transactions do.
+// withLease gives a table the lease. lengths are the durations to which packets can renew it. Without any, only
+// transactions renew it.
 func withLease(t table, lengths []time.Duration) table {
 	t.sets = append(append(renewedSets(), slotSets()...), t.sets...)
 	chains := []chain{leaseChain()}
@@ -103,8 +103,8 @@ func leaseChain() chain {
 	return chain{name: chainLease, rules: append(returnUnderLease(), dropped("no lease"))}
 }
 
-// returnUnderLease looks up some sets twice, because the lease may move to one that was looked up
-// before (see DESIGN.md, "One look-up decides").
+// returnUnderLease looks up some sets twice, because the lease may move to a set that the packet has already passed
+// (see nft/DESIGN.md, "One look-up decides").
 func returnUnderLease() []rule {
 	renewed := when(protocolIn(setLease), back())
 	in := func(s slot) rule { return when(protocolIn(s.selected()), protocolIn(s.lease()), back()) }
@@ -115,8 +115,8 @@ func returnUnderLease() []rule {
 // shorter by as much.
 const renewWindow = 8 * time.Millisecond
 
-// The ports to which the agent sends its packets. Those that renew the lease go to the port that is
-// its length in milliseconds.
+// The ports to which the agent sends its packets. A packet that renews the lease goes to the port whose number is the
+// lease's length in milliseconds.
 const (
 	portWindow    = 1
 	portReading   = 2 // this agent reads the packet queue
@@ -135,10 +135,10 @@ func renewalLengths(lease time.Duration) []time.Duration {
 	return lengths
 }
 
-// first is before all firewalls and conntrack.
+// first is the priority before all firewalls and conntrack.
 const first = nftables.ChainPriority(math.MinInt32)
 
-// renewalChain finds the packets of the agent. Only who may open a raw socket can send any.
+// renewalChain finds the packets of the agent. It takes a raw socket, and so privileges, to send such a packet.
 func renewalChain(f nftables.TableFamily) chain {
 	mine := l4proto(spec.TestProtocol, fmt.Sprint(spec.TestProtocol))
 	if f == netdev {
@@ -149,8 +149,8 @@ func renewalChain(f nftables.TableFamily) chain {
 		rules: []rule{when(mine, toLoopback(), goTo(chainRenew))}}
 }
 
-// renewChain does what a packet of the agent says, and drops it. The kernel may stop between the look
-// at the window and the renewal. So it looks again, and ends the lease if the window is over.
+// renewChain does what a packet of the agent says, and drops it. The kernel may be paused between the look at the
+// window and the renewal. So the chain looks again, and ends the lease if the window is over.
 //
 // An update moves the end of an element, which keeps the timeout that it was created with. The kernel
 // refuses to load an element that expires later than its timeout. So a renewal that is longer than that
@@ -190,7 +190,8 @@ func asksAtLeast(length time.Duration) clause {
 	}}
 }
 
-// firstReplacingPort divides the source ports of renewals: those from here on replace the lease's elements.
+// firstReplacingPort divides the source ports of renewals: a renewal from this port or a higher one replaces the
+// lease's elements.
 const firstReplacingPort = 1 << 15
 
 func replacing() clause {

@@ -37,9 +37,9 @@ func noteGuest(v6 bool) clause {
 	return noted(ofFamily(setGuests, v6), sourceAddress(v6), guestTime)
 }
 
-// guestRules let answers to guests leave. They must belong to a known flow: a server that begins one
-// goes by the bucket. A program of this node that asks at a published port has the virtual IP as its source, too.
-// The direction tells its packets from a container's answers to clients.
+// guestRules let replies to guests leave. They must belong to a known flow: a server that begins one goes by the
+// bucket. A program of this node that asks at a published port has the virtual IP as its source, too. The direction
+// tells its packets from a container's replies to clients.
 func guestRules(a spec.Address) []rule {
 	v6 := a.Addr.Is6()
 	name, offset, length := dest().address(v6)
@@ -50,15 +50,15 @@ func guestRules(a spec.Address) []rule {
 	}
 }
 
-// Priorities of the NAT chains. The first translation of a flow counts, so ours stand before those of a
+// Priorities of the NAT chains. The first translation of a flow counts, so these chains stand before the chains of a
 // container engine (dstnat, -100), which would send the flow to the failed server.
 const (
 	redirectPriority   nftables.ChainPriority = -105
 	masqueradePriority nftables.ChainPriority = 95
 )
 
-// addRedirects sends local clients to another node while this node's server fails. They are
-// masqueraded: that node must answer to this node's own address, not to the virtual IP or a container's.
+// addRedirects sends local clients to another node while this node's server fails. They are masqueraded: that node must
+// reply to this node's own address, not to the virtual IP or a container's.
 func (t *table) addRedirects(all []spec.Address) {
 	const why = "the server here fails its check"
 	var own, guests, sources []rule
@@ -113,8 +113,8 @@ func ctStatusDNAT() clause { return ctStatus("dnat", 1<<5) }
 
 const whyClosed = "no service names the port"
 
-// closedChain drops packets to ports that no service of an address names, if one of them wants that.
-// Flows that this node has begun go on, and so do those that a conntrack helper expects.
+// closedChain drops packets to ports that no service of an address names, if one of them wants that. Flows that this
+// node has begun go on, and so do flows that a conntrack helper expects.
 func closedChain(a spec.Address) (_ chain, wanted bool) {
 	var rules []rule
 	for _, s := range a.Services {

@@ -14,11 +14,11 @@ const (
 	chainNoMPTCP = "no_mptcp"
 
 	optionMPTCP = 30
-	// mpCapableSize is that of the option in a SYN-ACK. Linux writes it last.
+	// mpCapableSize is the size of the option MP_CAPABLE in a SYN-ACK. Linux writes that option last.
 	mpCapableSize = 12
 )
 
-// declineMPTCP is for packets from a virtual IP.
+// declineMPTCP sends each SYN-ACK that accepts MPTCP to noMPTCPChain.
 func declineMPTCP() rule {
 	offered := clause{"tcp option mptcp exists", []expr.Any{
 		&expr.Exthdr{Op: expr.ExthdrOpTcpopt, Type: optionMPTCP, Len: 1, Flags: unix.NFT_EXTHDR_F_PRESENT, DestRegister: reg}, equal(1),

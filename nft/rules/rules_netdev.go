@@ -44,8 +44,8 @@ func netdevTable(all []spec.Address, env environment) table {
 	return t
 }
 
-// maxInlineServices is how many services the chain at a hook decides about itself. With more, one look-up
-// finds the chain of the address that does it. That costs as much as comparisons with three services.
+// maxInlineServices is up to how many services the rules stand directly in the chain at a hook. With more, a look-up in
+// a map finds the chain of the address. That look-up costs as much as the comparisons for three services.
 const maxInlineServices = 3
 
 func fewServices(all []spec.Address) bool {
@@ -81,8 +81,9 @@ func (t *table) addIngress(ifname string, all []spec.Address, env environment) {
 	t.addRelay(relayOn(ifname, all, env), env)
 }
 
-// hearRules give the agent what it wants to hear of other hosts: who asks for members of multicast groups,
-// who asks for an address, and who else has one. ARP costs no frame anything, so the agent has sockets for it.
+// hearRules give the agent what it wants to hear of other hosts: who asks for members of multicast groups, who asks for
+// an address, and who else has one. A socket for ARP does not slow down other frames, so the agent reads ARP by
+// sockets.
 func hearRules(all []spec.Address, env environment) (rules []rule) {
 	const why = "for the agent"
 	has := func(v6 bool) bool {
@@ -98,9 +99,9 @@ func hearRules(all []spec.Address, env environment) (rules []rule) {
 	return rules
 }
 
-// foreignRules drop frames to ports of services in buckets of other nodes. Fragments pass: they may have
-// no port. An IPv6 packet has none if its first header is the protocol's. Test handshakes pass, too. at
-// compares the address where the chain has not.
+// foreignRules drop frames to ports of services in buckets of other nodes. Fragments pass: they may have no port. An
+// IPv6 packet is no fragment if its first header is TCP's or UDP's. Test handshakes pass, too. at has the clauses that
+// compare the address, if the chain has not done so.
 func foreignRules(a spec.Address, env environment, at ...clause) []rule {
 	v6 := a.Addr.Is6()
 	var rules []rule

@@ -1,8 +1,9 @@
 package rules
 
-// With mac_mode: unicast, a client's frame arrives at one node's own MAC. That node does what the switch
-// does with a cluster MAC, or less: it sends the frame to the only node that its bucket concerns, and
-// otherwise to all. The receivers judge as ever, so a wrong map loses frames but lets no two nodes answer.
+// With mac_mode: unicast, a client's frame arrives at one node's own MAC. That node does what the switch does with a
+// cluster MAC, or less: it sends the frame to the only node that its bucket concerns, and otherwise to all. The
+// receivers check bucket and lease as for any frame. So a wrong relay map loses frames, but never makes two nodes serve
+// one client.
 
 import (
 	"net/netip"
@@ -35,7 +36,8 @@ func relayOn(ifname string, all []spec.Address, env environment) relay {
 	return r
 }
 
-// outDevice is where frames leave. One that came by a port of a bridge may have to leave by another.
+// outDevice is the interface by which frames leave. A frame that came by a port of a bridge may have to leave by
+// another.
 func (r relay) outDevice() outDevice {
 	if len(r.Ports) > 0 {
 		return namedDevice(r.ifname, r.Index)
@@ -68,7 +70,7 @@ func relayTestRule(ifname string, v6 bool, at ...clause) rule {
 
 func chainCopyTest(ifname string) string { return "test_" + chainCopy(ifname) }
 
-// addRelay adds the sets and chains that relayRules and entryRules need.
+// addRelay adds the sets and chains for the relay and the entry node.
 func (t *table) addRelay(r relay, env environment) {
 	if !r.On() {
 		return
@@ -107,9 +109,9 @@ func relayed(a spec.Address) []spec.Service {
 	return slices.DeleteFunc(slices.Clone(a.Services), func(s spec.Service) bool { return !s.Relay.On() })
 }
 
-// addPorts relays frames where they enter a bridge. With br_netfilter, which Docker loads, they meet the
-// inet table before they reach the bridge's own interface, and it drops those of other nodes' buckets. The
-// rules of that interface stay for a port that is new.
+// addPorts relays frames where they enter a bridge. With br_netfilter, which Docker loads, they meet the inet table
+// before they reach the bridge's own interface, and that table drops the frames of other nodes' buckets. The bridge's
+// own interface keeps its relay rules, for a port that was just added.
 func (t *table) addPorts(r relay) {
 	if len(r.Ports) == 0 {
 		return
@@ -125,8 +127,8 @@ func (t *table) addPorts(r relay) {
 	}
 }
 
-// relayChain lets only a node with an ordinary lease go by its map. Any other may have an old one, and copies
-// to all (rule U3). Nearly all frames match the first rule.
+// relayChain lets only a node with an ordinary lease go by its map. Any other node may have an old map, and copies to
+// all nodes (rule U3). Nearly all frames match the first rule.
 func (r relay) relayChain(a spec.Address) chain {
 	v6, byMap := a.Addr.Is6(), goTo(chainOwner(a.Addr))
 	ip := isIP(netdev, v6)
@@ -177,8 +179,8 @@ func (r relay) ownerChain(a spec.Address) chain {
 	return chain{name: chainOwner(a.Addr), rules: rules}
 }
 
-// Anybody can send fragments and ICMP errors, and each becomes a frame for every node. So a node copies at most
-// so many in a second. Each kind has its own limit, so that fragments cannot stop path MTU discovery.
+// Anybody can send fragments and ICMP errors, and each becomes a frame for every node. So a node limits how many it
+// copies in a second. Each kind has its own limit, so that fragments cannot stop path MTU discovery.
 const (
 	maxFragments = 20_000
 	maxErrors    = 1000
@@ -199,8 +201,9 @@ const (
 	whyNotCopied = "not copied: too many"
 )
 
-// copyChain sends a copy to every peer. The frame itself goes on, and this node judges it as the others do.
-// Copies have a mark beside their source MAC, because they would multiply where that is unknown (rule U2).
+// copyChain sends a copy to every peer. The frame itself goes on, and this node decides about it as its peers do.
+// Copies are also marked by their TTL, because they would multiply on a node that does not know the source MAC (rule
+// U2).
 func (r relay) copyChain(name string, mark byte) chain {
 	rules := []rule{
 		when(isIP(netdev, false), setTTL(false, mark)),
@@ -212,16 +215,17 @@ func (r relay) copyChain(name string, mark byte) chain {
 	}
 	rules = append(rules, when(isEthernet(), setEtherDest(r.Self)))
 	if len(r.Ports) > 0 {
-		// The client's MAC is lost. A bridge logs each frame from its own, and would learn a peer's on this port.
+		// The client's MAC is lost. A bridge logs each frame that comes from its own MAC, and would learn a peer's MAC
+		// on the wrong port.
 		nobody := spec.NodeMAC{0x02, 0, 0, 0, 0x74, 0x40}
 		rules = append(rules, when(isEthernet(), setEtherSource(nobody)))
 	}
 	return chain{name: name, rules: rules}
 }
 
-// entryChain drops questions for an address unless this node is its entry (rule U5). Nodes get an answer from
-// every kernel with a lease (rule U8). A probe for conflicts gets none: an agent that starts does not know the
-// MACs of the nodes, and would take the entry for a stranger.
+// entryChain drops ARP requests and solicitations for an address unless this node is its entry (U5). Other nodes get a
+// reply from every kernel with a lease (U8). A probe for conflicts gets no reply: an agent that starts does not know
+// the MACs of the nodes, and would take the entry for a conflicting host.
 func entryChain(a spec.Address) chain {
 	rules := []rule{dropped("an agent looks for strangers", isConflictProbe(a.Addr.Is6()))}
 	for _, s := range relayed(a) {
@@ -230,8 +234,9 @@ func entryChain(a spec.Address) chain {
 	return chain{name: chainEntry(a.Addr), rules: append(rules, dropped("another node is the entry", fromClient(a.Interface)...))}
 }
 
-// leaseProbeRules let a node show the others that it has a lease, also without its agent (rule S20).
-// ARP would do, but a switch may answer that from its cache. The mark keeps the frame from returning again.
+// leaseProbeRules send a peer's lease probe back while this node has a lease, even without its agent (S20). ARP could
+// show the same, but a switch may reply to ARP from its cache. The TTL marks the returned frame, so that the peer does
+// not send it back again.
 func leaseProbeRules(a spec.Address, env environment) []rule {
 	r, v6 := relayOn(a.Interface, []spec.Address{a}, env), a.Addr.Is6()
 	if !r.Unicast || len(r.Peers) == 0 || a.Single() || env.cannotRelay {
@@ -263,9 +268,9 @@ func solicitationRules(all ...spec.Address) (rules []rule) {
 	return rules
 }
 
-// ownNeighbourRules keep a node that is not the entry from telling clients its MAC for an IPv6 address (rule U7).
-// The kernel asks for a client's MAC from the address that it answers with, and the client believes that. It also
-// advertises all its addresses after a bond's failover or a migration.
+// ownNeighbourRules keep a node that is not the entry from telling clients its MAC for an IPv6 address (rule U7). The
+// kernel asks for a client's MAC from the address of the pending reply, and the client learns the MAC in that
+// solicitation. The kernel also advertises all its addresses after a bond's failover or a migration.
 func ownNeighbourRules(a spec.Address, env environment) []rule {
 	ip := isIP(inet, true)
 	ask := dropped("no address to ask from", ip, solicits(netip.Addr{}))

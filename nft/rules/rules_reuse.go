@@ -21,7 +21,7 @@ const (
 	chainReuseNote     = "reuse_note"
 	setReused          = "reused"
 	setWriters         = "writers"
-	// These have sequence numbers without their clients: nft 0.9.8 cannot load a plain number in a concatenation.
+	// These sets have sequence numbers without their clients: nft 0.9.8 cannot load a plain number in a concatenation.
 	setWritten = "written"
 	setAcked   = "acked"
 	// reusedTime covers the way to a server behind DNAT, and back.
@@ -32,14 +32,14 @@ const (
 	headersSize = 128
 )
 
-// No rule can read the TCP state of an entry, but its timeout shows it. These are the kernel's defaults. An entry
-// falls back to them when a firewall flushes the ruleset. Those of open connections begin at five minutes.
+// No rule can read the TCP state of an entry, but its timeout shows it. These are the kernel's defaults. An entry falls
+// back to them when a firewall flushes the ruleset. The timeouts of open connections begin at five minutes.
 const (
 	usualTimeWait  = 2 * time.Minute
 	usualCloseWait = time.Minute
 )
 
-// addReuse adds the chains that note those clients.
+// addReuse adds the chains that note the clients whose segments match an ended entry.
 func (t *table) addReuse(grace bool, env environment) {
 	var note []rule
 	for _, v6 := range []bool{false, true} {
@@ -60,8 +60,8 @@ func (t *table) addReuse(grace bool, env environment) {
 	}
 }
 
-// reuseChain finds the clients of half-closed connections, which may need a reset to learn of the end. It remembers
-// those that write, because conntrack closes the entry at a reset, also at one that is dropped.
+// reuseChain finds the clients of half-closed connections, which may need a reset to learn of the end. It remembers the
+// clients that write, because conntrack closes the entry at a reset, even if the reset is dropped.
 func reuseChain(closeWait time.Duration) chain {
 	from, to := ctExpiresAfter(closeWait-time.Second), ctExpiresBefore(closeWait+time.Second)
 	rules := []rule{
@@ -77,8 +77,9 @@ func reuseChain(closeWait time.Duration) chain {
 	return chain{name: chainReuse, rules: append(rules, when(from, to, back()).because("too many writers"), when(goTo(chainReuseNote)))}
 }
 
-// repeatChain lets the reset leave when such a client repeats a number, in a retransmission or a keepalive. One that
-// another node serves makes progress. Only the first segment after a pause counts, so no transfer fills the set.
+// repeatChain lets the reset leave when the client of a half-closed connection repeats a sequence number, in a
+// retransmission or a keepalive. A client that another node serves makes progress. Only the first segment after a pause
+// counts, so no transfer fills the set.
 func repeatChain(name string, number clause, seen string, lasts time.Duration) chain {
 	var rules []rule
 	for _, v6 := range []bool{false, true} {
@@ -89,12 +90,13 @@ func repeatChain(name string, number clause, seen string, lasts time.Duration) c
 		when(isTCP(), noted(seen, number, lasts), goTo(chainReuseNote)))}
 }
 
-// endedConnectionRule has the segments of an ended connection visit a chain.
+// endedConnectionRule sends the segments of an ended connection through a chain.
 func endedConnectionRule(visit string) rule {
 	return when(isTCP(), ctStatusAssured(), ctExpiresBefore(usualTimeWait+time.Second), plainACK(), jump(visit))
 }
 
-// dropResetOfReused is for the packets that leave. Without a socket, the kernel's reset has no ACK.
+// dropResetOfReused drops an outgoing reset to a client that was just noted. It matches only the reset that the kernel
+// sends without a socket, which has no ACK.
 func dropResetOfReused(v6 bool) rule {
 	return dropped("ended here: another node may have the port", isIP(inet, v6), isTCP(), bareRST(), clientOf(dest(), v6), inSet(ofFamily(setReused, v6)))
 }

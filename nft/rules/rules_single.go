@@ -1,7 +1,7 @@
 package rules
 
-// An address with one active node has the rules of a unicast one, without all that relays or rewrites a packet
-// (rule O3). Its kernel answers ARP and neighbour solicitations as for any other address.
+// An address with one active node has the rules of a unicast one, without all that relays or rewrites a packet (rule
+// O3). Its kernel replies to ARP and neighbour solicitations as for any other address.
 
 import (
 	"errors"
@@ -16,7 +16,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// isActive are the clauses that a packet from the address must match to leave the quick way.
+// isActive are the clauses that a packet from the address must match to leave by the fast path.
 func isActive(a spec.Address) []clause {
 	if !a.Single() {
 		return nil
@@ -25,8 +25,8 @@ func isActive(a spec.Address) []clause {
 	return []clause{isIP(inet, a.Addr.Is6()), bucketHash(s.Hash, dest(), a.Addr.Is6()), inSet(setOwn(s.Name))}
 }
 
-// singleOutputRules let only resets and tickles leave a node that is not active. Its sockets may outlast its turn by a moment, and
-// would repeat old replies (rule O2).
+// singleOutputRules let only resets and tickles leave a node that is not active. Its sockets may stay for a moment
+// after the role has moved, and would repeat old replies (rule O2).
 func singleOutputRules(a spec.Address, env environment) []rule {
 	s, v6 := a.Services[0], a.Addr.Is6()
 	var rules []rule

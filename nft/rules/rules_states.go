@@ -34,9 +34,9 @@ func setPeerFlows(v6 bool, kind spec.FlowKind) string {
 	return name
 }
 
-// setPeerICMPIDs has the identifiers of other nodes' ICMP flows. They are no part of the flows' keys,
-// because nft 0.9.8 cannot load a plain number in a concatenation. So while two clients' flows are on other
-// nodes, a new flow of one with the identifier of the other counts as being there, too.
+// setPeerICMPIDs has the identifiers of other nodes' ICMP flows. They are no part of the flows' keys, because nft 0.9.8
+// cannot load a plain number in a concatenation. So while two clients' flows are on other nodes, a new flow of the
+// first client with the identifier of the second counts as another node's, too.
 func setPeerICMPIDs(v6 bool) string { return setPeerFlows(v6, spec.ICMPFlow) + "_id" }
 
 // readingSet is filled while this agent reads the queue. Another program that has bound the queue
@@ -63,9 +63,8 @@ func peerFlowSets() []set {
 	return sets
 }
 
-// inheritChain is for a bucket whose former owner may still have flows there. TCP segments of
-// unknown flows belong to those. Without a queue, other protocols change the owner at once (rule
-// P19).
+// inheritChain is for a bucket whose former owner may still have flows there. TCP segments of unknown flows belong to
+// the former owner. Without a queue, other protocols change the owner at once (rule P19).
 func inheritChain() chain {
 	return chain{name: chainInherit, rules: slices.Concat([]rule{when(setState(0)), when(leaves(), accept())}, knownHere(), []rule{
 		when(notTCP(), accept()),
@@ -87,9 +86,8 @@ func knownHere() []rule {
 	}
 }
 
-// drainChain is for a bucket that has a new owner. SYNs belong to the new owner even if their flow
-// is known here (rule P17), and so do SYN-ACKs. Without a queue, so do all other protocols (rule
-// P19), but for answers to what came before.
+// drainChain is for a bucket that has a new owner. SYNs belong to the new owner even if their flow is known here (rule
+// P17), and so do SYN-ACKs. Without a queue, so do all other protocols (rule P19), but for replies to earlier packets.
 func drainChain(queues bool) chain {
 	rules := []rule{when(setState(0)), dropped(otherSYNACK, isTCP(), isSYNACK())}
 	if !queues {
@@ -101,15 +99,14 @@ func drainChain(queues bool) chain {
 
 const otherSYNACK = "SYN-ACK: another node's bucket"
 
-// closingChain is for a bucket that drains since a moment ago: what came before is still answered.
+// closingChain is for a bucket whose drain has just begun. The SYN-ACK for a SYN that came in before may still leave.
 func closingChain() chain {
 	return chain{name: chainClosing, rules: []rule{when(isTCP(), isSYNACK(), setState(0), accept()), when(goTo(chainDrain))}}
 }
 
-// takeChain is for a bucket that another node has not released yet. Only flows that this node still
-// has from before are answered. A SYN is queued even if its flow is known: the connection may have
-// been half open here when the bucket went, and another node may have opened it since. Other TCP
-// segments belong to the other node, or to no flow.
+// takeChain is for a bucket that another node has not released yet. This node serves only the flows that it still has
+// from before. A SYN is queued even if its flow is known: the connection may have been half open here when the bucket
+// went, and another node may have opened it since. Other TCP segments belong to the other node, or to no flow.
 func takeChain() chain {
 	return chain{name: chainTake, rules: slices.Concat([]rule{
 		when(setState(0)),
@@ -149,9 +146,8 @@ func openChain(q spec.QueueKind) chain {
 	return chain{name: chainOpen, rules: queueRules(q, "SYNs ", "SYN, ", queueRate, queueRate)}
 }
 
-// beginChain is for packets that leave from a moving bucket. It queues those with which a server of
-// this node begins a flow. The server may have had the client long ago, while another node has it
-// now. Then both would answer.
+// beginChain is for packets that leave from a moving bucket. It queues the packets with which a server of this node
+// begins a flow. The server may have had the client long ago, while another node has it now. Then both would serve it.
 func beginChain(q spec.QueueKind) chain {
 	rules := []rule{
 		when(isTCP(), accept()), // a SYN-ACK

@@ -54,8 +54,8 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 	return err
 }
 
-// undisturbed returns the generation now if only a transaction of ours has come since the one before, and otherwise 0.
-// The kernel does not count one that changes nothing.
+// undisturbed returns now if our own transaction was the only one since the generation before, and otherwise 0. The
+// kernel does not count a transaction that changes nothing.
 func undisturbed(before, now uint32, changes bool) uint32 {
 	want := before
 	if changes {
@@ -67,7 +67,7 @@ func undisturbed(before, now uint32, changes bool) uint32 {
 	return now
 }
 
-// generation is that of the kernel's rules, or 0.
+// generation returns the kernel's count of transactions, or 0 if it cannot be read.
 func (t *Tables) generation() (id uint32) {
 	_ = t.conn.Read(func(*nftables.Conn) error {
 		id = t.lists.Generation()
@@ -76,7 +76,7 @@ func (t *Tables) generation() (id uint32) {
 	return id
 }
 
-// rewrite writes the rules anew. rs and by are those of the tables.
+// rewrite writes the rules anew. The tables were rendered from rs and env.
 func (t *Tables) rewrite(rs spec.Ruleset, env environment, missing map[string]error, tables []table, want contents) error {
 	env.filling = t.rehashed(rs, tables, want)
 	if len(env.filling) > 0 {
@@ -88,12 +88,12 @@ func (t *Tables) rewrite(rs spec.Ruleset, env environment, missing map[string]er
 	if err := t.write(tables, t.withRules(tables, want)); err != nil {
 		return err
 	}
-	t.found = t.found.written() // the next Read reads the others
+	t.found = t.found.written() // the next Read reads the chains that were rewritten
 	return nil
 }
 
-// rehashed returns the services with another hash than in the kernel, if all their buckets are too many for
-// one transaction. A hash gives all packets other buckets, so that none can keep its state.
+// rehashed returns the services with another hash than in the kernel, if all their buckets are too many for one
+// transaction. A new hash puts all packets into other buckets, so no bucket can keep its state.
 func (t *Tables) rehashed(rs spec.Ruleset, tables []table, want contents) map[string]bool {
 	all, elements := map[string]bool{}, 0
 	kt := t.found.tables[inet]
@@ -118,12 +118,12 @@ func (t *Tables) rehashed(rs spec.Ruleset, tables []table, want contents) map[st
 	return all
 }
 
-// refill gives services other buckets in steps. Meanwhile, the node answers all their flows that it knows,
-// and their other clients have to wait.
+// refill fills the sets of rehashed services in steps. Meanwhile the node serves all flows of these services that it
+// knows, and their new clients have to wait.
 func (t *Tables) refill(rs spec.Ruleset, env environment, missing map[string]error, want contents) error {
 	want = want.over(t.have)
 	want.notes = maps.Clone(want.notes)
-	want.notes[setIndex] = t.have.notes[setIndex] // the new one comes with the last rules (rule P11)
+	want.notes[setIndex] = t.have.notes[setIndex] // the new index comes with the last rules (rule P11)
 	if err := t.beginFilling(rs, env, missing, want); err != nil {
 		return err
 	}
@@ -174,12 +174,12 @@ func (t *Tables) write(tables []table, want contents) error {
 // processor meanwhile, which may be the only one.
 const maxPerTransaction = 2000
 
-// maxWithoutPause is how many elements may change in one transaction after another. While more are left, the
-// processor rests as long as each took. Otherwise it might have no time for the leases.
+// maxWithoutPause is how many elements may change in one transaction after another. While more are left, each
+// transaction is followed by a pause of the same length. Otherwise the processor might have no time for the leases.
 const maxWithoutPause = 20_000
 
-// applyInSteps brings the contents of some sets into the kernel, in steps. Each bucket changes in one
-// transaction. The index comes with the last one (rule P11).
+// applyInSteps brings the contents of some sets into the kernel, in steps. Each bucket changes in one transaction. The
+// map's index comes with the last transaction (rule P11).
 func (t *Tables) applyInSteps(want contents) error {
 	for have := t.have.part(want); !have.equal(want); have = t.have.part(want) {
 		next, left, began := want, differences(have, want), time.Now()
@@ -205,15 +205,16 @@ func (t *Tables) change(have, want contents) error {
 	return t.conn.TransactWith(nil, func(c *nftables.Conn) ([]netlink.Message, error) { return fill(c, have, want) })
 }
 
-// New sets get up to so many elements with their rules, and more if the others of their table stand: a
-// transaction has 28 bytes for each, and the connection takes 16 MiB.
+// New sets get up to maxWithRules elements in the transaction that writes their rules, or up to maxInNewSets if the
+// table exists already. A transaction has 28 bytes for each element, and the socket takes 16 MiB.
 const (
 	maxWithRules = 5000
 	maxInNewSets = 300_000
 )
 
-// withRules are the contents that come with new rules. If somebody has removed the rules, the node answers
-// every client. So rules without buckets come first, which let nobody in. Many other buckets move later, too.
+// withRules returns the contents that are written together with new rules. If somebody has removed the rules, the node
+// serves every client. So the rules must come quickly: large sets start empty, which lets nobody in. A large change of
+// existing sets follows later, too.
 func (t *Tables) withRules(tables []table, want contents) contents {
 	first, moveLater := want.clone(), differences(t.have, want) > spec.MostRehashed
 	var anew []setID

@@ -42,19 +42,19 @@ type Tables struct {
 	mu        sync.Mutex // guards what follows
 	found     kernel     // what Read found
 	have      contents   // of the sets
-	seen      uint32     // the generation of the rules in which the kernel had these; 0: not known
+	seen      uint32     // the generation of the rules in which the kernel had the contents in have; 0: not known
 	changed   bool       // Read found other contents than this process had written
 	structure string     // of the rules that this process wrote last
 	newest    uint64     // index of the newest map ever read or written (rule P11)
-	urgent    bool       // the ruleset that is being written is a claim: until it is there, nobody answers
+	urgent    bool       // the ruleset that is being written is a claim: until it is there, nobody serves
 
 	links       map[string]spec.RelayLink // see UseRelay
 	bridges     []string                  // see UseBridges
 	cannotRelay bool
 }
 
-// New returns the tables as an earlier process left them. lease is the usual length of a lease.
-// served: the kernel gives packets of queues to programs.
+// New returns the tables as an earlier process left them. lease is the usual length of a lease. served says that the
+// kernel can hand queued packets to a program.
 func New(log *slog.Logger, ns *conn.Namespace, lease time.Duration, served bool) (*Tables, error) {
 	t := &Tables{
 		log: log, ns: ns, conn: ns.NFTables(), counters: ns.NFTables(), marks: ns.NFTables(), lists: ns.Lister(),
@@ -120,8 +120,8 @@ func (t *Tables) MapIndex() (index uint64, ok bool, err error) {
 	return index, ok, nil
 }
 
-// ForgetMapIndex lets an older map be written: the kernel's is of a cluster that no longer exists.
-// While a lease runs it returns ErrLeased, because the node may still answer by the newer map.
+// ForgetMapIndex lets an older map be written: the kernel's map belongs to a cluster that no longer exists. While a
+// lease runs it returns ErrLeased, because the node may still serve by the newer map.
 func (t *Tables) ForgetMapIndex() error {
 	left, err := t.LeaseLeft()
 	if err != nil {
@@ -160,7 +160,7 @@ func (t *Tables) wrote(rs spec.Ruleset) {
 	}
 }
 
-// Update writes the index and the buckets of some services, whose rules are those of the last Write.
+// Update writes the index and the buckets of some services, and keeps the rules of the last Write.
 func (t *Tables) Update(rs spec.Ruleset) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -290,8 +290,8 @@ type listener struct {
 	missed func() // another program may have changed something unheard
 }
 
-// Listen has the socket get the kernel's messages about nf_tables, but for those about large changes of
-// this process. If it may have missed others with them, missed is called. stop ends that.
+// Listen has the socket get the kernel's messages about nf_tables, except during large changes of this process. If the
+// socket may have missed another program's change in that time, missed is called. stop ends these calls and pauses.
 func (t *Tables) Listen(socket *netlink.Conn, missed func()) (stop func(), err error) {
 	if err := socket.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
 		return nil, err

@@ -29,9 +29,9 @@ const (
 func chainTrafficTo(a netip.Addr) string { return "traffic_" + addressName(a) }
 func chainOpened(service string) string  { return "opened_" + service }
 
-// addTraffic counts the connections, packets and bytes of each service. Packets that come in have a chain
-// of their own. Those that leave are counted at the head of chains that the table must have by now: a second
-// hook would cost more than the counters.
+// addTraffic counts the connections, packets and bytes of each service. Packets that come in have a chain of their own.
+// Outgoing packets are counted at the head of chains that the table must already have: a second hook would cost more
+// than the counters.
 func (t *table) addTraffic(all []spec.Address, env environment) {
 	if len(all) == 0 {
 		return
@@ -66,8 +66,8 @@ func (t *table) prepend(name string, rules []rule) {
 	ch.rules = append(rules, ch.rules...)
 }
 
-// receivedRules count packets to the services of an address. Those of a flow that is not established
-// yet go on to its openedChain. at compares the address where the chain has not.
+// receivedRules count packets to the services of an address. Packets of a flow that is not established yet go on to the
+// service's openedChain. at has the clauses that compare the address, if the chain has not done so.
 func receivedRules(a spec.Address, at ...clause) (rules []rule) {
 	for _, s := range a.Services {
 		for _, port := range dest().has(s) {

@@ -39,8 +39,8 @@ func (t *Tables) Traffic() (map[string]spec.Traffic, error) {
 	return p.traffic.add(now), nil
 }
 
-// add takes in the present state of the counters. The first state is only the base: the rules may be those
-// of an earlier process, and all that they have counted would look like a burst.
+// add takes in the present state of the counters. The first state is only the base: an earlier process may have written
+// the rules, and all that they have counted would look like a burst.
 func (c *trafficCounts) add(now map[trafficRule]reading) map[string]spec.Traffic {
 	if c.last == nil {
 		c.last = now

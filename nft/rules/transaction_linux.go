@@ -16,9 +16,9 @@ import (
 	"earshot/nft/spec"
 )
 
-// build writes sets, chains and rules. Sets that are right keep their elements, and so the lease.
-// The others are made anew, and lose their part of k.contents. Chains that are right keep their rules:
-// to write those of fifty services takes the kernel longer than a third of a lease.
+// build writes sets, chains and rules. Sets that are right keep their elements, and so the lease. The others are made
+// anew, and lose their part of k.contents. Chains that are right keep their rules: to write the rules of fifty services
+// takes the kernel longer than a third of a lease.
 func build(c *nftables.Conn, k kernel, tables []table) error {
 	ids := uint32(0)
 	for _, t := range tables {
@@ -64,8 +64,8 @@ func build(c *nftables.Conn, k kernel, tables []table) error {
 	return nil
 }
 
-// reusableChains returns the chains that can stay with their rules when the table is written. Those that look up a
-// set that is made anew cannot. None can if rules may use other timeouts.
+// reusableChains returns the chains that can stay with their rules when the table is written. A chain that looks up a
+// set that is made anew cannot stay. No chain can if the timeout objects change.
 func (kt kernelTable) reusableChains(t table) map[string]bool {
 	reusable := map[string]bool{}
 	if kt.dormant || !kt.hasTimeouts(t) {
@@ -96,8 +96,8 @@ func (r rule) usesOnly(sets map[string]bool) bool {
 	})
 }
 
-// clear removes all rules but those of the right chains, and the sets and chains that the table is not
-// to have. The kernel keeps chains that elements name, so their maps are emptied first.
+// clear removes the rules of all chains that cannot be reused, and the sets and chains that the table is not to have.
+// The kernel keeps chains that elements name, so their maps are emptied first.
 func clear(c *nftables.Conn, k kernel, t table) {
 	kt := k.tables[t.family]
 	if len(kt.reusable) == 0 {
@@ -261,8 +261,8 @@ func (n notes) without(others notes) (elements []nftables.SetElement) {
 	return elements
 }
 
-// elementsPerMessage limits the length of a message: that of an attribute has 16 bits, and an element takes up
-// to 100 bytes.
+// elementsPerMessage limits the length of a message: an attribute's length has 16 bits, and an element takes up to 100
+// bytes.
 const elementsPerMessage = 400
 
 // inParts writes elements in messages. It writes nothing without elements: the kernel would take an

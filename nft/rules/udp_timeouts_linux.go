@@ -12,8 +12,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// A service may have its own timeout for UDP flows. The kernel has an object for each length. It cannot change
-// one, so the name says all about it.
+// A service may have its own timeout for UDP flows. The kernel has an object for each length. An object cannot be
+// changed, so its name has the length.
 
 const udpTimeoutName = "udp_%ds"
 

@@ -16,7 +16,7 @@ type Address struct {
 	Addr      netip.Addr
 	Interface string
 	MAC       net.HardwareAddr
-	// Services has the main one first, and the others in the order of their names.
+	// Services has the main service first, and the others in the order of their names.
 	Services []Service
 }
 
@@ -28,7 +28,7 @@ func (a Address) Grace() bool {
 	return slices.ContainsFunc(a.Services, func(s Service) bool { return s.Grace })
 }
 
-// Absent reports whether that is not this node.
+// Absent reports whether one node at a time has the address, and this node is a standby.
 func (a Address) Absent() bool { return a.Single() && a.Services[0].Absent }
 
 // Addresses groups services by address. The services of an address must have the same interface and

@@ -16,8 +16,8 @@ type Packets struct {
 type Reason string
 
 const (
-	Foreign  Reason = "foreign"  // another node answers this client
-	NoLease  Reason = "no_lease" // this node may not answer
+	Foreign  Reason = "foreign"  // another node serves this client
+	NoLease  Reason = "no_lease" // this node may not serve
 	OldFlow  Reason = "old_flow" // its flow is another node's, or nobody's
 	Overload Reason = "overload" // more packets than the queue takes
 	Refused  Reason = "refused"  // no node can serve the service

@@ -20,7 +20,7 @@ var (
 	ErrNoTable = errors.New("no ruleset in the kernel")
 	// ErrOwnAddress: the virtual IP is an address of this node.
 	ErrOwnAddress = errors.New("the address belongs to this node itself")
-	// ErrAddressInUse: another host answers for the virtual IP.
+	// ErrAddressInUse: another host has the virtual IP.
 	ErrAddressInUse = errors.New("address in use")
 	// ErrNoInterface: the interface of the service does not exist.
 	ErrNoInterface = errors.New("no such interface")

@@ -23,22 +23,22 @@ type TestResult struct {
 	MAC       string     `json:"mac"` // the cluster MAC
 	// From counts the test frames of the other nodes, by node name.
 	From map[string]TestCounts `json:"from"`
-	// TriesForeign: the node sends and counts TestCounts.Foreign. Older ones do neither.
+	// TriesForeign: the node sends and counts TestCounts.Foreign. Older agents do neither.
 	TriesForeign bool `json:"tries_foreign,omitempty"`
-	// Queriers are those heard since the agent started, but for Listening at most.
+	// Queriers are the queriers that were heard lately. Listening is how long this node has listened for them.
 	Queriers  []Querier     `json:"queriers,omitempty"`
 	Listening time.Duration `json:"listening"`
 	// Senders are the hosts that sent packets to the virtual IP.
 	Senders []Sender `json:"senders,omitempty"`
 	// Gateway is the default gateway on the interface, or nil.
 	Gateway *Gateway `json:"gateway,omitempty"`
-	// GatewayPings: the gateway answers pings from this node's own address. It was also pinged from the
-	// virtual IP, so it is among the senders if it can answer there.
+	// GatewayPings: the gateway replies to pings from this node's own address. It was also pinged from the virtual IP,
+	// so it is among the senders if its reply gets there.
 	GatewayPings bool `json:"gateway_pings,omitempty"`
-	// GatewayRefuses: it answers ARP from this node, but not from the virtual IP at the cluster MAC.
+	// GatewayRefuses: the gateway replies to ARP from this node, but not from the virtual IP at the cluster MAC.
 	GatewayRefuses bool `json:"gateway_refuses,omitempty"`
-	// PeerReplyPasses and PeerReplyDropped tell the fate of other nodes' ARP replies or neighbour advertisements with the
-	// cluster MAC. Only nodes without a gateway test that.
+	// PeerReplyPasses and PeerReplyDropped report the fate of other nodes' ARP replies or neighbour advertisements with
+	// the cluster MAC. Only nodes without a gateway test that.
 	PeerReplyPasses  bool `json:"peer_reply_passes,omitempty"`
 	PeerReplyDropped bool `json:"peer_reply_dropped,omitempty"`
 	// RepliesBy is another interface by which replies to remote clients leave, or empty.
@@ -74,17 +74,17 @@ type Sender struct {
 // A Gateway is a default gateway of this node.
 type Gateway struct {
 	Address netip.Addr `json:"address"`
-	MAC     string     `json:"mac,omitempty"` // empty if the gateway did not answer
+	MAC     string     `json:"mac,omitempty"` // empty if the gateway did not reply
 }
 
-// A Greeting is what a node says that answers for a virtual IP.
+// A Greeting is how a node announces that it serves a virtual IP.
 type Greeting struct {
 	Node, ServerID string
 	Address        netip.Addr
-	Interface      string // that heard it
+	Interface      string // the interface that heard it
 	MAC            string // of the node
-	// Nonce tells the node from a copy of it. Of two clusters, that with the greater Rank should go on. Both are
-	// letters and digits, and empty from agents before 0.6.0.
+	// Nonce distinguishes the node from a copy of it. Of two clusters, the cluster with the greater Rank should go on.
+	// Both are letters and digits, and empty from agents before 0.6.0.
 	Nonce, Rank string
 }
 
@@ -92,11 +92,12 @@ type Greeting struct {
 const (
 	// TestProtocol is their IP protocol.
 	TestProtocol = 253
-	// TestPort is in the place of both ports. It tells them from the experiments of others.
+	// TestPort is in the place of both ports. It distinguishes test frames from other programs' experiments.
 	TestPort = 7440
 	// TestKindAt is the offset of a frame's kind from the start of its IP payload.
 	TestKindAt = 20
-	// LeaseQuestion is the kind that the kernel of a node with a lease sends back to its only peer, with CopiedTTL.
+	// LeaseQuestion is the kind of frame by which a node probes its peers for a lease. A kernel with a lease sends it
+	// back, with CopiedTTL (S20).
 	LeaseQuestion = 7
 	// CopiedTTL marks frames that a node has copied or sent back. No client's packet has it: they begin with
 	// 64, 128 or 255, and no path has 85 hops.

@@ -48,7 +48,7 @@ func (f Flow) Kind() FlowKind {
 type FlowCount struct {
 	// Active counts TCP connections from the first SYN to the first FIN.
 	Active int
-	// Closing counts TCP connections after the first FIN, but not those in TIME_WAIT or CLOSE.
+	// Closing counts TCP connections after the first FIN, except in TIME_WAIT or CLOSE.
 	Closing int
 	// Other counts flows of other protocols. Conntrack lists them for at least 30 s after their
 	// last packet.
@@ -72,7 +72,7 @@ func (n FlowCount) Add(m FlowCount) FlowCount {
 // FlowTotals are sums over all flows of this network namespace. The kernel keeps them anyway, while to list
 // the flows it looks through tables that are large on an idle machine, too.
 type FlowTotals struct {
-	Tracked     uint32 // entries of conntrack, those of ended flows among them
+	Tracked     uint32 // entries of conntrack, including ended flows
 	Connections uint32 // open TCP connections
 }
 
@@ -80,8 +80,8 @@ type FlowTotals struct {
 type ConntrackUse struct {
 	Count uint32 // entries of this network namespace
 	Max   uint32 // limit for all network namespaces together
-	// Evicted and Dropped count flows for which there was no room. The kernel evicts an entry that is not assured, such as
-	// that of a DNS query or of a half-open connection. It drops the new flow if it finds none. They wrap around.
+	// Evicted and Dropped count flows for which there was no room. The kernel evicts an entry that is not assured, as
+	// for a DNS query or a half-open connection. It drops the new flow if it finds none. Both counters wrap around.
 	Evicted, Dropped uint32
 }
 

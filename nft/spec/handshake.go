@@ -40,14 +40,14 @@ const (
 	StepWrongSource Step = "wrong_source" // a UDP server has replied from the node's own address
 )
 
-// A test handshake is TCP like a client's, from another node's own address. Its TTL takes it past the bucket
-// map: only a node that expects it answers.
+// A test handshake is TCP like a client's, from another node's own address. Its TTL takes it past the bucket map: only
+// a node that expects it replies.
 const (
 	// HandshakeTTL marks its segments.
 	HandshakeTTL = 171
-	// RelayHandshakeTTL asks the entry node to copy one to all nodes.
+	// RelayHandshakeTTL asks the entry node to copy a test handshake to all nodes.
 	RelayHandshakeTTL = 172
-	// ExpectTime is how long a node expects one.
+	// ExpectTime is how long a node expects a test handshake.
 	ExpectTime = 5 * time.Second
 )
 

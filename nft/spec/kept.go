@@ -17,7 +17,8 @@ func (rs Ruleset) Keeps(s Service) bool {
 	return rs.KeepSYNs > 0 && rs.QueuePackets && !s.Relay.Unicast
 }
 
-// A KeptPacket waits in the kernel, which would have dropped it: another node owns its bucket, or this one has no lease.
+// A KeptPacket waits in the kernel, which would have dropped it: another node owns its bucket, or this node has no
+// lease.
 type KeptPacket struct {
 	ID      uint32 // rises with each packet, and wraps around
 	Kind    KeptKind
@@ -39,12 +40,13 @@ const (
 	KeptDatagram                 // of a service with RepeatUDP, or a SYN-ACK of this node: it may pass twice
 )
 
-// A Tickle makes the client of a lost connection send an ACK, which the bucket's owner answers with a reset (rule K5).
+// A Tickle makes the client of a lost connection send an ACK, to which the bucket's owner replies with a reset (rule
+// K5).
 type Tickle struct {
 	Flow Flow
 	Seq  uint32 // of the client's SYN
 	// Probe only asks for the ACK. The connection may live on another node, so conntrack must not learn it.
 	Probe bool
-	// Drained: the connection's node lives, and has probably told the client, which may be using the port again.
+	// Drained: the connection's node lives, and has probably reset the client, which may be using the port again.
 	Drained bool
 }

@@ -21,8 +21,8 @@ const (
 	GatewaySilent
 )
 
-// OnePerNetwork returns the first address of each interface and IP version. One that all nodes have goes before
-// one with a single node, because every kernel can be asked for it.
+// OnePerNetwork returns the first address of each interface and IP version. An address that all nodes have goes before
+// an address with one active node, because every kernel can be probed for it.
 func OnePerNetwork(all []Address) []Address {
 	var first []Address
 next:

@@ -10,7 +10,7 @@ const (
 	// QueueNumber is the NFQUEUE number of queued packets. Only one program in a network namespace
 	// can have it.
 	QueueNumber = 7440
-	// LogGroup is the NFLOG group of frames for the agent. The same holds for it.
+	// LogGroup is the NFLOG group of frames for the agent. Only one program can have it, too.
 	LogGroup = 7440
 	// VerdictTimeout is the longest time that a packet waits for its verdict, plus or minus a
 	// quarter.
@@ -23,8 +23,8 @@ const (
 	EndedTime = 10 * time.Second
 )
 
-// PeerOwnsFor is PeerOwnsTime for a flow of the service. After a shorter UDP timeout, the other node would have forgotten
-// a flow that this one still leaves to it.
+// PeerOwnsFor is PeerOwnsTime for a flow of the service. After a shorter UDP timeout, the other node would have
+// forgotten a flow that this node still leaves to it.
 func (s Service) PeerOwnsFor(f Flow) time.Duration {
 	if f.Protocol == UDP && s.UDPTimeout > 0 {
 		return min(PeerOwnsTime, s.UDPTimeout/3)

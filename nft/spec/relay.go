@@ -38,10 +38,10 @@ type Relay struct {
 	// Peers are the MACs of all other nodes, in any fixed order. They include dead nodes, because a
 	// change of them rewrites rules.
 	Peers []NodeMAC
-	// Unicast tells clients the entry node's MAC in place of the cluster MAC. Without it, frames of
-	// clients that still use this node's MAC are relayed all the same (rule U9).
+	// Unicast gives clients the entry node's MAC in place of the cluster MAC. Without it, frames of clients that still
+	// use this node's MAC are relayed all the same (rule U9).
 	Unicast bool
-	// Entry makes this node answer ARP and neighbour solicitations for the address (rule U5).
+	// Entry makes this node reply to ARP and neighbour solicitations for the address (rule U5).
 	Entry bool
 	// Sole has the buckets that concern one node alone, by its MAC: Self or one of Peers. Frames of
 	// all other buckets are copied to every node (rule U1).
@@ -51,7 +51,7 @@ type Relay struct {
 // On reports whether the service has relay rules.
 func (r Relay) On() bool { return r.Self != NodeMAC{} }
 
-// IsNode reports whether a MAC is that of this node or of a peer.
+// IsNode reports whether a MAC belongs to this node or to a peer.
 func (r Relay) IsNode(mac net.HardwareAddr) bool {
 	return r.On() && len(mac) == len(r.Self) && (NodeMAC(mac) == r.Self || slices.Contains(r.Peers, NodeMAC(mac)))
 }
@@ -112,7 +112,7 @@ func (a Address) Relay() Relay {
 
 // A RelayLink is what relay rules need to know of their interface.
 type RelayLink struct {
-	// Ports are those of a bridge, and Index is the bridge's. Other interfaces have neither.
+	// Ports are the ports of a bridge, and Index is the bridge's index. Other interfaces have neither.
 	Ports []string
 	Index int
 	// Own6 is an IPv6 address of the node itself, or the zero Addr.

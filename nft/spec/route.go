@@ -11,11 +11,11 @@ type ReplyRoute struct {
 	Filtered bool
 	// Strands is always false.
 	//
-	// Deprecated: RepliesBy of the network tells which clients take a detour.
+	// Deprecated: RepliesBy of the network reports which clients take a detour.
 	Strands bool
 }
 
-// A Way is the kind of a ReplyRoute. A higher one is better. Nodes send each other these numbers.
+// A Way is the kind of a ReplyRoute. A higher value is better. Nodes send each other these numbers.
 type Way int
 
 // The ways.
@@ -23,7 +23,7 @@ const (
 	WayUnknown Way = iota
 	WayNone
 	WayTunnel       // by an interface without MAC, such as that of a VPN
-	WayOtherNetwork // only some routers and firewalls drop those
+	WayOtherNetwork // only some routers and firewalls drop such replies
 	WayDirect       // by the network on which the requests come
 )
 

@@ -1,24 +1,3 @@
-// Package spec has the plain values of the data plane: what the kernel of this node is to do, and
-// what was found there. Begin here to learn what Earshot does with packets.
-//
-// A packet to a virtual IP reaches every node, because its frame goes to a MAC that all of them
-// listen to. Each node hashes the packet to a bucket, and looks up what to do with the bucket:
-//
-//	Own         answer: this node owns the bucket
-//	TakingOver  queue what may belong to a former owner, until that node has let go
-//	TakenOver   answer, but former owners keep the flows that they still have
-//	Draining    go on with the flows that this node has: the bucket has a new owner
-//	no set      drop: another node answers
-//
-// A node without a lease drops all of them, but for the open TCP connections of a service with a grace.
-// In the kernel, a service named web has the states of its buckets in the map web_states.
-//
-// Then read on:
-//
-//   - [Ruleset] and [Service] are what the kernel is to do. Package rules turns them into rules.
-//   - [QueuedPacket] and [Decision] are about packets that this node cannot judge alone.
-//   - [Flow], [FlowCount] and [ConntrackUse] are what the kernel knows about flows.
-//   - [Finding], [Conflict] and [TestResult] tell what is wrong with this node or its network.
 package spec
 
 import (
@@ -38,15 +17,14 @@ type Ruleset struct {
 	// Index is the log index of the map from which the ruleset was made. The kernel stores it
 	// together with the buckets, and it never goes back (rule P11).
 	Index uint64
-	// Claim says that this is no map: the node answers for all, because the other one is silent. The
-	// kernel stores that in place of the index, and a later process does not take it for a map.
+	// Claim says that this is no map: the node serves all buckets, because its peers are silent. The kernel stores that
+	// in place of the index, and a later process does not take it for a map.
 	Claim bool
 	// Guarded says that the node's own buckets are in TakingOver, because it is not sure that it reaches
 	// clients (rule S17). The rules are the same without it.
 	Guarded bool
-	// QueuePackets lets the rules queue packets that this node cannot judge alone (rule P24).
-	// Without it, buckets in TakingOver are treated as those in Draining, and protocols without a
-	// SYN change their node at once (rule P19).
+	// QueuePackets lets the rules queue packets that this node cannot judge alone (rule P24). Without it, buckets in
+	// TakingOver are treated as Draining, and protocols without a SYN change their node at once (rule P19).
 	QueuePackets bool
 	// KeepSYNs is how many SYNs a second the rules keep for a failover, in the queue KeepQueueNumber (rule K2).
 	// With 0 they keep nothing. It needs QueuePackets.
@@ -67,41 +45,41 @@ type Service struct {
 	MAC net.HardwareAddr
 	// Hash says how a packet's bucket is computed. It is the same on all nodes.
 	Hash hashmode.Spec
-	// Ports are those that the service answers. None means all ports.
+	// Ports are the ports of the service. None means all ports.
 	Ports []Port
 	// Relay is for a service that has, or had, mac_mode: unicast.
 	Relay Relay
 
-	// Own has the buckets in which this node answers every packet.
+	// Own has the buckets in which this node accepts every packet.
 	Own hashmode.Set
 	// TakingOver has buckets that former owners have not released yet. Packets of new flows wait in
 	// the queue.
 	TakingOver hashmode.Set
-	// TakenOver has buckets in which former owners may still have flows, although they have
-	// released them. New TCP connections are answered. Packets of other protocols wait in the
-	// queue, if their flow is unknown here, until the former owners have been asked.
+	// TakenOver has buckets in which former owners may still have flows, although they have released them. New TCP
+	// connections are accepted. Packets of other protocols wait in the queue, if their flow is unknown here, until the
+	// former owners have been asked.
 	TakenOver hashmode.Set
-	// Draining has buckets that went to another node. Only flows that this node knows are answered.
+	// Draining has buckets that went to another node. This node serves only the flows that it knows.
 	Draining hashmode.Set
-	// Spared are those of Own in which another node may have TCP connections, so none is reset. Fenced are those of
-	// Draining in which this node has only TCP connections (rule G1).
+	// Spared are the buckets of Own in which another node may have TCP connections, so that none is reset. Fenced are
+	// the buckets of Draining in which this node has only TCP connections left (G1).
 	Spared, Fenced hashmode.Set
 	// Grace lets open TCP connections go on without a lease (rule G2).
 	Grace bool
 	// Successor has buckets that come to this node if their owner dies (rule K1). It opens none of them.
 	Successor hashmode.Set
 
-	// RepeatUDP lets the successor keep datagrams, too, although a dead node may have answered them (rule K6).
+	// RepeatUDP lets the successor keep datagrams, too, although a dead node may have served them (rule K6).
 	RepeatUDP bool
 	// UDPTimeout is how long conntrack remembers an idle UDP flow; 0 for the kernel's setting. A kernel
 	// without such timeouts ignores it.
 	UDPTimeout time.Duration
 
-	// Refuse makes this node refuse new flows that it would otherwise answer: clients get an error
-	// at once. Flows that are known here go on.
+	// Refuse makes this node refuse new flows that it would otherwise accept: clients get an error at once. Flows that
+	// are known here go on.
 	Refuse bool
-	// MayRefuse keeps the rules for Refuse in place, so that only a set has to change. A kernel
-	// that cannot refuse ignores it, and answers.
+	// MayRefuse keeps the rules for Refuse in place, so that only a set has to change. A kernel that cannot refuse
+	// ignores it, and accepts the flows.
 	MayRefuse bool
 	// CountNew makes the kernel count new flows. A kernel that cannot count ignores it.
 	CountNew bool
@@ -128,12 +106,12 @@ func (s Service) Opening() hashmode.Set { return hashmode.UnionOf(s.Own, s.Taken
 // Heard returns the buckets that concern this node. All others are foreign.
 func (s Service) Heard() hashmode.Set { return hashmode.UnionOf(s.Opening(), s.Draining) }
 
-// Has reports whether the service answers any port of a protocol.
+// Has reports whether the service has any port of a protocol.
 func (s Service) Has(protocol Protocol) bool {
 	return len(s.Ports) == 0 || slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Protocol == protocol })
 }
 
-// NamedPorts returns the ports that the service answers; none means all (see [hashmode.Decide]).
+// NamedPorts returns the ports that the service names; none means all (see [hashmode.Decide]).
 func (s Service) NamedPorts() []Port { return s.Ports }
 
 // Spec returns the hash of the service.

@@ -2,18 +2,18 @@ package spec
 
 import "earshot/hashmode"
 
-// MostRehashed is how many elements the sets of services may have, before and after, that get another hash in
-// one transaction. A kernel takes some microseconds to change one, and does nothing else on that processor
-// meanwhile. The sets of larger services are filled in many transactions.
+// MostRehashed limits the services that get another hash in one transaction, by the elements of their sets before and
+// after. A kernel takes some microseconds to change one, and does nothing else on that processor meanwhile. The sets of
+// larger services are filled in many transactions.
 const MostRehashed = 10_000
 
-// mostFilled is the same for services that are filled together. Clients who connect meanwhile try again after
-// a second.
+// mostFilled limits the elements of the services that are filled in one step. Clients who connect meanwhile try again
+// after a second.
 const mostFilled = 100_000
 
-// Steps are rulesets on the way from an earlier one to this one, which follows them. In each step, some
-// more services are as in this one. There are steps only if services get another hash, which changes all
-// their buckets at once, and have many together, or some that this node is the successor in.
+// Steps returns the rulesets to apply between an earlier ruleset and rs. In each step, some more services are as in rs.
+// There are steps only if services get another hash, which changes all their buckets at once. They must also have many
+// buckets together, or buckets in which this node is the successor.
 func (rs Ruleset) Steps(before Ruleset) (steps []Ruleset) {
 	if rs.Claim || before.Claim || rs.QueuePackets != before.QueuePackets || len(rs.Services) != len(before.Services) {
 		return nil

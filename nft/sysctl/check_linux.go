@@ -51,8 +51,8 @@ func name(path string) string {
 	return strings.ReplaceAll(path, "/", ".")
 }
 
-// effective reads a setting. For those of an interface, IPv4 uses the larger one of its value and
-// that of "all".
+// effective reads a setting. For an IPv4 setting of an interface, the larger of its own value and the value of "all"
+// counts.
 func effective(path string) (int, error) {
 	value, err := Read(path)
 	if all := forAll(path); all != "" && err == nil {

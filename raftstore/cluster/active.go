@@ -17,7 +17,8 @@ const (
 // OneActive reports whether the service has `active: one`.
 func (d Definition) OneActive() bool { return d.Active == ActiveOne }
 
-// Settled returns the definition with the values that follow from `active: one` (rules O5, O6).
+// Settled returns the definition with the values that follow from `active: one`. The keys for equal peers get fixed
+// values (O6), and quorum_loss defaults to fence (O5).
 func (d Definition) Settled() Definition {
 	if !d.OneActive() {
 		return d

@@ -10,7 +10,7 @@ import (
 //
 //   - The shared keys, mac_mode and other_ports.
 //   - Ping, and the ports that no service names. The buckets of the address's main service decide about them
-//     (rule P22). It is the first by name, unless another one was there before or has taken over.
+//     (rule P22). It is the first by name, unless another service was there before or has taken over.
 //   - The entry node of a unicast address (unicast.go).
 
 // At returns the services of an address: the main one, and then the others by name.
@@ -48,7 +48,8 @@ func mainFirst(a, b Service) int {
 	return 1
 }
 
-// makeMain marks a service only if its name does not say the same, so that older programs can read the state.
+// makeMain makes a service the main one of its address. It sets Service.Main only if the service is not the first by
+// name, so that older programs can read the state.
 func (s *State) makeMain(name string) error {
 	main, err := s.service(name)
 	if err != nil {

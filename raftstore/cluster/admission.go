@@ -77,8 +77,8 @@ func (n Node) withReason(service, why string) Node {
 	return n
 }
 
-// Readiness is what counts of a node's report, which it made from the state of an index. A report says
-// nothing about a service whose definition the node did not know yet.
+// Readiness returns the part of a node's report that counts. The node made the report from the state with the given
+// index. A report says nothing about a service whose definition the node did not know yet.
 func (s *State) Readiness(report SetReadiness, index uint64) SetReadiness {
 	known := s.Nodes[report.Node]
 	n := Node{NotReady: report.NotReady, FallbackReady: report.FallbackReady}

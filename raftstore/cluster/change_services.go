@@ -50,10 +50,10 @@ type ChangeServices struct {
 // ServiceChange is the change of one service.
 type ServiceChange struct {
 	Service string `json:"service"`
-	// Was is the definition from which the change was made; none for a new service. If the cluster
-	// has another one by now, nothing changes.
+	// Was is the definition from which the change was made; nil for a new service. If the cluster has another
+	// definition by now, nothing changes.
 	Was *Definition `json:"was,omitempty"`
-	// Definition is the new one; none removes the service.
+	// Definition is the new definition; nil removes the service.
 	Definition *Definition `json:"definition,omitempty"`
 	// Seed is for a new service. An existing one keeps its own.
 	Seed uint32 `json:"seed,omitempty"`

@@ -9,7 +9,7 @@ import (
 // can know only half of it (rule P14).
 type NodeDead struct {
 	Node string `json:"node"`
-	// Term and Epoch are those in which the leader decided (rules P7, P15).
+	// Term and Epoch say when the leader decided. In any other term (P7) or epoch (P15), the command does nothing.
 	Term  uint64 `json:"term"`
 	Epoch uint64 `json:"epoch"`
 	Moves []Move `json:"moves"`

@@ -5,8 +5,8 @@ import (
 	"hash/fnv"
 )
 
-// Digest stands for a state. Nodes that have applied the same log up to the same index have equal
-// ones. The zero value stands for none.
+// A Digest identifies a state. Nodes that have applied the same log up to the same index have equal ones. The zero
+// value stands for none.
 type Digest struct {
 	Index uint64 `json:"index"`
 	Sum   uint64 `json:"sum"`

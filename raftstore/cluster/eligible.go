@@ -2,9 +2,8 @@ package cluster
 
 import "cmp"
 
-// QueuesPackets reports whether nodes queue the packets that they cannot decide about alone, and
-// ask the others about them (rule P24). All nodes must do the same: otherwise two nodes could
-// answer one flow, or none.
+// QueuesPackets reports whether nodes queue the packets that they cannot decide about alone, and ask the others about
+// them (rule P24). All nodes must do the same: otherwise two nodes could serve one flow, or none.
 func (s *State) QueuesPackets() bool {
 	for _, n := range s.Nodes {
 		if n.NoQueue && !n.Witness {
@@ -14,9 +13,9 @@ func (s *State) QueuesPackets() bool {
 	return true
 }
 
-// Eligible returns the nodes that can be given buckets of a service. These are the nodes that serve
-// it. If no node does, they are those that pass the fallback check, and else all that can answer:
-// an answer from a node that is not ready is better than none.
+// Eligible returns the nodes that can be given buckets of a service. These are the nodes that serve it. If no node
+// does, they are the nodes that pass the fallback check. Failing that, they are all nodes that clients can reach: a
+// server that fails its check is better than none.
 func (s *State) Eligible(service string) map[string]bool {
 	v := s.Lead(service)
 	nodes, rank := s.eligible(cmp.Or(v.Name, service))
@@ -51,7 +50,7 @@ const (
 func (s *State) eligible(service string) (map[string]bool, int) {
 	for rank := serves; rank < unavailable; rank++ {
 		if rank == failsChecks && s.awaitsCheck(service) {
-			break // the first node to fail must not get the clients of one that is about to pass
+			break // the first node to fail must not get the clients of a node that is about to pass
 		}
 		nodes := map[string]bool{}
 		for name, n := range s.Nodes {

@@ -79,8 +79,8 @@ func (c ChangeServices) format() int {
 		if change.Definition != nil {
 			format = max(format, change.Definition.format())
 		}
-		// Was has the cluster's definition, so all nodes read it. But an older program that replays the
-		// log must stop at a field that it does not know, and not skip the command.
+		// The field Was has the cluster's definition, so all nodes read it. But an older program that replays the log
+		// must stop at a field that it does not know, and not skip the command.
 		if change.Was != nil && change.Was.format() > 5 {
 			format = max(format, change.Was.format())
 		}

@@ -8,7 +8,7 @@ import (
 
 // Values of Definition.Grace.
 const (
-	// DefaultGrace is that of a new service.
+	// DefaultGrace is the grace of a new service.
 	DefaultGrace = 6 * time.Second
 	// NoGrace is how a config file or a command says 0s, because there 0 leaves the key to the cluster.
 	NoGrace time.Duration = -1
@@ -29,7 +29,8 @@ func (s Slot) fence(node string) Slot {
 	return s
 }
 
-// afterDeath returns the slot without a dead former owner: the owner would wait for its release for ever.
+// afterDeath removes a dead node from the former owners, or with a grace fences it. Otherwise the owner would wait for
+// its release for ever.
 func (v Service) afterDeath(slot Slot, node string) Slot {
 	if v.FlowGrace() > 0 {
 		return slot.fence(node)
@@ -37,7 +38,8 @@ func (v Service) afterDeath(slot Slot, node string) Slot {
 	return slot.without(node)
 }
 
-// homeOf is the Home of a bucket that leaves its owner. A node that is still away keeps its earlier right (rule G5).
+// homeOf returns the Home of a bucket that leaves its owner. An earlier home that is still away stays the home (rule
+// G5).
 func (s *State) homeOf(v Service, slot Slot) string {
 	if v.FlowGrace() <= 0 {
 		return ""

@@ -14,7 +14,8 @@ type Key struct {
 	Name string
 	// Default is the default as it is typed. It is empty if it follows from other keys.
 	Default string
-	// Other is the only other value of a key that is a switch. A Definition has the default of such a key as "".
+	// Other is the second value of a key that has only two, called a switch. A Definition has the default of such a key
+	// as "".
 	Other string
 	// None is how people type that the key has no value.
 	None string
@@ -24,12 +25,12 @@ type Key struct {
 	Rare bool
 	// OfPeers keys say how equal peers share clients. With `active: one` they have fixed values.
 	OfPeers bool
-	// OfRole keys are those of the service that this one follows, if it does.
+	// OfRole keys are taken from the lead in a service that follows another.
 	OfRole bool
 
 	word   func(*Definition) *string // for a key whose value is a word
 	value  func(Definition) any      // for any other
-	format func(Definition) int      // the oldest one that has the value; nil for 1
+	format func(Definition) int      // the oldest format that has the value; nil for 1
 }
 
 // keys are in the order of the documentation. The interface is none of them: nodes can name theirs differently.
@@ -78,7 +79,7 @@ var keys = []Key{
 		format: func(d Definition) int { return formatIf(7, len(d.FallbackChecks) > 0) }},
 }
 
-// switchOf completes a key with two values. The other one came with the format.
+// switchOf completes a key with two values. Its second value came with the given format.
 func switchOf(format int, k Key, word func(*Definition) *string) Key {
 	k.word, k.format = word, func(d Definition) int { return formatIf(format, *word(&d) != "") }
 	return k

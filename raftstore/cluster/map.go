@@ -9,9 +9,9 @@ import (
 	"earshot/hashmode"
 )
 
-// Map has one slot for each bucket of a service. Neighbours mostly have equal slots, so the map keeps
-// runs of them: what it costs depends on their number, and not on that of the buckets. A Map never
-// changes. An edit makes another one.
+// Map has one slot for each bucket of a service. Neighbours mostly have equal slots, so the map keeps runs of them:
+// what it costs depends on their number, and not on the number of buckets. A Map never changes. An edit makes a new
+// Map.
 type Map struct {
 	ends  []hashmode.Bucket `json:"-"` // the first bucket behind each run
 	slots []Slot            // one for each run
@@ -23,9 +23,9 @@ type Run struct {
 	Slot
 }
 
-// Slot says which nodes answer for one bucket.
+// Slot says which nodes serve one bucket.
 type Slot struct {
-	// Owner answers new flows. It is empty until the first plan, and after its node was forgotten.
+	// Owner serves new flows. It is empty until the first plan, and after its node was forgotten.
 	Owner string `json:"owner"`
 	// MovedAt is the index of the last change of owner.
 	MovedAt uint64 `json:"since"`
@@ -128,7 +128,7 @@ func (m Map) Between(first, last hashmode.Bucket) iter.Seq[Run] {
 // Any reports whether a condition holds for the slot of some bucket.
 func (m Map) Any(condition func(Slot) bool) bool { return slices.ContainsFunc(m.slots, condition) }
 
-// Where returns those of some buckets for whose slots a condition holds.
+// Where returns the given buckets for whose slots a condition holds.
 func (m Map) Where(buckets hashmode.Set, condition func(Slot) bool) (some hashmode.Set) {
 	for r := range m.Of(buckets) {
 		if condition(r.Slot) {
@@ -138,7 +138,7 @@ func (m Map) Where(buckets hashmode.Set, condition func(Slot) bool) (some hashmo
 	return some
 }
 
-// edit returns the map in which some buckets have the slots that f makes of theirs.
+// edit returns the map in which f has changed the slots of some buckets.
 func (m Map) edit(buckets hashmode.Set, f func(Slot) Slot) Map {
 	return m.replace(buckets, func(first, last hashmode.Bucket) iter.Seq[Run] {
 		return func(yield func(Run) bool) {

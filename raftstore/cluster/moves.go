@@ -128,7 +128,7 @@ func (s *State) pin(index uint64, c Pin) (bool, error) {
 		if _, err := s.checkMove(Move{Service: c.Service, Buckets: c.Buckets, To: c.Node}); err != nil {
 			return false, err
 		}
-		// The others follow their pin when they are idle.
+		// With move_when: idle, a bucket follows its pin only when it is idle.
 		now := s.Services[c.Service].Map.Where(buckets, func(slot Slot) bool { return !s.MovesWhenIdle(c.Service, slot.Owner) })
 		if !now.Empty() {
 			if err := s.move(index, []Move{{Service: c.Service, Buckets: now.String(), To: c.Node}}); err != nil {

@@ -41,8 +41,8 @@ type Node struct {
 	RestartProcess int64 `json:"rest_by,omitempty"`
 	// NotReady has, by service, the reason why the living node cannot serve it.
 	NotReady map[string]string `json:"unfit,omitempty"`
-	// FallbackReady names services that the node is not ready for, but could answer if no node
-	// serves them. The value is true if the node passes the check for that case.
+	// FallbackReady names services that the node is not ready for, but could take as a fallback if no node serves them.
+	// The value is true if the node passes the check for that case.
 	FallbackReady map[string]bool `json:"spare,omitempty"`
 	// OnProbation: the node joined or came back lately. It gets no buckets that others can have.
 	OnProbation bool `json:"held,omitempty"`

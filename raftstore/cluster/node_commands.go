@@ -19,12 +19,12 @@ type Join struct {
 	Reads   int           `json:"reads,omitempty"`
 	NoQueue bool          `json:"no_queue,omitempty"`
 	Lease   time.Duration `json:"lease,omitempty"`
-	// Term is that of the leader which found that the node's namesake is dead (rule P7). It is 0 if
-	// there is no namesake, or if a node is too old to read it.
+	// Term is the term in which the leader found that the previous node of this name is dead (P7). It is 0 if there was
+	// no such node, or if a node is too old to read it.
 	Term uint64 `json:"term,omitempty"`
 }
 
-// LongestLease is the lease that the state must show for the node, which was old before. After a
+// LongestLease is the lease that the state must show for the node. old is what the state had for it before. After a
 // restart, the kernel may still have a longer lease than the node asks for now.
 func (c Join) LongestLease(old Node) time.Duration {
 	if old.ServerID != c.ServerID {

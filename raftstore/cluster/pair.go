@@ -8,7 +8,7 @@ import (
 // A Pair is the last two nodes of a larger cluster, of which one has the only vote. They follow the rules of two
 // nodes until a third one is back (rule S23).
 type Pair struct {
-	// Nodes are none, or two.
+	// Nodes has two names, or none.
 	Nodes []string `json:"nodes,omitempty"`
 	// Since is the index at which they last changed.
 	Since uint64 `json:"since,omitempty"`
@@ -19,10 +19,10 @@ type Pair struct {
 // On reports whether there is a pair.
 func (p Pair) On() bool { return len(p.Nodes) > 0 }
 
-// Excludes reports whether there is one without this node.
+// Excludes reports whether there is a pair without this node.
 func (p Pair) Excludes(node string) bool { return p.On() && !slices.Contains(p.Nodes, node) }
 
-// SetPair begins a pair, or notes that nodes know of the end of theirs.
+// SetPair begins a pair, or notes that nodes know that their pair has ended.
 type SetPair struct {
 	Epoch uint64   `json:"epoch"` // see NodeDead
 	Nodes []string `json:"nodes,omitempty"`

@@ -68,7 +68,7 @@ func (s *State) onProbation(n Node) Node {
 	return n
 }
 
-// count returns the failures with those of one service changed by step.
+// count returns a copy of the failures in which the count of one service is changed by step.
 func count(failures map[string]int, service string, step int) map[string]int {
 	failures = maps.Clone(failures)
 	if failures == nil {

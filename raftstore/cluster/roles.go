@@ -21,7 +21,7 @@ const (
 // ErrSecondPrimary refuses to give clients to a database that may lack writes.
 var ErrSecondPrimary = errors.New("it is a second primary, and may lack the writes of the first")
 
-// EarshotDecides reports whether the active node stays so until another one does better (rule O7).
+// EarshotDecides reports whether the active node stays active until another node does better (rule O7).
 func (d Definition) EarshotDecides() bool { return d.RoleBy == RoleByEarshot || d.RoleBy == RoleByHook }
 
 // FollowsPrimary reports whether this service's own check says which node is active.
@@ -63,7 +63,7 @@ func (d Definition) checkRole() error {
 	return nil
 }
 
-// Lead returns the service that has the role of this one, which may be itself.
+// Lead returns the service that the given service follows, or the service itself.
 func (s *State) Lead(service string) Service {
 	if lead, known := s.Services[s.Services[service].Follows]; known {
 		return lead
@@ -71,7 +71,7 @@ func (s *State) Lead(service string) Service {
 	return s.Services[service]
 }
 
-// Group names the services that share a role with this one, and itself.
+// Group names all services that share a role with the given service, the lead first.
 func (s *State) Group(service string) []string {
 	lead := cmp.Or(s.Lead(service).Name, service)
 	group := []string{lead}
@@ -84,7 +84,7 @@ func (s *State) Group(service string) []string {
 	return group
 }
 
-// checkLeads refuses a state in which a service follows none that has a role of its own.
+// checkLeads refuses a state in which a service follows a service that is missing or has no role of its own.
 func (s *State) checkLeads() error {
 	for _, name := range s.ServiceNames() {
 		v := s.Services[name]
@@ -174,9 +174,9 @@ func (s *State) bar(service string, nodes, cleared []string) {
 type SetRole struct {
 	Service string `json:"service"`
 	Epoch   uint64 `json:"epoch"` // see NodeDead
-	// Active has become active by a claim.
+	// Active names a node that has become active by a claim.
 	Active string `json:"active,omitempty"`
-	// Bar may lack writes, and Clear do not.
+	// Bar names the nodes that may lack writes, and Clear the nodes that have caught up.
 	Bar   []string `json:"bar,omitempty"`
 	Clear []string `json:"clear,omitempty"`
 }

@@ -31,7 +31,7 @@ type Service struct {
 	Shares map[string]Share `json:"shares,omitempty"`
 	// Relay is zero unless the address is or was unicast.
 	Relay Relay `json:"relay,omitzero"`
-	// Main: this is the main service of its address, although another one comes first by name.
+	// Main: this is the main service of its address, although another service comes first by name.
 	Main bool `json:"main,omitempty"`
 	// Barred are the nodes whose database may have other data than the active one, sorted (rule O8).
 	Barred []string `json:"barred,omitempty"`
@@ -40,7 +40,7 @@ type Service struct {
 // Share is a node's part of a service.
 type Share struct {
 	Buckets int `json:"buckets"`
-	// Weight is the one that the node had then.
+	// Weight is the node's weight at that time.
 	Weight int `json:"weight"`
 }
 
@@ -56,7 +56,7 @@ func (s Service) NamedPorts() []string { return s.Ports }
 type Definition struct {
 	Name    string       `json:"name"`
 	Address netip.Prefix `json:"address"`
-	// Interface is the usual name of the interface. The config of a node can name another one.
+	// Interface is the usual name of the interface. The config of a node can name another interface.
 	Interface string        `json:"interface"`
 	Hash      hashmode.Mode `json:"hash"`
 	// Prefix is the length of a client's network in hash mode sourcenet, and 0 in all others.
@@ -77,7 +77,7 @@ type Definition struct {
 	Fallback string `json:"fallback,omitempty"`
 	// MoveWhen is MoveWhenIdle, or empty for MoveWhenNow.
 	MoveWhen string `json:"move_when,omitempty"`
-	// UDPRepeat: a request may be answered twice, so a successor keeps datagrams, too (rule K6).
+	// UDPRepeat: a request may be served twice, so a successor keeps datagrams, too (rule K6).
 	UDPRepeat bool `json:"udp_repeat,omitempty"`
 	// UDPTimeout is how long an idle UDP flow is remembered; 0 for the kernel's setting.
 	UDPTimeout time.Duration `json:"udp_timeout,omitempty"`
@@ -91,7 +91,7 @@ type Definition struct {
 	Active string `json:"active,omitempty"`
 	// RoleBy says who decides which node is active. It is empty in a service that has never been told.
 	RoleBy string `json:"role_by,omitempty"`
-	// Follows names the service whose role this one shares.
+	// Follows names the service whose role this service shares.
 	Follows string `json:"follows,omitempty"`
 	// Checks and FallbackChecks are the health checks of nodes whose config file lacks the service.
 	Checks         []Check `json:"check,omitempty"`
@@ -126,7 +126,7 @@ const (
 
 // Definition.Fallback says what happens to new flows while no node can serve the service.
 const (
-	FallbackKeep   = "keep"   // nodes answer them all the same
+	FallbackKeep   = "keep"   // nodes accept them all the same
 	FallbackRefuse = "refuse" // nodes reject them at once
 )
 
@@ -138,7 +138,7 @@ const (
 
 // Definition.OtherPorts says what happens at ports of the virtual IP that no service names.
 const (
-	OtherPortsOpen   = "open"   // whatever listens there answers (rule P22)
+	OtherPortsOpen   = "open"   // whatever listens there serves them (rule P22)
 	OtherPortsClosed = "closed" // packets are dropped
 )
 
@@ -225,7 +225,7 @@ func (d Definition) checkValues() error {
 }
 
 // CheckUDPTimeout refuses a timeout that could end while a datagram waits in the queue of a bucket's new owner. Its
-// former owner would have forgotten the flow, and both would answer (rule P24).
+// former owner would have forgotten the flow, and both would serve it (rule P24).
 func (d Definition) CheckUDPTimeout() error {
 	const least, leastRepeated, most = 5 * time.Second, 2 * time.Second, 24 * time.Hour
 	switch t := d.UDPTimeout; {
@@ -255,8 +255,8 @@ func (d Definition) portTwice() string {
 	return ""
 }
 
-// checkBeside refuses two services of one address that both answer a port (rule P22), or that do
-// not have the same MAC. An address with one active node has one service (rule O6).
+// checkBeside refuses two services of one address that both name a port (rule P22), or that do not have the same MAC.
+// An address with one active node has one service (rule O6).
 func (d Definition) checkBeside(e Definition) error {
 	if d.Name == e.Name {
 		return nil
@@ -276,7 +276,7 @@ func (d Definition) checkBeside(e Definition) error {
 	return fmt.Errorf("services %s and %s both answer %s on %s", e.Name, d.Name, strings.Join(both, ", "), d.Address.Addr())
 }
 
-// sharedPorts are those of some ports that meet one of the others.
+// sharedPorts returns the ports that overlap with one of others.
 func sharedPorts(ports, others []string) []string {
 	set, texts := hashmode.PortSet{}, map[string]bool{}
 	for _, port := range others {

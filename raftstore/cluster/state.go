@@ -84,8 +84,7 @@ func (s *State) editSlots(service string, buckets hashmode.Set, f func(Slot) Slo
 	s.Services[service] = v
 }
 
-// editAllSlots does the same with all buckets of all services. Maps without such slots stay as they
-// are.
+// editAllSlots applies f to all slots of each map in which some slot matches which. Other maps stay as they are.
 func (s *State) editAllSlots(which func(Slot) bool, f func(Slot) Slot) {
 	for name, v := range s.Services {
 		if v.Map.Any(which) {

@@ -4,7 +4,7 @@ import "slices"
 
 // Definition.QuorumLoss says what happens when a node hears no leader any more.
 const (
-	QuorumLossFence   = "fence"   // it answers nobody
+	QuorumLossFence   = "fence"   // it serves nobody
 	QuorumLossSurvive = "survive" // it goes on by its peers' promises, or as one of two for both
 	// QuorumLossLastNode is QuorumLossSurvive, and any node that is left serves all clients.
 	QuorumLossLastNode = "last_node"
@@ -29,8 +29,8 @@ func (s *State) HasLastNode() bool {
 	return false
 }
 
-// Survives reports whether either of two nodes is to answer for both if the other one is silent. That needs
-// exactly two nodes that answer clients, or a Pair, and a service that wants it.
+// Survives reports whether either of two nodes is to serve for both if its peer is silent. That needs exactly two nodes
+// that serve clients, or a Pair, and a service that wants it.
 func (s *State) Survives() bool {
 	if !s.Pair.On() && (len(s.Nodes) != 2 || s.hasWitness()) {
 		return false
@@ -52,7 +52,8 @@ func (s *State) hasWitness() bool {
 	return false
 }
 
-// Claimable reports whether the claim of one of two nodes includes the service. A cluster of more than two nodes never risks a second active node.
+// Claimable reports whether the claim of one of two nodes includes the service. A cluster of more than two nodes never
+// risks a second active node.
 func (s *State) Claimable(v Service) bool {
 	return !v.NeedsQuorum() && (len(s.Nodes) <= 2 || !v.OneActive())
 }
@@ -70,7 +71,7 @@ func (s *State) ServedAloneBy(node string) []string {
 	})
 }
 
-// Rivals are the nodes whose place a claim of this one takes, by name.
+// Rivals returns, by name, the peers from which the node takes over if it claims.
 func (s *State) Rivals(node string) (all []Node) {
 	if s.OfTwo(node) {
 		return []Node{s.Other(node)}
@@ -89,7 +90,7 @@ func (s *State) OfTwo(name string) bool {
 	return member && !s.Pair.Excludes(name) && s.Survives()
 }
 
-// Other returns the other one of two nodes.
+// Other returns the peer of one of two nodes.
 func (s *State) Other(name string) Node {
 	for other, n := range s.Nodes {
 		if other != name && !s.Pair.Excludes(other) {
@@ -99,7 +100,8 @@ func (s *State) Other(name string) Node {
 	return Node{}
 }
 
-// ClaimEntered reports whether the log gives the node all buckets that it can have, because its rivals are dead.
+// ClaimEntered reports whether the log gives the node all buckets that it can have, because all peers that Rivals names
+// are dead.
 func (s *State) ClaimEntered(node string) bool {
 	n := s.Nodes[node]
 	peerLives := slices.ContainsFunc(s.Rivals(node), func(rival Node) bool { return !rival.Failed })

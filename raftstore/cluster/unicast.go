@@ -15,8 +15,8 @@ import (
 // entry, relays each frame to the owner of its bucket.
 const MACModeUnicast = "unicast"
 
-// Relay is the state of an address that is or was unicast. All of its services have the same one: clients
-// know one MAC for an address, so it is unicast if one service says so.
+// Relay is the state of an address that is or was unicast. All of its services have the same Relay: clients know one
+// MAC for an address, so it is unicast if one service says so.
 type Relay struct {
 	// Unicast reports that clients are told the entry's MAC. A running service waits for that until the
 	// MACs of the nodes with its buckets are known.
@@ -29,8 +29,8 @@ type Relay struct {
 // client may keep a node's MAC for any time (rule U9).
 func (r Relay) On() bool { return r.Since > 0 }
 
-// SetMACs enters the MACs of the interfaces on which nodes have relayed addresses. Those that it does not
-// name stay. It has several nodes, because each change makes all nodes rewrite their rules.
+// SetMACs enters the MACs of the interfaces on which nodes have relayed addresses. MACs that it does not name stay. It
+// has several nodes, because each change makes all nodes rewrite their rules.
 type SetMACs struct {
 	// Nodes has the MACs by node and address.
 	Nodes map[string]map[string]string `json:"nodes"`
@@ -55,7 +55,7 @@ func (s *State) setMACs(c SetMACs) (changed bool, err error) {
 	return changed, nil
 }
 
-// NewMACs returns those of a node's MACs, by address, that the state needs and does not have.
+// NewMACs returns a node's MACs, by address, that the state needs and does not have.
 func (s *State) NewMACs(node string, macs map[string]string) (news map[string]string) {
 	if len(macs) == 0 {
 		return nil
@@ -77,7 +77,7 @@ func isNodeMAC(text string) bool {
 	return err == nil && len(mac) == 6 && mac[0]&1 == 0
 }
 
-// MAC is that of the node's interface with the address, or empty if it is not known.
+// MAC returns the MAC of the node's interface with the address, or empty if it is not known.
 func (n Node) MAC(address netip.Addr) string { return n.MACs[address.String()] }
 
 // settleRelays derives each service's Relay after a command, and drops the MACs of addresses that are gone.
@@ -140,8 +140,8 @@ func (v Service) RelaysByMap(applied uint64) bool {
 // LacksMAC reports that no frame of a unicast service can be relayed to the node yet.
 func (v Service) LacksMAC(n Node) bool { return v.Relay.Unicast && n.MAC(v.Address.Addr()) == "" }
 
-// Entries names, for each unicast address, the node that answers ARP and neighbour solicitations (rule
-// U5). An address has one while any of its services has a living owner.
+// Entries names, for each unicast address, the node that replies to ARP and neighbour solicitations (rule U5). An
+// address has one while any of its services has a living owner.
 func (s *State) Entries() map[netip.Addr]string {
 	entries := map[netip.Addr]string{}
 	// Older agents look at the first service alone, and all nodes must find the same entry.
@@ -192,8 +192,8 @@ func (s *State) entryOf(v Service) (entry string) {
 	return entry
 }
 
-// entryFitness is higher for a better entry, and 0 for a node that cannot be one. A restarting node
-// relays, but copies each frame to all nodes. One that cannot serve may be cut off.
+// entryFitness is higher for a better entry, and 0 for a node that cannot be one. A restarting node relays, but copies
+// each frame to all nodes. A node that cannot serve may be cut off.
 func (s *State) entryFitness(service, node string) int {
 	n, known := s.Nodes[node]
 	if !known || n.Failed {

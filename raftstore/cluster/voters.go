@@ -44,7 +44,7 @@ func MayAddVoter(voters, living int) bool {
 	return voters < MaxVoters && (living == voters || living >= Majority(voters+1))
 }
 
-// VotersSum stands for the set of the voters among these servers.
+// VotersSum is a checksum of the set of the voters among these servers.
 func VotersSum(servers []Server) (sum uint64) {
 	for _, s := range Voters(servers) {
 		hash := sha256.Sum256([]byte(s.ID))

@@ -43,7 +43,7 @@ func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft
 	}
 	t.elections.begin(q)
 	t.slow.stand(q)
-	// A voter with a slow disk may need longer than a call may take. It answers a second one the same way.
+	// A voter with a slow disk may need longer than a call may take. It replies to a second call in the same way.
 	var began time.Time
 	again := func() bool {
 		r := t.raft.Load()
@@ -92,11 +92,10 @@ func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && q.PrevLogTerm == 0 && len(q.Entries) == 0 && q.LeaderCommitIndex == 0
 }
 
-// insist repeats a call until it succeeds or again reports that it has no use any more.
+// insist repeats a call until it succeeds, or until the function again reports that the call is no longer needed.
 //
-// Without it, hashicorp/raft v1.7.3 doubles its pause after each failed call with entries, up to
-// 10 s, and nothing ends the pause early. A node that starts or comes back would get heartbeats
-// but no map for so long.
+// Without it, hashicorp/raft v1.7.3 doubles its pause after each failed call with entries, up to 10 s, and nothing ends
+// the pause early. A node that starts or comes back would get heartbeats but no map during that pause.
 func (t *Transport) insist(again func() bool, call func() error) error {
 	for {
 		err := call()

@@ -31,7 +31,7 @@ type entrySender interface {
 	sendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 }
 
-// follower is what the notifier knows of one. The notifier's lock protects it.
+// follower is what the notifier knows of one follower. The notifier's lock protects it.
 type follower struct {
 	// turn is held during a call: two calls at once would need another connection. It is a
 	// channel for testing/synctest.

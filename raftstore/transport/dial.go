@@ -19,8 +19,8 @@ func DialTimeout(lease time.Duration) time.Duration {
 	return min(max(lease, 100*time.Millisecond), 2*time.Second)
 }
 
-// CallTimeout limits the time until a node answers a call of Raft's: long enough for a slow
-// disk, short enough to notice a dead connection.
+// CallTimeout limits the time until a node replies to a call of Raft's: long enough for a slow disk, short enough to
+// notice a dead connection.
 func CallTimeout(lease time.Duration) time.Duration {
 	return min(max(4*lease, time.Second), 10*time.Second)
 }
@@ -128,7 +128,7 @@ func (tcp) Listen(address string) (net.Listener, error) {
 	return preferring{l}, nil
 }
 
-// preferring gives accepted connections their priority. Older kernels do not pass that of the listener on.
+// preferring gives accepted connections their priority. Older kernels do not pass the listener's priority on.
 type preferring struct{ net.Listener }
 
 func (l preferring) Accept() (net.Conn, error) {

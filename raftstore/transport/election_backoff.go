@@ -7,10 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// electionBackoff gives an election more time when the ones before it failed. In each election
-// every voter writes the term and its vote to the disk. With slow disks a candidate times out
-// before the answers arrive. It then starts another election, and all voters write again: without
-// more time nobody would ever be elected.
+// electionBackoff gives an election more time when earlier elections failed. In each election every voter writes the
+// term and its vote to the disk. With slow disks a candidate times out before the answers arrive. It then starts
+// another election, and all voters write again: without more time nobody would ever be elected.
 //
 // Other nodes must not start an election meanwhile, so voters refuse them their pre-vote, which
 // binds nobody.

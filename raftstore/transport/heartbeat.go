@@ -11,8 +11,8 @@ import (
 // and wake-ups of their own. A heartbeat and its answer have a field each that Raft does not read.
 // Older versions ignore what is in it, and have an address there.
 type Heartbeats interface {
-	// Confirm notes that this node is about to answer a heartbeat, and reports whether it confirms
-	// the leader of that term (rule P2).
+	// Confirm notes that this node is about to reply to a heartbeat, and reports whether it confirms the leader of that
+	// term (rule P2).
 	Confirm(term uint64, leader string) bool
 	// Confirmed says that a server has confirmed this node as the leader of the term. It was asked
 	// at the given time, and sent a message.
@@ -43,8 +43,8 @@ func messageIn(q *raft.AppendEntriesRequest) *[]byte {
 	return &q.Leader //nolint:staticcheck // it is free because it is deprecated
 }
 
-// confirms reports whether the answer to a heartbeat is also a voter's confirmation, and has a
-// message. In those of older versions, this field is not set after a success.
+// confirms reports whether the answer to a heartbeat is also a voter's confirmation, and has a message. Older versions
+// never set this field after a success.
 func confirms(a *raft.AppendEntriesResponse) bool { return a.Success && a.NoRetryBackoff }
 
 func (t *Transport) receiveHeartbeat(call raft.RPC) {

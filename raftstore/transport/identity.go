@@ -21,9 +21,9 @@ const (
 	protocolHTTP = "earshot-peer/1"
 )
 
-// anyServer is the TLS server name for a node whose server id the client does not know. A client
-// that knows the id uses it as the server name. So a message for one data directory never
-// reaches another one at the same address (rule P9).
+// anyServer is the TLS server name for a node whose server id the client does not know. A client that knows the id uses
+// it as the server name. So a message for one data directory never reaches another data directory at the same address
+// (rule P9).
 const anyServer = "earshot"
 
 // ErrWrongKey is wrapped by the error of a connection to a node that has another cluster key.

@@ -33,7 +33,7 @@ const (
 	withTicket = 't'
 )
 
-// A Ticket tells an invited machine from others that have the same code. It must be random.
+// A Ticket distinguishes an invited machine from others that have the same code. It must be random.
 type Ticket [16]byte
 
 // ErrInvitations: this node has invited too many.
@@ -55,7 +55,7 @@ type Invitation struct {
 	joining  []Ticket // of the machines that have the secret and have not joined yet
 }
 
-// invitations are the open ones, by the id of their code.
+// invitations holds the open invitations, by the id of their code.
 type invitations struct {
 	mu  sync.Mutex
 	all map[string]*Invitation

@@ -23,7 +23,7 @@ type heldKey struct {
 	key    Key
 	name   string // for ALPN
 	server *tls.Config
-	conns  connSet // those that were authenticated with the key
+	conns  connSet // the connections that were authenticated with the key
 }
 
 // keyring has the keys that a node accepts, the preferred one first. It is never changed.

@@ -25,10 +25,10 @@ type pace struct {
 	followed bool // a follower's leader lives
 	election time.Duration
 	forDisks time.Duration // added to the election of a candidate
-	next     *time.Timer   // the next heartbeats of a leader; the end of a follower's patience
+	next     *time.Timer   // the next heartbeats of a leader; the end of a follower's wait for a heartbeat
 }
 
-// timeouts are those of a running Raft.
+// timeouts gives access to the timeouts of a running Raft.
 type timeouts interface {
 	State() raft.RaftState
 	LastContact() time.Time // of a follower with its leader
@@ -39,9 +39,9 @@ type timeouts interface {
 // beat is the time between two heartbeats of a leader.
 func (p *pace) beat() time.Duration { return p.lease / 7 }
 
-// patience is how long a follower waits for a heartbeat before it looks for another leader. A longer
-// one would make failovers longer: a new leader waits for half a lease, and the leases of the dead
-// leader's time end a lease after its last heartbeat.
+// patience is how long a follower waits for a heartbeat before it looks for another leader. A longer wait would make
+// failovers longer: a new leader waits for half a lease, and the leases of the dead leader's time end a lease after its
+// last heartbeat.
 func (p *pace) patience() time.Duration { return p.lease * 9 / 20 }
 
 // attach says that Raft has started.
@@ -120,7 +120,7 @@ func (p *pace) look() {
 	p.set(0)
 }
 
-// elect ends the patience of a follower that has heard no leader since it started.
+// elect starts an election on a follower that has heard no leader since it started.
 func (p *pace) elect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

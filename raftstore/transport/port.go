@@ -18,9 +18,9 @@ import (
 const (
 	// handshakeTimeout limits the time until a connection has proved the cluster key.
 	handshakeTimeout = 3 * time.Second
-	// maxHandshakes limits the connections that have not proved the key yet, and
-	// maxHandshakesEach those from one address, so that one host cannot shut out the others.
-	// A host with many addresses can use up the first limit. It does not apply to nodes.
+	// maxHandshakes limits the connections that have not proved the key yet, and maxHandshakesEach limits them for one
+	// address, so that one host cannot shut out the others. A host with many addresses can use up the first limit. It
+	// does not apply to nodes.
 	maxHandshakes     = 256
 	maxHandshakesEach = 32
 	// maxConnections limits all connections, except new ones from nodes.
@@ -93,7 +93,7 @@ func Listen(o Options, nodes Nodes) (*Port, error) {
 	return p, nil
 }
 
-// configFor chooses the certificate for a connection: that of the cluster, or of an invitation.
+// configFor chooses the certificate for a connection: the cluster's, or an invitation's.
 func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if slices.Contains(hello.SupportedProtos, protocolJoin) {
 		i, err := p.invited.find(hello.ServerName)
@@ -121,8 +121,8 @@ func (p *Port) Addr() string { return p.listener.Addr().String() }
 // Close closes a port on which Run was never called.
 func (p *Port) Close() error { return p.listener.Close() }
 
-// Run accepts connections and answers HTTP requests with the handler until the context ends.
-// Then it closes all connections and waits for its goroutines.
+// Run accepts connections and serves HTTP requests with the handler until the context ends. Then it closes all
+// connections and waits for its goroutines.
 func (p *Port) Run(ctx context.Context, handler http.Handler) error {
 	server := p.httpServer(ctx, handler)
 	var group sync.WaitGroup

@@ -23,7 +23,7 @@ type preVoteGuard struct {
 	asked map[raft.ServerID]*preVote
 }
 
-// preVote is a question of this node to another one.
+// A preVote is this node's request for another node's pre-vote.
 type preVote struct {
 	by      raft.ServerID // this node
 	at      time.Time

@@ -84,7 +84,7 @@ func (p *Port) NewTransport(log hclog.Logger) *Transport {
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Logger:          log,
 		Stream:          stream,
-		MaxRPCsInFlight: 1, // rule P10
+		MaxRPCsInFlight: 1, // no pipeline: its calls would bypass Mute, by which a leader resigns (P10)
 		Timeout:         timeout,
 	})
 	network.TimeoutScale = snapshotRate

@@ -18,8 +18,8 @@ const (
 	infoSize, sizeAt    = 84, 80 // struct ipt_getinfo
 )
 
-// mostCompared is the size of the largest table whose rules are compared, in bytes. Of a larger one only the number
-// and the size of the rules are.
+// mostCompared is the size of the largest table whose rules are compared, in bytes. Of a larger table, only the number
+// and the size of the rules are compared.
 const mostCompared = 256 << 10
 
 // A family is IPv4 or IPv6.
@@ -31,7 +31,7 @@ type family struct {
 	socket                int
 }
 
-// Tables are those of the network namespace of this process.
+// Tables are the legacy tables in the network namespace of this process.
 type Tables struct {
 	families []family
 	sum      uint32
@@ -61,12 +61,12 @@ func (t *Tables) Close() {
 	}
 }
 
-// Changed reports whether the rules differ from those at the last call.
+// Changed reports whether the rules have changed since the last call.
 func (t *Tables) Changed() bool {
 	before := t.sum
 	t.sum = 0
 	for _, f := range t.families {
-		for _, name := range f.inUse() { // to ask for another one would load it
+		for _, name := range f.inUse() { // to ask for another table would load it
 			t.sum = crc32.Update(t.sum, crc32.IEEETable, f.table(name))
 		}
 	}

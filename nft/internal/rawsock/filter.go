@@ -9,7 +9,7 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// A Field of a frame must have the value.
+// A Field is a part of a frame, with the value that a filter demands there.
 type Field struct {
 	offset, size uint32
 	value        uint32

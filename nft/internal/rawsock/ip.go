@@ -7,7 +7,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// HopLimit is the largest one. Neighbour discovery accepts no other.
+// HopLimit is the largest TTL. Neighbour discovery accepts no other.
 const HopLimit = 255
 
 // IPPacket returns an IP packet of the same version as its addresses.
@@ -15,6 +15,7 @@ func IPPacket(protocol byte, from, to netip.Addr, body []byte) []byte {
 	return IPPacketWithTTL(HopLimit, protocol, from, to, body)
 }
 
+// IPPacketWithTTL is IPPacket with a given TTL.
 func IPPacketWithTTL(ttl, protocol byte, from, to netip.Addr, body []byte) []byte {
 	if to.Is6() {
 		h := make([]byte, 40, 40+len(body))
@@ -33,7 +34,7 @@ func IPPacketWithTTL(ttl, protocol byte, from, to netip.Addr, body []byte) []byt
 	return append(h, body...)
 }
 
-// Checksum returns the Internet checksum of an even number of bytes, in which it is still 0.
+// Checksum returns the Internet checksum of an even number of bytes. Their checksum field must be 0.
 func Checksum(h []byte) uint16 {
 	var sum uint32
 	for i := 0; i < len(h); i += 2 {

@@ -68,7 +68,7 @@ func BindLog(c *conn.Netfilter) error {
 		return err
 	}
 	answer := error(unix.EBADMSG)
-	err := c.Receive(func(h unix.NlMsghdr, body []byte) bool { // the answer is there, perhaps behind frames
+	err := c.Receive(func(h unix.NlMsghdr, body []byte) bool { // the reply is there, perhaps behind frames
 		if h.Type == unix.NLMSG_ERROR {
 			answer = conn.ErrorOf(body)
 		}

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Reader gives what comes to a socket to take. All that has come can be read at once, also while
-// another goroutine waits for more.
+// A Reader passes each packet of a socket to a callback. Drain reads all pending packets at once, even while another
+// goroutine waits in Run.
 type Reader struct {
 	raw syscall.RawConn
 	// interruptAt sets the time at which a read ends.
@@ -41,7 +41,7 @@ func (r *Reader) Run(ctx context.Context) {
 	_ = r.raw.Read(func(fd uintptr) bool { return r.read(int(fd)) != nil })
 }
 
-// interrupt ends run, also one that has yet to begin.
+// interrupt ends Run, even if Run has yet to begin.
 func (r *Reader) interrupt() { _ = r.interruptAt(time.Unix(1, 0)) }
 
 // Drain reads what has come by now.
@@ -59,7 +59,7 @@ func (r *Reader) read(fd int) error {
 		case err != nil:
 			return err
 		default:
-			_ = supervisor.Do("frame reader", func() { r.take(r.buf[:n]) }) // it costs that frame
+			_ = supervisor.Do("frame reader", func() { r.take(r.buf[:n]) }) // a panic costs only that frame
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"earshot/nft/conn"
 )
 
-// A Tap is a socket for frames.
+// A Tap is a packet socket on one interface, with its Reader.
 type Tap struct {
 	Reader
 	Conn      *packet.Conn
@@ -42,8 +42,8 @@ func OpenTap(ns *conn.Namespace, ifname string, protocol int, resting bool, filt
 	return t, nil
 }
 
-// unusedProtocol is one that no frame has: IEEE 802 has it for experiments. A tap for it is only a way to
-// send, and tells when its interface goes.
+// unusedProtocol is an EtherType that no frame has: IEEE 802 reserves it for experiments. A tap for it only sends, and
+// notices when its interface goes.
 const unusedProtocol = 0x88b5
 
 func (t *Tap) heard() int {
@@ -71,8 +71,8 @@ func (t *Tap) Connected() (connected bool) {
 	return connected
 }
 
-// Drain reads what has come by now. The kernel tells only one read that the interface has gone. If that is this
-// one, it ends run, which would otherwise wait for ever.
+// Drain reads what has come by now. The kernel reports to only one read that the interface has gone. If Drain gets that
+// error, it ends Run, which would otherwise wait for ever.
 func (t *Tap) Drain() {
 	var failed error
 	_ = t.raw.Control(func(fd uintptr) { failed = t.read(int(fd)) })
@@ -81,6 +81,7 @@ func (t *Tap) Drain() {
 	}
 }
 
+// MTU returns the current MTU of the interface.
 func (t *Tap) MTU() int {
 	mtu := t.Interface.MTU
 	_ = t.raw.Control(func(fd uintptr) { // it may have changed since the tap was opened

@@ -17,7 +17,7 @@ import (
 	"earshot/nft/spec"
 )
 
-// routeTimeout is how long the kernel may take to answer a question about routes or links.
+// routeTimeout is how long the kernel may take to reply to a request about routes or links.
 const routeTimeout = 5 * time.Second
 
 // WithHandle runs f with a netlink socket of the present namespace.
@@ -67,7 +67,7 @@ func routeTo(h *netlink.Handle, host net.IP, options *netlink.RouteGetOptions) (
 }
 
 // replySource returns the source for the look-up. IPv4 has no route from an address that the node lacks, so a standby
-// asks from another one of the interface.
+// uses another address of the interface.
 func replySource(h *netlink.Handle, from spec.Address, index int) net.IP {
 	virtual := net.IP(from.Addr.AsSlice())
 	if !from.Single() || from.Addr.Is6() {
@@ -109,7 +109,7 @@ func linkIndex(h *netlink.Handle, name string) int {
 	return link.Attrs().Index
 }
 
-// ForReplies serves both the agent's watch and `earshot check`.
+// ForReplies reports how replies from a virtual IP leave for a remote client.
 func ForReplies(from spec.Address) (found spec.ReplyRoute, _ error) {
 	err := WithHandle(func(h *netlink.Handle) error {
 		index := linkIndex(h, from.Interface)
@@ -179,6 +179,7 @@ type Link struct {
 	XDP, Bridge bool
 }
 
+// FindLink returns the interface with a name.
 func FindLink(name string) (l Link, err error) {
 	err = WithHandle(func(h *netlink.Handle) error {
 		found, err := h.LinkByName(name)

@@ -22,8 +22,8 @@ type Forwarded struct{ Near, Far End }
 // An abortState is what is known of a connection that is to be reset.
 type abortState struct {
 	Forwarded
-	replied   bool   // the near end has sent something
-	open      bool   // it has the connection, and these numbers:
+	replied   bool   // the near end has sent any segment
+	open      bool   // the near end has the connection, with these sequence numbers:
 	sent      uint32 // of its next byte
 	received  uint32 // of the next byte that it expects
 	resetSent bool   // the far end was sent a reset
@@ -45,8 +45,9 @@ func (a *abortState) hear(s rawsock.TCPSegment) {
 	a.open, a.received = true, s.Ack
 }
 
-// outOfWindow returns segments of which one at least lies behind both windows of any connection. Its receiver replies with
-// an ACK. Conntrack drops what lies ahead, but since Linux 6.1 it takes that one for a late copy.
+// outOfWindow returns segments of which one at least lies behind both windows of any connection. Its receiver replies
+// with an ACK. Conntrack drops segments that lie ahead of a window. Since Linux 6.1 it passes a segment that lies
+// behind, as a late copy.
 func outOfWindow(flags byte, seq uint32) []rawsock.TCPSegment {
 	const half = 1 << 31
 	return []rawsock.TCPSegment{{Flags: flags, Seq: seq, Ack: 0}, {Flags: flags, Seq: seq + half, Ack: 0}, {Flags: flags, Seq: seq, Ack: half}, {Flags: flags, Seq: seq + half, Ack: half}}

@@ -18,7 +18,7 @@ import (
 const (
 	// abortsAtOnce is as many as a jump in the filter can skip.
 	abortsAtOnce = 127
-	// A container answers before the question's system call returns. replyWait is for a guest or a pod on another host.
+	// A container replies before the probe's system call returns. replyWait is for a guest or a pod on another host.
 	replyWait = 50 * time.Millisecond
 	// abortWaitBudget limits the sum of those waits, because the end of a drain waits, too.
 	abortWaitBudget = time.Second
@@ -28,7 +28,7 @@ const (
 )
 
 // An Aborter resets both ends of forwarded connections (rule K7). A reset needs the exact sequence number, which
-// conntrack does not tell. The near end does, in its reply to a segment outside of its window.
+// conntrack does not report. The near end reveals it in its reply to a segment outside of its window.
 //
 // Each segment is sent in the name of the other end. So conntrack translates it, and firewalls know it.
 type Aborter struct {
@@ -67,15 +67,16 @@ func NewAborter(vrf int) (*Aborter, error) {
 	return a, nil
 }
 
-// Close answers the last refusals, and closes the sockets. Conntrack must have the connections until then.
+// Close repeats the last resets that were refused, and closes the sockets. Conntrack must have the connections until
+// then.
 func (a *Aborter) Close() {
 	a.awaitRefusals()
 	a.out.Close()
 	_ = a.in.Close() // nothing is lost with it
 }
 
-// Abort resets connections, and counts those that their near end still had. Conntrack must not check their windows.
-// silent are the indexes of those whose near end has not answered.
+// Abort resets connections, and counts the ones that their near end still had. Conntrack must not check their windows.
+// silent has the indexes of the connections whose near end has not replied.
 func (a *Aborter) Abort(all []Forwarded) (ended int, silent []int, err error) {
 	first := 0
 	for some := range slices.Chunk(all, abortsAtOnce) {
@@ -94,15 +95,15 @@ func (a *Aborter) Abort(all []Forwarded) (ended int, silent []int, err error) {
 	return ended, silent, nil
 }
 
-// AbortByClients is Abort for connections whose server is silent, with their clients as the near ends. Those may be far
-// away, so all are asked at once.
+// AbortByClients is Abort for connections whose server is silent, with their clients as the near ends. Clients may be
+// far away, so all are probed at once.
 func (a *Aborter) AbortByClients(all []Forwarded, wait time.Duration) (ended int, silent []int, err error) {
 	a.awaitRefusals()
 	err = a.begin(all, serversFilter(all))
 	if err != nil {
 		return 0, nil, fmt.Errorf("listen to clients: %w", err)
 	}
-	// A NAT that finds a question invalid may answer with a reset of its own.
+	// A NAT that finds a probe invalid may reply with a reset of its own.
 	a.probe(wait, abortState.lacksNumbers, outOfWindow(rawsock.ACK, rand.Uint32())...)
 	ended = a.reset()
 	return ended, a.appendSilent(nil, 0), nil
@@ -142,7 +143,7 @@ func (a *Aborter) begin(some []Forwarded, wanted []bpf.Instruction) error {
 	return a.in.SetBPF(filter)
 }
 
-// probe has the near ends send an ACK. Each gets one question after the other, while it is pending.
+// probe has the near ends send an ACK. Each near end gets one segment after the other, while it is pending.
 func (a *Aborter) probe(limit time.Duration, pending func(abortState) bool, segments ...rawsock.TCPSegment) (waited time.Duration) {
 	for _, segment := range segments {
 		for some := range slices.Chunk(a.batch, abortsAtOnce) {
@@ -157,7 +158,7 @@ func (a *Aborter) probe(limit time.Duration, pending func(abortState) bool, segm
 	return a.listen(limit, func() bool { return !slices.ContainsFunc(a.batch, pending) })
 }
 
-// reset begins with the near ends. One that went on sending would overtake the reset for the far end.
+// reset begins with the near ends. A near end that went on sending would overtake the reset for the far end.
 func (a *Aborter) reset() (ended int) {
 	for _, c := range a.batch {
 		if c.open {

@@ -12,7 +12,8 @@ import (
 	"earshot/nft/spec"
 )
 
-// A Tickler sends the segments of rule K5. They are routed like a server's, and meet the same rules.
+// A Tickler sends segments that make a client reply with an ACK, which the bucket's new owner resets (K5). The segments
+// are routed like a server's, and meet the same rules.
 type Tickler struct {
 	sockets map[bool]int // of IPv6 and of IPv4
 }
@@ -43,9 +44,8 @@ func (t *Tickler) Close() {
 }
 
 // Send sends a bare ACK and a SYN-ACK, because each passes firewalls that drop the other: pf the first, and Linux's NAT
-// the second. The SYN-ACK acknowledges less than the client's
-// SYN, so a client that is still connecting cannot take it for the answer. via is the index of an interface or a VRF for
-// the route, or 0.
+// the second. The SYN-ACK acknowledges less than the client's SYN, so a client that is still connecting cannot take it
+// for the server's reply. via is the index of an interface or a VRF for the route, or 0.
 func (t *Tickler) Send(tickle spec.Tickle, via int) (err error) {
 	send := func(s rawsock.TCPSegment) error { return t.SendSegment(s, tickle.Flow.Server, tickle.Flow.Client, via) }
 	seq := rand.Uint32()
@@ -62,7 +62,7 @@ func (t *Tickler) SendSegment(s rawsock.TCPSegment, server, client netip.AddrPor
 	return unix.Sendmsg(t.sockets[client.Addr().Is6()], s.Packet(ttl, server, client), route, to, 0)
 }
 
-// destination also names the source for the route, because the kernel does not read the packet's for that.
+// destination also names the source for the route, because the kernel does not take it from the packet.
 func destination(from, to netip.Addr, via int) (unix.Sockaddr, []byte) {
 	if to.Is6() {
 		return &unix.SockaddrInet6{Addr: to.As16()}, unix.PktInfo6(&unix.Inet6Pktinfo{Addr: from.As16(), Ifindex: uint32(via)})
