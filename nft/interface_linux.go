@@ -19,7 +19,9 @@ func (p *Plane) InterfaceFor(vip netip.Addr, usual string) string {
 	if link, err := p.links.LinkByName(usual); err == nil {
 		index = link.Attrs().Index
 	}
-	best, longest, numbered := 0, 0, false
+	best := 0
+	longest := 0
+	numbered := false
 	for _, a := range addresses {
 		length, all := a.Mask.Size()
 		if length == all || a.Scope != unix.RT_SCOPE_UNIVERSE {

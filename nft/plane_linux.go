@@ -76,7 +76,8 @@ func open(log *slog.Logger, lease, restartLease time.Duration) (*Plane, error) {
 		return nil, err
 	}
 	addresses := iface.New(log, ns, links, restartLease)
-	flows, taps := conntrack.New(ns, links), frames.NewTaps(ns)
+	flows := conntrack.New(ns, links)
+	taps := frames.NewTaps(ns)
 	return &Plane{
 		KernelLease: tables.KernelLease, log: log, ns: ns, links: links, stale: true,
 		tables: tables, addresses: addresses, gates: gate.New(log, ns, links), queue: queue.New(ns, tables, flows, spec.VerdictTimeout),
@@ -150,7 +151,7 @@ func (p *Plane) Apply(rs spec.Ruleset) error {
 	defer p.mu.Unlock()
 	for _, step := range rs.Steps(p.asked) {
 		began := time.Now()
-		if p.apply(step) != nil {
+		if err := p.apply(step); err != nil {
 			break // the whole may work, or it says what is wrong
 		}
 		<-time.After(time.Since(began)) // meanwhile the leases get their turn

@@ -53,7 +53,8 @@ func (p *Plane) probeConntrack() []spec.Finding {
 	err := p.ns.Do(func() error {
 		for _, c := range conntrackSettings() {
 			if f, ok := c.Find(); ok && f.Severity != spec.OK {
-				findings, good = append(findings, f), false
+				findings = append(findings, f)
+				good = false
 			}
 		}
 		return nil

@@ -77,7 +77,8 @@ func (p *Plane) watchRelay(ctx context.Context, news <-chan struct{}, tell func(
 		case <-time.After(relayLook):
 		}
 		p.mu.Lock() // an Apply that is under way may have read the interfaces before the change
-		wanted, written := p.addresses.Wanted(), p.relayed
+		wanted := p.addresses.Wanted()
+		written := p.relayed
 		p.mu.Unlock()
 		if r, err := p.readRelay(wanted); err != nil || len(r.links) > 0 && r.String() != written {
 			tell()

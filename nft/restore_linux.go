@@ -49,7 +49,10 @@ func (r *restorer) look() {
 	if restored > 0 {
 		p.log.Info("restored conntrack entries of open connections", "connections", restored)
 	}
-	r.entries, r.done, r.took, r.failed = use.Count+uint32(restored), time.Now(), time.Since(began), err != nil
+	r.entries = use.Count + uint32(restored)
+	r.done = time.Now()
+	r.took = time.Since(began)
+	r.failed = err != nil
 }
 
 // knownByConntrack returns, by service, the buckets in which the rules know a connection only by its entry.
@@ -57,7 +60,8 @@ func (p *Plane) knownByConntrack() ([]spec.Service, map[string]hashmode.Set) {
 	p.mu.Lock()
 	services := p.asked.Services
 	p.mu.Unlock()
-	buckets, leased := map[string]hashmode.Set{}, p.Leased()
+	buckets := map[string]hashmode.Set{}
+	leased := p.Leased()
 	for _, s := range services {
 		some := hashmode.UnionOf(s.Draining, s.TakingOver, s.TakenOver, s.Spared)
 		if s.Grace && !leased {

@@ -62,7 +62,8 @@ func nftablesSNAT() ([]snatRule, error) {
 		return nil, err
 	}
 	defer ns.Close()
-	tables, lister := ns.NFTables(), ns.Lister()
+	tables := ns.NFTables()
+	lister := ns.Lister()
 	defer tables.Close()
 	defer lister.Close()
 	var chains []*nftables.Chain

@@ -18,7 +18,8 @@ type stateChecksum struct{ epoch, sum uint64 }
 
 // Digest stands for the state. It is zero while the state changes, and for a moment after that.
 func (s *Store) Digest() cluster.Digest {
-	st, c := s.State(), s.summed.Load()
+	st := s.State()
+	c := s.summed.Load()
 	if c == nil || c.epoch != st.Epoch {
 		return cluster.Digest{}
 	}
@@ -27,7 +28,8 @@ func (s *Store) Digest() cluster.Digest {
 
 // updateChecksum computes the checksum of a state that has stayed the same since the last call.
 func (s *Store) updateChecksum(lastEpoch uint64) (epoch uint64) {
-	st, c := s.State(), s.summed.Load()
+	st := s.State()
+	c := s.summed.Load()
 	if st.Epoch == lastEpoch && (c == nil || c.epoch != st.Epoch) {
 		s.summed.Store(&stateChecksum{st.Epoch, st.Sum()})
 	}

@@ -89,7 +89,8 @@ func (d *watchedDisk) write(do func() error) error {
 
 // retryWhileFull repeats a write while the disk is full and the store runs.
 func (d *watchedDisk) retryWhileFull(do func() error) error {
-	err, ended := do(), d.storeDone.Load()
+	err := do()
+	ended := d.storeDone.Load()
 	if !isFull(err) || ended == nil {
 		return err
 	}

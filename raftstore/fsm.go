@@ -104,7 +104,8 @@ func (s *Store) publish(state *cluster.State) {
 
 // halt stops applying commands. The state stays as it is.
 func (s *Store) halt(err error) {
-	if s.halted.CompareAndSwap(nil, &err) {
+	first := s.halted.CompareAndSwap(nil, &err)
+	if first {
 		s.log.Error("cannot follow the cluster any more: this version of earshot is too old for it", "error", err)
 		s.signal()
 	}

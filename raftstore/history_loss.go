@@ -86,7 +86,8 @@ func (s *Store) lossBy(ctx context.Context, e ending) *Loss {
 		return nil
 	}
 	lost := s.Newest()
-	changes, missing := lostChanges(lost, e.winner.state), neverHad(e.winner.state, lost)
+	changes := lostChanges(lost, e.winner.state)
+	missing := neverHad(e.winner.state, lost)
 	// The cluster that has removed a node wants none of its settings.
 	harmless := len(missing) == 0 && (len(changes) == 0 || e.isRefusal() || s.hasAllOperatorCommands(ctx, e.at))
 	if harmless {

@@ -62,7 +62,8 @@ func (s *Store) takeState(winner history) error {
 	if err != nil {
 		return fmt.Errorf("take over a peer's state: %w", err)
 	}
-	st, own := winner.state, s.Newest()
+	st := winner.state
+	own := s.Newest()
 	term = max(term, winner.Term)
 	stateTerm := cmp.Or(winner.Through.Term, winner.StateTerm, winner.Term)
 	id := cmp.Or(st.Nodes[s.options.Name].ServerID, s.ServerID())

@@ -135,7 +135,8 @@ func (s *Store) ownHistory(withState bool) (h history, _ error) {
 	case running == nil:
 		return h, errNoLeader // it has not read its log yet
 	}
-	st, index := s.State(), s.committed()
+	st := s.State()
+	index := s.committed()
 	if withState {
 		h.state = s.replay(st, index)
 		st, index = h.state, h.state.Index

@@ -48,7 +48,9 @@ type approval struct {
 
 func (p *historyWatch) init() {
 	p.running = context.Background()
-	p.judging, p.silence, p.ending = make(chan struct{}, 1), make(chan struct{}, 1), make(chan ending, 1)
+	p.judging = make(chan struct{}, 1)
+	p.silence = make(chan struct{}, 1)
+	p.ending = make(chan ending, 1)
 	p.noting = make(chan struct{}, 1)
 	p.approvals = map[string]approval{}
 	p.mayBeStale.Store(true)

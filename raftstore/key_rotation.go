@@ -225,7 +225,9 @@ func (k *Keys) members() []string {
 // allow the next step.
 func (k *Keys) survey(ctx context.Context, state *keyState) ([]string, error) {
 	s := k.store
-	members, st, known := k.members(), s.State(), s.isKnown()
+	members := k.members()
+	st := s.State()
+	known := s.isKnown()
 	if !known { // this node may have been removed: its key must not spread
 		state = &keyState{key: state.key}
 	}

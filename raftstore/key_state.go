@@ -59,7 +59,8 @@ func (k keyState) ids() []string {
 
 // stage returns the state in which next is to replace the key with the id replaces.
 func (k keyState) stage(replaces string, next transport.Key) (_ keyState, ok bool) {
-	if k.key.ID() != replaces || next == k.key || k.switched || k.rotating() && next.ID() <= k.next.ID() {
+	losesToStaged := k.rotating() && next.ID() <= k.next.ID()
+	if k.key.ID() != replaces || next == k.key || k.switched || losesToStaged {
 		return k, false
 	}
 	k.next = next

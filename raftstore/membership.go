@@ -69,14 +69,17 @@ func (s *Store) becomeMember(ctx context.Context) error {
 		if ctx.Err() != nil || s.logs.used.Load() {
 			return nil
 		}
-		if err := v.wrongKeys(); wrongKey.over(err != nil, wrongKeyLimit) {
-			return fmt.Errorf("find cluster: %w", err)
+		keyErr := v.wrongKeys()
+		wrongKey.observe(keyErr != nil)
+		if wrongKey.over(wrongKeyLimit) {
+			return fmt.Errorf("find cluster: %w", keyErr)
 		}
 		var err error
 		switch next := decide(v); next.do {
 		case doJoin:
 			err := s.join(ctx, next.nodes)
-			if err == nil || refused.over(isRefusal(err), s.refusalLimit(err)) {
+			refused.observe(isRefusal(err))
+			if err == nil || refused.over(s.refusalLimit(err)) {
 				return err
 			}
 		case doStand:
@@ -235,14 +238,17 @@ func (s *Store) refusalLimit(err error) time.Duration {
 // stopwatch measures how long something has been the case.
 type stopwatch struct{ since time.Time }
 
-// over reports whether something is the case, and has been for at least limit.
-func (w *stopwatch) over(is bool, limit time.Duration) bool {
-	if !is {
+// observe starts the stopwatch when its condition begins to hold, and resets it when the condition ends.
+func (w *stopwatch) observe(holds bool) {
+	switch {
+	case !holds:
 		w.since = time.Time{}
-		return false
-	}
-	if w.since.IsZero() {
+	case w.since.IsZero():
 		w.since = time.Now()
 	}
-	return time.Since(w.since) >= limit
+}
+
+// over reports whether the condition has held for at least limit.
+func (w *stopwatch) over(limit time.Duration) bool {
+	return !w.since.IsZero() && time.Since(w.since) >= limit
 }

@@ -67,7 +67,8 @@ func (s *Store) Outlook(ctx context.Context) Outlook {
 	}
 	v := s.askAll(ctx, servers...)
 	if next := decide(v); !o.Member && next.do == doWait {
-		o.Waits, o.Next = fmt.Sprintf("waits for %s: %s", strings.Join(next.nodes, ", "), next.why), next.next
+		o.Waits = fmt.Sprintf("waits for %s: %s", strings.Join(next.nodes, ", "), next.why)
+		o.Next = next.next
 	}
 	var group sync.WaitGroup
 	var mu sync.Mutex

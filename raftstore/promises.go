@@ -129,8 +129,10 @@ func (l promisingLog) awaitPromises(nodes []string) {
 	if len(nodes) == 0 {
 		return
 	}
-	s, p := l.store, &l.store.promises
-	members, voted := s.Newest().Nodes, s.raft() == nil || s.votes()
+	s := l.store
+	p := &l.store.promises
+	members := s.Newest().Nodes
+	voted := s.raft() == nil || s.votes()
 	p.mu.Lock()
 	p.writing = nodes
 	for name, n := range members {

@@ -23,12 +23,13 @@ func (r *reserve) keep(used int64) {
 	if r.file == nil || r.end-used > reserveSize*3/4 {
 		return
 	}
-	fd, end := int(r.file.Fd()), used+reserveSize
+	fd := int(r.file.Fd())
+	end := used + reserveSize
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd, &fs); err != nil || fs.Bavail*uint64(fs.Bsize) < reserveSize*3/2 {
 		return
 	}
-	if unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, end) == nil {
+	if err := unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, end); err == nil {
 		r.end = end
 	}
 }

@@ -47,20 +47,25 @@ func (s *Store) stayMember(ctx context.Context) error {
 		if urgent && s.State().Nodes[s.options.Name].Reads != cluster.CommandFormat {
 			limit = 0
 		}
-		if known && outdated.over(!s.isUpToDate(), limit) {
+		if known {
+			outdated.observe(!s.isUpToDate())
+		}
+		if known && outdated.over(limit) {
 			urgent = false
 			outdated = stopwatch{}
 			if err := s.rejoin(ctx); err != nil {
 				s.log.Debug("cannot tell the cluster what this node can do", "error", err)
 			}
 		}
-		if unknown.over(!known, s.unknownLimit()) {
+		unknown.observe(!known)
+		if unknown.over(s.unknownLimit()) {
 			err := s.rejoin(ctx)
 			if s.Leadership().Addr == "" {
 				s.histories.mayBeStale.Store(true)
 			}
 			err = s.compareAfterRefusal(ctx, err)
-			if refused.over(isRefusal(err), s.refusalLimit(err)) {
+			refused.observe(isRefusal(err))
+			if refused.over(s.refusalLimit(err)) {
 				return err
 			}
 			if s.Leadership().Addr == "" && time.Since(searched) >= checkPause {
@@ -69,7 +74,8 @@ func (s *Store) stayMember(ctx context.Context) error {
 				searched = time.Now()
 			}
 		}
-		if !s.waitForCheck(ctx, known, changed) {
+		goesOn := s.waitForCheck(ctx, known, changed)
+		if !goesOn {
 			return nil
 		}
 	}

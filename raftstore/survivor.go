@@ -52,7 +52,9 @@ func (s *Store) LeaderHeard() time.Time {
 // know which of them are committed until it hears the leader. The leader of two has the only vote,
 // so it has committed whatever it sent.
 func (s *Store) Newest() *cluster.State {
-	truncations, st, last := s.logs.truncations.Load(), s.State(), s.LastCommand()
+	truncations := s.logs.truncations.Load()
+	st := s.State()
+	last := s.LastCommand()
 	if known := s.newest.Load(); known != nil && known.truncations == truncations && known.Index >= max(last, st.Index) {
 		return known.State
 	}

@@ -13,7 +13,8 @@ const NetfilterHeader = 4
 // EachMessage gives the messages that one read returned to take. It reports whether take wants
 // more.
 func EachMessage(b []byte, take func(unix.NlMsghdr, []byte) bool) bool {
-	native, more := binary.NativeEndian, true
+	native := binary.NativeEndian
+	more := true
 	for len(b) >= unix.SizeofNlMsghdr {
 		h := unix.NlMsghdr{Len: native.Uint32(b), Type: native.Uint16(b[4:]), Flags: native.Uint16(b[6:]), Seq: native.Uint32(b[8:]), Pid: native.Uint32(b[12:])}
 		if h.Len < unix.SizeofNlMsghdr || int(h.Len) > len(b) {

@@ -17,7 +17,8 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 	if err != nil {
 		return nil, err
 	}
-	counts, query := map[string]int{}, sockets.Query{States: sockets.Open &^ sockets.HalfOpen, Data: true}
+	counts := map[string]int{}
+	query := sockets.Query{States: sockets.Open &^ sockets.HalfOpen, Data: true}
 	err = t.eachConnection(vips, query, func(entry) {}, func(flow tuple, listed trackedState, s sockets.Connection) {
 		unseen := s.State == 0 && listed.state == stateEstablished && listed.forwarded
 		if service, _, ours := addresses(vips).bucketOf(unix.IPPROTO_TCP, flow); ours && (unseen || isBusy(s, quiet)) {
@@ -29,5 +30,7 @@ func (t *Table) Busy(services []spec.Service, quiet time.Duration) (map[string]i
 
 func isBusy(c sockets.Connection, quiet time.Duration) bool {
 	d := c.Data
-	return c.Unread > 0 || c.Unsent > 0 || d.Known && (d.Unanswered() || min(d.SinceIn, d.SinceOut) < quiet)
+	underWay := c.Unread > 0 || c.Unsent > 0
+	recent := min(d.SinceIn, d.SinceOut) < quiet
+	return underWay || d.Known && (d.Unanswered() || recent)
 }

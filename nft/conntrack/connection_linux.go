@@ -28,7 +28,8 @@ func (c *connection) use(f func(*conn.Netfilter) error) error {
 		if err != nil {
 			return fmt.Errorf("open conntrack: %w", err)
 		}
-		c.netfilter, c.ended = n, readEndedTimes(c.ns)
+		c.netfilter = n
+		c.ended = readEndedTimes(c.ns)
 	}
 	err := f(c.netfilter)
 	if err != nil {

@@ -37,7 +37,8 @@ type trackedState struct {
 // eachConnection joins conntrack's open TCP connections with the sockets. take gets each connection once, as its client
 // sees it. If there is no socket, the socket's state is 0. other gets the entries of other protocols.
 func (t *Table) eachConnection(vips addresses, q sockets.Query, other func(entry), take func(tuple, trackedState, sockets.Connection)) error {
-	open, translated := map[packedTuple]trackedState{}, translations{}
+	open := map[packedTuple]trackedState{}
+	translated := translations{}
 	// Conntrack comes first, so that a connection which begins in between has a socket.
 	if err := t.list(func(e entry, _ []byte) {
 		_, to := vips[vips.fromClient(e).server.Addr()]

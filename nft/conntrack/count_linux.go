@@ -59,10 +59,12 @@ func (t *Table) Count(services []spec.Service) (map[string]map[hashmode.Bucket]s
 // countOf says how a TCP connection counts for the end of a drain (P16). The socket of a half-closed connection
 // outlives its conntrack entry.
 func countOf(listed trackedState, socket sockets.States) (one spec.FlowCount) {
-	switch state := listed.state; {
+	state := listed.state
+	halfClosed := state == stateFinWait || state == stateCloseWait || state == stateLastAck
+	switch {
 	case state >= stateEstablished && !listed.forwarded && socket == 0:
 		return one // it has ended: a late segment made conntrack list it again, for days
-	case state == stateFinWait || state == stateCloseWait || state == stateLastAck, state == 0 && socket&sockets.Closing != 0:
+	case halfClosed, state == 0 && socket&sockets.Closing != 0:
 		one.Closing = 1
 	case state != 0, socket&(sockets.Established|sockets.HalfOpen) != 0:
 		one.Active = 1

@@ -61,7 +61,8 @@ func (b *beacons) hearReturned(frame []byte) {
 	if _, ok := parseMessage(frame, spec.LeaseQuestion); !ok {
 		return
 	}
-	from, ttl := senderOf(frame), frame[14+8]
+	from := senderOf(frame)
+	ttl := frame[14+8]
 	if from.at.Is6() {
 		ttl = frame[14+7]
 	}
@@ -72,7 +73,8 @@ func (b *beacons) hearReturned(frame []byte) {
 		return
 	}
 	if now := q.now.Load(); now != nil && now.Relay().IsNode(from.mac[:]) {
-		q.cache.returned, b.answer = true, true
+		q.cache.returned = true
+		b.answer = true
 		b.signal()
 	}
 }
@@ -81,7 +83,9 @@ func (b *beacons) hearReturned(frame []byte) {
 // U7). So for a unicast address, the node asks from an address of its own, as it does behind a port filter.
 func (t *Tester) ask(q *leaseProbe, a spec.Address) error {
 	q.now.Store(&a)
-	p, relay, port := q.prober, a.Relay(), t.taps.ports.of(a)
+	p := q.prober
+	relay := a.Relay()
+	port := t.taps.ports.of(a)
 	if !relay.Unicast {
 		if port.dropsProbes && t.beacons.marksNeedLease(a.Addr) {
 			p.marked = true
@@ -153,7 +157,8 @@ func (b *beacons) hearKernel(q *leaseProbe, data []byte) {
 	if now == nil {
 		return
 	}
-	p, self := prober{Address: *now}, now.Relay().Self
+	p := prober{Address: *now}
+	self := now.Relay().Self
 	if mac := p.claim(data); !p.ours(mac) || bytes.Equal(mac, self[:]) {
 		return
 	}

@@ -162,7 +162,8 @@ func (b *beacons) send(in network, a spec.Address, kind testKind, message []byte
 // sendUpTo pads a frame to no more than size bytes.
 func (b *beacons) sendUpTo(size int, in network, a spec.Address, kind testKind, message []byte) error {
 	b.mu.Lock()
-	out, from := b.taps[in], b.own[in]
+	out := b.taps[in]
+	from := b.own[in]
 	b.mu.Unlock()
 	if out == nil {
 		return fmt.Errorf("send beacon: %w", spec.NoInterface(in.ifname))

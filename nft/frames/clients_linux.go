@@ -41,7 +41,8 @@ func (t *Tester) WatchClients(to []spec.Address) (heard bool, err error) {
 	}
 	for _, c := range w.counters {
 		got, failed := c.got()
-		heard, err = heard || got, errors.Join(err, failed)
+		heard = heard || got
+		err = errors.Join(err, failed)
 	}
 	if err != nil {
 		w.close() // the next call tries again

@@ -187,7 +187,8 @@ func (w *ConflictWatcher) awaitProbe(ctx context.Context, a spec.Address, probed
 	var reserved *pacer // the pacer that has given out at
 	var at time.Time
 	for {
-		interval, pace := w.probeInterval(a), &w.routine
+		interval := w.probeInterval(a)
+		pace := &w.routine
 		if interval == confirmAfter {
 			pace = &w.confirming
 		}
@@ -219,7 +220,8 @@ func (w *ConflictWatcher) gap() time.Duration {
 func (w *ConflictWatcher) note(a spec.Address, mac net.HardwareAddr) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.seen.note(watchKeyOf(a), mac, time.Now()) {
+	confirmed := w.seen.note(watchKeyOf(a), mac, time.Now())
+	if confirmed {
 		w.log.Warn("address conflict: another host has a virtual IP; remove it there, or choose another",
 			"address", a.Addr.String(), "interface", a.Interface, "mac", mac.String())
 	}

@@ -70,7 +70,8 @@ func parseBridgePort(m []byte) (p bridgePort) {
 	if len(m) < unix.SizeofIfInfomsg {
 		return p
 	}
-	p.index, m = int(binary.NativeEndian.Uint32(m[4:])), m[unix.SizeofIfInfomsg:]
+	p.index = int(binary.NativeEndian.Uint32(m[4:]))
+	m = m[unix.SizeofIfInfomsg:]
 	if master := conn.Attribute(m, unix.IFLA_MASTER); len(master) == 4 {
 		p.master = int(binary.NativeEndian.Uint32(master))
 	}
@@ -144,7 +145,8 @@ func (e exits) send(out *packet.Conn, f ethernet.Frame) error {
 			return err
 		}
 		to := &unix.SockaddrLinklayer{Ifindex: p.index, Protocol: binary.NativeEndian.Uint16(data[12:])}
-		if closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), data, unix.MSG_DONTWAIT, to) }); closed != nil {
+		closed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), data, unix.MSG_DONTWAIT, to) })
+		if closed != nil {
 			return closed
 		}
 		if err != nil {

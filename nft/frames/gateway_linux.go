@@ -113,7 +113,12 @@ func answersPing(host netip.Addr, ifname string) bool {
 		return false
 	}
 	defer c.Close()
-	if _, err := c.Write(echoRequest(netip.Addr{}, host)); err != nil || c.SetReadDeadline(time.Now().Add(pingTime)) != nil {
+	_, err = c.Write(echoRequest(netip.Addr{}, host))
+	if err != nil {
+		return false
+	}
+	err = c.SetReadDeadline(time.Now().Add(pingTime))
+	if err != nil {
 		return false
 	}
 	answer := make([]byte, 128)

@@ -56,7 +56,8 @@ func (t *Tester) Gateway(a spec.Address) (state spec.GatewayState, err error) {
 // askGateway reads the reply to the last request and sends the next one, if that is due. The caller
 // holds the lock and is in the namespace.
 func (w *watches) askGateway(ifi *net.Interface, a spec.Address) spec.GatewayState {
-	in, now := network{a.Interface, a.Addr.Is6()}, time.Now()
+	in := network{a.Interface, a.Addr.Is6()}
+	now := time.Now()
 	gateway, from := route.GatewayOn(ifi, a)
 	if g := w.gateways[in]; g != nil && !g.fits(ifi, gateway, from) {
 		w.forgetGateway(in)
@@ -90,7 +91,8 @@ func (g *gatewayProbe) fits(ifi *net.Interface, gateway, from netip.Addr) bool {
 
 // read takes in the reply to the last request, or its absence.
 func (g *gatewayProbe) read(now time.Time) {
-	switch replied, _ := g.got(); {
+	replied, _ := g.got()
+	switch {
 	case replied:
 		g.state, g.unanswered = spec.GatewayAnswers, 0
 	case g.unanswered >= gatewayTries && now.Sub(g.last) >= gatewayQuick:

@@ -150,7 +150,8 @@ func (t *Tester) newHandshakeClient(a spec.Address, test spec.HandshakeTest) (ha
 	}
 	from := rawsock.AddressAt(14+12, a.Addr)
 	if a.Addr.Is6() {
-		c.frame.EtherType, from = ethernet.EtherTypeIPv6, rawsock.AddressAt(14+8, a.Addr)
+		c.frame.EtherType = ethernet.EtherTypeIPv6
+		from = rawsock.AddressAt(14+8, a.Addr)
 	}
 	if test.Relay {
 		c.ttl = spec.RelayHandshakeTTL
@@ -160,7 +161,8 @@ func (t *Tester) newHandshakeClient(a spec.Address, test spec.HandshakeTest) (ha
 		if err != nil {
 			return err
 		}
-		c.flow.Client, c.frame.Source = netip.AddrPortFrom(own.Addr, test.From), own.MAC[:]
+		c.flow.Client = netip.AddrPortFrom(own.Addr, test.From)
+		c.frame.Source = own.MAC[:]
 		if test.To != (spec.NodeMAC{}) {
 			c.frame.Destination = test.To[:]
 		} else {
@@ -212,7 +214,7 @@ func (c handshakeClient) exchange(s rawsock.TCPSegment, refusable bool) (reply r
 		packet := frame[min(14, len(frame)):]
 		if f, refusal, ok := parseOpening(packet); ok && f == c.flow && refusal != "" && refusable {
 			step = refusal
-		} else if got, ok := c.parse(packet); ok && got.Flags&rawsock.ACK != 0 && got.Ack == s.Seq+1 && got.Flags&rawsock.SYN == s.Flags&rawsock.SYN {
+		} else if got, ok := c.parse(packet); ok && acknowledges(got, s) {
 			reply, step = got, spec.StepComplete
 		}
 	}
@@ -229,6 +231,11 @@ func (c handshakeClient) exchange(s rawsock.TCPSegment, refusable bool) (reply r
 		in.Drain() // this process may have been slower than the reply
 	}
 	return reply, step, nil
+}
+
+// acknowledges reports whether a reply acknowledges a SYN or a FIN. The reply to a SYN must be a SYN-ACK.
+func acknowledges(reply, sent rawsock.TCPSegment) bool {
+	return reply.Flags&rawsock.ACK != 0 && reply.Ack == sent.Seq+1 && reply.Flags&rawsock.SYN == sent.Flags&rawsock.SYN
 }
 
 // parse reads a segment of the server.

@@ -64,7 +64,8 @@ func newCounter(ifi *net.Interface, in network, protocol int, filter []bpf.Instr
 // Watch reports what has come from clients since the last call, and whether the gateway replies. The
 // first call opens a socket that sees every frame before the rules do. Unwatch closes it.
 func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
-	w, in := &t.watches, network{a.Interface, a.Addr.Is6()}
+	w := &t.watches
+	in := network{a.Interface, a.Addr.Is6()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err = t.taps.ns.Do(func() error {
@@ -92,7 +93,8 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 		if err != nil {
 			return err
 		}
-		got.Partial, got.Gateway = link.XDP, w.askGateway(link.Interface, a)
+		got.Partial = link.XDP
+		got.Gateway = w.askGateway(link.Interface, a)
 		return nil
 	})
 	return got, err
@@ -100,7 +102,8 @@ func (t *Tester) Watch(a spec.Address) (got spec.Outside, err error) {
 
 // Unwatch ends what Watch or Gateway began.
 func (t *Tester) Unwatch(a spec.Address) {
-	w, in := &t.watches, network{a.Interface, a.Addr.Is6()}
+	w := &t.watches
+	in := network{a.Interface, a.Addr.Is6()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c, open := w.clients[a.Addr]; open {
@@ -125,9 +128,11 @@ func (w *watches) watchesClients(in network) bool {
 // clientFilter accepts frames to the cluster MAC and the address, except the nodes' test frames. For a unicast address,
 // the node's own MAC counts, too.
 func clientFilter(a spec.Address) []bpf.Instruction {
-	protocolAt, fields := uint32(14+9), append(rawsock.AddressAt(14+16, a.Addr), rawsock.Uint16(12, unix.ETH_P_IP))
+	protocolAt := uint32(14 + 9)
+	fields := append(rawsock.AddressAt(14+16, a.Addr), rawsock.Uint16(12, unix.ETH_P_IP))
 	if a.Addr.Is6() {
-		protocolAt, fields = 14+6, append(rawsock.AddressAt(14+24, a.Addr), rawsock.Uint16(12, unix.ETH_P_IPV6))
+		protocolAt = 14 + 6
+		fields = append(rawsock.AddressAt(14+24, a.Addr), rawsock.Uint16(12, unix.ETH_P_IPV6))
 	}
 	wanted := rawsock.AllOf(slices.Concat(fields, rawsock.ToMAC(a.MAC))...)
 	if r := a.Relay(); r.Unicast { // the other fields take the place of the instruction that refuses

@@ -56,7 +56,8 @@ func (b *beacons) learn(frame, message []byte) {
 	if len(b.peers) >= maxBeacons {
 		clear(b.peers) // living nodes report them again
 	}
-	nonce, from := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:]), senderOf(frame)
+	nonce := binary.BigEndian.Uint64(frame[len(frame)-len(message)-1-8:])
+	from := senderOf(frame)
 	reported := peerFacts{
 		returnsProbes: nonce>>32&1 != 0, marksNeedLease: nonce>>33&1 != 0, returnsToAll: nonce>>34&1 != 0,
 		mtu: int(uint16(nonce)), heard: time.Now(),
@@ -107,7 +108,8 @@ func (b *beacons) smallestMTU(at netip.Addr) int {
 	defer b.mu.Unlock()
 	smallest := 0
 	for from, f := range b.peers {
-		if from.at == at && f.mtu > 0 && time.Since(f.heard) < mtuLasts && (smallest == 0 || f.mtu < smallest) {
+		current := from.at == at && f.mtu > 0 && time.Since(f.heard) < mtuLasts
+		if current && (smallest == 0 || f.mtu < smallest) {
 			smallest = f.mtu
 		}
 	}

@@ -53,7 +53,8 @@ func firstSender(ctx context.Context, a spec.Address) (spec.RelayUser, error) {
 		context.AfterFunc(ctx, func() { conn.Close() })
 		go func() {
 			_ = supervisor.Do("network check", func() {
-				if mac, is := firstClientMAC(conn, relay); is {
+				mac, found := firstClientMAC(conn, relay)
+				if found {
 					heard <- mac
 				}
 			})
@@ -71,9 +72,11 @@ func firstSender(ctx context.Context, a spec.Address) (spec.RelayUser, error) {
 func firstClientMAC(conn *packet.Conn, relay spec.Relay) (spec.NodeMAC, bool) {
 	var head [14]byte
 	for {
-		if n, _, err := conn.ReadFrom(head[:]); err != nil {
+		n, _, err := conn.ReadFrom(head[:])
+		if err != nil {
 			return spec.NodeMAC{}, false
-		} else if source := head[6:12]; n >= 12 && !relay.IsNode(source) {
+		}
+		if source := head[6:12]; n >= 12 && !relay.IsNode(source) {
 			return spec.NodeMAC(source), true
 		}
 	}

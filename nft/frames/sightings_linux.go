@@ -90,7 +90,9 @@ func parseSighting(frame []byte) (s spec.Sighting, ok bool) {
 	}
 	s.To, s.From = [6]byte(frame), [6]byte(frame[6:])
 	s.Flow, s.Refusal, ok = parseOpening(frame[14:])
-	if _, body, _ := rawsock.ParseIP(frame[14:]); ok && s.Protocol == spec.TCP && s.Refusal == "" && len(body) > rawsock.TCPFlagsAt && body[rawsock.TCPFlagsAt]&rawsock.ACK != 0 {
+	_, body, _ := rawsock.ParseIP(frame[14:])
+	hasACK := s.Protocol == spec.TCP && len(body) > rawsock.TCPFlagsAt && body[rawsock.TCPFlagsAt]&rawsock.ACK != 0
+	if ok && s.Refusal == "" && hasACK { // the server repeats its SYN-ACK
 		s.Client, s.Server, s.Refusal = s.Server, s.Client, spec.StepNoACK
 	}
 	if ttlAt := 14 + 8; ok && s.Refusal == "" {

@@ -113,7 +113,8 @@ func (t *Taps) ReadLog(ctx context.Context) {
 			}
 		}
 	})
-	log, bound := rawsock.NewLog(c, t.give, t.hearSample), false
+	log := rawsock.NewLog(c, t.give, t.hearSample)
+	bound := false
 	repeatUntilDone(ctx, func() {
 		bound = bound || rawsock.BindLog(c) == nil
 		if bound {

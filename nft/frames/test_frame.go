@@ -68,7 +68,8 @@ func (f testFrame) frame(mac net.HardwareAddr, from netip.Addr, a spec.Address) 
 	case toBroadcast:
 		frame.Destination = ethernet.Broadcast
 	case fromForeign:
-		frame.Destination, from = ethernet.Broadcast, foreignAddress(a.Addr)
+		frame.Destination = ethernet.Broadcast
+		from = foreignAddress(a.Addr)
 	case toGroup:
 		to = spec.GroupOf(a.MAC)
 	}

@@ -183,9 +183,11 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 		if err != nil {
 			return spec.NoInterface(a.Interface)
 		}
-		s.own, s.gateway = route.OwnAddress(s.ifi, a.Addr), route.DefaultGateway(s.ifi, a.Addr.Is6())
+		s.own = route.OwnAddress(s.ifi, a.Addr)
+		s.gateway = route.DefaultGateway(s.ifi, a.Addr.Is6())
 		replies, _ := route.ForReplies(a) // without an answer no detour is known
-		s.exits, s.repliesBy = exitsTo(a, s.ifi.Index), replies.By
+		s.exits = exitsTo(a, s.ifi.Index)
+		s.repliesBy = replies.By
 		s.conn, err = rawsock.Listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr))
 		if err != nil {
 			return fmt.Errorf("listen on %s: %w", a.Interface, err)
@@ -237,7 +239,8 @@ func (s segment) receive(q spec.TestRequest, from map[string]spec.TestCounts, fi
 		if protocolOf(buf) == spec.TestProtocol {
 			f, err := parseTest(buf[:n])
 			counts, known := from[f.node]
-			if err == nil && f.nonce == q.Nonce && f.node != q.Node && (known || len(from) < maxNodes) {
+			fromPeer := err == nil && f.nonce == q.Nonce && f.node != q.Node
+			if fromPeer && (known || len(from) < maxNodes) {
 				if !greeted && f.kind != fromForeign {
 					greeted = true
 					firstPeer(neighbourOf(buf))

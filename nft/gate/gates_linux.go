@@ -84,7 +84,8 @@ func (g *Gates) fit(wanted map[string][]spec.Service, noted []uint32, note func(
 	if err != nil {
 		return err
 	}
-	next, programs := map[string]*gate{}, []uint32(nil)
+	next := map[string]*gate{}
+	programs := []uint32(nil)
 	for _, p := range attachments {
 		made, err := g.gateFor(p)
 		if err != nil {

@@ -84,7 +84,8 @@ func (t *table) classify() {
 			change[end]--
 		}
 	}
-	class, named := uint16(0), 0
+	class := uint16(0)
+	named := 0
 	for port := range t.classes {
 		named += change[port]
 		if named == 0 {

@@ -124,7 +124,8 @@ func (s *Addresses) Keep(keep []spec.Address) error {
 
 func (s *Addresses) removeBut(placed map[netip.Addr]spec.Place, keep []spec.Address) error {
 	defer func() { s.known = nil }()
-	places, macs := map[netip.Addr]spec.Place{}, map[string]bool{}
+	places := map[netip.Addr]spec.Place{}
+	macs := map[string]bool{}
 	for _, a := range keep {
 		if a.Absent() {
 			continue
@@ -196,8 +197,12 @@ func (s *Addresses) remove(a assigned) error {
 func (s *Addresses) Put(all []spec.Address) (added int, failed map[netip.Addr]error, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	placed, waits := map[netip.Addr]spec.Place{}, s.waits
-	s.wanted, s.waits, s.lookAgain, failed = all, map[netip.Addr]wait{}, time.Time{}, map[netip.Addr]error{}
+	placed := map[netip.Addr]spec.Place{}
+	waits := s.waits
+	s.wanted = all
+	s.waits = map[netip.Addr]wait{}
+	s.lookAgain = time.Time{}
+	failed = map[netip.Addr]error{}
 	defer func() { s.known, s.placed = nil, placed }()
 	var unread []error
 	found := map[netip.Addr]spec.Place{} // left by an earlier process: their life may be nearly over
@@ -256,8 +261,11 @@ func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []st
 	if err != nil {
 		return nil, err
 	}
-	if a.Addr.Is4() && s.raiseARPAnnounce(a.Interface) {
-		missing = append(missing, "arp_announce")
+	if a.Addr.Is4() {
+		raised := s.raiseARPAnnounce(a.Interface)
+		if raised {
+			missing = append(missing, "arp_announce")
+		}
 	}
 	added := false
 	if !a.Absent() {
@@ -273,7 +281,8 @@ func (s *Addresses) put(a spec.Address, waits map[netip.Addr]wait) (missing []st
 	if err != nil {
 		return missing, err
 	}
-	if held, err := s.hold(link, a, here, waits); held || err != nil || a.Absent() {
+	held, err := s.hold(link, a, here, waits)
+	if held || err != nil || a.Absent() {
 		return missing, err
 	}
 	put := s.put4

@@ -53,7 +53,9 @@ func holds(all []assigned, group netip.Addr) bool {
 // put4 gives an interface an IPv4 virtual IP that is a member of the group, and reports whether there was none. here
 // are the addresses of the interface.
 func (s *Addresses) put4(link netlink.Link, a spec.Address, here []assigned) (added bool, err error) {
-	index, same, scope := link.Attrs().Index, copiesOf(a.Addr, here), scopeAmong(here)
+	index := link.Attrs().Index
+	same := copiesOf(a.Addr, here)
+	scope := scopeAmong(here)
 	if i := slices.IndexFunc(same, assigned.ofFirstRelease); i >= 0 {
 		s.labels[a.Addr] = same[i].Label
 	}
@@ -184,7 +186,8 @@ func (s *Addresses) inGroup4(index int, group netip.Addr) bool {
 		return err
 	})
 	// A line that begins with an index is followed by one for each group, in the machine's byte order.
-	name, here := fmt.Sprintf("\t%08X ", binary.NativeEndian.Uint32(group.AsSlice())), false
+	name := fmt.Sprintf("\t%08X ", binary.NativeEndian.Uint32(group.AsSlice()))
+	here := false
 	for line := range strings.Lines(string(text)) {
 		if first, _, _ := strings.Cut(line, "\t"); first != "" {
 			here = first == strconv.Itoa(index)

@@ -103,7 +103,8 @@ func (s *Addresses) assign(r request, renew bool) error {
 	if err != nil {
 		return err
 	}
-	family, how := byte(unix.AF_INET), route.Create|route.Excl
+	family := byte(unix.AF_INET)
+	how := route.Create | route.Excl
 	if r.local.Is6() {
 		family = unix.AF_INET6
 	}

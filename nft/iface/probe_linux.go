@@ -69,7 +69,8 @@ func (s *Addresses) probe(a spec.Address) []spec.Finding {
 }
 
 func probeLink(link netlink.Link) spec.Finding {
-	name, flags := link.Attrs().Name, link.Attrs().RawFlags
+	name := link.Attrs().Name
+	flags := link.Attrs().RawFlags
 	f := spec.Finding{Severity: spec.OK, What: "interface " + name}
 	if !conn.HasCarrier(flags) {
 		f.Severity, f.Err, f.Fix = spec.Fail, unix.ENETDOWN, "ip link set dev "+name+" up"

@@ -32,7 +32,8 @@ func (s *Addresses) RelayLinks(all []spec.Address) (found map[string]spec.RelayL
 			continue
 		}
 		if _, known := found[a.Interface]; !known {
-			found[a.Interface], obstacles[a.Interface] = relayLink(links[i], links, assigned), relayObstacles(links[i], links, s.keepsLRO)
+			found[a.Interface] = relayLink(links[i], links, assigned)
+			obstacles[a.Interface] = relayObstacles(links[i], links, s.keepsLRO)
 		}
 		switch in := obstacles[a.Interface]; {
 		case !a.Relay().Unicast:
@@ -49,7 +50,8 @@ func relayLink(link netlink.Link, links []netlink.Link, all []assigned) (r spec.
 	index := link.Attrs().Index
 	for _, l := range links {
 		if l.Attrs().MasterIndex == index && link.Type() == "bridge" {
-			r.Index, r.Ports = index, append(r.Ports, l.Attrs().Name)
+			r.Index = index
+			r.Ports = append(r.Ports, l.Attrs().Name)
 		}
 	}
 	slices.Sort(r.Ports)

@@ -118,7 +118,8 @@ func (s *Addresses) Park() error {
 		if _, placed := s.placed[a.ip]; placed && a.ip.Is4() && a.shared() && a.peer() != standInPeer() {
 			parked := s.request4(a.LinkIndex, a.ip, a.peer(), unix.RT_SCOPE_HOST)
 			parked.label = s.labels[a.ip]
-			if failed := s.reshape(parked); failed != nil {
+			failed := s.reshape(parked)
+			if failed != nil {
 				err = errors.Join(err, fmt.Errorf("give %s scope host: %w", a.ip, failed))
 			}
 		}

@@ -94,7 +94,9 @@ func (a assigned) ofNode() bool {
 // setupOf looks at an interface with its addresses, and remembers the node's own.
 func (s *Addresses) setupOf(link netlink.Link, shared netip.Addr, here []assigned) (u setup, err error) {
 	at := link.Attrs()
-	u.v6, u.present, u.carrier = shared.Is6(), len(copiesOf(shared, here)) > 0, at.RawFlags&unix.IFF_LOWER_UP != 0
+	u.v6 = shared.Is6()
+	u.present = len(copiesOf(shared, here)) > 0
+	u.carrier = at.RawFlags&unix.IFF_LOWER_UP != 0
 	for _, a := range here {
 		switch same := a.ip.Is6() == u.v6; {
 		case !a.ofNode():
@@ -110,7 +112,8 @@ func (s *Addresses) setupOf(link netlink.Link, shared netip.Addr, here []assigne
 		return u, nil
 	}
 	routes, err := s.routesBy(at.Index, u.v6)
-	u.routed, u.managerIdle = slices.ContainsFunc(routes, leadsToClients), s.managerIdle(at.Index)
+	u.routed = slices.ContainsFunc(routes, leadsToClients)
+	u.managerIdle = s.managerIdle(at.Index)
 	return u, err
 }
 

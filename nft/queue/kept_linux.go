@@ -117,7 +117,8 @@ func keptPacket(p packet, byAddr addresses) spec.KeptPacket {
 		kept.Kind = spec.KeptEnd
 	default:
 		segment := p.payload[len(p.payload)-h.transport:]
-		kept.Kind, kept.Seq = spec.KeptFastOpen, binary.BigEndian.Uint32(segment[4:])
+		kept.Kind = spec.KeptFastOpen
+		kept.Seq = binary.BigEndian.Uint32(segment[4:])
 		if len(p.payload) == p.length && plainSYN(segment) {
 			kept.Kind = spec.KeptSYN
 		}

@@ -104,7 +104,8 @@ func (q *Queue) read(ctx context.Context, ready func(), take func([]spec.QueuedP
 		if err == nil {
 			err = s.receive(func(p packet) {
 				newest = uint64(q.session) | uint64(p.id)
-				if queued, ok := q.add(p); ok {
+				queued, ok := q.add(p)
+				if ok {
 					batch = append(batch, queued)
 				}
 			})
@@ -155,7 +156,8 @@ func (q *Queue) open() (*socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !q.begin(s) {
+	begun := q.begin(s)
+	if !begun {
 		return nil, errors.Join(errRunning, s.Close())
 	}
 	return s, nil
@@ -167,7 +169,8 @@ func (q *Queue) begin(s *socket) bool {
 	if q.socket != nil {
 		return false
 	}
-	q.socket, q.waiting = s, map[spec.PacketID]waiting{}
+	q.socket = s
+	q.waiting = map[spec.PacketID]waiting{}
 	q.session += 1 << 32
 	q.taken.Store(uint64(q.session))
 	return true

@@ -122,9 +122,12 @@ func readPacket(attributes []byte) (p packet, ok bool) {
 	conn.EachAttribute(attributes, func(kind uint16, data []byte) {
 		switch {
 		case kind == attrPacketHeader && len(data) >= 7: // number, protocol, hook
-			p.id, p.leaves, ok = binary.BigEndian.Uint32(data), data[6] != unix.NF_INET_PRE_ROUTING, true
+			p.id = binary.BigEndian.Uint32(data)
+			p.leaves = data[6] != unix.NF_INET_PRE_ROUTING
+			ok = true
 		case kind == attrPayload:
-			p.payload, p.length = data, max(p.length, len(data))
+			p.payload = data
+			p.length = max(p.length, len(data))
 		case kind == attrWholeLength && len(data) == 4:
 			p.length = int(binary.BigEndian.Uint32(data))
 		}
@@ -160,7 +163,8 @@ func (s *socket) send(all []verdict) error {
 }
 
 func appendVerdict(m []byte, message, queue uint16, verdict byte, id uint32) []byte {
-	start, data := len(m), [8]byte{3: verdict}
+	start := len(m)
+	data := [8]byte{3: verdict}
 	binary.BigEndian.PutUint32(data[4:], id)
 	m = conn.StartMessage(m, message, 0, 0, unix.AF_UNSPEC, queue)
 	m = conn.AppendAttribute(m, attrVerdict, data[:]...)

@@ -121,7 +121,8 @@ func (q *Queue) widen(rs spec.Ruleset) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dropWaiting(func(w waiting) bool { return !q.sameBuckets(rs, w.flow.Server.Addr()) })
-	q.buckets, q.byAddr = map[string]buckets{}, shared
+	q.buckets = map[string]buckets{}
+	q.byAddr = shared
 	for _, s := range rs.Services {
 		q.buckets[s.Name] = bucketsOf(s)
 	}

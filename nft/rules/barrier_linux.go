@@ -34,7 +34,8 @@ func (t *Tables) awaitPackets() error {
 	if oneProcessor(processorsOnline) {
 		return t.slowBarrier()
 	}
-	if _, _, errno := unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0); errno != 0 {
+	_, _, errno := unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0)
+	if errno != 0 {
 		return t.slowBarrier()
 	}
 	return nil
@@ -74,8 +75,10 @@ func (t *Tables) close(closing map[setID]hashmode.Set) error {
 	defer t.mu.Unlock()
 	want := contents{buckets: map[setID]hashmode.Set{}}
 	for id, buckets := range closing {
-		drained, now := setID{family: id.family, name: id.name, state: stateDrain}, t.have.buckets[id]
-		want.buckets[id], want.buckets[drained] = now.Minus(buckets), t.have.buckets[drained].Union(now.Intersect(buckets))
+		drained := setID{family: id.family, name: id.name, state: stateDrain}
+		now := t.have.buckets[id]
+		want.buckets[id] = now.Minus(buckets)
+		want.buckets[drained] = t.have.buckets[drained].Union(now.Intersect(buckets))
 	}
 	if err := t.applyInSteps(want); err != nil {
 		return fmt.Errorf("close buckets: %w", err)

@@ -52,7 +52,8 @@ func (t *table) addAfterVerdicts(name string, priority nftables.ChainPriority, p
 			if !wanted {
 				continue
 			}
-			t.sets, t.chains = append(t.sets, buckets), append(t.chains, ch)
+			t.sets = append(t.sets, buckets)
+			t.chains = append(t.chains, ch)
 			for _, port := range dest().has(s) {
 				rules = append(rules, when(isIP(inet, a.Addr.Is6()), dest().is(a.Addr), port, goTo(ch.name)))
 			}

@@ -78,7 +78,8 @@ func (t *Tables) OpenBuckets(services []string) (map[string]hashmode.Set, error)
 	}
 	open := map[string]hashmode.Set{}
 	for _, name := range services {
-		own, inherit := k.contents.buckets[inState(name, stateOwn)], k.contents.buckets[inState(name, stateInherit)]
+		own := k.contents.buckets[inState(name, stateOwn)]
+		inherit := k.contents.buckets[inState(name, stateInherit)]
 		own = own.Union(k.contents.buckets[inState(name, stateSpare)])
 		open[name] = own.Union(inherit)
 		for _, set := range []string{setOwn(name), name + "_inherit"} { // as an agent of the first release left them

@@ -28,7 +28,8 @@ func flowOfPeer(v6 bool, kind spec.FlowKind, client, server end) clause {
 	var exprs []expr.Any
 	next := uint32(0) // word
 	if kind != spec.ICMPFlow {
-		fields, next = append(fields, "meta l4proto"), 1
+		fields = append(fields, "meta l4proto")
+		next = 1
 		exprs = append(exprs, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: word(0)})
 	}
 	field := func(name string, base expr.PayloadBase, offset, length uint32) {

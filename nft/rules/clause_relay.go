@@ -49,7 +49,8 @@ func fromMAC(mac spec.NodeMAC) clause {
 // toOwner addresses the frame to the peer that a service's map names. If the map names no peer, the rule does not
 // match.
 func toOwner(s spec.Service, hash hashmode.Spec) clause {
-	bucket, owners := bucketHash(hash, source(), s.Address.Is6()), mapRelay(s.Name)
+	bucket := bucketHash(hash, source(), s.Address.Is6())
+	owners := mapRelay(s.Name)
 	return clause{"ether daddr set " + bucket.text + " map @" + owners, append(slices.Clip(bucket.exprs),
 		&expr.Lookup{SourceRegister: reg, DestRegister: reg, IsDestRegSet: true, SetName: owners},
 		store(expr.PayloadBaseLLHeader, etherDestAt, 6))}
@@ -146,7 +147,8 @@ func withTarget(c clause, target netip.Addr) clause {
 
 // isConflictProbe matches an agent's probe for an address conflict, by the agent's mark.
 func isConflictProbe(v6 bool) clause {
-	offset, mark := uint32(spec.AgentMarkARP), []byte(spec.AgentMark)
+	offset := uint32(spec.AgentMarkARP)
+	mark := []byte(spec.AgentMark)
 	if v6 {
 		offset = spec.AgentMarkIPv6
 	}

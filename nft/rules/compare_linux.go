@@ -134,7 +134,8 @@ func canonical(f nftables.TableFamily, exprs []expr.Any) ([]byte, error) {
 			continue
 		case *expr.Payload:
 			if plain := *v; v.CsumType == conn.TransportChecksumOnly {
-				plain.CsumType, e = expr.CsumTypeNone, &plain
+				plain.CsumType = expr.CsumTypeNone
+				e = &plain
 			}
 		case *expr.Counter:
 			e = &expr.Counter{}

@@ -73,7 +73,8 @@ func changesOf(rs spec.Ruleset) contents {
 func (c contents) fill(rs spec.Ruleset) {
 	for _, s := range rs.Services {
 		c.fillRelay(s)
-		own, drained := s.Own.Minus(s.Spared), s.Draining.Minus(s.Fenced)
+		own := s.Own.Minus(s.Spared)
+		drained := s.Draining.Minus(s.Fenced)
 		if rs.QueuePackets {
 			c.buckets[inState(s.Name, stateTake)] = s.TakingOver
 		} else {
@@ -127,7 +128,8 @@ func (c contents) over(others contents) contents {
 
 // of is the part of the contents about a service.
 func (c contents) of(service string) map[setID]hashmode.Set {
-	part, names := map[setID]hashmode.Set{}, setsOf(service)
+	part := map[setID]hashmode.Set{}
+	names := setsOf(service)
 	for id, buckets := range c.buckets {
 		if slices.Contains(names, id.name) {
 			part[id] = buckets
@@ -185,7 +187,8 @@ func (c contents) stepTowards(want contents, elements int) contents {
 			changed = changed.Union(a.Minus(b)).Union(b.Minus(a))
 		}
 	}
-	left, some := max(elements*changed.Len()/max(differences(c, want), 1), 1), hashmode.Set{}
+	left := max(elements*changed.Len()/max(differences(c, want), 1), 1)
+	some := hashmode.Set{}
 	for first, last := range changed.Ranges() {
 		if left <= 0 {
 			break
@@ -260,7 +263,8 @@ func programComment() string {
 
 // aboutPrograms are the notes about XDP programs of this boot.
 func (n notes) aboutPrograms() notes {
-	programs, comment := maps.Clone(n), programComment()
+	programs := maps.Clone(n)
+	comment := programComment()
 	maps.DeleteFunc(programs, func(key, about string) bool { return !strings.HasPrefix(key, programPrefix) || about != comment })
 	return programs
 }
@@ -308,7 +312,8 @@ func (c contents) closeAfter(before contents, services []spec.Service) {
 		for _, st := range []state{stateOwn, stateSpare, stateInherit, stateTake, stateClosing} {
 			open = open.Union(before.buckets[inState(s.Name, st)])
 		}
-		now, drained := s.Draining.Minus(s.Fenced).Intersect(open), inState(s.Name, stateDrain)
+		now := s.Draining.Minus(s.Fenced).Intersect(open)
+		drained := inState(s.Name, stateDrain)
 		c.buckets[inState(s.Name, stateClosing)], c.buckets[drained] = now, c.buckets[drained].Minus(now)
 	}
 }

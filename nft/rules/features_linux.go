@@ -62,7 +62,7 @@ func (t *Tables) findFeatures(served bool) features {
 
 // seeTogether reports whether the kernel has all of the features, and then remembers them.
 func (t *Tables) seeTogether(all []feature) bool {
-	if t.tryTogether(all...) != nil {
+	if err := t.tryTogether(all...); err != nil {
 		return false
 	}
 	t.seenFeatures = all
@@ -102,7 +102,9 @@ func (f features) supported(rs spec.Ruleset) spec.Ruleset {
 	rs.Services = slices.Clone(rs.Services)
 	for i := range rs.Services {
 		s := &rs.Services[i]
-		s.MayRefuse, s.Refuse, s.CountNew = s.MayRefuse && f.reject, s.Refuse && f.reject, s.CountNew && f.count
+		s.MayRefuse = s.MayRefuse && f.reject
+		s.Refuse = s.Refuse && f.reject
+		s.CountNew = s.CountNew && f.count
 	}
 	return rs
 }

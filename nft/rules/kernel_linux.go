@@ -146,7 +146,8 @@ func readChains(c *nftables.Conn, t *nftables.Table, known map[string]kernelChai
 }
 
 func (k *kernel) readSet(c *nftables.Conn, kt kernelTable, t *nftables.Table, s *nftables.Set) error {
-	if s.HasTimeout || s.Anonymous || s.Name == slotA.selected() || s.Name == slotB.selected() || hasBuckets(s) {
+	selectsSlot := s.Name == slotA.selected() || s.Name == slotB.selected()
+	if s.HasTimeout || s.Anonymous || selectsSlot || hasBuckets(s) {
 		return nil
 	}
 	elements, err := c.GetSetElements(s)

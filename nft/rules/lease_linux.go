@@ -50,14 +50,17 @@ type KernelLease struct {
 // packets renew.
 func newKernelLease(log *slog.Logger, ns *conn.Namespace, usual time.Duration) *KernelLease {
 	l := &KernelLease{log: log, conn: ns.NFTables(), usual: usual, lengths: renewalLengths(usual)}
-	l.slots.conn, l.slots.usual = l.conn, usual
+	l.slots.conn = l.conn
+	l.slots.usual = usual
 	return l
 }
 
 // begin opens the socket for renewal packets, unless the kernel lacks what they need. tick is the period of the
 // kernel's timers.
 func (l *KernelLease) begin(ns *conn.Namespace, tick time.Duration, missing error) {
-	l.tick, l.safeWindow, l.noPacketRenewal = tick, renewWindow.Truncate(tick)-tick, missing
+	l.tick = tick
+	l.safeWindow = renewWindow.Truncate(tick) - tick
+	l.noPacketRenewal = missing
 	if l.noPacketRenewal == nil && l.safeWindow <= 0 {
 		l.noPacketRenewal = fmt.Errorf("the kernel's timers tick only every %v", tick)
 	}
@@ -133,7 +136,8 @@ func (l *KernelLease) Extend(until time.Time) error {
 	if err != nil {
 		return fmt.Errorf("extend lease: %w", err)
 	}
-	l.renewed, l.timeout = false, 0
+	l.renewed = false
+	l.timeout = 0
 	l.ends.Store(&ends)
 	return nil
 }
@@ -281,7 +285,9 @@ func (l *KernelLease) flush(set string) error {
 func (l *KernelLease) Resync() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slots.known, l.verifiedAt, l.timeout = false, time.Time{}, 0
+	l.slots.known = false
+	l.verifiedAt = time.Time{}
+	l.timeout = 0
 }
 
 // rulesChanged has the next renewal replace the lease's elements: the rules of an older agent never replaced them.

@@ -187,7 +187,8 @@ func (s *slots) find() error {
 	if err != nil {
 		return err
 	}
-	s.active, s.ends = slotA, time.Now().Add(left)
+	s.active = slotA
+	s.ends = time.Now().Add(left)
 	if selected[slotB] && !selected[slotA] {
 		s.active = slotB
 	}

@@ -78,7 +78,8 @@ func (e end) inGroup(protocol field, g portGroup) clause {
 	number := func(to uint32) expr.Any {
 		return &expr.Payload{DestRegister: to, Base: expr.PayloadBaseTransportHeader, Offset: e.portOffset, Len: 2}
 	}
-	first, lookup := g.ports[0], &expr.Lookup{SourceRegister: reg, SetName: g.set}
+	first := g.ports[0]
+	lookup := &expr.Lookup{SourceRegister: reg, SetName: g.set}
 	name := fmt.Sprintf("%s %s", first.Protocol, strings.TrimPrefix(e.port, "th "))
 	if !protocol.implied {
 		name = fmt.Sprintf("%s %s %s", protocol.text, first.Protocol, name)
@@ -109,7 +110,8 @@ func portSets(s spec.Service) []set {
 
 // singlePorts is the set of a group without ranges.
 func (g portGroup) singlePorts() set {
-	ports, plain := set{name: g.set, key: nftables.TypeInetService, size: len(g.ports)}, g.oneProtocol()
+	ports := set{name: g.set, key: nftables.TypeInetService, size: len(g.ports)}
+	plain := g.oneProtocol()
 	if !plain {
 		ports.key = concatenated(nftables.TypeInetProto, nftables.TypeInetService)
 	}

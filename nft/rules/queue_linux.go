@@ -17,8 +17,10 @@ func (t *Tables) QueueKind() spec.QueueKind { return t.can.queue }
 // SetQueueRead has the rules queue packets for some time, because this agent reads the queue
 // meanwhile. With 0 they drop these packets: another program may bind the queue.
 func (t *Tables) SetQueueRead(length time.Duration) error {
-	if length == spec.VerdictTimeout && t.sendReading() == nil {
-		return nil
+	if length == spec.VerdictTimeout {
+		if err := t.sendReading(); err == nil {
+			return nil
+		}
 	}
 	err := t.marks.Transact(func(c *nftables.Conn) error {
 		s := &nftables.Set{Table: tableOf(inet), Name: setReading, HasTimeout: true}

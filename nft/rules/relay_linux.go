@@ -26,7 +26,8 @@ func (t *Tables) tryRelay() error {
 	c := t.ns.NFTables() // an error closes it
 	defer c.Close()
 	err := c.TransactWith(nil, func(c *nftables.Conn) ([]netlink.Message, error) {
-		probe, ch := &nftables.Table{Name: "earshot_probe", Family: netdev}, relayFeature().uses.chains[0]
+		probe := &nftables.Table{Name: "earshot_probe", Family: netdev}
+		ch := relayFeature().uses.chains[0]
 		c.AddTable(probe)
 		addChain(c, probe, ch)
 		for _, r := range ch.rules {
@@ -50,7 +51,8 @@ func (t *Tables) tryRelay() error {
 func (t *Tables) UseRelay(links map[string]spec.RelayLink) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.links, t.cannotRelay = links, false
+	t.links = links
+	t.cannotRelay = false
 	t.slots.markOrdinary.Store(len(links) > 0)
 	if len(links) == 0 {
 		return nil

@@ -98,7 +98,8 @@ const whyProbe = "a peer's probe asks for the lease"
 // byGrace sends the packets of services with a grace to a chain, and all others to the lease. The main service decides
 // about ports that none names (rule P22).
 func byGrace(a spec.Address, server end, open string) (rules []rule) {
-	next, main := map[bool]string{true: open, false: chainLease}, a.Services[0]
+	next := map[bool]string{true: open, false: chainLease}
+	main := a.Services[0]
 	for _, s := range a.Services {
 		if s.Grace == main.Grace {
 			continue
@@ -135,7 +136,10 @@ func (t *table) addResetDelay(lease time.Duration) {
 	const why = "doubt: another node may have the connection"
 	rules := []rule{when(ctStatusAssured(), back()), when(jump(chainLease)), when(ctOriginal(), back()).because("this node has tickled the client")}
 	for _, v6 := range []bool{false, true} {
-		stray, doubted, ip, client := ofFamily(setStray, v6), ofFamily(setDoubted, v6), isIP(inet, v6), clientOf(dest(), v6)
+		stray := ofFamily(setStray, v6)
+		doubted := ofFamily(setDoubted, v6)
+		ip := isIP(inet, v6)
+		client := clientOf(dest(), v6)
 		t.sets = append(t.sets, clientSet(stray, v6, maxStrays), clientSet(doubted, v6, maxStrays))
 		rules = append(rules,
 			dropped(why, ip, client, inSet(doubted)),

@@ -33,7 +33,8 @@ func inetTable(all []spec.Address, env environment) table {
 	inline := fewServices(all)
 	if inline {
 		for _, a := range all {
-			in, out = append(in, ownRules(a, env, dest().is(a.Addr))...), append(out, knownRule(a, isIP(inet, a.Addr.Is6()), source().is(a.Addr)))
+			in = append(in, ownRules(a, env, dest().is(a.Addr))...)
+			out = append(out, knownRule(a, isIP(inet, a.Addr.Is6()), source().is(a.Addr)))
 		}
 	}
 	in = slices.Concat(in, []rule{when(fromLoopback(), accept())}, t.byAddress(mapTo, dest(), all, chainAddress), peerAdverts(all))
@@ -115,7 +116,9 @@ func (s state) String() string { return fmt.Sprintf("%x:%x", uint32(s>>16), uint
 // byState decides about the packets of a service. Packets of other nodes' buckets go on to the next rule. While the map
 // is being filled, buckets without a state count as draining.
 func byState(s spec.Service, env environment, hash hashmode.Spec, client end) []rule {
-	ip, bucket, states := isIP(inet, s.Address.Is6()), bucketHash(hash, client, s.Address.Is6()), mapStates(s.Name)
+	ip := isIP(inet, s.Address.Is6())
+	bucket := bucketHash(hash, client, s.Address.Is6())
+	states := mapStates(s.Name)
 	takeOn := clause{"meta priority set " + bucket.text + " map @" + states, append(slices.Clip(bucket.exprs),
 		&expr.Lookup{SourceRegister: reg, DestRegister: reg, IsDestRegSet: true, SetName: states},
 		&expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: reg})}
@@ -171,7 +174,8 @@ func packetChains(a spec.Address, env environment, withOwn bool) []chain {
 	}
 	var services []chain
 	if closed, wanted := closedChain(a); wanted {
-		rules, services = append(rules, when(jump(closed.name))), append(services, closed)
+		rules = append(rules, when(jump(closed.name)))
+		services = append(services, closed)
 	}
 	if env.timeouts != nil {
 		rules = append(rules, when(setEndedTimeouts()))

@@ -117,7 +117,8 @@ func foreignRules(a spec.Address, env environment, at ...clause) []rule {
 				[]clause{bucketHash(s.Hash, source(), v6), notInSet(setHeard(s.Name))})
 			why := "foreign bucket"
 			if !v6 {
-				clauses, why = append(clauses, whole4()), why+" (@nh: no fragment)"
+				clauses = append(clauses, whole4())
+				why = why + " (@nh: no fragment)"
 			}
 			rules = append(rules, dropped(why, append(clauses, otherTTL(v6, spec.HandshakeTTL))...))
 		}

@@ -29,7 +29,8 @@ func relayOn(ifname string, all []spec.Address, env environment) relay {
 	var together spec.Address
 	for _, a := range all {
 		if a.Relay().On() {
-			r.addresses, together.Services = append(r.addresses, a), append(together.Services, a.Services...)
+			r.addresses = append(r.addresses, a)
+			together.Services = append(together.Services, a.Services...)
 		}
 	}
 	r.Relay = together.Relay()
@@ -130,7 +131,8 @@ func (t *table) addPorts(r relay) {
 // relayChain lets only a node with an ordinary lease go by its map. Any other node may have an old map, and copies to
 // all nodes (rule U3). Nearly all frames match the first rule.
 func (r relay) relayChain(a spec.Address) chain {
-	v6, byMap := a.Addr.Is6(), goTo(chainOwner(a.Addr))
+	v6 := a.Addr.Is6()
+	byMap := goTo(chainOwner(a.Addr))
 	ip := isIP(netdev, v6)
 	rules := []rule{
 		when(ip, noCopy(v6), whole(v6), protocolIn(setLease), byMap),
@@ -154,7 +156,8 @@ func (r relay) bucketless(v6 bool) []rule {
 // ownerChain sends a frame to the one node that its bucket concerns, or keeps it if that is this node. A bucket
 // that moves between the two look-ups is found by neither, and its frame goes to all, which is always right.
 func (r relay) ownerChain(a spec.Address) chain {
-	v6, toAll := a.Addr.Is6(), goTo(chainCopy(r.ifname))
+	v6 := a.Addr.Is6()
+	toAll := goTo(chainCopy(r.ifname))
 	protocol := l4protocol()
 	if !v6 {
 		protocol = headerProtocol(false)
@@ -238,7 +241,8 @@ func entryChain(a spec.Address) chain {
 // show the same, but a switch may reply to ARP from its cache. The TTL marks the returned frame, so that the peer does
 // not send it back again.
 func leaseProbeRules(a spec.Address, env environment) []rule {
-	r, v6 := relayOn(a.Interface, []spec.Address{a}, env), a.Addr.Is6()
+	r := relayOn(a.Interface, []spec.Address{a}, env)
+	v6 := a.Addr.Is6()
 	if !r.Unicast || len(r.Peers) == 0 || a.Single() || env.cannotRelay {
 		return nil
 	}

@@ -69,7 +69,9 @@ func reuseChain(closeWait time.Duration) chain {
 		when(isTCP(), noPSH(), shorterThan(headersSize), goTo(chainReuseNote)).because("no data"),
 	}
 	for _, v6 := range []bool{false, true} {
-		writers, ip, client := ofFamily(setWriters, v6), isIP(inet, v6), clientOf(source(), v6)
+		writers := ofFamily(setWriters, v6)
+		ip := isIP(inet, v6)
+		client := clientOf(source(), v6)
 		rules = append(rules,
 			when(from, to, ip, noted(writers, client, writerTime)).because("half closed"),
 			when(ip, client, inSet(writers), goTo(chainReuseWriter)))

@@ -28,7 +28,8 @@ func isActive(a spec.Address) []clause {
 // singleOutputRules let only resets and tickles leave a node that is not active. Its sockets may stay for a moment
 // after the role has moved, and would repeat old replies (rule O2).
 func singleOutputRules(a spec.Address, env environment) []rule {
-	s, v6 := a.Services[0], a.Addr.Is6()
+	s := a.Services[0]
+	v6 := a.Addr.Is6()
 	var rules []rule
 	if env.sample {
 		rules = refusalRules(v6)

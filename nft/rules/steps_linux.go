@@ -33,20 +33,23 @@ func (t *Tables) commit(have, want contents, rules bool, transact func() error) 
 	if muted != nil {
 		// A commit raises the generation first, and sends its messages last.
 		before = t.generation()
-		if t.conn.AwaitCommit() != nil {
+		if err := t.conn.AwaitCommit(); err != nil {
 			before = 0
 		}
 		_ = muted.socket.LeaveGroup(unix.NFNLGRP_NFTABLES) // otherwise it only takes longer
 	}
 	err := transact()
-	if muted != nil && muted.socket.JoinGroup(unix.NFNLGRP_NFTABLES) != nil {
-		_ = muted.socket.Close() // the watch ends with an error
+	if muted != nil {
+		if err := muted.socket.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
+			_ = muted.socket.Close() // the watch ends with an error
+		}
 	}
 	if err != nil && muted == nil {
 		return err
 	}
 	// It may have failed because of what another program has written meanwhile.
-	changes, now := err == nil && (rules || !have.equal(want)), t.generation()
+	changes := err == nil && (rules || !have.equal(want))
+	now := t.generation()
 	t.seen = undisturbed(t.seen, now, changes) // with 0, the next Read reads everything
 	if muted != nil && undisturbed(before, now, changes) == 0 {
 		muted.missed()
@@ -95,7 +98,8 @@ func (t *Tables) rewrite(rs spec.Ruleset, env environment, missing map[string]er
 // rehashed returns the services with another hash than in the kernel, if all their buckets are too many for one
 // transaction. A new hash puts all packets into other buckets, so no bucket can keep its state.
 func (t *Tables) rehashed(rs spec.Ruleset, tables []table, want contents) map[string]bool {
-	all, elements := map[string]bool{}, 0
+	all := map[string]bool{}
+	elements := 0
 	kt := t.found.tables[inet]
 	i := slices.IndexFunc(tables, func(t table) bool { return t.family == inet })
 	for _, s := range rs.Services {
@@ -182,7 +186,9 @@ const maxWithoutPause = 20_000
 // map's index comes with the last transaction (rule P11).
 func (t *Tables) applyInSteps(want contents) error {
 	for have := t.have.part(want); !have.equal(want); have = t.have.part(want) {
-		next, left, began := want, differences(have, want), time.Now()
+		next := want
+		left := differences(have, want)
+		began := time.Now()
 		if left > maxPerTransaction {
 			next = have.stepTowards(want, maxPerTransaction)
 		}
@@ -216,12 +222,14 @@ const (
 // serves every client. So the rules must come quickly: large sets start empty, which lets nobody in. A large change of
 // existing sets follows later, too.
 func (t *Tables) withRules(tables []table, want contents) contents {
-	first, moveLater := want.clone(), differences(t.have, want) > spec.MostRehashed
+	first := want.clone()
+	moveLater := differences(t.have, want) > spec.MostRehashed
 	var anew []setID
 	elements := 0
 	for id, buckets := range want.buckets {
 		if !t.keeps(tables, id) {
-			anew, elements = append(anew, id), elements+buckets.Len()
+			anew = append(anew, id)
+			elements = elements + buckets.Len()
 		} else if moveLater {
 			first.buckets[id] = t.have.buckets[id]
 		}

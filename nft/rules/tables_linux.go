@@ -95,7 +95,9 @@ func (t *Tables) Read() (Record, error) {
 		return Record{}, fmt.Errorf("read nf_tables: %w", err)
 	}
 	t.changed = !k.contents.equal(t.have)
-	t.found, t.have, t.seen = k, k.contents, k.generation
+	t.found = k
+	t.have = k.contents
+	t.seen = k.generation
 	index, _ := t.have.index()
 	t.newest = max(t.newest, index)
 	return k.contents.record(), nil
@@ -228,7 +230,8 @@ func (t *Tables) NotePrograms(programs []uint32) error {
 	if !known {
 		return spec.ErrNoTable
 	}
-	next, comment := maps.Clone(undo), programComment()
+	next := maps.Clone(undo)
+	comment := programComment()
 	maps.DeleteFunc(next, func(key, _ string) bool { return strings.HasPrefix(key, programPrefix) })
 	for _, id := range programs {
 		next[string(interfaceKey(fmt.Sprint(programPrefix, id)))] = comment
@@ -236,7 +239,8 @@ func (t *Tables) NotePrograms(programs []uint32) error {
 	if maps.Equal(next, undo) {
 		return nil
 	}
-	have, want := contents{notes: map[string]notes{setUndoByFlush: undo}}, contents{notes: map[string]notes{setUndoByFlush: next}}
+	have := contents{notes: map[string]notes{setUndoByFlush: undo}}
+	want := contents{notes: map[string]notes{setUndoByFlush: next}}
 	if err := t.change(have, want); err != nil {
 		return fmt.Errorf("note XDP programs: %w", err)
 	}

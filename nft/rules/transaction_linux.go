@@ -182,7 +182,11 @@ func addChain(c *nftables.Conn, t *nftables.Table, ch chain) {
 	n := &nftables.Chain{Name: ch.name, Table: t}
 	if ch.hook != nil {
 		policy := nftables.ChainPolicyAccept
-		n.Type, n.Hooknum, n.Priority, n.Policy, n.Device = nftables.ChainTypeFilter, &ch.hook.num, &ch.hook.priority, &policy, ch.hook.device
+		n.Type = nftables.ChainTypeFilter
+		n.Hooknum = &ch.hook.num
+		n.Priority = &ch.hook.priority
+		n.Policy = &policy
+		n.Device = ch.hook.device
 	}
 	if ch.nat {
 		n.Type = nftables.ChainTypeNAT

@@ -82,7 +82,8 @@ func (r Relay) check(buckets int) error {
 		if !r.IsNode(mac[:]) {
 			return fmt.Errorf("%w: buckets are relayed to %s, which is no node", errInvalid, mac)
 		}
-		all, count = hashmode.UnionOf(all, sole), count+sole.Len()
+		all = hashmode.UnionOf(all, sole)
+		count = count + sole.Len()
 	}
 	if all.Len() != count {
 		return fmt.Errorf("%w: a bucket is relayed to two nodes", errInvalid)
@@ -101,7 +102,8 @@ func (a Address) Relay() Relay {
 	var all Relay
 	for _, s := range a.Services {
 		if r := s.Relay; r.On() {
-			all.Self, all.Peers = r.Self, append(all.Peers, r.Peers...)
+			all.Self = r.Self
+			all.Peers = append(all.Peers, r.Peers...)
 			all.Unicast, all.Entry = all.Unicast || r.Unicast, all.Entry || r.Entry
 		}
 	}

@@ -18,14 +18,16 @@ func (rs Ruleset) Steps(before Ruleset) (steps []Ruleset) {
 	if rs.Claim || before.Claim || rs.QueuePackets != before.QueuePackets || len(rs.Services) != len(before.Services) {
 		return nil
 	}
-	now, succeeds := before.Clone(), false
+	now := before.Clone()
+	succeeds := false
 	for i, s := range rs.Services {
 		b := &now.Services[i]
 		if s.Name != b.Name {
 			return nil
 		}
 		if s.Hash != b.Hash && !b.Successor.Empty() {
-			b.Successor, succeeds = hashmode.Set{}, true
+			b.Successor = hashmode.Set{}
+			succeeds = true
 		}
 	}
 	if succeeds { // these buckets go first: that changes no rule, and leaves room in the steps that do
@@ -33,12 +35,14 @@ func (rs Ruleset) Steps(before Ruleset) (steps []Ruleset) {
 	}
 	inStep, most := 0, 0
 	for i, s := range rs.Services {
-		b, n := now.Services[i], 0
+		b := now.Services[i]
+		n := 0
 		if s.Hash != b.Hash {
 			n = b.elements() + s.elements()
 		}
 		if inStep > 0 && inStep+n > most && now.Check() == nil {
-			steps, inStep = append(steps, now.Clone()), 0
+			steps = append(steps, now.Clone())
+			inStep = 0
 		}
 		if inStep == 0 {
 			most = MostRehashed
@@ -46,7 +50,8 @@ func (rs Ruleset) Steps(before Ruleset) (steps []Ruleset) {
 				most = mostFilled
 			}
 		}
-		now.Services[i], inStep = s, inStep+n
+		now.Services[i] = s
+		inStep = inStep + n
 	}
 	return steps
 }

@@ -60,7 +60,8 @@ func (n Node) withReason(service, why string) Node {
 	if _, hasFallback := n.FallbackReady[service]; n.NotReady[service] == why && !hasFallback {
 		return n
 	}
-	reasons, fallback := map[string]string{}, maps.Clone(n.FallbackReady)
+	reasons := map[string]string{}
+	fallback := maps.Clone(n.FallbackReady)
 	maps.Copy(reasons, n.NotReady)
 	reasons[service] = why
 	if why == "" {

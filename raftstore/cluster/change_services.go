@@ -115,7 +115,8 @@ func (s *State) changeServices(index uint64, c ChangeServices) (bool, error) {
 				return false, fmt.Errorf("change service %s: %w: %s", name, ErrRestarting, node)
 			}
 		}
-		after.Map, after.Remapped = after.remap(before[name], index, former, s.inGrace(before, after.Address.Addr())), index
+		after.Map = after.remap(before[name], index, former, s.inGrace(before, after.Address.Addr()))
+		after.Remapped = index
 		after.Shares = nil // they counted the old buckets
 		s.Services[name] = after
 	}

@@ -45,7 +45,8 @@ func (s *State) homeOf(v Service, slot Slot) string {
 		return ""
 	}
 	home, known := s.Nodes[slot.Home]
-	if known && (!home.Serves(v.Name) || home.OnProbation) || s.Nodes[slot.Owner].Serves(v.Name) {
+	homeIsAway := known && (!home.Serves(v.Name) || home.OnProbation)
+	if homeIsAway || s.Nodes[slot.Owner].Serves(v.Name) {
 		return slot.Home
 	}
 	return slot.Owner

@@ -81,7 +81,8 @@ var keys = []Key{
 
 // switchOf completes a key with two values. Its second value came with the given format.
 func switchOf(format int, k Key, word func(*Definition) *string) Key {
-	k.word, k.format = word, func(d Definition) int { return formatIf(format, *word(&d) != "") }
+	k.word = word
+	k.format = func(d Definition) int { return formatIf(format, *word(&d) != "") }
 	return k
 }
 

@@ -48,7 +48,8 @@ func withoutOwner(buckets int) (m Map) {
 
 // add appends buckets that have the same slot. The map must not be in use yet.
 func (m *Map) add(buckets int, slot Slot) {
-	end, last := hashmode.Bucket(m.Len()+buckets), len(m.slots)-1
+	end := hashmode.Bucket(m.Len() + buckets)
+	last := len(m.slots) - 1
 	if buckets <= 0 {
 		return
 	}

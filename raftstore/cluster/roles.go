@@ -106,7 +106,9 @@ func (s *State) candidates(v Service, nodes map[string]bool, rank int) map[strin
 		})
 		return nodes
 	}
-	group, served, most := s.Group(v.Name), map[string]int{}, 0
+	group := s.Group(v.Name)
+	served := map[string]int{}
+	most := 0
 	for name := range nodes {
 		for _, service := range group {
 			if n := s.Nodes[name]; n.Serves(service) || n.Cause(service).Row().Defined { // a new address moves nothing
@@ -133,7 +135,8 @@ func (s *State) settleRoles(index uint64, before *State) {
 		if !follows {
 			continue
 		}
-		was, led := v.Definition, lead.Map.At(0)
+		was := v.Definition
+		led := lead.Map.At(0)
 		v.Definition = v.WithRoleOf(lead.Definition)
 		s.Services[name] = v
 		if !slices.Equal(was.Nodes, v.Nodes) {
@@ -198,7 +201,8 @@ func (s *State) setRole(index uint64, c SetRole) (bool, error) {
 
 // choosePrimary is the part of a Pin that picks one of two primaries.
 func (s *State) choosePrimary(index uint64, c Pin) error {
-	v, n := s.Services[c.Service], s.Nodes[c.Node]
+	v := s.Services[c.Service]
+	n := s.Nodes[c.Node]
 	switch {
 	case !v.FollowsPrimary() || n.Name == "" || !n.Serves(c.Service) || s.Eligible(c.Service)[c.Node]:
 	case !c.Force:

@@ -118,9 +118,12 @@ func (s *State) WithIn(node string) *State {
 
 // Drained returns the state as if all drains had ended, or nil if there is none.
 func (s *State) Drained() *State {
-	drained, some := s.clone(), false
+	drained := s.clone()
+	some := false
 	drained.editAllSlots(func(slot Slot) bool { return len(slot.FormerOwners)+len(slot.Fenced) > 0 }, func(slot Slot) Slot {
-		slot.FormerOwners, slot.Fenced, some = nil, nil, true
+		slot.FormerOwners = nil
+		slot.Fenced = nil
+		some = true
 		return slot
 	})
 	if !some {

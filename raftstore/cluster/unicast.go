@@ -50,7 +50,8 @@ func (s *State) setMACs(c SetMACs) (changed bool, err error) {
 		maps.Copy(all, n.MACs)
 		maps.Copy(all, news)
 		n.MACs = all
-		s.Nodes[name], changed = n, true
+		s.Nodes[name] = n
+		changed = true
 	}
 	return changed, nil
 }
@@ -82,7 +83,8 @@ func (n Node) MAC(address netip.Addr) string { return n.MACs[address.String()] }
 
 // settleRelays derives each service's Relay after a command, and drops the MACs of addresses that are gone.
 func (s *State) settleRelays(index uint64) {
-	wanted, relays := map[netip.Addr]bool{}, map[netip.Addr]Relay{}
+	wanted := map[netip.Addr]bool{}
+	relays := map[netip.Addr]Relay{}
 	for _, v := range s.Services {
 		address := v.Address.Addr()
 		if v.MACMode == MACModeUnicast {

@@ -17,7 +17,8 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *r
 	if t.muted.Load() {
 		return raft.ErrTransportShutdown
 	}
-	if !t.slow.ask(q) {
+	mayAsk := t.slow.ask(q)
+	if !mayAsk {
 		*a = raft.RequestPreVoteResponse{Term: q.Term}
 		return nil
 	}
@@ -27,7 +28,9 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *r
 	if err != nil || !a.Granted {
 		return err
 	}
-	if t.slow.won(q, len(slices.DeleteFunc(slices.Clone(t.servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter }))) {
+	voters := slices.DeleteFunc(slices.Clone(t.servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+	hasMajority := t.slow.won(q, len(voters))
+	if hasMajority {
 		select {
 		case <-time.After(timeoutNoticed):
 		case <-t.closed:

@@ -29,7 +29,8 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, at raft.ServerAddress, q *ra
 		return t.sendEntries(id, at, q, a)
 	}
 	*a = raft.AppendEntriesResponse{}
-	asked, told := time.Now(), *q
+	asked := time.Now()
+	told := *q
 	*messageIn(&told) = t.heartbeats.MessageTo(string(id), q.Term)
 	err := t.sendEntries(id, at, &told, a)
 	if err == nil && a.Term == q.Term && confirms(a) {

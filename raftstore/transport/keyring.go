@@ -44,7 +44,8 @@ func newKeyring(o Options, before *keyring, keys ...Key) (*keyring, error) {
 			}
 			h = &heldKey{identity: id, key: key, name: protocolKey + key.ID(), server: id.serverConfig(protocolRaft, protocolHTTP)}
 		}
-		r.held, r.beacons = append(r.held, h), append(r.beacons, key.ForBeacons())
+		r.held = append(r.held, h)
+		r.beacons = append(r.beacons, key.ForBeacons())
 	}
 	return r, nil
 }

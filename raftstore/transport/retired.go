@@ -32,7 +32,8 @@ func (p *Port) SetNotices(notices map[string]string) { p.notices.Store(&notices)
 
 // noticeFor returns the config for a client that offers a retired key and no other one; else nil.
 func (p *Port) noticeFor(offered []string) (*tls.Config, error) {
-	notices, notice := p.notices.Load(), ""
+	notices := p.notices.Load()
+	notice := ""
 	for _, name := range offered {
 		if p.keys.Load().find(name) != nil || notices == nil {
 			return nil, nil

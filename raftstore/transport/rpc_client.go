@@ -145,7 +145,8 @@ func newRPCConn(conn net.Conn) *rpcConn {
 	c := &rpcConn{Conn: conn, out: bufio.NewWriterSize(conn, callBuffer), in: bufio.NewReaderSize(conn, callBuffer)}
 	format := &codec.MsgpackHandle{}
 	format.TimeNotBuiltin = true // as raft.NetworkTransport writes the time of an entry
-	c.encoder, c.decoder = codec.NewEncoder(c.out, format), codec.NewDecoder(c.in, &codec.MsgpackHandle{})
+	c.encoder = codec.NewEncoder(c.out, format)
+	c.decoder = codec.NewDecoder(c.in, &codec.MsgpackHandle{})
 	return c
 }
 

@@ -105,9 +105,11 @@ func NewTransport(network Network, lease time.Duration) *Transport {
 	}
 	t.commits.sender = t
 	t.SetApproval(func(string, string) error { return nil })
-	t.slow.lease, t.slow.timer = lease, &t.pace
+	t.slow.lease = lease
+	t.slow.timer = &t.pace
 	t.SetWriteTime(func() time.Duration { return 0 })
-	t.elections.first, t.elections.timer = ElectionTimeout(lease), t
+	t.elections.first = ElectionTimeout(lease)
+	t.elections.timer = t
 	return t
 }
 
@@ -195,7 +197,8 @@ func (t *Transport) forward() {
 				t.elections.begin(q)
 				t.slow.support(q.ID, true)
 			case *raft.RequestPreVoteRequest:
-				if !t.elections.refuse(call) && !t.slow.refuse(call) && !t.preVotes.refuse(call) {
+				refused := t.elections.refuse(call) || t.slow.refuse(call) || t.preVotes.refuse(call)
+				if !refused {
 					t.answerPreVote(t.withKnownVoter(call), q.ID)
 				}
 				continue

@@ -197,7 +197,8 @@ func FindLink(name string) (l Link, err error) {
 // the hosts to which there is no route.
 func RepliesBy(from spec.Address, ifname string, hosts []netip.Addr) (found []netip.Addr, err error) {
 	err = WithHandle(func(h *netlink.Handle) error {
-		options, wanted := replyOptions(h, from, linkIndex(h, from.Interface)), linkIndex(h, ifname)
+		options := replyOptions(h, from, linkIndex(h, from.Interface))
+		wanted := linkIndex(h, ifname)
 		for _, host := range hosts {
 			r, err := routeTo(h, host.AsSlice(), options)
 			if err != nil {
