@@ -210,8 +210,8 @@ func (s Set) Union(t Set) Set {
 	return r
 }
 
-// UnionOf returns the buckets that are in any of the sets. If only one of them has buckets, it returns
-// that one, so Clone the result before you change it.
+// UnionOf returns the buckets that are in any of the sets. If only one of them has buckets, it returns that set, so
+// Clone the result before you change it.
 func UnionOf(sets ...Set) (all Set) {
 	for _, s := range sets {
 		switch {

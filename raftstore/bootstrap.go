@@ -223,8 +223,8 @@ func (v survey) reads() int {
 	return lowest
 }
 
-// stuckOldNode returns a node of the first release that waits in vain: it takes the node with the lowest
-// address for the candidate, also if that one may only join.
+// stuckOldNode returns a node of the first release that waits in vain: it takes the node with the lowest address for
+// the candidate, even if that node may only join.
 func (v survey) stuckOldNode(others []nodeInfo) (older, lowest nodeInfo, any bool) {
 	lowest = v.self
 	for _, n := range others {

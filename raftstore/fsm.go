@@ -21,7 +21,7 @@ func (f fsm) Apply(entry *raft.Log) any {
 	}
 	command, err := cluster.DecodeCommand(entry.Data)
 	if errors.Is(err, cluster.ErrVersion) {
-		// Without this command the state would differ from that of the other nodes.
+		// Without this command the state would differ from the other nodes' state.
 		s.halt(fmt.Errorf("apply log entry %d: %w", entry.Index, err))
 		return s.Halted()
 	}

@@ -127,7 +127,7 @@ func (s *Store) checkOriginal(ctx context.Context, servers raft.Configuration) e
 		if server.ID != s.ServerID() || server.Addr == s.addr() {
 			continue
 		}
-		n, _ := s.askNode(ctx, server.Addr) // without an answer, the node has moved
+		n, _ := s.askNode(ctx, server.Addr) // without a reply, the node has moved
 		if n.ServerID == server.ID && n.Listen != s.addr() {
 			s.histories.original.Store(server.Addr)
 			return fmt.Errorf("%w: %s runs at %s, and now also at %s", ErrCopied, s.options.Name, n.Listen, s.addr())

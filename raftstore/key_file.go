@@ -30,7 +30,7 @@ type storedKeys struct {
 	Next     string   `json:"next,omitempty"`
 	Switched bool     `json:"switched,omitempty"`
 	Former   []string `json:"former,omitempty"`
-	// Notices need no new version: a program that ignores them only cannot tell a removed node.
+	// Notices need no new version: a program that ignores them only cannot notify a removed node.
 	Notices map[string]string `json:"notices,omitempty"`
 }
 

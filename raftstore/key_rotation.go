@@ -68,7 +68,7 @@ func (s *Store) Keys() *Keys { return s.keys }
 // Current is the key in use.
 func (k *Keys) Current() transport.Key { return k.state.Load().inUse() }
 
-// StartsWith reports whether the node would have the cluster's key after a start with this one in its key file.
+// StartsWith reports whether the node would have the cluster's key after a start with the given key in its key file.
 func (k *Keys) StartsWith(key transport.Key) bool {
 	state := k.state.Load()
 	return slices.Contains(state.ids(), key.ID()) || slices.Contains(state.former, key.ID())

@@ -41,7 +41,7 @@ type Outlook struct {
 // Contact is another node, as far as it replies.
 type Contact struct {
 	Address string
-	Name    string // empty without an answer
+	Name    string // empty without a reply
 	Err     error  // why it does not reply
 	Member  bool
 	Leads   string // the address of its leader, if it has one

@@ -186,7 +186,7 @@ func (s *Store) post(ctx context.Context, address, path string, request, into an
 	return s.send(q, into)
 }
 
-// send makes a request below /form/ and reads the answer.
+// send makes a request below /form/ and reads the reply.
 func (s *Store) send(q *http.Request, into any) error {
 	a, err := s.client.Do(q)
 	if errors.Is(err, transport.ErrWrongKey) {

@@ -87,7 +87,7 @@ func changeEach[T any](over *connection, items []T, appendRequest func(m []byte,
 			m = appendRequest(m, uint32(i), item)
 		}
 		err := over.use(func(c *conn.Netfilter) error { return c.Converse(m, len(some), note) })
-		if err != nil { // conntrack does not answer
+		if err != nil { // conntrack does not reply
 			return fmt.Errorf("change conntrack entries: %w", err)
 		}
 	}

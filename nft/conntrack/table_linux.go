@@ -78,8 +78,8 @@ func (a addresses) fromClient(e entry) tuple {
 	return e.original
 }
 
-// bucketOf returns the bucket of a flow, and the service that decides about the flow. ok is false
-// for flows that our rules never see: those to other addresses, and those of the node to itself.
+// bucketOf returns the bucket of a flow, and the service that decides about the flow. ok is false for flows that our
+// rules never see: flows to other addresses, and the node's flows to itself.
 func (a addresses) bucketOf(protocol uint8, t tuple) (service string, bucket hashmode.Bucket, ok bool) {
 	at, ours := a[t.server.Addr()]
 	if !ours || t.client.Addr() == t.server.Addr() {

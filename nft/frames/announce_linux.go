@@ -8,11 +8,10 @@ import (
 	"earshot/nft/spec"
 )
 
-// Announce tells the networks of the services that their addresses are at the cluster MACs: by
-// gratuitous ARP, or by an unsolicited neighbour advertisement. The cluster MAC is only in the
-// payload. The frames come from the MAC of the interface, so that no switch learns the cluster MAC.
-// A unicast address is announced by its entry node alone, with that node's MAC (rule U5).
-// Raw frames bypass the rules, so the caller needs a lease.
+// Announce announces in the networks of the services that their addresses are at the cluster MACs: by gratuitous ARP,
+// or by an unsolicited neighbour advertisement. The cluster MAC is only in the payload. The frames come from the MAC of
+// the interface, so that no switch learns the cluster MAC. A unicast address is announced by its entry node alone, with
+// that node's MAC (rule U5). Raw frames bypass the rules, so the caller needs a lease.
 func Announce(ns *conn.Namespace, services []spec.Service) error {
 	all, err := spec.Addresses(services)
 	if err != nil {

@@ -32,7 +32,7 @@ const beaconHeader = spec.TestKindAt + 1
 // maxBeacons is how many wait to be read: what a large cluster sends in some seconds.
 const maxBeacons = 1024
 
-// beacons are those of one node.
+// beacons is one node's state for sending and hearing beacons, relay tests and lease probes.
 type beacons struct {
 	ns   *conn.Namespace
 	news chan struct{}

@@ -93,7 +93,7 @@ func (p prober) source(ns *conn.Namespace) netip.Addr {
 // isNeighbour reports whether the address is in the same network as own.
 func (p prober) isNeighbour(ns *conn.Namespace, own netip.Addr) bool {
 	var all []net.Addr
-	_ = ns.Do(func() (err error) { // without an answer there is no such network
+	_ = ns.Do(func() (err error) { // after an error there is no such network
 		all, err = p.ifi.Addrs()
 		return err
 	})

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// confirmAfter is the time after which another host must be heard again. A node whose rules
-	// were flushed answers with its own MAC, but only until it has repaired them.
+	// confirmAfter is the time after which another host must be heard again. A node whose rules were flushed replies
+	// with its own MAC, but only until it has repaired them.
 	confirmAfter = time.Second
 	// doubtFor is how long an unconfirmed host is remembered.
 	doubtFor = 5 * confirmAfter

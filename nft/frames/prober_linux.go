@@ -99,7 +99,7 @@ func (p prober) hear(counts func(frame []byte) bool) (net.HardwareAddr, error) {
 	}
 }
 
-// protocolAbout is the protocol of frames that tell where an address is.
+// protocolAbout is the protocol of frames that give the MAC of an address.
 func protocolAbout(addr netip.Addr) int {
 	if addr.Is6() {
 		return unix.ETH_P_IPV6

@@ -185,7 +185,7 @@ func (t *Tester) open(a spec.Address) (segment, error) {
 		}
 		s.own = route.OwnAddress(s.ifi, a.Addr)
 		s.gateway = route.DefaultGateway(s.ifi, a.Addr.Is6())
-		replies, _ := route.ForReplies(a) // without an answer no detour is known
+		replies, _ := route.ForReplies(a) // after an error no detour is known
 		s.exits = exitsTo(a, s.ifi.Index)
 		s.repliesBy = replies.By
 		s.conn, err = rawsock.Listen(s.ifi, unix.ETH_P_ALL, testFilter(a.Addr))

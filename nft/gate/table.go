@@ -15,7 +15,7 @@ type table struct {
 	// or none. So a range takes a few keys, however long it is. 0: no service names the port.
 	classes [1 << 16]uint16
 	keys    map[bool]map[string]service // of IPv6 and of IPv4
-	first   []int                       // buckets before those of each service
+	first   []int                       // the offset of each service's buckets
 	buckets int                         // of all services
 }
 
@@ -24,8 +24,8 @@ type table struct {
 type service struct {
 	Start   uint32    // of the hash
 	Buckets uint32    // that the service has
-	First   uint32    // of its buckets among those of all services
-	Counter uint32    // where its counter is, in bytes behind those of a processor
+	First   uint32    // the offset of its buckets
+	Counter uint32    // where its counter is, in bytes from the start of a processor's counters
 	Address [4]uint32 // masks
 	Sport   uint32
 	Dport   uint32

@@ -17,7 +17,7 @@ import (
 
 // Missing returns, in words, what others have taken away and the kernel does not report: cluster MACs and arp_announce.
 // It also reports when an address has waited long enough for its interface. It returns "" if nothing is missing. What
-// it cannot read, it leaves to the next Put. The kernel may take a second to answer while interfaces come and go, so no
+// it cannot read, it leaves to the next Put. The kernel may take a second to reply while interfaces come and go, so no
 // lock is held meanwhile.
 func (s *Addresses) Missing() string {
 	for {

@@ -10,10 +10,9 @@ import (
 	"earshot/hashmode"
 )
 
-// Barrier waits until the kernel has handled every packet that met the rules before the call (5 to
-// 25 ms). Then conntrack knows the flows that such packets opened, they have been answered, and
-// queued packets are in the queue. From buckets that were given away before the call, no SYN-ACK
-// leaves any more.
+// Barrier waits until the kernel has handled every packet that met the rules before the call (5 to 25 ms). Then
+// conntrack knows the flows that such packets opened, the replies have left, and queued packets are in the queue. From
+// buckets that were given away before the call, no SYN-ACK leaves any more.
 func (t *Tables) Barrier() error {
 	t.mu.Lock()
 	closing := t.have.closing()

@@ -94,9 +94,9 @@ func fragmentHeader() expr.Any {
 	return &expr.Exthdr{DestRegister: reg, Type: unix.IPPROTO_FRAGMENT, Len: 1, Flags: unix.NFT_EXTHDR_F_PRESENT, Op: expr.ExthdrOpIpv6}
 }
 
-// isTestFrame matches the test frames of `earshot check`. Without a rule for them, the kernel would
-// answer that it has no such protocol, and conntrack would count a flow. The port comes first: nft 0.9.8
-// crashes when it lists a port after a protocol that it does not know.
+// isTestFrame matches the test frames of `earshot check`. Without a rule for them, the kernel would reply that it has
+// no such protocol, and conntrack would count a flow. The port comes first: nft 0.9.8 crashes when it lists a port
+// after a protocol that it does not know.
 func isTestFrame() clause {
 	port, protocol := toPort(spec.TestPort), l4proto(spec.TestProtocol, fmt.Sprint(spec.TestProtocol))
 	return clause{port.text + " " + protocol.text, append(port.exprs, protocol.exprs...)}

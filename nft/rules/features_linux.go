@@ -28,8 +28,8 @@ type features struct {
 	write  bool // into packets, which a user namespace may forbid (rule O3)
 }
 
-// findNFTables sends a plain request before the first transaction. A kernel without nf_tables answers a
-// transaction only once, and the library would wait for more.
+// findNFTables sends a plain request before the first transaction. A kernel without nf_tables replies to a transaction
+// only once, and the library would wait for more.
 func (t *Tables) findNFTables() error {
 	err := t.lists.Ping()
 	switch {

@@ -36,7 +36,7 @@ type slots struct {
 const leaseTolerance = 2 * time.Millisecond
 
 // lease installs a lease. The process may be stopped at any point (rule P8). The first transaction fills the slot that
-// no rule uses, and starts the kernel's timer. Then the clock tells whether that was in time. The second transaction
+// no rule uses, and starts the kernel's timer. Then the clock shows whether that was in time. The second transaction
 // selects that slot and empties the old slot.
 func (s *slots) lease(until time.Time) (ends time.Time, err error) { return s.install(until, nil) }
 

@@ -114,7 +114,7 @@ func (t *Tables) probeQueue() spec.Finding {
 		return spec.Finding{Severity: spec.OK, What: fmt.Sprintf("queue for packets: %s (number %d)", t.can.queue, spec.QueueNumber)}
 	}
 	native := queueFeature(spec.QueueExpression)
-	_ = t.try(native) // the kernel loads those of its modules that exist, so the hint names only the others
+	_ = t.try(native) // the kernel loads the modules that exist, so the hint names only missing ones
 	fix := native.fix()
 	if strings.Contains(fix, "nft_queue") {
 		fix += "; " + queueFeature(spec.QueueTarget).name + " does as well: " + queueFeature(spec.QueueTarget).fix()

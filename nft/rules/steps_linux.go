@@ -21,9 +21,9 @@ const maxChangesWhileListening = 500
 
 // commit runs a transaction that changes the contents of sets, and perhaps rules.
 //
-// While any program listens to changes of nf_tables, the kernel writes a message about each element.
-// That takes 4 KB, and three times as long as the change itself. So the agent does not listen to its
-// own large transactions. The generation tells whether another program has written meanwhile.
+// While any program listens to changes of nf_tables, the kernel writes a message about each element. That takes 4 KB,
+// and three times as long as the change itself. So the agent does not listen to its own large transactions. The
+// generation shows whether another program has written meanwhile.
 func (t *Tables) commit(have, want contents, rules bool, transact func() error) error {
 	var muted *listener
 	var before uint32

@@ -22,7 +22,7 @@ type Way int
 const (
 	WayUnknown Way = iota
 	WayNone
-	WayTunnel       // by an interface without MAC, such as that of a VPN
+	WayTunnel       // by an interface without MAC, such as a VPN's
 	WayOtherNetwork // only some routers and firewalls drop such replies
 	WayDirect       // by the network on which the requests come
 )

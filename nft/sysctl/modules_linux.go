@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ModuleHint says how to get a missing feature: load those of its modules that are not loaded, or use
-// another kernel. Try the feature first, so that the kernel has loaded the modules that it can find.
+// ModuleHint says how to get a missing feature: load its missing modules, or use another kernel. Try the feature first,
+// so that the kernel has loaded the modules that it can find.
 func ModuleHint(kernel string, modules ...string) string {
 	return moduleHint(os.DirFS("/sys/module"), kernel, modules)
 }

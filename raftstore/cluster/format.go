@@ -172,8 +172,8 @@ func DecodeState(data []byte) (*State, error) {
 	return snap.State, nil
 }
 
-// decodeState reads a part of a snapshot. An unknown field is ErrVersion: without it, this state
-// would differ from that of the other nodes.
+// decodeState reads a part of a snapshot. An unknown field is ErrVersion: without it, this state would differ from the
+// other nodes' state.
 func decodeState(data []byte, into any) error {
 	if err := json.Unmarshal(data, into); err != nil {
 		return err

@@ -89,7 +89,7 @@ type Definition struct {
 	OtherPorts string `json:"other_ports,omitempty"`
 	// Active is ActiveOne, or empty for ActiveAll.
 	Active string `json:"active,omitempty"`
-	// RoleBy says who decides which node is active. It is empty in a service that has never been told.
+	// RoleBy says who decides which node is active. It is empty if the config never set it.
 	RoleBy string `json:"role_by,omitempty"`
 	// Follows names the service whose role this service shares.
 	Follows string `json:"follows,omitempty"`

@@ -18,8 +18,8 @@ const MACModeUnicast = "unicast"
 // Relay is the state of an address that is or was unicast. All of its services have the same Relay: clients know one
 // MAC for an address, so it is unicast if one service says so.
 type Relay struct {
-	// Unicast reports that clients are told the entry's MAC. A running service waits for that until the
-	// MACs of the nodes with its buckets are known.
+	// Unicast reports that clients get the entry's MAC. A running service waits for that until the MACs of the nodes
+	// with its buckets are known.
 	Unicast bool `json:"unicast,omitempty"`
 	// Since is the index at which Unicast last changed, or was first wanted.
 	Since uint64 `json:"since"`

@@ -90,7 +90,7 @@ func (t *Transport) sendEntries(id raft.ServerID, at raft.ServerAddress, q *raft
 	return t.watchedAppend(id, t.target(id, at), q, a)
 }
 
-// isHeartbeat tells a heartbeat from a call with news, in the same way as raft.NetworkTransport.
+// isHeartbeat distinguishes a heartbeat from a call with news, in the same way as raft.NetworkTransport.
 func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && q.PrevLogTerm == 0 && len(q.Entries) == 0 && q.LeaderCommitIndex == 0
 }

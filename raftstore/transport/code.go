@@ -55,5 +55,5 @@ func (c Code) derive(label string, size int) []byte {
 	return key
 }
 
-// id names the invitation in the handshake, where everybody can read it. It tells nothing of the code.
+// id names the invitation in the handshake, where everybody can read it. It reveals nothing of the code.
 func (c Code) id() string { return hex.EncodeToString(c.derive("join id 1", 16)) }

@@ -8,7 +8,7 @@ import (
 )
 
 // electionBackoff gives an election more time when earlier elections failed. In each election every voter writes the
-// term and its vote to the disk. With slow disks a candidate times out before the answers arrive. It then starts
+// term and its vote to the disk. With slow disks a candidate times out before the replies arrive. It then starts
 // another election, and all voters write again: without more time nobody would ever be elected.
 //
 // Other nodes must not start an election meanwhile, so voters refuse them their pre-vote, which
@@ -37,7 +37,7 @@ const (
 	maxElectionFactor = 16
 )
 
-// timeout is that of the next election.
+// timeout returns the timeout of the next election.
 func (e *electionBackoff) timeout() time.Duration {
 	return min(e.first<<max(e.failed+1-quickElections, 0), maxElectionFactor*e.first)
 }
@@ -68,8 +68,7 @@ func (e *electionBackoff) end() {
 	}
 }
 
-// refuse answers a call that asks for a pre-vote during the long election of another node, and
-// reports whether it did.
+// refuse rejects a call that asks for a pre-vote during the long election of another node, and reports whether it did.
 func (e *electionBackoff) refuse(call raft.RPC) bool {
 	q, ok := call.Command.(*raft.RequestPreVoteRequest)
 	if !ok {

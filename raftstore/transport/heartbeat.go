@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Heartbeats carry messages between a leader and its followers, so that these need no connections
-// and wake-ups of their own. A heartbeat and its answer have a field each that Raft does not read.
-// Older versions ignore what is in it, and have an address there.
+// Heartbeats carry messages between a leader and its followers, so that these need no connections and wake-ups of their
+// own. A heartbeat and its reply have a field each that Raft does not read. Older versions ignore what is in it, and
+// have an address there.
 type Heartbeats interface {
 	// Confirm notes that this node is about to reply to a heartbeat, and reports whether it confirms the leader of that
 	// term (rule P2).
@@ -23,7 +23,7 @@ type Heartbeats interface {
 	Answer(term uint64, leader string, message []byte) []byte
 }
 
-// sendHeartbeat makes one call to a follower. Raft uses the same request and answer for all calls.
+// sendHeartbeat makes one call to a follower. Raft uses the same request and response for all calls.
 func (t *Transport) sendHeartbeat(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	if t.heartbeats == nil {
 		return t.sendEntries(id, at, q, a)
@@ -44,7 +44,7 @@ func messageIn(q *raft.AppendEntriesRequest) *[]byte {
 	return &q.Leader //nolint:staticcheck // it is free because it is deprecated
 }
 
-// confirms reports whether the answer to a heartbeat is also a voter's confirmation, and has a message. Older versions
+// confirms reports whether the reply to a heartbeat is also a voter's confirmation, and has a message. Older versions
 // never set this field after a success.
 func confirms(a *raft.AppendEntriesResponse) bool { return a.Success && a.NoRetryBackoff }
 
@@ -61,8 +61,8 @@ func (t *Transport) receiveHeartbeat(call raft.RPC) {
 	call.Respond(answer.Response, answer.Error)
 }
 
-// skipQueue has Raft answer a heartbeat at once if this node is a follower in the heartbeat's term,
-// and reports whether it did.
+// skipQueue has Raft reply to a heartbeat at once if this node is a follower in the heartbeat's term, and reports
+// whether it did.
 func (t *Transport) skipQueue(call raft.RPC) (answer raft.RPCResponse, done bool) {
 	defer t.enterGate()()
 	r := t.raft.Load()
@@ -77,7 +77,7 @@ func (t *Transport) skipQueue(call raft.RPC) (answer raft.RPCResponse, done bool
 	select {
 	case answer = <-answers:
 	default:
-		answer.Error = raft.ErrTransportShutdown // Raft is stopping, and does not answer
+		answer.Error = raft.ErrTransportShutdown // Raft is stopping, and does not reply
 	}
 	if a, ok := answer.Response.(*raft.AppendEntriesResponse); ok && a.Success {
 		a.NoRetryBackoff = confirmed

@@ -32,8 +32,8 @@ var ErrWrongKey = errors.New("another cluster key")
 // errOtherServer refuses a connection that is meant for another server id.
 var errOtherServer = errors.New("the connection is meant for another data directory")
 
-// identity proves to other nodes that this one has the cluster key. Certificates come from an
-// authority whose key is derived from the cluster key, so a program with the key can be any node.
+// identity proves to other nodes that this node has the cluster key. Certificates come from an authority whose key is
+// derived from the cluster key, so a program with the key can be any node.
 type identity struct {
 	cert tls.Certificate
 	root *x509.Certificate

@@ -52,7 +52,7 @@ func (g *preVoteGuard) answered(id raft.ServerID, own *preVote, granted bool) {
 	}
 }
 
-// refuse answers a call that asks for this node's pre-vote too late, and reports whether it did.
+// refuse rejects a call that asks for this node's pre-vote too late, and reports whether it did.
 func (g *preVoteGuard) refuse(call raft.RPC) bool {
 	q, ok := call.Command.(*raft.RequestPreVoteRequest)
 	if !ok {

@@ -20,7 +20,7 @@ import (
 // ErrRetiredKey is wrapped, beside ErrWrongKey, if the other node has replaced this node's key by a rotation.
 var ErrRetiredKey = errors.New("a rotation has replaced this node's")
 
-// Notice proves to a holder of the key that it was retired. It tells nothing about the key.
+// Notice proves to a holder of the key that it was retired. It reveals nothing about the key.
 func (k Key) Notice() string {
 	mac := hmac.New(sha256.New, []byte(k.text))
 	mac.Write([]byte("earshot retired key 1"))

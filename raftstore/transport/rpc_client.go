@@ -20,7 +20,7 @@ const (
 	callRequestPreVote byte = 4
 )
 
-// callBuffer is in bytes. It holds a heartbeat, and every answer.
+// callBuffer is in bytes. It holds a heartbeat, and every reply.
 const callBuffer = 1024
 
 // rpcClient is raft.NetworkTransport with its own way to make calls, except for snapshots. The

@@ -115,8 +115,7 @@ func (e *slowElection) end() {
 	e.by, e.round, e.asking = "", nil, false
 }
 
-// refuse answers a call that asks for a pre-vote during another server's election, and reports whether
-// it did.
+// refuse rejects a call that asks for a pre-vote during another server's election, and reports whether it did.
 func (e *slowElection) refuse(call raft.RPC) bool {
 	q, ok := call.Command.(*raft.RequestPreVoteRequest)
 	if !ok {
@@ -137,7 +136,7 @@ func (t *Transport) SetWriteTime(f func() time.Duration) { t.slow.writeTime, t.p
 // Wrote must be called after each write to this node's disk.
 func (t *Transport) Wrote() { t.slow.wrote() }
 
-// answerPreVote has Raft answer a call for a pre-vote, and notes if it is granted.
+// answerPreVote has Raft reply to a call for a pre-vote, and notes if it is granted.
 func (t *Transport) answerPreVote(call raft.RPC, candidate []byte) {
 	answers := make(chan raft.RPCResponse, 1)
 	t.enqueue(raft.RPC{Command: call.Command, RespChan: answers})

@@ -26,8 +26,8 @@ func ElectionTimeout(lease time.Duration) time.Duration { return lease / 3 }
 // time: see pace.
 func HeartbeatTimeout(lease time.Duration) time.Duration { return lease / 3 }
 
-// Network carries Raft's calls. A call names its target as "server id@ip:port", and only the node
-// with that server id may answer it (rule P9).
+// Network carries Raft's calls. A call names its target as "server id@ip:port", and only the node with that server id
+// may reply to it (P9).
 type Network interface {
 	raft.Transport
 	raft.WithPreVote
@@ -210,7 +210,7 @@ func (t *Transport) forward() {
 	}
 }
 
-// errBusy answers a call that Raft does not take in time.
+// errBusy is the reply to a call that Raft does not take in time.
 var errBusy = errors.New("the node waits for its disk")
 
 // enqueue gives a call to Raft's main goroutine. If that waits for the disk, the call fails before its sender

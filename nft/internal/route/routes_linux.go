@@ -153,7 +153,7 @@ func judgeDetour(h *netlink.Handle, from spec.Address, index int, r *netlink.Rou
 // GatewayOn returns the gateway for replies from a virtual IP, and the node's own address towards
 // it. Both are zero if the route does not lead through the interface.
 func GatewayOn(ifi *net.Interface, virtual spec.Address) (gateway, own netip.Addr) {
-	_ = WithHandle(func(h *netlink.Handle) error { // without an answer there is no gateway
+	_ = WithHandle(func(h *netlink.Handle) error { // after an error there is no gateway
 		r, err := replyRoute(h, virtual, ifi.Index)
 		if r == nil || r.LinkIndex != ifi.Index || r.Gw == nil {
 			return err
