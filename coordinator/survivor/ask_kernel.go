@@ -1,58 +1,41 @@
 package survivor
 
-import (
-	"time"
-
-	"earshot/nft/spec"
-)
+import "time"
 
 // askKernel asks the other kernel whether it answers, if that is due (rule S15).
-func (s *Survivor) askKernel(now time.Time) {
-	every := s.asksEvery(now)
-	s.mu.Lock()
-	due, lasting := every > 0 && now.Sub(s.monitor.lastProbeAt) >= every, s.monitor.lasting(now, s.claiming)
+func (t *twoNodes) askKernel(now time.Time) {
+	every := t.asksEvery(now)
+	t.mu.Lock()
+	due, lasting := every > 0 && now.Sub(t.monitor.lastProbeAt) >= every, t.monitor.lasting(now, t.claim.claims())
 	if due {
-		s.monitor.ask(now)
+		t.monitor.ask(now)
 		// A beacon goes with a claimant's question, so that an agent tells its reach when its kernel answers.
-		s.monitor.beaconDue = s.monitor.beaconDue || s.claiming
+		t.monitor.beaconDue = t.monitor.beaconDue || t.claim.claims()
 	}
 	if every == 0 {
-		s.monitor.endProbes()
+		t.monitor.endProbes()
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 	if due {
-		s.probe(lasting)
+		t.probe(lasting)
 	}
 }
 
-func (s *Survivor) probe(lasting bool) {
-	// A kernel has one lease, so one address of a network shows it. In a lasting state the networks
-	// take turns: they may share a switch port.
-	about := spec.OnePerNetwork(s.seen.Load().addresses)
-	s.turn++
-	if lasting && len(about) > 1 {
-		about = about[s.turn%len(about):][:1]
-	}
-	if err := s.Wire.AskKernel(about); err != nil {
-		s.Log.Debug("cannot probe the virtual IPs", "error", err)
-	}
-}
-
-func (s *Survivor) asksEvery(now time.Time) time.Duration {
-	leads := s.Store.Leadership().Self
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.monitor.asksEvery(now, s.claiming, leads)
+func (t *twoNodes) asksEvery(now time.Time) time.Duration {
+	leads := t.Store.Leadership().Self
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.monitor.asksEvery(now, t.claim.claims(), leads)
 }
 
 // untilQuestion is when the next question is due; 0 for never.
-func (s *Survivor) untilQuestion() time.Duration {
+func (t *twoNodes) untilQuestion() time.Duration {
 	now := time.Now()
-	every := s.asksEvery(now)
+	every := t.asksEvery(now)
 	if every == 0 {
 		return 0
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return max(every-now.Sub(s.monitor.lastProbeAt), time.Millisecond)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(every-now.Sub(t.monitor.lastProbeAt), time.Millisecond)
 }

@@ -2,20 +2,58 @@ package survivor
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"earshot/raftstore/cluster"
 )
 
+// A claim lets this node serve all buckets without a leader. It is the same for both protocols.
+type claim struct {
+	*localNode
+	protocols protocols
+
+	mu       sync.Mutex     // guards what follows; whoever has it takes no other lock
+	claiming bool           // this node claims, or is about to
+	served   *cluster.State // see Serves
+	since    time.Time
+	expired  time.Time // when a claim was last found expired
+
+	// All below is used by Run alone.
+	failedAt  time.Time // the claim has failed clients
+	renewedAt time.Time // the claim's lease counts from then
+	withdraws bool      // the claim is being given up
+	yields    bool      // and its roles, too
+}
+
+func (c *claim) claims() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.claiming
+}
+
+func (c *claim) serves() (st *cluster.State, since time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.served, c.since
+}
+
+// expiredSince reports that no claim serves, and that the last one has expired after that time.
+func (c *claim) expiredSince(at time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.served == nil && at.Before(c.expired)
+}
+
 // advanceClaim takes a claim one step further, or announces one. It reports whether there was any such work.
-func (s *Survivor) advanceClaim(ctx context.Context, now time.Time) (worked bool) {
+func (c *claim) advanceClaim(ctx context.Context, now time.Time) (worked bool) {
 	switch {
-	case s.withdraws:
-		s.withdraw(ctx)
-	case s.claims():
-		s.goOn(ctx, now)
-	case s.mayClaim(now):
-		s.claim(ctx)
+	case c.withdraws:
+		c.withdraw(ctx)
+	case c.claims():
+		c.goOn(ctx, now)
+	case c.mayClaim(now):
+		c.claim(ctx)
 	default:
 		return false
 	}
@@ -23,197 +61,179 @@ func (s *Survivor) advanceClaim(ctx context.Context, now time.Time) (worked bool
 }
 
 // mayClaim reports whether nothing speaks against a claim. Rule S7 says when a node is armed.
-func (s *Survivor) mayClaim(now time.Time) bool {
-	needsNoClaim := s.Store.Leadership().Self || s.Lease.Left(now) > 0
-	return !needsNoClaim && s.Store.Armed() && s.rivalry().allowsClaim(now)
-}
-
-// canServe reports whether this node takes part, and can serve a service that wants a survivor.
-func (s *Survivor) canServe() bool {
-	st := s.seen.Load().state
-	if st.Nodes[s.Node].Out {
-		return false
-	}
-	notReady, _ := s.Ready.NotReady()
-	for name, v := range st.Services {
-		if _, not := notReady[name]; !not && st.ClaimableBy(s.Node, v) {
-			return true
-		}
-	}
-	return false
+func (c *claim) mayClaim(now time.Time) bool {
+	needsNoClaim := c.Store.Leadership().Self || c.Lease.Left(now) > 0
+	return !needsNoClaim && c.Store.Armed() && c.protocols.rivalry().allowsClaim(now)
 }
 
 // claim prepares the kernel to answer for all. The other node hears of it before (rule S10). The
 // kernel answers nobody before goOn has judged again, because this may take long.
-func (s *Survivor) claim(ctx context.Context) {
-	begun := s.Lease.BeginClaim()
+func (c *claim) claim(ctx context.Context) {
+	begun := c.Lease.BeginClaim()
 	if !begun {
 		return
 	}
-	s.setClaiming(true)
-	s.sendBeacon()
-	err := s.writeRules(ctx, s.seen.Load().state)
+	c.setClaiming(true)
+	c.protocols.sendBeacon()
+	err := c.writeRules(ctx, c.seen.Load().state)
 	if err != nil {
-		s.note("cannot take over from the peer", err)
-		s.failedAt = time.Now()
-		s.withdraw(ctx)
+		c.note("cannot take over from the peer", err)
+		c.failedAt = time.Now()
+		c.withdraw(ctx)
 	}
 }
 
-func (s *Survivor) setClaiming(claims bool) {
-	s.minorityMu.Lock()
-	s.minority.announce(time.Now(), claims && s.seen.Load().last)
-	s.minorityMu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.claiming = claims
-	s.served = nil
-	s.monitor.kernelRepliedAt = time.Time{}
+func (c *claim) setClaiming(claims bool) {
+	c.protocols.noteClaiming(claims)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.claiming = claims
+	c.served = nil
 }
 
 // goOn renews the claim, or ends it. Its lease counts from now, before this judgement.
-func (s *Survivor) goOn(ctx context.Context, now time.Time) {
-	c := s.asClaimant(now)
-	switch c.next() {
+func (c *claim) goOn(ctx context.Context, now time.Time) {
+	facts := c.asClaimant(now)
+	switch facts.next() {
 	case expireClaim:
-		s.Log.Warn("the claim expired: this node probes its peer again before it takes over")
-		s.noteExpiry(now)
-		s.begin()
-		s.withdraw(ctx)
+		c.Log.Warn("the claim expired: this node probes its peer again before it takes over")
+		c.noteExpiry(now)
+		c.protocols.listenAnew()
+		c.withdraw(ctx)
 	case yieldClaim:
-		s.yield(ctx, c.begun)
+		c.yield(ctx, facts.begun)
 	case abandonClaim:
-		s.withdraw(ctx)
+		c.withdraw(ctx)
 	case enterClaim:
-		s.enter(ctx)
+		c.enter(ctx)
 	case renewClaim:
-		s.renew(now, !c.begun)
+		c.renew(now, !facts.begun)
 	case keepClaim:
 	}
 }
 
-func (s *Survivor) asClaimant(now time.Time) claimant {
-	served, _ := s.Serves()
-	c := claimant{begun: served != nil}
-	st := s.Store.State()
-	c.leased = s.Lease.Left(now) > 0
-	c.mayBegin = s.mayClaim(now)
-	granted := s.Lease.GrantWaits(st.Index)
-	c.committed = granted && st.ClaimEntered(s.Node)
-	c.renewalDue = now.Sub(s.renewedAt) >= s.Timing.Renew
-	return s.rivalry().judgeClaim(now, c, granted)
+func (c *claim) asClaimant(now time.Time) claimant {
+	served, _ := c.serves()
+	facts := claimant{begun: served != nil}
+	st := c.Store.State()
+	facts.leased = c.Lease.Left(now) > 0
+	facts.mayBegin = c.mayClaim(now)
+	granted := c.Lease.GrantWaits(st.Index)
+	facts.committed = granted && st.ClaimEntered(c.Node)
+	facts.renewalDue = now.Sub(c.renewedAt) >= c.Timing.Renew
+	return c.protocols.rivalry().judgeClaim(now, facts, granted)
 }
 
-func (s *Survivor) noteExpiry(now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.expired = now
+func (c *claim) noteExpiry(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expired = now
 }
 
 // yield ends the claim for good.
-func (s *Survivor) yield(ctx context.Context, served bool) {
+func (c *claim) yield(ctx context.Context, served bool) {
 	if served {
-		s.Log.Warn("the peer serves again: this node withdraws its claim")
+		c.Log.Warn("the peer serves again: this node withdraws its claim")
 	}
-	s.yields = true
-	s.withdraw(ctx)
+	c.yields = true
+	c.withdraw(ctx)
 }
 
-func (s *Survivor) renew(now time.Time, begins bool) {
-	s.rivalry().beforeRenewal()
-	if err := s.Lease.Claim(now.Add(s.Timing.HoldFor(s.Timing.Lease))); err != nil {
-		s.note("cannot renew the claim", err)
+func (c *claim) renew(now time.Time, begins bool) {
+	c.protocols.rivalry().beforeRenewal()
+	if err := c.Lease.Claim(now.Add(c.Timing.HoldFor(c.Timing.Lease))); err != nil {
+		c.note("cannot renew the claim", err)
 		return
 	}
-	s.renewedAt = now
+	c.renewedAt = now
 	if begins {
-		s.failedAt = time.Time{} // this claim shows whether that fault is over
-		st := s.seen.Load().state
-		s.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, s.Node))
-		served := entered(st, s.Node)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.served, s.since = served, now
+		c.failedAt = time.Time{} // this claim shows whether that fault is over
+		st := c.seen.Load().state
+		c.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, c.Node))
+		served := entered(st, c.Node)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.served, c.since = served, now
 	}
 }
 
 // enter lets the map in the kernel follow the log, which gives this node all buckets by now (rule
 // S12). The claim's lease runs until the leader's replaces it.
-func (s *Survivor) enter(ctx context.Context) {
-	err := s.endWithGrant()
+func (c *claim) enter(ctx context.Context) {
+	err := c.endWithGrant()
 	if err == nil {
-		err = s.writeRules(ctx, nil)
+		err = c.writeRules(ctx, nil)
 	}
 	if err != nil {
-		s.note("cannot follow the map again", err)
+		c.note("cannot follow the map again", err)
 		return
 	}
-	s.endClaim()
-	s.Log.Info("the leader is back, and has committed this node's claim")
+	c.endClaim()
+	c.Log.Info("the leader is back, and has committed this node's claim")
 }
 
 // endWithGrant cuts the claim's lease to that of the leader, who counts from the request of a grant that may have come late.
-func (s *Survivor) endWithGrant() error {
+func (c *claim) endWithGrant() error {
 	now := time.Now()
-	granted := s.Lease.GrantedUntil(s.Store.State().Index)
-	if s.Lease.Left(now) <= granted.Sub(now) {
+	granted := c.Lease.GrantedUntil(c.Store.State().Index)
+	if c.Lease.Left(now) <= granted.Sub(now) {
 		return nil
 	}
-	return s.Lease.Claim(granted)
+	return c.Lease.Claim(granted)
 }
 
 // writeRules has the kernel take the claim of a state, or with nil the map. That may take several leases, and must not
 // count as a stall. So the node goes on listening and speaking, and a committed claim runs on.
-func (s *Survivor) writeRules(ctx context.Context, claim *cluster.State) error {
+func (c *claim) writeRules(ctx context.Context, claim *cluster.State) error {
 	written := make(chan error, 1)
-	go func() { written <- s.Kernel.AnswerAll(ctx, claim) }()
-	tick := time.NewTicker(s.Timing.Renew)
+	go func() { written <- c.Kernel.AnswerAll(ctx, claim) }()
+	tick := time.NewTicker(c.Timing.Renew)
 	defer tick.Stop()
 	for {
 		select {
 		case err := <-written:
 			return err
-		case <-s.Wire.News():
-			s.rivalry().hearNews()
+		case <-c.Wire.News():
+			c.protocols.rivalry().hearNews()
 		case <-tick.C:
-			s.rivalry().stayAwake()
-			s.prolong()
+			c.protocols.rivalry().stayAwake()
+			c.prolong()
 		}
 	}
 }
 
 // prolong renews a committed claim, but not beyond the leader's grant: the map may open services that need a quorum.
-func (s *Survivor) prolong() {
-	st, now := s.Store.State(), time.Now()
-	granted := s.Lease.GrantedUntil(st.Index)
-	left := s.Lease.Left(now)
+func (c *claim) prolong() {
+	st, now := c.Store.State(), time.Now()
+	granted := c.Lease.GrantedUntil(st.Index)
+	left := c.Lease.Left(now)
 	runsOn := left > 0 && granted.Sub(now) > left
-	if runsOn && st.ClaimEntered(s.Node) {
-		s.note("cannot renew the claim", s.Lease.Claim(granted))
+	if runsOn && st.ClaimEntered(c.Node) {
+		c.note("cannot renew the claim", c.Lease.Claim(granted))
 	}
 }
 
 // withdraw ends the lease first, then the rules of the claim, and only then tells the other node. If
 // a step fails, the next call tries it again.
-func (s *Survivor) withdraw(ctx context.Context) {
-	s.withdraws = true
-	if err := s.Lease.Revoke(); err != nil {
-		s.note("cannot end the lease", err)
+func (c *claim) withdraw(ctx context.Context) {
+	c.withdraws = true
+	if err := c.Lease.Revoke(); err != nil {
+		c.note("cannot end the lease", err)
 		return
 	}
-	if err := s.Kernel.AnswerAll(ctx, nil); err != nil {
-		s.note("cannot follow the map again", err)
+	if err := c.Kernel.AnswerAll(ctx, nil); err != nil {
+		c.note("cannot follow the map again", err)
 		return
 	}
-	if s.yields { // only here: until the kernel follows the map, the claim could take them again
-		s.yieldRoles()
+	if c.yields { // only here: until the kernel follows the map, the claim could take them again
+		c.yieldRoles()
 	}
-	s.endClaim()
+	c.endClaim()
 }
 
-func (s *Survivor) endClaim() {
-	s.withdraws, s.yields = false, false
-	s.setClaiming(false)
-	s.Lease.EndClaim()
-	s.sendBeacon()
+func (c *claim) endClaim() {
+	c.withdraws, c.yields = false, false
+	c.setClaiming(false)
+	c.Lease.EndClaim()
+	c.protocols.sendBeacon()
 }

@@ -57,7 +57,7 @@ func TestWhatPreventsAClaimS7S8S15S18(t *testing.T) {
 }
 
 // isOfPair has a third node that the pair leaves out, and that may claim as the last one.
-var isOfPair = do(joins("c"), serviceIs("web", lastNode), edits(func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }))
+var isOfPair = do(joins("c"), serviceIs("web", lastNodeServes), edits(func(st *cluster.State) { st.Pair.Nodes = []string{"a", "b"} }))
 
 func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 	claims := peerSays(flags{claims: true})
@@ -89,7 +89,7 @@ func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 		"the entry is not applied":    {do(claimer, leaderReturns, applyingStops, loggedDead("b"), granted, wait(500)), ``},
 		"the leader takes over again": {do(claimer, leaderReturns, loggedDead("b"), granted, wait(500)), `100 close, end`},
 		"the service needs a quorum":  {do(claimer, serviceIs("web", fenced), wait(200)), `0 revoke, close, end; 10 lease false`},
-		"a third node joins":          {do(claimer, serviceIs("web", lastNode), joins("c"), wait(200)), `0 revoke, close, end; 10 lease false`},
+		"a third node joins":          {do(claimer, serviceIs("web", lastNodeServes), joins("c"), wait(200)), `0 revoke, close, end; 10 lease false`},
 	}.check(t, "claim", "lease")
 }
 
@@ -129,7 +129,7 @@ func TestAClaimIsAnnouncedWhileTheKernelMayHaveItS10(t *testing.T) {
 			`0 revoke, close fails; 50 revoke, close fails; 100 revoke, close, end, tells fit none`,
 		},
 		"other rules apply": {
-			do(claimer, fails("close"), serviceIs("web", lastNode), joins("c"), wait(70), works("close"), wait(200)),
+			do(claimer, fails("close"), serviceIs("web", lastNodeServes), joins("c"), wait(70), works("close"), wait(200)),
 			`0 revoke, close fails; 50 revoke, close fails; 100 revoke, close, end, tells nothing; 150 tells all`,
 		},
 	}.check(t, "claim", "tells")

@@ -39,20 +39,20 @@ func (e *peerMonitor) noteLink(now time.Time, answers, claims bool) (unplugged t
 }
 
 // judgeLapse reports an unlogged lapse once. That is more than a lease before the silence lets this node serve.
-func (s *Survivor) judgeLapse(now time.Time) {
-	answers, left := s.Lease.Answers(now), s.Lease.Left(now)
-	s.mu.Lock()
-	s.monitor.noteLease(now, answers, left)
-	unplugged, isNews := s.monitor.noteLink(now, answers, s.claiming)
-	lapse := s.monitor.unloggedLapse(now)
+func (t *twoNodes) judgeLapse(now time.Time) {
+	answers, left := t.Lease.Answers(now), t.Lease.Left(now)
+	t.mu.Lock()
+	t.monitor.noteLease(now, answers, left)
+	unplugged, isNews := t.monitor.noteLink(now, answers, t.claim.claims())
+	lapse := t.monitor.unloggedLapse(now)
 	if lapse > 0 {
-		s.monitor.peerDecided = time.Time{}
+		t.monitor.peerDecided = time.Time{}
 	}
-	s.mu.Unlock()
-	if lapse > 0 && s.Lapsed != nil {
-		s.Lapsed(lapse)
+	t.mu.Unlock()
+	if lapse > 0 && t.Lapsed != nil {
+		t.Lapsed(lapse)
 	}
-	if isNews && s.Unplugged != nil {
-		s.Unplugged(unplugged)
+	if isNews && t.Unplugged != nil {
+		t.Unplugged(unplugged)
 	}
 }

@@ -22,7 +22,7 @@ func hasVoters(ids ...string) action { return func(w *world) { w.servers = voter
 // The beginnings of stories of a last node. It is quiet for 900 ms, and announces its claim for 700.
 var (
 	// ofThree has more voters than nodes, so that a node that hears one peer hears no majority.
-	ofThree = do(joins("c"), logs(func(h *coordtest.History) { h.Replan() }), serviceIs("web", lastNode), hasService("db"),
+	ofThree = do(joins("c"), logs(func(h *coordtest.History) { h.Replan() }), serviceIs("web", lastNodeServes), hasService("db"),
 		hasVoters("id-a", "id-b", "id-c", "id-d", "id-e"))
 
 	oneOfThree = do(ofThree, follows, serves("b"), serves("c"), tcpWorks, granted, wait(1000), fromHere)
@@ -125,7 +125,7 @@ func TestALastNodeGoesByAllItsFactsL1L2L3(t *testing.T) {
 }
 
 func TestWhatALastNodeCanServeL3(t *testing.T) {
-	starts := do(ofThree, hasService("mail", lastNode), wait(100), fromHere)
+	starts := do(ofThree, hasService("mail", lastNodeServes), wait(100), fromHere)
 	stories{
 		"not a fenced service": {do(starts, checkFails("db"), wait(100)), ``},
 		"not one of two":       {do(starts, checkFails("mail"), wait(100)), `50 tells some`},

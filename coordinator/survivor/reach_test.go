@@ -110,7 +110,7 @@ func TestWhichReachANodeTellsS18(t *testing.T) {
 		{has: reachNone, able: true},
 		{has: reachNone, guarded: true, tells: reachNone},
 	} {
-		s := Survivor{able: c.able, guarded: c.guarded}
+		s := twoNodes{able: c.able, guarded: c.guarded}
 		s.monitor.alone.reach = c.has
 		if got := s.reach(); got != c.tells {
 			t.Errorf("%+v: tells %d", c, got)

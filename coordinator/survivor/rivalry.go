@@ -18,90 +18,39 @@ type rivalry interface {
 	hearNews()
 }
 
+// protocols is the claim's way to twoNodes and lastNode. The Survivor implements it.
+type protocols interface {
+	// rivalry returns the protocol that is in force.
+	rivalry() rivalry
+	sendBeacon()
+	// noteClaiming tells both protocols that a claim is about to be announced, or has ended.
+	noteClaiming(claims bool)
+	// listenAnew forgets the silence so far.
+	listenAnew()
+}
+
 func (s *Survivor) rivalry() rivalry {
-	if s.seen.Load().last {
-		return ofMany{s}
+	if s.node.seen.Load().last {
+		return s.lastNode
 	}
-	return ofTwo{s}
+	return s.twoNodes
 }
 
-// ofTwo goes by the peerMonitor.
-type ofTwo struct{ *Survivor }
-
-// allowsClaim is rules S8, S15, S18 and O12. The pair may have got a third node, of which this one knows nothing.
-func (s ofTwo) allowsClaim(now time.Time) bool {
-	return !s.pairEnded() && s.asCandidate(now).mayClaim() && s.noLastNode()
-}
-
-func (s ofTwo) asCandidate(now time.Time) candidate {
-	c := candidate{canServe: s.canServe(), holdsRoles: s.holdsRoles()}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.agentSilent = s.monitor.silence(now) >= s.monitor.claimTimeout()
-	c.kernelSilent = s.monitor.kernelSilent(now)
-	c.peerWaits = s.monitor.peerWaits(now)
-	c.outranked = s.monitor.outranked(now, s.reach())
-	return c
-}
-
-func (s ofTwo) pairEnded() bool { return s.PairEnded != nil && s.PairEnded(s.seen.Load().state) }
-
-func (s ofTwo) judgeClaim(now time.Time, c claimant, _ bool) claimant {
-	ended := s.pairEnded()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.monitor.explainKernelReply(now, s.reach())
-	c.mustYield = ended || s.monitor.yields(now, s.reach()) || s.standsAside(now)
-	return c
-}
-
-func (s ofTwo) transmit() error { return s.Wire.SendBeacon(s.seen.Load().addresses, s.beacon()) }
-
-func (s ofTwo) beforeRenewal() { s.sendBeacon() }
-
-func (s ofTwo) stayAwake() {
-	now := s.wakeAndListen()
-	s.askKernel(now)
-	s.sendBeacon()
-}
-
-// hearNews replies at once: a voter on guard soon takes silence for a death (rule S17).
-func (s ofTwo) hearNews() {
-	s.wakeAndListen()
-	s.mu.Lock()
-	due := s.monitor.beaconDue
-	s.mu.Unlock()
-	if due {
-		s.sendBeacon()
+// sendBeacon sends a beacon to the clients' network. Both protocols learn of it, because the log may bring the other one
+// into force.
+func (s *Survivor) sendBeacon() {
+	silent := s.twoNodes.beforeBeacon()
+	if silent {
+		return
 	}
+	err := s.rivalry().transmit()
+	s.lastNode.afterBeacon(err)
+	s.twoNodes.afterBeacon(err)
 }
 
-// ofMany goes by the minority.
-type ofMany struct{ *Survivor }
-
-func (s ofMany) allowsClaim(now time.Time) bool {
-	s.minorityMu.Lock()
-	defer s.minorityMu.Unlock()
-	return s.minority.asCandidate(now).mayClaim()
+func (s *Survivor) noteClaiming(claims bool) {
+	s.lastNode.noteClaiming(claims)
+	s.twoNodes.forgetKernelReply()
 }
 
-func (s ofMany) judgeClaim(now time.Time, c claimant, granted bool) claimant {
-	s.minorityMu.Lock()
-	defer s.minorityMu.Unlock()
-	return s.minority.asClaimant(now, c, granted)
-}
-
-func (s ofMany) transmit() error { return s.Neighbours.SendStanding(s.seen.Load().addresses) }
-
-// beforeRenewal has nothing to do: each step begins with a beacon.
-func (ofMany) beforeRenewal() {}
-
-// hearNews leaves them to the next step: no node waits for a reply.
-func (ofMany) hearNews() {}
-
-func (s ofMany) stayAwake() {
-	now := s.hearOthers()
-	s.judgeMinority(now)
-	s.sendBeacon()
-	s.probeAsLastNode(now)
-}
+func (s *Survivor) listenAnew() { s.twoNodes.begin() }

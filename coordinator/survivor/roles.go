@@ -1,7 +1,6 @@
 package survivor
 
 import (
-	"slices"
 	"time"
 
 	"earshot/coordinator/protocol"
@@ -10,39 +9,18 @@ import (
 // A role that a claim has taken outlasts the claim. Until the log has it, the node goes on announcing a claim. So its
 // peer does not begin to serve (rule S9), and commits the role (rule S12). That is rule O12.
 
-// Roles are those that this node has taken without the log.
-type Roles interface {
-	ClaimedRoles() []string
-	YieldRoles()
-}
-
-func (s *Survivor) holdsRoles() bool { return s.Roles != nil && len(s.Roles.ClaimedRoles()) > 0 }
-
-// holdsPrimary reports whether the peer's copy of a database lacks this node's writes.
-func (s *Survivor) holdsPrimary() bool {
-	st := s.seen.Load().state
-	isDatabase := func(name string) bool { return st.Services[name].FollowsPrimary() }
-	return s.Roles != nil && slices.ContainsFunc(s.Roles.ClaimedRoles(), isDatabase)
-}
-
-func (s *Survivor) yieldRoles() {
-	if s.Roles != nil {
-		s.Roles.YieldRoles()
-	}
-}
-
 // judgeRoles gives the roles of a lapsed claim up where a running claim would yield.
-func (s *Survivor) judgeRoles(now time.Time) {
-	if !s.holdsRoles() {
+func (t *twoNodes) judgeRoles(now time.Time) {
+	if !t.holdsRoles() {
 		return
 	}
-	s.mu.Lock()
-	s.monitor.explainKernelReply(now, s.reach())
-	yields := !s.claiming && s.monitor.yields(now, s.reach())
-	s.mu.Unlock()
+	t.mu.Lock()
+	t.monitor.explainKernelReply(now, t.reach())
+	yields := !t.claim.claims() && t.monitor.yields(now, t.reach())
+	t.mu.Unlock()
 	if yields {
-		s.Log.Warn("the peer serves: this node gives up the roles of its last claim", "services", s.Roles.ClaimedRoles())
-		s.yieldRoles()
+		t.Log.Warn("the peer serves: this node gives up the roles of its last claim", "services", t.Roles.ClaimedRoles())
+		t.yieldRoles()
 	}
 }
 
@@ -51,16 +29,16 @@ const longestAwait = 10 * time.Second
 
 // awaitsSurvivor reports whether the peer may have claimed a role from this node, and be in its grace (rule O9). It
 // has never been heard, or last with a claim. The caller holds the lock.
-func (s *Survivor) awaitsSurvivor(now time.Time) bool {
-	st := s.seen.Load().state
-	mayHaveClaimed := s.monitor.lastSignOfLife.IsZero() || !s.monitor.peerClaimsAt.IsZero()
-	if !mayHaveClaimed || st.Other(s.Node).Failed {
+func (t *twoNodes) awaitsSurvivor(now time.Time) bool {
+	st := t.seen.Load().state
+	mayHaveClaimed := t.monitor.lastSignOfLife.IsZero() || !t.monitor.peerClaimsAt.IsZero()
+	if !mayHaveClaimed || st.Other(t.Node).Failed {
 		return false
 	}
-	away := now.Sub(protocol.Latest(s.monitor.begun, s.monitor.peerClaimsAt))
+	away := now.Sub(protocol.Latest(t.monitor.begun, t.monitor.peerClaimsAt))
 	for _, v := range st.Services {
-		contested := v.OneActive() && st.Claimable(v) && v.Map.At(0).Owner == s.Node
-		if contested && away < s.monitor.claimTimeout()+min(v.Grace, longestAwait) {
+		contested := v.OneActive() && st.Claimable(v) && v.Map.At(0).Owner == t.Node
+		if contested && away < t.monitor.claimTimeout()+min(v.Grace, longestAwait) {
 			return true
 		}
 	}
@@ -82,14 +60,4 @@ func (e *peerMonitor) noteWaiting(now time.Time, waits bool) {
 func (e *peerMonitor) peerWaits(now time.Time) bool {
 	since := protocol.Latest(e.waitsSince, e.listeningSince)
 	return !e.waitsSince.IsZero() && now.Sub(since) >= e.claimTimeout() && now.Sub(e.lastAcked) < e.maxBeaconGap()
-}
-
-// Reclaims reports whether this node's claim has expired, and the peer has given no sign of life since.
-func (s *Survivor) Reclaims() bool {
-	if s.seen.Load().last && !s.isLast.Load() {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.served == nil && s.monitor.lastSignOfLife.Before(s.expired)
 }

@@ -12,14 +12,14 @@ import (
 // it stands aside: it falls silent, as if it were dead (rule S21).
 
 // fitness reports whether this node could take over all clients, and whether it fails some, or should have none.
-func (s *Survivor) fitness() (fit, unfit bool) {
-	st := s.seen.Load().state
-	if st.Nodes[s.Node].Out || s.Failing != nil && s.Failing() {
+func (t *twoNodes) fitness() (fit, unfit bool) {
+	st := t.seen.Load().state
+	if st.Nodes[t.Node].Out || t.Failing != nil && t.Failing() {
 		return false, true
 	}
-	notReady, _ := s.Ready.NotReady()
-	ready, unfit := fitnessBy(st, notReady, s.claims())
-	return ready && s.Store.Armed(), unfit
+	notReady, _ := t.Ready.NotReady()
+	ready, unfit := fitnessBy(st, notReady, t.claim.claims())
+	return ready && t.Store.Armed(), unfit
 }
 
 // fitnessBy is fitness as far as the node's servers go. A node is not unfit while only it can serve some service.
@@ -44,39 +44,39 @@ func fitnessBy(st *cluster.State, notReady map[string]string, claims bool) (fit,
 }
 
 // judgeFitness decides whether the node stands aside.
-func (s *Survivor) judgeFitness(now time.Time) {
-	s.mu.Lock()
-	blocked := now.Sub(s.monitor.lastTCP) >= s.Timing.Lease
-	s.mu.Unlock()
+func (t *twoNodes) judgeFitness(now time.Time) {
+	t.mu.Lock()
+	blocked := now.Sub(t.monitor.lastTCP) >= t.Timing.Lease
+	t.mu.Unlock()
 	var fit, unfit, hasAll bool
 	if blocked {
-		fit, unfit = s.fitness()
-		unfit = unfit && !s.holdsPrimary() // the peer would serve old data
-		failedOver := s.Store.Leadership().Self && s.seen.Load().state.Other(s.Node).Failed
-		hasAll = s.Lease.Answers(now) && (s.claims() || failedOver)
+		fit, unfit = t.fitness()
+		unfit = unfit && !t.holdsPrimary() // the peer would serve old data
+		failedOver := t.Store.Leadership().Self && t.seen.Load().state.Other(t.Node).Failed
+		hasAll = t.Lease.Answers(now) && (t.claim.claims() || failedOver)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	failsAll := unfit && hasAll
-	peerIsBetter := s.monitor.hears(now) && s.monitor.peerFit
+	peerIsBetter := t.monitor.hears(now) && t.monitor.peerFit
 	switch {
 	case !blocked:
-		s.stoodAside = time.Time{}
-	case failsAll && peerIsBetter && !s.standsAside(now):
-		s.Log.Warn("this node cannot serve, and has no TCP connection to its peer: it stops serving, so that the peer can take over")
-		s.stoodAside, s.clientsFailed = now, s.Failing != nil && s.Failing()
+		t.stoodAside = time.Time{}
+	case failsAll && peerIsBetter && !t.standsAside(now):
+		t.Log.Warn("this node cannot serve, and has no TCP connection to its peer: it stops serving, so that the peer can take over")
+		t.stoodAside, t.clientsFailed = now, t.Failing != nil && t.Failing()
 	}
 	// Only clients could show that their fault is over, so the node waits as by rule H5.
-	s.fit = fit && (!s.clientsFailed || now.Sub(s.stoodAside) > cause.Handshakes.Row().HoldDown.First)
+	t.fit = fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)
 }
 
 // standsAside reports whether the other node still has time to take over. The caller holds the lock.
-func (s *Survivor) standsAside(now time.Time) bool {
-	return now.Sub(s.stoodAside) < 3*s.monitor.claimTimeout()
+func (t *twoNodes) standsAside(now time.Time) bool {
+	return now.Sub(t.stoodAside) < 3*t.monitor.claimTimeout()
 }
 
 // peerHasTakenOver reports that the other node's claim has had time to begin: a sign of life before that would end it. The
 // caller holds the lock.
-func (s *Survivor) peerHasTakenOver(now time.Time) bool {
-	return s.monitor.otherClaims(now) && now.Sub(s.stoodAside) > 2*s.monitor.claimTimeout()
+func (t *twoNodes) peerHasTakenOver(now time.Time) bool {
+	return t.monitor.otherClaims(now) && now.Sub(t.stoodAside) > 2*t.monitor.claimTimeout()
 }

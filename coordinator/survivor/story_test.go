@@ -317,11 +317,11 @@ func out(n *cluster.Node)        { n.Out = true }
 func restarting(n *cluster.Node) { n.RestartLease = time.Minute }
 func restarted(n *cluster.Node)  { n.RestartLease = 0 }
 
-func fenced(v *cluster.Service)    { v.QuorumLoss = cluster.QuorumLossFence }
-func surviving(v *cluster.Service) { v.QuorumLoss = cluster.QuorumLossSurvive }
-func lastNode(v *cluster.Service)  { v.QuorumLoss = cluster.QuorumLossLastNode }
-func oneActive(v *cluster.Service) { v.Active = cluster.ActiveOne }
-func database(v *cluster.Service)  { v.Active, v.RoleBy = cluster.ActiveOne, cluster.RoleByDatabase }
+func fenced(v *cluster.Service)         { v.QuorumLoss = cluster.QuorumLossFence }
+func surviving(v *cluster.Service)      { v.QuorumLoss = cluster.QuorumLossSurvive }
+func lastNodeServes(v *cluster.Service) { v.QuorumLoss = cluster.QuorumLossLastNode }
+func oneActive(v *cluster.Service)      { v.Active = cluster.ActiveOne }
+func database(v *cluster.Service)       { v.Active, v.RoleBy = cluster.ActiveOne, cluster.RoleByDatabase }
 
 func hasService(name string, changes ...func(*cluster.Service)) action {
 	all := []action{logs(func(h *coordtest.History) { h.Define(name, 4); h.Replan() })}

@@ -1,0 +1,43 @@
+package survivor
+
+import (
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// disarmAfter is how many leases a peer may be unheard. A dead one is in the log much sooner.
+const disarmAfter = 10
+
+// armAsLastNode is rule S7 for all peers that serve one of this node's services.
+func (l *lastNode) armAsLastNode(now time.Time) {
+	st := l.seen.Load().state
+	heard, unheard := 0, 0
+	for _, n := range st.Rivals(l.Node) {
+		switch {
+		case l.Neighbours.HeardLately(n.ServerID):
+			heard++
+		case !n.Restarting() && sharesLastNode(st, l.Node, n):
+			unheard++
+		}
+	}
+	if unheard == 0 {
+		l.allHeard = now
+	}
+	switch {
+	case unheard == 0 && (heard > 0 || len(st.Rivals(l.Node)) == 0):
+		l.saveArmed(true, "all peers are reachable on the clients' network: this node takes over if it is the last one")
+	case now.Sub(protocol.Latest(l.allHeard, l.leaseless)) > disarmAfter*l.Timing.Lease:
+		l.saveArmed(false, "a peer is unreachable on the clients' network: this node will not take over if it is the last one")
+	}
+}
+
+func sharesLastNode(st *cluster.State, self string, peer cluster.Node) bool {
+	for name, v := range st.Services {
+		if st.ClaimableBy(self, v) && v.Allows(self) && peer.Serves(name) {
+			return true
+		}
+	}
+	return false
+}

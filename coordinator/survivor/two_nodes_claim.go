@@ -1,0 +1,145 @@
+package survivor
+
+import (
+	"time"
+
+	"earshot/coordinator/internal/absence"
+)
+
+// allowsClaim is rules S8, S15, S18 and O12. The pair may have got a third node, of which this one knows nothing.
+func (t *twoNodes) allowsClaim(now time.Time) bool {
+	return !t.pairEnded() && t.asCandidate(now).mayClaim() && t.lastNodes.noLastNode()
+}
+
+func (t *twoNodes) asCandidate(now time.Time) candidate {
+	c := candidate{canServe: t.canServe(), holdsRoles: t.holdsRoles()}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c.agentSilent = t.monitor.silence(now) >= t.monitor.claimTimeout()
+	c.kernelSilent = t.monitor.kernelSilent(now)
+	c.peerWaits = t.monitor.peerWaits(now)
+	c.outranked = t.monitor.outranked(now, t.reach())
+	return c
+}
+
+func (t *twoNodes) pairEnded() bool { return t.PairEnded != nil && t.PairEnded(t.seen.Load().state) }
+
+func (t *twoNodes) judgeClaim(now time.Time, c claimant, _ bool) claimant {
+	ended := t.pairEnded()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.monitor.explainKernelReply(now, t.reach())
+	c.mustYield = ended || t.monitor.yields(now, t.reach()) || t.standsAside(now)
+	return c
+}
+
+func (t *twoNodes) transmit() error { return t.Wire.SendBeacon(t.seen.Load().addresses, t.beacon()) }
+
+func (t *twoNodes) beforeRenewal() { t.sendBeacon() }
+
+func (t *twoNodes) stayAwake() {
+	now := t.wakeAndListen()
+	t.askKernel(now)
+	t.sendBeacon()
+}
+
+// hearNews replies at once: a voter on guard soon takes silence for a death (rule S17).
+func (t *twoNodes) hearNews() {
+	t.wakeAndListen()
+	t.mu.Lock()
+	due := t.monitor.beaconDue
+	t.mu.Unlock()
+	if due {
+		t.sendBeacon()
+	}
+}
+
+func (t *twoNodes) forgetKernelReply() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.monitor.kernelRepliedAt = time.Time{}
+}
+
+func (t *twoNodes) mayBegin() bool {
+	t.listen()
+	elected := t.elected()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	holdsBack := t.claim.claims() || t.awaitsSurvivor(now) || t.standsAside(now) || t.givesWay(now)
+	return !holdsBack && t.monitor.mayStartServing(now, elected)
+}
+
+func (t *twoNodes) alone() bool {
+	t.listen()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.monitor.silence(time.Now()) >= t.monitor.claimTimeout()
+}
+
+func (t *twoNodes) otherWouldClaim() bool {
+	armed := t.Store.Armed()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return armed || t.monitor.hears(time.Now())
+}
+
+func (t *twoNodes) heardClaim() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.monitor.within(time.Now(), t.monitor.claimHeard)
+}
+
+func (t *twoNodes) claimant() string {
+	v := t.seen.Load()
+	if !v.active {
+		return ""
+	}
+	t.listen()
+	holdsRoles := t.holdsRoles()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.claim.claims():
+		return t.Node
+	case t.monitor.otherClaims(time.Now()), t.givesWay(time.Now()):
+		return v.state.Other(t.Node).Name
+	case holdsRoles:
+		return t.Node
+	}
+	return ""
+}
+
+func (t *twoNodes) reclaims() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.claim.expiredSince(t.monitor.lastSignOfLife)
+}
+
+func (t *twoNodes) hearsNobody(last, reached bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !last {
+		reached = t.monitor.alone.reach != reachNone
+	}
+	served, _ := t.claim.serves()
+	return served != nil && !reached
+}
+
+func (t *twoNodes) problem() string {
+	v, now := t.seen.Load(), time.Now()
+	other := v.state.Other(t.Node)
+	away := other.Failed || other.Restarting() || absence.Reason(other) != ""
+	if !v.active || away || now.Sub(v.returned) < settles*t.Timing.Lease {
+		return ""
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.monitor.hears(now) || !t.monitor.within(now, t.monitor.lastSignOfLife) || now.Sub(t.monitor.listeningSince) < settles*t.Timing.Lease {
+		return ""
+	}
+	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"
+}
+
+// settles is how many leases the nodes may take to hear each other.
+const settles = 20
