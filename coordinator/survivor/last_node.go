@@ -26,6 +26,8 @@ type lastNode struct {
 	minority minority
 	heldBack time.Time // see HoldsBack
 
+	unarmed unarmedTimer
+
 	woken   chan struct{}
 	resting atomic.Bool // the next step is far off
 	isLast  atomic.Bool // no node has given a sign of service for a while

@@ -3,6 +3,7 @@ package survivor
 import (
 	"time"
 
+	"earshot/internal/warning"
 	"earshot/nft/spec"
 	"earshot/raftstore/cluster"
 )
@@ -102,3 +103,9 @@ func (s *Survivor) HasClaimed(server string) bool { return s.lastNode.hasClaimed
 
 // Isolated reports that only clients show that other nodes serve (rule L2).
 func (s *Survivor) Isolated() bool { return s.lastNode.isolated() }
+
+// UnarmedWarnings warns if this node would not take over as the last one, because it has not heard some peers of the
+// state for 20 leases (S7). That time counts from the first call that finds such a peer. The method does not block.
+func (s *Survivor) UnarmedWarnings(st *cluster.State) []warning.Warning {
+	return s.lastNode.unarmed.warnings(time.Now(), s.Timing.Lease, s.lastNode.awaitedPeers(st))
+}

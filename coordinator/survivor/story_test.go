@@ -61,6 +61,7 @@ var questions = map[string]func(*world) any{
 	"Claimant":          func(w *world) any { return "[" + w.s.Claimant() + "]" },
 	"LastNode":          func(w *world) any { return "[" + w.s.LastNode() + "]" },
 	"Problem":           func(w *world) any { return w.s.Problem() != "" },
+	"Unheard":           unheardPeers,
 	"Standing":          func(w *world) any { return standingText(w.s.Standing(w.Answers(time.Now()))) },
 	"lease":             func(w *world) any { return w.Answers(time.Now()) },
 	"Owed":              func(w *world) any { return owners(w.s.Owed()) },

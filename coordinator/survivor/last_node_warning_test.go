@@ -1,0 +1,48 @@
+package survivor
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"earshot/raftstore/cluster"
+)
+
+func TestOnlyANodeThatStaysUnarmedWarnsS7(t *testing.T) {
+	var u unarmedTimer
+	now, peer := time.Now(), []string{"n2"}
+	for i, step := range []struct {
+		awaited []string
+		want    int
+	}{{peer, 0}, {peer, 1}, {nil, 0}, {peer, 0}} {
+		now = now.Add(armsWithin * time.Second)
+		got := u.warnings(now, time.Second, step.awaited)
+		if len(got) != step.want {
+			t.Errorf("step %d: %v", i, got)
+		}
+	}
+}
+
+// unheardPeers are those that the node's warning names.
+func unheardPeers(w *world) any {
+	for _, warning := range w.s.UnarmedWarnings(w.State()) {
+		names, _, _ := strings.Cut(strings.TrimPrefix(warning.Text, "it does not hear "), " on ")
+		return "[" + names + "]"
+	}
+	return "[]"
+}
+
+func TestOfWhichPeersAnUnarmedNodeWarnsS7(t *testing.T) {
+	notReady := func(n *cluster.Node) { n.NotReady = map[string]string{"web": "its check fails"} }
+	cIsSilent := do(ofThree, serves("b"), unarmed)
+	const never = `10 Unheard []`
+	stories{
+		"a peer is silent":         {do(cIsSilent, wait(6100)), `10 Unheard []; 6010 Unheard [c]`},
+		"it has no Neighbours":     {do(bare, cIsSilent, wait(6100)), `10 Unheard []; 6010 Unheard [b, c]`},
+		"the node is armed":        {do(ofThree, serves("b"), wait(6100)), never},
+		"the peer restarts":        {do(cIsSilent, nodeIs("c", restarting), wait(6100)), never},
+		"it serves nothing shared": {do(cIsSilent, nodeIs("c", notReady), wait(6100)), never},
+		"no service has last_node": {do(cIsSilent, serviceIs("web", surviving), wait(6100)), never},
+		"the node is one of two":   {do(serviceIs("web", lastNodeServes), unarmed, wait(6100)), never},
+	}.check(t, "Unheard")
+}
