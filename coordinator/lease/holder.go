@@ -106,20 +106,44 @@ type Holder struct {
 	margins    margins
 }
 
-// NewHolder returns the holder of the node's lease. A witness has no kernel to keep it in: there
-// kernel is nil.
-func NewHolder(timing protocol.Timing, kernel Kernel, leader Leader, node Node, progress *protocol.ProgressBoard, log *slog.Logger) *Holder {
-	if kernel == nil {
-		kernel = noKernel{}
+// Config is what a Holder works with.
+type Config struct {
+	Timing protocol.Timing
+	// Kernel is nil for a witness, which has no kernel to keep its lease in.
+	Kernel   Kernel
+	Leader   Leader
+	Node     Node
+	Progress *protocol.ProgressBoard
+	Log      *slog.Logger
+	// Process is the number that all parts of the agent share. If it is nil, the Holder has its own.
+	Process *incarnation.Number
+	// While Unprepared returns true, the node asks for no first lease. It may be nil, and must not block.
+	Unprepared func() bool
+	// While Abstains returns true, the node asks for no ordinary lease at all. It may be nil, and must not block.
+	Abstains func() bool
+}
+
+// New returns the holder of the node's lease. Nothing runs before Run.
+func New(c Config) *Holder {
+	if c.Kernel == nil {
+		c.Kernel = noKernel{}
+	}
+	if c.Process == nil {
+		c.Process = incarnation.New(incarnation.First(0, time.Now()))
 	}
 	return &Holder{
-		timing: timing, kernel: kernel, leader: leader, node: node, progress: progress, log: log,
-		Process: incarnation.New(incarnation.First(0, time.Now())),
-		news:    make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
+		timing: c.Timing, kernel: c.Kernel, leader: c.Leader, node: c.Node, progress: c.Progress, log: c.Log,
+		Process: c.Process, Unprepared: c.Unprepared, Abstains: c.Abstains,
+		news: make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
 		exchange: exchange{granted: make(chan lease, 1)}, postponed: make(chan struct{}, 1),
 		Renewed: make(chan struct{}, 1), Overdue: make(chan struct{}, 1), uncovered: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		margins: margins{left: metrics.NewHistogram(0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9)},
 	}
+}
+
+// NewHolder is [New] without the optional fields of [Config].
+func NewHolder(timing protocol.Timing, kernel Kernel, leader Leader, node Node, progress *protocol.ProgressBoard, log *slog.Logger) *Holder {
+	return New(Config{Timing: timing, Kernel: kernel, Leader: leader, Node: node, Progress: progress, Log: log})
 }
 
 // noKernel is that of a witness. The Holder itself remembers until when the lease runs.
