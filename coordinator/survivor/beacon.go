@@ -9,46 +9,46 @@ import (
 
 // beacon is what a node says of itself on the clients' own network, many times in a lease.
 type beacon struct {
-	process uint64 // the number of the agent's process
-	number  uint32 // counts the beacons of the process
-	heard   mark   // the newest beacon of the other node that was read
+	process uint64   // the number of the agent's process
+	number  uint32   // counts the beacons of the process
+	heard   beaconID // the newest beacon of the other node that was read
 	flags
 }
 
-// mark names one beacon.
-type mark struct {
+// beaconID names one beacon.
+type beaconID struct {
 	process uint64
 	number  uint32
 }
 
 // newer reports whether the beacon was sent later than another of the same node.
-func (m mark) newer(than mark) bool {
+func (m beaconID) newer(than beaconID) bool {
 	return m.process > than.process || m.process == than.process && m.number > than.number
 }
 
 // flags are the facts in a beacon.
 type flags struct {
-	answers bool // the node answers clients by a lease from a leader
-	claims  bool // it answers for all, without a leader
-	leads   bool // it leads
-	fit     bool // it could take over all clients (rule S21)
-	reach   reach
+	serves        bool // the node answers clients by a lease from a leader
+	claims        bool // it answers for all, without a leader
+	leads         bool // it leads
+	fit           bool // it could take over all clients (rule S21)
+	clientContact clientContact
 }
 
 const (
-	beaconVersion = 1
-	beaconSize    = 1 + 1 + 8 + 4 + 8 + 4
-	signatureSize = 16
-	reachBit      = 3 // and the next one
-	fitBit        = 5
+	beaconVersion    = 1
+	beaconSize       = 1 + 1 + 8 + 4 + 8 + 4
+	signatureSize    = 16
+	clientContactBit = 3 // and the next one
+	fitBit           = 5
 )
 
 var errBeacon = errors.New("not a beacon of the other node")
 
 // encode returns the message, signed by its sender. A later version may only add to it.
 func (b beacon) encode(key []byte, sender string) []byte {
-	m := []byte{beaconVersion, byte(b.reach) << reachBit}
-	for i, is := range []bool{b.answers, b.claims, b.leads, fitBit: b.fit} {
+	m := []byte{beaconVersion, byte(b.clientContact) << clientContactBit}
+	for i, is := range []bool{b.serves, b.claims, b.leads, fitBit: b.fit} {
 		if is {
 			m[1] |= 1 << i
 		}
@@ -70,10 +70,10 @@ func decode(m, key []byte, sender string) (b beacon, err error) {
 		return b, errBeacon
 	}
 	order := binary.BigEndian
-	b.answers, b.claims, b.leads = m[1]&1 != 0, m[1]&2 != 0, m[1]&4 != 0
-	b.reach, b.fit = reach(m[1]>>reachBit&3), m[1]>>fitBit&1 != 0
+	b.serves, b.claims, b.leads = m[1]&1 != 0, m[1]&2 != 0, m[1]&4 != 0
+	b.clientContact, b.fit = clientContact(m[1]>>clientContactBit&3), m[1]>>fitBit&1 != 0
 	b.process, b.number = order.Uint64(m[2:]), order.Uint32(m[10:])
-	b.heard = mark{order.Uint64(m[14:]), order.Uint32(m[22:])}
+	b.heard = beaconID{order.Uint64(m[14:]), order.Uint32(m[22:])}
 	return b, nil
 }
 

@@ -45,15 +45,15 @@ func (c *claim) expiredSince(at time.Time) bool {
 	return c.served == nil && at.Before(c.expired)
 }
 
-// advanceClaim takes a claim one step further, or announces one. It reports whether there was any such work.
-func (c *claim) advanceClaim(ctx context.Context, now time.Time) (worked bool) {
+// advance takes a claim one step further, or announces one. It reports whether there was any such work.
+func (c *claim) advance(ctx context.Context, now time.Time) (worked bool) {
 	switch {
 	case c.withdraws:
 		c.withdraw(ctx)
 	case c.claims():
-		c.goOn(ctx, now)
+		c.review(ctx, now)
 	case c.mayClaim(now):
-		c.claim(ctx)
+		c.announce(ctx)
 	default:
 		return false
 	}
@@ -63,19 +63,19 @@ func (c *claim) advanceClaim(ctx context.Context, now time.Time) (worked bool) {
 // mayClaim reports whether nothing speaks against a claim. Rule S7 says when a node is armed.
 func (c *claim) mayClaim(now time.Time) bool {
 	needsNoClaim := c.Store.Leadership().Self || c.Lease.Left(now) > 0
-	return !needsNoClaim && c.Store.Armed() && c.protocols.rivalry().allowsClaim(now)
+	return !needsNoClaim && c.Store.Armed() && c.protocols.rules().allowsClaim(now)
 }
 
 // claim prepares the kernel to answer for all. The other node hears of it before (rule S10). The
-// kernel answers nobody before goOn has judged again, because this may take long.
-func (c *claim) claim(ctx context.Context) {
+// kernel answers nobody before review has judged again, because this may take long.
+func (c *claim) announce(ctx context.Context) {
 	begun := c.Lease.BeginClaim()
 	if !begun {
 		return
 	}
 	c.setClaiming(true)
 	c.protocols.sendBeacon()
-	err := c.writeRules(ctx, c.seen.Load().state)
+	err := c.writeRules(ctx, c.view.Load().state)
 	if err != nil {
 		c.note("cannot take over from the peer", err)
 		c.failedAt = time.Now()
@@ -91,8 +91,8 @@ func (c *claim) setClaiming(claims bool) {
 	c.served = nil
 }
 
-// goOn renews the claim, or ends it. Its lease counts from now, before this judgement.
-func (c *claim) goOn(ctx context.Context, now time.Time) {
+// review renews the claim, or ends it. Its lease counts from now, before this judgement.
+func (c *claim) review(ctx context.Context, now time.Time) {
 	facts := c.asClaimant(now)
 	switch facts.next() {
 	case expireClaim:
@@ -104,8 +104,8 @@ func (c *claim) goOn(ctx context.Context, now time.Time) {
 		c.yield(ctx, facts.begun)
 	case abandonClaim:
 		c.withdraw(ctx)
-	case enterClaim:
-		c.enter(ctx)
+	case replaceClaim:
+		c.replaceByGrant(ctx)
 	case renewClaim:
 		c.renew(now, !facts.begun)
 	case keepClaim:
@@ -121,7 +121,7 @@ func (c *claim) asClaimant(now time.Time) claimant {
 	granted := c.Lease.GrantWaits(st.Index)
 	facts.committed = granted && st.ClaimEntered(c.Node)
 	facts.renewalDue = now.Sub(c.renewedAt) >= c.Timing.Renew
-	return c.protocols.rivalry().judgeClaim(now, facts, granted)
+	return c.protocols.rules().judgeClaim(now, facts, granted)
 }
 
 func (c *claim) noteExpiry(now time.Time) {
@@ -140,7 +140,7 @@ func (c *claim) yield(ctx context.Context, served bool) {
 }
 
 func (c *claim) renew(now time.Time, begins bool) {
-	c.protocols.rivalry().beforeRenewal()
+	c.protocols.rules().beforeRenewal()
 	if err := c.Lease.Claim(now.Add(c.Timing.HoldFor(c.Timing.Lease))); err != nil {
 		c.note("cannot renew the claim", err)
 		return
@@ -148,18 +148,18 @@ func (c *claim) renew(now time.Time, begins bool) {
 	c.renewedAt = now
 	if begins {
 		c.failedAt = time.Time{} // this claim shows whether that fault is over
-		st := c.seen.Load().state
+		st := c.view.Load().state
 		c.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, c.Node))
-		served := entered(st, c.Node)
+		served := asIfCommitted(st, c.Node)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.served, c.since = served, now
 	}
 }
 
-// enter lets the map in the kernel follow the log, which gives this node all buckets by now (rule
+// replaceByGrant lets the map in the kernel follow the log, which gives this node all buckets by now (rule
 // S12). The claim's lease runs until the leader's replaces it.
-func (c *claim) enter(ctx context.Context) {
+func (c *claim) replaceByGrant(ctx context.Context) {
 	err := c.endWithGrant()
 	if err == nil {
 		err = c.writeRules(ctx, nil)
@@ -194,9 +194,9 @@ func (c *claim) writeRules(ctx context.Context, claim *cluster.State) error {
 		case err := <-written:
 			return err
 		case <-c.Wire.News():
-			c.protocols.rivalry().hearNews()
+			c.protocols.rules().hearNews()
 		case <-tick.C:
-			c.protocols.rivalry().stayAwake()
+			c.protocols.rules().stayAwake()
 			c.prolong()
 		}
 	}

@@ -47,8 +47,8 @@ func TestWhatPreventsAClaimS7S8S15S18(t *testing.T) {
 		"Raft hears the peer":          {do(tcpWorks, wait(500), tcpStops, wait(1000)), `1000 begin, open, serve`},
 		"the peer asks something":      {do(repeat(500, peerSpeaks), wait(1000)), `1000 begin, open, serve`},
 		"the pair has ended":           {do(pairEnds, wait(1500)), ``},
-		"a deaf peer has clients":      {do(peerSays(flags{reach: reachNow}), peerIsDeaf, wait(1500)), ``},
-		"a deaf peer has none":         {do(peerSays(flags{reach: reachNone}), peerIsDeaf, wait(1500)), `1050 begin, open, serve`},
+		"a deaf peer has clients":      {do(peerSays(flags{clientContact: contactNow}), peerIsDeaf, wait(1500)), ``},
+		"a deaf peer has none":         {do(peerSays(flags{clientContact: contactNever}), peerIsDeaf, wait(1500)), `1050 begin, open, serve`},
 		"the node cannot hear a third": {do(bare, isOfPair, wait(600)), `500 begin, open, serve`},
 		"a third node may claim":       {do(isOfPair, wait(1500)), `800 begin, open, serve`},
 		"it announces, and is deaf":    {do(isOfPair, says("c", standing{claims: true}), wait(1500)), `1350 begin, open, serve`},
@@ -76,11 +76,11 @@ func TestAClaimIsJudgedBeforeEachRenewalS12S13(t *testing.T) {
 		"the peer serves":             {do(claimer, peerSays(leading), wait(200)), `50 revoke, close, end, lease false`},
 		"it says so by TCP":           {do(claimer, byTCP, wait(200)), `105 revoke, close, end; 110 lease false`},
 		"its kernel answers":          {do(claimer, kernelAnswers, wait(300)), `137.6 revoke, close, end; 140 lease false`},
-		"the peer reaches clients":    {do(claimer, peerSays(flags{reach: reachNow}), wait(200)), `50 revoke, close, end, lease false`},
-		"it has reached some earlier": {do(claimer, peerSays(flags{reach: reachEarlier}), wait(200)), `50 revoke, close, end, lease false`},
-		"but does not hear this node": {do(claimer, peerSays(flags{reach: reachEarlier}), peerIsDeaf, wait(200)), ``},
-		"neither has":                 {do(claimer, peerSays(flags{reach: reachNone}), wait(200)), ``},
-		"only this node does":         {do(clientsCome, claimer, kernelAnswers, peerSays(flags{answers: true, reach: reachNone}), wait(400)), ``},
+		"the peer reaches clients":    {do(claimer, peerSays(flags{clientContact: contactNow}), wait(200)), `50 revoke, close, end, lease false`},
+		"it has reached some earlier": {do(claimer, peerSays(flags{clientContact: contactEarlier}), wait(200)), `50 revoke, close, end, lease false`},
+		"but does not hear this node": {do(claimer, peerSays(flags{clientContact: contactEarlier}), peerIsDeaf, wait(200)), ``},
+		"neither has":                 {do(claimer, peerSays(flags{clientContact: contactNever}), wait(200)), ``},
+		"only this node does":         {do(clientsCome, claimer, kernelAnswers, peerSays(flags{serves: true, clientContact: contactNever}), wait(400)), ``},
 		"the first of two claimants":  {do(claimer, claims, kernelAnswers, wait(300), peerDies, wait(1000)), ``},
 		"the second of them":          {do(isSecond, claimer, claims, wait(200)), `50 revoke, close, end, lease false`},
 		"the pair has ended":          {do(claimer, pairEnds, wait(200)), `5 revoke, close, end; 10 lease false`},
@@ -150,12 +150,12 @@ func TestAClaimIsRenewedAfterABeaconS4S10(t *testing.T) {
 }
 
 func TestGrantsProlongAClaimWhileItsMapIsWrittenS12(t *testing.T) {
-	entered := do(takes("close", 910), claimer, loggedDead("b"), granted, wait(100))
+	asIfCommitted := do(takes("close", 910), claimer, loggedDead("b"), granted, wait(100))
 	stories{
-		"grants go on":          {do(entered, wait(1000)), `50 renew; 105..955/50 renew; 965 close, end`},
-		"they stop":             {do(entered, wait(100), notGranted, wait(500)), `50 renew; 105..205/50 renew; 470 lease false`},
-		"the claim has expired": {do(entered, notGranted, wait(400), granted, wait(300)), `50 renew; 105 renew; 370 lease false`},
-		"the peer is back":      {do(entered, loggedBack("b"), wait(500)), `50 renew; 320 lease false`},
+		"grants go on":          {do(asIfCommitted, wait(1000)), `50 renew; 105..955/50 renew; 965 close, end`},
+		"they stop":             {do(asIfCommitted, wait(100), notGranted, wait(500)), `50 renew; 105..205/50 renew; 470 lease false`},
+		"the claim has expired": {do(asIfCommitted, notGranted, wait(400), granted, wait(300)), `50 renew; 105 renew; 370 lease false`},
+		"the peer is back":      {do(asIfCommitted, loggedBack("b"), wait(500)), `50 renew; 320 lease false`},
 	}.check(t, "claim", "renew", "lease")
 }
 
@@ -231,7 +231,7 @@ func TestAClaimWritesNothingToAStateThatHasIt(t *testing.T) {
 		before := owners(st)
 		var both sync.WaitGroup
 		for range 2 {
-			both.Go(func() { w.check(owners(entered(st, "a")) == before, "the claim moves buckets") })
+			both.Go(func() { w.check(owners(asIfCommitted(st, "a")) == before, "the claim moves buckets") })
 		}
 		both.Wait()
 	}

@@ -42,7 +42,7 @@ const (
 	expireClaim              // the agent has stalled, and the peer may have returned meanwhile
 	yieldClaim               // with its roles
 	abandonClaim             // before it has begun
-	enterClaim               // go on under the leader's lease
+	replaceClaim             // go on under the leader's lease
 )
 
 // next is rules S10 to S13.
@@ -57,7 +57,7 @@ func (c claimant) next() claimAction {
 	case !c.begun && c.tooEarly:
 		return keepClaim
 	case c.committed:
-		return enterClaim
+		return replaceClaim
 	case !c.begun, c.renewalDue:
 		return renewClaim
 	}

@@ -10,7 +10,7 @@ import (
 // BeforeRenewal sends a beacon, unless one was sent just before: the lease that the node asks for
 // must end before the other node may claim (rule S4). It reports whether this node claims.
 func (s *Survivor) BeforeRenewal() (claims bool) {
-	if !s.node.seen.Load().active {
+	if !s.node.view.Load().ofTwo {
 		return s.node.holdsRoles()
 	}
 	s.twoNodes.beforeRequest()
@@ -41,4 +41,4 @@ func (s *Survivor) HearStanding(server string, part []byte) { s.lastNode.hearSta
 func (s *Survivor) Wake() { s.lastNode.wake() }
 
 // Leave takes the kernel off guard for good, because only an agent lets new flows pass there.
-func (s *Survivor) Leave() { s.node.ends.Store(true) }
+func (s *Survivor) Leave() { s.node.agentEnds.Store(true) }

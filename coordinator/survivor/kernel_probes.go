@@ -16,55 +16,55 @@ type kernelProbes struct {
 	kernelRepliedAt time.Time
 }
 
-// ask notes a question to the other kernel (rule S15).
-func (e *peerMonitor) ask(now time.Time) {
-	e.lastProbeAt = now
-	if e.unansweredSince.IsZero() {
-		e.unansweredSince = now
+// noteProbe notes a question to the other kernel (rule S15).
+func (p *peerMonitor) noteProbe(now time.Time) {
+	p.lastProbeAt = now
+	if p.unansweredSince.IsZero() {
+		p.unansweredSince = now
 	}
-	if e.finalProbeAt.IsZero() && now.Sub(e.unansweredSince) > e.maxBeaconGap()+e.maxBeaconGap()/50 {
-		e.finalProbeAt = now
+	if p.finalProbeAt.IsZero() && now.Sub(p.unansweredSince) > p.maxBeaconGap()+p.maxBeaconGap()/50 {
+		p.finalProbeAt = now
 	}
 }
 
 // hearKernel takes in an answer of the other kernel.
-func (e *peerMonitor) hearKernel(now time.Time) {
-	e.unansweredSince, e.finalProbeAt = time.Time{}, time.Time{}
-	if e.kernelRepliedAt.IsZero() {
-		e.kernelRepliedAt = now
+func (p *peerMonitor) hearKernel(now time.Time) {
+	p.unansweredSince, p.finalProbeAt = time.Time{}, time.Time{}
+	if p.kernelRepliedAt.IsZero() {
+		p.kernelRepliedAt = now
 	}
 }
 
 // endProbes ends the questions. The next ones count anew.
-func (e *peerMonitor) endProbes() {
-	e.kernelProbes = kernelProbes{lastProbeAt: e.lastProbeAt}
+func (p *peerMonitor) endProbes() {
+	p.kernelProbes = kernelProbes{lastProbeAt: p.lastProbeAt}
 }
 
-// asksEvery is the time between two questions to the other kernel; 0: none is needed.
-func (e *peerMonitor) asksEvery(now time.Time, claims, leads bool) time.Duration {
+// probeInterval is the time between two questions to the other kernel; 0: none is needed.
+func (p *peerMonitor) probeInterval(now time.Time, claims, leads bool) time.Duration {
 	switch {
 	case leads && !claims:
 		return 0
-	case !claims && e.silence(now) < e.maxBeaconGap():
+	case !claims && p.silence(now) < p.maxBeaconGap():
 		return 0
-	case e.lasting(now, claims):
-		return max(e.interval, lastingQuestions)
+	case p.probesSlowly(now, claims):
+		return max(p.interval, slowProbeInterval)
 	}
-	return e.interval / 2
+	return p.interval / 2
 }
 
-// lastingQuestions is the least time between two questions in a state that can last. Switches with
+// slowProbeInterval is the least time between two questions in a state that can last. Switches with
 // ARP inspection shut a port down at some 15 ARP packets a second.
-const lastingQuestions = 150 * time.Millisecond
+const slowProbeInterval = 150 * time.Millisecond
 
-// lasting reports that no claim waits for the questions: the node claims already, has asked often
+// probesSlowly reports that no claim waits for the questions: the node claims already, has asked often
 // enough, or the other kernel goes on answering without its agent.
-func (e *peerMonitor) lasting(now time.Time, claims bool) bool {
-	servesWithoutAgent := e.unansweredSince.IsZero() && e.silence(now) >= 2*e.claimTimeout()
-	return claims || !e.finalProbeAt.IsZero() || servesWithoutAgent
+func (p *peerMonitor) probesSlowly(now time.Time, claims bool) bool {
+	servesWithoutAgent := p.unansweredSince.IsZero() && p.silence(now) >= 2*p.claimTimeout()
+	return claims || !p.finalProbeAt.IsZero() || servesWithoutAgent
 }
 
 // kernelSilent reports whether the other kernel has left enough questions without an answer.
-func (e *peerMonitor) kernelSilent(now time.Time) bool {
-	return !e.finalProbeAt.IsZero() && now.Sub(e.finalProbeAt) >= e.interval
+func (p *peerMonitor) kernelSilent(now time.Time) bool {
+	return !p.finalProbeAt.IsZero() && now.Sub(p.finalProbeAt) >= p.interval
 }

@@ -22,9 +22,9 @@ type lastNode struct {
 	claim      *claim
 	sendBeacon func()
 
-	mu       sync.Mutex // guards what follows; whoever has it calls no other part
-	minority minority
-	heldBack time.Time // see HoldsBack
+	mu         sync.Mutex // guards what follows; whoever has it calls no other part
+	monitor    lastNodeMonitor
+	heldBackAt time.Time // see HoldsBack
 
 	unarmed unarmedTimer
 
@@ -33,37 +33,37 @@ type lastNode struct {
 	isLast  atomic.Bool // no node has given a sign of service for a while
 
 	// All below is used by Run alone.
-	leaseless time.Time // when the node last had no ordinary lease
-	allHeard  time.Time // and when it last heard all its peers
-	probed    time.Time
+	leaselessAt time.Time // when the node last had no ordinary lease
+	allHeardAt  time.Time // and when it last heard all its peers
+	probedAt    time.Time
 }
 
 func newLastNode(node *localNode, claim *claim, sendBeacon func()) *lastNode {
 	return &lastNode{
 		localNode: node, claim: claim, sendBeacon: sendBeacon, woken: make(chan struct{}, 1),
-		minority: minority{lease: node.Timing.Lease, interval: node.Timing.Renew, rivals: map[string]rival{}},
+		monitor: lastNodeMonitor{lease: node.Timing.Lease, interval: node.Timing.Renew, peers: map[string]peerStatus{}},
 	}
 }
 
-// stepAsLastNode is step for a node that is not one of two.
-func (l *lastNode) stepAsLastNode(ctx context.Context) time.Duration {
-	now := l.hearOthers()
+// step is step for a node that is not one of two.
+func (l *lastNode) step(ctx context.Context) time.Duration {
+	now := l.readBeacons()
 	if !l.claim.claims() && l.Lease.Left(now) > 0 {
 		return l.stepWithLease(now)
 	}
-	l.judgeMinority(now)
+	l.collectFacts(now)
 	l.sendBeacon()
-	l.guardAsLastNode(now)
-	l.claim.advanceClaim(ctx, now)
-	l.guardAsLastNode(now) // the claim may have begun or ended
-	l.probeAsLastNode(now)
+	l.updateGuard(now)
+	l.claim.advance(ctx, now)
+	l.updateGuard(now) // the claim may have begun or ended
+	l.probeIfDue(now)
 	return l.Timing.Renew
 }
 
 // maySplit reports that this node claims, or that a failed one may. Then the next beacon can end a split brain (rule L7).
 func (l *lastNode) maySplit() bool {
 	failed := func(n cluster.Node) bool { return n.Failed }
-	return l.claim.claims() || slices.ContainsFunc(l.seen.Load().state.Rivals(l.Node), failed)
+	return l.claim.claims() || slices.ContainsFunc(l.view.Load().state.Rivals(l.Node), failed)
 }
 
 // stepWithLease answers claims, and is rare without one.
@@ -71,14 +71,14 @@ func (l *lastNode) stepWithLease(now time.Time) time.Duration {
 	l.isLast.Store(false)
 	l.watchClients(false)
 	l.Kernel.Guard(false, false, false)
-	l.armAsLastNode(now)
+	l.arm(now)
 	l.mu.Lock()
-	contested := l.minority.anyRival(func(_ string, r rival) bool { return r.claims })
-	justBegun := now.Sub(l.leaseless) < l.minority.notice()
+	contested := l.monitor.anyPeer(func(_ string, peer peerStatus) bool { return peer.claims })
+	justBegun := now.Sub(l.leaselessAt) < l.monitor.noticePeriod()
 	l.mu.Unlock()
 	// A node whose link only sends draws the clients of a unicast address to itself.
-	if contested && now.Sub(l.announced) >= l.Timing.Lease && l.hasUnicast() {
-		l.announced = now
+	if contested && now.Sub(l.addressesAnnouncedAt) >= l.Timing.Lease && l.hasUnicast() {
+		l.addressesAnnouncedAt = now
 		l.Kernel.AnnounceAgain()
 	}
 	if contested || justBegun {
@@ -93,28 +93,28 @@ func (l *lastNode) stepWithLease(now time.Time) time.Duration {
 }
 
 func (l *lastNode) wake() {
-	if l.seen.Load().last && l.resting.Swap(false) {
+	if l.view.Load().mayBeLast && l.resting.Swap(false) {
 		protocol.Signal(l.woken)
 	}
 }
 
-// hearOthers reads all beacons, and returns a time from before that.
-func (l *lastNode) hearOthers() (now time.Time) {
+// readBeacons reads all beacons, and returns a time from before that.
+func (l *lastNode) readBeacons() (now time.Time) {
 	now = time.Now()
 	leaseEnd := l.Neighbours.OrdinaryLeaseEnd()
 	l.mu.Lock()
-	l.minority.wake(now, leaseEnd)
+	l.monitor.wake(now, leaseEnd)
 	l.mu.Unlock()
 	l.Neighbours.Poll()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.minority.noteRead(time.Now())
+	l.monitor.noteRead(time.Now())
 	return now
 }
 
-// judgeMinority collects the facts of a node without an ordinary lease.
-func (l *lastNode) judgeMinority(now time.Time) {
-	l.leaseless = now
+// collectFacts collects the facts of a node without an ordinary lease.
+func (l *lastNode) collectFacts(now time.Time) {
+	l.leaselessAt = now
 	leaderHeard := protocol.Latest(l.Store.LeaderHeard(), when(l.Store.Leadership().Self, now))
 	answered := l.Wire.KernelAnswered()
 	served, repeated := l.Neighbours.Overheard()
@@ -130,8 +130,8 @@ func (l *lastNode) judgeMinority(now time.Time) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m := &l.minority
-	m.self, m.own.ability, m.own.index = l.Neighbours.ServerID(), able, l.seen.Load().state.Index
+	m := &l.monitor
+	m.self, m.own.ability, m.own.index = l.Neighbours.ServerID(), able, l.view.Load().state.Index
 	m.noteQuorum(leaderHeard)
 	if answered {
 		m.hearKernel(now)
@@ -139,7 +139,7 @@ func (l *lastNode) judgeMinority(now time.Time) {
 	m.overhear(served, repeated)
 	m.hearClients(now, clients)
 	m.judge(now, voters)
-	stillLast := l.isLast.Load() && now.Sub(m.lastService()) >= m.quiet() // a stall of its own changes nothing
+	stillLast := l.isLast.Load() && now.Sub(m.lastService()) >= m.quietPeriod() // a stall of its own changes nothing
 	l.isLast.Store(m.isQuiet(now) || stillLast)
 }
 
@@ -155,7 +155,7 @@ func (l *lastNode) ability(now time.Time) ability {
 	if now.Sub(l.claim.failedAt) < cause.Handshakes.Row().HoldDown.First {
 		return servesSome
 	}
-	st := l.seen.Load().state
+	st := l.view.Load().state
 	notReady, _ := l.Ready.NotReady()
 	for name := range notReady {
 		if st.ClaimableBy(l.Node, st.Services[name]) {
@@ -165,27 +165,27 @@ func (l *lastNode) ability(now time.Time) ability {
 	return servesAll
 }
 
-// guardAsLastNode is rule S17: a node that hears nobody may be the one that is cut off.
-func (l *lastNode) guardAsLastNode(now time.Time) {
+// updateGuard is rule S17: a node that hears nobody may be the one that is cut off.
+func (l *lastNode) updateGuard(now time.Time) {
 	served, _ := l.claim.serves()
-	begun, ends := served != nil, l.ends.Load()
+	begun, agentEnds := served != nil, l.agentEnds.Load()
 	l.mu.Lock()
-	l.minority.noteClaim(now, begun)
-	guarded := l.minority.guards(now)
+	l.monitor.noteClaim(now, begun)
+	guarded := l.monitor.guards(now)
 	l.mu.Unlock()
-	l.Kernel.Guard(guarded && !ends, true, false)
+	l.Kernel.Guard(guarded && !agentEnds, true, false)
 }
 
-// probeAsLastNode is rule S15. Only the node whose turn it is asks, because switches limit the rate of the answers.
-func (l *lastNode) probeAsLastNode(now time.Time) {
+// probeIfDue is rule S15. Only the node whose turn it is asks, because switches limit the rate of the answers.
+func (l *lastNode) probeIfDue(now time.Time) {
 	l.mu.Lock()
-	m := &l.minority
+	m := &l.monitor
 	wanted := m.own.claims || m.own.ability > unable && now.Sub(m.quietSince) >= m.lease
 	hurries := m.own.claims && !m.firstClient.IsZero() && !m.reachesClients(now)
 	l.mu.Unlock()
-	due := hurries || now.Sub(l.probed) >= lastingQuestions
+	due := hurries || now.Sub(l.probedAt) >= slowProbeInterval
 	if wanted && due {
-		l.probed = now
+		l.probedAt = now
 		l.probe(true)
 	}
 }

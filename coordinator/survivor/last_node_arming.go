@@ -10,9 +10,9 @@ import (
 // disarmAfter is how many leases a peer may be unheard. A dead one is in the log much sooner.
 const disarmAfter = 10
 
-// armAsLastNode is rule S7 for all peers that serve one of this node's services.
-func (l *lastNode) armAsLastNode(now time.Time) {
-	st := l.seen.Load().state
+// arm is rule S7 for all peers that serve one of this node's services.
+func (l *lastNode) arm(now time.Time) {
+	st := l.view.Load().state
 	heard, unheard := 0, 0
 	for _, n := range st.Rivals(l.Node) {
 		switch {
@@ -23,12 +23,12 @@ func (l *lastNode) armAsLastNode(now time.Time) {
 		}
 	}
 	if unheard == 0 {
-		l.allHeard = now
+		l.allHeardAt = now
 	}
 	switch {
 	case unheard == 0 && (heard > 0 || len(st.Rivals(l.Node)) == 0):
 		l.saveArmed(true, "all peers are reachable on the clients' network: this node takes over if it is the last one")
-	case now.Sub(protocol.Latest(l.allHeard, l.leaseless)) > disarmAfter*l.Timing.Lease:
+	case now.Sub(protocol.Latest(l.allHeardAt, l.leaselessAt)) > disarmAfter*l.Timing.Lease:
 		l.saveArmed(false, "a peer is unreachable on the clients' network: this node will not take over if it is the last one")
 	}
 }

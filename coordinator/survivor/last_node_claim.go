@@ -10,16 +10,16 @@ import (
 func (l *lastNode) allowsClaim(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.minority.asCandidate(now).mayClaim()
+	return l.monitor.asCandidate(now).mayClaim()
 }
 
 func (l *lastNode) judgeClaim(now time.Time, c claimant, granted bool) claimant {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.minority.asClaimant(now, c, granted)
+	return l.monitor.asClaimant(now, c, granted)
 }
 
-func (l *lastNode) transmit() error { return l.Neighbours.SendStanding(l.seen.Load().addresses) }
+func (l *lastNode) transmit() error { return l.Neighbours.SendStanding(l.view.Load().addresses) }
 
 // beforeRenewal has nothing to do: each step begins with a beacon.
 func (*lastNode) beforeRenewal() {}
@@ -28,32 +28,32 @@ func (*lastNode) beforeRenewal() {}
 func (*lastNode) hearNews() {}
 
 func (l *lastNode) stayAwake() {
-	now := l.hearOthers()
-	l.judgeMinority(now)
+	now := l.readBeacons()
+	l.collectFacts(now)
 	l.sendBeacon()
-	l.probeAsLastNode(now)
+	l.probeIfDue(now)
 }
 
 func (l *lastNode) noteClaiming(claims bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.minority.announce(time.Now(), claims && l.seen.Load().last)
+	l.monitor.announce(time.Now(), claims && l.view.Load().mayBeLast)
 }
 
 func (l *lastNode) afterBeacon(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.minority.noteSent(time.Now(), err == nil)
+	l.monitor.noteSent(time.Now(), err == nil)
 }
 
 func (l *lastNode) standing(leased bool) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if leased && !l.minority.own.claims {
+	if leased && !l.monitor.own.claims {
 		return nil
 	}
-	own := l.minority.own
-	own.hasQuorum = l.minority.hasQuorum(time.Now())
+	own := l.monitor.own
+	own.hasQuorum = l.monitor.hasQuorum(time.Now())
 	if !leased { // the agent may have stalled, and the next claimant must not yield to it
 		own.begun, own.reached = false, false
 	}
@@ -63,19 +63,19 @@ func (l *lastNode) standing(leased bool) []byte {
 func (l *lastNode) hearStanding(server string, part []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.minority.rivals[server]
-	l.minority.hear(time.Now(), server, part)
-	meets := l.minority.own.claims && was.heard.IsZero()
-	if meets || l.minority.rivals[server].claims != was.claims {
+	was := l.monitor.peers[server]
+	l.monitor.hear(time.Now(), server, part)
+	meets := l.monitor.own.claims && was.heard.IsZero()
+	if meets || l.monitor.peers[server].claims != was.claims {
 		protocol.Signal(l.woken)
 	}
 }
 
-// asLastNode reports whether this node's claim is that of a last node, and whether it has served clients.
-func (l *lastNode) asLastNode() (claims, reached bool) {
+// ownClaim reports whether this node's claim is that of a last node, and whether it has served clients.
+func (l *lastNode) ownClaim() (claims, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.minority.own.claims, l.minority.own.reached
+	return l.monitor.own.claims, l.monitor.own.reached
 }
 
 // noLastNode reports that no last node claims, or can do so before a lease from now on ends (rule L5). Call it when the
@@ -84,12 +84,12 @@ func (l *lastNode) noLastNode() bool {
 	if l.Neighbours == nil {
 		return true
 	}
-	now, others := l.hearOthers(), l.possibleClaimants()
+	now, others := l.readBeacons(), l.possibleClaimants()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.minority.noteQuorum(now)
-	may := l.minority.mayStartServing(now, others)
-	l.heldBack = when(!may, now)
+	l.monitor.noteQuorum(now)
+	may := l.monitor.mayStartServing(now, others)
+	l.heldBackAt = when(!may, now)
 	return may
 }
 
@@ -110,16 +110,16 @@ func (l *lastNode) possibleClaimants() (servers []string) {
 func (l *lastNode) holdsBack() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.heldBack) < l.Timing.Lease
+	return time.Since(l.heldBackAt) < l.Timing.Lease
 }
 
 func (l *lastNode) claimant() string {
-	st := l.seen.Load().state
+	st := l.view.Load().state
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, name := range st.NodeNames() {
-		r := l.minority.rivals[st.Nodes[name].ServerID]
-		if r.begun && time.Since(r.heard) < l.minority.memory() {
+		peer := l.monitor.peers[st.Nodes[name].ServerID]
+		if peer.begun && time.Since(peer.heard) < l.monitor.claimMemory() {
 			return name
 		}
 	}
@@ -129,18 +129,18 @@ func (l *lastNode) claimant() string {
 func (l *lastNode) hasClaimed(server string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Contains(l.minority.claimants, server)
+	return slices.Contains(l.monitor.claimants, server)
 }
 
 func (l *lastNode) isolated() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.minority.isolated
+	return l.monitor.isolated
 }
 
-// heardLastNode is HeardClaim for such a claim.
-func (l *lastNode) heardLastNode() bool {
+// heardClaim is HeardClaim for such a claim.
+func (l *lastNode) heardClaim() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.minority.claimHeard) < l.minority.memory()
+	return time.Since(l.monitor.claimHeard) < l.monitor.claimMemory()
 }

@@ -14,28 +14,28 @@ import (
 // localNode is this node, as the claim and both protocols see it: the other parts of the agent, the view of the cluster,
 // and the actions that do not depend on the protocol. It has no lock.
 type localNode struct {
-	*Config // of the Survivor, whose fields may be set until Run
-	seen    atomic.Pointer[view]
-	trouble protocol.Trouble
-	ends    atomic.Bool // the agent does
-	arming  chan struct{}
+	*Config   // of the Survivor, whose fields may be set until Run
+	view      atomic.Pointer[view]
+	trouble   protocol.Trouble
+	agentEnds atomic.Bool // the agent does
+	arming    chan struct{}
 
 	// All below is used by Run alone.
-	held      bool      // the guard has queued a packet since the last step
-	announced time.Time // when the addresses were last announced against the other node
-	turn      int       // counts the questions to the other kernel
+	packetQueued         bool      // the guard has queued a packet since the last step
+	addressesAnnouncedAt time.Time // when the addresses were last announced against the other node
+	probeCount           int       // counts the questions to the other kernel
 }
 
 // view is the cluster as this node knows it.
 type view struct {
-	logged    *cluster.State
-	pendingIn bool
-	state     *cluster.State // logged, with the pending `earshot in`
-	active    bool           // one of two nodes is to survive the other
-	last      bool           // this node is not one of two, and may claim as the last one
-	addresses []spec.Address // where to send beacons
-	whole     *cluster.State // the last state in which the other node had not failed
-	returned  time.Time      // when the other node last came back, or its agent restarted
+	logged         *cluster.State
+	pendingIn      bool
+	state          *cluster.State // logged, with the pending `earshot in`
+	ofTwo          bool           // one of two nodes is to survive the other
+	mayBeLast      bool           // this node is not one of two, and may claim as the last one
+	addresses      []spec.Address // where to send beacons
+	withPeer       *cluster.State // the last state in which the other node had not failed
+	peerReturnedAt time.Time      // when the other node last came back, or its agent restarted
 }
 
 // elected is when this node began to lead; zero if it does not.
@@ -48,7 +48,7 @@ func (n *localNode) elected() time.Time {
 
 // canServe reports whether this node takes part, and can serve a service that wants a survivor.
 func (n *localNode) canServe() bool {
-	st := n.seen.Load().state
+	st := n.view.Load().state
 	if st.Nodes[n.Node].Out {
 		return false
 	}
@@ -65,7 +65,7 @@ func (n *localNode) holdsRoles() bool { return n.Roles != nil && len(n.Roles.Cla
 
 // holdsPrimary reports whether the peer's copy of a database lacks this node's writes.
 func (n *localNode) holdsPrimary() bool {
-	st := n.seen.Load().state
+	st := n.view.Load().state
 	isDatabase := func(name string) bool { return st.Services[name].FollowsPrimary() }
 	return n.Roles != nil && slices.ContainsFunc(n.Roles.ClaimedRoles(), isDatabase)
 }
@@ -77,32 +77,32 @@ func (n *localNode) yieldRoles() {
 }
 
 func (n *localNode) hasUnicast() bool {
-	return slices.ContainsFunc(n.seen.Load().addresses, func(a spec.Address) bool { return a.Relay().Unicast })
+	return slices.ContainsFunc(n.view.Load().addresses, func(a spec.Address) bool { return a.Relay().Unicast })
 }
 
 // watchClients reports whether a client was heard since the last step. A node that cannot look must not stay on guard.
 func (n *localNode) watchClients(apart bool) bool {
 	var addresses []spec.Address
 	if apart {
-		addresses = n.seen.Load().addresses
+		addresses = n.view.Load().addresses
 	}
 	heard, err := n.Wire.WatchClients(addresses)
 	if err != nil {
 		n.Log.Debug("cannot watch for clients", "error", err)
 	}
 	// The rules also take frames that the watch does not see, such as those to this node's own MAC.
-	heard = heard || n.held || err != nil
-	n.held = false
+	heard = heard || n.packetQueued || err != nil
+	n.packetQueued = false
 	return heard
 }
 
-func (n *localNode) probe(lasting bool) {
+func (n *localNode) probe(slowly bool) {
 	// A kernel has one lease, so one address of a network shows it. In a lasting state the networks
 	// take turns: they may share a switch port.
-	about := spec.OnePerNetwork(n.seen.Load().addresses)
-	n.turn++
-	if lasting && len(about) > 1 {
-		about = about[n.turn%len(about):][:1]
+	about := spec.OnePerNetwork(n.view.Load().addresses)
+	n.probeCount++
+	if slowly && len(about) > 1 {
+		about = about[n.probeCount%len(about):][:1]
 	}
 	if err := n.Wire.AskKernel(about); err != nil {
 		n.Log.Debug("cannot probe the virtual IPs", "error", err)
@@ -110,7 +110,7 @@ func (n *localNode) probe(lasting bool) {
 }
 
 // saveArmed does not wait, because a disk may hang.
-func (n *localNode) saveArmed(hears bool, told string) {
+func (n *localNode) saveArmed(hears bool, message string) {
 	if n.Store.Armed() == hears {
 		return
 	}
@@ -121,7 +121,7 @@ func (n *localNode) saveArmed(hears bool, told string) {
 			err := n.Store.SetArmed(hears)
 			n.note("cannot save whether the peer is reachable", err)
 			if err == nil {
-				n.Log.Info(told)
+				n.Log.Info(message)
 			}
 		}()
 	default: // it is being written

@@ -24,8 +24,8 @@ func newPair(t *testing.T) *pair {
 	p := &pair{T: t, now: time.Unix(1000, 0)}
 	p.a = &peerMonitor{lease: testLease, interval: interval, process: incarnation.New(7)}
 	p.b = &peerMonitor{lease: testLease, interval: interval, process: incarnation.New(9), second: true}
-	p.a.begin(p.now)
-	p.b.begin(p.now)
+	p.a.listenAnew(p.now)
+	p.b.listenAnew(p.now)
 	return p
 }
 
@@ -45,8 +45,8 @@ func (p *pair) fromB(f flags) { p.a.hear(p.now, p.b.next(p.now, f), true, p.elec
 // talk has the nodes hear each other for a while.
 func (p *pair) talk(d time.Duration) {
 	for range d / interval {
-		p.fromA(flags{answers: true})
-		p.fromB(flags{answers: true})
+		p.fromA(flags{serves: true})
+		p.fromB(flags{serves: true})
 		p.pass(interval)
 	}
 }
@@ -60,7 +60,7 @@ func (p *pair) want(what string, got, want any) {
 
 func TestBeaconIsSigned(t *testing.T) {
 	key := []byte("key")
-	b := beacon{process: 1 << 60, number: 7, heard: mark{8, 1 << 31}, flags: flags{answers: true, leads: true}}
+	b := beacon{process: 1 << 60, number: 7, heard: beaconID{8, 1 << 31}, flags: flags{serves: true, leads: true}}
 	message := b.encode(key, "a")
 	if got, err := decode(append(message, 0, 0, 0), key, "a"); got != b || err != nil {
 		t.Errorf("%+v came back as %+v, %v", b, got, err)
@@ -92,7 +92,7 @@ func TestBeaconIsSigned(t *testing.T) {
 func TestOldBeaconsProveNothingS5(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
-	old := p.b.next(p.now, flags{answers: true})
+	old := p.b.next(p.now, flags{serves: true})
 	p.now = p.now.Add(2 * p.a.claimTimeout()) // a stands still
 	p.a.wake(p.now)
 	p.a.hear(p.now, old, true, p.elected)
@@ -110,7 +110,7 @@ func TestRecordingCountsForAWhileOnlyS5(t *testing.T) {
 	for range 40 {
 		p.pass(interval)
 		p.b.number++ // as if a node without peerMonitor went on sending
-		p.a.hear(p.now, beacon{process: 9, number: p.b.number, heard: mark{7, 1}}, true, p.elected)
+		p.a.hear(p.now, beacon{process: 9, number: p.b.number, heard: beaconID{7, 1}}, true, p.elected)
 	}
 	if got := p.a.silence(p.now); got < p.a.claimTimeout() {
 		t.Errorf("silent for %v only", got)
@@ -120,10 +120,10 @@ func TestRecordingCountsForAWhileOnlyS5(t *testing.T) {
 func TestLateBeaconTakesNothingBackS5(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
-	late := p.b.next(p.now, flags{answers: true})
+	late := p.b.next(p.now, flags{serves: true})
 	p.fromB(flags{claims: true})
 	p.a.hear(p.now, late, true, p.elected)
-	p.want("the other one claims", p.a.otherClaims(p.now), true)
+	p.want("the other one claims", p.a.peerClaims(p.now), true)
 }
 
 func TestSilenceCountsWhileTheLoopRunsS6(t *testing.T) {
@@ -143,12 +143,12 @@ func TestOnlyTheClientsNetworkArmsS7(t *testing.T) {
 	p := newPair(t)
 	p.fromA(flags{})
 	p.a.hear(p.now, p.b.next(p.now, flags{}), false, p.elected)
-	p.want("hears by another way", p.a.hears(p.now), false)
+	p.want("hears by another way", p.a.beaconsPass(p.now), false)
 	p.want("sure by another way", p.a.mayStartServing(p.now, p.elected), true)
 	p.fromB(flags{})
-	p.want("hears", p.a.hears(p.now), true)
+	p.want("hears", p.a.beaconsPass(p.now), true)
 	p.pass(p.a.claimTimeout())
-	p.want("hears after a long silence", p.a.hears(p.now), false)
+	p.want("hears after a long silence", p.a.beaconsPass(p.now), false)
 }
 
 // A call that was sent after a beacon may overtake it. The beacon has come by the clients' network all the same.
@@ -157,9 +157,9 @@ func TestAnOvertakenBeaconArmsS7(t *testing.T) {
 	p.fromA(flags{})
 	beacon, call := p.b.next(p.now, flags{}), p.b.next(p.now, flags{})
 	p.a.hear(p.now, call, false, p.elected)
-	p.want("hears by the call alone", p.a.hears(p.now), false)
+	p.want("hears by the call alone", p.a.beaconsPass(p.now), false)
 	p.a.hear(p.now, beacon, true, p.elected)
-	p.want("hears", p.a.hears(p.now), true)
+	p.want("hears", p.a.beaconsPass(p.now), true)
 }
 
 // A node that calls the other one all the time still speaks on the clients' network.
@@ -229,13 +229,13 @@ func TestALeaderIsNotSureBesideAnotherS9(t *testing.T) {
 
 func TestWhoYieldsS13(t *testing.T) {
 	p := newPair(t)
-	p.want("first yields to nobody", p.a.yields(p.now, reachUntold), false)
+	p.want("first yields to nobody", p.a.yields(p.now, contactUnreported), false)
 	p.fromA(flags{claims: true})
 	p.fromB(flags{claims: true})
-	p.want("the first of two claimants yields", p.a.yields(p.now, reachUntold), false)
-	p.want("the second of two claimants yields", p.b.yields(p.now, reachUntold), true)
-	p.fromB(flags{answers: true})
-	p.want("yields to a node with a lease", p.a.yields(p.now, reachUntold), true)
+	p.want("the first of two claimants yields", p.a.yields(p.now, contactUnreported), false)
+	p.want("the second of two claimants yields", p.b.yields(p.now, contactUnreported), true)
+	p.fromB(flags{serves: true})
+	p.want("yields to a node with a lease", p.a.yields(p.now, contactUnreported), true)
 }
 
 // The other kernel may have a restart lease while its agent is silent.
@@ -244,8 +244,8 @@ func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
 	p.talk(time.Second)
 	last := p.now.Add(-interval)
 	for !p.b.kernelSilent(p.now) {
-		if every := p.b.asksEvery(p.now, false, false); every > 0 && p.now.Sub(p.b.lastProbeAt) >= every {
-			p.b.ask(p.now)
+		if every := p.b.probeInterval(p.now, false, false); every > 0 && p.now.Sub(p.b.lastProbeAt) >= every {
+			p.b.noteProbe(p.now)
 		}
 		p.pass(interval / 2)
 	}
@@ -254,30 +254,30 @@ func TestKernelIsAskedForLongEnoughS15(t *testing.T) {
 	}
 	p.b.hearKernel(p.now)
 	p.want("silent after an answer", p.b.kernelSilent(p.now), false)
-	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now, reachUntold), false)
+	p.want("yields at once, although another claimant may have answered", p.b.yields(p.now, contactUnreported), false)
 	p.pass(interval / 4)
-	p.want("yields", p.b.yields(p.now, reachUntold), true)
-	p.want("a leader that claims asks", p.b.asksEvery(p.now, true, true), lastingQuestions)
-	p.want("a leader asks", p.b.asksEvery(p.now, false, true), time.Duration(0))
+	p.want("yields", p.b.yields(p.now, contactUnreported), true)
+	p.want("a leader that claims asks", p.b.probeInterval(p.now, true, true), slowProbeInterval)
+	p.want("a leader asks", p.b.probeInterval(p.now, false, true), time.Duration(0))
 }
 
 func TestTheFirstBeaconOfAProcessCanShowBothDirectionsS7(t *testing.T) {
 	p := newPair(t)
 	p.fromA(flags{})
 	p.fromB(flags{})
-	if !p.a.hears(p.now) || p.b.hears(p.now) {
-		t.Errorf("a is heard: %t, b is heard: %t", p.a.hears(p.now), p.b.hears(p.now))
+	if !p.a.beaconsPass(p.now) || p.b.beaconsPass(p.now) {
+		t.Errorf("a is heard: %t, b is heard: %t", p.a.beaconsPass(p.now), p.b.beaconsPass(p.now))
 	}
 }
 
 func TestTheAnswerOfAKernelThatYieldsIsForgottenS13S18(t *testing.T) {
 	for _, c := range []struct {
 		peer      flags
-		own       reach
+		own       clientContact
 		forgotten bool
 	}{
-		{flags{}, reachNow, false}, {flags{claims: true}, reachNow, true},
-		{flags{reach: reachNone}, reachNow, true}, {flags{reach: reachNow}, reachNone, true},
+		{flags{}, contactNow, false}, {flags{claims: true}, contactNow, true},
+		{flags{clientContact: contactNever}, contactNow, true}, {flags{clientContact: contactNow}, contactNever, true},
 	} {
 		p := newPair(t)
 		p.talk(time.Second)

@@ -20,9 +20,9 @@ func TestANodeFromThePastIsHeardAgainV1(t *testing.T) {
 		fault(p)
 		p.pass(2 * p.a.claimTimeout())
 		p.talk(3 * interval)
-		p.want(name+": they hear each other", p.a.hears(p.now) && p.b.hears(p.now), true)
+		p.want(name+": they hear each other", p.a.beaconsPass(p.now) && p.b.beaconsPass(p.now), true)
 		p.a.hear(p.now, recorded, true, p.elected)
-		p.want(name+": a recording counts", p.a.otherClaims(p.now), false)
+		p.want(name+": a recording counts", p.a.peerClaims(p.now), false)
 	}
 }
 

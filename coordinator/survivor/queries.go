@@ -27,7 +27,7 @@ func (s *Survivor) Serves() (st *cluster.State, since time.Time) { return s.clai
 // Known is the state by which this node would take over, and its virtual IPs. Without a leader it is newer
 // than the applied one. It is nil unless this node may claim.
 func (s *Survivor) Known() (*cluster.State, []spec.Address) {
-	if v := s.node.seen.Load(); v.active || v.last {
+	if v := s.node.view.Load(); v.ofTwo || v.mayBeLast {
 		return v.state, v.addresses
 	}
 	return nil, nil
@@ -35,15 +35,15 @@ func (s *Survivor) Known() (*cluster.State, []spec.Address) {
 
 // Alone reports whether this node may claim, and its peers have been silent for so long that they do not run.
 func (s *Survivor) Alone() bool {
-	if v := s.node.seen.Load(); !v.active {
-		return v.last && s.lastNode.isLast.Load()
+	if v := s.node.view.Load(); !v.ofTwo {
+		return v.mayBeLast && s.lastNode.isLast.Load()
 	}
 	return s.twoNodes.alone()
 }
 
 // HeardClaim reports whether a claim of the peer was read in the last T. After a stall, its beginning and its end are read at once.
 func (s *Survivor) HeardClaim() bool {
-	if s.lastNode.heardLastNode() {
+	if s.lastNode.heardClaim() {
 		return true
 	}
 	return s.twoNodes.heardClaim()
@@ -51,7 +51,7 @@ func (s *Survivor) HeardClaim() bool {
 
 // Reclaims reports whether this node's claim has expired, and the peer has given no sign of life since.
 func (s *Survivor) Reclaims() bool {
-	if s.node.seen.Load().last && !s.lastNode.isLast.Load() {
+	if s.node.view.Load().mayBeLast && !s.lastNode.isLast.Load() {
 		return false
 	}
 	return s.twoNodes.reclaims()
@@ -59,12 +59,12 @@ func (s *Survivor) Reclaims() bool {
 
 // HearsNobody reports that this node claims, and has heard no client since it lost its peers.
 func (s *Survivor) HearsNobody() bool {
-	last, reached := s.lastNode.asLastNode()
+	last, reached := s.lastNode.ownClaim()
 	return s.twoNodes.hearsNobody(last, reached)
 }
 
 // CountsAsIn reports that this node goes by an `earshot in` that the log lacks. It does not block.
-func (s *Survivor) CountsAsIn() bool { return s.node.seen.Load().pendingIn }
+func (s *Survivor) CountsAsIn() bool { return s.node.view.Load().pendingIn }
 
 // ClaimsByPendingIn reports that its claim does so. It then asks for no lease: the leader would commit the claim, and
 // give no bucket to a node that is out (rule S24).
@@ -91,7 +91,7 @@ func (s *Survivor) LastNode() string { return s.lastNode.claimant() }
 
 // ServesAsLastNode reports whether this node has such a claim, and has served clients by it. So the log is to get it.
 func (s *Survivor) ServesAsLastNode() bool {
-	_, reached := s.lastNode.asLastNode()
+	_, reached := s.lastNode.ownClaim()
 	return reached
 }
 

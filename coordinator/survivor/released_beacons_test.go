@@ -8,12 +8,12 @@ import (
 
 func TestReleasedBeaconsOfTwoNodes(t *testing.T) {
 	key := beacontest.Key(t)
-	reaches := map[string]reach{"": reachUntold, "none": reachNone, "earlier": reachEarlier, "now": reachNow}
+	reaches := map[string]clientContact{"": contactUnreported, "none": contactNever, "earlier": contactEarlier, "now": contactNow}
 	for name, s := range beacontest.Survivors() {
 		t.Run(name, func(t *testing.T) {
 			b := beacon{
-				process: s.Process, number: s.Number, heard: mark{process: s.HeardProcess, number: s.HeardNumber},
-				flags: flags{answers: s.Answers, claims: s.Claims, leads: s.Leads, fit: s.Fit, reach: reaches[s.Reach]},
+				process: s.Process, number: s.Number, heard: beaconID{process: s.HeardProcess, number: s.HeardNumber},
+				flags: flags{serves: s.Answers, claims: s.Claims, leads: s.Leads, fit: s.Fit, clientContact: reaches[s.Reach]},
 			}
 			beacontest.CheckWritten(t, name, b.encode(key, s.Sender))
 			beacontest.CheckRead(t, name, b, func(data []byte) (beacon, bool) {

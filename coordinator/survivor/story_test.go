@@ -360,8 +360,8 @@ func peerSpeaks(w *world)    { w.s.Hear() }
 
 // The beginnings of stories of two nodes.
 var (
-	leading   = flags{answers: true, leads: true}
-	following = flags{answers: true}
+	leading   = flags{serves: true, leads: true}
+	following = flags{serves: true}
 
 	follower = do(follows, peerSays(leading), tcpWorks, kernelAnswers, granted, wait(200), fromHere)
 	voter    = do(leads, peerSays(following), tcpWorks, kernelAnswers, granted, wait(200), fromHere)

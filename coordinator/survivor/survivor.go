@@ -31,7 +31,7 @@ type Survivor struct {
 	twoNodes *twoNodes
 	lastNode *lastNode
 
-	sought time.Time // when the addresses were last looked up; used by Run alone
+	lookedUpAt time.Time // when the addresses were last looked up; used by Run alone
 }
 
 // New returns the Survivor of a node. Nothing runs before Run.
@@ -41,7 +41,7 @@ func New(c Config) *Survivor {
 	}
 	s := &Survivor{Config: c}
 	s.node = &localNode{Config: &s.Config, arming: make(chan struct{}, 1)}
-	s.node.seen.Store(&view{state: cluster.NewState()})
+	s.node.view.Store(&view{state: cluster.NewState()})
 	s.claim = &claim{localNode: s.node, protocols: s}
 	s.lastNode = newLastNode(s.node, s.claim, s.sendBeacon)
 	s.twoNodes = newTwoNodes(s.node, s.claim, s.sendBeacon, s.lastNode)
@@ -58,29 +58,29 @@ func (s *Survivor) Run(ctx context.Context) error {
 	for {
 		news, held := s.Wire.News(), s.Kernel.Held()
 		var standings <-chan struct{}
-		was, is := s.follow()
-		last := s.node.seen.Load().last
-		claimsAsLast, _ := s.lastNode.asLastNode()
+		was, is := s.updateView()
+		last := s.node.view.Load().mayBeLast
+		claimsAsLast, _ := s.lastNode.ownClaim()
 		switch {
 		case s.claim.claims() && claimsAsLast != last: // the log has brought other rules
 			s.claim.withdraw(ctx)
 			timer.Reset(s.Timing.Renew)
 		case last:
 			news, held = nil, nil
-			timer.Reset(s.lastNode.stepAsLastNode(ctx))
+			timer.Reset(s.lastNode.step(ctx))
 			if s.lastNode.maySplit() {
 				standings = s.Wire.News()
 			}
 		case is:
 			if !was {
-				s.twoNodes.meet()
+				s.twoNodes.resetPeer()
 			}
 			timer.Reset(s.twoNodes.step(ctx))
-			alone := s.twoNodes.solitude()
-			if s.Lease.Left(time.Now()) > 0 && !s.claim.claims() && alone.lost.IsZero() {
+			part := s.twoNodes.currentPartition()
+			if s.Lease.Left(time.Now()) > 0 && !s.claim.claims() && part.since.IsZero() {
 				news = nil // the next step is soon enough, and an idle node wakes up half as often
 			}
-			if !alone.first.IsZero() {
+			if !part.firstClient.IsZero() {
 				held = nil
 			}
 		case s.claim.claims():
@@ -103,59 +103,59 @@ func (s *Survivor) Run(ctx context.Context) error {
 				waits = true
 			case <-s.lastNode.woken:
 			case <-held:
-				s.node.held = true
+				s.node.packetQueued = true
 			case <-changed:
 			}
 		}
 	}
 }
 
-// follow finds the newest state. While there is a leader, the store is about to have it. But a process
+// updateView finds the newest state. While there is a leader, the store is about to have it. But a process
 // that has just started may have none yet, and a claim must not end because of that. follow reports
 // whether the node had to watch the other one before, and has to now.
-func (s *Survivor) follow() (was, is bool) {
+func (s *Survivor) updateView() (was, is bool) {
 	pendingIn := s.PendingIn != nil && s.PendingIn() // before the state, which then has the entry that settles it
-	before, st := s.node.seen.Load(), s.Store.State()
+	before, st := s.node.view.Load(), s.Store.State()
 	if lead := s.Store.Leadership(); s.claim.claims() || !lead.Self && lead.Addr == "" {
 		st = s.Store.Newest()
 	}
-	watched := before.active || before.last
+	watched := before.ofTwo || before.mayBeLast
 	lost := watched && s.lostAddresses()
 	if st == before.logged && pendingIn == before.pendingIn && !lost {
-		return before.active, before.active
+		return before.ofTwo, before.ofTwo
 	}
-	now := &view{logged: st, pendingIn: pendingIn, addresses: before.addresses, returned: before.returned, whole: before.whole}
+	now := &view{logged: st, pendingIn: pendingIn, addresses: before.addresses, peerReturnedAt: before.peerReturnedAt, withPeer: before.withPeer}
 	if pendingIn {
 		st = st.WithIn(s.Node)
 	}
 	now.state = st
 	if !st.Other(s.Node).Failed {
-		now.whole = st
+		now.withPeer = st
 	}
 	if was, is := before.state.Other(s.Node), st.Other(s.Node); was.Changed != is.Changed || was.Restarting() != is.Restarting() {
-		now.returned = time.Now()
+		now.peerReturnedAt = time.Now()
 	}
-	now.active = st.OfTwo(s.Node)
+	now.ofTwo = st.OfTwo(s.Node)
 	isMember := s.Neighbours != nil && st.Nodes[s.Node].ServerID == s.Neighbours.ServerID()
-	now.last = !now.active && isMember && st.HasLastNode()
+	now.mayBeLast = !now.ofTwo && isMember && st.HasLastNode()
 	outdated := st.Epoch != before.state.Epoch || !watched || lost
-	seeks := (now.active || now.last) && outdated
-	if seeks {
-		now.addresses, s.sought = s.Kernel.Addresses(st), time.Now()
+	looksUp := (now.ofTwo || now.mayBeLast) && outdated
+	if looksUp {
+		now.addresses, s.lookedUpAt = s.Kernel.Addresses(st), time.Now()
 	}
-	s.node.seen.Store(now)
-	if seeks && s.Learned != nil {
+	s.node.view.Store(now)
+	if looksUp && s.Learned != nil {
 		s.Learned()
 	}
 	same := before.state.Other(s.Node).ServerID == st.Other(s.Node).ServerID
-	return before.active && same, now.active
+	return before.ofTwo && same, now.ofTwo
 }
 
-// seekEvery is the time between two looks for an interface by which beacons can leave.
-const seekEvery = time.Second
+// lookupInterval is the time between two looks for an interface by which beacons can leave.
+const lookupInterval = time.Second
 
 // lostAddresses reports whether the addresses are to be looked up again. At boot, the interface towards the
 // clients may come after the agent.
 func (s *Survivor) lostAddresses() bool {
-	return s.twoNodes.sendFails() && time.Since(s.sought) >= seekEvery
+	return s.twoNodes.sendFails() && time.Since(s.lookedUpAt) >= lookupInterval
 }

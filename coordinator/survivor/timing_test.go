@@ -11,14 +11,14 @@ func TestOnlyARememberedBeaconCanBeAcknowledgedS5(t *testing.T) {
 		p.a.next(p.now, flags{})
 	}
 	for name, c := range map[string]struct {
-		named mark
+		named beaconID
 		known bool
 	}{
-		"the newest":             {mark{7, 300}, true},
-		"the oldest in the ring": {mark{7, 45}, true},
-		"an overwritten one":     {mark{7, 44}, false},
-		"one that was not sent":  {mark{7, 301}, false},
-		"another process's":      {mark{6, 300}, false},
+		"the newest":             {beaconID{7, 300}, true},
+		"the oldest in the ring": {beaconID{7, 45}, true},
+		"an overwritten one":     {beaconID{7, 44}, false},
+		"one that was not sent":  {beaconID{7, 301}, false},
+		"another process's":      {beaconID{6, 300}, false},
 	} {
 		p.want(name, !p.a.sentAt(p.now, c.named).IsZero(), c.known)
 	}
@@ -40,10 +40,10 @@ func TestProbesOutlastAGapOfTheNetworkS15(t *testing.T) {
 	p := newPair(t)
 	for _, pause := range []time.Duration{3*interval + time.Millisecond, interval, interval} {
 		p.want("silent within the gap and the clocks' drift", p.a.kernelSilent(p.now), false)
-		p.a.ask(p.now)
+		p.a.noteProbe(p.now)
 		p.pass(pause)
 	}
-	p.a.ask(p.now)
+	p.a.noteProbe(p.now)
 	p.want("silent after that, while probes go on", p.a.kernelSilent(p.now), true)
 }
 
@@ -61,16 +61,16 @@ func TestWhichLateBeaconShowsThatTheNetworkWorksS7(t *testing.T) {
 		late        beacon
 		wire, hears bool
 	}{
-		"a call overtook it":    {beacon{process: 9, number: 1, heard: mark{7, 1}}, true, true},
-		"it is a call itself":   {beacon{process: 9, number: 1, heard: mark{7, 1}}, false, false},
+		"a call overtook it":    {beacon{process: 9, number: 1, heard: beaconID{7, 1}}, true, true},
+		"it is a call itself":   {beacon{process: 9, number: 1, heard: beaconID{7, 1}}, false, false},
 		"it acknowledges none":  {beacon{process: 9, number: 1}, true, false},
-		"of an earlier process": {beacon{process: 8, number: 1, heard: mark{7, 1}}, true, false},
+		"of an earlier process": {beacon{process: 8, number: 1, heard: beaconID{7, 1}}, true, false},
 	} {
 		p := newPair(t)
 		p.fromA(flags{})
 		p.a.hear(p.now, beacon{process: 9, number: 2}, false, time.Time{})
 		p.a.hear(p.now, c.late, c.wire, time.Time{})
-		p.want(name, p.a.hears(p.now), c.hears)
+		p.want(name, p.a.beaconsPass(p.now), c.hears)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestBeaconsThatAcknowledgeNothingS5(t *testing.T) {
 	hear := func(b beacon) { p.a.hear(p.now, b, true, time.Time{}) }
 	p.talk(2 * interval)
 	acknowledged := p.a.lastAcked
-	hear(beacon{process: 9, number: 3, heard: mark{7, 1}})
+	hear(beacon{process: 9, number: 3, heard: beaconID{7, 1}})
 	p.want("an older acknowledgement", p.a.lastAcked, acknowledged)
 
 	p.pass(interval)
@@ -92,10 +92,10 @@ func TestBeaconsThatAcknowledgeNothingS5(t *testing.T) {
 	p.pass(p.a.claimTimeout())
 	hear(beacon{process: 10, number: 3})
 	p.pass(interval)
-	p.a.read = mark{} // as when the node meets its peer anew
-	hear(beacon{process: 10, number: 1, flags: flags{reach: reachNow}})
-	hear(beacon{process: 11, number: 1, flags: flags{reach: reachNow}})
-	p.want("the reach in recordings", p.a.otherReach(p.now), reachUntold)
+	p.a.read = beaconID{} // as when the node meets its peer anew
+	hear(beacon{process: 10, number: 1, flags: flags{clientContact: contactNow}})
+	hear(beacon{process: 11, number: 1, flags: flags{clientContact: contactNow}})
+	p.want("the reach in recordings", p.a.peerClientContact(p.now), contactUnreported)
 }
 
 func TestAFormerLeadersBeaconShowsNoSecondLeaderS9(t *testing.T) {
@@ -111,7 +111,7 @@ func TestAFormerLeadersBeaconShowsNoSecondLeaderS9(t *testing.T) {
 
 func TestALongLeaseSlowsTheProbesOfAClaimS15(t *testing.T) {
 	e := peerMonitor{lease: 6 * time.Second, interval: time.Second}
-	newPair(t).want("between two probes", e.asksEvery(time.Now(), true, false), time.Second)
+	newPair(t).want("between two probes", e.probeInterval(time.Now(), true, false), time.Second)
 }
 
 func TestTheFirstAnswerOfAKernelCountsS13(t *testing.T) {
@@ -119,7 +119,7 @@ func TestTheFirstAnswerOfAKernelCountsS13(t *testing.T) {
 	p.a.hearKernel(p.now)
 	p.pass(interval / 4)
 	p.a.hearKernel(p.now)
-	p.want("yields", p.a.yields(p.now, reachUntold), true)
+	p.want("yields", p.a.yields(p.now, contactUnreported), true)
 }
 
 func TestEachRestartOfThePeerGetsItsTimeS5(t *testing.T) {
@@ -127,7 +127,7 @@ func TestEachRestartOfThePeerGetsItsTimeS5(t *testing.T) {
 	for range 2 {
 		p.b.process.Increment()
 		p.a.hear(p.now, beacon{process: uint64(p.b.process.Load()), flags: flags{claims: true}}, true, time.Time{})
-		p.want("its first beacon counts", p.a.otherClaims(p.now), true)
+		p.want("its first beacon counts", p.a.peerClaims(p.now), true)
 		p.talk(time.Second)
 	}
 }

@@ -16,12 +16,12 @@ type twoNodes struct {
 	lastNodes  lastNodes
 	calling    chan struct{}
 
-	mu      sync.Mutex // guards what follows; whoever has it calls no other part but the wire and the claim's getters
-	monitor peerMonitor
-	able    bool           // the node could have taken over when it was last alone
-	guarded bool           // its kernel is on guard, or about to be
-	taken   *cluster.State // the state from before the other node failed, while this one is alone
-	owed    *cluster.State // see Owed
+	mu             sync.Mutex // guards what follows; whoever has it calls no other part but the wire and the claim's getters
+	monitor        peerMonitor
+	couldTakeOver  bool           // the node could have taken over when it was last alone
+	guarded        bool           // its kernel is on guard, or about to be
+	beforeTakeover *cluster.State // the state from before the other node failed, while this one is alone
+	owed           *cluster.State // see Owed
 
 	fit, clientsFailed bool // see judgeFitness
 	stoodAside         time.Time
@@ -29,7 +29,7 @@ type twoNodes struct {
 
 // lastNodes is what a pair needs of lastNode: a third node may claim as the last one.
 type lastNodes interface {
-	hearOthers() time.Time
+	readBeacons() time.Time
 	noLastNode() bool
 }
 
@@ -40,23 +40,23 @@ func newTwoNodes(node *localNode, claim *claim, sendBeacon func(), lastNodes las
 	}
 }
 
-// meet has the monitor know nothing of the other node. The clock of the one before may have been ahead, and
+// resetPeer has the monitor know nothing of the other node. The clock of the one before may have been ahead, and
 // its beacons would count as newer.
-func (t *twoNodes) meet() {
-	t.begin()
+func (t *twoNodes) resetPeer() {
+	t.listenAnew()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.monitor.read = mark{}
+	t.monitor.read = beaconID{}
 	t.monitor.begun = time.Now()
-	t.endSolitude()
+	t.endPartition()
 }
 
-// begin has the monitor listen anew.
-func (t *twoNodes) begin() {
-	other := t.seen.Load().state.Other(t.Node)
+// listenAnew has the monitor listen anew.
+func (t *twoNodes) listenAnew() {
+	other := t.view.Load().state.Other(t.Node)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.monitor.begin(time.Now())
+	t.monitor.listenAnew(time.Now())
 	t.monitor.second = other.Name < t.Node
 }
 
@@ -65,17 +65,17 @@ func (t *twoNodes) step(ctx context.Context) time.Duration {
 	now := t.wakeAndListen()
 	t.judgeFitness(now)
 	t.judgeLapse(now)
-	t.watch(now)
+	t.updateGuard(now)
 	t.judgeRoles(now)
 	claimedBefore := t.claim.claims()
-	worked := t.claim.advanceClaim(ctx, now)
+	worked := t.claim.advance(ctx, now)
 	if !worked {
-		t.follows(ctx, now)
+		t.stepWithoutClaim(ctx, now)
 	}
 	if t.claim.claims() && !claimedBefore { // the next step begins the claim
 		return 0
 	}
-	t.askKernel(now)
+	t.probeIfDue(now)
 	t.mu.Lock()
 	every := t.monitor.beaconInterval(now)
 	due := every - time.Since(t.monitor.lastSent)
@@ -90,7 +90,7 @@ func (t *twoNodes) step(ctx context.Context) time.Duration {
 		t.sendBeacon()
 		due = every
 	}
-	for _, next := range []time.Duration{t.untilQuestion(), judged} {
+	for _, next := range []time.Duration{t.untilProbe(), judged} {
 		if next > 0 {
 			due = min(due, next)
 		}
@@ -105,14 +105,14 @@ func (t *twoNodes) wakeAndListen() (now time.Time) {
 	t.monitor.wake(now)
 	t.mu.Unlock()
 	t.listen()
-	if t.Neighbours != nil && t.seen.Load().state.HasLastNode() { // a pair listens for a third node
-		t.lastNodes.hearOthers()
+	if t.Neighbours != nil && t.view.Load().state.HasLastNode() { // a pair listens for a third node
+		t.lastNodes.readBeacons()
 	}
 	return now
 }
 
-// follows is the step of a node that does not claim.
-func (t *twoNodes) follows(ctx context.Context, now time.Time) {
+// stepWithoutClaim is the step of a node that does not claim.
+func (t *twoNodes) stepWithoutClaim(ctx context.Context, now time.Time) {
 	m, hears := t.asMember(now)
 	switch m.next() {
 	case standAside:
@@ -144,7 +144,7 @@ func (t *twoNodes) asMember(now time.Time) (m member, hears bool) {
 	m.serves = t.Lease.Answers(now)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	hears = t.monitor.hears(now)
+	hears = t.monitor.beaconsPass(now)
 	m.mayStartServing = t.monitor.mayStartServing(now, elected)
 	m.cutOff = t.monitor.cutOff(now)
 	m.givesWay = t.givesWay(now)
@@ -152,8 +152,8 @@ func (t *twoNodes) asMember(now time.Time) (m member, hears bool) {
 	// A restart lease outlasts a leader that has died, so it does not show that only the beacons are lost.
 	m.judgesBeacons = hears || leads || now.Sub(t.monitor.lastSignOfLife) < t.Timing.Lease
 	// A rival without a lease takes none (rule S9), and may be about to give its history up.
-	rivalServes := t.monitor.within(now, t.monitor.bothLeadAt) && !t.monitor.peerServesAt.IsZero()
-	m.secondLeader = leads && t.monitor.second && rivalServes
+	otherLeaderServes := t.monitor.within(now, t.monitor.bothLeadAt) && !t.monitor.peerServesAt.IsZero()
+	m.secondLeader = leads && t.monitor.second && otherLeaderServes
 	return m, hears
 }
 
@@ -162,12 +162,12 @@ func (t *twoNodes) arm(hears bool) {
 	if !hears && t.bothVote() {
 		return
 	}
-	other := t.seen.Load().state.Other(t.Node).Name
-	told := other + " is reachable on the clients' network: this node takes over if it fails"
+	other := t.view.Load().state.Other(t.Node).Name
+	message := other + " is reachable on the clients' network: this node takes over if it fails"
 	if !hears {
-		told = other + " is unreachable on the clients' network: this node will not take over from it"
+		message = other + " is unreachable on the clients' network: this node will not take over from it"
 	}
-	t.saveArmed(hears, told)
+	t.saveArmed(hears, message)
 }
 
 // bothVote reports whether a vote is just being handed over. Then this node may need its claim,

@@ -18,28 +18,28 @@ func (t *twoNodes) asCandidate(now time.Time) candidate {
 	c.agentSilent = t.monitor.silence(now) >= t.monitor.claimTimeout()
 	c.kernelSilent = t.monitor.kernelSilent(now)
 	c.peerWaits = t.monitor.peerWaits(now)
-	c.outranked = t.monitor.outranked(now, t.reach())
+	c.outranked = t.monitor.outranked(now, t.ownContact())
 	return c
 }
 
-func (t *twoNodes) pairEnded() bool { return t.PairEnded != nil && t.PairEnded(t.seen.Load().state) }
+func (t *twoNodes) pairEnded() bool { return t.PairEnded != nil && t.PairEnded(t.view.Load().state) }
 
 func (t *twoNodes) judgeClaim(now time.Time, c claimant, _ bool) claimant {
 	ended := t.pairEnded()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.monitor.explainKernelReply(now, t.reach())
-	c.mustYield = ended || t.monitor.yields(now, t.reach()) || t.standsAside(now)
+	t.monitor.explainKernelReply(now, t.ownContact())
+	c.mustYield = ended || t.monitor.yields(now, t.ownContact()) || t.standsAside(now)
 	return c
 }
 
-func (t *twoNodes) transmit() error { return t.Wire.SendBeacon(t.seen.Load().addresses, t.beacon()) }
+func (t *twoNodes) transmit() error { return t.Wire.SendBeacon(t.view.Load().addresses, t.beacon()) }
 
 func (t *twoNodes) beforeRenewal() { t.sendBeacon() }
 
 func (t *twoNodes) stayAwake() {
 	now := t.wakeAndListen()
-	t.askKernel(now)
+	t.probeIfDue(now)
 	t.sendBeacon()
 }
 
@@ -81,7 +81,7 @@ func (t *twoNodes) otherWouldClaim() bool {
 	armed := t.Store.Armed()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return armed || t.monitor.hears(time.Now())
+	return armed || t.monitor.beaconsPass(time.Now())
 }
 
 func (t *twoNodes) heardClaim() bool {
@@ -91,8 +91,8 @@ func (t *twoNodes) heardClaim() bool {
 }
 
 func (t *twoNodes) claimant() string {
-	v := t.seen.Load()
-	if !v.active {
+	v := t.view.Load()
+	if !v.ofTwo {
 		return ""
 	}
 	t.listen()
@@ -102,7 +102,7 @@ func (t *twoNodes) claimant() string {
 	switch {
 	case t.claim.claims():
 		return t.Node
-	case t.monitor.otherClaims(time.Now()), t.givesWay(time.Now()):
+	case t.monitor.peerClaims(time.Now()), t.givesWay(time.Now()):
 		return v.state.Other(t.Node).Name
 	case holdsRoles:
 		return t.Node
@@ -120,26 +120,26 @@ func (t *twoNodes) hearsNobody(last, reached bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !last {
-		reached = t.monitor.alone.reach != reachNone
+		reached = t.monitor.partition.clientContact != contactNever
 	}
 	served, _ := t.claim.serves()
 	return served != nil && !reached
 }
 
 func (t *twoNodes) problem() string {
-	v, now := t.seen.Load(), time.Now()
+	v, now := t.view.Load(), time.Now()
 	other := v.state.Other(t.Node)
 	away := other.Failed || other.Restarting() || absence.Reason(other) != ""
-	if !v.active || away || now.Sub(v.returned) < settles*t.Timing.Lease {
+	if !v.ofTwo || away || now.Sub(v.peerReturnedAt) < settleLeases*t.Timing.Lease {
 		return ""
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.monitor.hears(now) || !t.monitor.within(now, t.monitor.lastSignOfLife) || now.Sub(t.monitor.listeningSince) < settles*t.Timing.Lease {
+	if t.monitor.beaconsPass(now) || !t.monitor.within(now, t.monitor.lastSignOfLife) || now.Sub(t.monitor.listeningSince) < settleLeases*t.Timing.Lease {
 		return ""
 	}
 	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"
 }
 
 // settles is how many leases the nodes may take to hear each other.
-const settles = 20
+const settleLeases = 20

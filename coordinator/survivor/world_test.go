@@ -391,8 +391,8 @@ func (w *world) decode(message []byte) beacon {
 type told flags
 
 func (b told) String() string {
-	r := b.reach
-	return words("answers claims leads fit none earlier now", b.answers, b.claims, b.leads, b.fit, r == reachNone, r == reachEarlier, r == reachNow)
+	r := b.clientContact
+	return words("answers claims leads fit none earlier now", b.serves, b.claims, b.leads, b.fit, r == contactNever, r == contactEarlier, r == contactNow)
 }
 
 func (w *world) SendBeacon(to []spec.Address, message []byte) error {
@@ -401,7 +401,7 @@ func (w *world) SendBeacon(to []spec.Address, message []byte) error {
 	w.set("process", b.process)
 	err := w.send(to, told(b.flags), b.claims)
 	if err == nil && w.peer.reads {
-		w.peer.heard = mark{b.process, b.number}
+		w.peer.heard = beaconID{b.process, b.number}
 	}
 	return err
 }
@@ -456,7 +456,7 @@ func (w *world) Call(ctx context.Context, addr, path string, request, answer any
 	if !w.peer.tcp {
 		return errors.New("no route")
 	}
-	w.peer.heard = mark{b.process, b.number}
+	w.peer.heard = beaconID{b.process, b.number}
 	answer.(*protocol.Beacon).Message = w.peer.next(w.other)
 	return nil
 }

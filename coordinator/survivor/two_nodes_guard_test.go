@@ -89,51 +89,53 @@ func TestWhatCountsAsContactS17(t *testing.T) {
 }
 
 func TestALinkThatOnlyReceivesKeepsANodeOnGuardS17(t *testing.T) {
-	oneWay := func(r reach) action { return do(peerSays(flags{claims: true, reach: r}), peerIsDeaf) }
+	oneWay := func(r clientContact) action { return do(peerSays(flags{claims: true, clientContact: r}), peerIsDeaf) }
 	stories{
 		"the peer has the clients": {
-			do(clientsCome, voter, tcpStops, oneWay(reachNow), wait(1500)),
+			do(clientsCome, voter, tcpStops, oneWay(contactNow), wait(1500)),
 			`175 guard off apart; 300 guard on apart, revoke`,
 		},
 		"the peer has none": {
-			do(clientsCome, voter, tcpStops, oneWay(reachNone), wait(1500)),
+			do(clientsCome, voter, tcpStops, oneWay(contactNever), wait(1500)),
 			`175 guard off apart; 200 guard off apart passes; 300 guard on apart passes; 750 guard off apart`,
 		},
 		"and this node gets some": {
-			do(loneVoter, oneWay(reachNone), wait(100), clientsCome, wait(400)),
+			do(loneVoter, oneWay(contactNever), wait(100), clientsCome, wait(400)),
 			`175 guard on apart passes; 400 guard off apart`,
 		},
 		"it gets them before T": {
-			do(clientsCome, voter, peerDies, wait(300), oneWay(reachNow), wait(400)),
+			do(clientsCome, voter, peerDies, wait(300), oneWay(contactNow), wait(400)),
 			`175 guard off apart; 200 guard off apart passes; 275 guard off apart; 500 guard on apart, revoke`,
 		},
-		"or right after this node": {do(loneVoter, wait(40), packetWaits, oneWay(reachNow), wait(10), beaconsStop, wait(500)), `50 revoke`},
-		"it gets them later":       {do(clientsCome, loneVoter, oneWay(reachNow), wait(500)), `150 guard on apart, revoke`},
+		"or right after this node": {do(loneVoter, wait(40), packetWaits, oneWay(contactNow), wait(10), beaconsStop, wait(500)), `50 revoke`},
+		"it gets them later":       {do(clientsCome, loneVoter, oneWay(contactNow), wait(500)), `150 guard on apart, revoke`},
 		"Raft still hears the peer": {
-			do(clientsCome, unarmed, tcpWorks, takes("call", 5000), wait(1000), fromHere, oneWay(reachNow), wait(300)),
+			do(clientsCome, unarmed, tcpWorks, takes("call", 5000), wait(1000), fromHere, oneWay(contactNow), wait(300)),
 			`150 guard on apart`,
 		},
-		"but this node stalls": {do(clientsCome, loneVoter, oneWay(reachNow), wait(100), stalls(200), wait(500)), `400 guard on apart, revoke`},
+		"but this node stalls": {do(clientsCome, loneVoter, oneWay(contactNow), wait(100), stalls(200), wait(500)), `400 guard on apart, revoke`},
 		"and loses them again": {
-			do(loneVoter, oneWay(reachNow), wait(300), beaconsStop, clientsCome, wait(500)),
+			do(loneVoter, oneWay(contactNow), wait(300), beaconsStop, clientsCome, wait(500)),
 			`50 revoke; 475 guard on apart passes; 550 guard off apart`,
 		},
 	}.check(t, "guard", "claim")
 }
 
 func TestANodeAnnouncesItsAddressesAgainstADeafPeerS18(t *testing.T) {
-	oneWay := func(r reach) action { return do(voter, tcpStops, peerSays(flags{reach: r}), peerIsDeaf, wait(1000)) }
+	oneWay := func(r clientContact) action {
+		return do(voter, tcpStops, peerSays(flags{clientContact: r}), peerIsDeaf, wait(1000))
+	}
 	stories{
-		"unicast":              {do(hasUnicast, oneWay(reachNone)), `175 announce; 500 announce; 800 announce`},
-		"a cluster MAC":        {oneWay(reachNone), ``},
-		"the peer has clients": {do(hasUnicast, oneWay(reachNow)), ``},
-		"the peer hears it":    {do(hasUnicast, voter, peerSays(flags{reach: reachNone}), wait(1000)), ``},
+		"unicast":              {do(hasUnicast, oneWay(contactNever)), `175 announce; 500 announce; 800 announce`},
+		"a cluster MAC":        {oneWay(contactNever), ``},
+		"the peer has clients": {do(hasUnicast, oneWay(contactNow)), ``},
+		"the peer hears it":    {do(hasUnicast, voter, peerSays(flags{clientContact: contactNever}), wait(1000)), ``},
 	}.check(t, "announce")
 }
 
 // Renewals may overtake the first beacon that tells the peer's reach.
 func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
-	meets := do(peerSays(flags{reach: reachNow}), wait(200))
+	meets := do(peerSays(flags{clientContact: contactNow}), wait(200))
 	stories{
 		"it was declared dead":    {do(loneVoter, loggedBack("b"), meets), `50 revoke`},
 		"before this agent began": {do(loggedDead("b"), leads, granted, wait(1000), fromHere, meets), `50 revoke`},
@@ -143,7 +145,7 @@ func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
 }
 
 func TestAMeetingLastsUntilOneNodeGoesOnS18(t *testing.T) {
-	better, worse := peerSays(flags{claims: true, reach: reachNow}), peerSays(flags{reach: reachNone})
+	better, worse := peerSays(flags{claims: true, clientContact: contactNow}), peerSays(flags{clientContact: contactNever})
 	gaveWay := do(loneVoter, better, wait(100), fromHere, peerSays(following))
 	stories{
 		"the peer has served clients": {do(loneVoter, better, wait(1500)), `50 guard on, revoke, tells leads none, Claimant [b]`},
@@ -211,7 +213,7 @@ func TestAVoterGivesBucketsBackIfNeitherHasReachedAClientS19(t *testing.T) {
 		})(w)
 	}
 	released := func(is bool) action { return func(w *world) { w.unreleased = !is } }
-	idle := peerSays(flags{reach: reachNone})
+	idle := peerSays(flags{clientContact: contactNever})
 	meets := do(loneVoter, idle, wait(100), peerSays(following), wait(100))
 	stories{
 		"at once": {do(meets, loggedBack("b"), wait(100), givesBack, wait(100)), `50 guard on, Owed web=aabb; 300 guard off; 310 Owed nothing`},

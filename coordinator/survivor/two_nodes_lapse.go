@@ -6,44 +6,44 @@ import "time"
 // peer falls silent first. Then this node goes on by its old map, and must not go on with its old connections (rule O11).
 
 // noteLease keeps the end of this node's lease. left is 0 for a lease of the process before, whose end is not known here.
-func (e *peerMonitor) noteLease(now time.Time, answers bool, left time.Duration) {
+func (p *peerMonitor) noteLease(now time.Time, serves bool, left time.Duration) {
 	switch {
-	case answers:
-		e.leaseEnd = now.Add(left)
-	case e.leaseEnd.After(now): // it was revoked
-		e.leaseEnd = now
+	case serves:
+		p.leaseEnd = now.Add(left)
+	case p.leaseEnd.After(now): // it was revoked
+		p.leaseEnd = now
 	}
 }
 
 // unloggedLapse is for how long this node had been without a lease when a silent peer could last take a role. It is 0
 // while the peer is heard, and if the peer fell silent before that lease ended.
-func (e *peerMonitor) unloggedLapse(now time.Time) time.Duration {
-	if e.peerDecided.IsZero() || e.silence(now) < e.maxBeaconGap() {
+func (p *peerMonitor) unloggedLapse(now time.Time) time.Duration {
+	if p.peerDecided.IsZero() || p.silence(now) < p.maxBeaconGap() {
 		return 0
 	}
-	lastChance := e.peerDecided.Add(e.interval) // it may have lived until its next beacon was due
-	return max(lastChance.Sub(e.leaseEnd), 0)
+	lastChance := p.peerDecided.Add(p.interval) // it may have lived until its next beacon was due
+	return max(lastChance.Sub(p.leaseEnd), 0)
 }
 
 // noteLink returns for how long this node has had neither link nor lease. It cannot hear meanwhile whether its peer serves,
 // or has lost its link, too. The time is 0 once the node has an ordinary lease beside its peer: then the log tells.
-func (e *peerMonitor) noteLink(now time.Time, answers, claims bool) (unplugged time.Duration, isNews bool) {
-	if e.cutOff(now) && !answers {
-		e.wasUnplugged = true
-		return now.Add(e.interval).Sub(e.leaseEnd), true
+func (p *peerMonitor) noteLink(now time.Time, serves, claims bool) (unplugged time.Duration, isNews bool) {
+	if p.cutOff(now) && !serves {
+		p.wasUnplugged = true
+		return now.Add(p.interval).Sub(p.leaseEnd), true
 	}
-	rejoined := answers && !claims && now.Sub(e.lastSignOfLife) < e.maxBeaconGap()
-	isNews = e.wasUnplugged && rejoined
-	e.wasUnplugged = e.wasUnplugged && !rejoined
+	rejoined := serves && !claims && now.Sub(p.lastSignOfLife) < p.maxBeaconGap()
+	isNews = p.wasUnplugged && rejoined
+	p.wasUnplugged = p.wasUnplugged && !rejoined
 	return 0, isNews
 }
 
 // judgeLapse reports an unlogged lapse once. That is more than a lease before the silence lets this node serve.
 func (t *twoNodes) judgeLapse(now time.Time) {
-	answers, left := t.Lease.Answers(now), t.Lease.Left(now)
+	serves, left := t.Lease.Answers(now), t.Lease.Left(now)
 	t.mu.Lock()
-	t.monitor.noteLease(now, answers, left)
-	unplugged, isNews := t.monitor.noteLink(now, answers, t.claim.claims())
+	t.monitor.noteLease(now, serves, left)
+	unplugged, isNews := t.monitor.noteLink(now, serves, t.claim.claims())
 	lapse := t.monitor.unloggedLapse(now)
 	if lapse > 0 {
 		t.monitor.peerDecided = time.Time{}

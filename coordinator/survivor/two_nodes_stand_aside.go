@@ -13,7 +13,7 @@ import (
 
 // fitness reports whether this node could take over all clients, and whether it fails some, or should have none.
 func (t *twoNodes) fitness() (fit, unfit bool) {
-	st := t.seen.Load().state
+	st := t.view.Load().state
 	if st.Nodes[t.Node].Out || t.Failing != nil && t.Failing() {
 		return false, true
 	}
@@ -52,13 +52,13 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 	if blocked {
 		fit, unfit = t.fitness()
 		unfit = unfit && !t.holdsPrimary() // the peer would serve old data
-		failedOver := t.Store.Leadership().Self && t.seen.Load().state.Other(t.Node).Failed
+		failedOver := t.Store.Leadership().Self && t.view.Load().state.Other(t.Node).Failed
 		hasAll = t.Lease.Answers(now) && (t.claim.claims() || failedOver)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	failsAll := unfit && hasAll
-	peerIsBetter := t.monitor.hears(now) && t.monitor.peerFit
+	peerIsBetter := t.monitor.beaconsPass(now) && t.monitor.peerFit
 	switch {
 	case !blocked:
 		t.stoodAside = time.Time{}
@@ -78,5 +78,5 @@ func (t *twoNodes) standsAside(now time.Time) bool {
 // peerHasTakenOver reports that the other node's claim has had time to begin: a sign of life before that would end it. The
 // caller holds the lock.
 func (t *twoNodes) peerHasTakenOver(now time.Time) bool {
-	return t.monitor.otherClaims(now) && now.Sub(t.stoodAside) > 2*t.monitor.claimTimeout()
+	return t.monitor.peerClaims(now) && now.Sub(t.stoodAside) > 2*t.monitor.claimTimeout()
 }

@@ -2,9 +2,9 @@ package survivor
 
 import "time"
 
-// A rivalry is all in which the claim of a last node differs from that of one of two: whom the node listens to, and how
+// A takeoverRules is all in which the claim of a last node differs from that of one of two: whom the node listens to, and how
 // it speaks. claim.go does the rest for both.
-type rivalry interface {
+type takeoverRules interface {
 	// allowsClaim reports that no other node serves, or is about to.
 	allowsClaim(now time.Time) bool
 	// judgeClaim completes the facts of a claim. granted: a lease of the leader waits.
@@ -20,8 +20,8 @@ type rivalry interface {
 
 // protocols is the claim's way to twoNodes and lastNode. The Survivor implements it.
 type protocols interface {
-	// rivalry returns the protocol that is in force.
-	rivalry() rivalry
+	// takeoverRules returns the protocol that is in force.
+	rules() takeoverRules
 	sendBeacon()
 	// noteClaiming tells both protocols that a claim is about to be announced, or has ended.
 	noteClaiming(claims bool)
@@ -29,8 +29,8 @@ type protocols interface {
 	listenAnew()
 }
 
-func (s *Survivor) rivalry() rivalry {
-	if s.node.seen.Load().last {
+func (s *Survivor) rules() takeoverRules {
+	if s.node.view.Load().mayBeLast {
 		return s.lastNode
 	}
 	return s.twoNodes
@@ -43,7 +43,7 @@ func (s *Survivor) sendBeacon() {
 	if silent {
 		return
 	}
-	err := s.rivalry().transmit()
+	err := s.rules().transmit()
 	s.lastNode.afterBeacon(err)
 	s.twoNodes.afterBeacon(err)
 }
@@ -53,4 +53,4 @@ func (s *Survivor) noteClaiming(claims bool) {
 	s.twoNodes.forgetKernelReply()
 }
 
-func (s *Survivor) listenAnew() { s.twoNodes.begin() }
+func (s *Survivor) listenAnew() { s.twoNodes.listenAnew() }

@@ -35,7 +35,7 @@ type schedule struct {
 }
 
 type modelNode struct {
-	minority
+	lastNodeMonitor
 	inbox       [][]byte
 	from, until int // of the lease in its kernel
 	begun       bool
@@ -61,7 +61,7 @@ func (n *modelNode) step(at int, peer string, offered bool, late int) []byte {
 	n.noteSent(now, true)
 	switch mayClaim := n.asCandidate(now).mayClaim(); {
 	case n.own.claims:
-		n.goOn(at, claimant{begun: n.begun, leased: n.leased(at), mayBegin: mayClaim, renewalDue: true})
+		n.review(at, claimant{begun: n.begun, leased: n.leased(at), mayBegin: mayClaim, renewalDue: true})
 	case mayClaim:
 		n.announce(now, true)
 	// Its beacons do not tell of the offer here: the argument does not need that.
@@ -71,13 +71,13 @@ func (n *modelNode) step(at int, peer string, offered bool, late int) []byte {
 	return n.own.encode()
 }
 
-func (n *modelNode) goOn(at int, c claimant) {
+func (n *modelNode) review(at int, c claimant) {
 	switch n.asClaimant(tick(at), c, false).next() {
 	case keepClaim:
 	case renewClaim:
 		n.from, n.until = at, at+leaseTicks
 		n.begun, n.own.reached = true, true
-	case expireClaim, yieldClaim, abandonClaim, enterClaim:
+	case expireClaim, yieldClaim, abandonClaim, replaceClaim:
 		n.until, n.begun = 0, false
 		n.announce(tick(at), false)
 	}
@@ -87,7 +87,7 @@ func (n *modelNode) goOn(at int, c claimant) {
 func (s schedule) play() (served [2]bool, splitBrain bool) {
 	var nodes [2]modelNode
 	for i := range nodes {
-		nodes[i].minority = minority{lease: testLease, interval: interval, self: fiveVoters[i].ID, rivals: map[string]rival{}}
+		nodes[i].lastNodeMonitor = lastNodeMonitor{lease: testLease, interval: interval, self: fiveVoters[i].ID, peers: map[string]peerStatus{}}
 		if i == 0 || s.offered == never {
 			nodes[i].own.ability = servesAll
 		}

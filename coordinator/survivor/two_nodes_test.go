@@ -160,7 +160,7 @@ func TestACallIsAnsweredWithABeaconS9(t *testing.T) {
 				return
 			}
 			b := w.decode(answer.Message)
-			w.check(b.heard == mark{w.peer.process, w.peer.number}, "the answer does not name the call")
+			w.check(b.heard == beaconID{w.peer.process, w.peer.number}, "the answer does not name the call")
 			w.note("answer", told(b.flags).String())
 		}
 	}

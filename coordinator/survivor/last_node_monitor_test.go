@@ -7,14 +7,14 @@ import (
 
 // watcher is node b of five, which could serve all clients.
 type watcher struct {
-	minority
+	lastNodeMonitor
 	at       int
 	linkDown bool
 }
 
 func newWatcher() *watcher {
-	return &watcher{minority: minority{
-		lease: testLease, interval: interval, self: "b", rivals: map[string]rival{}, own: standing{ability: servesAll, index: 5},
+	return &watcher{lastNodeMonitor: lastNodeMonitor{
+		lease: testLease, interval: interval, self: "b", peers: map[string]peerStatus{}, own: standing{ability: servesAll, index: 5},
 	}}
 }
 
@@ -148,10 +148,10 @@ func TestANoticeHasNoBreakL4(t *testing.T) {
 			t.Errorf("%s: it begins after %d ticks, want %d", name, got, c.ticks)
 		}
 	}
-	short := minority{lease: 60 * time.Millisecond, interval: 10 * time.Millisecond}
-	long := minority{lease: 6 * time.Second, interval: time.Second}
-	if short.notice() != 600*time.Millisecond || short.quiet() != 900*time.Millisecond || long.quiet() != 18*time.Second {
-		t.Errorf("other leases have the times %v, %v and %v", short.notice(), short.quiet(), long.quiet())
+	short := lastNodeMonitor{lease: 60 * time.Millisecond, interval: 10 * time.Millisecond}
+	long := lastNodeMonitor{lease: 6 * time.Second, interval: time.Second}
+	if short.noticePeriod() != 600*time.Millisecond || short.quietPeriod() != 900*time.Millisecond || long.quietPeriod() != 18*time.Second {
+		t.Errorf("other leases have the times %v, %v and %v", short.noticePeriod(), short.quietPeriod(), long.quietPeriod())
 	}
 }
 
@@ -182,7 +182,7 @@ func TestWhenALastNodeYieldsL7(t *testing.T) {
 	if idle.ticksUntil(idle.yields, silence) != never || idle.ticksUntil(idle.yields, hearsLeader) != 0 {
 		t.Error("a claim without clients must last until the first sign")
 	}
-	for committed, want := range map[bool]claimAction{true: enterClaim, false: yieldClaim} {
+	for committed, want := range map[bool]claimAction{true: replaceClaim, false: yieldClaim} {
 		w := newClaimant(true)
 		if got := w.asClaimant(w.now(), claimant{begun: true, leased: true, committed: committed}, true).next(); got != want {
 			t.Errorf("a grant, committed %v: action %d, want %d", committed, got, want)

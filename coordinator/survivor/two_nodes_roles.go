@@ -15,8 +15,8 @@ func (t *twoNodes) judgeRoles(now time.Time) {
 		return
 	}
 	t.mu.Lock()
-	t.monitor.explainKernelReply(now, t.reach())
-	yields := !t.claim.claims() && t.monitor.yields(now, t.reach())
+	t.monitor.explainKernelReply(now, t.ownContact())
+	yields := !t.claim.claims() && t.monitor.yields(now, t.ownContact())
 	t.mu.Unlock()
 	if yields {
 		t.Log.Warn("the peer serves: this node gives up the roles of its last claim", "services", t.Roles.ClaimedRoles())
@@ -30,7 +30,7 @@ const longestAwait = 10 * time.Second
 // awaitsSurvivor reports whether the peer may have claimed a role from this node, and be in its grace (rule O9). It
 // has never been heard, or last with a claim. The caller holds the lock.
 func (t *twoNodes) awaitsSurvivor(now time.Time) bool {
-	st := t.seen.Load().state
+	st := t.view.Load().state
 	mayHaveClaimed := t.monitor.lastSignOfLife.IsZero() || !t.monitor.peerClaimsAt.IsZero()
 	if !mayHaveClaimed || st.Other(t.Node).Failed {
 		return false
@@ -46,18 +46,18 @@ func (t *twoNodes) awaitsSurvivor(now time.Time) bool {
 }
 
 // noteWaiting takes in whether the peer's newest beacon has named one of ours, and says that it serves nobody.
-func (e *peerMonitor) noteWaiting(now time.Time, waits bool) {
+func (p *peerMonitor) noteWaiting(now time.Time, waits bool) {
 	switch {
 	case !waits:
-		e.waitsSince = time.Time{}
-	case e.waitsSince.IsZero(), now.Sub(e.lastAcked) >= e.maxBeaconGap():
-		e.waitsSince = now
+		p.waitsSince = time.Time{}
+	case p.waitsSince.IsZero(), now.Sub(p.lastAcked) >= p.maxBeaconGap():
+		p.waitsSince = now
 	}
 }
 
 // peerWaits reports whether the peer has heard this node for T, and has served nobody. If a claim was announced all
 // that time, the peer has no lease and takes none. Without TCP, nobody serves until that claim begins again.
-func (e *peerMonitor) peerWaits(now time.Time) bool {
-	since := protocol.Latest(e.waitsSince, e.listeningSince)
-	return !e.waitsSince.IsZero() && now.Sub(since) >= e.claimTimeout() && now.Sub(e.lastAcked) < e.maxBeaconGap()
+func (p *peerMonitor) peerWaits(now time.Time) bool {
+	since := protocol.Latest(p.waitsSince, p.listeningSince)
+	return !p.waitsSince.IsZero() && now.Sub(since) >= p.claimTimeout() && now.Sub(p.lastAcked) < p.maxBeaconGap()
 }

@@ -13,7 +13,7 @@ func (t *twoNodes) listen() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.Wire.Beacons() {
-		if b, err := t.fromOther(m); err == nil {
+		if b, err := t.decodeFromPeer(m); err == nil {
 			t.monitor.hear(time.Now(), b, true, elected)
 		}
 	}
@@ -23,11 +23,11 @@ func (t *twoNodes) listen() {
 	}
 }
 
-// fromOther reads a beacon of the other node. Those of a third one, which has just left or has not
+// decodeFromPeer reads a beacon of the other node. Those of a third one, which has just left or has not
 // heard yet that it is one of three, would make this node deaf to it.
-func (t *twoNodes) fromOther(message []byte) (b beacon, err error) {
+func (t *twoNodes) decodeFromPeer(message []byte) (b beacon, err error) {
 	for _, key := range t.Keys.Or(t.Key) {
-		b, err = decode(message, key, t.seen.Load().state.Other(t.Node).Name)
+		b, err = decode(message, key, t.view.Load().state.Other(t.Node).Name)
 		if err == nil {
 			break
 		}
@@ -64,12 +64,12 @@ func (t *twoNodes) sendFails() bool {
 
 // beacon is the next one, signed.
 func (t *twoNodes) beacon() []byte {
-	lead, answers := t.Store.Leadership().Self, t.Lease.Answers(time.Now())
+	leads, serves := t.Store.Leadership().Self, t.Lease.Answers(time.Now())
 	holdsRoles := t.holdsRoles()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	claiming := t.claim.claims() // under the lock, so that no later beacon has an older value
-	f := flags{answers: answers && !claiming, claims: claiming || holdsRoles, leads: lead, fit: t.fit, reach: t.reach()}
+	f := flags{serves: serves && !claiming, claims: claiming || holdsRoles, leads: leads, fit: t.fit, clientContact: t.ownContact()}
 	return t.monitor.next(time.Now(), f).encode(t.Keys.Or(t.Key)[0], t.Node)
 }
 
@@ -93,11 +93,11 @@ func (t *twoNodes) answered(asked time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.monitor.noteSignOfLife(time.Now())
-	t.monitor.confirm(asked)
+	t.monitor.confirmTCP(asked)
 }
 
 func (t *twoNodes) hearCall(m protocol.Beacon) error {
-	b, err := t.fromOther(m.Message)
+	b, err := t.decodeFromPeer(m.Message)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (t *twoNodes) call(ctx context.Context) {
 	default:
 		return // the last call is still open
 	}
-	to := t.seen.Load().state.Other(t.Node).Listen
+	to := t.view.Load().state.Other(t.Node).Listen
 	go func() {
 		defer func() { <-t.calling }()
 		ctx, cancel := context.WithTimeout(ctx, t.Timing.Lease)

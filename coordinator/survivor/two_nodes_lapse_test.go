@@ -9,7 +9,7 @@ import (
 
 func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
 	const ms = time.Millisecond
-	leader := flags{answers: true, leads: true}
+	leader := flags{serves: true, leads: true}
 	// This node's lease ends at 200 ms.
 	for name, c := range map[string]struct {
 		peer                flags
@@ -23,7 +23,7 @@ func TestWhenASilentPeerMayHaveTakenARoleO11(t *testing.T) {
 		"only some beacons are lost":   {peer: leader, heard: 900 * ms, silent: 149 * ms},
 		"it has granted another lease": {peer: leader, heard: 900 * ms, silent: 150 * ms, renewed: true},
 		"a claimant":                   {peer: flags{claims: true}, heard: 900 * ms, silent: 150 * ms, want: 750 * ms},
-		"a follower":                   {peer: flags{answers: true}, heard: 900 * ms, silent: 150 * ms},
+		"a follower":                   {peer: flags{serves: true}, heard: 900 * ms, silent: 150 * ms},
 		"a leader without a lease":     {peer: flags{leads: true}, heard: 900 * ms, silent: 150 * ms},
 	} {
 		start := time.Now()

@@ -9,8 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// entered is the state as if the node's claim were entered. A last node shows no move in the services that it leaves alone.
-func entered(st *cluster.State, node string) *cluster.State {
+// asIfCommitted is the state as if the node's claim were entered. A last node shows no move in the services that it leaves alone.
+func asIfCommitted(st *cluster.State, node string) *cluster.State {
 	after := *withClaim(st, node)
 	if st.OfTwo(node) {
 		return &after

@@ -1,0 +1,312 @@
+package survivor
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"earshot/coordinator/protocol"
+	"earshot/raftstore/cluster"
+)
+
+// lastNodeMonitor is the peerMonitor of a node that is not one of two. It judges whether any other node serves or claims. It has
+// no goroutine and reads no clock. Rules L1 to L7 of docs/internals/protocol.md derive the times.
+//
+// Two rules keep a claim apart from all other leases. A claim is announced for longer than a lease before it begins,
+// and any sign of service meanwhile abandons it. And a node that hears the announcement takes no first lease.
+type lastNodeMonitor struct {
+	lease    time.Duration // L
+	interval time.Duration // B
+	self     string        // this node's server id
+
+	// How long this node has listened and spoken.
+	lastStep       time.Time
+	listeningSince time.Time
+	backlog        bool // the socket has not been read since a stall
+	lastSent       time.Time
+	sendFails      bool
+
+	// What shows that a node serves, or could.
+	peers           map[string]peerStatus // by server id
+	leaseEnd        time.Time             // of this node's last ordinary lease
+	ownQuorum       time.Time             // this node has last heard a leader, or was offered a lease
+	kernelRepliedAt time.Time             // the first answer to a probe that no step has judged yet
+	lastSign        time.Time             // by a beacon or a kernel
+	claimHeard      time.Time             // a peer has last served clients by a claim
+	// claimants are the peers that have done so, and have had no ordinary lease since. Their connections are in any bucket.
+	claimants []string
+	// overheard is when the last connection began that another node has served. isolated: nothing else has shown that.
+	overheard time.Time
+	isolated  bool
+
+	// This node's claim.
+	own             standing
+	quietSince      time.Time // nothing has spoken against a claim since then
+	announced       time.Time // its beacons have announced it for as long as since then
+	kernelServes    bool
+	quorumSince     time.Time // the log could have had it since then
+	betterPeerSince time.Time // a peer could have served more since then
+	firstClient     time.Time // after a pause
+	lastClient      time.Time
+}
+
+// A peerStatus is another node, as of its newest beacon.
+type peerStatus struct {
+	standing
+	serves bool
+	heard  time.Time
+	// defies: it has kept its claim since then, although this node had a lease or a quorum.
+	defiesSince time.Time
+}
+
+// maxGap is for how long a network that works may bring no beacon of a node without a lease: three may be lost.
+func (m *lastNodeMonitor) maxGap() time.Duration { return 4 * m.interval }
+
+// claimMemory is for how long a claim may run after the last beacon that was heard of it. Its agent may stall for a lease,
+// and then renew it while beacons are lost.
+func (m *lastNodeMonitor) claimMemory() time.Duration { return 2*m.lease + m.maxGap() }
+
+// noticePeriod is for how long a claim is announced. A node may miss that for a gap, and take a lease. That shows a gap after
+// its end at the latest.
+func (m *lastNodeMonitor) noticePeriod() time.Duration {
+	return max(m.lease+2*m.maxGap(), 4*slowProbeInterval)
+}
+
+// quietPeriod is the time before the announcement. An election is over by then, and clients have had time to give a sign.
+func (m *lastNodeMonitor) quietPeriod() time.Duration { return max(3*m.lease, 900*time.Millisecond) }
+
+// commitTimeout is how long a claim that serves clients may keep a quorum waiting.
+func (m *lastNodeMonitor) commitTimeout() time.Duration { return 50 * m.lease }
+
+// wake notes that the agent runs. leaseEnd is that of an ordinary lease, or zero.
+func (m *lastNodeMonitor) wake(now, leaseEnd time.Time) {
+	m.leaseEnd = cmp.Or(leaseEnd, m.leaseEnd) // it goes back when a grant replaces a restart lease
+	// After a longer stall, the socket may have dropped the newest beacons.
+	if now.Sub(protocol.Latest(m.lastStep, m.leaseEnd)) > 2*m.lease {
+		m.listeningSince, m.backlog = now, true
+	}
+	m.lastStep = now
+	maps.DeleteFunc(m.peers, func(_ string, peer peerStatus) bool { return now.Sub(peer.heard) >= m.claimMemory() })
+}
+
+// noteRead takes in that all beacons are read. After a stall they are old ones, however long the reading took.
+func (m *lastNodeMonitor) noteRead(now time.Time) {
+	if m.backlog {
+		m.listeningSince, m.backlog = now, false
+	}
+}
+
+// noteSent takes in whether a beacon has left. A node without a link has heard nothing either.
+func (m *lastNodeMonitor) noteSent(now time.Time, left bool) {
+	if left && m.sendFails {
+		m.listeningSince = now
+	}
+	switch pause := now.Sub(m.lastSent); {
+	case pause >= m.lease: // peers may have forgotten the announcement
+		m.announced = now
+	case pause > 2*m.interval: // it does not count, but a busy machine must come to an end
+		m.announced = m.announced.Add(pause - m.interval)
+	}
+	m.lastSent, m.sendFails = now, !left
+}
+
+// hear takes in the part of a peer's beacon.
+func (m *lastNodeMonitor) hear(now time.Time, server string, part []byte) {
+	reported, leaseless := decodeStanding(part)
+	peer := peerStatus{standing: reported, serves: !leaseless, heard: now}
+	if reported.claims && m.hasQuorum(now) {
+		peer.defiesSince = cmp.Or(m.peers[server].defiesSince, now)
+	}
+	m.peers[server] = peer
+	if reported.reached || peer.serves {
+		m.claimants = slices.DeleteFunc(m.claimants, func(other string) bool { return other == server })
+	}
+	if reported.reached {
+		m.claimHeard = now
+		m.claimants = append(m.claimants, server)
+	}
+	if peer.serves || peer.claims || peer.hasQuorum {
+		m.lastSign = now
+	}
+}
+
+// hearKernel takes in the answer of a kernel that has a lease.
+func (m *lastNodeMonitor) hearKernel(now time.Time) {
+	m.kernelRepliedAt = cmp.Or(m.kernelRepliedAt, now)
+	m.lastSign = now
+}
+
+// noteQuorum takes in when this node has heard a leader, or was offered a lease.
+func (m *lastNodeMonitor) noteQuorum(at time.Time) { m.ownQuorum = protocol.Latest(m.ownQuorum, at) }
+
+func (m *lastNodeMonitor) hasQuorum(now time.Time) bool {
+	return now.Sub(protocol.Latest(m.ownQuorum, m.leaseEnd)) < m.lease
+}
+
+// lastService is when a node last served or could have, as far as the nodes show it.
+func (m *lastNodeMonitor) lastService() time.Time {
+	return protocol.Latest(m.lastSign, protocol.Latest(m.ownQuorum, m.leaseEnd))
+}
+
+// overhear takes in when a connection last began that another node has served, and when a client last repeated its SYN.
+// Few connections may end, so a node that has found itself isolated stays silent until a client fails (rule L2).
+func (m *lastNodeMonitor) overhear(served, repeated time.Time) {
+	m.overheard = served
+	unexplained := served.Sub(m.lastService()) > m.lease
+	m.isolated = unexplained && !repeated.After(served)
+}
+
+// hearClients takes in whether a client's frame has come since the last step.
+func (m *lastNodeMonitor) hearClients(now time.Time, heard bool) {
+	if now.Sub(m.lastClient) >= clientsIdleAfter*m.interval {
+		m.firstClient = time.Time{}
+	}
+	if heard {
+		m.firstClient = cmp.Or(m.firstClient, now)
+		m.lastClient = now
+	}
+}
+
+// reachesClients reports that a claimant may go off guard. If its port has just opened, it has heard the others by now.
+func (m *lastNodeMonitor) reachesClients(now time.Time) bool {
+	return !m.firstClient.IsZero() && now.Sub(m.firstClient) >= m.maxGap()
+}
+
+// anyPeer reports whether a test holds for a peer that has been heard lately.
+func (m *lastNodeMonitor) anyPeer(test func(server string, peer peerStatus) bool) bool {
+	for server, peer := range m.peers {
+		if test(server, peer) {
+			return true
+		}
+	}
+	return false
+}
+
+// hearsMajority reports that enough voters run for an election, or for promises.
+func (m *lastNodeMonitor) hearsMajority(now time.Time, voters []cluster.Server) bool {
+	heard := 0
+	for _, v := range voters {
+		if v.ID == m.self || now.Sub(m.peers[v.ID].heard) <= m.maxGap() {
+			heard++
+		}
+	}
+	return heard >= cluster.Majority(len(voters))
+}
+
+// goesFirst reports whether a peer is to claim instead of this node (rule L3).
+func (m *lastNodeMonitor) goesFirst(server string, peer peerStatus) bool {
+	return cmp.Or(cmp.Compare(peer.ability, m.own.ability), cmp.Compare(peer.index, m.own.index), cmp.Compare(m.self, server)) > 0
+}
+
+// judge ends a step's listening: it notes what speaks against a claim.
+func (m *lastNodeMonitor) judge(now time.Time, voters []cluster.Server) {
+	m.own.hasQuorum = m.hasQuorum(now)
+	cannotTell := m.sendFails || m.isolated
+	othersTurn := m.hearsMajority(now, voters) || m.anyPeer(func(server string, peer peerStatus) bool {
+		return now.Sub(peer.heard) <= m.maxGap() && m.goesFirst(server, peer)
+	})
+	leaseMayBeShorter := m.quietSince.After(now) // a grant may have replaced a restart lease
+	if cannotTell || othersTurn || leaseMayBeShorter {
+		m.quietSince = now
+	}
+	for _, at := range []time.Time{m.lastService(), m.overheard, m.listeningSince} {
+		m.quietSince = protocol.Latest(m.quietSince, at)
+	}
+
+	quorum := m.own.hasQuorum || m.anyPeer(func(_ string, peer peerStatus) bool { return peer.hasQuorum })
+	m.quorumSince = when(quorum, cmp.Or(m.quorumSince, now))
+	hasBetterPeer := m.anyPeer(func(_ string, peer peerStatus) bool { return peer.ability > m.own.ability })
+	m.betterPeerSince = when(hasBetterPeer, cmp.Or(m.betterPeerSince, now))
+
+	// The kernel of another claimant answers, too. So an answer waits for that one's beacon.
+	answered := !m.kernelRepliedAt.IsZero() && now.Sub(m.kernelRepliedAt) >= m.interval
+	claimant := m.anyPeer(func(_ string, peer peerStatus) bool { return peer.claims })
+	m.kernelServes = answered && !claimant
+	if answered || claimant {
+		m.kernelRepliedAt = time.Time{}
+	}
+}
+
+// isQuiet reports that nothing has shown for long enough that another node serves, or is to (rules L1 to L3).
+func (m *lastNodeMonitor) isQuiet(now time.Time) bool {
+	return now.Sub(m.quietSince) >= m.quietPeriod()
+}
+
+// announce begins or ends the claim in this node's beacons.
+func (m *lastNodeMonitor) announce(now time.Time, claims bool) {
+	m.own.claims, m.own.begun, m.own.reached = claims, false, false
+	m.announced, m.firstClient = now, time.Time{}
+}
+
+// asCandidate has the facts for the decision to announce a claim.
+func (m *lastNodeMonitor) asCandidate(now time.Time) candidate {
+	quiet := m.isQuiet(now)
+	return candidate{canServe: m.own.ability > unable, agentSilent: quiet, kernelSilent: quiet}
+}
+
+// asClaimant completes the facts of a claim (rules L4, L6 and L7). granted: a lease of the leader waits.
+func (m *lastNodeMonitor) asClaimant(now time.Time, c claimant, granted bool) claimant {
+	refused := granted && !c.committed
+	c.mustYield = refused || m.yields(now)
+	c.tooEarly = now.Sub(m.announced) < m.noticePeriod()
+	return c
+}
+
+// noteClaim takes in whether the claim has had a lease.
+func (m *lastNodeMonitor) noteClaim(now time.Time, begun bool) {
+	serves := begun && m.reachesClients(now) && !m.yields(now)
+	m.own.begun = begun
+	m.own.reached = m.own.reached || serves
+}
+
+// guards reports whether the kernel is to be on guard.
+func (m *lastNodeMonitor) guards(now time.Time) bool {
+	mayClaim := m.own.claims || m.asCandidate(now).mayClaim()
+	servesClients := m.own.reached && m.reachesClients(now)
+	return mayClaim && !servesClients
+}
+
+// standsAside reports that a peer could serve clients that this claimant fails.
+func (m *lastNodeMonitor) standsAside(now time.Time) bool {
+	return !m.betterPeerSince.IsZero() && now.Sub(m.betterPeerSince) >= m.quietPeriod()
+}
+
+// yields reports whether a claim must end although the log does not have it (rule L7).
+func (m *lastNodeMonitor) yields(now time.Time) bool {
+	if !m.own.reached { // then it costs no connection
+		return !m.isQuiet(now)
+	}
+	goesOn := func(server string, peer peerStatus) bool { return peer.serves || peer.reached && server < m.self }
+	notCommitted := !m.quorumSince.IsZero() && now.Sub(m.quorumSince) >= m.commitTimeout()
+	return m.kernelServes || m.anyPeer(goesOn) || notCommitted || m.standsAside(now)
+}
+
+// holdsBack reports whether a peer's claim keeps this node from a first lease. A claimant that should have yielded long
+// ago is deaf, and must not stop the cluster.
+func (m *lastNodeMonitor) holdsBack(_ string, peer peerStatus) bool {
+	limit := m.claimMemory()
+	if peer.reached {
+		limit += m.commitTimeout()
+	}
+	deaf := !peer.defiesSince.IsZero() && peer.heard.Sub(peer.defiesSince) > limit
+	return peer.claims && !deaf
+}
+
+// hasListened reports that this node would have heard any claim that runs (rule L5). others are the server ids of all
+// nodes that could claim.
+func (m *lastNodeMonitor) hasListened(now time.Time, others []string) bool {
+	// After a stall, a hypervisor may deliver more old beacons.
+	fresh := func(peer peerStatus) bool { return peer.heard.Sub(m.listeningSince) >= m.interval/2 }
+	oneServes := m.anyPeer(func(_ string, peer peerStatus) bool { return peer.serves && fresh(peer) })
+	allHeard := true
+	for _, server := range others {
+		allHeard = allHeard && fresh(m.peers[server])
+	}
+	return oneServes || allHeard || now.Sub(m.listeningSince) >= m.claimMemory()
+}
+
+// mayStartServing reports whether this node may take a lease after none (rule L5).
+func (m *lastNodeMonitor) mayStartServing(now time.Time, others []string) bool {
+	return !m.own.claims && !m.anyPeer(m.holdsBack) && m.hasListened(now, others)
+}

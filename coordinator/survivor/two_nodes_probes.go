@@ -1,0 +1,41 @@
+package survivor
+
+import "time"
+
+// probeIfDue asks the other kernel whether it answers, if that is due (rule S15).
+func (t *twoNodes) probeIfDue(now time.Time) {
+	every := t.probeInterval(now)
+	t.mu.Lock()
+	due, slowly := every > 0 && now.Sub(t.monitor.lastProbeAt) >= every, t.monitor.probesSlowly(now, t.claim.claims())
+	if due {
+		t.monitor.noteProbe(now)
+		// A beacon goes with a claimant's question, so that an agent tells its reach when its kernel answers.
+		t.monitor.beaconDue = t.monitor.beaconDue || t.claim.claims()
+	}
+	if every == 0 {
+		t.monitor.endProbes()
+	}
+	t.mu.Unlock()
+	if due {
+		t.probe(slowly)
+	}
+}
+
+func (t *twoNodes) probeInterval(now time.Time) time.Duration {
+	leads := t.Store.Leadership().Self
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.monitor.probeInterval(now, t.claim.claims(), leads)
+}
+
+// untilProbe is when the next question is due; 0 for never.
+func (t *twoNodes) untilProbe() time.Duration {
+	now := time.Now()
+	every := t.probeInterval(now)
+	if every == 0 {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(every-now.Sub(t.monitor.lastProbeAt), time.Millisecond)
+}
