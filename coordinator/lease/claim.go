@@ -10,10 +10,10 @@ import (
 // One of two nodes may answer without a leader. Package survivor decides that. Meanwhile the leases
 // of a leader wait.
 
-// mayHave reports whether a leader's lease may go into the kernel. While one runs, another may follow.
+// mayInstallLease reports whether a leader's lease may go into the kernel. While one runs, another may follow.
 // Otherwise the other one of two nodes may answer in this one's place (rule S9). A pause after this
 // does no harm, because the lease counts from before.
-func (h *Holder) mayHave() bool {
+func (h *Holder) mayInstallLease() bool {
 	h.mu.Lock()
 	continues := h.held.continues(time.Now())
 	h.mu.Unlock()
@@ -51,7 +51,7 @@ func (h *Holder) Claim(until time.Time) error {
 		return errClaimEnds
 	}
 	before := h.held.ownUntil()
-	err := h.hold(heldLease{source: claimed, until: until, restartOpen: h.held.restartOpen})
+	err := h.setLease(heldLease{source: claimed, until: until, restartOpen: h.held.restartOpen})
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (h *Holder) Claim(until time.Time) error {
 func (h *Holder) Revoke() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	err := h.hold(h.held.revoked())
+	err := h.setLease(h.held.revoked())
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (h *Holder) GrantedUntil(index uint64) (until time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, l := range h.grants.waiting {
-		if l.bound <= index {
+		if l.mapIndex <= index {
 			until = protocol.Latest(until, l.until)
 		}
 	}

@@ -74,19 +74,19 @@ func TestANodeThatQuitsTakesNoFurtherLeaseP41(t *testing.T) {
 // The log goes on while the kernel takes a large map. The next grant must not wait for another one.
 func TestTheMapThatEndsAClaimIsGoodForFurtherLeasesP3(t *testing.T) {
 	for name, c := range map[string]struct {
-		bound, died     uint64
+		mapIndex, died  uint64
 		revoked, goesOn bool
 	}{
-		"it has the first grant's map": {bound: 7, died: 7, goesOn: true},
-		"it lacks that map":            {bound: 8},
-		"it has died since":            {bound: 7, died: 8},
-		"it withdraws":                 {bound: 7, revoked: true},
+		"it has the first grant's map": {mapIndex: 7, died: 7, goesOn: true},
+		"it lacks that map":            {mapIndex: 8},
+		"it has died since":            {mapIndex: 7, died: 8},
+		"it withdraws":                 {mapIndex: 7, revoked: true},
 	} {
 		withHolder(t, name, func(t *testing.T, u *holding) {
 			u.grantFor(held, 1) // before the claim
 			time.Sleep(held)
 			expect(t, "claims", u.BeginClaim(), true)
-			u.grantFor(held, c.bound)
+			u.grantFor(held, c.mapIndex)
 			time.Sleep(held)
 			u.grantFor(held, 9)
 			expect(t, "renewed", u.Claim(time.Now().Add(held)) == nil, true)

@@ -36,12 +36,12 @@ func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bo
 	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.asksForNone() || !h.mu.TryLock() {
 		return r, false
 	}
-	standing, starts := h.standing(now), h.starts(now)
+	state, isFirst := h.requestState(now), h.awaitsFirstLease(now)
 	h.mu.Unlock()
-	if starts && h.Unprepared() {
+	if isFirst && h.Unprepared() {
 		return r, false
 	}
-	r = h.complete(h.node.Renewal(), standing)
+	r = h.complete(h.node.Renewal(), state)
 	e.last, e.sent = r, now
 	return r, true
 }

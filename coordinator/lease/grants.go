@@ -9,22 +9,22 @@ import (
 
 // lease is a grant of the leader. It counts from when its request was sent (rule P1).
 type lease struct {
-	until time.Time
-	bound uint64 // the index of the map that it needs (rule P3)
-	sent  time.Time
+	until    time.Time
+	mapIndex uint64 // the index of the map that it needs (rule P3)
+	sent     time.Time
 	// quorumEnds and uncovered: see protocol.Grant.
-	quorumEnds, uncovered bool
+	quorumEnds, wantsRestartLease bool
 }
 
 // hasMap reports whether the kernel's map is good for the lease. A grant may be older than the death of this node, which
 // has given its buckets away.
-func (l lease) hasMap(applied, changed uint64) bool { return max(l.bound, changed) <= applied }
+func (l lease) hasMap(applied, changed uint64) bool { return max(l.mapIndex, changed) <= applied }
 
 // leaseOf is the lease of a grant whose request was sent then.
 func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
 	return lease{
-		until: sent.Add(h.timing.HoldFor(h.timing.Lease)), bound: g.Bound, sent: sent,
-		quorumEnds: g.QuorumEnds, uncovered: g.Uncovered,
+		until: sent.Add(h.timing.HoldFor(h.timing.Lease)), mapIndex: g.Bound, sent: sent,
+		quorumEnds: g.QuorumEnds, wantsRestartLease: g.Uncovered,
 	}
 }
 
@@ -55,7 +55,7 @@ func (g *grants) dropUpTo(end time.Time) {
 
 // take accepts a grant. It goes into the kernel at once if its map is there.
 func (h *Holder) take(l lease) {
-	may := h.mayHave()
+	may := h.mayInstallLease()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.stopping {
@@ -64,8 +64,8 @@ func (h *Holder) take(l lease) {
 	now := time.Now()
 	h.grants.add(l)
 	h.grants.dropUpTo(now)
-	if l.uncovered && !h.covered(now) {
-		protocol.Signal(h.uncovered)
+	if l.wantsRestartLease && !h.readyForRestarts(now) {
+		protocol.Signal(h.restartLeaseWanted)
 	}
 	if may && !h.claiming {
 		h.install(h.node.Applied())
@@ -74,7 +74,7 @@ func (h *Holder) take(l lease) {
 
 // MapApplied says that the kernel has a newer map: a grant may have waited for it.
 func (h *Holder) MapApplied(index uint64) {
-	may := h.mayHave()
+	may := h.mayInstallLease()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if may && !h.claiming && !h.stopping {
@@ -96,7 +96,7 @@ func (h *Holder) install(applied uint64) {
 		return
 	}
 	before := h.held.ownUntil()
-	err := h.hold(heldLease{source: granted, until: longest.until})
+	err := h.setLease(heldLease{source: granted, until: longest.until})
 	h.trouble.Note(err)
 	if err != nil {
 		return

@@ -61,8 +61,8 @@ func (l heldLease) revoked() heldLease {
 	return heldLease{source: l.source, promisedFrom: l.promisedFrom}
 }
 
-// hold is the only function that changes the lease in the kernel. The caller has the lock.
-func (h *Holder) hold(next heldLease) (err error) {
+// setLease is the only function that changes the lease in the kernel. The caller has the lock.
+func (h *Holder) setLease(next heldLease) (err error) {
 	switch {
 	case next.until.IsZero():
 		err = h.kernel.EndLease()

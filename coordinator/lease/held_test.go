@@ -19,7 +19,7 @@ func TestAnInheritedLeaseIsNotTheProcessOwnS9(t *testing.T) {
 			expect(t, "its own", u.Left(time.Now()), noLease)
 			expect(t, "status", u.status(), status{})
 			expect(t, "tells of a restart", u.request(time.Now()).Restarting, isRestart)
-			expect(t, "may be prolonged", u.mayHave(), isRestart)
+			expect(t, "may be prolonged", u.mayInstallLease(), isRestart)
 		})
 	}
 	withHolder(t, "promises were faster", func(t *testing.T, u *holding) {

@@ -84,8 +84,8 @@ type Holder struct {
 
 	suspended atomic.Bool // see Suspend
 
-	uncovered chan struct{} // the leader wants this node to take a restart lease
-	turn      chan struct{} // is taken while the node asks for a restart lease
+	restartLeaseWanted chan struct{} // the leader wants this node to take a restart lease
+	askingForRestart   chan struct{} // is taken while the node asks for a restart lease
 
 	trouble protocol.Trouble // why the last request had no success
 
@@ -136,7 +136,7 @@ func New(c Config) *Holder {
 		Process: c.Process, Unprepared: c.Unprepared, Abstains: c.Abstains,
 		news: make(chan struct{}, 1), newLeader: make(chan struct{}, 1),
 		exchange: exchange{granted: make(chan lease, 1)}, postponed: make(chan struct{}, 1),
-		Renewed: make(chan struct{}, 1), Overdue: make(chan struct{}, 1), uncovered: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		Renewed: make(chan struct{}, 1), Overdue: make(chan struct{}, 1), restartLeaseWanted: make(chan struct{}, 1), askingForRestart: make(chan struct{}, 1),
 		margins: margins{left: metrics.NewHistogram(0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9)},
 	}
 }

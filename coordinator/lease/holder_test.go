@@ -103,7 +103,7 @@ func TestALeaseFromBeforeADeathWaitsForItsMapP3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)
 		u.changed = 8
-		u.take(lease{until: time.Now().Add(200 * time.Millisecond), bound: 7})
+		u.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
 		if got := u.kernelLeft(); got != 0 {
 			t.Fatalf("a lease of %v under a map older than the death", got)
 		}
@@ -166,7 +166,7 @@ func TestLateAnswerShortensNoLease(t *testing.T) {
 		u.answer = func(context.Context, protocol.Renewal) (protocol.Grant, error) { return protocol.Grant{Bound: 7}, nil }
 		u.renew(t.Context())
 		before := u.held.until
-		u.take(lease{until: before.Add(-50 * time.Millisecond), bound: 7})
+		u.take(lease{until: before.Add(-50 * time.Millisecond), mapIndex: 7})
 		if !u.held.until.Equal(before) {
 			t.Fatalf("a lease until %v replaced one until %v", u.held.until, before)
 		}
@@ -185,7 +185,7 @@ func TestRestingNodeTakesNoOrdinaryLease(t *testing.T) {
 		if err := u.TakeRestartLease(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		u.take(lease{until: time.Now().Add(200 * time.Millisecond), bound: 7})
+		u.take(lease{until: time.Now().Add(200 * time.Millisecond), mapIndex: 7})
 		if got := u.kernelLeft(); got < 9*time.Second {
 			t.Fatalf("the kernel's lease after all: %v", got)
 		}

@@ -233,6 +233,6 @@ func expect[T comparable](t *testing.T, what string, got, want T) {
 }
 
 // grantFor brings a grant with that much time left, which needs a map.
-func (u *holding) grantFor(left time.Duration, bound uint64) {
-	u.take(u.leaseOf(time.Now().Add(left-held), protocol.Grant{Bound: bound}))
+func (u *holding) grantFor(left time.Duration, mapIndex uint64) {
+	u.take(u.leaseOf(time.Now().Add(left-held), protocol.Grant{Bound: mapIndex}))
 }

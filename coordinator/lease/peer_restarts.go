@@ -10,38 +10,38 @@ import (
 // When restarts take the quorum away, nobody renews the leases of the nodes that keep running. So these
 // take a restart lease, too, and the last agent that leaves waits for that (rule P33).
 
-// covered reports whether the node needs no further restart lease: it takes none, or it has most of one
+// readyForRestarts reports whether the node needs no further restart lease: it takes none, or it has most of one
 // left and knows that it must keep it. The caller has the lock.
-func (h *Holder) covered(now time.Time) bool {
+func (h *Holder) readyForRestarts(now time.Time) bool {
 	takesNone := h.timing.RestartLease <= h.timing.Lease || h.stopping
 	hasMostOfOne := h.held.restartUntil().Sub(now) > h.timing.RestartLease*3/4
 	return takesNone || hasMostOfOne && h.grants.newest.quorumEnds
 }
 
-// coverTime is how long an agent that leaves waits for the other nodes. Those of 0.3.0 and before
+// restartLeaseWait is how long an agent that leaves waits for the other nodes. Those of 0.3.0 and before
 // never take the lease.
-func (h *Holder) coverTime() time.Duration { return max(4*h.timing.Lease, time.Second) }
+func (h *Holder) restartLeaseWait() time.Duration { return max(4*h.timing.Lease, time.Second) }
 
-// takeCovers takes a restart lease whenever the leader asks for that, until ctx ends.
-func (h *Holder) takeCovers(ctx context.Context) {
+// takeWantedRestartLeases takes a restart lease whenever the leader asks for that, until ctx ends.
+func (h *Holder) takeWantedRestartLeases(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-h.uncovered:
-			h.takeCover(ctx)
+		case <-h.restartLeaseWanted:
+			h.takeWantedRestartLease(ctx)
 		}
 	}
 }
 
-func (h *Holder) takeCover(ctx context.Context) {
+func (h *Holder) takeWantedRestartLease(ctx context.Context) {
 	h.mu.Lock()
-	needless := h.covered(time.Now()) || h.leaving
+	needless := h.readyForRestarts(time.Now()) || h.leaving
 	h.mu.Unlock()
-	if needless || !h.mayHave() { // the next grant asks again
+	if needless || !h.mayInstallLease() { // the next grant asks again
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.coverTime())
+	ctx, cancel := context.WithTimeout(ctx, h.restartLeaseWait())
 	defer cancel()
 	if err := h.restartLease(ctx, false); err != nil {
 		h.log.Warn("restarts of other nodes take the quorum away, and this node has no restart lease", "error", err)
@@ -57,7 +57,7 @@ func (h *Holder) Depart(ctx context.Context) {
 	h.mu.Lock()
 	h.leaving = true
 	h.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, h.coverTime())
+	ctx, cancel := context.WithTimeout(ctx, h.restartLeaseWait())
 	defer cancel()
 	answered := time.Now()
 	protocol.Await(ctx, h.timing.Renew/2, func() bool {

@@ -19,7 +19,7 @@ func TestANodeThatMayNotServeAsksForNoRestartLeaseP33(t *testing.T) {
 				u.asked.Add(1)
 				return protocol.Grant{Bound: 7}, nil
 			}
-			u.takeCover(t.Context())
+			u.takeWantedRestartLease(t.Context())
 			if asked := u.asked.Load() > 0; asked == contested {
 				t.Errorf("beside a claim: %v, it has asked: %v", contested, asked)
 			}

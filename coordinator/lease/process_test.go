@@ -53,7 +53,7 @@ func TestANodePassesOnlyTheRestartOfAnotherLifeV4(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		u := newHolding(t)
 		logged := u.Process.Load()
-		r := u.complete(protocol.Renewal{KnownRestarts: []int64{logged}}, standing{restarting: own})
+		r := u.complete(protocol.Renewal{KnownRestarts: []int64{logged}}, requestState{restarting: own})
 		if (u.Process.Load() == logged) != own || len(r.KnownRestarts) != 1 {
 			t.Errorf("own: %v; from %d to %d, and it knows %v", own, logged, u.Process.Load(), r.KnownRestarts)
 		}

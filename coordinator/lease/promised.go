@@ -22,12 +22,12 @@ func (h *Holder) Suspended() bool { return h.suspended.Load() }
 func (h *Holder) GoesOn() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.mapHolds()
+	return h.mapConfirmed()
 }
 
 // TakePromised puts the lease into the kernel for which the node has asked at that time.
 func (h *Holder) TakePromised(asked time.Time) error {
-	may, until := h.mayHave(), asked.Add(h.timing.HoldFor(h.timing.Lease))
+	may, until := h.mayInstallLease(), asked.Add(h.timing.HoldFor(h.timing.Lease))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	before := h.held
@@ -39,7 +39,7 @@ func (h *Holder) TakePromised(asked time.Time) error {
 	if before.source == promised {
 		next.promisedFrom = before.promisedFrom
 	}
-	err := h.hold(next)
+	err := h.setLease(next)
 	if err != nil {
 		return err
 	}

@@ -23,9 +23,9 @@ func (h *Holder) Run(ctx context.Context) error {
 	open := make(chan struct{}, renewalsAtOnce)
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	asking.Go(func() { h.tellNews(ctx) })
+	asking.Go(func() { h.sendNews(ctx) })
 	asking.Go(func() { h.takeGrants(ctx) })
-	asking.Go(func() { h.takeCovers(ctx) })
+	asking.Go(func() { h.takeWantedRestartLeases(ctx) })
 	wait := h.timing.Renew
 	for {
 		select {
@@ -54,10 +54,10 @@ func (h *Holder) Run(ctx context.Context) error {
 	}
 }
 
-// tellNews sends a request whenever there is news, until ctx ends. Only one is open at a time. News
+// sendNews sends a request whenever there is news, until ctx ends. Only one is open at a time. News
 // that arrives meanwhile goes into the next one, so that a busy leader does not get a request per
 // node and log entry.
-func (h *Holder) tellNews(ctx context.Context) {
+func (h *Holder) sendNews(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -77,8 +77,8 @@ func (h *Holder) Suspend(suspend bool) { h.suspended.Store(suspend) }
 // asksForNone reports that no renewal is to leave now.
 func (h *Holder) asksForNone() bool { return h.suspended.Load() || h.Abstains != nil && h.Abstains() }
 
-// starts reports that the node has no lease to lose, and may wait until it is prepared. The caller holds the lock.
-func (h *Holder) starts(now time.Time) bool {
+// awaitsFirstLease reports that the node has no lease to lose, and may wait until it is prepared. The caller holds the lock.
+func (h *Holder) awaitsFirstLease(now time.Time) bool {
 	return h.Unprepared != nil && h.held.ownUntil().IsZero() && !h.held.runs(now)
 }
 
@@ -86,9 +86,9 @@ func (h *Holder) starts(now time.Time) bool {
 // next answer.
 func (h *Holder) renew(ctx context.Context) {
 	h.mu.Lock()
-	starts := h.starts(time.Now())
+	isFirst := h.awaitsFirstLease(time.Now())
 	h.mu.Unlock()
-	if h.asksForNone() || starts && h.Unprepared() {
+	if h.asksForNone() || isFirst && h.Unprepared() {
 		return
 	}
 	lasts := h.timing.HoldFor(h.timing.Lease)
@@ -123,8 +123,8 @@ func (h *Holder) logLoss(now time.Time) {
 	if h.held.source == promised {
 		log = log.With("served_by", "promises")
 	}
-	if applied := h.node.Applied(); applied < h.grants.newest.bound {
-		log.Warn(LogLost, "waits_for_map", h.grants.newest.bound, "applied", applied)
+	if applied := h.node.Applied(); applied < h.grants.newest.mapIndex {
+		log.Warn(LogLost, "waits_for_map", h.grants.newest.mapIndex, "applied", applied)
 		return
 	}
 	log.Warn(LogLost, "error", cmp.Or(h.trouble.Err(), errors.New("no renewal came in time")))

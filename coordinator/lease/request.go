@@ -8,33 +8,33 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// standing is the holder's part of a request. It is read as one: a later process number without Restarting
+// requestState is the holder's part of a request. It is read as one: a later process number without Restarting
 // ends a restart lease.
-type standing struct {
-	process, askedAs                              int64
-	restarting, noLease, goesOn, leaving, covered bool
+type requestState struct {
+	process, askedAs                                       int64
+	restarting, noLease, goesOn, leaving, readyForRestarts bool
 }
 
-// standing is that of a request which is sent now. The caller has the lock.
-func (h *Holder) standing(now time.Time) standing {
-	return standing{
-		process:    h.Process.Load(),
-		askedAs:    h.restart.process,
-		restarting: h.held.restartOpen || h.restart.open || h.stopping,
-		noLease:    !now.Before(h.held.ownUntil()),
-		goesOn:     h.mapHolds(),
-		leaving:    h.leaving,
-		covered:    h.covered(now),
+// requestState is that of a request which is sent now. The caller has the lock.
+func (h *Holder) requestState(now time.Time) requestState {
+	return requestState{
+		process:          h.Process.Load(),
+		askedAs:          h.restart.process,
+		restarting:       h.held.restartOpen || h.restart.open || h.stopping,
+		noLease:          !now.Before(h.held.ownUntil()),
+		goesOn:           h.mapConfirmed(),
+		leaving:          h.leaving,
+		readyForRestarts: h.readyForRestarts(now),
 	}
 }
 
-// mapHolds is GoesOn for callers that have the lock. Another life of the node may have released buckets (rule V2).
-func (h *Holder) mapHolds() bool {
+// mapConfirmed is GoesOn for callers that have the lock. Another life of the node may have released buckets (rule V2).
+func (h *Holder) mapConfirmed() bool {
 	return !h.mapConfirmedAt.IsZero() && !h.Process.PassedSince(h.mapConfirmedAt)
 }
 
 // complete adds the holder's part to a request.
-func (h *Holder) complete(r protocol.Renewal, s standing) protocol.Renewal {
+func (h *Holder) complete(r protocol.Renewal, s requestState) protocol.Renewal {
 	if len(r.KnownRestarts) > 0 && !s.restarting {
 		h.Process.Pass(slices.Max(r.KnownRestarts)) // only a higher number ends the restart of another life
 	}
@@ -46,7 +46,7 @@ func (h *Holder) complete(r protocol.Renewal, s standing) protocol.Renewal {
 	r.NoLease = s.noLease
 	r.GoesOn = s.goesOn
 	r.Leaving = s.leaving
-	r.Covered = s.covered
+	r.Covered = s.readyForRestarts
 	return r
 }
 
@@ -55,7 +55,7 @@ func (h *Holder) request(now time.Time) protocol.Renewal {
 	r := h.node.Renewal()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.complete(r, h.standing(now))
+	return h.complete(r, h.requestState(now))
 }
 
 // ask sends a request. If the leader remembers a later process, another one follows with a higher number (rule V1).

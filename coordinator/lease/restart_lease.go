@@ -62,8 +62,8 @@ func (h *Holder) keepRestartLease() bool {
 // agent goes on as if it had restarted at once, and ends the restart as a new process would.
 func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 	select {
-	case h.turn <- struct{}{}:
-		defer func() { <-h.turn }()
+	case h.askingForRestart <- struct{}{}:
+		defer func() { <-h.askingForRestart }()
 	case <-ctx.Done():
 		return fmt.Errorf("ask for a restart lease: %w", ctx.Err())
 	}
@@ -99,7 +99,7 @@ func (h *Holder) awaitRestartLease(ctx context.Context) (until time.Time, err er
 		return until, fmt.Errorf("ask for a restart lease: %w", err)
 	case !protocol.Await(ctx, h.timing.Gather, func() bool { return h.node.Applied() >= grant.Bound }):
 		return until, fmt.Errorf("wait for map %d: %w", grant.Bound, ctx.Err())
-	case !h.mayHave():
+	case !h.mayInstallLease():
 		return until, errClaims
 	case !h.node.Restarting():
 		return until, errRestartOver
@@ -112,7 +112,7 @@ func (h *Holder) installRestartLease(until time.Time) error {
 	if h.claiming {
 		return errClaims
 	}
-	err := h.hold(heldLease{source: restart, until: until, restartOpen: true})
+	err := h.setLease(heldLease{source: restart, until: until, restartOpen: true})
 	if err != nil {
 		return fmt.Errorf("install a restart lease: %w", err)
 	}

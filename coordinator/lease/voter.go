@@ -22,13 +22,13 @@ type Voter struct {
 	store VoterStore
 
 	mu         sync.Mutex
-	newest     answered // of the newest term
-	before     answered // of the term before that
-	heardOther bool     // a leader other than this node has asked
+	newest     confirmation // of the newest term
+	before     confirmation // of the term before that
+	heardOther bool         // a leader other than this node has asked
 }
 
-// answered is the last answer to one leader.
-type answered struct {
+// confirmation is the last answer to one leader.
+type confirmation struct {
 	term   uint64
 	leader string
 	at     time.Time
@@ -37,7 +37,7 @@ type answered struct {
 // NewVoter returns the Voter of a process that began at the given time. It does not know which
 // leader the process before it answered, so it takes that time for its last answer.
 func NewVoter(node string, store VoterStore, began time.Time) *Voter {
-	return &Voter{node: node, store: store, newest: answered{at: began}, before: answered{at: began}}
+	return &Voter{node: node, store: store, newest: confirmation{at: began}, before: confirmation{at: began}}
 }
 
 // FormerLeader is the node that led before the term, as far as this one has heard, or "".
@@ -75,7 +75,7 @@ func (v *Voter) Answer(p protocol.Probe) (protocol.ProbeAnswer, error) {
 	}
 	now := time.Now()
 	if p.Term > v.newest.term {
-		v.before, v.newest = v.newest, answered{term: p.Term, leader: p.Leader}
+		v.before, v.newest = v.newest, confirmation{term: p.Term, leader: p.Leader}
 	}
 	if v.newest.leader == "" {
 		v.newest.leader = p.Leader // a node that has just joined learns the names later

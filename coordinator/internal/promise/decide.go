@@ -9,8 +9,8 @@ import (
 
 // The decisions in this file read no clock, and call no other part. step.go collects their facts and acts on them.
 
-// wanted reports whether a service is to be served without a quorum, or has been.
-func wanted(st *cluster.State) bool {
+// promisesWanted reports whether a service is to be served without a quorum, or has been.
+func promisesWanted(st *cluster.State) bool {
 	for _, v := range st.Services {
 		if !v.NeedsQuorum() {
 			return len(st.Nodes) > 1
@@ -19,26 +19,26 @@ func wanted(st *cluster.State) bool {
 	return len(st.Pair.Unaware) > 0
 }
 
-// An outlook says how soon this node needs promises.
-type outlook struct {
+// An leaseOutlook says how soon this node needs promises.
+type leaseOutlook struct {
 	protocol.Timing
 	// grantEnd is the end of the leader's newest grant, and leaseEnd that of the lease in the kernel.
 	grantEnd, leaseEnd time.Time
 }
 
 // leaderless reports that the leader has missed several renewals.
-func (o outlook) leaderless(now time.Time) bool { return o.grantEnd.Sub(now) < o.Lease/2 }
+func (o leaseOutlook) leaderless(now time.Time) bool { return o.grantEnd.Sub(now) < o.Lease/2 }
 
 // overdue reports that the leader has missed a renewal, or that its grants do not reach the kernel.
-func (o outlook) overdue(now time.Time) bool {
+func (o leaseOutlook) overdue(now time.Time) bool {
 	return min(o.grantEnd.Sub(now), o.leaseEnd.Sub(now)) < o.Lease*3/5
 }
 
 // renewable reports that a promised lease could end later than the present one. A restart lease is longer.
-func (o outlook) renewable(now time.Time) bool { return o.leaseEnd.Sub(now) < o.Lease }
+func (o leaseOutlook) renewable(now time.Time) bool { return o.leaseEnd.Sub(now) < o.Lease }
 
 // messageInterval is short while this node's lease or that of a peer is about to end.
-func (o outlook) messageInterval(now time.Time, peerWaits bool) time.Duration {
+func (o leaseOutlook) messageInterval(now time.Time, peerWaits bool) time.Duration {
 	left := o.leaseEnd.Sub(now)
 	endsSoon := left > 0 && left < o.Lease/2
 	if endsSoon || peerWaits {
@@ -47,8 +47,8 @@ func (o outlook) messageInterval(now time.Time, peerWaits bool) time.Duration {
 	return o.Renew * 5 / 6
 }
 
-// An applicant is this node before it asks for promises.
-type applicant struct {
+// An requester is this node before it asks for promises.
+type requester struct {
 	// logged is the node of this name as the log has it. serverID and address are those of this process.
 	logged            cluster.Node
 	serverID, address string
@@ -58,7 +58,7 @@ type applicant struct {
 }
 
 // mayAsk is rules Q5, Q6 and V3.
-func (a applicant) mayAsk() bool {
+func (a requester) mayAsk() bool {
 	isMember := a.logged.ServerID == a.serverID && a.logged.Listen == a.address // a clone is none
 	isAlive := isMember && !a.logged.Failed
 	// The only voter is a quorum, so it fails over instead. One of 0.5.0 would promise.
@@ -70,8 +70,8 @@ func givesPromises(voters int, leaderless bool) bool { return voters != 1 && lea
 
 // hasOpenRequest reports that the peer's last message asks for a promise, has got none, and is recent.
 func (p peer) hasOpenRequest(now time.Time) bool {
-	unanswered := p.Request != 0 && p.came.After(p.promised)
-	return unanswered && now.Sub(p.came) <= p.Lease/3
+	unanswered := p.Request != 0 && p.receivedAt.After(p.promised)
+	return unanswered && now.Sub(p.receivedAt) <= p.Lease/3
 }
 
 // waits reports that the peer's lease is about to end for lack of this node's promise.

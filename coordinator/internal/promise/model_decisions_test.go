@@ -52,7 +52,7 @@ var writeWaits = remembered(func(e entry) bool {
 
 // bringsLease takes the nodes that have promised, and the voters.
 var bringsLease = remembered(func(e [2]entry) bool {
-	requests := []request{{number: 1, made: time.Now(), voters: e[1].servers(), promised: map[string]bool{}}}
+	requests := []request{{number: 1, sentAt: time.Now(), voters: e[1].servers(), promised: map[string]bool{}}}
 	for _, s := range e[0].servers() {
 		notePromises(requests, s.ID, message{promised: []uint64{1}})
 	}
@@ -62,7 +62,7 @@ var bringsLease = remembered(func(e [2]entry) bool {
 
 // nodeAsks leaves rule Q6 out: with one voter, agents of 0.5.0 ask and promise, too.
 func nodeAsks(v view, applied uint8) bool {
-	return applicant{logged: cluster.Node{Failed: v.dead}, applied: uint64(applied), needed: uint64(v.changed)}.mayAsk()
+	return requester{logged: cluster.Node{Failed: v.dead}, applied: uint64(applied), needed: uint64(v.changed)}.mayAsk()
 }
 
 // promiseTicks is how many whole ticks a promise binds.

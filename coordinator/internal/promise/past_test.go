@@ -45,7 +45,7 @@ func TestANodeFromThePastCountsNoVoterWithANewerStateV2(t *testing.T) {
 		s.request()
 		s.Lease.Process.Pass(s.Lease.Process.Load())
 		s.answer(s.request(), "bc", s.state.Epoch+1)
-		s.want("granted", s.granted(true), time.Time{})
+		s.want("granted", s.newestMajority(true), time.Time{})
 	})
 	onSite(t, "nor by a later request", func(s *site) {
 		s.request()
@@ -77,9 +77,9 @@ func TestAFirstLeaseWaitsForTheLeaderP40(t *testing.T) {
 			c.before(s)
 			first := time.Now().Add(-ms)
 			end := first.Add(2 * testLease)
-			s.want("waits at first", s.afterLeader(first).IsZero(), c.waits)
-			s.want("waits to the end", s.afterLeader(end.Add(-1)).IsZero(), c.waits)
-			s.want("after two leases", s.afterLeader(end), end)
+			s.want("waits at first", s.deferToLeader(first).IsZero(), c.waits)
+			s.want("waits to the end", s.deferToLeader(end.Add(-1)).IsZero(), c.waits)
+			s.want("after two leases", s.deferToLeader(end), end)
 		})
 	}
 }

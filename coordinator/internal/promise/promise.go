@@ -79,18 +79,18 @@ type Exchange struct {
 	present  presence
 
 	// Only Run uses these.
-	sent      time.Time
-	addresses []spec.Address
-	sought    time.Time
-	logged    bool
-	offered   time.Time // see afterLeader
+	sent            time.Time
+	addresses       []spec.Address
+	lookedUpAt      time.Time
+	logged          bool
+	firstMajorityAt time.Time // see deferToLeader
 }
 
 // A peer is the last message of another node.
 type peer struct {
 	header
-	came     time.Time
-	promised time.Time // when the last request came that has got a promise
+	receivedAt time.Time
+	promised   time.Time // when the last request came that has got a promise
 }
 
 // New returns the Exchange of a node. Nothing runs before Run.
@@ -131,7 +131,7 @@ func (x *Exchange) Hear(server string, data []byte) {
 		x.peers[server] = &peer{}
 	}
 	x.peers[server].header = m.header
-	x.peers[server].came = time.Now()
+	x.peers[server].receivedAt = time.Now()
 	x.pair = max(x.pair, m.Pair)
 	notePromises(x.requests, server, m)
 	protocol.Signal(x.heard)
@@ -148,7 +148,7 @@ func (x *Exchange) Serving() (faulty map[string]bool, serving bool) {
 	defer x.mu.Unlock()
 	faulty = map[string]bool{}
 	for server, p := range x.peers {
-		if p.Serves && now.Sub(p.came) < p.Lease {
+		if p.Serves && now.Sub(p.receivedAt) < p.Lease {
 			faulty[server] = p.Faulty
 		}
 	}

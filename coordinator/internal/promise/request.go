@@ -10,7 +10,7 @@ import (
 // A request is one of this node. Its lease counts from when it was made (rule P1).
 type request struct {
 	number uint64
-	made   time.Time
+	sentAt time.Time
 	self   cluster.Node
 	voters []cluster.Server
 	// maxEpoch is for a node whose map may be old: voters with a newer one do not count (rule Q5). It is 0 otherwise.
@@ -42,21 +42,21 @@ func (r request) outdatedBy(peers []member) bool {
 	return slices.ContainsFunc(peers, func(p member) bool { return !r.counts(message{header: p.header}) })
 }
 
-// lacks is how many promises are missing for a majority.
-func (r request) lacks() int {
+// missing is how many promises are missing for a majority.
+func (r request) missing() int {
 	given := slices.DeleteFunc(slices.Clone(r.voters), func(v cluster.Server) bool { return !r.promised[v.ID] })
 	return cluster.Majority(len(r.voters)) - len(given)
 }
 
 // tally returns when the newest request was made that has a majority, and the newest request that lacks one promise.
-func tally(requests []request) (granted time.Time, nearly request) {
+func tally(requests []request) (granted time.Time, oneShort request) {
 	for _, r := range requests {
-		lacks := r.lacks()
-		if lacks <= 0 {
-			granted = r.made
-		} else if lacks == 1 {
-			nearly = r
+		missing := r.missing()
+		if missing <= 0 {
+			granted = r.sentAt
+		} else if missing == 1 {
+			oneShort = r
 		}
 	}
-	return granted, nearly
+	return granted, oneShort
 }

@@ -49,23 +49,23 @@ func TestWhichRequestAPromiseCountsForQ1(t *testing.T) {
 		s.request()
 		s.store.voters = "abcde"
 		s.answer(s.request(), "bc", 4)
-		s.want("missing promises", s.requests[0].lacks(), 2)
+		s.want("missing promises", s.requests[0].missing(), 2)
 	})
 	onSite(t, "not for one that has expired", func(s *site) {
 		s.answer(s.request(), "b", 4)
 		time.Sleep(testLease)
-		s.want("granted", s.granted(true), time.Time{})
+		s.want("granted", s.newestMajority(true), time.Time{})
 	})
 	onSite(t, "not when a leader is back", func(s *site) {
 		s.answer(s.request(), "b", 4)
-		s.want("granted", s.granted(false), time.Time{})
+		s.want("granted", s.newestMajority(false), time.Time{})
 	})
 	onSite(t, "no promise of its own for an older request", func(s *site) {
 		s.answer(s.request(), "b", 4)
 		time.Sleep(time.Millisecond)
 		s.state.Nodes["a"] = cluster.Node{Name: "a", ServerID: "a", Changed: 7}
 		s.answer(s.request(), "bc", 4)
-		s.want("granted", s.granted(true), time.Now())
+		s.want("granted", s.newestMajority(true), time.Now())
 		s.want("own promises", len(s.store.given), 0)
 	})
 	onSite(t, "not in a truncated message", func(s *site) {

@@ -12,10 +12,10 @@ import (
 
 // step reads, renews and sends. It reports whether the next one must come without any news.
 func (x *Exchange) step() (again bool) {
-	o := outlook{Timing: x.Timing}
+	o := leaseOutlook{Timing: x.Timing}
 	o.grantEnd, o.leaseEnd = x.Lease.Ends()
 	_, promised := x.Lease.PromisedFrom()
-	takesPart := promised || wanted(x.Store.State()) || wanted(x.Store.Newest())
+	takesPart := promised || promisesWanted(x.Store.State()) || promisesWanted(x.Store.Newest())
 	if !takesPart {
 		x.Kernel.Fence(false)
 		return false
@@ -29,12 +29,12 @@ func (x *Exchange) step() (again bool) {
 		}
 	}
 	promised = x.renew(leaderless)
-	x.speak(o, peers, leaderless)
+	x.sendIfDue(o, peers, leaderless)
 	return promised || o.overdue(time.Now()) || time.Since(x.sent) < x.Timing.Renew
 }
 
-// speak sends this node's promises and its request, if a message is due.
-func (x *Exchange) speak(o outlook, peers []member, leaderless bool) {
+// sendIfDue sends this node's promises and its request, if a message is due.
+func (x *Exchange) sendIfDue(o leaseOutlook, peers []member, leaderless bool) {
 	now := time.Now()
 	peerWaits := slices.ContainsFunc(peers, func(p member) bool { return p.waits(now) })
 	if now.Sub(x.sent) < o.messageInterval(now, peerWaits) {
@@ -60,7 +60,7 @@ func (x *Exchange) freshPeers() (fresh []member) {
 	st := x.Store.Newest()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	maps.DeleteFunc(x.peers, func(_ string, p *peer) bool { return time.Since(p.came) > p.Lease })
+	maps.DeleteFunc(x.peers, func(_ string, p *peer) bool { return time.Since(p.receivedAt) > p.Lease })
 	for _, name := range st.NodeNames() {
 		if p := x.peers[st.Nodes[name].ServerID]; p != nil && name != x.Node {
 			fresh = append(fresh, member{*p, st.Nodes[name]})
@@ -69,36 +69,36 @@ func (x *Exchange) freshPeers() (fresh []member) {
 	return fresh
 }
 
-// granted returns when the newest request was made that has a majority, or zero.
-func (x *Exchange) granted(leaderless bool) (asked time.Time) {
+// newestMajority returns when the newest request was made that has a majority, or zero.
+func (x *Exchange) newestMajority(leaderless bool) (asked time.Time) {
 	peers := x.freshPeers()
 	useless := func(r request) bool {
-		return !leaderless || time.Since(r.made) > x.Timing.HoldFor(x.Timing.Lease) || r.outdatedBy(peers)
+		return !leaderless || time.Since(r.sentAt) > x.Timing.HoldFor(x.Timing.Lease) || r.outdatedBy(peers)
 	}
 	x.mu.Lock()
 	x.requests = slices.DeleteFunc(x.requests, useless)
-	asked, nearly := tally(x.requests)
+	asked, oneShort := tally(x.requests)
 	x.mu.Unlock()
 	// Its own promise comes last. One that brings no lease would only delay the node's log.
-	if !nearly.made.After(asked) {
+	if !oneShort.sentAt.After(asked) {
 		return asked
 	}
-	given := x.Store.Promise(nearly.self, cluster.VotersSum(nearly.voters))
+	given := x.Store.Promise(oneShort.self, cluster.VotersSum(oneShort.voters))
 	if given {
-		return nearly.made
+		return oneShort.sentAt
 	}
 	return asked
 }
 
-// afterLeader returns zero while a node's first lease must wait for its leader, which may still compare the
+// deferToLeader returns zero while a node's first lease must wait for its leader, which may still compare the
 // histories (rule P40).
-func (x *Exchange) afterLeader(asked time.Time) time.Time {
+func (x *Exchange) deferToLeader(asked time.Time) time.Time {
 	first := !x.Lease.Granted() && !x.Lease.Answers(time.Now())
 	if !first || x.HasLeader == nil || !x.HasLeader() {
 		return asked
 	}
-	x.offered = cmp.Or(x.offered, asked)
-	if asked.Sub(x.offered) < 2*x.Timing.Lease {
+	x.firstMajorityAt = cmp.Or(x.firstMajorityAt, asked)
+	if asked.Sub(x.firstMajorityAt) < 2*x.Timing.Lease {
 		return time.Time{}
 	}
 	return asked
@@ -106,7 +106,7 @@ func (x *Exchange) afterLeader(asked time.Time) time.Time {
 
 // renew takes the newest lease that a majority has promised. It reports whether the last lease came that way.
 func (x *Exchange) renew(leaderless bool) bool {
-	asked := x.afterLeader(x.granted(leaderless))
+	asked := x.deferToLeader(x.newestMajority(leaderless))
 	from, promised := x.Lease.PromisedFrom()
 	if !promised {
 		_, from = x.Lease.Ends()
@@ -150,8 +150,8 @@ func (x *Exchange) header() header {
 // ask adds a request to a message, if the kernel's map is good for a lease (rule Q5).
 func (x *Exchange) ask(h *header) {
 	self, voters := x.Store.Newest().Nodes[x.Node], cluster.Voters(x.Store.Servers())
-	r := request{number: incarnation.Random() | 1, made: time.Now(), voters: voters, promised: map[string]bool{}}
-	a := applicant{logged: self, serverID: x.Store.ServerID(), address: x.Address(), voters: len(voters), needed: self.Changed}
+	r := request{number: incarnation.Random() | 1, sentAt: time.Now(), voters: voters, promised: map[string]bool{}}
+	a := requester{logged: self, serverID: x.Store.ServerID(), address: x.Address(), voters: len(voters), needed: self.Changed}
 	if !x.Lease.GoesOn() { // an earlier process may have released buckets that this kernel's map still has
 		a.needed = x.Store.LastChange()
 		r.maxEpoch = h.Epoch
@@ -186,7 +186,7 @@ func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) 
 		}
 		promised = append(promised, p.Request)
 		x.mu.Lock()
-		x.peers[p.node.ServerID].promised = p.came
+		x.peers[p.node.ServerID].promised = p.receivedAt
 		x.mu.Unlock()
 	}
 	return promised
@@ -199,8 +199,8 @@ func (x *Exchange) promiseTo(p member) (given bool) {
 		return false
 	}
 	claims := x.Claims()
-	fromThePast := p.Index < x.mayHaveReleased(p.node.Name)
-	if claims || fromThePast {
+	rolledBack := p.Index < x.mayHaveReleased(p.node.Name)
+	if claims || rolledBack {
 		return false
 	}
 	requested := p.node
@@ -222,8 +222,8 @@ func (x *Exchange) mayHaveReleased(node string) uint64 {
 func (x *Exchange) send(m message, leaseEnd time.Time) {
 	now := time.Now()
 	x.sent = now
-	if now.Sub(x.sought) > x.Timing.Lease { // an interface may come after the agent
-		x.addresses, x.sought = x.Kernel.Addresses(x.Store.Newest()), now
+	if now.Sub(x.lookedUpAt) > x.Timing.Lease { // an interface may come after the agent
+		x.addresses, x.lookedUpAt = x.Kernel.Addresses(x.Store.Newest()), now
 		x.Listen(x.addresses)
 	}
 	for _, part := range m.encode() {

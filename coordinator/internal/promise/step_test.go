@@ -16,7 +16,7 @@ func TestVotersThatAnswerInTurnsMakeAMajorityQ1(t *testing.T) {
 	notePromises(requests, "a", message{promised: []uint64{2}})
 	notePromises(requests, "b", message{promised: []uint64{3}})
 	for i, want := range []int{2, 0, 1, 2} {
-		if got := requests[i].lacks(); got != want {
+		if got := requests[i].missing(); got != want {
 			t.Errorf("request %d lacks %d promises, want %d", i+1, got, want)
 		}
 	}
