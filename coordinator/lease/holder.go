@@ -1,9 +1,3 @@
-// Package lease keeps this node's right to answer clients. The Holder renews the node's lease and
-// puts it into the kernel. The Voter answers leaders that ask whether they still lead.
-//
-// The kernel has one lease, and drops the clients' packets when it has run out. held.go has its state, and the one
-// function that changes it. Each source of a lease has a file with its conditions: grants.go, restart_lease.go,
-// promised.go and claim.go.
 package lease
 
 import (

@@ -1,18 +1,3 @@
-// Package survivor lets one of two nodes answer for both when it hears nothing of the other one.
-//
-// Of two nodes only one has a vote. If that one fails, the other cannot become the leader. So it
-// claims: it answers every client by rules of its own in its kernel, and changes nothing in the
-// cluster's log. The leader enters the claim when it is back: then the buckets are the claimant's by
-// the log, too, and return by ordinary moves.
-//
-// Whether the other node lives shows on the clients' own network, because a client that reaches both
-// nodes must not get two answers. So the nodes send each other beacons there. docs/internals/protocol.md has
-// the rules S4 to S23.
-//
-// With `quorum_loss: last_node`, a node of a larger cluster makes the same claim. Its facts come from minority.go, by the
-// rules L1 to L7, and rivalry.go has what differs.
-//
-// Begin with decide.go, which has the decisions. peerMonitor keeps the times behind their facts, and step.go acts.
 package survivor
 
 import (

@@ -1,8 +1,3 @@
-// Package promise renews a node's lease while no leader does.
-//
-// A node's buckets go to others only by its release, or by an entry in the log that declares it dead. So it may serve
-// for as long as a majority of the voters has promised not to store such an entry. Requests and promises travel in the
-// beacons on the clients' network. docs/internals/protocol.md has the rules Q1 to Q7.
 package promise
 
 import (
