@@ -33,10 +33,15 @@ func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bo
 		default: // the kernel is slow; the next grant is newer
 		}
 	}
-	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.asksForNone() || !h.mu.TryLock() {
+	if now.Sub(e.sent) < h.timing.Renew*3/4 || h.asksForNone() {
 		return r, false
 	}
-	state, isFirst := h.requestState(now), h.awaitsFirstLease(now)
+	locked := h.mu.TryLock()
+	if !locked {
+		return r, false
+	}
+	state := h.requestState(now)
+	isFirst := h.awaitsFirstLease(now)
 	h.mu.Unlock()
 	if isFirst && h.Unprepared() {
 		return r, false

@@ -20,7 +20,8 @@ const spreadFrom = 32
 // requests at the same moment is late for all of them.
 func (h *Holder) FollowLeader(lead cluster.Leadership, ready bool, nodes int) {
 	known := lead.Self && ready || !lead.Self && lead.Addr != ""
-	if !known || lead.Term == h.followed.Term && lead.Addr == h.followed.Addr {
+	unchanged := lead.Term == h.followed.Term && lead.Addr == h.followed.Addr
+	if !known || unchanged {
 		return
 	}
 	h.followed = lead

@@ -38,7 +38,8 @@ func (h *Holder) takeWantedRestartLease(ctx context.Context) {
 	h.mu.Lock()
 	needless := h.readyForRestarts(time.Now()) || h.leaving
 	h.mu.Unlock()
-	if needless || !h.mayInstallLease() { // the next grant asks again
+	takes := !needless && h.mayInstallLease()
+	if !takes { // the next grant asks again
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.restartLeaseWait())

@@ -27,7 +27,8 @@ func (h *Holder) GoesOn() bool {
 
 // TakePromised puts the lease into the kernel for which the node has asked at that time.
 func (h *Holder) TakePromised(asked time.Time) error {
-	may, until := h.mayInstallLease(), asked.Add(h.timing.HoldFor(h.timing.Lease))
+	may := h.mayInstallLease()
+	until := asked.Add(h.timing.HoldFor(h.timing.Lease))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	before := h.held

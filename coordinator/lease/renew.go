@@ -97,7 +97,8 @@ func (h *Holder) renew(ctx context.Context) {
 	sent := time.Now() // the lease counts from here (rule P1)
 	grant, err := h.ask(ctx, h.request(sent))
 	if err != nil {
-		if h.trouble.Note(err) {
+		isNew := h.trouble.Note(err)
+		if isNew {
 			h.log.Debug("lease not renewed", "error", err)
 		}
 		return

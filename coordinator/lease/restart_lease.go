@@ -25,12 +25,15 @@ func (h *Holder) TakeRestartLease(ctx context.Context) error {
 	if has { // the quorum may be gone, and a new one is not worth a long wait
 		short, cancel := context.WithTimeout(ctx, h.timing.Tick)
 		defer cancel()
-		if h.restartLease(short, true) == nil || h.keepRestartLease() {
+		renewedOrKept := h.restartLease(short, true) == nil || h.keepRestartLease()
+		if renewedOrKept {
 			return nil
 		}
 		// The quorum has just come back, and an ordinary lease has replaced the one that the node had.
 	}
-	if err := h.restartLease(ctx, true); err != nil && !h.keepRestartLease() {
+	err := h.restartLease(ctx, true)
+	hasNone := err != nil && !h.keepRestartLease()
+	if hasNone {
 		h.endRestart(ctx)
 		return err
 	}
@@ -94,14 +97,18 @@ func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 // awaitRestartLease returns the end of a restart lease that may go into the kernel.
 func (h *Holder) awaitRestartLease(ctx context.Context) (until time.Time, err error) {
 	grant, sent, err := h.askForRestartLease(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return until, fmt.Errorf("ask for a restart lease: %w", err)
-	case !protocol.Await(ctx, h.timing.Gather, func() bool { return h.node.Applied() >= grant.Bound }):
+	}
+	hasMap := protocol.Await(ctx, h.timing.Gather, func() bool { return h.node.Applied() >= grant.Bound })
+	if !hasMap {
 		return until, fmt.Errorf("wait for map %d: %w", grant.Bound, ctx.Err())
-	case !h.mayInstallLease():
+	}
+	may := h.mayInstallLease()
+	if !may {
 		return until, errClaims
-	case !h.node.Restarting():
+	}
+	if !h.node.Restarting() {
 		return until, errRestartOver
 	}
 	return sent.Add(h.timing.HoldFor(h.timing.RestartLease)), nil
@@ -141,7 +148,8 @@ func (h *Holder) askForRestartLease(ctx context.Context) (protocol.Grant, time.T
 		asking, cancel := context.WithTimeout(ctx, max(wait, h.timing.Tick))
 		grant, err := h.ask(asking, r)
 		cancel()
-		if err == nil || !protocol.Pause(ctx, h.timing.Renew) {
+		done := err == nil || !protocol.Pause(ctx, h.timing.Renew)
+		if done {
 			return grant, sent, err
 		}
 	}

@@ -80,7 +80,8 @@ func (v *Voter) Answer(p protocol.Probe) (protocol.ProbeAnswer, error) {
 	if v.newest.leader == "" {
 		v.newest.leader = p.Leader // a node that has just joined learns the names later
 	}
-	v.newest.at, v.heardOther = now, v.heardOther || p.Leader != v.node
+	v.newest.at = now
+	v.heardOther = v.heardOther || p.Leader != v.node
 	a := protocol.ProbeAnswer{Term: p.Term, Nonce: p.Nonce}
 	// Before the term is on this node's disk, a restart could forget it and answer older ones
 	// again.

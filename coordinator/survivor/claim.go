@@ -52,10 +52,12 @@ func (c *claim) advance(ctx context.Context, now time.Time) (worked bool) {
 		c.withdraw(ctx)
 	case c.claims():
 		c.review(ctx, now)
-	case c.mayClaim(now):
-		c.announce(ctx)
 	default:
-		return false
+		may := c.mayClaim(now)
+		if !may {
+			return false
+		}
+		c.announce(ctx)
 	}
 	return true
 }

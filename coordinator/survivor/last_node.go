@@ -93,7 +93,11 @@ func (l *lastNode) stepWithLease(now time.Time) time.Duration {
 }
 
 func (l *lastNode) wake() {
-	if l.view.Load().mayBeLast && l.resting.Swap(false) {
+	if !l.view.Load().mayBeLast {
+		return
+	}
+	wasResting := l.resting.Swap(false)
+	if wasResting {
 		protocol.Signal(l.woken)
 	}
 }
@@ -131,7 +135,9 @@ func (l *lastNode) collectFacts(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := &l.monitor
-	m.self, m.own.ability, m.own.index = l.Neighbours.ServerID(), able, l.view.Load().state.Index
+	m.self = l.Neighbours.ServerID()
+	m.own.ability = able
+	m.own.index = l.view.Load().state.Index
 	m.noteQuorum(leaderHeard)
 	if answered {
 		m.hearKernel(now)
@@ -168,7 +174,8 @@ func (l *lastNode) ability(now time.Time) ability {
 // updateGuard is rule S17: a node that hears nobody may be the one that is cut off.
 func (l *lastNode) updateGuard(now time.Time) {
 	served, _ := l.claim.serves()
-	begun, agentEnds := served != nil, l.agentEnds.Load()
+	begun := served != nil
+	agentEnds := l.agentEnds.Load()
 	l.mu.Lock()
 	l.monitor.noteClaim(now, begun)
 	guarded := l.monitor.guards(now)

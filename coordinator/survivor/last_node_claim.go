@@ -65,8 +65,8 @@ func (l *lastNode) hearStanding(server string, part []byte) {
 	defer l.mu.Unlock()
 	was := l.monitor.peers[server]
 	l.monitor.hear(time.Now(), server, part)
-	meets := l.monitor.own.claims && was.heard.IsZero()
-	if meets || l.monitor.peers[server].claims != was.claims {
+	firstHeard := l.monitor.own.claims && was.heard.IsZero()
+	if firstHeard || l.monitor.peers[server].claims != was.claims {
 		protocol.Signal(l.woken)
 	}
 }
@@ -84,7 +84,8 @@ func (l *lastNode) noLastNode() bool {
 	if l.Neighbours == nil {
 		return true
 	}
-	now, others := l.readBeacons(), l.possibleClaimants()
+	now := l.readBeacons()
+	others := l.possibleClaimants()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.monitor.noteQuorum(now)

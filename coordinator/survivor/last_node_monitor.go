@@ -236,7 +236,8 @@ func (m *lastNodeMonitor) isQuiet(now time.Time) bool {
 // announce begins or ends the claim in this node's beacons.
 func (m *lastNodeMonitor) announce(now time.Time, claims bool) {
 	m.own.claims, m.own.begun, m.own.reached = claims, false, false
-	m.announced, m.firstClient = now, time.Time{}
+	m.announced = now
+	m.firstClient = time.Time{}
 }
 
 // asCandidate has the facts for the decision to announce a claim.

@@ -54,7 +54,7 @@ func (n *localNode) canServe() bool {
 	}
 	notReady, _ := n.Ready.NotReady()
 	for name, v := range st.Services {
-		if _, not := notReady[name]; !not && st.ClaimableBy(n.Node, v) {
+		if _, fails := notReady[name]; !fails && st.ClaimableBy(n.Node, v) {
 			return true
 		}
 	}
@@ -130,7 +130,11 @@ func (n *localNode) saveArmed(hears bool, message string) {
 
 // note logs an error once, although the same step is tried again and again.
 func (n *localNode) note(what string, err error) {
-	if err != nil && n.trouble.Note(fmt.Errorf("%s: %w", what, err)) {
+	if err == nil {
+		return
+	}
+	isNew := n.trouble.Note(fmt.Errorf("%s: %w", what, err))
+	if isNew {
 		n.Log.Warn(what, "error", err)
 	}
 }

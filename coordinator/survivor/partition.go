@@ -134,7 +134,8 @@ func (p *peerMonitor) updatePartition(now time.Time, clients bool) {
 	if clients {
 		part.lastClient = now
 	}
-	if peerServes := p.peerClientContact(now) == contactNow; !peerServes || part.peerServesSince.Before(p.listeningSince) {
+	peerServes := p.peerClientContact(now) == contactNow
+	if !peerServes || part.peerServesSince.Before(p.listeningSince) {
 		part.peerServesSince = when(peerServes, now)
 	}
 	switch {
@@ -149,7 +150,8 @@ func (p *peerMonitor) updatePartition(now time.Time, clients bool) {
 	case part.firstClient.IsZero(), part.firstClient.Before(p.listeningSince): // a node that was stopped has heard no beacon meanwhile
 		part.firstClient = time.Time{}
 		if clients {
-			part.firstClient, p.beaconDue = now, true
+			part.firstClient = now
+			p.beaconDue = true
 		}
 	case now.Sub(part.firstClient) >= p.confirmationTime(now):
 		part.clientContact, part.firstClient = contactNow, time.Time{}
@@ -168,7 +170,8 @@ func (p *peerMonitor) confirmationTime(now time.Time) time.Duration {
 // one has sent since it knows that. When a partition heals, it hears the first.
 func (p *peerMonitor) peerCannotHear(now time.Time) bool {
 	since := p.partition.peerServesSince
-	return !since.IsZero() && p.peerContactAt.Sub(since) >= p.beacons(confirmAfter) && now.Sub(p.lastPeerContact()) >= p.claimTimeout()
+	peerServesOn := !since.IsZero() && p.peerContactAt.Sub(since) >= p.beacons(confirmAfter)
+	return peerServesOn && now.Sub(p.lastPeerContact()) >= p.claimTimeout()
 }
 
 // mayBeCutOff reports whether the node has been alone for so long that the other one may have its clients, and has
@@ -188,7 +191,8 @@ func (p *peerMonitor) guards(now time.Time, was, claims, peerRestarts bool) bool
 
 // noteHealing takes in what the log must record before a meeting ends. own is the reach that this node tells.
 func (p *peerMonitor) noteHealing(now time.Time, own clientContact, leads, loggedDead bool) {
-	part, other := &p.partition, p.peerClientContact(now)
+	part := &p.partition
+	other := p.peerClientContact(now)
 	healed := !part.healedAt.IsZero()
 	neitherReached := own == contactNever && other == contactNever
 	part.tied = healed && (part.tied || leads && neitherReached)

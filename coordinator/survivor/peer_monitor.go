@@ -110,7 +110,8 @@ func (p *peerMonitor) noteSent(now time.Time) { p.lastSent, p.beaconDue = now, f
 
 // noteSendFailure notes that no beacon leaves. Meanwhile the silence of the other node says nothing (rule S6).
 func (p *peerMonitor) noteSendFailure(now time.Time) {
-	p.listeningSince, p.beaconDue = now, true
+	p.listeningSince = now
+	p.beaconDue = true
 	if p.sendFailsSince.IsZero() {
 		p.sendFailsSince = now
 	}
@@ -118,7 +119,8 @@ func (p *peerMonitor) noteSendFailure(now time.Time) {
 
 // cutOff reports whether this node can reach nobody for so long that the other one may soon claim.
 func (p *peerMonitor) cutOff(now time.Time) bool {
-	return !p.sendFailsSince.IsZero() && now.Sub(p.sendFailsSince) >= p.maxBeaconGap() && now.Sub(p.lastSignOfLife) >= p.maxBeaconGap()
+	cannotSend := !p.sendFailsSince.IsZero() && now.Sub(p.sendFailsSince) >= p.maxBeaconGap()
+	return cannotSend && now.Sub(p.lastSignOfLife) >= p.maxBeaconGap()
 }
 
 // sentAt is when a beacon was sent; zero if that was longer than T ago, or by another process.
@@ -207,7 +209,8 @@ func when(is bool, now time.Time) time.Time {
 func (p *peerMonitor) noteSignOfLife(at time.Time) {
 	// This ends the fast beacons, but only a beacon ends a split brain (rule S4).
 	p.beaconDue = p.beaconDue || p.silence(at) >= p.claimTimeout()
-	p.lastSignOfLife, p.lastTCP = protocol.Latest(p.lastSignOfLife, at), protocol.Latest(p.lastTCP, at)
+	p.lastSignOfLife = protocol.Latest(p.lastSignOfLife, at)
+	p.lastTCP = protocol.Latest(p.lastTCP, at)
 }
 
 // silence is for how long the other node has been silent, while this one listened.

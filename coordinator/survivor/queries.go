@@ -11,7 +11,8 @@ import (
 // MayBegin reports whether this node may begin to answer, or judge the other one while it answers
 // nobody (rules S9 and L5).
 func (s *Survivor) MayBegin() bool {
-	if !s.lastNode.noLastNode() {
+	unclaimed := s.lastNode.noLastNode()
+	if !unclaimed {
 		return false
 	}
 	if !s.Store.State().OfTwo(s.Node) {

@@ -43,26 +43,28 @@ func (s *Survivor) Run(ctx context.Context) error {
 	for {
 		news, held := s.Wire.News(), s.Kernel.Held()
 		var standings <-chan struct{}
-		was, is := s.updateView()
-		last := s.node.view.Load().mayBeLast
+		wasOfTwo, ofTwo := s.updateView()
+		mayBeLast := s.node.view.Load().mayBeLast
 		claimsAsLast, _ := s.lastNode.ownClaim()
+		protocolChanged := s.claim.claims() && claimsAsLast != mayBeLast
 		switch {
-		case s.claim.claims() && claimsAsLast != last: // the log has brought other rules
+		case protocolChanged:
 			s.claim.withdraw(ctx)
 			timer.Reset(s.Timing.Renew)
-		case last:
+		case mayBeLast:
 			news, held = nil, nil
 			timer.Reset(s.lastNode.step(ctx))
 			if s.lastNode.maySplit() {
 				standings = s.Wire.News()
 			}
-		case is:
-			if !was {
+		case ofTwo:
+			if !wasOfTwo {
 				s.twoNodes.resetPeer()
 			}
 			timer.Reset(s.twoNodes.step(ctx))
 			part := s.twoNodes.currentPartition()
-			if s.Lease.Left(time.Now()) > 0 && !s.claim.claims() && part.since.IsZero() {
+			atRest := s.Lease.Left(time.Now()) > 0 && !s.claim.claims() && part.since.IsZero()
+			if atRest {
 				news = nil // the next step is soon enough, and an idle node wakes up half as often
 			}
 			if !part.firstClient.IsZero() {
@@ -97,11 +99,14 @@ func (s *Survivor) Run(ctx context.Context) error {
 
 // updateView finds the newest state. While there is a leader, the store is about to have it. But a process
 // that has just started may have none yet, and a claim must not end because of that. follow reports
-// whether the node had to watch the other one before, and has to now.
-func (s *Survivor) updateView() (was, is bool) {
+// whether the node had to watch the other one before, and has to next.
+func (s *Survivor) updateView() (wasOfTwo, ofTwo bool) {
 	pendingIn := s.PendingIn != nil && s.PendingIn() // before the state, which then has the entry that settles it
-	before, st := s.node.view.Load(), s.Store.State()
-	if lead := s.Store.Leadership(); s.claim.claims() || !lead.Self && lead.Addr == "" {
+	before := s.node.view.Load()
+	st := s.Store.State()
+	lead := s.Store.Leadership()
+	leaderless := !lead.Self && lead.Addr == ""
+	if s.claim.claims() || leaderless {
 		st = s.Store.Newest()
 	}
 	watched := before.ofTwo || before.mayBeLast
@@ -109,31 +114,36 @@ func (s *Survivor) updateView() (was, is bool) {
 	if st == before.logged && pendingIn == before.pendingIn && !lost {
 		return before.ofTwo, before.ofTwo
 	}
-	now := &view{logged: st, pendingIn: pendingIn, addresses: before.addresses, peerReturnedAt: before.peerReturnedAt, withPeer: before.withPeer}
+	next := &view{
+		logged: st, pendingIn: pendingIn,
+		addresses: before.addresses, peerReturnedAt: before.peerReturnedAt, withPeer: before.withPeer,
+	}
 	if pendingIn {
 		st = st.WithIn(s.Node)
 	}
-	now.state = st
+	next.state = st
 	if !st.Other(s.Node).Failed {
-		now.withPeer = st
+		next.withPeer = st
 	}
-	if was, is := before.state.Other(s.Node), st.Other(s.Node); was.Changed != is.Changed || was.Restarting() != is.Restarting() {
-		now.peerReturnedAt = time.Now()
+	peerBefore, peer := before.state.Other(s.Node), st.Other(s.Node)
+	if peerBefore.Changed != peer.Changed || peerBefore.Restarting() != peer.Restarting() {
+		next.peerReturnedAt = time.Now()
 	}
-	now.ofTwo = st.OfTwo(s.Node)
+	next.ofTwo = st.OfTwo(s.Node)
 	isMember := s.Neighbours != nil && st.Nodes[s.Node].ServerID == s.Neighbours.ServerID()
-	now.mayBeLast = !now.ofTwo && isMember && st.HasLastNode()
+	next.mayBeLast = !next.ofTwo && isMember && st.HasLastNode()
 	outdated := st.Epoch != before.state.Epoch || !watched || lost
-	looksUp := (now.ofTwo || now.mayBeLast) && outdated
+	looksUp := (next.ofTwo || next.mayBeLast) && outdated
 	if looksUp {
-		now.addresses, s.lookedUpAt = s.Kernel.Addresses(st), time.Now()
+		next.addresses = s.Kernel.Addresses(st)
+		s.lookedUpAt = time.Now()
 	}
-	s.node.view.Store(now)
+	s.node.view.Store(next)
 	if looksUp && s.Learned != nil {
 		s.Learned()
 	}
-	same := before.state.Other(s.Node).ServerID == st.Other(s.Node).ServerID
-	return before.ofTwo && same, now.ofTwo
+	samePeer := peerBefore.ServerID == peer.ServerID
+	return before.ofTwo && samePeer, next.ofTwo
 }
 
 // lookupInterval is the time between two looks for an interface by which beacons can leave.

@@ -9,7 +9,8 @@ import (
 
 // listen reads everything that has come.
 func (t *twoNodes) listen() {
-	elected, heard := t.elected(), t.Store.LeaderHeard()
+	elected := t.elected()
+	leaderHeard := t.Store.LeaderHeard()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.Wire.Beacons() {
@@ -17,8 +18,9 @@ func (t *twoNodes) listen() {
 			t.monitor.hear(time.Now(), b, true, elected)
 		}
 	}
-	t.monitor.noteSignOfLife(heard)
-	if t.Wire.KernelAnswered() {
+	t.monitor.noteSignOfLife(leaderHeard)
+	kernelReplied := t.Wire.KernelAnswered()
+	if kernelReplied {
 		t.monitor.hearKernel(time.Now())
 	}
 }
@@ -64,7 +66,8 @@ func (t *twoNodes) sendFails() bool {
 
 // beacon is the next one, signed.
 func (t *twoNodes) beacon() []byte {
-	leads, serves := t.Store.Leadership().Self, t.Lease.Answers(time.Now())
+	leads := t.Store.Leadership().Self
+	serves := t.Lease.Answers(time.Now())
 	holdsRoles := t.holdsRoles()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,9 +79,9 @@ func (t *twoNodes) beacon() []byte {
 func (t *twoNodes) beforeRequest() {
 	t.listen()
 	t.mu.Lock()
-	spoke := t.monitor.lastSent
+	lastSent := t.monitor.lastSent
 	t.mu.Unlock()
-	if time.Since(spoke) > t.Timing.Renew/2 {
+	if time.Since(lastSent) > t.Timing.Renew/2 {
 		t.sendBeacon()
 	}
 }

@@ -99,10 +99,12 @@ func (t *twoNodes) claimant() string {
 	holdsRoles := t.holdsRoles()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch {
-	case t.claim.claims():
+	if t.claim.claims() {
 		return t.Node
-	case t.monitor.peerClaims(time.Now()), t.givesWay(time.Now()):
+	}
+	peerGoesOn := t.monitor.peerClaims(time.Now()) || t.givesWay(time.Now())
+	switch {
+	case peerGoesOn:
 		return v.state.Other(t.Node).Name
 	case holdsRoles:
 		return t.Node
@@ -127,7 +129,8 @@ func (t *twoNodes) hearsNobody(last, reached bool) bool {
 }
 
 func (t *twoNodes) problem() string {
-	v, now := t.view.Load(), time.Now()
+	v := t.view.Load()
+	now := time.Now()
 	other := v.state.Other(t.Node)
 	away := other.Failed || other.Restarting() || absence.Reason(other) != ""
 	if !v.ofTwo || away || now.Sub(v.peerReturnedAt) < settleLeases*t.Timing.Lease {
@@ -135,7 +138,9 @@ func (t *twoNodes) problem() string {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.monitor.beaconsPass(now) || !t.monitor.within(now, t.monitor.lastSignOfLife) || now.Sub(t.monitor.listeningSince) < settleLeases*t.Timing.Lease {
+	peerLives := t.monitor.within(now, t.monitor.lastSignOfLife)
+	tooEarly := now.Sub(t.monitor.listeningSince) < settleLeases*t.Timing.Lease
+	if t.monitor.beaconsPass(now) || !peerLives || tooEarly {
 		return ""
 	}
 	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"

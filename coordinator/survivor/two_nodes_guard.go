@@ -9,7 +9,8 @@ import (
 
 // updateGuard is the part of a step that looks for clients, puts the kernel on guard and ends a meeting (rules S17 to S19).
 func (t *twoNodes) updateGuard(now time.Time) {
-	leads, left := t.Store.Leadership().Self, t.Lease.Left(now)
+	leads := t.Store.Leadership().Self
+	left := t.Lease.Left(now)
 	t.mu.Lock()
 	// An open TCP connection goes on in one direction for a while. So a follower may read the entry that declares it
 	// dead, and only a lease shows that the leader has heard it. For a leader, see Answered.
@@ -29,7 +30,8 @@ func (t *twoNodes) updateGuard(now time.Time) {
 	t.mu.Lock()
 	t.monitor.updatePartition(now, clients)
 	if apart {
-		t.couldTakeOver, t.owed = couldTakeOver && !t.standsAside(now), nil
+		t.couldTakeOver = couldTakeOver && !t.standsAside(now)
+		t.owed = nil
 	}
 	t.mu.Unlock()
 	t.settlePartition(now, v)
@@ -41,14 +43,15 @@ func (t *twoNodes) updateGuard(now time.Time) {
 	// A claimant on guard may yet yield, and would lose the flows that it has accepted. The voter drains them.
 	passes := t.monitor.passes(now) && !t.claim.claims()
 	never := t.monitor.partition.clientContact == contactNever
-	deaf := apart && t.monitor.peerClientContact(now) == contactNever && now.Sub(t.addressesAnnouncedAt) >= t.Timing.Lease
+	peerIsDeaf := apart && t.monitor.peerClientContact(now) == contactNever
+	announceDue := now.Sub(t.addressesAnnouncedAt) >= t.Timing.Lease
 	t.mu.Unlock()
 	t.Kernel.Guard(guarded, apart, passes)
 	if guarded && !was && never {
 		t.Log.Info("this node has reached no client since it lost its peer: it resets no connection until it does")
 	}
 	// A node whose link only sends takes over, and draws the clients of a unicast address to itself.
-	if deaf && t.hasUnicast() {
+	if peerIsDeaf && announceDue && t.hasUnicast() {
 		t.addressesAnnouncedAt = now
 		t.Kernel.AnnounceAgain()
 	}
@@ -74,7 +77,8 @@ func (t *twoNodes) currentPartition() partition {
 
 // settlePartition ends this node's solitude when the nodes have settled who goes on.
 func (t *twoNodes) settlePartition(now time.Time, v *view) {
-	leads, leased := t.Store.Leadership().Self, t.Lease.Left(now) > 0
+	leads := t.Store.Leadership().Self
+	leased := t.Lease.Left(now) > 0
 	t.mu.Lock()
 	healedAt := t.monitor.partition.healedAt
 	own, other := t.ownContact(), t.monitor.peerClientContact(now)
@@ -86,7 +90,8 @@ func (t *twoNodes) settlePartition(now time.Time, v *view) {
 	if t.monitor.partition.tied {
 		t.owed = t.beforeTakeover
 	}
-	owed, claiming := t.owed, t.claim.claims()
+	owed := t.owed
+	claiming := t.claim.claims()
 	unsettled := t.monitor.healingUnsettled(now)
 	t.mu.Unlock()
 	if healedAt.IsZero() || claiming || other.outranks(own) {

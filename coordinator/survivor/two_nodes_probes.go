@@ -6,7 +6,8 @@ import "time"
 func (t *twoNodes) probeIfDue(now time.Time) {
 	every := t.probeInterval(now)
 	t.mu.Lock()
-	due, slowly := every > 0 && now.Sub(t.monitor.lastProbeAt) >= every, t.monitor.probesSlowly(now, t.claim.claims())
+	due := every > 0 && now.Sub(t.monitor.lastProbeAt) >= every
+	slowly := t.monitor.probesSlowly(now, t.claim.claims())
 	if due {
 		t.monitor.noteProbe(now)
 		// A beacon goes with a claimant's question, so that an agent tells its reach when its kernel answers.

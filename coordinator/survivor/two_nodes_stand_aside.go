@@ -37,7 +37,8 @@ func fitnessBy(st *cluster.State, notReady map[string]string, claims bool) (fit,
 		case st.Lead(name).FollowsPrimary() && !onlyDatabases: // a replica can take all other services over
 			indispensable = indispensable || notReady[st.Lead(name).Name] == ""
 		default:
-			fit, unfit = fit && why == cause.None, unfit || why.Row().Fault
+			fit = fit && why == cause.None
+			unfit = unfit || why.Row().Fault
 		}
 	}
 	return fit, unfit && !indispensable
@@ -64,7 +65,8 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 		t.stoodAside = time.Time{}
 	case failsAll && peerIsBetter && !t.standsAside(now):
 		t.Log.Warn("this node cannot serve, and has no TCP connection to its peer: it stops serving, so that the peer can take over")
-		t.stoodAside, t.clientsFailed = now, t.Failing != nil && t.Failing()
+		t.stoodAside = now
+		t.clientsFailed = t.Failing != nil && t.Failing()
 	}
 	// Only clients could show that their fault is over, so the node waits as by rule H5.
 	t.fit = fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)

@@ -136,7 +136,8 @@ func (x *Exchange) Hear(server string, data []byte) {
 // whether its clients fail.
 func (x *Exchange) Serving() (faulty map[string]bool, serving bool) {
 	now := time.Now()
-	if from, promised := x.Lease.PromisedFrom(); !promised || now.Before(from) || x.Lease.Left(now) == 0 {
+	from, promised := x.Lease.PromisedFrom()
+	if !promised || now.Before(from) || x.Lease.Left(now) == 0 {
 		return nil, false
 	}
 	x.mu.Lock()

@@ -149,7 +149,8 @@ func (x *Exchange) header() header {
 
 // ask adds a request to a message, if the kernel's map is good for a lease (rule Q5).
 func (x *Exchange) ask(h *header) {
-	self, voters := x.Store.Newest().Nodes[x.Node], cluster.Voters(x.Store.Servers())
+	self := x.Store.Newest().Nodes[x.Node]
+	voters := cluster.Voters(x.Store.Servers())
 	r := request{number: incarnation.Random() | 1, sentAt: time.Now(), voters: voters, promised: map[string]bool{}}
 	a := requester{logged: self, serverID: x.Store.ServerID(), address: x.Address(), voters: len(voters), needed: self.Changed}
 	if !x.Lease.GoesOn() { // an earlier process may have released buckets that this kernel's map still has
@@ -223,7 +224,8 @@ func (x *Exchange) send(m message, leaseEnd time.Time) {
 	now := time.Now()
 	x.sent = now
 	if now.Sub(x.lookedUpAt) > x.Timing.Lease { // an interface may come after the agent
-		x.addresses, x.lookedUpAt = x.Kernel.Addresses(x.Store.Newest()), now
+		x.addresses = x.Kernel.Addresses(x.Store.Newest())
+		x.lookedUpAt = now
 		x.Listen(x.addresses)
 	}
 	for _, part := range m.encode() {
