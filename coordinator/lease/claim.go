@@ -7,12 +7,12 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// One of two nodes may answer without a leader. Package survivor decides that. Meanwhile the leases
-// of a leader wait.
+// A node whose peers are gone may claim: it gives itself a lease, without a leader. Package survivor decides that.
+// Meanwhile the grants of a leader wait, because the kernel has the claim's rules and no map.
 
-// mayInstallLease reports whether a leader's lease may go into the kernel. While one runs, another may follow.
-// Otherwise the other one of two nodes may answer in this one's place (rule S9). A pause after this
-// does no harm, because the lease counts from before.
+// mayInstallLease reports whether a granted or promised lease may go into the kernel. Renewing a running lease is
+// always safe. After a gap a peer may have taken over, so package survivor must agree (S9, L5). A stall after this call
+// does no harm, because the lease counts from its request.
 func (h *Holder) mayInstallLease() bool {
 	h.mu.Lock()
 	continues := h.held.continues(time.Now())
@@ -20,14 +20,14 @@ func (h *Holder) mayInstallLease() bool {
 	return continues || h.node.MayBegin()
 }
 
-// Answers reports whether the kernel has a lease, also one that the process before has left.
+// Answers reports whether the kernel has a lease, also one that the previous process has left.
 func (h *Holder) Answers(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.held.runs(now)
 }
 
-// errClaimEnds: the agent ends, or the claim has not begun.
+// errClaimEnds refuses a claimed lease: the agent ends, or BeginClaim has not been called.
 var errClaimEnds = errors.New("this node may not answer without a leader now")
 
 // BeginClaim keeps a leader's leases out of the kernel until EndClaim. It does nothing, and returns
@@ -43,7 +43,7 @@ func (h *Holder) BeginClaim() bool {
 	return h.claiming
 }
 
-// Claim lets the node answer until then without a leader.
+// Claim lets the node serve until then without a leader.
 func (h *Holder) Claim(until time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -105,8 +105,8 @@ func (h *Holder) EndClaim() {
 	if h.stopping || !h.held.continues(time.Now()) {
 		return
 	}
-	// The log has gone on while the kernel took the map, so all grants that still run may need a newer one. But the first
-	// one shows that this map is good, and the next request says so (rule P3).
+	// The log has gone on while the kernel took the map, so all grants that still run may need a newer map. But the
+	// first grant shows that the kernel's map is good, and the next request says so (P3).
 	applied := h.node.Applied()
 	if h.grants.first.hasMap(applied, h.node.Changed()) {
 		h.mapConfirmedAt = h.grants.first.sent
@@ -115,7 +115,8 @@ func (h *Holder) EndClaim() {
 	h.RenewNow()
 }
 
-// OrdinaryLeaseEnd is the end of the last lease, or zero if that was a claim, or an ordinary lease of the process before.
+// OrdinaryLeaseEnd returns the end of the last lease. It is zero if that lease was a claim, or an ordinary lease of the
+// previous process.
 func (h *Holder) OrdinaryLeaseEnd() time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()

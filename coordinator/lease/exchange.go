@@ -8,19 +8,19 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// exchange is the part of a Holder that renews the lease by heartbeats: each may bring the grant for
-// the last request, and its answer the next request. Requests of their own are sent only if no grant
-// comes in this way for a while.
+// exchange is the part of a Holder that renews the lease by Raft's heartbeats. Each heartbeat may bring the grant for
+// the last request, and its reply may carry the next request. Separate requests are sent only if no grant comes in this
+// way for a while.
 type exchange struct {
 	granted chan lease
 
 	mu   sync.Mutex
 	last protocol.Renewal // the last request
-	sent time.Time        // when that was made
+	sent time.Time        // when that request was made
 }
 
-// Exchange takes in what came with a heartbeat, and returns the next request if it is due. It never
-// waits, because a leader without an answer would give up its followers.
+// Exchange takes in what came with a heartbeat, and returns the next request if one is due. It never waits, because a
+// leader that gets no replies steps down.
 func (h *Holder) Exchange(g protocol.HeartbeatGrant) (r protocol.Renewal, due bool) {
 	e := &h.exchange
 	e.mu.Lock()

@@ -27,7 +27,7 @@ func grantOf(r protocol.Renewal) protocol.HeartbeatGrant {
 	return protocol.HeartbeatGrant{Process: r.Process, Number: r.Number, Grant: protocol.Grant{Bound: 7}}
 }
 
-// Rule P1: a lease that a heartbeat brings also counts from when the node asked.
+// A lease that a heartbeat brings also counts from when the node asked (P1).
 func TestALeaseByHeartbeatCountsFromItsRequestP1(t *testing.T) {
 	exchanging(t, func(u *holding) {
 		r, due := u.Exchange(protocol.HeartbeatGrant{})
@@ -54,7 +54,7 @@ func TestAGrantIsForItsRequestAlone(t *testing.T) {
 			t.Fatal("no second request")
 		}
 		u.Exchange(grantOf(first))
-		first.Number++ // as that of the second request, but of a process before
+		first.Number++ // the number of the second request, but of an earlier process
 		first.Process--
 		u.Exchange(grantOf(first))
 		synctest.Wait()
@@ -74,7 +74,7 @@ func TestRequestsOfTheirOwnAreSentOnlyWithoutHeartbeats(t *testing.T) {
 			}
 			time.Sleep(25 * time.Millisecond)
 			if synctest.Wait(); i == 5 {
-				u.asked.Store(0) // it had no lease, and told that it has one
+				u.asked.Store(0) // it had no lease, and has reported that it has one
 			}
 		}
 		if u.asked.Load() > 0 || u.kernelLeft() < 170*time.Millisecond {

@@ -7,20 +7,21 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// lease is a grant of the leader. It counts from when its request was sent (rule P1).
+// A lease is a grant of the leader. It counts from when its request was sent (P1).
 type lease struct {
 	until    time.Time
-	mapIndex uint64 // the index of the map that it needs (rule P3)
+	mapIndex uint64 // the kernel needs a map of at least this index (P3)
 	sent     time.Time
-	// quorumEnds and uncovered: see protocol.Grant.
+	// quorumEnds: restarts are about to take the quorum away. wantsRestartLease: some running node still lacks the
+	// restart lease that it needs for that (P33).
 	quorumEnds, wantsRestartLease bool
 }
 
-// hasMap reports whether the kernel's map is good for the lease. A grant may be older than the death of this node, which
-// has given its buckets away.
+// hasMap reports whether the kernel's map, with the index applied, is good for the lease. changed is the index of the
+// node's last death or return. A grant may be older than that death, which has given the node's buckets away.
 func (l lease) hasMap(applied, changed uint64) bool { return max(l.mapIndex, changed) <= applied }
 
-// leaseOf is the lease of a grant whose request was sent then.
+// leaseOf returns the lease of a grant whose request was sent at the given time.
 func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
 	return lease{
 		until: sent.Add(h.timing.HoldFor(h.timing.Lease)), mapIndex: g.Bound, sent: sent,
@@ -32,7 +33,7 @@ func (h *Holder) leaseOf(sent time.Time, g protocol.Grant) lease {
 type grants struct {
 	// newest is the grant that ends last.
 	newest lease
-	// first is the first one since the last claim began.
+	// first is the first grant since the last claim began.
 	first lease
 	// waiting are not in the kernel yet, mostly because it lacks their map.
 	waiting []lease
@@ -82,8 +83,8 @@ func (h *Holder) MapApplied(index uint64) {
 	}
 }
 
-// install puts into the kernel the longest lease whose map is there (rule P3). The newest grant may
-// need a map that is still to come: then an older one has to do. The caller has the lock.
+// install puts into the kernel the longest waiting lease whose map is there (P3). The newest grant may need a map that
+// is still to come: then an older grant has to do. The caller has the lock.
 func (h *Holder) install(applied uint64) {
 	var longest lease
 	changed := h.node.Changed()
@@ -114,8 +115,8 @@ func (h *Holder) install(applied uint64) {
 // replaces reports whether a grant is to take the place of the lease in the kernel. The caller has the lock.
 func (h *Holder) replaces(l lease) bool {
 	if l.until.Before(h.held.restartUntil()) {
-		// The first map of a process may take long, and the next grant may need it. Without a quorum, no
-		// next grant comes at all (rule P33).
+		// A short grant ends a restart lease only when that is safe. The first map of a process may take long, and the
+		// next grant may need it. Without a quorum, no next grant comes at all (P33).
 		quorumEnds := l.quorumEnds || h.grants.newest.quorumEnds
 		requestedBefore := l.sent.Before(h.held.installedAt)
 		return h.node.HasMap() && !quorumEnds && !requestedBefore

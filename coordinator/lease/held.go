@@ -10,11 +10,11 @@ type source int
 
 const (
 	none      source = iota
-	inherited        // the process before has left it in the kernel
+	inherited        // the previous process has left it in the kernel
 	granted          // by the leader
-	restart          // a long one, which the leader has committed to the log, so that the kernel serves without an agent
+	restart          // a long lease, which the leader has committed, so that the kernel serves without an agent
 	promised         // by a majority of the voters, while there is no leader
-	claimed          // by this node itself, because its peer is silent
+	claimed          // by this node itself, because its peers are silent
 )
 
 // heldLease is the lease in the kernel, or the last one. Its methods read no clock.
@@ -31,7 +31,7 @@ type heldLease struct {
 	promisedFrom time.Time
 }
 
-// runs reports whether the kernel answers clients.
+// runs reports whether the kernel serves clients.
 func (l heldLease) runs(now time.Time) bool { return now.Before(l.until) }
 
 // ownUntil is the end of the lease if this process has put it into the kernel, and zero otherwise.
@@ -50,13 +50,14 @@ func (l heldLease) restartUntil() time.Time {
 	return l.until
 }
 
-// continues reports whether a further lease would only prolong this one. The rest of an ordinary lease of the process
-// before does not count: that process has crashed, so the peer may be about to take over (rule S9).
+// continues reports whether a further lease would only prolong the running lease. The rest of an ordinary lease of the
+// previous process does not count: that process has crashed, so the peer may be about to take over (S9).
 func (l heldLease) continues(now time.Time) bool {
 	return now.Before(l.ownUntil()) || now.Before(l.restartUntil())
 }
 
-// revoked keeps the source: services that were closed for a promised lease stay closed until another lease comes.
+// revoked returns the lease after its early end. The source stays, because services that were closed for a promised
+// lease stay closed until another lease comes.
 func (l heldLease) revoked() heldLease {
 	return heldLease{source: l.source, promisedFrom: l.promisedFrom}
 }
@@ -67,8 +68,8 @@ func (h *Holder) setLease(next heldLease) (err error) {
 	case next.until.IsZero():
 		err = h.kernel.EndLease()
 	case next.source == restart && h.node.OfTwo():
-		// If this process is stopped here, the peer may claim. A restart lease is so long that it would still run
-		// when the process goes on. Extend fails then.
+		// If this process is suspended here, a peer may claim. A restart lease is so long that it would still be valid
+		// when the process goes on. Extend fails then, because the old lease has ended (S2).
 		err = h.kernel.Extend(next.until)
 	default:
 		err = h.kernel.Lease(next.until)
@@ -81,7 +82,7 @@ func (h *Holder) setLease(next heldLease) (err error) {
 	return nil
 }
 
-// inherit reads the lease that the process before has left. Only its length shows that it is a restart lease.
+// inherit reads the lease that the previous process has left. Only its length shows whether it is a restart lease.
 func (h *Holder) inherit() error {
 	left, err := h.kernel.LeaseLeft()
 	if err != nil {

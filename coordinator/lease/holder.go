@@ -16,7 +16,7 @@ import (
 // Kernel keeps the lease and ends it on time, even if the agent hangs.
 type Kernel interface {
 	Lease(until time.Time) error
-	// Extend is Lease for a node that answers already. It returns ErrLate if its lease runs out before.
+	// Extend is Lease for a node that serves already. It fails if the old lease runs out first.
 	Extend(until time.Time) error
 	LeaseLeft() (time.Duration, error)
 	// EndLease ends the lease at once.
@@ -30,7 +30,7 @@ type Leader interface {
 
 // Node is this node, which the lease is for.
 type Node interface {
-	// Renewal is what the node tells the leader.
+	// Renewal is what the node reports to the leader.
 	Renewal() protocol.Renewal
 	// Applied is the index of the map in the node's kernel.
 	Applied() uint64
@@ -40,27 +40,25 @@ type Node interface {
 	Restarting() bool
 	// HasMap reports whether this process has brought a map into the kernel.
 	HasMap() bool
-	// Announce tells the network that this node has the virtual IPs.
+	// Announce announces the virtual IPs on the clients' network.
 	Announce()
-	// MayBegin reports whether a node without a lease may take one (rule S9).
+	// MayBegin reports whether a node without a lease may take one. It may not while a peer claims (S9, L5).
 	MayBegin() bool
-	// OfTwo reports whether one of two nodes answers for both if the other one is silent.
+	// OfTwo reports whether a peer may claim when this node is silent.
 	OfTwo() bool
 }
 
 // Holder renews this node's lease.
 type Holder struct {
-	// Renewed signals when a heartbeat has brought a lease. What is to be done from time to time can be
-	// done then: the process is awake.
+	// Renewed signals when a heartbeat has brought a lease. Periodic work can use that moment, because the process is
+	// awake anyway.
 	Renewed chan struct{}
 	// Overdue signals when a renewal is late.
 	Overdue chan struct{}
-	// Process numbers the requests. Before Run, it may be replaced by the one that all parts of the agent share.
-	Process *incarnation.Number
-	// Unprepared may be set before Run. While it holds, the node asks for no first lease. It must not block.
+	// Process, Unprepared and Abstains are the fields of [Config]. They may also be set before Run.
+	Process    *incarnation.Number
 	Unprepared func() bool
-	// Abstains may be set before Run. While it holds, the node asks for no ordinary lease at all. It must not block.
-	Abstains func() bool
+	Abstains   func() bool
 
 	timing   protocol.Timing
 	kernel   Kernel
@@ -69,7 +67,7 @@ type Holder struct {
 	progress *protocol.ProgressBoard
 	log      *slog.Logger
 
-	news      chan struct{} // there is something to tell the leader
+	news      chan struct{} // there is something to report to the leader
 	newLeader chan struct{}
 	followed  cluster.Leadership // the leader that FollowLeader saw last
 
@@ -79,22 +77,22 @@ type Holder struct {
 	suspended atomic.Bool // see Suspend
 
 	restartLeaseWanted chan struct{} // the leader wants this node to take a restart lease
-	askingForRestart   chan struct{} // is taken while the node asks for a restart lease
+	askingForRestart   chan struct{} // is full while the node asks for a restart lease
 
 	trouble protocol.Trouble // why the last request had no success
 
-	mu      sync.Mutex // guards what follows, and is held while the kernel is told
+	mu      sync.Mutex // guards what follows, and is held while the kernel's lease is written
 	held    heldLease
 	grants  grants
 	restart restartRequest
 	// mapConfirmedAt is when the last granted or promised lease was requested, which showed that the kernel's map was
-	// good. It is zero before the first one, and from a claim on until the kernel has the map of a grant.
+	// good (P3). It is zero before the first such lease, and from a claim on until the kernel has the map of a grant.
 	mapConfirmedAt time.Time
 	// claiming keeps all leases but claimed ones out of the kernel.
 	claiming bool
 	// stopping keeps all further leases out, because the agent ends.
 	stopping bool
-	// leaving tells the leader that the agent ends in a moment.
+	// leaving has requests say that the agent ends in a moment.
 	leaving    bool
 	lossLogged bool
 	margins    margins
@@ -140,7 +138,7 @@ func NewHolder(timing protocol.Timing, kernel Kernel, leader Leader, node Node, 
 	return New(Config{Timing: timing, Kernel: kernel, Leader: leader, Node: node, Progress: progress, Log: log})
 }
 
-// noKernel is that of a witness. The Holder itself remembers until when the lease runs.
+// noKernel stands in for the kernel of a witness. The Holder itself remembers until when the lease runs.
 type noKernel struct{}
 
 func (noKernel) Lease(time.Time) error { return nil }
@@ -158,15 +156,15 @@ func (h *Holder) Granted() bool {
 	return !h.held.ownUntil().IsZero()
 }
 
-// Left is how much longer the node may answer.
+// Left returns the rest of the lease that this process has put into the kernel.
 func (h *Holder) Left(now time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return max(h.held.ownUntil().Sub(now), 0)
 }
 
-// Status says whether a leader, with a majority, grants leases to this node, whether it has one in
-// its kernel, and why not.
+// Status reports whether a leader grants leases to this node, and whether the node serves by a lease of this process.
+// reason is the last failure to get a lease.
 func (h *Holder) Status(now time.Time) (granted, answers bool, reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -28,7 +28,7 @@ func TestLeaseCountsFromTheSendingP1(t *testing.T) {
 }
 
 // An answer is waited for as long as its lease would last until the next one may
-// come. By shorter ones the node would answer now and then, for ever.
+// come. By shorter ones the node would serve now and then, for ever.
 func TestALateAnswerLastsUntilTheNextOrIsNone(t *testing.T) {
 	for late, want := range map[int]time.Duration{70: 60 * time.Millisecond, 76: 0} {
 		synctest.Test(t, func(t *testing.T) {
@@ -200,7 +200,7 @@ func TestRestingNodeTakesNoOrdinaryLease(t *testing.T) {
 	})
 }
 
-// The log may end a restart lease while the node waits for its map: then others may answer.
+// The log may end a restart lease while the node waits for its map: then others may serve.
 func TestARestartLeaseThatTheLogHasEndedIsNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)
@@ -295,7 +295,7 @@ func TestARestartLeaseLastsUntilTheFirstMap(t *testing.T) {
 }
 
 // A restart lease takes a commit, and so as long as the leader's disk. The node
-// goes on answering meanwhile.
+// goes on serving meanwhile.
 func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)
@@ -342,7 +342,7 @@ func TestAStoppingNodeAnswersWhileItsRestIsEntered(t *testing.T) {
 }
 
 // A leader that does not answer is not asked more and more, whatever there is to
-// tell; one that is new is asked at once.
+// report; a new leader is asked at once.
 func TestASlowLeaderIsAskedNoMoreThanTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newHolding(t)

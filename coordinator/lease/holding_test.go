@@ -34,7 +34,7 @@ type holding struct {
 	applied   uint64
 	changed   uint64
 	overruled bool // the log has no restart lease of the node
-	ofTwo     bool // the other node answers for both if this one is silent
+	ofTwo     bool // the peer claims if this node is silent
 	contested bool // the other node may be about to claim
 	noMap     bool // the process has not brought its first map into the kernel
 	announced int

@@ -13,10 +13,10 @@ type margins struct {
 	silent time.Duration
 }
 
-// renewed notes that a lease was renewed which ran until then.
+// renewed notes the renewal of a lease that ran until the given time.
 func (m *margins) renewed(until, now time.Time, lease time.Duration) {
 	if until.IsZero() {
-		return // it was the first
+		return // the first lease renews nothing
 	}
 	left := until.Sub(now)
 	m.left.Add(min(max(left.Seconds()/lease.Seconds(), 0), 1))
@@ -35,7 +35,7 @@ type Margins struct {
 	Silent time.Duration
 }
 
-// Margins are those since the first lease of this process.
+// Margins returns the measurements since the first lease of this process.
 func (h *Holder) Margins(now time.Time) Margins {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -12,12 +12,12 @@ import (
 // over the whole time between two renewals.
 const spreadFrom = 32
 
-// FollowLeader says which node leads. A new leader is asked for a lease soon: an election leaves
-// little of the leases that the former one granted, and the next renewal may be a sixth of a lease
-// away. If this node leads, ready says that it can grant leases.
+// FollowLeader says which node leads. A new leader is asked for a lease soon: an election leaves little of the former
+// leader's grants, and the next renewal may be a sixth of a lease away. If this node leads, ready says that it can
+// grant leases.
 //
-// The more nodes there are, the longer each may wait before it asks: a leader that gets all
-// requests at the same moment is late for all of them.
+// The more nodes there are, the longer each may wait before it asks: a leader that gets all requests at the same moment
+// is late for all of them.
 func (h *Holder) FollowLeader(lead cluster.Leadership, ready bool, nodes int) {
 	known := lead.Self && ready || !lead.Self && lead.Addr != ""
 	unchanged := lead.Term == h.followed.Term && lead.Addr == h.followed.Addr

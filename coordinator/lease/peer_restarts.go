@@ -7,19 +7,19 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// When restarts take the quorum away, nobody renews the leases of the nodes that keep running. So these
-// take a restart lease, too, and the last agent that leaves waits for that (rule P33).
+// When restarts take the quorum away, nobody renews the leases of the nodes that keep running. So these nodes take a
+// restart lease, too, and the last agent that leaves waits for that (P33).
 
-// readyForRestarts reports whether the node needs no further restart lease: it takes none, or it has most of one
-// left and knows that it must keep it. The caller has the lock.
+// readyForRestarts reports whether the node needs no further restart lease. Either it never takes one, or it has most
+// of one left and knows that it must keep it. The caller has the lock.
 func (h *Holder) readyForRestarts(now time.Time) bool {
 	takesNone := h.timing.RestartLease <= h.timing.Lease || h.stopping
 	hasMostOfOne := h.held.restartUntil().Sub(now) > h.timing.RestartLease*3/4
 	return takesNone || hasMostOfOne && h.grants.newest.quorumEnds
 }
 
-// restartLeaseWait is how long an agent that leaves waits for the other nodes. Those of 0.3.0 and before
-// never take the lease.
+// restartLeaseWait is how long an agent that leaves waits for the restart leases of the other nodes. Nodes of release
+// 0.3.0 and before never take one.
 func (h *Holder) restartLeaseWait() time.Duration { return max(4*h.timing.Lease, time.Second) }
 
 // takeWantedRestartLeases takes a restart lease whenever the leader asks for that, until ctx ends.
@@ -52,8 +52,8 @@ func (h *Holder) takeWantedRestartLease(ctx context.Context) {
 	h.RenewNow()
 }
 
-// Depart tells the leader that this agent ends. If the quorum ends with it, Depart waits until the other nodes
-// have restart leases. It gives up soon if no leader answers.
+// Depart reports to the leader that this agent ends. If the quorum ends with it, Depart waits until the other nodes
+// have restart leases. It gives up soon if no leader replies.
 func (h *Holder) Depart(ctx context.Context) {
 	h.mu.Lock()
 	h.leaving = true

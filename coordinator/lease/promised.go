@@ -6,9 +6,9 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// Without a leader, the promises of a majority renew the lease (rule Q1). Package promise collects them.
+// Without a leader, the promises of a majority of the voters renew the lease (Q1). Package promise collects them.
 
-// Ends returns the end of the newest grant, and that of the lease in the kernel.
+// Ends returns the end of the newest grant, and the end of the lease in the kernel.
 func (h *Holder) Ends() (grant, kernel time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -18,14 +18,15 @@ func (h *Holder) Ends() (grant, kernel time.Time) {
 // Suspended reports whether the node lets its lease expire.
 func (h *Holder) Suspended() bool { return h.suspended.Load() }
 
-// GoesOn reports whether the kernel's map is known to be good for a lease, unless the node has died since (rule P3).
+// GoesOn reports whether an earlier lease has confirmed the kernel's map. The node may then go on under that map,
+// unless it has died since (P3).
 func (h *Holder) GoesOn() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mapConfirmed()
 }
 
-// TakePromised puts the lease into the kernel for which the node has asked at that time.
+// TakePromised puts a promised lease into the kernel. The lease counts from asked, the time of its request.
 func (h *Holder) TakePromised(asked time.Time) error {
 	may := h.mayInstallLease()
 	until := asked.Add(h.timing.HoldFor(h.timing.Lease))
@@ -52,7 +53,7 @@ func (h *Holder) TakePromised(asked time.Time) error {
 	return nil
 }
 
-// PromisedFrom reports whether the last lease came by promises, and when the one before them ends.
+// PromisedFrom reports whether the last lease came by promises. from is the end of the last lease from another source.
 func (h *Holder) PromisedFrom() (from time.Time, byPromises bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// renewalsAtOnce is how many requests to one leader may be open. A late answer is still worth
-// something. More requests would make a slow leader slower.
+// renewalsAtOnce is how many requests to one leader may be open. A late reply is still worth something, but more
+// requests would make a slow leader slower.
 const renewalsAtOnce = 2
 
-// Run renews the lease until ctx ends.
+// Run renews the lease until ctx ends. It sends requests of its own only while heartbeats bring no grants.
 func (h *Holder) Run(ctx context.Context) error {
 	err := h.inherit()
 	if err != nil {
@@ -34,7 +34,8 @@ func (h *Holder) Run(ctx context.Context) error {
 		case <-h.postponed:
 			wait = 2 * h.timing.Renew
 			continue
-		case <-time.After(wait): // a new timer: the process wakes up for one that was put off
+		// A new timer each time: the process would wake up for a timer that was only put off.
+		case <-time.After(wait):
 			h.logLoss(time.Now())
 			h.noteOverdue()
 		case <-h.newLeader:
@@ -54,9 +55,8 @@ func (h *Holder) Run(ctx context.Context) error {
 	}
 }
 
-// sendNews sends a request whenever there is news, until ctx ends. Only one is open at a time. News
-// that arrives meanwhile goes into the next one, so that a busy leader does not get a request per
-// node and log entry.
+// sendNews sends a request whenever there is news, until ctx ends. Only one such request is open at a time. News that
+// arrives meanwhile goes into the next request, so that a busy leader does not get a request per node and log entry.
 func (h *Holder) sendNews(ctx context.Context) {
 	for {
 		select {
@@ -74,16 +74,16 @@ func (h *Holder) RenewNow() { protocol.Signal(h.news) }
 // Suspend stops or resumes the renewals. A node that leaves the cluster lets its lease expire.
 func (h *Holder) Suspend(suspend bool) { h.suspended.Store(suspend) }
 
-// asksForNone reports that no renewal is to leave now.
+// asksForNone reports that the node is to ask for no ordinary lease at present.
 func (h *Holder) asksForNone() bool { return h.suspended.Load() || h.Abstains != nil && h.Abstains() }
 
-// awaitsFirstLease reports that the node has no lease to lose, and may wait until it is prepared. The caller holds the lock.
+// awaitsFirstLease reports that the node has no lease to lose, so that it can wait while it is Unprepared. The caller
+// holds the lock.
 func (h *Holder) awaitsFirstLease(now time.Time) bool {
 	return h.Unprepared != nil && h.held.ownUntil().IsZero() && !h.held.runs(now)
 }
 
-// renew sends one request. It waits for the answer as long as the lease would then last until the
-// next answer.
+// renew sends one request. It waits for the grant only as long as that would still last until the next renewal.
 func (h *Holder) renew(ctx context.Context) {
 	h.mu.Lock()
 	isFirst := h.awaitsFirstLease(time.Now())
@@ -94,7 +94,7 @@ func (h *Holder) renew(ctx context.Context) {
 	lasts := h.timing.HoldFor(h.timing.Lease)
 	ctx, cancel := context.WithTimeout(ctx, lasts-h.timing.Renew)
 	defer cancel()
-	sent := time.Now() // the lease counts from here (rule P1)
+	sent := time.Now() // the lease counts from here (P1)
 	grant, err := h.ask(ctx, h.request(sent))
 	if err != nil {
 		isNew := h.trouble.Note(err)

@@ -20,7 +20,7 @@ func TestWhenANodeAsksItsLeader(t *testing.T) {
 		u.heartbeat(protocol.Grant{Progress: protocol.ProgressOfAll{"c": {Applied: 4}}})
 		expect(t, "renewed by a heartbeat", signalled(u.Renewed), true)
 		u.until(320 * ms)
-		expect(t, "requests", u.askedAt(ordinary), "50 50 100 150 260 310") // the second tells of the first lease
+		expect(t, "requests", u.askedAt(ordinary), "50 50 100 150 260 310") // the second reports the first lease
 		expect(t, "progress from a reply", u.board.All()["b"].Applied, 3)
 		expect(t, "progress from a heartbeat", u.board.All()["c"].Applied, 4)
 	})

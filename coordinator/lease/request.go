@@ -8,14 +8,14 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// requestState is the holder's part of a request. It is read as one: a later process number without Restarting
-// ends a restart lease.
+// requestState is the Holder's part of a request. It is read under one lock, because a later process number without
+// Restarting ends a restart lease.
 type requestState struct {
 	process, askedAs                                       int64
 	restarting, noLease, goesOn, leaving, readyForRestarts bool
 }
 
-// requestState is that of a request which is sent now. The caller has the lock.
+// requestState returns the Holder's part of a request that is sent at the given time. The caller has the lock.
 func (h *Holder) requestState(now time.Time) requestState {
 	return requestState{
 		process:          h.Process.Load(),
@@ -28,7 +28,8 @@ func (h *Holder) requestState(now time.Time) requestState {
 	}
 }
 
-// mapConfirmed is GoesOn for callers that have the lock. Another life of the node may have released buckets (rule V2).
+// mapConfirmed is GoesOn for callers that have the lock. A confirmation is void once the node learns that it runs from
+// an old snapshot or image, because it may have released buckets since that was taken (V2).
 func (h *Holder) mapConfirmed() bool {
 	return !h.mapConfirmedAt.IsZero() && !h.Process.PassedSince(h.mapConfirmedAt)
 }
@@ -36,10 +37,11 @@ func (h *Holder) mapConfirmed() bool {
 // complete adds the holder's part to a request.
 func (h *Holder) complete(r protocol.Renewal, s requestState) protocol.Renewal {
 	if len(r.KnownRestarts) > 0 && !s.restarting {
-		h.Process.Pass(slices.Max(r.KnownRestarts)) // only a higher number ends the restart of another life
+		// The log may have a restart lease of an earlier life of this node. Only a higher number ends it (V4).
+		h.Process.Pass(slices.Max(r.KnownRestarts))
 	}
 	if s.askedAs != 0 {
-		r.KnownRestarts = append(r.KnownRestarts, s.askedAs) // a slow disk may keep it out of the state
+		r.KnownRestarts = append(r.KnownRestarts, s.askedAs) // a slow disk may keep that request out of the state
 	}
 	r.Process = s.process
 	r.Restarting = s.restarting
@@ -50,7 +52,7 @@ func (h *Holder) complete(r protocol.Renewal, s requestState) protocol.Renewal {
 	return r
 }
 
-// request is what the node tells the leader now.
+// request returns what the node reports to the leader at the given time.
 func (h *Holder) request(now time.Time) protocol.Renewal {
 	r := h.node.Renewal()
 	h.mu.Lock()
@@ -58,7 +60,8 @@ func (h *Holder) request(now time.Time) protocol.Renewal {
 	return h.complete(r, h.requestState(now))
 }
 
-// ask sends a request. If the leader remembers a later process, another one follows with a higher number (rule V1).
+// ask sends a request. If the leader remembers a later process of this node, a second request follows with a higher
+// process number (V1).
 func (h *Holder) ask(ctx context.Context, r protocol.Renewal) (protocol.Grant, error) {
 	grant, err := h.leader.Renew(ctx, r)
 	again := h.Process.Answered(r.Process, err)

@@ -15,21 +15,21 @@ type restartRequest struct {
 	process int64 // the process number in it
 }
 
-// TakeRestartLease gets a restart lease and puts it into the kernel, which then answers while no
-// agent runs. Ordinary leases go on until it is there, because the leader has to commit it first,
-// which a busy disk may delay. Later ones would shorten it, so none is taken any more.
+// TakeRestartLease gets a restart lease and puts it into the kernel, which then serves while no agent runs. Ordinary
+// leases go on until then, because the leader has to commit the restart lease first, which a busy disk may delay.
+// Afterwards the Holder takes no further lease, which would shorten the restart lease.
 func (h *Holder) TakeRestartLease(ctx context.Context) error {
 	h.mu.Lock()
 	has := time.Now().Before(h.held.restartUntil())
 	h.mu.Unlock()
-	if has { // the quorum may be gone, and a new one is not worth a long wait
+	if has { // the quorum may be gone, and a new restart lease is not worth a long wait
 		short, cancel := context.WithTimeout(ctx, h.timing.Tick)
 		defer cancel()
 		renewedOrKept := h.restartLease(short, true) == nil || h.keepRestartLease()
 		if renewedOrKept {
 			return nil
 		}
-		// The quorum has just come back, and an ordinary lease has replaced the one that the node had.
+		// The quorum has just come back, and an ordinary lease has replaced the node's restart lease.
 	}
 	err := h.restartLease(ctx, true)
 	hasNone := err != nil && !h.keepRestartLease()
@@ -40,7 +40,8 @@ func (h *Holder) TakeRestartLease(ctx context.Context) error {
 	return nil
 }
 
-// endRestart tells the leader that the node has no restart lease. It may have granted one, and would wait for its end.
+// endRestart reports to the leader that the node has no restart lease. The leader may have granted one, and would wait
+// for its end.
 func (h *Holder) endRestart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.timing.Lease)
 	defer cancel()
@@ -49,20 +50,20 @@ func (h *Holder) endRestart(ctx context.Context) {
 	}
 }
 
-// keepRestartLease has the agent end under the restart lease that the node has, if there is one.
+// keepRestartLease has the agent end under the restart lease that the node has. It returns false if there is none.
 func (h *Holder) keepRestartLease() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !time.Now().Before(h.held.restartUntil()) {
 		return false
 	}
-	h.held.source = restart // an inherited one counts as this process' own
+	h.held.source = restart // an inherited lease counts as this process's own
 	h.stopping = true
 	return true
 }
 
-// restartLease asks for a restart lease and installs it. ends: the agent ends under it. Otherwise the
-// agent goes on as if it had restarted at once, and ends the restart as a new process would.
+// restartLease asks for a restart lease and installs it. ends says that the agent ends under it. Otherwise the agent
+// goes on as if it had restarted at once, and ends the restart as a new process would.
 func (h *Holder) restartLease(ctx context.Context, ends bool) error {
 	select {
 	case h.askingForRestart <- struct{}{}:
@@ -114,7 +115,7 @@ func (h *Holder) awaitRestartLease(ctx context.Context) (until time.Time, err er
 	return sent.Add(h.timing.HoldFor(h.timing.RestartLease)), nil
 }
 
-// installRestartLease puts it into the kernel. The caller has the lock.
+// installRestartLease puts a restart lease into the kernel. The caller has the lock.
 func (h *Holder) installRestartLease(until time.Time) error {
 	if h.claiming {
 		return errClaims
@@ -127,21 +128,22 @@ func (h *Holder) installRestartLease(until time.Time) error {
 	return nil
 }
 
-// errClaims: a restart lease must not replace a claim.
+// errClaims refuses a restart lease, which must neither replace a claim nor run beside a peer's.
 var errClaims = errors.New("this node or another one answers for all")
 
-// errRestartOver: the log has ended the restart lease before this node had its map. The leader no
-// longer waits for it.
+// errRestartOver says that the log has ended the restart lease before this node had its map. The leader has stopped
+// waiting for that lease.
 var errRestartOver = errors.New("the restart lease is over already")
 
-// askForRestartLease asks until a leader grants it, and returns when that request was sent. If the
-// leader fails after its commit, the next one waits for this node, which must therefore get the
-// lease from it.
+// askForRestartLease asks until a leader grants a restart lease, and returns when that request was sent. If a leader
+// fails after its commit, the next leader waits for the lease all the same. So the node must get the lease from that
+// leader.
 func (h *Holder) askForRestartLease(ctx context.Context) (protocol.Grant, time.Time, error) {
 	for wait := h.timing.Tick; ; wait = min(2*wait, h.timing.RestartLease) { // slow disks need longer
 		sent := time.Now()
 		r := h.request(sent)
-		r.RestartLease, r.NoLease = h.timing.RestartLease, false // it is not refused for lack of an ordinary one
+		// The leader must not refuse the request for lack of an ordinary lease.
+		r.RestartLease, r.NoLease = h.timing.RestartLease, false
 		h.mu.Lock()
 		h.restart.process = r.Process
 		h.mu.Unlock()

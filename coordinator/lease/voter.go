@@ -15,10 +15,10 @@ type VoterStore interface {
 	Term() uint64
 }
 
-// Voter answers leaders that ask whether they still lead (rule P2). It remembers when it answered
-// which of them, because the next leader has to know that (rule P6).
+// A Voter confirms to a leader that it still leads. A leader grants a lease only after a majority has done so (P2). The
+// Voter remembers when it last confirmed an earlier leader, so that the next leader knows when the old leases end (P6).
 type Voter struct {
-	node  string // this one
+	node  string // the name of this node
 	store VoterStore
 
 	mu         sync.Mutex
@@ -27,20 +27,20 @@ type Voter struct {
 	heardOther bool         // a leader other than this node has asked
 }
 
-// confirmation is the last answer to one leader.
+// A confirmation is the last reply to the leader of one term.
 type confirmation struct {
 	term   uint64
 	leader string
 	at     time.Time
 }
 
-// NewVoter returns the Voter of a process that began at the given time. It does not know which
-// leader the process before it answered, so it takes that time for its last answer.
+// NewVoter returns the Voter of a process that began at the given time. It does not know which leader the previous
+// process has confirmed, so it takes that time for its last confirmation.
 func NewVoter(node string, store VoterStore, began time.Time) *Voter {
 	return &Voter{node: node, store: store, newest: confirmation{at: began}, before: confirmation{at: began}}
 }
 
-// FormerLeader is the node that led before the term, as far as this one has heard, or "".
+// FormerLeader returns the node that led before the term, as far as this node has heard, or "".
 func (v *Voter) FormerLeader(term uint64) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -57,9 +57,9 @@ func (v *Voter) HeardOtherLeader() bool {
 	return v.heardOther
 }
 
-// Answer answers a probe. It refuses one that is meant for another server or is of an old term, and
-// all of them while Raft does not run. It reads its term under the lock under which it notes the
-// answer: so it never answers an earlier term after it has said when it last did.
+// Answer confirms the leader that has sent the probe. It refuses a probe that is meant for another server or is of an
+// old term, and all probes while Raft does not run. It reads the term under the lock under which it notes the
+// confirmation. So it never confirms an earlier term after it has reported when it last did.
 func (v *Voter) Answer(p protocol.Probe) (protocol.ProbeAnswer, error) {
 	if id := v.store.ServerID(); p.Voter != "" && p.Voter != id {
 		return protocol.ProbeAnswer{}, fmt.Errorf("probe of %s: %w: this is %s", p.Voter, protocol.ErrNotMember, id)
@@ -83,8 +83,7 @@ func (v *Voter) Answer(p protocol.Probe) (protocol.ProbeAnswer, error) {
 	v.newest.at = now
 	v.heardOther = v.heardOther || p.Leader != v.node
 	a := protocol.ProbeAnswer{Term: p.Term, Nonce: p.Nonce}
-	// Before the term is on this node's disk, a restart could forget it and answer older ones
-	// again.
+	// Until the term is on this node's disk, a restart could forget it, and the node would confirm older terms again.
 	if p.Before && term == p.Term {
 		age := now.Sub(v.before.at)
 		a.Before = &age

@@ -69,7 +69,7 @@ func TestVoterWithoutATermRefusesP2(t *testing.T) {
 	}
 }
 
-// At the address of a voter there may be another disk by now (rule P9).
+// At the address of a voter there may be another disk by now (P9).
 func TestVoterRefusesWhatIsMeantForAnotherP2(t *testing.T) {
 	v := newVoting(t)
 	for id, want := range map[string]error{v.ServerID(): nil, "id-of-a-disk-before": protocol.ErrNotMember, "": nil} {

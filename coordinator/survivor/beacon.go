@@ -7,15 +7,15 @@ import (
 	"errors"
 )
 
-// beacon is what a node says of itself on the clients' own network, many times in a lease.
+// A beacon is what one of two nodes says of itself on the clients' network, several times in a lease.
 type beacon struct {
 	process uint64   // the number of the agent's process
 	number  uint32   // counts the beacons of the process
-	heard   beaconID // the newest beacon of the other node that was read
+	heard   beaconID // the newest beacon of the peer that the sender has read
 	flags
 }
 
-// beaconID names one beacon.
+// A beaconID names one beacon.
 type beaconID struct {
 	process uint64
 	number  uint32
@@ -28,10 +28,10 @@ func (m beaconID) newer(than beaconID) bool {
 
 // flags are the facts in a beacon.
 type flags struct {
-	serves        bool // the node answers clients by a lease from a leader
-	claims        bool // it answers for all, without a leader
+	serves        bool // the node serves clients by a lease that is no claim
+	claims        bool // it claims, or holds a role from a claim
 	leads         bool // it leads
-	fit           bool // it could take over all clients (rule S21)
+	fit           bool // it could take over all clients (S21)
 	clientContact clientContact
 }
 
@@ -39,7 +39,7 @@ const (
 	beaconVersion    = 1
 	beaconSize       = 1 + 1 + 8 + 4 + 8 + 4
 	signatureSize    = 16
-	clientContactBit = 3 // and the next one
+	clientContactBit = 3 // the lower of two bits
 	fitBit           = 5
 )
 
@@ -60,8 +60,8 @@ func (b beacon) encode(key []byte, sender string) []byte {
 	return append(m, sign(m, key, sender)...)
 }
 
-// decode reads a message of this sender. Frames have padding behind it, so a later version must say how
-// long it is at a place that this one knows: behind the signature of what this one reads.
+// decode reads a message of the given sender. Frames have padding behind the message, so its length is unknown. A later
+// version must therefore put its additions, with their length, behind the signature.
 func decode(m, key []byte, sender string) (b beacon, err error) {
 	if len(m) < beaconSize+signatureSize || m[0] < beaconVersion {
 		return b, errBeacon

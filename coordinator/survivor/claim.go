@@ -8,37 +8,41 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// A claim lets this node serve all buckets without a leader. It is the same for both protocols.
+// A claim lets this node serve all buckets without a leader. Its steps are the same for both protocols: announce it,
+// write its rules, and renew its lease, until the node withdraws it or a leader commits it (S10).
 type claim struct {
 	*localNode
 	protocols protocols
 
-	mu       sync.Mutex     // guards what follows; whoever has it takes no other lock
-	claiming bool           // this node claims, or is about to
-	served   *cluster.State // see Serves
-	since    time.Time
-	expired  time.Time // when a claim was last found expired
+	// mu guards the next four fields, which only Run writes. Its holder takes no other lock.
+	mu       sync.Mutex
+	claiming bool           // the claim is announced, or about to be
+	served   *cluster.State // the state as if the claim were committed; nil until the claim has had a lease
+	since    time.Time      // when the claim got its first lease
+	expired  time.Time      // when a claim was last found expired
 
-	// All below is used by Run alone.
-	failedAt  time.Time // the claim has failed clients
+	// Only Run uses these.
+	failedAt  time.Time // when a claim last failed its clients, or its rules could not be written
 	renewedAt time.Time // the claim's lease counts from then
-	withdraws bool      // the claim is being given up
-	yields    bool      // and its roles, too
+	withdraws bool      // a withdrawal has begun, and is not complete
+	yields    bool      // the withdrawal also gives up the claimed roles
 }
 
+// claims reports whether the claim is announced, or about to be.
 func (c *claim) claims() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.claiming
 }
 
+// serves implements [Survivor.Serves].
 func (c *claim) serves() (st *cluster.State, since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.served, c.since
 }
 
-// expiredSince reports that no claim serves, and that the last one has expired after that time.
+// expiredSince reports that no claim serves, and that the last claim expired after the given time.
 func (c *claim) expiredSince(at time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,14 +66,15 @@ func (c *claim) advance(ctx context.Context, now time.Time) (worked bool) {
 	return true
 }
 
-// mayClaim reports whether nothing speaks against a claim. Rule S7 says when a node is armed.
+// mayClaim reports whether this node needs a claim, is armed (S7), and is allowed one by its protocol (S8, L1). It may
+// read the beacons.
 func (c *claim) mayClaim(now time.Time) bool {
 	needsNoClaim := c.Store.Leadership().Self || c.Lease.Left(now) > 0
 	return !needsNoClaim && c.Store.Armed() && c.protocols.rules().allowsClaim(now)
 }
 
-// claim prepares the kernel to answer for all. The other node hears of it before (rule S10). The
-// kernel answers nobody before review has judged again, because this may take long.
+// announce sends a beacon with the claim, and then writes the claim's rules (S10). The kernel gets no lease here: the
+// writing may take long, so review decides again first.
 func (c *claim) announce(ctx context.Context) {
 	begun := c.Lease.BeginClaim()
 	if !begun {
@@ -93,7 +98,8 @@ func (c *claim) setClaiming(claims bool) {
 	c.served = nil
 }
 
-// review renews the claim, or ends it. Its lease counts from now, before this judgement.
+// review begins an announced claim, renews it, or ends it. A lease counts from now, which is from before the facts were
+// read. So a stall after the decision cannot lengthen the claim.
 func (c *claim) review(ctx context.Context, now time.Time) {
 	facts := c.asClaimant(now)
 	switch facts.next() {
@@ -114,6 +120,7 @@ func (c *claim) review(ctx context.Context, now time.Time) {
 	}
 }
 
+// asClaimant collects the facts for the next decision about the claim.
 func (c *claim) asClaimant(now time.Time) claimant {
 	served, _ := c.serves()
 	facts := claimant{begun: served != nil}
@@ -132,7 +139,7 @@ func (c *claim) noteExpiry(now time.Time) {
 	c.expired = now
 }
 
-// yield ends the claim for good.
+// yield withdraws the claim together with the roles that it has taken (S13, L7).
 func (c *claim) yield(ctx context.Context, served bool) {
 	if served {
 		c.Log.Warn("the peer serves again: this node withdraws its claim")
@@ -141,6 +148,7 @@ func (c *claim) yield(ctx context.Context, served bool) {
 	c.withdraw(ctx)
 }
 
+// renew gives the kernel a lease that counts from now. begins says that it is the first lease of the claim.
 func (c *claim) renew(now time.Time, begins bool) {
 	c.protocols.rules().beforeRenewal()
 	if err := c.Lease.Claim(now.Add(c.Timing.HoldFor(c.Timing.Lease))); err != nil {
@@ -149,7 +157,7 @@ func (c *claim) renew(now time.Time, begins bool) {
 	}
 	c.renewedAt = now
 	if begins {
-		c.failedAt = time.Time{} // this claim shows whether that fault is over
+		c.failedAt = time.Time{} // the new claim will show whether the old fault is over
 		st := c.view.Load().state
 		c.Log.Warn("peer unreachable: taking over all buckets", "silent", Silent(st, c.Node))
 		served := asIfCommitted(st, c.Node)
@@ -159,8 +167,8 @@ func (c *claim) renew(now time.Time, begins bool) {
 	}
 }
 
-// replaceByGrant lets the map in the kernel follow the log, which gives this node all buckets by now (rule
-// S12). The claim's lease runs until the leader's replaces it.
+// replaceByGrant ends a claim that the leader has committed (S12). The kernel follows the map again, in which this node
+// owns the claimed buckets. The claim's lease runs until the leader's grant replaces it.
 func (c *claim) replaceByGrant(ctx context.Context) {
 	err := c.endWithGrant()
 	if err == nil {
@@ -174,7 +182,8 @@ func (c *claim) replaceByGrant(ctx context.Context) {
 	c.Log.Info("the leader is back, and has committed this node's claim")
 }
 
-// endWithGrant cuts the claim's lease to that of the leader, who counts from the request of a grant that may have come late.
+// endWithGrant cuts the claim's lease to the end of the leader's grant. A grant that came late may end sooner than the
+// claim, and the leader waits only for the grant.
 func (c *claim) endWithGrant() error {
 	now := time.Now()
 	granted := c.Lease.GrantedUntil(c.Store.State().Index)
@@ -184,8 +193,9 @@ func (c *claim) endWithGrant() error {
 	return c.Lease.Claim(granted)
 }
 
-// writeRules has the kernel take the claim of a state, or with nil the map. That may take several leases, and must not
-// count as a stall. So the node goes on listening and speaking, and a committed claim runs on.
+// writeRules writes the rules of a claim for the given state, or with nil the rules of the map. That may take several
+// leases, and must not count as a stall. So the node goes on reading and sending beacons, and a committed claim runs
+// on.
 func (c *claim) writeRules(ctx context.Context, claim *cluster.State) error {
 	written := make(chan error, 1)
 	go func() { written <- c.Kernel.AnswerAll(ctx, claim) }()
@@ -215,8 +225,8 @@ func (c *claim) prolong() {
 	}
 }
 
-// withdraw ends the lease first, then the rules of the claim, and only then tells the other node. If
-// a step fails, the next call tries it again.
+// withdraw ends the lease first, then the rules of the claim, and only then the announcement (S10). If a step fails,
+// the next call tries it again.
 func (c *claim) withdraw(ctx context.Context) {
 	c.withdraws = true
 	if err := c.Lease.Revoke(); err != nil {
@@ -227,7 +237,8 @@ func (c *claim) withdraw(ctx context.Context) {
 		c.note("cannot follow the map again", err)
 		return
 	}
-	if c.yields { // only here: until the kernel follows the map, the claim could take them again
+	// The roles go last: until the kernel follows the map, the claim could take them again.
+	if c.yields {
 		c.yieldRoles()
 	}
 	c.endClaim()

@@ -9,7 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// asIfCommitted is the state as if the node's claim were entered. A last node shows no move in the services that it leaves alone.
+// asIfCommitted returns the state as if a leader had committed the node's claim. The services that a last node does not
+// claim stay as they are.
 func asIfCommitted(st *cluster.State, node string) *cluster.State {
 	after := *withClaim(st, node)
 	if st.OfTwo(node) {
@@ -24,8 +25,9 @@ func asIfCommitted(st *cluster.State, node string) *cluster.State {
 	return &after
 }
 
+// withClaim applies the commands by which a leader would commit the node's claim.
 func withClaim(st *cluster.State, node string) *cluster.State {
-	const term = 1 // of the commands, which only this function carries out
+	const term = 1 // any term will do: the commands never reach a log
 	st = readyForClaimed(st, node)
 	for {
 		c, needed := plan.EnterClaim(st, node, term)
@@ -40,7 +42,8 @@ func withClaim(st *cluster.State, node string) *cluster.State {
 	}
 }
 
-// readyForClaimed has the node ready for the services whose buckets a claim takes whatever the log says of it.
+// readyForClaimed returns a state in which the node is ready for the services that it claims. A claim takes their
+// buckets whatever the log says of the node's readiness.
 func readyForClaimed(st *cluster.State, node string) *cluster.State {
 	self := st.Nodes[node]
 	self.NotReady = maps.Clone(self.NotReady)
@@ -55,7 +58,7 @@ func readyForClaimed(st *cluster.State, node string) *cluster.State {
 	return &ready
 }
 
-// Silent names the members that a claimant does without, separated by commas.
+// Silent names the members whose place a claim of the node takes, separated by commas.
 func Silent(st *cluster.State, node string) string {
 	if st.OfTwo(node) {
 		return st.Other(node).Name

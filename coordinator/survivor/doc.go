@@ -17,7 +17,7 @@
 //	T  L + 4 B, the silence before one of two claims    500 ms
 //	G  4 B, within which a last node hears a peer       200 ms
 //
-// They assume that a working network loses all beacons for at most 3 B. Some rules build on those of other packages:
+// They assume that a working network loses all beacons for at most 3 B. Some rules build on rules of other packages:
 // lease (P1, P3), leader (S12, L6, P4), handoff (G6) and switchover (O11, O12).
 //
 // # Parts
@@ -33,7 +33,8 @@
 // [Survivor.Run] takes all steps. It starts a short goroutine to write the kernel's rules, to call the peer, and to
 // save the armed flag. The other exported methods run in their callers' goroutines, and some of them read the network.
 //
-// The claim and each protocol have a mutex. The claim's may be taken under that of twoNodes. No other two are nested.
+// The claim and each protocol have a mutex. The claim's may be taken under the mutex of twoNodes. No other two are
+// nested.
 //
 // # Two nodes
 //
@@ -59,7 +60,7 @@
 //
 // # S2: A restart lease only replaces a lease that still runs
 //
-// An agent gets a restart lease granted, and its process is suspended before it tells the kernel. Its ordinary lease
+// An agent gets a restart lease granted, and its process is suspended before it installs that lease. Its ordinary lease
 // ends, and the peer claims. The process goes on and installs the restart lease, which is long enough to be still
 // valid. Both nodes serve.
 //
@@ -382,7 +383,7 @@
 // # L2: Clients show a node that it is isolated
 //
 // A switch isolates one node from its peers, but still delivers the clients' frames to it. The node hears no peer, and
-// would claim beside a healthy cluster. Only the clients' traffic tells it from the last node.
+// would claim beside a healthy cluster. Only the clients' traffic distinguishes it from the last node.
 //
 // So a connection that begins and ends while this node has no lease is a sign of service, too. If no other sign came
 // with it, the node is isolated. Few connections may end, so it then claims only after a client has had to repeat its

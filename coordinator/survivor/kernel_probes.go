@@ -2,10 +2,10 @@ package survivor
 
 import "time"
 
-// A silent agent may only restart, while its kernel serves on. So a node probes the virtual IP by ARP or neighbour
-// discovery before it claims. Only a kernel with a lease replies (rule S15).
+// A silent agent may only be restarting, while its kernel serves on. So a node probes the virtual IP by ARP or
+// neighbour discovery before it claims. Only a kernel with a lease replies (S15).
 
-// kernelProbes is that part of the peerMonitor.
+// kernelProbes is the part of the peerMonitor that keeps the times of these probes.
 type kernelProbes struct {
 	lastProbeAt time.Time
 	// unansweredSince is when the first probe after the last reply was sent.
@@ -16,7 +16,7 @@ type kernelProbes struct {
 	kernelRepliedAt time.Time
 }
 
-// noteProbe notes a question to the other kernel (rule S15).
+// noteProbe notes that a probe is sent.
 func (p *peerMonitor) noteProbe(now time.Time) {
 	p.lastProbeAt = now
 	if p.unansweredSince.IsZero() {
@@ -27,7 +27,7 @@ func (p *peerMonitor) noteProbe(now time.Time) {
 	}
 }
 
-// hearKernel takes in an answer of the other kernel.
+// hearKernel takes in a reply of the peer's kernel.
 func (p *peerMonitor) hearKernel(now time.Time) {
 	p.unansweredSince, p.finalProbeAt = time.Time{}, time.Time{}
 	if p.kernelRepliedAt.IsZero() {
@@ -35,12 +35,12 @@ func (p *peerMonitor) hearKernel(now time.Time) {
 	}
 }
 
-// endProbes ends the questions. The next ones count anew.
+// endProbes forgets the results so far, because the node has stopped probing.
 func (p *peerMonitor) endProbes() {
 	p.kernelProbes = kernelProbes{lastProbeAt: p.lastProbeAt}
 }
 
-// probeInterval is the time between two questions to the other kernel; 0: none is needed.
+// probeInterval returns the time between two probes, or 0 if none is needed.
 func (p *peerMonitor) probeInterval(now time.Time, claims, leads bool) time.Duration {
 	switch {
 	case leads && !claims:
@@ -53,18 +53,18 @@ func (p *peerMonitor) probeInterval(now time.Time, claims, leads bool) time.Dura
 	return p.interval / 2
 }
 
-// slowProbeInterval is the least time between two questions in a state that can last. Switches with
-// ARP inspection shut a port down at some 15 ARP packets a second.
+// slowProbeInterval is the least time between two probes in a state that can last. Switches with ARP inspection shut a
+// port down at some 15 ARP packets a second.
 const slowProbeInterval = 150 * time.Millisecond
 
-// probesSlowly reports that no claim waits for the questions: the node claims already, has asked often
-// enough, or the other kernel goes on answering without its agent.
+// probesSlowly reports that no claim waits for the probes: the node claims already, has probed often enough, or the
+// peer's kernel goes on serving without its agent.
 func (p *peerMonitor) probesSlowly(now time.Time, claims bool) bool {
 	servesWithoutAgent := p.unansweredSince.IsZero() && p.silence(now) >= 2*p.claimTimeout()
 	return claims || !p.finalProbeAt.IsZero() || servesWithoutAgent
 }
 
-// kernelSilent reports whether the other kernel has left enough questions without an answer.
+// kernelSilent reports whether the peer's kernel has left enough probes unanswered to count as having no lease.
 func (p *peerMonitor) kernelSilent(now time.Time) bool {
 	return !p.finalProbeAt.IsZero() && now.Sub(p.finalProbeAt) >= p.interval
 }

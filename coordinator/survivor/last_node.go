@@ -13,28 +13,26 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// With `quorum_loss: last_node`, any node may claim. This file gives the minority its facts, and claim.go acts on them
-// as it does for one of two.
-
-// lastNode is the protocol of a node that is not one of two. It goes by the minority.
+// lastNode is the protocol for `quorum_loss: last_node`, by which any node of a larger cluster may claim. It reads the
+// network and the other parts of the agent, has its lastNodeMonitor judge what it hears, and acts on the result.
 type lastNode struct {
 	*localNode
 	claim      *claim
 	sendBeacon func()
 
-	mu         sync.Mutex // guards what follows; whoever has it calls no other part
+	mu         sync.Mutex // guards the next two fields; its holder calls no other part
 	monitor    lastNodeMonitor
-	heldBackAt time.Time // see HoldsBack
+	heldBackAt time.Time // when noLastNode last refused a lease; zero if it has allowed one since
 
 	unarmed unarmedTimer
 
-	woken   chan struct{}
-	resting atomic.Bool // the next step is far off
-	isLast  atomic.Bool // no node has given a sign of service for a while
+	woken   chan struct{} // has Run take a step at once
+	resting atomic.Bool   // the next step is far off
+	isLast  atomic.Bool   // no node has given a sign of service for a while
 
-	// All below is used by Run alone.
+	// Only Run uses these.
 	leaselessAt time.Time // when the node last had no ordinary lease
-	allHeardAt  time.Time // and when it last heard all its peers
+	allHeardAt  time.Time // when it last heard all its peers
 	probedAt    time.Time
 }
 
@@ -45,7 +43,7 @@ func newLastNode(node *localNode, claim *claim, sendBeacon func()) *lastNode {
 	}
 }
 
-// step is step for a node that is not one of two.
+// step reads the network, sends a beacon, and advances the claim. It returns the time until the next step.
 func (l *lastNode) step(ctx context.Context) time.Duration {
 	now := l.readBeacons()
 	if !l.claim.claims() && l.Lease.Left(now) > 0 {
@@ -60,13 +58,16 @@ func (l *lastNode) step(ctx context.Context) time.Duration {
 	return l.Timing.Renew
 }
 
-// maySplit reports that this node claims, or that a failed one may. Then the next beacon can end a split brain (rule L7).
+// maySplit reports that this node claims, or that a node that counts as failed may claim. Then the next beacon can end
+// a split brain, and must be read at once (L7).
 func (l *lastNode) maySplit() bool {
 	failed := func(n cluster.Node) bool { return n.Failed }
 	return l.claim.claims() || slices.ContainsFunc(l.view.Load().state.Rivals(l.Node), failed)
 }
 
-// stepWithLease answers claims, and is rare without one.
+// stepWithLease is the step of a node with an ordinary lease. While a peer claims, the node sends beacons, which make
+// that peer yield (L7). It also does so after it got the lease, for a claim that it may have missed (L4). Otherwise it
+// rests.
 func (l *lastNode) stepWithLease(now time.Time) time.Duration {
 	l.isLast.Store(false)
 	l.watchClients(false)
@@ -76,7 +77,7 @@ func (l *lastNode) stepWithLease(now time.Time) time.Duration {
 	contested := l.monitor.anyPeer(func(_ string, peer peerStatus) bool { return peer.claims })
 	justBegun := now.Sub(l.leaselessAt) < l.monitor.noticePeriod()
 	l.mu.Unlock()
-	// A node whose link only sends draws the clients of a unicast address to itself.
+	// A claimant whose link only sends draws the clients of a unicast address to itself. Win them back.
 	if contested && now.Sub(l.addressesAnnouncedAt) >= l.Timing.Lease && l.hasUnicast() {
 		l.addressesAnnouncedAt = now
 		l.Kernel.AnnounceAgain()
@@ -92,6 +93,7 @@ func (l *lastNode) stepWithLease(now time.Time) time.Duration {
 	return grid.Near(time.Second)
 }
 
+// wake ends the rest of a node with a lease.
 func (l *lastNode) wake() {
 	if !l.view.Load().mayBeLast {
 		return
@@ -102,7 +104,7 @@ func (l *lastNode) wake() {
 	}
 }
 
-// readBeacons reads all beacons, and returns a time from before that.
+// readBeacons reads all beacons. It returns the time from before the reading, for which the silence is certain.
 func (l *lastNode) readBeacons() (now time.Time) {
 	now = time.Now()
 	leaseEnd := l.Neighbours.OrdinaryLeaseEnd()
@@ -116,14 +118,14 @@ func (l *lastNode) readBeacons() (now time.Time) {
 	return now
 }
 
-// collectFacts collects the facts of a node without an ordinary lease.
+// collectFacts gives the monitor the facts of a node without an ordinary lease, and has it judge them.
 func (l *lastNode) collectFacts(now time.Time) {
 	l.leaselessAt = now
 	leaderHeard := protocol.Latest(l.Store.LeaderHeard(), when(l.Store.Leadership().Self, now))
 	answered := l.Wire.KernelAnswered()
 	served, repeated := l.Neighbours.Overheard()
 	able := l.ability(now)
-	// The watch opens sockets, which an ordinary failover must not wait for.
+	// Only a claimant watches for clients: the watch opens sockets, which an ordinary failover must not wait for.
 	clients := l.watchClients(l.claim.claims())
 	select {
 	case <-l.Kernel.Held():
@@ -145,11 +147,12 @@ func (l *lastNode) collectFacts(now time.Time) {
 	m.overhear(served, repeated)
 	m.hearClients(now, clients)
 	m.judge(now, voters)
-	stillLast := l.isLast.Load() && now.Sub(m.lastService()) >= m.quietPeriod() // a stall of its own changes nothing
+	// A stall of this node starts the quiet period again, but brings no peer back.
+	stillLast := l.isLast.Load() && now.Sub(m.lastService()) >= m.quietPeriod()
 	l.isLast.Store(m.isQuiet(now) || stillLast)
 }
 
-// ability is what this node could do as the last one.
+// ability returns which services this node could take over as the last one (L3).
 func (l *lastNode) ability(now time.Time) ability {
 	if !l.Store.Armed() || !l.canServe() {
 		return unable
@@ -157,7 +160,7 @@ func (l *lastNode) ability(now time.Time) ability {
 	if l.claim.claims() && l.Failing != nil && l.Failing() {
 		l.claim.failedAt = now
 	}
-	// Only another claim could show that such a fault is over, so the node waits as by rule H5.
+	// Only another claim could show that the fault is over, so the node ranks lower for a hold-down (H5).
 	if now.Sub(l.claim.failedAt) < cause.Handshakes.Row().HoldDown.First {
 		return servesSome
 	}
@@ -171,7 +174,8 @@ func (l *lastNode) ability(now time.Time) ability {
 	return servesAll
 }
 
-// updateGuard is rule S17: a node that hears nobody may be the one that is cut off.
+// updateGuard has the kernel reset no connection until the claim has reached clients. A node that hears nobody may be
+// the one that is cut off (S17).
 func (l *lastNode) updateGuard(now time.Time) {
 	served, _ := l.claim.serves()
 	begun := served != nil
@@ -183,7 +187,9 @@ func (l *lastNode) updateGuard(now time.Time) {
 	l.Kernel.Guard(guarded && !agentEnds, true, false)
 }
 
-// probeIfDue is rule S15. Only the node whose turn it is asks, because switches limit the rate of the answers.
+// probeIfDue probes whether any kernel still has a lease (S15). Only the node that is about to claim does so, because
+// switches limit the rate of the replies. It probes in each step while it has just begun to hear clients: its port may
+// have opened.
 func (l *lastNode) probeIfDue(now time.Time) {
 	l.mu.Lock()
 	m := &l.monitor

@@ -7,10 +7,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// disarmAfter is how many leases a peer may be unheard. A dead one is in the log much sooner.
+// disarmAfter is for how many leases a peer may be unheard. A dead peer is in the log much sooner.
 const disarmAfter = 10
 
-// arm is rule S7 for all peers that serve one of this node's services.
+// arm saves whether this node hears all peers that serve one of its claimable services. Only then their silence can
+// mean that they are gone (S7).
 func (l *lastNode) arm(now time.Time) {
 	st := l.view.Load().state
 	heard, unheard := 0, 0
@@ -33,6 +34,7 @@ func (l *lastNode) arm(now time.Time) {
 	}
 }
 
+// sharesLastNode reports whether the peer serves a service that self may claim.
 func sharesLastNode(st *cluster.State, self string, peer cluster.Node) bool {
 	for name, v := range st.Services {
 		if st.ClaimableBy(self, v) && v.Allows(self) && peer.Serves(name) {

@@ -7,6 +7,8 @@ import (
 	"earshot/coordinator/protocol"
 )
 
+// This file has the takeoverRules of the last node, and its side of the Survivor's inputs and queries.
+
 func (l *lastNode) allowsClaim(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -24,7 +26,7 @@ func (l *lastNode) transmit() error { return l.Neighbours.SendStanding(l.view.Lo
 // beforeRenewal has nothing to do: each step begins with a beacon.
 func (*lastNode) beforeRenewal() {}
 
-// hearNews leaves them to the next step: no node waits for a reply.
+// hearNews leaves the beacons to the next step: no node waits for a reply.
 func (*lastNode) hearNews() {}
 
 func (l *lastNode) stayAwake() {
@@ -34,6 +36,7 @@ func (l *lastNode) stayAwake() {
 	l.probeIfDue(now)
 }
 
+// noteClaiming begins or ends the claim in this node's standing. A claim as one of two does not show there.
 func (l *lastNode) noteClaiming(claims bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,6 +49,7 @@ func (l *lastNode) afterBeacon(err error) {
 	l.monitor.noteSent(time.Now(), err == nil)
 }
 
+// standing implements [Survivor.Standing].
 func (l *lastNode) standing(leased bool) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,12 +58,14 @@ func (l *lastNode) standing(leased bool) []byte {
 	}
 	own := l.monitor.own
 	own.hasQuorum = l.monitor.hasQuorum(time.Now())
-	if !leased { // the agent may have stalled, and the next claimant must not yield to it
+	if !leased { // the agent may have stalled, and the next claimant must not yield to a claim that has expired
 		own.begun, own.reached = false, false
 	}
 	return own.encode()
 }
 
+// hearStanding implements [Survivor.HearStanding]. It wakes Run if the peer's claim has begun or ended, or if this node
+// claims and hears that peer for the first time.
 func (l *lastNode) hearStanding(server string, part []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,15 +77,15 @@ func (l *lastNode) hearStanding(server string, part []byte) {
 	}
 }
 
-// ownClaim reports whether this node's claim is that of a last node, and whether it has served clients.
+// ownClaim reports whether this node claims as the last node, and whether that claim has served clients.
 func (l *lastNode) ownClaim() (claims, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.monitor.own.claims, l.monitor.own.reached
 }
 
-// noLastNode reports that no last node claims, or can do so before a lease from now on ends (rule L5). Call it when the
-// node could have one: its beacons then say so.
+// noLastNode reads the beacons, and reports that no last node claims, or can begin to before a new lease ends (L5).
+// Call it only when this node could have a lease: its beacons then report a quorum.
 func (l *lastNode) noLastNode() bool {
 	if l.Neighbours == nil {
 		return true
@@ -94,7 +100,8 @@ func (l *lastNode) noLastNode() bool {
 	return may
 }
 
-// possibleClaimants include the nodes that a pair leaves out: they may not know that.
+// possibleClaimants returns the server ids of the peers that could claim as the last node. The nodes outside a pair are
+// among them, because they may not know of the pair.
 func (l *lastNode) possibleClaimants() (servers []string) {
 	st := l.Store.Newest()
 	if !st.HasLastNode() {
@@ -114,6 +121,7 @@ func (l *lastNode) holdsBack() bool {
 	return time.Since(l.heldBackAt) < l.Timing.Lease
 }
 
+// claimant implements [Survivor.LastNode].
 func (l *lastNode) claimant() string {
 	st := l.view.Load().state
 	l.mu.Lock()
@@ -139,7 +147,7 @@ func (l *lastNode) isolated() bool {
 	return l.monitor.isolated
 }
 
-// heardClaim is HeardClaim for such a claim.
+// heardClaim reports whether a peer has lately served clients as the last node.
 func (l *lastNode) heardClaim() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

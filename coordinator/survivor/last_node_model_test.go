@@ -9,7 +9,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// An exhaustive model of rules L4 and L5, in ticks of B. Node 0 may claim. Node 1 may do so, too, or is offered leases.
+// An exhaustive model of the notice before a claim (L4), and of the wait before a first lease (L5), in ticks of a beacon
+// interval. Node 0 may claim. Node 1 may do so, too, or is offered leases.
 // Both decide by the product's functions. Further nodes would only add signs of service, and waits for their beacons.
 
 var fiveVoters = []cluster.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d"}, {ID: "e"}}
@@ -64,7 +65,7 @@ func (n *modelNode) step(at int, peer string, offered bool, late int) []byte {
 		n.review(at, claimant{begun: n.begun, leased: n.leased(at), mayBegin: mayClaim, renewalDue: true})
 	case mayClaim:
 		n.announce(now, true)
-	// Its beacons do not tell of the offer here: the argument does not need that.
+	// Its beacons do not report the offer here: the argument does not need that.
 	case offered && at >= n.until && n.mayStartServing(now, []string{peer}):
 		n.from, n.until = at+late, at+leaseTicks
 	}
@@ -100,7 +101,7 @@ func (s schedule) play() (served [2]bool, splitBrain bool) {
 			}
 			peer := &nodes[1-i]
 			part := nodes[i].step(at, peer.self, i == 1 && at >= s.offered, s.late)
-			if s.offered == never && len(part) > 0 { // each takes itself for the first one: rule L3 is not needed either
+			if s.offered == never && len(part) > 0 { // each takes itself for the best: the ranking (L3) is not needed either
 				part[1] = byte(unable)
 			}
 			if at >= s.boots && !s.losses[0].has(at) && !s.losses[1].has(at) {

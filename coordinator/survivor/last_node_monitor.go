@@ -10,17 +10,17 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// lastNodeMonitor is the peerMonitor of a node that is not one of two. It judges whether any other node serves or claims. It has
-// no goroutine and reads no clock. Rules L1 to L7 of docs/internals/protocol.md derive the times.
+// lastNodeMonitor judges whether any other node serves or claims. It has no goroutine and reads no clock. The package
+// comment derives its times.
 //
 // Two rules keep a claim apart from all other leases. A claim is announced for longer than a lease before it begins,
-// and any sign of service meanwhile abandons it. And a node that hears the announcement takes no first lease.
+// and any sign of service meanwhile abandons it (L4). And a node that hears the announcement takes no first lease (L5).
 type lastNodeMonitor struct {
 	lease    time.Duration // L
 	interval time.Duration // B
 	self     string        // this node's server id
 
-	// How long this node has listened and spoken.
+	// How long this node has listened and sent beacons.
 	lastStep       time.Time
 	listeningSince time.Time
 	backlog        bool // the socket has not been read since a stall
@@ -30,56 +30,59 @@ type lastNodeMonitor struct {
 	// What shows that a node serves, or could.
 	peers           map[string]peerStatus // by server id
 	leaseEnd        time.Time             // of this node's last ordinary lease
-	ownQuorum       time.Time             // this node has last heard a leader, or was offered a lease
-	kernelRepliedAt time.Time             // the first answer to a probe that no step has judged yet
-	lastSign        time.Time             // by a beacon or a kernel
-	claimHeard      time.Time             // a peer has last served clients by a claim
-	// claimants are the peers that have done so, and have had no ordinary lease since. Their connections are in any bucket.
+	ownQuorum       time.Time             // when this node last heard a leader, or was offered a lease
+	kernelRepliedAt time.Time             // the first reply to a probe that no step has judged yet
+	lastSign        time.Time             // the last sign of service from a beacon or a kernel
+	claimHeard      time.Time             // when a peer last served clients by a claim
+	// claimants are the peers that have served clients by a claim, and have had no ordinary lease since. Their
+	// connections may be in any bucket.
 	claimants []string
-	// overheard is when the last connection began that another node has served. isolated: nothing else has shown that.
+	// overheard is when the last connection began that another node has served.
 	overheard time.Time
-	isolated  bool
+	// isolated: nothing but such a connection has shown that another node serves (L2).
+	isolated bool
 
 	// This node's claim.
 	own             standing
 	quietSince      time.Time // nothing has spoken against a claim since then
-	announced       time.Time // its beacons have announced it for as long as since then
-	kernelServes    bool
-	quorumSince     time.Time // the log could have had it since then
+	announced       time.Time // the notice counts from then; stalls move it
+	kernelServes    bool      // a kernel has replied to a probe, and no peer claims
+	quorumSince     time.Time // a leader could have committed the claim since then
 	betterPeerSince time.Time // a peer could have served more since then
-	firstClient     time.Time // after a pause
+	firstClient     time.Time // the first client's frame after a pause
 	lastClient      time.Time
 }
 
-// A peerStatus is another node, as of its newest beacon.
+// A peerStatus is what is known of a peer from its newest beacon.
 type peerStatus struct {
 	standing
-	serves bool
+	serves bool // the beacon had no standing
 	heard  time.Time
-	// defies: it has kept its claim since then, although this node had a lease or a quorum.
+	// defiesSince: the peer has kept its claim since then, although this node had a lease or a quorum.
 	defiesSince time.Time
 }
 
-// maxGap is for how long a network that works may bring no beacon of a node without a lease: three may be lost.
+// maxGap is G: for how long a working network may bring no beacon of a node without a lease. Three may be lost.
 func (m *lastNodeMonitor) maxGap() time.Duration { return 4 * m.interval }
 
-// claimMemory is for how long a claim may run after the last beacon that was heard of it. Its agent may stall for a lease,
-// and then renew it while beacons are lost.
+// claimMemory is for how long a claim may run after its last beacon was heard. Its agent may stall for a lease, and
+// then renew it while beacons are lost (L5).
 func (m *lastNodeMonitor) claimMemory() time.Duration { return 2*m.lease + m.maxGap() }
 
-// noticePeriod is for how long a claim is announced. A node may miss that for a gap, and take a lease. That shows a gap after
-// its end at the latest.
+// noticePeriod is for how long a claim is announced before it begins (L4). A peer may miss the announcement for a gap,
+// and take a lease. That lease shows at most a gap after its end. The period also has room for four probes.
 func (m *lastNodeMonitor) noticePeriod() time.Duration {
 	return max(m.lease+2*m.maxGap(), 4*slowProbeInterval)
 }
 
-// quietPeriod is the time before the announcement. An election is over by then, and clients have had time to give a sign.
+// quietPeriod is the time without a sign of service before the announcement (L1). An election is over by then, and
+// clients have had time to show that other nodes serve.
 func (m *lastNodeMonitor) quietPeriod() time.Duration { return max(3*m.lease, 900*time.Millisecond) }
 
-// commitTimeout is how long a claim that serves clients may keep a quorum waiting.
+// commitTimeout is how long a claim that serves clients may keep a quorum waiting (L7).
 func (m *lastNodeMonitor) commitTimeout() time.Duration { return 50 * m.lease }
 
-// wake notes that the agent runs. leaseEnd is that of an ordinary lease, or zero.
+// wake notes that the agent runs. leaseEnd is the end of its last ordinary lease, or zero.
 func (m *lastNodeMonitor) wake(now, leaseEnd time.Time) {
 	m.leaseEnd = cmp.Or(leaseEnd, m.leaseEnd) // it goes back when a grant replaces a restart lease
 	// After a longer stall, the socket may have dropped the newest beacons.
@@ -90,7 +93,8 @@ func (m *lastNodeMonitor) wake(now, leaseEnd time.Time) {
 	maps.DeleteFunc(m.peers, func(_ string, peer peerStatus) bool { return now.Sub(peer.heard) >= m.claimMemory() })
 }
 
-// noteRead takes in that all beacons are read. After a stall they are old ones, however long the reading took.
+// noteRead takes in that all beacons are read. Those that have waited through a stall are old, so the node listens from
+// now on.
 func (m *lastNodeMonitor) noteRead(now time.Time) {
 	if m.backlog {
 		m.listeningSince, m.backlog = now, false
@@ -105,13 +109,13 @@ func (m *lastNodeMonitor) noteSent(now time.Time, left bool) {
 	switch pause := now.Sub(m.lastSent); {
 	case pause >= m.lease: // peers may have forgotten the announcement
 		m.announced = now
-	case pause > 2*m.interval: // it does not count, but a busy machine must come to an end
+	case pause > 2*m.interval: // the pause is no notice; to start again might never end on a busy machine
 		m.announced = m.announced.Add(pause - m.interval)
 	}
 	m.lastSent, m.sendFails = now, !left
 }
 
-// hear takes in the part of a peer's beacon.
+// hear takes in the standing from a peer's beacon. part is empty if the peer has an ordinary lease.
 func (m *lastNodeMonitor) hear(now time.Time, server string, part []byte) {
 	reported, leaseless := decodeStanding(part)
 	peer := peerStatus{standing: reported, serves: !leaseless, heard: now}
@@ -131,7 +135,7 @@ func (m *lastNodeMonitor) hear(now time.Time, server string, part []byte) {
 	}
 }
 
-// hearKernel takes in the answer of a kernel that has a lease.
+// hearKernel takes in a reply to a probe, which shows that some kernel has a lease.
 func (m *lastNodeMonitor) hearKernel(now time.Time) {
 	m.kernelRepliedAt = cmp.Or(m.kernelRepliedAt, now)
 	m.lastSign = now
@@ -140,17 +144,19 @@ func (m *lastNodeMonitor) hearKernel(now time.Time) {
 // noteQuorum takes in when this node has heard a leader, or was offered a lease.
 func (m *lastNodeMonitor) noteQuorum(at time.Time) { m.ownQuorum = protocol.Latest(m.ownQuorum, at) }
 
+// hasQuorum reports whether this node has had a leader, an offer of a lease or a lease within the last L.
 func (m *lastNodeMonitor) hasQuorum(now time.Time) bool {
 	return now.Sub(protocol.Latest(m.ownQuorum, m.leaseEnd)) < m.lease
 }
 
-// lastService is when a node last served or could have, as far as the nodes show it.
+// lastService returns when a node last served or could have served, as far as the nodes show it. It leaves out what
+// only clients show.
 func (m *lastNodeMonitor) lastService() time.Time {
 	return protocol.Latest(m.lastSign, protocol.Latest(m.ownQuorum, m.leaseEnd))
 }
 
 // overhear takes in when a connection last began that another node has served, and when a client last repeated its SYN.
-// Few connections may end, so a node that has found itself isolated stays silent until a client fails (rule L2).
+// Few connections may end, so a node that has found itself isolated does not claim until a client fails (L2).
 func (m *lastNodeMonitor) overhear(served, repeated time.Time) {
 	m.overheard = served
 	unexplained := served.Sub(m.lastService()) > m.lease
@@ -168,7 +174,8 @@ func (m *lastNodeMonitor) hearClients(now time.Time, heard bool) {
 	}
 }
 
-// reachesClients reports that a claimant may go off guard. If its port has just opened, it has heard the others by now.
+// reachesClients reports that a claimant has heard clients for long enough to go off guard. If its port has just
+// opened, it has heard its peers by then.
 func (m *lastNodeMonitor) reachesClients(now time.Time) bool {
 	return !m.firstClient.IsZero() && now.Sub(m.firstClient) >= m.maxGap()
 }
@@ -194,12 +201,14 @@ func (m *lastNodeMonitor) hearsMajority(now time.Time, voters []cluster.Server) 
 	return heard >= cluster.Majority(len(voters))
 }
 
-// goesFirst reports whether a peer is to claim instead of this node (rule L3).
+// goesFirst reports whether a peer is to claim instead of this node: by ability, then by the newer log, then by the
+// lower server id (L3).
 func (m *lastNodeMonitor) goesFirst(server string, peer peerStatus) bool {
 	return cmp.Or(cmp.Compare(peer.ability, m.own.ability), cmp.Compare(peer.index, m.own.index), cmp.Compare(m.self, server)) > 0
 }
 
-// judge ends a step's listening: it notes what speaks against a claim.
+// judge ends the listening of a step. It starts the quiet period again if anything speaks against a claim, and notes
+// the reasons for which a running claim may have to yield.
 func (m *lastNodeMonitor) judge(now time.Time, voters []cluster.Server) {
 	m.own.hasQuorum = m.hasQuorum(now)
 	cannotTell := m.sendFails || m.isolated
@@ -219,7 +228,8 @@ func (m *lastNodeMonitor) judge(now time.Time, voters []cluster.Server) {
 	hasBetterPeer := m.anyPeer(func(_ string, peer peerStatus) bool { return peer.ability > m.own.ability })
 	m.betterPeerSince = when(hasBetterPeer, cmp.Or(m.betterPeerSince, now))
 
-	// The kernel of another claimant answers, too. So an answer waits for that one's beacon.
+	// The kernel of another claimant replies to probes, too. So a reply counts only when that node's beacon has had
+	// time to come.
 	answered := !m.kernelRepliedAt.IsZero() && now.Sub(m.kernelRepliedAt) >= m.interval
 	claimant := m.anyPeer(func(_ string, peer peerStatus) bool { return peer.claims })
 	m.kernelServes = answered && !claimant
@@ -228,7 +238,7 @@ func (m *lastNodeMonitor) judge(now time.Time, voters []cluster.Server) {
 	}
 }
 
-// isQuiet reports that nothing has shown for long enough that another node serves, or is to (rules L1 to L3).
+// isQuiet reports that for a whole quiet period nothing has shown that another node serves, or is to serve (L1 to L3).
 func (m *lastNodeMonitor) isQuiet(now time.Time) bool {
 	return now.Sub(m.quietSince) >= m.quietPeriod()
 }
@@ -240,13 +250,14 @@ func (m *lastNodeMonitor) announce(now time.Time, claims bool) {
 	m.firstClient = time.Time{}
 }
 
-// asCandidate has the facts for the decision to announce a claim.
+// asCandidate returns the facts for the decision to announce a claim.
 func (m *lastNodeMonitor) asCandidate(now time.Time) candidate {
 	quiet := m.isQuiet(now)
 	return candidate{canServe: m.own.ability > unable, agentSilent: quiet, kernelSilent: quiet}
 }
 
-// asClaimant completes the facts of a claim (rules L4, L6 and L7). granted: a lease of the leader waits.
+// asClaimant adds to the facts of a claim whether its notice still runs (L4), and whether it must yield (L7). granted
+// says that a leader's grant waits. A leader that grants a lease without committing the claim has refused it (L6).
 func (m *lastNodeMonitor) asClaimant(now time.Time, c claimant, granted bool) claimant {
 	refused := granted && !c.committed
 	c.mustYield = refused || m.yields(now)
@@ -254,7 +265,7 @@ func (m *lastNodeMonitor) asClaimant(now time.Time, c claimant, granted bool) cl
 	return c
 }
 
-// noteClaim takes in whether the claim has had a lease.
+// noteClaim takes in whether the claim has had a lease, and notes when it has served clients.
 func (m *lastNodeMonitor) noteClaim(now time.Time, begun bool) {
 	serves := begun && m.reachesClients(now) && !m.yields(now)
 	m.own.begun = begun
@@ -268,14 +279,14 @@ func (m *lastNodeMonitor) guards(now time.Time) bool {
 	return mayClaim && !servesClients
 }
 
-// standsAside reports that a peer could serve clients that this claimant fails.
+// standsAside reports that a peer has long been able to serve clients that this claimant fails (L3).
 func (m *lastNodeMonitor) standsAside(now time.Time) bool {
 	return !m.betterPeerSince.IsZero() && now.Sub(m.betterPeerSince) >= m.quietPeriod()
 }
 
-// yields reports whether a claim must end although the log does not have it (rule L7).
+// yields reports whether a claim must end although no leader has committed it (L7).
 func (m *lastNodeMonitor) yields(now time.Time) bool {
-	if !m.own.reached { // then it costs no connection
+	if !m.own.reached { // to yield costs no connection
 		return !m.isQuiet(now)
 	}
 	goesOn := func(server string, peer peerStatus) bool { return peer.serves || peer.reached && server < m.self }
@@ -294,8 +305,8 @@ func (m *lastNodeMonitor) holdsBack(_ string, peer peerStatus) bool {
 	return peer.claims && !deaf
 }
 
-// hasListened reports that this node would have heard any claim that runs (rule L5). others are the server ids of all
-// nodes that could claim.
+// hasListened reports that this node would have heard any claim that runs (L5). others are the server ids of all nodes
+// that could claim.
 func (m *lastNodeMonitor) hasListened(now time.Time, others []string) bool {
 	// After a stall, a hypervisor may deliver more old beacons.
 	fresh := func(peer peerStatus) bool { return peer.heard.Sub(m.listeningSince) >= m.interval/2 }
@@ -307,7 +318,7 @@ func (m *lastNodeMonitor) hasListened(now time.Time, others []string) bool {
 	return oneServes || allHeard || now.Sub(m.listeningSince) >= m.claimMemory()
 }
 
-// mayStartServing reports whether this node may take a lease after none (rule L5).
+// mayStartServing reports whether this node may take a lease after it has had none (L5).
 func (m *lastNodeMonitor) mayStartServing(now time.Time, others []string) bool {
 	return !m.own.claims && !m.anyPeer(m.holdsBack) && m.hasListened(now, others)
 }

@@ -192,7 +192,7 @@ func TestWhatALastNodeTellsBetweenItsStepsL1L7(t *testing.T) {
 	stories{"and an unused lease": {do(ofThree, wait(10), offered, wait(400)), `10 HoldsBack false; 20 HoldsBack true; 310 HoldsBack false`}}.check(t, "HoldsBack")
 }
 
-// A full socket drops the newest beacons, which may tell of a claim.
+// A full socket drops the newest beacons, which may announce a claim.
 func TestBeaconsThatHaveWaitedThroughAStallProveNothingL5(t *testing.T) {
 	asks := func(w *world) {
 		w.unread["id-b"] = nil

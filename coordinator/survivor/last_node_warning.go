@@ -9,10 +9,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// unarmedTimer warns of a node that would not take over as the last one (rule S7).
+// unarmedTimer warns of a node that stays unarmed, and so would not take over as the last one (S7).
 type unarmedTimer struct {
 	mu    sync.Mutex
-	since time.Time
+	since time.Time // the node has awaited some peer since then
 }
 
 // armsWithin is how many leases a new node may take to hear its peers.

@@ -11,34 +11,34 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// localNode is this node, as the claim and both protocols see it: the other parts of the agent, the view of the cluster,
-// and the actions that do not depend on the protocol. It has no lock.
+// localNode is what the claim and both protocols share: the other parts of the agent, the view of the cluster, and the
+// actions that do not depend on the protocol. It has no lock.
 type localNode struct {
-	*Config   // of the Survivor, whose fields may be set until Run
+	*Config   // the Survivor's, whose fields may be set until Run
 	view      atomic.Pointer[view]
-	trouble   protocol.Trouble
-	agentEnds atomic.Bool // the agent does
-	arming    chan struct{}
+	trouble   protocol.Trouble // the last error that was logged
+	agentEnds atomic.Bool      // see [Survivor.Leave]
+	arming    chan struct{}    // is full while the armed flag is being saved
 
-	// All below is used by Run alone.
+	// Only Run uses these.
 	packetQueued         bool      // the guard has queued a packet since the last step
-	addressesAnnouncedAt time.Time // when the addresses were last announced against the other node
-	probeCount           int       // counts the questions to the other kernel
+	addressesAnnouncedAt time.Time // when the virtual IPs were last announced, to win clients back from a peer
+	probeCount           int       // lets the networks take turns
 }
 
-// view is the cluster as this node knows it.
+// A view is the cluster as this node knows it. Run replaces it as a whole.
 type view struct {
-	logged         *cluster.State
-	pendingIn      bool
+	logged         *cluster.State // as the store has it
+	pendingIn      bool           // see [Config.PendingIn]
 	state          *cluster.State // logged, with the pending `earshot in`
-	ofTwo          bool           // one of two nodes is to survive the other
-	mayBeLast      bool           // this node is not one of two, and may claim as the last one
-	addresses      []spec.Address // where to send beacons
-	withPeer       *cluster.State // the last state in which the other node had not failed
-	peerReturnedAt time.Time      // when the other node last came back, or its agent restarted
+	ofTwo          bool           // twoNodes is in force
+	mayBeLast      bool           // lastNode is in force
+	addresses      []spec.Address // the virtual IPs, to which beacons and probes go
+	withPeer       *cluster.State // the last state in which the peer had not failed
+	peerReturnedAt time.Time      // when the peer last died or came back, or a restart of its agent began or ended
 }
 
-// elected is when this node began to lead; zero if it does not.
+// elected returns when this node began to lead, or zero if it does not lead.
 func (n *localNode) elected() time.Time {
 	if lead := n.Store.Leadership(); lead.Self {
 		return lead.Since
@@ -46,7 +46,7 @@ func (n *localNode) elected() time.Time {
 	return time.Time{}
 }
 
-// canServe reports whether this node takes part, and can serve a service that wants a survivor.
+// canServe reports whether this node is in, and is ready for a service that its claim would cover.
 func (n *localNode) canServe() bool {
 	st := n.view.Load().state
 	if st.Nodes[n.Node].Out {
@@ -61,9 +61,11 @@ func (n *localNode) canServe() bool {
 	return false
 }
 
+// holdsRoles reports whether a claim has made this node the active one of a service, and the log lacks that.
 func (n *localNode) holdsRoles() bool { return n.Roles != nil && len(n.Roles.ClaimedRoles()) > 0 }
 
-// holdsPrimary reports whether the peer's copy of a database lacks this node's writes.
+// holdsPrimary reports whether a claim has made this node the primary of a database. The peer's copy then lacks this
+// node's writes.
 func (n *localNode) holdsPrimary() bool {
 	st := n.view.Load().state
 	isDatabase := func(name string) bool { return st.Services[name].FollowsPrimary() }
@@ -80,7 +82,8 @@ func (n *localNode) hasUnicast() bool {
 	return slices.ContainsFunc(n.view.Load().addresses, func(a spec.Address) bool { return a.Relay().Unicast })
 }
 
-// watchClients reports whether a client was heard since the last step. A node that cannot look must not stay on guard.
+// watchClients reports whether a client was heard since the last step. It watches the network only while the node is
+// apart from its peers. A failed watch counts as a client, because the node must not stay on guard for ever.
 func (n *localNode) watchClients(apart bool) bool {
 	var addresses []spec.Address
 	if apart {
@@ -90,15 +93,16 @@ func (n *localNode) watchClients(apart bool) bool {
 	if err != nil {
 		n.Log.Debug("cannot watch for clients", "error", err)
 	}
-	// The rules also take frames that the watch does not see, such as those to this node's own MAC.
+	// The guard also queues frames that the watch does not see, such as those to this node's own MAC.
 	heard = heard || n.packetQueued || err != nil
 	n.packetQueued = false
 	return heard
 }
 
+// probe sends ARP or neighbour discovery for the virtual IPs, to find a kernel that has a lease (S15).
 func (n *localNode) probe(slowly bool) {
-	// A kernel has one lease, so one address of a network shows it. In a lasting state the networks
-	// take turns: they may share a switch port.
+	// A kernel has one lease, so one address of each network is enough. Slow probes go to the networks in turn, because
+	// these may share a switch port with a rate limit.
 	about := spec.OnePerNetwork(n.view.Load().addresses)
 	n.probeCount++
 	if slowly && len(about) > 1 {
@@ -109,7 +113,8 @@ func (n *localNode) probe(slowly bool) {
 	}
 }
 
-// saveArmed does not wait, because a disk may hang.
+// saveArmed saves whether this node hears its peers, and so may claim (S7). It logs the message when that has changed.
+// It does not wait, because a disk may hang.
 func (n *localNode) saveArmed(hears bool, message string) {
 	if n.Store.Armed() == hears {
 		return
@@ -124,7 +129,7 @@ func (n *localNode) saveArmed(hears bool, message string) {
 				n.Log.Info(message)
 			}
 		}()
-	default: // it is being written
+	default: // a write is under way
 	}
 }
 

@@ -6,45 +6,53 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// A node that has lost the other one cannot tell which of them is cut off. Its switch port may have link and
-// forward nothing, for half a minute. When that port opens, the node hears the clients of the other one before
-// it hears a beacon. So it acts on no client before it has heard clients, and no peer, for a while (rule S17).
-// And when the two meet, the one that has reached clients goes on (rule S18).
+// A node that has lost its peer cannot tell which of the two is cut off. Its own switch port may have link and forward
+// nothing, for half a minute. When that port opens, the node hears its peer's clients before it hears a beacon, and
+// would reset their connections. So it stays on guard until it has heard clients, and no peer, for a while (S17). When
+// the two meet again, the node that has reached clients goes on (S18).
+//
+// This file is the part of the peerMonitor that decides these things. two_nodes_guard.go acts on them.
 
-// clientContact is how far a node has reached clients since it lost the other one. The numbers are in beacons.
+// clientContact says whether a node has reached clients since it lost its peer. Beacons carry these numbers.
 type clientContact uint8
 
 const (
-	contactUnreported clientContact = iota // it is not alone, has clients but could not take over, or is of release 0.3.0 or before
-	contactNever                           // no client, and it is on guard
-	contactEarlier                         // none lately, and it is on guard
+	// contactUnreported: the node is not apart from its peer, has clients but could not take over, or is of release
+	// 0.3.0 or before.
+	contactUnreported clientContact = iota
+	// contactNever: the node has heard no client, and is on guard.
+	contactNever
+	// contactEarlier: the node has heard no client lately, and is on guard again.
+	contactEarlier
+	// contactNow: the node serves clients.
 	contactNow
 )
 
-// outranks reports whether a node of this reach goes on when it meets one of the other.
+// outranks reports whether a node with this contact goes on when it meets a node with the other contact.
 func (r clientContact) outranks(other clientContact) bool {
 	return other != contactUnreported && r > other
 }
 
-// partition is the time in which this node has no contact with the other one, and the meeting that ends it.
+// A partition is a time without two-way contact between the nodes. It lasts beyond the healing, until it is settled
+// which node goes on.
 type partition struct {
-	since         time.Time // the last contact; zero: the node is not alone
+	since         time.Time // the last contact with the peer; zero if there is no partition
 	clientContact clientContact
-	firstClient   time.Time // clients have been heard since then, and have not counted yet
-	lastClient    time.Time // when one was last heard
-	healedAt      time.Time // when the contact came back
-	// outdone: the other node has told since then that it reaches clients, and has not heard this one.
+	firstClient   time.Time // clients have been heard since then, but not yet for long enough
+	lastClient    time.Time // when a client was last heard
+	healedAt      time.Time // when the contact with the peer came back
+	// peerServesSince: the peer has reported since then that it reaches clients, and has not heard this node.
 	peerServesSince time.Time
-	// even: this node leads, and neither had reached a client when they met (rule S19).
+	// tied: this node leads, and neither node had reached a client when they met (S19).
 	tied bool
-	// gaveWay: this node has let the other one have all buckets.
+	// gaveWay: this node has let its peer have all buckets.
 	gaveWay bool
-	// commits: this node leads and gave way, and the log does not have its death yet.
+	// awaitsOwnDeath: this node leads and gave way, and the log does not have its death yet.
 	awaitsOwnDeath bool
 }
 
-// givingWay returns the next solitude, and whether the node lets its peer have all buckets. oneHasAll: one of the two has
-// taken over. That counts on when the log has the peer back.
+// givingWay reports whether the node lets its peer have all buckets, and returns the partition that remembers it.
+// oneHasAll says that one of the two has taken over. Once that was so, it also counts when the log has the peer back.
 func (part partition) givingWay(outranked, oneHasAll bool) (next partition, gives bool) {
 	if !outranked {
 		return part, part.awaitsOwnDeath
@@ -55,25 +63,27 @@ func (part partition) givingWay(outranked, oneHasAll bool) (next partition, give
 
 // The times of these rules, in beacon intervals.
 const (
-	// partitionedAfter is longer than a beacon's way there and back, so that no client from before the fault counts.
+	// partitionedAfter is longer than a beacon's round trip, so that no client from before the fault counts.
 	partitionedAfter = 3.5
-	// guardAfter is about when the voter takes over. With clients, a node has reached them before.
+	// guardAfter is about when the voter takes over. A node with busy clients has reached them before that.
 	guardAfter = 6
-	// passAfter is the time for the other node to answer a beacon. Then the voter lets new flows pass.
+	// passAfter is the time for the peer to reply to a beacon. Then the voter lets new flows pass.
 	passAfter = 0.5
-	// confirmAfter is the time for two of its beacons. Then segments of unknown connections get their reset.
+	// confirmAfter is the time for two beacons of the peer. Then the node leaves the guard, and resets unknown
+	// connections.
 	confirmAfter = 2
-	// oneWayAfter is confirmAfter for a node that hears the other one, and is not heard. That one tells its reach first.
+	// oneWayAfter is confirmAfter for a node that hears its peer, and is not heard. It lets the peer report first.
 	oneWayAfter = 5
-	// oneWayMinimum is how long that node is alone at least. With a unicast MAC, the other one hears no client before
-	// it has taken over.
+	// oneWayMinimum is how long such a node waits at least, from the last contact. With a unicast MAC, the peer hears
+	// no client before it has taken over.
 	oneWayMinimum = 15
 	// clientsIdleAfter is how long clients may pause until the node is on guard again.
 	clientsIdleAfter = 100
-	// healTimeout is how long a meeting may wait for the log.
+	// healTimeout is how long a healed partition may wait for the log.
 	healTimeout = 20
 )
 
+// beacons returns the length of n beacon intervals.
 func (p *peerMonitor) beacons(n float64) time.Duration { return time.Duration(n * float64(p.interval)) }
 
 // lastPeerContact is when the nodes last reached each other in both directions. A link may carry only one.
@@ -81,7 +91,7 @@ func (p *peerMonitor) lastPeerContact() time.Time {
 	return protocol.Latest(p.lastAcked, protocol.Latest(p.lastTCPExchange, p.begun))
 }
 
-// confirm has the words by TCP count as contact, up to that time.
+// confirmTCP has the peer's messages by TCP count as two-way contact, up to the given time.
 func (p *peerMonitor) confirmTCP(until time.Time) {
 	if p.lastTCP.Before(until) {
 		until = p.lastTCP
@@ -89,12 +99,12 @@ func (p *peerMonitor) confirmTCP(until time.Time) {
 	p.lastTCPExchange = protocol.Latest(p.lastTCPExchange, until)
 }
 
-// partitioned reports whether the node has no contact now.
+// partitioned reports whether the node has no two-way contact with its peer.
 func (p *peerMonitor) partitioned(now time.Time) bool {
 	return now.Sub(p.lastPeerContact()) >= p.beacons(partitionedAfter)
 }
 
-// hearClientContact takes in the reach of a beacon that counts.
+// hearClientContact takes in the peer's contact with clients, from a beacon that is no replay.
 func (p *peerMonitor) hearClientContact(now time.Time, m beaconID, r clientContact) {
 	p.peerContactBeacon = m
 	if r != contactUnreported {
@@ -102,7 +112,7 @@ func (p *peerMonitor) hearClientContact(now time.Time, m beaconID, r clientConta
 	}
 }
 
-// peerClientContact is what the other node has told lately.
+// peerClientContact returns the contact with clients that the peer has reported lately.
 func (p *peerMonitor) peerClientContact(now time.Time) clientContact {
 	if now.Sub(p.peerContactAt) >= p.maxBeaconGap() {
 		return contactUnreported
@@ -110,14 +120,15 @@ func (p *peerMonitor) peerClientContact(now time.Time) clientContact {
 	return p.peerContact
 }
 
-// outranked reports whether the other node goes on, and not this one with its own reach. One that serves clients
-// need not have heard this one.
+// outranked reports whether the peer goes on, and not this node, whose contact with clients is own. A peer that serves
+// clients goes on even if it has not heard this node.
 func (p *peerMonitor) outranked(now time.Time, own clientContact) bool {
 	other := p.peerClientContact(now)
 	return other.outranks(own) && (other == contactNow || !p.partitioned(now))
 }
 
-// updatePartition takes in whether a client was heard since the last step.
+// updatePartition begins a partition or notes its healing, and advances this node's contact with clients. clients says
+// whether a client was heard since the last step.
 func (p *peerMonitor) updatePartition(now time.Time, clients bool) {
 	part := &p.partition
 	if !p.partitioned(now) {
@@ -145,9 +156,11 @@ func (p *peerMonitor) updatePartition(now time.Time, clients bool) {
 		if now.Sub(part.lastClient) >= p.beacons(clientsIdleAfter) {
 			part.clientContact = contactEarlier
 		}
-	case p.peerClientContact(now) == contactNow: // it serves them, and nothing leaves this node
+	// The clients that this node hears are the peer's, and nothing leaves this node.
+	case p.peerClientContact(now) == contactNow:
 		part.firstClient = time.Time{}
-	case part.firstClient.IsZero(), part.firstClient.Before(p.listeningSince): // a node that was stopped has heard no beacon meanwhile
+	// The wait begins anew after a stall, in which the node could hear no beacon.
+	case part.firstClient.IsZero(), part.firstClient.Before(p.listeningSince):
 		part.firstClient = time.Time{}
 		if clients {
 			part.firstClient = now
@@ -159,6 +172,7 @@ func (p *peerMonitor) updatePartition(now time.Time, clients bool) {
 	}
 }
 
+// confirmationTime returns for how long the node must hear clients before they count as its own.
 func (p *peerMonitor) confirmationTime(now time.Time) time.Duration {
 	if now.Sub(p.lastReceived) < p.maxBeaconGap() {
 		return max(p.beacons(oneWayAfter), p.partition.since.Add(p.beacons(oneWayMinimum)).Sub(p.partition.firstClient))
@@ -166,37 +180,39 @@ func (p *peerMonitor) confirmationTime(now time.Time) time.Duration {
 	return p.beacons(confirmAfter)
 }
 
-// peerCannotHear reports whether nothing leaves this node. The other one hears clients, and none of the beacons that this
-// one has sent since it knows that. When a partition heals, it hears the first.
+// peerCannotHear reports that nothing leaves this node. The peer goes on reporting clients, and has acknowledged none
+// of the beacons that this node has sent since the first report. After a healed partition it would have heard the first
+// of them.
 func (p *peerMonitor) peerCannotHear(now time.Time) bool {
 	since := p.partition.peerServesSince
 	peerServesOn := !since.IsZero() && p.peerContactAt.Sub(since) >= p.beacons(confirmAfter)
 	return peerServesOn && now.Sub(p.lastPeerContact()) >= p.claimTimeout()
 }
 
-// mayBeCutOff reports whether the node has been alone for so long that the other one may have its clients, and has
-// reached none.
+// mayBeCutOff reports that the node reaches no client, and has been apart for so long that the peer may have taken
+// over.
 func (p *peerMonitor) mayBeCutOff(now time.Time) bool {
 	part := p.partition
 	return !part.since.IsZero() && part.clientContact != contactNow && now.Sub(part.since) >= p.beacons(guardAfter)
 }
 
-// guards reports whether the kernel is to be on guard. was says that it is.
+// guards reports whether the kernel is to be on guard. was says that it is on guard already.
 func (p *peerMonitor) guards(now time.Time, was, claims, peerRestarts bool) bool {
-	// The kernel of an agent that restarts serves its own clients alone, and answers before any claim (rule S15).
+	// The kernel of a restarting agent serves only its own clients, and its replies to probes prevent a claim (S15).
 	peerMayHaveClients := claims || !peerRestarts
 	stillHealing := was && !p.partition.healedAt.IsZero()
 	return p.mayBeCutOff(now) && (peerMayHaveClients || stillHealing)
 }
 
-// noteHealing takes in what the log must record before a meeting ends. own is the reach that this node tells.
+// noteHealing notes what the log must record before a healed partition ends: the return of the peer's buckets (S19), or
+// this node's death (S18). own is the contact with clients that this node reports.
 func (p *peerMonitor) noteHealing(now time.Time, own clientContact, leads, loggedDead bool) {
 	part := &p.partition
 	other := p.peerClientContact(now)
 	healed := !part.healedAt.IsZero()
 	neitherReached := own == contactNever && other == contactNever
 	part.tied = healed && (part.tied || leads && neitherReached)
-	// The peer tells its reach only until it has a lease, and this node's grants may take longer to expire.
+	// The peer reports its contact only until it has a lease, and this node's grants may take longer to expire.
 	wasOutranked := part.awaitsOwnDeath || other.outranks(own)
 	owesDeath := leads && part.gaveWay && !loggedDead
 	part.awaitsOwnDeath = healed && owesDeath && wasOutranked
@@ -210,12 +226,12 @@ func (p *peerMonitor) healingUnsettled(now time.Time) bool {
 	return healedOnlyByTCP || p.peerClaims(now) || awaitsLog
 }
 
-// passes reports whether a node in doubt may accept new flows.
+// passes reports whether a node on guard may accept new flows.
 func (p *peerMonitor) passes(now time.Time) bool {
 	return !p.partition.firstClient.IsZero() && now.Sub(p.partition.firstClient) >= p.beacons(passAfter)
 }
 
-// nextJudgement is the time until one of these times is over; 0 if none runs.
+// nextJudgement returns the time until the next of the waits in this file is over, or 0 if none runs.
 func (p *peerMonitor) nextJudgement(now time.Time) (next time.Duration) {
 	soonest := func(from time.Time, after time.Duration) {
 		if left := from.Add(after).Sub(now); !from.IsZero() && left > 0 && (next == 0 || left < next) {

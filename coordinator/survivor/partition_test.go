@@ -47,7 +47,7 @@ func TestALinkThatCarriesOneDirectionS17(t *testing.T) {
 	}
 }
 
-// With a unicast MAC, b hears clients only when it has taken over. Until then a hears them, and cannot answer.
+// With a unicast MAC, b hears clients only when it has taken over. Until then a hears them, and cannot serve them.
 func TestANodeThatIsNotHeardHasReachedNoClientS17(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
@@ -64,7 +64,7 @@ func TestANodeThatIsNotHeardHasReachedNoClientS17(t *testing.T) {
 	p.want("yields", p.a.yields(p.now, contactNever), true)
 }
 
-// Beacons of two processes of the other node are each newer than the other one.
+// Recordings of two processes of the peer are replayed in turn.
 func TestARecordingTellsNoReachS5(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
@@ -118,7 +118,7 @@ func TestWhichReachANodeTellsS18(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 reads the three flags below the reach, and tells none itself.
+// Release 0.3.0 reads the three flags below the contact with clients, and reports no such contact itself.
 func TestTheReachIsBesideTheOtherFlags(t *testing.T) {
 	key := []byte("key")
 	for r := range contactNow + 1 {

@@ -12,7 +12,7 @@ const (
 	interval  = testLease / 6
 )
 
-// pair are the monitor of two nodes whose beacons the test carries.
+// pair has the monitors of two nodes whose beacons the test carries.
 type pair struct {
 	*testing.T
 	now     time.Time
@@ -88,7 +88,7 @@ func TestBeaconIsSigned(t *testing.T) {
 }
 
 // A process that was stopped reads beacons that are old by then. They name none that it has sent
-// lately, so they do not tell that the other node hears it.
+// lately, so they do not show that its peer hears it.
 func TestOldBeaconsProveNothingS5(t *testing.T) {
 	p := newPair(t)
 	p.talk(time.Second)
@@ -162,7 +162,7 @@ func TestAnOvertakenBeaconArmsS7(t *testing.T) {
 	p.want("hears", p.a.beaconsPass(p.now), true)
 }
 
-// A node that calls the other one all the time still speaks on the clients' network.
+// A node that calls its peer all the time still sends beacons on the clients' network.
 func TestACallReplacesNoBeaconS4(t *testing.T) {
 	p := newPair(t)
 	p.a.noteSent(p.now)
@@ -197,7 +197,7 @@ func TestTheFirstBeaconAfterAGapGetsAReplyS17(t *testing.T) {
 	}
 }
 
-// What the other node heard T - L ago ends before it may claim, also if all is lost after that.
+// A lease after a beacon that the peer heard T - L ago ends before the peer may claim, also if all is lost after that.
 func TestWhenANodeMayBeginS9(t *testing.T) {
 	p := newPair(t)
 	p.want("sure after the start", p.a.mayStartServing(p.now, p.elected), false)

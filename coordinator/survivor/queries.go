@@ -8,8 +8,10 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// MayBegin reports whether this node may begin to answer, or judge the other one while it answers
-// nobody (rules S9 and L5).
+// This file has the methods by which other parts of the agent query the Survivor.
+
+// MayBegin reports whether a node without a lease may take one, or declare its peer dead. It may not while a peer
+// claims, or could begin to claim before the new lease ends (S9, L5). The method reads the beacons first.
 func (s *Survivor) MayBegin() bool {
 	unclaimed := s.lastNode.noLastNode()
 	if !unclaimed {
@@ -21,12 +23,12 @@ func (s *Survivor) MayBegin() bool {
 	return s.twoNodes.mayBegin()
 }
 
-// Serves is the cluster's state as if this node's claim were entered, and since when the node answers
-// for all. The state is nil while it does not.
+// Serves returns the cluster's state as if this node's claim were committed, and the time since which the claim serves.
+// The state is nil while no claim serves.
 func (s *Survivor) Serves() (st *cluster.State, since time.Time) { return s.claim.serves() }
 
-// Known is the state by which this node would take over, and its virtual IPs. Without a leader it is newer
-// than the applied one. It is nil unless this node may claim.
+// Known returns the state by which this node would take over, and its virtual IPs. Without a leader that state may be
+// newer than the applied one. It is nil unless a service lets this node claim.
 func (s *Survivor) Known() (*cluster.State, []spec.Address) {
 	if v := s.node.view.Load(); v.ofTwo || v.mayBeLast {
 		return v.state, v.addresses
@@ -34,7 +36,8 @@ func (s *Survivor) Known() (*cluster.State, []spec.Address) {
 	return nil, nil
 }
 
-// Alone reports whether this node may claim, and its peers have been silent for so long that they do not run.
+// Alone reports that a service lets this node claim, and that its peers have been silent for long enough to count as
+// gone.
 func (s *Survivor) Alone() bool {
 	if v := s.node.view.Load(); !v.ofTwo {
 		return v.mayBeLast && s.lastNode.isLast.Load()
@@ -42,7 +45,8 @@ func (s *Survivor) Alone() bool {
 	return s.twoNodes.alone()
 }
 
-// HeardClaim reports whether a claim of the peer was read in the last T. After a stall, its beginning and its end are read at once.
+// HeardClaim reports whether a peer's claim was heard lately, also one that has ended since. After a stall, the node
+// reads the beginning and the end of a claim at once.
 func (s *Survivor) HeardClaim() bool {
 	if s.lastNode.heardClaim() {
 		return true
@@ -64,45 +68,47 @@ func (s *Survivor) HearsNobody() bool {
 	return s.twoNodes.hearsNobody(last, reached)
 }
 
-// CountsAsIn reports that this node goes by an `earshot in` that the log lacks. It does not block.
+// CountsAsIn reports that this node goes by an `earshot in` that the log lacks (S24). It does not block.
 func (s *Survivor) CountsAsIn() bool { return s.node.view.Load().pendingIn }
 
-// ClaimsByPendingIn reports that its claim does so. It then asks for no lease: the leader would commit the claim, and
-// give no bucket to a node that is out (rule S24).
+// ClaimsByPendingIn reports that this node claims, or holds a claimed role, by an `earshot in` that the log lacks. It
+// then asks for no lease: the leader would commit the claim, and give no bucket to a node that is out (S24).
 func (s *Survivor) ClaimsByPendingIn() bool {
 	return s.CountsAsIn() && (s.claim.claims() || s.node.holdsRoles())
 }
 
-// Claimant names the node that answers for all, without a leader; empty for none.
+// Claimant names the one of two nodes that claims, or to which this node gives way (S18). It is empty for none.
 func (s *Survivor) Claimant() string { return s.twoNodes.claimant() }
 
-// OtherWouldClaim reports whether beacons come through, so that the other node would take over (rule S7). This node's
-// disk learns that only with a lease, and while it can write.
+// OtherWouldClaim reports whether beacons come through, so that the peer would take over from this node (S7). The armed
+// flag on disk is not enough: it changes only while the node has a lease and can write.
 func (s *Survivor) OtherWouldClaim() bool { return s.twoNodes.otherWouldClaim() }
 
-// Owed is the state from before this node declared the other one dead, while that one is to get its buckets
-// back (rule S19). Otherwise it is nil.
+// Owed returns the state from before this node declared its peer dead, while the peer is to get its buckets back (S19).
+// Otherwise it returns nil.
 func (s *Survivor) Owed() *cluster.State { return s.twoNodes.owedState() }
 
-// Problem says in words why neither node would answer for the other one; empty if it would.
+// Problem returns the text of a warning if neither of two nodes would take over from the other, because no beacons pass
+// (S7). Otherwise it returns "".
 func (s *Survivor) Problem() string { return s.twoNodes.problem() }
 
 // LastNode names the peer that claims as the last node; empty for none.
 func (s *Survivor) LastNode() string { return s.lastNode.claimant() }
 
-// ServesAsLastNode reports whether this node has such a claim, and has served clients by it. So the log is to get it.
+// ServesAsLastNode reports whether this node claims as the last node, and has served clients by that claim. Only then a
+// leader commits the claim (L6).
 func (s *Survivor) ServesAsLastNode() bool {
 	_, reached := s.lastNode.ownClaim()
 	return reached
 }
 
-// HoldsBack reports whether the node has just left a lease unused for that reason.
+// HoldsBack reports whether the node has just left a lease unused, because a last node claims or might claim (L5).
 func (s *Survivor) HoldsBack() bool { return s.lastNode.holdsBack() }
 
 // HasClaimed reports whether a peer has served clients as the last node since its last ordinary lease.
 func (s *Survivor) HasClaimed(server string) bool { return s.lastNode.hasClaimed(server) }
 
-// Isolated reports that only clients show that other nodes serve (rule L2).
+// Isolated reports that this node hears no peer serve, but that the clients' traffic shows that some do (L2).
 func (s *Survivor) Isolated() bool { return s.lastNode.isolated() }
 
 // UnarmedWarnings warns if this node would not take over as the last one, because it has not heard some peers of the

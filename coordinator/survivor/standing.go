@@ -2,12 +2,12 @@ package survivor
 
 import "encoding/binary"
 
-// A standing is what a node says in each beacon while it has no ordinary lease. So a beacon without one shows that its
-// sender serves, or is of a release without `last_node` (rule L1).
+// A standing is what a node says in each beacon while it has no ordinary lease. So a beacon without a standing shows
+// that its sender serves, or is of a release without `last_node` (L1).
 type standing struct {
 	claims  bool // it has announced a claim as the last node
-	begun   bool // that has a lease
-	reached bool // and has served clients by it
+	begun   bool // the claim has a lease
+	reached bool // the claim has served clients
 	// hasQuorum: it hears a leader, or could have a lease.
 	hasQuorum bool
 	ability   ability
@@ -25,7 +25,8 @@ const (
 
 const standingSize = 1 + 1 + 8
 
-// encode returns the part of a beacon, which names and signs its sender. A later version may only add to it.
+// encode returns the standing's part of a beacon. The beacon around it names the sender, and is signed. A later version
+// may only add to the part.
 func (s standing) encode() []byte {
 	m := []byte{0, byte(s.ability)}
 	for i, is := range []bool{s.claims, s.reached, s.hasQuorum, s.begun} {

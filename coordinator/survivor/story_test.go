@@ -344,7 +344,7 @@ func loggedBack(node string) action {
 // applyingStops has later entries in the log, but not in the applied state.
 func applyingStops(w *world) { w.applied = w.history.State }
 
-// What the other one of two nodes does.
+// What the peer of one of two nodes does.
 
 func peerSays(f flags) action {
 	return func(w *world) { w.peer.flags, w.peer.sends, w.peer.reads = f, true, true }

@@ -8,7 +8,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Survivor is this node's part in the survival of two.
+// A Survivor takes over all clients when the peers of its node are gone. The state of the cluster decides which of its
+// two protocols is in force, if any.
 type Survivor struct {
 	Config
 	node     *localNode
@@ -16,7 +17,7 @@ type Survivor struct {
 	twoNodes *twoNodes
 	lastNode *lastNode
 
-	lookedUpAt time.Time // when the addresses were last looked up; used by Run alone
+	lookedUpAt time.Time // when the virtual IPs were last looked up; used by Run alone
 }
 
 // New returns the Survivor of a node. Nothing runs before Run.
@@ -33,8 +34,8 @@ func New(c Config) *Survivor {
 	return s
 }
 
-// Run watches the other node until ctx ends, as long as the cluster has two nodes and a service that
-// wants it.
+// Run takes the steps of the protocol in force until ctx ends. While no service wants a claim, it only waits for a
+// change of the state.
 func (s *Survivor) Run(ctx context.Context) error {
 	changed, cancel := s.Store.Changed()
 	defer cancel()
@@ -46,6 +47,7 @@ func (s *Survivor) Run(ctx context.Context) error {
 		wasOfTwo, ofTwo := s.updateView()
 		mayBeLast := s.node.view.Load().mayBeLast
 		claimsAsLast, _ := s.lastNode.ownClaim()
+		// A claim cannot go on under another protocol than it began with.
 		protocolChanged := s.claim.claims() && claimsAsLast != mayBeLast
 		switch {
 		case protocolChanged:
@@ -68,9 +70,9 @@ func (s *Survivor) Run(ctx context.Context) error {
 				news = nil // the next step is soon enough, and an idle node wakes up half as often
 			}
 			if !part.firstClient.IsZero() {
-				held = nil
+				held = nil // a client has been heard, and further queued packets are no news
 			}
-		case s.claim.claims():
+		case s.claim.claims(): // no service wants the claim any more
 			s.claim.withdraw(ctx)
 			timer.Reset(s.Timing.Renew)
 		default:
@@ -85,7 +87,8 @@ func (s *Survivor) Run(ctx context.Context) error {
 				return nil
 			case <-timer.C:
 			case <-news:
-			case <-standings: // a step would answer each beacon with another one; HearStanding wakes for those that matter
+			// Only read the beacons: a step would reply to each. HearStanding wakes the loop for those that matter.
+			case <-standings:
 				s.Neighbours.Poll()
 				waits = true
 			case <-s.lastNode.woken:
@@ -97,11 +100,14 @@ func (s *Survivor) Run(ctx context.Context) error {
 	}
 }
 
-// updateView finds the newest state. While there is a leader, the store is about to have it. But a process
-// that has just started may have none yet, and a claim must not end because of that. follow reports
-// whether the node had to watch the other one before, and has to next.
+// updateView brings the view up to date. With a leader, it goes by the applied state. Without a leader, and during a
+// claim, it goes by the end of the log: a process that has just started may have applied nothing, and a claim must not
+// end because of that.
+//
+// ofTwo reports that this node is one of two, and wasOfTwo that it was so before, with the same peer.
 func (s *Survivor) updateView() (wasOfTwo, ofTwo bool) {
-	pendingIn := s.PendingIn != nil && s.PendingIn() // before the state, which then has the entry that settles it
+	// Read this before the state. If the command is settled, the state then has the entry that settles it.
+	pendingIn := s.PendingIn != nil && s.PendingIn()
 	before := s.node.view.Load()
 	st := s.Store.State()
 	lead := s.Store.Leadership()
@@ -146,7 +152,7 @@ func (s *Survivor) updateView() (wasOfTwo, ofTwo bool) {
 	return before.ofTwo && samePeer, next.ofTwo
 }
 
-// lookupInterval is the time between two looks for an interface by which beacons can leave.
+// lookupInterval is the time between two look-ups of the virtual IPs while no beacon can be sent.
 const lookupInterval = time.Second
 
 // lostAddresses reports whether the addresses are to be looked up again. At boot, the interface towards the

@@ -2,30 +2,32 @@ package survivor
 
 import "time"
 
-// A takeoverRules is all in which the claim of a last node differs from that of one of two: whom the node listens to, and how
-// it speaks. claim.go does the rest for both.
+// takeoverRules is all in which the claim of a last node differs from the claim of one of two: the evidence about the
+// peers, and the beacons. twoNodes and lastNode implement it.
 type takeoverRules interface {
-	// allowsClaim reports that no other node serves, or is about to.
+	// allowsClaim reports that this node can serve, and that no other node serves or is about to.
 	allowsClaim(now time.Time) bool
-	// judgeClaim completes the facts of a claim. granted: a lease of the leader waits.
+	// judgeClaim completes the facts of a claim. granted says that a leader's grant waits.
 	judgeClaim(now time.Time, c claimant, granted bool) claimant
+	// transmit puts one beacon on the clients' network.
 	transmit() error
 	// beforeRenewal makes sure that a beacon precedes each lease of a claim.
 	beforeRenewal()
-	// stayAwake is a step without decisions: it listens, probes and sends a beacon.
+	// stayAwake replaces a step while the kernel takes new rules. It listens, probes and sends a beacon, but does not
+	// advance the claim.
 	stayAwake()
-	// hearNews reads the beacons that come between two such steps.
+	// hearNews handles the beacons that come between two calls of stayAwake.
 	hearNews()
 }
 
-// protocols is the claim's way to twoNodes and lastNode. The Survivor implements it.
+// protocols is how the claim reaches twoNodes and lastNode. Survivor implements it.
 type protocols interface {
-	// takeoverRules returns the protocol that is in force.
+	// rules returns the protocol that is in force.
 	rules() takeoverRules
 	sendBeacon()
-	// noteClaiming tells both protocols that a claim is about to be announced, or has ended.
+	// noteClaiming informs both protocols that a claim is about to be announced, or has ended.
 	noteClaiming(claims bool)
-	// listenAnew forgets the silence so far.
+	// listenAnew has the peer's silence count from now.
 	listenAnew()
 }
 
@@ -36,8 +38,8 @@ func (s *Survivor) rules() takeoverRules {
 	return s.twoNodes
 }
 
-// sendBeacon sends a beacon to the clients' network. Both protocols learn of it, because the log may bring the other one
-// into force.
+// sendBeacon sends a beacon of the protocol in force. Both protocols note it, because the next log entry may switch
+// between them.
 func (s *Survivor) sendBeacon() {
 	silent := s.twoNodes.beforeBeacon()
 	if silent {

@@ -8,26 +8,29 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// twoNodes is the protocol of one of two nodes. It goes by the peerMonitor.
+// twoNodes is the protocol for a cluster of two nodes, or a pair. It reads the network and the other parts of the
+// agent, has its peerMonitor judge what it hears, and acts on the result.
 type twoNodes struct {
 	*localNode
 	claim      *claim
 	sendBeacon func()
 	lastNodes  lastNodes
-	calling    chan struct{}
+	calling    chan struct{} // is full while a call to the peer is open
 
-	mu             sync.Mutex // guards what follows; whoever has it calls no other part but the wire and the claim's getters
+	// mu guards what follows. Its holder calls no other part but the wire, and may read the claim's state.
+	mu             sync.Mutex
 	monitor        peerMonitor
-	couldTakeOver  bool           // the node could have taken over when it was last alone
-	guarded        bool           // its kernel is on guard, or about to be
-	beforeTakeover *cluster.State // the state from before the other node failed, while this one is alone
-	owed           *cluster.State // see Owed
+	couldTakeOver  bool           // the node could have taken over when it was last apart from its peer
+	guarded        bool           // the kernel is on guard, or about to be
+	beforeTakeover *cluster.State // during a partition, the state from before the peer was declared dead
+	owed           *cluster.State // see [Survivor.Owed]
 
-	fit, clientsFailed bool // see judgeFitness
-	stoodAside         time.Time
+	fit           bool      // beacons say that this node could take over all clients
+	clientsFailed bool      // its clients failed when it last stood aside
+	stoodAside    time.Time // when it last began to stand aside
 }
 
-// lastNodes is what a pair needs of lastNode: a third node may claim as the last one.
+// lastNodes is what a pair needs of lastNode, because a third node of the cluster may claim as the last one.
 type lastNodes interface {
 	readBeacons() time.Time
 	noLastNode() bool
@@ -40,8 +43,8 @@ func newTwoNodes(node *localNode, claim *claim, sendBeacon func(), lastNodes las
 	}
 }
 
-// resetPeer has the monitor know nothing of the other node. The clock of the one before may have been ahead, and
-// its beacons would count as newer.
+// resetPeer starts afresh with a new peer. The former peer's beacons may have had higher numbers, so that the new
+// peer's would count as old.
 func (t *twoNodes) resetPeer() {
 	t.listenAnew()
 	t.mu.Lock()
@@ -51,7 +54,7 @@ func (t *twoNodes) resetPeer() {
 	t.endPartition()
 }
 
-// listenAnew has the monitor listen anew.
+// listenAnew has the peer's silence count from now.
 func (t *twoNodes) listenAnew() {
 	other := t.view.Load().state.Other(t.Node)
 	t.mu.Lock()
@@ -60,7 +63,8 @@ func (t *twoNodes) listenAnew() {
 	t.monitor.second = other.Name < t.Node
 }
 
-// step reads, judges and speaks. It returns when the next step is due.
+// step reads the network, decides, and sends the probes and beacons that are due. It returns the time until the next
+// step.
 func (t *twoNodes) step(ctx context.Context) time.Duration {
 	now := t.wakeAndListen()
 	t.judgeFitness(now)
@@ -83,7 +87,8 @@ func (t *twoNodes) step(ctx context.Context) time.Duration {
 	judged := t.monitor.nextJudgement(now)
 	calls := t.claim.claims() && t.monitor.onlyTCPPasses(now)
 	t.mu.Unlock()
-	if calls { // a peer with a lease does not call, and both would go on (rule S13)
+	// A peer with a lease makes no call, so without this call both nodes would go on serving (S13).
+	if calls {
 		t.call(ctx)
 	}
 	if reply || due <= 0 {
@@ -98,7 +103,7 @@ func (t *twoNodes) step(ctx context.Context) time.Duration {
 	return max(due, time.Millisecond)
 }
 
-// wakeAndListen reads all beacons, and returns a time from before that.
+// wakeAndListen reads all beacons. It returns the time from before the reading, for which the silence is certain.
 func (t *twoNodes) wakeAndListen() (now time.Time) {
 	now = time.Now()
 	t.mu.Lock()
@@ -136,7 +141,7 @@ func (t *twoNodes) stepWithoutClaim(ctx context.Context, now time.Time) {
 
 func (t *twoNodes) stopServing() { t.note("cannot end the lease", t.Lease.Revoke()) }
 
-// asMember also reports whether beacons come through in both directions.
+// asMember collects the facts of a node without a claim. hears reports whether beacons pass in both directions.
 func (t *twoNodes) asMember(now time.Time) (m member, hears bool) {
 	elected := t.elected()
 	leads := !elected.IsZero()
@@ -149,15 +154,15 @@ func (t *twoNodes) asMember(now time.Time) (m member, hears bool) {
 	m.cutOff = t.monitor.cutOff(now)
 	m.givesWay = t.givesWay(now)
 	m.standsAside = t.standsAside(now)
-	// A restart lease outlasts a leader that has died, so it does not show that only the beacons are lost.
+	// A lease alone does not show that the peer lives: a restart lease outlasts a leader that has died.
 	m.judgesBeacons = hears || leads || now.Sub(t.monitor.lastSignOfLife) < t.Timing.Lease
-	// A rival without a lease takes none (rule S9), and may be about to give its history up.
+	// A second leader without a lease does no harm. It takes none (S9), and may be about to give up its history.
 	otherLeaderServes := t.monitor.within(now, t.monitor.bothLeadAt) && !t.monitor.peerServesAt.IsZero()
 	m.secondLeader = leads && t.monitor.second && otherLeaderServes
 	return m, hears
 }
 
-// arm remembers whether the other node is heard on the clients' network.
+// arm saves whether beacons pass between the two nodes. Only then this node may claim later (S7).
 func (t *twoNodes) arm(hears bool) {
 	if !hears && t.bothVote() {
 		return
@@ -170,6 +175,6 @@ func (t *twoNodes) arm(hears bool) {
 	t.saveArmed(hears, message)
 }
 
-// bothVote reports whether a vote is just being handed over. Then this node may need its claim,
-// whatever happens to the other one.
+// bothVote reports whether the vote is being handed over. Then this node must stay armed: if the peer goes meanwhile,
+// no quorum is left, and only a claim can serve.
 func (t *twoNodes) bothVote() bool { return len(cluster.Voters(t.Store.Servers())) > 1 }

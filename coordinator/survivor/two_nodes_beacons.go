@@ -7,7 +7,7 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// listen reads everything that has come.
+// listen gives the monitor all that has come: beacons, messages of a leader, and replies to probes.
 func (t *twoNodes) listen() {
 	elected := t.elected()
 	leaderHeard := t.Store.LeaderHeard()
@@ -25,8 +25,8 @@ func (t *twoNodes) listen() {
 	}
 }
 
-// decodeFromPeer reads a beacon of the other node. Those of a third one, which has just left or has not
-// heard yet that it is one of three, would make this node deaf to it.
+// decodeFromPeer decodes a beacon, and accepts only the peer's. A third node that joins or has just left may send such
+// beacons, too. Its numbers would make the peer's beacons look old (S5).
 func (t *twoNodes) decodeFromPeer(message []byte) (b beacon, err error) {
 	for _, key := range t.Keys.Or(t.Key) {
 		b, err = decode(message, key, t.view.Load().state.Other(t.Node).Name)
@@ -37,7 +37,8 @@ func (t *twoNodes) decodeFromPeer(message []byte) (b beacon, err error) {
 	return b, err
 }
 
-// beforeBeacon notes that a beacon is due now, and reports whether the node must withhold it (rule S21).
+// beforeBeacon notes that a beacon is being sent, and reports whether the node must withhold it. A voter that stands
+// aside acts dead until its peer has taken over (S21).
 func (t *twoNodes) beforeBeacon() (silent bool) {
 	leads := t.Store.Leadership().Self
 	t.mu.Lock()
@@ -58,24 +59,27 @@ func (t *twoNodes) afterBeacon(err error) {
 	t.monitor.noteSendFailure(time.Now())
 }
 
+// sendFails reports whether the last beacon could not be sent.
 func (t *twoNodes) sendFails() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return !t.monitor.sendFailsSince.IsZero()
 }
 
-// beacon is the next one, signed.
+// beacon returns the next beacon, signed.
 func (t *twoNodes) beacon() []byte {
 	leads := t.Store.Leadership().Self
 	serves := t.Lease.Answers(time.Now())
 	holdsRoles := t.holdsRoles()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	claiming := t.claim.claims() // under the lock, so that no later beacon has an older value
+	// Read under the lock that numbers the beacons, so that a higher number never has an older value.
+	claiming := t.claim.claims()
 	f := flags{serves: serves && !claiming, claims: claiming || holdsRoles, leads: leads, fit: t.fit, clientContact: t.ownContact()}
 	return t.monitor.next(time.Now(), f).encode(t.Keys.Or(t.Key)[0], t.Node)
 }
 
+// beforeRequest makes sure that a beacon precedes a request for a lease (S4).
 func (t *twoNodes) beforeRequest() {
 	t.listen()
 	t.mu.Lock()
@@ -86,12 +90,14 @@ func (t *twoNodes) beforeRequest() {
 	}
 }
 
+// hear implements [Survivor.Hear].
 func (t *twoNodes) hear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.monitor.noteSignOfLife(time.Now())
 }
 
+// answered implements [Survivor.Answered].
 func (t *twoNodes) answered(asked time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,6 +105,7 @@ func (t *twoNodes) answered(asked time.Time) {
 	t.monitor.confirmTCP(asked)
 }
 
+// hearCall takes in a beacon that came by TCP.
 func (t *twoNodes) hearCall(m protocol.Beacon) error {
 	b, err := t.decodeFromPeer(m.Message)
 	if err != nil {
@@ -111,8 +118,8 @@ func (t *twoNodes) hearCall(m protocol.Beacon) error {
 	return nil
 }
 
-// call exchanges beacons with the other node's agent. Where the clients' network keeps the nodes
-// apart, a node that begins to answer has no other way to know that the other one does not claim.
+// call exchanges beacons with the peer by TCP, in the background. If the clients' network drops beacons, a node without
+// a lease has no other way to learn that its peer does not claim (S9).
 func (t *twoNodes) call(ctx context.Context) {
 	select {
 	case t.calling <- struct{}{}:
@@ -126,7 +133,7 @@ func (t *twoNodes) call(ctx context.Context) {
 		defer cancel()
 		var answer protocol.Beacon
 		if err := t.Peers.Call(ctx, to, protocol.PathBeacon, protocol.Beacon{Message: t.beacon()}, &answer); err == nil {
-			_ = t.hearCall(answer) // a bad one is none
+			_ = t.hearCall(answer) // a bad reply counts as no reply
 		}
 	}()
 }

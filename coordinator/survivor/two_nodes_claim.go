@@ -6,7 +6,10 @@ import (
 	"earshot/coordinator/internal/absence"
 )
 
-// allowsClaim is rules S8, S15, S18 and O12. The pair may have got a third node, of which this one knows nothing.
+// This file has the takeoverRules of two nodes, and their side of the Survivor's queries.
+
+// allowsClaim reports whether the peer is gone (S8), and no third node can serve. A pair may have ended while this node
+// was away (S23), and a node outside the pair may claim as the last one (L5).
 func (t *twoNodes) allowsClaim(now time.Time) bool {
 	return !t.pairEnded() && t.asCandidate(now).mayClaim() && t.lastNodes.noLastNode()
 }
@@ -43,7 +46,7 @@ func (t *twoNodes) stayAwake() {
 	t.sendBeacon()
 }
 
-// hearNews replies at once: a voter on guard soon takes silence for a death (rule S17).
+// hearNews replies to a beacon at once, because a voter on guard waits only half an interval for the reply (S17).
 func (t *twoNodes) hearNews() {
 	t.wakeAndListen()
 	t.mu.Lock()
@@ -54,12 +57,14 @@ func (t *twoNodes) hearNews() {
 	}
 }
 
+// forgetKernelReply drops an old reply to a probe, so that it does not make the next claim yield.
 func (t *twoNodes) forgetKernelReply() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.monitor.kernelRepliedAt = time.Time{}
 }
 
+// mayBegin reports whether one of two nodes may take a lease after it has had none (S9).
 func (t *twoNodes) mayBegin() bool {
 	t.listen()
 	elected := t.elected()
@@ -70,6 +75,7 @@ func (t *twoNodes) mayBegin() bool {
 	return !holdsBack && t.monitor.mayStartServing(now, elected)
 }
 
+// alone reports whether the peer has been silent for long enough to allow a claim.
 func (t *twoNodes) alone() bool {
 	t.listen()
 	t.mu.Lock()
@@ -90,6 +96,7 @@ func (t *twoNodes) heardClaim() bool {
 	return t.monitor.within(time.Now(), t.monitor.claimHeard)
 }
 
+// claimant implements [Survivor.Claimant].
 func (t *twoNodes) claimant() string {
 	v := t.view.Load()
 	if !v.ofTwo {
@@ -118,6 +125,8 @@ func (t *twoNodes) reclaims() bool {
 	return t.claim.expiredSince(t.monitor.lastSignOfLife)
 }
 
+// hearsNobody reports that a claim serves, and has reached no client. If last says that the claim is a last node's,
+// reached has that protocol's verdict.
 func (t *twoNodes) hearsNobody(last, reached bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,6 +137,7 @@ func (t *twoNodes) hearsNobody(last, reached bool) bool {
 	return served != nil && !reached
 }
 
+// problem implements [Survivor.Problem].
 func (t *twoNodes) problem() string {
 	v := t.view.Load()
 	now := time.Now()
@@ -146,5 +156,5 @@ func (t *twoNodes) problem() string {
 	return "it does not reach its peer on the clients' network, so neither takes over from the other: filters must pass IP protocol 253, and `earshot check` names the reason"
 }
 
-// settles is how many leases the nodes may take to hear each other.
+// settleLeases is how many leases the nodes may take to hear each other before the status warns.
 const settleLeases = 20

@@ -7,13 +7,16 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// updateGuard is the part of a step that looks for clients, puts the kernel on guard and ends a meeting (rules S17 to S19).
+// This file acts on the decisions of partition.go: it guards the kernel while the node may be cut off (S17), and
+// settles which node goes on when the partition heals (S18, S19).
+
+// updateGuard looks for clients, settles a partition that has healed, and turns the kernel's guard on or off.
 func (t *twoNodes) updateGuard(now time.Time) {
 	leads := t.Store.Leadership().Self
 	left := t.Lease.Left(now)
 	t.mu.Lock()
-	// An open TCP connection goes on in one direction for a while. So a follower may read the entry that declares it
-	// dead, and only a lease shows that the leader has heard it. For a leader, see Answered.
+	// An open TCP connection goes on in one direction for a while, so a follower may even read the entry that declares
+	// it dead. Only its lease shows that the leader has heard it. A leader learns the same by [Survivor.Answered].
 	if t.claim.claims() {
 		t.monitor.confirmTCP(now)
 	} else if left > 0 && !leads {
@@ -24,7 +27,7 @@ func (t *twoNodes) updateGuard(now time.Time) {
 	clients := t.watchClients(apart)
 	v := t.view.Load()
 	other := v.state.Other(t.Node)
-	// Only a node that could take over may tell the other one to give way.
+	// Only a node that could take over may make its peer give way.
 	couldTakeOver := apart && (leads || t.Store.Armed()) && t.canServe()
 
 	t.mu.Lock()
@@ -40,7 +43,7 @@ func (t *twoNodes) updateGuard(now time.Time) {
 	was := t.guarded
 	guarded := !t.agentEnds.Load() && t.monitor.guards(now, was, t.claim.claims(), other.Restarting())
 	t.guarded = guarded
-	// A claimant on guard may yet yield, and would lose the flows that it has accepted. The voter drains them.
+	// A claimant on guard may yet yield, and would lose the flows that it has accepted. A voter would drain them.
 	passes := t.monitor.passes(now) && !t.claim.claims()
 	never := t.monitor.partition.clientContact == contactNever
 	peerIsDeaf := apart && t.monitor.peerClientContact(now) == contactNever
@@ -50,18 +53,18 @@ func (t *twoNodes) updateGuard(now time.Time) {
 	if guarded && !was && never {
 		t.Log.Info("this node has reached no client since it lost its peer: it resets no connection until it does")
 	}
-	// A node whose link only sends takes over, and draws the clients of a unicast address to itself.
+	// A peer whose link only sends takes over, and draws the clients of a unicast address to itself. Win them back.
 	if peerIsDeaf && announceDue && t.hasUnicast() {
 		t.addressesAnnouncedAt = now
 		t.Kernel.AnnounceAgain()
 	}
 }
 
-// clientContact is what this node tells of its reach. A low one is a promise that it is on guard, or serves nobody. The
-// caller holds the lock.
+// ownContact is the contact with clients that this node's beacons report. The peer relies on a value below contactNow
+// to mean that this node resets nothing, so the node reports such a value only on guard. The caller holds the lock.
 func (t *twoNodes) ownContact() clientContact {
 	r := t.monitor.partition.clientContact
-	// contactNever outranks no peer. So a node that is out or not ready tells it, too, and gives way.
+	// contactNever outranks no peer. So a node that is out or not ready may report it, too, and gives way.
 	mayReport := t.couldTakeOver || r == contactNever
 	if mayReport && (r == contactNow || t.guarded) {
 		return r
@@ -75,14 +78,15 @@ func (t *twoNodes) currentPartition() partition {
 	return t.monitor.partition
 }
 
-// settlePartition ends this node's solitude when the nodes have settled who goes on.
+// settlePartition ends a partition that has healed, once it is settled which node goes on. Until then both keep their
+// contact with clients and their guard.
 func (t *twoNodes) settlePartition(now time.Time, v *view) {
 	leads := t.Store.Leadership().Self
 	leased := t.Lease.Left(now) > 0
 	t.mu.Lock()
 	healedAt := t.monitor.partition.healedAt
 	own, other := t.ownContact(), t.monitor.peerClientContact(now)
-	// The log may have the other node back before a beacon tells its reach.
+	// Remember the takeover: the log may have the peer back before a beacon reports its contact with clients.
 	if !t.monitor.partition.since.IsZero() && v.state.Other(t.Node).Failed {
 		t.beforeTakeover = v.withPeer
 	}
@@ -115,7 +119,7 @@ func (t *twoNodes) endPartition() {
 	t.beforeTakeover, t.owed = nil, nil
 }
 
-// bucketsReturned reports whether the other node has its buckets again, and this node's kernel has closed them.
+// bucketsReturned reports whether the peer has its buckets again, and this node's kernel has closed them.
 func (t *twoNodes) bucketsReturned(owed, st *cluster.State) bool {
 	other := st.Other(t.Node)
 	if other.Failed || len(plan.GiveBack(owed, st, other.Name)) > 0 {
@@ -135,11 +139,11 @@ func (t *twoNodes) owedState() *cluster.State {
 	return t.owed
 }
 
-// givesWay reports whether the other node has reached clients that this one would take from it (rule S18). The
-// caller holds the lock.
+// givesWay reports whether this node must not serve, because it would take away clients that the peer has reached
+// (S18). It remembers a yes in the partition. The caller holds the lock.
 func (t *twoNodes) givesWay(now time.Time) bool {
 	outranked := t.monitor.outranked(now, t.ownContact())
-	// The log may have the peer back already. Its buckets are still here then.
+	// The log may have the peer alive again, while this node still owns the peer's buckets.
 	tookOver := t.beforeTakeover != nil || t.view.Load().state.Other(t.Node).Failed
 	oneHasAll := tookOver || t.monitor.peerClaims(now)
 	next, gives := t.monitor.partition.givingWay(outranked, oneHasAll)

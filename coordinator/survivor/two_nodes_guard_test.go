@@ -133,7 +133,7 @@ func TestANodeAnnouncesItsAddressesAgainstADeafPeerS18(t *testing.T) {
 	}.check(t, "announce")
 }
 
-// Renewals may overtake the first beacon that tells the peer's reach.
+// Renewals may overtake the first beacon that reports the peer's contact with clients.
 func TestTheVoterGivesWayToAPeerThatIsBackInTheLogS18(t *testing.T) {
 	meets := do(peerSays(flags{clientContact: contactNow}), wait(200))
 	stories{

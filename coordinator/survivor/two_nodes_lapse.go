@@ -2,10 +2,12 @@ package survivor
 
 import "time"
 
-// While this node has no lease, its peer may become the active node of a service. The log tells of that, unless the
-// peer falls silent first. Then this node goes on by its old map, and must not go on with its old connections (rule O11).
+// While this node has no lease, its peer may become the active node of a service with `active: one`. Normally the log
+// reports that. But if the peer falls silent first, this node goes on by its old map, and must not go on with its old
+// connections (O11). This file measures such a lapse, and reports it to the owner of the roles.
 
-// noteLease keeps the end of this node's lease. left is 0 for a lease of the process before, whose end is not known here.
+// noteLease keeps the end of this node's lease. left is 0 for a lease of the previous process, whose end is not known
+// here.
 func (p *peerMonitor) noteLease(now time.Time, serves bool, left time.Duration) {
 	switch {
 	case serves:
@@ -15,18 +17,19 @@ func (p *peerMonitor) noteLease(now time.Time, serves bool, left time.Duration) 
 	}
 }
 
-// unloggedLapse is for how long this node had been without a lease when a silent peer could last take a role. It is 0
-// while the peer is heard, and if the peer fell silent before that lease ended.
+// unloggedLapse returns for how long this node had been without a lease when its silent peer could last have taken a
+// role. It is 0 while the peer is heard, and if the peer fell silent before this node's lease ended.
 func (p *peerMonitor) unloggedLapse(now time.Time) time.Duration {
 	if p.peerDecided.IsZero() || p.silence(now) < p.maxBeaconGap() {
 		return 0
 	}
-	lastChance := p.peerDecided.Add(p.interval) // it may have lived until its next beacon was due
+	lastChance := p.peerDecided.Add(p.interval) // the peer may have lived until its next beacon was due
 	return max(lastChance.Sub(p.leaseEnd), 0)
 }
 
-// noteLink returns for how long this node has had neither link nor lease. It cannot hear meanwhile whether its peer serves,
-// or has lost its link, too. The time is 0 once the node has an ordinary lease beside its peer: then the log tells.
+// noteLink returns for how long this node has had neither link nor lease. It cannot hear meanwhile whether its peer
+// serves, or has lost its link, too. The time is 0 once the node has an ordinary lease beside its peer, because then
+// the log has what happened. isNews says that the time is to be reported.
 func (p *peerMonitor) noteLink(now time.Time, serves, claims bool) (unplugged time.Duration, isNews bool) {
 	if p.cutOff(now) && !serves {
 		p.wasUnplugged = true
@@ -38,7 +41,8 @@ func (p *peerMonitor) noteLink(now time.Time, serves, claims bool) (unplugged ti
 	return 0, isNews
 }
 
-// judgeLapse reports an unlogged lapse once. That is more than a lease before the silence lets this node serve.
+// judgeLapse reports a lapse once, and the time without a link. A lapse is reported more than a lease before the peer's
+// silence lets this node serve.
 func (t *twoNodes) judgeLapse(now time.Time) {
 	serves, left := t.Lease.Answers(now), t.Lease.Left(now)
 	t.mu.Lock()

@@ -2,7 +2,7 @@ package survivor
 
 import "time"
 
-// probeIfDue asks the other kernel whether it answers, if that is due (rule S15).
+// probeIfDue probes whether the peer's kernel still has a lease, if a probe is due (S15).
 func (t *twoNodes) probeIfDue(now time.Time) {
 	every := t.probeInterval(now)
 	t.mu.Lock()
@@ -10,7 +10,7 @@ func (t *twoNodes) probeIfDue(now time.Time) {
 	slowly := t.monitor.probesSlowly(now, t.claim.claims())
 	if due {
 		t.monitor.noteProbe(now)
-		// A beacon goes with a claimant's question, so that an agent tells its reach when its kernel answers.
+		// A beacon goes with a claimant's probe. So if the peer's agent runs, its beacon explains its kernel's reply.
 		t.monitor.beaconDue = t.monitor.beaconDue || t.claim.claims()
 	}
 	if every == 0 {
@@ -29,7 +29,7 @@ func (t *twoNodes) probeInterval(now time.Time) time.Duration {
 	return t.monitor.probeInterval(now, t.claim.claims(), leads)
 }
 
-// untilProbe is when the next question is due; 0 for never.
+// untilProbe returns the time until the next probe, or 0 if none is needed.
 func (t *twoNodes) untilProbe() time.Duration {
 	now := time.Now()
 	every := t.probeInterval(now)

@@ -6,10 +6,11 @@ import (
 	"earshot/coordinator/protocol"
 )
 
-// A role that a claim has taken outlasts the claim. Until the log has it, the node goes on announcing a claim. So its
-// peer does not begin to serve (rule S9), and commits the role (rule S12). That is rule O12.
+// A claim may make this node the active one of a service with `active: one`. That role outlasts the claim, because the
+// peer's data is stale. Until the log has the role, the node's beacons go on announcing a claim (O12). So the peer does
+// not begin to serve (S9), and commits the role (S12).
 
-// judgeRoles gives the roles of a lapsed claim up where a running claim would yield.
+// judgeRoles gives up the roles of a claim that has ended, in the cases in which a running claim would yield.
 func (t *twoNodes) judgeRoles(now time.Time) {
 	if !t.holdsRoles() {
 		return
@@ -27,8 +28,9 @@ func (t *twoNodes) judgeRoles(now time.Time) {
 // longestAwait limits the wait of awaitsSurvivor, because all services wait with it.
 const longestAwait = 10 * time.Second
 
-// awaitsSurvivor reports whether the peer may have claimed a role from this node, and be in its grace (rule O9). It
-// has never been heard, or last with a claim. The caller holds the lock.
+// awaitsSurvivor reports whether this node must wait longer before it serves, because the peer may have claimed a role
+// from it and still be in its grace (O9, O12). That is possible if the peer has never been heard, or was last heard
+// with a claim. The caller holds the lock.
 func (t *twoNodes) awaitsSurvivor(now time.Time) bool {
 	st := t.view.Load().state
 	mayHaveClaimed := t.monitor.lastSignOfLife.IsZero() || !t.monitor.peerClaimsAt.IsZero()
@@ -45,7 +47,7 @@ func (t *twoNodes) awaitsSurvivor(now time.Time) bool {
 	return false
 }
 
-// noteWaiting takes in whether the peer's newest beacon has named one of ours, and says that it serves nobody.
+// noteWaiting takes in whether the peer's newest beacon acknowledges one of ours, and says that the peer serves nobody.
 func (p *peerMonitor) noteWaiting(now time.Time, waits bool) {
 	switch {
 	case !waits:
@@ -55,8 +57,9 @@ func (p *peerMonitor) noteWaiting(now time.Time, waits bool) {
 	}
 }
 
-// peerWaits reports whether the peer has heard this node for T, and has served nobody. If a claim was announced all
-// that time, the peer has no lease and takes none. Without TCP, nobody serves until that claim begins again.
+// peerWaits reports whether the peer has heard this node for a claimTimeout, and has served nobody. If this node has
+// announced a claim all that time, the peer has no lease and takes none. Without TCP, nobody then serves until the
+// claim begins again.
 func (p *peerMonitor) peerWaits(now time.Time) bool {
 	since := protocol.Latest(p.waitsSince, p.listeningSince)
 	return !p.waitsSince.IsZero() && now.Sub(since) >= p.claimTimeout() && now.Sub(p.lastAcked) < p.maxBeaconGap()

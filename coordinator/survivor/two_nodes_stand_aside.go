@@ -8,10 +8,11 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// Without TCP between them, one of two nodes ends up with all buckets. If it cannot serve them and the other one could,
-// it stands aside: it falls silent, as if it were dead (rule S21).
+// Without TCP between two nodes, one of them ends up with all buckets. If that node cannot serve them and its peer
+// could, it stands aside: it falls silent as if it were dead, so that the peer takes over (S21).
 
-// fitness reports whether this node could take over all clients, and whether it fails some, or should have none.
+// fitness reports whether this node could take over all clients (fit), and whether it fails some or is out (unfit). A
+// node may be neither.
 func (t *twoNodes) fitness() (fit, unfit bool) {
 	st := t.view.Load().state
 	if st.Nodes[t.Node].Out || t.Failing != nil && t.Failing() {
@@ -22,7 +23,8 @@ func (t *twoNodes) fitness() (fit, unfit bool) {
 	return ready && t.Store.Armed(), unfit
 }
 
-// fitnessBy is fitness as far as the node's servers go. A node is not unfit while only it can serve some service.
+// fitnessBy is the part of fitness that depends on the node's readiness. A node is never unfit while it runs a service
+// that its peer cannot take over.
 func fitnessBy(st *cluster.State, notReady map[string]string, claims bool) (fit, unfit bool) {
 	indispensable := false
 	fit = true
@@ -44,7 +46,8 @@ func fitnessBy(st *cluster.State, notReady map[string]string, claims bool) (fit,
 	return fit, unfit && !indispensable
 }
 
-// judgeFitness decides whether the node stands aside.
+// judgeFitness decides whether the node begins to stand aside, and whether its beacons offer to take over. Both matter
+// only while no TCP comes from the peer.
 func (t *twoNodes) judgeFitness(now time.Time) {
 	t.mu.Lock()
 	blocked := now.Sub(t.monitor.lastTCP) >= t.Timing.Lease
@@ -68,17 +71,17 @@ func (t *twoNodes) judgeFitness(now time.Time) {
 		t.stoodAside = now
 		t.clientsFailed = t.Failing != nil && t.Failing()
 	}
-	// Only clients could show that their fault is over, so the node waits as by rule H5.
+	// Only clients could show that their fault is over, so the node offers itself again after a hold-down (H5).
 	t.fit = fit && (!t.clientsFailed || now.Sub(t.stoodAside) > cause.Handshakes.Row().HoldDown.First)
 }
 
-// standsAside reports whether the other node still has time to take over. The caller holds the lock.
+// standsAside reports whether this node still leaves its peer time to take over. The caller holds the lock.
 func (t *twoNodes) standsAside(now time.Time) bool {
 	return now.Sub(t.stoodAside) < 3*t.monitor.claimTimeout()
 }
 
-// peerHasTakenOver reports that the other node's claim has had time to begin: a sign of life before that would end it. The
-// caller holds the lock.
+// peerHasTakenOver reports that the peer claims, and that its claim has had time to begin. An earlier sign of life
+// would make the peer abandon the claim. The caller holds the lock.
 func (t *twoNodes) peerHasTakenOver(now time.Time) bool {
 	return t.monitor.peerClaims(now) && now.Sub(t.stoodAside) > 2*t.monitor.claimTimeout()
 }

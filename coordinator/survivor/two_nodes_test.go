@@ -182,13 +182,13 @@ func TestAQuestionReadsTheBeaconsFirstS4S9(t *testing.T) {
 }
 
 // A third node that has just joined, or has been forgotten, may send beacons, too. Its agent is younger than
-// that of the other node, whose beacons would look old beside these.
+// the peer's, so the peer's beacons would look old beside these.
 func TestAThirdNodeMakesNobodyDeafS5(t *testing.T) {
 	third := func(w *world) { w.inbox = append(w.inbox, beacon{process: 99, number: 1}.encode(w.peer.key, "c")) }
 	stories{"its peer is heard": {do(follower, third, wait(1500)), ``}}.check(t, "MayBegin", "Alone")
 }
 
-// The clock of the node before may have been ahead.
+// The clock of the former peer may have been ahead.
 func TestAnotherPeerIsHeardAnewS5(t *testing.T) {
 	older := func(w *world) { w.peer.process-- }
 	replaced := nodeIs("b", func(n *cluster.Node) { n.ServerID = "id-new" })

@@ -62,7 +62,7 @@ type world struct {
 	keys                  [][]byte
 	news                  chan struct{}
 	inbox                 [][]byte
-	announced             bool // the last beacon has told of a claim
+	announced             bool // the last beacon has announced a claim
 	kernelAnswered        bool
 	clients, watching     bool
 	overheard, synRepeats time.Time
@@ -72,13 +72,13 @@ type world struct {
 	unread    map[string][]byte
 }
 
-// peer is the other one of two nodes.
+// peer is the second of two nodes, which the test plays.
 type peer struct {
 	beacon       // its newest one
 	key          []byte
 	sends, reads bool // on the clients' network
 	tcp          bool
-	kernel       bool // answers probes
+	kernel       bool // replies to probes
 }
 
 func (p *peer) next(sender string) []byte {
@@ -86,7 +86,7 @@ func (p *peer) next(sender string) []byte {
 	return p.encode(p.key, sender)
 }
 
-// latency is that of the disk, of a call and of the peer's kernel. It keeps their events apart from those of the loop.
+// latency delays the disk, a call and the peer's kernel. It keeps their events apart from the loop's.
 const latency = 100 * time.Microsecond
 
 func newWorld(t *testing.T) *world {

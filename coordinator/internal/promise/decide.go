@@ -9,7 +9,8 @@ import (
 
 // The decisions in this file read no clock, and call no other part. step.go collects their facts and acts on them.
 
-// promisesWanted reports whether a service is to be served without a quorum, or has been.
+// promisesWanted reports whether the node takes part: a service is to be served without a quorum, or the end of a pair
+// must still be reported (S23).
 func promisesWanted(st *cluster.State) bool {
 	for _, v := range st.Services {
 		if !v.NeedsQuorum() {
@@ -22,7 +23,7 @@ func promisesWanted(st *cluster.State) bool {
 // An leaseOutlook says how soon this node needs promises.
 type leaseOutlook struct {
 	protocol.Timing
-	// grantEnd is the end of the leader's newest grant, and leaseEnd that of the lease in the kernel.
+	// grantEnd is the end of the leader's newest grant, and leaseEnd the end of the lease in the kernel.
 	grantEnd, leaseEnd time.Time
 }
 
@@ -34,10 +35,11 @@ func (o leaseOutlook) overdue(now time.Time) bool {
 	return min(o.grantEnd.Sub(now), o.leaseEnd.Sub(now)) < o.Lease*3/5
 }
 
-// renewable reports that a promised lease could end later than the present one. A restart lease is longer.
+// renewable reports that a promised lease could end later than the kernel's lease. It could not under a restart lease.
 func (o leaseOutlook) renewable(now time.Time) bool { return o.leaseEnd.Sub(now) < o.Lease }
 
-// messageInterval is short while this node's lease or that of a peer is about to end.
+// messageInterval returns the time between two messages. It is short while the lease of this node or of a peer is about
+// to end.
 func (o leaseOutlook) messageInterval(now time.Time, peerWaits bool) time.Duration {
 	left := o.leaseEnd.Sub(now)
 	endsSoon := left > 0 && left < o.Lease/2
@@ -49,23 +51,26 @@ func (o leaseOutlook) messageInterval(now time.Time, peerWaits bool) time.Durati
 
 // An requester is this node before it asks for promises.
 type requester struct {
-	// logged is the node of this name as the log has it. serverID and address are those of this process.
+	// logged is the node of this name as the log has it. serverID and address belong to this process.
 	logged            cluster.Node
 	serverID, address string
 	voters            int
-	// applied is the index that both the state and the kernel have, and needed the oldest that is safe to serve by.
+	// applied is the index that both the state and the kernel have, and needed the oldest index that is safe to serve
+	// by.
 	applied, needed uint64
 }
 
-// mayAsk is rules Q5, Q6 and V3.
+// mayAsk reports whether the node may ask for promises. The log must have this server alive and at this address (V3),
+// the cluster needs several voters (Q6), and the node's map must be new enough (Q5).
 func (a requester) mayAsk() bool {
-	isMember := a.logged.ServerID == a.serverID && a.logged.Listen == a.address // a clone is none
+	isMember := a.logged.ServerID == a.serverID && a.logged.Listen == a.address // a clone has another address
 	isAlive := isMember && !a.logged.Failed
-	// The only voter is a quorum, so it fails over instead. One of 0.5.0 would promise.
+	// A single voter is a quorum, and can fail over. A voter of release 0.5.0 would promise all the same.
 	return isAlive && a.voters != 1 && a.applied >= a.needed
 }
 
-// givesPromises is rule Q6. Where a leader can declare a node dead, that failover is better than a promise.
+// givesPromises reports whether this voter promises at all. Where a leader can declare a node dead, that failover is
+// better than a promise (Q6).
 func givesPromises(voters int, leaderless bool) bool { return voters != 1 && leaderless }
 
 // hasOpenRequest reports that the peer's last message asks for a promise, has got none, and is recent.
@@ -82,7 +87,7 @@ func (p peer) waits(now time.Time) bool {
 // A presence is a time in which this node has had a lease, or has sent beacons, without a break.
 type presence struct{ from, until time.Time }
 
-// extended takes in a beacon that is sent now. leaseEnd is that of the kernel's lease.
+// extended takes in that a beacon is sent. leaseEnd is the end of the kernel's lease.
 func (p presence) extended(now, leaseEnd time.Time, longestBreak time.Duration) presence {
 	away := min(now.Sub(p.until), now.Sub(leaseEnd))
 	if away > longestBreak {

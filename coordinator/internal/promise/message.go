@@ -13,10 +13,11 @@ type message struct {
 
 // header is encoded as it is declared. A later version may only add behind the promises.
 type header struct {
-	// Request is a random number that asks for promises; 0 for none. The next three are what it asks them for.
+	// Request is a random number that asks for promises, or 0 for none. The next three fields are its terms: the index
+	// of the node's last death or return, the sum of the voters, and the length of the lease.
 	Request, Changed, Voters uint64
 	Lease                    time.Duration
-	// Index, Term and Epoch are those of the applied state, and Pair is cluster.Pair.Since of the newest one.
+	// Index, Term and Epoch describe the applied state. Pair is cluster.Pair.Since of the newest state.
 	Index, Term, Epoch, Pair uint64
 	// Serves: the sender has a lease. Faulty: clients of its buckets fail.
 	Serves, Faulty bool

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// An exhaustive model of rules Q1 to Q4. Node 0 makes one request: further ones only add promises. Any voter may hear it
+// An exhaustive model of how promises are counted and kept (Q1 to Q4).
+// Node 0 makes one request: further ones only add promises. Any voter may hear it
 // at any time, or never, and any leader may send any entry to any node. That covers loss, delay and one-way links.
 
 const modelNodes = 4
@@ -69,7 +70,7 @@ func (m model) splitBrain() bool {
 	return false
 }
 
-// leaderSteps are those of Raft. Any entry that is not committed may be lost with its leader.
+// leaderSteps are Raft's steps. Any entry that is not committed may be lost with its leader.
 func (m model) leaderSteps(limit uint8, next func(model)) {
 	v, n := m.view(replica{length: m.length}), m
 	if m.committed < m.length {
@@ -97,7 +98,7 @@ func (m model) leaderSteps(limit uint8, next func(model)) {
 	}
 }
 
-// nodeSteps are those of one node. without names a rule that it does not keep.
+// nodeSteps are the steps of one node. without names a rule that it does not keep.
 func (m model) nodeSteps(i int, without string, next func(model)) {
 	r, v := m.nodes[i], m.view(m.nodes[i])
 	if r.length < m.length {

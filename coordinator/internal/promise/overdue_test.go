@@ -10,7 +10,7 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// grant brings a leader's grant with so much time left. It waits for a newer map, so the kernel's lease stays as it is.
+// grant brings a leader's grant with the given time left. It waits for a newer map, so the kernel's lease stays as it is.
 func (s *site) grant(left time.Duration) {
 	s.grantFor(10)
 	time.Sleep(held - left)

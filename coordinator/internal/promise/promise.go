@@ -20,18 +20,20 @@ type Config struct {
 	Wire   Wire
 	Kernel Kernel
 	Lease  *lease.Holder
-	// Address is where this process runs, and Progress what it knows of all nodes' maps.
-	Address  func() string
+	// Address returns where this process listens. A clone at another address must not ask (V3).
+	Address func() string
+	// Progress is what this node knows of all nodes' maps.
 	Progress *protocol.ProgressBoard
-	// Claims is called before each request and promise. It reports whether this one of two nodes answers for both.
+	// Claims is called before each request and promise. It reports whether this node serves by a claim: then it neither
+	// asks nor promises.
 	Claims func() bool
 	// Faulty reports whether clients of this node's buckets fail.
 	Faulty func() bool
-	// HasLeader reports whether Raft knows one. It may be nil.
+	// HasLeader reports whether Raft knows a leader. It may be nil.
 	HasLeader func() bool
 	// Overdue is called while the lease may soon end. It may be nil.
 	Overdue func()
-	// Listen says where beacons must be heard.
+	// Listen is called with the virtual IPs at which beacons must be heard.
 	Listen func([]spec.Address)
 	Log    *slog.Logger
 }
@@ -43,12 +45,15 @@ type Store interface {
 	Servers() []cluster.Server
 	ServerID() string
 	LastChange() uint64
+	// Promise has the log hold back the node's death for its lease. It returns false if the log disagrees with the node
+	// or with the sum of the voters (Q2, Q3).
 	Promise(n cluster.Node, voters uint64) bool
 	Applied() (index, term uint64)
+	// CatchUp applies the log up to an entry that a peer has applied, and that is therefore committed.
 	CatchUp(index, term uint64)
 }
 
-// Wire is the clients' network. Poll has Hear called for what has come.
+// Wire is the clients' network. Poll calls [Exchange.Hear] for all messages that have come.
 type Wire interface {
 	SendPromises(to []spec.Address, message []byte)
 	Poll()
@@ -62,7 +67,7 @@ type Kernel interface {
 	Fence(on bool) (done bool)
 }
 
-// An Exchange is this node's part.
+// An Exchange asks for promises for this node, and gives this voter's promises to its peers.
 type Exchange struct {
 	Config
 	heard chan struct{}
@@ -70,22 +75,22 @@ type Exchange struct {
 	mu       sync.Mutex
 	peers    map[string]*peer // by server id
 	requests []request        // this node's own, the oldest first
-	pair     uint64           // the newest that a peer has told
+	pair     uint64           // the index of the newest change of a pair that a peer has reported
 	present  presence
 
 	// Only Run uses these.
-	sent            time.Time
+	sent            time.Time // the last message
 	addresses       []spec.Address
 	lookedUpAt      time.Time
-	logged          bool
+	logged          bool      // the log says that the node serves by promises
 	firstMajorityAt time.Time // see deferToLeader
 }
 
-// A peer is the last message of another node.
+// A peer is what is known of another node from its last message.
 type peer struct {
 	header
 	receivedAt time.Time
-	promised   time.Time // when the last request came that has got a promise
+	promised   time.Time // when the last request came that has got this voter's promise
 }
 
 // New returns the Exchange of a node. Nothing runs before Run.
@@ -114,7 +119,7 @@ func (x *Exchange) Run(ctx context.Context) error {
 	}
 }
 
-// Hear takes in a message.
+// Hear takes in the message from a peer's beacon.
 func (x *Exchange) Hear(server string, data []byte) {
 	m, ok := decode(data)
 	if !ok || server == x.Store.ServerID() {
@@ -132,8 +137,8 @@ func (x *Exchange) Hear(server string, data []byte) {
 	protocol.Signal(x.heard)
 }
 
-// Serving reports whether this node serves by promises alone. If so, it returns the other servers that do, and for each
-// whether its clients fail.
+// Serving reports whether this node serves by promises alone. If so, it returns the other servers that have a lease,
+// and for each whether its clients fail.
 func (x *Exchange) Serving() (faulty map[string]bool, serving bool) {
 	now := time.Now()
 	from, promised := x.Lease.PromisedFrom()
@@ -151,14 +156,16 @@ func (x *Exchange) Serving() (faulty map[string]bool, serving bool) {
 	return faulty, true
 }
 
-// PairEnded reports whether a peer knows that the pair of this state is over (rule S23).
+// PairEnded reports whether a peer knows that the pair of the given state has ended. A node of that pair must then not
+// claim (S23).
 func (x *Exchange) PairEnded(st *cluster.State) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return st.Pair.On() && x.pair > st.Pair.Since
 }
 
-// Noticed reports whether a node that still goes by an earlier pair has had a lease's time to notice this one (rule S23).
+// Noticed reports whether this node may take a first lease after the end of a pair. A node that has missed that end may
+// claim, so it must first have had a lease's time to hear this node (S23).
 func (x *Exchange) Noticed() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"earshot/raftstore/cluster"
 )
 
-// step reads, renews and sends. It reports whether the next one must come without any news.
+// step reads the messages, renews the lease, and sends a message. It reports whether the next step must come even
+// without news.
 func (x *Exchange) step() (again bool) {
 	o := leaseOutlook{Timing: x.Timing}
 	o.grantEnd, o.leaseEnd = x.Lease.Ends()
@@ -41,21 +42,22 @@ func (x *Exchange) sendIfDue(o leaseOutlook, peers []member, leaderless bool) {
 		return
 	}
 	m := message{header: x.header(), promised: x.promise(peers, leaderless)}
-	if leaderless && o.renewable(now) && !x.Lease.Suspended() { // promises would keep it from leaving
+	if leaderless && o.renewable(now) && !x.Lease.Suspended() { // promises would keep a node from leaving
 		x.ask(&m.header)
 	}
-	// A node without a lease must be noticed before it takes one (rule S23).
+	// A node without a lease sends also beside a leader: a former pair must notice it before it serves (S23).
 	if leaderless || !now.Before(o.leaseEnd) {
 		x.send(m, o.leaseEnd)
 	}
 }
 
-// A member is a peer with its node.
+// A member is a peer together with its node in the log.
 type member struct {
 	peer
 	node cluster.Node
 }
 
+// freshPeers forgets the peers whose last message is older than their lease, and returns the rest that the log knows.
 func (x *Exchange) freshPeers() (fresh []member) {
 	st := x.Store.Newest()
 	x.mu.Lock()
@@ -69,7 +71,8 @@ func (x *Exchange) freshPeers() (fresh []member) {
 	return fresh
 }
 
-// newestMajority returns when the newest request was made that has a majority, or zero.
+// newestMajority returns when the newest request was sent that has the promises of a majority, or zero. It adds this
+// voter's own promise if that completes a majority.
 func (x *Exchange) newestMajority(leaderless bool) (asked time.Time) {
 	peers := x.freshPeers()
 	useless := func(r request) bool {
@@ -79,7 +82,7 @@ func (x *Exchange) newestMajority(leaderless bool) (asked time.Time) {
 	x.requests = slices.DeleteFunc(x.requests, useless)
 	asked, oneShort := tally(x.requests)
 	x.mu.Unlock()
-	// Its own promise comes last. One that brings no lease would only delay the node's log.
+	// This voter's own promise comes last. A promise that brings no lease would only delay its log.
 	if !oneShort.sentAt.After(asked) {
 		return asked
 	}
@@ -90,8 +93,8 @@ func (x *Exchange) newestMajority(leaderless bool) (asked time.Time) {
 	return asked
 }
 
-// deferToLeader returns zero while a node's first lease must wait for its leader, which may still compare the
-// histories (rule P40).
+// deferToLeader returns asked, or zero while the node's first lease must wait for its leader. A leader grants nothing
+// while it checks that no member has a newer history, and promises must not bypass that check (P40).
 func (x *Exchange) deferToLeader(asked time.Time) time.Time {
 	first := !x.Lease.Granted() && !x.Lease.Answers(time.Now())
 	if !first || x.HasLeader == nil || !x.HasLeader() {
@@ -111,7 +114,8 @@ func (x *Exchange) renew(leaderless bool) bool {
 	if !promised {
 		_, from = x.Lease.Ends()
 	}
-	// The kernel has one lease for all services. Those that need a quorum close when the leader's lease ends (rule Q7).
+	// The kernel has one lease for all services. So those that need a quorum must close when the leader's lease ends,
+	// and no further promised lease is taken before they have (Q7).
 	hasMajority := !asked.IsZero()
 	fenced := (promised || hasMajority) && !time.Now().Before(from)
 	done := x.Kernel.Fence(fenced)
@@ -138,6 +142,7 @@ func (x *Exchange) logServing(fenced, promised bool) {
 	x.logged = serves
 }
 
+// header returns what each message says of this node.
 func (x *Exchange) header() header {
 	h := header{
 		Lease: x.Timing.Lease, Epoch: x.Store.State().Epoch, Pair: x.Store.Newest().Pair.Since,
@@ -147,7 +152,7 @@ func (x *Exchange) header() header {
 	return h
 }
 
-// ask adds a request to a message, if the kernel's map is good for a lease (rule Q5).
+// ask adds a request to a message, if the kernel's map is good for a lease (Q5).
 func (x *Exchange) ask(h *header) {
 	self := x.Store.Newest().Nodes[x.Node]
 	voters := cluster.Voters(x.Store.Servers())
@@ -175,7 +180,7 @@ func (x *Exchange) ask(h *header) {
 	x.requests = append(x.requests, r)
 }
 
-// promise returns the new requests that get this voter's promise.
+// promise gives this voter's promise to the open requests of its peers, and returns their numbers.
 func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) {
 	if !givesPromises(len(cluster.Voters(x.Store.Servers())), leaderless) {
 		return nil
@@ -193,8 +198,8 @@ func (x *Exchange) promise(peers []member, leaderless bool) (promised []uint64) 
 	return promised
 }
 
-// promiseTo has this voter's log hold back the peer's death for one lease. The log refuses if it disagrees with the
-// request (rules Q2 and Q3).
+// promiseTo has this voter's log hold back the peer's death for one lease (Q2). The log refuses if it disagrees with
+// the request (Q3).
 func (x *Exchange) promiseTo(p member) (given bool) {
 	if !p.hasOpenRequest(time.Now()) {
 		return false
@@ -209,7 +214,8 @@ func (x *Exchange) promiseTo(p member) (given bool) {
 	return x.Store.Promise(requested, p.Voters)
 }
 
-// mayHaveReleased is the newest move that a node may have released. With an older state it is from the past (rule V2).
+// mayHaveReleased returns the index of the newest move whose buckets the node may have released. A node with an older
+// state was rolled back, and would open those buckets again (V2).
 func (x *Exchange) mayHaveReleased(node string) uint64 {
 	last := x.Store.State().LastMove()
 	had, known := x.Progress.All()[node]
@@ -219,7 +225,7 @@ func (x *Exchange) mayHaveReleased(node string) uint64 {
 	return min(had.Applied, last)
 }
 
-// send sends a message. leaseEnd is that of the kernel's lease.
+// send sends a message. leaseEnd is the end of the kernel's lease.
 func (x *Exchange) send(m message, leaseEnd time.Time) {
 	now := time.Now()
 	x.sent = now
